@@ -5,15 +5,15 @@ import (
 	"errors"
 )
 
-// Follower is a subscription that begins anew by itself when its reader fell behind or
-// the state was replaced. It is read by one goroutine.
+// Follower is a subscription that resubscribes automatically after ErrLagged or ErrReset. It must be read
+// by one goroutine.
 type Follower struct {
 	subscribe func() Subscription
 	sub       Subscription
 }
 
-// Follow subscribes at once: what is published after its return isn't missed. buffer is
-// that of Source.Subscribe.
+// Follow subscribes immediately, so it covers every event published after it returns. See
+// Source.Subscribe for buffer.
 func Follow(s Source, f Filter, buffer int) *Follower {
 	return follow(func() Subscription { return s.Subscribe(f, buffer) })
 }
@@ -27,17 +27,18 @@ func follow(subscribe func() Subscription) *Follower {
 	return &Follower{subscribe: subscribe, sub: subscribe()}
 }
 
-// Next blocks for events. missed tells that some are lost: a reader then looks at the
-// state, which has all of them, and at the events that come from here on. An error is
-// ErrClosed or the context's.
+// Next blocks until events arrive. If missed is true, events were lost: the caller must re-read the
+// state, which reflects them, and then continue with Next. The error is ErrClosed or the context's error.
 func (f *Follower) Next(ctx context.Context) (events []Event, missed bool, err error) {
-	return f.renew(f.sub.Next(ctx))
+	return f.resubscribeIfMissed(f.sub.Next(ctx))
 }
 
-// Poll is Next that does not wait: no events, none missed and no error is nothing yet.
-func (f *Follower) Poll() (events []Event, missed bool, err error) { return f.renew(f.sub.Poll()) }
+// Poll is like Next, but returns zero values instead of blocking.
+func (f *Follower) Poll() (events []Event, missed bool, err error) {
+	return f.resubscribeIfMissed(f.sub.Poll())
+}
 
-func (f *Follower) renew(events []Event, err error) ([]Event, bool, error) {
+func (f *Follower) resubscribeIfMissed(events []Event, err error) ([]Event, bool, error) {
 	if !errors.Is(err, ErrLagged) && !errors.Is(err, ErrReset) {
 		return events, false, err
 	}

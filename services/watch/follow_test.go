@@ -7,7 +7,7 @@ import (
 	"nekoq/services/watch"
 )
 
-func TestFollowBeginsAnew(t *testing.T) {
+func TestFollowerResubscribes(t *testing.T) {
 	h := watch.NewHub(watch.Options{})
 	f := watch.Follow(h, watch.Filter{Topic: watch.TopicKV}, 1)
 	defer f.Close()
@@ -29,7 +29,7 @@ func TestFollowBeginsAnew(t *testing.T) {
 		t.Fatalf("%+v %v %v where nothing is new", events, missed, err)
 	}
 
-	// The state is replaced: what comes after that is seen again.
+	// Events published after a reset are delivered.
 	h.Reset()
 	next(0, true)
 	publish(2)

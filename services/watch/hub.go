@@ -11,14 +11,14 @@ import (
 	"nekoq/services/errs"
 )
 
-// The three ends of a subscription. After any of them the reader subscribes
-// anew and reads what it missed from its service's history.
+// These errors end a subscription. To continue, the reader subscribes again and reads the missed events
+// from its service's history.
 var (
-	// ErrLagged: the reader was slower than the writer by more than its buffer.
+	// ErrLagged means that events were dropped because the reader or the dispatcher fell too far behind.
 	ErrLagged = errs.New(errs.WatcherTooSlow, "the watcher fell behind the server's event buffer; resume from the last revision seen")
-	// ErrReset: the state was replaced by a snapshot.
+	// ErrReset means that the state was replaced by a snapshot.
 	ErrReset = errs.New(errs.WatchReset, "the state was replaced by a snapshot; read it again and resume from there")
-	// ErrClosed: the hub, or the subscription itself, was closed.
+	// ErrClosed means that the hub or the subscription was closed.
 	ErrClosed = errs.New(errs.ShuttingDown, "the watch is closed")
 )
 
@@ -26,27 +26,26 @@ var (
 const (
 	DefaultRingEvents = 1 << 16
 	DefaultBuffer     = 4096
-	// chunkEvents is about how many events the dispatcher hands out between two
-	// looks at the index lock, so that Subscribe never waits for a whole ring.
+	// chunkEvents is roughly how many events the dispatcher delivers before it releases index.mu, so that
+	// Subscribe never waits for the whole queue.
 	chunkEvents = 1024
 )
 
-// Options of a Hub. The zero value works.
+// Options configure a Hub. The zero value selects the defaults.
 type Options struct {
-	// RingEvents bounds the published events that wait for the dispatcher.
+	// RingEvents limits the events in the dispatcher's queue.
 	RingEvents int
-	// Buffer is the events kept for a slow reader whose Subscribe names no number.
+	// Buffer is the default number of events buffered for each subscription.
 	Buffer     int
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Hub is the event hub of one process. Publish and Reset are called by one
-// goroutine; everything else by any.
+// Hub distributes the events of one process. Publish and Reset must be called by one goroutine; the other
+// methods are safe for concurrent use.
 //
-// A batch is handed on whole: what Next returns never ends in the middle of a
-// revision (as long as a revision does not span two batches), so a reader that
-// lags can resume from the last revision it saw.
+// Batches are never split. As long as no revision spans two batches, Next returns whole revisions, so a
+// reader that lags can resume from the last revision it saw.
 //
 // Lock order: index.mu, then Hub.mu, then Sub.mu.
 type Hub struct {
@@ -54,19 +53,20 @@ type Hub struct {
 	metrics metrics
 	index   index
 
-	mu     sync.Mutex
-	queue  [][]Event // batches not yet taken by the dispatcher
-	first  uint64    // number of the first batch in queue
-	next   uint64    // number of the next batch
-	queued int       // events in queue
-	wanted map[Topic]int
-	lost   map[Topic]uint64 // topic to the number of the last batch that was dropped
-	epoch  uint64           // counts Reset
-	closed bool
-	// published is the store revision up to which events have come in, handed that up
-	// to which the dispatcher has handed them out; busy: it is about to raise it.
-	published, handed uint64
-	busy              bool
+	mu              sync.Mutex
+	queue           [][]Event // batches not yet taken by the dispatcher
+	firstSeq        uint64    // sequence number of the first batch in queue
+	nextSeq         uint64    // sequence number of the next batch
+	queued          int       // events in queue
+	subscriberCount map[Topic]int
+	dropped         map[Topic]uint64 // sequence number of each topic's last dropped batch
+	epoch           uint64           // incremented by Reset
+	closed          bool
+	// published and dispatched are the store revisions up to which events have been received and
+	// delivered. dispatching is true while the dispatcher delivers batches that it has taken from the
+	// queue.
+	published, dispatched uint64
+	dispatching           bool
 
 	wake chan struct{}
 	quit chan struct{} // closed by Close
@@ -78,7 +78,7 @@ var (
 	_ Source    = (*Hub)(nil)
 )
 
-// NewHub starts a hub with its one dispatcher goroutine; Close ends it.
+// NewHub returns a hub and starts its dispatcher goroutine, which Close stops.
 func NewHub(opts Options) *Hub {
 	if opts.RingEvents <= 0 {
 		opts.RingEvents = DefaultRingEvents
@@ -91,10 +91,10 @@ func NewHub(opts Options) *Hub {
 	}
 
 	h := &Hub{
-		opts:   opts,
-		wanted: make(map[Topic]int),
-		lost:   make(map[Topic]uint64),
-		next:   1, first: 1,
+		opts:            opts,
+		subscriberCount: make(map[Topic]int),
+		dropped:         make(map[Topic]uint64),
+		nextSeq:         1, firstSeq: 1,
 		wake: make(chan struct{}, 1),
 		quit: make(chan struct{}),
 		done: make(chan struct{}),
@@ -106,8 +106,8 @@ func NewHub(opts Options) *Hub {
 	return h
 }
 
-// Publish takes the batch in and returns. It copies the events that somebody
-// may want, so the caller keeps the slice; keys and data are kept.
+// Publish queues a batch without waiting for subscribers. It copies the events whose topic has
+// subscribers, so the caller may reuse the slice, but must not modify keys or data.
 func (h *Hub) Publish(batch []Event) {
 	if len(batch) == 0 {
 		return
@@ -117,7 +117,7 @@ func (h *Hub) Publish(batch []Event) {
 	h.published = batch[len(batch)-1].Revision
 	n := 0
 	for i := range batch {
-		if h.wanted[batch[i].Topic] > 0 {
+		if h.subscriberCount[batch[i].Topic] > 0 {
 			n++
 		}
 	}
@@ -130,7 +130,7 @@ func (h *Hub) Publish(batch []Event) {
 
 	kept := make([]Event, 0, n)
 	for i := range batch {
-		if h.wanted[batch[i].Topic] > 0 {
+		if h.subscriberCount[batch[i].Topic] > 0 {
 			kept = append(kept, batch[i])
 		}
 	}
@@ -140,7 +140,7 @@ func (h *Hub) Publish(batch []Event) {
 	}
 	h.queue = append(h.queue, kept)
 	h.queued += n
-	h.next++
+	h.nextSeq++
 	h.mu.Unlock()
 
 	h.metrics.published.Add(float64(len(batch)))
@@ -154,12 +154,11 @@ func (h *Hub) Reached(revision uint64) {
 	h.published = revision
 }
 
-// dropQueue gives up what the dispatcher has not taken, since the ring is full,
-// and notes whose events were among it. The caller holds h.mu.
+// dropQueue discards the full queue and records which topics lost events. The caller holds h.mu.
 func (h *Hub) dropQueue() {
 	for i, b := range h.queue {
 		for j := range b {
-			h.lost[b[j].Topic] = h.first + uint64(i)
+			h.dropped[b[j].Topic] = h.firstSeq + uint64(i)
 		}
 	}
 	h.metrics.overruns.Inc()
@@ -172,7 +171,7 @@ func (h *Hub) clearQueue() {
 	clear(h.queue)
 	h.queue = h.queue[:0]
 	h.queued = 0
-	h.first = h.next
+	h.firstSeq = h.nextSeq
 }
 
 func (h *Hub) signal() {
@@ -182,55 +181,54 @@ func (h *Hub) signal() {
 	}
 }
 
-// Reset ends every subscription there is with ErrReset and drops what was not
-// yet handed out.
+// Reset ends all subscriptions with ErrReset and discards undelivered events.
 func (h *Hub) Reset() {
 	h.index.mu.Lock()
 	defer h.index.mu.Unlock()
 	h.mu.Lock()
 	h.clearQueue()
-	clear(h.lost)
+	clear(h.dropped)
 	h.epoch++
-	h.published, h.handed = 0, 0 // the state that replaced the old one may be older
+	h.published, h.dispatched = 0, 0 // the new state may have a lower revision
 	h.mu.Unlock()
 	h.endAll(ErrReset)
 }
 
-// Close ends every subscription with ErrClosed and waits for the dispatcher.
-// Publish and Subscribe afterwards do nothing and answer ErrClosed.
+// Close ends all subscriptions with ErrClosed and waits for the dispatcher. Afterwards Publish does
+// nothing, and new subscriptions fail with ErrClosed.
 func (h *Hub) Close() {
 	h.index.mu.Lock()
 	h.mu.Lock()
-	was := h.closed
+	alreadyClosed := h.closed
 	h.closed = true
 	h.clearQueue()
 	h.mu.Unlock()
 	h.endAll(ErrClosed)
 	h.index.mu.Unlock()
-	if !was {
+	if !alreadyClosed {
 		close(h.quit)
 	}
 	<-h.done
 }
 
-// endAll ends what is in the index. The caller holds index.mu.
+// endAll ends all subscriptions with err. The caller holds index.mu.
 func (h *Hub) endAll(err error) {
 	var all []*Sub
 	for _, t := range h.index.topics {
-		all = t.all(all)
+		all = t.appendSubs(all)
 	}
-	h.end(all, err)
+	h.endSubs(all, err)
 }
 
-// end takes subs out of the index and tells them why. The caller holds index.mu.
-func (h *Hub) end(subs []*Sub, err error) {
+// endSubs removes subs from the index and ends them with err. The caller holds index.mu.
+func (h *Hub) endSubs(subs []*Sub, err error) {
 	if len(subs) == 0 {
 		return
 	}
 	h.mu.Lock()
 	for _, s := range subs {
-		if h.wanted[s.filter.Topic]--; h.wanted[s.filter.Topic] == 0 {
-			delete(h.wanted, s.filter.Topic)
+		if h.subscriberCount[s.filter.Topic]--; h.subscriberCount[s.filter.Topic] == 0 {
+			delete(h.subscriberCount, s.filter.Topic)
 		}
 	}
 	h.mu.Unlock()
@@ -241,24 +239,23 @@ func (h *Hub) end(subs []*Sub, err error) {
 	h.metrics.subscribers.Sub(float64(len(subs)))
 }
 
-// Subscribe delivers what is published from now on.
+// Subscribe implements Source.
 func (h *Hub) Subscribe(f Filter, buffer int) Subscription {
 	return h.SubscribeNotify(f, buffer, nil)
 }
 
-// Dispatched is the store revision up to which every event that was published stands
-// in the buffers of the subscriptions that want it.
+// Dispatched returns the store revision up to which every published event has reached the buffers of the
+// matching subscriptions.
 func (h *Hub) Dispatched() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.busy || len(h.queue) > 0 || len(h.lost) > 0 {
-		return h.handed
+	if h.dispatching || len(h.queue) > 0 || len(h.dropped) > 0 {
+		return h.dispatched
 	}
 	return h.published
 }
 
-// SubscribeNotify is Subscribe that also calls notify whenever Poll may have news, on
-// the dispatcher's goroutine and under its lock.
+// SubscribeNotify implements Source. notify is called with index.mu held, usually by the dispatcher.
 func (h *Hub) SubscribeNotify(f Filter, buffer int, notify func()) Subscription {
 	if buffer <= 0 {
 		buffer = h.opts.Buffer
@@ -274,8 +271,8 @@ func (h *Hub) SubscribeNotify(f Filter, buffer int, notify func()) Subscription 
 		s.finish(ErrClosed)
 		return s
 	}
-	h.wanted[f.Topic]++
-	s.start = h.next
+	h.subscriberCount[f.Topic]++
+	s.startSeq = h.nextSeq
 	h.mu.Unlock()
 
 	h.index.add(s)
@@ -283,12 +280,12 @@ func (h *Hub) SubscribeNotify(f Filter, buffer int, notify func()) Subscription 
 	return s
 }
 
-// dispatch is the one goroutine that hands events out.
+// dispatch is the dispatcher goroutine. It repeatedly takes the whole queue and delivers it.
 func (h *Hub) dispatch() {
 	defer close(h.done)
 	var (
-		taken [][]Event
-		lost  map[Topic]uint64
+		batches [][]Event
+		dropped map[Topic]uint64
 	)
 	for {
 		select {
@@ -297,39 +294,39 @@ func (h *Hub) dispatch() {
 			return
 		}
 		for {
-			var from, epoch, upTo uint64
+			var firstSeq, epoch, upTo uint64
 			h.mu.Lock()
-			if len(h.queue) == 0 && len(h.lost) == 0 {
+			if len(h.queue) == 0 && len(h.dropped) == 0 {
 				h.mu.Unlock()
 				break
 			}
-			upTo, h.busy = h.published, true
-			clear(taken)
-			taken, h.queue = h.queue, taken[:0]
-			from, epoch = h.first, h.epoch
-			h.first, h.queued = h.next, 0
-			lost = nil
-			if len(h.lost) > 0 {
-				lost, h.lost = h.lost, make(map[Topic]uint64)
+			upTo, h.dispatching = h.published, true
+			clear(batches)
+			batches, h.queue = h.queue, batches[:0]
+			firstSeq, epoch = h.firstSeq, h.epoch
+			h.firstSeq, h.queued = h.nextSeq, 0
+			dropped = nil
+			if len(h.dropped) > 0 {
+				dropped, h.dropped = h.dropped, make(map[Topic]uint64)
 			}
 			h.mu.Unlock()
 
-			h.lagTopics(lost)
-			h.handOut(taken, from, epoch)
+			h.endLagged(dropped)
+			h.deliver(batches, firstSeq, epoch)
 
 			h.mu.Lock()
 			if h.epoch == epoch {
-				h.handed = upTo
+				h.dispatched = upTo
 			}
-			h.busy = false
+			h.dispatching = false
 			h.mu.Unlock()
 		}
 	}
 }
 
-// lagTopics ends the subscribers of topics that lost events to a full ring.
-func (h *Hub) lagTopics(lost map[Topic]uint64) {
-	if len(lost) == 0 {
+// endLagged ends the subscriptions that may have lost events when the queue overflowed.
+func (h *Hub) endLagged(dropped map[Topic]uint64) {
+	if len(dropped) == 0 {
 		return
 	}
 
@@ -337,24 +334,24 @@ func (h *Hub) lagTopics(lost map[Topic]uint64) {
 	defer h.index.mu.Unlock()
 
 	var lagged []*Sub
-	for topic, last := range lost {
+	for topic, lastDropped := range dropped {
 		t := h.index.topics[topic]
 		if t == nil {
 			continue
 		}
-		for _, s := range t.all(nil) {
-			if s.start <= last {
+		for _, s := range t.appendSubs(nil) {
+			if s.startSeq <= lastDropped {
 				lagged = append(lagged, s)
 			}
 		}
 	}
 
-	h.end(lagged, ErrLagged)
+	h.endSubs(lagged, ErrLagged)
 	h.metrics.lagged.Add(float64(len(lagged)))
 }
 
-// handOut delivers batches, numbered from from, in chunks.
-func (h *Hub) handOut(batches [][]Event, from, epoch uint64) {
+// deliver passes batches to the subscribers in chunks. firstSeq is the sequence number of the first batch.
+func (h *Hub) deliver(batches [][]Event, firstSeq, epoch uint64) {
 	for len(batches) > 0 {
 		n, events := 0, 0
 		for n < len(batches) && (n == 0 || events+len(batches[n]) <= chunkEvents) {
@@ -366,21 +363,21 @@ func (h *Hub) handOut(batches [][]Event, from, epoch uint64) {
 		h.mu.Lock()
 		stale := h.epoch != epoch || h.closed
 		h.mu.Unlock()
-		if stale { // Reset or Close came between: nobody may see these
+		if stale { // Reset or Close has invalidated these batches
 			h.index.mu.Unlock()
 			return
 		}
-		h.chunk(batches[:n], from)
+		h.deliverChunk(batches[:n], firstSeq)
 		h.index.mu.Unlock()
 
 		batches = batches[n:]
-		from += uint64(n)
+		firstSeq += uint64(n)
 	}
 }
 
-// chunk finds the groups that want each event, then gives every group's
-// subscribers one shared slice. The caller holds index.mu.
-func (h *Hub) chunk(batches [][]Event, from uint64) {
+// deliverChunk finds the groups that match each event, and then pushes one shared slice to all
+// subscribers of a group. The caller holds index.mu.
+func (h *Hub) deliverChunk(batches [][]Event, firstSeq uint64) {
 	touched := h.index.touched[:0]
 	for i, b := range batches {
 		for j := range b {
@@ -388,7 +385,7 @@ func (h *Hub) chunk(batches [][]Event, from uint64) {
 			if t == nil {
 				continue
 			}
-			touched = t.match(&b[j], from+uint64(i), touched)
+			touched = t.match(&b[j], firstSeq+uint64(i), touched)
 		}
 	}
 
@@ -401,42 +398,42 @@ func (h *Hub) chunk(batches [][]Event, from uint64) {
 		events := make([]Event, len(g.pending)) // shared by the group, so never reused
 		copy(events, g.pending)
 		for _, s := range g.subs {
-			mine := events
-			if s.start > g.batches[0] { // joined after the chunk's first batches
+			visible := events
+			if s.startSeq > g.batchSeqs[0] { // skip batches published before s subscribed
 				k := 0
-				for k < len(g.batches) && g.batches[k] < s.start {
+				for k < len(g.batchSeqs) && g.batchSeqs[k] < s.startSeq {
 					k++
 				}
-				mine = events[k:]
+				visible = events[k:]
 			}
-			if len(mine) == 0 {
+			if len(visible) == 0 {
 				continue
 			}
-			if !s.push(mine) {
+			if !s.push(visible) {
 				lagged = append(lagged, s)
 				continue
 			}
-			delivered += len(mine)
+			delivered += len(visible)
 		}
 		g.reset()
 	}
 
 	clear(touched)
 	h.index.touched = touched[:0]
-	h.end(lagged, ErrLagged)
+	h.endSubs(lagged, ErrLagged)
 	h.metrics.delivered.Add(float64(delivered))
 	h.metrics.lagged.Add(float64(len(lagged)))
 }
 
 // Sub is a subscription of a Hub.
 type Sub struct {
-	hub    *Hub
-	filter Filter
-	start  uint64 // number of the first batch it may see
-	limit  int
+	hub      *Hub
+	filter   Filter
+	startSeq uint64 // sequence number of the first batch to deliver
+	limit    int
 
-	group *group // index.mu
-	slot  int    // place in group.subs; index.mu
+	group *group // guarded by index.mu
+	slot  int    // index in group.subs; guarded by index.mu
 
 	mu     sync.Mutex
 	queue  [][]Event
@@ -445,22 +442,22 @@ type Sub struct {
 	err    error
 
 	wake   chan struct{}
-	notify func() // nil for none
+	notify func() // if set, called instead of signalling wake
 }
 
-// push queues events and tells false when the reader is too slow for them. An
-// empty buffer takes any number, so that a batch larger than it can pass.
+// push buffers events, and returns false if they do not fit. An empty buffer accepts any number, so that
+// a batch larger than the limit can be delivered.
 func (s *Sub) push(events []Event) bool {
 	s.mu.Lock()
 	if s.queued > 0 && s.queued+len(events) > s.limit {
 		s.mu.Unlock()
 		return false
 	}
-	first := s.queued == 0
+	wasEmpty := s.queued == 0
 	s.queue = append(s.queue, events)
 	s.queued += len(events)
 	s.mu.Unlock()
-	if first {
+	if wasEmpty {
 		s.signal()
 	}
 	return true
@@ -477,7 +474,7 @@ func (s *Sub) signal() {
 	}
 }
 
-// finish ends the subscription; the first reason stays.
+// finish ends the subscription and discards its buffer. Only the first error is kept.
 func (s *Sub) finish(err error) {
 	s.mu.Lock()
 	if s.err == nil {
@@ -488,8 +485,8 @@ func (s *Sub) finish(err error) {
 	s.signal()
 }
 
-// Next gives the events of one or more whole batches. The slice is shared with
-// other readers and must not be modified.
+// Next returns the matching events of one or more whole batches. The slice is shared with other readers
+// and must not be modified.
 func (s *Sub) Next(ctx context.Context) ([]Event, error) {
 	for {
 		if events, err := s.Poll(); len(events) > 0 || err != nil {
@@ -503,7 +500,7 @@ func (s *Sub) Next(ctx context.Context) ([]Event, error) {
 	}
 }
 
-// Poll is Next that gives nothing when there is nothing.
+// Poll is like Next, but returns nil instead of blocking.
 func (s *Sub) Poll() ([]Event, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -527,11 +524,11 @@ func (s *Sub) Poll() ([]Event, error) {
 	return events, nil
 }
 
-// Close ends the subscription; a waiting Next answers ErrClosed.
+// Close ends the subscription. A blocked Next returns ErrClosed.
 func (s *Sub) Close() {
 	s.hub.index.mu.Lock()
 	defer s.hub.index.mu.Unlock()
 	if s.group != nil {
-		s.hub.end([]*Sub{s}, ErrClosed)
+		s.hub.endSubs([]*Sub{s}, ErrClosed)
 	}
 }

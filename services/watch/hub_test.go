@@ -30,7 +30,7 @@ func span2(from, to string) Filter {
 
 func from(key string) Filter { return Filter{Topic: TopicKV, Start: []byte(key), End: []byte{0}} }
 
-// ready gives what is buffered, in the order of delivery, and the end if there is one.
+// ready returns the buffered events in delivery order, and the subscription's error if it has ended.
 func ready(s Subscription) (got []Event, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -82,8 +82,8 @@ func TestFilters(t *testing.T) {
 	})
 }
 
-func TestSubscriberThatJoinsLateSeesOnlyWhatCameLater(t *testing.T) {
-	h := &Hub{opts: Options{RingEvents: 100, Buffer: 100}, wanted: map[Topic]int{}, lost: map[Topic]uint64{}, next: 1, first: 1, wake: make(chan struct{}, 1)}
+func TestSubscriberSeesOnlyLaterEvents(t *testing.T) {
+	h := &Hub{opts: Options{RingEvents: 100, Buffer: 100}, subscriberCount: map[Topic]int{}, dropped: map[Topic]uint64{}, nextSeq: 1, firstSeq: 1, wake: make(chan struct{}, 1)}
 	h.index.topics = map[Topic]*topicIndex{}
 	h.metrics = newMetrics(nil) // no dispatcher: the test takes its place
 	early := h.Subscribe(from("a"), 0)
@@ -91,7 +91,7 @@ func TestSubscriberThatJoinsLateSeesOnlyWhatCameLater(t *testing.T) {
 	late := h.Subscribe(from("a"), 0)
 	h.Publish([]Event{ev(2, "a"), ev(3, "b")})
 	never := h.Subscribe(from("a"), 0)
-	h.handOut(h.queue, h.first, h.epoch)
+	h.deliver(h.queue, h.firstSeq, h.epoch)
 	for s, want := range map[Subscription][]uint64{early: {1, 2, 3}, late: {2, 3}, never: {}} {
 		got, err := ready(s)
 		require.NoError(t, err)
@@ -99,7 +99,7 @@ func TestSubscriberThatJoinsLateSeesOnlyWhatCameLater(t *testing.T) {
 	}
 }
 
-func TestSlowReaderLagsAloneAndIsForgotten(t *testing.T) {
+func TestOnlySlowReaderIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := NewHub(Options{})
 		defer h.Close()
@@ -134,15 +134,15 @@ func TestABatchLargerThanTheBufferPassesWhole(t *testing.T) {
 	})
 }
 
-func TestFullRingLagsTheTopicsThatLost(t *testing.T) {
-	h := &Hub{opts: Options{RingEvents: 4, Buffer: 100}, wanted: map[Topic]int{}, lost: map[Topic]uint64{}, next: 1, first: 1, wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
+func TestQueueOverflowEndsAffectedSubscriptions(t *testing.T) {
+	h := &Hub{opts: Options{RingEvents: 4, Buffer: 100}, subscriberCount: map[Topic]int{}, dropped: map[Topic]uint64{}, nextSeq: 1, firstSeq: 1, wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
 	h.opts.Logger = slog.New(slog.DiscardHandler)
 	h.index.topics = map[Topic]*topicIndex{}
 	h.metrics = newMetrics(nil)
 	kv, lease := h.Subscribe(from(""), 0), h.Subscribe(Filter{Topic: TopicLease}, 0)
 	h.Publish([]Event{ev(1, "a"), ev(2, "b"), ev(3, "c")})
 	after := h.Subscribe(from(""), 0)
-	h.Publish([]Event{{Topic: TopicLease, Revision: 4}, {Topic: TopicLease, Revision: 5}}) // no room: the first batch goes
+	h.Publish([]Event{{Topic: TopicLease, Revision: 4}, {Topic: TopicLease, Revision: 5}}) // the queue is full, so the first batch is dropped
 	go h.dispatch()
 	events, err := lease.Next(context.Background())
 	require.NoError(t, err)
@@ -157,7 +157,7 @@ func TestFullRingLagsTheTopicsThatLost(t *testing.T) {
 	require.ErrorIs(t, err, ErrClosed)
 }
 
-func TestResetEndsAllAndDropsWhatWasNotHandedOut(t *testing.T) {
+func TestResetEndsSubscriptionsAndDropsQueuedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := NewHub(Options{})
 		defer h.Close()
@@ -259,8 +259,8 @@ func TestModel(t *testing.T) {
 				check(p)
 				p.s.Close()
 			}
-			if len(h.index.topics) != 0 || len(h.wanted) != 0 {
-				rt.Fatalf("left behind: %v %v", h.index.topics, h.wanted)
+			if len(h.index.topics) != 0 || len(h.subscriberCount) != 0 {
+				rt.Fatalf("left behind: %v %v", h.index.topics, h.subscriberCount)
 			}
 		})
 	})
@@ -282,7 +282,7 @@ func wants(f Filter, e Event) bool {
 }
 
 // TestManyAtOnce is for the race detector: readers come and go while events flow.
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentSubscribeAndPublish(t *testing.T) {
 	h := NewHub(Options{})
 	steady := h.Subscribe(from(""), 1<<20)
 	const total = 2000

@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// index finds the subscribers of a key. Subscribers with the same filter share
-// a group, so that ten thousand on one prefix cost one lookup. An exact key is
-// a map access; ranges are an interval tree per topic.
+// index finds the subscribers of a key. Subscribers with the same filter share a group, so that ten
+// thousand on one prefix cost one lookup. Each topic has a map for exact keys and an interval tree for
+// ranges.
 type index struct {
 	mu      sync.Mutex
 	topics  map[Topic]*topicIndex
-	touched []*group // scratch of the dispatcher
+	touched []*group // reused by deliverChunk
 }
 
 type topicIndex struct {
@@ -20,13 +20,13 @@ type topicIndex struct {
 	ranges *node
 }
 
-// group is all subscribers of one filter.
+// group holds all subscribers of one filter.
 type group struct {
 	subs []*Sub
-	// pending collects what the present chunk has for the group, and batches the
-	// number of the batch that each event came in.
-	pending []Event
-	batches []uint64
+	// pending collects the group's events in the current chunk. batchSeqs[i] is the sequence number of
+	// the batch of pending[i].
+	pending   []Event
+	batchSeqs []uint64
 }
 
 func (g *group) add(s *Sub) {
@@ -43,16 +43,16 @@ func (g *group) remove(s *Sub) {
 	s.group, s.slot = nil, -1
 }
 
-// span is a filter's range: start <= key, and key < end unless open.
+// span is a filter's range: start <= key, and key < end unless it is unbounded.
 type span struct {
 	start, end []byte
-	open       bool
+	unbounded  bool
 }
 
 func spanOf(f Filter) (sp span, exact bool) {
 	switch {
 	case len(f.End) == 1 && f.End[0] == 0, len(f.Start) == 0 && len(f.End) == 0:
-		return span{start: f.Start, open: true}, false
+		return span{start: f.Start, unbounded: true}, false
 	case len(f.End) == 0:
 		return span{}, true
 	}
@@ -68,17 +68,17 @@ func (sp span) compare(o span) int {
 
 func (sp span) compareEnd(o span) int {
 	switch {
-	case sp.open && o.open:
+	case sp.unbounded && o.unbounded:
 		return 0
-	case sp.open:
+	case sp.unbounded:
 		return 1
-	case o.open:
+	case o.unbounded:
 		return -1
 	}
 	return bytes.Compare(sp.end, o.end)
 }
 
-func (sp span) endsAfter(key []byte) bool { return sp.open || bytes.Compare(key, sp.end) < 0 }
+func (sp span) endsAfter(key []byte) bool { return sp.unbounded || bytes.Compare(key, sp.end) < 0 }
 
 func (x *index) add(s *Sub) {
 	t := x.topics[s.filter.Topic]
@@ -126,56 +126,56 @@ func (x *index) remove(s *Sub) {
 	}
 }
 
-// match adds e to every group that wants it, and the groups that had nothing
-// before to touched.
-func (t *topicIndex) match(e *Event, batch uint64, touched []*group) []*group {
+// match adds e to every group whose filter matches. It appends a group to touched when the group gets its
+// first pending event.
+func (t *topicIndex) match(e *Event, seq uint64, touched []*group) []*group {
 	if g := t.exact[string(e.Key)]; g != nil {
-		touched = g.collect(e, batch, touched)
+		touched = g.collect(e, seq, touched)
 	}
-	return t.ranges.match(e, batch, touched)
+	return t.ranges.match(e, seq, touched)
 }
 
-func (g *group) collect(e *Event, batch uint64, touched []*group) []*group {
+func (g *group) collect(e *Event, seq uint64, touched []*group) []*group {
 	if len(g.pending) == 0 {
 		touched = append(touched, g)
 	}
 	g.pending = append(g.pending, *e)
-	g.batches = append(g.batches, batch)
+	g.batchSeqs = append(g.batchSeqs, seq)
 	return touched
 }
 
-// reset empties the scratch and lets go of one that a great batch made large.
+// reset clears the pending events, and frees the buffers if a large batch has grown them.
 func (g *group) reset() {
 	if cap(g.pending) > chunkEvents {
-		g.pending, g.batches = nil, nil
+		g.pending, g.batchSeqs = nil, nil
 		return
 	}
 	clear(g.pending)
-	g.pending, g.batches = g.pending[:0], g.batches[:0]
+	g.pending, g.batchSeqs = g.pending[:0], g.batchSeqs[:0]
 }
 
-func (t *topicIndex) all(dst []*Sub) []*Sub {
+func (t *topicIndex) appendSubs(dst []*Sub) []*Sub {
 	for _, g := range t.exact {
 		dst = append(dst, g.subs...)
 	}
-	return t.ranges.all(dst)
+	return t.ranges.appendSubs(dst)
 }
 
 // node is one range in a treap ordered by (start, end), augmented with the
 // greatest end below it (the interval tree of Cormen et al., chapter 14.3).
 type node struct {
 	span        span
-	last        span // the span of the subtree that ends last
+	maxEnd      span // the span with the greatest end in this subtree
 	priority    uint64
 	left, right *node
 	group       *group
 }
 
 func (n *node) update() {
-	n.last = n.span
+	n.maxEnd = n.span
 	for _, c := range []*node{n.left, n.right} {
-		if c != nil && c.last.compareEnd(n.last) > 0 {
-			n.last = c.last
+		if c != nil && c.maxEnd.compareEnd(n.maxEnd) > 0 {
+			n.maxEnd = c.maxEnd
 		}
 	}
 }
@@ -194,32 +194,32 @@ func (n *node) find(sp span) *node {
 	return nil
 }
 
-func (n *node) match(e *Event, batch uint64, touched []*group) []*group {
+func (n *node) match(e *Event, seq uint64, touched []*group) []*group {
 	for n != nil {
-		if !n.last.endsAfter(e.Key) {
+		if !n.maxEnd.endsAfter(e.Key) {
 			return touched // everything below ends at or before the key
 		}
-		touched = n.left.match(e, batch, touched)
+		touched = n.left.match(e, seq, touched)
 		if bytes.Compare(n.span.start, e.Key) > 0 {
-			return touched // so does everything to the right
+			return touched // this span and the right subtree start after the key
 		}
 		if n.span.endsAfter(e.Key) {
-			touched = n.group.collect(e, batch, touched)
+			touched = n.group.collect(e, seq, touched)
 		}
 		n = n.right
 	}
 	return touched
 }
 
-func (n *node) all(dst []*Sub) []*Sub {
+func (n *node) appendSubs(dst []*Sub) []*Sub {
 	if n == nil {
 		return dst
 	}
-	dst = append(n.left.all(dst), n.group.subs...)
-	return n.right.all(dst)
+	dst = append(n.left.appendSubs(dst), n.group.subs...)
+	return n.right.appendSubs(dst)
 }
 
-// insert puts n, which is not in the tree, below root.
+// insert adds n, which must not be in the tree, and returns the new root.
 func insert(root, n *node) *node {
 	if root == nil {
 		n.update()
@@ -272,7 +272,7 @@ func remove(root *node, sp span) *node {
 	return root
 }
 
-// merge joins two trees, every span of a before every span of b.
+// merge joins two trees. Every span of a must sort before every span of b.
 func merge(a, b *node) *node {
 	switch {
 	case a == nil:

@@ -1,15 +1,12 @@
-// Package watch is the event hub: what the state machine changed, by topic,
-// key and store revision.
+// Package watch distributes the changes of the state machine as events, identified by topic, key and store revision.
 //
-// The one writer (the apply loop) appends to a bounded ring and returns at
-// once; a dispatcher fans out to subscribers through an index over exact keys
-// and key ranges. A subscriber has a bounded buffer: when it overflows the
-// subscriber is told (ErrLagged) and catches up from its service's history.
-// A slow reader never slows the writer or another reader.
+// The apply loop appends events to the bounded queue of a Hub and returns immediately. A dispatcher fans
+// them out to subscribers through an index of exact keys and key ranges. When a subscriber's buffer
+// overflows, it gets ErrLagged and catches up from its service's history. A slow reader therefore never
+// delays the writer or other readers.
 //
-// It owns Hub, the one implementation. Publish and Reset are called by one
-// goroutine, everything else by any number; one Subscription is read by one.
-// Every package of floor 1 and above may import it.
+// Publish and Reset must be called by one goroutine, and each Subscription must be read by one goroutine.
+// Everything else is safe for concurrent use.
 package watch
 
 import "context"
@@ -17,8 +14,8 @@ import "context"
 // Topic is one stream of events, usually a service's table.
 type Topic uint16
 
-// The topics of the services that were first. A new service has its own beside its
-// tables, with the number of its first table. Topics are never stored.
+// Topics of the core services. Other services declare their topic next to their tables, using the number
+// of their first table. Topics are never stored.
 const (
 	TopicKV     Topic = 1 // warehouse keys
 	TopicLease  Topic = 2
@@ -35,8 +32,8 @@ type Event struct {
 	Data     any // the service's own immutable value
 }
 
-// Filter picks events of one topic. End empty means exactly Start; End = {0}
-// means every key from Start on; otherwise Start <= key < End. Both empty: all.
+// Filter selects events of one topic by key: Start <= key < End. An empty End matches only Start, and End
+// = {0} matches every key from Start on. If both are empty, all keys match.
 type Filter struct {
 	Topic      Topic
 	Start, End []byte
@@ -46,34 +43,34 @@ type Filter struct {
 // revision order, after the batch is visible to readers.
 type Publisher interface {
 	Publish(batch []Event)
-	// Reached tells up to which store revision everything was published; the last
-	// commands may have had no events.
+	// Reached records that all events up to the store revision have been published. It is needed because
+	// the last commands may have had no events.
 	Reached(revision uint64)
-	// Reset ends every subscription with ErrReset: the state was replaced (a
-	// snapshot was installed), and readers must start anew from history.
+	// Reset ends every subscription with ErrReset. It is called when a snapshot has replaced the state,
+	// after which readers must resume from history.
 	Reset()
 }
 
 // Source is the readers' side.
 type Source interface {
-	// Subscribe delivers every event published after its return that fits f.
-	// buffer is the most events kept for a slow reader (0 for the default).
+	// Subscribe delivers every event that matches f and is published after it returns. buffer is the
+	// maximum number of events buffered for a slow reader, or 0 for the default.
 	Subscribe(f Filter, buffer int) Subscription
-	// SubscribeNotify is Subscribe for a reader of many subscriptions: notify is
-	// called when Poll may have news. It must not block nor call the hub.
+	// SubscribeNotify is Subscribe for a reader of many subscriptions, which uses Poll instead of Next.
+	// notify is called when Poll may have events or an error. It must not block or call the hub.
 	SubscribeNotify(f Filter, buffer int, notify func()) Subscription
-	// Dispatched is the store revision up to which every event has reached the
-	// subscriptions' buffers. A view may be ahead of it for a moment.
+	// Dispatched returns the store revision up to which every event has reached the subscriptions'
+	// buffers. A view may briefly be ahead of it.
 	Dispatched() uint64
 }
 
-// Subscription is read by one goroutine.
+// Subscription is a stream of events. It must be read by one goroutine.
 type Subscription interface {
 	// Next blocks for at least one event. It fails with ErrLagged, ErrReset,
 	// ErrClosed or the context's error; after the first three the subscription
 	// is finished.
 	Next(ctx context.Context) ([]Event, error)
-	// Poll is Next that does not wait: no events and no error is nothing yet.
+	// Poll is like Next, but returns nil instead of blocking.
 	Poll() ([]Event, error)
 	Close()
 }

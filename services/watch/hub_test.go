@@ -281,7 +281,7 @@ func wants(f Filter, e Event) bool {
 	return bytes.Compare(e.Key, f.Start) >= 0 && bytes.Compare(e.Key, f.End) < 0
 }
 
-// TestManyAtOnce is for the race detector: readers come and go while events flow.
+// TestConcurrentSubscribeAndPublish is for the race detector: readers come and go while events flow.
 func TestConcurrentSubscribeAndPublish(t *testing.T) {
 	h := NewHub(Options{})
 	steady := h.Subscribe(from(""), 1<<20)

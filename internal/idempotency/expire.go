@@ -37,5 +37,5 @@ func (s *Store) expiry(ctx context.Context) (cutoff time.Time, keepBytes uint64,
 
 	_, used := state.IdempotencyUsage(view, [8]byte{})
 	cutoff = now.Add(-MinRetention)
-	return cutoff, softBytes, used > softBytes && oldest.Before(cutoff), nil
+	return cutoff, softLimitBytes, used > softLimitBytes && oldest.Before(cutoff), nil
 }

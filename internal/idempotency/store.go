@@ -1,8 +1,8 @@
-// Package idempotency keeps the first response to each request that has an idempotency key, in the
-// replicated state (see state.Idempotent), so that a retry gets it from any node.
+// Package idempotency stores the first response to each request that has an idempotency key. It uses the
+// replicated state (see state.Idempotent), so that a retry gets the response from any node.
 //
-// Responses may hold secrets and requests passwords. So responses are encrypted, and requests
-// are hashed, with the cluster key.
+// Responses may contain secrets, so they are encrypted with the cluster key. Requests may contain
+// passwords, so only a hash that is keyed with the cluster key is stored.
 package idempotency
 
 import (
@@ -23,15 +23,16 @@ import (
 	"nekoq/services/state"
 )
 
-// Keys are kept for Retention. Above softBytes the oldest are removed earlier, but never before
-// MinRetention: new keys are rejected instead, first those of the user who has the most.
+// Keys are kept for Retention. Above softLimitBytes the oldest are removed earlier, but never before
+// MinRetention. If the store still grows, new keys are rejected: for one user at maxUserBytes, and for
+// all users at maxBytes.
 const (
 	Retention    = 24 * time.Hour
 	MinRetention = 10 * time.Minute
 
-	softBytes    = 128 << 20
-	maxUserBytes = 256 << 20
-	maxBytes     = 512 << 20
+	softLimitBytes = 128 << 20
+	maxUserBytes   = 256 << 20
+	maxBytes       = 512 << 20
 
 	// MaxResponseBytes is the largest response that is stored. It fits into one command.
 	MaxResponseBytes = 14 << 20
@@ -39,11 +40,11 @@ const (
 
 // The first byte of a stored response.
 const (
-	plain byte = iota // of a cluster that has no key
-	encrypted
+	formatPlain byte = iota // used if the cluster has no key
+	formatEncrypted
 )
 
-// Store is safe for concurrent use.
+// Store looks up and stores responses by idempotency key. It is safe for concurrent use.
 type Store struct {
 	Replica interface {
 		replica.Proposer
@@ -53,15 +54,16 @@ type Store struct {
 	Clock clock.Clock
 }
 
-// Attempt is one arrival of a request.
+// Attempt is the first try or a retry of a request.
 type Attempt struct {
 	Key command.IdempotencyKey
 	// Response is the first response, nil if none is stored.
 	Response []byte
 }
 
-// Begin looks up a user's key. request is a hash of all that decides what the request does.
-func (s *Store) Begin(ctx context.Context, user, key string, request []byte) (*Attempt, error) {
+// Begin looks up a user's key. requestHash must cover everything that determines the request's effect.
+// Begin returns state.ErrKeyReused if the key was used for a different request.
+func (s *Store) Begin(ctx context.Context, user, key string, requestHash []byte) (*Attempt, error) {
 	a := &Attempt{}
 	copy(a.Key.User[:], mac(nil, "user", []byte(user)))
 	copy(a.Key.Name[:], mac([]byte(user), "key", []byte(key)))
@@ -77,16 +79,16 @@ func (s *Store) Begin(ctx context.Context, user, key string, request []byte) (*A
 	}
 
 	// The first attempt may have been hashed with an older cluster key, or before there was one.
-	for _, secret := range s.secrets() {
-		copy(a.Key.Request[:], mac(secret, key, request))
+	for _, secret := range s.hmacKeys() {
+		copy(a.Key.Request[:], mac(secret, key, requestHash))
 		if first == nil {
-			return a, admit(view, &a.Key)
+			return a, checkQuota(view, &a.Key)
 		}
 		if !bytes.Equal(first.Request, a.Key.Request[:]) {
 			continue
 		}
 		if first.Answered {
-			a.Response, err = s.open(&a.Key, first.Data)
+			a.Response, err = s.decrypt(&a.Key, first.Data)
 		}
 		return a, err
 	}
@@ -110,27 +112,29 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 	return nil, state.ErrVersionTooOld("the header Idempotency-Key", 2, 1)
 }
 
-func admit(r state.Reader, key *command.IdempotencyKey) error {
-	own, all := state.IdempotencyUsage(r, key.User)
-	whose, used, limit := "this user", own, uint64(maxUserBytes)
-	if own < maxUserBytes {
-		whose, used, limit = "all users", all, maxBytes
+// checkQuota rejects a new key if the stored responses of its user, or of all users, have reached their limit.
+func checkQuota(r state.Reader, key *command.IdempotencyKey) error {
+	userBytes, totalBytes := state.IdempotencyUsage(r, key.User)
+	scope, used, limit := "this user", userBytes, uint64(maxUserBytes)
+	if userBytes < maxUserBytes {
+		scope, used, limit = "all users", totalBytes, maxBytes
 	}
 	if used < limit {
 		return nil
 	}
 	return errs.New(errs.TooManyRequests, "the responses stored for the idempotency keys of %s take %d bytes, and the limit is %d: retry later, when keys older than %s have been removed, or omit the header; nothing was changed",
-		whose, used, limit, MinRetention).With(errs.Detail{Field: "Idempotency-Key", Value: fmt.Sprint(used), Limit: fmt.Sprint(limit)})
+		scope, used, limit, MinRetention).With(errs.Detail{Field: "Idempotency-Key", Value: fmt.Sprint(used), Limit: fmt.Sprint(limit)})
 }
 
 // finishTimeout bounds the time for storing a response. It outlasts an election.
 const finishTimeout = 5 * time.Second
 
-// Finish stores the response of an attempt; failed marks an error response. If a concurrent attempt
-// was faster, it returns that one's response. An error means that the caller's response is wrong.
+// Finish stores the response of an attempt; failed marks an error response. If a concurrent attempt was
+// faster, Finish returns that attempt's response. If it returns a response or an error, the caller must
+// send that instead of its own response.
 //
-// It goes on when the client has left, since that client is the one that will retry. If the response
-// cannot be stored, a retry builds it again from the stored result of the command.
+// Finish continues after the client has disconnected, because that client will retry. A failure to store
+// the response is not an error: a retry rebuilds it from the stored result of the command.
 func (s *Store) Finish(ctx context.Context, key *command.IdempotencyKey, response []byte, failed bool) (first []byte, err error) {
 	if len(response) > MaxResponseBytes {
 		return nil, nil
@@ -139,10 +143,10 @@ func (s *Store) Finish(ctx context.Context, key *command.IdempotencyKey, respons
 	defer cancel()
 
 	for {
-		res, err := s.Replica.Propose(ctx, state.KeepResponse(key, s.seal(key, response), failed))
+		res, err := s.Replica.Propose(ctx, state.KeepResponse(key, s.encrypt(key, response), failed))
 		switch {
 		case err == nil && !res.Changed:
-			return s.stored(ctx, key)
+			return s.earlierResponse(ctx, key)
 		case ctx.Err() != nil, !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.NoLeader):
 			return nil, nil
 		}
@@ -150,8 +154,9 @@ func (s *Store) Finish(ctx context.Context, key *command.IdempotencyKey, respons
 	}
 }
 
-// stored returns what kept a response from being stored.
-func (s *Store) stored(ctx context.Context, key *command.IdempotencyKey) ([]byte, error) {
+// earlierResponse is called when the state declined to store a response. It returns the response that is
+// already stored, or an error that describes the conflict.
+func (s *Store) earlierResponse(ctx context.Context, key *command.IdempotencyKey) ([]byte, error) {
 	view, _, err := s.Replica.View(ctx, replica.Stale) // this node has applied the proposal
 	if err != nil {
 		return nil, err
@@ -164,14 +169,15 @@ func (s *Store) stored(ctx context.Context, key *command.IdempotencyKey) ([]byte
 	case !bytes.Equal(first.Request, key.Request[:]):
 		return nil, state.ErrKeyReused
 	case first.Answered:
-		return s.open(key, first.Data)
+		return s.decrypt(key, first.Data)
 	default:
 		return nil, errs.New(errs.Conflict, "an earlier attempt with this Idempotency-Key took effect at revision %d, but its response was lost and cannot be built again; read the current state", first.Revision)
 	}
 }
 
-// secrets returns the cluster keys, newest first, and then none.
-func (s *Store) secrets() (all [][]byte) {
+// hmacKeys returns a key derived from each cluster key, newest first, followed by nil for requests that
+// were hashed without one.
+func (s *Store) hmacKeys() (all [][]byte) {
 	for _, k := range slices.Backward(s.Keys.Keys()) {
 		all = append(all, mac(k[:], "idempotency", nil))
 	}
@@ -184,18 +190,20 @@ func mac(secret []byte, label string, data []byte) []byte {
 	return h.Sum(nil)
 }
 
-func purpose(key *command.IdempotencyKey) string { return fmt.Sprintf("idempotency/%x", key.Name) }
-
-func (s *Store) seal(key *command.IdempotencyKey, response []byte) []byte {
-	if sealed, err := s.Keys.Seal(purpose(key), response); err == nil {
-		return append([]byte{encrypted}, sealed...)
-	}
-	return append([]byte{plain}, response...)
+func encryptionPurpose(key *command.IdempotencyKey) string {
+	return fmt.Sprintf("idempotency/%x", key.Name)
 }
 
-func (s *Store) open(key *command.IdempotencyKey, stored []byte) ([]byte, error) {
-	if stored[0] == plain {
+func (s *Store) encrypt(key *command.IdempotencyKey, response []byte) []byte {
+	if ciphertext, err := s.Keys.Seal(encryptionPurpose(key), response); err == nil {
+		return append([]byte{formatEncrypted}, ciphertext...)
+	}
+	return append([]byte{formatPlain}, response...)
+}
+
+func (s *Store) decrypt(key *command.IdempotencyKey, stored []byte) ([]byte, error) {
+	if stored[0] == formatPlain {
 		return bytes.Clone(stored[1:]), nil
 	}
-	return s.Keys.Open(purpose(key), stored[1:])
+	return s.Keys.Open(encryptionPurpose(key), stored[1:])
 }

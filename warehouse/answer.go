@@ -9,61 +9,62 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// answer is the memory that the answer to one request takes while it is read.
-type answer struct {
+// responseBudget tracks the memory of one response while it is being built.
+type responseBudget struct {
 	s       *Service
 	ctx     context.Context
 	account *memory.Account // holds the memory until the response is sent
 	used    int64
-	held    int64 // of Service.answers
+	shared  int64 // bytes counted in Service.responseBytes
 }
 
-func (s *Service) newAnswer(ctx context.Context) answer {
-	return answer{s: s, ctx: ctx, account: memory.FromContext(ctx)}
+func (s *Service) newResponseBudget(ctx context.Context) responseBudget {
+	return responseBudget{s: s, ctx: ctx, account: memory.FromContext(ctx)}
 }
 
-// answerStep is in what parts answers take memory from each other. What fits into the
-// first one needs none.
-const answerStep = 1 << 20
+// budgetStep is the unit in which responses draw on the node's shared budget. A response no larger than
+// this does not draw on it.
+const budgetStep = 1 << 20
 
-// take asks for n bytes more, or gives some back. It refuses what is beyond the limit of one
-// answer, and what all together may not have now.
-func (a *answer) take(n int64) error {
-	a.used += n
-	most := a.s.cfg.Load().MaxAnswerBytes
-	if a.used > most {
-		a.used -= n
-		return errs.New(errs.TooLarge, "response exceeds the limit of %d bytes (warehouse.max_answer_bytes); request fewer keys, set a limit, or request keys only", most).
-			With(errs.Detail{Field: "answer", Limit: itoa(most) + " bytes"})
+// reserve accounts for n more bytes, or releases bytes if n is negative. It fails if this response would
+// exceed MaxAnswerBytes, if all responses together would exceed twice that, or if the request's memory
+// account rejects it.
+func (b *responseBudget) reserve(n int64) error {
+	b.used += n
+	limit := b.s.cfg.Load().MaxAnswerBytes
+	if b.used > limit {
+		b.used -= n
+		return errs.New(errs.TooLarge, "response exceeds the limit of %d bytes (warehouse.max_answer_bytes); request fewer keys, set a limit, or request keys only", limit).
+			With(errs.Detail{Field: "answer", Limit: itoa(limit) + " bytes"})
 	}
 
-	if err := a.account.Reserve(a.ctx, n); err != nil {
-		a.used -= n
+	if err := b.account.Reserve(b.ctx, n); err != nil {
+		b.used -= n
 		return err
 	}
 
-	if a.used <= a.held+answerStep {
+	if b.used <= b.shared+budgetStep {
 		return nil
 	}
-	more := (a.used - a.held) / answerStep * answerStep
-	if a.s.answers.Add(more) > 2*most {
-		a.s.answers.Add(-more)
-		a.used -= n
-		return errs.New(errs.TooManyRequests, "other large responses in progress use up the limit of %d bytes (twice warehouse.max_answer_bytes); try again, or request fewer keys", 2*most)
+	more := (b.used - b.shared) / budgetStep * budgetStep
+	if b.s.responseBytes.Add(more) > 2*limit {
+		b.s.responseBytes.Add(-more)
+		b.used -= n
+		return errs.New(errs.TooManyRequests, "other large responses in progress use up the limit of %d bytes (twice warehouse.max_answer_bytes); try again, or request fewer keys", 2*limit)
 	}
-	a.held += more
+	b.shared += more
 	return nil
 }
 
-// release gives everything back.
-func (a *answer) release() { a.s.answers.Add(-a.held) }
+// release returns the response's part of the shared budget.
+func (b *responseBudget) release() { b.s.responseBytes.Add(-b.shared) }
 
-// query makes what the table's reads want of a view. A list shows no more than its caller may see.
+// query returns a table.Query on the view, restricted to the keys that the caller may list.
 func (v *view) query(ctx context.Context) table.Query {
 	q := table.Query{R: v.View, Meta: v.meta, Counts: table.FrozenCounts(v.View)}
-	if sight := auth.SightOf(ctx, "warehouse", "kv"); sight != nil {
-		q.Within = make([]table.Bounds, len(sight.Names))
-		for i, n := range sight.Names {
+	if visible := auth.SightOf(ctx, "warehouse", "kv"); visible != nil {
+		q.Within = make([]table.Bounds, len(visible.Names))
+		for i, n := range visible.Names {
 			q.Within[i].Start = []byte(n.From)
 			if n.To != "" {
 				q.Within[i].End = []byte(n.To)
@@ -73,11 +74,11 @@ func (v *view) query(ctx context.Context) table.Query {
 	return q
 }
 
-// whole is the error of a read, which ended with err, on a view with Until: that of the
-// context if the context has cut the read off.
-func (v *view) whole(err error) error {
-	if cut := v.Cut(); cut != nil {
-		return errs.From(cut)
+// scanErr returns the context's error if the context passed to Until cut a scan short, and err otherwise.
+// An interrupted scan returns no error itself, so its partial result would look complete.
+func (v *view) scanErr(err error) error {
+	if ctxErr := v.Cut(); ctxErr != nil {
+		return errs.From(ctxErr)
 	}
 	if err != nil {
 		return err

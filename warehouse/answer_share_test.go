@@ -12,22 +12,22 @@ import (
 func TestAnswersShareTheirMemory(t *testing.T) {
 	s := &Service{}
 	s.cfg.Store(&Config{MaxAnswerBytes: 8 << 20})
-	var large [3]answer
+	var large [3]responseBudget
 	for i := range large {
 		large[i].s = s
-		require.NoError(t, large[i].take(answerStep))
+		require.NoError(t, large[i].reserve(budgetStep))
 	}
-	require.NoError(t, large[0].take(7<<20))
-	require.NoError(t, large[1].take(7<<20))
-	require.Equal(t, errs.TooLarge, errs.CodeOf(large[0].take(1)))
-	require.Equal(t, errs.TooManyRequests, errs.CodeOf(large[2].take(7<<20)))
-	small := answer{s: s}
-	require.NoError(t, small.take(answerStep))
+	require.NoError(t, large[0].reserve(7<<20))
+	require.NoError(t, large[1].reserve(7<<20))
+	require.Equal(t, errs.TooLarge, errs.CodeOf(large[0].reserve(1)))
+	require.Equal(t, errs.TooManyRequests, errs.CodeOf(large[2].reserve(7<<20)))
+	small := responseBudget{s: s}
+	require.NoError(t, small.reserve(budgetStep))
 
 	large[0].release()
-	require.NoError(t, large[2].take(7<<20))
+	require.NoError(t, large[2].reserve(7<<20))
 	large[1].release()
 	large[2].release()
 	small.release()
-	require.Zero(t, s.answers.Load())
+	require.Zero(t, s.responseBytes.Load())
 }

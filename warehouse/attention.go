@@ -8,66 +8,67 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// quotaMark is the share of a quota from which on it needs attention.
-const quotaMark = 0.8
+// quotaWarnRatio is the fraction of a quota at which the console warns.
+const quotaWarnRatio = 0.8
 
-// Rules say when the store needs attention.
+// Rules returns the console's rules for warning that the store or a quota is nearly full.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "store_nearly_full", Judge: s.judgeSpace}, {Code: "quota_nearly_used", Judge: s.judgeQuotas}}
+	return []console.Rule{{Code: "store_nearly_full", Judge: s.spaceNotices}, {Code: "quota_nearly_used", Judge: s.quotaNotices}}
 }
 
-// judgeSpace tells the highest mark of the store-wide limit that is passed.
-func (s *Service) judgeSpace(ctx context.Context) []console.Notice {
-	marks, err := s.Alarms(ctx)
-	if err != nil || len(marks) == 0 {
+// spaceNotices returns a notice for the most severe space alarm, if any.
+func (s *Service) spaceNotices(ctx context.Context) []console.Notice {
+	active, err := s.Alarms(ctx)
+	if err != nil || len(active) == 0 {
 		return nil
 	}
-	last := marks[len(marks)-1]
+	worst := active[len(active)-1]
 	n := console.Notice{
 		Code: "store_nearly_full", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
-		Text:   fmt.Sprintf("The key-value store is at %d%% of its size limit", 100*last.Used/last.Limit),
+		Text:   fmt.Sprintf("The key-value store is at %d%% of its size limit", 100*worst.Used/worst.Limit),
 		Remedy: "Compact the history (nekoq kv compact), delete keys, or raise the limit (nekoq kv space --set-limit)",
 	}
-	if last.Kind == AlarmNoSpace {
+	if worst.Kind == AlarmNoSpace {
 		n.Code, n.Severity, n.Text = "store_full", console.Bad, "The key-value store is full: it accepts deletes but rejects writes that need more space"
 	}
 	return []console.Notice{n}
 }
 
-func (s *Service) judgeQuotas(ctx context.Context) (all []console.Notice) {
+func (s *Service) quotaNotices(ctx context.Context) (notices []console.Notice) {
 	quotas, err := s.Quotas(ctx, true)
 	if err != nil {
 		return nil
 	}
 
 	for _, q := range quotas {
-		share, what := nearestLimit(q)
-		if share < quotaMark {
+		ratio, usage := nearestLimit(q)
+		if ratio < quotaWarnRatio {
 			continue
 		}
 
 		n := console.Notice{
-			Code: "quota_nearly_used", Severity: console.Warn, Subject: "keys with prefix " + q.Prefix, Text: "The quota is nearly exhausted: " + what,
+			Code: "quota_nearly_used", Severity: console.Warn, Subject: "keys with prefix " + q.Prefix, Text: "The quota is nearly exhausted: " + usage,
 			Remedy: "Delete unused keys, or raise the quota (nekoq kv quota set)", Link: "/portal/keys?show=quotas",
 		}
 		if q.Prefix == "" {
 			n.Subject = "all keys"
 		}
-		if share >= 1 {
-			n.Code, n.Severity, n.Text = "quota_used", console.Bad, "The quota is exhausted and new keys are rejected: "+what
+		if ratio >= 1 {
+			n.Code, n.Severity, n.Text = "quota_used", console.Bad, "The quota is exhausted and new keys are rejected: "+usage
 		}
-		all = append(all, n)
+		notices = append(notices, n)
 	}
-	return all
+	return notices
 }
 
-// nearestLimit gives the limit of which most is used.
-func nearestLimit(q api.QuotaUse) (share float64, what string) {
+// nearestLimit returns the usage of the key or byte limit, whichever is closer to exhaustion, as a
+// fraction and as text.
+func nearestLimit(q api.QuotaUse) (ratio float64, usage string) {
 	if q.MaxKeys > 0 {
-		share, what = float64(q.Keys)/float64(q.MaxKeys), fmt.Sprintf("%d of %d keys", q.Keys, q.MaxKeys)
+		ratio, usage = float64(q.Keys)/float64(q.MaxKeys), fmt.Sprintf("%d of %d keys", q.Keys, q.MaxKeys)
 	}
-	if q.MaxBytes > 0 && float64(q.Bytes)/float64(q.MaxBytes) > share {
-		share, what = float64(q.Bytes)/float64(q.MaxBytes), fmt.Sprintf("%d of %d bytes", q.Bytes, q.MaxBytes)
+	if q.MaxBytes > 0 && float64(q.Bytes)/float64(q.MaxBytes) > ratio {
+		ratio, usage = float64(q.Bytes)/float64(q.MaxBytes), fmt.Sprintf("%d of %d bytes", q.Bytes, q.MaxBytes)
 	}
-	return share, what
+	return ratio, usage
 }

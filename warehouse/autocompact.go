@@ -11,18 +11,18 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// compactLoop runs on the leader and compacts by itself, as configured.
+// compactLoop runs on the leader and compacts automatically according to CompactMode.
 func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 	ctx = replica.AsNode(ctx, "compaction")
-	every := time.Minute
+	interval := time.Minute
 	if s.cfg.Load().CompactMode == CompactPeriodic {
-		every = min(every, max(s.cfg.Load().CompactRetention/10, 100*time.Millisecond))
+		interval = min(interval, max(s.cfg.Load().CompactRetention/10, 100*time.Millisecond))
 	}
 	if s.cfg.Load().CompactMode == CompactRevision {
-		every = autoLook
+		interval = revisionCompactInterval
 	}
 
-	leader.Every(ctx, s.clock, every, func() {
+	leader.Every(ctx, s.clock, interval, func() {
 		rev, err := s.compactTarget(ctx)
 		if err == nil && rev > 0 {
 			_, err = s.Compact(ctx, rev)
@@ -33,10 +33,10 @@ func (s *Service) compactLoop(ctx context.Context, _ uint64) {
 	})
 }
 
-// autoLook is how often compact_mode = revision looks.
-const autoLook = time.Second
+// revisionCompactInterval is the check interval for compact_mode = revision.
+const revisionCompactInterval = time.Second
 
-// compactTarget gives the revision to compact to, 0 for none.
+// compactTarget returns the revision to compact to, or 0 if no compaction is due.
 func (s *Service) compactTarget(ctx context.Context) (uint64, error) {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
@@ -52,25 +52,24 @@ func (s *Service) compactTarget(ctx context.Context) (uint64, error) {
 	low := max(m.Compact, 1)
 	if s.cfg.Load().CompactMode == CompactRevision {
 		keep := uint64(s.cfg.Load().CompactRevisions)
-		// A little more than asked for, so that not every write compacts.
+		// Allow 10% of slack, so that not every write causes a compaction.
 		if m.Revision <= low+keep+keep/10 {
 			return 0, nil
 		}
 		return m.Revision - keep, nil
 	}
-	// Revisions come in the order of time, so the newest one that is old enough is
-	// found by bisection.
-	old := s.clock.Now().Add(-s.cfg.Load().CompactRetention).UnixNano()
-	var bad error
+	// Revisions are ordered by time, so a binary search finds the newest revision that is old enough.
+	cutoff := s.clock.Now().Add(-s.cfg.Load().CompactRetention).UnixNano()
+	var searchErr error
 	n := sort.Search(int(m.Revision-low), func(i int) bool {
 		at, err := table.TimeOf(v, low+uint64(i)+1)
 		if err != nil {
-			bad = err
+			searchErr = err
 		}
-		return err != nil || at > old
+		return err != nil || at > cutoff
 	})
-	if bad != nil {
-		return 0, bad
+	if searchErr != nil {
+		return 0, searchErr
 	}
 	if n == 0 {
 		return 0, nil

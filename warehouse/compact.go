@@ -9,8 +9,8 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Compact gives up the history before revision rev: reads and watches below it are
-// refused from now on. The space is freed in the background, a little at a time.
+// Compact discards the history before revision rev. Reads and watches below it are rejected immediately,
+// and the space is freed gradually in the background.
 func (s *Service) Compact(ctx context.Context, rev uint64) (uint64, error) {
 	res, err := s.propose(ctx, table.KindCompact, table.EncodeNumber(rev))
 	if err != nil {
@@ -23,18 +23,18 @@ func (s *Service) Compact(ctx context.Context, rev uint64) (uint64, error) {
 	return c.Revision, nil
 }
 
-// sweepLoop runs on the leader and removes what compaction gave up.
+// sweepLoop runs on the leader and deletes the rows of compacted history.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) {
 	loop := leader.Loop{Clock: s.clock, Interval: s.cfg.Load().SweepPollInterval}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if s.unswept(ctx) {
+		if s.needsSweep(ctx) {
 			s.sweep(ctx)
 		}
 		return leader.Wait()
 	})
 }
 
-func (s *Service) unswept(ctx context.Context) bool {
+func (s *Service) needsSweep(ctx context.Context) bool {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return false
@@ -44,9 +44,10 @@ func (s *Service) unswept(ctx context.Context) bool {
 	return err == nil && !m.SweepDone()
 }
 
-// sweep proposes until nothing is left or something fails; the poll tries again.
+// sweep proposes sweep commands until no compacted history remains. After an error, sweepLoop retries at
+// its next interval.
 func (s *Service) sweep(ctx context.Context) {
-	began := s.clock.Now()
+	start := s.clock.Now()
 	rows := uint64(0)
 	payload := table.EncodeNumber(uint64(s.cfg.Load().SweepRows))
 
@@ -68,7 +69,7 @@ func (s *Service) sweep(ctx context.Context) {
 		rows += c.Rows
 		s.metrics.swept.Add(float64(c.Rows))
 		if !c.More {
-			s.log.Info("kv: compaction finished", "revision", c.Revision, "rows", rows, "millis", sinceMillis(s.clock, began))
+			s.log.Info("kv: compaction finished", "revision", c.Revision, "rows", rows, "millis", sinceMillis(s.clock, start))
 			return
 		}
 		if !sleep.On(ctx, s.clock, s.cfg.Load().SweepPause) {

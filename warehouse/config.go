@@ -35,7 +35,7 @@ const (
 	CompactRevision = "revision"
 )
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		MaxKeyBytes:       4 << 10,
@@ -58,30 +58,29 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid setting, with the field's path relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Number("max_key_bytes", c.MaxKeyBytes, 1, table.MaxKey, "bytes")
-	bad.Number("max_value_bytes", c.MaxValueBytes, 1, table.MaxValue, "bytes")
-	bad.Number("max_list_limit", int64(c.MaxListLimit), 1, 1_000_000, "keys")
-	bad.Number("default_list_limit", int64(c.DefaultListLimit), 1, int64(max(c.MaxListLimit, 1)), "(max_list_limit) keys")
-	bad.Number("max_page_bytes", c.MaxPageBytes, 1<<10, 64<<20, "bytes")
-	bad.Number("max_answer_bytes", c.MaxAnswerBytes, 1<<20, 64<<30, "bytes")
+	var problems errs.Limits
+	problems.Number("max_key_bytes", c.MaxKeyBytes, 1, table.MaxKey, "bytes")
+	problems.Number("max_value_bytes", c.MaxValueBytes, 1, table.MaxValue, "bytes")
+	problems.Number("max_list_limit", int64(c.MaxListLimit), 1, 1_000_000, "keys")
+	problems.Number("default_list_limit", int64(c.DefaultListLimit), 1, int64(max(c.MaxListLimit, 1)), "(max_list_limit) keys")
+	problems.Number("max_page_bytes", c.MaxPageBytes, 1<<10, 64<<20, "bytes")
+	problems.Number("max_answer_bytes", c.MaxAnswerBytes, 1<<20, 64<<30, "bytes")
 
-	bad.Number("max_watchers", c.MaxWatchers, 1, 10_000_000, "")
-	bad.Number("watch_buffer", int64(c.WatchBuffer), 1, 1<<20, "events")
-	bad.Number("watch_batch_bytes", c.WatchBatchBytes, 1<<10, 64<<20, "bytes")
-	bad.Time("watch_progress", c.WatchProgress, 10*time.Millisecond, time.Hour)
+	problems.Number("max_watchers", c.MaxWatchers, 1, 10_000_000, "")
+	problems.Number("watch_buffer", int64(c.WatchBuffer), 1, 1<<20, "events")
+	problems.Number("watch_batch_bytes", c.WatchBatchBytes, 1<<10, 64<<20, "bytes")
+	problems.Time("watch_progress", c.WatchProgress, 10*time.Millisecond, time.Hour)
 
-	bad.Number("sweep_rows", int64(c.SweepRows), 1, table.MaxSweep, "rows")
-	bad.Time("sweep_pause", c.SweepPause, 0, time.Minute)
-	bad.Time("sweep_poll_interval", c.SweepPollInterval, 10*time.Millisecond, time.Hour)
-	bad.Number("max_txn_ops", int64(c.MaxTxnOps), 1, table.MaxTxnOps, "")
+	problems.Number("sweep_rows", int64(c.SweepRows), 1, table.MaxSweep, "rows")
+	problems.Time("sweep_pause", c.SweepPause, 0, time.Minute)
+	problems.Time("sweep_poll_interval", c.SweepPollInterval, 10*time.Millisecond, time.Hour)
+	problems.Number("max_txn_ops", int64(c.MaxTxnOps), 1, table.MaxTxnOps, "")
 
 	mode := c.CompactMode
-	bad.Want(mode == CompactOff || mode == CompactPeriodic || mode == CompactRevision, "compact_mode", mode, "off, periodic or revision")
-	bad.Time("compact_retention", c.CompactRetention, time.Second, 10*365*24*time.Hour)
-	bad.Number("compact_revisions", c.CompactRevisions, 1, 1<<62, "revisions")
-	return bad
+	problems.Want(mode == CompactOff || mode == CompactPeriodic || mode == CompactRevision, "compact_mode", mode, "off, periodic or revision")
+	problems.Time("compact_retention", c.CompactRetention, time.Second, 10*365*24*time.Hour)
+	problems.Number("compact_revisions", c.CompactRevisions, 1, 1<<62, "revisions")
+	return problems
 }

@@ -13,7 +13,7 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Subjects gives what the stream of changes can follow of keys, locks and elections.
+// Subjects returns the subjects of the console's change stream for keys, locks and elections.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{
 		{
@@ -25,7 +25,7 @@ func (s *Service) Subjects() []console.Subject {
 				if err := s.checkBound("of", []byte(prefix)); err != nil {
 					return console.Events{}, err
 				}
-				return s.changesBelow([]byte(prefix), nameKey), nil
+				return s.prefixEvents([]byte(prefix), userKeyName), nil
 			},
 		},
 		s.claimSubject("locks", api.TokenLock),
@@ -33,11 +33,11 @@ func (s *Service) Subjects() []console.Subject {
 	}
 }
 
-func (s *Service) claimSubject(kind string, of api.TokenKind) console.Subject {
+func (s *Service) claimSubject(kind string, tokenKind api.TokenKind) console.Subject {
 	return console.Subject{
 		Kind: kind,
 		Needs: func(string) []auth.Demand {
-			d := api.OnToken(auth.Watch, of, "")
+			d := api.OnToken(auth.Watch, tokenKind, "")
 			d.Resource.End = "\xff"
 			return []auth.Demand{d}
 		},
@@ -45,41 +45,42 @@ func (s *Service) claimSubject(kind string, of api.TokenKind) console.Subject {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", kind+":"+name, kind+", without a name")
 			}
-			all := table.ClaimsPrefix(of)
-			return s.changesBelow(all, func(key []byte) (string, bool) { return nameClaim(all, key) }), nil
+			prefix := table.ClaimsPrefix(tokenKind)
+			return s.prefixEvents(prefix, func(key []byte) (string, bool) { return claimName(prefix, key) }), nil
 		},
 	}
 }
 
-// nameKey names a key of users.
-func nameKey(key []byte) (string, bool) { return string(key), !bytes.HasPrefix(key, systemPrefix) }
+// userKeyName returns key as a name, and false if it is a system key.
+func userKeyName(key []byte) (string, bool) { return string(key), !bytes.HasPrefix(key, systemPrefix) }
 
-// nameClaim names the lock or election that a key below prefix is a claim of.
-func nameClaim(prefix, key []byte) (string, bool) {
+// claimName extracts the name of the lock or election from the key of a claim below prefix.
+func claimName(prefix, key []byte) (string, bool) {
 	name, _, ok := bytes.Cut(bytes.TrimPrefix(key, prefix), []byte{0})
 	return string(name), ok
 }
 
-// mostPastRows bounds how far back in the log the names are looked for that a reader
-// missed; it then reads anew.
-const mostPastRows = 4096
+// maxReplayRows limits the log rows that are searched for changes that a subscriber missed. Beyond that,
+// the subscriber must reload.
+const maxReplayRows = 4096
 
-// changesBelow follows the keys below a prefix under the names that name gives them.
-func (s *Service) changesBelow(prefix []byte, name func(key []byte) (string, bool)) console.Events {
+// prefixEvents describes the changes of the keys below prefix. nameOf maps a key to the name that is
+// reported, or returns false to omit the key.
+func (s *Service) prefixEvents(prefix []byte, nameOf func(key []byte) (string, bool)) console.Events {
 	filter := watch.Filter{Topic: watch.TopicKV, Start: prefix, End: api.PrefixEnd(prefix)}
 	if filter.End == nil {
 		filter.End = []byte{0}
 	}
 
-	// A lock stays when one who waits for it leaves: only keys are told to be gone.
-	named := func(key []byte, deleted bool) (console.NamedChange, bool) {
-		n, ok := name(key)
+	// Report only plain keys as deleted. A lock still exists after one of its waiters has left.
+	toChange := func(key []byte, deleted bool) (console.NamedChange, bool) {
+		n, ok := nameOf(key)
 		return console.NamedChange{Name: n, Deleted: deleted && len(n) == len(key)}, ok
 	}
 	return console.Events{
 		Filter: filter,
 		Change: func(e *watch.Event) (console.NamedChange, bool) {
-			return named(e.Key, e.Data.(*table.Change).Kind == table.Delete)
+			return toChange(e.Key, e.Data.(*table.Change).Kind == table.Delete)
 		},
 		Since: func(ctx context.Context, revision uint64, limit int) (changes []console.NamedChange, ok bool, err error) {
 			v, _, err := s.replica.View(ctx, replica.Stale)
@@ -87,11 +88,11 @@ func (s *Service) changesBelow(prefix []byte, name func(key []byte) (string, boo
 				return nil, false, err
 			}
 			defer v.Release()
-			ok, err = table.ChangedSince(v, revision, mostPastRows, func(key []byte, deleted bool) {
+			ok, err = table.ChangedSince(v, revision, maxReplayRows, func(key []byte, deleted bool) {
 				if !bytes.HasPrefix(key, prefix) || len(changes) > limit {
 					return
 				}
-				if c, mine := named(key, deleted); mine {
+				if c, include := toChange(key, deleted); include {
 					changes = append(changes, c)
 				}
 			})
@@ -100,11 +101,11 @@ func (s *Service) changesBelow(prefix []byte, name func(key []byte) (string, boo
 	}
 }
 
-// Finders gives what the search finds of keys: by their names, and by their values.
+// Finders returns the console's searches over key names and values.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{
 		{Kind: "keys", Find: func(ctx context.Context, q *console.Query) error {
-			// Keys that begin with what was typed come first: there may be no time for all.
+			// Search for prefix matches first, because the full scan may time out.
 			if err := s.findKeys(ctx, q, api.Prefix([]byte(q.Text)), matchKey); err != nil {
 				return err
 			}
@@ -116,8 +117,8 @@ func (s *Service) Finders() []console.Finder {
 	}
 }
 
-// findKeys gives the keys of a span that match accepts.
-func (s *Service) findKeys(ctx context.Context, q *console.Query, in api.Span, match func(q *console.Query, key []byte, rec *table.Record) (console.Rank, string)) error {
+// findKeys reports to q the keys in span that match accepts.
+func (s *Service) findKeys(ctx context.Context, q *console.Query, span api.Span, match func(q *console.Query, key []byte, rec *table.Record) (console.Rank, string)) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
@@ -125,8 +126,8 @@ func (s *Service) findKeys(ctx context.Context, q *console.Query, in api.Span, m
 	defer v.Release()
 	v.Until(ctx)
 
-	start, end := in.Bounds()
-	return table.VisibleRange(v, start, bound(end), func(key []byte, rec *table.Record) bool {
+	start, end := span.Bounds()
+	return table.VisibleRange(v, start, nilIfEmpty(end), func(key []byte, rec *table.Record) bool {
 		if !q.Go(key) {
 			return false
 		}
@@ -150,12 +151,12 @@ func matchValue(q *console.Query, _ []byte, rec *table.Record) (console.Rank, st
 	return console.None, ""
 }
 
-// reportSize tells who follows the progress how many keys one command goes over.
-func (s *Service) reportSize(ctx context.Context, in api.Span) {
+// reportSize reports the number of keys in span to a caller that follows the operation's progress.
+func (s *Service) reportSize(ctx context.Context, span api.Span) {
 	console.ReportSize(ctx, func() int64 {
-		res, err := s.Range(ctx, &api.RangeRequest{Span: in, CountOnly: true, Stale: true})
+		res, err := s.Range(ctx, &api.RangeRequest{Span: span, CountOnly: true, Stale: true})
 		if err != nil {
-			return 0 // not known
+			return 0 // unknown
 		}
 		return int64(res.Count)
 	})

@@ -8,8 +8,9 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// needsParts reports whether a delete is too large for one revision and may take several. One that
-// returns the deleted values, or is a step of a transaction, may not.
+// needsParts reports whether a delete must be split into several revisions because it is too large for
+// one. A delete that returns the deleted values, or is a step of a cross-service transaction, is never
+// split.
 func (s *Service) needsParts(ctx context.Context, op *api.DeleteOp) (bool, error) {
 	if op.Single() || op.Prev || replica.IsStep(ctx) {
 		return false, nil
@@ -20,30 +21,30 @@ func (s *Service) needsParts(ctx context.Context, op *api.DeleteOp) (bool, error
 		return false, err
 	}
 	defer v.Release()
-	if table.SpanCost(v.View, op.Span) < table.MaxRevisionKeyBytes { // the least cost at which a limit is reached
+	if table.SpanCost(v.View, op.Span) < table.MaxRevisionKeyBytes { // no limit can be reached below this cost
 		return false, nil
 	}
 
 	v.Until(ctx)
 	fits, err := table.FitsRevision(v.View, op.Span)
-	return !fits, v.whole(err)
+	return !fits, v.scanErr(err)
 }
 
 // deleteInParts deletes a span in key order, with one revision for each part. A retry deletes what is left.
-func (s *Service) deleteInParts(ctx context.Context, op *api.DeleteOp) (all api.DeleteResult, err error) {
+func (s *Service) deleteInParts(ctx context.Context, op *api.DeleteOp) (total api.DeleteResult, err error) {
 	ctx = replica.Continued(ctx)
 	for rest := op.Span; ; {
 		cut, part, err := s.deletePart(ctx, rest, op.Holding)
-		if err != nil && all.Deleted > 0 {
-			err = replica.Partial(err, "the first %d keys were deleted", all.Deleted)
+		if err != nil && total.Deleted > 0 {
+			err = replica.Partial(err, "the first %d keys were deleted", total.Deleted)
 		}
 		if err != nil {
 			return api.DeleteResult{}, err
 		}
 
-		all.Header, all.Deleted = part.Header, all.Deleted+part.Deleted
+		total.Header, total.Deleted = part.Header, total.Deleted+part.Deleted
 		if cut == nil {
-			return all, nil
+			return total, nil
 		}
 		rest.Key = cut
 	}

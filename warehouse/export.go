@@ -10,25 +10,25 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Export is everything that the key space and its leases hold at one revision, the
-// history since the last compaction included. Release must be called.
+// Export is a consistent snapshot of the keys and leases, including the history since the last
+// compaction. The caller must call Release.
 type Export struct{ v view }
 
-// Exported is one version of a key. Its slices are valid during the call only.
+// Exported is one version of a key. Its slices are valid only during the callback of Export.Changes.
 type Exported struct {
 	Revision uint64
-	Sub      uint32 // place within the revision
-	KV       api.KV // Deleted in that of a deletion
+	Sub      uint32 // position within the revision
+	KV       api.KV // has Deleted set for a deletion
 }
 
-// exportPatience bounds how long Export waits for the leader.
-const exportPatience = 2 * time.Second
+// exportLeaderTimeout limits how long Export waits for the leader.
+const exportLeaderTimeout = 2 * time.Second
 
-// Export gives the newest state, or, without a leader, this node's own.
+// Export returns a snapshot of the latest state. Without a leader, it falls back to this node's local state.
 func (s *Service) Export(ctx context.Context) (*Export, error) {
-	soon, cancel := context.WithTimeout(ctx, exportPatience)
+	leaderCtx, cancel := context.WithTimeout(ctx, exportLeaderTimeout)
 	defer cancel()
-	v, err := s.view(soon, false)
+	v, err := s.view(leaderCtx, false)
 	if err != nil && ctx.Err() == nil {
 		v, err = s.view(ctx, true)
 	}
@@ -38,16 +38,16 @@ func (s *Service) Export(ctx context.Context) (*Export, error) {
 	return &Export{v}, nil
 }
 
-// Release ends it.
+// Release releases the snapshot.
 func (x *Export) Release() { x.v.Release() }
 
-// Reader reads other tables as of the same moment.
+// Reader gives access to the other tables of the same snapshot.
 func (x *Export) Reader() state.Reader { return x.v.View }
 
-// Revision is the newest key revision.
+// Revision returns the snapshot's key revision.
 func (x *Export) Revision() uint64 { return x.v.meta.Revision }
 
-// Compacted is the compact revision, 0 for none.
+// Compacted returns the compact revision, or 0 if the store was never compacted.
 func (x *Export) Compacted() uint64 { return x.v.meta.Compact }
 
 // Changes calls fn with the versions in the order in which they were written.
@@ -60,5 +60,5 @@ func (x *Export) Changes(fn func(c *Exported) error) error {
 	})
 }
 
-// Leases calls fn with the leases, those of single keys too, until it returns false.
+// Leases calls fn with each lease, including the automatic leases of keys with a TTL, until fn returns false.
 func (x *Export) Leases(fn func(l LeaseInfo) bool) { lease.Each(x.v.View, fn) }

@@ -9,8 +9,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Folder watches the keys below a path that ends with a slash: first those that
-// exist, then every change, none lost. It is read by one goroutine.
+// Folder is a list-then-watch on a key prefix that ends with a slash. It delivers the existing keys and
+// then every later change. It must be read by a single goroutine.
 type Folder struct {
 	s    *Service
 	w    *Watcher
@@ -18,23 +18,22 @@ type Folder struct {
 	path string
 }
 
-// maxFolder bounds the keys of a folder that can be watched, since its first step
-// lists them all.
-const maxFolder = 100_000
+// maxFolderKeys limits the size of a watched folder, because the first step lists all its keys.
+const maxFolderKeys = 100_000
 
-// WatchFolder begins to watch a folder.
-func (s *Service) WatchFolder(ctx context.Context, r *api.WatchFolderRequest) (*Folder, error) {
-	if !strings.HasSuffix(r.Path, "/") {
-		return nil, errs.Invalid("path", r.Path, "a path that ends with /")
+// WatchFolder starts watching a folder. If req.Revision is set, it skips the listing and resumes after that revision.
+func (s *Service) WatchFolder(ctx context.Context, req *api.WatchFolderRequest) (*Folder, error) {
+	if !strings.HasSuffix(req.Path, "/") {
+		return nil, errs.Invalid("path", req.Path, "a path that ends with /")
 	}
-	f := &Folder{s: s, span: api.Prefix([]byte(r.Path)), path: r.Path}
+	f := &Folder{s: s, span: api.Prefix([]byte(req.Path)), path: req.Path}
 	if err := s.checkSpan(&f.span); err != nil {
 		return nil, err
 	}
-	if r.Revision == 0 {
+	if req.Revision == 0 {
 		return f, nil
 	}
-	return f, f.watch(ctx, r.Revision)
+	return f, f.watch(ctx, req.Revision)
 }
 
 func (f *Folder) watch(ctx context.Context, after uint64) (err error) {
@@ -43,17 +42,17 @@ func (f *Folder) watch(ctx context.Context, after uint64) (err error) {
 	return err
 }
 
-// Next gives the existing keys, then blocks for changes. An empty step tells only how
-// far the watch has come.
+// Next first returns the existing keys, and then blocks for changes. After the listing, a step without
+// events only reports progress.
 func (f *Folder) Next(ctx context.Context) (*api.FolderStep, error) {
 	if f.w == nil {
-		return f.list(ctx)
+		return f.listAndWatch(ctx)
 	}
 	return folderStep(f.w.Next(ctx))
 }
 
-// Past gives the changes that there are, without waiting for any. It is for a folder
-// that is watched from a revision on.
+// Past returns a batch of historical changes without waiting for new ones. The watch must have been
+// started with a revision.
 func (f *Folder) Past(ctx context.Context) (*api.FolderStep, error) { return folderStep(f.w.Past(ctx)) }
 
 func folderStep(b api.WatchBatch, err error) (*api.FolderStep, error) {
@@ -76,15 +75,15 @@ func folderStep(b api.WatchBatch, err error) (*api.FolderStep, error) {
 	return out, nil
 }
 
-// list reads the folder and begins the watch where the reading stood.
-func (f *Folder) list(ctx context.Context) (*api.FolderStep, error) {
-	res, err := f.s.Range(ctx, &api.RangeRequest{Span: f.span, Limit: maxFolder})
+// listAndWatch reads the folder and starts the watch after the revision of that read.
+func (f *Folder) listAndWatch(ctx context.Context) (*api.FolderStep, error) {
+	res, err := f.s.Range(ctx, &api.RangeRequest{Span: f.span, Limit: maxFolderKeys})
 	if err != nil {
 		return nil, err
 	}
 	if res.More {
-		return nil, errs.New(errs.TooLarge, "path: folder %q has %d keys; the maximum for a watched folder is %d", f.path, res.Count, maxFolder).
-			With(errs.Detail{Field: "path", Value: strconv.FormatUint(res.Count, 10) + " keys", Limit: strconv.Itoa(maxFolder) + " keys"})
+		return nil, errs.New(errs.TooLarge, "path: folder %q has %d keys; the maximum for a watched folder is %d", f.path, res.Count, maxFolderKeys).
+			With(errs.Detail{Field: "path", Value: strconv.FormatUint(res.Count, 10) + " keys", Limit: strconv.Itoa(maxFolderKeys) + " keys"})
 	}
 	if err := f.watch(ctx, res.Revision); err != nil {
 		return nil, err
@@ -97,7 +96,7 @@ func (f *Folder) list(ctx context.Context) (*api.FolderStep, error) {
 	return out, nil
 }
 
-// Revision is where another watch can go on.
+// Revision returns the revision after which a new watch can resume.
 func (f *Folder) Revision() uint64 {
 	if f.w == nil {
 		return 0

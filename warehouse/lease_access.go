@@ -20,9 +20,9 @@ func (s *Service) grantor(ctx context.Context) []byte {
 	return []byte(name)
 }
 
-// mayRevoke requires permission to delete the keys of a lease, and to end its locks, elections and worker.
-func (s *Service) mayRevoke(ctx context.Context, id uint64) error {
-	if s.allowsAll() || s.hasLeases() != nil {
+// authorizeRevoke requires permission to delete the keys of a lease, and to end its locks, elections and job worker.
+func (s *Service) authorizeRevoke(ctx context.Context, id uint64) error {
+	if s.allowsAll() || s.requireLeases() != nil {
 		return nil
 	}
 	v, err := s.view(ctx, false)
@@ -31,19 +31,19 @@ func (s *Service) mayRevoke(ctx context.Context, id uint64) error {
 	}
 	defer v.Release()
 
-	var demands []auth.Demand
-	eachAttached(v.View, id, auth.Delete, func(d auth.Demand) bool {
-		demands = append(demands, d)
+	var required []auth.Demand
+	forEachAttached(v.View, id, auth.Delete, func(d auth.Demand) bool {
+		required = append(required, d)
 		return true
 	})
-	return auth.Ask(ctx, s.auth, demands)
+	return auth.Ask(ctx, s.auth, required)
 }
 
-// mayKeepAlive requires write permission on everything that is attached to a lease. The user who granted
-// the lease needs it on one thing only: otherwise a key that somebody else attaches, or a copy of one of
-// its keys, would make the lease expire. It reads the node's own state, as etcd does.
-func (s *Service) mayKeepAlive(ctx context.Context, id uint64) error {
-	if s.allowsAll() || s.hasLeases() != nil {
+// authorizeKeepAlive requires write permission on everything attached to a lease. The user who granted
+// the lease needs it on only one attachment. Otherwise another user could make the lease expire by
+// attaching a key or by copying one of its keys. Like etcd, it reads the node's local state.
+func (s *Service) authorizeKeepAlive(ctx context.Context, id uint64) error {
+	if s.allowsAll() || s.requireLeases() != nil {
 		return nil
 	}
 	v, err := s.view(ctx, true)
@@ -51,7 +51,7 @@ func (s *Service) mayKeepAlive(ctx context.Context, id uint64) error {
 		return err
 	}
 	l, known := leasetable.Present(v.View, id)
-	if !known { // it may have been granted through another node just now
+	if !known { // the lease may just have been granted through another node
 		v.Release()
 		if v, err = s.view(ctx, false); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (s *Service) mayKeepAlive(ctx context.Context, id uint64) error {
 	isGrantor := len(l.Meta) > 0 && string(l.Meta) == auth.FromContext(ctx).Name
 	local := auth.Unconfirmed(ctx)
 	var denied []auth.Demand
-	eachAttached(v.View, id, auth.Write, func(d auth.Demand) bool {
+	forEachAttached(v.View, id, auth.Write, func(d auth.Demand) bool {
 		switch allowed := auth.May(local, s.auth, []auth.Demand{d}); {
 		case allowed && isGrantor:
 			denied = nil
@@ -76,22 +76,22 @@ func (s *Service) mayKeepAlive(ctx context.Context, id uint64) error {
 	return auth.Ask(ctx, s.auth, denied)
 }
 
-// eachAttached calls fn with the demand for each thing that is attached to a lease, until it returns
-// false. onKeys is the action for keys; all else needs write.
-func eachAttached(r state.Reader, id uint64, onKeys auth.Action, fn func(auth.Demand) bool) {
+// forEachAttached calls fn with the permission required for each attachment of a lease, until fn returns
+// false. Keys require keyAction, and everything else requires write permission.
+func forEachAttached(r state.Reader, id uint64, keyAction auth.Action, fn func(auth.Demand) bool) {
 	leasetable.Keys(r, id, func(owner leasetable.Owner, key []byte) bool {
 		switch {
-		case owner == leasetable.OwnerScheduling: // a worker of jobs, whose area is not known here
+		case owner == leasetable.OwnerScheduling: // a job worker, whose area is not known here
 			return fn(auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "scheduling", Kind: "worker"}})
 		case owner != leasetable.OwnerWarehouse:
 			return true
 		case !bytes.HasPrefix(key, systemPrefix):
-			return fn(api.OnKey(onKeys, key))
+			return fn(api.OnKey(keyAction, key))
 		}
 
 		for _, kind := range []api.TokenKind{api.TokenLock, api.TokenElection} {
 			if prefix := table.ClaimsPrefix(kind); bytes.HasPrefix(key, prefix) {
-				name, _ := nameClaim(prefix, key)
+				name, _ := claimName(prefix, key)
 				return fn(api.OnToken(auth.Write, kind, name))
 			}
 		}

@@ -37,7 +37,7 @@ type line struct {
 }
 
 func (s *Service) line(kind api.TokenKind, name string) (line, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return line{}, err
 	}
 	if kind != api.TokenLock && kind != api.TokenElection {
@@ -276,7 +276,7 @@ func (l *line) awaitBefore(ctx context.Context, claims []api.KV, rev, lease uint
 
 // watchSystem is Watch for the service's own keys.
 func (s *Service) watchSystem(ctx context.Context, req *api.WatchRequest) (*Watcher, error) {
-	w := &Watcher{s: s, req: *req, end: bound(req.End), system: true}
+	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), system: true}
 	if req.Exact {
 		w.end = append(bytes.Clone(req.Start), 0)
 	}

@@ -13,20 +13,20 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Storage is the state file as the service needs it; *state.Machine is it.
+// Storage provides maintenance of the state file. *state.Machine implements it.
 type Storage interface {
 	Sizes() (file, inUse int64)
 	Defragment(ctx context.Context) error
 }
 
-func (s *Service) storageOn() error {
+func (s *Service) requireStorage() error {
 	if s.storage == nil {
 		return errs.New(errs.ServiceOff, "state file maintenance is not available on this node")
 	}
 	return nil
 }
 
-// Sizes tells how large the state file of this node is.
+// Sizes returns the size of this node's state file, and the store's usage and limit.
 func (s *Service) Sizes() (out api.Space) {
 	if s.storage != nil {
 		out.File, out.InUse = s.storage.Sizes()
@@ -38,52 +38,49 @@ func (s *Service) Sizes() (out api.Space) {
 	return out
 }
 
-// Defragment gives the unused space of this node's state file back to the disk. The
-// node serves meanwhile.
+// Defragment returns the unused space in this node's state file to the file system. The node keeps serving requests.
 func (s *Service) Defragment(ctx context.Context) error {
-	if err := s.storageOn(); err != nil {
+	if err := s.requireStorage(); err != nil {
 		return err
 	}
 	return s.storage.Defragment(ctx)
 }
 
-// Alarms tells which marks of the store-wide limit are passed. They go by
-// themselves when space returns.
+// Alarms returns the active space alarms, least severe first. They clear automatically when space is freed.
 func (s *Service) Alarms(ctx context.Context) ([]Alarm, error) {
 	v, err := s.view(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	return alarms(v.meta), nil
+	return activeAlarms(v.meta), nil
 }
 
-// fullMargin is how much may be left, in bytes, when the store is called full: a put
-// is refused before it passes the limit, so the limit itself is hardly ever reached.
-// It is the default of the largest value; of a small store it is a fiftieth.
+// fullMargin is the free space in bytes at which the store counts as full. A margin is needed because
+// puts are rejected before the limit is reached. It equals the default maximum value size; a small store
+// uses 2% of its limit instead.
 const fullMargin = 3 << 19
 
-func alarms(m table.Meta) []Alarm {
+func activeAlarms(m table.Meta) []Alarm {
 	var out []Alarm
 	used, limit := m.Used(), m.StoreLimit()
 	for _, a := range []struct {
-		kind AlarmKind
-		mark uint64
+		kind      AlarmKind
+		threshold uint64
 	}{
 		{AlarmEarly, limit/100*80 + limit%100*80/100},
 		{AlarmLate, limit/100*95 + limit%100*95/100},
 		{AlarmNoSpace, limit - min(limit/50, fullMargin)},
 	} {
-		if used >= a.mark {
+		if used >= a.threshold {
 			out = append(out, Alarm{Kind: a.kind, Used: int64(used), Limit: int64(limit)})
 		}
 	}
 	return out
 }
 
-// HashKV hashes the versions of all keys that a reader at revision rev (0: the
-// newest) and later can see of the time up to rev: keys, values, revisions, versions
-// and leases. It is equal on all nodes.
+// HashKV hashes all keys as of revision rev, with their values, revisions, versions and leases. If rev is
+// 0, it uses this node's latest revision. The hash of a revision is the same on all nodes.
 func (s *Service) HashKV(ctx context.Context, rev uint64) (Hash, error) {
 	v, err := s.view(ctx, rev == 0)
 	if err != nil {
@@ -110,13 +107,13 @@ func (s *Service) HashKV(ctx context.Context, rev uint64) (Hash, error) {
 		return true
 	})
 
-	if err := v.whole(err); err != nil {
+	if err := v.scanErr(err); err != nil {
 		return Hash{}, err
 	}
 	return Hash{Revision: v.meta.Revision, HashRevision: rev, CompactRevision: v.meta.Compact, Hash: h.Sum32()}, nil
 }
 
-// SetQuota sets the quota of a prefix. All limits zero remove it.
+// SetQuota sets the quota of a prefix, or removes it if all limits are zero.
 func (s *Service) SetQuota(ctx context.Context, q api.Quota) error {
 	prefix := []byte(q.Prefix)
 	if len(prefix) > 0 {
@@ -140,7 +137,7 @@ func (s *Service) Quotas(ctx context.Context, stale bool) ([]api.QuotaUse, error
 	err = table.Quotas(v.View, func(q table.Quota) bool {
 		out = append(out, api.QuotaUse{
 			Quota: api.Quota{Prefix: string(q.Prefix), MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate},
-			Bytes: q.Bytes, Keys: q.Keys, Watches: uint64(s.perPrefix.count(q.Prefix)),
+			Bytes: q.Bytes, Keys: q.Keys, Watches: uint64(s.prefixWatches.count(q.Prefix)),
 		})
 		return true
 	})
@@ -150,7 +147,7 @@ func (s *Service) Quotas(ctx context.Context, stale bool) ([]api.QuotaUse, error
 	return out, nil
 }
 
-// MinStoreLimit is the least store-wide limit in bytes.
+// MinStoreLimit is the smallest allowed size limit of the store, in bytes.
 const MinStoreLimit = 64 << 10
 
 // SetStoreLimit sets the limit of the whole store in bytes: keys, values and
@@ -163,38 +160,38 @@ func (s *Service) SetStoreLimit(ctx context.Context, limit uint64) error {
 	return err
 }
 
-// RollBack makes the keys of a span what they were at a revision, as one new revision.
-// Keys that did not exist then are deleted.
-func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (api.Rollback, error) {
-	if err := s.checkSpan(&r.Span); err != nil {
+// RollBack restores the keys of a span to their values at an earlier revision, by writing one new
+// revision. Keys that did not exist then are deleted.
+func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.Rollback, error) {
+	if err := s.checkSpan(&req.Span); err != nil {
 		return api.Rollback{}, err
 	}
-	if r.Revision == 0 {
+	if req.Revision == 0 {
 		return api.Rollback{}, errs.Invalid("revision", 0, "a revision of 1 or greater")
 	}
-	if r.DryRun {
-		return s.planRollBack(ctx, r)
+	if req.DryRun {
+		return s.planRollBack(ctx, req)
 	}
 
-	s.reportSize(ctx, r.Span)
-	c := table.RevertCommand{Span: r.Span, Revision: r.Revision}
+	s.reportSize(ctx, req.Span)
+	c := table.RevertCommand{Span: req.Span, Revision: req.Revision}
 	res, err := s.propose(ctx, table.KindRevert, c.Encode())
 	if err != nil {
 		return api.Rollback{}, err
 	}
-	done, err := table.DecodeReverted(res.Data)
+	result, err := table.DecodeReverted(res.Data)
 	if err != nil {
 		return api.Rollback{}, err
 	}
-	return api.Rollback{Header: api.Header{Revision: done.Revision, StoreRevision: res.Revision}, Put: done.Put, Deleted: done.Deleted}, nil
+	return api.Rollback{Header: api.Header{Revision: result.Revision, StoreRevision: res.Revision}, Put: result.Put, Deleted: result.Deleted}, nil
 }
 
-// Diff gives the keys of a span that differ between two revisions.
-func (s *Service) Diff(ctx context.Context, r *api.DiffRequest) (out api.Differences, err error) {
-	if err := s.checkSpan(&r.Span); err != nil {
+// Diff returns the keys of a span that differ between two revisions.
+func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Differences, err error) {
+	if err := s.checkSpan(&req.Span); err != nil {
 		return out, err
 	}
-	limit, err := s.limit(r.Limit)
+	limit, err := s.pageLimit(req.Limit)
 	if err != nil {
 		return out, err
 	}
@@ -205,59 +202,61 @@ func (s *Service) Diff(ctx context.Context, r *api.DiffRequest) (out api.Differe
 	defer v.Release()
 	v.Until(ctx)
 
-	to := r.To
+	to := req.To
 	if to == 0 {
 		to = v.meta.Revision
 	}
-	for _, rev := range [...]uint64{r.From, to} {
+	for _, rev := range [...]uint64{req.From, to} {
 		if err := v.meta.CheckRevision(rev); err != nil {
 			return out, err
 		}
 	}
 
-	left := s.cfg.Load().MaxPageBytes
-	start, end := r.Bounds()
-	err = table.Diff(v.View, start, end, r.From, to, func(d table.Difference) bool {
-		if len(out.Differences) == limit || left <= 0 {
+	bytesLeft := s.cfg.Load().MaxPageBytes
+	start, end := req.Bounds()
+	err = table.Diff(v.View, start, end, req.From, to, func(d table.Difference) bool {
+		if len(out.Differences) == limit || bytesLeft <= 0 {
 			out.More = true
 			return false
 		}
-		out.Differences = append(out.Differences, api.Difference{Key: d.Key, From: owned(d.Key, d.Then, &left), To: owned(d.Key, d.Now, &left)})
+		out.Differences = append(out.Differences, api.Difference{Key: d.Key, From: cloneKV(d.Key, d.Then, &bytesLeft), To: cloneKV(d.Key, d.Now, &bytesLeft)})
 		return true
 	})
-	if err := v.whole(err); err != nil {
+	if err := v.scanErr(err); err != nil {
 		return api.Differences{}, err
 	}
 	out.Header = v.header(v.meta.Revision)
 	return out, nil
 }
 
-func owned(key []byte, r *table.Record, left *int64) *api.KV {
+// cloneKV converts r to a KV with a copy of its value, and subtracts the size from bytesLeft. It returns
+// nil if r is nil.
+func cloneKV(key []byte, r *table.Record, bytesLeft *int64) *api.KV {
 	if r == nil {
 		return nil
 	}
 	kv := table.NewKV(key, r)
 	kv.Value = append([]byte{}, kv.Value...)
-	*left -= int64(len(kv.Value) + len(key))
+	*bytesLeft -= int64(len(kv.Value) + len(key))
 	return &kv
 }
 
-// alarmLoop tells the log when a mark of the store-wide limit is passed.
+// alarmLoop runs on the leader and logs when a space alarm is raised or cleared.
 func (s *Service) alarmLoop(ctx context.Context, _ uint64) {
-	had := 0
-	loop := leader.Loop{Clock: s.clock, Interval: alarmLook}
+	prevCount := 0
+	loop := leader.Loop{Clock: s.clock, Interval: alarmInterval}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if now, err := s.Alarms(ctx); err == nil && len(now) != had {
-			if len(now) > had {
-				a := now[len(now)-1]
+		if active, err := s.Alarms(ctx); err == nil && len(active) != prevCount {
+			if len(active) > prevCount {
+				a := active[len(active)-1]
 				s.log.Warn("kv: the store is running out of space", "alarm", string(a.Kind), "used_bytes", a.Used, "limit_bytes", a.Limit)
 			} else {
-				s.log.Info("kv: store usage dropped below an alert threshold", "alarms", len(now))
+				s.log.Info("kv: store usage dropped below an alert threshold", "alarms", len(active))
 			}
-			had = len(now)
+			prevCount = len(active)
 		}
 		return leader.Wait()
 	})
 }
 
-const alarmLook = time.Second
+const alarmInterval = time.Second

@@ -11,11 +11,11 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// reserveResponse measures the response of a transaction on this node's state before the transaction
-// is proposed, and reserves its memory. Afterwards it could not be rejected any more, and every node
-// would build the result. The applier has limits of its own for what changes in between.
+// reserveResponse measures a transaction's response on this node's state and reserves its memory. This
+// must happen before the transaction is proposed: afterwards this node can no longer reject it, and every
+// node builds the result. The applier has its own limits, in case the state changes in between.
 func (s *Service) reserveResponse(ctx context.Context, t *api.Txn) error {
-	if !replica.IsStep(ctx) && keysReturned(t) <= fewKeys {
+	if !replica.IsStep(ctx) && keysReturned(t) <= maxUnmeasuredKeys {
 		return nil
 	}
 
@@ -26,45 +26,46 @@ func (s *Service) reserveResponse(ctx context.Context, t *api.Txn) error {
 	defer v.Release()
 	v.Until(ctx)
 
-	a := s.newAnswer(ctx)
-	defer a.release()
+	budget := s.newResponseBudget(ctx)
+	defer budget.release()
 	m := measurement{ctx: ctx, q: v.query(ctx)}
 	m.q.Take = func(n int64) error {
-		m.rejected = a.take(n)
+		m.rejected = budget.reserve(n)
 		return m.rejected
 	}
 
-	// As a step its conditions hold or all is rejected, and earlier steps may make them hold.
+	// A step of a cross-service transaction either runs Then or is rejected. Its conditions cannot be
+	// evaluated here, because they may depend on earlier steps.
 	if replica.IsStep(ctx) {
-		return v.whole(m.measure(t.Then))
+		return v.scanErr(m.measure(t.Then))
 	}
-	return v.whole(m.measureChosen(t))
+	return v.scanErr(m.measureChosen(t))
 }
 
-// fewKeys is how many keys a response may have without being measured, which would slow the usual
-// compare-and-swap down.
-const fewKeys = 2
+// maxUnmeasuredKeys is the number of keys that a response may have without being measured. Measuring
+// would slow down the usual compare-and-swap.
+const maxUnmeasuredKeys = 2
 
-// keysReturned counts the keys that a transaction may return. Any range counts as more than fewKeys.
+// keysReturned counts the keys that a transaction may return. Any range counts as more than maxUnmeasuredKeys.
 func keysReturned(t *api.Txn) (n int) {
 	for _, ops := range [...][]api.Op{t.Then, t.Else} {
 		for i := range ops {
-			switch r := readOf(&ops[i]); {
+			switch r := returnedRange(&ops[i]); {
 			case ops[i].Txn != nil:
 				n += keysReturned(ops[i].Txn)
 			case r == nil:
 			case r.Single():
 				n++
 			default:
-				n += fewKeys + 1
+				n += maxUnmeasuredKeys + 1
 			}
 		}
 	}
 	return n
 }
 
-// readOf returns the range that an operation returns, nil for none.
-func readOf(o *api.Op) *api.RangeRequest {
+// returnedRange returns the range of keys in an operation's result, or nil if the result has no keys.
+func returnedRange(o *api.Op) *api.RangeRequest {
 	switch {
 	case o.Range != nil && !o.Range.CountOnly:
 		return o.Range
@@ -76,14 +77,14 @@ func readOf(o *api.Op) *api.RangeRequest {
 	return nil
 }
 
-// What the result of an operation, and a key beside its name and value, take in JSON.
+// The JSON overhead of an operation's result, and of a key beyond its name and value.
 const (
 	resultJSONBytes = 64
 	keyJSONBytes    = 200
 )
 
-// measurement goes through a transaction without copying values. It leaves errors other than those
-// of size to the applier, which sees the newest state.
+// measurement sizes a transaction's response without copying values. It reports only size errors, and
+// leaves all others to the applier, which sees the latest state.
 type measurement struct {
 	ctx      context.Context
 	q        table.Query
@@ -110,7 +111,7 @@ func (m *measurement) measure(ops []api.Op) error {
 		}
 
 		size := resultJSONBytes
-		if r := readOf(&ops[i]); r != nil && m.q.Meta.CheckQuery(r) == nil {
+		if r := returnedRange(&ops[i]); r != nil && m.q.Meta.CheckQuery(r) == nil {
 			res, _ := m.q.Range(r, func(b []byte) []byte { return b })
 			if m.rejected != nil {
 				return m.rejected
@@ -120,7 +121,7 @@ func (m *measurement) measure(ops []api.Op) error {
 			}
 		}
 
-		// The applier bounds the native form, which is the stored one.
+		// Pass no size for the binary encoding, which the applier limits when it stores the result.
 		if err := operation.ExpectResponse(m.ctx, size, 0); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 
 type metrics struct {
 	puts, deletes, gets, lists, txns     prometheus.Counter
-	refused                              prometheus.Counter
+	rejected                             prometheus.Counter
 	watches, events, caughtUp, compacted prometheus.Counter
 	swept                                prometheus.Counter
 }
@@ -28,7 +28,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 		puts: ops.WithLabelValues("put"), deletes: ops.WithLabelValues("delete"),
 		txns: ops.WithLabelValues("txn"),
 		gets: ops.WithLabelValues("get"), lists: ops.WithLabelValues("list"), watches: ops.WithLabelValues("watch"),
-		refused:   counter("writes_refused_total", "Writes that failed or were rejected after being proposed."),
+		rejected:  counter("writes_refused_total", "Writes that failed or were rejected after being proposed."),
 		events:    counter("watch_events_total", "Events delivered to watchers."),
 		caughtUp:  counter("watch_catchups_total", "Times that a watcher caught up from the history."),
 		compacted: counter("watch_compacted_total", "Watches cancelled because their revision was compacted."),
@@ -38,13 +38,13 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	if reg == nil {
 		return m
 	}
-	reg.MustRegister(ops, m.refused, m.events, m.caughtUp, m.compacted, m.swept,
+	reg.MustRegister(ops, m.rejected, m.events, m.caughtUp, m.compacted, m.swept,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_warehouse_watchers", Help: "Open key watches on this node."},
 			func() float64 { return float64(s.watchers.Load()) }))
 
 	for _, g := range []struct {
 		name, help string
-		of         func(m table.Meta) uint64
+		value      func(m table.Meta) uint64
 	}{
 		{"revision", "Key-value revision that this node has applied.", func(m table.Meta) uint64 { return m.Revision }},
 		{"compact_revision", "Revision up to which the history is compacted.", func(m table.Meta) uint64 { return m.Compact }},
@@ -55,7 +55,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	} {
 		reg.MustRegister(prometheus.NewGaugeFunc(
 			prometheus.GaugeOpts{Name: "nekoq_warehouse_" + g.name, Help: g.help},
-			func() float64 { return float64(g.of(s.localMeta())) }))
+			func() float64 { return float64(g.value(s.localMeta())) }))
 	}
 	return m
 }

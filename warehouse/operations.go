@@ -9,9 +9,9 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Operations gives what warehouse can do, for the doors.
+// Operations returns the operations that listeners serve.
 func (s *Service) Operations() []*operation.Operation {
-	all := slices.Concat(s.keyOperations(), s.leaseOperations(), s.upkeepOperations())
+	all := slices.Concat(s.keyOperations(), s.leaseOperations(), s.maintenanceOperations())
 	for _, c := range []*api.Claims{&api.Locks, &api.Elections} {
 		all = append(all, s.claimOperations(c)...)
 	}
@@ -19,7 +19,7 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 func (s *Service) keyOperations() []*operation.Operation {
-	put := api.Put.Do(returning(s.Put)).BodyUpTo(s.Limits().MaxValueBytes)
+	put := api.Put.Do(pointerHandler(s.Put)).BodyUpTo(s.Limits().MaxValueBytes)
 	api.Put.AppendTo(put, func(ctx context.Context, op *api.PutOp, dst []byte) ([]byte, error) {
 		res, err := s.Put(ctx, op)
 		if err != nil {
@@ -27,77 +27,77 @@ func (s *Service) keyOperations() []*operation.Operation {
 		}
 		return res.Append(dst), nil
 	})
-	get := api.Get.Do(returning(s.Get))
+	get := api.Get.Do(pointerHandler(s.Get))
 	api.Get.AppendTo(get, s.AppendGet)
 
 	return []*operation.Operation{
-		put, get, api.Delete.Do(returning(s.Delete)), api.DeleteRange.Do(returning(s.Delete)),
-		api.Range.Do(returning(s.Range)), api.Tree.Do(returning(s.Tree)), api.Copy.Do(returning(s.Copy)), api.GetHistory.Do(returning(s.History)), api.Transact.Do(returning(s.Txn)),
-		api.WatchKey.Open(func(ctx context.Context, r *api.WatchKeyRequest) (operation.Source[api.GetResult], error) {
-			return source[api.GetResult](s.WatchKey(ctx, r))
+		put, get, api.Delete.Do(pointerHandler(s.Delete)), api.DeleteRange.Do(pointerHandler(s.Delete)),
+		api.Range.Do(pointerHandler(s.Range)), api.Tree.Do(pointerHandler(s.Tree)), api.Copy.Do(pointerHandler(s.Copy)), api.GetHistory.Do(pointerHandler(s.History)), api.Transact.Do(pointerHandler(s.Txn)),
+		api.WatchKey.Open(func(ctx context.Context, req *api.WatchKeyRequest) (operation.Source[api.GetResult], error) {
+			return asSource[api.GetResult](s.WatchKey(ctx, req))
 		}),
-		api.Watch.Open(func(ctx context.Context, r *api.WatchRequest) (operation.Source[api.WatchBatch], error) {
-			w, err := s.Watch(ctx, r)
-			return source[api.WatchBatch](&WatchSource{Watcher: w}, err)
+		api.Watch.Open(func(ctx context.Context, req *api.WatchRequest) (operation.Source[api.WatchBatch], error) {
+			w, err := s.Watch(ctx, req)
+			return asSource[api.WatchBatch](&WatchSource{Watcher: w}, err)
 		}),
-		api.WatchFolder.Open(func(ctx context.Context, r *api.WatchFolderRequest) (operation.Source[api.FolderStep], error) {
-			return source[api.FolderStep](s.WatchFolder(ctx, r))
+		api.WatchFolder.Open(func(ctx context.Context, req *api.WatchFolderRequest) (operation.Source[api.FolderStep], error) {
+			return asSource[api.FolderStep](s.WatchFolder(ctx, req))
 		}),
 	}
 }
 
-// returning turns a method that gives a value into one that gives a pointer to it.
-func returning[Q, A any](do func(context.Context, *Q) (A, error)) func(context.Context, *Q) (*A, error) {
-	return func(ctx context.Context, q *Q) (*A, error) { return pointer(do(ctx, q)) }
+// pointerHandler adapts a method that returns a value to a handler that returns a pointer.
+func pointerHandler[Q, A any](do func(context.Context, *Q) (A, error)) func(context.Context, *Q) (*A, error) {
+	return func(ctx context.Context, req *Q) (*A, error) { return toPointer(do(ctx, req)) }
 }
 
-// source keeps a nil pointer beside an error from looking like a source.
-func source[M any](src operation.Source[M], err error) (operation.Source[M], error) {
+// asSource returns a nil Source on error, instead of an interface that holds a nil pointer.
+func asSource[M any](src operation.Source[M], err error) (operation.Source[M], error) {
 	if err != nil {
 		return nil, err
 	}
 	return src, nil
 }
 
-// WatchSource is a Watcher as doors stream it.
+// WatchSource adapts a Watcher to operation.Source.
 type WatchSource struct {
 	*Watcher
-	begun bool
+	started bool
 }
 
-// Next first gives an empty batch with the revision from which the watch goes on, so that
-// the caller can resume even when nothing ever happened.
+// Next first returns an empty batch with the watch's starting revision, so that the caller can resume
+// even if no event ever arrives.
 func (w *WatchSource) Next(ctx context.Context) (*api.WatchBatch, error) {
-	if !w.begun {
-		w.begun = true
+	if !w.started {
+		w.started = true
 		return &api.WatchBatch{Revision: w.From()}, nil
 	}
-	return pointer(w.Watcher.Next(ctx))
+	return toPointer(w.Watcher.Next(ctx))
 }
 
 func (s *Service) leaseOperations() []*operation.Operation {
 	return []*operation.Operation{
-		api.GrantLease.Do(func(ctx context.Context, r *api.GrantRequest) (*api.Lease, error) {
-			return shownLease(s.GrantLease(ctx, r.ID, time.Duration(r.TTL)))
+		api.GrantLease.Do(func(ctx context.Context, req *api.GrantRequest) (*api.Lease, error) {
+			return leaseResponse(s.GrantLease(ctx, req.ID, time.Duration(req.TTL)))
 		}),
-		api.KeepLease.Do(func(ctx context.Context, r *api.LeaseRequest) (*api.Lease, error) {
-			if err := s.mayKeepAlive(ctx, r.ID); err != nil {
+		api.KeepLease.Do(func(ctx context.Context, req *api.LeaseRequest) (*api.Lease, error) {
+			if err := s.authorizeKeepAlive(ctx, req.ID); err != nil {
 				return nil, err
 			}
-			return shownLease(s.KeepLease(ctx, r.ID))
+			return leaseResponse(s.KeepLease(ctx, req.ID))
 		}),
-		api.RevokeLease.Do(func(ctx context.Context, r *api.LeaseRequest) (*api.Changed, error) {
-			if err := s.mayRevoke(ctx, r.ID); err != nil {
+		api.RevokeLease.Do(func(ctx context.Context, req *api.LeaseRequest) (*api.Changed, error) {
+			if err := s.authorizeRevoke(ctx, req.ID); err != nil {
 				return nil, err
 			}
-			return changedAt(s.RevokeLease(ctx, r.ID))
+			return changedAt(s.RevokeLease(ctx, req.ID))
 		}),
-		api.GetLease.Do(func(ctx context.Context, r *api.GetLeaseRequest) (*api.Lease, error) {
-			shown, err := shownLease(s.LeaseTTL(ctx, r.ID, r.Keys))
+		api.GetLease.Do(func(ctx context.Context, req *api.GetLeaseRequest) (*api.Lease, error) {
+			resp, err := leaseResponse(s.LeaseTTL(ctx, req.ID, req.Keys))
 			if err == nil {
-				shown.Keys = s.keepReadable(ctx, api.TokenKey, shown.Keys)
+				resp.Keys = s.filterReadable(ctx, api.TokenKey, resp.Keys)
 			}
-			return shown, err
+			return resp, err
 		}),
 		api.ListLeases.Do(s.ListLeases),
 	}
@@ -110,7 +110,7 @@ func changedAt(revision uint64, err error) (*api.Changed, error) {
 	return &api.Changed{Revision: revision}, nil
 }
 
-func shownLease(l Leased, err error) (*api.Lease, error) {
+func leaseResponse(l Leased, err error) (*api.Lease, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -123,31 +123,31 @@ func shownLease(l Leased, err error) (*api.Lease, error) {
 
 func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 	return []*operation.Operation{
-		c.List.Do(func(ctx context.Context, r *api.ListClaimsRequest) (*api.ClaimList, error) {
-			r.Kind = c.Kind
-			return s.ListClaims(ctx, r)
+		c.List.Do(func(ctx context.Context, req *api.ListClaimsRequest) (*api.ClaimList, error) {
+			req.Kind = c.Kind
+			return s.ListClaims(ctx, req)
 		}),
-		c.Acquire.Do(func(ctx context.Context, r *api.ClaimRequest) (*api.Claim, error) {
-			r.Kind = c.Kind
-			return pointer(s.Claim(ctx, r))
+		c.Acquire.Do(func(ctx context.Context, req *api.ClaimRequest) (*api.Claim, error) {
+			req.Kind = c.Kind
+			return toPointer(s.Claim(ctx, req))
 		}),
-		c.Release.Do(func(ctx context.Context, r *api.ReleaseRequest) (*api.Changed, error) {
-			if r.Revoke {
-				if err := s.mayRevoke(ctx, r.Lease); err != nil {
+		c.Release.Do(func(ctx context.Context, req *api.ReleaseRequest) (*api.Changed, error) {
+			if req.Revoke {
+				if err := s.authorizeRevoke(ctx, req.Lease); err != nil {
 					return nil, err
 				}
 			}
-			r.Kind = c.Kind
-			h, err := s.Release(ctx, r)
+			req.Kind = c.Kind
+			h, err := s.Release(ctx, req)
 			return changedAt(h.Revision, err)
 		}),
-		c.Get.Do(func(ctx context.Context, r *api.GetClaimRequest) (*api.Claim, error) {
-			r.Kind = c.Kind
-			return pointer(s.GetClaim(ctx, r))
+		c.Get.Do(func(ctx context.Context, req *api.GetClaimRequest) (*api.Claim, error) {
+			req.Kind = c.Kind
+			return toPointer(s.GetClaim(ctx, req))
 		}),
-		c.Watch.Open(func(ctx context.Context, r *api.WatchClaimRequest) (operation.Source[api.Claim], error) {
-			r.Kind = c.Kind
-			o, err := s.WatchClaim(ctx, r)
+		c.Watch.Open(func(ctx context.Context, req *api.WatchClaimRequest) (operation.Source[api.Claim], error) {
+			req.Kind = c.Kind
+			o, err := s.WatchClaim(ctx, req)
 			if err != nil {
 				return nil, err
 			}
@@ -156,45 +156,45 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 	}
 }
 
-func pointer[A any](a A, err error) (*A, error) {
+func toPointer[A any](v A, err error) (*A, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &a, nil
+	return &v, nil
 }
 
 type claimSource struct{ *Observer }
 
 func (o claimSource) Next(ctx context.Context) (*api.Claim, error) {
-	return pointer(o.Observer.Next(ctx))
+	return toPointer(o.Observer.Next(ctx))
 }
 
-// Present is what a long poll answers when its time is up.
+// Present returns the state with which a long poll responds when it times out.
 func (o claimSource) Present() *api.Claim { return &o.last }
 
-func (s *Service) upkeepOperations() []*operation.Operation {
+func (s *Service) maintenanceOperations() []*operation.Operation {
 	return []*operation.Operation{
-		api.Compact.Do(func(ctx context.Context, r *api.CompactRequest) (*api.Compacted, error) {
-			rev, err := s.Compact(ctx, r.Revision)
-			return pointer(api.Compacted{CompactRevision: rev}, err)
+		api.Compact.Do(func(ctx context.Context, req *api.CompactRequest) (*api.Compacted, error) {
+			rev, err := s.Compact(ctx, req.Revision)
+			return toPointer(api.Compacted{CompactRevision: rev}, err)
 		}),
-		api.GetStatus.Do(func(ctx context.Context, r *api.StatusRequest) (*api.Status, error) {
-			return pointer(s.Status(ctx, r.Stale))
+		api.GetStatus.Do(func(ctx context.Context, req *api.StatusRequest) (*api.Status, error) {
+			return toPointer(s.Status(ctx, req.Stale))
 		}),
-		api.Diff.Do(func(ctx context.Context, r *api.DiffRequest) (*api.Differences, error) {
-			return pointer(s.Diff(ctx, r))
+		api.Diff.Do(func(ctx context.Context, req *api.DiffRequest) (*api.Differences, error) {
+			return toPointer(s.Diff(ctx, req))
 		}),
-		api.RollBack.Do(func(ctx context.Context, r *api.RollbackRequest) (*api.Rollback, error) {
-			return pointer(s.RollBack(ctx, r))
+		api.RollBack.Do(func(ctx context.Context, req *api.RollbackRequest) (*api.Rollback, error) {
+			return toPointer(s.RollBack(ctx, req))
 		}),
 		api.ListQuotas.Do(func(ctx context.Context, _ *operation.Empty) (*api.QuotaList, error) {
 			all, err := s.Quotas(ctx, false)
-			return pointer(api.QuotaList{Quotas: all}, err)
+			return toPointer(api.QuotaList{Quotas: all}, err)
 		}),
 		api.SetQuota.Do(func(ctx context.Context, q *api.Quota) (*api.Quota, error) { return q, s.SetQuota(ctx, *q) }),
 		api.GetSpace.Do(func(ctx context.Context, _ *operation.Empty) (*api.Space, error) { return s.space(ctx) }),
-		api.SetSpaceLimit.Do(func(ctx context.Context, r *api.SpaceLimit) (*api.Space, error) {
-			if err := s.SetStoreLimit(ctx, r.LimitBytes); err != nil {
+		api.SetSpaceLimit.Do(func(ctx context.Context, req *api.SpaceLimit) (*api.Space, error) {
+			if err := s.SetStoreLimit(ctx, req.LimitBytes); err != nil {
 				return nil, err
 			}
 			return s.space(ctx)
@@ -208,7 +208,7 @@ func (s *Service) upkeepOperations() []*operation.Operation {
 	}
 }
 
-// space is Sizes with the alarms.
+// space returns the result of Sizes together with the active alarms.
 func (s *Service) space(ctx context.Context) (*api.Space, error) {
 	alarms, err := s.Alarms(ctx)
 	if err != nil {

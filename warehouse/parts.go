@@ -9,22 +9,22 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// itemBytes is what an item counts for in a part beside its key and its value.
+// itemBytes is the overhead that is counted for an item, in addition to its key and value.
 const itemBytes = 64
 
-// Parts reads a span as Range does and gives it to use in parts, in key order, each
-// with its items alone and the last one with the rest of the answer. A part ends with
-// the item that brings it to size bytes, and is valid until use returns. All show one
-// revision, the newest at the first unless r names one. No view is held while use
-// runs, so a reader may be slow; when a compaction passes the revision meanwhile, the
-// next part fails with compacted. Other orders and bounds on items are refused with
-// unimplemented. An error of use ends it.
-func (s *Service) Parts(ctx context.Context, r *api.RangeRequest, size int64, use func(part *api.RangeResult, last bool) error) error {
-	if r.SortBy != api.SortByKey || r.Order == api.Descending || r.MinMod|r.MaxMod|r.MinCreate|r.MaxCreate != 0 {
+// Parts reads a span like Range, but passes the result to use in parts, in key order. A part ends with
+// the item that brings it to size bytes, and is valid until use returns. Only the last part has the
+// header, Count and More. An error from use stops the read.
+//
+// All parts are read at req.Revision or, by default, at the latest revision when the first part is read.
+// No view is held while use runs, so it may be slow. If that revision is compacted meanwhile, the next
+// part fails with compacted. Other sort orders and revision filters are rejected with unimplemented.
+func (s *Service) Parts(ctx context.Context, req *api.RangeRequest, size int64, use func(part *api.RangeResult, last bool) error) error {
+	if req.SortBy != api.SortByKey || req.Order == api.Descending || req.MinMod|req.MaxMod|req.MinCreate|req.MaxCreate != 0 {
 		return errs.New(errs.Unimplemented, "a range can be read in parts only in key order and without revision filters; use Range instead")
 	}
-	if r.Single() || r.CountOnly {
-		res, err := s.Range(ctx, r)
+	if req.Single() || req.CountOnly {
+		res, err := s.Range(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -32,12 +32,12 @@ func (s *Service) Parts(ctx context.Context, r *api.RangeRequest, size int64, us
 	}
 
 	s.metrics.lists.Inc()
-	if err := s.checkSpan(&r.Span); err != nil {
+	if err := s.checkSpan(&req.Span); err != nil {
 		return err
 	}
 
-	p := parts{s: s, req: *r, size: size}
-	p.next, p.end = r.Bounds()
+	p := partReader{s: s, req: *req, size: size}
+	p.next, p.end = req.Bounds()
 	for last := false; !last; {
 		var err error
 		if last, err = p.read(ctx); err != nil {
@@ -46,25 +46,25 @@ func (s *Service) Parts(ctx context.Context, r *api.RangeRequest, size int64, us
 		if err := use(&p.part, last); err != nil {
 			return err
 		}
-		p.req.Stale = true // this node's own state has the revision
+		p.req.Stale = true // this node is now known to have the revision
 	}
 	return nil
 }
 
-// parts is where a read in parts stands.
-type parts struct {
+// partReader holds the progress of a Parts call.
+type partReader struct {
 	s         *Service
 	req       api.RangeRequest
 	size      int64
-	next, end []byte     // what is left to read
-	rev       uint64     // that all parts show, 0 before the first
-	header    api.Header // of the first part
-	sent      uint64     // items of all parts
+	next, end []byte     // the remaining range
+	rev       uint64     // revision of all parts; 0 before the first
+	header    api.Header // taken when the first part is read
+	sent      uint64     // items delivered so far
 	part      api.RangeResult
 }
 
-// read makes the next part.
-func (p *parts) read(ctx context.Context) (last bool, err error) {
+// read fills p.part with the next part.
+func (p *partReader) read(ctx context.Context) (last bool, err error) {
 	v, err := p.s.view(ctx, p.req.Stale)
 	if err != nil {
 		return false, err
@@ -72,7 +72,7 @@ func (p *parts) read(ctx context.Context) (last bool, err error) {
 	defer v.Release()
 	v.Until(ctx)
 
-	// All parts show the revision of the first.
+	// The first part fixes the revision.
 	if p.rev == 0 {
 		p.header = v.header(v.meta.Revision)
 		if p.rev = p.req.Revision; p.rev == 0 {
@@ -83,8 +83,8 @@ func (p *parts) read(ctx context.Context) (last bool, err error) {
 		return false, err
 	}
 
-	full, met, err := p.collect(&v)
-	if err := v.whole(err); err != nil {
+	full, atLimit, err := p.collect(&v)
+	if err := v.scanErr(err); err != nil {
 		return false, err
 	}
 	if n := len(p.part.Items); n > 0 {
@@ -96,11 +96,11 @@ func (p *parts) read(ctx context.Context) (last bool, err error) {
 		return false, nil
 	}
 
-	p.part.Header, p.part.More, p.part.Count = p.header, met, p.sent
-	if met {
+	p.part.Header, p.part.More, p.part.Count = p.header, atLimit, p.sent
+	if atLimit {
 		q := v.query(ctx)
 		rest, err := q.Count(p.next, p.end, p.rev)
-		if err := v.whole(err); err != nil {
+		if err := v.scanErr(err); err != nil {
 			return false, err
 		}
 		p.part.Count += rest
@@ -108,28 +108,29 @@ func (p *parts) read(ctx context.Context) (last bool, err error) {
 	return true, nil
 }
 
-// collect takes items until the part is full or the limit is met, and there are more.
-func (p *parts) collect(v *view) (full, met bool, err error) {
-	clear(p.part.Items) // what the part before held may go
+// collect adds items to the part. If keys remain, it reports why it stopped: the part is full, or the
+// request's limit is reached.
+func (p *partReader) collect(v *view) (full, atLimit bool, err error) {
+	clear(p.part.Items) // let the previous part's data be collected
 	p.part = api.RangeResult{Items: p.part.Items[:0]}
 
-	left := p.size
-	var keep copier
+	bytesLeft := p.size
+	var copies copier
 	err = table.VisibleRangeAt(state.ReadHeads(v.View, p.req.KeysOnly), v.meta, p.next, p.end, p.rev, func(k []byte, rec *table.Record) bool {
-		met = p.req.Limit > 0 && p.sent+uint64(len(p.part.Items)) == uint64(p.req.Limit)
-		full = !met && left <= 0
-		if met || full {
+		atLimit = p.req.Limit > 0 && p.sent+uint64(len(p.part.Items)) == uint64(p.req.Limit)
+		full = !atLimit && bytesLeft <= 0
+		if atLimit || full {
 			return false
 		}
 
-		item := table.NewKV(keep.clone(k), rec)
+		item := table.NewKV(copies.clone(k), rec)
 		item.Value = nil
 		if !p.req.KeysOnly {
-			item.Value = keep.clone(rec.Value)
+			item.Value = copies.clone(rec.Value)
 		}
-		left -= int64(len(k)+len(item.Value)) + itemBytes
+		bytesLeft -= int64(len(k)+len(item.Value)) + itemBytes
 		p.part.Items = append(p.part.Items, item)
 		return true
 	})
-	return full, met, err
+	return full, atLimit, err
 }

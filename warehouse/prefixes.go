@@ -8,16 +8,16 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// countPrefix counts the watch toward the quotas of its first key, or refuses it. The
-// quota is replicated, the count is this server's.
-func (w *Watcher) countPrefix() error {
+// acquireQuotas counts the watch toward the quotas of its start key, or rejects it if one is exhausted.
+// Quotas are replicated, but each node counts its own watches.
+func (w *Watcher) acquireQuotas() error {
 	if w.system {
 		return nil
 	}
 
 	v, err := w.s.view(context.Background(), true)
 	if err != nil {
-		return nil //nolint:nilerr // begin reads too, and tells
+		return nil //nolint:nilerr // start also opens a view, and reports the error
 	}
 	defer v.Release()
 	if v.meta.Quotas == 0 {
@@ -29,8 +29,8 @@ func (w *Watcher) countPrefix() error {
 		return err
 	}
 
-	// First all of them are judged, then counted: a refused watch counts nowhere.
-	p := &w.s.perPrefix
+	// Check all quotas before counting, so that a rejected watch counts toward none.
+	p := &w.s.prefixWatches
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range quotas {

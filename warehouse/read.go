@@ -42,90 +42,90 @@ func (v *view) header(rev uint64) api.Header {
 	return h
 }
 
-// Get reads one key, now or at a revision. The answer is the caller's own.
-func (s *Service) Get(ctx context.Context, r *api.GetRequest) (api.GetResult, error) {
-	f, err := s.find(ctx, r)
+// Get reads one key at the latest or a given revision. The returned value is a copy.
+func (s *Service) Get(ctx context.Context, req *api.GetRequest) (api.GetResult, error) {
+	l, err := s.lookup(ctx, req)
 	if err != nil {
 		return api.GetResult{}, err
 	}
-	defer f.v.Release()
-	res := f.result(r.Key)
+	defer l.v.Release()
+	res := l.result(req.Key)
 	res.KV.Value = bytes.Clone(res.KV.Value)
 	return res, nil
 }
 
-// AppendGet is Get whose answer is encoded straight from the state into dst.
-func (s *Service) AppendGet(ctx context.Context, r *api.GetRequest, dst []byte) ([]byte, error) {
-	f, err := s.find(ctx, r)
+// AppendGet is like Get, but encodes the response directly from the state into dst.
+func (s *Service) AppendGet(ctx context.Context, req *api.GetRequest, dst []byte) ([]byte, error) {
+	l, err := s.lookup(ctx, req)
 	if err != nil {
 		return dst, err
 	}
-	defer f.v.Release()
-	res := f.result(r.Key)
+	defer l.v.Release()
+	res := l.result(req.Key)
 	return res.Append(dst), nil
 }
 
-// finding is what a read of one key found. Its view must be released.
-type finding struct {
+// lookupResult is the result of reading one key. Its view must be released.
+type lookupResult struct {
 	v     view
 	rev   uint64
 	found bool
 	rec   table.Record
 }
 
-func (f *finding) result(key []byte) api.GetResult {
-	res := api.GetResult{Header: f.v.header(f.rev), Found: f.found}
-	if f.found {
-		table.FillKV(&res.KV, key, &f.rec)
+func (l *lookupResult) result(key []byte) api.GetResult {
+	res := api.GetResult{Header: l.v.header(l.rev), Found: l.found}
+	if l.found {
+		table.FillKV(&res.KV, key, &l.rec)
 	}
 	return res
 }
 
-func (s *Service) find(ctx context.Context, r *api.GetRequest) (f finding, err error) {
+func (s *Service) lookup(ctx context.Context, req *api.GetRequest) (l lookupResult, err error) {
 	s.metrics.gets.Inc()
-	if err := s.checkKey(r.Key); err != nil {
-		return f, err
+	if err := s.checkKey(req.Key); err != nil {
+		return l, err
 	}
 
-	if f.v, err = s.view(ctx, r.Stale); err != nil {
-		return f, err
+	if l.v, err = s.view(ctx, req.Stale); err != nil {
+		return l, err
 	}
 
-	f.rev = f.v.meta.Revision
-	if r.Revision == 0 || r.Revision == f.rev {
-		f.rec, f.found, err = table.Latest(f.v.View, r.Key)
-	} else if err = f.v.meta.CheckRevision(r.Revision); err == nil {
-		f.rev = r.Revision
-		f.rec, f.found, err = table.At(f.v.View, r.Key, f.rev)
-		f.found = f.found && !f.rec.Deleted
+	l.rev = l.v.meta.Revision
+	if req.Revision == 0 || req.Revision == l.rev {
+		l.rec, l.found, err = table.Latest(l.v.View, req.Key)
+	} else if err = l.v.meta.CheckRevision(req.Revision); err == nil {
+		l.rev = req.Revision
+		l.rec, l.found, err = table.At(l.v.View, req.Key, l.rev)
+		l.found = l.found && !l.rec.Deleted
 	}
-	if err == nil && len(f.rec.Value) > memory.Small {
-		err = memory.Reserve(ctx, len(f.rec.Value))
+	if err == nil && len(l.rec.Value) > memory.Small {
+		err = memory.Reserve(ctx, len(l.rec.Value))
 	}
 	if err != nil {
-		f.v.Release()
-		return f, err
+		l.v.Release()
+		return l, err
 	}
-	return f, nil
+	return l, nil
 }
 
-// copier makes copies that share larger allocations.
+// copier clones small slices into shared chunks, to save allocations.
 type copier struct {
 	free []byte
-	next int // size of the next allocation, which grow with what is copied
+	next int // chunk size, which grows with each chunk
 }
 
 const (
-	firstChunk = 1 << 10
-	copyChunk  = 16 << 10
+	minChunkBytes = 1 << 10
+	maxChunkBytes = 16 << 10
 )
 
 func (c *copier) clone(b []byte) []byte {
-	if len(b) > copyChunk/4 {
+	if len(b) > maxChunkBytes/4 {
 		return bytes.Clone(b)
 	}
 	if len(b) > len(c.free) {
-		c.next = min(max(4*c.next, firstChunk, len(b)), copyChunk)
+		c.next = min(max(4*c.next, minChunkBytes, len(b)), maxChunkBytes)
 		c.free = make([]byte, c.next)
 	}
 	n := copy(c.free, b)
@@ -134,41 +134,41 @@ func (c *copier) clone(b []byte) []byte {
 	return out
 }
 
-// History gives the versions of a key, newest first.
-func (s *Service) History(ctx context.Context, r *api.HistoryRequest) (api.HistoryResult, error) {
+// History returns the versions of a key, newest first.
+func (s *Service) History(ctx context.Context, req *api.HistoryRequest) (api.HistoryResult, error) {
 	s.metrics.lists.Inc()
-	if err := s.checkKey(r.Key); err != nil {
+	if err := s.checkKey(req.Key); err != nil {
 		return api.HistoryResult{}, err
 	}
-	limit, err := s.limit(r.Limit)
+	limit, err := s.pageLimit(req.Limit)
 	if err != nil {
 		return api.HistoryResult{}, err
 	}
 
-	v, err := s.view(ctx, r.Stale)
+	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return api.HistoryResult{}, err
 	}
 	defer v.Release()
 
 	out := api.HistoryResult{Header: v.header(v.meta.Revision), CompactRevision: v.meta.Compact, Items: []api.KV{}}
-	left := s.cfg.Load().MaxPageBytes
-	before := r.Before
+	bytesLeft := s.cfg.Load().MaxPageBytes
+	before := req.Before
 	if before == 0 {
 		before = ^uint64(0)
 	}
 
-	err = table.History(v, r.Key, before, func(rec *table.Record) bool {
-		if len(out.Items) == limit || left <= 0 {
+	err = table.History(v, req.Key, before, func(rec *table.Record) bool {
+		if len(out.Items) == limit || bytesLeft <= 0 {
 			out.More = true
 			return false
 		}
-		if r.KeysOnly {
+		if req.KeysOnly {
 			rec.Value = nil
 		}
-		left -= int64(len(r.Key) + len(rec.Value))
+		bytesLeft -= int64(len(req.Key) + len(rec.Value))
 		var kv api.KV
-		table.FillKV(&kv, r.Key, rec)
+		table.FillKV(&kv, req.Key, rec)
 		kv.Value = bytes.Clone(kv.Value)
 		out.Items = append(out.Items, kv)
 		return true
@@ -179,18 +179,18 @@ func (s *Service) History(ctx context.Context, r *api.HistoryRequest) (api.Histo
 	return out, nil
 }
 
-func (s *Service) limit(asked int) (int, error) {
-	if asked < 0 || asked > s.cfg.Load().MaxListLimit {
-		return 0, errs.Invalid("limit", asked, "1 to "+itoa(int64(s.cfg.Load().MaxListLimit)))
+func (s *Service) pageLimit(requested int) (int, error) {
+	if requested < 0 || requested > s.cfg.Load().MaxListLimit {
+		return 0, errs.Invalid("limit", requested, "1 to "+itoa(int64(s.cfg.Load().MaxListLimit)))
 	}
-	if asked == 0 {
+	if requested == 0 {
 		return s.cfg.Load().DefaultListLimit, nil
 	}
-	return asked, nil
+	return requested, nil
 }
 
-// bound gives an end as the tables take it: nil for none.
-func bound(end []byte) []byte {
+// nilIfEmpty converts an empty range end to nil, which means unbounded in package table.
+func nilIfEmpty(end []byte) []byte {
 	if len(end) == 0 {
 		return nil
 	}

@@ -1,14 +1,12 @@
-// Package warehouse keeps keys: small, consistent data with revisions, history,
-// leases and watches.
+// Package warehouse is the key-value store: small, consistent data with revisions, history, leases and watches.
 //
-// It owns the limits at the door, the reads at any revision, the watches and the
-// compaction loop; what changes the keys is in internal/table, and the words on
-// the wire are in api. All writes go through the replicated log. Reads are
-// linearizable on every node unless a request asks for a stale one.
+// It validates requests, and implements reads at any revision, watches and the compaction loops. The
+// appliers are in internal/table, and the request and response types are in api. All writes go through
+// the replicated log. Reads are linearizable on every node unless they ask to be stale.
 //
-// A Service is safe for concurrent use; a Watcher is read by one goroutine. It
-// asks no authorizer: the gate before its operations does. The forms of HTTP (rest), the
-// door of etcd and the composition import it.
+// A Service is safe for concurrent use, but a Watcher must be read by a single goroutine. The gate checks
+// permissions before it calls an operation; the service checks only those that depend on a lease's
+// attachments. The packages rest and etcd build on the service, and package server wires it into a node.
 package warehouse
 
 import (
@@ -35,51 +33,50 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// SystemPrefix is the part of the key space that users may not touch. Without its
-// first slash it is refused too: in a REST path the two look alike.
+// SystemPrefix starts the keys that are reserved for the system. It is also reserved without its leading
+// slash, because the two look alike in a REST path.
 const SystemPrefix = table.SystemPrefix
 
 var systemPrefix, systemEnd = []byte(SystemPrefix), api.PrefixEnd([]byte(SystemPrefix))
 
-// Register declares warehouse's part of the replicated state. leases is what
-// lease.Register gave.
+// Register declares the store's part of the replicated state. leases is the result of lease.Register.
 func Register(reg *state.Registry, leases *leasetable.Owners) { table.Register(reg, leases) }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
-	Leases  *lease.Service        // nil: no leases, locks and elections
-	Storage Storage               // the state file; nil: no snapshots and sizes
-	Clock   clock.Clock           // nil is the system's
+	Leases  *lease.Service        // nil disables leases, locks and elections
+	Storage Storage               // nil disables defragmentation and file sizes
+	Clock   clock.Clock           // nil selects the system clock
 	Logger  *slog.Logger          // nil discards
-	Metrics prometheus.Registerer // nil is none
-	// Auth says who may revoke a lease or keep it alive, which depends on what is attached to it; nil allows everybody.
+	Metrics prometheus.Registerer // nil disables metrics
+	// Auth checks the permissions that depend on a lease's attachments, such as to revoke it or keep it
+	// alive. Nil allows everything.
 	Auth auth.Authorizer
 }
 
-// Service is the keys of one node.
+// Service is the key-value store on one node.
 type Service struct {
-	replica  replica.Replica
-	events   watch.Source
-	clock    clock.Clock
-	log      *slog.Logger
-	cfg      atomic.Pointer[Config]
-	metrics  *metrics
-	watchers atomic.Int64
-	answers  atomic.Int64 // bytes of the large answers that are being read
-	leases   *lease.Service
-	auth     auth.Authorizer
-	storage  Storage
-	// perPrefix counts the open watches below prefixes with a quota.
-	perPrefix prefixCounts
+	replica       replica.Replica
+	events        watch.Source
+	clock         clock.Clock
+	log           *slog.Logger
+	cfg           atomic.Pointer[Config]
+	metrics       *metrics
+	watchers      atomic.Int64
+	responseBytes atomic.Int64 // total size of the large responses being built
+	leases        *lease.Service
+	auth          auth.Authorizer
+	storage       Storage
+	// prefixWatches counts the open watches below prefixes with a quota.
+	prefixWatches prefixCounts
 }
 
-// New makes the service and hangs its loop on the leadership. It is called before
-// the replica starts.
+// New returns a Service and registers its leader loops. It must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	s := &Service{replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger, leases: d.Leases, auth: d.Auth, storage: d.Storage}
 	s.cfg.Store(&cfg)
@@ -98,14 +95,13 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live
-// may differ from the present ones.
+// SetConfig replaces the settings at run time. Only settings tagged live may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Limits are what a door needs to refuse early.
+// Limits returns the current settings, so that listeners can reject oversized requests early.
 func (s *Service) Limits() Config { return *s.cfg.Load() }
 
-// write proposes a command of one key. rev is the store's revision.
+// write proposes a single-key put or delete. rev is the store revision.
 func (s *Service) write(ctx context.Context, kind command.Kind, payload []byte) (w table.Written, rev uint64, err error) {
 	res, err := s.propose(ctx, kind, payload)
 	if err != nil {
@@ -120,7 +116,7 @@ func (s *Service) write(ctx context.Context, kind command.Kind, payload []byte) 
 func (s *Service) propose(ctx context.Context, kind command.Kind, payload []byte) (replica.Result, error) {
 	res, err := replica.Submit(ctx, s.replica, kind, payload)
 	if err != nil {
-		s.metrics.refused.Inc()
+		s.metrics.rejected.Inc()
 	}
 	return res, err
 }
@@ -139,8 +135,7 @@ func (s *Service) checkKey(key []byte) error {
 	return nil
 }
 
-// checkBound checks one end of a range, which may be empty or any bytes up to a
-// key's length.
+// checkBound validates a bound of a range. Unlike a key, it may be empty or have the system prefix.
 func (s *Service) checkBound(field string, b []byte) error {
 	if int64(len(b)) > s.cfg.Load().MaxKeyBytes {
 		return table.TooLarge(field, len(b), s.cfg.Load().MaxKeyBytes)
@@ -148,7 +143,7 @@ func (s *Service) checkBound(field string, b []byte) error {
 	return nil
 }
 
-// Status tells how large the store is and how far it has come.
+// Status returns the store's size and revisions.
 func (s *Service) Status(ctx context.Context, stale bool) (api.Status, error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
@@ -160,5 +155,4 @@ func (s *Service) Status(ctx context.Context, stale bool) (api.Status, error) {
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 
-// sinceMillis is for logs.
 func sinceMillis(c clock.Clock, t time.Time) int64 { return c.Now().Sub(t).Milliseconds() }

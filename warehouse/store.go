@@ -17,8 +17,8 @@ import (
 
 var _ Store = (*Service)(nil)
 
-// checkSpan refuses spans that are too long, empty, or wholly among the system's keys.
-// Wider spans do not see those keys.
+// checkSpan rejects an empty key, bounds that are too long, and a span entirely within the system keys. A
+// wider span is allowed, and skips those keys.
 func (s *Service) checkSpan(sp *api.Span) error {
 	if sp.Single() {
 		return s.checkKey(sp.Key)
@@ -36,45 +36,44 @@ func (s *Service) checkSpan(sp *api.Span) error {
 	return nil
 }
 
-// Range reads a span: see api.RangeRequest. It fails with future_revision and
-// compacted.
-func (s *Service) Range(ctx context.Context, r *api.RangeRequest) (api.RangeResult, error) {
+// Range reads a span; see api.RangeRequest. An unavailable revision fails with future_revision or compacted.
+func (s *Service) Range(ctx context.Context, req *api.RangeRequest) (api.RangeResult, error) {
 	s.metrics.lists.Inc()
-	if err := s.checkSpan(&r.Span); err != nil {
+	if err := s.checkSpan(&req.Span); err != nil {
 		return api.RangeResult{}, err
 	}
-	return s.readRange(ctx, r)
+	return s.readRange(ctx, req)
 }
 
-// readRange is Range of a span that was checked, or that is the service's own.
-func (s *Service) readRange(ctx context.Context, r *api.RangeRequest) (api.RangeResult, error) {
-	v, err := s.view(ctx, r.Stale)
+// readRange is Range without validating the span, so it can also read system keys.
+func (s *Service) readRange(ctx context.Context, req *api.RangeRequest) (api.RangeResult, error) {
+	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return api.RangeResult{}, err
 	}
 	defer v.Release()
-	if err := v.meta.CheckQuery(r); err != nil {
+	if err := v.meta.CheckQuery(req); err != nil {
 		return api.RangeResult{}, err
 	}
 
-	q, clone := v.query(ctx), bytes.Clone // one value would waste most of a chunk of the copier
-	if !r.Single() {
+	q, clone := v.query(ctx), bytes.Clone // a single value would waste most of a copier's chunk
+	if !req.Single() {
 		v.Until(ctx)
 		clone = new(copier).clone
 	}
-	a := s.newAnswer(ctx)
-	defer a.release()
-	q.Take = a.take
+	budget := s.newResponseBudget(ctx)
+	defer budget.release()
+	q.Take = budget.reserve
 
-	res, err := q.Range(r, clone)
-	if err := v.whole(err); err != nil {
+	res, err := q.Range(req, clone)
+	if err := v.scanErr(err); err != nil {
 		return api.RangeResult{}, err
 	}
 	res.Header = v.header(v.meta.Revision)
 	return res, nil
 }
 
-// checkPut refuses what the door knows to be wrong.
+// checkPut performs the checks of a put that do not depend on the state.
 func (s *Service) checkPut(op *api.PutOp) error {
 	if err := s.checkKey(op.Key); err != nil {
 		return err
@@ -94,17 +93,18 @@ func (s *Service) checkPut(op *api.PutOp) error {
 	return nil
 }
 
-// CheckKeys refuses a transaction that could write a key twice, as Txn does.
+// CheckKeys rejects a transaction that could write a key twice, as Txn does.
 func CheckKeys(t *api.Txn) error { return table.CheckKeys(t) }
 
-// Txn carries a transaction out. Without a put or delete in it, it is a read.
+// Txn executes a transaction. If it has no put or delete and is not a step of a cross-service
+// transaction, it is served as a read.
 func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 	s.metrics.txns.Inc()
-	f := form{s: s, stale: true}
+	c := txnChecker{s: s, stale: true}
 	if err := table.CheckTxn(t, s.cfg.Load().MaxTxnOps); err != nil {
 		return api.TxnResult{}, err
 	}
-	if err := f.check(t); err != nil {
+	if err := c.check(t); err != nil {
 		return api.TxnResult{}, err
 	}
 	if replica.IsStep(ctx) {
@@ -114,42 +114,42 @@ func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 		}
 		return s.runTxn(ctx, t)
 	}
-	if f.writes {
+	if c.writes {
 		return s.runTxn(ctx, t)
 	}
-	v, err := s.view(ctx, f.reads && f.stale)
+	v, err := s.view(ctx, c.reads && c.stale)
 	if err != nil {
 		return api.TxnResult{}, err
 	}
 	defer v.Release()
 	v.Until(ctx)
 	b, err := table.ChooseBranch(v.View, t)
-	if err := v.whole(err); err != nil {
+	if err := v.scanErr(err); err != nil {
 		return api.TxnResult{}, err
 	}
 
-	a, q := s.newAnswer(ctx), v.query(ctx)
-	defer a.release()
-	q.Take = a.take
+	budget, q := s.newResponseBudget(ctx), v.query(ctx)
+	defer budget.release()
+	q.Take = budget.reserve
 	res, err := b.ReadOnly(&q)
-	if err := v.whole(err); err != nil {
+	if err := v.scanErr(err); err != nil {
 		return api.TxnResult{}, err
 	}
 	res.Header = v.header(v.meta.Revision)
-	headers(&res, &res.Header)
+	fillHeaders(&res, &res.Header)
 	return res, nil
 }
 
-// form looks through a transaction.
-type form struct {
+// txnChecker validates a transaction and records which kinds of operations it contains.
+type txnChecker struct {
 	s             *Service
 	writes, reads bool
-	stale         bool // all reads are
+	stale         bool // all ranges allow stale reads
 }
 
-func (f *form) check(t *api.Txn) error {
+func (c *txnChecker) check(t *api.Txn) error {
 	for i := range t.If {
-		if err := f.s.checkSpan(&t.If[i].Span); err != nil {
+		if err := c.s.checkSpan(&t.If[i].Span); err != nil {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (f *form) check(t *api.Txn) error {
 	}
 	for _, ops := range [][]api.Op{t.Then, t.Else} {
 		for i := range ops {
-			if err := f.op(&ops[i]); err != nil {
+			if err := c.checkOp(&ops[i]); err != nil {
 				return err
 			}
 		}
@@ -168,33 +168,33 @@ func (f *form) check(t *api.Txn) error {
 	return nil
 }
 
-func (f *form) op(o *api.Op) error {
+func (c *txnChecker) checkOp(o *api.Op) error {
 	switch {
 	case o.Range != nil:
-		f.reads = true
-		f.stale = f.stale && o.Range.Stale
-		return f.s.checkSpan(&o.Range.Span)
+		c.reads = true
+		c.stale = c.stale && o.Range.Stale
+		return c.s.checkSpan(&o.Range.Span)
 	case o.Put != nil:
-		f.writes = true
+		c.writes = true
 		if o.Put.If != (api.Condition{}) || o.Put.Holding != nil {
-			return errOwnDemands
+			return errOpPreconditions
 		}
-		return f.s.checkPut(o.Put)
+		return c.s.checkPut(o.Put)
 	case o.Delete != nil:
-		f.writes = true
+		c.writes = true
 		if o.Delete.If != (api.Condition{}) || o.Delete.Holding != nil || o.Delete.DryRun {
-			return errOwnDemands
+			return errOpPreconditions
 		}
-		return f.s.checkSpan(&o.Delete.Span)
+		return c.s.checkSpan(&o.Delete.Span)
 	case o.Txn != nil:
-		return f.check(o.Txn)
+		return c.check(o.Txn)
 	}
 	return errs.Invalid("operation", "", "one of range, put, delete and txn")
 }
 
-var errOwnDemands = errs.New(errs.InvalidArgument, "an operation in a transaction cannot have its own conditions or tokens; set them on the transaction")
+var errOpPreconditions = errs.New(errs.InvalidArgument, "an operation in a transaction cannot have its own conditions or tokens; set them on the transaction")
 
-// runTxn proposes a transaction that was checked.
+// runTxn proposes a transaction without validating it.
 func (s *Service) runTxn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 	if err := s.reserveResponse(ctx, t); err != nil {
 		return api.TxnResult{}, err
@@ -210,31 +210,31 @@ func (s *Service) runTxn(ctx context.Context, t *api.Txn) (api.TxnResult, error)
 	}
 	out := api.TxnResult(stored)
 	out.StoreRevision = res.Revision
-	headers(&out, &out.Header)
+	fillHeaders(&out, &out.Header)
 	return out, nil
 }
 
-// headers gives the answers of a transaction's operations their headers.
-func headers(t *api.TxnResult, h *api.Header) {
+// fillHeaders copies h into the result of each operation, keeping the operation's own revision.
+func fillHeaders(t *api.TxnResult, h *api.Header) {
 	for i := range t.Ops {
 		o := &t.Ops[i]
-		own := *h
-		own.Revision = o.Revision
+		header := *h
+		header.Revision = o.Revision
 		switch {
 		case o.Range != nil:
-			o.Range.Header = own
+			o.Range.Header = header
 		case o.Put != nil:
-			o.Put.Header = own
+			o.Put.Header = header
 		case o.Delete != nil:
-			o.Delete.Header = own
+			o.Delete.Header = header
 		case o.Txn != nil:
-			o.Txn.Header = own
-			headers(o.Txn, h)
+			o.Txn.Header = header
+			fillHeaders(o.Txn, h)
 		}
 	}
 }
 
-// Head gives the newest key revision, this node's own when stale.
+// Head returns the latest revisions. If stale is set, they come from this node's local state.
 func (s *Service) Head(ctx context.Context, stale bool) (api.Header, error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
@@ -244,30 +244,30 @@ func (s *Service) Head(ctx context.Context, stale bool) (api.Header, error) {
 	return v.header(v.meta.Revision), nil
 }
 
-// CompactTo is Compact that, when physical, waits until the space is free.
+// CompactTo is like Compact. If physical is set, it also waits until the space is freed.
 func (s *Service) CompactTo(ctx context.Context, rev uint64, physical bool) (api.Header, error) {
 	if _, err := s.Compact(ctx, rev); err != nil {
 		return api.Header{}, err
 	}
 	for physical {
-		done, err := s.swept(ctx, rev)
+		done, err := s.isSwept(ctx, rev)
 		if err != nil {
 			return api.Header{}, err
 		}
 		if done {
 			break
 		}
-		if !sleep.On(ctx, s.clock, sweepLook) {
+		if !sleep.On(ctx, s.clock, sweepWaitInterval) {
 			return api.Header{}, errs.From(ctx.Err())
 		}
 	}
 	return s.Head(ctx, true)
 }
 
-// sweepLook is how often a physical compaction looks whether it is done.
-const sweepLook = 5 * time.Millisecond
+// sweepWaitInterval is how often CompactTo checks whether the sweep has finished.
+const sweepWaitInterval = 5 * time.Millisecond
 
-func (s *Service) swept(ctx context.Context, rev uint64) (bool, error) {
+func (s *Service) isSwept(ctx context.Context, rev uint64) (bool, error) {
 	v, err := s.view(ctx, true)
 	if err != nil {
 		return false, err
@@ -276,33 +276,33 @@ func (s *Service) swept(ctx context.Context, rev uint64) (bool, error) {
 	return v.meta.Swept > rev || v.meta.Swept == rev && v.meta.SweepDone(), nil
 }
 
-// GrantLease makes a lease; id 0 lets the server choose.
+// GrantLease creates a lease. If id is 0, the server chooses the ID.
 func (s *Service) GrantLease(ctx context.Context, id uint64, ttl time.Duration) (Leased, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return Leased{}, err
 	}
-	i, err := s.leases.Grant(ctx, id, ttl, s.grantor(ctx))
-	return s.leased(ctx, i.ID, i.TTL, i.Remaining, i.Revision, err)
+	info, err := s.leases.Grant(ctx, id, ttl, s.grantor(ctx))
+	return s.leaseResult(ctx, info.ID, info.TTL, info.Remaining, info.Revision, err)
 }
 
-func (s *Service) hasLeases() error {
+func (s *Service) requireLeases() error {
 	if s.leases == nil {
 		return errs.New(errs.ServiceOff, "leases are not available on this node")
 	}
 	return nil
 }
 
-func (s *Service) leased(ctx context.Context, id uint64, ttl, left time.Duration, token uint64, err error) (Leased, error) {
+func (s *Service) leaseResult(ctx context.Context, id uint64, ttl, remaining time.Duration, token uint64, err error) (Leased, error) {
 	if err != nil {
 		return Leased{}, err
 	}
-	rev, err := s.done(ctx)
-	return Leased{ID: id, TTL: ttl, Remaining: left, Token: token, Revision: rev}, err
+	rev, err := s.revisionAfterWrite(ctx)
+	return Leased{ID: id, TTL: ttl, Remaining: remaining, Token: token, Revision: rev}, err
 }
 
-// done gives the key revision after something was done. The request's end, or this
-// node's, is not told as if it had not been.
-func (s *Service) done(ctx context.Context) (uint64, error) {
+// revisionAfterWrite returns the key revision after a successful write. The write must not appear to have
+// failed, so it ignores the cancellation of ctx and reports a stopped node as outcome_unknown.
+func (s *Service) revisionAfterWrite(ctx context.Context) (uint64, error) {
 	h, err := s.Head(context.WithoutCancel(ctx), true)
 	if err != nil {
 		return 0, errs.New(errs.OutcomeUnknown, "the request was applied, but this node stopped before it could respond").Wrap(err)
@@ -310,38 +310,38 @@ func (s *Service) done(ctx context.Context) (uint64, error) {
 	return h.Revision, nil
 }
 
-// KeepLease gives a lease its whole TTL again.
+// KeepLease renews a lease to its full TTL.
 func (s *Service) KeepLease(ctx context.Context, id uint64) (Leased, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return Leased{}, err
 	}
-	i, err := s.leases.KeepAlive(ctx, id)
-	return s.leased(ctx, i.ID, i.TTL, i.Remaining, i.Revision, err)
+	info, err := s.leases.KeepAlive(ctx, id)
+	return s.leaseResult(ctx, info.ID, info.TTL, info.Remaining, info.Revision, err)
 }
 
-// KeepLeases is KeepLease of many, which cost little more than one. It appends to dst
-// what became of each, without the key revision; one that is gone has a TTL of 0.
+// KeepLeases renews many leases for little more than the cost of one, and appends the results to dst.
+// They have no key revision, and a lease that no longer exists has a TTL of 0.
 func (s *Service) KeepLeases(ctx context.Context, ids []uint64, dst []LeaseInfo) ([]LeaseInfo, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return dst, err
 	}
 	return s.leases.KeepAliveAll(ctx, ids, dst)
 }
 
-// RevokeLease ends a lease and deletes its keys as one revision, which it gives.
+// RevokeLease ends a lease and deletes its keys. It returns the key revision afterwards.
 func (s *Service) RevokeLease(ctx context.Context, id uint64) (uint64, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return 0, err
 	}
 	if _, err := s.leases.Revoke(ctx, id); err != nil {
 		return 0, err
 	}
-	return s.done(ctx)
+	return s.revisionAfterWrite(ctx)
 }
 
-// LeaseTTL tells what a lease has left, with its keys in order when asked for.
+// LeaseTTL returns a lease's remaining time and, if keys is set, its keys in order.
 func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return Leased{}, err
 	}
 
@@ -351,13 +351,13 @@ func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, e
 	}
 	defer v.Release()
 
-	i, err := lease.Describe(v.View, id, keys)
+	info, err := lease.Describe(v.View, id, keys)
 	if err != nil {
 		return Leased{}, err
 	}
 
-	out := Leased{ID: id, TTL: i.TTL, Remaining: i.Remaining, Token: i.Revision, Revision: v.meta.Revision}
-	for _, k := range i.Keys {
+	out := Leased{ID: id, TTL: info.TTL, Remaining: info.Remaining, Token: info.Revision, Revision: v.meta.Revision}
+	for _, k := range info.Keys {
 		if k.Owner == leasetable.OwnerWarehouse && !bytes.HasPrefix(k.Key, systemPrefix) {
 			out.Keys = append(out.Keys, k.Key)
 		}
@@ -365,9 +365,9 @@ func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, e
 	return out, nil
 }
 
-// Leases gives the ids of all leases that users made, the one that ends first first.
+// Leases returns the IDs of all leases that users granted, ordered by expiry.
 func (s *Service) Leases(ctx context.Context) (ids []uint64, revision uint64, err error) {
-	if err := s.hasLeases(); err != nil {
+	if err := s.requireLeases(); err != nil {
 		return nil, 0, err
 	}
 	v, err := s.view(ctx, false)

@@ -84,7 +84,7 @@ func (k *KeyWait) Next(ctx context.Context) (*api.GetResult, error) {
 
 // Get gives the key as it is now.
 func (k *KeyWait) Get(ctx context.Context) (*api.GetResult, error) {
-	return pointer(k.s.Get(ctx, &api.GetRequest{Key: k.key}))
+	return toPointer(k.s.Get(ctx, &api.GetRequest{Key: k.key}))
 }
 
 // Wait blocks until the key changes.

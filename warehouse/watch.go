@@ -64,14 +64,14 @@ func (s *Service) newWatcher(req *api.WatchRequest, notify func()) (*Watcher, er
 			With(errs.Detail{Field: "warehouse.max_watchers", Limit: itoa(s.cfg.Load().MaxWatchers)})
 	}
 
-	w := &Watcher{s: s, req: *req, end: bound(req.End), notify: notify}
+	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), notify: notify}
 	w.req.Start = bytes.Clone(req.Start)
 	w.end = bytes.Clone(w.end)
 	if req.Exact {
 		w.end = append(bytes.Clone(req.Start), 0)
 	}
 
-	if err := w.countPrefix(); err != nil {
+	if err := w.acquireQuotas(); err != nil {
 		s.watchers.Add(-1)
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (w *Watcher) Close() {
 	}
 	w.closed = true
 	w.s.watchers.Add(-1)
-	w.s.perPrefix.drop(w.quotas)
+	w.s.prefixWatches.drop(w.quotas)
 	if w.live != nil {
 		w.live.Close()
 	}

@@ -8,19 +8,19 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Put writes a key and gives its new revision.
+// Put writes a key and returns its new revision.
 func (s *Service) Put(ctx context.Context, op *api.PutOp) (api.PutResult, error) {
 	s.metrics.puts.Inc()
 	if err := s.checkPut(op); err != nil {
 		return api.PutResult{}, err
 	}
-	if err := checkDemands(op.If, op.Holding); err != nil {
+	if err := checkPreconditions(op.If, op.Holding); err != nil {
 		return api.PutResult{}, err
 	}
 
-	// A plain put, also at a revision, has a command of its own, which costs less.
+	// A plain put, with or without a revision condition, has a dedicated command that is cheaper than a transaction.
 	if !op.Prev && !op.IgnoreValue && !op.IgnoreLease && !op.If.Exists && len(op.Holding) == 0 {
-		c := table.PutCommand{Key: op.Key, Value: op.Value, IfRevision: demanded(op.If), TTL: op.TTL, Lease: op.Lease}
+		c := table.PutCommand{Key: op.Key, Value: op.Value, IfRevision: requiredRevision(op.If), TTL: op.TTL, Lease: op.Lease}
 		w, rev, err := s.write(ctx, table.KindPut, c.Encode())
 		return api.PutResult{
 			Header: api.Header{Revision: w.Revision, StoreRevision: rev}, CreateRevision: w.CreateRevision,
@@ -28,9 +28,9 @@ func (s *Service) Put(ctx context.Context, op *api.PutOp) (api.PutResult, error)
 		}, err
 	}
 
-	own := *op
-	own.If, own.Holding, own.Prev = api.Condition{}, nil, true
-	res, err := s.writeIf(ctx, op.Key, op.If, op.Holding, api.Op{Put: &own})
+	txnOp := *op
+	txnOp.If, txnOp.Holding, txnOp.Prev = api.Condition{}, nil, true
+	res, err := s.writeIf(ctx, op.Key, op.If, op.Holding, api.Op{Put: &txnOp})
 	if err != nil {
 		return api.PutResult{}, err
 	}
@@ -51,7 +51,7 @@ func (s *Service) Delete(ctx context.Context, op *api.DeleteOp) (api.DeleteResul
 	if err := s.checkSpan(&op.Span); err != nil {
 		return api.DeleteResult{}, err
 	}
-	if err := checkDemands(op.If, op.Holding); err != nil {
+	if err := checkPreconditions(op.If, op.Holding); err != nil {
 		return api.DeleteResult{}, err
 	}
 	if !op.Single() && op.If != (api.Condition{}) {
@@ -62,7 +62,7 @@ func (s *Service) Delete(ctx context.Context, op *api.DeleteOp) (api.DeleteResul
 	}
 
 	if op.Single() && !op.Prev && !op.If.Exists && len(op.Holding) == 0 {
-		c := table.DeleteCommand{Key: op.Key, IfRevision: demanded(op.If)}
+		c := table.DeleteCommand{Key: op.Key, IfRevision: requiredRevision(op.If)}
 		w, rev, err := s.write(ctx, table.KindDelete, c.Encode())
 		out := api.DeleteResult{Header: api.Header{Revision: w.Revision, StoreRevision: rev}, PrevRevision: w.PrevRevision}
 		if w.PrevRevision != 0 {
@@ -78,9 +78,9 @@ func (s *Service) Delete(ctx context.Context, op *api.DeleteOp) (api.DeleteResul
 		return s.deleteInParts(ctx, op)
 	}
 
-	own := *op
-	own.If, own.Holding, own.Prev = api.Condition{}, nil, op.Prev || op.Single()
-	res, err := s.writeIf(ctx, op.Key, op.If, op.Holding, api.Op{Delete: &own})
+	txnOp := *op
+	txnOp.If, txnOp.Holding, txnOp.Prev = api.Condition{}, nil, op.Prev || op.Single()
+	res, err := s.writeIf(ctx, op.Key, op.If, op.Holding, api.Op{Delete: &txnOp})
 	if err != nil {
 		return api.DeleteResult{}, err
 	}
@@ -94,15 +94,15 @@ func (s *Service) Delete(ctx context.Context, op *api.DeleteOp) (api.DeleteResul
 	return out, nil
 }
 
-// demanded is a condition as the commands of one key have it.
-func demanded(c api.Condition) uint64 {
+// requiredRevision converts a condition to the IfRevision of a single-key command.
+func requiredRevision(c api.Condition) uint64 {
 	if c.Set {
 		return c.Revision
 	}
 	return table.AnyRevision
 }
 
-func checkDemands(c api.Condition, holding []api.Token) error {
+func checkPreconditions(c api.Condition, holding []api.Token) error {
 	if c.Set && c.Revision == table.AnyRevision {
 		return errs.Invalid("if_revision", c.Revision, "0 to 18446744073709551614")
 	}
@@ -114,8 +114,8 @@ func checkDemands(c api.Condition, holding []api.Token) error {
 	return nil
 }
 
-// writeIf carries out a write as a transaction that is refused unless the condition holds
-// for key (revision_mismatch) and the tokens do (stale_token).
+// writeIf runs op in a transaction. It fails with revision_mismatch if c does not hold for key, and with
+// stale_token if one of the fencing tokens is stale.
 func (s *Service) writeIf(ctx context.Context, key []byte, c api.Condition, holding []api.Token, op api.Op) (*api.OpResult, error) {
 	t := &api.Txn{Holding: holding, Then: []api.Op{op}}
 	switch {

@@ -13,12 +13,10 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// claimTTL is that of the leases of locks and elections: the least there is, so that
-// the holders that die hold nobody up.
+// claimTTL is the minimum lease TTL, so that dead holders delay others as little as possible.
 const claimTTL = time.Second
 
-// holders takes a lock or leads, writes under the token, keeps its lease alive, and
-// gives the token back or dies.
+// holders acquires a lock or leadership, writes with the token, keeps its lease alive, and then releases it or dies.
 func (r *run) holders(c int, kind api.TokenKind, name string, node int) {
 	ttl := operation.Duration(claimTTL)
 	rnd := rand.New(rand.NewPCG(uint64(c), 5))
@@ -71,7 +69,7 @@ type holder struct {
 	tenure *history.Tenure
 }
 
-// turn does one thing under the token, and tells whether it turned out to be lost.
+// turn performs one action with the token, and reports whether the token was lost.
 func (h *holder) turn(kv *warehouse.Service, i, what int) (lost bool) {
 	ctx, cancel := h.r.op()
 	defer cancel()

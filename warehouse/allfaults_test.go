@@ -23,14 +23,14 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Registers, compare-and-set, transactions, locks, elections, leases and watches, all
-// at once and with a compaction going on, over every fault of the schedule. What
-// clients saw is explained by one history.
+// Runs registers, compare-and-swap, transactions, locks, elections, leases, watches and compaction
+// concurrently under every scheduled fault. A single history must explain all client observations.
 func TestEverythingOverFaults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) { runEverything(t, 1, 0) })
 }
 
-// The same on the real clock and over TCP: computing takes no virtual time, so some races show only here.
+// Repeats that test on the real clock and over TCP. Computation takes no virtual time, so some races
+// appear only here.
 func TestSoakEverythingOverFaults(t *testing.T) {
 	slow.Test(t, "every fault on the real clock")
 	soak := cluster.SoakTime(t)
@@ -121,7 +121,7 @@ func (r *run) stopped() bool {
 	}
 }
 
-// kv gives the service of a node as it is now.
+// kv returns a node's current service.
 func (r *run) kv(i int) *warehouse.Service { return r.g.node(r.g.Members[i%3].ID).KV }
 
 // op bounds one operation; clients give up before a fault does.
@@ -139,7 +139,7 @@ func (r *run) rest(d time.Duration) {
 	}
 }
 
-// failed looks at an error that no answer explains. unknown: it may have been done.
+// failed checks an error that is not a regular response. unknown means that the request may have been applied.
 func (r *run) failed(what string, err error) (unknown bool) {
 	switch errs.CodeOf(err) {
 	case errs.OutcomeUnknown:
@@ -166,7 +166,7 @@ func (r *run) progress(when string) {
 	})
 }
 
-// finish ends the clients, lets the watchers see the end, and judges.
+// finish stops the clients, lets the watchers catch up, and verifies the results.
 func (r *run) finish() {
 	r.t.Helper()
 	close(r.stop)
@@ -183,11 +183,10 @@ func (r *run) finish() {
 		r.t.Fatal("the run took too long")
 	}
 	r.g.WaitEqual()
-	r.judge()
+	r.verify()
 }
 
-// expired waits until the leases that nobody keeps alive any more are gone, and what
-// hung on them.
+// expired waits until abandoned leases and their keys are deleted.
 func (r *run) expired() {
 	r.t.Helper()
 	wait.NoError(r.t, "all leases end", func() error {
@@ -200,7 +199,7 @@ func (r *run) expired() {
 			}
 			r.leases.Found(id, "not found")
 		}
-		// What hangs on an ended lease goes a moment later.
+		// The keys of an ended lease are deleted shortly after it.
 		one, cancel := r.op()
 		defer cancel()
 		left, err := r.kv(0).Range(one, &api.RangeRequest{Span: api.Prefix([]byte("lease/")), CountOnly: true})
@@ -211,9 +210,9 @@ func (r *run) expired() {
 	})
 }
 
-func (r *run) judge() {
+func (r *run) verify() {
 	r.t.Helper()
-	h, err := r.kv(0).Head(r.ctx, false) // something that nobody waited for may have come late
+	h, err := r.kv(0).Head(r.ctx, false) // an abandoned request may have been applied late
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -241,8 +240,8 @@ func (r *run) judge() {
 			r.t.Error(err)
 		}
 	}
-	r.judgeStore(log)
-	r.judgePast(log)
+	r.verifyStore(log)
+	r.verifyHistory(log)
 	r.versions.Check(r.t)
 	r.fences.Check(r.t)
 	maxLate := wait.Timeout
@@ -259,7 +258,7 @@ func (r *run) judge() {
 
 // judgeStore: the store holds what the log leads to, on every node, and no write was
 // carried out twice.
-func (r *run) judgeStore(log *history.Log) {
+func (r *run) verifyStore(log *history.Log) {
 	r.t.Helper()
 	want := log.At(r.head)
 	for i := range r.g.Members {
@@ -409,8 +408,7 @@ type pastRead struct {
 	items map[string]string
 }
 
-// past reads the registers as they were at a revision that has not been compacted, or
-// is told that it has.
+// past reads the registers at an older revision, which may turn out to be compacted.
 func (r *run) past(c int) {
 	rnd := rand.New(rand.NewPCG(uint64(c), 3))
 	for n := 0; !r.stopped(); n++ {
@@ -435,7 +433,7 @@ func (r *run) past(c int) {
 }
 
 // judgePast compares what was read of the past with what happened.
-func (r *run) judgePast(log *history.Log) {
+func (r *run) verifyHistory(log *history.Log) {
 	r.t.Helper()
 	at := map[uint64][]pastRead{}
 	for _, p := range r.asked {

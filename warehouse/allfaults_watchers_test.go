@@ -71,7 +71,7 @@ func (r *run) compact() {
 	}
 }
 
-// over tells whether a watcher has seen all there was.
+// over reports whether a watcher has seen all events.
 func (r *run) over(f *history.Feed) bool {
 	select {
 	case <-r.final:
@@ -88,14 +88,13 @@ func (r *run) watchAll(node int) {
 	r.reader.Go(func() { r.follow(node, f, api.WatchRequest{Prev: node == 1}, 0) })
 }
 
-// watchSlowly reads a batch now and then: its memory is bounded, so it is caught up
-// from the history, or told that it is gone.
+// watchSlowly reads a batch only occasionally, so it must catch up from the history or get a compacted error.
 func (r *run) watchSlowly() {
 	f := r.feed("that is slow", nil)
 	r.reader.Go(func() { r.follow(1, f, api.WatchRequest{}, 150*time.Millisecond) })
 }
 
-// follow keeps one watch going on a node, anew from where it stood when it broke.
+// follow runs a watch on a node, and resumes it after each failure.
 func (r *run) follow(node int, f *history.Feed, q api.WatchRequest, pause time.Duration) {
 	again := false
 	for r.ctx.Err() == nil && !r.over(f) {
@@ -150,7 +149,7 @@ func (r *run) followOnce(node int, f *history.Feed, q *api.WatchRequest, pause t
 	return nil
 }
 
-// gone tells the leases which of their keys were deleted.
+// gone records which keys of the leases were deleted.
 func (r *run) gone(events []history.Event) {
 	for _, e := range events {
 		if text, ok := strings.CutPrefix(e.Key, "lease/"); ok && e.Delete {
@@ -161,8 +160,7 @@ func (r *run) gone(events []history.Event) {
 	}
 }
 
-// watchSet follows some of the keys on a node with watches of one set, as the doors
-// do.
+// watchSet watches some keys on a node through one Watches set, as listeners do.
 func (r *run) watchSet(node int) {
 	has := func(prefix string) func(e *history.Event) bool {
 		return func(e *history.Event) bool { return strings.HasPrefix(e.Key, prefix) }

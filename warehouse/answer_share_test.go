@@ -8,8 +8,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// Large answers that are read at the same time share what there is; small ones need none.
-func TestAnswersShareTheirMemory(t *testing.T) {
+// Concurrent large responses share one budget, and small responses are exempt.
+func TestResponsesShareMemoryBudget(t *testing.T) {
 	s := &Service{}
 	s.cfg.Store(&Config{MaxAnswerBytes: 8 << 20})
 	var large [3]responseBudget

@@ -12,8 +12,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// What a read answers is bounded, also over all ranges of a transaction together.
-func TestLargeAnswersAreRefused(t *testing.T) {
+// The response limit applies to a read, and to all ranges of a transaction together.
+func TestLargeResponsesAreRejected(t *testing.T) {
 	n := localNode(t, nil)
 	for i := range 20 {
 		_, err := n.KV.Put(t.Context(), &api.PutOp{Key: fmt.Appendf(nil, "big/%02d", i), Value: make([]byte, 1<<20)})
@@ -51,8 +51,8 @@ func (l *leaving) Err() error {
 	return nil
 }
 
-// Long reads end when their caller has left, and say so.
-func TestReadsEndWithTheirCaller(t *testing.T) {
+// A long read returns an error once its context is canceled.
+func TestReadsStopWhenCanceled(t *testing.T) {
 	n := localNode(t, nil)
 	const keys = 20_000
 	for i := 0; i < keys; i += 100 {

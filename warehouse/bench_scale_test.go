@@ -128,7 +128,7 @@ func BenchmarkExpiry(b *testing.B) {
 	}
 }
 
-// grantTogether puts keys whose leases are all due at the time that it gives.
+// grantTogether puts keys whose leases all expire at the returned time.
 func grantTogether(tb testing.TB, n *warehousetest.Node, leases int, ttl time.Duration) time.Time {
 	tb.Helper()
 	due := time.Now().Add(ttl)

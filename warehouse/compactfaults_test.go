@@ -15,7 +15,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// twins are two stores that are told the same, of which one is compacted.
+// twins are two stores that receive the same writes. Only one is compacted.
 type twins struct {
 	*testing.T
 	ctx         context.Context
@@ -24,9 +24,8 @@ type twins struct {
 	compact     uint64 // revision to which lean is compacted
 }
 
-// Compaction at any moment, swept or not, changes no answer at or above the compact
-// revision: ranges in every order and form with their counts, diffs, hashes and
-// watches. Below it every answer is that it is compacted.
+// Compaction, swept or not, changes no range, count, diff, hash or watch at or above the compact
+// revision. All reads below it fail with compacted.
 func TestSoakCompactionChangesNothingButSpace(t *testing.T) {
 	end := time.Now().Add(cluster.SoakTime(t))
 	for seed := uint64(1); seed <= 8 || time.Now().Before(end); seed++ {
@@ -64,7 +63,7 @@ func (tw *twins) shrink() {
 	tw.compact = rev
 }
 
-// between gives a number of low to high, both included.
+// between returns a number in [low, high].
 func (tw *twins) between(low, high uint64) uint64 { return low + tw.rnd.Uint64N(high-low+1) }
 
 var twinKeys = []string{"a", "a\x00", "ab", "b", "b/1", "b/2", "c", "\xff"}
@@ -179,8 +178,8 @@ func (tw *twins) equal(what string, ask func(s *warehouse.Service) (any, error))
 	}
 }
 
-// events gives what a watch from a revision on tells up to head, with the versions
-// before where they are not those of below the compact revision.
+// events returns a watch's events from a revision up to head, with their previous versions unless those
+// are below the compact revision.
 func (tw *twins) events(s *warehouse.Service, from, head uint64) (out []string, err error) {
 	w, err := s.Watch(tw.ctx, &api.WatchRequest{From: from, Prev: true})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// More keys than one revision may change are deleted all the same.
+// A delete succeeds even if it has more keys than one revision may change.
 func TestLargeDeletesTakeSeveralRevisions(t *testing.T) {
 	const keys = 70
 	n, ctx, all := localNode(t, nil), t.Context(), api.Prefix([]byte("a/"))

@@ -13,7 +13,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// conn is a bare connection of the wire protocol to the door.
+// conn is a raw connection to the client port.
 func (n *node) conn(t *testing.T) *wire.Conn {
 	t.Helper()
 	c, err := n.dial(t.Context(), "")
@@ -28,8 +28,7 @@ func (n *node) conn(t *testing.T) *wire.Conn {
 	return w
 }
 
-// What is damaged on its way is refused by every method, whatever it was to be, and
-// nothing of it is carried out.
+// Every method rejects a corrupt request without executing any part of it.
 func TestDamagedRequests(t *testing.T) {
 	n, c := open(t, nil)
 	w := n.conn(t)
@@ -66,7 +65,7 @@ func TestDamagedRequests(t *testing.T) {
 	}
 }
 
-// Every method asks for just what it touches, before it acts.
+// Before it acts, every method checks the permissions for exactly the resources that it touches.
 func TestAuthorizerIsAskedByEveryMethod(t *testing.T) {
 	a := &asked{}
 	_, c := open(t, a)
@@ -138,7 +137,7 @@ func TestAuthorizerIsAskedByEveryMethod(t *testing.T) {
 	want("defrag", err, "admin "+all)
 }
 
-// A refusal is carried out by none of the methods.
+// No method executes a denied request.
 func TestForbidden(t *testing.T) {
 	deny := &asked{no: auth.Write}
 	_, c := open(t, deny)

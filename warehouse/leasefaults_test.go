@@ -9,8 +9,7 @@ import (
 	"nekoq/services/replica"
 )
 
-// endAfter is a replica whose caller's request ends as soon as a command is carried
-// out, and before its answer has been used.
+// endAfter is a replica that cancels the request after a command is applied and before its result is used.
 type endAfter struct{ replica.Replica }
 
 type endKey struct{}
@@ -23,7 +22,7 @@ func (e *endAfter) Propose(ctx context.Context, c command.Command) (replica.Resu
 	return res, err
 }
 
-// What was done to a lease is not told as undone because the request ends meanwhile.
+// A lease operation that was applied is not reported as failed if the request is then canceled.
 func TestLeaseIsGrantedAsTheRequestEnds(t *testing.T) {
 	n := localNodeOver(t, nil, func(l replica.Replica) replica.Replica { return &endAfter{l} })
 	within := func() context.Context {

@@ -40,7 +40,7 @@ func (s *Service) ListClaims(ctx context.Context, req *api.ListClaimsRequest) (*
 	flush := func() {
 		if len(queue) > 0 {
 			slices.SortFunc(queue, func(a, b api.KV) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) })
-			out.Claims = append(out.Claims, api.NamedClaim{Name: name, Claim: describe(v.meta.Revision, queue, 0)})
+			out.Claims = append(out.Claims, api.NamedClaim{Name: name, Claim: claimState(v.meta.Revision, queue, 0)})
 			queue = queue[:0]
 		}
 	}

@@ -23,7 +23,7 @@ func startLocal(tb testing.TB) []*warehousetest.Node {
 	return []*warehousetest.Node{localNode(tb, nil)}
 }
 
-// localNode is a LocalSwitch without its doors.
+// localNode is a LocalSwitch without listeners.
 func localNode(tb testing.TB, clk clock.Clock) *warehousetest.Node {
 	tb.Helper()
 	return localNodeOver(tb, clk, func(r replica.Replica) replica.Replica { return r })

@@ -24,7 +24,7 @@ import (
 	"nekoq/warehouse/warehousetest"
 )
 
-// node is warehouse behind the native door, whose connections the test can cut.
+// node serves the store on a client port whose connections the test can cut.
 type node struct {
 	node *warehousetest.Node
 	hub  *watch.Hub
@@ -168,9 +168,8 @@ func TestKeyOperationsThroughTheClient(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// A watch goes on over cut connections and resets of the event hub, with every
-// event once and in order.
-func TestWatchSurvives(t *testing.T) {
+// A watch delivers every event once and in order across broken connections and resets of the event hub.
+func TestWatchSurvivesDisconnectsAndHubResets(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n, c := open(t, nil)
 		ctx, kv := t.Context(), c.KV()
@@ -181,7 +180,7 @@ func TestWatchSurvives(t *testing.T) {
 		defer w.Close()
 		const total = 600
 		var writer sync.WaitGroup
-		defer writer.Wait() // the events may all be there before the last put has its answer
+		defer writer.Wait() // all events may arrive before the last put returns
 		writer.Go(func() {
 			for i := range total {
 				if _, err := kv.Put(ctx, fmt.Sprintf("w/%d", i%5), fmt.Append(nil, i)); err != nil {
@@ -231,7 +230,7 @@ func TestWatchSurvives(t *testing.T) {
 	})
 }
 
-// asked records what the door asks.
+// asked records the listener's permission checks.
 type asked struct {
 	mu  sync.Mutex
 	got []string

@@ -35,9 +35,8 @@ func together(ctx context.Context, n *warehousetest.Node, r *api.RangeRequest, s
 	return all, parts, err
 }
 
-// The parts of a span are together what Range answers, whatever their size and
-// whatever is written meanwhile.
-func TestPartsAreTheRange(t *testing.T) {
+// The concatenated parts equal the result of Range, for any part size and despite concurrent writes.
+func TestPartsMatchRange(t *testing.T) {
 	n := localNode(t, nil)
 	ctx := context.Background()
 	write := func(t *rapid.T) {
@@ -84,7 +83,7 @@ func TestPartsAreTheRange(t *testing.T) {
 	})
 }
 
-func TestPartsRefusals(t *testing.T) {
+func TestPartsErrors(t *testing.T) {
 	n := localNode(t, nil)
 	ctx := context.Background()
 	for i := range 5 {

@@ -206,8 +206,8 @@ func (g *group) checkWatch(ctx context.Context, t *testing.T, n *warehousetest.N
 	}
 }
 
-// With the majority gone, stale reads go on with their lag, and writes and
-// linearizable reads are refused within their deadline.
+// Without a quorum, stale reads succeed and report their lag, while writes and linearizable reads fail
+// within their deadline.
 func TestNoQuorum(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startRaft(t, 3)

@@ -18,9 +18,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// A follower that fell behind gets the state as a snapshot. Its watches, which stay
-// open all the while, see no gap; whoever observes an election or waits for a lock
-// there learns what happened.
+// A lagging follower installs a snapshot. Its open watches see no gap, and its election observers and
+// lock waiters see the new state.
 func TestWatchesOverSnapshotInstall(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startRaftWith(t, 3, func(_ string, c *raftnode.Config) {
@@ -77,7 +76,7 @@ func TestWatchesOverSnapshotInstall(t *testing.T) {
 		wr.release(ctx, api.TokenElection, led)
 		led = wr.claim(ctx, api.TokenElection, "later")
 		g.Heal()
-		wr.some(ctx, 20) // what comes after the snapshot is live again
+		wr.some(ctx, 20) // events after the snapshot are live again
 		log, head := logOf(ctx, t, near)
 		feeds.end(head)
 		wg.Wait()
@@ -89,7 +88,7 @@ func TestWatchesOverSnapshotInstall(t *testing.T) {
 				t.Fatalf("the observer sees %+v after %+v", c, led)
 			}
 		}
-		judgeAll(t, log, feeds.feeds)
+		verifyAll(t, log, feeds.feeds)
 		if g.resets.Load() == 0 {
 			t.Error("no snapshot was installed")
 		}

@@ -10,54 +10,53 @@ import (
 
 // KeyWait waits for one key to change.
 type KeyWait struct {
-	// Changed says that the key has changed already; then there is no wait.
+	// Changed is set if the key has already changed, so that Next does not wait.
 	Changed bool
 	s       *Service
 	key     []byte
 	w       *Watcher
 }
 
-// WatchKey tells whether a key has changed after a revision, and otherwise lets the caller
-// wait for it. Without one it waits for the next change. It reads the key's own history,
-// never that of others, so an old revision costs nothing.
-func (s *Service) WatchKey(ctx context.Context, r *api.WatchKeyRequest) (*KeyWait, error) {
-	if err := s.checkKey(r.Key); err != nil {
+// WatchKey starts waiting for a key to change after req.Revision or, if that is nil, for its next change.
+// It reads only that key's history, so an old revision adds no cost.
+func (s *Service) WatchKey(ctx context.Context, req *api.WatchKeyRequest) (*KeyWait, error) {
+	if err := s.checkKey(req.Key); err != nil {
 		return nil, err
 	}
-	w, err := s.Watch(ctx, &api.WatchRequest{Start: r.Key, Exact: true, Now: true})
+	w, err := s.Watch(ctx, &api.WatchRequest{Start: req.Key, Exact: true, Now: true})
 	if err != nil {
 		return nil, err
 	}
-	k := &KeyWait{s: s, key: bytes.Clone(r.Key), w: w}
-	if r.Revision == nil {
+	k := &KeyWait{s: s, key: bytes.Clone(req.Key), w: w}
+	if req.Revision == nil {
 		return k, nil
 	}
-	if k.Changed, err = s.changedAfter(ctx, k.key, *r.Revision, w.From()); err != nil {
+	if k.Changed, err = s.changedAfter(ctx, k.key, *req.Revision, w.From()); err != nil {
 		w.Close()
 		return nil, err
 	}
 	return k, nil
 }
 
-// changedAfter looks at the key's newest version or tombstone. seen is the revision
-// at which the watch began: what came later the watch will tell.
-func (s *Service) changedAfter(ctx context.Context, key []byte, after, seen uint64) (bool, error) {
+// changedAfter reports whether the key's newest version or tombstone is newer than after. watchRev is the
+// revision at which the watch started; the watch delivers any later change.
+func (s *Service) changedAfter(ctx context.Context, key []byte, after, watchRev uint64) (bool, error) {
 	v, err := s.view(ctx, true)
 	if err != nil {
 		return false, err
 	}
 	defer v.Release()
 
-	if after > max(seen, v.meta.Revision) {
-		return false, table.FutureRevision(after, seen)
+	if after > max(watchRev, v.meta.Revision) {
+		return false, table.FutureRevision(after, watchRev)
 	}
 	if err := table.CheckNotLost(v, after); err != nil {
 		return false, err
 	}
 
-	changed, any := false, false
+	changed, found := false, false
 	err = table.History(v, key, ^uint64(0), func(rec *table.Record) bool {
-		any = true
+		found = true
 		changed = rec.ModRevision > after
 		return false
 	})
@@ -65,13 +64,13 @@ func (s *Service) changedAfter(ctx context.Context, key []byte, after, seen uint
 		return false, err
 	}
 
-	if !any && after < v.meta.Compact {
+	if !found && after < v.meta.Compact {
 		return false, table.CompactedError(after, v.meta.Compact)
 	}
 	return changed, nil
 }
 
-// Next blocks until the key has changed, and gives it.
+// Next blocks until the key has changed, and returns its current state.
 func (k *KeyWait) Next(ctx context.Context) (*api.GetResult, error) {
 	if !k.Changed {
 		if err := k.Wait(ctx); err != nil {
@@ -82,7 +81,7 @@ func (k *KeyWait) Next(ctx context.Context) (*api.GetResult, error) {
 	return k.Get(ctx)
 }
 
-// Get gives the key as it is now.
+// Get returns the key's current state.
 func (k *KeyWait) Get(ctx context.Context) (*api.GetResult, error) {
 	return toPointer(k.s.Get(ctx, &api.GetRequest{Key: k.key}))
 }

@@ -17,41 +17,41 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// maxStretchRows bounds the history rows that one step of catching up reads.
-const maxStretchRows = 16 << 10
+// maxCatchUpRows limits the log rows that one catch-up step reads, unless more are needed to complete a revision.
+const maxCatchUpRows = 16 << 10
 
-// Watcher is one watch, read by one goroutine. It holds no goroutine of its own and
-// bounded memory: a reader that falls behind the node's event buffer goes on from
-// the history, and learns by a compacted error when the history is gone.
+// Watcher is a watch on a key or range. It must be read by a single goroutine, starts none itself, and
+// uses bounded memory. A reader that overflows its event buffer catches up from the history, or gets a
+// compacted error if that history has been discarded.
 type Watcher struct {
 	s   *Service
 	req api.WatchRequest
-	end []byte // as the tables take it: nil for none
+	end []byte // nil is unbounded
 	// next is the first revision not yet delivered.
 	next   uint64
 	live   *watch.Follower
-	behind bool // the history has more than what the live part gave
+	behind bool // the next events must be read from the history
 	closed bool
-	system bool   // sees the system's keys: locks and elections wait with it
+	system bool   // includes system keys, for locks and elections
 	notify func() // set by Watches
 	quotas []string
 }
 
-// Watch begins a watch. Its first batch is the past from req.After on, where there
-// is any. The revision must not lie ahead of the store nor before its compaction.
+// Watch starts a watch. It first delivers any historical events after req.After, which must be neither in
+// the future nor compacted.
 func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (*Watcher, error) {
 	w, err := s.newWatcher(req, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := w.begin(ctx); err != nil {
+	if err := w.start(ctx); err != nil {
 		w.Close()
 		return nil, err
 	}
 	return w, nil
 }
 
-// newWatcher makes a watch that is subscribed and has yet to begin.
+// newWatcher returns a watcher that is subscribed to events. The caller must then call start.
 func (s *Service) newWatcher(req *api.WatchRequest, notify func()) (*Watcher, error) {
 	s.metrics.watches.Inc()
 	if err := s.checkWatch(req); err != nil {
@@ -98,8 +98,8 @@ func (s *Service) checkWatch(req *api.WatchRequest) error {
 	return nil
 }
 
-// subscribe comes before the view that decides where the history ends, so that no
-// event falls between the two.
+// subscribe registers with the event hub. It must precede the view that start opens, so that no event is
+// lost between the history and the live events.
 func (w *Watcher) subscribe() {
 	f := watch.Filter{Topic: watch.TopicKV, Start: w.req.Start, End: w.end}
 	switch {
@@ -115,7 +115,8 @@ func (w *Watcher) subscribe() {
 	}
 }
 
-func (w *Watcher) begin(ctx context.Context) error {
+// start determines the first revision to deliver, and whether it must be read from the history.
+func (w *Watcher) start(ctx context.Context) error {
 	v, err := w.s.view(ctx, false)
 	if err != nil {
 		return err
@@ -127,7 +128,7 @@ func (w *Watcher) begin(ctx context.Context) error {
 		w.next = v.meta.Revision + 1
 		return nil
 	case w.req.From > v.meta.Revision:
-		w.next = w.req.From // what comes before it is left out
+		w.next = w.req.From // earlier events are skipped
 		return nil
 	case w.req.From > 0:
 		w.req.After = w.req.From - 1
@@ -140,7 +141,7 @@ func (w *Watcher) begin(ctx context.Context) error {
 	w.next = w.req.After + 1
 	w.behind = w.next <= v.meta.Revision
 	if w.behind && w.next < v.meta.Compact {
-		return w.overtaken(v.meta.Compact)
+		return w.compactedError(v.meta.Compact)
 	}
 	if w.behind {
 		return table.CheckNotLost(v, w.req.After)
@@ -148,19 +149,17 @@ func (w *Watcher) begin(ctx context.Context) error {
 	return nil
 }
 
-// From is the revision up to which nothing is left to deliver: a new watch after it
-// goes on where this one stands.
+// From returns the revision up to which all events have been delivered. A new watch can resume after it.
 func (w *Watcher) From() uint64 { return w.next - 1 }
 
-func (w *Watcher) overtaken(compact uint64) error {
+func (w *Watcher) compactedError(compact uint64) error {
 	w.s.metrics.compacted.Inc()
 	return table.CompactedError(w.next-1, compact)
 }
 
-// Next blocks for the next batch: whole revisions, in order, without gaps or
-// repeats. After warehouse.watch_progress without any it gives an empty batch with
-// the revision it has reached. It may be called again when its context ended; any
-// other error ends the watch.
+// Next blocks until the next batch. Batches contain whole revisions, in order, without gaps or
+// duplicates. After warehouse.watch_progress without events, it returns an empty batch with the revision
+// reached. It may be called again after a context error; any other error ends the watch.
 func (w *Watcher) Next(ctx context.Context) (api.WatchBatch, error) {
 	for {
 		if w.closed {
@@ -168,7 +167,7 @@ func (w *Watcher) Next(ctx context.Context) (api.WatchBatch, error) {
 		}
 		memory.FromContext(ctx).Release() // the previous batch has been sent
 
-		next := w.follow
+		next := w.waitLive
 		if w.behind {
 			next = w.catchUp
 		}
@@ -177,7 +176,7 @@ func (w *Watcher) Next(ctx context.Context) (api.WatchBatch, error) {
 			return api.WatchBatch{}, err
 		}
 		if len(b.Events) == 0 && (w.behind || b.Revision == 0) {
-			continue // the live part was lost, or a long stretch was of other keys
+			continue // live events were dropped, or nothing in this step matched
 		}
 		w.s.metrics.events.Add(float64(len(b.Events)))
 		return b, nil
@@ -194,8 +193,7 @@ func (w *Watcher) NextEvents(ctx context.Context) (api.WatchBatch, error) {
 	}
 }
 
-// Past gives the events that the history has now, one batch of them, without
-// waiting for more.
+// Past returns one batch of historical events without waiting for new ones.
 func (w *Watcher) Past(ctx context.Context) (api.WatchBatch, error) {
 	for w.behind {
 		b, err := w.catchUp(ctx)
@@ -213,51 +211,50 @@ func (w *Watcher) Close() {
 	}
 	w.closed = true
 	w.s.watchers.Add(-1)
-	w.s.prefixWatches.drop(w.quotas)
+	w.s.prefixWatches.release(w.quotas)
 	if w.live != nil {
 		w.live.Close()
 	}
 }
 
-// follow waits for live events. It sets behind when the history has to be read.
-func (w *Watcher) follow(ctx context.Context) (api.WatchBatch, error) {
-	idle, stop := w.idle(ctx)
-	evs, missed, err := w.live.Next(idle)
-	quiet := idle.Err() != nil && ctx.Err() == nil
+// waitLive waits for live events. It sets w.behind if the history must be read.
+func (w *Watcher) waitLive(ctx context.Context) (api.WatchBatch, error) {
+	waitCtx, stop := w.withProgressTimeout(ctx)
+	evs, missed, err := w.live.Next(waitCtx)
+	timedOut := waitCtx.Err() != nil && ctx.Err() == nil
 	stop()
 	switch {
 	case missed:
 		w.fallBehind()
 		return api.WatchBatch{}, nil
 	case err == nil:
-		return w.fromLive(ctx, evs)
-	case quiet:
+		return w.liveBatch(ctx, evs)
+	case timedOut:
 		b, _, err := w.progress(ctx)
 		return b, err
 	}
 	return api.WatchBatch{}, err
 }
 
-// fallBehind goes on from the history after live events were lost.
+// fallBehind switches to reading the history after live events were dropped.
 func (w *Watcher) fallBehind() {
 	w.behind = true
 	w.s.metrics.caughtUp.Inc()
 }
 
-// idle bounds the wait for events, so that an idle watch reports its progress.
-func (w *Watcher) idle(ctx context.Context) (context.Context, context.CancelFunc) {
+// withProgressTimeout limits the wait for events, so that an idle watch reports its progress.
+func (w *Watcher) withProgressTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d, ok := ctx.Deadline(); ok && time.Until(d) <= w.s.cfg.Load().WatchProgress {
 		return ctx, func() {}
 	}
 	return context.WithTimeout(ctx, w.s.cfg.Load().WatchProgress)
 }
 
-// fromLive turns hub events into a batch. Those that the history gave already are
-// left out.
-func (w *Watcher) fromLive(ctx context.Context, evs []watch.Event) (b api.WatchBatch, err error) {
-	var past state.Reader // opened when the first event needs an older or a large version
+// liveBatch converts hub events to a batch, skipping those already delivered from the history.
+func (w *Watcher) liveBatch(ctx context.Context, evs []watch.Event) (b api.WatchBatch, err error) {
+	var history state.Reader // opened once an event needs a previous or a large record
 	defer func() {
-		if v, ok := past.(*state.View); ok {
+		if v, ok := history.(*state.View); ok {
 			v.Release()
 		}
 	}()
@@ -277,30 +274,30 @@ func (w *Watcher) fromLive(ctx context.Context, evs []watch.Event) (b api.WatchB
 			break
 		}
 		last = c.Revision
-		if w.filtered(c.Kind) || (!w.system && bytes.HasPrefix(c.Key, systemPrefix)) {
+		if w.excludesKind(c.Kind) || (!w.system && bytes.HasPrefix(c.Key, systemPrefix)) {
 			continue
 		}
 
-		if past == nil && (c.Row == nil || w.req.Prev && c.Prev != 0) {
-			// The events have left the buffer: a context that ends now must not lose them.
+		if history == nil && (c.Row == nil || w.req.Prev && c.Prev != 0) {
+			// The events have already left the buffer, so a cancellation here would lose them.
 			v, _, err := w.s.replica.View(context.WithoutCancel(ctx), replica.Stale)
 			if err != nil {
 				return b, err
 			}
-			past = v
+			history = v
 		}
 
-		e, ok, err := w.present(past, c)
+		e, ok, err := w.liveEvent(history, c)
 		if err != nil {
 			return b, err
 		}
-		if !ok || size.add(ctx, &e) != nil { // compaction was faster, or memory is short: the history tells
-			b.Events = wholeBefore(b.Events, c.Revision)
+		if !ok || size.add(ctx, &e) != nil { // compacted or out of memory; catchUp handles both
+			b.Events = eventsBefore(b.Events, c.Revision)
 			last = c.Revision - 1
 			w.behind = true
 			break
 		}
-		ownValues(&e, c.Row == nil)
+		cloneValues(&e, c.Row == nil)
 		b.Events = append(b.Events, e)
 	}
 
@@ -316,17 +313,17 @@ func (w *Watcher) fromLive(ctx context.Context, evs []watch.Event) (b api.WatchB
 	return b, ctx.Err()
 }
 
-func (w *Watcher) filtered(k table.ChangeKind) bool {
+func (w *Watcher) excludesKind(k table.ChangeKind) bool {
 	return w.req.NoPut && k == table.Put || w.req.NoDelete && k == table.Delete
 }
 
-// present makes the event of a change that just happened. What the change does not
-// carry is read from past, and refers to it; not ok: it is gone already.
-func (w *Watcher) present(past state.Reader, c *table.Change) (e api.Event, ok bool, err error) {
+// liveEvent converts a live change to an event. Records that c does not carry are read from history, and
+// alias it. ok is false if the new record has already been compacted.
+func (w *Watcher) liveEvent(history state.Reader, c *table.Change) (e api.Event, ok bool, err error) {
 	var rec table.Record
 	if c.Row != nil {
 		rec, err = table.DecodeRecord(c.Row)
-	} else if rec, ok, err = table.Version(past, c.Key, c.Revision); err == nil && !ok {
+	} else if rec, ok, err = table.Version(history, c.Key, c.Revision); err == nil && !ok {
 		return e, false, nil
 	}
 	if err != nil {
@@ -336,13 +333,13 @@ func (w *Watcher) present(past state.Reader, c *table.Change) (e api.Event, ok b
 	if w.req.KeysOnly {
 		rec.Value = nil
 	}
-	e = event(api.EventKind(c.Kind), c.Sub, c.Key, &rec, c.Prev)
+	e = newEvent(api.EventKind(c.Kind), c.Sub, c.Key, &rec, c.Prev)
 
 	if !w.req.Prev || c.Prev == 0 {
 		return e, true, nil
 	}
 
-	prev, ok, err := table.Superseded(past, c.Revision, c.Sub)
+	prev, ok, err := table.Superseded(history, c.Revision, c.Sub)
 	if err == nil && ok {
 		e.Prev = new(api.KV)
 		table.FillKV(e.Prev, c.Key, &prev)
@@ -359,9 +356,9 @@ func (w *Watcher) value(v []byte) []byte {
 	return v
 }
 
-// ownValues copies the values that refer to a view: the previous one, and with stored the new one.
-func ownValues(e *api.Event, stored bool) {
-	if stored {
+// cloneValues copies the values that alias a view: the previous value and, if fromView is set, the new value.
+func cloneValues(e *api.Event, fromView bool) {
+	if fromView {
 		e.KV.Value = bytes.Clone(e.KV.Value)
 	}
 	if e.Prev != nil {
@@ -384,8 +381,8 @@ func (s *batchSize) add(ctx context.Context, e *api.Event) error {
 	return s.account.Reserve(ctx, n)
 }
 
-// wholeBefore cuts the events of revision rev and later off.
-func wholeBefore(evs []api.Event, rev uint64) []api.Event {
+// eventsBefore drops the events at or after revision rev.
+func eventsBefore(evs []api.Event, rev uint64) []api.Event {
 	n := len(evs)
 	for n > 0 && evs[n-1].KV.ModRevision >= rev {
 		n--
@@ -393,16 +390,17 @@ func wholeBefore(evs []api.Event, rev uint64) []api.Event {
 	return evs[:n]
 }
 
-func event(kind api.EventKind, sub uint32, key []byte, rec *table.Record, prev uint64) api.Event {
+func newEvent(kind api.EventKind, sub uint32, key []byte, rec *table.Record, prev uint64) api.Event {
 	e := api.Event{Kind: kind, Sub: sub, PrevRevision: prev}
 	table.FillKV(&e.KV, key, rec)
 	return e
 }
 
-// progress tells an idle watch how far it has come. When settled, that is the newest
-// revision of this node; else events are on their way, and it may be an earlier one.
-func (w *Watcher) progress(ctx context.Context) (b api.WatchBatch, settled bool, err error) {
-	rev, settled, err := w.s.settled(ctx)
+// progress returns a progress notification for an idle watch, or the events that have arrived meanwhile.
+// If dispatched is true, the notification has this node's latest revision. Otherwise events are still in
+// flight, and its revision may be older.
+func (w *Watcher) progress(ctx context.Context) (b api.WatchBatch, dispatched bool, err error) {
+	rev, dispatched, err := w.s.localRevision(ctx)
 	if err != nil {
 		return b, false, err
 	}
@@ -411,28 +409,28 @@ func (w *Watcher) progress(ctx context.Context) (b api.WatchBatch, settled bool,
 	switch {
 	case missed:
 		w.fallBehind()
-		return b, settled, nil
+		return b, dispatched, nil
 	case len(evs) > 0:
-		b, err = w.fromLive(ctx, evs)
-		return b, settled, err
-	case err != nil: // the next step tells
-		return b, settled, nil
+		b, err = w.liveBatch(ctx, evs)
+		return b, dispatched, err
+	case err != nil: // the next read reports it
+		return b, dispatched, nil
 	}
-	return w.reached(rev, settled), settled, nil
+	return w.advanceTo(rev, dispatched), dispatched, nil
 }
 
-// reached notes that a watch without waiting events has seen all up to rev, when the
-// store has settled there.
-func (w *Watcher) reached(rev uint64, settled bool) api.WatchBatch {
-	if settled {
+// advanceTo returns the progress notification of a watch with an empty buffer. It moves the watch up to
+// rev only if all events up to rev have been dispatched.
+func (w *Watcher) advanceTo(rev uint64, dispatched bool) api.WatchBatch {
+	if dispatched {
 		w.next = max(w.next, rev+1)
 	}
 	return api.WatchBatch{Revision: min(w.next-1, rev)}
 }
 
-// settled gives the newest revision of this node, and whether the events of all
-// revisions up to it stand in the buffers of their watches.
-func (s *Service) settled(ctx context.Context) (rev uint64, ok bool, err error) {
+// localRevision returns this node's latest key revision, and whether the hub has dispatched all events up
+// to it to the watchers' buffers.
+func (s *Service) localRevision(ctx context.Context) (rev uint64, ok bool, err error) {
 	v, err := s.view(ctx, true)
 	if err != nil {
 		return 0, false, err
@@ -441,16 +439,15 @@ func (s *Service) settled(ctx context.Context) (rev uint64, ok bool, err error) 
 	return v.meta.Revision, s.events.Dispatched() >= v.Revision(), nil
 }
 
-// catchUp reads a bounded stretch of the history. At its end the watch is live
-// again.
+// catchUp reads one batch from the history, and clears w.behind once it reaches the latest revision.
 func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	var b api.WatchBatch
-	request := longpoll.ReadContext(ctx)
-	if err := request.Err(); err != nil {
+	readCtx := longpoll.ReadContext(ctx)
+	if err := readCtx.Err(); err != nil {
 		return b, err
 	}
 
-	v, _, err := w.s.replica.View(request, replica.Stale)
+	v, _, err := w.s.replica.View(readCtx, replica.Stale)
 	if err != nil {
 		return b, err
 	}
@@ -466,16 +463,16 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	}
 
 	if w.next < m.Compact {
-		return b, w.overtaken(m.Compact)
+		return b, w.compactedError(m.Compact)
 	}
 
-	last, err := w.stretch(request, v, m, &b)
+	last, err := w.readHistory(readCtx, v, m, &b)
 	if err != nil {
 		return b, err
 	}
 	if last < w.next { // there is no memory for the next revision now
 		memory.FromContext(ctx).Release()
-		if !sleep.On(ctx, w.s.clock, memoryPause) {
+		if !sleep.On(ctx, w.s.clock, memoryRetryDelay) {
 			return api.WatchBatch{}, errs.From(ctx.Err())
 		}
 		return api.WatchBatch{}, nil
@@ -485,56 +482,56 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	return b, nil
 }
 
-// memoryPause is how long a watch waits before it asks for memory again.
-const memoryPause = 50 * time.Millisecond
+// memoryRetryDelay is how long a watch waits before it tries to reserve memory again.
+const memoryRetryDelay = 50 * time.Millisecond
 
-// stretch adds the changes from w.next on to b until it is full, and gives the last
-// revision that it has covered as a whole.
-func (w *Watcher) stretch(ctx context.Context, v state.Reader, m table.Meta, b *api.WatchBatch) (last uint64, err error) {
+// readHistory appends events to b, starting at revision w.next, until the batch is full. It returns the
+// last revision that it covered completely.
+func (w *Watcher) readHistory(ctx context.Context, v state.Reader, m table.Meta, b *api.WatchBatch) (last uint64, err error) {
 	last = m.Revision
 
-	room, rows := w.s.cfg.Load().WatchBatchBytes, maxStretchRows
+	maxBytes, rowsLeft := w.s.cfg.Load().WatchBatchBytes, maxCatchUpRows
 	prevRev, size := uint64(0), batchSize{account: memory.FromContext(ctx)}
-	want := func(l *table.Log) bool { return !w.filtered(l.Kind) && w.wants(l.Key) }
+	want := func(l *table.Log) bool { return !w.excludesKind(l.Kind) && w.matchesKey(l.Key) }
 
-	serr := table.ReadChanges(v, w.next, m.Revision, want, func(l *table.Log, rec *table.Record) bool {
-		if l.Revision != prevRev && (size.bytes >= room || rows <= 0) {
+	scanErr := table.ReadChanges(v, w.next, m.Revision, want, func(l *table.Log, rec *table.Record) bool {
+		if l.Revision != prevRev && (size.bytes >= maxBytes || rowsLeft <= 0) {
 			last = l.Revision - 1
 			return false
 		}
 		prevRev = l.Revision
-		rows--
+		rowsLeft--
 		if rec == nil {
 			return true
 		}
 		var e api.Event
-		if e, err = w.past(l, rec); err == nil {
+		if e, err = w.historyEvent(l, rec); err == nil {
 			err = size.add(ctx, &e)
 		}
 		if errors.Is(err, memory.ErrBusy) {
-			b.Events, last, err = wholeBefore(b.Events, l.Revision), l.Revision-1, nil
+			b.Events, last, err = eventsBefore(b.Events, l.Revision), l.Revision-1, nil
 			return false
 		}
 		if err != nil {
 			return false
 		}
-		ownValues(&e, true)
+		cloneValues(&e, true)
 		b.Events = append(b.Events, e)
 		return true
 	})
 
-	return last, errors.Join(err, serr)
+	return last, errors.Join(err, scanErr)
 }
 
-func (w *Watcher) wants(key []byte) bool {
+func (w *Watcher) matchesKey(key []byte) bool {
 	return bytes.Compare(key, w.req.Start) >= 0 && (w.end == nil || bytes.Compare(key, w.end) < 0) &&
 		(w.system || !bytes.HasPrefix(key, systemPrefix))
 }
 
-// past makes the event of a log row and the record that it wrote. Its values refer to the view.
-func (w *Watcher) past(l *table.Log, rec *table.Record) (api.Event, error) {
+// historyEvent converts a log row and the record that it wrote to an event. The values alias the view.
+func (w *Watcher) historyEvent(l *table.Log, rec *table.Record) (api.Event, error) {
 	key := bytes.Clone(l.Key)
-	e := event(api.EventKind(l.Kind), l.Sub, key, rec, l.Prev)
+	e := newEvent(api.EventKind(l.Kind), l.Sub, key, rec, l.Prev)
 	e.KV.Value = w.value(rec.Value)
 	if !w.req.Prev {
 		return e, nil

@@ -10,17 +10,17 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Step is one step of one of many watches: a batch, or the error that ended it
-// (compacted, with the compact revision in it).
+// Step is a result of Watches.Next: a batch of the watch ID, or the error that ended that watch. A
+// compacted error carries the compact revision.
 type Step struct {
 	ID    int64
 	Batch api.WatchBatch
 	Err   error
 }
 
-// Watches are many watches read by one goroutine, with no goroutine a watch: a
-// connection with thousands of them costs their buffers only. Add, Remove, Progress
-// and Close may be called by any goroutine, Next by one.
+// Watches multiplexes many watches onto one reader, so that a connection with thousands of watches needs
+// only their buffers and no goroutine per watch. Add, Remove, Progress and Close are safe for concurrent
+// use. Next must be called by a single goroutine.
 type Watches struct {
 	s *Service
 
@@ -31,33 +31,31 @@ type Watches struct {
 	closed bool
 	wake   chan struct{} // capacity 1
 
-	onIdle func() // before Next waits or reads history; Next's own
+	onIdle func() // see OnIdle; used only by Next
 
-	stepping sync.Mutex // held while a watcher is used; before mu
-	look     time.Time  // when idle watches are moved forward next; Next's own
+	stepMu      sync.Mutex // held while a Watcher is used; acquired before mu
+	nextRefresh time.Time  // when refreshIdle is due; used only by Next
 }
 
-// member is one watch of the set. Its Watcher belongs to Next's goroutine once it has
-// begun.
+// member is one watch of the set. Once started, its Watcher belongs to the goroutine that calls Next.
 type member struct {
-	id       int64
-	w        *Watcher
-	set      *Watches
-	queued   bool // set.mu
-	begun    bool // set.mu
-	removed  bool // set.mu
-	progress bool // set.mu: Progress asked
-	err      error
+	id            int64
+	w             *Watcher
+	set           *Watches
+	queued        bool // guarded by set.mu
+	started       bool // guarded by set.mu
+	removed       bool // guarded by set.mu
+	wantsProgress bool // guarded by set.mu
+	err           error
 }
 
-// NewWatches makes an empty set.
+// NewWatches returns an empty set of watches.
 func (s *Service) NewWatches() *Watches {
-	return &Watches{s: s, byID: make(map[int64]*member), wake: make(chan struct{}, 1), look: s.clock.Now().Add(s.cfg.Load().WatchProgress)}
+	return &Watches{s: s, byID: make(map[int64]*member), wake: make(chan struct{}, 1), nextRefresh: s.clock.Now().Add(s.cfg.Load().WatchProgress)}
 }
 
-// Add begins a watch under an id that the set does not have, and gives the revision
-// after which it begins: no later change is missed. A revision below the compact
-// revision is no error here: Next gives the compacted error.
+// Add starts a watch with an ID that is not in use, and returns the revision after which it delivers
+// every change. If that revision is compacted, Add succeeds and Next reports the error.
 func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (from uint64, err error) {
 	m := &member{id: id, set: ws}
 
@@ -78,7 +76,7 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 
 	w, err := ws.s.newWatcher(req, m.notify)
 	if err == nil {
-		if err = w.begin(ctx); errs.Has(err, errs.Compacted) {
+		if err = w.start(ctx); errs.Has(err, errs.Compacted) {
 			m.err, err = err, nil
 		}
 		if err != nil {
@@ -86,7 +84,7 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 		}
 	}
 
-	// Somebody may have removed the watch while it began.
+	// The watch may have been removed while it was starting.
 	ws.mu.Lock()
 	if err != nil || m.removed {
 		if ws.byID[id] == m {
@@ -100,8 +98,8 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 		return 0, err
 	}
 
-	m.w, m.begun, from = w, true, w.From()
-	ws.enqueue(m) // the past, and what came since the subscription
+	m.w, m.started, from = w, true, w.From()
+	ws.enqueue(m) // for history and events since the subscription
 	ws.mu.Unlock()
 	ws.signal()
 	return from, nil
@@ -111,14 +109,14 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 func (m *member) notify() {
 	ws := m.set
 	ws.mu.Lock()
-	first := m.begun && ws.enqueue(m)
+	enqueued := m.started && ws.enqueue(m)
 	ws.mu.Unlock()
-	if first {
+	if enqueued {
 		ws.signal()
 	}
 }
 
-// enqueue puts m among the ready ones; the caller holds mu.
+// enqueue adds m to the ready queue and reports whether it did. The caller must hold mu.
 func (ws *Watches) enqueue(m *member) bool {
 	if m.queued || m.removed {
 		return false
@@ -135,8 +133,8 @@ func (ws *Watches) signal() {
 	}
 }
 
-// Remove ends a watch; Next gives nothing of it that it has not begun to give. False:
-// there is none.
+// Remove ends a watch and reports whether it existed. Next may still return a step of that watch that was
+// already in progress.
 func (ws *Watches) Remove(id int64) bool {
 	ws.mu.Lock()
 	m := ws.byID[id]
@@ -146,47 +144,47 @@ func (ws *Watches) Remove(id int64) bool {
 	}
 	delete(ws.byID, id)
 	m.removed = true
-	begun := m.begun
+	started := m.started
 	ws.enqueueRemoved(m)
 	ws.mu.Unlock()
-	if begun {
+	if started {
 		ws.signal()
 	}
 	return true
 }
 
-// enqueueRemoved lets Next close the watcher, which is its own.
+// enqueueRemoved queues a removed member so that Next, which owns its Watcher, closes it. The caller must hold mu.
 func (ws *Watches) enqueueRemoved(m *member) {
-	if m.begun && !m.queued {
+	if m.started && !m.queued {
 		m.queued = true
 		ws.ready = append(ws.ready, m)
 	}
 }
 
-// Progress makes Next give an empty batch for id, with the revision up to which all
-// events have been given, as soon as it has caught up.
+// Progress requests a progress notification for a watch. Once the watch has caught up, Next returns an
+// empty batch with the revision up to which all events were delivered.
 func (ws *Watches) Progress(id int64) {
 	ws.mu.Lock()
 	m := ws.byID[id]
-	first := false
+	enqueued := false
 	if m != nil {
-		m.progress = true
-		first = m.begun && ws.enqueue(m)
+		m.wantsProgress = true
+		enqueued = m.started && ws.enqueue(m)
 	}
 	ws.mu.Unlock()
-	if first {
+	if enqueued {
 		ws.signal()
 	}
 }
 
-// OnIdle has f called each time before Next waits for news or reads a stretch of the
-// history, of which there may be many in a row, so that what was put off gets done. It is
-// set before the first Next.
+// OnIdle sets a function that Next calls before it blocks and before each read of the history, which may
+// take many steps. The reader can use it to flush deferred work. OnIdle must be called before the first
+// Next.
 func (ws *Watches) OnIdle(f func()) { ws.onIdle = f }
 
-// Next blocks for the next step of any watch. The batches of one watch are whole
-// revisions, in order, without gaps or repeats; empty ones tell the progress that was
-// asked for. After an error of its own a watch is gone.
+// Next blocks until any watch has a step. The batches of a watch contain whole revisions, in order,
+// without gaps or duplicates; empty batches respond to Progress. A watch is removed when its step has an
+// error.
 func (ws *Watches) Next(ctx context.Context) (Step, error) {
 	account := memory.FromContext(ctx)
 	for {
@@ -196,7 +194,7 @@ func (ws *Watches) Next(ctx context.Context) (Step, error) {
 			return Step{}, errs.New(errs.Canceled, "the watches are closed")
 		}
 		if m == nil {
-			if err := ws.idle(ctx); err != nil {
+			if err := ws.waitReady(ctx); err != nil {
 				return Step{}, err
 			}
 			continue
@@ -227,10 +225,10 @@ func (ws *Watches) pop() (m *member, closed bool) {
 	return m, false
 }
 
-// step carries one watch a bounded way forward. ok: there is something to tell.
+// step advances one watch by at most one batch, and reports whether there is a step to deliver.
 func (ws *Watches) step(ctx context.Context, m *member) (Step, bool) {
-	ws.stepping.Lock()
-	defer ws.stepping.Unlock()
+	ws.stepMu.Lock()
+	defer ws.stepMu.Unlock()
 
 	ws.mu.Lock()
 	removed, closed := m.removed, ws.closed
@@ -251,7 +249,7 @@ func (ws *Watches) step(ctx context.Context, m *member) (Step, bool) {
 	}
 
 	if err != nil {
-		if ctx.Err() != nil { // the caller's end, not the watch's
+		if ctx.Err() != nil { // the caller's context ended, but the watch continues
 			ws.requeue(m)
 			return Step{}, false
 		}
@@ -273,24 +271,22 @@ func (ws *Watches) step(ctx context.Context, m *member) (Step, bool) {
 	if more {
 		return Step{}, false
 	}
-	return ws.answerProgress(ctx, m)
+	return ws.reportProgress(ctx, m)
 }
 
-// settlePause is how long a progress request waits for events on their way before it
-// is looked at again.
-const settlePause = time.Millisecond
+// progressRetryDelay is how long a progress request waits for in-flight events before it is retried.
+const progressRetryDelay = time.Millisecond
 
-// answerProgress answers the progress request, if there is one, of a watch that has
-// nothing left to give.
-func (ws *Watches) answerProgress(ctx context.Context, m *member) (Step, bool) {
+// reportProgress responds to the pending progress request, if any, of a watch that has caught up.
+func (ws *Watches) reportProgress(ctx context.Context, m *member) (Step, bool) {
 	ws.mu.Lock()
-	asked := m.progress
+	requested := m.wantsProgress
 	ws.mu.Unlock()
-	if !asked {
+	if !requested {
 		return Step{}, false
 	}
 
-	b, settled, err := m.w.progress(ctx)
+	b, dispatched, err := m.w.progress(ctx)
 	switch {
 	case err == nil && len(b.Events) > 0:
 		ws.requeue(m)
@@ -298,15 +294,15 @@ func (ws *Watches) answerProgress(ctx context.Context, m *member) (Step, bool) {
 	case err == nil && b.Revision == 0:
 		ws.requeue(m)
 		return Step{}, false
-	case err != nil || !settled:
-		// The client may know a newer revision already, from a write of its own: it is
-		// not told an older one. An error that persists is returned by settle.
-		ws.look = ws.s.clock.Now().Add(settlePause)
+	case err != nil || !dispatched:
+		// Retry instead of reporting an older revision than the client may know from its own writes.
+		// refreshIdle returns the error if it persists.
+		ws.nextRefresh = ws.s.clock.Now().Add(progressRetryDelay)
 		return Step{}, false
 	}
 
 	ws.mu.Lock()
-	m.progress = false
+	m.wantsProgress = false
 	ws.mu.Unlock()
 	return Step{ID: m.id, Batch: b}, true
 }
@@ -317,13 +313,13 @@ func (ws *Watches) requeue(m *member) {
 	ws.mu.Unlock()
 }
 
-// idle waits for news. Now and then it moves the watches that nothing happens to
-// forward, so that compaction never overtakes a watch that has missed nothing.
-func (ws *Watches) idle(ctx context.Context) error {
-	d := ws.look.Sub(ws.s.clock.Now())
+// waitReady blocks until a watch may be ready. It also advances idle watches periodically, so that
+// compaction does not cancel a watch that has missed no event.
+func (ws *Watches) waitReady(ctx context.Context) error {
+	d := ws.nextRefresh.Sub(ws.s.clock.Now())
 	if d <= 0 {
-		ws.look = ws.s.clock.Now().Add(ws.s.cfg.Load().WatchProgress)
-		return ws.settle(ctx)
+		ws.nextRefresh = ws.s.clock.Now().Add(ws.s.cfg.Load().WatchProgress)
+		return ws.refreshIdle(ctx)
 	}
 	if ws.onIdle != nil {
 		ws.onIdle()
@@ -340,12 +336,11 @@ func (ws *Watches) idle(ctx context.Context) error {
 	}
 }
 
-// settle moves idle watches to the newest revision, and has those whose progress
-// request could not be answered looked at again.
-func (ws *Watches) settle(ctx context.Context) error {
-	ws.stepping.Lock()
-	defer ws.stepping.Unlock()
-	rev, ok, err := ws.s.settled(ctx)
+// refreshIdle advances idle watches to the latest revision, and requeues watches with a pending progress request.
+func (ws *Watches) refreshIdle(ctx context.Context) error {
+	ws.stepMu.Lock()
+	defer ws.stepMu.Unlock()
+	rev, ok, err := ws.s.localRevision(ctx)
 	if err != nil {
 		return err
 	}
@@ -353,28 +348,28 @@ func (ws *Watches) settle(ctx context.Context) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, m := range ws.byID {
-		// One that is queued has news; any that came after settled queues it.
-		if !m.begun || m.queued || m.removed {
+		// A queued watch may have undelivered events. An event dispatched after localRevision will queue its watch.
+		if !m.started || m.queued || m.removed {
 			continue
 		}
 		if ok && !m.w.behind && m.err == nil {
-			m.w.reached(rev, true)
+			m.w.advanceTo(rev, true)
 		}
-		if m.progress {
+		if m.wantsProgress {
 			ws.enqueue(m)
 		}
 	}
 	return nil
 }
 
-// Len is the number of watches in the set.
+// Len returns the number of watches in the set.
 func (ws *Watches) Len() int {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return len(ws.byID)
 }
 
-// Close ends all watches. Next, which may be waiting, fails from now on.
+// Close ends all watches. Pending and later calls of Next fail.
 func (ws *Watches) Close() {
 	ws.mu.Lock()
 	if ws.closed {
@@ -386,12 +381,12 @@ func (ws *Watches) Close() {
 	all := make([]*Watcher, 0, len(ws.byID))
 	for _, m := range ws.byID {
 		m.removed = true
-		if m.begun {
+		if m.started {
 			all = append(all, m.w)
 		}
 	}
-	for _, m := range ws.ready[ws.head:] { // removed ones that Next has not closed
-		if ws.byID[m.id] != m && m.begun {
+	for _, m := range ws.ready[ws.head:] { // removed watches that Next has not closed yet
+		if ws.byID[m.id] != m && m.started {
 			all = append(all, m.w)
 		}
 	}
@@ -399,28 +394,27 @@ func (ws *Watches) Close() {
 	clear(ws.byID)
 	ws.mu.Unlock()
 
-	ws.stepping.Lock()
-	defer ws.stepping.Unlock()
+	ws.stepMu.Lock()
+	defer ws.stepMu.Unlock()
 	for _, w := range all {
 		w.Close()
 	}
 	ws.signal()
 }
 
-// advance carries the watch a bounded way forward without waiting. more: it is to be
-// called again soon.
+// advance reads at most one batch without waiting for events. more reports whether it should be called again.
 func (w *Watcher) advance(ctx context.Context) (b api.WatchBatch, more bool, err error) {
 	if !w.behind {
-		evs, missed, perr := w.live.Poll()
+		evs, missed, pollErr := w.live.Poll()
 		switch {
 		case missed:
 			w.fallBehind()
-		case perr != nil:
-			return b, false, perr
+		case pollErr != nil:
+			return b, false, pollErr
 		case len(evs) == 0:
 			return b, false, nil
 		default:
-			b, err = w.fromLive(ctx, evs)
+			b, err = w.liveBatch(ctx, evs)
 			return b, true, err
 		}
 	}
@@ -428,7 +422,7 @@ func (w *Watcher) advance(ctx context.Context) (b api.WatchBatch, more bool, err
 	return b, true, err
 }
 
-// prefixCounts counts the open watches below prefixes that limit them.
+// prefixCounts counts the open watches of each prefix that has a watch quota.
 type prefixCounts struct {
 	mu sync.Mutex
 	n  map[string]int
@@ -440,7 +434,7 @@ func (p *prefixCounts) count(prefix []byte) int {
 	return p.n[string(prefix)]
 }
 
-func (p *prefixCounts) drop(prefixes []string) {
+func (p *prefixCounts) release(prefixes []string) {
 	if len(prefixes) == 0 {
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// A watch that is read with contexts that end, as a long poll's do, loses nothing:
-// also where an event needs more than the buffer has of it.
+// A watch that is read with expiring contexts, as in a long poll, loses no event, even if the event needs
+// data from the history.
 func TestWatchOutlivesItsContexts(t *testing.T) {
 	n := localNode(t, nil)
 	ctx := wait.Context(t)
@@ -35,7 +35,7 @@ func TestWatchOutlivesItsContexts(t *testing.T) {
 		if _, err := n.KV.Put(ctx, &api.PutOp{Key: []byte("k"), Value: value}); err != nil {
 			t.Fatal(err)
 		}
-		for range 100 { // the event stands in the buffer at one of them
+		for range 100 { // the event is buffered during one of these
 			b, _ := w.Next(ended)
 			next += len(b.Events)
 		}
@@ -55,7 +55,7 @@ func TestWatchOutlivesItsContexts(t *testing.T) {
 	}
 }
 
-// reading puts into a feed what a watch gives until it has reached a revision.
+// reading adds a watch's events to a feed until it reaches a revision.
 func reading(ctx context.Context, w *warehouse.Watcher, f *history.Feed, until uint64) error {
 	for f.At() < until {
 		b, err := w.Next(ctx)
@@ -94,9 +94,8 @@ func logOf(ctx context.Context, t *testing.T, kv *warehouse.Service) (log *histo
 	return log, h.Revision
 }
 
-// A watch that nobody reads holds its buffer of events and no more, alone or in a set.
-// It is caught up from the history, whole; and when that is gone, it is told so, and
-// a new one goes on where the history begins.
+// An unread watch, alone or in a set, retains only its event buffer, and later catches up from the
+// history. If that is compacted, it fails, and a new watch can start at the oldest remaining revision.
 func TestSlowWatchers(t *testing.T) {
 	ctx := wait.Context(t)
 	n := localNode(t, nil)
@@ -129,7 +128,7 @@ func TestSlowWatchers(t *testing.T) {
 			t.Fatalf("%s: %v", f.Name, err)
 		}
 	}
-	judgeAll(t, log, keysOf(feeds))
+	verifyAll(t, log, keysOf(feeds))
 
 	if _, err := n.KV.Compact(ctx, head); err != nil {
 		t.Fatal(err)
@@ -166,7 +165,7 @@ func TestSlowWatchers(t *testing.T) {
 		}
 		inSet[s.ID-100].Batch(s.Batch.Revision, asEvents(&s.Batch)...)
 	}
-	judgeAll(t, log, inSet)
+	verifyAll(t, log, inSet)
 }
 
 func keysOf(m map[*history.Feed]*warehouse.Watcher) (out []*history.Feed) {
@@ -176,7 +175,7 @@ func keysOf(m map[*history.Feed]*warehouse.Watcher) (out []*history.Feed) {
 	return out
 }
 
-func judgeAll(t *testing.T, log *history.Log, feeds []*history.Feed) {
+func verifyAll(t *testing.T, log *history.Log, feeds []*history.Feed) {
 	t.Helper()
 	for _, f := range feeds {
 		if err := log.Judge(f); err != nil {

@@ -16,9 +16,9 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// A watch that reads a long history leaves no room for idleness: what the reader of the
-// set has put off, as the events of other watches, is done between the stretches.
-func TestHistoryIsReadInStretchesBetweenOtherWork(t *testing.T) {
+// A set is never idle while a watch reads a long history, so the reader's deferred work, such as sending
+// other watches' events, must run between the steps.
+func TestOnIdleRunsBetweenCatchUpSteps(t *testing.T) {
 	n := localNode(t, nil)
 	ctx := wait.Context(t)
 	const rows, each = 40_000, 100 // more than two stretches

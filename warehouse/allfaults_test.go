@@ -256,7 +256,7 @@ func (r *run) verify() {
 	}
 }
 
-// judgeStore: the store holds what the log leads to, on every node, and no write was
+// verifyStore: the store holds what the log leads to, on every node, and no write was
 // carried out twice.
 func (r *run) verifyStore(log *history.Log) {
 	r.t.Helper()
@@ -432,7 +432,7 @@ func (r *run) past(c int) {
 	}
 }
 
-// judgePast compares what was read of the past with what happened.
+// verifyHistory compares what was read of the past with what happened.
 func (r *run) verifyHistory(log *history.Log) {
 	r.t.Helper()
 	at := map[uint64][]pastRead{}

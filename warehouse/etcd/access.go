@@ -20,18 +20,18 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// authInView gives users and roles as a view shows them.
+// authInView returns the users and roles in v.
 func authInView(v *state.View) *accesstable.Directory {
 	return v.Frozen(accesstable.IndexName).(*accesstable.Directory)
 }
 
-// localAuth gives users and roles as this node has them.
+// localAuth returns the users and roles that this node has applied. They may be stale.
 func (s *Door) localAuth() *accesstable.Directory {
 	return s.deps.Replica.Current(accesstable.IndexName).(*accesstable.Directory)
 }
 
-// newestAuth gives users and roles after every change that ended before the call.
-func (s *Door) newestAuth(ctx context.Context) (*accesstable.Directory, error) {
+// linearizableAuth returns the users and roles, including every change that completed before the call.
+func (s *Door) linearizableAuth(ctx context.Context) (*accesstable.Directory, error) {
 	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, grpcError(ctx, err)
@@ -40,69 +40,72 @@ func (s *Door) newestAuth(ctx context.Context) (*accesstable.Directory, error) {
 	return authInView(v), nil
 }
 
-// access is who asks, and what it may do. The zero rights with auth off allow all.
+// access holds a caller's identity and permissions. It allows everything if authEnabled is false.
+// Otherwise user is empty for an anonymous caller, and permissions is nil unless the user is valid.
 type access struct {
-	on     bool
-	user   string
-	shown  auth.Shown
-	from   netip.Addr
-	rights *accesstable.Rights
-	rev    uint64 // auth revision that was looked at
-	fresh  bool   // as new as the request
+	authEnabled  bool
+	user         string
+	credential   auth.Shown
+	addr         netip.Addr
+	permissions  *accesstable.Rights
+	authRevision uint64 // the revision of the users and roles that were checked
+	final        bool   // a denial is not retried with newer users and roles
 
-	// Of who is judged for the last time: the audit is told of a refusal.
-	door *Door
-	ctx  context.Context
+	// listener and ctx are set for the final check only, so that the audit log records no denial that is
+	// then retried.
+	listener *Door
+	ctx      context.Context
 }
 
-// access says who asks. With auth off it costs one look at this node's state; with
-// auth on, fresh makes it as new as the request, so that what was revoked before
-// the request began is revoked.
-func (s *Door) access(ctx context.Context, fresh bool) (access, error) {
+// resolveAccess identifies the caller, or fails if the node admits no requests. With authentication
+// disabled it costs one local read. Otherwise final selects a linearizable read of users and roles, which
+// sees every revocation that preceded the request.
+func (s *Door) resolveAccess(ctx context.Context, final bool) (access, error) {
 	if s.deps.Admit != nil {
 		if err := s.deps.Admit(); err != nil {
 			return access{}, grpcError(ctx, err)
 		}
 	}
-	a := s.localAuth()
-	if !a.Enabled {
-		return access{rev: a.Revision}, nil
+	users := s.localAuth()
+	if !users.Enabled {
+		return access{authRevision: users.Revision}, nil
 	}
 
-	if fresh {
+	if final {
 		var err error
-		if a, err = s.newestAuth(ctx); err != nil {
+		if users, err = s.linearizableAuth(ctx); err != nil {
 			return access{}, err
 		}
 	}
-	x, err := s.identify(ctx, a)
-	x.fresh = fresh
-	if fresh {
-		x.door, x.ctx = s, ctx
+	acc, err := s.identify(ctx, users)
+	acc.final = final
+	if final {
+		acc.listener, acc.ctx = s, ctx
 	}
-	return x, err
+	return acc, err
 }
 
-// retryIfAuthChanged tells whether a write that ended with *err is to be tried once more,
-// and then reads the newest users and roles into x. There are two reasons: they had changed
-// when the write's turn came (its guard says so), or it was denied by what this node knows,
-// which may be behind.
-func (s *Door) retryIfAuthChanged(ctx context.Context, x *access, err *error) bool {
+// retryIfAuthChanged reports whether a request that ended with *err should be retried. If so, it
+// identifies the caller again with a linearizable read, and replaces *acc and *err with the result.
+//
+// There are two reasons to retry: the guard of a write found that users or roles changed before it was
+// applied, or the request was denied by this node's copy of them, which may be stale.
+func (s *Door) retryIfAuthChanged(ctx context.Context, acc *access, err *error) bool {
 	switch {
 	case *err == nil:
 		return false
 	case accesstable.Changed(*err):
-	case !x.on || x.fresh || !isDenied(*err):
+	case !acc.authEnabled || acc.final || !isDenied(*err):
 		return false
 	}
 
-	a, e := s.newestAuth(ctx)
+	users, e := s.linearizableAuth(ctx)
 	if e != nil {
 		*err = e
 		return false
 	}
-	*x, *err = s.identify(ctx, a)
-	x.fresh, x.door, x.ctx = true, s, ctx
+	*acc, *err = s.identify(ctx, users)
+	acc.final, acc.listener, acc.ctx = true, s, ctx
 	return true
 }
 
@@ -110,104 +113,106 @@ func isDenied(err error) bool {
 	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied) || errors.Is(err, rpctypes.ErrGRPCUserEmpty) || errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken)
 }
 
-// identify reads the token of a request. One without is that of the user for whom the client's
-// certificate stands, or of somebody without rights: what needs no rights is served.
-func (s *Door) identify(ctx context.Context, a *accesstable.Directory) (access, error) {
-	if !a.Enabled {
-		return access{rev: a.Revision}, nil
+// identify authenticates a request by its token or, if it has none, by its client certificate. A caller
+// with neither is anonymous, and can use only the methods that require no permission.
+func (s *Door) identify(ctx context.Context, users *accesstable.Directory) (access, error) {
+	if !users.Enabled {
+		return access{authRevision: users.Revision}, nil
 	}
 
 	addr := clientAddress(ctx)
-	out := access{on: true, rev: a.Revision, from: policy.AddressOf(addr)}
-	token, given := tokenOf(ctx)
-	if !given {
-		if p := callerOf(ctx); p.Name != auth.Anonymous {
-			out.user, out.shown = p.Name, p.Shown
-			if rights, ok := a.Again(p.Name, p.Shown, s.clock.Now()); ok && rights.MayComeFrom(addr) {
-				out.rights = rights
+	out := access{authEnabled: true, authRevision: users.Revision, addr: policy.AddressOf(addr)}
+	token, found := tokenOf(ctx)
+	if !found {
+		if p := principalOf(ctx); p.Name != auth.Anonymous {
+			out.user, out.credential = p.Name, p.Shown
+			if permissions, ok := users.Again(p.Name, p.Shown, s.clock.Now()); ok && permissions.MayComeFrom(addr) {
+				out.permissions = permissions
 			}
 		}
 		return out, nil
 	}
 
-	u, shown, ok := s.identifyToken(ctx, a, token)
+	u, credential, ok := s.identifyToken(ctx, users, token)
 	if !ok || !u.MayComeFrom(addr) {
 		return out, rpctypes.ErrGRPCInvalidAuthToken
 	}
-	out.user, out.shown, out.rights = u.Name, shown, u
+	out.user, out.credential, out.permissions = u.Name, credential, u
 	return out, nil
 }
 
-// judgedAnew is the same user by a newer state of auth. A stream lives longer than the log-in at
-// this door that began it; checkToken ends it with other tokens.
-func (x access) judgedAnew(a *accesstable.Directory, now time.Time) access {
-	out := access{on: a.Enabled, rev: a.Revision, user: x.user, shown: x.shown, from: x.from}
-	if x.user == "" {
+// refreshed returns the same caller's access under newer users and roles. It ignores the credential's
+// expiry and revision, because a stream may outlive the etcd login that opened it. checkToken ends the
+// streams of other credentials.
+func (acc access) refreshed(users *accesstable.Directory, now time.Time) access {
+	out := access{authEnabled: users.Enabled, authRevision: users.Revision, user: acc.user, credential: acc.credential, addr: acc.addr}
+	if acc.user == "" {
 		return out
 	}
-	shown := x.shown
-	shown.Revision, shown.Until = math.MaxUint64, 0
-	if rights, ok := a.Again(x.user, shown, now); ok && (len(rights.Networks) == 0 || rights.MayComeFrom(x.from.String())) {
-		out.rights = rights
+	credential := acc.credential
+	credential.Revision, credential.Until = math.MaxUint64, 0
+	if permissions, ok := users.Again(acc.user, credential, now); ok && (len(permissions.Networks) == 0 || permissions.MayComeFrom(acc.addr.String())) {
+		out.permissions = permissions
 	}
 	return out
 }
 
-// requireUser refuses those without a name, and users that are gone.
-func (x access) requireUser() error {
+// requireUser rejects anonymous callers and users that are no longer valid, if authentication is enabled.
+func (acc access) requireUser() error {
 	switch {
-	case !x.on:
+	case !acc.authEnabled:
 		return nil
-	case x.user == "":
+	case acc.user == "":
 		return rpctypes.ErrGRPCUserEmpty
-	case x.rights == nil:
+	case acc.permissions == nil:
 		return rpctypes.ErrGRPCPermissionDenied
 	}
 	return nil
 }
 
-// isRoot tells whether x may do everything while auth is on.
-func (x access) isRoot() bool { return x.rights != nil && x.rights.Root }
+// isRoot reports whether the caller is authenticated and has the root role.
+func (acc access) isRoot() bool { return acc.permissions != nil && acc.permissions.Root }
 
-func (x access) requireRead(key, end []byte) error { return x.requireOnKeys(auth.Read, key, end) }
+func (acc access) requireRead(key, end []byte) error { return acc.requireOnKeys(auth.Read, key, end) }
 
-func (x access) requireOnKeys(a auth.Action, key, end []byte) error {
-	err := x.requireUser()
-	if err == nil && x.on && !x.rights.MayOnKeys(a, key, end, x.from) {
+func (acc access) requireOnKeys(action auth.Action, key, end []byte) error {
+	err := acc.requireUser()
+	if err == nil && acc.authEnabled && !acc.permissions.MayOnKeys(action, key, end, acc.addr) {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {
-		x.note(api.OnKeys(a, api.Span{Key: key, End: end}))
+		acc.auditDenial(api.OnKeys(action, api.Span{Key: key, End: end}))
 	}
 	return err
 }
 
-// requireRoot is what changes of the cluster and of users, and most of maintenance, need.
-func (x access) requireRoot() error {
-	err := x.requireUser()
-	if err == nil && x.on && !x.isRoot() {
+// requireRoot rejects all callers but root, if authentication is enabled. It protects membership changes,
+// user management and most maintenance methods.
+func (acc access) requireRoot() error {
+	err := acc.requireUser()
+	if err == nil && acc.authEnabled && !acc.isRoot() {
 		err = rpctypes.ErrGRPCPermissionDenied
 	}
 	if err != nil {
-		x.note(onDoor(auth.Admin, ""))
+		acc.auditDenial(etcdPermission(auth.Admin, ""))
 	}
 	return err
 }
 
-// note tells the audit of a refusal.
-func (x access) note(d auth.Demand) {
-	if x.door == nil || x.door.deps.Witness == nil {
+// auditDenial records in the audit log that the permission d was denied, if this was the final check.
+func (acc access) auditDenial(d auth.Demand) {
+	if acc.listener == nil || acc.listener.deps.Witness == nil {
 		return
 	}
-	p := *callerOf(x.ctx)
-	refusal := errs.New(errs.Unauthenticated, "not authenticated")
-	if x.user != "" {
-		p.Name, refusal = x.user, errs.New(errs.Forbidden, "permission denied")
+	p := *principalOf(acc.ctx)
+	denial := errs.New(errs.Unauthenticated, "not authenticated")
+	if acc.user != "" {
+		p.Name, denial = acc.user, errs.New(errs.Forbidden, "permission denied")
 	}
-	x.door.deps.Witness.Note(p, d, refusal)
+	acc.listener.deps.Witness.Note(p, d, denial)
 }
 
-func tokenOf(ctx context.Context) (token string, given bool) {
+func tokenOf(ctx context.Context) (token string, found bool) {
 	for _, name := range [...]string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
 		if v, ok := grpcserver.Header(ctx, name); ok {
 			return strings.TrimPrefix(v, "Bearer "), true
@@ -216,28 +221,28 @@ func tokenOf(ctx context.Context) (token string, given bool) {
 	return "", false
 }
 
-// allow asks the authorizer of the whole program, beside etcd's own users, for what the
-// operations of warehouse need.
-func (s *Door) allow(ctx context.Context, user string, demands ...auth.Demand) error {
+// authorize checks the required permissions with Deps.Auth, the server-wide authorizer. That check is in
+// addition to the etcd-style checks of the access type.
+func (s *Door) authorize(ctx context.Context, user string, required ...auth.Demand) error {
 	if s.everyone {
 		return nil
 	}
-	p := *callerOf(ctx)
+	p := *principalOf(ctx)
 	if user != "" {
 		p.Name = user
 	}
-	return grpcError(ctx, auth.Ask(auth.NewContext(ctx, p), s.deps.Auth, demands))
+	return grpcError(ctx, auth.Ask(auth.NewContext(ctx, p), s.deps.Auth, required))
 }
 
-// allowKeys is allow for keys. It spares their names when everything is allowed.
-func (s *Door) allowKeys(ctx context.Context, user string, a auth.Action, key, end []byte) error {
+// authorizeKeys is authorize for a key range. It avoids building the permission if the authorizer allows everything.
+func (s *Door) authorizeKeys(ctx context.Context, user string, action auth.Action, key, end []byte) error {
 	if s.everyone {
 		return nil
 	}
-	return s.allow(ctx, user, api.OnKeys(a, api.Span{Key: key, End: end}))
+	return s.authorize(ctx, user, api.OnKeys(action, api.Span{Key: key, End: end}))
 }
 
-// onDoor is an action on what only this door has, such as members and users.
-func onDoor(a auth.Action, what string) auth.Demand {
-	return auth.Demand{Action: a, Resource: auth.Resource{Service: "warehouse", Kind: "etcd", Name: what}}
+// etcdPermission returns a permission on a resource of the etcd API itself, such as its members or users.
+func etcdPermission(action auth.Action, name string) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "warehouse", Kind: "etcd", Name: name}}
 }

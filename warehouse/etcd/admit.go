@@ -22,34 +22,36 @@ import (
 	"nekoq/services/memory"
 )
 
-// authenticate admits a large request. No method that works without a user takes one.
-func (s *Door) authenticate(ctx context.Context) error {
-	x, err := s.access(ctx, false)
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+// authenticateLargeRequest rejects a large request of an unauthenticated caller. No public method needs
+// large requests.
+func (s *Door) authenticateLargeRequest(ctx context.Context) error {
+	acc, err := s.resolveAccess(ctx, false)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = x.requireUser()
+			err = acc.requireUser()
 		}
 	}
 	return err
 }
 
-// maxElements bounds one list of a request, and maxParts all its messages and list elements together.
-// An empty element takes two bytes on the wire and a hundred when decoded.
+// maxElements limits one list of a request, and maxParts limits the total of its messages and list
+// elements. The size limit is not enough: an empty element takes two bytes on the wire and a hundred when
+// decoded.
 func (c *Config) maxElements() int { return max(c.MaxTxnOps, 1024) }
 func (c *Config) maxParts() int    { return 64 * c.maxElements() }
 
 // maxNesting bounds messages within messages. A nested transaction takes two levels.
 const maxNesting = 512
 
-// checkMessage counts the parts of a request before it is decoded.
+// checkMessage rejects an encoded request that has too many parts, before it is decoded into v.
 func (s *Door) checkMessage(b []byte, v any) error {
-	const tooShortToMatter = 1 << 10
+	const maxUncheckedBytes = 1 << 10
 	m, ok := v.(proto.Message)
-	if !ok || len(b) <= tooShortToMatter {
+	if !ok || len(b) <= maxUncheckedBytes {
 		return nil
 	}
 
-	c := partCounter{maxElements: s.cfg.maxElements(), left: s.cfg.maxParts()}
+	c := partCounter{maxElements: s.cfg.maxElements(), remaining: s.cfg.maxParts()}
 	if c.fits(b, m.ProtoReflect().Descriptor(), 0) {
 		return nil
 	}
@@ -59,11 +61,13 @@ func (s *Door) checkMessage(b []byte, v any) error {
 	return status.Errorf(codes.InvalidArgument, "etcdserver: a list in the request exceeds the limit of %d elements", c.maxElements)
 }
 
-type partCounter struct{ maxElements, left int }
+// partCounter counts the messages and list elements of an encoded request.
+type partCounter struct{ maxElements, remaining int }
 
-// fits leaves malformed input to the decoder.
-func (c *partCounter) fits(b []byte, of protoreflect.MessageDescriptor, depth int) bool {
-	var elements [8]int // by field number; no list has a higher one
+// fits reports whether the encoded message b is within the limits. It accepts malformed input, which the
+// decoder then rejects.
+func (c *partCounter) fits(b []byte, desc protoreflect.MessageDescriptor, depth int) bool {
+	var elements [8]int // indexed by field number; all list fields are below 8
 	for len(b) > 0 {
 		number, typ, tag := protowire.ConsumeTag(b)
 		if tag < 0 {
@@ -73,16 +77,16 @@ func (c *partCounter) fits(b []byte, of protoreflect.MessageDescriptor, depth in
 		if size < 0 {
 			return true
 		}
-		value, f := b[tag:tag+size], of.Fields().ByNumber(number)
+		value, f := b[tag:tag+size], desc.Fields().ByNumber(number)
 		if b = b[tag+size:]; f == nil || !f.IsList() && f.Message() == nil {
 			continue
 		}
 
 		count := &elements[int(number)%len(elements)]
-		if *count++; f.Kind() == protoreflect.EnumKind { // they may be packed
+		if *count++; f.Kind() == protoreflect.EnumKind { // enums may be packed
 			*count += size - 1
 		}
-		if c.left--; c.left < 0 || *count > c.maxElements || depth > maxNesting {
+		if c.remaining--; c.remaining < 0 || *count > c.maxElements || depth > maxNesting {
 			return false
 		}
 		if f.Message() != nil && typ == protowire.BytesType {
@@ -94,12 +98,12 @@ func (c *partCounter) fits(b []byte, of protoreflect.MessageDescriptor, depth in
 	return true
 }
 
-// admitJSON does for the gateway what authenticate and checkMessage do for gRPC. The gateway decodes a
-// request before it calls the server.
+// admitJSON does for the JSON gateway what authenticateLargeRequest and checkMessage do for gRPC. The
+// gateway needs its own checks because it decodes a request before it calls the server.
 func (s *Door) admitJSON(api *runtime.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		counted := io.TeeReader(r.Body, &doors.JSONCounter{MaxValues: 2 * s.cfg.maxParts(), MaxElements: s.cfg.maxElements()})
-		if !takesManyMessages(r) {
+		if !isClientStream(r) {
 			body, err := s.readJSON(api, r, counted)
 			if err != nil {
 				gatewayError(r.Context(), nil, nil, w, r, err)
@@ -114,34 +118,36 @@ func (s *Door) admitJSON(api *runtime.ServeMux) http.Handler {
 	})
 }
 
-func takesManyMessages(r *http.Request) bool {
+func isClientStream(r *http.Request) bool {
 	return r.URL.Path == "/v3/watch" || r.URL.Path == "/v3/lease/keepalive"
 }
 
 // readJSON reads a body, and authenticates its sender as soon as it is known to be large.
-func (s *Door) readJSON(api *runtime.ServeMux, r *http.Request, from io.Reader) ([]byte, error) {
+func (s *Door) readJSON(api *runtime.ServeMux, r *http.Request, src io.Reader) ([]byte, error) {
 	var body bytes.Buffer
 	if r.ContentLength <= grpcserver.LargeRequest {
-		if _, err := io.CopyN(&body, from, grpcserver.LargeRequest+1); err != nil {
+		if _, err := io.CopyN(&body, src, grpcserver.LargeRequest+1); err != nil {
 			return body.Bytes(), bodyError(r, err)
 		}
 	}
 
-	// The server must see the caller as it will through the gateway, without this connection.
+	// Build the context that the server would get from the gateway: with the request's metadata, but
+	// without the values of this connection.
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	ctx, err := runtime.AnnotateIncomingContext(ctx, api, r, r.URL.Path)
 	if err == nil {
-		err = s.authenticate(ctx)
+		err = s.authenticateLargeRequest(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	_, err = body.ReadFrom(from)
+	_, err = body.ReadFrom(src)
 	return body.Bytes(), bodyError(r, err)
 }
 
+// bodyError converts an error from reading the body of r to a gRPC status. It returns nil for io.EOF.
 func bodyError(r *http.Request, err error) error {
 	switch {
 	case err == nil, err == io.EOF:
@@ -157,20 +163,20 @@ func bodyError(r *http.Request, err error) error {
 	return status.Error(codes.InvalidArgument, err.Error())
 }
 
-// coverJSON reserves the memory for turning a response into JSON. Only a read is rejected for lack
-// of it: a write has taken effect.
-func coverJSON(ctx context.Context, _ http.ResponseWriter, m proto.Message) error {
-	var read bool
+// reserveJSONMemory reserves the memory for encoding a response as JSON. Only a read is rejected for lack
+// of memory, because a write has already taken effect.
+func reserveJSONMemory(ctx context.Context, _ http.ResponseWriter, m proto.Message) error {
+	var isRead bool
 	switch m := m.(type) {
 	case *pb.RangeResponse:
-		read = true
+		isRead = true
 	case *pb.TxnResponse:
-		read = hasOnlyRanges(m)
+		isRead = hasOnlyRanges(m)
 	default:
 		return nil
 	}
 
-	if err := memory.FromContext(ctx).Cover(int64(proto.Size(m))); read {
+	if err := memory.FromContext(ctx).Cover(int64(proto.Size(m))); isRead {
 		return grpcError(ctx, err)
 	}
 	return nil

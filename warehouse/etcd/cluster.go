@@ -30,14 +30,14 @@ func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.Mem
 	x := access{}
 	if !s.cfg.OpenMemberList {
 		var err error
-		if x, err = s.access(ctx, r.Linearizable); err == nil {
+		if x, err = s.resolveAccess(ctx, r.Linearizable); err == nil {
 			err = x.requireUser()
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if err := s.allow(ctx, x.user, onDoor(auth.Read, "members")); err != nil {
+	if err := s.authorize(ctx, x.user, etcdPermission(auth.Read, "members")); err != nil {
 		return nil, err
 	}
 
@@ -45,7 +45,7 @@ func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.Mem
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +227,7 @@ func (s *Door) afterChange(ctx context.Context, fresh bool) ([]*pb.Member, *pb.R
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	return members, h, err
 }
 

@@ -146,7 +146,7 @@ type Door struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	tokenEnds tokenEnds
+	tokenEnds tokenExpiries
 }
 
 // New makes a door; nothing is opened yet.
@@ -205,7 +205,7 @@ func (s *Door) options() grpcserver.Options {
 		Room:     s.deps.Door.Memory,
 		Requests: s.deps.Door.Requests,
 		Caller:   s.callerFor,
-		Admit:    s.authenticate,
+		Admit:    s.authenticateLargeRequest,
 		Check:    s.checkMessage,
 		Decode:   decodeFast,
 		Encode:   encodeFast,

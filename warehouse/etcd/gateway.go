@@ -67,7 +67,7 @@ func newGateway(s *Door) (*gateway, error) {
 	}
 
 	g := &gateway{door: s.deps.Door, conn: conn, cancel: cancel}
-	api := runtime.NewServeMux(runtime.WithErrorHandler(gatewayError), runtime.WithForwardResponseOption(coverJSON), runtime.WithMetadata(s.showCertificate), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
+	api := runtime.NewServeMux(runtime.WithErrorHandler(gatewayError), runtime.WithForwardResponseOption(reserveJSONMemory), runtime.WithMetadata(s.showCertificate), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
 		Marshaler: &runtime.JSONPb{
 			MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 			UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},

@@ -13,15 +13,15 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// idOf makes a number as etcd has it out of a name: stable, and never 0. What number a
-// node has says Door.numberOf.
-func idOf(name string) uint64 {
+// hashID derives a stable, non-zero etcd ID from a name. For the member ID of a node, use Door.memberID.
+func hashID(name string) uint64 {
 	if h := xxh3.HashString("nekoq etcd door/" + name); h != 0 {
 		return h
 	}
 	return 1
 }
 
+// clusterID returns the etcd cluster ID, or 0 while this node does not know its cluster.
 func (s *Door) clusterID() uint64 {
 	if id := s.cluster.Load(); id != 0 {
 		return id
@@ -33,19 +33,19 @@ func (s *Door) clusterID() uint64 {
 	if name == "" {
 		return 0
 	}
-	id := idOf("cluster/" + name)
+	id := hashID("cluster/" + name)
 	s.cluster.Store(id)
 	return id
 }
 
-// header is the header of an answer at a key revision.
+// header returns a response header with the given key revision.
 func (s *Door) header(revision uint64) *pb.ResponseHeader {
 	_, term := s.deps.Replica.Leader()
 	return &pb.ResponseHeader{ClusterId: s.clusterID(), MemberId: s.number(), Revision: int64(revision), RaftTerm: term}
 }
 
-// headNow is a header at this node's newest revision.
-func (s *Door) headNow(ctx context.Context) (*pb.ResponseHeader, error) {
+// currentHeader returns a response header with the latest key revision that this node has applied.
+func (s *Door) currentHeader(ctx context.Context) (*pb.ResponseHeader, error) {
 	h, err := s.store.Head(ctx, true)
 	if err != nil {
 		return nil, grpcError(ctx, err)
@@ -53,21 +53,21 @@ func (s *Door) headNow(ctx context.Context) (*pb.ResponseHeader, error) {
 	return s.header(h.Revision), nil
 }
 
-// callerOf says who is at the other end of the request's connection.
-func callerOf(ctx context.Context) *auth.Principal {
+// principalOf returns the principal of the request's connection, or an anonymous principal if ctx has none.
+func principalOf(ctx context.Context) *auth.Principal {
 	if p, ok := ctx.Value(auth.ContextKey).(*auth.Principal); ok {
 		return p
 	}
 	return &auth.Principal{Name: "anonymous", Door: "etcd"}
 }
 
-// clientHeader is where the JSON gateway names the address of its client.
+// clientHeader is the metadata key in which the JSON gateway passes its client's address.
 const clientHeader = "nekoq-client"
 
-// clientAddress gives host:port of who asks. clientHeader is believed only on connections within this
-// process, which have no port.
+// clientAddress returns the caller's host:port. It trusts clientHeader only on in-process connections,
+// which have no network address.
 func clientAddress(ctx context.Context) string {
-	p := callerOf(ctx)
+	p := principalOf(ctx)
 	if p.Host() == "" {
 		if addr, ok := grpcserver.Header(ctx, clientHeader); ok {
 			return addr
@@ -76,7 +76,7 @@ func clientAddress(ctx context.Context) string {
 	return p.Addr
 }
 
-// principalCtx answers the principal at the cost of one small allocation.
+// principalCtx is a context that carries a principal, at the cost of one small allocation.
 type principalCtx struct {
 	context.Context
 	p *auth.Principal
@@ -89,40 +89,42 @@ func (c *principalCtx) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// withUser gives a context in which warehouse sees the user, or else whoever is connected.
+// withUser returns a context whose principal is user. An empty user keeps the connection's principal.
 func withUser(ctx context.Context, user string) context.Context {
 	if user == "" {
 		return ctx
 	}
-	named := *callerOf(ctx)
+	named := *principalOf(ctx)
 	named.Name = user
 	return &principalCtx{Context: ctx, p: &named}
 }
 
-// withAuthGuard is withUser for a write that was judged by x: it is carried out only if users and
-// roles are still those that were looked at when its turn comes in the log, or auth is
-// still off. This node may not know yet that it was switched on; before the first user
-// was made it cannot be, and the writes of those who never use auth carry no guard.
+// withAuthGuard is withUser for a write that acc authorized. It adds a guard, so that the write is
+// applied only if users and roles have not changed since the check.
 //
-// The write uses leases (0 is none). Who is not root must be allowed to write every key
-// that they have at that time.
-func withAuthGuard(ctx context.Context, x *access, leases ...uint64) context.Context {
-	if !x.on && x.rev <= accesstable.FirstRevision {
+// If authentication was disabled, the guard requires that it still is, because this node may lag behind.
+// Authentication cannot be enabled before the first user exists, so the writes of a cluster that never
+// used it carry no guard.
+//
+// leases lists the leases that the write uses (0 means none). A user other than root must be allowed to
+// write every key that is attached to them when the write is applied.
+func withAuthGuard(ctx context.Context, acc *access, leases ...uint64) context.Context {
+	if !acc.authEnabled && acc.authRevision <= accesstable.FirstRevision {
 		return ctx
 	}
 
-	p := *callerOf(ctx)
+	p := *principalOf(ctx)
 	switch {
-	case !x.on:
+	case !acc.authEnabled:
 		p.Guard = accesstable.GuardOff()
-	case x.isRoot() || !slices.ContainsFunc(leases, func(id uint64) bool { return id != 0 }):
-		p.Name, p.Guard = x.user, accesstable.Guard(x.rev)
+	case acc.isRoot() || !slices.ContainsFunc(leases, func(id uint64) bool { return id != 0 }):
+		p.Name, p.Guard = acc.user, accesstable.Guard(acc.authRevision)
 	default:
 		token := ""
-		if x.rights.Token != nil {
-			token = x.rights.Token.ID
+		if acc.permissions.Token != nil {
+			token = acc.permissions.Token.ID
 		}
-		p.Name, p.Guard = x.user, table.LeaseGuard(x.rev, x.user, token, x.from, leases)
+		p.Name, p.Guard = acc.user, table.LeaseGuard(acc.authRevision, acc.user, token, acc.addr, leases)
 	}
 	return &principalCtx{Context: ctx, p: &p}
 }

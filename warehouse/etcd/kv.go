@@ -23,7 +23,7 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 		}
 	}
 
-	x, err := s.mayRange(ctx, r)
+	acc, err := s.authorizeRange(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -32,40 +32,41 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 		return nil, grpcError(ctx, err)
 	}
 
-	if _, err = s.recheckAccess(ctx, x, func(x access) error { return x.requireRead(r.Key, r.RangeEnd) }); err != nil {
+	if _, err = s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
 		return nil, err
 	}
 	return rangeResponse(s.header(res.Revision), &res), nil
 }
 
-// mayRange judges by what this node knows, which spares a round to the others. What is read may be
-// newer, so recheckAccess looks again; what is refused is judged again by the newest rules.
-func (s *Door) mayRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
-	x, err := s.access(ctx, false)
-	for more := true; more; more = !r.Serializable && s.retryIfAuthChanged(ctx, &x, &err) {
+// authorizeRange checks a read against this node's users and roles, which saves a round trip. The data
+// that is then read may be newer than they are, so the caller must follow with recheckAccess. A denied
+// linearizable read is checked again against the latest users and roles.
+func (s *Door) authorizeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
+	acc, err := s.resolveAccess(ctx, false)
+	for retry := true; retry; retry = !r.Serializable && s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = x.requireRead(r.Key, r.RangeEnd)
+			err = acc.requireRead(r.Key, r.RangeEnd)
 		}
 		if err == nil {
-			err = s.allowKeys(ctx, x.user, auth.Read, r.Key, r.RangeEnd)
+			err = s.authorizeKeys(ctx, acc.user, auth.Read, r.Key, r.RangeEnd)
 		}
 	}
-	return x, err
+	return acc, err
 }
 
-// recheckAccess judges anew when auth changed while the request ran: what it has read may
-// be newer than what it was allowed by.
-func (s *Door) recheckAccess(ctx context.Context, x access, check func(access) error) (access, error) {
-	a := s.localAuth()
-	if a.Enabled == x.on && a.Revision == x.rev {
-		err := s.checkToken(&x)
-		return x, err
+// recheckAccess runs check again if users or roles changed during a read, because the data may be newer
+// than the permissions that allowed it. Otherwise it only checks that the token is still valid.
+func (s *Door) recheckAccess(ctx context.Context, acc access, check func(access) error) (access, error) {
+	users := s.localAuth()
+	if users.Enabled == acc.authEnabled && users.Revision == acc.authRevision {
+		err := s.checkToken(&acc)
+		return acc, err
 	}
-	x, err := s.identify(ctx, a)
+	acc, err := s.identify(ctx, users)
 	if err != nil {
-		return x, err
+		return acc, err
 	}
-	return x, check(x)
+	return acc, check(acc)
 }
 
 // Put implements etcd's KV.
@@ -80,13 +81,13 @@ func (s *Door) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, erro
 
 	op := putOp(r)
 	var res api.PutResult
-	x, err := s.access(ctx, false)
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+	acc, err := s.resolveAccess(ctx, false)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = s.mayPut(ctx, x, r)
+			err = s.authorizePut(ctx, acc, r)
 		}
 		if err == nil {
-			res, err = s.store.Put(withAuthGuard(ctx, &x, op.Lease), &op)
+			res, err = s.store.Put(withAuthGuard(ctx, &acc, op.Lease), &op)
 		}
 	}
 	if err != nil {
@@ -100,22 +101,22 @@ func (s *Door) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, erro
 	return out, nil
 }
 
-func (s *Door) mayPut(ctx context.Context, x access, r *pb.PutRequest) error {
-	if err := x.requireOnKeys(auth.Write, r.Key, nil); err != nil {
+func (s *Door) authorizePut(ctx context.Context, acc access, r *pb.PutRequest) error {
+	if err := acc.requireOnKeys(auth.Write, r.Key, nil); err != nil {
 		return err
 	}
-	if r.Lease != 0 { // its end deletes the key
-		if err := x.requireOnKeys(auth.Delete, r.Key, nil); err != nil {
+	if r.Lease != 0 { // the key is deleted when the lease ends
+		if err := acc.requireOnKeys(auth.Delete, r.Key, nil); err != nil {
 			return err
 		}
 	}
 
 	if r.PrevKv {
-		if err := x.requireRead(r.Key, nil); err != nil {
+		if err := acc.requireRead(r.Key, nil); err != nil {
 			return err
 		}
 	}
-	return s.allowKeys(ctx, x.user, auth.Write, r.Key, nil)
+	return s.authorizeKeys(ctx, acc.user, auth.Write, r.Key, nil)
 }
 
 // DeleteRange implements etcd's KV.
@@ -130,13 +131,13 @@ func (s *Door) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 
 	op := deleteOp(r)
 	var res api.DeleteResult
-	x, err := s.access(ctx, false)
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+	acc, err := s.resolveAccess(ctx, false)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = s.mayDelete(ctx, x, r)
+			err = s.authorizeDelete(ctx, acc, r)
 		}
 		if err == nil {
-			res, err = s.store.Delete(withAuthGuard(ctx, &x), &op)
+			res, err = s.store.Delete(withAuthGuard(ctx, &acc), &op)
 		}
 	}
 	if err != nil {
@@ -145,37 +146,38 @@ func (s *Door) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 	return deleteResponse(s.header(res.Revision), &res), nil
 }
 
-func (s *Door) mayDelete(ctx context.Context, x access, r *pb.DeleteRangeRequest) error {
-	if err := x.requireOnKeys(auth.Delete, r.Key, r.RangeEnd); err != nil {
+func (s *Door) authorizeDelete(ctx context.Context, acc access, r *pb.DeleteRangeRequest) error {
+	if err := acc.requireOnKeys(auth.Delete, r.Key, r.RangeEnd); err != nil {
 		return err
 	}
 	if r.PrevKv {
-		if err := x.requireRead(r.Key, r.RangeEnd); err != nil {
+		if err := acc.requireRead(r.Key, r.RangeEnd); err != nil {
 			return err
 		}
 	}
-	return s.allowKeys(ctx, x.user, auth.Delete, r.Key, r.RangeEnd)
+	return s.authorizeKeys(ctx, acc.user, auth.Delete, r.Key, r.RangeEnd)
 }
 
 // Compact implements etcd's KV.
 func (s *Door) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
-	x, err := s.requireRootFor(ctx, api.Compact.Needs(nil)...)
+	acc, err := s.requireRootFor(ctx, api.Compact.Needs(nil)...)
 	if err != nil {
 		return nil, err
 	}
 	if r.Revision <= 0 {
-		return s.compactNothing(ctx, r.Revision)
+		return s.compactNonPositive(ctx, r.Revision)
 	}
-	h, err := s.store.CompactTo(withUser(ctx, x.user), uint64(r.Revision), r.Physical)
+	h, err := s.store.CompactTo(withUser(ctx, acc.user), uint64(r.Revision), r.Physical)
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 	return &pb.CompactionResponse{Header: s.header(h.Revision)}, nil
 }
 
-// compactNothing answers for revision 0, which changes nothing: it is refused once
-// something was compacted, and what is below 0 always.
-func (s *Door) compactNothing(ctx context.Context, rev int64) (*pb.CompactionResponse, error) {
+// compactNonPositive handles a compaction to a revision <= 0, which changes nothing. A negative revision
+// is always rejected. Revision 0 is rejected once history has been compacted, which a read at revision 1
+// detects.
+func (s *Door) compactNonPositive(ctx context.Context, rev int64) (*pb.CompactionResponse, error) {
 	if rev < 0 {
 		return nil, rpctypes.ErrGRPCCompacted
 	}
@@ -186,21 +188,22 @@ func (s *Door) compactNothing(ctx context.Context, rev int64) (*pb.CompactionRes
 	return &pb.CompactionResponse{Header: s.header(res.Revision)}, nil
 }
 
-// requireRoot lets in root alone, once auth is on; what names the request to the authorizer.
-func (s *Door) requireRoot(ctx context.Context, what string) (access, error) {
-	return s.requireRootFor(ctx, onDoor(auth.Admin, what))
+// requireRoot rejects all callers but root, if authentication is enabled. resource is the name passed to
+// the authorizer.
+func (s *Door) requireRoot(ctx context.Context, resource string) (access, error) {
+	return s.requireRootFor(ctx, etcdPermission(auth.Admin, resource))
 }
 
-// requireRootFor is requireRoot for what is an operation of warehouse too.
-func (s *Door) requireRootFor(ctx context.Context, demands ...auth.Demand) (access, error) {
-	x, err := s.access(ctx, true)
+// requireRootFor is requireRoot with explicit permissions, for methods that are also warehouse operations.
+func (s *Door) requireRootFor(ctx context.Context, required ...auth.Demand) (access, error) {
+	acc, err := s.resolveAccess(ctx, true)
 	if err != nil {
-		return x, err
+		return acc, err
 	}
-	if err := x.requireRoot(); err != nil {
-		return x, err
+	if err := acc.requireRoot(); err != nil {
+		return acc, err
 	}
-	return x, s.allow(ctx, x.user, demands...)
+	return acc, s.authorize(ctx, acc.user, required...)
 }
 
 func checkRange(r *pb.RangeRequest) error {
@@ -234,12 +237,12 @@ func rangeRequest(r *pb.RangeRequest) *api.RangeRequest {
 		MaxMod: uint64(max(r.MaxModRevision, 0)), MaxCreate: uint64(max(r.MaxCreateRevision, 0)),
 	}
 
-	// etcd sorts by another target than the key also when no order is given.
+	// If the sort target is not the key, etcd sorts even when no order is given.
 	if out.SortBy != api.SortByKey && out.Order == api.Unsorted {
 		out.Order = api.Ascending
 	}
 	if r.MaxModRevision < 0 || r.MaxCreateRevision < 0 {
-		out.MinMod = 1<<63 - 1 // nothing is that old: no key fits
+		out.MinMod = 1<<63 - 1 // no key matches a negative maximum
 	}
 	return out
 }
@@ -248,7 +251,7 @@ func rangeResponse(h *pb.ResponseHeader, res *api.RangeResult) *pb.RangeResponse
 	return &pb.RangeResponse{Header: h, Kvs: keyValues(res.Items), More: res.More, Count: int64(res.Count)}
 }
 
-// keyValues makes them in one piece.
+// keyValues converts items to etcd's type, and allocates the structs in one block.
 func keyValues(items []api.KV) []*mvccpb.KeyValue {
 	if len(items) == 0 {
 		return nil

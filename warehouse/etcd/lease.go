@@ -23,8 +23,8 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// The TTLs of leases in seconds: a shorter one is lengthened, as etcd lengthens what
-// is below its election timeout; a longer one is refused.
+// The limits of a lease's TTL, in seconds. A shorter TTL is raised to minTTL, as etcd raises a TTL below
+// its election timeout. A TTL above maxTTL is rejected.
 const (
 	minTTL = 1
 	maxTTL = 9_000_000_000
@@ -32,7 +32,7 @@ const (
 
 // LeaseGrant implements etcd's Lease.
 func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	x, err := s.requireLeaseUser(ctx)
+	acc, err := s.requireLeaseUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -44,42 +44,42 @@ func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.Lea
 		return nil, status.Errorf(codes.InvalidArgument, "etcdserver: lease ID: %d is not valid: use 1 to %d, or 0 to let the server choose", r.ID, math.MaxInt64)
 	}
 
-	l, err := s.store.GrantLease(withUser(ctx, x.user), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
+	l, err := s.store.GrantLease(withUser(ctx, acc.user), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
 	if err != nil {
 		return nil, grpcError(ctx, err, leaseExists, leaseTTL)
 	}
-	return &pb.LeaseGrantResponse{Header: s.header(l.Revision), ID: int64(l.ID), TTL: seconds(l.TTL)}, nil
+	return &pb.LeaseGrantResponse{Header: s.header(l.Revision), ID: int64(l.ID), TTL: ceilSeconds(l.TTL)}, nil
 }
 
-// requireLeaseUser lets in everybody who has a name, once auth is on.
+// requireLeaseUser rejects anonymous callers if authentication is enabled, and asks the authorizer for
+// write permission on leases.
 func (s *Door) requireLeaseUser(ctx context.Context) (access, error) {
-	x, err := s.access(ctx, true)
+	acc, err := s.resolveAccess(ctx, true)
 	if err != nil {
-		return x, err
+		return acc, err
 	}
-	if x.on && x.user == "" {
-		return x, rpctypes.ErrGRPCUserEmpty
+	if acc.authEnabled && acc.user == "" {
+		return acc, rpctypes.ErrGRPCUserEmpty
 	}
-	return x, s.allow(ctx, x.user, api.OnLeases(auth.Write))
+	return acc, s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
 }
 
-// LeaseRevoke implements etcd's Lease: who revokes must be allowed to delete every
-// key of the lease.
+// LeaseRevoke implements etcd's Lease. The caller must be allowed to delete every key attached to the lease.
 func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	var rev uint64
-	x, err := s.access(ctx, false)
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+	acc, err := s.resolveAccess(ctx, false)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = x.requireUser()
+			err = acc.requireUser()
 		}
 		if err == nil {
-			err = s.allow(ctx, x.user, api.OnLeases(auth.Write))
+			err = s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
 		}
 		if err == nil {
-			err = s.mayDeleteLease(ctx, x, uint64(r.ID))
+			err = s.authorizeRevoke(ctx, acc, uint64(r.ID))
 		}
 		if err == nil {
-			rev, err = s.store.RevokeLease(withAuthGuard(ctx, &x, uint64(r.ID)), uint64(r.ID))
+			rev, err = s.store.RevokeLease(withAuthGuard(ctx, &acc, uint64(r.ID)), uint64(r.ID))
 		}
 	}
 	if err != nil {
@@ -88,10 +88,11 @@ func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.L
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
 }
 
-// mayDeleteLease demands the right to delete every key of a lease. The guard of the revocation asks
-// for the right to write them, which is the same unless a rule denies deleting alone.
-func (s *Door) mayDeleteLease(ctx context.Context, x access, id uint64) error {
-	if !x.on || x.isRoot() || x.rights.MayDeleteWhatItWrites(x.from) {
+// authorizeRevoke requires delete permission on every key of a lease. The guard of the revocation checks
+// write permission, which is equivalent unless a rule denies only deletion, so the keys are read only in
+// that case.
+func (s *Door) authorizeRevoke(ctx context.Context, acc access, id uint64) error {
+	if !acc.authEnabled || acc.isRoot() || acc.permissions.MayDeleteWhatItWrites(acc.addr) {
 		return nil
 	}
 
@@ -103,15 +104,15 @@ func (s *Door) mayDeleteLease(ctx context.Context, x access, id uint64) error {
 
 	leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
 		if o == leasetable.OwnerWarehouse {
-			err = x.requireOnKeys(auth.Delete, key, nil)
+			err = acc.requireOnKeys(auth.Delete, key, nil)
 		}
 		return err == nil
 	})
 	return err
 }
 
-// LeaseKeepAlive implements etcd's Lease. Beats are answered in the order in which
-// they came; those that have come meanwhile are carried out together.
+// LeaseKeepAlive implements etcd's Lease. It renews the requests that are already waiting as one batch,
+// and responds in request order.
 func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
@@ -120,22 +121,22 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
-	// The stream is its client's for as long as it lasts, which may be longer than a log-in at this door.
-	x, err := s.access(context.WithValue(ctx, keepAliveKey{}, true), false)
+	// Identify the caller once for the whole stream, which may outlive an etcd login.
+	acc, err := s.resolveAccess(context.WithValue(ctx, keepAliveKey{}, true), false)
 	if err == nil {
-		err = x.requireUser()
+		err = acc.requireUser()
 	}
 	if err == nil {
-		err = s.allow(ctx, x.user, api.OnLeases(auth.Write))
+		err = s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
 	}
 	if err != nil {
-		_, _ = stream.Recv() // etcd's client takes an end before its first message for a lost connection
+		_, _ = stream.Recv() // etcd's client mistakes an error before its first message for a lost connection
 		return err
 	}
 
-	s.followToken(ctx, x, cancel)
-	b := beats{door: s, stream: stream, who: x}
-	err = b.serve(ctx)
+	s.cancelOnInvalidToken(ctx, acc, cancel)
+	ka := keepAliveStream{listener: s, stream: stream, caller: acc}
+	err = ka.serve(ctx)
 	switch {
 	case stream.Context().Err() != nil:
 		return stream.Context().Err()
@@ -145,42 +146,41 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	return err
 }
 
-// maxBeats bounds the beats of one stream that are carried out together.
-const maxBeats = 256
+// maxKeepAliveBatch limits how many requests of one stream are renewed together.
+const maxKeepAliveBatch = 256
 
-// beats is one stream of keep-alives.
-type beats struct {
-	door   *Door
-	stream pb.Lease_LeaseKeepAliveServer
-	who    access // as of the stream's begin
-	req    pb.LeaseKeepAliveRequest
-	ids    []uint64
-	kept   []warehouse.LeaseInfo
+// keepAliveStream is the state of one LeaseKeepAlive stream. ids holds the leases of the current batch.
+type keepAliveStream struct {
+	listener *Door
+	stream   pb.Lease_LeaseKeepAliveServer
+	caller   access // resolved when the stream opens; updated by checkUser
+	req      pb.LeaseKeepAliveRequest
+	ids      []uint64
+	renewed  []warehouse.LeaseInfo
 }
 
-// serve takes the beats that have come and answers them together, until the stream
-// ends.
-func (b *beats) serve(ctx context.Context) error {
-	by := withUser(ctx, "")
+// serve receives and handles batches of keep-alives until the stream ends.
+func (ka *keepAliveStream) serve(ctx context.Context) error {
+	callerCtx := withUser(ctx, "")
 	for {
-		// The first one is waited for; those that are there already come along.
-		err := grpcserver.Receive(ctx, b.stream, &b.req)
+		// Wait for one request, then add the requests that have already arrived.
+		err := grpcserver.Receive(ctx, ka.stream, &ka.req)
 		for more := err == nil; more; {
-			if b.ids = append(b.ids, uint64(b.req.ID)); len(b.ids) == maxBeats {
+			if ka.ids = append(ka.ids, uint64(ka.req.ID)); len(ka.ids) == maxKeepAliveBatch {
 				break
 			}
-			b.req.ID = 0
-			more, err = grpcserver.TryReceive(b.stream, &b.req)
+			ka.req.ID = 0
+			more, err = grpcserver.TryReceive(ka.stream, &ka.req)
 		}
 
-		if len(b.ids) > 0 {
-			if err := b.answer(by); err != nil {
+		if len(ka.ids) > 0 {
+			if err := ka.handleBatch(callerCtx); err != nil {
 				return err
 			}
-			b.ids = b.ids[:0]
+			ka.ids = ka.ids[:0]
 		}
 
-		b.req.ID = 0
+		ka.req.ID = 0
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
@@ -190,118 +190,117 @@ func (b *beats) serve(ctx context.Context) error {
 	}
 }
 
-func (b *beats) answer(ctx context.Context) error {
-	if err := b.checkUser(ctx); err != nil {
+func (ka *keepAliveStream) handleBatch(ctx context.Context) error {
+	if err := ka.checkUser(ctx); err != nil {
 		return err
 	}
 
-	// A lease of others ends the stream, after the beats before it.
-	ids, refused := b.ownLeases(ctx)
+	// A lease that the caller may not renew ends the stream, but the requests before it are still served.
+	ids, denied := ka.authorizedPrefix(ctx)
 	if len(ids) > 0 {
-		if err := b.keep(ctx, ids); err != nil {
+		if err := ka.renew(ctx, ids); err != nil {
 			return err
 		}
 	}
-	return refused
+	return denied
 }
 
-// ownLeases gives the beats up to the first one for a lease with a key that the client may not
-// write, and the error for that one. The keys are those that this node knows, as in etcd.
-func (b *beats) ownLeases(ctx context.Context) ([]uint64, error) {
-	if !b.who.on || b.who.isRoot() {
-		return b.ids, nil
+// authorizedPrefix returns the batch's leases before the first lease with a key that the caller may not
+// write, and the error for that lease. As in etcd, it reads the keys from this node's state.
+func (ka *keepAliveStream) authorizedPrefix(ctx context.Context) ([]uint64, error) {
+	if !ka.caller.authEnabled || ka.caller.isRoot() {
+		return ka.ids, nil
 	}
 
-	v, _, err := b.door.deps.Replica.View(ctx, replica.Stale)
+	v, _, err := ka.listener.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 	defer v.Release()
-	for i, id := range b.ids {
-		if !table.MayWriteLease(b.who.rights, b.who.from, v, id) {
-			return b.ids[:i], rpctypes.ErrGRPCPermissionDenied
+	for i, id := range ka.ids {
+		if !table.MayWriteLease(ka.caller.permissions, ka.caller.addr, v, id) {
+			return ka.ids[:i], rpctypes.ErrGRPCPermissionDenied
 		}
 	}
-	return b.ids, nil
+	return ka.ids, nil
 }
 
-// keep keeps leases alive and answers their beats.
-func (b *beats) keep(ctx context.Context, ids []uint64) error {
-	s := b.door
+// renew renews the leases and sends a response for each.
+func (ka *keepAliveStream) renew(ctx context.Context, ids []uint64) error {
+	s := ka.listener
 	s.metrics.beats.Add(float64(len(ids)))
 
-	// The header is older than the renewals, so that a client never sees a beat succeed
-	// at a revision at which its keys were gone.
-	h, err := s.headNow(ctx)
+	// Read the header before renewing, so that a client never sees a keep-alive succeed at a revision at
+	// which the lease's keys were already deleted.
+	h, err := s.currentHeader(ctx)
 	if err != nil {
 		return err
 	}
-	if b.kept, err = s.store.KeepLeases(ctx, ids, b.kept[:0]); err != nil {
+	if ka.renewed, err = s.store.KeepLeases(ctx, ids, ka.renewed[:0]); err != nil {
 		return grpcError(ctx, err)
 	}
-	for i := range b.kept {
-		k := &b.kept[i] // one that is gone has a TTL of 0
-		if err := grpcserver.SendHeld(b.stream, &pb.LeaseKeepAliveResponse{Header: h, ID: int64(k.ID), TTL: seconds(k.TTL)}); err != nil {
+	for i := range ka.renewed {
+		lease := &ka.renewed[i] // a lease that does not exist has a TTL of 0
+		if err := grpcserver.SendHeld(ka.stream, &pb.LeaseKeepAliveResponse{Header: h, ID: int64(lease.ID), TTL: ceilSeconds(lease.TTL)}); err != nil {
 			return err
 		}
 	}
-	grpcserver.Flush(b.stream)
+	grpcserver.Flush(ka.stream)
 	return nil
 }
 
-// checkUser judges the client anew when users or roles have changed.
-func (b *beats) checkUser(ctx context.Context) error {
-	if err := b.door.checkToken(&b.who); err != nil {
+// checkUser checks the caller's token, and refreshes its access if users or roles have changed.
+func (ka *keepAliveStream) checkUser(ctx context.Context) error {
+	if err := ka.listener.checkToken(&ka.caller); err != nil {
 		return err
 	}
 
-	a := b.door.localAuth()
-	if a.Enabled == b.who.on && a.Revision == b.who.rev {
+	users := ka.listener.localAuth()
+	if users.Enabled == ka.caller.authEnabled && users.Revision == ka.caller.authRevision {
 		return nil
 	}
 
 	var err error
-	if !b.who.on && a.Enabled { // it had no name yet
-		b.who, err = b.door.identify(ctx, a)
+	if !ka.caller.authEnabled && users.Enabled { // the stream was opened while authentication was disabled
+		ka.caller, err = ka.listener.identify(ctx, users)
 	} else {
-		b.who = b.who.judgedAnew(a, b.door.clock.Now())
+		ka.caller = ka.caller.refreshed(users, ka.listener.clock.Now())
 	}
 	if err != nil {
 		return err
 	}
-	return b.who.requireUser()
+	return ka.caller.requireUser()
 }
 
-// LeaseTimeToLive implements etcd's Lease. A lease that is gone has a TTL of -1.
+// LeaseTimeToLive implements etcd's Lease. It returns a TTL of -1 for a lease that does not exist.
 func (s *Door) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	x, err := s.requireLeaseUser(ctx)
+	acc, err := s.requireLeaseUser(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	l, err := s.store.LeaseTTL(ctx, uint64(r.ID), r.Keys)
 	if errs.Has(err, errs.LeaseNotFound) {
-		h, err := s.headNow(ctx)
+		h, err := s.currentHeader(ctx)
 		return &pb.LeaseTimeToLiveResponse{Header: h, ID: r.ID, TTL: -1}, err
 	}
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 
-	for _, k := range l.Keys {
-		if err := x.requireRead(k, nil); err != nil {
+	for _, key := range l.Keys {
+		if err := acc.requireRead(key, nil); err != nil {
 			return nil, err
 		}
 	}
 	return &pb.LeaseTimeToLiveResponse{
-		Header: s.header(l.Revision), ID: r.ID, TTL: remaining(l), GrantedTTL: seconds(l.TTL), Keys: l.Keys,
+		Header: s.header(l.Revision), ID: r.ID, TTL: remainingSeconds(l), GrantedTTL: ceilSeconds(l.TTL), Keys: l.Keys,
 	}, nil
 }
 
-// LeaseLeases implements etcd's Lease: whoever is not root must be allowed to read
-// all keys of all leases.
+// LeaseLeases implements etcd's Lease. A caller other than root must be allowed to read all keys of all leases.
 func (s *Door) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
-	x, err := s.requireLeaseUser(ctx)
+	acc, err := s.requireLeaseUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +308,7 @@ func (s *Door) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.L
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
-	if err := s.mayReadLeases(ctx, x, ids); err != nil {
+	if err := s.authorizeLeaseList(ctx, acc, ids); err != nil {
 		return nil, err
 	}
 
@@ -320,9 +319,9 @@ func (s *Door) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.L
 	return out, nil
 }
 
-// mayReadLeases demands the right to read every key of leases that this door shows.
-func (s *Door) mayReadLeases(ctx context.Context, x access, ids []uint64) error {
-	if !x.on || x.isRoot() {
+// authorizeLeaseList requires read permission on every key of the leases that is visible through the etcd API.
+func (s *Door) authorizeLeaseList(ctx context.Context, acc access, ids []uint64) error {
+	if !acc.authEnabled || acc.isRoot() {
 		return nil
 	}
 
@@ -334,7 +333,7 @@ func (s *Door) mayReadLeases(ctx context.Context, x access, ids []uint64) error 
 	for _, id := range ids {
 		leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
 			if o == leasetable.OwnerWarehouse && !strings.HasPrefix(string(key), warehouse.SystemPrefix) {
-				err = x.requireRead(key, nil)
+				err = acc.requireRead(key, nil)
 			}
 			return err == nil
 		})
@@ -345,10 +344,10 @@ func (s *Door) mayReadLeases(ctx context.Context, x access, ids []uint64) error 
 	return nil
 }
 
-// seconds rounds up: a TTL that is left is never 0.
-func seconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
+// ceilSeconds rounds d up to seconds, so that a positive TTL is never reported as 0.
+func ceilSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 
-// remaining gives the whole seconds that a lease has left for sure. Its clock goes in
-// steps, so right after the grant it has all of its time by that clock, and yet some of it
-// has passed: as with etcd, what is left is always less than what was granted.
-func remaining(l warehouse.Leased) int64 { return max(int64((l.Remaining-1)/time.Second), 0) }
+// remainingSeconds returns the whole seconds that a lease certainly has left. The lease clock advances in
+// steps, so it shows the full TTL just after the grant, although some time has passed. Subtracting a
+// nanosecond keeps the result below the granted TTL, as in etcd.
+func remainingSeconds(l warehouse.Leased) int64 { return max(int64((l.Remaining-1)/time.Second), 0) }

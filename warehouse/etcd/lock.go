@@ -18,21 +18,21 @@ import (
 	"nekoq/warehouse/etcd/lockpb"
 )
 
-// A lock or election is the keys below its name: the one with the lowest create
-// revision has it. Names of keys are those of etcd's own client library, so that
-// both can take part in one lock.
+// A lock or an election is a queue of keys under the prefix "name/". The key with the lowest create
+// revision holds it. The keys are named as in etcd's concurrency package, so that users of that package
+// and of this service can share a lock.
 
-// orphanTTL is the lease of who brought none, in seconds.
-const orphanTTL = 60
+// defaultLockTTL is the TTL, in seconds, of the lease that is granted to a caller without one.
+const defaultLockTTL = 60
 
-// cleanupTimeout is how long a call that was given up may take to withdraw its key.
+// cleanupTimeout limits each cleanup step after a failed or cancelled call.
 const cleanupTimeout = 5 * time.Second
 
-var errLeaseGone = status.Error(codes.Unknown, "mutex: session is expired")
+var errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 
-// Lock waits for the lock.
+// Lock blocks until the caller holds the lock.
 func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (_ *lockpb.LockResponse, err error) {
-	lease, err := s.leaseOrNew(ctx, r.Lease)
+	lease, err := s.ensureLease(ctx, r.Lease)
 	if err != nil {
 		return nil, err
 	}
@@ -44,24 +44,24 @@ func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (_ *lockpb.LockR
 
 	prefix := string(r.Name) + "/"
 	key := fmt.Sprintf("%s%x", prefix, uint64(lease))
-	mine, _, err := s.joinLine(ctx, key, nil, lease)
+	ownKV, _, err := s.enqueue(ctx, key, nil, lease)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.waitTurn(ctx, prefix, key, mine.CreateRevision); err != nil {
+	if err := s.waitForPredecessors(ctx, prefix, key, ownKV.CreateRevision); err != nil {
 		return nil, err
 	}
 
-	// The lease may have ended while others had the lock.
-	got, err := s.Range(ctx, &pb.RangeRequest{Key: []byte(key)})
+	// The lease may have expired during the wait.
+	resp, err := s.Range(ctx, &pb.RangeRequest{Key: []byte(key)})
 	if err != nil {
-		s.withdraw(ctx, key, mine.CreateRevision)
+		s.withdraw(ctx, key, ownKV.CreateRevision)
 		return nil, err
 	}
-	if len(got.Kvs) == 0 || got.Kvs[0].CreateRevision != mine.CreateRevision {
-		return nil, errLeaseGone
+	if len(resp.Kvs) == 0 || resp.Kvs[0].CreateRevision != ownKV.CreateRevision {
+		return nil, errSessionExpired
 	}
-	return &lockpb.LockResponse{Header: got.Header, Key: []byte(key)}, nil
+	return &lockpb.LockResponse{Header: resp.Header, Key: []byte(key)}, nil
 }
 
 // Unlock deletes the key of a lock.
@@ -73,18 +73,19 @@ func (s *Door) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.Unl
 	return &lockpb.UnlockResponse{Header: res.Header}, nil
 }
 
-func (s *Door) leaseOrNew(ctx context.Context, id int64) (int64, error) {
+// ensureLease returns id, or grants a new lease if id is 0.
+func (s *Door) ensureLease(ctx context.Context, id int64) (int64, error) {
 	if id != 0 {
 		return id, nil
 	}
-	l, err := s.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: orphanTTL})
+	l, err := s.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: defaultLockTTL})
 	if err != nil {
 		return 0, err
 	}
 	return l.ID, nil
 }
 
-// revokeUnused ends the lease that leaseOrNew has granted for a request that then failed.
+// revokeUnused revokes the lease that ensureLease granted for a request that then failed.
 func (s *Door) revokeUnused(ctx context.Context, lease int64) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -93,14 +94,15 @@ func (s *Door) revokeUnused(ctx context.Context, lease int64) {
 	}
 }
 
-// joinLine makes the key, or finds the one that the same lease made before.
-func (s *Door) joinLine(ctx context.Context, key string, value []byte, lease int64) (kv *mvccpb.KeyValue, made bool, err error) {
-	// A caller that gives up meanwhile must still learn the revision of its key, to withdraw it.
-	joining, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// enqueue creates the caller's key, or returns the key that an earlier call with the same lease created.
+func (s *Door) enqueue(ctx context.Context, key string, value []byte, lease int64) (kv *mvccpb.KeyValue, created bool, err error) {
+	// Let the transaction outlive a cancelled call by cleanupTimeout: withdrawing the key requires its
+	// create revision.
+	txnCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(cleanupTimeout, cancel) })()
 
-	res, err := s.Txn(joining, &pb.TxnRequest{
+	res, err := s.Txn(txnCtx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: value, Lease: lease}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(key)}}}},
@@ -115,20 +117,20 @@ func (s *Door) joinLine(ctx context.Context, key string, value []byte, lease int
 	return res.Responses[0].GetResponseRange().Kvs[0], false, nil
 }
 
-// waitTurn waits until no key below prefix is older than rev. When the caller gives
-// up, its key is withdrawn.
-func (s *Door) waitTurn(ctx context.Context, prefix, key string, rev int64) error {
+// waitForPredecessors waits until no key under prefix has a create revision below rev. On an error or
+// cancellation it withdraws the caller's key.
+func (s *Door) waitForPredecessors(ctx context.Context, prefix, key string, rev int64) error {
 	for {
-		before, err := s.Range(ctx, &pb.RangeRequest{
+		predecessor, err := s.Range(ctx, &pb.RangeRequest{
 			Key: []byte(prefix), RangeEnd: api.PrefixEnd([]byte(prefix)), Limit: 1, KeysOnly: true, MaxCreateRevision: rev - 1,
 			SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 		})
-		if err == nil && len(before.Kvs) == 0 {
+		if err == nil && len(predecessor.Kvs) == 0 {
 			return nil
 		}
 
 		if err == nil {
-			err = s.waitGone(ctx, before.Kvs[0].Key, before.Header.Revision+1)
+			err = s.waitForDelete(ctx, predecessor.Kvs[0].Key, predecessor.Header.Revision+1)
 		}
 		if err != nil {
 			s.withdraw(ctx, key, rev)
@@ -137,15 +139,16 @@ func (s *Door) waitTurn(ctx context.Context, prefix, key string, rev int64) erro
 	}
 }
 
-// waitGone waits for a key to be deleted at or after revision from.
-func (s *Door) waitGone(ctx context.Context, key []byte, from int64) error {
+// waitForDelete waits until key is deleted at or after the revision from. It also returns nil if that
+// revision is compacted.
+func (s *Door) waitForDelete(ctx context.Context, key []byte, from int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.ctx, func() { cancel(rpctypes.ErrGRPCStopped) })()
 
 	w, err := s.store.Watch(ctx, &api.WatchRequest{Start: key, Exact: true, From: uint64(from), NoPut: true})
 	if errs.Has(err, errs.Compacted) {
-		return nil // look again
+		return nil // the caller reads the queue again
 	}
 	if err != nil {
 		return grpcError(ctx, err)
@@ -160,17 +163,17 @@ func (s *Door) waitGone(ctx context.Context, key []byte, from int64) error {
 	return grpcError(ctx, err)
 }
 
-// withdraw deletes the key of a call that was given up, so that nobody waits for it.
+// withdraw deletes the key of a failed or cancelled call, so that it does not block other waiters.
 func (s *Door) withdraw(ctx context.Context, key string, rev int64) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if _, err := s.deleteIfMade(ctx, key, rev); err != nil {
+	if _, err := s.deleteIfCreatedAt(ctx, key, rev); err != nil {
 		s.log.Debug("etcd: failed to delete the key of an abandoned lock; it remains until its lease expires", "error", err)
 	}
 }
 
-// deleteIfMade deletes the key made at revision rev.
-func (s *Door) deleteIfMade(ctx context.Context, key string, rev int64) (*pb.TxnResponse, error) {
+// deleteIfCreatedAt deletes key if its create revision is rev.
+func (s *Door) deleteIfCreatedAt(ctx context.Context, key string, rev int64) (*pb.TxnResponse, error) {
 	return s.Txn(ctx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: rev}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte(key)}}}},
@@ -178,14 +181,14 @@ func (s *Door) deleteIfMade(ctx context.Context, key string, rev int64) (*pb.Txn
 }
 
 var (
-	errNoLeader  = status.Error(codes.Unknown, "election: no leader")
-	errNotLeader = status.Error(codes.Unknown, "election: not leader")
-	errNoKey     = status.Error(codes.InvalidArgument, `"leader" field must be provided`)
+	errNoLeader         = status.Error(codes.Unknown, "election: no leader")
+	errNotLeader        = status.Error(codes.Unknown, "election: not leader")
+	errMissingLeaderKey = status.Error(codes.InvalidArgument, `"leader" field must be provided`)
 )
 
-// Campaign waits until the caller leads.
+// Campaign blocks until the caller is the leader of the election.
 func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *electionpb.CampaignResponse, err error) {
-	lease, err := s.leaseOrNew(ctx, r.Lease)
+	lease, err := s.ensureLease(ctx, r.Lease)
 	if err != nil {
 		return nil, err
 	}
@@ -197,31 +200,31 @@ func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *
 
 	prefix := string(r.Name) + "/"
 	key := fmt.Sprintf("%s%x", prefix, uint64(lease))
-	mine, made, err := s.joinLine(ctx, key, r.Value, lease)
+	ownKV, created, err := s.enqueue(ctx, key, r.Value, lease)
 	if err != nil {
 		return nil, err
 	}
 
-	// Whoever campaigns again under the same lease may bring another value.
-	leader := &electionpb.LeaderKey{Name: r.Name, Key: []byte(key), Rev: mine.CreateRevision, Lease: lease}
-	if !made && string(mine.Value) != string(r.Value) {
+	// A repeated campaign with the same lease may have a different value.
+	leader := &electionpb.LeaderKey{Name: r.Name, Key: []byte(key), Rev: ownKV.CreateRevision, Lease: lease}
+	if !created && string(ownKV.Value) != string(r.Value) {
 		if _, err := s.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: leader, Value: r.Value}); err != nil {
-			s.withdraw(ctx, key, mine.CreateRevision)
+			s.withdraw(ctx, key, ownKV.CreateRevision)
 			return nil, err
 		}
 	}
 
-	if err := s.waitTurn(ctx, prefix, key, mine.CreateRevision); err != nil {
+	if err := s.waitForPredecessors(ctx, prefix, key, ownKV.CreateRevision); err != nil {
 		return nil, err
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	return &electionpb.CampaignResponse{Header: h, Leader: leader}, err
 }
 
 // Proclaim changes the leader's value.
 func (s *Door) Proclaim(ctx context.Context, r *electionpb.ProclaimRequest) (*electionpb.ProclaimResponse, error) {
 	if r.Leader == nil {
-		return nil, errNoKey
+		return nil, errMissingLeaderKey
 	}
 	res, err := s.Txn(ctx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: r.Leader.Key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: r.Leader.Rev}}},
@@ -236,19 +239,19 @@ func (s *Door) Proclaim(ctx context.Context, r *electionpb.ProclaimRequest) (*el
 	return &electionpb.ProclaimResponse{Header: res.Header}, nil
 }
 
-// Resign ends a leadership; one that has ended is no error.
+// Resign gives up leadership. It also succeeds if the leadership has already ended.
 func (s *Door) Resign(ctx context.Context, r *electionpb.ResignRequest) (*electionpb.ResignResponse, error) {
 	if r.Leader == nil {
-		return nil, errNoKey
+		return nil, errMissingLeaderKey
 	}
-	res, err := s.deleteIfMade(ctx, string(r.Leader.Key), r.Leader.Rev)
+	res, err := s.deleteIfCreatedAt(ctx, string(r.Leader.Key), r.Leader.Rev)
 	if err != nil {
 		return nil, err
 	}
 	return &electionpb.ResignResponse{Header: res.Header}, nil
 }
 
-// Leader gives the present leader.
+// Leader returns the current leader of an election.
 func (s *Door) Leader(ctx context.Context, r *electionpb.LeaderRequest) (*electionpb.LeaderResponse, error) {
 	res, err := s.leaderOf(ctx, r.Name)
 	if err != nil {
@@ -267,15 +270,15 @@ func (s *Door) leaderOf(ctx context.Context, name []byte) (*pb.RangeResponse, er
 	})
 }
 
-// proclaimed is which value of which leader was sent last. A new leader's value may be
-// older than the last one of the leader before.
-type proclaimed struct{ create, mod int64 }
+// proclamation identifies one value of one leader by the key's create and mod revisions. Observe compares
+// for equality, because a new leader's value may be older than the previous leader's last value.
+type proclamation struct{ create, mod int64 }
 
-func asProclaimed(kv *mvccpb.KeyValue) proclaimed {
-	return proclaimed{kv.CreateRevision, kv.ModRevision}
+func proclamationOf(kv *mvccpb.KeyValue) proclamation {
+	return proclamation{kv.CreateRevision, kv.ModRevision}
 }
 
-// Observe gives every leader and every value that it proclaims, from now on.
+// Observe streams the current leader, each later leader, and the values that they proclaim.
 func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_ObserveServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
@@ -284,41 +287,41 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 		return err
 	}
 
-	x, err := s.access(ctx, true)
+	acc, err := s.resolveAccess(ctx, true)
 	if err != nil {
 		return err
 	}
-	s.followToken(ctx, x, cancel)
+	s.cancelOnInvalidToken(ctx, acc, cancel)
 
 	prefix := append(append([]byte(nil), r.Name...), '/')
-	var sent proclaimed
+	var sent proclamation
 	for {
 		res, err := s.leaderOf(ctx, r.Name)
 		if err != nil {
-			return s.endOfStream(ctx, err)
+			return s.observeError(ctx, err)
 		}
-		if len(res.Kvs) > 0 && sent != asProclaimed(res.Kvs[0]) {
+		if len(res.Kvs) > 0 && sent != proclamationOf(res.Kvs[0]) {
 			if err := stream.Send(&electionpb.LeaderResponse{Header: res.Header, Kv: res.Kvs[0]}); err != nil {
 				return err
 			}
-			sent = asProclaimed(res.Kvs[0])
+			sent = proclamationOf(res.Kvs[0])
 		}
 
-		// The leader's key is watched, or the election for the first one that comes.
+		// Watch the leader's key or, if there is no leader, the whole prefix for the first candidate.
 		next := &api.WatchRequest{Start: prefix, End: api.PrefixEnd(prefix), From: uint64(res.Header.Revision + 1)}
 		if len(res.Kvs) > 0 {
 			next.Start, next.End, next.Exact = res.Kvs[0].Key, nil, true
 		}
-		if err := s.observe(ctx, next, stream, &sent); err != nil {
+		if err := s.forwardProclamations(ctx, next, stream, &sent); err != nil {
 			return err
 		}
 	}
 }
 
-// observe sends what the leader proclaims, and returns when it has gone or, where
-// there was none, when somebody has come.
-func (s *Door) observe(ctx context.Context, r *api.WatchRequest, stream electionpb.Election_ObserveServer, sent *proclaimed) error {
-	if err := s.mayObserve(ctx, r); err != nil {
+// forwardProclamations sends each value that the leader proclaims. It returns nil when the leader must be
+// read again: its key was deleted, a first candidate appeared, or the watched revision was compacted.
+func (s *Door) forwardProclamations(ctx context.Context, r *api.WatchRequest, stream electionpb.Election_ObserveServer, sent *proclamation) error {
+	if err := s.authorizeObserve(ctx, r); err != nil {
 		return err
 	}
 	w, err := s.store.Watch(ctx, r)
@@ -326,7 +329,7 @@ func (s *Door) observe(ctx context.Context, r *api.WatchRequest, stream election
 		return nil
 	}
 	if err != nil {
-		return s.endOfStream(ctx, err)
+		return s.observeError(ctx, err)
 	}
 	defer w.Close()
 
@@ -336,9 +339,9 @@ func (s *Door) observe(ctx context.Context, r *api.WatchRequest, stream election
 			return nil
 		}
 		if err != nil {
-			return s.endOfStream(ctx, err)
+			return s.observeError(ctx, err)
 		}
-		if err := s.mayObserve(ctx, r); err != nil {
+		if err := s.authorizeObserve(ctx, r); err != nil {
 			return err
 		}
 
@@ -351,28 +354,29 @@ func (s *Door) observe(ctx context.Context, r *api.WatchRequest, stream election
 			if err := stream.Send(&electionpb.LeaderResponse{Header: s.header(b.Revision), Kv: kv}); err != nil {
 				return err
 			}
-			*sent = asProclaimed(kv)
+			*sent = proclamationOf(kv)
 		}
 	}
 }
 
-func (s *Door) mayObserve(ctx context.Context, r *api.WatchRequest) error {
-	x, err := s.access(ctx, false)
+func (s *Door) authorizeObserve(ctx context.Context, r *api.WatchRequest) error {
+	acc, err := s.resolveAccess(ctx, false)
 	if err != nil {
 		return err
 	}
-	if err := x.requireOnKeys(auth.Watch, r.Start, r.End); err != nil {
+	if err := acc.requireOnKeys(auth.Watch, r.Start, r.End); err != nil {
 		return err
 	}
-	return s.allow(ctx, x.user, api.Watch.Needs(r)...)
+	return s.authorize(ctx, acc.user, api.Watch.Needs(r)...)
 }
 
-// endOfStream tells the end of a stream by the server from other errors.
-func (s *Door) endOfStream(ctx context.Context, err error) error {
+// observeError returns the status with which an Observe stream ends. A shutdown, or the cause of a
+// cancellation, takes precedence over err.
+func (s *Door) observeError(ctx context.Context, err error) error {
 	if s.ctx.Err() != nil {
 		return rpctypes.ErrGRPCStopped
 	}
-	if ctx.Err() != nil { // without a leader, or the client's end
+	if ctx.Err() != nil { // no Raft leader, an invalid token, or the client left
 		return grpcError(context.Background(), context.Cause(ctx))
 	}
 	return grpcError(ctx, err)

@@ -16,107 +16,111 @@ import (
 	"nekoq/services/auth"
 )
 
-// etcd's token ends some time after its last use, and some clients never log in again. Ours has its
-// first end signed into it, for all nodes, and a node at which it is used puts that end off.
+// In etcd a token expires some time after its last use, and some clients never log in again. Our token
+// has a signed initial expiry, which every node honours. A node at which the token is used extends that
+// expiry in its own memory.
 
-// tokenEnds are the ends that this node has put off.
-type tokenEnds struct {
-	mu     sync.Mutex
-	until  map[string]time.Time
-	pruned time.Time
+// tokenExpiries holds the extended expiry of each token that was used at this node.
+type tokenExpiries struct {
+	mu         sync.Mutex
+	expiry     map[string]time.Time
+	lastPruned time.Time
 }
 
-// maxTokenEnds bounds the memory. Further tokens keep their first end.
-const maxTokenEnds = 100_000
+// maxTokenExpiries bounds the memory of tokenExpiries. Further tokens keep their signed expiry.
+const maxTokenExpiries = 100_000
 
-// renew tells whether a token still counts, and has it count for ttl from now then.
-func (t *tokenEnds) renew(token string, signed, now time.Time, ttl time.Duration) bool {
+// renew reports whether token is still valid and, if so, extends its expiry to now + ttl.
+func (t *tokenExpiries) renew(token string, signedExpiry, now time.Time, ttl time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	until, known := t.until[token]
-	if !now.Before(signed) && !now.Before(until) {
+	expiry, known := t.expiry[token]
+	if !now.Before(signedExpiry) && !now.Before(expiry) {
 		return false
 	}
 
-	if now.Sub(t.pruned).Abs() > time.Minute {
-		maps.DeleteFunc(t.until, func(_ string, until time.Time) bool { return until.Before(now) })
-		t.pruned = now
+	if now.Sub(t.lastPruned).Abs() > time.Minute {
+		maps.DeleteFunc(t.expiry, func(_ string, expiry time.Time) bool { return expiry.Before(now) })
+		t.lastPruned = now
 	}
-	if t.until == nil {
-		t.until = map[string]time.Time{}
+	if t.expiry == nil {
+		t.expiry = map[string]time.Time{}
 	}
-	if known || len(t.until) < maxTokenEnds {
-		t.until[token] = now.Add(ttl)
+	if known || len(t.expiry) < maxTokenExpiries {
+		t.expiry[token] = now.Add(ttl)
 	}
 	return true
 }
 
-// keepAliveKey marks the context of keep-alives. They take a token of this door after its end too,
-// on any node: Patroni does not log in again for them, and would give up its primary.
+// keepAliveKey marks the context of a keep-alive stream. Such a stream accepts an expired etcd login
+// token on any node, because Patroni does not log in again for keep-alives, and would demote its primary.
 type keepAliveKey struct{}
 
-// identifyToken is Directory.Identify, but for the end of this door's own tokens.
-func (s *Door) identifyToken(ctx context.Context, a *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
+// identifyToken is like Directory.Identify, but applies the sliding expiry to tokens that Authenticate issued.
+func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
 	now := s.clock.Now()
-	session, sealed := credentials.Open(s.sessionKey(a), credentials.ForDoors, token, time.Time{})
-	by, _ := credentials.SplitBy(session.By)
-	if !sealed || by != "" && by != credentials.ByKey {
-		rights, shown, ok := a.Identify(token, s.sessionKey(a), now)
-		if by == credentials.ByUser { // it only carries a certificate from the gateway to the door
-			shown.Until, shown.SessionKey = 0, 0
+	session, isSession := credentials.Open(s.sessionKey(users), credentials.ForDoors, token, time.Time{})
+	loginMethod, _ := credentials.SplitBy(session.By)
+	if !isSession || loginMethod != "" && loginMethod != credentials.ByKey {
+		permissions, credential, ok := users.Identify(token, s.sessionKey(users), now)
+		if loginMethod == credentials.ByUser { // this token only passes a certificate's user on from the gateway
+			credential.Until, credential.SessionKey = 0, 0
 		}
-		return rights, shown, ok
+		return permissions, credential, ok
 	}
 
-	shown := auth.Shown{Revision: session.Revision, By: session.By, SessionKey: credentials.SessionKeyID(s.sessionKey(a))}
-	rights, ok := a.Again(session.User, shown, now)
-	return rights, shown, ok && (s.tokenEnds.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+	credential := auth.Shown{Revision: session.Revision, By: session.By, SessionKey: credentials.SessionKeyID(s.sessionKey(users))}
+	permissions, ok := users.Again(session.User, credential, now)
+	return permissions, credential, ok && (s.tokenEnds.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
 }
 
-// endsWithToken tells whether streams end with what x has shown: a token, an access token, a session of
-// another door, or the key of a service account. A password at this door is not among them, as in etcd.
-func (x access) endsWithToken() bool {
-	return x.shown.Token != "" || x.shown.Until != 0 || strings.HasPrefix(x.shown.By, credentials.ByKey)
+// endsWithToken reports whether the caller's streams end when its credential becomes invalid. That is so
+// for a token, an access token, a session of another listener and a service account key. As in etcd, it
+// is not so for a password login at this listener.
+func (acc access) endsWithToken() bool {
+	return acc.credential.Token != "" || acc.credential.Until != 0 || strings.HasPrefix(acc.credential.By, credentials.ByKey)
 }
 
-// errLoginEnded ends the streams of a login at this listener. Its code has clients open them again,
-// for which they log in with the password that they hold.
-var errLoginEnded = status.Error(codes.Unavailable, "a key rotation invalidated the token; authenticate again")
+// errSigningKeyRotated ends the streams of a login at this listener. Its code makes clients reopen them,
+// and log in again with their password to do so.
+var errSigningKeyRotated = status.Error(codes.Unavailable, "a key rotation invalidated the token; authenticate again")
 
-// checkToken rejects a token that was revoked, has expired or has lost its key since x was made.
-func (s *Door) checkToken(x *access) error {
-	if !x.endsWithToken() && !x.shown.IsSigned() {
+// checkToken returns an error if the caller's token has been revoked or has expired, or its signing key
+// was rotated, since acc was resolved.
+func (s *Door) checkToken(acc *access) error {
+	if !acc.endsWithToken() && !acc.credential.IsSigned() {
 		return nil
 	}
-	a := s.localAuth()
-	if !a.Enabled {
+	users := s.localAuth()
+	if !users.Enabled {
 		return nil
 	}
 
-	if x.endsWithToken() {
-		if _, ok := a.Again(x.user, x.shown, s.clock.Now()); !ok {
+	if acc.endsWithToken() {
+		if _, ok := users.Again(acc.user, acc.credential, s.clock.Now()); !ok {
 			return rpctypes.ErrGRPCInvalidAuthToken
 		}
 	}
 	switch {
-	case x.shown.SessionKey == 0 || x.shown.SessionKey == credentials.SessionKeyID(s.sessionKey(a)):
+	case acc.credential.SessionKey == 0 || acc.credential.SessionKey == credentials.SessionKeyID(s.sessionKey(users)):
 		return nil
-	case x.shown.Until == 0:
-		return errLoginEnded
+	case acc.credential.Until == 0:
+		return errSigningKeyRotated
 	}
 	return rpctypes.ErrGRPCInvalidAuthToken
 }
 
-// tokenPoll is how often the token of a quiet stream is checked.
-const tokenPoll = time.Second
+// tokenCheckInterval is how often the token of an idle stream is checked.
+const tokenCheckInterval = time.Second
 
-// followToken cancels a stream when checkToken refuses it.
-func (s *Door) followToken(ctx context.Context, x access, cancel context.CancelCauseFunc) {
-	if !x.endsWithToken() && !x.shown.IsSigned() {
+// cancelOnInvalidToken starts a goroutine that cancels a stream as soon as checkToken fails. The
+// goroutine ends with ctx.
+func (s *Door) cancelOnInvalidToken(ctx context.Context, acc access, cancel context.CancelCauseFunc) {
+	if !acc.endsWithToken() && !acc.credential.IsSigned() {
 		return
 	}
 
-	tick := s.clock.NewTicker(tokenPoll)
+	tick := s.clock.NewTicker(tokenCheckInterval)
 	go func() {
 		defer tick.Stop()
 		for {
@@ -126,16 +130,17 @@ func (s *Door) followToken(ctx context.Context, x access, cancel context.CancelC
 			case <-tick.C():
 			}
 
-			if err := s.checkToken(&x); err != nil {
+			if err := s.checkToken(&acc); err != nil {
 				cancel(err)
 			}
 		}
 	}()
 }
 
-func (s *Door) sessionKey(a *accesstable.Directory) []byte {
+// sessionKey returns the key that signs login tokens.
+func (s *Door) sessionKey(users *accesstable.Directory) []byte {
 	if s.deps.SessionKey == nil {
-		return a.Secret
+		return users.Secret
 	}
-	return s.deps.SessionKey(a)
+	return s.deps.SessionKey(users)
 }

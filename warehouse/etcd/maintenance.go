@@ -22,7 +22,7 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	if _, err := s.requireUser(ctx); err != nil {
 		return nil, err
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -72,14 +72,14 @@ func (s *Door) requireUser(ctx context.Context) (access, error) {
 	if err := s.requireLeader(ctx, nil); err != nil {
 		return access{}, err
 	}
-	x, err := s.access(ctx, false)
+	x, err := s.resolveAccess(ctx, false)
 	if err != nil {
 		return x, err
 	}
-	if x.on && x.user == "" {
+	if x.authEnabled && x.user == "" {
 		return x, rpctypes.ErrGRPCUserEmpty
 	}
-	return x, s.allow(ctx, x.user, onDoor(auth.Read, "status"))
+	return x, s.authorize(ctx, x.user, etcdPermission(auth.Read, "status"))
 }
 
 // alarms gives the store's full as etcd's NOSPACE; the earlier warnings have no
@@ -122,7 +122,7 @@ func (s *Door) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (s *Door) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.Def
 	if err := s.store.Defragment(ctx); err != nil {
 		return nil, grpcError(ctx, err)
 	}
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	return &pb.DefragmentResponse{Header: h}, err
 }
 
@@ -200,7 +200,7 @@ func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.Mov
 		}
 	}
 
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	return &pb.MoveLeaderResponse{Header: h}, err
 }
 
@@ -214,7 +214,7 @@ func (s *Door) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Downg
 	}
 	switch {
 	case r.Action == pb.DowngradeRequest_CANCEL:
-		h, err := s.headNow(ctx)
+		h, err := s.currentHeader(ctx)
 		return &pb.DowngradeResponse{Header: h, Version: clusterLine}, err
 	case r.Action < 0 || r.Action > pb.DowngradeRequest_CANCEL:
 		return nil, status.Error(codes.Unknown, "etcdserver: unknown method")

@@ -8,12 +8,12 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// streamedPart is the bytes of keys and values with which a part of a streamed range
-// ends: a part is larger by at most one key with its value.
-const streamedPart = 256 << 10
+// rangePartBytes is the size of keys and values at which RangeStream ends a part. A part exceeds it by at
+// most one key and its value.
+const rangePartBytes = 256 << 10
 
-// RangeStream implements etcd's KV from 3.7 on: a range in parts, of one revision.
-// Together the parts are what Range answers.
+// RangeStream implements the KV method that etcd 3.7 added. It sends the response of Range in parts, all
+// read at the same revision.
 func (s *Door) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
 	s.metrics.ranges.Inc()
 	if err := checkRangeStream(r); err != nil {
@@ -26,16 +26,16 @@ func (s *Door) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) e
 		}
 	}
 
-	x, err := s.mayRange(ctx, r)
+	acc, err := s.authorizeRange(ctx, r)
 	if err != nil {
 		return err
 	}
 
 	req := rangeRequest(r)
-	req.SortBy, req.Order = api.SortByKey, api.Ascending // a target without an order counts for nothing
-	err = s.store.Parts(ctx, req, streamedPart, func(part *api.RangeResult, last bool) error {
-		// Rights are judged for every part: who lost them meanwhile gets no more.
-		if _, err := s.recheckAccess(ctx, x, func(x access) error { return x.requireRead(r.Key, r.RangeEnd) }); err != nil {
+	req.SortBy, req.Order = api.SortByKey, api.Ascending // a sort target without an order is ignored
+	err = s.store.Parts(ctx, req, rangePartBytes, func(part *api.RangeResult, last bool) error {
+		// Check before every part, so that a revoked permission ends the stream.
+		if _, err := s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
 			return err
 		}
 		out := &pb.RangeResponse{Kvs: keyValues(part.Items)}
@@ -47,7 +47,7 @@ func (s *Door) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) e
 	return grpcError(ctx, err)
 }
 
-// checkRangeStream refuses what etcd does not stream either.
+// checkRangeStream validates r, and rejects the options that etcd's RangeStream does not support either.
 func checkRangeStream(r *pb.RangeRequest) error {
 	if err := checkRange(r); err != nil {
 		return err

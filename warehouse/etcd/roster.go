@@ -36,7 +36,7 @@ type seat struct {
 func seats(nodes []peerapi.Member, rows []table.Expected) []seat {
 	out := make([]seat, len(nodes))
 	for i := range nodes {
-		out[i] = seat{number: idOf(nodes[i].ID), node: &nodes[i]}
+		out[i] = seat{number: hashID(nodes[i].ID), node: &nodes[i]}
 	}
 
 	// A row that notes which node joined under its number.
@@ -134,7 +134,7 @@ func numberIn(list []seat, node string) (number uint64, known bool) {
 			return x.number, true
 		}
 	}
-	return idOf(node), false
+	return hashID(node), false
 }
 
 // seatOf finds the member with one of etcd's numbers: as this node has it, and, so that
@@ -192,7 +192,7 @@ const peerScheme = "http://"
 // the time.
 func freeNumber(urls []string, now time.Time, list []seat) uint64 {
 	for try := now.UnixNano(); ; try++ {
-		n := idOf("member/" + strings.Join(urls, ",") + "/" + strconv.FormatInt(try, 10))
+		n := hashID("member/" + strings.Join(urls, ",") + "/" + strconv.FormatInt(try, 10))
 		if !slices.ContainsFunc(list, func(x seat) bool { return x.number == n }) {
 			return n
 		}

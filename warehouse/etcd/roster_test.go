@@ -28,7 +28,7 @@ func show(list []seat) string {
 	for _, x := range list {
 		name, number := "-", fmt.Sprint(x.number)
 		if x.node != nil {
-			if name = x.node.ID; x.number == idOf(name) {
+			if name = x.node.ID; x.number == hashID(name) {
 				number = "#"
 			}
 		}
@@ -174,11 +174,11 @@ func TestNumberAndRowOfANode(t *testing.T) {
 		}
 	}
 	d.tidyMemberRows()
-	has("alone", idOf("n4"))
+	has("alone", hashID("n4"))
 	does(table.KindMemberAdd, &table.Expected{Number: 7, URLs: []string{"http://c:1"}})
 	does(table.KindMember, &table.Member{ID: "n3", URLs: []string{"http://door:1"}})
 	d.tidyMemberRows()
-	has("added, its own membership not known yet", idOf("n4"), "7  0")
+	has("added, its own membership not known yet", hashID("n4"), "7  0")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {
 		t.Errorf("%d doors: nobody is known to be gone while no member is known", n)
 	}
@@ -200,7 +200,7 @@ func TestNumberAndRowOfANode(t *testing.T) {
 	has("removed, its row not yet", 7, "7 n4 5", "8  0")
 	d.tidyMemberRows()
 	has("removed", 7, "8  0")
-	if n := d.numberOf("n1"); n != idOf("n1") {
+	if n := d.numberOf("n1"); n != hashID("n1") {
 		t.Errorf("n1 has number %d", n)
 	}
 	c.list = append(c.list, peerapi.Member{ID: "n4", Address: "d:1", Role: roleVoter, Joined: 9})

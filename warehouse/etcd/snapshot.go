@@ -41,7 +41,7 @@ func (s *Door) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotSer
 	if err != nil {
 		return err
 	}
-	s.noteRead(x, auth.Resource{Service: "warehouse", Kind: "etcd", Name: "snapshot"})
+	s.auditRead(x, auth.Resource{Service: "warehouse", Kind: "etcd", Name: "snapshot"})
 	if err := s.snapshotSlot(ctx); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.Response
 	}
 
 	x.Leases(func(l warehouse.LeaseInfo) bool {
-		err = f.PutLease(l.ID, seconds(l.TTL), left(l))
+		err = f.PutLease(l.ID, ceilSeconds(l.TTL), left(l))
 		return err == nil
 	})
 	if err != nil {
@@ -189,7 +189,7 @@ func (s *Door) warnOfLostPasswords() {
 
 // left is the seconds that a lease has. Without any, one whose keys are being deleted,
 // etcd would give it the whole of its time anew.
-func left(l warehouse.LeaseInfo) int64 { return max(seconds(l.Remaining), 1) }
+func left(l warehouse.LeaseInfo) int64 { return max(ceilSeconds(l.Remaining), 1) }
 
 func writeAuth(f *backend.File, x *warehouse.Export) error {
 	m, err := accesstable.ReadMeta(x.Reader())
@@ -210,7 +210,7 @@ func writeAuth(f *backend.File, x *warehouse.Export) error {
 		return err
 	}
 	return accesstable.EachRole(x.Reader(), func(r *accesstable.Role) error {
-		return f.PutRole(&authpb.Role{Name: []byte(r.Name), KeyPermission: permissions(r)})
+		return f.PutRole(&authpb.Role{Name: []byte(r.Name), KeyPermission: permissionsToProto(r)})
 	})
 }
 

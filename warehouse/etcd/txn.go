@@ -19,7 +19,7 @@ func (s *Door) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, erro
 		return nil, err
 	}
 
-	t, err := txnOf(r)
+	t, err := txnFromProto(r)
 	if err != nil {
 		return nil, err
 	}
@@ -27,50 +27,50 @@ func (s *Door) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, erro
 		return nil, grpcError(ctx, err)
 	}
 
-	reads := readOnly(r)
-	if !reads && int64(proto.Size(r)) > s.cfg.MaxRequestBytes {
+	isRead := isReadOnly(r)
+	if !isRead && int64(proto.Size(r)) > s.cfg.MaxRequestBytes {
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
-	if reads {
+	if isRead {
 		if err := s.requireLeader(ctx, nil); err != nil {
 			return nil, err
 		}
 	}
 
 	var res api.TxnResult
-	x, err := s.access(ctx, false)
-	x.fresh = reads && serializable(r) // it is judged by what this node knows, as it is answered
+	acc, err := s.resolveAccess(ctx, false)
+	acc.final = isRead && isSerializable(r) // a serializable read is also authorized from local state
 	var leases []uint64
-	if x.on {
-		leases = leasesOf(nil, r)
+	if acc.authEnabled {
+		leases = appendLeases(nil, r)
 	}
 
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = s.mayTxn(ctx, x, r)
+			err = s.authorizeTxn(ctx, acc, r)
 		}
 		if err == nil {
-			err = x.requireUser() // an empty transaction names no key, but returns the revision
+			err = acc.requireUser() // an empty transaction names no key, but returns the revision
 		}
 		if err == nil {
-			res, err = s.store.Txn(withAuthGuard(ctx, &x, leases...), t)
+			res, err = s.store.Txn(withAuthGuard(ctx, &acc, leases...), t)
 		}
 	}
 	if err != nil {
 		return nil, grpcError(ctx, err, missingKey)
 	}
 
-	if reads {
-		if _, err := s.recheckAccess(ctx, x, func(x access) error { return s.mayTxn(ctx, x, r) }); err != nil {
+	if isRead {
+		if _, err := s.recheckAccess(ctx, acc, func(acc access) error { return s.authorizeTxn(ctx, acc, r) }); err != nil {
 			return nil, err
 		}
 	}
 	return txnResponse(s.header(res.Revision), &res), nil
 }
 
-func checkTxn(r *pb.TxnRequest, left int) error {
+func checkTxn(r *pb.TxnRequest, maxOps int) error {
 	n := max(len(r.GetCompare()), len(r.GetSuccess()), len(r.GetFailure()))
-	if n > left {
+	if n > maxOps {
 		return rpctypes.ErrGRPCTooManyOps
 	}
 
@@ -80,10 +80,10 @@ func checkTxn(r *pb.TxnRequest, left int) error {
 		}
 	}
 
-	// What a transaction has leaves so much less to those nested in it.
+	// Nested transactions get the part of the limit that this level has not used.
 	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if err := checkOp(op, left-n); err != nil {
+			if err := checkOp(op, maxOps-n); err != nil {
 				return err
 			}
 		}
@@ -91,7 +91,7 @@ func checkTxn(r *pb.TxnRequest, left int) error {
 	return nil
 }
 
-func checkOp(op *pb.RequestOp, left int) error {
+func checkOp(op *pb.RequestOp, maxOps int) error {
 	switch o := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
 		return checkRange(o.RequestRange)
@@ -103,20 +103,20 @@ func checkOp(op *pb.RequestOp, left int) error {
 		}
 		return nil
 	case *pb.RequestOp_RequestTxn:
-		return checkTxn(o.RequestTxn, left)
+		return checkTxn(o.RequestTxn, maxOps)
 	}
 	return rpctypes.ErrGRPCKeyNotFound
 }
 
-func readOnly(r *pb.TxnRequest) bool {
+func isReadOnly(r *pb.TxnRequest) bool {
 	return everyOp(r, func(op *pb.RequestOp) bool { return op.GetRequestPut() == nil && op.GetRequestDeleteRange() == nil })
 }
 
-func serializable(r *pb.TxnRequest) bool {
+func isSerializable(r *pb.TxnRequest) bool {
 	return everyOp(r, func(op *pb.RequestOp) bool { return op.GetRequestRange().GetSerializable() })
 }
 
-// everyOp tells whether ok holds for every operation that is not a transaction.
+// everyOp reports whether ok holds for every operation in both branches. It descends into nested transactions.
 func everyOp(r *pb.TxnRequest, ok func(op *pb.RequestOp) bool) bool {
 	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
@@ -132,8 +132,8 @@ func everyOp(r *pb.TxnRequest, ok func(op *pb.RequestOp) bool) bool {
 	return true
 }
 
-// leasesOf appends the leases that a transaction attaches keys to, in both branches.
-func leasesOf(out []uint64, r *pb.TxnRequest) []uint64 {
+// appendLeases appends the leases to which either branch of a transaction attaches keys.
+func appendLeases(out []uint64, r *pb.TxnRequest) []uint64 {
 	everyOp(r, func(op *pb.RequestOp) bool {
 		if p := op.GetRequestPut(); p.GetLease() != 0 {
 			out = append(out, uint64(p.Lease))
@@ -143,24 +143,24 @@ func leasesOf(out []uint64, r *pb.TxnRequest) []uint64 {
 	return out
 }
 
-// mayTxn judges both branches, as the outcome of the conditions is not known yet.
-func (s *Door) mayTxn(ctx context.Context, x access, r *pb.TxnRequest) error {
-	if !x.on && s.everyone {
+// authorizeTxn checks the comparisons and both branches, because it is not yet known which branch will run.
+func (s *Door) authorizeTxn(ctx context.Context, acc access, r *pb.TxnRequest) error {
+	if !acc.authEnabled && s.everyone {
 		return nil
 	}
 
 	for _, c := range r.Compare {
-		if err := x.requireRead(c.Key, c.RangeEnd); err != nil {
+		if err := acc.requireRead(c.Key, c.RangeEnd); err != nil {
 			return err
 		}
-		if err := s.allowKeys(ctx, x.user, auth.Read, c.Key, c.RangeEnd); err != nil {
+		if err := s.authorizeKeys(ctx, acc.user, auth.Read, c.Key, c.RangeEnd); err != nil {
 			return err
 		}
 	}
 
 	for _, ops := range [...][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
-			if err := s.mayOp(ctx, x, op); err != nil {
+			if err := s.authorizeOp(ctx, acc, op); err != nil {
 				return err
 			}
 		}
@@ -168,44 +168,44 @@ func (s *Door) mayTxn(ctx context.Context, x access, r *pb.TxnRequest) error {
 	return nil
 }
 
-func (s *Door) mayOp(ctx context.Context, x access, op *pb.RequestOp) error {
+func (s *Door) authorizeOp(ctx context.Context, acc access, op *pb.RequestOp) error {
 	switch o := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
-		if err := x.requireRead(o.RequestRange.Key, o.RequestRange.RangeEnd); err != nil {
+		if err := acc.requireRead(o.RequestRange.Key, o.RequestRange.RangeEnd); err != nil {
 			return err
 		}
-		return s.allowKeys(ctx, x.user, auth.Read, o.RequestRange.Key, o.RequestRange.RangeEnd)
+		return s.authorizeKeys(ctx, acc.user, auth.Read, o.RequestRange.Key, o.RequestRange.RangeEnd)
 	case *pb.RequestOp_RequestPut:
-		return s.mayPut(ctx, x, o.RequestPut)
+		return s.authorizePut(ctx, acc, o.RequestPut)
 	case *pb.RequestOp_RequestDeleteRange:
-		return s.mayDelete(ctx, x, o.RequestDeleteRange)
+		return s.authorizeDelete(ctx, acc, o.RequestDeleteRange)
 	case *pb.RequestOp_RequestTxn:
-		return s.mayTxn(ctx, x, o.RequestTxn)
+		return s.authorizeTxn(ctx, acc, o.RequestTxn)
 	}
 	return nil
 }
 
-func txnOf(r *pb.TxnRequest) (*api.Txn, error) {
+func txnFromProto(r *pb.TxnRequest) (*api.Txn, error) {
 	t := &api.Txn{}
 	if n := len(r.Compare); n > 0 {
 		t.If = make([]api.Compare, n)
 		for i, c := range r.Compare {
-			if err := compareOf(&t.If[i], c); err != nil {
+			if err := compareFromProto(&t.If[i], c); err != nil {
 				return nil, err
 			}
 		}
 	}
 
 	var err error
-	if t.Then, err = opsOf(r.Success); err == nil {
-		t.Else, err = opsOf(r.Failure)
+	if t.Then, err = opsFromProto(r.Success); err == nil {
+		t.Else, err = opsFromProto(r.Failure)
 	}
 	return t, err
 }
 
-// compareOf reads the field that the target names; one of another target counts as
-// not given, and so as 0.
-func compareOf(out *api.Compare, c *pb.Compare) error {
+// compareFromProto converts a comparison. If its operand belongs to a different target than c.Target, the
+// zero value is used.
+func compareFromProto(out *api.Compare, c *pb.Compare) error {
 	out.Span = api.Span{Key: c.Key, End: c.RangeEnd}
 	switch c.Result {
 	case pb.Compare_EQUAL:
@@ -237,7 +237,7 @@ func compareOf(out *api.Compare, c *pb.Compare) error {
 	return nil
 }
 
-func opsOf(in []*pb.RequestOp) ([]api.Op, error) {
+func opsFromProto(in []*pb.RequestOp) ([]api.Op, error) {
 	if len(in) == 0 {
 		return nil, nil
 	}
@@ -254,7 +254,7 @@ func opsOf(in []*pb.RequestOp) ([]api.Op, error) {
 			d := deleteOp(o.RequestDeleteRange)
 			out[i].Delete = &d
 		case *pb.RequestOp_RequestTxn:
-			t, err := txnOf(o.RequestTxn)
+			t, err := txnFromProto(o.RequestTxn)
 			if err != nil {
 				return nil, err
 			}
@@ -272,8 +272,8 @@ func txnResponse(h *pb.ResponseHeader, res *api.TxnResult) *pb.TxnResponse {
 	return out
 }
 
-// responseOp has headers with a revision alone, and of a transaction empty ones, as
-// in etcd.
+// responseOp converts the result of one operation. As in etcd, its header has only the revision, and the
+// header of a nested transaction is empty.
 func responseOp(o *api.OpResult) *pb.ResponseOp {
 	h := &pb.ResponseHeader{Revision: int64(o.Revision)}
 	switch {

@@ -25,24 +25,25 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// changeAuth carries out a command on users and roles, which only root may give.
+// changeAuth proposes a change of users or roles, which requires root, and returns the response header.
 func (s *Door) changeAuth(ctx context.Context, kind command.Kind, payload record.Fields) (*pb.ResponseHeader, error) {
 	if err := s.proposeAsRoot(ctx, "auth", kind, payload); err != nil {
 		return nil, err
 	}
-	return s.headNow(ctx)
+	return s.currentHeader(ctx)
 }
 
-// proposeAsRoot carries out a command that only root may give; what names it to the authorizer.
-func (s *Door) proposeAsRoot(ctx context.Context, what string, kind command.Kind, payload record.Fields) error {
+// proposeAsRoot checks that the caller is root, proposes a command, and converts its outcome to an etcd
+// error. resource is the name passed to the authorizer.
+func (s *Door) proposeAsRoot(ctx context.Context, resource string, kind command.Kind, payload record.Fields) error {
 	var out table.Outcome
-	x, err := s.requireRoot(ctx, what)
-	for more := true; more; more = s.retryIfAuthChanged(ctx, &x, &err) {
+	acc, err := s.requireRoot(ctx, resource)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = x.requireRoot()
+			err = acc.requireRoot()
 		}
 		if err == nil {
-			out, err = s.propose(withAuthGuard(ctx, &x), kind, payload)
+			out, err = s.propose(withAuthGuard(ctx, &acc), kind, payload)
 		}
 	}
 	if err != nil {
@@ -51,7 +52,7 @@ func (s *Door) proposeAsRoot(ctx context.Context, what string, kind command.Kind
 	return byOutcome[min(int(out), len(byOutcome)-1)]
 }
 
-// AuthEnable implements etcd's Auth: user root with role root must exist.
+// AuthEnable implements etcd's Auth. The user root must exist and have the role root.
 func (s *Door) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
 	secret := make([]byte, 32)
 	if _, err := rand.Read(secret); err != nil {
@@ -72,30 +73,30 @@ func (s *Door) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*pb.Aut
 	if _, err := s.requireRoot(ctx, "auth"); err != nil {
 		return nil, err
 	}
-	a, err := s.newestAuth(ctx)
+	users, err := s.linearizableAuth(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.headNow(ctx)
-	return &pb.AuthStatusResponse{Header: h, Enabled: a.Enabled, AuthRevision: a.Revision}, err
+	h, err := s.currentHeader(ctx)
+	return &pb.AuthStatusResponse{Header: h, Enabled: users.Enabled, AuthRevision: users.Revision}, err
 }
 
-// Authenticate implements etcd's Auth.
+// Authenticate implements etcd's Auth. It also accepts a service account's key and secret as name and password.
 func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	a, err := s.newestAuth(ctx)
+	users, err := s.linearizableAuth(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !a.Enabled {
+	if !users.Enabled {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
 
-	session := credentials.Session{User: r.Name, Revision: a.Revision}
-	if _, isUser := a.User(r.Name); !isUser && s.deps.CheckKey != nil && strings.HasPrefix(r.Name, credentials.KeyPrefix) {
+	session := credentials.Session{User: r.Name, Revision: users.Revision}
+	if _, isUser := users.User(r.Name); !isUser && s.deps.CheckKey != nil && strings.HasPrefix(r.Name, credentials.KeyPrefix) {
 		session.By = credentials.ByKey + "/" + r.Name
 		session.User, err = s.deps.CheckKey(ctx, r.Name, r.Password, clientAddress(ctx))
 	} else {
-		err = s.checkPassword(ctx, a, r)
+		err = s.checkPassword(ctx, users, r)
 	}
 	if errs.Has(err, errs.Unauthenticated) {
 		return nil, rpctypes.ErrGRPCAuthFailed
@@ -104,19 +105,20 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 		return nil, grpcError(ctx, err)
 	}
 
-	h, err := s.headNow(ctx)
+	h, err := s.currentHeader(ctx)
 	if err != nil {
 		return nil, err
 	}
 	session.Until = s.clock.Now().Add(s.cfg.AuthTokenTTL)
-	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(s.sessionKey(a), credentials.ForDoors)}, nil
+	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(s.sessionKey(users), credentials.ForDoors)}, nil
 }
 
-// checkPassword refuses a wrong one. An unknown user costs as much, and who guesses has to pause.
-func (s *Door) checkPassword(ctx context.Context, a *accesstable.Directory, r *pb.AuthenticateRequest) error {
+// checkPassword verifies a login, and logs and audits a failure. An unknown user takes as long as a wrong
+// password, and repeated failures are throttled.
+func (s *Door) checkPassword(ctx context.Context, users *accesstable.Directory, r *pb.AuthenticateRequest) error {
 	addr := clientAddress(ctx)
 	attempt := credentials.Attempt{User: r.Name, Addr: addr, Password: r.Password}
-	u, ok := a.User(r.Name)
+	u, ok := users.User(r.Name)
 	if ok && !u.NoPassword && !u.Disabled && u.MayComeFrom(addr) {
 		attempt.Hash = u.Hash
 	}
@@ -127,18 +129,18 @@ func (s *Door) checkPassword(ctx context.Context, a *accesstable.Directory, r *p
 
 	name := ""
 	if ok {
-		name = r.Name // an unknown one may be a password in the wrong field
+		name = r.Name // an unknown name is not logged: it may be a misplaced password
 	}
 	s.log.Info("etcd: authentication failed", "user", name, "from", addr, "error", err)
 	if errs.Has(err, errs.Unauthenticated) && s.deps.Witness != nil {
-		s.deps.Witness.Note(*callerOf(ctx), auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}, err)
+		s.deps.Witness.Note(*principalOf(ctx), auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}, err)
 	}
 	return err
 }
 
-// hashed makes the hash that is stored: of the password, or the one that the client
-// has made itself.
-func (s *Door) hashed(ctx context.Context, password, hash string) ([]byte, error) {
+// passwordHash returns the hash to store: the bcrypt hash of password or, without a password, the hash
+// that the client sent in base64.
+func (s *Door) passwordHash(ctx context.Context, password, hash string) ([]byte, error) {
 	if hash != "" && password == "" {
 		b, err := base64.StdEncoding.DecodeString(hash)
 		if err != nil {
@@ -156,7 +158,7 @@ func (s *Door) hashed(ctx context.Context, password, hash string) ([]byte, error
 // UserAdd implements etcd's Auth.
 func (s *Door) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
 	if _, err := s.requireRoot(ctx, "auth"); err != nil {
-		return nil, err // before a hash is made for anybody
+		return nil, err // checked early, so that only root can cause hashing
 	}
 	if r.Name == "" {
 		return nil, rpctypes.ErrGRPCUserEmpty
@@ -165,7 +167,7 @@ func (s *Door) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 	u := accesstable.User{Name: r.Name, NoPassword: r.Options.GetNoPassword()}
 	if !u.NoPassword {
 		var err error
-		if u.Hash, err = s.hashed(ctx, r.Password, r.HashedPassword); err != nil {
+		if u.Hash, err = s.passwordHash(ctx, r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -179,8 +181,8 @@ func (s *Door) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*pb
 	return &pb.AuthUserDeleteResponse{Header: h}, err
 }
 
-// UserChangePassword implements etcd's Auth; it ends the user's tokens. With an empty
-// password nobody can log in as the user until another change.
+// UserChangePassword implements etcd's Auth. It invalidates the user's tokens. An empty password disables
+// password login until the next change.
 func (s *Door) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
 	if _, err := s.requireRoot(ctx, "auth"); err != nil {
 		return nil, err
@@ -189,7 +191,7 @@ func (s *Door) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePassw
 	var hash []byte
 	if r.Password != "" || r.HashedPassword != "" {
 		var err error
-		if hash, err = s.hashed(ctx, r.Password, r.HashedPassword); err != nil {
+		if hash, err = s.passwordHash(ctx, r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -209,44 +211,45 @@ func (s *Door) UserRevokeRole(ctx context.Context, r *pb.AuthUserRevokeRoleReque
 	return &pb.AuthUserRevokeRoleResponse{Header: h}, err
 }
 
-// readAuth gives users and roles to root, and to whoever asks about what is its own.
-func (s *Door) readAuth(ctx context.Context, own func(x access) bool) (*accesstable.Directory, *pb.ResponseHeader, error) {
-	a, err := s.newestAuth(ctx)
+// readAuth returns the users and roles, and a response header. It requires root, unless isOwn reports
+// that the request is about the caller's own user or roles.
+func (s *Door) readAuth(ctx context.Context, isOwn func(acc access) bool) (*accesstable.Directory, *pb.ResponseHeader, error) {
+	users, err := s.linearizableAuth(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	x, err := s.identify(ctx, a)
+	acc, err := s.identify(ctx, users)
 	if err != nil {
 		return nil, nil, err
 	}
-	if x.rights == nil || !own(x) {
-		x.door, x.ctx = s, ctx
-		if err := x.requireRoot(); err != nil {
+	if acc.permissions == nil || !isOwn(acc) {
+		acc.listener, acc.ctx = s, ctx
+		if err := acc.requireRoot(); err != nil {
 			return nil, nil, err
 		}
-		s.noteRead(x, auth.Resource{Service: "auth", Kind: "users"})
+		s.auditRead(acc, auth.Resource{Service: "auth", Kind: "users"})
 	}
-	h, err := s.headNow(ctx)
-	return a, h, err
+	h, err := s.currentHeader(ctx)
+	return users, h, err
 }
 
-// noteRead tells the audit of a read that somebody may ask about later.
-func (s *Door) noteRead(x access, what auth.Resource) {
-	if s.deps.Witness == nil || x.user == "" {
+// auditRead records a sensitive read by an authenticated user in the audit log.
+func (s *Door) auditRead(acc access, resource auth.Resource) {
+	if s.deps.Witness == nil || acc.user == "" {
 		return
 	}
-	p := *callerOf(x.ctx)
-	p.Name = x.user
-	s.deps.Witness.Note(p, auth.Demand{Action: auth.Read, Resource: what}, nil)
+	p := *principalOf(acc.ctx)
+	p.Name = acc.user
+	s.deps.Witness.Note(p, auth.Demand{Action: auth.Read, Resource: resource}, nil)
 }
 
 // UserGet implements etcd's Auth.
 func (s *Door) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthUserGetResponse, error) {
-	a, h, err := s.readAuth(ctx, func(x access) bool { return x.user == r.Name })
+	users, h, err := s.readAuth(ctx, func(acc access) bool { return acc.user == r.Name })
 	if err != nil {
 		return nil, err
 	}
-	u, ok := a.User(r.Name)
+	u, ok := users.User(r.Name)
 	if !ok {
 		return nil, rpctypes.ErrGRPCUserNotFound
 	}
@@ -255,11 +258,11 @@ func (s *Door) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthU
 
 // UserList implements etcd's Auth.
 func (s *Door) UserList(ctx context.Context, _ *pb.AuthUserListRequest) (*pb.AuthUserListResponse, error) {
-	a, h, err := s.readAuth(ctx, func(access) bool { return false })
+	users, h, err := s.readAuth(ctx, func(access) bool { return false })
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AuthUserListResponse{Header: h, Users: a.UserNames()}, nil
+	return &pb.AuthUserListResponse{Header: h, Users: users.UserNames()}, nil
 }
 
 // RoleAdd implements etcd's Auth.
@@ -289,8 +292,8 @@ func (s *Door) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermi
 		return nil, rpctypes.ErrGRPCPermissionNotGiven
 	}
 
-	open := len(r.Perm.RangeEnd) == 1 && r.Perm.RangeEnd[0] == 0
-	if len(r.Perm.Key) == 0 || len(r.Perm.RangeEnd) > 0 && !open && bytes.Compare(r.Perm.Key, r.Perm.RangeEnd) >= 0 {
+	openEnded := len(r.Perm.RangeEnd) == 1 && r.Perm.RangeEnd[0] == 0
+	if len(r.Perm.Key) == 0 || len(r.Perm.RangeEnd) > 0 && !openEnded && bytes.Compare(r.Perm.Key, r.Perm.RangeEnd) >= 0 {
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	}
 	if r.Perm.PermType < authpb.READ || r.Perm.PermType > authpb.READWRITE {
@@ -308,15 +311,15 @@ func (s *Door) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePer
 	return &pb.AuthRoleRevokePermissionResponse{Header: h}, err
 }
 
-// RoleGet implements etcd's Auth. The root role has everything. Built-in roles are found once auth is on:
-// before that, tools for etcd expect that they have to add root.
+// RoleGet implements etcd's Auth. The root role has permission on all keys. Built-in roles are hidden
+// until authentication is enabled, because etcd tools expect to have to add the root role.
 func (s *Door) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
-	a, h, err := s.readAuth(ctx, func(x access) bool { return slices.Contains(x.rights.AllRoles(), r.Role) })
+	users, h, err := s.readAuth(ctx, func(acc access) bool { return slices.Contains(acc.permissions.AllRoles(), r.Role) })
 	if err != nil {
 		return nil, err
 	}
-	role, ok := a.Role(r.Role)
-	if !ok && (!a.Enabled || accesstable.BuiltInRoles()[r.Role] == nil) {
+	role, ok := users.Role(r.Role)
+	if !ok && (!users.Enabled || accesstable.BuiltInRoles()[r.Role] == nil) {
 		return nil, rpctypes.ErrGRPCRoleNotFound
 	}
 
@@ -325,11 +328,11 @@ func (s *Door) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthR
 		out.Perm = []*authpb.Permission{{PermType: authpb.READWRITE, Key: []byte{}, RangeEnd: []byte{0}}}
 		return out, nil
 	}
-	out.Perm = permissions(&role)
+	out.Perm = permissionsToProto(&role)
 	return out, nil
 }
 
-func permissions(r *accesstable.Role) (out []*authpb.Permission) {
+func permissionsToProto(r *accesstable.Role) (out []*authpb.Permission) {
 	for _, p := range r.Permissions {
 		out = append(out, &authpb.Permission{PermType: authpb.Permission_Type(p.Right), Key: p.Key, RangeEnd: p.End})
 	}
@@ -338,14 +341,14 @@ func permissions(r *accesstable.Role) (out []*authpb.Permission) {
 
 // RoleList implements etcd's Auth.
 func (s *Door) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.AuthRoleListResponse, error) {
-	a, h, err := s.readAuth(ctx, func(access) bool { return false })
+	users, h, err := s.readAuth(ctx, func(access) bool { return false })
 	if err != nil {
 		return nil, err
 	}
 
-	names := a.RoleNames()
-	if at, made := slices.BinarySearch(names, accesstable.Root); a.Enabled && !made {
-		names = slices.Insert(names, at, accesstable.Root)
+	names := users.RoleNames()
+	if i, found := slices.BinarySearch(names, accesstable.Root); users.Enabled && !found {
+		names = slices.Insert(names, i, accesstable.Root)
 	}
 	return &pb.AuthRoleListResponse{Header: h, Roles: names}, nil
 }

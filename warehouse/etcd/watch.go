@@ -24,44 +24,47 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// noWatch is the id of a watch that was refused, and of progress for all.
-const noWatch = -1
+// invalidWatchID is the watch ID in the response to a rejected watch, and in a progress notification for
+// the whole stream.
+const invalidWatchID = -1
 
-// The reasons of a refused watch, as etcd words them.
+// The reasons for rejecting a watch, in etcd's wording.
 const (
 	reasonEmptyRange = "mvcc: watcher range is empty"
 	reasonDuplicate  = "mvcc: duplicate watch ID provided on the WatchStream"
 )
 
-// watchStream is one stream with any number of watches. mu covers the table of
-// watches and sending, so that what a watch gives always follows its "created" and
-// nothing follows its "cancelled".
+// watchStream is one Watch stream, which carries any number of watches. mu guards the watches and
+// serializes sends, so that a watch's events always come after its "created" response and before its
+// "canceled" response.
 type watchStream struct {
-	door   *Door
-	stream pb.Watch_WatchServer
-	ctx    context.Context
-	end    context.CancelCauseFunc
-	who    access // as of the stream's first watch
-	known  bool
-	set    *warehouse.Watches
+	listener     *Door
+	stream       pb.Watch_WatchServer
+	ctx          context.Context
+	cancelStream context.CancelCauseFunc
+	caller       access // identified when the first watch is created
+	identified   bool
+	set          *warehouse.Watches
 
 	mu      clock.Mutex
-	watches map[int64]*watched
+	watches map[int64]*watchState
 	nextID  int64
-	// all is the pending request for progress of all watches: those that have not
-	// answered yet, and the lowest revision of those that have.
-	all    map[int64]struct{}
-	allRev uint64
-	asked  int // further requests that came meanwhile
+	// progressPending holds the watches that have yet to report for the stream's current progress
+	// request, and is nil if there is no such request. progressRev is the lowest revision reported so
+	// far.
+	progressPending map[int64]struct{}
+	progressRev     uint64
+	progressQueued  int // progress requests that arrived during the current one
 }
 
-type watched struct {
-	key, end []byte
-	rev      uint64 // auth revision under which it was allowed
-	fragment bool
-	progress bool // wants to be told its progress
-	quiet    bool // had no event since the last tick
-	waiting  bool // Progress was asked for it alone
+// watchState holds the options and state of one watch.
+type watchState struct {
+	key, end          []byte
+	authRevision      uint64 // the auth revision at which the watch was last authorized
+	fragment          bool
+	progressNotify    bool // the client wants periodic progress notifications
+	idle              bool // no event since the last tick of progressLoop
+	progressRequested bool // a periodic notification is outstanding
 }
 
 // Watch implements etcd's Watch.
@@ -74,23 +77,23 @@ func (s *Door) Watch(stream pb.Watch_WatchServer) error {
 		return err
 	}
 
-	w := &watchStream{door: s, stream: stream, ctx: ctx, end: cancel, set: s.store.NewWatches(), watches: map[int64]*watched{}}
+	w := &watchStream{listener: s, stream: stream, ctx: ctx, cancelStream: cancel, set: s.store.NewWatches(), watches: map[int64]*watchState{}}
 	defer w.closeAll()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
 
-	wg.Go(func() { cancel(w.sendAll()) })
-	wg.Go(func() { w.reportProgress() })
-	got := make(chan error, 1)
-	go func() { // ends with the stream, which ends after this returns
-		if err := w.receiveAll(); !errors.Is(err, io.EOF) {
-			got <- err // a client that says nothing more goes on listening
+	wg.Go(func() { cancel(w.sendLoop()) })
+	wg.Go(func() { w.progressLoop() })
+	recvErr := make(chan error, 1)
+	go func() { // not in wg: Recv may block until Watch has returned
+		if err := w.receiveLoop(); !errors.Is(err, io.EOF) {
+			recvErr <- err // on io.EOF the client has only stopped sending, and still gets events
 		}
 	}()
 
 	select {
-	case err := <-got:
+	case err := <-recvErr:
 		return w.streamError(err)
 	case <-ctx.Done():
 		return w.streamError(context.Cause(ctx))
@@ -102,26 +105,26 @@ func (w *watchStream) closeAll() {
 	w.set.Close()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.door.metrics.watches.Sub(float64(len(w.watches)))
+	w.listener.metrics.watches.Sub(float64(len(w.watches)))
 	clear(w.watches)
 }
 
-// streamError is how the stream ends for the client.
+// streamError converts err to the status with which the stream ends.
 func (w *watchStream) streamError(err error) error {
 	if err == nil {
 		return nil
 	}
-	gone := w.stream.Context().Err()
-	if errors.Is(gone, context.DeadlineExceeded) {
-		return status.FromContextError(gone).Err()
+	ctxErr := w.stream.Context().Err()
+	if errors.Is(ctxErr, context.DeadlineExceeded) {
+		return status.FromContextError(ctxErr).Err()
 	}
-	if gone != nil || errors.Is(err, context.Canceled) {
+	if ctxErr != nil || errors.Is(err, context.Canceled) {
 		return rpctypes.ErrGRPCWatchCanceled
 	}
 	return grpcError(context.Background(), err)
 }
 
-func (w *watchStream) receiveAll() error {
+func (w *watchStream) receiveLoop() error {
 	for {
 		req, err := w.stream.Recv()
 		if err != nil {
@@ -148,32 +151,33 @@ func (w *watchStream) receiveAll() error {
 	}
 }
 
+// create starts a watch and confirms it. A rejected watch gets a "canceled" response; a returned error
+// ends the whole stream.
 func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 	if len(r.Key) == 0 {
-		r.Key = []byte{0} // the least key
+		r.Key = []byte{0} // the smallest key
 	}
-	users, uerr := w.newestAuth() // may ask the leader: events are not held up by that
+	users, usersErr := w.authForCreate() // before locking: a call to the leader must not delay events
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if err := w.door.checkToken(&w.who); err != nil {
+	if err := w.listener.checkToken(&w.caller); err != nil {
 		return err
 	}
 
-	// The header's revision is read before the watch begins: a client that resumes
-	// there cannot miss anything.
-	h, err := w.door.headNow(w.ctx)
+	// Read the header's revision before the watch starts, so that a client that resumes from it misses nothing.
+	h, err := w.listener.currentHeader(w.ctx)
 	if err != nil {
 		return err
 	}
 
-	rev, reason := w.checkAccess(r, users, uerr)
+	rev, reason := w.checkAccess(r, users, usersErr)
 	if reason == "" {
 		reason = w.checkRangeAndID(r)
 	}
 	if reason != "" {
-		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: noWatch, Created: true, Canceled: true, CancelReason: reason})
+		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: reason})
 	}
 
 	from, err := w.set.Add(w.ctx, r.WatchId, watchRequest(r))
@@ -181,32 +185,34 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		if w.ctx.Err() != nil {
 			return context.Cause(w.ctx)
 		}
-		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: noWatch, Created: true, Canceled: true, CancelReason: text(grpcError(w.ctx, err))})
+		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: text(grpcError(w.ctx, err))})
 	}
 
-	if r.StartRevision == 0 { // a client takes what follows the header for complete
-		h = w.door.header(from)
+	if r.StartRevision == 0 { // the client expects every event after the header's revision
+		h = w.listener.header(from)
 	}
-	w.door.metrics.watches.Inc()
-	w.watches[r.WatchId] = &watched{key: r.Key, end: r.RangeEnd, rev: rev, fragment: r.Fragment, progress: r.ProgressNotify, quiet: true}
-	if w.all != nil { // clients take the answer for this one too
-		w.all[r.WatchId] = struct{}{}
+	w.listener.metrics.watches.Inc()
+	w.watches[r.WatchId] = &watchState{key: r.Key, end: r.RangeEnd, authRevision: rev, fragment: r.Fragment, progressNotify: r.ProgressNotify, idle: true}
+	if w.progressPending != nil { // the client applies the pending progress response to this watch too
+		w.progressPending[r.WatchId] = struct{}{}
 		w.set.Progress(r.WatchId)
 	}
 	return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: r.WatchId, Created: true})
 }
 
-// newestAuth gives users and roles, as new as the request once auth is on.
-func (w *watchStream) newestAuth() (*accesstable.Directory, error) {
-	if a := w.door.localAuth(); !a.Enabled {
-		return a, nil
+// authForCreate returns the users and roles for authorizing a new watch. The read is linearizable if
+// authentication is enabled.
+func (w *watchStream) authForCreate() (*accesstable.Directory, error) {
+	if users := w.listener.localAuth(); !users.Enabled {
+		return users, nil
 	}
-	return w.door.newestAuth(w.ctx)
+	return w.listener.linearizableAuth(w.ctx)
 }
 
-// checkAccess gives the auth revision that was looked at, or why not. The range is
-// judged as it was sent: an open end is an open end.
-func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, a *accesstable.Directory, err error) (rev uint64, reason string) {
+// checkAccess authorizes a new watch; users and err are the results of authForCreate. It returns the auth
+// revision that it checked, or the reason for rejecting the watch. The range is checked as the client
+// sent it, so an open-ended watch needs an open-ended permission.
+func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.Directory, err error) (rev uint64, reason string) {
 	if r.StartRevision < 0 {
 		return 0, text(rpctypes.ErrCompacted)
 	}
@@ -214,29 +220,30 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, a *accesstable.Direc
 		return 0, text(err)
 	}
 
-	// A stream may live longer than a log-in: who asks is settled by its first watch.
-	x := w.who.judgedAnew(a, w.door.clock.Now())
-	if !w.known || a.Enabled && x.user == "" {
-		if x, err = w.door.identify(w.ctx, a); err != nil {
+	// A stream may outlive a login, so its first watch fixes the caller's identity.
+	acc := w.caller.refreshed(users, w.listener.clock.Now())
+	if !w.identified || users.Enabled && acc.user == "" {
+		if acc, err = w.listener.identify(w.ctx, users); err != nil {
 			return 0, text(err)
 		}
-		w.who, w.known = x, true
-		w.door.followToken(w.ctx, x, w.end)
+		w.caller, w.identified = acc, true
+		w.listener.cancelOnInvalidToken(w.ctx, acc, w.cancelStream)
 	}
 
-	if err = x.requireOnKeys(auth.Watch, r.Key, r.RangeEnd); err == nil {
-		err = w.door.allowKeys(w.ctx, x.user, auth.Watch, r.Key, r.RangeEnd)
+	if err = acc.requireOnKeys(auth.Watch, r.Key, r.RangeEnd); err == nil {
+		err = w.listener.authorizeKeys(w.ctx, acc.user, auth.Watch, r.Key, r.RangeEnd)
 	}
 	if err != nil {
 		return 0, text(err)
 	}
-	return a.Revision, ""
+	return users.Revision, ""
 }
 
-// checkRangeAndID says what is wrong with range or id, and picks an id where none was asked for.
+// checkRangeAndID returns the reason why the range or the watch ID is invalid, or "". If r.WatchId is 0,
+// it assigns an unused ID.
 func (w *watchStream) checkRangeAndID(r *pb.WatchCreateRequest) string {
-	open := len(r.RangeEnd) == 1 && r.RangeEnd[0] == 0
-	if len(r.RangeEnd) > 0 && !open && bytes.Compare(r.Key, r.RangeEnd) >= 0 {
+	openEnded := len(r.RangeEnd) == 1 && r.RangeEnd[0] == 0
+	if len(r.RangeEnd) > 0 && !openEnded && bytes.Compare(r.Key, r.RangeEnd) >= 0 {
 		return reasonEmptyRange
 	}
 
@@ -261,12 +268,12 @@ func watchRequest(r *pb.WatchCreateRequest) *api.WatchRequest {
 	switch {
 	case len(r.RangeEnd) == 0:
 		out.Exact = true
-	case len(r.RangeEnd) == 1 && r.RangeEnd[0] == 0: // no bound
+	case len(r.RangeEnd) == 1 && r.RangeEnd[0] == 0: // no upper bound
 	default:
 		out.End = r.RangeEnd
 	}
 
-	// The least key stands for no bound.
+	// The smallest key means no lower bound.
 	if bytes.Equal(out.Start, []byte{0}) && !out.Exact {
 		out.Start = nil
 	}
@@ -288,34 +295,34 @@ func (w *watchStream) cancel(id int64) error {
 	if !w.removeWatch(id) {
 		return nil
 	}
-	h, err := w.door.headNow(w.ctx)
+	h, err := w.listener.currentHeader(w.ctx)
 	if err != nil {
 		return err
 	}
 	if err := w.stream.Send(&pb.WatchResponse{Header: h, WatchId: id, Canceled: true}); err != nil {
 		return err
 	}
-	return w.countProgress(id, 0)
+	return w.recordProgress(id, 0)
 }
 
-// removeWatch takes a watch out; false: there is none.
+// removeWatch removes a watch and reports whether it existed. The caller holds w.mu.
 func (w *watchStream) removeWatch(id int64) bool {
 	if _, ok := w.watches[id]; !ok {
 		return false
 	}
 	delete(w.watches, id)
 	w.set.Remove(id)
-	w.door.metrics.watches.Dec()
+	w.listener.metrics.watches.Dec()
 	return true
 }
 
-// requestProgress asks every watch how far it has come. The client is answered when the
-// last one has said so: no event that the answer covers comes after it.
+// requestProgress handles a client's progress request by asking every watch for its revision. The
+// response is sent after the last watch has reported, so it never overtakes an event that it covers.
 func (w *watchStream) requestProgress() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.all != nil {
-		w.asked++
+	if w.progressPending != nil {
+		w.progressQueued++
 		return
 	}
 	w.startProgress()
@@ -325,44 +332,44 @@ func (w *watchStream) startProgress() {
 	if len(w.watches) == 0 {
 		return
 	}
-	w.all, w.allRev = make(map[int64]struct{}, len(w.watches)), ^uint64(0)
+	w.progressPending, w.progressRev = make(map[int64]struct{}, len(w.watches)), ^uint64(0)
 	for id := range w.watches {
-		w.all[id] = struct{}{}
+		w.progressPending[id] = struct{}{}
 		w.set.Progress(id)
 	}
 }
 
-// countProgress notes how far a watch has come, and answers the client after the last one.
-// A watch that has ended is taken out with rev 0.
-func (w *watchStream) countProgress(id int64, rev uint64) error {
-	if _, waits := w.all[id]; !waits {
+// recordProgress records a watch's revision for the current progress request, and responds to the client
+// after the last watch. rev is 0 for a watch that has ended. The caller holds w.mu.
+func (w *watchStream) recordProgress(id int64, rev uint64) error {
+	if _, pending := w.progressPending[id]; !pending {
 		return nil
 	}
-	delete(w.all, id)
+	delete(w.progressPending, id)
 	if rev > 0 {
-		w.allRev = min(w.allRev, rev)
+		w.progressRev = min(w.progressRev, rev)
 	}
-	if len(w.all) > 0 {
+	if len(w.progressPending) > 0 {
 		return nil
 	}
 
-	rev, w.all = w.allRev, nil
+	rev, w.progressPending = w.progressRev, nil
 	if rev != ^uint64(0) {
-		if err := w.stream.Send(&pb.WatchResponse{Header: w.door.header(rev), WatchId: noWatch}); err != nil {
+		if err := w.stream.Send(&pb.WatchResponse{Header: w.listener.header(rev), WatchId: invalidWatchID}); err != nil {
 			return err
 		}
 	}
 
-	// What was asked meanwhile is answered by one more round.
-	if w.asked > 0 {
-		w.asked = 0
+	// One more round serves all requests that arrived during this one.
+	if w.progressQueued > 0 {
+		w.progressQueued = 0
 		w.startProgress()
 	}
 	return nil
 }
 
-// sendAll sends what the watches give until the stream ends.
-func (w *watchStream) sendAll() error {
+// sendLoop sends the events and progress of all watches until the stream ends.
+func (w *watchStream) sendLoop() error {
 	w.set.OnIdle(func() { grpcserver.Flush(w.stream) })
 	for {
 		step, err := w.set.Next(w.ctx)
@@ -381,11 +388,11 @@ func (w *watchStream) sendAll() error {
 func (w *watchStream) send(step *warehouse.Step) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	one, ok := w.watches[step.ID]
+	watch, ok := w.watches[step.ID]
 	if !ok {
 		return nil
 	}
-	if err := w.door.checkToken(&w.who); err != nil {
+	if err := w.listener.checkToken(&w.caller); err != nil {
 		return err
 	}
 
@@ -393,42 +400,43 @@ func (w *watchStream) send(step *warehouse.Step) error {
 		return w.endWatch(step.ID, step.Err)
 	}
 	if len(step.Batch.Events) == 0 {
-		return w.forwardProgress(step.ID, one, step.Batch.Revision)
+		return w.forwardProgress(step.ID, watch, step.Batch.Revision)
 	}
 
-	if reason := w.lostAccess(one); reason != "" {
+	if reason := w.reauthorize(watch); reason != "" {
 		return w.endWatch(step.ID, status.Error(status.Code(rpctypes.ErrGRPCPermissionDenied), reason))
 	}
 
-	one.quiet = false
-	w.door.metrics.events.Add(float64(len(step.Batch.Events)))
-	out := &pb.WatchResponse{Header: w.door.header(step.Batch.Revision), WatchId: step.ID, Events: events(step.Batch.Events)}
-	if one.fragment {
+	watch.idle = false
+	w.listener.metrics.events.Add(float64(len(step.Batch.Events)))
+	out := &pb.WatchResponse{Header: w.listener.header(step.Batch.Revision), WatchId: step.ID, Events: eventsToProto(step.Batch.Events)}
+	if watch.fragment {
 		return w.sendFragments(out)
 	}
 	return grpcserver.SendHeld(w.stream, out)
 }
 
-// lostAccess says why a watch that was allowed is so no more, "" when it still is.
-func (w *watchStream) lostAccess(one *watched) (reason string) {
-	a := w.door.localAuth()
-	if a.Revision == one.rev && a.Enabled == w.who.on {
+// reauthorize checks a watch again if users or roles have changed. It returns the reason for a denial, or
+// "". The caller holds w.mu.
+func (w *watchStream) reauthorize(watch *watchState) (reason string) {
+	users := w.listener.localAuth()
+	if users.Revision == watch.authRevision && users.Enabled == w.caller.authEnabled {
 		return ""
 	}
-	x := w.who.judgedAnew(a, w.door.clock.Now())
-	if err := x.requireOnKeys(auth.Watch, one.key, one.end); err != nil {
+	acc := w.caller.refreshed(users, w.listener.clock.Now())
+	if err := acc.requireOnKeys(auth.Watch, watch.key, watch.end); err != nil {
 		return rpctypes.ErrorDesc(err)
 	}
-	one.rev, w.who = a.Revision, x
+	watch.authRevision, w.caller = users.Revision, acc
 	return ""
 }
 
-// endWatch ends a watch that the server cannot go on with.
+// endWatch cancels a watch because of err, and notifies the client. The caller holds w.mu.
 func (w *watchStream) endWatch(id int64, err error) error {
 	if !w.removeWatch(id) {
 		return nil
 	}
-	h, herr := w.door.headNow(w.ctx)
+	h, herr := w.listener.currentHeader(w.ctx)
 	if herr != nil {
 		return herr
 	}
@@ -444,25 +452,26 @@ func (w *watchStream) endWatch(id int64, err error) error {
 	if serr := w.stream.Send(out); serr != nil {
 		return serr
 	}
-	return w.countProgress(id, 0)
+	return w.recordProgress(id, 0)
 }
 
-// forwardProgress passes the progress of a watch on to those who asked for it.
-func (w *watchStream) forwardProgress(id int64, one *watched, rev uint64) error {
-	if one.waiting {
-		one.waiting = false
-		if err := w.stream.Send(&pb.WatchResponse{Header: w.door.header(rev), WatchId: id}); err != nil {
+// forwardProgress sends a watch's periodic notification if one is outstanding, and records rev for the
+// stream's progress request. The caller holds w.mu.
+func (w *watchStream) forwardProgress(id int64, watch *watchState, rev uint64) error {
+	if watch.progressRequested {
+		watch.progressRequested = false
+		if err := w.stream.Send(&pb.WatchResponse{Header: w.listener.header(rev), WatchId: id}); err != nil {
 			return err
 		}
 	}
-	return w.countProgress(id, rev)
+	return w.recordProgress(id, rev)
 }
 
-// reportProgress asks, now and then, the quiet watches that want it for their progress. The pause varies by a
-// tenth, so that streams that began together do not stay together.
-func (w *watchStream) reportProgress() {
-	d := w.door.cfg.WatchProgressInterval
-	t := w.door.clock.NewTicker(d + rand.N(max(d/10, time.Millisecond)))
+// progressLoop periodically requests the progress of idle watches that set progress_notify. The interval
+// has up to 10% jitter, so that streams that were opened together drift apart.
+func (w *watchStream) progressLoop() {
+	d := w.listener.cfg.WatchProgressInterval
+	t := w.listener.clock.NewTicker(d + rand.N(max(d/10, time.Millisecond)))
 	defer t.Stop()
 	for {
 		select {
@@ -472,27 +481,27 @@ func (w *watchStream) reportProgress() {
 		}
 
 		w.mu.Lock()
-		for id, one := range w.watches {
-			if one.progress && one.quiet && !one.waiting {
-				one.waiting = true
+		for id, watch := range w.watches {
+			if watch.progressNotify && watch.idle && !watch.progressRequested {
+				watch.progressRequested = true
 				w.set.Progress(id)
 			}
-			one.quiet = true
+			watch.idle = true
 		}
 		w.mu.Unlock()
 	}
 }
 
-// sendFragments cuts an answer that is larger than a request may be.
+// sendFragments sends a response, split into fragments if it exceeds the request size limit.
 func (w *watchStream) sendFragments(out *pb.WatchResponse) error {
-	limit := int(w.door.cfg.MaxRequestBytes + grpcOverhead)
+	limit := int(w.listener.cfg.MaxRequestBytes + grpcOverhead)
 	if len(out.Events) < 2 || proto.Size(out) < limit {
 		return w.stream.Send(out)
 	}
 
 	rest := out.Events
 	for len(rest) > 0 {
-		n, size := 0, 64 // a header's bytes
+		n, size := 0, 64 // allow for the header
 		for n < len(rest) {
 			size += proto.Size(rest[n]) + 8
 			if n > 0 && size >= limit {
@@ -510,14 +519,14 @@ func (w *watchStream) sendFragments(out *pb.WatchResponse) error {
 	return nil
 }
 
-// events makes them in one piece.
-func events(in []api.Event) []*mvccpb.Event {
-	type piece struct {
+// eventsToProto converts events to etcd's type, and allocates the structs in one block.
+func eventsToProto(in []api.Event) []*mvccpb.Event {
+	type eventWithKV struct {
 		event mvccpb.Event
 		kv    mvccpb.KeyValue
 	}
 
-	block := make([]piece, len(in))
+	block := make([]eventWithKV, len(in))
 	out := make([]*mvccpb.Event, len(in))
 	for i := range in {
 		p, e := &block[i], &in[i]
@@ -536,8 +545,9 @@ func events(in []api.Event) []*mvccpb.Event {
 	return out
 }
 
-// requireLeader ends a stream that asked for it when no leader is known, now or for
-// a while later.
+// requireLeader implements etcd's require-leader metadata. If the request has it and this node knows no
+// leader, it returns an error. A stream passes cancel, which is called if the node later has no leader
+// for maxLeaderlessChecks checks in a row.
 func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc) error {
 	if v, _ := grpcserver.Header(ctx, rpctypes.MetadataRequireLeaderKey); v != rpctypes.MetadataHasLeader {
 		return nil
@@ -550,9 +560,9 @@ func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc
 	}
 
 	s.wg.Go(func() {
-		t := s.clock.NewTicker(leaderPoll)
+		t := s.clock.NewTicker(leaderCheckInterval)
 		defer t.Stop()
-		for missed := 0; missed < leaderPolls; {
+		for missed := 0; missed < maxLeaderlessChecks; {
 			select {
 			case <-ctx.Done():
 				return
@@ -571,6 +581,6 @@ func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc
 
 // A stream that requires a leader ends after three seconds without one.
 const (
-	leaderPoll  = time.Second
-	leaderPolls = 3
+	leaderCheckInterval = time.Second
+	maxLeaderlessChecks = 3
 )

@@ -61,7 +61,7 @@ func (s *sockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer cancel()
-		takeFrames(ctx, c, frames, takesManyMessages(r))
+		takeFrames(ctx, c, frames, isClientStream(r))
 	})
 
 	out := &frameWriter{ctx: ctx, c: c, header: http.Header{}}

@@ -21,27 +21,27 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// MemberList implements etcd's Cluster. A member that has never told where its door
-// is has no client addresses, as one that was never started in etcd.
+// MemberList implements etcd's Cluster. A member that has not announced its etcd listener has no client
+// URLs, like an unstarted member in etcd.
 func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
 	if err := s.requireLeader(ctx, nil); err != nil {
 		return nil, err
 	}
-	x := access{}
+	acc := access{}
 	if !s.cfg.OpenMemberList {
 		var err error
-		if x, err = s.resolveAccess(ctx, r.Linearizable); err == nil {
-			err = x.requireUser()
+		if acc, err = s.resolveAccess(ctx, r.Linearizable); err == nil {
+			err = acc.requireUser()
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if err := s.authorize(ctx, x.user, etcdPermission(auth.Read, "members")); err != nil {
+	if err := s.authorize(ctx, acc.user, etcdPermission(auth.Read, "members")); err != nil {
 		return nil, err
 	}
 
-	members, err := s.members(ctx, r.Linearizable)
+	members, err := s.listMembers(ctx, r.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -52,27 +52,27 @@ func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.Mem
 	return &pb.MemberListResponse{Header: h, Members: members}, nil
 }
 
-func (s *Door) members(ctx context.Context, fresh bool) ([]*pb.Member, error) {
-	a := s.localRoster()
-	if fresh {
+func (s *Door) listMembers(ctx context.Context, linearizable bool) ([]*pb.Member, error) {
+	roster := s.localRoster()
+	if linearizable {
 		var err error
-		if a, err = s.newestRoster(ctx); err != nil {
+		if roster, err = s.linearizableRoster(ctx); err != nil {
 			return nil, err
 		}
 	}
-	list := s.roster(a)
+	list := s.clusterMembers(roster)
 	out := make([]*pb.Member, len(list))
-	for i, x := range list {
-		out[i] = s.memberOf(x, a)
+	for i, m := range list {
+		out[i] = s.memberToProto(m, roster)
 	}
 	return out, nil
 }
 
-// MemberAdd enters a member that is to join under the number that it gets here. The
-// node is then started with cluster.join and joins, catches up and votes by itself, so
-// this one changes nothing of the quorum.
+// MemberAdd reserves a member ID for a node that will join at one of the given peer URLs. It does not
+// change the quorum: the node is then started with cluster.join, catches up and becomes a voter
+// automatically.
 func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
-	urls, err := peerURLs(r.PeerURLs)
+	urls, err := normalizePeerURLs(r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -84,11 +84,11 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 			"etcdserver: a LocalSwitch is a single node without peers and cannot add members; set mode = \"cluster\" to run a cluster")
 	}
 
-	a, err := s.newestRoster(ctx)
+	roster, err := s.linearizableRoster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := s.roster(a)
+	list := s.clusterMembers(roster)
 	switch {
 	case hasAddress(list, urls, 0):
 		return nil, rpctypes.ErrGRPCPeerURLExist
@@ -96,29 +96,29 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 		return nil, errTooManyMembers
 	}
 
-	e := table.Expected{Number: freeNumber(urls, s.clock.Now(), list), URLs: urls, Learner: r.IsLearner}
+	e := table.Expected{Number: newMemberID(urls, s.clock.Now(), list), URLs: urls, Learner: r.IsLearner}
 	if err := s.proposeAsRoot(ctx, "member", table.KindMemberAdd, &e); err != nil {
 		return nil, err
 	}
-	if err := s.stillFree(ctx, &e); err != nil {
+	if err := s.undoAddIfAddressTaken(ctx, &e); err != nil {
 		return nil, err
 	}
 
-	members, h, err := s.afterChange(ctx, true)
+	members, h, err := s.membersAndHeader(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.MemberAddResponse{Header: h, Members: members, Member: &pb.Member{ID: e.Number, PeerURLs: urls, IsLearner: r.IsLearner}}, nil
 }
 
-// stillFree takes back a member whose address a node took that joined while it was
-// added: it will never come.
-func (s *Door) stillFree(ctx context.Context, e *table.Expected) error {
-	a, err := s.newestRoster(ctx)
+// undoAddIfAddressTaken removes the member e that was just added, and returns an error, if another node
+// joined at its address concurrently. No node could ever join as e.
+func (s *Door) undoAddIfAddressTaken(ctx context.Context, e *table.Expected) error {
+	roster, err := s.linearizableRoster(ctx)
 	if err != nil {
 		return err
 	}
-	if !hasAddress(s.roster(a), e.URLs, e.Number) {
+	if !hasAddress(s.clusterMembers(roster), e.URLs, e.Number) {
 		return nil
 	}
 	if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.Expected{Number: e.Number}); err != nil {
@@ -127,29 +127,29 @@ func (s *Door) stillFree(ctx context.Context, e *table.Expected) error {
 	return rpctypes.ErrGRPCPeerURLExist
 }
 
-// MemberUpdate changes the addresses of a member that has not joined yet. Those of a
-// node are its own configuration.
+// MemberUpdate changes the peer URLs of a member that has not joined yet. A node that has joined takes
+// its address from its own configuration.
 func (s *Door) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
 	if _, err := s.requireRoot(ctx, "member"); err != nil {
 		return nil, err
 	}
-	x, err := s.seatOf(ctx, r.ID)
+	m, err := s.findMember(ctx, r.ID)
 	if err != nil {
 		return nil, err
 	}
-	if x.node != nil {
+	if m.node != nil {
 		return nil, errJoinedAddress
 	}
 
-	urls, err := peerURLs(r.PeerURLs)
+	urls, err := normalizePeerURLs(r.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.newestRoster(ctx)
+	roster, err := s.linearizableRoster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if hasAddress(s.roster(a), urls, r.ID) {
+	if hasAddress(s.clusterMembers(roster), urls, r.ID) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
 	err = s.proposeAsRoot(ctx, "member", table.KindMemberUpdate, &table.Expected{Number: r.ID, URLs: urls})
@@ -159,21 +159,22 @@ func (s *Door) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	members, h, err := s.afterChange(ctx, true)
+	members, h, err := s.membersAndHeader(ctx, true)
 	return &pb.MemberUpdateResponse{Header: h, Members: members}, err
 }
 
 var errJoinedAddress = status.Error(codes.Unimplemented,
 	"etcdserver: a member's addresses come from its configuration; set cluster.listen or cluster.advertise on that node and restart it")
 
-// MemberRemove takes a node out of the cluster, or one off the list that has not joined.
-// It may be the node that is asked, whose own state then still has it as a member.
+// MemberRemove removes a node from the cluster, or deletes an added member that has not joined. A node
+// that removes itself is still a member in its own state, so the removed member is filtered from the
+// response.
 func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
-	x, err := s.requireRoot(ctx, "member")
+	acc, err := s.requireRoot(ctx, "member")
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.seatOf(ctx, r.ID)
+	m, err := s.findMember(ctx, r.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -181,32 +182,32 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 		if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.Expected{Number: r.ID}); err != nil {
 			return nil, err
 		}
-		members, h, err := s.afterChange(ctx, true)
+		members, h, err := s.membersAndHeader(ctx, true)
 		return &pb.MemberRemoveResponse{Header: h, Members: members}, err
 	}
 
-	// Not noted, its row would be one that was never started once the node is gone.
+	// Record the join first. Otherwise the row would reappear as an unstarted member once the node is removed.
 	if m.added != nil && !m.added.Started() {
-		if err := s.proposeAsRoot(ctx, "member", table.KindMemberStart, startOf(m)); err != nil {
+		if err := s.proposeAsRoot(ctx, "member", table.KindMemberStart, startPayload(m)); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := s.deps.Cluster.Remove(withUser(ctx, x.user), peerapi.RemoveRequest{ID: m.node.ID}); err != nil {
+	if _, err := s.deps.Cluster.Remove(withUser(ctx, acc.user), peerapi.RemoveRequest{ID: m.node.ID}); err != nil {
 		return nil, grpcError(ctx, err, noMember, notEnough)
 	}
 
-	members, h, err := s.afterChange(ctx, false)
+	members, h, err := s.membersAndHeader(ctx, false)
 	members = slices.DeleteFunc(members, func(m *pb.Member) bool { return m.ID == r.ID })
 	return &pb.MemberRemoveResponse{Header: h, Members: members}, err
 }
 
-// MemberPromote makes a joining node that has caught up a voter.
+// MemberPromote promotes a joining node to a voter, if it has caught up.
 func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
-	x, err := s.requireRoot(ctx, "member")
+	acc, err := s.requireRoot(ctx, "member")
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.seatOf(ctx, r.ID)
+	m, err := s.findMember(ctx, r.ID)
 	switch {
 	case err != nil:
 		return nil, err
@@ -215,15 +216,15 @@ func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*
 	case m.node == nil || m.node.Role == roleVoter:
 		return nil, rpctypes.ErrGRPCMemberNotLearner
 	}
-	if _, err := s.deps.Cluster.Promote(withUser(ctx, x.user), peerapi.PromoteRequest{ID: m.node.ID, CaughtUp: true}); err != nil {
+	if _, err := s.deps.Cluster.Promote(withUser(ctx, acc.user), peerapi.PromoteRequest{ID: m.node.ID, CaughtUp: true}); err != nil {
 		return nil, grpcError(ctx, err, noMember, notLearner, notReady)
 	}
-	members, h, err := s.afterChange(ctx, false)
+	members, h, err := s.membersAndHeader(ctx, false)
 	return &pb.MemberPromoteResponse{Header: h, Members: members}, err
 }
 
-func (s *Door) afterChange(ctx context.Context, fresh bool) ([]*pb.Member, *pb.ResponseHeader, error) {
-	members, err := s.members(ctx, fresh)
+func (s *Door) membersAndHeader(ctx context.Context, linearizable bool) ([]*pb.Member, *pb.ResponseHeader, error) {
+	members, err := s.listMembers(ctx, linearizable)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -231,22 +232,20 @@ func (s *Door) afterChange(ctx context.Context, fresh bool) ([]*pb.Member, *pb.R
 	return members, h, err
 }
 
-// announceEvery is how often a node looks whether the cluster has its address right,
-// and the rows of members are what they should be.
-const announceEvery = 2 * time.Second
+// announceInterval is how often a node checks its stored client URL and reconciles the member rows.
+const announceInterval = 2 * time.Second
 
-// announce enters this node's address into the replicated table, and again when
-// somebody took it out, and keeps the rows of members. While all is right this costs
-// two looks at the node's own state.
-func (s *Door) announce() {
-	t := s.clock.NewTicker(announceEvery)
+// announceLoop stores this node's client URL in the replicated state whenever it is missing or different,
+// and reconciles the member rows. If nothing needs to change, a round costs two local reads.
+func (s *Door) announceLoop() {
+	t := s.clock.NewTicker(announceInterval)
 	defer t.Stop()
-	me := table.Member{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
+	local := table.Member{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
 	for {
-		if !slices.Equal(s.localRoster().ClientURLs(me.ID), me.URLs) {
-			s.proposeForMembers(table.KindMember, &me)
+		if !slices.Equal(s.localRoster().ClientURLs(local.ID), local.URLs) {
+			s.proposeBestEffort(table.KindMember, &local)
 		}
-		s.tidyMemberRows()
+		s.reconcileMemberRows()
 		select {
 		case <-s.ctx.Done():
 			return
@@ -255,57 +254,57 @@ func (s *Door) announce() {
 	}
 }
 
-// tidyMemberRows notes in the rows of added members which nodes they have become, and takes out
-// what is left of nodes that are members no more, however they were removed. Every
-// node does it: the commands say what they were judged by, and may be repeated.
+// reconcileMemberRows records which node has joined as each added member, and deletes the rows of nodes
+// that have left the cluster by any means. Every node runs it: the commands are idempotent, and name the
+// state on which they were based.
 //
-// A node that is removed by another door before this has seen it join leaves its row
-// as one that was never started; MemberRemove takes it out.
-func (s *Door) tidyMemberRows() {
+// If a node is removed through another API before its join is recorded, its row remains as an unstarted
+// member. MemberRemove deletes such a row.
+func (s *Door) reconcileMemberRows() {
 	v, _, err := s.deps.Replica.View(s.ctx, replica.Stale)
 	if err != nil {
 		return // this node is stopping
 	}
-	a := rosterInView(v)
+	roster := rosterInView(v)
 	v.Release()
 
 	nodes := s.deps.Cluster.Members()
-	for _, x := range seats(nodes, a.Expected()) {
-		if x.node != nil && x.added != nil && !x.added.Started() {
-			s.proposeForMembers(table.KindMemberStart, startOf(x))
+	for _, m := range mergeMembers(nodes, roster.Expected()) {
+		if m.node != nil && m.added != nil && !m.added.Started() {
+			s.proposeBestEffort(table.KindMemberStart, startPayload(m))
 		}
 	}
 	if len(nodes) == 0 {
 		return // the members are not known yet
 	}
 
-	for _, e := range a.Expected() {
+	for _, e := range roster.Expected() {
 		if e.Started() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == e.Node && n.Joined == e.Joined }) {
-			s.proposeForMembers(table.KindMemberForget, &table.Expected{Number: e.Number, Node: e.Node, Joined: e.Joined})
+			s.proposeBestEffort(table.KindMemberForget, &table.Expected{Number: e.Number, Node: e.Node, Joined: e.Joined})
 		}
 	}
-	for _, id := range a.AnnouncedNodes() {
+	for _, id := range roster.AnnouncedNodes() {
 		if id != s.deps.Replica.NodeID() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == id }) {
-			s.proposeForMembers(table.KindMember, &table.Member{ID: id})
+			s.proposeBestEffort(table.KindMember, &table.Member{ID: id})
 		}
 	}
 }
 
-// startOf is the command that notes as which node a member has joined.
-func startOf(x seat) *table.Expected {
-	return &table.Expected{Number: x.number, Node: x.node.ID, Joined: x.node.Joined}
+// startPayload returns the payload of KindMemberStart, which records the node that joined as m.
+func startPayload(m clusterMember) *table.Expected {
+	return &table.Expected{Number: m.id, Node: m.node.ID, Joined: m.node.Joined}
 }
 
-// proposeForMembers carries out a command of announce; the next look makes up for one that failed.
-func (s *Door) proposeForMembers(kind command.Kind, payload record.Fields) {
-	ctx, cancel := context.WithTimeout(s.ctx, announceEvery)
+// proposeBestEffort proposes a command for announceLoop. It only logs a failure, because the next round retries.
+func (s *Door) proposeBestEffort(kind command.Kind, payload record.Fields) {
+	ctx, cancel := context.WithTimeout(s.ctx, announceInterval)
 	defer cancel()
 	if _, err := s.propose(ctx, kind, payload); err != nil && s.ctx.Err() == nil {
 		s.log.Debug("etcd: cannot store a member record yet", "kind", kind, "error", err)
 	}
 }
 
-// propose carries out a command of this door's tables.
+// propose submits a command on members, users or roles, and returns its outcome.
 func (s *Door) propose(ctx context.Context, kind command.Kind, payload record.Fields) (table.Outcome, error) {
 	res, err := replica.Submit(ctx, s.deps.Replica, kind, record.Encode(payload))
 	if err != nil {
@@ -315,13 +314,13 @@ func (s *Door) propose(ctx context.Context, kind command.Kind, payload record.Fi
 	return out, err
 }
 
-// reachable gives an address of this machine that others can use, for a door that
-// listens on all of them.
-func reachable() string {
+// reachableIP returns the IP address to advertise for a listener that is bound to all interfaces: the
+// first global unicast IPv4 address, or else the loopback address.
+func reachableIP() string {
 	addrs, err := net.InterfaceAddrs()
 	if err == nil {
-		for _, a := range addrs {
-			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
+		for _, addr := range addrs {
+			if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
 				return n.IP.String()
 			}
 		}

@@ -131,7 +131,7 @@ type Door struct {
 	log      *slog.Logger
 	metrics  *metrics
 	everyone bool // the authorizer allows everything, so it need not be asked
-	self     atomic.Pointer[self]
+	self     atomic.Pointer[cachedMemberID]
 	cluster  atomic.Uint64 // 0 while not known
 
 	grpc   *grpcserver.Server
@@ -173,7 +173,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 	_, everyone := d.Auth.(auth.AllowAll)
 	s := &Door{
 		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger, everyone: everyone,
-		failed: make(chan error, 1), snapshots: make(chan struct{}, mostSnapshots),
+		failed: make(chan error, 1), snapshots: make(chan struct{}, maxSnapshots),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
@@ -210,7 +210,7 @@ func (s *Door) options() grpcserver.Options {
 		Decode:   decodeFast,
 		Encode:   encodeFast,
 		Limits:   s.limit,
-		After:    s.metrics.ended,
+		After:    s.metrics.recordRequest,
 		Logger:   s.log,
 	}
 }
@@ -290,9 +290,9 @@ func (s *Door) Start(context.Context) error {
 		s.report(s.grpc.Serve(s.split.grpc))
 	})
 	s.wg.Go(func() { s.report(gate.serve(s.split.http)) })
-	s.wg.Go(s.watchLeader)
+	s.wg.Go(s.countLeaderChanges)
 	if !s.deps.InProcess {
-		s.wg.Go(s.announce)
+		s.wg.Go(s.announceLoop)
 	}
 	return nil
 }
@@ -322,7 +322,7 @@ func (s *Door) inCluster() bool {
 		return false
 	}
 	defer v.Release()
-	_, member := numberIn(s.roster(rosterInView(v)), s.deps.Replica.NodeID())
+	_, member := findMemberID(s.clusterMembers(rosterInView(v)), s.deps.Replica.NodeID())
 	return member && s.clusterID() != 0
 }
 
@@ -419,7 +419,7 @@ func (s *Door) clientURL() string {
 
 	if h, p, err := net.SplitHostPort(addr); err == nil {
 		if ip := net.ParseIP(strings.Trim(h, "[]")); h == "" || ip != nil && ip.IsUnspecified() {
-			addr = net.JoinHostPort(reachable(), p)
+			addr = net.JoinHostPort(reachableIP(), p)
 		}
 	}
 

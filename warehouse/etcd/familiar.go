@@ -11,13 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// familiar is what /metrics of this port shows: NekoQ's metrics and, under the names
-// that etcd's dashboards and alerts ask for, those that have the same meaning here.
-// What would only look alike is left out.
-type familiar struct{ s *Door }
+// compatGatherer gathers the metrics for /metrics on the etcd port: NekoQ's own, and those that etcd's
+// dashboards and alerts query, under etcd's names. An etcd metric is omitted unless it has the same
+// meaning here.
+type compatGatherer struct{ s *Door }
 
-// renamed are NekoQ's metrics that are etcd's under another name.
-var renamed = map[string]struct{ name, help string }{
+// metricAliases maps NekoQ's metrics to the equivalent etcd metrics.
+var metricAliases = map[string]struct{ name, help string }{
 	"nekoq_raftnode_log_sync_seconds":  {"etcd_disk_wal_fsync_duration_seconds", "Time to write and sync entries to the log."},
 	"nekoq_state_commit_seconds":       {"etcd_disk_backend_commit_duration_seconds", "Time to write and sync one commit to the state file."},
 	"nekoq_raftnode_commit_index":      {"etcd_server_proposals_committed_total", "Highest log index committed by a quorum."},
@@ -29,15 +29,15 @@ var renamed = map[string]struct{ name, help string }{
 	"nekoq_etcd_watches":               {"etcd_debugging_mvcc_watcher_total", "Open watches on the etcd listener."},
 }
 
-// Gather is prometheus.Gatherer.
-func (f familiar) Gather() ([]*dto.MetricFamily, error) {
-	all, err := f.s.deps.Gatherer.Gather()
+// Gather implements prometheus.Gatherer.
+func (g compatGatherer) Gather() ([]*dto.MetricFamily, error) {
+	all, err := g.s.deps.Gatherer.Gather()
 	for _, m := range all[:len(all):len(all)] {
-		if to, ok := renamed[m.GetName()]; ok {
-			all = append(all, &dto.MetricFamily{Name: &to.name, Help: &to.help, Type: m.Type, Metric: m.Metric})
+		if alias, ok := metricAliases[m.GetName()]; ok {
+			all = append(all, &dto.MetricFamily{Name: &alias.name, Help: &alias.help, Type: m.Type, Metric: m.Metric})
 		}
 	}
-	all = append(all, f.s.ownFamilies()...)
+	all = append(all, g.s.computedFamilies()...)
 	slices.SortFunc(all, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return all, err
 }
@@ -54,7 +54,7 @@ func counter(v uint64, labels ...string) *dto.Metric {
 	return &dto.Metric{Label: labelPairs(labels), Counter: &dto.Counter{Value: proto.Float64(float64(v))}}
 }
 
-// labelPairs takes names and values in turn, names in order.
+// labelPairs converts alternating label names and values. The names must be sorted.
 func labelPairs(labels []string) (out []*dto.LabelPair) {
 	for i := 0; i+1 < len(labels); i += 2 {
 		out = append(out, &dto.LabelPair{Name: &labels[i], Value: &labels[i+1]})
@@ -69,10 +69,10 @@ func boolValue(b bool) float64 {
 	return 0
 }
 
-// ownFamilies are the metrics of etcd that this door knows itself.
-func (s *Door) ownFamilies() []*dto.MetricFamily {
+// computedFamilies returns the etcd metrics that are computed at each scrape instead of being aliases.
+func (s *Door) computedFamilies() []*dto.MetricFamily {
 	leader, term := s.deps.Replica.Leader()
-	s.metrics.terms.note(leader, term)
+	s.metrics.terms.observe(leader, term)
 	sizes := s.store.Sizes()
 	g, c := dto.MetricType_GAUGE, dto.MetricType_COUNTER
 
@@ -80,7 +80,7 @@ func (s *Door) ownFamilies() []*dto.MetricFamily {
 		family("etcd_server_has_leader", "1 if this node knows the leader.", g, gauge(boolValue(leader != ""))),
 		family("etcd_server_is_leader", "1 if this node is the leader.", g, gauge(boolValue(s.deps.Replica.IsLeader()))),
 		family("etcd_server_leader_changes_seen_total", "Terms in which this node saw a leader, sampled once per second.", c, counter(s.metrics.terms.seen.Load())),
-		family("etcd_server_is_learner", "1 if this node is a learner (non-voter).", g, gauge(boolValue(s.learner()))),
+		family("etcd_server_is_learner", "1 if this node is a learner (non-voter).", g, gauge(boolValue(s.isLearner()))),
 		family("etcd_server_version", "etcd server version that this listener reports.", g, gauge(1, "server_version", ServerVersion)),
 		family("etcd_cluster_version", "etcd cluster version that this listener reports.", g, gauge(1, "cluster_version", ClusterVersion)),
 		family("etcd_server_health_success", "Successful health checks on the etcd listener.", c, counter(s.metrics.healthy.Load())),
@@ -89,13 +89,13 @@ func (s *Door) ownFamilies() []*dto.MetricFamily {
 		family("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the state file that are in use.", g, gauge(float64(sizes.InUse))),
 		family("etcd_server_quota_backend_bytes", "Size limit of the key-value store, in bytes.", g, gauge(float64(sizes.Limit))),
 	}
-	if h := s.metrics.handledFamily(); len(h.Metric) > 0 { // a family without any cannot be written
+	if h := s.metrics.handledFamily(); len(h.Metric) > 0 { // an empty family cannot be encoded
 		out = append(out, h)
 	}
 	return out
 }
 
-// handledFamily is the counter that gRPC's own middleware keeps for etcd.
+// handledFamily returns grpc_server_handled_total, which etcd exports through gRPC's Prometheus middleware.
 func (m *metrics) handledFamily() *dto.MetricFamily {
 	var out []*dto.Metric
 	m.handled.Range(func(k, v any) bool {
@@ -120,12 +120,12 @@ func (m *metrics) handledFamily() *dto.MetricFamily {
 // serverStreams are the methods in which only the server streams.
 var serverStreams = map[string]bool{"Snapshot": true, "Observe": true, "RangeStream": true}
 
-// watchLeader counts leaders while nobody looks at the metrics.
-func (s *Door) watchLeader() {
+// countLeaderChanges samples the leader every second, so that changes between scrapes are counted.
+func (s *Door) countLeaderChanges() {
 	tick := s.clock.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
-		s.metrics.terms.note(s.deps.Replica.Leader())
+		s.metrics.terms.observe(s.deps.Replica.Leader())
 		select {
 		case <-s.ctx.Done():
 			return
@@ -134,4 +134,4 @@ func (s *Door) watchLeader() {
 	}
 }
 
-var _ prometheus.Gatherer = familiar{}
+var _ prometheus.Gatherer = compatGatherer{}

@@ -92,10 +92,10 @@ func newGateway(s *Door) (*gateway, error) {
 	mux.Handle("/v3beta/", oldPaths(g.sockets))
 	mux.HandleFunc("/version", version)
 	mux.HandleFunc("/health", s.serveHealth)
-	s.probes(mux, "/livez", serializableRead)
-	s.probes(mux, "/readyz", dataCorruption, serializableRead, linearizableRead, nonLearner)
+	s.registerProbes(mux, "/livez", serializableRead)
+	s.registerProbes(mux, "/readyz", dataCorruption, serializableRead, linearizableRead, nonLearner)
 	if s.deps.Gatherer != nil {
-		mux.Handle("/metrics", s.guardMetrics(promhttp.HandlerFor(familiar{s}, promhttp.HandlerOpts{})))
+		mux.Handle("/metrics", s.guardMetrics(promhttp.HandlerFor(compatGatherer{s}, promhttp.HandlerOpts{})))
 	}
 
 	paced := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.servePaced(mux, w, r) })
@@ -217,7 +217,7 @@ func refuseRequest(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func version(w http.ResponseWriter, r *http.Request) {
-	if !onlyGet(w, r) {
+	if !requireGet(w, r) {
 		return
 	}
 	answer(w, http.StatusOK, map[string]string{"etcdserver": ServerVersion, "etcdcluster": ClusterVersion, "storage": ClusterVersion})

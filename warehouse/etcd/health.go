@@ -14,27 +14,28 @@ import (
 
 const healthTimeout = 5 * time.Second
 
-// serveHealth answers as etcd's /health: serializable asks this node alone, and
-// exclude=NOSPACE leaves that alarm out.
+// serveHealth serves etcd's /health. With serializable=true it checks only this node, and exclude=NOSPACE
+// ignores that alarm.
 func (s *Door) serveHealth(w http.ResponseWriter, r *http.Request) {
-	if !onlyGet(w, r) {
+	if !requireGet(w, r) {
 		return
 	}
-	q := r.URL.Query()
-	reason := s.unhealthy(r.Context(), q.Get("serializable") == "true", q["exclude"])
+	query := r.URL.Query()
+	reason := s.unhealthyReason(r.Context(), query.Get("serializable") == "true", query["exclude"])
 
 	code, health := http.StatusOK, "true"
 	if reason != "" {
 		code, health = http.StatusServiceUnavailable, "false"
 	}
-	s.metrics.health(reason == "")
+	s.metrics.recordHealthCheck(reason == "")
 	answer(w, code, struct {
 		Health string `json:"health"`
 		Reason string `json:"reason"`
 	}{health, reason})
 }
 
-func onlyGet(w http.ResponseWriter, r *http.Request) bool {
+// requireGet reports whether r is a GET request, and responds with 405 if it is not.
+func requireGet(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet {
 		return true
 	}
@@ -43,7 +44,8 @@ func onlyGet(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-func (s *Door) unhealthy(ctx context.Context, local bool, exclude []string) string {
+// unhealthyReason returns the reason that /health reports, or "" if the node is healthy.
+func (s *Door) unhealthyReason(ctx context.Context, local bool, exclude []string) string {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	alarms, err := s.alarms(ctx)
@@ -65,68 +67,68 @@ func (s *Door) unhealthy(ctx context.Context, local bool, exclude []string) stri
 	return ""
 }
 
-// check is one of the checks behind /livez and /readyz.
-type check struct {
+// healthCheck is one of the checks of /livez and /readyz.
+type healthCheck struct {
 	name string
-	ask  func(s *Door, ctx context.Context) error
+	run  func(s *Door, ctx context.Context) error
 }
 
 var (
-	serializableRead = check{"serializable_read", func(s *Door, ctx context.Context) error {
+	serializableRead = healthCheck{"serializable_read", func(s *Door, ctx context.Context) error {
 		_, err := s.store.Head(ctx, true)
 		return err
 	}}
-	linearizableRead = check{"linearizable_read", func(s *Door, ctx context.Context) error {
+	linearizableRead = healthCheck{"linearizable_read", func(s *Door, ctx context.Context) error {
 		_, err := s.store.Head(ctx, false)
 		return err
 	}}
-	dataCorruption = check{"data_corruption", func(s *Door, ctx context.Context) error {
+	dataCorruption = healthCheck{"data_corruption", func(s *Door, ctx context.Context) error {
 		alarms, err := s.alarms(ctx)
 		if err == nil && slices.ContainsFunc(alarms, func(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_CORRUPT }) {
 			err = errors.New("alarm activated: CORRUPT")
 		}
 		return err
 	}}
-	nonLearner = check{"non_learner", func(s *Door, _ context.Context) error {
-		if s.learner() {
+	nonLearner = healthCheck{"non_learner", func(s *Door, _ context.Context) error {
+		if s.isLearner() {
 			return errors.New("not supported for learner")
 		}
 		return nil
 	}}
 )
 
-// probes adds a path that runs checks, and one below it for each of them. exclude
-// leaves checks out, verbose shows them all; those that fail are always shown.
-func (s *Door) probes(mux *http.ServeMux, path string, checks ...check) {
-	mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { s.probe(w, r, checks) })
+// registerProbes registers path, which runs all checks, and a subpath for each single check. The
+// parameter "exclude" skips checks. The response lists the results if a check fails or "verbose" is set.
+func (s *Door) registerProbes(mux *http.ServeMux, path string, checks ...healthCheck) {
+	mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { s.serveProbe(w, r, checks) })
 	for _, c := range checks {
-		mux.HandleFunc(path+"/"+c.name, func(w http.ResponseWriter, r *http.Request) { s.probe(w, r, []check{c}) })
+		mux.HandleFunc(path+"/"+c.name, func(w http.ResponseWriter, r *http.Request) { s.serveProbe(w, r, []healthCheck{c}) })
 	}
 }
 
-func (s *Door) probe(w http.ResponseWriter, r *http.Request, checks []check) {
-	if !onlyGet(w, r) {
+func (s *Door) serveProbe(w http.ResponseWriter, r *http.Request, checks []healthCheck) {
+	if !requireGet(w, r) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), healthTimeout)
 	defer cancel()
 
-	q := r.URL.Query()
+	query := r.URL.Query()
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		if slices.Contains(q["exclude"], c.name) {
+		if slices.Contains(query["exclude"], c.name) {
 			fmt.Fprintf(&report, "[+]%s excluded: ok\n", c.name)
 			continue
 		}
-		if err := c.ask(s, ctx); err != nil {
+		if err := c.run(s, ctx); err != nil {
 			fmt.Fprintf(&report, "[-]%s failed: %s\n", c.name, grpcError(ctx, err))
 			failed = true
 			continue
 		}
 		fmt.Fprintf(&report, "[+]%s ok\n", c.name)
 	}
-	s.metrics.health(!failed)
+	s.metrics.recordHealthCheck(!failed)
 
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -135,7 +137,7 @@ func (s *Door) probe(w http.ResponseWriter, r *http.Request, checks []check) {
 		_, _ = fmt.Fprint(w, report.String())
 		return
 	}
-	if q.Has("verbose") {
+	if query.Has("verbose") {
 		_, _ = fmt.Fprint(w, report.String())
 	}
 	_, _ = fmt.Fprint(w, "ok\n")

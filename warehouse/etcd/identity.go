@@ -41,7 +41,7 @@ func (s *Door) clusterID() uint64 {
 // header returns a response header with the given key revision.
 func (s *Door) header(revision uint64) *pb.ResponseHeader {
 	_, term := s.deps.Replica.Leader()
-	return &pb.ResponseHeader{ClusterId: s.clusterID(), MemberId: s.number(), Revision: int64(revision), RaftTerm: term}
+	return &pb.ResponseHeader{ClusterId: s.clusterID(), MemberId: s.localMemberID(), Revision: int64(revision), RaftTerm: term}
 }
 
 // currentHeader returns a response header with the latest key revision that this node has applied.

@@ -228,7 +228,7 @@ func (ka *keepAliveStream) authorizedPrefix(ctx context.Context) ([]uint64, erro
 // renew renews the leases and sends a response for each.
 func (ka *keepAliveStream) renew(ctx context.Context, ids []uint64) error {
 	s := ka.listener
-	s.metrics.beats.Add(float64(len(ids)))
+	s.metrics.keepAlives.Add(float64(len(ids)))
 
 	// Read the header before renewing, so that a client never sees a keep-alive succeed at a revision at
 	// which the lease's keys were already deleted.

@@ -19,7 +19,7 @@ import (
 
 // Status implements etcd's Maintenance.
 func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
-	if _, err := s.requireUser(ctx); err != nil {
+	if _, err := s.authorizeStatus(ctx); err != nil {
 		return nil, err
 	}
 	h, err := s.currentHeader(ctx)
@@ -46,9 +46,9 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	if leader == "" {
 		out.Errors = append(out.Errors, "etcdserver: no leader")
 	} else {
-		out.Leader = s.numberOf(leader)
+		out.Leader = s.memberID(leader)
 	}
-	out.IsLearner = s.learner()
+	out.IsLearner = s.isLearner()
 
 	alarms, err := s.alarms(ctx)
 	if err != nil {
@@ -60,30 +60,30 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	return out, nil
 }
 
-// learner tells whether this node has no vote yet.
-func (s *Door) learner() bool {
+// isLearner reports whether this node is still joining, and so cannot vote.
+func (s *Door) isLearner() bool {
 	return slices.ContainsFunc(s.deps.Cluster.Members(), func(n peerapi.Member) bool {
 		return n.ID == s.deps.Replica.NodeID() && n.Role == roleJoining
 	})
 }
 
-// requireUser lets in everybody who has a name, once auth is on.
-func (s *Door) requireUser(ctx context.Context) (access, error) {
+// authorizeStatus admits a read of the status or the alarms. It honours the require-leader metadata,
+// rejects anonymous callers if authentication is enabled, and asks the authorizer.
+func (s *Door) authorizeStatus(ctx context.Context) (access, error) {
 	if err := s.requireLeader(ctx, nil); err != nil {
 		return access{}, err
 	}
-	x, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false)
 	if err != nil {
-		return x, err
+		return acc, err
 	}
-	if x.authEnabled && x.user == "" {
-		return x, rpctypes.ErrGRPCUserEmpty
+	if acc.authEnabled && acc.user == "" {
+		return acc, rpctypes.ErrGRPCUserEmpty
 	}
-	return x, s.authorize(ctx, x.user, etcdPermission(auth.Read, "status"))
+	return acc, s.authorize(ctx, acc.user, etcdPermission(auth.Read, "status"))
 }
 
-// alarms gives the store's full as etcd's NOSPACE; the earlier warnings have no
-// counterpart there.
+// alarms reports a full store as etcd's NOSPACE alarm. The store's earlier warnings have no counterpart in etcd.
 func (s *Door) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
 	list, err := s.store.Alarms(ctx)
 	if err != nil {
@@ -92,18 +92,18 @@ func (s *Door) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
 	var out []*pb.AlarmMember
 	for _, a := range list {
 		if a.Kind == warehouse.AlarmNoSpace {
-			out = append(out, &pb.AlarmMember{MemberID: s.number(), Alarm: pb.AlarmType_NOSPACE})
+			out = append(out, &pb.AlarmMember{MemberID: s.localMemberID(), Alarm: pb.AlarmType_NOSPACE})
 		}
 	}
 	return out, nil
 }
 
-// Alarm implements etcd's Maintenance. The store raises and ends its alarms itself,
-// so disarming changes nothing and answers with those that stand.
+// Alarm implements etcd's Maintenance. The store raises and clears its alarms automatically, so disarming
+// changes nothing and returns the active alarms.
 func (s *Door) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	var err error
 	if r.Action == pb.AlarmRequest_GET {
-		_, err = s.requireUser(ctx)
+		_, err = s.authorizeStatus(ctx)
 	} else {
 		_, err = s.requireRoot(ctx, "alarm")
 	}
@@ -137,7 +137,7 @@ func (s *Door) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse
 	return out, nil
 }
 
-// Defragment implements etcd's Maintenance, for this node; it goes on serving.
+// Defragment implements etcd's Maintenance. It defragments only this node, which keeps serving.
 func (s *Door) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if _, err := s.requireRootFor(ctx, api.Defragment.Needs(nil)...); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (s *Door) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.Def
 	return &pb.DefragmentResponse{Header: h}, err
 }
 
-// Hash implements etcd's Maintenance: the hash of the newest revision.
+// Hash implements etcd's Maintenance. It returns the hash of HashKV at the latest revision.
 func (s *Door) Hash(ctx context.Context, _ *pb.HashRequest) (*pb.HashResponse, error) {
 	if _, err := s.requireRoot(ctx, "hash"); err != nil {
 		return nil, err
@@ -180,9 +180,9 @@ func (s *Door) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVRespo
 	return out, nil
 }
 
-// MoveLeader implements etcd's Maintenance; as there, it is asked of the leader.
+// MoveLeader implements etcd's Maintenance. As in etcd, the request must be sent to the leader.
 func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
-	x, err := s.requireRoot(ctx, "leader")
+	acc, err := s.requireRoot(ctx, "leader")
 	if err != nil {
 		return nil, err
 	}
@@ -190,12 +190,12 @@ func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.Mov
 		return nil, rpctypes.ErrGRPCNotLeader
 	}
 
-	m, err := s.seatOf(ctx, r.TargetID)
+	m, err := s.findMember(ctx, r.TargetID)
 	if err != nil || m.node == nil || m.node.Role != roleVoter {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
 	if m.node.ID != s.deps.Replica.NodeID() {
-		if _, err := s.deps.Cluster.Transfer(withUser(ctx, x.user), peerapi.TransferRequest{To: m.node.ID}); err != nil {
+		if _, err := s.deps.Cluster.Transfer(withUser(ctx, acc.user), peerapi.TransferRequest{To: m.node.ID}); err != nil {
 			return nil, grpcError(ctx, err, notTransferee)
 		}
 	}
@@ -204,10 +204,10 @@ func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.Mov
 	return &pb.MoveLeaderResponse{Header: h}, err
 }
 
-var versionForm = regexp.MustCompile(`^\d+\.\d+(\.\d+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?)?$`)
+var versionPattern = regexp.MustCompile(`^\d+\.\d+(\.\d+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?)?$`)
 
-// Downgrade implements etcd's Maintenance: there is no older version to go to, so
-// there is never a downgrade to cancel, which is no error.
+// Downgrade implements etcd's Maintenance. It rejects every target version, because there is no older
+// version to go to. Cancelling a downgrade succeeds and does nothing.
 func (s *Door) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.DowngradeResponse, error) {
 	if _, err := s.requireRoot(ctx, "downgrade"); err != nil {
 		return nil, err
@@ -218,7 +218,7 @@ func (s *Door) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Downg
 		return &pb.DowngradeResponse{Header: h, Version: clusterLine}, err
 	case r.Action < 0 || r.Action > pb.DowngradeRequest_CANCEL:
 		return nil, status.Error(codes.Unknown, "etcdserver: unknown method")
-	case !versionForm.MatchString(r.Version):
+	case !versionPattern.MatchString(r.Version):
 		return nil, rpctypes.ErrGRPCWrongDowngradeVersionFormat
 	}
 	return nil, rpctypes.ErrGRPCInvalidDowngradeTargetVersion

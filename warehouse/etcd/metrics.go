@@ -11,10 +11,10 @@ import (
 )
 
 type metrics struct {
-	ranges, puts, deletes, txns, beats, streams, events prometheus.Counter
-	watches                                             prometheus.Gauge
+	ranges, puts, deletes, txns, keepAlives, streams, events prometheus.Counter
+	watches                                                  prometheus.Gauge
 
-	handled   sync.Map // path → *handled
+	handled   sync.Map // full method name → *handled
 	healthy   atomic.Uint64
 	unhealthy atomic.Uint64
 	terms     leaderTerms
@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer, _ *Door) *metrics {
 	}, []string{"kind"})
 	m := &metrics{
 		ranges: ops.WithLabelValues("range"), puts: ops.WithLabelValues("put"), deletes: ops.WithLabelValues("delete_range"),
-		txns: ops.WithLabelValues("txn"), beats: ops.WithLabelValues("lease_keep_alive"), streams: ops.WithLabelValues("watch_stream"),
+		txns: ops.WithLabelValues("txn"), keepAlives: ops.WithLabelValues("lease_keep_alive"), streams: ops.WithLabelValues("watch_stream"),
 		events:  prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_etcd_watch_events_total", Help: "Events sent to watchers on the etcd listener."}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{Name: "nekoq_etcd_watches", Help: "Open watches on the etcd listener."}),
 	}
@@ -36,15 +36,15 @@ func newMetrics(reg prometheus.Registerer, _ *Door) *metrics {
 	return m
 }
 
-// handled counts the requests of one method that ended, by code.
+// handled counts the completed requests of one method by status code.
 type handled struct {
 	stream bool
 	codes  [codes.Unauthenticated + 1]atomic.Uint64
 }
 
-func (m *metrics) ended(r grpcserver.Result) {
+func (m *metrics) recordRequest(r grpcserver.Result) {
 	if r.Method == "" {
-		return // no method of this door
+		return // an unknown method
 	}
 	v, ok := m.handled.Load(r.Method)
 	if !ok {
@@ -55,7 +55,7 @@ func (m *metrics) ended(r grpcserver.Result) {
 	}
 }
 
-func (m *metrics) health(ok bool) {
+func (m *metrics) recordHealthCheck(ok bool) {
 	if ok {
 		m.healthy.Add(1)
 	} else {
@@ -68,7 +68,7 @@ type leaderTerms struct {
 	last, seen atomic.Uint64
 }
 
-func (t *leaderTerms) note(leader string, term uint64) {
+func (t *leaderTerms) observe(leader string, term uint64) {
 	if leader != "" && t.last.Swap(term) != term {
 		t.seen.Add(1)
 	}

@@ -21,67 +21,70 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// seat is a member by etcd's number: a node, one that was added and has not joined
-// (node is nil), or a node that joined as one that was added (both are there).
-type seat struct {
-	number uint64
-	node   *peerapi.Member
-	added  *table.Expected
+// clusterMember is a member as etcd clients see it. node is nil if the member was added with MemberAdd
+// and has not joined. added is nil if the node joined without MemberAdd.
+type clusterMember struct {
+	id    uint64
+	node  *peerapi.Member
+	added *table.Expected
 }
 
-// seats gives each node its number. It is that of its row; or that of a row that was
-// added at its address before it joined, as long as that is not noted in the row; or
-// else made of its id. What is left of the rows are members that were not started; a
-// row whose node is gone is none. Sorted by number.
-func seats(nodes []peerapi.Member, rows []table.Expected) []seat {
-	out := make([]seat, len(nodes))
+// mergeMembers matches the cluster's nodes with the rows that MemberAdd stored, and returns the members
+// sorted by ID. A node's member ID is the first of these that exists:
+//   - the ID of the row that records the node's join;
+//   - the ID of an unstarted row that was added at the node's address before it joined;
+//   - a hash of its node ID.
+//
+// The remaining unstarted rows become members without a node. A row whose node has left is omitted.
+func mergeMembers(nodes []peerapi.Member, rows []table.Expected) []clusterMember {
+	out := make([]clusterMember, len(nodes))
 	for i := range nodes {
-		out[i] = seat{number: hashID(nodes[i].ID), node: &nodes[i]}
+		out[i] = clusterMember{id: hashID(nodes[i].ID), node: &nodes[i]}
 	}
 
-	// A row that notes which node joined under its number.
+	// Match the rows that record which node joined.
 	for i := range rows {
 		if e := &rows[i]; e.Started() {
-			if n := slices.IndexFunc(out, func(s seat) bool { return s.node.ID == e.Node && s.node.Joined == e.Joined }); n >= 0 {
-				out[n].number, out[n].added = e.Number, e
+			if n := slices.IndexFunc(out, func(m clusterMember) bool { return m.node.ID == e.Node && m.node.Joined == e.Joined }); n >= 0 {
+				out[n].id, out[n].added = e.Number, e
 			}
 		}
 	}
 
-	// A row whose node may have joined since: it stands at one of the row's addresses.
+	// Match the other rows by address: a node may have joined without that being recorded yet.
 	for i := range rows {
 		e := &rows[i]
 		if e.Started() {
 			continue
 		}
-		first := -1 // of the nodes at its addresses, the one that joined first
-		for n, s := range out {
-			if s.node != nil && s.added == nil && s.node.Joined > e.Revision && e.At(canonical(s.node.Address)) &&
-				(first < 0 || s.node.Joined < out[first].node.Joined) {
+		first := -1 // the earliest node to join at one of the row's addresses
+		for n, m := range out {
+			if m.node != nil && m.added == nil && m.node.Joined > e.Revision && e.At(canonicalAddress(m.node.Address)) &&
+				(first < 0 || m.node.Joined < out[first].node.Joined) {
 				first = n
 			}
 		}
 		if first < 0 {
-			out = append(out, seat{number: e.Number, added: e})
+			out = append(out, clusterMember{id: e.Number, added: e})
 		} else {
-			out[first].number, out[first].added = e.Number, e
+			out[first].id, out[first].added = e.Number, e
 		}
 	}
 
-	slices.SortFunc(out, func(a, b seat) int { return cmp.Compare(a.number, b.number) })
+	slices.SortFunc(out, func(a, b clusterMember) int { return cmp.Compare(a.id, b.id) })
 	return out
 }
 
-// rosterInView gives the rows of members as a view shows them.
+// rosterInView returns the member rows in v.
 func rosterInView(v *state.View) *table.Roster { return v.Frozen(table.IndexName).(*table.Roster) }
 
-// localRoster gives the rows of members as this node has them.
+// localRoster returns the member rows that this node has applied. They may be stale.
 func (s *Door) localRoster() *table.Roster {
 	return s.deps.Replica.Current(table.IndexName).(*table.Roster)
 }
 
-// newestRoster gives the rows of members after every change that ended before the call.
-func (s *Door) newestRoster(ctx context.Context) (*table.Roster, error) {
+// linearizableRoster returns the member rows, including every change that completed before the call.
+func (s *Door) linearizableRoster(ctx context.Context) (*table.Roster, error) {
 	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, grpcError(ctx, err)
@@ -90,82 +93,83 @@ func (s *Door) newestRoster(ctx context.Context) (*table.Roster, error) {
 	return rosterInView(v), nil
 }
 
-// roster is the members as this node has them. The rows and the members are read one after
-// the other: what the first speak of, the second know.
-func (s *Door) roster(a *table.Roster) []seat { return seats(s.deps.Cluster.Members(), a.Expected()) }
+// clusterMembers merges roster with this node's list of nodes. That list is read after the roster, so it
+// is at least as recent.
+func (s *Door) clusterMembers(roster *table.Roster) []clusterMember {
+	return mergeMembers(s.deps.Cluster.Members(), roster.Expected())
+}
 
-// self is this node's number, and what it was found with.
-type self struct {
+// cachedMemberID is this node's member ID, and the roster from which it was computed.
+type cachedMemberID struct {
 	roster *table.Roster
-	number uint64
+	id     uint64
 }
 
-// number is etcd's number of this node. It stands in every answer, so it is kept until
-// the rows of this door change. A node that does not know yet that it is a member asks
-// again, and one that is none any more keeps what it had.
-func (s *Door) number() uint64 {
-	a := s.localRoster()
-	have := s.self.Load()
-	if have != nil && have.roster == a {
-		return have.number
+// localMemberID returns this node's member ID. Every response header needs it, so it is cached until the
+// roster changes. If there are added members and this node is not among the nodes, the cache is not
+// updated: a joining node computes its ID again, and a removed node keeps its last ID.
+func (s *Door) localMemberID() uint64 {
+	roster := s.localRoster()
+	cached := s.self.Load()
+	if cached != nil && cached.roster == roster {
+		return cached.id
 	}
-	me := s.deps.Replica.NodeID()
-	number, known := numberIn(s.roster(a), me)
-	if known || len(a.Expected()) == 0 {
-		s.self.Store(&self{a, number})
-	} else if have != nil {
-		return have.number
+	nodeID := s.deps.Replica.NodeID()
+	id, known := findMemberID(s.clusterMembers(roster), nodeID)
+	if known || len(roster.Expected()) == 0 {
+		s.self.Store(&cachedMemberID{roster, id})
+	} else if cached != nil {
+		return cached.id
 	}
-	return number
+	return id
 }
 
-// numberOf is etcd's number of a node.
-func (s *Door) numberOf(node string) uint64 {
+// memberID returns the etcd member ID of a node.
+func (s *Door) memberID(node string) uint64 {
 	if node == s.deps.Replica.NodeID() {
-		return s.number()
+		return s.localMemberID()
 	}
-	n, _ := numberIn(s.roster(s.localRoster()), node)
+	n, _ := findMemberID(s.clusterMembers(s.localRoster()), node)
 	return n
 }
 
-func numberIn(list []seat, node string) (number uint64, known bool) {
-	for _, x := range list {
-		if x.node != nil && x.node.ID == node {
-			return x.number, true
+func findMemberID(list []clusterMember, node string) (id uint64, known bool) {
+	for _, member := range list {
+		if member.node != nil && member.node.ID == node {
+			return member.id, true
 		}
 	}
 	return hashID(node), false
 }
 
-// seatOf finds the member with one of etcd's numbers: as this node has it, and, so that
-// one that was just added through another node is found, as it is now.
-func (s *Door) seatOf(ctx context.Context, number uint64) (seat, error) {
-	is := func(x seat) bool { return x.number == number }
-	list := s.roster(s.localRoster())
-	at := slices.IndexFunc(list, is)
+// findMember returns the member with the given ID. It tries the local state first, and then a linearizable read.
+func (s *Door) findMember(ctx context.Context, id uint64) (clusterMember, error) {
+	hasID := func(member clusterMember) bool { return member.id == id }
+	list := s.clusterMembers(s.localRoster())
+	i := slices.IndexFunc(list, hasID)
 
-	// Another node may know more.
-	if at < 0 {
-		a, err := s.newestRoster(ctx)
+	// The member may just have been added through another node.
+	if i < 0 {
+		roster, err := s.linearizableRoster(ctx)
 		if err != nil {
-			return seat{}, err
+			return clusterMember{}, err
 		}
-		list = s.roster(a)
-		at = slices.IndexFunc(list, is)
+		list = s.clusterMembers(roster)
+		i = slices.IndexFunc(list, hasID)
 	}
-	if at < 0 {
-		return seat{}, rpctypes.ErrGRPCMemberNotFound
+	if i < 0 {
+		return clusterMember{}, rpctypes.ErrGRPCMemberNotFound
 	}
-	return list[at], nil
+	return list[i], nil
 }
 
-func (s *Door) memberOf(x seat, a *table.Roster) *pb.Member {
-	if x.node == nil {
-		return &pb.Member{ID: x.number, PeerURLs: x.added.URLs, IsLearner: x.added.Learner}
+func (s *Door) memberToProto(member clusterMember, roster *table.Roster) *pb.Member {
+	if member.node == nil {
+		return &pb.Member{ID: member.id, PeerURLs: member.added.URLs, IsLearner: member.added.Learner}
 	}
 
-	n := x.node
-	m := &pb.Member{ID: x.number, Name: n.ID, ClientURLs: a.ClientURLs(n.ID), IsLearner: n.Role == roleJoining}
+	n := member.node
+	m := &pb.Member{ID: member.id, Name: n.ID, ClientURLs: roster.ClientURLs(n.ID), IsLearner: n.Role == roleJoining}
 	if n.Address != "" {
 		m.PeerURLs = []string{peerScheme + n.Address}
 	}
@@ -174,13 +178,13 @@ func (s *Door) memberOf(x seat, a *table.Roster) *pb.Member {
 			m.ClientURLs = []string{u}
 		}
 	}
-	if len(m.PeerURLs) == 0 { // LocalSwitch has no peers; etcdctl prints an address
+	if len(m.PeerURLs) == 0 { // LocalSwitch has no peer address, but etcdctl prints one
 		m.PeerURLs = m.ClientURLs
 	}
 	return m
 }
 
-// The roles that this door asks for.
+// The values of peerapi.Member.Role that this package checks for.
 const (
 	roleVoter   = "voter"
 	roleJoining = "joining"
@@ -188,33 +192,31 @@ const (
 
 const peerScheme = "http://"
 
-// freeNumber makes the number of a member to add, as etcd does, of its addresses and
-// the time.
-func freeNumber(urls []string, now time.Time, list []seat) uint64 {
-	for try := now.UnixNano(); ; try++ {
-		n := hashID("member/" + strings.Join(urls, ",") + "/" + strconv.FormatInt(try, 10))
-		if !slices.ContainsFunc(list, func(x seat) bool { return x.number == n }) {
+// newMemberID returns an ID that no member in list has. Like etcd, it hashes the peer URLs and the time.
+func newMemberID(urls []string, now time.Time, list []clusterMember) uint64 {
+	for seed := now.UnixNano(); ; seed++ {
+		n := hashID("member/" + strings.Join(urls, ",") + "/" + strconv.FormatInt(seed, 10))
+		if !slices.ContainsFunc(list, func(member clusterMember) bool { return member.id == n }) {
 			return n
 		}
 	}
 }
 
-// hasAddress tells whether a member, started or not, has one of the addresses. but is the
-// number of one that may.
-func hasAddress(list []seat, urls []string, but uint64) bool {
-	return slices.ContainsFunc(list, func(x seat) bool {
-		return x.number != but && slices.ContainsFunc(urls, func(u string) bool {
-			if x.node != nil {
-				return canonical(x.node.Address) == table.AddressOf(u)
+// hasAddress reports whether a member other than exceptID, started or not, has the address of one of the URLs.
+func hasAddress(list []clusterMember, urls []string, exceptID uint64) bool {
+	return slices.ContainsFunc(list, func(member clusterMember) bool {
+		return member.id != exceptID && slices.ContainsFunc(urls, func(u string) bool {
+			if member.node != nil {
+				return canonicalAddress(member.node.Address) == table.AddressOf(u)
 			}
-			return x.added.At(table.AddressOf(u))
+			return member.added.At(table.AddressOf(u))
 		})
 	})
 }
 
-// peerURLs gives the addresses of a member as they are kept: sorted, each once. What
-// etcd does not take is refused as there, and so are addresses that no node can have.
-func peerURLs(in []string) ([]string, error) {
+// normalizePeerURLs returns peer URLs in their stored form: canonical, sorted and without duplicate
+// addresses. It rejects URLs that etcd rejects, with the same error, and addresses that no node can have.
+func normalizePeerURLs(in []string) ([]string, error) {
 	var out []string
 	for _, s := range in {
 		u, err := url.Parse(strings.TrimSpace(s))
@@ -233,7 +235,7 @@ func peerURLs(in []string) ([]string, error) {
 			return nil, rpctypes.ErrGRPCMemberBadURLs
 		}
 
-		address := canonical(u.Host)
+		address := canonicalAddress(u.Host)
 		full := u.Scheme + "://" + address
 		if len(full) > table.MaxURL {
 			return nil, status.Errorf(codes.InvalidArgument, "etcdserver: member.peer_urls: %q… has %d bytes; the maximum is %d",
@@ -256,8 +258,8 @@ func peerURLs(in []string) ([]string, error) {
 
 func shorten(s string) string { return s[:min(len(s), 100)] }
 
-// canonical gives an address, host:port, one form, so that two of them can be compared.
-func canonical(address string) string {
+// canonicalAddress normalizes a host:port address for comparison.
+func canonicalAddress(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return address

@@ -23,12 +23,12 @@ import (
 
 // show tells of each seat its node, if any, and its number, or "#" for that of the
 // node's id.
-func show(list []seat) string {
+func show(list []clusterMember) string {
 	var out []string
 	for _, x := range list {
-		name, number := "-", fmt.Sprint(x.number)
+		name, number := "-", fmt.Sprint(x.id)
 		if x.node != nil {
-			if name = x.node.ID; x.number == hashID(name) {
+			if name = x.node.ID; x.id == hashID(name) {
 				number = "#"
 			}
 		}
@@ -72,12 +72,12 @@ func TestSeats(t *testing.T) {
 		},
 		"no address": {[]peerapi.Member{n("n4", "", 9)}, []table.Expected{row(7, 3, "http://c:1")}, "-=7 n4=#"},
 	} {
-		got := seats(c.nodes, c.rows)
+		got := mergeMembers(c.nodes, c.rows)
 		if s := show(got); s != c.want {
 			t.Errorf("%s: %s, want %s", name, s, c.want)
 		}
-		if !slices.IsSortedFunc(got, func(a, b seat) int {
-			if a.number < b.number {
+		if !slices.IsSortedFunc(got, func(a, b clusterMember) int {
+			if a.id < b.id {
 				return -1
 			}
 			return 1
@@ -94,7 +94,7 @@ func TestPeerURLsHaveOneForm(t *testing.T) {
 		"http://b:1|https://B:1":             "http://b:1",
 		"https://[0::1]:9|http://127.0.0.1:": "http://127.0.0.1:,https://[::1]:9",
 	} {
-		got, err := peerURLs(strings.Split(in, "|"))
+		got, err := normalizePeerURLs(strings.Split(in, "|"))
 		if err != nil || strings.Join(got, ",") != want {
 			t.Errorf("%s: %v %v, want %s", in, got, err, want)
 		}
@@ -104,11 +104,11 @@ func TestPeerURLsHaveOneForm(t *testing.T) {
 func TestNumberOfAnAddedMember(t *testing.T) {
 	now := time.Unix(1, 0)
 	urls := []string{"http://a:1"}
-	first := freeNumber(urls, now, nil)
-	if n := freeNumber(urls, now, []seat{{number: first}}); n == first || n == 0 {
+	first := newMemberID(urls, now, nil)
+	if n := newMemberID(urls, now, []clusterMember{{id: first}}); n == first || n == 0 {
 		t.Errorf("%x is taken", n)
 	}
-	if n := freeNumber(urls, now.Add(time.Second), nil); n == first {
+	if n := newMemberID(urls, now.Add(time.Second), nil); n == first {
 		t.Error("the time does not count")
 	}
 }
@@ -162,7 +162,7 @@ func TestNumberAndRowOfANode(t *testing.T) {
 	}
 	has := func(what string, number uint64, rows ...string) {
 		t.Helper()
-		if n := d.number(); n != number || d.numberOf("n4") != number {
+		if n := d.localMemberID(); n != number || d.memberID("n4") != number {
 			t.Errorf("%s: number %d, want %d", what, n, number)
 		}
 		got := []string{}
@@ -173,34 +173,34 @@ func TestNumberAndRowOfANode(t *testing.T) {
 			t.Errorf("%s: rows %q, want %q", what, got, rows)
 		}
 	}
-	d.tidyMemberRows()
+	d.reconcileMemberRows()
 	has("alone", hashID("n4"))
 	does(table.KindMemberAdd, &table.Expected{Number: 7, URLs: []string{"http://c:1"}})
 	does(table.KindMember, &table.Member{ID: "n3", URLs: []string{"http://door:1"}})
-	d.tidyMemberRows()
+	d.reconcileMemberRows()
 	has("added, its own membership not known yet", hashID("n4"), "7  0")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {
 		t.Errorf("%d doors: nobody is known to be gone while no member is known", n)
 	}
 	c.list = []peerapi.Member{{ID: "n4", Address: "C:1", Role: roleJoining, Joined: 5}}
 	has("joined", 7, "7  0")
-	if !d.learner() {
+	if !d.isLearner() {
 		t.Error("it has no vote yet")
 	}
-	d.tidyMemberRows()
+	d.reconcileMemberRows()
 	has("noted", 7, "7 n4 5")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 0 {
 		t.Errorf("%d doors of nodes that are gone", n)
 	}
 	c.list[0].Address = "d:1"
 	does(table.KindMemberAdd, &table.Expected{Number: 8, URLs: []string{"http://d:1"}})
-	d.tidyMemberRows()
+	d.reconcileMemberRows()
 	has("at another address", 7, "7 n4 5", "8  0")
 	c.list = []peerapi.Member{{ID: "n1", Role: roleVoter, Joined: 1}}
 	has("removed, its row not yet", 7, "7 n4 5", "8  0")
-	d.tidyMemberRows()
+	d.reconcileMemberRows()
 	has("removed", 7, "8  0")
-	if n := d.numberOf("n1"); n != hashID("n1") {
+	if n := d.memberID("n1"); n != hashID("n1") {
 		t.Errorf("n1 has number %d", n)
 	}
 	c.list = append(c.list, peerapi.Member{ID: "n4", Address: "d:1", Role: roleVoter, Joined: 9})

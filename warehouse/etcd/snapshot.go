@@ -22,27 +22,27 @@ import (
 	"nekoq/warehouse/etcd/internal/backend"
 )
 
-// snapshotPiece is the size of the messages that a snapshot is sent in.
-const snapshotPiece = 64 << 10
+// snapshotChunkBytes is the maximum snapshot data in one message.
+const snapshotChunkBytes = 64 << 10
 
-// At most so many snapshots are on the disk at a time, since a client may take its time,
-// and the next one waits so long.
+// A slow client keeps its snapshot on the disk, so a node holds at most maxSnapshots at a time. A further
+// request waits up to snapshotSlotTimeout.
 const (
-	mostSnapshots    = 4
-	snapshotPatience = 5 * time.Second
+	maxSnapshots        = 4
+	snapshotSlotTimeout = 5 * time.Second
 )
 
-// Snapshot implements etcd's Maintenance: everything that is seen through this door, in
-// a file of etcd's own format, followed by its SHA-256. The file is written to the
-// data folder first, and has no name there.
+// Snapshot implements etcd's Maintenance. It sends all data that is visible through the etcd API as a
+// file in etcd's own format, followed by the file's SHA-256. The data is first written to an unlinked
+// file in Deps.Scratch.
 func (s *Door) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
 	ctx := stream.Context()
-	x, err := s.requireRoot(ctx, "snapshot")
+	acc, err := s.requireRoot(ctx, "snapshot")
 	if err != nil {
 		return err
 	}
-	s.auditRead(x, auth.Resource{Service: "warehouse", Kind: "etcd", Name: "snapshot"})
-	if err := s.snapshotSlot(ctx); err != nil {
+	s.auditRead(acc, auth.Resource{Service: "warehouse", Kind: "etcd", Name: "snapshot"})
+	if err := s.acquireSnapshotSlot(ctx); err != nil {
 		return err
 	}
 	defer func() { <-s.snapshots }()
@@ -66,29 +66,30 @@ func (s *Door) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotSer
 	defer image.Close()
 	space.release()
 
-	out := pieces{stream: stream, header: h, left: image.Size(), sum: sha256.New()}
+	out := chunkWriter{stream: stream, header: h, remaining: image.Size(), sum: sha256.New()}
 	if _, err := image.WriteTo(&out); err != nil {
 		return snapshotError(ctx, err)
 	}
 	return stream.Send(&pb.SnapshotResponse{Header: h, Blob: out.sum.Sum(nil), Version: ClusterVersion})
 }
 
-// snapshotSlot waits for one of the snapshots that may be made and sent at a time.
-func (s *Door) snapshotSlot(ctx context.Context) error {
-	timer := s.clock.NewTimer(snapshotPatience)
+// acquireSnapshotSlot waits until fewer than maxSnapshots are in progress. The caller releases the slot
+// by receiving from s.snapshots.
+func (s *Door) acquireSnapshotSlot(ctx context.Context) error {
+	timer := s.clock.NewTimer(snapshotSlotTimeout)
 	defer timer.Stop()
 	select {
 	case s.snapshots <- struct{}{}:
 		return nil
 	case <-timer.C():
-		return status.Errorf(codes.ResourceExhausted, "etcdserver: this node is already sending %d snapshots; cancel one, or try again later", mostSnapshots)
+		return status.Errorf(codes.ResourceExhausted, "etcdserver: this node is already sending %d snapshots; cancel one, or try again later", maxSnapshots)
 	case <-ctx.Done():
 		return grpcError(ctx, ctx.Err())
 	}
 }
 
-// snapshotError tells what went wrong. Without room on the disk nothing is wrong with
-// the store, so it is not etcd's no-space error.
+// snapshotError converts err to a gRPC status. A lack of disk space for the snapshot does not mean that
+// the store is full, so it is not reported as etcd's no-space error.
 func snapshotError(ctx context.Context, err error) error {
 	if errs.Has(err, errs.StorageFull) {
 		return status.Error(codes.ResourceExhausted, "etcdserver: "+err.Error())
@@ -96,10 +97,11 @@ func snapshotError(ctx context.Context, err error) error {
 	return grpcError(ctx, err)
 }
 
-// snapshotSpace holds the disk space for the current step of a snapshot.
+// snapshotSpace holds the disk space that is claimed for the current batch of a snapshot. Each claim
+// replaces the previous one.
 type snapshotSpace struct {
-	deps *Deps
-	done func()
+	deps         *Deps
+	releaseClaim func()
 }
 
 func (s *snapshotSpace) claim(bytes int64) (err error) {
@@ -109,33 +111,34 @@ func (s *snapshotSpace) claim(bytes int64) (err error) {
 			return err
 		}
 	}
-	s.done, err = s.deps.Disk.Claim("etcd snapshots", disk.Durable, bytes)
+	s.releaseClaim, err = s.deps.Disk.Claim("etcd snapshots", disk.Durable, bytes)
 	return err
 }
 
 func (s *snapshotSpace) release() {
-	if s.done != nil {
-		s.done()
-		s.done = nil
+	if s.releaseClaim != nil {
+		s.releaseClaim()
+		s.releaseClaim = nil
 	}
 }
 
-// writeSnapshot writes what this door's clients see.
+// writeSnapshot writes the key history, leases, users and roles to f, and returns a header with the
+// snapshot's revision.
 func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.ResponseHeader, error) {
-	x, err := s.store.Export(ctx)
+	export, err := s.store.Export(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer x.Release()
+	defer export.Release()
 
 	index, term := s.deps.Machine.Applied()
-	p := backend.Position{Index: max(index, 1), Term: max(term, 1), Compacted: x.Compacted()}
+	p := backend.Position{Index: max(index, 1), Term: max(term, 1), Compacted: export.Compacted()}
 	if err := f.SetPosition(p); err != nil {
 		return nil, err
 	}
 
-	last := x.Compacted()
-	if err := x.Changes(func(c *warehouse.Exported) error {
+	last := export.Compacted()
+	if err := export.Changes(func(c *warehouse.Exported) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -148,36 +151,38 @@ func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.Response
 		return nil, err
 	}
 
-	// An etcd begins at the newest row's revision. When the newest change was one of a key
-	// of the system, the deletion of a key that nobody can name or watch stands for it.
-	if last < x.Revision() && x.Revision() > 1 {
-		if err := f.Put(0, &mvccpb.KeyValue{ModRevision: int64(x.Revision())}, true); err != nil {
+	// A restored etcd starts at the revision of the newest row. If the latest change was to a system key,
+	// which is not exported, preserve its revision with a tombstone of the empty key, which no client can
+	// read or watch.
+	if last < export.Revision() && export.Revision() > 1 {
+		if err := f.Put(0, &mvccpb.KeyValue{ModRevision: int64(export.Revision())}, true); err != nil {
 			return nil, err
 		}
 	}
 
-	x.Leases(func(l warehouse.LeaseInfo) bool {
-		err = f.PutLease(l.ID, ceilSeconds(l.TTL), left(l))
+	export.Leases(func(l warehouse.LeaseInfo) bool {
+		err = f.PutLease(l.ID, ceilSeconds(l.TTL), snapshotLeaseSeconds(l))
 		return err == nil
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	if err := writeAuth(f, x); err != nil {
+	if err := writeAuth(f, export); err != nil {
 		return nil, err
 	}
 	s.warnOfLostPasswords()
-	return s.header(x.Revision()), nil
+	return s.header(export.Revision()), nil
 }
 
-// warnOfLostPasswords logs who can't log in to an etcd made of a snapshot; the protocol has no place
-// for a warning. Auth stays on in the file even without root's password: off would open all keys.
+// warnOfLostPasswords logs the users who could not log in to an etcd restored from the snapshot, because
+// they have no hash that etcd can verify. The protocol has no field for a warning. Authentication stays
+// enabled in the file even if root is affected, because disabling it would expose all keys.
 func (s *Door) warnOfLostPasswords() {
-	a := s.localAuth()
+	users := s.localAuth()
 	var lost []string
-	for _, name := range a.UserNames() {
-		if u, _ := a.User(name); !credentials.IsForEtcd(u.Hash) && (len(u.Hash) > 0 || name == accesstable.Root) {
+	for _, name := range users.UserNames() {
+		if u, _ := users.User(name); !credentials.IsForEtcd(u.Hash) && (len(u.Hash) > 0 || name == accesstable.Root) {
 			lost = append(lost, name)
 		}
 	}
@@ -187,12 +192,12 @@ func (s *Door) warnOfLostPasswords() {
 	}
 }
 
-// left is the seconds that a lease has. Without any, one whose keys are being deleted,
-// etcd would give it the whole of its time anew.
-func left(l warehouse.LeaseInfo) int64 { return max(ceilSeconds(l.Remaining), 1) }
+// snapshotLeaseSeconds returns the remaining TTL to store for a lease, at least 1. With 0, etcd would
+// restore the full TTL of a lease whose keys are already being deleted.
+func snapshotLeaseSeconds(l warehouse.LeaseInfo) int64 { return max(ceilSeconds(l.Remaining), 1) }
 
-func writeAuth(f *backend.File, x *warehouse.Export) error {
-	m, err := accesstable.ReadMeta(x.Reader())
+func writeAuth(f *backend.File, export *warehouse.Export) error {
+	m, err := accesstable.ReadMeta(export.Reader())
 	if err != nil {
 		return err
 	}
@@ -200,37 +205,37 @@ func writeAuth(f *backend.File, x *warehouse.Export) error {
 		return err
 	}
 
-	if err := accesstable.EachUser(x.Reader(), func(u *accesstable.User) error {
+	if err := accesstable.EachUser(export.Reader(), func(u *accesstable.User) error {
 		hash := u.Hash
 		if !credentials.IsForEtcd(hash) {
-			hash = nil // such a user logs in after a new password
+			hash = nil // the user needs a new password after a restore
 		}
 		return f.PutUser(&authpb.User{Name: []byte(u.Name), Password: hash, Roles: u.Roles, Options: &authpb.UserAddOptions{NoPassword: u.NoPassword}})
 	}); err != nil {
 		return err
 	}
-	return accesstable.EachRole(x.Reader(), func(r *accesstable.Role) error {
+	return accesstable.EachRole(export.Reader(), func(r *accesstable.Role) error {
 		return f.PutRole(&authpb.Role{Name: []byte(r.Name), KeyPermission: permissionsToProto(r)})
 	})
 }
 
-// pieces sends what is written to it, and sums it up.
-type pieces struct {
-	stream pb.Maintenance_SnapshotServer
-	header *pb.ResponseHeader
-	left   int64
-	sum    hash.Hash
+// chunkWriter is an io.Writer that sends a snapshot in chunks and computes its checksum.
+type chunkWriter struct {
+	stream    pb.Maintenance_SnapshotServer
+	header    *pb.ResponseHeader
+	remaining int64
+	sum       hash.Hash
 }
 
-func (p *pieces) Write(b []byte) (n int, err error) {
+func (w *chunkWriter) Write(b []byte) (n int, err error) {
 	for n < len(b) {
-		piece := bytes.Clone(b[n:min(n+snapshotPiece, len(b))]) // kept by the transport after Send
-		p.sum.Write(piece)
-		p.left -= int64(len(piece))
-		if err := p.stream.Send(&pb.SnapshotResponse{Header: p.header, RemainingBytes: uint64(p.left), Blob: piece, Version: ClusterVersion}); err != nil {
+		chunk := bytes.Clone(b[n:min(n+snapshotChunkBytes, len(b))]) // the transport retains the slice after Send
+		w.sum.Write(chunk)
+		w.remaining -= int64(len(chunk))
+		if err := w.stream.Send(&pb.SnapshotResponse{Header: w.header, RemainingBytes: uint64(w.remaining), Blob: chunk, Version: ClusterVersion}); err != nil {
 			return n, err
 		}
-		n += len(piece)
+		n += len(chunk)
 	}
 	return n, nil
 }

@@ -224,7 +224,7 @@ func tokenOf(ctx context.Context) (token string, found bool) {
 // authorize checks the required permissions with Deps.Auth, the server-wide authorizer. That check is in
 // addition to the etcd-style checks of the access type.
 func (s *Door) authorize(ctx context.Context, user string, required ...auth.Demand) error {
-	if s.everyone {
+	if s.allowAll {
 		return nil
 	}
 	p := *principalOf(ctx)
@@ -236,7 +236,7 @@ func (s *Door) authorize(ctx context.Context, user string, required ...auth.Dema
 
 // authorizeKeys is authorize for a key range. It avoids building the permission if the authorizer allows everything.
 func (s *Door) authorizeKeys(ctx context.Context, user string, action auth.Action, key, end []byte) error {
-	if s.everyone {
+	if s.allowAll {
 		return nil
 	}
 	return s.authorize(ctx, user, api.OnKeys(action, api.Span{Key: key, End: end}))

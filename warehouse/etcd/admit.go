@@ -106,7 +106,7 @@ func (s *Door) admitJSON(api *runtime.ServeMux) http.Handler {
 		if !isClientStream(r) {
 			body, err := s.readJSON(api, r, counted)
 			if err != nil {
-				gatewayError(r.Context(), nil, nil, w, r, err)
+				writeGatewayError(r.Context(), nil, nil, w, r, err)
 				return
 			}
 			counted = bytes.NewReader(body)

@@ -193,7 +193,7 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 		}
 	}
 	if _, err := s.deps.Cluster.Remove(withUser(ctx, acc.user), peerapi.RemoveRequest{ID: m.node.ID}); err != nil {
-		return nil, grpcError(ctx, err, noMember, notEnough)
+		return nil, grpcError(ctx, err, noMember, noQuorum)
 	}
 
 	members, h, err := s.membersAndHeader(ctx, false)

@@ -8,13 +8,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The messages of single keys are coded here by hand, which costs a tenth of what
-// the general code costs; they are most of what a door carries. What these functions
-// do not know they leave to the general code, with the same outcome: a test holds
-// them to it.
+// This file encodes and decodes the most frequent messages without reflection, at a tenth of the cost of
+// the protobuf library. Anything that it does not support falls back to the library. Tests check that
+// both give the same result.
 
-// decodeFast decodes b into v; false leaves it to the general code. Byte fields keep
-// the memory of b.
+// decodeFast decodes b into v. It returns false if the protobuf library must decode b instead. The byte
+// fields of v alias b.
 func decodeFast(b []byte, v any) bool {
 	switch m := v.(type) {
 	case *pb.PutRequest:
@@ -31,36 +30,37 @@ func decodeFast(b []byte, v any) bool {
 	return false
 }
 
-// field is the value of one field: a varint or bytes.
-type field struct {
+// wireField is the value of one protobuf field: a varint or bytes. Its store methods copy the value to
+// dst, and report whether the field has the expected wire type.
+type wireField struct {
 	varint bool
 	n      uint64
 	b      []byte
 }
 
-func (f field) number(to *int64) bool {
-	*to = int64(f.n)
+func (f wireField) storeInt64(dst *int64) bool {
+	*dst = int64(f.n)
 	return f.varint
 }
 
-func (f field) bool(to *bool) bool {
-	*to = f.n != 0
+func (f wireField) storeBool(dst *bool) bool {
+	*dst = f.n != 0
 	return f.varint
 }
 
-func (f field) bytes(to *[]byte) bool {
-	*to = f.b
+func (f wireField) storeBytes(dst *[]byte) bool {
+	*dst = f.b
 	return !f.varint
 }
 
-func enum[E ~int32](f field, to *E) bool {
-	*to = E(int32(f.n))
+func storeEnum[E ~int32](f wireField, dst *E) bool {
+	*dst = E(int32(f.n))
 	return f.varint
 }
 
-// eachField calls fn with each field until it gives false: for a field that it does
-// not know, or of another type than it is.
-func eachField(b []byte, fn func(n protowire.Number, f field) bool) bool {
+// eachField calls fn for each field of b, and reports whether all were decoded. fn returns false for an
+// unknown field or an unexpected wire type, which ends the iteration.
+func eachField(b []byte, fn func(n protowire.Number, f wireField) bool) bool {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
@@ -68,7 +68,7 @@ func eachField(b []byte, fn func(n protowire.Number, f field) bool) bool {
 		}
 		b = b[n:]
 
-		var f field
+		var f wireField
 		switch typ {
 		case protowire.VarintType:
 			f.varint = true
@@ -88,21 +88,21 @@ func eachField(b []byte, fn func(n protowire.Number, f field) bool) bool {
 	return true
 }
 
-// decodeFields sets what to points to, from field 1 on.
-func decodeFields(b []byte, to ...any) bool {
-	return eachField(b, func(n protowire.Number, f field) bool {
-		if int(n) > len(to) {
+// decodeFields decodes the field with the number n into the pointer dst[n-1].
+func decodeFields(b []byte, dst ...any) bool {
+	return eachField(b, func(n protowire.Number, f wireField) bool {
+		if int(n) > len(dst) {
 			return false
 		}
-		switch v := to[n-1].(type) {
+		switch v := dst[n-1].(type) {
 		case *[]byte:
-			return f.bytes(v)
+			return f.storeBytes(v)
 		case *int64:
-			return f.number(v)
+			return f.storeInt64(v)
 		case *int32:
-			return enum(f, v)
+			return storeEnum(f, v)
 		case *bool:
-			return f.bool(v)
+			return f.storeBool(v)
 		}
 		return false
 	})
@@ -122,7 +122,7 @@ func decodeDelete(b []byte, m *pb.DeleteRangeRequest) bool {
 }
 
 func decodeTxn(b []byte, m *pb.TxnRequest) bool {
-	return eachField(b, func(n protowire.Number, f field) bool {
+	return eachField(b, func(n protowire.Number, f wireField) bool {
 		if f.varint {
 			return false
 		}
@@ -145,14 +145,14 @@ func decodeTxn(b []byte, m *pb.TxnRequest) bool {
 }
 
 func decodeCompare(b []byte, m *pb.Compare) bool {
-	return eachField(b, func(n protowire.Number, f field) bool {
+	return eachField(b, func(n protowire.Number, f wireField) bool {
 		switch n {
 		case 1:
-			return enum(f, &m.Result)
+			return storeEnum(f, &m.Result)
 		case 2:
-			return enum(f, &m.Target)
+			return storeEnum(f, &m.Target)
 		case 3:
-			return f.bytes(&m.Key)
+			return f.storeBytes(&m.Key)
 		case 4:
 			m.TargetUnion = &pb.Compare_Version{Version: int64(f.n)}
 			return f.varint
@@ -169,16 +169,17 @@ func decodeCompare(b []byte, m *pb.Compare) bool {
 			m.TargetUnion = &pb.Compare_Lease{Lease: int64(f.n)}
 			return f.varint
 		case 64:
-			return f.bytes(&m.RangeEnd)
+			return f.storeBytes(&m.RangeEnd)
 		}
 		return false
 	})
 }
 
-// decodeOp leaves nested transactions to the general code, which bounds their depth,
-// and with it an operation that is given twice, whose parts are merged.
+// decodeOp decodes one operation of a transaction. It leaves two cases to the protobuf library: nested
+// transactions, whose depth the library limits, and an operation that occurs twice, which the library
+// merges.
 func decodeOp(b []byte, m *pb.RequestOp) bool {
-	return eachField(b, func(n protowire.Number, f field) bool {
+	return eachField(b, func(n protowire.Number, f wireField) bool {
 		if f.varint || m.Request != nil {
 			return false
 		}
@@ -200,7 +201,7 @@ func decodeOp(b []byte, m *pb.RequestOp) bool {
 	})
 }
 
-// encodeFast appends v to b; false leaves it to the general code.
+// encodeFast appends the encoding of v to b. It returns false if the protobuf library must encode v instead.
 func encodeFast(b []byte, v any) ([]byte, bool) {
 	switch m := v.(type) {
 	case *pb.PutResponse:
@@ -212,8 +213,8 @@ func encodeFast(b []byte, v any) ([]byte, bool) {
 	case *pb.DeleteRangeResponse:
 		return appendDeleted(b, m), true
 	case *pb.LeaseKeepAliveResponse:
-		b = appendNumber(appendHeader(b, m.Header), 2, uint64(m.ID))
-		return appendNumber(b, 3, uint64(m.TTL)), true
+		b = appendVarint(appendHeader(b, m.Header), 2, uint64(m.ID))
+		return appendVarint(b, 3, uint64(m.TTL)), true
 	case *pb.TxnResponse:
 		return appendTxn(b, m)
 	case *pb.WatchResponse:
@@ -222,7 +223,7 @@ func encodeFast(b []byte, v any) ([]byte, bool) {
 	return b, false
 }
 
-func appendNumber(b []byte, num protowire.Number, v uint64) []byte {
+func appendVarint(b []byte, num protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
 	}
@@ -233,7 +234,7 @@ func appendBool(b []byte, num protowire.Number, v bool) []byte {
 	if !v {
 		return b
 	}
-	return appendNumber(b, num, 1)
+	return appendVarint(b, num, 1)
 }
 
 func appendBytes(b []byte, num protowire.Number, v []byte) []byte {
@@ -243,12 +244,12 @@ func appendBytes(b []byte, num protowire.Number, v []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), v)
 }
 
-// appendPart appends a message inside a message. Its length stands before it and is
-// known after it: one byte is left for it, and more are made when it needs them.
-func appendPart(b []byte, num protowire.Number, part func(b []byte) []byte) []byte {
+// appendMessage appends an embedded message. Its length prefix is known only after the body is written,
+// so one byte is reserved, and the body is moved if the prefix needs more.
+func appendMessage(b []byte, num protowire.Number, appendBody func(b []byte) []byte) []byte {
 	b = append(protowire.AppendTag(b, num, protowire.BytesType), 0)
 	start := len(b)
-	b = part(b)
+	b = appendBody(b)
 
 	size := len(b) - start
 	if size < 128 {
@@ -256,11 +257,11 @@ func appendPart(b []byte, num protowire.Number, part func(b []byte) []byte) []by
 		return b
 	}
 
-	more := protowire.SizeVarint(uint64(size)) - 1
-	for range more {
+	extra := protowire.SizeVarint(uint64(size)) - 1
+	for range extra {
 		b = append(b, 0)
 	}
-	copy(b[start+more:], b[start:start+size])
+	copy(b[start+extra:], b[start:start+size])
 	protowire.AppendVarint(b[:start-1], uint64(size))
 	return b
 }
@@ -269,15 +270,15 @@ func appendHeader(b []byte, h *pb.ResponseHeader) []byte {
 	if h == nil {
 		return b
 	}
-	return appendPart(b, 1, func(b []byte) []byte {
-		b = appendNumber(b, 1, h.ClusterId)
-		b = appendNumber(b, 2, h.MemberId)
-		b = appendNumber(b, 3, uint64(h.Revision))
-		return appendNumber(b, 4, h.RaftTerm)
+	return appendMessage(b, 1, func(b []byte) []byte {
+		b = appendVarint(b, 1, h.ClusterId)
+		b = appendVarint(b, 2, h.MemberId)
+		b = appendVarint(b, 3, uint64(h.Revision))
+		return appendVarint(b, 4, h.RaftTerm)
 	})
 }
 
-func sizeNumber(num protowire.Number, v uint64) int {
+func sizeVarint(num protowire.Number, v uint64) int {
 	if v == 0 {
 		return 0
 	}
@@ -291,21 +292,20 @@ func sizeBytes(num protowire.Number, v []byte) int {
 	return protowire.SizeTag(num) + protowire.SizeBytes(len(v))
 }
 
-// appendKV appends a key with its value. The size is reckoned first, since values
-// are long and would have to be moved.
+// appendKV appends a KeyValue. It computes the size first, because appendMessage would have to move a long value.
 func appendKV(b []byte, num protowire.Number, kv *mvccpb.KeyValue) []byte {
 	if kv == nil {
 		return b
 	}
-	size := sizeBytes(1, kv.Key) + sizeNumber(2, uint64(kv.CreateRevision)) + sizeNumber(3, uint64(kv.ModRevision)) +
-		sizeNumber(4, uint64(kv.Version)) + sizeBytes(5, kv.Value) + sizeNumber(6, uint64(kv.Lease))
+	size := sizeBytes(1, kv.Key) + sizeVarint(2, uint64(kv.CreateRevision)) + sizeVarint(3, uint64(kv.ModRevision)) +
+		sizeVarint(4, uint64(kv.Version)) + sizeBytes(5, kv.Value) + sizeVarint(6, uint64(kv.Lease))
 	b = protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(size))
 	b = appendBytes(b, 1, kv.Key)
-	b = appendNumber(b, 2, uint64(kv.CreateRevision))
-	b = appendNumber(b, 3, uint64(kv.ModRevision))
-	b = appendNumber(b, 4, uint64(kv.Version))
+	b = appendVarint(b, 2, uint64(kv.CreateRevision))
+	b = appendVarint(b, 3, uint64(kv.ModRevision))
+	b = appendVarint(b, 4, uint64(kv.Version))
 	b = appendBytes(b, 5, kv.Value)
-	return appendNumber(b, 6, uint64(kv.Lease))
+	return appendVarint(b, 6, uint64(kv.Lease))
 }
 
 func appendPut(b []byte, m *pb.PutResponse) []byte {
@@ -313,7 +313,7 @@ func appendPut(b []byte, m *pb.PutResponse) []byte {
 }
 
 func appendRange(b []byte, m *pb.RangeResponse) []byte {
-	if len(m.Kvs) > 1 { // growing step by step would leave several copies behind
+	if len(m.Kvs) > 1 { // allocate once instead of growing repeatedly
 		const overhead = 64
 		size := overhead
 		for _, kv := range m.Kvs {
@@ -326,18 +326,18 @@ func appendRange(b []byte, m *pb.RangeResponse) []byte {
 	for _, kv := range m.Kvs {
 		b = appendKV(b, 2, kv)
 	}
-	return appendNumber(appendBool(b, 3, m.More), 4, uint64(m.Count))
+	return appendVarint(appendBool(b, 3, m.More), 4, uint64(m.Count))
 }
 
 func appendRangePart(b []byte, m *pb.RangeStreamResponse) []byte {
 	if m.RangeResponse == nil {
 		return b
 	}
-	return appendPart(b, 1, func(b []byte) []byte { return appendRange(b, m.RangeResponse) })
+	return appendMessage(b, 1, func(b []byte) []byte { return appendRange(b, m.RangeResponse) })
 }
 
 func appendDeleted(b []byte, m *pb.DeleteRangeResponse) []byte {
-	b = appendNumber(appendHeader(b, m.Header), 2, uint64(m.Deleted))
+	b = appendVarint(appendHeader(b, m.Header), 2, uint64(m.Deleted))
 	for _, kv := range m.PrevKvs {
 		b = appendKV(b, 3, kv)
 	}
@@ -345,39 +345,40 @@ func appendDeleted(b []byte, m *pb.DeleteRangeResponse) []byte {
 }
 
 func appendTxn(b []byte, m *pb.TxnResponse) ([]byte, bool) {
-	whole := len(b)
+	start := len(b)
 	b = appendBool(appendHeader(b, m.Header), 2, m.Succeeded)
 	for _, r := range m.Responses {
 		known := true
-		b = appendPart(b, 3, func(b []byte) []byte {
+		b = appendMessage(b, 3, func(b []byte) []byte {
 			switch r := r.GetResponse().(type) {
 			case *pb.ResponseOp_ResponseRange:
-				return appendPart(b, 1, func(b []byte) []byte { return appendRange(b, r.ResponseRange) })
+				return appendMessage(b, 1, func(b []byte) []byte { return appendRange(b, r.ResponseRange) })
 			case *pb.ResponseOp_ResponsePut:
-				return appendPart(b, 2, func(b []byte) []byte { return appendPut(b, r.ResponsePut) })
+				return appendMessage(b, 2, func(b []byte) []byte { return appendPut(b, r.ResponsePut) })
 			case *pb.ResponseOp_ResponseDeleteRange:
-				return appendPart(b, 3, func(b []byte) []byte { return appendDeleted(b, r.ResponseDeleteRange) })
+				return appendMessage(b, 3, func(b []byte) []byte { return appendDeleted(b, r.ResponseDeleteRange) })
 			}
 			known = false
 			return b
 		})
 		if !known {
-			return b[:whole], false
+			return b[:start], false
 		}
 	}
 	return b, true
 }
 
-// appendWatch knows answers that carry events; the others are rare.
+// appendWatch encodes watch events and progress notifications. It returns false for the other responses,
+// which are rare.
 func appendWatch(b []byte, m *pb.WatchResponse) ([]byte, bool) {
 	if m.Created || m.Canceled || m.CompactRevision != 0 || m.CancelReason != "" {
 		return b, false
 	}
-	b = appendNumber(appendHeader(b, m.Header), 2, uint64(m.WatchId))
+	b = appendVarint(appendHeader(b, m.Header), 2, uint64(m.WatchId))
 	b = appendBool(b, 7, m.Fragment)
 	for _, e := range m.Events {
-		b = appendPart(b, 11, func(b []byte) []byte {
-			b = appendNumber(b, 1, uint64(e.Type))
+		b = appendMessage(b, 11, func(b []byte) []byte {
+			b = appendVarint(b, 1, uint64(e.Type))
 			return appendKV(appendKV(b, 2, e.Kv), 3, e.PrevKv)
 		})
 	}

@@ -27,7 +27,7 @@ type Config struct {
 	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"Maximum time to wait for in-flight requests during shutdown."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set; limits are etcd's.
+// DefaultConfig returns the default settings. The limits are the same as etcd's.
 func DefaultConfig() Config {
 	return Config{
 		Listen:                "127.0.0.1:2379",
@@ -45,22 +45,21 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid setting, with the setting's path relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	bad.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:2379, or empty to disable the listener")
-	bad.Number("max_request_bytes", c.MaxRequestBytes, 1<<10, 64<<20, "")
-	bad.Number("max_txn_ops", int64(c.MaxTxnOps), 1, 100_000, "")
-	bad.Number("max_concurrent_streams", c.MaxConcurrentStreams, 1, 1<<32-1, "")
-	bad.Time("keepalive_min_time", c.KeepaliveMinTime, 0, time.Hour)
-	bad.Time("keepalive_interval", c.KeepaliveInterval, time.Second, 24*time.Hour)
-	bad.Time("keepalive_timeout", c.KeepaliveTimeout, time.Second, time.Hour)
-	bad.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, time.Hour)
-	bad.Time("watch_progress_interval", c.WatchProgressInterval, 100*time.Millisecond, 24*time.Hour)
-	bad.Time("auth_token_ttl", c.AuthTokenTTL, time.Second, 30*24*time.Hour)
-	bad.Want(c.BcryptCost == 0 || c.BcryptCost >= bcrypt.MinCost && c.BcryptCost <= 20, "bcrypt_cost", c.BcryptCost, "4 to 20")
-	bad.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
-	return bad
+	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:2379, or empty to disable the listener")
+	problems.Number("max_request_bytes", c.MaxRequestBytes, 1<<10, 64<<20, "")
+	problems.Number("max_txn_ops", int64(c.MaxTxnOps), 1, 100_000, "")
+	problems.Number("max_concurrent_streams", c.MaxConcurrentStreams, 1, 1<<32-1, "")
+	problems.Time("keepalive_min_time", c.KeepaliveMinTime, 0, time.Hour)
+	problems.Time("keepalive_interval", c.KeepaliveInterval, time.Second, 24*time.Hour)
+	problems.Time("keepalive_timeout", c.KeepaliveTimeout, time.Second, time.Hour)
+	problems.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, time.Hour)
+	problems.Time("watch_progress_interval", c.WatchProgressInterval, 100*time.Millisecond, 24*time.Hour)
+	problems.Time("auth_token_ttl", c.AuthTokenTTL, time.Second, 30*24*time.Hour)
+	problems.Want(c.BcryptCost == 0 || c.BcryptCost >= bcrypt.MinCost && c.BcryptCost <= 20, "bcrypt_cost", c.BcryptCost, "4 to 20")
+	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
+	return problems
 }

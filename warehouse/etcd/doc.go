@@ -1,15 +1,11 @@
-// Package etcd is the etcd v3 door: etcd's gRPC services and their JSON gateway on
-// one port, over warehouse.
+// Package etcd serves the etcd v3 API on top of package warehouse. One listener, the [Door], serves
+// etcd's gRPC services and their JSON gateway on one port.
 //
-// It owns the translation between etcd's requests and warehouse's, etcd's error
-// texts and codes, watch streams, the users, roles and permissions of this door
-// (replicated, in tables of its own), the client addresses of the members, and the
-// numbers of those that were added from outside.
-// What a request does is decided by warehouse. docs/etcd.md says field by field
-// what is the same as in etcd and what differs.
+// The package translates requests, responses and errors, runs watch streams, and exposes NekoQ's users
+// and roles through etcd's Auth service. It stores the members' client URLs and the IDs of members that
+// were added with MemberAdd. Package warehouse implements keys and leases. docs/etcd.md lists, field by
+// field, what differs from etcd.
 //
-// A Door is safe for concurrent use. Each watch stream has two goroutines, whatever
-// the number of its watches; the connection splitter has none of its own beyond the
-// accept loop and a goroutine that ends with a connection's first bytes. The
-// composition and tests import it.
+// A Door is safe for concurrent use. The number of goroutines of a watch stream does not depend on the
+// number of its watches. Package server wires the listener into a node.
 package etcd

@@ -39,81 +39,80 @@ import (
 	"nekoq/warehouse/etcd/lockpb"
 )
 
-// The versions that the door gives itself: clients switch features off below 3.4.31
-// and 3.5.13. Whether there is RangeStream they learn by asking.
+// The etcd versions that the listener reports. Clients disable features below 3.4.31 and 3.5.13. They
+// detect RangeStream by calling it, and not by the version.
 const (
-	ServerVersion  = "3.6.5"
-	ClusterVersion = "3.6.0"
-	clusterLine    = "3.6" // as Downgrade tells it
+	ServerVersion       = "3.6.5"
+	ClusterVersion      = "3.6.0"
+	clusterMinorVersion = "3.6" // returned by Downgrade
 )
 
-// grpcOverhead is what a message may have beyond the request limit.
+// grpcOverhead is the number of bytes by which a gRPC message may exceed Config.MaxRequestBytes.
 const grpcOverhead = 512 << 10
 
-// Register declares the door's tables and commands.
+// Register declares the listener's tables and commands.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Cluster is what the door needs of the membership.
+// Cluster is the part of the membership service that the listener uses.
 type Cluster interface {
-	// Members are the nodes as this node's own state has them, not older than any view
-	// of it that was taken before. It asks nobody.
+	// Members returns the nodes in this node's state, without a network call. The result is at least as
+	// recent as any view that was taken before.
 	Members() []peerapi.Member
 	Remove(ctx context.Context, r peerapi.RemoveRequest) (peerapi.Done, error)
 	Promote(ctx context.Context, r peerapi.PromoteRequest) (peerapi.Done, error)
 	Transfer(ctx context.Context, r peerapi.TransferRequest) (peerapi.Done, error)
 }
 
-// Machine is what the door needs of this node's state machine.
+// Machine is the part of this node's state machine that the listener uses.
 type Machine interface {
 	Applied() (index, term uint64)
 }
 
-// Deps are what a Door is wired to.
+// Deps holds the dependencies of a Door.
 type Deps struct {
 	Store   warehouse.Store
 	Replica replica.Replica
 	Machine Machine
 	Cluster Cluster
 	Auth    auth.Authorizer
-	// Witness is told of refusals, and of who reads users and snapshots; nil is nobody.
+	// Witness records denials, and reads of users and snapshots, in the audit log. It may be nil.
 	Witness auth.Witness
-	// CertificateUser gives the user for whom a client's certificate stands, "" for nobody. Nil takes
-	// no names from certificates.
+	// CertificateUser returns the user that a client certificate identifies, or "". If it is nil,
+	// certificates do not authenticate users.
 	CertificateUser func(*tls.ConnectionState) (string, auth.Shown)
-	// Passwords hashes them one at a time, over all doors; nil makes turns of the door's own.
+	// Passwords serializes password hashing across all listeners. If it is nil, the listener uses its own queue.
 	Passwords *credentials.Passwords
-	// SessionKey opens the key that signs log-ins; nil takes it as it is stored.
+	// SessionKey decrypts the key that signs login tokens. If it is nil, the key is used as stored.
 	SessionKey func(*accesstable.Directory) []byte
-	// CheckKey gives the service account of a key whose secret is right; nil knows no keys.
+	// CheckKey verifies a key's secret and returns its service account. If it is nil, service accounts cannot log in.
 	CheckKey func(ctx context.Context, key, secret, addr string) (account string, err error)
 	// AllowMetrics authorizes a request for /metrics; nil allows all.
 	AllowMetrics func(*http.Request) error
-	// ClusterID gives the cluster's id, "" while it is not known.
+	// ClusterID returns the cluster's ID, or "" while it is unknown.
 	ClusterID func() string
-	// Advertise is the address, host:port, that members and clients are told; ""
-	// takes the one that is listened on.
+	// Advertise is the host:port that the member list shows for this node. The default is the listen address.
 	Advertise string
-	// TLS tells clients that the address is one of https://.
+	// TLS selects https:// for the advertised URL.
 	TLS bool
-	// Admit refuses requests while the node takes no new work; nil takes all.
+	// Admit returns an error while the node accepts no new requests. It may be nil.
 	Admit func() error
-	// Alone: this is a LocalSwitch, which has no members to add.
+	// Alone is true for a LocalSwitch, to which no members can be added.
 	Alone bool
-	// Scratch is the folder for the files of snapshots, "" the system's. Room tells
-	// whether its disk can take so many bytes more; nil is not to ask.
+	// Scratch is the directory for snapshot files; the default is the system's temporary directory. Room,
+	// if not nil, returns an error if its disk has no space for that many more bytes.
 	Scratch string
 	Room    func(bytes int64) error
-	Disk    *disk.Account // nil has no limit
-	// InProcess opens no port: connections come from Dial.
+	Disk    *disk.Account // nil means no limit
+	// InProcess disables the port, so that clients can connect only through Dial.
 	InProcess bool
-	Door      *doors.Door           // its shares of what all doors have; nil has no end
-	Clock     clock.Clock           // nil is the system's
-	Logger    *slog.Logger          // nil discards
-	Metrics   prometheus.Registerer // nil is none
-	Gatherer  prometheus.Gatherer   // what /metrics shows; nil is nothing
+	Door      *doors.Door           // the connection, memory and rate limits; nil means none
+	Clock     clock.Clock           // nil selects the system clock
+	Logger    *slog.Logger          // nil discards the log
+	Metrics   prometheus.Registerer // may be nil
+	Gatherer  prometheus.Gatherer   // the source of /metrics; nil disables that path
 }
 
-// Door is the etcd door of one node.
+// Door is the etcd listener of one node. It implements all of etcd's gRPC services.
 type Door struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer
@@ -124,35 +123,35 @@ type Door struct {
 	lockpb.UnimplementedLockServer
 	electionpb.UnimplementedElectionServer
 
-	deps     Deps
-	cfg      Config
-	store    warehouse.Store
-	clock    clock.Clock
-	log      *slog.Logger
-	metrics  *metrics
-	everyone bool // the authorizer allows everything, so it need not be asked
-	self     atomic.Pointer[cachedMemberID]
-	cluster  atomic.Uint64 // 0 while not known
+	deps           Deps
+	cfg            Config
+	store          warehouse.Store
+	clock          clock.Clock
+	log            *slog.Logger
+	metrics        *metrics
+	allowAll       bool // Deps.Auth allows everything, so calls to it can be skipped
+	memberIDCache  atomic.Pointer[cachedMemberID]
+	clusterIDCache atomic.Uint64 // 0 while unknown
 
-	grpc   *grpcserver.Server
-	health *health.Server
-	split  *splitter
-	gate   *gateway
-	failed chan error
+	grpc     *grpcserver.Server
+	health   *health.Server
+	splitter *splitter
+	gateway  *gateway
+	failed   chan error
 
-	snapshots chan struct{} // one for each that is made or sent
+	snapshots chan struct{} // a semaphore for the snapshots in progress
 
-	ctx    context.Context // ends with Stop; the base of everything in the background
+	ctx    context.Context // the parent of all background work; cancelled by Drain or Stop
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	tokenEnds tokenExpiries
+	tokenExpiries tokenExpiries
 }
 
-// New makes a door; nothing is opened yet.
+// New returns a listener. Start opens its port.
 func New(d Deps, cfg Config) (*Door, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -170,9 +169,9 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("etcd")
 	}
 
-	_, everyone := d.Auth.(auth.AllowAll)
+	_, allowAll := d.Auth.(auth.AllowAll)
 	s := &Door{
-		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger, everyone: everyone,
+		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger, allowAll: allowAll,
 		failed: make(chan error, 1), snapshots: make(chan struct{}, maxSnapshots),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -192,55 +191,56 @@ func (s *Door) options() grpcserver.Options {
 		PingMinTime:     s.cfg.KeepaliveMinTime,
 		PingInterval:    s.cfg.KeepaliveInterval,
 		PingTimeout:     s.cfg.KeepaliveTimeout,
-		Principal:       s.callerAt,
+		Principal:       s.connPrincipal,
 		Refuse: func(c net.Conn) *status.Status {
 			if err := doors.CheckTLS(c); err != nil {
 				return status.New(codes.FailedPrecondition, "etcdserver: "+errs.From(err).Message)
 			}
 			return nil
 		},
-		HTTP:     http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.gate.protected.ServeHTTP(w, r) }),
+		HTTP:     http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.gateway.http2Handler.ServeHTTP(w, r) }),
 		TLSState: doors.TLSState,
 
 		Room:     s.deps.Door.Memory,
 		Requests: s.deps.Door.Requests,
-		Caller:   s.callerFor,
+		Caller:   s.rateLimiterFor,
 		Admit:    s.authenticateLargeRequest,
 		Check:    s.checkMessage,
 		Decode:   decodeFast,
 		Encode:   encodeFast,
-		Limits:   s.limit,
+		Limits:   s.defaultTimeout,
 		After:    s.metrics.recordRequest,
 		Logger:   s.log,
 	}
 }
 
-// callerAt says who is at the other end of a connection, as far as its certificate tells.
-func (s *Door) callerAt(c net.Conn) auth.Principal {
+// connPrincipal returns the principal of a connection, which is anonymous unless the client certificate
+// identifies a user.
+func (s *Door) connPrincipal(c net.Conn) auth.Principal {
 	p := auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: c.RemoteAddr().String()}
 	if s.deps.CertificateUser != nil {
-		user, shown := s.deps.CertificateUser(doors.TLSState(c))
-		p.Name, p.Shown = cmp.Or(user, p.Name), shown
+		user, credential := s.deps.CertificateUser(doors.TLSState(c))
+		p.Name, p.Shown = cmp.Or(user, p.Name), credential
 	}
 	return p
 }
 
-// callerFor says whose rate a request counts for. Those of the JSON gateway, which has one connection
-// for all, were counted there.
-func (s *Door) callerFor(p auth.Principal, token string) *limits.Caller {
+// rateLimiterFor returns the rate limiter of a request's caller. It returns nil for in-process
+// connections: the JSON gateway shares one among all its clients, and has already applied their limits.
+func (s *Door) rateLimiterFor(p auth.Principal, token string) *limits.Caller {
 	if _, _, err := net.SplitHostPort(p.Addr); err != nil {
 		return nil
 	}
 	users := s.localAuth()
-	if who, _, ok := users.Identify(strings.TrimPrefix(token, "Bearer "), s.sessionKey(users), s.clock.Now()); token != "" && ok {
-		p.Name = who.Name
+	if user, _, ok := users.Identify(strings.TrimPrefix(token, "Bearer "), s.sessionKey(users), s.clock.Now()); token != "" && ok {
+		p.Name = user.Name
 	}
 	return s.deps.Door.Rates.Of(p)
 }
 
-// limit bounds requests for keys and leases whose clients set no deadline. Others may
-// wait for good reason, as for a lock.
-func (s *Door) limit(method string) time.Duration {
+// defaultTimeout returns the timeout of a request without a client deadline, or 0 for none. Only key and
+// lease requests have one, because others, such as Lock, may legitimately wait.
+func (s *Door) defaultTimeout(method string) time.Duration {
 	if strings.HasPrefix(method, "/etcdserverpb.KV/") && method != pb.KV_Compact_FullMethodName ||
 		strings.HasPrefix(method, "/etcdserverpb.Lease/") {
 		return s.cfg.RequestTimeout
@@ -271,25 +271,26 @@ func (s *Door) Start(context.Context) error {
 		}
 	}
 
-	s.split = newSplitter(ln)
-	gate, err := newGateway(s)
+	s.splitter = newSplitter(ln)
+	gw, err := newGateway(s)
 	if err != nil {
-		return errors.Join(err, s.split.Close())
+		return errors.Join(err, s.splitter.Close())
 	}
-	s.gate = gate
+	s.gateway = gw
 
-	s.wg.Go(func() { s.report(s.split.serve()) })
+	s.wg.Go(func() { s.reportFailure(s.splitter.serve()) })
 	s.wg.Go(func() {
 		if !s.awaitCluster() {
 			return
 		}
-		// Proxies offer both protocols for gRPC. So does curl, which grpc-go's server would refuse.
-		if secured, ok := ln.(interface{ PreferHTTP2() }); ok && !s.cfg.GRPCGo {
-			secured.PreferHTTP2()
+		// Proxies offer both HTTP/1.1 and HTTP/2 for gRPC, so prefer HTTP/2. curl offers both too, and
+		// grpc-go's server would reject its requests, so GRPCGo is the exception.
+		if tlsListener, ok := ln.(interface{ PreferHTTP2() }); ok && !s.cfg.GRPCGo {
+			tlsListener.PreferHTTP2()
 		}
-		s.report(s.grpc.Serve(s.split.grpc))
+		s.reportFailure(s.grpc.Serve(s.splitter.grpc))
 	})
-	s.wg.Go(func() { s.report(gate.serve(s.split.http)) })
+	s.wg.Go(func() { s.reportFailure(gw.serve(s.splitter.http)) })
 	s.wg.Go(s.countLeaderChanges)
 	if !s.deps.InProcess {
 		s.wg.Go(s.announceLoop)
@@ -297,14 +298,14 @@ func (s *Door) Start(context.Context) error {
 	return nil
 }
 
-// startPoll is how often a node that starts looks whether it may serve.
-const startPoll = 5 * time.Millisecond
+// startPollInterval is how often a starting node checks whether it can serve requests.
+const startPollInterval = 5 * time.Millisecond
 
-// awaitCluster returns when this node knows its cluster and its own number in it, and has
-// applied what was acknowledged before. Every header tells these three, and an earlier one
-// would deny what clients were told before a restart. False: the door was closed.
+// awaitCluster waits until this node knows its cluster ID and member ID, and has applied all acknowledged
+// writes. Every response header has the two IDs and the revision, so an earlier response could contradict
+// what clients saw before a restart. It returns false if the listener is stopped first.
 func (s *Door) awaitCluster() bool {
-	tick := s.clock.NewTicker(startPoll)
+	tick := s.clock.NewTicker(startPollInterval)
 	defer tick.Stop()
 	for !s.inCluster() {
 		select {
@@ -326,8 +327,8 @@ func (s *Door) inCluster() bool {
 	return member && s.clusterID() != 0
 }
 
-// report hands on an error that ends the door; being stopped is none.
-func (s *Door) report(err error) {
+// reportFailure sends a fatal error to the Failed channel. It ignores errors that a shutdown causes.
+func (s *Door) reportFailure(err error) {
 	if err == nil || s.ctx.Err() != nil || errors.Is(err, net.ErrClosed) || errors.Is(err, grpc.ErrServerStopped) {
 		return
 	}
@@ -337,35 +338,35 @@ func (s *Door) report(err error) {
 	}
 }
 
-// Clients calls fn for each connection with who is at its other end, and since when.
+// Clients calls fn with the principal and the start time of each gRPC connection.
 func (s *Door) Clients(fn func(p auth.Principal, since time.Time)) { s.grpc.Clients(fn) }
 
-// Reconnect has the clients for which which is true connect again, and counts them.
-func (s *Door) Reconnect(which func(p auth.Principal) bool) int { return s.grpc.Reconnect(which) }
+// Reconnect makes the clients selected by match reconnect, and returns their number.
+func (s *Door) Reconnect(match func(p auth.Principal) bool) int { return s.grpc.Reconnect(match) }
 
-// Failed carries the reason why the door cannot go on.
+// Failed returns a channel that receives the error if the listener fails.
 func (s *Door) Failed() <-chan error { return s.failed }
 
-// Addr is the address that is listened on, nil for none.
+// Addr returns the listen address, or nil if no port is open.
 func (s *Door) Addr() net.Addr {
-	if s.split == nil || s.split.ln == nil {
+	if s.splitter == nil || s.splitter.ln == nil {
 		return nil
 	}
-	return s.split.ln.Addr()
+	return s.splitter.ln.Addr()
 }
 
-// Dial opens a connection without a port.
-func (s *Door) Dial(ctx context.Context) (net.Conn, error) { return s.split.dial(ctx) }
+// Dial opens an in-process connection to the listener.
+func (s *Door) Dial(ctx context.Context) (net.Conn, error) { return s.splitter.dial(ctx) }
 
-// Drain stops taking connections and lets what runs end; streams have no end of
-// their own and are cut.
+// Drain stops accepting connections, and waits up to Config.DrainTimeout for running requests. It cancels
+// long-lived streams, which would never finish.
 func (s *Door) Drain(ctx context.Context) error {
-	if s.split == nil {
+	if s.splitter == nil {
 		return nil
 	}
 	s.health.Shutdown()
 	s.cancel()
-	err := s.split.Close()
+	err := s.splitter.Close()
 
 	done := make(chan struct{})
 	go func() {
@@ -383,13 +384,13 @@ func (s *Door) Drain(ctx context.Context) error {
 		s.grpc.Stop()
 	}
 	<-done
-	s.gate.close()
+	s.gateway.close()
 	return err
 }
 
-// Stop closes what is left.
+// Stop drains the listener if that has not been done, and waits for its goroutines.
 func (s *Door) Stop(ctx context.Context) error {
-	if s.split == nil {
+	if s.splitter == nil {
 		s.cancel()
 		return nil
 	}
@@ -400,7 +401,8 @@ func (s *Door) Stop(ctx context.Context) error {
 	return nil
 }
 
-// clientURL is where clients reach this node's door.
+// clientURL returns the URL at which clients reach this listener, or "" if it has no address. It replaces
+// port 0 with the bound port, and a wildcard host with an address of this machine.
 func (s *Door) clientURL() string {
 	addr := s.deps.Advertise
 	if host, port, err := net.SplitHostPort(addr); addr == "" || err != nil || port == "0" {
@@ -408,8 +410,8 @@ func (s *Door) clientURL() string {
 		if a := s.Addr(); a != nil {
 			addr = a.String()
 			if host != "" && err == nil {
-				_, bound, _ := net.SplitHostPort(addr)
-				addr = net.JoinHostPort(host, bound)
+				_, boundPort, _ := net.SplitHostPort(addr)
+				addr = net.JoinHostPort(host, boundPort)
 			}
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// byCode turns the codes of this program into etcd's errors, text and code. What is
-// not here has no counterpart in etcd and keeps its own message (see fallback).
-var byCode = map[errs.Code]error{
+// etcdErrors maps NekoQ's error codes to etcd's errors. Other codes have no counterpart in etcd, and keep
+// their own message (see fallbackCodes).
+var etcdErrors = map[errs.Code]error{
 	errs.Compacted:        rpctypes.ErrGRPCCompacted,
 	errs.FutureRevision:   rpctypes.ErrGRPCFutureRev,
 	errs.LeaseNotFound:    rpctypes.ErrGRPCLeaseNotFound,
@@ -37,8 +37,8 @@ var byCode = map[errs.Code]error{
 	errs.Canceled:         rpctypes.ErrGRPCCanceled,
 }
 
-// fallback is the gRPC code of those that etcd does not have.
-var fallback = map[errs.Code]codes.Code{
+// fallbackCodes has the gRPC codes of errors that etcd does not have.
+var fallbackCodes = map[errs.Code]codes.Code{
 	errs.InvalidArgument:  codes.InvalidArgument,
 	errs.UnknownField:     codes.InvalidArgument,
 	errs.NotFound:         codes.NotFound,
@@ -55,23 +55,22 @@ var fallback = map[errs.Code]codes.Code{
 	errs.WatcherTooSlow:   codes.ResourceExhausted,
 }
 
-// grpcError turns an error of this program into what the client gets. special, when
-// given, overrides byCode for the request at hand.
-func grpcError(ctx context.Context, err error, special ...coded) error {
+// grpcError converts err to the gRPC status that the client gets. overrides take precedence over etcdErrors.
+func grpcError(ctx context.Context, err error, overrides ...errorOverride) error {
 	if err == nil {
 		return nil
 	}
-	if cerr := ctx.Err(); cerr != nil {
-		if grpcserver.Limited(ctx) && errors.Is(cerr, context.DeadlineExceeded) {
+	if ctxErr := ctx.Err(); ctxErr != nil {
+		if grpcserver.Limited(ctx) && errors.Is(ctxErr, context.DeadlineExceeded) {
 			return rpctypes.ErrGRPCTimeout
 		}
-		return status.FromContextError(cerr).Err()
+		return status.FromContextError(ctxErr).Err()
 	}
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
 
-	// An error of this program says more than the end of a context that it wraps.
+	// Prefer an errs.Error to a context error that it wraps, because it is more specific.
 	var e *errs.Error
 	if !errors.As(err, &e) {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -80,41 +79,41 @@ func grpcError(ctx context.Context, err error, special ...coded) error {
 		e = errs.From(err)
 	}
 
-	for _, s := range special {
-		if s.code == e.Code {
-			return s.err
+	for _, o := range overrides {
+		if o.code == e.Code {
+			return o.err
 		}
 	}
 	if e.Code == errs.TooLarge && len(e.Details) > 0 && e.Details[0].Field == "answer" {
-		return status.Error(codes.ResourceExhausted, "etcdserver: "+e.Message) // no request of etcd's is refused for its answer
+		return status.Error(codes.ResourceExhausted, "etcdserver: "+e.Message) // etcd has no error for an oversized response
 	}
-	if g, ok := byCode[e.Code]; ok {
-		return g
+	if etcdErr, ok := etcdErrors[e.Code]; ok {
+		return etcdErr
 	}
-	if c, ok := fallback[e.Code]; ok {
+	if c, ok := fallbackCodes[e.Code]; ok {
 		return status.Error(c, "etcdserver: "+e.Message)
 	}
 	return status.Error(codes.Unknown, "etcdserver: "+e.Message)
 }
 
-// coded is an error of etcd that a code means in one request.
-type coded struct {
+// errorOverride maps an error code to the etcd error that it means for one method.
+type errorOverride struct {
 	code errs.Code
 	err  error
 }
 
 var (
-	missingKey    = coded{errs.NotFound, rpctypes.ErrGRPCKeyNotFound}
-	leaseExists   = coded{errs.AlreadyExists, rpctypes.ErrGRPCLeaseExist}
-	leaseTTL      = coded{errs.InvalidArgument, rpctypes.ErrGRPCLeaseTTLTooLarge}
-	noMember      = coded{errs.NotFound, rpctypes.ErrGRPCMemberNotFound}
-	notEnough     = coded{errs.NoLeader, rpctypes.ErrGRPCUnhealthy}
-	notLearner    = coded{errs.Conflict, rpctypes.ErrGRPCMemberNotLearner}
-	notReady      = coded{errs.FailedPrecond, rpctypes.ErrGRPCLearnerNotReady}
-	notTransferee = coded{errs.NotFound, rpctypes.ErrGRPCBadLeaderTransferee}
+	missingKey       = errorOverride{errs.NotFound, rpctypes.ErrGRPCKeyNotFound}
+	leaseExists      = errorOverride{errs.AlreadyExists, rpctypes.ErrGRPCLeaseExist}
+	leaseTTLTooLarge = errorOverride{errs.InvalidArgument, rpctypes.ErrGRPCLeaseTTLTooLarge}
+	noMember         = errorOverride{errs.NotFound, rpctypes.ErrGRPCMemberNotFound}
+	noQuorum         = errorOverride{errs.NoLeader, rpctypes.ErrGRPCUnhealthy}
+	notLearner       = errorOverride{errs.Conflict, rpctypes.ErrGRPCMemberNotLearner}
+	notReady         = errorOverride{errs.FailedPrecond, rpctypes.ErrGRPCLearnerNotReady}
+	badTransferee    = errorOverride{errs.NotFound, rpctypes.ErrGRPCBadLeaderTransferee}
 )
 
-// What etcd has no text for.
+// Membership errors that etcd does not have.
 var (
 	errMemberStarted = status.Error(codes.Aborted, "etcdserver: a node joined as this member while the request was in progress; try again")
 	errMemberInvalid = status.Error(codes.InvalidArgument, "etcdserver: member: invalid member ID or addresses")
@@ -123,8 +122,8 @@ var (
 		"etcdserver: members: a cluster can have at most %d, including added members that have not joined; remove an unused one", table.MaxExpected)
 )
 
-// byOutcome is what the outcomes of commands mean.
-var byOutcome = [...]error{
+// outcomeErrors maps the outcomes of auth and member commands to etcd's errors.
+var outcomeErrors = [...]error{
 	accesstable.OK:                   nil,
 	accesstable.UserExists:           rpctypes.ErrGRPCUserAlreadyExist,
 	accesstable.UserNotFound:         rpctypes.ErrGRPCUserNotFound,
@@ -143,8 +142,8 @@ var byOutcome = [...]error{
 	table.TooManyMembers:             errTooManyMembers,
 }
 
-// text is an error of etcd as a cancel reason has it.
-func text(err error) string { return err.Error() }
+// cancelReason formats err for the CancelReason of a watch response.
+func cancelReason(err error) string { return err.Error() }
 
 func invalidCompare(field string, v int32) error {
 	return status.Errorf(codes.InvalidArgument, "etcdserver: compare.%s: unknown value %d", field, v)

@@ -31,19 +31,19 @@ import (
 	"nekoq/warehouse/etcd/lockpb"
 )
 
-// gateway is what the port serves beside gRPC: etcd's JSON gateway, and the paths that
-// etcd answers beside it.
+// gateway serves the HTTP side of the port: etcd's JSON gateway, /version, /metrics and the health
+// checks. It forwards JSON requests to the gRPC server over an in-process connection.
 type gateway struct {
-	door   *doors.Door
+	guard  *doors.Door
 	server *http.Server
-	// protected is its handler for requests over HTTP/2, which come by the server of gRPC.
-	protected http.Handler
-	conn      *grpc.ClientConn
-	sockets   *sockets
-	cancel    context.CancelFunc
+	// http2Handler serves requests over HTTP/2, which the gRPC server receives and passes on.
+	http2Handler http.Handler
+	conn         *grpc.ClientConn
+	sockets      *webSocketProxy
+	cancel       context.CancelFunc
 }
 
-// The limits of the HTTP server: a request must come soon, a stream may last.
+// The limits of the HTTP server. There is no write timeout, because a response may be a stream.
 const (
 	headerTimeout  = 10 * time.Second
 	requestTimeout = 30 * time.Second
@@ -53,21 +53,21 @@ const (
 
 func newGateway(s *Door) (*gateway, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	// Until the door serves, connections get no answer; then the next one comes soon.
-	patient := grpc.ConnectParams{
+	// Connections get no response until the node is ready to serve, so wait long for each attempt and retry quickly.
+	connectParams := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second},
 		MinConnectTimeout: time.Minute,
 	}
-	conn, err := grpc.NewClient("passthrough:///etcd", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(patient),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.split.dial(ctx) }),
+	conn, err := grpc.NewClient("passthrough:///etcd", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(connectParams),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.splitter.dial(ctx) }),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<31-1), grpc.MaxCallSendMsgSize(1<<31-1)))
 	if err != nil {
 		cancel()
 		return nil, err
 	}
 
-	g := &gateway{door: s.deps.Door, conn: conn, cancel: cancel}
-	api := runtime.NewServeMux(runtime.WithErrorHandler(gatewayError), runtime.WithForwardResponseOption(reserveJSONMemory), runtime.WithMetadata(s.showCertificate), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
+	g := &gateway{guard: s.deps.Door, conn: conn, cancel: cancel}
+	api := runtime.NewServeMux(runtime.WithErrorHandler(writeGatewayError), runtime.WithForwardResponseOption(reserveJSONMemory), runtime.WithMetadata(s.certificateToken), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
 		Marshaler: &runtime.JSONPb{
 			MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 			UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
@@ -83,14 +83,14 @@ func newGateway(s *Door) (*gateway, error) {
 		}
 	}
 
-	// A frame holds a request in JSON, where bytes are base64.
-	g.sockets = &sockets{api: s.admitJSON(api), limit: 2*s.cfg.MaxRequestBytes + grpcOverhead, ctx: ctx}
+	// Allow twice the request limit, because JSON encodes bytes as base64.
+	g.sockets = &webSocketProxy{api: s.admitJSON(api), maxBytes: 2*s.cfg.MaxRequestBytes + grpcOverhead, ctx: ctx}
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("/", unknownPath)
+	mux.HandleFunc("/", serveNotFound)
 	mux.Handle("/v3/", g.sockets)
-	mux.Handle("/v3beta/", oldPaths(g.sockets))
-	mux.HandleFunc("/version", version)
+	mux.Handle("/v3beta/", rewriteV3Beta(g.sockets))
+	mux.HandleFunc("/version", serveVersion)
 	mux.HandleFunc("/health", s.serveHealth)
 	s.registerProbes(mux, "/livez", serializableRead)
 	s.registerProbes(mux, "/readyz", dataCorruption, serializableRead, linearizableRead, nonLearner)
@@ -98,10 +98,10 @@ func newGateway(s *Door) (*gateway, error) {
 		mux.Handle("/metrics", s.guardMetrics(promhttp.HandlerFor(compatGatherer{s}, promhttp.HandlerOpts{})))
 	}
 
-	paced := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.servePaced(mux, w, r) })
-	g.protected = g.door.ProtectPages(s.split.http.Addr(), paced, refuseRequest)
+	rateLimited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.serveRateLimited(mux, w, r) })
+	g.http2Handler = g.guard.ProtectPages(s.splitter.http.Addr(), rateLimited, rejectRequest)
 	g.server = &http.Server{
-		Handler:           paced,
+		Handler:           rateLimited,
 		ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ReadTimeout: requestTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
@@ -124,21 +124,22 @@ func (s *Door) guardMetrics(next http.Handler) http.Handler {
 	})
 }
 
-// servePaced refuses what comes too early, by the address. Health passes.
-func (g *gateway) servePaced(next http.Handler, w http.ResponseWriter, r *http.Request) {
-	early := g.door.Rates.Early(&auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr})
-	if early == 0 || !strings.HasPrefix(r.URL.Path, "/v3") {
-		r.Header.Set(runtime.MetadataHeaderPrefix+clientHeader, r.RemoteAddr) // in place of what the client claims
+// serveRateLimited rejects API requests that exceed the rate limit of the client's address. Paths outside
+// /v3, such as health checks, are never rejected.
+func (g *gateway) serveRateLimited(next http.Handler, w http.ResponseWriter, r *http.Request) {
+	delay := g.guard.Rates.Early(&auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr})
+	if delay == 0 || !strings.HasPrefix(r.URL.Path, "/v3") {
+		r.Header.Set(runtime.MetadataHeaderPrefix+clientHeader, r.RemoteAddr) // overwrites any value that the client sent
 		next.ServeHTTP(w, r)
 		return
 	}
 	w.Header().Set("Retry-After", "1")
-	gatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, limits.Refused.Message))
-	limits.HoldBack(w, r, early)
+	writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, limits.Refused.Message))
+	limits.HoldBack(w, r, delay)
 }
 
 func (g *gateway) serve(ln net.Listener) error {
-	if err := g.door.ServeHTTP(g.server, ln, refuseRequest); !errors.Is(err, http.ErrServerClosed) {
+	if err := g.guard.ServeHTTP(g.server, ln, rejectRequest); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -151,27 +152,29 @@ func (g *gateway) close() {
 	_ = g.conn.Close()
 }
 
-// showCertificate has a request count as that of the user for whom the client's certificate stands,
-// since the gateway itself calls the door. What the client shows beside it is stronger.
-func (s *Door) showCertificate(_ context.Context, r *http.Request) metadata.MD {
+// certificateToken returns metadata with a short-lived token for the user of the client's certificate.
+// The gRPC server cannot see the certificate, because its client is the gateway. An Authorization header
+// takes precedence.
+func (s *Door) certificateToken(_ context.Context, r *http.Request) metadata.MD {
 	if s.deps.CertificateUser == nil || r.Header.Get("Authorization") != "" {
 		return nil
 	}
-	user, shown := s.deps.CertificateUser(r.TLS)
-	a := s.localAuth()
-	if user == "" || !a.Enabled {
+	user, credential := s.deps.CertificateUser(r.TLS)
+	users := s.localAuth()
+	if user == "" || !users.Enabled {
 		return nil
 	}
-	session := credentials.Session{User: user, By: shown.By, Revision: a.Revision, Until: s.clock.Now().Add(certificateSession)}
-	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(s.sessionKey(a), credentials.ForDoors))
+	session := credentials.Session{User: user, By: credential.By, Revision: users.Revision, Until: s.clock.Now().Add(certificateTokenTTL)}
+	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(s.sessionKey(users), credentials.ForDoors))
 }
 
-// certificateSession is how long a request through the gateway may take to arrive at the door.
-const certificateSession = time.Minute
+// certificateTokenTTL is how long a request may take from the gateway to the gRPC server.
+const certificateTokenTTL = time.Minute
 
-// unknownPath answers 404, but not to gRPC from a proxy that got HTTP/1.1 while the node was starting.
-// That proxy has to connect anew, and its client tries again after a 503.
-func unknownPath(w http.ResponseWriter, r *http.Request) {
+// serveNotFound responds with 404, except to a gRPC request over HTTP/1.1, which a proxy may have
+// negotiated while the node was starting. That request gets 503 and its connection is closed, so the
+// proxy reconnects and its client retries.
+func serveNotFound(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor != 1 || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 		http.NotFound(w, r)
 		return
@@ -180,21 +183,21 @@ func unknownPath(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, "gRPC requires HTTP/2: configure the proxy to offer only h2", http.StatusServiceUnavailable)
 }
 
-// oldPaths serves the prefix of etcd 3.3, as etcd 3.4 and later do.
-func oldPaths(h http.Handler) http.Handler {
+// rewriteV3Beta serves /v3beta/, the prefix of etcd 3.3, as an alias of /v3/. etcd 3.4 and later do the same.
+func rewriteV3Beta(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		to := *r.URL
-		to.Path = "/v3/" + strings.TrimPrefix(to.Path, "/v3beta/")
-		to.RawPath = ""
-		again := *r
-		again.URL = &to
-		h.ServeHTTP(w, &again)
+		target := *r.URL
+		target.Path = "/v3/" + strings.TrimPrefix(target.Path, "/v3beta/")
+		target.RawPath = ""
+		rewritten := *r
+		rewritten.URL = &target
+		h.ServeHTTP(w, &rewritten)
 	})
 }
 
-// gatewayError is the body of an error: that of etcd up to 3.5, with error beside
-// message, and of 3.6, with details.
-func gatewayError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
+// writeGatewayError writes an error response. Besides "message", it has both the "error" field of etcd up
+// to 3.5 and the "details" field of 3.6.
+func writeGatewayError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
 	var st *status.Status
 	code := 0
 	if h, ok := errors.AsType[*runtime.HTTPStatusError](err); ok {
@@ -203,7 +206,7 @@ func gatewayError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w
 		st = status.Convert(err)
 		code = runtime.HTTPStatusFromCode(st.Code())
 	}
-	answer(w, code, struct {
+	writeJSON(w, code, struct {
 		Error   string `json:"error"`
 		Code    uint32 `json:"code"`
 		Message string `json:"message"`
@@ -211,19 +214,19 @@ func gatewayError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w
 	}{st.Message(), uint32(st.Code()), st.Message(), []any{}})
 }
 
-// refuseRequest keeps the words of the error, which say more than etcd's.
-func refuseRequest(w http.ResponseWriter, r *http.Request, err error) {
-	gatewayError(r.Context(), nil, nil, w, r, status.Error(codes.PermissionDenied, errs.From(err).Message))
+// rejectRequest responds with PermissionDenied. It keeps the message of err, which is more specific than etcd's.
+func rejectRequest(w http.ResponseWriter, r *http.Request, err error) {
+	writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.PermissionDenied, errs.From(err).Message))
 }
 
-func version(w http.ResponseWriter, r *http.Request) {
+func serveVersion(w http.ResponseWriter, r *http.Request) {
 	if !requireGet(w, r) {
 		return
 	}
-	answer(w, http.StatusOK, map[string]string{"etcdserver": ServerVersion, "etcdcluster": ClusterVersion, "storage": ClusterVersion})
+	writeJSON(w, http.StatusOK, map[string]string{"etcdserver": ServerVersion, "etcdcluster": ClusterVersion, "storage": ClusterVersion})
 }
 
-func answer(w http.ResponseWriter, code int, body any) {
+func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body)

@@ -28,7 +28,7 @@ func (s *Door) serveHealth(w http.ResponseWriter, r *http.Request) {
 		code, health = http.StatusServiceUnavailable, "false"
 	}
 	s.metrics.recordHealthCheck(reason == "")
-	answer(w, code, struct {
+	writeJSON(w, code, struct {
 		Health string `json:"health"`
 		Reason string `json:"reason"`
 	}{health, reason})

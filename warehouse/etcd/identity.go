@@ -23,7 +23,7 @@ func hashID(name string) uint64 {
 
 // clusterID returns the etcd cluster ID, or 0 while this node does not know its cluster.
 func (s *Door) clusterID() uint64 {
-	if id := s.cluster.Load(); id != 0 {
+	if id := s.clusterIDCache.Load(); id != 0 {
 		return id
 	}
 	name := ""
@@ -34,7 +34,7 @@ func (s *Door) clusterID() uint64 {
 		return 0
 	}
 	id := hashID("cluster/" + name)
-	s.cluster.Store(id)
+	s.clusterIDCache.Store(id)
 	return id
 }
 

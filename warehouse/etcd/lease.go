@@ -46,7 +46,7 @@ func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.Lea
 
 	l, err := s.store.GrantLease(withUser(ctx, acc.user), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
 	if err != nil {
-		return nil, grpcError(ctx, err, leaseExists, leaseTTL)
+		return nil, grpcError(ctx, err, leaseExists, leaseTTLTooLarge)
 	}
 	return &pb.LeaseGrantResponse{Header: s.header(l.Revision), ID: int64(l.ID), TTL: ceilSeconds(l.TTL)}, nil
 }

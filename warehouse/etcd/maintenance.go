@@ -196,7 +196,7 @@ func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.Mov
 	}
 	if m.node.ID != s.deps.Replica.NodeID() {
 		if _, err := s.deps.Cluster.Transfer(withUser(ctx, acc.user), peerapi.TransferRequest{To: m.node.ID}); err != nil {
-			return nil, grpcError(ctx, err, notTransferee)
+			return nil, grpcError(ctx, err, badTransferee)
 		}
 	}
 
@@ -215,7 +215,7 @@ func (s *Door) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Downg
 	switch {
 	case r.Action == pb.DowngradeRequest_CANCEL:
 		h, err := s.currentHeader(ctx)
-		return &pb.DowngradeResponse{Header: h, Version: clusterLine}, err
+		return &pb.DowngradeResponse{Header: h, Version: clusterMinorVersion}, err
 	case r.Action < 0 || r.Action > pb.DowngradeRequest_CANCEL:
 		return nil, status.Error(codes.Unknown, "etcdserver: unknown method")
 	case !versionPattern.MatchString(r.Version):

@@ -110,14 +110,14 @@ type cachedMemberID struct {
 // updated: a joining node computes its ID again, and a removed node keeps its last ID.
 func (s *Door) localMemberID() uint64 {
 	roster := s.localRoster()
-	cached := s.self.Load()
+	cached := s.memberIDCache.Load()
 	if cached != nil && cached.roster == roster {
 		return cached.id
 	}
 	nodeID := s.deps.Replica.NodeID()
 	id, known := findMemberID(s.clusterMembers(roster), nodeID)
 	if known || len(roster.Expected()) == 0 {
-		s.self.Store(&cachedMemberID{roster, id})
+		s.memberIDCache.Store(&cachedMemberID{roster, id})
 	} else if cached != nil {
 		return cached.id
 	}

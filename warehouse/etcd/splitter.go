@@ -14,35 +14,35 @@ import (
 // sniffTimeout is how long a new connection may take to send its first bytes.
 const sniffTimeout = 10 * time.Second
 
-// acceptPause is the pause after an accept that failed for want of descriptors.
-const acceptPause = 20 * time.Millisecond
+// acceptRetryDelay is the delay after a temporary Accept error, such as running out of file descriptors.
+const acceptRetryDelay = 20 * time.Millisecond
 
-// splitter gives the connections of one port to gRPC, when they begin as HTTP/2, or
-// to the HTTP/1 server. It looks at the first bytes only, so gRPC keeps its own
-// transport and what comes after costs nothing.
+// splitter routes the connections of one port: to the gRPC server if they begin with the HTTP/2 preface,
+// and to the HTTP/1 server otherwise. It reads only the first bytes, in a short-lived goroutine, so gRPC
+// keeps its own transport and later traffic has no overhead.
 type splitter struct {
 	ln         net.Listener // nil without a port
-	grpc, http *handoff
+	grpc, http *handoffListener
 
-	mu     sync.Mutex
-	closed bool
-	fresh  map[net.Conn]struct{} // not yet told apart
-	wg     sync.WaitGroup
-	done   chan struct{}
+	mu       sync.Mutex
+	closed   bool
+	sniffing map[net.Conn]struct{} // connections whose protocol is not known yet
+	wg       sync.WaitGroup
+	done     chan struct{}
 }
 
 func newSplitter(ln net.Listener) *splitter {
-	addr := net.Addr(inProcess{})
+	addr := net.Addr(inProcessAddr{})
 	if ln != nil {
 		addr = ln.Addr()
 	}
-	s := &splitter{ln: ln, fresh: map[net.Conn]struct{}{}, done: make(chan struct{})}
-	s.grpc = &handoff{addr: addr, conns: make(chan net.Conn), done: s.done}
-	s.http = &handoff{addr: addr, conns: make(chan net.Conn), done: s.done}
+	s := &splitter{ln: ln, sniffing: map[net.Conn]struct{}{}, done: make(chan struct{})}
+	s.grpc = &handoffListener{addr: addr, conns: make(chan net.Conn), done: s.done}
+	s.http = &handoffListener{addr: addr, conns: make(chan net.Conn), done: s.done}
 	return s
 }
 
-// serve accepts until Close.
+// serve accepts connections until Close is called.
 func (s *splitter) serve() error {
 	for s.ln != nil {
 		c, err := s.ln.Accept()
@@ -53,7 +53,7 @@ func (s *splitter) serve() error {
 			default:
 			}
 			if ne, ok := errors.AsType[*net.OpError](err); ok && ne.Temporary() { //nolint:staticcheck // EMFILE and the like
-				if !sleep.Unless(s.done, acceptPause) {
+				if !sleep.Unless(s.done, acceptRetryDelay) {
 					return nil
 				}
 				continue
@@ -61,7 +61,7 @@ func (s *splitter) serve() error {
 			return err
 		}
 
-		if !s.sniffLater(c) {
+		if !s.startSniff(c) {
 			_ = c.Close()
 		}
 	}
@@ -70,53 +70,54 @@ func (s *splitter) serve() error {
 	return nil
 }
 
-func (s *splitter) sniffLater(c net.Conn) bool {
+// startSniff routes c in a new goroutine. It returns false if the splitter is closed.
+func (s *splitter) startSniff(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
-	s.fresh[c] = struct{}{}
+	s.sniffing[c] = struct{}{}
 	s.wg.Go(func() { s.sniff(c) })
 	return true
 }
 
-const preface = "PRI "
+const http2Preface = "PRI "
 
 func (s *splitter) sniff(c net.Conn) {
-	head := make([]byte, len(preface))
+	head := make([]byte, len(http2Preface))
 	_ = c.SetReadDeadline(time.Now().Add(sniffTimeout))
 	_, err := io.ReadFull(c, head)
 
 	s.mu.Lock()
-	delete(s.fresh, c)
+	delete(s.sniffing, c)
 	s.mu.Unlock()
 	if err != nil || c.SetReadDeadline(time.Time{}) != nil {
 		_ = c.Close()
 		return
 	}
 
-	to := s.http
-	if string(head) == preface {
-		to = s.grpc
+	target := s.http
+	if string(head) == http2Preface {
+		target = s.grpc
 	}
 	select {
-	case to.conns <- &sniffed{Conn: c, head: head}:
+	case target.conns <- &sniffedConn{Conn: c, head: head}:
 	case <-s.done:
 		_ = c.Close()
 	}
 }
 
-// dial gives a connection inside the process.
+// dial returns an in-process connection.
 func (s *splitter) dial(context.Context) (net.Conn, error) {
 	client, server := net.Pipe()
-	if !s.sniffLater(server) {
+	if !s.startSniff(server) {
 		return nil, net.ErrClosed
 	}
 	return client, nil
 }
 
-// Close stops accepting; connections that were handed on stay.
+// Close stops accepting connections. Connections that were already handed to a server stay open.
 func (s *splitter) Close() error {
 	s.mu.Lock()
 	if s.closed {
@@ -125,7 +126,7 @@ func (s *splitter) Close() error {
 	}
 	s.closed = true
 	close(s.done)
-	for c := range s.fresh {
+	for c := range s.sniffing {
 		_ = c.Close()
 	}
 	s.mu.Unlock()
@@ -137,14 +138,14 @@ func (s *splitter) Close() error {
 	return err
 }
 
-// handoff is the listener that a server of one protocol sees.
-type handoff struct {
+// handoffListener is the net.Listener from which the server of one protocol accepts its connections.
+type handoffListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
 }
 
-func (h *handoff) Accept() (net.Conn, error) {
+func (h *handoffListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.conns:
 		return c, nil
@@ -154,16 +155,16 @@ func (h *handoff) Accept() (net.Conn, error) {
 }
 
 // Close does nothing: the port belongs to the splitter, whichever server stops first.
-func (h *handoff) Close() error   { return nil }
-func (h *handoff) Addr() net.Addr { return h.addr }
+func (h *handoffListener) Close() error   { return nil }
+func (h *handoffListener) Addr() net.Addr { return h.addr }
 
-// sniffed is a connection whose first bytes were read already.
-type sniffed struct {
+// sniffedConn is a connection that replays the bytes that sniff has read.
+type sniffedConn struct {
 	net.Conn
 	head []byte
 }
 
-func (c *sniffed) Read(b []byte) (int, error) {
+func (c *sniffedConn) Read(b []byte) (int, error) {
 	if len(c.head) > 0 {
 		n := copy(b, c.head)
 		c.head = c.head[n:]
@@ -172,18 +173,18 @@ func (c *sniffed) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// Unwrap gives what is below, for doors.TLSState.
-func (c *sniffed) Unwrap() net.Conn { return c.Conn }
+// Unwrap returns the underlying connection, for doors.TLSState.
+func (c *sniffedConn) Unwrap() net.Conn { return c.Conn }
 
-// CloseWrite ends our side alone, so that a client reads the last of what it is sent.
-func (c *sniffed) CloseWrite() error {
+// CloseWrite half-closes the connection, so that the client can read the remaining data.
+func (c *sniffedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return errors.ErrUnsupported
 }
 
-type inProcess struct{}
+type inProcessAddr struct{}
 
-func (inProcess) Network() string { return "pipe" }
-func (inProcess) String() string  { return "in-process" }
+func (inProcessAddr) Network() string { return "pipe" }
+func (inProcessAddr) String() string  { return "in-process" }

@@ -145,7 +145,7 @@ func appendLeases(out []uint64, r *pb.TxnRequest) []uint64 {
 
 // authorizeTxn checks the comparisons and both branches, because it is not yet known which branch will run.
 func (s *Door) authorizeTxn(ctx context.Context, acc access, r *pb.TxnRequest) error {
-	if !acc.authEnabled && s.everyone {
+	if !acc.authEnabled && s.allowAll {
 		return nil
 	}
 

@@ -49,7 +49,7 @@ func (s *Door) proposeAsRoot(ctx context.Context, resource string, kind command.
 	if err != nil {
 		return grpcError(ctx, err)
 	}
-	return byOutcome[min(int(out), len(byOutcome)-1)]
+	return outcomeErrors[min(int(out), len(outcomeErrors)-1)]
 }
 
 // AuthEnable implements etcd's Auth. The user root must exist and have the role root.

@@ -185,7 +185,7 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		if w.ctx.Err() != nil {
 			return context.Cause(w.ctx)
 		}
-		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: text(grpcError(w.ctx, err))})
+		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: cancelReason(grpcError(w.ctx, err))})
 	}
 
 	if r.StartRevision == 0 { // the client expects every event after the header's revision
@@ -214,17 +214,17 @@ func (w *watchStream) authForCreate() (*accesstable.Directory, error) {
 // sent it, so an open-ended watch needs an open-ended permission.
 func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.Directory, err error) (rev uint64, reason string) {
 	if r.StartRevision < 0 {
-		return 0, text(rpctypes.ErrCompacted)
+		return 0, cancelReason(rpctypes.ErrCompacted)
 	}
 	if err != nil {
-		return 0, text(err)
+		return 0, cancelReason(err)
 	}
 
 	// A stream may outlive a login, so its first watch fixes the caller's identity.
 	acc := w.caller.refreshed(users, w.listener.clock.Now())
 	if !w.identified || users.Enabled && acc.user == "" {
 		if acc, err = w.listener.identify(w.ctx, users); err != nil {
-			return 0, text(err)
+			return 0, cancelReason(err)
 		}
 		w.caller, w.identified = acc, true
 		w.listener.cancelOnInvalidToken(w.ctx, acc, w.cancelStream)
@@ -234,7 +234,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.D
 		err = w.listener.authorizeKeys(w.ctx, acc.user, auth.Watch, r.Key, r.RangeEnd)
 	}
 	if err != nil {
-		return 0, text(err)
+		return 0, cancelReason(err)
 	}
 	return users.Revision, ""
 }
@@ -447,7 +447,7 @@ func (w *watchStream) endWatch(id int64, err error) error {
 	} else if errs.Has(err, errs.Compacted) {
 		out.CompactRevision = h.Revision
 	} else {
-		out.CancelReason = text(grpcError(w.ctx, err))
+		out.CancelReason = cancelReason(grpcError(w.ctx, err))
 	}
 	if serr := w.stream.Send(out); serr != nil {
 		return serr

@@ -11,49 +11,48 @@ import (
 	"github.com/coder/websocket"
 )
 
-// sockets serves the JSON gateway over WebSockets, as etcd's does: each text frame of
-// the client is one request message, each one of the server an answer. A path that
-// streams goes on until either side closes.
-type sockets struct {
-	api   http.Handler
-	limit int64           // bytes of one frame, and of the body of a request without a socket
-	ctx   context.Context // ends with the gateway
+// webSocketProxy serves the JSON gateway over WebSockets, as etcd does, and passes other requests
+// through. Each text frame holds one request or response message. A streaming method continues until
+// either side closes.
+type webSocketProxy struct {
+	api      http.Handler
+	maxBytes int64           // limits one frame, or the body of a plain HTTP request
+	ctx      context.Context // ends with the gateway
 
 	mu     sync.Mutex
 	closed bool
 	wg     sync.WaitGroup
 }
 
-func asksForSocket(r *http.Request) bool {
+func isWebSocketUpgrade(r *http.Request) bool {
 	return strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
 }
 
-func (s *sockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !asksForSocket(r) {
-		r.Body = http.MaxBytesReader(w, r.Body, s.limit)
+func (s *webSocketProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !isWebSocketUpgrade(r) {
+		r.Body = http.MaxBytesReader(w, r.Body, s.maxBytes)
 		s.api.ServeHTTP(w, r)
 		return
 	}
-	if !s.enter() {
+	if !s.trackConn() {
 		http.Error(w, "the server is shutting down", http.StatusServiceUnavailable)
 		return
 	}
 	defer s.wg.Done()
 
-	opts := &websocket.AcceptOptions{} // pages of other origins are refused
+	opts := &websocket.AcceptOptions{} // the default rejects cross-origin requests
 	token, bearer := protocolToken(r)
 	if bearer {
 		opts.Subprotocols = []string{"Bearer"}
 	}
 	c, err := websocket.Accept(w, r, opts)
 	if err != nil {
-		return // Accept has answered
+		return // Accept has written the response
 	}
 	defer func() { _ = c.CloseNow() }()
-	c.SetReadLimit(s.limit)
+	c.SetReadLimit(s.maxBytes)
 
-	// The client's frames become the body of one request to the gateway, whose answer
-	// becomes frames again.
+	// The client's frames become the body of one request to the gateway, and its response is sent back as frames.
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	body, frames := io.Pipe()
@@ -61,14 +60,14 @@ func (s *sockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer cancel()
-		takeFrames(ctx, c, frames, isClientStream(r))
+		copyFrames(ctx, c, frames, isClientStream(r))
 	})
 
 	out := &frameWriter{ctx: ctx, c: c, header: http.Header{}}
-	s.api.ServeHTTP(out, s.request(ctx, r, body, token))
-	out.rest()
+	s.api.ServeHTTP(out, s.gatewayRequest(ctx, r, body, token))
+	out.sendRemainder()
 
-	if s.ctx.Err() == nil { // a stop does not wait for the client's part of the farewell
+	if s.ctx.Err() == nil { // a shutdown does not wait for the closing handshake
 		_ = c.Close(websocket.StatusNormalClosure, "")
 	}
 	cancel()
@@ -76,7 +75,8 @@ func (s *sockets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reading.Wait()
 }
 
-func (s *sockets) enter() bool {
+// trackConn adds a connection to s.wg. It returns false if the proxy is closed.
+func (s *webSocketProxy) trackConn() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
@@ -85,23 +85,23 @@ func (s *sockets) enter() bool {
 	return !s.closed
 }
 
-// close waits for those that are open; the context has ended.
-func (s *sockets) close() {
+// close rejects new WebSockets and waits for the open ones. The caller must have cancelled s.ctx.
+func (s *webSocketProxy) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
 	s.wg.Wait()
 }
 
-// protocolToken reads the token of a browser, which can set no header but this one:
-// "Sec-WebSocket-Protocol: Bearer, TOKEN".
+// protocolToken returns the token in "Sec-WebSocket-Protocol: Bearer, TOKEN". That is the only header
+// that a browser can set on a WebSocket.
 func protocolToken(r *http.Request) (token string, bearer bool) {
 	name, token, ok := strings.Cut(r.Header.Get("Sec-WebSocket-Protocol"), ",")
 	return strings.TrimSpace(token), ok && strings.TrimSpace(name) == "Bearer"
 }
 
-// request is the POST that the gateway gets in place of the upgrade.
-func (s *sockets) request(ctx context.Context, r *http.Request, body io.ReadCloser, token string) *http.Request {
+// gatewayRequest returns the POST request that the gateway gets in place of the upgrade request r.
+func (s *webSocketProxy) gatewayRequest(ctx context.Context, r *http.Request, body io.ReadCloser, token string) *http.Request {
 	out := r.Clone(ctx)
 	out.Method, out.Body, out.ContentLength = http.MethodPost, body, -1
 	for name := range out.Header {
@@ -119,23 +119,24 @@ func (s *sockets) request(ctx context.Context, r *http.Request, body io.ReadClos
 	return out
 }
 
-// takeFrames hands the client's messages on, until it closes. Where a path takes one
-// message, the gateway wants the end of the body after it.
-func takeFrames(ctx context.Context, c *websocket.Conn, to *io.PipeWriter, many bool) {
-	defer func() { _ = to.Close() }()
+// copyFrames writes the client's messages to dst, one on each line, until the connection closes. Unless
+// clientStream is set, it closes dst after the first message, because the gateway waits for the end of
+// the body.
+func copyFrames(ctx context.Context, c *websocket.Conn, dst *io.PipeWriter, clientStream bool) {
+	defer func() { _ = dst.Close() }()
 	for {
 		_, msg, err := c.Read(ctx)
 		if err != nil {
 			return
 		}
-		_, _ = to.Write(append(msg, '\n')) // fails once nobody reads any more
-		if !many {
-			_ = to.Close()
+		_, _ = dst.Write(append(msg, '\n')) // fails only when the pipe is closed
+		if !clientStream {
+			_ = dst.Close()
 		}
 	}
 }
 
-// frameWriter sends each line of an answer as one frame.
+// frameWriter is an http.ResponseWriter that sends each line of a response as one frame.
 type frameWriter struct {
 	ctx    context.Context
 	c      *websocket.Conn
@@ -150,15 +151,15 @@ func (w *frameWriter) Flush()              {}
 func (w *frameWriter) Write(b []byte) (int, error) {
 	w.buf = append(w.buf, b...)
 	for {
-		at := bytes.IndexByte(w.buf, '\n')
-		if at < 0 {
+		i := bytes.IndexByte(w.buf, '\n')
+		if i < 0 {
 			return len(b), nil
 		}
-		line := w.buf[:at]
+		line := w.buf[:i]
 		if err := w.send(line); err != nil {
 			return 0, err
 		}
-		w.buf = append(w.buf[:0], w.buf[at+1:]...)
+		w.buf = append(w.buf[:0], w.buf[i+1:]...)
 	}
 }
 
@@ -169,9 +170,8 @@ func (w *frameWriter) send(line []byte) error {
 	return w.c.Write(w.ctx, websocket.MessageText, line)
 }
 
-// rest sends what came without an end of line: the answer of a path that does not
-// stream.
-func (w *frameWriter) rest() {
+// sendRemainder sends buffered data that does not end in a newline, which is the response of a unary method.
+func (w *frameWriter) sendRemainder() {
 	if w.ctx.Err() == nil {
 		_ = w.send(w.buf)
 	}

@@ -134,7 +134,7 @@ func TestPermissions(t *testing.T) {
 		_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("alice/3"), "=", 7)).Then(clientv3.OpPut("alice/3", "x", clientv3.WithLease(l.ID))).Commit()
 		wants(t, "another's lease in a branch that is not taken", err, denied)
 
-		// One without keys is for everybody with a name.
+		// Any authenticated user may use a lease without keys.
 		empty, err := root.Grant(ctx, 100)
 		wants(t, "grant", err, nil)
 		_, err = alice.KeepAliveOnce(ctx, empty.ID)
@@ -153,7 +153,7 @@ func TestPermissions(t *testing.T) {
 		_, err = anonymous.Put(ctx, "other", "x")
 		wants(t, "open again", err, nil)
 
-		// The audit knows who was refused, though etcd's own permissions decided.
+		// The audit log records the denied user, although etcd's own permissions decided.
 		wait.For(t, "the audit log has a denial of alice", func() bool {
 			req := httptest.NewRequestWithContext(ctx, "GET", "/v1/audit?door=etcd&who=alice&result=refused", nil)
 			req.SetBasicAuth("root", "secret")
@@ -164,7 +164,7 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
-// A user whose password was changed to nothing cannot log in, not with nothing either.
+// A user whose password was changed to the empty string cannot log in, even with an empty password.
 func TestEmptyPassword(t *testing.T) {
 	n := node(t)
 	root, _ := guarded(t, n)
@@ -178,7 +178,7 @@ func TestEmptyPassword(t *testing.T) {
 	_, err = auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "new"})
 	wants(t, "the new one", err, nil)
 
-	// Who may not is told nothing about the request, and a token that is empty is none.
+	// An unauthorized caller learns nothing about the request, and an empty token is not valid.
 	_, err = auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{})
 	wants(t, "a role without a name by nobody", err, rpctypes.ErrUserEmpty)
 	_, err = auth.UserGet(metadata.AppendToOutgoingContext(ctx, "token", ""), &pb.AuthUserGetRequest{Name: "alice"})
@@ -210,7 +210,7 @@ func TestLogIn(t *testing.T) {
 	}
 	_, err = kv.Range(as(res.Token), &pb.RangeRequest{Key: []byte("shared")})
 	wants(t, "with an old token", err, rpctypes.ErrGRPCInvalidAuthToken)
-	// So does being deleted and made anew.
+	// So does deleting and recreating the user.
 	res, err = auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "new"})
 	if err != nil {
 		t.Fatal(err)
@@ -231,7 +231,7 @@ func TestLogIn(t *testing.T) {
 	wants(t, "no password", err, rpctypes.ErrGRPCAuthFailed)
 }
 
-func TestTokensEndAndClientsRenewThem(t *testing.T) {
+func TestTokensExpireAndClientsRenewThem(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t, func(c *configs.Config) { c.Etcd.AuthTokenTTL = 2 * time.Second })
 		root, alice := guarded(t, n)
@@ -263,8 +263,8 @@ func TestTokensEndAndClientsRenewThem(t *testing.T) {
 	})
 }
 
-// trap: permission on one key does not leak later keys through a watch.
-func TestWatchGivesNothingAway(t *testing.T) {
+// Permission on one key must not leak later keys through a watch.
+func TestWatchDoesNotLeakKeys(t *testing.T) {
 	n := node(t)
 	root, alice := guarded(t, n)
 	ctx := wait.Context(t)
@@ -291,7 +291,7 @@ func TestWatchGivesNothingAway(t *testing.T) {
 	if r := <-own; len(r.Events) != 1 {
 		t.Fatalf("%+v", r)
 	}
-	// What is revoked while a watch runs ends it before the next event.
+	// Revoking a permission ends a running watch before its next event.
 	if _, err := root.RoleRevokePermission(ctx, "own", "shared", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -332,9 +332,9 @@ func TestAuthOnThreeNodes(t *testing.T) {
 	})
 }
 
-// Patroni of Debian 12 asks for the members before it logs in. etcd tells them since 3.4.42, 3.5.28 and
-// 3.6.9 to those with a name alone, which is the default here.
-func TestMembersForEverybody(t *testing.T) {
+// Debian 12's Patroni lists the members before it logs in. Since 3.4.42, 3.5.28 and 3.6.9, etcd requires
+// authentication for that, which is also the default here.
+func TestOpenMemberList(t *testing.T) {
 	n := node(t, func(c *configs.Config) { c.Etcd.OpenMemberList = true })
 	guarded(t, n)
 	anonymous, ctx := client(t, n), wait.Context(t)

@@ -15,15 +15,15 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// meanwhile is an authorizer that allows everything and, when a write of a user was
-// judged and is about to go into the log, runs something first, once.
-type meanwhile struct {
+// hookAuthorizer allows everything. It runs a hook once, after a user's write was authorized and before
+// it is proposed.
+type hookAuthorizer struct {
 	mu   sync.Mutex
 	user string
 	run  func()
 }
 
-func (m *meanwhile) Allow(_ context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
+func (m *hookAuthorizer) Allow(_ context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
 	if a != auth.Write && a != auth.Delete || p.Name == "" {
 		return nil
 	}
@@ -41,21 +41,21 @@ func (m *meanwhile) Allow(_ context.Context, p auth.Principal, a auth.Action, r 
 	return nil
 }
 
-func (m *meanwhile) next(user string, run func()) {
+func (m *hookAuthorizer) next(user string, run func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.user, m.run = user, run
 }
 
-func interposed(t *testing.T) (*server.App, *meanwhile) {
+func interposed(t *testing.T) (*server.App, *hookAuthorizer) {
 	t.Helper()
-	m := &meanwhile{}
+	m := &hookAuthorizer{}
 	return nodeWith(t, server.Deps{Auth: m}), m
 }
 
-// A write whose permission is revoked between the judgement and its turn in the log
-// is refused; one that may still be done is done, though other permissions changed.
-func TestPermissionRevokedWhileAWriteIsUnderWay(t *testing.T) {
+// A write is rejected if its permission is revoked after it was authorized and before it is applied. It
+// succeeds if only other permissions changed.
+func TestPermissionRevokedDuringWrite(t *testing.T) {
 	n, m := interposed(t)
 	root, alice := guarded(t, n)
 	ctx := wait.Context(t)
@@ -87,7 +87,7 @@ func TestPermissionRevokedWhileAWriteIsUnderWay(t *testing.T) {
 	if len(r.Kvs) != 2 || string(r.Kvs[0].Key) != "alice/kept" || string(r.Kvs[1].Key) != "alice/leased" {
 		t.Errorf("a write landed after its permission was revoked: %v", r.Kvs)
 	}
-	// What changes and does not concern the writer costs a second judgement.
+	// An unrelated change only causes a second authorization.
 	m.next("alice", func() { must(root.RoleAdd(ctx, "another")) })
 	must(alice.Put(ctx, "alice/1", "x"))
 	m.next("alice", func() { must(root.RoleDelete(ctx, "another")) })
@@ -97,9 +97,9 @@ func TestPermissionRevokedWhileAWriteIsUnderWay(t *testing.T) {
 	must(alice.Put(ctx, "alice/1", "y"))
 }
 
-// A change of users by somebody who is no longer root is refused, and so is a write
-// of a user who was deleted, or has another password.
-func TestUserChangedWhileARequestIsUnderWay(t *testing.T) {
+// A change of users is rejected if its caller has lost root, and a write is rejected if its user was
+// deleted or has a new password.
+func TestUserChangedDuringRequest(t *testing.T) {
 	n, m := interposed(t)
 	root, _ := guarded(t, n)
 	ctx := wait.Context(t)
@@ -124,9 +124,9 @@ func TestUserChangedWhileARequestIsUnderWay(t *testing.T) {
 	}
 }
 
-// A write of somebody without a name is refused when auth is switched on before its turn
-// in the log, though the node that judged it did not know.
-func TestAuthSwitchedOnWhileAWriteIsUnderWay(t *testing.T) {
+// An anonymous write is rejected if authentication is enabled before it is applied, although the node
+// that authorized it did not know.
+func TestAuthEnabledDuringWrite(t *testing.T) {
 	n, m := interposed(t)
 	c := client(t, n)
 	ctx := wait.Context(t)

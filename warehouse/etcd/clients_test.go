@@ -317,7 +317,7 @@ func TestLockService(t *testing.T) {
 		if err != nil || !bytes.Equal(again.Key, a.Key) {
 			t.Errorf("%v %v", again, err)
 		}
-		// Who gives up leaves nothing behind.
+		// A cancelled call leaves nothing behind.
 		quitter := grant()
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		_, err = l.Lock(short, &lockpb.LockRequest{Name: []byte("x"), Lease: quitter})
@@ -420,7 +420,7 @@ func TestElectionService(t *testing.T) {
 	})
 }
 
-// Every node answers every request; members, leader and hashes agree.
+// Every node serves every request, and all agree on members, leader and hashes.
 func TestThreeNodes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes := three(t)
@@ -437,7 +437,7 @@ func TestThreeNodes(t *testing.T) {
 			if r, err := c.Get(ctx, "n", clientv3.WithPrefix()); err != nil || r.Count != 3 {
 				t.Fatalf("%v %v", r, err)
 			}
-			// trap: the member list gives addresses that the caller can reach.
+			// The member list must have addresses that the caller can reach.
 			wait.For(t, "all members have told their address", func() bool {
 				r, err := c.MemberList(ctx)
 				return err == nil && !slices.ContainsFunc(r.Members, func(m *pb.Member) bool { return len(m.ClientURLs) == 0 })

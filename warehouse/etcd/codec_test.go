@@ -58,8 +58,8 @@ func drawScalar(t *rapid.T, f protoreflect.FieldDescriptor) protoreflect.Value {
 	panic("a field of kind " + f.Kind().String())
 }
 
-// Requests that were encoded by the general code read the same by hand.
-func TestDecodeFastIsTheGeneralCode(t *testing.T) {
+// decodeFast restores the requests that the protobuf library encoded.
+func TestDecodeFastMatchesProtobuf(t *testing.T) {
 	for _, empty := range []proto.Message{
 		&pb.PutRequest{}, &pb.RangeRequest{}, &pb.DeleteRangeRequest{}, &pb.LeaseKeepAliveRequest{}, &pb.TxnRequest{},
 	} {
@@ -84,9 +84,8 @@ func TestDecodeFastIsTheGeneralCode(t *testing.T) {
 	}
 }
 
-// Whatever bytes come, the hand-written code takes nothing that the general code
-// refuses, and reads it alike.
-func TestDecodeFastOfAnyBytes(t *testing.T) {
+// decodeFast accepts no input that the protobuf library rejects, and decodes the rest identically.
+func TestDecodeFastWithArbitraryBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := rapid.SampledFrom([]proto.Message{&pb.PutRequest{}, &pb.RangeRequest{}, &pb.TxnRequest{}}).Draw(t, "message")
 		src := m.ProtoReflect().New().Interface()
@@ -108,8 +107,8 @@ func TestDecodeFastOfAnyBytes(t *testing.T) {
 	})
 }
 
-// Answers read back as what they were.
-func TestEncodeFastIsTheGeneralCode(t *testing.T) {
+// Responses survive a round trip.
+func TestEncodeFastMatchesProtobuf(t *testing.T) {
 	for _, empty := range []proto.Message{
 		&pb.PutResponse{}, &pb.RangeResponse{}, &pb.RangeStreamResponse{}, &pb.DeleteRangeResponse{}, &pb.LeaseKeepAliveResponse{}, &pb.TxnResponse{}, &pb.WatchResponse{},
 	} {
@@ -138,8 +137,8 @@ func TestEncodeFastIsTheGeneralCode(t *testing.T) {
 	}
 }
 
-// A message grows over the one byte that was left for its length.
-func TestLongParts(t *testing.T) {
+// The length of a message may need more than the one byte reserved for it.
+func TestLongEmbeddedMessages(t *testing.T) {
 	for _, size := range []int{0, 100, 127, 128, 16_383, 16_384, 3 << 20} {
 		want := &pb.WatchResponse{Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("k"), Value: make([]byte, size)}}}}
 		b, ok := encodeFast(nil, want)
@@ -150,7 +149,7 @@ func TestLongParts(t *testing.T) {
 	}
 }
 
-func TestUnknownFieldsAreLeftToTheGeneralCode(t *testing.T) {
+func TestUnknownFieldsFallBackToProtobuf(t *testing.T) {
 	b := protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1)
 	require.False(t, decodeFast(b, &pb.PutRequest{}))
 	require.False(t, decodeFast(protowire.AppendFixed32(protowire.AppendTag(nil, 1, protowire.Fixed32Type), 1), &pb.PutRequest{}))

@@ -14,8 +14,8 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// The door asks the authorizer for what the operations of warehouse declare to need.
-func TestTheSameDemands(t *testing.T) {
+// The listener asks the authorizer for the permissions that the warehouse operations declare.
+func TestPermissionsMatchWarehouseOperations(t *testing.T) {
 	deny := authtest.DenyAll()
 	c := client(t, nodeWith(t, server.Deps{Auth: deny}))
 	ctx := wait.Context(t)

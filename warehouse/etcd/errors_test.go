@@ -15,8 +15,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Every code of the program has an answer of this door, with etcd's text where etcd
-// has such an error.
+// Every error code maps to a gRPC status, with etcd's message if etcd has such an error.
 func TestErrors(t *testing.T) {
 	for _, want := range []struct {
 		code errs.Code
@@ -72,8 +71,8 @@ type streamOf struct {
 
 func (s streamOf) Context() context.Context { return s.ctx }
 
-// A stream of watches whose client's time is up ends with that, as in etcd; one that
-// the client has left is cancelled.
+// As in etcd, a watch stream ends with DeadlineExceeded after its deadline, and as cancelled after the
+// client has left.
 func TestEndOfAWatchStream(t *testing.T) {
 	late, done := context.WithDeadline(context.Background(), time.Unix(0, 0))
 	defer done()

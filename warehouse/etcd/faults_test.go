@@ -11,9 +11,8 @@ import (
 	"nekoq/test/etcdload"
 )
 
-// Programs that use the door through etcd's client, while the nodes behind it are
-// killed, cut off and slowed down: what they are told is what etcd promises.
-func TestFaultsBehindTheDoor(t *testing.T) {
+// Users of etcd's client get etcd's guarantees while nodes are killed, partitioned and slowed down.
+func TestGuaranteesUnderFaults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{})
 		l := etcdload.Start(t, etcdload.Options{Endpoints: g.addrs, Late: 20 * time.Second})

@@ -43,7 +43,7 @@ func post(t *testing.T, addr, path string, body string, header ...string) (int, 
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// trap: int64 as JSON strings.
+// The gateway must encode int64 values as JSON strings.
 func TestGateway(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t)
@@ -103,7 +103,7 @@ func TestGateway(t *testing.T) {
 	})
 }
 
-// trap: watch answers are wrapped in {"result": …}.
+// Watch responses must be wrapped in {"result": …}.
 func TestGatewayWatch(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
@@ -162,8 +162,8 @@ func TestGatewayAuth(t *testing.T) {
 	}
 }
 
-// trap: /version answers with versions that parse, and Status has a real one.
-func TestPathsBesideTheGateway(t *testing.T) {
+// /version and Status must return versions that clients can parse.
+func TestNonAPIPaths(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
 	c := loopback.Client(t)
@@ -187,9 +187,9 @@ func TestPathsBesideTheGateway(t *testing.T) {
 	}
 }
 
-// A browser sends a POST of text/plain to any address without asking, and a page under a
-// name that leads to 127.0.0.1 may do everything that it may do at home.
-func TestGatewayRefusesForeignPages(t *testing.T) {
+// A browser sends a text/plain POST to any address without a preflight, and a page whose host name
+// resolves to 127.0.0.1 has same-origin access (DNS rebinding).
+func TestGatewayRejectsCrossOriginRequests(t *testing.T) {
 	addr := node(t).EtcdAddr().String()
 	everything := `{"key":"` + b64("\x00") + `","range_end":"` + b64("\x00") + `"}`
 	post(t, addr, "/v3/kv/put", `{"key":"`+b64("k")+`"}`)
@@ -208,7 +208,7 @@ func TestGatewayRefusesForeignPages(t *testing.T) {
 	}
 }
 
-func TestGatewayRefusesEndlessBodies(t *testing.T) {
+func TestGatewayRejectsUnboundedBodies(t *testing.T) {
 	addr := node(t).EtcdAddr().String()
 	code, r := post(t, addr, "/v3/kv/put", `{"key":"`+strings.Repeat("A", 8<<20)+`"}`)
 	if msg, _ := r["message"].(string); code != http.StatusBadRequest || !strings.Contains(msg, "too large") {

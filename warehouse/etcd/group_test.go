@@ -20,8 +20,8 @@ import (
 	"nekoq/warehouse/warehousetest"
 )
 
-// group is a Raft group whose nodes have etcd doors. Clients reach the doors through
-// links of the fault proxy, so the addresses outlive the nodes.
+// group is a Raft group whose nodes have etcd listeners. Clients connect through the fault proxy, so the
+// addresses outlive the nodes.
 type group struct {
 	*cluster.Cluster
 	tb    testing.TB
@@ -34,7 +34,7 @@ type group struct {
 	ids   []string
 }
 
-// startGroup starts three nodes; set changes the doors' configuration.
+// startGroup starts three nodes; set changes the listeners' configuration.
 func startGroup(tb testing.TB, o cluster.Options, set ...func(*etcd.Config)) *group {
 	tb.Helper()
 	g := &group{tb: tb, hubs: cluster.NewHubs(tb), doors: map[string]*etcd.Door{}, ids: []string{"n1", "n2", "n3"}}
@@ -59,7 +59,7 @@ func (g *group) listen(id string) {
 	g.tb.Helper()
 	ln, host := loopback.Listen(g.tb), loopback.For(g.tb)
 	l := faultproxy.New(func(ctx context.Context) (net.Conn, error) {
-		d := g.door(id)
+		d := g.listener(id)
 		if d == nil {
 			return nil, errs.New(errs.Unavailable, "node %s is down", id)
 		}
@@ -71,7 +71,7 @@ func (g *group) listen(id string) {
 	g.addrs, g.links = append(g.addrs, ln.Addr().String()), append(g.links, l)
 }
 
-func (g *group) door(id string) *etcd.Door {
+func (g *group) listener(id string) *etcd.Door {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.doors[id]
@@ -96,7 +96,7 @@ func (g *group) open(m *cluster.Member, cfg etcd.Config) {
 	g.doors[m.ID] = d
 }
 
-// shut ends a node's door without waiting for anything, as a kill does.
+// shut stops a node's listener without waiting, as if the node were killed.
 func (g *group) shut(id string) {
 	g.mu.Lock()
 	d := g.doors[id]

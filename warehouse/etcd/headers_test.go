@@ -15,9 +15,8 @@ import (
 	"nekoq/test/etcdload"
 )
 
-// The nodes of a new cluster take requests before it has a name. They answer when it has
-// one, and with the numbers that they keep.
-func TestFirstAnswersOfANewCluster(t *testing.T) {
+// The nodes of a new cluster accept requests before it has an ID. They respond once it has one, with their final IDs.
+func TestFirstHeadersOfANewCluster(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 		type answer struct {
@@ -59,9 +58,9 @@ func TestFirstAnswersOfANewCluster(t *testing.T) {
 	})
 }
 
-// A node that was away answers when it has caught up, whatever it is asked first: what
-// was acknowledged before the request is not denied by its header.
-func TestHeadersOfANodeThatWasAway(t *testing.T) {
+// A node that was down responds only after it has caught up, so no header has a revision below that of an
+// acknowledged write.
+func TestHeadersAfterNodeDowntime(t *testing.T) {
 	for what, ask := range map[string]func(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error){
 		"a lease": func(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error) {
 			r, err := c.Grant(ctx, 60)

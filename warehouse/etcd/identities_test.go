@@ -30,7 +30,7 @@ import (
 	"nekoq/warehouse/etcd/electionpb"
 )
 
-// nativeAs connects to the native door.
+// nativeAs connects to the client port.
 func nativeAs(t *testing.T, n *server.App, token string) *sdk.Client {
 	return nodes.Connect(t, sdk.Config{
 		Endpoints: []string{"in-process"}, Token: token,
@@ -45,8 +45,8 @@ func callNative[Q, A any](t *testing.T, c *sdk.Client, o *operation.Call[Q, A], 
 	return a
 }
 
-// enableIdentities switches them on at the native door. The password of root is secret.
-func enableIdentities(t *testing.T, n *server.App) (root *sdk.Client) {
+// enableAuthOnClientPort enables authentication through the client port. The password of root is "secret".
+func enableAuthOnClientPort(t *testing.T, n *server.App) (root *sdk.Client) {
 	callNative(t, nativeAs(t, n, ""), &access.Enable, &access.EnableRequest{Password: "secret"})
 	return nativeAs(t, n, "Basic "+base64.StdEncoding.EncodeToString([]byte("root:secret")))
 }
@@ -55,7 +55,7 @@ func showToken(t *testing.T, token string) context.Context {
 	return metadata.AppendToOutgoingContext(wait.Context(t), rpctypes.TokenFieldNameSwagger, token)
 }
 
-// openWatch gives a stream that watches a key, and its first answer.
+// openWatch returns a stream that watches a key, and its first response.
 func openWatch(t *testing.T, c *clientv3.Client, token, key string) (pb.Watch_WatchClient, *pb.WatchResponse) {
 	stream, err := pb.NewWatchClient(c.ActiveConnection()).Watch(showToken(t, token))
 	require.NoError(t, err)
@@ -71,7 +71,7 @@ func TestDenialsOfDeleteAndWatch(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t)
 		rules := []string{"allow * *", "deny delete,watch key/kept/*"}
-		token := callNative(t, enableIdentities(t, n), &access.CreateToken, &access.CreateTokenRequest{Rules: rules}).Text
+		token := callNative(t, enableAuthOnClientPort(t, n), &access.CreateToken, &access.CreateTokenRequest{Rules: rules}).Text
 		c, ctx, must, denied := client(t, n), showToken(t, token), succeeds(t), rpctypes.ErrPermissionDenied
 
 		must(c.Put(ctx, "kept/a", ""))
@@ -113,7 +113,7 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ahead := &aheadClock{Clock: clock.System()}
 		n := nodeWith(t, server.Deps{Clock: ahead})
-		root, c, must := enableIdentities(t, n), client(t, n), succeeds(t)
+		root, c, must := enableAuthOnClientPort(t, n), client(t, n), succeeds(t)
 		endsAfter := func(what, token string, end func()) {
 			stream, first := openWatch(t, c, token, "k")
 			require.False(t, first.Canceled, what)
@@ -163,10 +163,10 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	})
 }
 
-func TestClientsWithPasswordsGoOnAfterARotation(t *testing.T) {
+func TestPasswordClientsSurviveKeyRotation(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t)
-		root, must := enableIdentities(t, n), succeeds(t)
+		root, must := enableAuthOnClientPort(t, n), succeeds(t)
 		c := clientAs(t, "root", "secret", n)
 		events := c.Watch(wait.Context(t), "k", clientv3.WithCreatedNotify())
 		require.True(t, (<-events).Created)
@@ -182,7 +182,7 @@ func TestClientsWithPasswordsGoOnAfterARotation(t *testing.T) {
 
 func TestServiceAccountsLogIn(t *testing.T) {
 	n := node(t)
-	root, c := enableIdentities(t, n), client(t, n)
+	root, c := enableAuthOnClientPort(t, n), client(t, n)
 	callNative(t, root, &access.SetAccount, &access.SetAccountRequest{Service: "orders", Roles: &[]string{"system:reader"}})
 	key := callNative(t, root, &access.CreateKey, &access.CreateKeyRequest{Service: "orders"})
 
@@ -203,9 +203,9 @@ func TestServiceAccountsLogIn(t *testing.T) {
 	require.Contains(t, first.CancelReason, "invalid auth token")
 }
 
-func TestEqualLogInsAtOnce(t *testing.T) {
+func TestConcurrentIdenticalLogins(t *testing.T) {
 	n := node(t)
-	enableIdentities(t, n)
+	enableAuthOnClientPort(t, n)
 	door := pb.NewAuthClient(client(t, n).ActiveConnection())
 
 	results := make(chan error, 100)
@@ -225,7 +225,7 @@ func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = log.Close() })
 	n := nodeWith(t, server.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
-	enableIdentities(t, n)
+	enableAuthOnClientPort(t, n)
 	warningsAfterSave := func() int {
 		succeeds(t)(whole(clientAs(t, "root", "secret", n).Snapshot(t.Context())))
 		text, err := os.ReadFile(log.Name())
@@ -240,7 +240,7 @@ func TestSnapshotWarnsOfLostPasswords(t *testing.T) {
 
 func TestBuiltInRolesAreFound(t *testing.T) {
 	n := node(t)
-	enableIdentities(t, n)
+	enableAuthOnClientPort(t, n)
 	root := clientAs(t, "root", "secret", n)
 
 	role, err := root.RoleGet(t.Context(), "root")

@@ -31,8 +31,8 @@ func isNoLeader(t *testing.T, what string, err error) {
 	}
 }
 
-// A node that is cut off from the others ends the streams that require a leader,
-// refuses what needs the quorum in bounded time, and goes on with what does not.
+// A partitioned node ends the streams that require a leader, rejects requests that need a quorum in
+// bounded time, and serves the others.
 func TestNodeCutOffFromTheQuorum(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{Config: patient(2 * time.Second)})
@@ -164,8 +164,7 @@ func TestNodeCutOffFromTheQuorum(t *testing.T) {
 	})
 }
 
-// A request without a deadline does not wait for ever on a node that is cut off: it
-// ends as with etcd.
+// On a partitioned node, a request without a deadline times out, as in etcd.
 func TestRequestTimeout(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{Config: patient(time.Minute)},
@@ -188,9 +187,8 @@ func TestRequestTimeout(t *testing.T) {
 	})
 }
 
-// What is left of a lease survives the leader, and a restart of all: it is neither
-// given anew nor cut short.
-func TestLeaseTimeOverLeaders(t *testing.T) {
+// A leader change or a restart of all nodes neither resets nor shortens a lease's remaining TTL.
+func TestLeaseTTLSurvivesLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{})
 		ctx := wait.Context(t)
@@ -241,9 +239,8 @@ func TestLeaseTimeOverLeaders(t *testing.T) {
 	})
 }
 
-// Leases that end while leaders are killed take all their keys with them, and none
-// ends early.
-func TestLeasesEndOverLeaders(t *testing.T) {
+// Leases that expire while leaders are killed lose all their keys, and none expires early.
+func TestLeasesExpireDuringLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{})
 		ctx := wait.Context(t)

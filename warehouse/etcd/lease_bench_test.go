@@ -12,9 +12,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// BenchmarkBeats is what a keep-alive costs server and client together, over TCP:
-// clients each with a stream and a lease of their own that wait for each answer, and
-// clients that keep 64 leases on one stream.
+// BenchmarkBeats measures the cost of a keep-alive over TCP, for server and client together: with one
+// lease on each stream and one request at a time, and with 64 leases on each stream.
 func BenchmarkBeats(b *testing.B) {
 	a := single(b)
 	var conns []*grpc.ClientConn
@@ -38,8 +37,8 @@ func BenchmarkBeats(b *testing.B) {
 	}
 }
 
-// beatUntil keeps leases alive on a stream, each again as soon as it is answered, as
-// long as there are beats left.
+// beatUntil renews leases on a stream, each again as soon as its response arrives, until no keep-alives
+// remain to be sent.
 func beatUntil(ctx context.Context, c pb.LeaseClient, leases int, next func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

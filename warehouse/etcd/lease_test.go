@@ -12,9 +12,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Beats of one stream are answered in the order in which they came, those of leases
-// that are gone among them, and all of them before the stream ends.
-func TestBeatsInOrder(t *testing.T) {
+// All keep-alives of a stream, including those of missing leases, get their responses in order before the
+// stream ends.
+func TestKeepAliveResponsesAreOrdered(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := single(t)
 		c := pb.NewLeaseClient(wire(t, a.EtcdAddr().String()))
@@ -67,9 +67,8 @@ func TestBeatsInOrder(t *testing.T) {
 	})
 }
 
-// Leases are listed as etcd lists them: whichever ends first comes first, whatever their
-// ids, and of those with one TTL the older one.
-func TestLeasesAreListedByTheirEnd(t *testing.T) {
+// As in etcd, leases are listed by expiry and not by ID. Of two leases with the same TTL, the older comes first.
+func TestLeasesAreListedByExpiry(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := single(t)
 		c := pb.NewLeaseClient(wire(t, a.EtcdAddr().String()))
@@ -93,8 +92,7 @@ func TestLeasesAreListedByTheirEnd(t *testing.T) {
 	})
 }
 
-// What is left of a lease is less than its TTL from the first moment on, as with etcd:
-// programs compare the two.
+// As in etcd, the remaining TTL is always below the granted TTL. Clients compare the two.
 func TestRemainingIsLessThanGranted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := single(t)

@@ -33,14 +33,14 @@ func TestMain(m *testing.M) {
 // overGRPCGo serves with grpc-go's own server.
 var overGRPCGo bool
 
-// The door is the same over grpc-go's own server.
-func TestDoorOverGRPCGo(t *testing.T) {
+// The listener behaves the same with grpc-go's server.
+func TestListenerOverGRPCGo(t *testing.T) {
 	overGRPCGo = true
 	defer func() { overGRPCGo = false }()
 	for name, test := range map[string]func(*testing.T){
 		"transcript": TestTranscript, "permissions": TestPermissions, "log in": TestLogIn,
 		"client packages": TestOtherClientPackages, "locks": TestLockService, "elections": TestElectionService, "maintenance": TestMaintenance,
-		"beats": TestBeatsInOrder, "watch events": TestWatchEvents, "fragments": TestFragments,
+		"beats": TestKeepAliveResponsesAreOrdered, "watch events": TestWatchEvents, "fragments": TestFragments,
 		"progress": TestProgressNeverOvertakesEvents, "ranges": TestRangeStream, "gateway": TestGateway, "three nodes": TestThreeNodes,
 		"timeouts": TestRequestTimeout, "WebSockets": TestWebSocketOfEveryKind,
 	} {

@@ -41,7 +41,7 @@ func TestMembersOfALocalSwitch(t *testing.T) {
 	}
 }
 
-// listed gives the member with a number as a node's door has it, nil for none.
+// listed returns the member with the given ID from a node's member list, or nil.
 func listed(ctx context.Context, t *testing.T, c *clientv3.Client, id uint64) *pb.Member {
 	t.Helper()
 	r, err := c.MemberList(ctx)
@@ -112,7 +112,7 @@ func TestAddedMemberJoins(t *testing.T) {
 		if _, err := cs[0].MemberUpdate(ctx, id, urls); err == nil || !strings.Contains(err.Error(), "cluster.advertise") {
 			t.Errorf("a node's addresses are its own: %v", err)
 		}
-		spare := noted(ctx, t, cs[0], "http://localhost:1")
+		spare := awaitJoinRecorded(ctx, t, cs[0], "http://localhost:1")
 		wants(t, "promote what was added to vote", second(cs[1].MemberPromote(ctx, spare)), rpctypes.ErrMemberNotLearner)
 		if r, err := cs[2].MemberRemove(ctx, spare); err != nil || len(r.Members) != 4 {
 			t.Errorf("%v %v", r, err)
@@ -132,10 +132,9 @@ func TestAddedMemberJoins(t *testing.T) {
 	})
 }
 
-// noted waits until it is noted as which node a member has joined: from then on the
-// address that it was also added at, and did not join at, is free. It gives the number of
-// the member that it adds there.
-func noted(ctx context.Context, t *testing.T, c *clientv3.Client, spare string) (id uint64) {
+// awaitJoinRecorded waits until a member's join is recorded, which frees the member's unused address. It
+// detects that by adding a member at that address, and returns the new member's ID.
+func awaitJoinRecorded(ctx context.Context, t *testing.T, c *clientv3.Client, spare string) (id uint64) {
 	t.Helper()
 	wait.For(t, "the row of the member has its node", func() bool {
 		r, err := c.MemberAdd(ctx, []string{spare})
@@ -157,7 +156,7 @@ func joins(t *testing.T, id, addr, through string) *nodes.Node {
 	return n.Start()
 }
 
-// started waits until every door has a member as a voter with a name, an address and a door.
+// started waits until every node lists a member as a voter with a name, a peer URL and a client URL.
 func started(ctx context.Context, t *testing.T, cs []*clientv3.Client, id uint64, name, addr, door string) {
 	t.Helper()
 	for i, c := range cs {
@@ -191,9 +190,9 @@ func agrees(ctx context.Context, t *testing.T, c *clientv3.Client, door string) 
 	}
 }
 
-// A member that was added keeps its number when leadership goes to it, and when it comes
-// back at another address; it is gone when it was removed by other means than this door.
-func TestAddedMemberKeepsItsNumber(t *testing.T) {
+// An added member keeps its ID when it becomes the leader, and when it restarts at another address. It
+// disappears when it is removed through another API.
+func TestAddedMemberKeepsItsID(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		apps := three(t)
 		ctx := wait.Context(t)
@@ -224,7 +223,7 @@ func TestAddedMemberKeepsItsNumber(t *testing.T) {
 			return false
 		})
 		agrees(ctx, t, client(t, n4), n4.EtcdAddr().String())
-		if _, err := cs[0].MemberRemove(ctx, noted(ctx, t, cs[0], spare)); err != nil {
+		if _, err := cs[0].MemberRemove(ctx, awaitJoinRecorded(ctx, t, cs[0], spare)); err != nil {
 			t.Fatal(err)
 		}
 		joined.Stop()
@@ -255,8 +254,7 @@ func TestAddedMemberKeepsItsNumber(t *testing.T) {
 	})
 }
 
-// A cluster has at most 64 members, those included that have not joined; and with auth
-// on only root changes them.
+// A cluster has at most 64 members, including unstarted ones. With authentication enabled, only root may change them.
 func TestAddedMembersAreBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := single(t)

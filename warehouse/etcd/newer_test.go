@@ -19,9 +19,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// What etcd 3.4, of which the transcript is, does not know or does otherwise than
-// 3.6 and 3.7.
-func TestAnswersOfNewerEtcd(t *testing.T) {
+// The transcript is from etcd 3.4. This test covers behaviour that is new or different in 3.6 and 3.7.
+func TestResponsesOfNewerEtcd(t *testing.T) {
 	n := node(t)
 	addr := n.EtcdAddr().String()
 	conn := wire(t, addr)
@@ -98,9 +97,9 @@ func hashOfCompacted(ctx context.Context, t *testing.T, conn *grpc.ClientConn) {
 	}
 }
 
-// With auth on, members and keep-alives are for those who have a name; a stream of
-// keep-alives ends when its user does, and not with the token that it began with.
-func TestNamelessKeepNothingAlive(t *testing.T) {
+// With authentication enabled, member lists and keep-alives require a user. A keep-alive stream ends when
+// its user is deleted, and not when its token expires.
+func TestKeepAliveAndMemberListRequireAuthentication(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t)
 		conn := wire(t, n.EtcdAddr().String())

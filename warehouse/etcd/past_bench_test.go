@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// BenchmarkRangeThen is a range of 50,000 keys of 256 B at a revision since which all of
-// them were written again, through the door, its client included.
+// BenchmarkRangeThen reads 50,000 keys of 256 B at a revision after which all were overwritten. It
+// includes the listener and the client.
 func BenchmarkRangeThen(b *testing.B) {
 	const keys = 50_000
 	a := single(b)

@@ -70,7 +70,7 @@ func rangeStream(ctx context.Context, t *testing.T, n *server.App, r *pb.RangeRe
 	return s, kv
 }
 
-// The parts of a stream are together what Range answers.
+// The parts of a stream add up to the response of Range.
 func TestRangeStream(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
@@ -129,8 +129,8 @@ func TestRangeStream(t *testing.T) {
 	}
 }
 
-// What is not streamed is refused as etcd does it, and clients take Range.
-func TestRangeStreamRefusals(t *testing.T) {
+// Unsupported options are rejected as in etcd, so that clients fall back to Range.
+func TestRangeStreamRejectsUnsupportedOptions(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)
@@ -164,9 +164,8 @@ func TestRangeStreamRefusals(t *testing.T) {
 	}
 }
 
-// All parts show the revision of the first, whatever is written before a slow client
-// takes the others.
-func TestRangeStreamIsOfOneRevision(t *testing.T) {
+// All parts are read at the revision of the first, whatever is written while a slow client receives them.
+func TestRangeStreamReadsOneRevision(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)
@@ -208,8 +207,8 @@ func begun(ctx context.Context, t *testing.T, n *server.App) pb.KV_RangeStreamCl
 	return s
 }
 
-// A stream whose revision is compacted away while its client is slow ends with that.
-func TestRangeStreamOverACompaction(t *testing.T) {
+// A stream fails if its revision is compacted before a slow client has finished.
+func TestRangeStreamEndsOnCompaction(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)
@@ -228,7 +227,7 @@ func TestRangeStreamOverACompaction(t *testing.T) {
 	}
 }
 
-// Permissions are those of Range, and are judged again for each part.
+// RangeStream requires the permissions of Range, and checks them again for each part.
 func TestRangeStreamPermissions(t *testing.T) {
 	n := node(t)
 	fill(t, client(t, n), 128, 32<<10)
@@ -271,8 +270,8 @@ func TestRangeStreamPermissions(t *testing.T) {
 	says("revoked meanwhile", err, "etcdserver: permission denied")
 }
 
-// Clients that take their streams slowly cost a part each, not the range.
-func TestRangeStreamOfSlowClients(t *testing.T) {
+// A slow client costs the memory of one part, and not of the whole range.
+func TestRangeStreamBoundsMemoryOfSlowClients(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)
@@ -294,8 +293,8 @@ func TestRangeStreamOfSlowClients(t *testing.T) {
 	}
 }
 
-// Every node streams, and a linearizable stream has what was written before it.
-func TestRangeStreamOfEveryNode(t *testing.T) {
+// Every node serves streams, and a linearizable stream includes all earlier writes.
+func TestRangeStreamOnEveryNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes := three(t)
 		ctx := wait.Context(t)

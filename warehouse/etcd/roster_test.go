@@ -21,8 +21,7 @@ import (
 	"nekoq/warehouse/etcd/internal/table"
 )
 
-// show tells of each seat its node, if any, and its number, or "#" for that of the
-// node's id.
+// show formats each member as its node, if any, and its ID. "#" stands for the hash of the node ID.
 func show(list []clusterMember) string {
 	var out []string
 	for _, x := range list {
@@ -38,7 +37,7 @@ func show(list []clusterMember) string {
 	return strings.Join(out, " ")
 }
 
-func TestSeats(t *testing.T) {
+func TestMergeMembers(t *testing.T) {
 	n := func(id, address string, joined uint64) peerapi.Member {
 		return peerapi.Member{ID: id, Address: address, Role: "voter", Joined: joined}
 	}
@@ -87,7 +86,7 @@ func TestSeats(t *testing.T) {
 	}
 }
 
-func TestPeerURLsHaveOneForm(t *testing.T) {
+func TestNormalizePeerURLs(t *testing.T) {
 	for in, want := range map[string]string{
 		"http://A.b:1":                       "http://a.b:1",
 		" http://b:1 |http://a:1":            "http://a:1,http://b:1",
@@ -101,7 +100,7 @@ func TestPeerURLsHaveOneForm(t *testing.T) {
 	}
 }
 
-func TestNumberOfAnAddedMember(t *testing.T) {
+func TestIDOfAnAddedMember(t *testing.T) {
 	now := time.Unix(1, 0)
 	urls := []string{"http://a:1"}
 	first := newMemberID(urls, now, nil)
@@ -121,8 +120,8 @@ type nodes struct {
 
 func (n *nodes) Members() []peerapi.Member { return n.list }
 
-// doorOn makes a door of node n4, not started, with tables of its own.
-func doorOn(t *testing.T, c Cluster) *Door {
+// newUnstartedListener returns a listener for the node n4, with its own tables.
+func newUnstartedListener(t *testing.T, c Cluster) *Door {
 	t.Helper()
 	reg := state.NewRegistry()
 	accesstable.Register(reg)
@@ -149,11 +148,11 @@ func doorOn(t *testing.T, c Cluster) *Door {
 	return d
 }
 
-// A node's number in its own answers, and the row behind it, from before the node knows
-// of itself until it is gone.
-func TestNumberAndRowOfANode(t *testing.T) {
+// This test follows a node's own member ID and its row, from before the node knows that it is a member
+// until it is removed.
+func TestMemberIDAndRowOfANode(t *testing.T) {
 	c := &nodes{}
-	d := doorOn(t, c)
+	d := newUnstartedListener(t, c)
 	does := func(kind command.Kind, p record.Fields) {
 		t.Helper()
 		if out, err := d.propose(t.Context(), kind, p); err != nil || out != accesstable.OK {

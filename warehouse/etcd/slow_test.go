@@ -103,9 +103,9 @@ func inOrder(t *testing.T, what string, s pb.Watch_WatchClient, rev int64, event
 	}
 }
 
-// trap: the answer to a request for progress goes to all watches of the stream, so it
-// has to be true of those too that were created after it was asked.
-func TestProgressOfWatchesThatCameLater(t *testing.T) {
+// A progress response applies to all watches of the stream, so it must also hold for those that were
+// created after the request.
+func TestProgressCoversWatchesCreatedLater(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)

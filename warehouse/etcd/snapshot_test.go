@@ -28,9 +28,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A snapshot of this door is one of etcd's: Debian's etcdctl says what it holds and
-// restores it, and its etcd then has the same keys at every revision that is not
-// compacted away, the same leases, users and roles, and gives a watch the same history.
+// Debian's etcdctl can inspect and restore a snapshot. The restored etcd has the same keys at every
+// uncompacted revision, and the same leases, users, roles and watch history.
 func TestSnapshotRestoresIntoEtcd(t *testing.T) {
 	slow.Test(t, "needs etcd and etcdctl")
 	t.Parallel()
@@ -80,7 +79,7 @@ func snapshotIntoEtcd(t *testing.T, compacted bool) {
 	roles, err := theirs.RoleGet(ctx, "reader")
 	require.NoError(t, err)
 	require.Equal(t, "k", string(roles.Perm[0].Key))
-	// Who had a password here has it there.
+	// Users keep their passwords.
 	_, err = theirs.AuthEnable(ctx)
 	require.NoError(t, err)
 	as, err := clientv3.New(clientv3.Config{Endpoints: theirs.Endpoints(), Username: "anna", Password: "secret", DialTimeout: wait.Timeout})
@@ -92,8 +91,8 @@ func snapshotIntoEtcd(t *testing.T, compacted bool) {
 	require.ErrorContains(t, err, "permission denied")
 }
 
-// What is newest may be a change of NekoQ's own keys, which are left out: the etcd still
-// begins at that revision, and gives none of them away a second time. Nobody sees why.
+// The latest change may be to a system key, which snapshots omit. The restored etcd still starts at that
+// revision, so it reuses none, and clients do not see the placeholder.
 func TestSnapshotBeginsAtItsRevision(t *testing.T) {
 	slow.Test(t, "needs etcd and etcdctl")
 	t.Parallel()
@@ -121,9 +120,9 @@ func TestSnapshotBeginsAtItsRevision(t *testing.T) {
 	require.Len(t, history(t, theirs, 1, put.Header.Revision), 2)
 }
 
-// Snapshots asked for together are whole each, and leave nothing in the data folder; one
-// that would take the disk's reserve is refused.
-func TestSnapshotsAndTheDisk(t *testing.T) {
+// Concurrent snapshots are complete, and leave no files in the data directory. A snapshot that would use
+// the disk reserve is rejected.
+func TestSnapshotDiskUsage(t *testing.T) {
 	data := t.TempDir()
 	n := node(t, func(c *configs.Config) { c.Node.DataDir = data })
 	c := client(t, n)
@@ -158,9 +157,9 @@ func TestSnapshotsAndTheDisk(t *testing.T) {
 	require.Equal(t, codes.ResourceExhausted, status.Code(err))
 }
 
-// Clients that stop reading hold up a bounded number of snapshots, and who is refused for
-// it is told why. When one of them leaves, the next is served.
-func TestSnapshotsThatNobodyReads(t *testing.T) {
+// Clients that stop reading hold a bounded number of snapshots, and further requests are rejected with
+// the reason. When a client leaves, the next is served.
+func TestUnreadSnapshotsAreBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t)
 		c := client(t, n)

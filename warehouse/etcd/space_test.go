@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// rest sends a request to a node's HTTP door.
+// rest sends a request to a node's HTTP listener.
 func rest(t *testing.T, n *server.App, method, path, body string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
@@ -36,8 +36,8 @@ func isNoSpace(t *testing.T, what string, err error) {
 	}
 }
 
-// A store at its limit raises etcd's alarm and refuses what makes it larger; deletes
-// and compaction go on, and with space it serves again, by itself.
+// A full store raises etcd's alarm and rejects writes that would grow it. Deletes and compaction still
+// work, and the store recovers automatically once it has space.
 func TestNoSpace(t *testing.T) {
 	slow.Test(t, "needs etcdctl")
 	t.Parallel()
@@ -73,7 +73,7 @@ func TestNoSpace(t *testing.T) {
 	if err != nil || d.Deleted != int64(puts-1) {
 		t.Fatalf("deletes of a full store: %v %v", d, err)
 	}
-	// What the last revision itself has deleted goes with the compaction after it.
+	// Keys deleted in the last revision are freed only by a compaction after that revision.
 	if d, err = c.Delete(ctx, "last"); err != nil || d.Deleted != 1 {
 		t.Fatalf("deletes of a full store: %v %v", d, err)
 	}
@@ -92,7 +92,7 @@ func TestNoSpace(t *testing.T) {
 	}
 }
 
-// A prefix at its quota is refused as a full store is, and the rest goes on.
+// Writes to a prefix at its quota get the error of a full store. Other prefixes are not affected.
 func TestPrefixAtItsQuota(t *testing.T) {
 	n := node(t)
 	rest(t, n, http.MethodPut, "/v1/warehouse/quotas", `{"prefix": "tenant/", "max_keys": 2, "max_bytes": 100}`)

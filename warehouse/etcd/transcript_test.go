@@ -32,7 +32,7 @@ var (
 
 const goldenFile = "testdata/etcd.golden"
 
-// differs are the requests whose answer is not that of etcd 3.4, by name.
+// differs names the requests whose response differs from that of etcd 3.4.
 var differs = map[string]difference{
 	"unknown order":  {"InvalidArgument: etcdserver: invalid sort option", "as in 3.6; 3.4 dies of it"},
 	"unknown target": {"InvalidArgument: etcdserver: invalid sort option", "as in 3.6; 3.4 dies of it"},
@@ -180,7 +180,7 @@ func compare(t *testing.T, want, got map[string]string) {
 	}
 }
 
-// said is an answer without what differs between clusters.
+// said formats a response without the fields that differ between clusters.
 func said(m proto.Message, err error) string {
 	if err != nil {
 		return fmt.Sprintf("%s: %s", status.Code(err), status.Convert(err).Message())
@@ -377,7 +377,7 @@ func leaseAsks() []ask {
 		return leases(name, func(ctx context.Context, c pb.LeaseClient) (proto.Message, error) {
 			r, err := c.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 			if err == nil && r.TTL > 90 {
-				r.TTL = 100 // what is left depends on how fast the test is
+				r.TTL = 100 // the remaining TTL depends on the speed of the test
 			}
 			return r, err
 		})
@@ -444,7 +444,7 @@ func watchAsks() []ask {
 					return nil, err
 				}
 			}
-			// All answers are folded into one: etcd may cut history into more than one.
+			// Merge all responses, because etcd may split the history across several.
 			var out *pb.WatchResponse
 			for n := 0; n < answers; {
 				r, err := s.Recv()

@@ -50,8 +50,7 @@ func (k *talk) next() *pb.WatchResponse {
 	return r
 }
 
-// trap: progress notifications never overtake events. Every event up to the
-// revision of a notification has been seen when it comes.
+// Every event up to the revision of a progress notification arrives before that notification.
 func TestProgressNeverOvertakesEvents(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
@@ -103,7 +102,7 @@ func TestProgressNeverOvertakesEvents(t *testing.T) {
 	}
 }
 
-func TestProgressOfOneQuietWatch(t *testing.T) {
+func TestProgressOfOneIdleWatch(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := node(t, func(c *configs.Config) { c.Etcd.WatchProgressInterval = 100 * time.Millisecond })
 		c := client(t, n)
@@ -203,8 +202,8 @@ func TestFragments(t *testing.T) {
 	}
 }
 
-// trap: a watch at a future revision waits, and gives nothing from before it.
-func TestWatchOfTheFuture(t *testing.T) {
+// A watch at a future revision waits, and returns no earlier events.
+func TestWatchAtFutureRevision(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)
@@ -228,7 +227,7 @@ func TestWatchOfTheFuture(t *testing.T) {
 	}
 }
 
-// trap: a watch below the compaction gets compact_revision and is cancelled.
+// A watch below the compacted revision gets compact_revision and is cancelled.
 func TestWatchBelowCompaction(t *testing.T) {
 	n := node(t)
 	c := client(t, n)
@@ -308,8 +307,8 @@ func TestWatchEvents(t *testing.T) {
 	}
 }
 
-// A watch of what comes next begins right after the revision of its header, while others
-// write: whoever reads at that revision and then follows the watch misses nothing.
+// A watch without a start revision starts right after its header's revision, even during writes. A client
+// that reads at that revision and then follows the watch misses nothing.
 func TestWatchBeginsAfterItsHeader(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes := three(t)

@@ -77,8 +77,7 @@ func result(t *testing.T, c *websocket.Conn) map[string]any {
 	return r
 }
 
-// A watch over a WebSocket: a frame a request, a frame an answer, several watches on
-// one connection, and the end by the client.
+// One WebSocket carries several watches, with one message in each frame, until the client closes it.
 func TestWebSocketWatch(t *testing.T) {
 	n := node(t)
 	for _, path := range []string{"/v3/watch", "/v3beta/watch"} {
@@ -120,7 +119,7 @@ func TestWebSocketOfEveryKind(t *testing.T) {
 				t.Fatalf("%v", r)
 			}
 		}
-		// A path that does not stream answers once and closes.
+		// A unary method responds once and closes.
 		put := socket(t, n, "/v3/kv/put", nil)
 		say(t, put, `{"key":"`+b64("k")+`"}`)
 		if r := hear(t, put); r["header"] == nil {
@@ -134,7 +133,7 @@ func TestWebSocketOfEveryKind(t *testing.T) {
 		if r := hear(t, bad); r["code"] != float64(3) || r["error"] != "etcdserver: key is not provided" {
 			t.Fatalf("%v", r)
 		}
-		// A page of another origin is refused: it must not use the door of whoever looks at it.
+		// A page of another origin is rejected, so that it cannot reach the listener through its visitor's browser.
 		if _, err := trySocket(t, n, "/v3/watch", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://elsewhere.example"}}}); err == nil {
 			t.Fatal("a page of another origin was let in")
 		}
@@ -170,7 +169,7 @@ func TestWebSocketAuth(t *testing.T) {
 	}
 }
 
-// A stop does not wait for those who listen.
+// Stop does not wait for connected clients.
 func TestStopEndsWebSockets(t *testing.T) {
 	n := node(t)
 	c := socket(t, n, "/v3/watch", nil)
@@ -251,8 +250,8 @@ func TestProbesWithoutQuorum(t *testing.T) {
 	})
 }
 
-// What dashboards and alerts for etcd ask for is there, with true values.
-func TestFamiliarMetrics(t *testing.T) {
+// The metrics that etcd's dashboards and alerts query exist and have correct values.
+func TestEtcdCompatibleMetrics(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		nodes := three(t)
 		ctx := wait.Context(t)
@@ -268,7 +267,7 @@ func TestFamiliarMetrics(t *testing.T) {
 		if code, _ := post(t, nodes[0].EtcdAddr().String(), "/v3/kv/put", `{}`); code != 400 {
 			t.Fatal(code)
 		}
-		wait.For(t, "the refusal is counted", func() bool { // it is answered first
+		wait.For(t, "the refusal is counted", func() bool { // the response is sent first
 			return strings.Contains(scrape(t, nodes[0]), `grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`)
 		})
 		if err := c.ActiveConnection().Invoke(ctx, "/made.Up/Method", &pb.PutRequest{}, &pb.PutResponse{}); status.Code(err) != codes.Unimplemented {

@@ -1,9 +1,7 @@
-// Package backend writes files in the format of etcd's backend: the bbolt file that
-// `etcdctl snapshot save` gets, `snapshot status` reads and `snapshot restore` makes the
-// data folder of an etcd of. The buckets and their rows are those of etcd 3.4 to 3.7
-// (server/storage/schema and server/storage/mvcc there).
-//
-// Only package etcd imports it.
+// Package backend writes files in the format of etcd's backend: the bbolt file that `etcdctl snapshot
+// save` downloads, `snapshot status` inspects and `snapshot restore` turns into a data directory. The
+// buckets and rows are those of etcd 3.4 to 3.7 (see etcd's server/storage/schema and
+// server/storage/mvcc).
 package backend
 
 import (
@@ -19,33 +17,32 @@ import (
 )
 
 var (
-	keys  = []byte("key")
-	meta  = []byte("meta")
-	lease = []byte("lease")
-	auth  = []byte("auth")
-	users = []byte("authUsers")
-	roles = []byte("authRoles")
+	keyBucket   = []byte("key")
+	metaBucket  = []byte("meta")
+	leaseBucket = []byte("lease")
+	authBucket  = []byte("auth")
+	usersBucket = []byte("authUsers")
+	rolesBucket = []byte("authRoles")
 
-	// buckets are all that etcd makes: a restore expects them.
-	buckets = [...][]byte{keys, meta, lease, auth, users, roles, []byte("alarm"), []byte("cluster"), []byte("members"), []byte("members_removed")}
+	// buckets lists all buckets that etcd creates. A restore expects them to exist.
+	buckets = [...][]byte{keyBucket, metaBucket, leaseBucket, authBucket, usersBucket, rolesBucket, []byte("alarm"), []byte("cluster"), []byte("members"), []byte("members_removed")}
 )
 
-// step is the bytes of rows after which a transaction ends, and room is looked for.
-const step = 8 << 20
+// batchBytes is the size of rows after which the transaction is committed and more disk space is reserved.
+const batchBytes = 8 << 20
 
-// File is one that is being written. It belongs to one goroutine.
+// File is a backend file that is being written. It is not safe for concurrent use.
 type File struct {
-	db      *bolt.DB
-	tx      *bolt.Tx
-	room    func(next int64) error
-	pending int64
+	db           *bolt.DB
+	tx           *bolt.Tx
+	reserve      func(bytes int64) error
+	pendingBytes int64
 }
 
-// Create begins a file, which has no name any more once Create has returned, and is gone
-// with Close. room is asked before each step whether the disk can take so many bytes
-// more; what it answers ends the writing.
-func Create(dir string, room func(next int64) error) (*File, error) {
-	if err := room(2 * step); err != nil {
+// Create creates a file in dir and unlinks it, so that Close frees its space. reserve is called before
+// each batch with the disk space that the batch may need; an error from it aborts the writing.
+func Create(dir string, reserve func(bytes int64) error) (*File, error) {
+	if err := reserve(2 * batchBytes); err != nil {
 		return nil, err
 	}
 	f, err := os.CreateTemp(dir, "etcd-snapshot-*")
@@ -55,13 +52,13 @@ func Create(dir string, room func(next int64) error) (*File, error) {
 	defer os.Remove(f.Name())
 	_ = f.Close()
 
-	// Nothing is synced: a crash ends the request, and nobody reads the file then.
+	// Nothing is synced, because the file is not used after a crash.
 	db, err := bolt.Open(f.Name(), 0o600, &bolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
 	if err != nil {
 		return nil, err
 	}
 
-	w := &File{db: db, room: room}
+	w := &File{db: db, reserve: reserve}
 	if err := w.begin(); err != nil {
 		_ = w.Close()
 		return nil, err
@@ -76,15 +73,16 @@ func Create(dir string, room func(next int64) error) (*File, error) {
 }
 
 func (f *File) begin() (err error) {
-	f.pending = 0
+	f.pendingBytes = 0
 	f.tx, err = f.db.Begin(true)
 	return err
 }
 
-// put keeps key and value until the step ends.
+// put adds a row, after committing the current batch if it is full. It retains key and value until their
+// batch is committed.
 func (f *File) put(bucket, key, value []byte) error {
-	if f.pending >= step {
-		if err := f.room(2 * step); err != nil {
+	if f.pendingBytes >= batchBytes {
+		if err := f.reserve(2 * batchBytes); err != nil {
 			return err
 		}
 		if err := f.tx.Commit(); err != nil {
@@ -95,15 +93,16 @@ func (f *File) put(bucket, key, value []byte) error {
 		}
 	}
 
-	f.pending += int64(len(key) + len(value))
+	f.pendingBytes += int64(len(key) + len(value))
 	b := f.tx.Bucket(bucket)
-	b.FillPercent = 1 // rows come in order
+	b.FillPercent = 1 // rows arrive in key order
 	return b.Put(key, value)
 }
 
-// Put writes one version of a key, or its deletion. They come in the order of revisions.
+// Put writes one version of a key, or its tombstone. sub is the change's position within its revision.
+// Calls must be in revision order.
 func (f *File) Put(sub uint32, kv *mvccpb.KeyValue, deleted bool) error {
-	row := append(revision(uint64(kv.ModRevision)), '_')
+	row := append(encodeUint64(uint64(kv.ModRevision)), '_')
 	row = binary.BigEndian.AppendUint64(row, uint64(sub))
 	if deleted {
 		row, kv = append(row, 't'), &mvccpb.KeyValue{Key: kv.Key}
@@ -112,49 +111,50 @@ func (f *File) Put(sub uint32, kv *mvccpb.KeyValue, deleted bool) error {
 	if err != nil {
 		return err
 	}
-	return f.put(keys, row, v)
+	return f.put(keyBucket, row, v)
 }
 
-func revision(rev uint64) []byte {
-	return binary.BigEndian.AppendUint64(make([]byte, 0, 18), rev)
+// encodeUint64 encodes n in big-endian order, with capacity for the rest of a revision key.
+func encodeUint64(n uint64) []byte {
+	return binary.BigEndian.AppendUint64(make([]byte, 0, 18), n)
 }
 
-// Position is where the file stands in the log, and what of the history is gone.
+// Position holds the Raft index and term of a snapshot, and its compacted revision.
 type Position struct{ Index, Term, Compacted uint64 }
 
-// SetPosition writes it.
+// SetPosition writes p to the meta bucket.
 func (f *File) SetPosition(p Position) error {
-	if err := f.put(meta, []byte("consistent_index"), revision(p.Index)); err != nil {
+	if err := f.put(metaBucket, []byte("consistent_index"), encodeUint64(p.Index)); err != nil {
 		return err
 	}
-	if err := f.put(meta, []byte("term"), revision(p.Term)); err != nil || p.Compacted == 0 {
+	if err := f.put(metaBucket, []byte("term"), encodeUint64(p.Term)); err != nil || p.Compacted == 0 {
 		return err
 	}
-	row := binary.BigEndian.AppendUint64(append(revision(p.Compacted), '_'), 0)
-	if err := f.put(meta, []byte("scheduledCompactRev"), row); err != nil {
+	row := binary.BigEndian.AppendUint64(append(encodeUint64(p.Compacted), '_'), 0)
+	if err := f.put(metaBucket, []byte("scheduledCompactRev"), row); err != nil {
 		return err
 	}
-	return f.put(meta, []byte("finishedCompactRev"), row)
+	return f.put(metaBucket, []byte("finishedCompactRev"), row)
 }
 
-// PutLease writes a lease, times in seconds.
-func (f *File) PutLease(id uint64, ttl, left int64) error {
+// PutLease writes a lease. ttl and remaining are in seconds.
+func (f *File) PutLease(id uint64, ttl, remaining int64) error {
 	v := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), id)
 	v = protowire.AppendVarint(protowire.AppendTag(v, 2, protowire.VarintType), uint64(ttl))
-	v = protowire.AppendVarint(protowire.AppendTag(v, 3, protowire.VarintType), uint64(left))
-	return f.put(lease, revision(id), v)
+	v = protowire.AppendVarint(protowire.AppendTag(v, 3, protowire.VarintType), uint64(remaining))
+	return f.put(leaseBucket, encodeUint64(id), v)
 }
 
-// SetAuth writes whether auth is on, and its revision.
+// SetAuth writes whether authentication is enabled, and the auth revision.
 func (f *File) SetAuth(on bool, rev uint64) error {
 	enabled := []byte{0}
 	if on {
 		enabled[0] = 1
 	}
-	if err := f.put(auth, []byte("authEnabled"), enabled); err != nil {
+	if err := f.put(authBucket, []byte("authEnabled"), enabled); err != nil {
 		return err
 	}
-	return f.put(auth, []byte("authRevision"), revision(rev))
+	return f.put(authBucket, []byte("authRevision"), encodeUint64(rev))
 }
 
 // PutUser writes a user.
@@ -163,7 +163,7 @@ func (f *File) PutUser(u *authpb.User) error {
 	if err != nil {
 		return err
 	}
-	return f.put(users, u.Name, v)
+	return f.put(usersBucket, u.Name, v)
 }
 
 // PutRole writes a role.
@@ -172,10 +172,10 @@ func (f *File) PutRole(r *authpb.Role) error {
 	if err != nil {
 		return err
 	}
-	return f.put(roles, r.Name, v)
+	return f.put(rolesBucket, r.Name, v)
 }
 
-// Finish ends the writing, and gives a reading of the whole file.
+// Finish commits the last batch, and returns an Image for reading the file.
 func (f *File) Finish() (*Image, error) {
 	err := f.tx.Commit()
 	f.tx = nil
@@ -189,7 +189,7 @@ func (f *File) Finish() (*Image, error) {
 	return &Image{tx}, nil
 }
 
-// Close gives the file's space back. An Image is closed before it.
+// Close frees the file's disk space. The Image, if any, must be closed first.
 func (f *File) Close() error {
 	if f.tx != nil {
 		_ = f.tx.Rollback()
@@ -197,14 +197,14 @@ func (f *File) Close() error {
 	return f.db.Close()
 }
 
-// Image is a whole file.
+// Image is a read-only view of a finished File.
 type Image struct{ tx *bolt.Tx }
 
-// Size is its bytes, whole pages.
+// Size returns the size of the file in bytes, which is a multiple of the page size.
 func (i *Image) Size() int64 { return i.tx.Size() }
 
 // WriteTo implements io.WriterTo.
 func (i *Image) WriteTo(w io.Writer) (int64, error) { return i.tx.WriteTo(w) }
 
-// Close ends the reading.
+// Close releases the view.
 func (i *Image) Close() error { return i.tx.Rollback() }

@@ -92,7 +92,7 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 	switch {
 	case hasAddress(list, urls, 0):
 		return nil, rpctypes.ErrGRPCPeerURLExist
-	case len(list) >= table.MaxExpected:
+	case len(list) >= table.MaxAddedMembers:
 		return nil, errTooManyMembers
 	}
 
@@ -243,7 +243,7 @@ func (s *Door) announceLoop() {
 	local := table.Member{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
 	for {
 		if !slices.Equal(s.localRoster().ClientURLs(local.ID), local.URLs) {
-			s.proposeBestEffort(table.KindMember, &local)
+			s.proposeBestEffort(table.KindClientURLs, &local)
 		}
 		s.reconcileMemberRows()
 		select {
@@ -285,7 +285,7 @@ func (s *Door) reconcileMemberRows() {
 	}
 	for _, id := range roster.AnnouncedNodes() {
 		if id != s.deps.Replica.NodeID() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == id }) {
-			s.proposeBestEffort(table.KindMember, &table.Member{ID: id})
+			s.proposeBestEffort(table.KindClientURLs, &table.Member{ID: id})
 		}
 	}
 }

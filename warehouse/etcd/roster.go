@@ -237,9 +237,9 @@ func normalizePeerURLs(in []string) ([]string, error) {
 
 		address := canonicalAddress(u.Host)
 		full := u.Scheme + "://" + address
-		if len(full) > table.MaxURL {
+		if len(full) > table.MaxURLBytes {
 			return nil, status.Errorf(codes.InvalidArgument, "etcdserver: member.peer_urls: %q… has %d bytes; the maximum is %d",
-				shorten(full), len(full), table.MaxURL)
+				shorten(full), len(full), table.MaxURLBytes)
 		}
 		if !slices.ContainsFunc(out, func(o string) bool { return table.AddressOf(o) == address }) {
 			out = append(out, full)

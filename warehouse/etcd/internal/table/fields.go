@@ -2,7 +2,7 @@ package table
 
 import "nekoq/services/record"
 
-// The stored forms of payloads and rows.
+// The Fields methods define the stored encoding of payloads and rows.
 
 func (m *Member) Fields(c *record.Codec) {
 	c.String(&m.ID)

@@ -8,73 +8,73 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexName is under what views have the Roster.
+// IndexName is the name of the index whose frozen form is a *Roster.
 const IndexName = "etcd_members"
 
-// Roster is what the door keeps of members, at one revision: immutable.
+// Roster is an immutable copy of both member tables at one revision.
 type Roster struct {
-	members  map[string][]string
-	expected []Expected // by number
+	clientURLs map[string][]string
+	expected   []Expected // sorted by member ID
 }
 
-// ClientURLs is where a member's etcd door is reached; nil when it has not announced that.
-func (r *Roster) ClientURLs(node string) []string { return r.members[node] }
+// ClientURLs returns the URLs of a node's etcd listener, or nil if the node has not announced any.
+func (r *Roster) ClientURLs(node string) []string { return r.clientURLs[node] }
 
-// AnnouncedNodes are the nodes that have announced where their doors are, sorted.
-func (r *Roster) AnnouncedNodes() []string { return slices.Sorted(maps.Keys(r.members)) }
+// AnnouncedNodes returns the sorted IDs of the nodes that have announced client URLs.
+func (r *Roster) AnnouncedNodes() []string { return slices.Sorted(maps.Keys(r.clientURLs)) }
 
-// Expected are the members that were added under a number, by number. The caller
-// changes nothing in them.
+// Expected returns the members that were added with MemberAdd, sorted by member ID. The caller must not modify them.
 func (r *Roster) Expected() []Expected { return r.expected }
 
-// index keeps the rows; what views see is made anew after a change, which is rare.
+// index holds both tables in memory. It builds a new Roster after each change, because changes are rare.
 type index struct {
-	members  map[string][]string
-	expected map[string]Expected // by the row's key, which sorts as the number does
-	frozen   *Roster             // nil after a change
-	saved    bool                // the maps belong to what Save keeps too
+	clientURLs map[string][]string
+	expected   map[string]Expected // by row key, which sorts like the member ID
+	frozen     *Roster             // nil after a change
+	shared     bool                // Save also holds the maps, so Change must copy them
 }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
-	*x = index{members: map[string][]string{}, expected: map[string]Expected{}}
-	state.FeedIndex(x, r, Members, Announced)
+	*x = index{clientURLs: map[string][]string{}, expected: map[string]Expected{}}
+	state.FeedIndex(x, r, ClientURLs, AddedMembers)
 }
 
-// Change follows one row. A row that cannot be read was refused when it was applied.
+// Change updates the index for one row. It ignores decoding errors, because appliers store only valid rows.
 func (x *index) Change(t state.TableID, key, value []byte) {
-	if x.saved {
-		x.members, x.expected, x.saved = maps.Clone(x.members), maps.Clone(x.expected), false
+	if x.shared {
+		x.clientURLs, x.expected, x.shared = maps.Clone(x.clientURLs), maps.Clone(x.expected), false
 	}
 	x.frozen = nil
 	switch t {
-	case Announced:
+	case AddedMembers:
 		delete(x.expected, string(key))
-		if e, err := record.Decode[Expected](value); err == nil { // nil, of a deletion, is no record
+		if e, err := record.Decode[Expected](value); err == nil { // fails for the nil value of a deletion
 			x.expected[string(key)] = e
 		}
-	case Members:
-		delete(x.members, string(key))
+	case ClientURLs:
+		delete(x.clientURLs, string(key))
 		if m, err := record.Decode[Member](value); err == nil {
-			x.members[string(key)] = m.URLs
+			x.clientURLs[string(key)] = m.URLs
 		}
 	}
 }
 
-// Save is for commands of several steps. The next change copies the rows; most transactions make none.
+// Save returns a function that rolls the index back, for commands with several steps. The maps are copied
+// on the next change, because most transactions make none.
 func (x *index) Save() func() {
-	before := *x
-	x.saved = true
-	return func() { *x = before }
+	prev := *x
+	x.shared = true
+	return func() { *x = prev }
 }
 
-// Freeze gives a *Roster.
+// Freeze returns the current *Roster.
 func (x *index) Freeze() any {
 	if x.frozen != nil {
 		return x.frozen
 	}
 
-	r := &Roster{members: maps.Clone(x.members)}
+	r := &Roster{clientURLs: maps.Clone(x.clientURLs)}
 	for _, k := range slices.Sorted(maps.Keys(x.expected)) {
 		r.expected = append(r.expected, x.expected[k])
 	}

@@ -11,12 +11,13 @@ import (
 	"nekoq/services/state"
 )
 
-// KindLeaseGuard is a command.Guard: that of Guard, the user, and the leases.
+// KindLeaseGuard is the kind of the guard that LeaseGuard returns.
 const KindLeaseGuard command.Kind = 0x20b6
 
-// LeaseGuard is the condition of Guard, and that a user, by one of its tokens if token is not "",
-// may write every key of some leases from its address. It is judged when the command's turn comes: what
-// others have attached to a lease meanwhile counts.
+// LeaseGuard returns a guard with two conditions: users and roles are still at revision (as in
+// accesstable.Guard), and user may write every key of the leases from the given address. token is the ID
+// of the token that the user sent, or "". The guard is checked when the command is applied, so it covers
+// keys that were attached after the request was authorized.
 func LeaseGuard(revision uint64, user, token string, from netip.Addr, leases []uint64) *command.Guard {
 	b := record.AppendBytes(nil, accesstable.Guard(revision).Condition)
 	b = record.AppendBytes(record.AppendBytes(b, user), token)
@@ -25,10 +26,10 @@ func LeaseGuard(revision uint64, user, token string, from netip.Addr, leases []u
 	return &command.Guard{Kind: KindLeaseGuard, Condition: record.AppendUints(b, leases...)}
 }
 
-func mayWriteLeases(tx *state.Tx, condition []byte) error {
+func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 	r := record.NewReader(condition)
 	revision, user, token := r.Bytes(), string(r.Bytes()), string(r.Bytes())
-	from, _ := netip.AddrFromSlice(r.Bytes()) // none for a client in the same process
+	from, _ := netip.AddrFromSlice(r.Bytes()) // the zero address for an in-process client
 	leases := make([]uint64, r.Count())
 	for i := range leases {
 		leases[i] = r.Uint()
@@ -40,25 +41,25 @@ func mayWriteLeases(tx *state.Tx, condition []byte) error {
 	if err := accesstable.CheckUnchanged(tx, revision); err != nil {
 		return err
 	}
-	rights, ok := tx.Index(accesstable.IndexName).Freeze().(*accesstable.Directory).ByToken(user, token)
+	permissions, ok := tx.Index(accesstable.IndexName).Freeze().(*accesstable.Directory).ByToken(user, token)
 	for _, id := range leases {
-		if !ok || !MayWriteLease(rights, from, tx, id) {
+		if !ok || !MayWriteLease(permissions, from, tx, id) {
 			return errs.New(errs.Forbidden, "user %q lacks write permission on some keys of lease %x", user, id)
 		}
 	}
 	return nil
 }
 
-// MayWriteLease tells whether the user may write every key of a lease, as whoever ends it
-// or keeps it alive must. One that does not exist has no keys. What is not a key that
-// this door shows belongs to others.
+// MayWriteLease reports whether a user may write every key of a lease, which revoking or renewing it
+// requires. It is true for a lease that does not exist. If a service other than the key-value store has
+// attached anything to the lease, it is true only for root.
 func MayWriteLease(r *accesstable.Rights, from netip.Addr, v state.Reader, id uint64) bool {
-	may := true
+	allowed := true
 	if !r.Root {
 		leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
-			may = o == leasetable.OwnerWarehouse && r.MayWrite(key, nil, from)
-			return may
+			allowed = o == leasetable.OwnerWarehouse && r.MayWrite(key, nil, from)
+			return allowed
 		})
 	}
-	return may
+	return allowed
 }

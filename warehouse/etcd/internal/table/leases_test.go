@@ -15,8 +15,8 @@ import (
 	"nekoq/services/state"
 )
 
-// What others attach to a lease between a look at its keys and the command counts.
-func TestLeaseGuardSeesKeysThatCameMeanwhile(t *testing.T) {
+// The guard covers keys that are attached to a lease between the authorization and the command.
+func TestLeaseGuardChecksKeysAttachedLater(t *testing.T) {
 	const kindAttach = command.Kind(0x3010)
 	reg := state.NewRegistry()
 	register(reg)

@@ -12,56 +12,55 @@ import (
 	"nekoq/services/state"
 )
 
-// Limits of members that were added. They change outcomes, so they are constants.
+// The limits of added members. They affect the outcome of commands, so they cannot be settings.
 const (
-	MaxExpected = 64  // as many as a cluster has members
-	MaxURLs     = 8   // of one member
-	MaxURL      = 280 // bytes of one: a scheme and an address of 262 bytes, and a spare
+	MaxAddedMembers = 64  // the maximum size of a cluster
+	MaxURLs         = 8   // for each member
+	MaxURLBytes     = 280 // a scheme, an address of 262 bytes, and some slack
 )
 
-// Expected is a member that was added under a number. Until a node joins at one of its
-// addresses it is one that was never started; then the row keeps the number for as long
-// as that node is a member.
+// Expected is a member that was added with MemberAdd; Number is its etcd member ID. It is unstarted until
+// a node joins at one of its addresses. After that, the row preserves the ID for as long as the node is
+// in the cluster.
 type Expected struct {
 	Number  uint64
-	URLs    []string // "http://host:port", sorted; each address once
+	URLs    []string // "http://host:port", sorted, without duplicate addresses
 	Learner bool
-	// Revision is the store revision at which the addresses were written: only a node
-	// that joined after it was meant.
+	// Revision is the store revision at which URLs was written. Only a node that joins later can become this member.
 	Revision uint64
-	// Node and Joined tell which node it became, and since which store revision that is
-	// a member: a node that was removed and joins anew is another one.
+	// Node is the node that joined as this member, and Joined is the store revision of its join. A node
+	// that is removed and joins again is a different member.
 	Node   string
 	Joined uint64
 }
 
-// Started tells whether a node has joined as this member.
+// Started reports whether the row records that a node has joined as this member.
 func (e *Expected) Started() bool { return e.Node != "" }
 
-// At tells whether the member was announced at an address, host:port.
+// At reports whether one of the member's URLs has the given host:port.
 func (e *Expected) At(address string) bool {
 	return slices.ContainsFunc(e.URLs, func(u string) bool { return AddressOf(u) == address })
 }
 
-// AddressOf gives the address, host:port, of one of the URLs of an Expected.
+// AddressOf returns the host:port of a peer URL.
 func AddressOf(url string) string {
 	_, address, _ := strings.Cut(url, "://")
 	return address
 }
 
-func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-func getExpected(tx *state.Tx, number uint64) (e Expected, ok bool, err error) {
-	return readRow[Expected](tx, Announced, numberKey(number))
+func getExpected(tx *state.Tx, id uint64) (e Expected, ok bool, err error) {
+	return readRow[Expected](tx, AddedMembers, memberKey(id))
 }
 
 func putExpected(tx *state.Tx, e Expected) {
-	tx.Put(Announced, numberKey(e.Number), record.Encode(&e))
+	tx.Put(AddedMembers, memberKey(e.Number), record.Encode(&e))
 }
 
-// eachExpected gives the rows by number until f says that it has enough.
+// eachExpected calls f for each added member in ID order, until f returns false.
 func eachExpected(tx *state.Tx, f func(e *Expected) bool) (err error) {
-	tx.Scan(Announced, nil, nil, func(_, v []byte) bool {
+	tx.Scan(AddedMembers, nil, nil, func(_, v []byte) bool {
 		var e Expected
 		if e, err = record.Decode[Expected](v); err != nil {
 			return false
@@ -71,14 +70,14 @@ func eachExpected(tx *state.Tx, f func(e *Expected) bool) (err error) {
 	return err
 }
 
-// validURLs wants what Expected.URLs says.
+// validURLs reports whether urls is within the limits and has the form of Expected.URLs.
 func validURLs(urls []string) bool {
 	if len(urls) == 0 || len(urls) > MaxURLs || !slices.IsSorted(urls) {
 		return false
 	}
 	for i, u := range urls {
 		scheme, address, ok := strings.Cut(u, "://")
-		if !ok || scheme != "http" && scheme != "https" || address == "" || len(u) > MaxURL {
+		if !ok || scheme != "http" && scheme != "https" || address == "" || len(u) > MaxURLBytes {
 			return false
 		}
 		if slices.ContainsFunc(urls[:i], func(o string) bool { return AddressOf(o) == address }) {
@@ -88,13 +87,12 @@ func validURLs(urls []string) bool {
 	return true
 }
 
-func (e *Expected) hasURLs() bool   { return validURLs(e.URLs) }
-func (e *Expected) hasNode() bool   { return accesstable.ValidName(e.Node) && e.Joined != 0 }
-func (e *Expected) anyFields() bool { return true }
+func (e *Expected) hasURLs() bool     { return validURLs(e.URLs) }
+func (e *Expected) hasNode() bool     { return accesstable.ValidName(e.Node) && e.Joined != 0 }
+func (e *Expected) alwaysValid() bool { return true }
 
-// addressTaken tells whether another member that was not started yet has one of the
-// addresses of e. Those of members that run are for the caller to compare: they are
-// in the member table.
+// addressTaken reports whether another unstarted member has one of the addresses of e. The addresses of
+// joined nodes are in the cluster's member table, and the proposer must check them.
 func addressTaken(tx *state.Tx, e *Expected) (taken bool, err error) {
 	err = eachExpected(tx, func(o *Expected) bool {
 		taken = o.Number != e.Number && !o.Started() && slices.ContainsFunc(e.URLs, func(u string) bool { return o.At(AddressOf(u)) })
@@ -103,7 +101,7 @@ func addressTaken(tx *state.Tx, e *Expected) (taken bool, err error) {
 	return taken, err
 }
 
-// applyMemberAdd enters a member that is to join.
+// applyMemberAdd stores a new, unstarted member.
 func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 	p, err := record.Decode[Expected](payload)
 	if err != nil {
@@ -124,17 +122,17 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 	if err := eachExpected(tx, func(*Expected) bool { n++; return true }); err != nil {
 		return 0, err
 	}
-	if n >= MaxExpected {
+	if n >= MaxAddedMembers {
 		return TooManyMembers, nil
 	}
 
 	putExpected(tx, Expected{Number: p.Number, URLs: p.URLs, Learner: p.Learner, Revision: tx.Next()})
-	noteMember(tx, &p, state.Created)
+	auditMember(tx, &p, state.Created)
 	return accesstable.OK, nil
 }
 
-// memberApplier makes the applier of a command about a member that was added: apply gets its
-// row and the payload, which is valid.
+// memberApplier returns the applier of a command on an existing added member. It validates the payload p,
+// loads the member's row e, and calls apply.
 func memberApplier(valid func(p *Expected) bool, apply func(tx *state.Tx, e Expected, p *Expected) (Outcome, error)) applier {
 	return func(tx *state.Tx, payload []byte) (Outcome, error) {
 		p, err := record.Decode[Expected](payload)
@@ -153,7 +151,7 @@ func memberApplier(valid func(p *Expected) bool, apply func(tx *state.Tx, e Expe
 	}
 }
 
-// applyMemberUpdate changes the addresses of a member that was not started yet.
+// applyMemberUpdate changes the peer URLs of an unstarted member.
 func applyMemberUpdate(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 	switch {
 	case e.Started():
@@ -166,11 +164,11 @@ func applyMemberUpdate(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 	}
 	e.URLs, e.Revision = p.URLs, tx.Next()
 	putExpected(tx, e)
-	noteMember(tx, p, state.Changed)
+	auditMember(tx, p, state.Changed)
 	return accesstable.OK, nil
 }
 
-// applyMemberStart notes which node joined as a member. It may be repeated.
+// applyMemberStart records which node joined as a member. It is idempotent.
 func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 	switch {
 	case e.Node == p.Node && e.Joined == p.Joined:
@@ -179,13 +177,13 @@ func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 		return MemberStarted, nil
 	}
 
-	// A node is one member only.
-	other := false
+	// A node must not join as two members.
+	duplicate := false
 	err := eachExpected(tx, func(o *Expected) bool {
-		other = o.Node == p.Node && o.Joined == p.Joined
-		return !other
+		duplicate = o.Node == p.Node && o.Joined == p.Joined
+		return !duplicate
 	})
-	if err != nil || other {
+	if err != nil || duplicate {
 		return MemberExists, err
 	}
 
@@ -194,26 +192,24 @@ func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 	return accesstable.OK, nil
 }
 
-// applyMemberForget takes a row out, if the node that it is of is the one named: ""
-// for none.
+// applyMemberForget deletes a member's row, if its Node and Joined match the payload. Both are zero for
+// an unstarted member.
 func applyMemberForget(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 	if e.Node != p.Node || e.Joined != p.Joined {
 		return MemberStarted, nil
 	}
-	tx.Delete(Announced, numberKey(p.Number))
-	noteMember(tx, &e, state.Deleted)
+	tx.Delete(AddedMembers, memberKey(p.Number))
+	auditMember(tx, &e, state.Deleted)
 	return accesstable.OK, nil
 }
 
-// noteMember tells the audit of a member that etcd clients have announced, by the number that
-// they know it by.
-func noteMember(tx *state.Tx, e *Expected, action string) {
+// auditMember records a change of an added member in the audit log, under its etcd member ID.
+func auditMember(tx *state.Tx, e *Expected, action string) {
 	tx.Note(state.Note{Kind: "system", Name: fmt.Appendf(nil, "member/%x", e.Number), Action: action, Detail: strings.Join(e.URLs, " ")})
 }
 
-// applyMember enters where a member's door is reached; without addresses it takes
-// the row out.
-func applyMember(tx *state.Tx, payload []byte) (Outcome, error) {
+// applyClientURLs stores the client URLs of a node, or deletes its row if the payload has none.
+func applyClientURLs(tx *state.Tx, payload []byte) (Outcome, error) {
 	p, err := record.Decode[Member](payload)
 	if err != nil {
 		return 0, err
@@ -222,14 +218,14 @@ func applyMember(tx *state.Tx, payload []byte) (Outcome, error) {
 		return accesstable.InvalidManagement, nil
 	}
 	if len(p.URLs) == 0 {
-		tx.Delete(Members, []byte(p.ID))
+		tx.Delete(ClientURLs, []byte(p.ID))
 		return accesstable.OK, nil
 	}
 
 	row := record.Encode(&p)
-	if old, ok := tx.Get(Members, []byte(p.ID)); ok && bytes.Equal(old, row) {
+	if old, ok := tx.Get(ClientURLs, []byte(p.ID)); ok && bytes.Equal(old, row) {
 		return accesstable.OK, nil
 	}
-	tx.Put(Members, []byte(p.ID), row)
+	tx.Put(ClientURLs, []byte(p.ID), row)
 	return accesstable.OK, nil
 }

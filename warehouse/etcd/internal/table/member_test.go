@@ -85,7 +85,7 @@ func TestExpectedMember(t *testing.T) {
 	m.does(KindMemberStart, Expected{Number: 5, Node: "n4", Joined: 9}, MemberStarted)
 	m.does(KindMemberStart, Expected{Number: 9, Node: "n4", Joined: 8}, MemberExists)
 	m.does(KindMemberUpdate, Expected{Number: 5, URLs: at("http://e:1")}, MemberStarted)
-	// Where a node that runs is now stands in the member table.
+	// The current address of a joined node is in the cluster's member table.
 	m.does(KindMemberAdd, Expected{Number: 6, URLs: at("http://c:1")}, accesstable.OK)
 
 	m.does(KindMemberForget, Expected{Number: 5}, MemberStarted)
@@ -104,7 +104,7 @@ func TestExpectedMembersAreBounded(t *testing.T) {
 	for i := range many {
 		many[i] = fmt.Sprintf("http://h%d:1", i)
 	}
-	long := "http://" + strings.Repeat("h", MaxURL-len("http://")-2) + ":1"
+	long := "http://" + strings.Repeat("h", MaxURLBytes-len("http://")-2) + ":1"
 	for _, urls := range [][]string{
 		nil,
 		{""},
@@ -123,7 +123,7 @@ func TestExpectedMembersAreBounded(t *testing.T) {
 	m.does(KindMemberAdd, Expected{URLs: []string{"http://a:1"}}, MemberInvalid)
 	m.does(KindMemberAdd, Expected{Number: 1, URLs: many[:MaxURLs]}, accesstable.OK)
 	m.does(KindMemberAdd, Expected{Number: 2, URLs: []string{long}}, accesstable.OK)
-	for n := uint64(3); n <= MaxExpected; n++ {
+	for n := uint64(3); n <= MaxAddedMembers; n++ {
 		m.does(KindMemberAdd, Expected{Number: n, URLs: []string{fmt.Sprintf("http://n%d:1", n)}}, accesstable.OK)
 	}
 	m.does(KindMemberAdd, Expected{Number: 99, URLs: []string{"http://last:1"}}, TooManyMembers)
@@ -131,7 +131,7 @@ func TestExpectedMembersAreBounded(t *testing.T) {
 	m.does(KindMemberAdd, Expected{Number: 99, URLs: []string{"http://last:1"}}, accesstable.OK)
 }
 
-// What this program never wrote stops the node.
+// A payload that NekoQ cannot have written halts the node.
 func TestBrokenMemberCommandHalts(t *testing.T) {
 	for _, k := range []command.Kind{KindMemberAdd, KindMemberUpdate, KindMemberStart, KindMemberForget} {
 		m := newMachine(t)

@@ -1,11 +1,11 @@
-// Package table is the replicated part of the etcd door: the client addresses of the
-// members, and the members that were added under a number and are to join. Its users and
-// roles are those of the whole program (services/access).
+// Package table holds the replicated state of the etcd listener: the client URLs of the nodes, and the
+// members that were added with MemberAdd. Users and roles are shared with all listeners, and are in
+// services/access.
 //
-// It owns the bytes of rows and payloads: a field that is added needs a new kind with a
-// newer since (docs/architecture.md). Appliers are pure: they read the transaction, the command and constants, check
-// first and write last. The index answers from memory, as part of each read view. Only package etcd
-// imports it.
+// The package defines the encoding of rows and payloads. A new field needs a new command kind with a
+// higher cluster version (see docs/architecture.md). Appliers are pure: they read only the transaction,
+// the command and constants, and make all checks before they write. Reads use an in-memory index, which
+// is part of each view.
 package table
 
 import (
@@ -18,53 +18,53 @@ import (
 
 // The tables.
 const (
-	Members   state.TableID = 0xb3 // node id → Member
-	Announced state.TableID = 0xb4 // number, 8 bytes → Expected
+	ClientURLs   state.TableID = 0xb3 // node ID → Member
+	AddedMembers state.TableID = 0xb4 // member ID (8 bytes) → Expected
 )
 
-// The commands. Their result is an Outcome.
+// The command kinds, with their payloads. The result of each is an Outcome.
 const (
-	KindMember       command.Kind = 0x20b0 // Member
-	KindMemberAdd    command.Kind = 0x20b2 // Expected: number, addresses, learner
-	KindMemberUpdate command.Kind = 0x20b3 // Expected: number, addresses
-	KindMemberStart  command.Kind = 0x20b4 // Expected: number, node, joined
-	KindMemberForget command.Kind = 0x20b5 // Expected: number, node, joined
+	KindClientURLs   command.Kind = 0x20b0 // Member
+	KindMemberAdd    command.Kind = 0x20b2 // Expected: Number, URLs, Learner
+	KindMemberUpdate command.Kind = 0x20b3 // Expected: Number, URLs
+	KindMemberStart  command.Kind = 0x20b4 // Expected: Number, Node, Joined
+	KindMemberForget command.Kind = 0x20b5 // Expected: Number, Node, Joined
 )
 
-// Member is where clients reach a member's etcd door.
+// Member holds a node's ID and the client URLs of its etcd listener.
 type Member struct {
 	ID   string
 	URLs []string
 }
 
-// Outcome is how a command ended. Whatever is not accesstable.OK wrote nothing.
+// Outcome is the result of a command. A command writes nothing unless its outcome is accesstable.OK.
 type Outcome = accesstable.Outcome
 
-// The outcomes of commands on members, which follow those on users and roles.
+// The outcomes of member commands. They are numbered after those of user and role commands.
 const (
 	MemberExists Outcome = iota + 16
 	MemberNotFound
-	MemberStarted  // a node has joined as the member, or another one than the command names
-	MemberInvalid  // its number, addresses or node are none that there can be
-	AddressTaken   // another member that is to join has the address
-	TooManyMembers // MaxExpected are there
+	MemberStarted  // a node that the command does not name has joined as the member
+	MemberInvalid  // the ID, the URLs or the node is invalid
+	AddressTaken   // another unstarted member has the address
+	TooManyMembers // MaxAddedMembers is reached
 )
 
 // Register declares tables, appliers and index.
 func Register(reg *state.Registry) {
-	reg.Table(Members, "etcd_members")
-	reg.Table(Announced, "etcd_announced")
+	reg.Table(ClientURLs, "etcd_members")
+	reg.Table(AddedMembers, "etcd_announced")
 
 	for _, k := range []struct {
 		kind  command.Kind
 		name  string
 		apply applier
 	}{
-		{KindMember, "etcd_member", applyMember},
+		{KindClientURLs, "etcd_member", applyClientURLs},
 		{KindMemberAdd, "etcd_member_add", applyMemberAdd},
 		{KindMemberUpdate, "etcd_member_update", memberApplier((*Expected).hasURLs, applyMemberUpdate)},
 		{KindMemberStart, "etcd_member_start", memberApplier((*Expected).hasNode, applyMemberStart)},
-		{KindMemberForget, "etcd_member_forget", memberApplier((*Expected).anyFields, applyMemberForget)},
+		{KindMemberForget, "etcd_member_forget", memberApplier((*Expected).alwaysValid, applyMemberForget)},
 	} {
 		reg.Handle(k.kind, k.name, 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			out, err := k.apply(tx, cmd.Payload)
@@ -76,16 +76,16 @@ func Register(reg *state.Registry) {
 	}
 
 	reg.Audited(KindMemberAdd, KindMemberUpdate, KindMemberForget)
-	reg.Unaudited("nodes say it of themselves", KindMember, KindMemberStart)
-	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, mayWriteLeases)
-	reg.AddIndex(IndexName, []state.TableID{Members, Announced}, func() state.Index { return &index{} })
+	reg.Unaudited("nodes say it of themselves", KindClientURLs, KindMemberStart)
+	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, checkLeaseGuard)
+	reg.AddIndex(IndexName, []state.TableID{ClientURLs, AddedMembers}, func() state.Index { return &index{} })
 	reg.Current(IndexName)
 }
 
-// applier carries a command out.
+// applier applies the payload of one command.
 type applier func(tx *state.Tx, payload []byte) (Outcome, error)
 
-// readRow reads the row of a key.
+// readRow reads and decodes a row. ok reports whether it exists.
 func readRow[R any, F record.Pointer[R]](r state.Reader, t state.TableID, key []byte) (row R, ok bool, err error) {
 	b, ok := r.Get(t, key)
 	if !ok {

@@ -32,7 +32,7 @@ func commands(n int) []command.Command {
 			kind    command.Kind
 			payload record.Fields
 		}{
-			{KindMember, &Member{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
+			{KindClientURLs, &Member{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
 			{KindMemberAdd, member()},
 			{KindMemberAdd, member()},
 			{KindMemberUpdate, member()},
@@ -53,7 +53,7 @@ func register(reg *state.Registry) {
 	Register(reg)
 }
 
-// The same log gives the same state, and what is refused writes nothing.
+// The same log produces the same state, and a rejected command writes nothing.
 func TestReplay(t *testing.T) {
 	got := replay.Check(t, register, commands(400))
 	seen := map[Outcome]int{}
@@ -74,7 +74,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// The index that followed every change is the one that is made anew.
+// An index that was updated incrementally equals a rebuilt one.
 func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 	reg := state.NewRegistry()
 	register(reg)
@@ -98,13 +98,13 @@ func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 	}
 }
 
-func describe(r *Roster) string { return fmt.Sprintf("%v %+v", r.members, r.expected) }
+func describe(r *Roster) string { return fmt.Sprintf("%v %+v", r.clientURLs, r.expected) }
 
 func TestFormats(t *testing.T) {
 	sample := func(k command.Kind, p record.Fields) formats.Command {
 		return formats.Command{Kind: k, Payload: record.Encode(p)}
 	}
-	late := command.Command{Kind: KindMember, Payload: record.Encode(&Member{ID: "n9"})}
+	late := command.Command{Kind: KindClientURLs, Payload: record.Encode(&Member{ID: "n9"})}
 	ofLeases := LeaseGuard(accesstable.FirstRevision+2, accesstable.Root, "", netip.MustParseAddr("10.0.0.1"), []uint64{5, 6}).Over(late)
 
 	formats.Check(t, register, []formats.Command{
@@ -112,7 +112,7 @@ func TestFormats(t *testing.T) {
 		sample(accesstable.KindUserGrant, &accesstable.Grant{User: accesstable.Root, Role: accesstable.Root}),
 		sample(accesstable.KindEnable, &accesstable.Enable{Secret: []byte("secret")}),
 		{Kind: ofLeases.Kind, Payload: ofLeases.Payload},
-		sample(KindMember, &Member{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
+		sample(KindClientURLs, &Member{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
 		sample(KindMemberAdd, &Expected{Number: 7, URLs: []string{"http://c:1"}, Learner: true}),
 		sample(KindMemberUpdate, &Expected{Number: 7, URLs: []string{"http://d:1", "http://e:1"}}),
 		sample(KindMemberStart, &Expected{Number: 7, Node: "n4", Joined: 300}),

@@ -35,29 +35,30 @@ import (
 	"nekoq/services/wire"
 )
 
-// Options of New. The zero value is three nodes over TCP with raft-wal.
+// Options configures New. The zero value selects three nodes that connect over the test's loopback
+// network. With Memory, they connect over in-process pipes.
 type Options struct {
 	Nodes  int
 	Memory bool
-	// Config changes the defaults, which are quick elections and small files.
+	// Config adjusts a node's copy of DefaultConfig.
 	Config func(id string, c *raftnode.Config)
-	// Register adds what the test needs beside package register.
+	// Register adds the test's tables and appliers. Those of package register are always present.
 	Register func(reg *state.Registry)
-	// Events gives a node its event hub each time that it starts; nil is none.
+	// Events returns a node's event hub each time the node starts. If it is nil, events are not published.
 	Events func(id string) watch.Publisher
-	// Mux adds peer calls beside those of raftnode.
+	// Mux registers peer methods in addition to those of raftnode.
 	Mux func(id string, mux *wire.Mux)
-	// Before runs on every node between New and Start.
+	// Before runs on every node between raftnode.New and Node.Start.
 	Before func(m *Member)
-	// Down runs on every node before it ends, as often as it is ended.
+	// Down runs whenever a node is torn down, even if the node is already down.
 	Down func(m *Member)
 	// FreeBytes replaces the measurement of free disk space.
 	FreeBytes func(id string) (int64, error)
 	State     state.Config
-	Verbose   bool // log of the nodes to the test's
+	Verbose   bool // write the nodes' logs to the test's output
 }
 
-// Cluster is the nodes of one test.
+// Cluster holds the nodes of one test.
 type Cluster struct {
 	tb      testing.TB
 	opts    Options
@@ -70,17 +71,17 @@ type Cluster struct {
 type Member struct {
 	ID      string
 	Dir     string
-	Replica *raftnode.Node // nil while it is down
-	Machine *state.Machine // nil while it is down
+	Replica *raftnode.Node // nil while the node is down
+	Machine *state.Machine // nil while the node is down
 	c       *Cluster
 	port    *port
-	dead    *atomic.Bool // the state file is written no more
+	killed  *atomic.Bool // makes commits to the state file fail
 	disk    slowdisk.Disk
 }
 
-var errDead = errors.New("the node was killed")
+var errKilled = errors.New("the node was killed")
 
-// DefaultConfig is the configuration of nodes in tests.
+// DefaultConfig returns the Raft configuration for tests, with quick elections and small log segments.
 func DefaultConfig() raftnode.Config {
 	c := raftnode.DefaultConfig()
 	c.HeartbeatTimeout = 250 * time.Millisecond
@@ -93,15 +94,14 @@ func DefaultConfig() raftnode.Config {
 	return c
 }
 
-// Calm is an Options.Config for tests without faults: a busy machine is no reason
-// for an election.
+// Calm is an Options.Config for tests without faults. It lengthens the timeouts, so that a busy machine
+// does not cause an election.
 func Calm(_ string, c *raftnode.Config) {
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLease = time.Second, time.Second, time.Second
 	c.TransportTimeout = 10 * time.Second
 }
 
-// New starts a cluster and waits until it has a leader that serves. It stops with
-// the test.
+// New starts a cluster and waits until its leader is ready. The cluster stops when the test ends.
 func New(tb testing.TB, opts Options) *Cluster {
 	tb.Helper()
 	if opts.Nodes == 0 {
@@ -132,13 +132,13 @@ func (c *Cluster) add(id string, bootstrap []raftnode.Server) *Member {
 	return m
 }
 
-// Add starts a node with an empty folder that is in no configuration yet.
+// Add starts a node with an empty data directory. It does not add the node to the Raft configuration.
 func (c *Cluster) Add(id string) *Member {
 	c.tb.Helper()
 	return c.add(id, nil)
 }
 
-// Member gives a node by its id.
+// Member returns the node with the given ID, or fails the test.
 func (c *Cluster) Member(id string) *Member {
 	for _, m := range c.Members {
 		if m.ID == id {
@@ -149,13 +149,13 @@ func (c *Cluster) Member(id string) *Member {
 	return nil
 }
 
-// Start runs a node that is down, on its folder.
+// Start restarts a stopped node on its data directory.
 func (m *Member) Start() {
 	m.c.tb.Helper()
 	m.start(nil)
 }
 
-// TryStart is Start for a node that is expected to refuse.
+// TryStart is like Start, but returns the error instead of failing the test.
 func (m *Member) TryStart() error { return m.run(nil) }
 
 func (m *Member) start(bootstrap []raftnode.Server) {
@@ -165,6 +165,7 @@ func (m *Member) start(bootstrap []raftnode.Server) {
 	}
 }
 
+// run opens the node's state file and starts Raft. A non-nil bootstrap is the initial Raft configuration.
 func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	reg := state.NewRegistry()
 	register.Register(reg)
@@ -172,22 +173,22 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 		m.c.opts.Register(reg)
 	}
 
-	sc := m.c.opts.State
-	if sc.MmapBytes == 0 {
-		sc.MmapBytes = 1 << 30
+	stateConfig := m.c.opts.State
+	if stateConfig.MmapBytes == 0 {
+		stateConfig.MmapBytes = 1 << 30
 	}
-	dead := &atomic.Bool{}
-	m.dead = dead
+	killed := &atomic.Bool{}
+	m.killed = killed
 	var events watch.Publisher
 	if m.c.opts.Events != nil {
 		events = m.c.opts.Events(m.ID)
 	}
 
 	m.Machine, err = state.Open(state.Options{
-		Path: filepath.Join(m.Dir, "state.db"), Registry: reg, Mode: state.Logged, Config: sc, Events: events,
+		Path: filepath.Join(m.Dir, "state.db"), Registry: reg, Mode: state.Logged, Config: stateConfig, Events: events,
 		Faults: state.Faults{BeforeCommit: func() error {
-			if dead.Load() {
-				return errDead
+			if killed.Load() {
+				return errKilled
 			}
 			m.disk.Sync()
 			return nil
@@ -199,7 +200,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			m.down()
+			m.teardown()
 		}
 	}()
 
@@ -254,10 +255,10 @@ func (m *Member) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", m.ID)
 }
 
-// Up tells whether the node runs.
+// Up reports whether the node is running.
 func (m *Member) Up() bool { return m.Replica != nil }
 
-// Stop shuts the node down in good order.
+// Stop shuts the node down gracefully.
 func (m *Member) Stop() {
 	m.c.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -268,23 +269,23 @@ func (m *Member) Stop() {
 		}
 		m.Replica = nil
 	}
-	m.down()
+	m.teardown()
 }
 
-// Kill ends the node without handing anything over. What its log holds, and no
-// more, is there when it starts again: the state file keeps what was committed to
-// it before.
+// Kill simulates a crash: the node neither transfers leadership nor flushes its state. On restart it has
+// only its Raft log and the earlier commits to its state file.
 func (m *Member) Kill() {
 	m.c.tb.Helper()
-	m.dead.Store(true)
+	m.killed.Store(true)
 	if m.port != nil {
 		m.port.close()
 		m.port = nil
 	}
-	m.down()
+	m.teardown()
 }
 
-func (m *Member) down() {
+// teardown aborts or closes the parts of the node that are still open.
+func (m *Member) teardown() {
 	if m.c.opts.Down != nil {
 		m.c.opts.Down(m)
 	}
@@ -304,12 +305,12 @@ func (m *Member) down() {
 
 func (c *Cluster) close() {
 	for _, m := range c.Members {
-		m.down()
+		m.teardown()
 	}
 	c.net.close()
 }
 
-// Leader is the node that leads and serves in the newest term, nil for none.
+// Leader returns the ready leader with the highest term, or nil if there is none.
 func (c *Cluster) Leader() *Member {
 	var (
 		best *Member
@@ -325,7 +326,7 @@ func (c *Cluster) Leader() *Member {
 	return best
 }
 
-// WaitLeader waits for Leader.
+// WaitLeader waits until a leader is ready, and returns it.
 func (c *Cluster) WaitLeader() *Member {
 	c.tb.Helper()
 	var l *Member
@@ -338,13 +339,13 @@ func (c *Cluster) WaitLeader() *Member {
 	return l
 }
 
-// WaitLeaderBut waits for a leader that is none of the given nodes.
-func (c *Cluster) WaitLeaderBut(not ...*Member) *Member {
+// WaitLeaderBut waits for a ready leader other than the given nodes.
+func (c *Cluster) WaitLeaderBut(except ...*Member) *Member {
 	c.tb.Helper()
 	var found *Member
 	wait.NoError(c.tb, "another leader serves", func() error {
 		for _, m := range c.Members {
-			if m.Up() && !slices.Contains(not, m) {
+			if m.Up() && !slices.Contains(except, m) {
 				if s := m.Replica.Status(); s.State == "leader" && s.Ready {
 					found = m
 					return nil
@@ -356,7 +357,7 @@ func (c *Cluster) WaitLeaderBut(not ...*Member) *Member {
 	return found
 }
 
-// Followers is the nodes that run, but for the leader.
+// Followers waits for a leader, and returns the other running nodes.
 func (c *Cluster) Followers() []*Member {
 	l := c.WaitLeader()
 	var out []*Member
@@ -382,11 +383,11 @@ func (c *Cluster) describe() string {
 	return b.String()
 }
 
-// Link gives the link that from dials to.
+// Link returns the proxy for the connections that the first node opens to the second.
 func (c *Cluster) Link(from, to *Member) *faultproxy.Link { return c.net.link(from.ID, to.ID).Link }
 
-// between calls fn for both directions between every node of a and every one of b.
-func (c *Cluster) between(a, b []*Member, fn func(l *faultproxy.Link)) {
+// forEachLink calls fn for both links between each node of a and each node of b.
+func (c *Cluster) forEachLink(a, b []*Member, fn func(l *faultproxy.Link)) {
 	for _, x := range a {
 		for _, y := range b {
 			if x != y {
@@ -397,26 +398,26 @@ func (c *Cluster) between(a, b []*Member, fn func(l *faultproxy.Link)) {
 	}
 }
 
-// Others is all nodes but the given ones.
-func (c *Cluster) Others(not ...*Member) []*Member {
+// Others returns all nodes except the given ones.
+func (c *Cluster) Others(except ...*Member) []*Member {
 	var out []*Member
 	for _, m := range c.Members {
-		if !slices.Contains(not, m) {
+		if !slices.Contains(except, m) {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// Isolate holds everything to and from m back, as a network that loses packets.
+// Isolate stalls all traffic to and from m, like a network that drops packets.
 func (c *Cluster) Isolate(m *Member) {
-	c.between([]*Member{m}, c.Others(m), func(l *faultproxy.Link) {
+	c.forEachLink([]*Member{m}, c.Others(m), func(l *faultproxy.Link) {
 		l.Stall(faultproxy.Out)
 		l.Stall(faultproxy.Back)
 	})
 }
 
-// Mute holds back what m sends and lets it hear.
+// Mute stalls the traffic from m, which can still receive.
 func (c *Cluster) Mute(m *Member) {
 	for _, o := range c.Others(m) {
 		c.Link(m, o).Stall(faultproxy.Out)
@@ -424,7 +425,7 @@ func (c *Cluster) Mute(m *Member) {
 	}
 }
 
-// Deafen holds back what is sent to m and lets it speak.
+// Deafen stalls the traffic to m, which can still send.
 func (c *Cluster) Deafen(m *Member) {
 	for _, o := range c.Others(m) {
 		c.Link(m, o).Stall(faultproxy.Back)
@@ -432,29 +433,28 @@ func (c *Cluster) Deafen(m *Member) {
 	}
 }
 
-// Cut refuses all connections to and from m.
+// Cut closes all connections to and from m, and rejects new ones.
 func (c *Cluster) Cut(m *Member) {
-	c.between([]*Member{m}, c.Others(m), (*faultproxy.Link).Cut)
+	c.forEachLink([]*Member{m}, c.Others(m), (*faultproxy.Link).Cut)
 }
 
 // Slow delays all bytes to and from m by d in each direction.
 func (c *Cluster) Slow(m *Member, d time.Duration) {
-	c.between([]*Member{m}, c.Others(m), func(l *faultproxy.Link) {
+	c.forEachLink([]*Member{m}, c.Others(m), func(l *faultproxy.Link) {
 		l.Delay(faultproxy.Out, d)
 		l.Delay(faultproxy.Back, d)
 	})
 }
 
-// Heal takes all faults of the network and of the disks away.
+// Heal removes all network faults and disk delays. It does not undo StallDisk.
 func (c *Cluster) Heal() {
-	c.between(c.Members, c.Members, (*faultproxy.Link).Heal)
+	c.forEachLink(c.Members, c.Members, (*faultproxy.Link).Heal)
 	for _, m := range c.Members {
 		m.SlowDisk(0)
 	}
 }
 
-// SlowDisk makes every sync of the log and of the state file of m take d longer, until
-// Heal. It outlasts restarts.
+// SlowDisk adds d to every sync of m's log and state file until Heal is called. The delay survives restarts.
 func (m *Member) SlowDisk(d time.Duration) { m.disk.Delay(d) }
 
 // StallDisk makes every sync of m wait until resume is called.
@@ -468,18 +468,18 @@ func (c *Cluster) WaitEqual() {
 	defer cancel()
 
 	wait.NoError(c.tb, "all nodes are at the same index", func() error {
-		up := c.up()
+		members := c.running()
 		var want uint64
-		for i, m := range up {
-			at, _ := m.Machine.Applied()
-			if i > 0 && at != want {
+		for i, m := range members {
+			applied, _ := m.Machine.Applied()
+			if i > 0 && applied != want {
 				return fmt.Errorf("%s", c.describe())
 			}
-			want = at
+			want = applied
 		}
 
 		var first state.Hash
-		for i, m := range up {
+		for i, m := range members {
 			h, err := m.Machine.Hash(ctx, true)
 			switch {
 			case err != nil:
@@ -489,14 +489,14 @@ func (c *Cluster) WaitEqual() {
 			case h.Index != first.Index: // another entry was applied meanwhile
 				return fmt.Errorf("%s", c.describe())
 			case h != first:
-				c.tb.Fatalf("the states differ: %s has %+v, %s has %+v", up[0].ID, first, m.ID, h)
+				c.tb.Fatalf("the states differ: %s has %+v, %s has %+v", members[0].ID, first, m.ID, h)
 			}
 		}
 		return nil
 	})
 }
 
-func (c *Cluster) up() []*Member {
+func (c *Cluster) running() []*Member {
 	var out []*Member
 	for _, m := range c.Members {
 		if m.Up() {
@@ -506,7 +506,7 @@ func (c *Cluster) up() []*Member {
 	return out
 }
 
-// Put writes a register through m, again when the outcome is not known.
+// Put writes a register through m. It retries while there is no leader or the outcome is unknown.
 func (m *Member) Put(ctx context.Context, key, value string) {
 	m.c.tb.Helper()
 	for {

@@ -10,11 +10,11 @@ import (
 // Hubs are the event hubs of a cluster's nodes.
 type Hubs struct {
 	mu   sync.Mutex
-	hubs map[string]*watch.Hub // the newest of each id
+	hubs map[string]*watch.Hub // the latest hub of each node ID
 }
 
-// NewHubs comes before New, so that the hubs, which end with the test, outlive the
-// nodes.
+// NewHubs returns a set of hubs that are closed when the test ends. Call it before New, so that the hubs
+// outlive the nodes.
 func NewHubs(tb testing.TB) *Hubs {
 	h := &Hubs{hubs: map[string]*watch.Hub{}}
 	tb.Cleanup(func() {
@@ -25,7 +25,7 @@ func NewHubs(tb testing.TB) *Hubs {
 	return h
 }
 
-// Events is an Options.Events: a new hub each time that the node starts.
+// Events is an Options.Events. It replaces the node's hub with a new one.
 func (h *Hubs) Events(id string) watch.Publisher {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -36,7 +36,7 @@ func (h *Hubs) Events(id string) watch.Publisher {
 	return h.hubs[id]
 }
 
-// Of is the hub of a node.
+// Of returns the current hub of a node.
 func (h *Hubs) Of(id string) *watch.Hub {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -14,43 +14,43 @@ import (
 	"nekoq/services/wire"
 )
 
-// The first byte of a connection says what it is for.
+// The first byte of a connection selects its protocol.
 const (
-	forRaft byte = 'R'
-	forCall byte = 'C'
+	connRaft byte = 'R'
+	connCall byte = 'C'
 )
 
-// network is all links between the nodes, over TCP or in memory.
+// network holds the links between all nodes, over TCP or in memory.
 type network struct {
 	memory bool
 	host   loopback.Host
 
 	mu    sync.Mutex
-	ports map[string]*port // of the nodes that run
+	ports map[string]*port // running nodes by ID
 	links map[[2]string]*link
 }
 
 type link struct {
 	*faultproxy.Link
-	ln net.Listener // of the proxy; nil in memory
+	ln net.Listener // the proxy's listener; nil in memory
 }
 
 func newNetwork(memory bool, host loopback.Host) *network {
 	return &network{memory: memory, host: host, ports: map[string]*port{}, links: map[[2]string]*link{}}
 }
 
-// link gives the link from one node to another.
+// link returns the link from one node to another, and creates it on first use.
 func (n *network) link(from, to string) *link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if l := n.links[[2]string{from, to}]; l != nil {
 		return l
 	}
-	l := &link{Link: faultproxy.New(func(ctx context.Context) (net.Conn, error) { return n.reach(ctx, to) })}
+	l := &link{Link: faultproxy.New(func(ctx context.Context) (net.Conn, error) { return n.dialDirect(ctx, to) })}
 	if !n.memory {
 		ln, err := n.host.Listen("127.0.0.1:0")
 		if err != nil {
-			panic(err) // a test machine without loopback
+			panic(err) // the machine has no loopback interface
 		}
 		l.ln = ln
 		go l.Serve(ln)
@@ -59,8 +59,8 @@ func (n *network) link(from, to string) *link {
 	return l
 }
 
-// reach connects to a node itself.
-func (n *network) reach(ctx context.Context, to string) (net.Conn, error) {
+// dialDirect connects to a node without a proxy.
+func (n *network) dialDirect(ctx context.Context, to string) (net.Conn, error) {
 	n.mu.Lock()
 	p := n.ports[to]
 	n.mu.Unlock()
@@ -71,21 +71,21 @@ func (n *network) reach(ctx context.Context, to string) (net.Conn, error) {
 		return n.host.Dial(ctx, p.ln.Addr().String())
 	}
 	client, server := wire.Pipe()
-	go p.admit(server)
+	go p.handleConn(server)
 	return client, nil
 }
 
 // dial connects from a node to another, through their link.
-func (n *network) dial(ctx context.Context, from, to string, use byte) (net.Conn, error) {
+func (n *network) dial(ctx context.Context, from, to string, connType byte) (net.Conn, error) {
 	l := n.link(from, to)
 	var c net.Conn
 	if n.memory {
-		near, inner := wire.Pipe()
-		if err := l.Carry(ctx, inner); err != nil {
-			_ = near.Close()
+		client, proxied := wire.Pipe()
+		if err := l.Carry(ctx, proxied); err != nil {
+			_ = client.Close()
 			return nil, err
 		}
-		c = near
+		c = client
 	} else {
 		var err error
 		if c, err = n.host.Dial(ctx, l.ln.Addr().String()); err != nil {
@@ -93,7 +93,7 @@ func (n *network) dial(ctx context.Context, from, to string, use byte) (net.Conn
 		}
 	}
 
-	if _, err := c.Write([]byte{use}); err != nil {
+	if _, err := c.Write([]byte{connType}); err != nil {
 		_ = c.Close()
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (n *network) close() {
 	}
 }
 
-// port is one node's side of the network: the raftnode.Peers of tests.
+// port is one node's attachment to the network. It implements raftnode.Peers.
 type port struct {
 	id     string
 	net    *network
@@ -121,18 +121,18 @@ type port struct {
 	server *wire.Server
 	raft   *raftListener
 
-	mu      sync.Mutex
-	closed  bool
-	calls   map[string]*wire.Conn
-	dialing map[string]chan struct{}
-	early   map[net.Conn]struct{} // accepted, use not known yet
-	wg      sync.WaitGroup
+	mu           sync.Mutex
+	closed       bool
+	callConns    map[string]*wire.Conn
+	dialing      map[string]chan struct{}
+	unclassified map[net.Conn]struct{} // accepted, but the first byte has not arrived
+	wg           sync.WaitGroup
 }
 
 var _ raftnode.Peers = (*port)(nil)
 
 func newPort(n *network, id string) (*port, error) {
-	p := &port{id: id, net: n, calls: map[string]*wire.Conn{}, dialing: map[string]chan struct{}{}, early: map[net.Conn]struct{}{}}
+	p := &port{id: id, net: n, callConns: map[string]*wire.Conn{}, dialing: map[string]chan struct{}{}, unclassified: map[net.Conn]struct{}{}}
 	p.raft = &raftListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	if !n.memory {
 		ln, err := n.host.Listen("127.0.0.1:0")
@@ -144,7 +144,7 @@ func newPort(n *network, id string) (*port, error) {
 	return p, nil
 }
 
-// serve opens the port for the calls of mux.
+// serve starts accepting connections, and routes peer calls to mux.
 func (p *port) serve(mux *wire.Mux) {
 	p.server = wire.NewServer(mux, wire.ServerOptions{})
 	p.net.mu.Lock()
@@ -159,31 +159,32 @@ func (p *port) serve(mux *wire.Mux) {
 			if err != nil {
 				return
 			}
-			p.wg.Go(func() { p.admit(c) })
+			p.wg.Go(func() { p.handleConn(c) })
 		}
 	})
 }
 
-func (p *port) admit(c net.Conn) {
+// handleConn passes a connection to Raft or to the call server, depending on its first byte.
+func (p *port) handleConn(c net.Conn) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
 		_ = c.Close()
 		return
 	}
-	p.early[c] = struct{}{}
+	p.unclassified[c] = struct{}{}
 	p.mu.Unlock()
 
-	var use [1]byte
-	_, err := io.ReadFull(c, use[:])
+	var connType [1]byte
+	_, err := io.ReadFull(c, connType[:])
 	p.mu.Lock()
-	delete(p.early, c)
+	delete(p.unclassified, c)
 	p.mu.Unlock()
 
 	switch {
 	case err != nil:
 		_ = c.Close()
-	case use[0] == forRaft:
+	case connType[0] == connRaft:
 		p.raft.offer(c)
 	default:
 		p.server.ServeConn(c)
@@ -193,7 +194,7 @@ func (p *port) admit(c net.Conn) {
 func (p *port) RaftListener() net.Listener { return p.raft }
 
 func (p *port) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
-	return p.net.dial(ctx, p.id, addr, forRaft)
+	return p.net.dial(ctx, p.id, addr, connRaft)
 }
 
 func (p *port) Call(ctx context.Context, id string, m wire.Method, req []byte) ([]byte, error) {
@@ -204,7 +205,7 @@ func (p *port) Call(ctx context.Context, id string, m wire.Method, req []byte) (
 	return c.Call(ctx, m, req)
 }
 
-// conn gives the one connection for calls to a node; one caller at a time dials.
+// conn returns the shared connection for calls to a node. Only one caller at a time dials; the others wait for it.
 func (p *port) conn(ctx context.Context, id string) (*wire.Conn, error) {
 	for {
 		p.mu.Lock()
@@ -213,39 +214,39 @@ func (p *port) conn(ctx context.Context, id string) (*wire.Conn, error) {
 			return nil, errs.New(errs.Unavailable, "node %s is stopping", p.id)
 		}
 
-		if c := p.calls[id]; c != nil {
+		if c := p.callConns[id]; c != nil {
 			select {
 			case <-c.Done():
-				delete(p.calls, id)
+				delete(p.callConns, id)
 			default:
 				p.mu.Unlock()
 				return c, nil
 			}
 		}
 
-		wait := p.dialing[id]
-		if wait == nil {
-			wait = make(chan struct{})
-			p.dialing[id] = wait
+		dialDone := p.dialing[id]
+		if dialDone == nil {
+			dialDone = make(chan struct{})
+			p.dialing[id] = dialDone
 			p.mu.Unlock()
-			return p.connect(ctx, id, wait)
+			return p.connect(ctx, id, dialDone)
 		}
 		p.mu.Unlock()
 
 		select {
-		case <-wait:
+		case <-dialDone:
 		case <-ctx.Done():
 			return nil, errs.From(ctx.Err())
 		}
 	}
 }
 
-func (p *port) connect(ctx context.Context, id string, wait chan struct{}) (*wire.Conn, error) {
-	c, err := p.hello(ctx, id)
+func (p *port) connect(ctx context.Context, id string, dialDone chan struct{}) (*wire.Conn, error) {
+	c, err := p.handshake(ctx, id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.dialing, id)
-	close(wait)
+	close(dialDone)
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "node %s cannot be reached", id).Wrap(err)
 	}
@@ -253,21 +254,21 @@ func (p *port) connect(ctx context.Context, id string, wait chan struct{}) (*wir
 		_ = c.Close()
 		return nil, errs.New(errs.Unavailable, "node %s is stopping", p.id)
 	}
-	p.calls[id] = c
+	p.callConns[id] = c
 	return c, nil
 }
 
-func (p *port) hello(ctx context.Context, id string) (*wire.Conn, error) {
+func (p *port) handshake(ctx context.Context, id string) (*wire.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	nc, err := p.net.dial(ctx, p.id, id, forCall)
+	nc, err := p.net.dial(ctx, p.id, id, connCall)
 	if err != nil {
 		return nil, err
 	}
 	return wire.NewConn(ctx, nc, wire.Options{})
 }
 
-// close ends the node's connections at once.
+// close closes the port without waiting for calls to complete.
 func (p *port) close() {
 	p.net.mu.Lock()
 	if p.net.ports[p.id] == p {
@@ -277,30 +278,30 @@ func (p *port) close() {
 
 	p.mu.Lock()
 	p.closed = true
-	calls, early := p.calls, p.early
-	p.calls, p.early = map[string]*wire.Conn{}, map[net.Conn]struct{}{}
+	callConns, unclassified := p.callConns, p.unclassified
+	p.callConns, p.unclassified = map[string]*wire.Conn{}, map[net.Conn]struct{}{}
 	p.mu.Unlock()
 
 	if p.ln != nil {
 		_ = p.ln.Close()
 	}
 	_ = p.raft.Close()
-	for c := range early {
+	for c := range unclassified {
 		_ = c.Close()
 	}
-	for _, c := range calls {
+	for _, c := range callConns {
 		_ = c.Close()
 	}
 
 	if p.server != nil {
-		now, cancel := context.WithCancel(context.Background())
+		canceled, cancel := context.WithCancel(context.Background())
 		cancel()
-		_ = p.server.Shutdown(now)
+		_ = p.server.Shutdown(canceled)
 	}
 	p.wg.Wait()
 }
 
-// raftListener hands over the connections that are for Raft.
+// raftListener is the net.Listener from which Raft accepts its connections.
 type raftListener struct {
 	conns chan net.Conn
 	done  chan struct{}

@@ -9,24 +9,23 @@ import (
 	"time"
 )
 
-// Fault is something that happens to a cluster while clients use it.
+// Fault is a kind of failure that is injected while clients use the cluster.
 type Fault int
 
-// The faults. Client is the node that Schedule.Client names: the one that a client is
-// connected to.
+// The faults. PartitionClient cuts off the node that Schedule.Client selects.
 const (
 	KillLeader Fault = iota
 	KillFollower
 	PartitionLeader
 	PartitionFollower
 	PartitionClient
-	MuteLeader   // is heard by nobody, and hears
-	DeafenLeader // hears nobody, and is heard
+	MuteLeader   // the leader can receive, but not send
+	DeafenLeader // the leader can send, but not receive
 	SlowLeaderDisk
 	SlowFollowerDisk
 	SlowLinks
-	RestartAll // all nodes at once, without a word
-	faults     // their number
+	RestartAll // all nodes crash at once
+	numFaults
 )
 
 func (f Fault) String() string {
@@ -37,35 +36,34 @@ func (f Fault) String() string {
 	}[f]
 }
 
-// Every is all faults once.
+// Every returns all faults.
 func Every() []Fault {
-	out := make([]Fault, faults)
+	out := make([]Fault, numFaults)
 	for i := range out {
 		out[i] = Fault(i)
 	}
 	return out
 }
 
-// Schedule is a run of faults, one after the other, each healed before the next.
+// Schedule describes a sequence of faults. Each is healed before the next is injected.
 type Schedule struct {
-	// Seed decides the order, the nodes and the lengths: one seed, one schedule.
+	// Seed determines the order, the targets and the durations of the faults.
 	Seed uint64
-	// Faults are taken in random order, and again while the run has time. Nil: Every.
+	// Faults are injected in rounds, each in random order. The default is Every().
 	Faults []Fault
-	// Client is the index of the member that clients of PartitionClient use.
+	// Client is the index of the member that the clients are connected to, for PartitionClient.
 	Client int
-	// Least and Most bound how long a fault lasts. 0: 300 ms and 1,500 ms, which is
-	// either side of an election.
+	// Least and Most are the minimum and maximum duration of a fault. If Most is 0 they are 300 ms and
+	// 1,500 ms, so that some faults are shorter than an election and some longer.
 	Least, Most time.Duration
-	// For is how long the run goes on; every fault of Faults comes at least once.
+	// For is the duration of the run. The first round always completes.
 	For time.Duration
-	// Progress waits until clients have got further. It is called after each fault was
-	// healed, so that none hides behind the next.
+	// Progress waits until the clients have made progress. It is called after each fault is healed, so
+	// that the next fault cannot mask a failure to recover.
 	Progress func(f Fault)
 }
 
-// SoakTime is NEKOQ_SOAK, the time that faults go on beyond each of them once; 0
-// when it is not set.
+// SoakTime returns the duration in NEKOQ_SOAK, or 0 if it is not set. It is meant for Schedule.For.
 func SoakTime(tb testing.TB) time.Duration {
 	tb.Helper()
 	text := os.Getenv("NEKOQ_SOAK")
@@ -79,8 +77,7 @@ func SoakTime(tb testing.TB) time.Duration {
 	return d
 }
 
-// Run carries a schedule out on the test's goroutine and leaves the cluster healed,
-// with all nodes up and a leader.
+// Run executes a schedule on the test's goroutine. It leaves the cluster healed, with all nodes running and a leader.
 func (c *Cluster) Run(ctx context.Context, s Schedule) {
 	c.tb.Helper()
 	if s.Faults == nil {
@@ -91,20 +88,20 @@ func (c *Cluster) Run(ctx context.Context, s Schedule) {
 	}
 
 	rnd := rand.New(rand.NewPCG(s.Seed, 0))
-	began := time.Now()
-	for round := 0; round == 0 || time.Since(began) < s.For; round++ {
+	start := time.Now()
+	for round := 0; round == 0 || time.Since(start) < s.For; round++ {
 		for _, i := range rnd.Perm(len(s.Faults)) {
-			if round > 0 && time.Since(began) >= s.For || ctx.Err() != nil {
+			if round > 0 && time.Since(start) >= s.For || ctx.Err() != nil {
 				break
 			}
 
 			f := s.Faults[i]
-			lasts := s.Least + time.Duration(rnd.Int64N(int64(s.Most-s.Least)+1))
+			duration := s.Least + time.Duration(rnd.Int64N(int64(s.Most-s.Least)+1))
 			pick := rnd.Uint64()
 
-			what := c.inflict(f, pick, s.Client)
-			c.tb.Logf("%6.2fs %s (%s) for %s", time.Since(began).Seconds(), f, what, lasts.Round(time.Millisecond))
-			pass(ctx, lasts)
+			target := c.inject(f, pick, s.Client)
+			c.tb.Logf("%6.2fs %s (%s) for %s", time.Since(start).Seconds(), f, target, duration.Round(time.Millisecond))
+			pause(ctx, duration)
 			c.restore()
 			if s.Progress != nil {
 				s.Progress(f)
@@ -113,8 +110,8 @@ func (c *Cluster) Run(ctx context.Context, s Schedule) {
 	}
 }
 
-// inflict does a fault and says to whom.
-func (c *Cluster) inflict(f Fault, pick uint64, client int) string {
+// inject causes a fault, and returns the ID of the affected node or "all". pick selects the follower.
+func (c *Cluster) inject(f Fault, pick uint64, client int) string {
 	l := c.WaitLeader()
 	others := c.Others(l)
 	follower := others[pick%uint64(len(others))]
@@ -138,12 +135,12 @@ func (c *Cluster) inflict(f Fault, pick uint64, client int) string {
 	case DeafenLeader:
 		c.Deafen(l)
 	case SlowLeaderDisk:
-		l.SlowDisk(slowDisk)
+		l.SlowDisk(diskDelay)
 	case SlowFollowerDisk:
-		follower.SlowDisk(slowDisk)
+		follower.SlowDisk(diskDelay)
 		return follower.ID
 	case SlowLinks:
-		c.Slow(l, slowLink)
+		c.Slow(l, linkDelay)
 	case RestartAll:
 		for _, m := range c.Members {
 			m.Kill()
@@ -155,13 +152,13 @@ func (c *Cluster) inflict(f Fault, pick uint64, client int) string {
 	return l.ID
 }
 
-// A slow disk takes longer than a heartbeat to sync and less than an election.
+// A sync on a slow disk takes longer than the heartbeat interval, and less than the election timeout.
 const (
-	slowDisk = 100 * time.Millisecond
-	slowLink = 20 * time.Millisecond
+	diskDelay = 100 * time.Millisecond
+	linkDelay = 20 * time.Millisecond
 )
 
-// restore takes every fault away and waits for a leader.
+// restore heals all faults, restarts stopped nodes and waits for a leader.
 func (c *Cluster) restore() {
 	c.Heal()
 	for _, m := range c.Members {
@@ -172,8 +169,8 @@ func (c *Cluster) restore() {
 	c.WaitLeader()
 }
 
-// pass lets time go by in which clients run against a fault; it synchronises nothing.
-func pass(ctx context.Context, d time.Duration) {
+// pause lets the clients run under a fault for d, or until ctx ends. It is not used for synchronisation.
+func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

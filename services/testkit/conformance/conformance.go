@@ -1,6 +1,5 @@
-// Package conformance is what every implementation of replica.Replica must do,
-// as one suite: services/replica/local, Raft with one node and Raft with three
-// run it.
+// Package conformance is the test suite that every implementation of replica.Replica must pass. It runs
+// against services/replica/local, and against Raft with one and with three nodes.
 //
 // Only tests import it.
 package conformance
@@ -24,42 +23,42 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Group is the replicas of one state, started.
+// Group holds the running replicas of one state machine.
 type Group struct {
 	Replicas []replica.Replica
 	// Stop shuts replica i down and waits for it.
 	Stop func(i int)
 }
 
-// Make starts a new group whose registry has package register. Before runs on
-// each replica before it starts.
+// Make starts a new group that has the appliers of package register. It calls before on each replica
+// before the replica starts.
 type Make func(t *testing.T, before func(r replica.Replica)) *Group
 
 // Run runs the suite in virtual time.
-func Run(t *testing.T, mk Make) {
+func Run(t *testing.T, newGroup Make) {
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, *Group)
 	}{
-		{"WritesAreSeenEverywhere", writesAreSeen},
-		{"AnswersAreInTheNextStaleView", answersAreShown},
-		{"ResultsAreTheCommandsOwn", resultsAreOwn},
-		{"RefusalsAreWhole", refusalsAreWhole},
-		{"RetriesGetTheFirstAnswer", retries},
+		{"WritesAreSeenEverywhere", writesAreVisibleEverywhere},
+		{"StaleViewsReflectResponses", staleViewsReflectResponses},
+		{"ResultsMatchTheirCommands", resultsMatchTheirCommands},
+		{"RejectionsKeepDetailsAndChangeNothing", rejectionsKeepDetailsAndChangeNothing},
+		{"RetriesGetTheFirstResult", retries},
 		{"ConcurrentWritersLoseNothing", concurrentWriters},
 		{"ViewsDoNotChange", viewsDoNotChange},
-		{"StaleViewsSayTheirLag", staleViews},
-		{"ContextsEnd", contextsEnd},
-		{"BadCommandsAreRefused", badCommands},
+		{"StaleViewsReportTheirLag", staleViews},
+		{"EndedContextsFailCalls", endedContexts},
+		{"BadCommandsAreRejected", badCommands},
 		{"LargeCommands", largeCommands},
 		{"TimeNeverGoesBack", timeIsMonotonic},
 		{"CallersMayReuseTheirMemory", memoryReuse},
-		{"StoppingIsSaid", stopping},
+		{"StoppedReplicasRejectWrites", stopping},
 	} {
-		virtual.Run(t, c.name, func(t *testing.T) { c.test(t, mk(t, func(replica.Replica) {})) })
+		virtual.Run(t, c.name, func(t *testing.T) { c.test(t, newGroup(t, func(replica.Replica) {})) })
 	}
 
-	virtual.Run(t, "LeaderLoops", func(t *testing.T) { leaderLoops(t, mk) })
+	virtual.Run(t, "LeaderLoops", func(t *testing.T) { leaderLoops(t, newGroup) })
 }
 
 func get(t *testing.T, ctx context.Context, r replica.Replica, key string) string {
@@ -77,7 +76,7 @@ func propose(t *testing.T, ctx context.Context, r replica.Replica, cmd command.C
 	return res
 }
 
-func writesAreSeen(t *testing.T, g *Group) {
+func writesAreVisibleEverywhere(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	var last replica.Result
 	for i, r := range g.Replicas {
@@ -98,9 +97,9 @@ func writesAreSeen(t *testing.T, g *Group) {
 	}
 }
 
-// answersAreShown: whoever was answered by a replica finds there what the answer told,
-// without asking for more than that replica's own state.
-func answersAreShown(t *testing.T, g *Group) {
+// staleViewsReflectResponses checks that, once a replica has responded to a command, even its stale views
+// include that command's outcome.
+func staleViewsReflectResponses(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	stale := func(r replica.Replica) string {
 		v, _, err := r.View(ctx, replica.Stale)
@@ -116,7 +115,7 @@ func answersAreShown(t *testing.T, g *Group) {
 			require.Equal(t, value, stale(r), "after a write")
 		}
 
-		// A refusal tells something too: that the key has another value by now.
+		// A rejection also reveals state: here, that the key has a different value.
 		propose(t, ctx, g.Replicas[0], register.Put("k", "new"))
 		for _, r := range g.Replicas[1:] {
 			_, err := r.Propose(ctx, register.CAS("k", value, "never"))
@@ -126,7 +125,7 @@ func answersAreShown(t *testing.T, g *Group) {
 	}
 }
 
-func resultsAreOwn(t *testing.T, g *Group) {
+func resultsMatchTheirCommands(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	var wg sync.WaitGroup
 	for w := range 32 {
@@ -147,7 +146,7 @@ func resultsAreOwn(t *testing.T, g *Group) {
 	wg.Wait()
 }
 
-func refusalsAreWhole(t *testing.T, g *Group) {
+func rejectionsKeepDetailsAndChangeNothing(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	before := propose(t, ctx, g.Replicas[0], register.Put("k", "a"))
 	for _, r := range g.Replicas {
@@ -172,9 +171,9 @@ func retries(t *testing.T, g *Group) {
 	cmd.RequestID = command.RequestID{Session: session, Seq: 1}
 	first := propose(t, ctx, g.Replicas[0], cmd)
 	for _, r := range g.Replicas {
-		again := propose(t, ctx, r, cmd)
-		require.Equal(t, first.Data, again.Data)
-		require.Equal(t, first.Revision, again.Revision)
+		retried := propose(t, ctx, r, cmd)
+		require.Equal(t, first.Data, retried.Data)
+		require.Equal(t, first.Revision, retried.Revision)
 	}
 	require.Equal(t, "x", get(t, ctx, g.Replicas[0], "log"))
 	cmd.Session += 1000
@@ -184,12 +183,12 @@ func retries(t *testing.T, g *Group) {
 
 func concurrentWriters(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
-	const writers, each = 64, 25
+	const writers, writesPerWriter = 64, 25
 	var wg sync.WaitGroup
 	for w := range writers {
 		r := g.Replicas[w%len(g.Replicas)]
 		wg.Go(func() {
-			for range each {
+			for range writesPerWriter {
 				if _, err := r.Propose(ctx, register.Append("all", string(rune('0'+w)))); err != nil {
 					t.Error(err)
 					return
@@ -202,7 +201,7 @@ func concurrentWriters(t *testing.T, g *Group) {
 	for _, r := range g.Replicas {
 		all := get(t, ctx, r, "all")
 		for w := range writers {
-			require.Equal(t, each, strings.Count(all, string(rune('0'+w))))
+			require.Equal(t, writesPerWriter, strings.Count(all, string(rune('0'+w))))
 		}
 	}
 }
@@ -223,7 +222,7 @@ func staleViews(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	propose(t, ctx, g.Replicas[0], register.Put("k", "v"))
 	for _, r := range g.Replicas {
-		require.Equal(t, "v", get(t, ctx, r, "k")) // so it is there already
+		require.Equal(t, "v", get(t, ctx, r, "k")) // makes r catch up
 		v, lag, err := r.View(ctx, replica.Stale)
 		require.NoError(t, err)
 		require.Equal(t, "v", register.Get(v, "k"))
@@ -233,19 +232,19 @@ func staleViews(t *testing.T, g *Group) {
 	}
 }
 
-func contextsEnd(t *testing.T, g *Group) {
+func endedContexts(t *testing.T, g *Group) {
 	for _, r := range g.Replicas {
-		gone, cancel := context.WithCancel(context.Background())
+		canceled, cancel := context.WithCancel(context.Background())
 		cancel()
-		_, err := r.Propose(gone, register.Put("never", "x"))
+		_, err := r.Propose(canceled, register.Put("never", "x"))
 		require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
-		_, _, err = r.View(gone, replica.Linearizable)
+		_, _, err = r.View(canceled, replica.Linearizable)
 		require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
-		_, _, err = r.View(gone, replica.Stale)
+		_, _, err = r.View(canceled, replica.Stale)
 		require.Equal(t, errs.Canceled, errs.CodeOf(err), "%v", err)
 
-		late, cancel := context.WithDeadline(context.Background(), time.Now().Add(-time.Second))
-		_, err = r.Propose(late, register.Put("never", "x"))
+		expired, cancel := context.WithDeadline(context.Background(), time.Now().Add(-time.Second))
+		_, err = r.Propose(expired, register.Put("never", "x"))
 		require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), "%v", err)
 		cancel()
 	}
@@ -269,7 +268,7 @@ func badCommands(t *testing.T, g *Group) {
 func largeCommands(t *testing.T, g *Group) {
 	ctx := wait.Context(t)
 	for i, r := range g.Replicas {
-		value := strings.Repeat(fmt.Sprint(i), 4<<20) // more than one batch may have
+		value := strings.Repeat(fmt.Sprint(i), 4<<20) // exceeds the size limit of a batch
 		propose(t, ctx, r, register.Put("big", value))
 		require.Equal(t, value, get(t, ctx, r, "big"))
 	}
@@ -312,25 +311,25 @@ func stopping(t *testing.T, g *Group) {
 	}
 }
 
-// leaderLoops: the functions run on the leader and nowhere else, with writes
-// working in them, and are waited for.
-func leaderLoops(t *testing.T, mk Make) {
+// leaderLoops checks that an OnLeader function runs on the leader with its term, and that shutdown waits
+// for the function to return.
+func leaderLoops(t *testing.T, newGroup Make) {
 	type run struct {
 		id   string
 		term uint64
 	}
 
-	begun, ended := make(chan run, 16), make(chan run, 16)
-	g := mk(t, func(r replica.Replica) {
+	started, ended := make(chan run, 16), make(chan run, 16)
+	g := newGroup(t, func(r replica.Replica) {
 		r.OnLeader("test", func(ctx context.Context, term uint64) {
-			begun <- run{r.NodeID(), term}
+			started <- run{r.NodeID(), term}
 			<-ctx.Done()
 			ended <- run{r.NodeID(), term}
 		})
 	})
 
 	ctx := wait.Context(t)
-	first := wait.Receive(t, "a leader loop begins", begun)
+	first := wait.Receive(t, "a leader loop begins", started)
 
 	for i, r := range g.Replicas {
 		propose(t, ctx, r, register.Put("k", "v"))

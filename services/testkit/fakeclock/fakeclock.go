@@ -1,10 +1,9 @@
-// Package fakeclock is a clock that a test moves by hand.
+// Package fakeclock implements a clock.Clock that a test advances manually.
 //
-// It owns an implementation of clock.Clock with two hands, as a machine has:
-// Advance lets time pass (timers fire), Step sets the wall clock forward or back
-// without time passing (timers do not notice, Now does). Everything is
-// deterministic: timers fire in the order of their deadlines, equal ones in the
-// order in which they were set, and Now shows the deadline while they do.
+// Like a machine, it has a monotonic clock and a wall clock. Advance moves both, and fires timers. Step
+// moves only the wall clock, which affects Now but not timers. Timers fire deterministically: by
+// deadline, and for equal deadlines in the order in which they were set. Each delivers its own deadline
+// as the time.
 //
 // A Clock is safe for concurrent use. Only tests import it.
 package fakeclock
@@ -18,28 +17,29 @@ import (
 	"nekoq/services/clock"
 )
 
-// Epoch is what a Clock shows when New gets the zero time.
+// Epoch is the default start time of a Clock.
 var Epoch = time.Date(2026, time.January, 2, 3, 4, 5, 0, time.UTC)
 
-// Clock is a fake clock.Clock. Make one with New.
+// Clock is a fake clock.Clock. Create it with New.
 type Clock struct {
-	mu      sync.Mutex
-	origin  time.Time
-	passed  time.Duration // by Advance: what timers go by
-	stepped time.Duration // by Step: what only Now shows
-	seq     uint64
-	waiting []*waiter // by (when, seq)
-	blocked []blocked
+	mu         sync.Mutex
+	origin     time.Time
+	elapsed    time.Duration // the sum of all Advance calls; drives timers
+	wallOffset time.Duration // the sum of all Step calls
+	seq        uint64
+	waiters    []*waiter // sorted by (deadline, seq)
+	blocked    []blocked
 }
 
 var _ clock.Clock = (*Clock)(nil)
 
+// blocked is a BlockUntil call that waits for n waiters.
 type blocked struct {
 	n    int
 	done chan struct{}
 }
 
-// New makes a clock that shows start, or Epoch for the zero time.
+// New returns a clock that is set to start, or to Epoch if start is zero.
 func New(start time.Time) *Clock {
 	if start.IsZero() {
 		start = Epoch
@@ -47,54 +47,54 @@ func New(start time.Time) *Clock {
 	return &Clock{origin: start.Round(0)}
 }
 
-// Now is the wall time. It has no monotonic reading, so a Step shows in Sub too.
+// Now returns the wall time. It has no monotonic reading, so Step also affects Time.Sub.
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now()
 }
 
-func (c *Clock) now() time.Time { return c.origin.Add(c.passed + c.stepped) }
+func (c *Clock) now() time.Time { return c.origin.Add(c.elapsed + c.wallOffset) }
 
-// Elapsed is the sum of all Advance: what a monotonic clock would show.
+// Elapsed returns the monotonic time, which is the sum of all Advance calls.
 func (c *Clock) Elapsed() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.passed
+	return c.elapsed
 }
 
-// Advance lets d pass and fires what falls due, each at its own deadline. A
-// ticker whose reader is slow loses ticks, as a real one does.
+// Advance moves time forward by d, and fires the timers and tickers that become due. Like a real ticker
+// with a slow reader, a ticker drops ticks: it fires at most once per call.
 func (c *Clock) Advance(d time.Duration) {
 	if d < 0 {
 		panic("fakeclock: time does not pass backwards; use Step to set the wall clock back")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	end := c.passed + d
-	for len(c.waiting) > 0 && c.waiting[0].when <= end {
-		w := c.waiting[0]
-		c.passed = w.when
+	end := c.elapsed + d
+	for len(c.waiters) > 0 && c.waiters[0].deadline <= end {
+		w := c.waiters[0]
+		c.elapsed = w.deadline
 		c.remove(w)
 		w.fire(c.now())
 		if w.period > 0 {
-			// Ticks up to the end would find the channel full, unless a reader is quick: none is counted on.
-			w.when += (max(end-w.when, 0)/w.period + 1) * w.period
+			// Skip the remaining ticks up to end. They would find the channel full, unless the reader won a race.
+			w.deadline += (max(end-w.deadline, 0)/w.period + 1) * w.period
 			c.insert(w)
 		}
 	}
-	c.passed = end
+	c.elapsed = end
 }
 
-// AdvanceToNext advances to the next deadline and tells how long that was; with
-// nothing waiting it does nothing and answers false.
+// AdvanceToNext advances to the next deadline, and returns by how much. It returns false if no timer or
+// ticker is running.
 func (c *Clock) AdvanceToNext() (time.Duration, bool) {
 	c.mu.Lock()
-	if len(c.waiting) == 0 {
+	if len(c.waiters) == 0 {
 		c.mu.Unlock()
 		return 0, false
 	}
-	d := c.waiting[0].when - c.passed
+	d := c.waiters[0].deadline - c.elapsed
 	c.mu.Unlock()
 	c.Advance(d)
 	return d, true
@@ -104,21 +104,21 @@ func (c *Clock) AdvanceToNext() (time.Duration, bool) {
 func (c *Clock) Step(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stepped += d
+	c.wallOffset += d
 }
 
-// Waiters is the number of running timers and tickers.
+// Waiters returns the number of running timers and tickers.
 func (c *Clock) Waiters() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.waiting)
+	return len(c.waiters)
 }
 
-// BlockUntil waits until at least n timers and tickers run, so that a test can
-// advance when the code under test has set its own. It fails with ctx's error.
+// BlockUntil waits until at least n timers and tickers are running, or ctx ends. A test calls it so as
+// not to advance before the code under test has set its timers.
 func (c *Clock) BlockUntil(ctx context.Context, n int) error {
 	c.mu.Lock()
-	if len(c.waiting) >= n {
+	if len(c.waiters) >= n {
 		c.mu.Unlock()
 		return nil
 	}
@@ -136,7 +136,7 @@ func (c *Clock) BlockUntil(ctx context.Context, n int) error {
 	return ctx.Err()
 }
 
-// NewTimer fires once after d of Advance; at once when d is not positive.
+// NewTimer returns a timer that fires when the clock has advanced by d, or immediately if d is not positive.
 func (c *Clock) NewTimer(d time.Duration) clock.Timer {
 	w := &waiter{clock: c, c: make(chan time.Time, 1)}
 	c.mu.Lock()
@@ -145,7 +145,7 @@ func (c *Clock) NewTimer(d time.Duration) clock.Timer {
 	return timer{w}
 }
 
-// NewTicker fires every d of Advance; d must be positive.
+// NewTicker returns a ticker that fires whenever the clock has advanced by d, which must be positive.
 func (c *Clock) NewTicker(d time.Duration) clock.Ticker {
 	if d <= 0 {
 		panic("fakeclock: a ticker needs a positive period")
@@ -157,28 +157,28 @@ func (c *Clock) NewTicker(d time.Duration) clock.Ticker {
 	return ticker{w}
 }
 
-// start and what follows are called with c.mu held.
+// start schedules w to fire after d. Like insert, remove and waiter.stop, it requires c.mu.
 func (c *Clock) start(w *waiter, d time.Duration) {
 	if d <= 0 {
 		w.fire(c.now())
 		return
 	}
-	w.when = c.passed + d
+	w.deadline = c.elapsed + d
 	c.insert(w)
 }
 
 func (c *Clock) insert(w *waiter) {
 	c.seq++
 	w.seq, w.running = c.seq, true
-	i, _ := slices.BinarySearchFunc(c.waiting, w, func(a, b *waiter) int {
-		if a.when != b.when {
-			return int(min(max(a.when-b.when, -1), 1))
+	i, _ := slices.BinarySearchFunc(c.waiters, w, func(a, b *waiter) int {
+		if a.deadline != b.deadline {
+			return int(min(max(a.deadline-b.deadline, -1), 1))
 		}
-		return -1 // behind all of the same deadline
+		return -1 // insert after the waiters with the same deadline
 	})
-	c.waiting = slices.Insert(c.waiting, i, w)
+	c.waiters = slices.Insert(c.waiters, i, w)
 	c.blocked = slices.DeleteFunc(c.blocked, func(b blocked) bool {
-		if len(c.waiting) < b.n {
+		if len(c.waiters) < b.n {
 			return false
 		}
 		close(b.done)
@@ -188,16 +188,17 @@ func (c *Clock) insert(w *waiter) {
 
 func (c *Clock) remove(w *waiter) {
 	w.running = false
-	c.waiting = slices.DeleteFunc(c.waiting, func(o *waiter) bool { return o == w })
+	c.waiters = slices.DeleteFunc(c.waiters, func(o *waiter) bool { return o == w })
 }
 
+// waiter is the state of a timer or ticker.
 type waiter struct {
-	clock   *Clock
-	c       chan time.Time
-	when    time.Duration // of Clock.passed
-	period  time.Duration // 0 for a timer
-	seq     uint64
-	running bool
+	clock    *Clock
+	c        chan time.Time
+	deadline time.Duration // on the scale of Clock.elapsed
+	period   time.Duration // 0 for a timer
+	seq      uint64
+	running  bool
 }
 
 func (w *waiter) fire(now time.Time) {
@@ -207,19 +208,19 @@ func (w *waiter) fire(now time.Time) {
 	}
 }
 
-// halt stops w and takes back a value that was not received, as package time
-// does since Go 1.23.
-func (w *waiter) halt() bool {
-	was := w.running
-	if was {
+// stop stops w and discards an unreceived value, as package time does since Go 1.23. It reports whether w
+// was running or had such a value.
+func (w *waiter) stop() bool {
+	wasActive := w.running
+	if wasActive {
 		w.clock.remove(w)
 	}
 	select {
 	case <-w.c:
-		was = true
+		wasActive = true
 	default:
 	}
-	return was
+	return wasActive
 }
 
 type timer struct{ w *waiter }
@@ -229,15 +230,15 @@ func (t timer) C() <-chan time.Time { return t.w.c }
 func (t timer) Stop() bool {
 	t.w.clock.mu.Lock()
 	defer t.w.clock.mu.Unlock()
-	return t.w.halt()
+	return t.w.stop()
 }
 
 func (t timer) Reset(d time.Duration) bool {
 	t.w.clock.mu.Lock()
 	defer t.w.clock.mu.Unlock()
-	was := t.w.halt()
+	wasActive := t.w.stop()
 	t.w.clock.start(t.w, d)
-	return was
+	return wasActive
 }
 
 type ticker struct{ w *waiter }
@@ -247,5 +248,5 @@ func (t ticker) C() <-chan time.Time { return t.w.c }
 func (t ticker) Stop() {
 	t.w.clock.mu.Lock()
 	defer t.w.clock.mu.Unlock()
-	t.w.halt()
+	t.w.stop()
 }

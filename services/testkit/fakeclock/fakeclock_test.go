@@ -43,10 +43,10 @@ func TestEqualDeadlinesFireInTheOrderSet(t *testing.T) {
 	for range 5 {
 		timers = append(timers, c.NewTimer(time.Second).(timer).w)
 	}
-	require.Equal(t, timers, c.waiting)
+	require.Equal(t, timers, c.waiters)
 }
 
-func TestStopAndResetTakeBackTheValue(t *testing.T) {
+func TestStopAndResetDiscardUnreceivedValue(t *testing.T) {
 	c := New(time.Time{})
 	tm := c.NewTimer(time.Second)
 	c.Advance(time.Second)

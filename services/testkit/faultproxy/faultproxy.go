@@ -1,6 +1,5 @@
-// Package faultproxy stands between two nodes of a test and does to their
-// connections what networks do: delay, stall, garble, cut and refuse, each direction by
-// itself.
+// Package faultproxy proxies the connections between two nodes of a test, and injects network faults. It
+// can delay, stall or corrupt each direction separately, and close or reject connections.
 //
 // A Link is safe for concurrent use. Only tests import it.
 package faultproxy
@@ -15,19 +14,19 @@ import (
 	"time"
 )
 
-// Direction of bytes on a link, seen from the side that dials.
+// Direction is the direction in which bytes travel on a link.
 type Direction int
 
-// The directions.
+// Out is from the dialing side to the accepting side, and Back is the reverse.
 const (
 	Out Direction = iota
 	Back
 )
 
-// ErrCut is the error of a dial over a link that is cut.
+// ErrCut is returned for a new connection over a link that is cut or closed.
 var ErrCut = errors.New("faultproxy: the link is cut")
 
-// Link carries connections from one node to another.
+// Link proxies the connections from one node to another.
 type Link struct {
 	dial func(ctx context.Context) (net.Conn, error)
 
@@ -37,19 +36,19 @@ type Link struct {
 	garbled [2]bool
 	delay   [2]time.Duration
 	changed chan struct{} // closed and replaced on every change
-	pairs   map[*pair]struct{}
+	pairs   map[*connPair]struct{}
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-type pair struct{ near, far net.Conn }
+type connPair struct{ client, server net.Conn }
 
-// New makes a link to what dial reaches.
+// New returns a link that uses dial to connect to its target.
 func New(dial func(ctx context.Context) (net.Conn, error)) *Link {
-	return &Link{dial: dial, changed: make(chan struct{}), pairs: map[*pair]struct{}{}}
+	return &Link{dial: dial, changed: make(chan struct{}), pairs: map[*connPair]struct{}{}}
 }
 
-// Serve carries every connection that ln accepts, until ln closes.
+// Serve proxies every connection that ln accepts, until ln is closed.
 func (l *Link) Serve(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
@@ -62,23 +61,23 @@ func (l *Link) Serve(ln net.Listener) {
 	}
 }
 
-// Carry connects near to the other side; it owns near from now on.
-func (l *Link) Carry(ctx context.Context, near net.Conn) error {
+// Carry dials the target and proxies client to it in the background. It takes ownership of client.
+func (l *Link) Carry(ctx context.Context, client net.Conn) error {
 	l.mu.Lock()
-	refuse := l.cut || l.closed
+	reject := l.cut || l.closed
 	l.mu.Unlock()
-	if refuse {
-		_ = near.Close()
+	if reject {
+		_ = client.Close()
 		return ErrCut
 	}
 
-	far, err := l.dial(ctx)
+	server, err := l.dial(ctx)
 	if err != nil {
-		_ = near.Close()
+		_ = client.Close()
 		return err
 	}
 
-	p := &pair{near, far}
+	p := &connPair{client, server}
 	l.mu.Lock()
 	if l.cut || l.closed {
 		l.mu.Unlock()
@@ -89,33 +88,33 @@ func (l *Link) Carry(ctx context.Context, near net.Conn) error {
 	l.wg.Add(2)
 	l.mu.Unlock()
 
-	go l.pump(p, Out, near, far)
-	go l.pump(p, Back, far, near)
+	go l.pump(p, Out, client, server)
+	go l.pump(p, Back, server, client)
 	return nil
 }
 
-func (p *pair) close() {
-	_ = p.near.Close()
-	_ = p.far.Close()
+func (p *connPair) close() {
+	_ = p.client.Close()
+	_ = p.server.Close()
 }
 
-// chunk is one read on its way through a delay.
+// chunk holds the bytes of one read until they are due for delivery.
 type chunk struct {
 	data []byte
 	due  time.Time
 }
 
-// pump moves bytes of one direction. Reading and writing are apart, so that a
-// delay does not lower the throughput.
-func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
+// pump copies the bytes of one direction. It reads and writes on separate goroutines, so that a delay
+// does not reduce throughput.
+func (l *Link) pump(p *connPair, d Direction, from, to net.Conn) {
 	defer l.wg.Done()
 	queue := make(chan chunk, 1024)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		defer l.drop(p)
+		defer l.closePair(p)
 		for c := range queue {
-			if !l.pass(d, c.due) {
+			if !l.awaitDelivery(d, c.due) {
 				return
 			}
 			if _, err := to.Write(c.data); err != nil {
@@ -144,7 +143,7 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 		if err != nil {
 			close(queue)
 			if !errors.Is(err, io.EOF) {
-				l.drop(p)
+				l.closePair(p)
 			}
 			<-done
 			return
@@ -152,8 +151,9 @@ func (l *Link) pump(p *pair, d Direction, from, to net.Conn) {
 	}
 }
 
-// pass waits until a chunk may go on; false when the link is closed.
-func (l *Link) pass(d Direction, due time.Time) bool {
+// awaitDelivery waits until a chunk is due and its direction is not stalled. It returns false if the link
+// is cut or closed.
+func (l *Link) awaitDelivery(d Direction, due time.Time) bool {
 	for {
 		l.mu.Lock()
 		stalled, closed, changed := l.stalled[d], l.closed || l.cut, l.changed
@@ -162,8 +162,8 @@ func (l *Link) pass(d Direction, due time.Time) bool {
 			return false
 		}
 
-		left := time.Until(due)
-		if !stalled && left <= 0 {
+		remaining := time.Until(due)
+		if !stalled && remaining <= 0 {
 			return true
 		}
 		if stalled {
@@ -171,7 +171,7 @@ func (l *Link) pass(d Direction, due time.Time) bool {
 			continue
 		}
 
-		t := time.NewTimer(left)
+		t := time.NewTimer(remaining)
 		select {
 		case <-t.C:
 		case <-changed:
@@ -180,14 +180,15 @@ func (l *Link) pass(d Direction, due time.Time) bool {
 	}
 }
 
-func (l *Link) drop(p *pair) {
+func (l *Link) closePair(p *connPair) {
 	l.mu.Lock()
 	delete(l.pairs, p)
 	l.mu.Unlock()
 	p.close()
 }
 
-func (l *Link) change(fn func()) {
+// update runs fn under the lock, and wakes the goroutines in awaitDelivery.
+func (l *Link) update(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fn()
@@ -195,42 +196,42 @@ func (l *Link) change(fn func()) {
 	l.changed = make(chan struct{})
 }
 
-// Stall holds the bytes of a direction back, as lost packets do, until Heal.
-func (l *Link) Stall(d Direction) { l.change(func() { l.stalled[d] = true }) }
+// Stall holds back the bytes of a direction until Heal, as packet loss would.
+func (l *Link) Stall(d Direction) { l.update(func() { l.stalled[d] = true }) }
 
 // Garble inverts every bit of a direction until Heal.
-func (l *Link) Garble(d Direction) { l.change(func() { l.garbled[d] = true }) }
+func (l *Link) Garble(d Direction) { l.update(func() { l.garbled[d] = true }) }
 
 // Delay makes the bytes of a direction arrive later.
-func (l *Link) Delay(d Direction, by time.Duration) { l.change(func() { l.delay[d] = by }) }
+func (l *Link) Delay(d Direction, by time.Duration) { l.update(func() { l.delay[d] = by }) }
 
-// Break closes the connections; new ones pass.
+// Break closes the current connections, but allows new ones.
 func (l *Link) Break() {
 	l.mu.Lock()
-	var all []*pair
+	var all []*connPair
 	for p := range l.pairs {
 		all = append(all, p)
 	}
 	l.mu.Unlock()
 	for _, p := range all {
-		l.drop(p)
+		l.closePair(p)
 	}
 }
 
-// Cut closes the connections and refuses new ones until Heal.
+// Cut closes the current connections, and rejects new ones until Heal.
 func (l *Link) Cut() {
-	l.change(func() { l.cut = true })
+	l.update(func() { l.cut = true })
 	l.Break()
 }
 
-// Heal takes every fault away.
+// Heal removes all faults.
 func (l *Link) Heal() {
-	l.change(func() { l.cut, l.stalled, l.garbled, l.delay = false, [2]bool{}, [2]bool{}, [2]time.Duration{} })
+	l.update(func() { l.cut, l.stalled, l.garbled, l.delay = false, [2]bool{}, [2]bool{}, [2]time.Duration{} })
 }
 
-// Close ends the link for good and waits for its goroutines.
+// Close closes the link permanently and waits for its goroutines.
 func (l *Link) Close() {
-	l.change(func() { l.closed = true })
+	l.update(func() { l.closed = true })
 	l.Break()
 	l.wg.Wait()
 }

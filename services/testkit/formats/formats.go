@@ -1,9 +1,8 @@
-// Package formats holds the bytes of the log and the state file fast: a golden file for
-// each service has the payload of every kind of command, its result, and the rows that it
-// writes.
+// Package formats detects changes to the encoding of the Raft log and the state file. Each service has a
+// golden file with the payload of every kind of command, its result, and the rows that it writes.
 //
-// Only tests import it. Every table package has a test that calls Check; one in
-// package server finds kinds and tables that no golden file has.
+// Only tests import it. Every table package has a test that calls Check, and a test in package server
+// finds the kinds and tables that no golden file covers.
 package formats
 
 import (
@@ -20,40 +19,41 @@ import (
 	"nekoq/services/state"
 )
 
-// File is the golden file, beside the test that calls Check.
+// File is the path of the golden file, relative to the package that calls Check.
 const File = "testdata/formats.golden"
 
 var update = flag.Bool("update", false, "append what is new to the golden file of formats")
 
-const rule = `Logs and state files hold the old bytes, and nodes of two versions apply one log.
+const compatibilityRule = `Logs and state files hold the old bytes, and nodes of two versions apply one log.
 So a new field goes at the end, under Codec.Since with a new cluster version, or into a new kind (docs/architecture.md, "Formats").
 Only if no commit that others run has the old bytes: delete the file and run the test with -update.`
 
-// Command is a sample. Its fields should all be set, and differ from each other.
+// Command is a sample command. The fields of its payload should all be set, to distinct values.
 type Command struct {
 	Kind    command.Kind
 	Payload []byte
 
-	RequestID command.RequestID // of one in a session
-	Refused   bool              // the applier refuses it
+	RequestID command.RequestID // set for a command in a session
+	Refused   bool              // the applier is expected to reject the command
 }
 
-// Check carries out samples one after the other and compares all bytes with the golden
-// file. Samples are only ever appended.
+// Check applies the samples in order, and compares payloads, results and rows with the golden file. It
+// also checks that malformed payloads halt the node, and that audited commands leave audit records. Add
+// new samples only at the end.
 func Check(t *testing.T, register func(*state.Registry), samples []Command) {
 	t.Helper()
 	reg := state.NewRegistry()
 	register(reg)
-	audit := watchNotes(reg)
+	audit := newAuditChecker(reg)
 	m := open(t, reg)
 
 	var got strings.Builder
-	before := rows(m, reg)
+	before := dumpRows(m, reg)
 	for i, s := range samples {
 		name := reg.KindName(s.Kind)
-		audit.last = false // refuseUnknown has carried out others
+		audit.lastNoted = false // checkMalformedHalts may have set it
 		res, err := apply(m, uint64(i+1), s)
-		audit.take(s.Kind, res.Changed)
+		audit.record(s.Kind, res.Changed)
 		if err == nil && (res.Err != nil) != s.Refused {
 			err = fmt.Errorf("refused: %v", res.Err)
 		}
@@ -64,50 +64,51 @@ func Check(t *testing.T, register func(*state.Registry), samples []Command) {
 		if err := m.Flush(t.Context()); err != nil { // writes the rows of sessions
 			t.Fatal(err)
 		}
-		after := rows(m, reg)
-		fmt.Fprintf(&got, "kind %s %+q\n  result %+q\n%s", name, s.Payload, res.Data, difference(before, after))
+		after := dumpRows(m, reg)
+		fmt.Fprintf(&got, "kind %s %+q\n  result %+q\n%s", name, s.Payload, res.Data, diffRows(before, after))
 		before = after
-		refuseUnknown(t, reg, samples[:i], s)
+		checkMalformedHalts(t, reg, samples[:i], s)
 	}
-	compare(t, got.String())
+	compareGolden(t, got.String())
 	audit.report(t)
 }
 
-// notes is what the samples leave for the audit.
-type notes struct {
+// auditChecker tracks which kinds of samples change the state, and which leave audit records.
+type auditChecker struct {
 	reg            *state.Registry
-	own            bool                  // these are the audit's tables, which have their auditor
-	last           bool                  // the last command has noted something
-	changed, noted map[command.Kind]bool // some sample has
+	hasAuditor     bool                  // the audit service is under test, and gets the records itself
+	lastNoted      bool                  // the last command left a record
+	changed, noted map[command.Kind]bool // true if any sample of the kind did
 }
 
-func watchNotes(reg *state.Registry) *notes {
-	n := &notes{reg: reg, changed: map[command.Kind]bool{}, noted: map[command.Kind]bool{}}
-	if n.own = reg.HasAuditor(); n.own {
-		return n
+func newAuditChecker(reg *state.Registry) *auditChecker {
+	c := &auditChecker{reg: reg, changed: map[command.Kind]bool{}, noted: map[command.Kind]bool{}}
+	if c.hasAuditor = reg.HasAuditor(); c.hasAuditor {
+		return c
 	}
 	reg.Audit(func(_ *state.Tx, cmd *command.Command, all []state.Note) {
 		for i := range all {
-			n.last = n.last || all[i].Kind != "" && string(all[i].Name) != reg.KindName(cmd.Kind) // which stands for no note
+			c.lastNoted = c.lastNoted || all[i].Kind != "" && string(all[i].Name) != reg.KindName(cmd.Kind) // the kind's name marks a default record
 		}
 	})
-	return n
+	return c
 }
 
-func (n *notes) take(k command.Kind, changed bool) {
-	n.changed[k] = n.changed[k] || changed
-	n.noted[k] = n.noted[k] || n.last
+func (c *auditChecker) record(k command.Kind, changed bool) {
+	c.changed[k] = c.changed[k] || changed
+	c.noted[k] = c.noted[k] || c.lastNoted
 }
 
-// report fails for kinds that forget the audit.
-func (n *notes) report(t *testing.T) {
-	for k, changed := range n.changed {
-		is, said := n.reg.IsAudited(k)
-		if !said {
-			t.Errorf("formats: nobody said whether the audit keeps what %s changes: name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle", n.reg.KindName(k))
+// report fails the test for each kind that is declared neither audited nor unaudited, or that is audited
+// but changed the state without leaving a record.
+func (c *auditChecker) report(t *testing.T) {
+	for k, changed := range c.changed {
+		audited, declared := c.reg.IsAudited(k)
+		if !declared {
+			t.Errorf("formats: nobody said whether the audit keeps what %s changes: name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle", c.reg.KindName(k))
 		}
-		if said && is && changed && !n.noted[k] && !n.own {
-			t.Errorf("formats: %s is audited, but no sample left a note: its applier calls tx.Note with the name of what it changes", n.reg.KindName(k))
+		if declared && audited && changed && !c.noted[k] && !c.hasAuditor {
+			t.Errorf("formats: %s is audited, but no sample left a note: its applier calls tx.Note with the name of what it changes", c.reg.KindName(k))
 		}
 	}
 }
@@ -132,16 +133,16 @@ func apply(m *state.Machine, index uint64, s Command) (state.Result, error) {
 	return res[0], nil
 }
 
-// refuseUnknown checks that a command with a byte too many or too few stops the node
-// instead of being carried out in part.
-func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Command) {
+// checkMalformedHalts checks that a payload with one byte too many or too few halts the node instead of
+// being applied in part.
+func checkMalformedHalts(t *testing.T, reg *state.Registry, before []Command, s Command) {
 	t.Helper()
-	others := map[string][]byte{"a byte more": append(s.Payload[:len(s.Payload):len(s.Payload)], 0xff)}
+	malformed := map[string][]byte{"a byte more": append(s.Payload[:len(s.Payload):len(s.Payload)], 0xff)}
 	if n := len(s.Payload); n > 0 {
-		others["a byte less"] = s.Payload[:n-1]
+		malformed["a byte less"] = s.Payload[:n-1]
 	}
 
-	for how, payload := range others {
+	for variant, payload := range malformed {
 		m := open(t, reg)
 		for i, b := range before {
 			if _, err := apply(m, uint64(i+1), b); err != nil {
@@ -155,7 +156,7 @@ func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Comman
 		damage, ok := errors.AsType[*errs.Damage](err)
 		switch {
 		case !ok:
-			t.Errorf("formats: %s with %s: %v; want an *errs.Damage, which stops the node", reg.KindName(s.Kind), how, err)
+			t.Errorf("formats: %s with %s: %v; want an *errs.Damage, which stops the node", reg.KindName(s.Kind), variant, err)
 		case len(payload) > len(s.Payload) && !strings.Contains(damage.Why, "trailing bytes") && !reg.DeclaresPayload(s.Kind):
 			t.Errorf("formats: %s reads the further byte as an optional field (%v), which would halt the nodes of an older release: "+
 				"put the field under Codec.Since, and declare the payload with state.Payload", reg.KindName(s.Kind), damage)
@@ -163,8 +164,8 @@ func refuseUnknown(t *testing.T, reg *state.Registry, before []Command, s Comman
 	}
 }
 
-// rows gives every row as "table key" and its value, in the order of tables and keys.
-func rows(m *state.Machine, reg *state.Registry) (all []row) {
+// dumpRows returns all rows, sorted by table and key. The name of a row is "table key".
+func dumpRows(m *state.Machine, reg *state.Registry) (all []row) {
 	v := m.View()
 	defer v.Release()
 	for _, t := range reg.Tables() {
@@ -178,7 +179,7 @@ func rows(m *state.Machine, reg *state.Registry) (all []row) {
 
 type row struct{ name, value string }
 
-func difference(before, after []row) string {
+func diffRows(before, after []row) string {
 	old := make(map[string]string, len(before))
 	for _, r := range before {
 		old[r.name] = r.value
@@ -192,14 +193,16 @@ func difference(before, after []row) string {
 		delete(old, r.name)
 	}
 	for _, r := range before {
-		if _, gone := old[r.name]; gone {
+		if _, deleted := old[r.name]; deleted {
 			fmt.Fprintf(&b, "  no row %s\n", r.name)
 		}
 	}
 	return b.String()
 }
 
-func compare(t *testing.T, got string) {
+// compareGolden compares got with the golden file. With -update it appends new lines, but never changes
+// existing ones.
+func compareGolden(t *testing.T, got string) {
 	t.Helper()
 	golden, err := os.ReadFile(File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -210,10 +213,10 @@ func compare(t *testing.T, got string) {
 	}
 
 	if !strings.HasPrefix(got, string(golden)) {
-		old, now := strings.Split(string(golden), "\n"), strings.Split(got, "\n")
+		old, current := strings.Split(string(golden), "\n"), strings.Split(got, "\n")
 		for i := range old {
-			if i >= len(now) || old[i] != now[i] {
-				t.Fatalf("formats: stored bytes have changed.\n%s\n\n%s, line %d\n was %s\n now %s", rule, File, i+1, old[i], at(now, i))
+			if i >= len(current) || old[i] != current[i] {
+				t.Fatalf("formats: stored bytes have changed.\n%s\n\n%s, line %d\n was %s\n now %s", compatibilityRule, File, i+1, old[i], lineAt(current, i))
 			}
 		}
 	}
@@ -228,7 +231,7 @@ func compare(t *testing.T, got string) {
 	}
 }
 
-func at(lines []string, i int) string {
+func lineAt(lines []string, i int) string {
 	if i < len(lines) {
 		return lines[i]
 	}

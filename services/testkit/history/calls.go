@@ -25,50 +25,50 @@ func (s *stopwatch) now() time.Duration {
 	return s.last
 }
 
-// calls is the operations of a history that porcupine judges.
+// calls collects the completed operations of a history for porcupine.
 type calls struct {
 	clock *stopwatch
 	mu    sync.Mutex
 	ops   []porcupine.Operation
 }
 
-// Len is the number of operations.
+// Len returns the number of completed operations.
 func (c *calls) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.ops)
 }
 
-// all gives the operations so far.
+// all returns the operations that have completed so far.
 func (c *calls) all() []porcupine.Operation {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ops
 }
 
-// begin begins an operation; each client has one at a time.
+// begin records the start of an operation. Each client runs one operation at a time.
 func (c *calls) begin(client int, in any) call {
-	return call{of: c, op: porcupine.Operation{ClientId: client, Input: in, Call: int64(c.clock.now())}}
+	return call{history: c, op: porcupine.Operation{ClientId: client, Input: in, Call: int64(c.clock.now())}}
 }
 
-// call is an operation that has been called and not answered.
+// call is an operation in flight.
 type call struct {
-	of   *calls
-	op   porcupine.Operation
-	done bool
+	history *calls
+	op      porcupine.Operation
+	done    bool
 }
 
-// end takes the answer. With unknown it may take effect at any time.
+// end records the response. An operation with an unknown outcome may take effect at any later time.
 func (c *call) end(out any, unknown bool) {
 	if c.done {
 		panic("history: an operation has two answers")
 	}
 	c.done = true
-	c.op.Output, c.op.Return = out, int64(c.of.clock.now())
+	c.op.Output, c.op.Return = out, int64(c.history.clock.now())
 	if unknown {
 		c.op.Return = math.MaxInt64
 	}
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	c.of.ops = append(c.of.ops, c.op)
+	c.history.mu.Lock()
+	defer c.history.mu.Unlock()
+	c.history.ops = append(c.history.ops, c.op)
 }

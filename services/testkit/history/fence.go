@@ -9,29 +9,28 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Fences is the history of locks and elections by their fencing tokens, and of the
-// writes that demand one. A holder may lose its token at any time, as its lease may
-// end. What must not be:
+// Fences records the fencing tokens of locks and elections, and the writes that are conditional on a
+// token. A holder may lose its token at any time, because its lease may expire. These are violations:
 //
-//   - a token that is not greater than those before it,
-//   - a write that succeeds under a token after a greater one was given, after it was
-//     given back, or after somebody was told that it is lost,
-//   - two holders at once whose leases certainly run (Tenure).
+//   - a new token that is not greater than all earlier ones,
+//   - a write that succeeds under a token after a greater one was issued, after the token was released,
+//     or after it was reported as lost,
+//   - two simultaneous holders whose leases are both known to be valid (see Tenure).
 type Fences struct {
 	calls
-	tenures []*Tenure // calls.mu
+	tenures []*Tenure // guarded by calls.mu
 }
 
-// NewFences makes an empty history.
+// NewFences returns an empty history.
 func NewFences() *Fences { return &Fences{calls: calls{clock: newStopwatch()}} }
 
 type fenceKind int
 
 const (
 	acquire fenceKind = iota
-	guarded
+	fencedWrite
 	release
-	look
+	readHolder
 )
 
 type fenceIn struct {
@@ -41,11 +40,11 @@ type fenceIn struct {
 }
 
 type fenceOut struct {
-	token uint64 // of acquire and look; look: 0 for nobody
-	ok    bool   // of guarded and release
+	token uint64 // for acquire and readHolder; 0 means no holder
+	ok    bool   // for fencedWrite and release
 }
 
-// FenceOp is an operation that has been called and not answered.
+// FenceOp is an operation of Fences that is in flight.
 type FenceOp struct {
 	call
 	f *Fences
@@ -53,45 +52,44 @@ type FenceOp struct {
 
 func (f *Fences) call(client int, in fenceIn) *FenceOp { return &FenceOp{f.begin(client, in), f} }
 
-// Acquire begins to ask for a lock, or to stand for an election.
+// Acquire begins a lock request or an election campaign.
 func (f *Fences) Acquire(client int, name string) *FenceOp {
 	return f.call(client, fenceIn{kind: acquire, name: name})
 }
 
-// Write begins a write that demands that token still holds.
+// Write begins a write on the condition that token is still valid.
 func (f *Fences) Write(client int, name string, token uint64) *FenceOp {
-	return f.call(client, fenceIn{kind: guarded, name: name, token: token})
+	return f.call(client, fenceIn{kind: fencedWrite, name: name, token: token})
 }
 
-// Release begins to give a token back, or to resign.
+// Release begins an unlock or a resignation.
 func (f *Fences) Release(client int, name string, token uint64) *FenceOp {
 	return f.call(client, fenceIn{kind: release, name: name, token: token})
 }
 
-// Look begins a linearizable look at who holds or leads.
+// Look begins a linearizable read of the current holder or leader.
 func (f *Fences) Look(client int, name string) *FenceOp {
-	return f.call(client, fenceIn{kind: look, name: name})
+	return f.call(client, fenceIn{kind: readHolder, name: name})
 }
 
 func (o *FenceOp) end(out fenceOut) { o.call.end(out, false) }
 
-// OK ends a Write that was carried out or a Release that found the token.
+// OK ends a Write or Release that succeeded.
 func (o *FenceOp) OK() { o.end(fenceOut{ok: true}) }
 
-// Stale ends a Write or Release that was told that the token is lost.
+// Stale ends a Write or Release that was rejected because the token is not valid.
 func (o *FenceOp) Stale() { o.end(fenceOut{}) }
 
-// Saw ends a Look with the holder's token, 0 for nobody.
+// Saw ends a Look with the holder's token, or 0 if there is no holder.
 func (o *FenceOp) Saw(token uint64) { o.end(fenceOut{token: token}) }
 
-// Drop forgets an operation that failed or whose outcome is not known: what it may
-// have done, a lost lease does too. Its token is another matter: that of an Acquire
-// is seen by Look.
+// Drop discards an operation that failed or has an unknown outcome. That is safe, because a dropped
+// Release is indistinguishable from an expired lease, and the model lets a Look see the token of a
+// dropped Acquire.
 func (o *FenceOp) Drop() { o.done = true }
 
-// Held ends an Acquire with the token. The lease that it hangs on was granted, or
-// kept alive with an answer, after the operation began and has ttl; 0 when that is
-// not known.
+// Held ends an Acquire with the granted token. ttl is the TTL of the holder's lease, which must have been
+// granted or successfully renewed after the Acquire began. Pass 0 if that is not known.
 func (o *FenceOp) Held(token uint64, ttl time.Duration) *Tenure {
 	in := o.op.Input.(fenceIn)
 	o.end(fenceOut{token: token})
@@ -106,53 +104,52 @@ func (o *FenceOp) Held(token uint64, ttl time.Duration) *Tenure {
 	return t
 }
 
-// Tenure is the time for which a client certainly holds: from the answer until the
-// earliest moment at which its lease can end.
+// Tenure is the period in which a client is certain to be the holder: from the response to Acquire until
+// the earliest time at which its lease can expire.
 type Tenure struct {
 	f           *Fences
 	name        string
 	client      int
 	token       uint64
-	from, until time.Duration // calls.mu
-	over        bool          // calls.mu
+	from, until time.Duration // guarded by calls.mu
+	ended       bool          // guarded by calls.mu
 }
 
-// Keep begins a keep-alive of the tenure's lease, whose TTL is ttl. The function that
-// it gives is called when the server has acknowledged it.
+// Keep begins a keep-alive of the tenure's lease. Call ok when the server has acknowledged it.
 func (t *Tenure) Keep(ttl time.Duration) (ok func()) {
-	call := t.f.clock.now()
+	sentAt := t.f.clock.now()
 	return func() {
 		t.f.mu.Lock()
 		defer t.f.mu.Unlock()
-		if !t.over {
-			t.until = max(t.until, call+ttl)
+		if !t.ended {
+			t.until = max(t.until, sentAt+ttl)
 		}
 	}
 }
 
-// Leave ends the tenure. It is called before the release or revocation is sent.
+// Leave ends the tenure. Call it before sending the release or revocation.
 func (t *Tenure) Leave() {
 	now := t.f.clock.now()
 	t.f.mu.Lock()
 	defer t.f.mu.Unlock()
-	t.over, t.until = true, min(t.until, now)
+	t.ended, t.until = true, min(t.until, now)
 }
 
-// fence is the state of one lock or election: the greatest token that was given, and
-// whether it is known to be lost.
+// fence is the model's state of one lock or election: the greatest token seen, and whether that token is
+// known to be lost.
 type fence struct {
-	top  uint64
-	lost bool
+	maxToken uint64
+	lost     bool
 }
 
-func (s fence) holds(token uint64) bool {
-	// A greater one is that of a claim whose answer nobody has.
-	return token > s.top || token == s.top && !s.lost
+func (s fence) mayBeValid(token uint64) bool {
+	// A greater token belongs to an Acquire whose response was lost.
+	return token > s.maxToken || token == s.maxToken && !s.lost
 }
 
 var fenceModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
-		return parts(history, func(in any) string { return in.(fenceIn).name })
+		return partitionBy(history, func(in any) string { return in.(fenceIn).name })
 	},
 	Init: func() any { return fence{} },
 	Step: func(state, in, out any) (bool, any) {
@@ -160,29 +157,29 @@ var fenceModel = porcupine.Model{
 		token := i.token
 		switch {
 		case i.kind == acquire:
-			return o.token > s.top || o.token == s.top && !s.lost && s.top > 0, fence{top: max(o.token, s.top)}
-		case i.kind == look && o.token == 0:
-			return true, fence{top: s.top, lost: true}
-		case i.kind == look:
+			return o.token > s.maxToken || o.token == s.maxToken && !s.lost && s.maxToken > 0, fence{maxToken: max(o.token, s.maxToken)}
+		case i.kind == readHolder && o.token == 0:
+			return true, fence{maxToken: s.maxToken, lost: true}
+		case i.kind == readHolder:
 			token = o.token
 		case !o.ok:
-			s.lost = s.lost || token == s.top // a greater one has yet to hold
+			s.lost = s.lost || token == s.maxToken // a greater token may still become valid
 			return true, s
 		}
-		return token > 0 && s.holds(token), fence{top: max(token, s.top), lost: i.kind == release}
+		return token > 0 && s.mayBeValid(token), fence{maxToken: max(token, s.maxToken), lost: i.kind == release}
 	},
 	DescribeOperation: func(in, out any) string {
 		i, o := in.(fenceIn), out.(fenceOut)
-		answer := map[bool]string{true: "ok", false: "lost"}[o.ok]
+		outcome := map[bool]string{true: "ok", false: "lost"}[o.ok]
 		switch i.kind {
 		case acquire:
 			return fmt.Sprintf("acquire(%s) = %d", i.name, o.token)
-		case look:
+		case readHolder:
 			return fmt.Sprintf("look(%s) = %d", i.name, o.token)
 		case release:
-			return fmt.Sprintf("release(%s, %d) = %s", i.name, i.token, answer)
+			return fmt.Sprintf("release(%s, %d) = %s", i.name, i.token, outcome)
 		}
-		return fmt.Sprintf("write(%s, %d) = %s", i.name, i.token, answer)
+		return fmt.Sprintf("write(%s, %d) = %s", i.name, i.token, outcome)
 	},
 }
 
@@ -191,39 +188,39 @@ var fenceModel = porcupine.Model{
 func (f *Fences) Check(tb testing.TB) {
 	tb.Helper()
 	f.mu.Lock()
-	err := overlap(f.tenures)
+	err := checkNoOverlap(f.tenures)
 	f.mu.Unlock()
 	if err != nil {
 		tb.Error(err)
 	}
-	judge(tb, "locks and elections", fenceModel, f.all())
+	checkLinearizable(tb, "locks and elections", fenceModel, f.all())
 }
 
-// overlap looks for two holders at once.
-func overlap(all []*Tenure) error {
-	var real []*Tenure
+// checkNoOverlap returns an error if a name had two holders at the same time.
+func checkNoOverlap(all []*Tenure) error {
+	var nonEmpty []*Tenure
 	for _, t := range all {
 		if t.until > t.from {
-			real = append(real, t)
+			nonEmpty = append(nonEmpty, t)
 		}
 	}
-	sort.Slice(real, func(i, j int) bool { return real[i].from < real[j].from })
-	longest := map[string]*Tenure{}
-	for _, t := range real {
-		if l := longest[t.name]; l != nil && t.from < l.until && t.token != l.token {
+	sort.Slice(nonEmpty, func(i, j int) bool { return nonEmpty[i].from < nonEmpty[j].from })
+	endsLast := map[string]*Tenure{}
+	for _, t := range nonEmpty {
+		if l := endsLast[t.name]; l != nil && t.from < l.until && t.token != l.token {
 			return fmt.Errorf("%s has two holders at once: client %d with token %d from %s to %s, client %d with token %d from %s to %s",
 				t.name, l.client, l.token, l.from, l.until, t.client, t.token, t.from, t.until)
 		}
-		if l := longest[t.name]; l == nil || t.until > l.until {
-			longest[t.name] = t
+		if l := endsLast[t.name]; l == nil || t.until > l.until {
+			endsLast[t.name] = t
 		}
 	}
 	return nil
 }
 
-// TokensGrow checks the history of a key whose every value says under which token it
-// was written, in the order of revisions: no write of a deposed holder comes after
-// one of its successor, answered or not.
+// TokensGrow checks that no write of a deposed holder, acknowledged or not, follows a write of its
+// successor. writes are the events of one key in revision order, and token extracts the writer's token
+// from a value.
 func TokensGrow(writes []Event, token func(value string) uint64) error {
 	last := Event{}
 	for _, e := range writes {

@@ -10,7 +10,7 @@ import (
 )
 
 func fencesOK(f *Fences) bool {
-	return overlap(f.tenures) == nil && porcupine.CheckOperations(fenceModel, f.ops)
+	return checkNoOverlap(f.tenures) == nil && porcupine.CheckOperations(fenceModel, f.ops)
 }
 
 func TestFences(t *testing.T) {

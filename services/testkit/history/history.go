@@ -1,13 +1,12 @@
-// Package history records what clients saw and judges it.
+// Package history records what clients observed, and checks it for consistency.
 //
-// Registers (Recorder), keys with revisions (Versions) and the tokens of locks and
-// elections (Fences) go to porcupine, which looks for an instant of each operation
-// between its call and its answer, in an order that explains all answers. Watches
-// (Log and Feed) and leases (Leases) have checkers of their own, which say in words
-// what is wrong.
+// Histories of registers (Recorder), of keys with revisions (Versions) and of fencing tokens (Fences) are
+// checked for linearizability by porcupine. It searches for an order that explains all responses, and in
+// which each operation takes effect between its call and its response. Watches (Log and Feed) and leases
+// (Leases) have their own checkers, which describe the violation.
 //
-// Recorders are safe for concurrent use. Times are monotonic and of the test's
-// process. Only tests import the package.
+// Recorders are safe for concurrent use. Times come from the monotonic clock of the test's process. Only
+// tests import the package.
 package history
 
 import (
@@ -38,17 +37,17 @@ type input struct {
 
 type output struct {
 	value   string
-	ok      bool // of a cas: it took effect
-	unknown bool // whether it took effect is not known
+	ok      bool // the write took effect
+	unknown bool // the write may or may not have taken effect
 }
 
-// Recorder holds the operations of one test.
+// Recorder records the operations on registers.
 type Recorder struct{ calls }
 
-// New makes an empty history.
+// New returns an empty history.
 func New() *Recorder { return &Recorder{calls{clock: newStopwatch()}} }
 
-// Op is an operation that has been called and not answered.
+// Op is an operation of a Recorder that is in flight.
 type Op struct{ call }
 
 func (r *Recorder) call(client int, in input) *Op { return &Op{r.begin(client, in)} }
@@ -56,7 +55,7 @@ func (r *Recorder) call(client int, in input) *Op { return &Op{r.begin(client, i
 // Get begins a read of key by a client; each client has one operation at a time.
 func (r *Recorder) Get(client int, key string) *Op { return r.call(client, input{kind: get, key: key}) }
 
-// Put begins a write. Values should be unique, so that a wrong answer shows.
+// Put begins a write. Values should be unique, so that a wrong read can be detected.
 func (r *Recorder) Put(client int, key, value string) *Op {
 	return r.call(client, input{kind: put, key: key, value: value})
 }
@@ -80,12 +79,12 @@ func (o *Op) Mismatch() { o.end(output{}) }
 // Unknown ends a write whose outcome is not known.
 func (o *Op) Unknown() { o.end(output{unknown: true}) }
 
-// Drop forgets an operation that certainly did nothing, or a read that failed.
+// Drop discards a write that certainly had no effect, or a read that failed.
 func (o *Op) Drop() { o.done = true }
 
-var model = porcupine.Model{
+var registerModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
-		return parts(history, func(in any) string { return in.(input).key })
+		return partitionBy(history, func(in any) string { return in.(input).key })
 	},
 	Init: func() any { return "" },
 	Step: func(state, in, out any) (bool, any) {
@@ -104,30 +103,30 @@ var model = porcupine.Model{
 	},
 	DescribeOperation: func(in, out any) string {
 		i, o := in.(input), out.(output)
-		tail := ""
+		suffix := ""
 		if o.unknown {
-			tail = " ?"
+			suffix = " ?"
 		}
 		switch i.kind {
 		case get:
 			return fmt.Sprintf("get(%s) = %q", i.key, o.value)
 		case put:
-			return fmt.Sprintf("put(%s, %q)%s", i.key, i.value, tail)
+			return fmt.Sprintf("put(%s, %q)%s", i.key, i.value, suffix)
 		default:
-			return fmt.Sprintf("cas(%s, %q, %q) = %v%s", i.key, i.old, i.value, o.ok, tail)
+			return fmt.Sprintf("cas(%s, %q, %q) = %v%s", i.key, i.old, i.value, o.ok, suffix)
 		}
 	},
 }
 
-// Check fails the test unless the history is linearizable. The picture of one
-// that is not goes to the file that the message names.
+// Check fails the test unless the history is linearizable. The failure message names an HTML file that
+// visualizes the history.
 func (r *Recorder) Check(tb testing.TB) {
 	tb.Helper()
-	judge(tb, "registers", model, r.all())
+	checkLinearizable(tb, "registers", registerModel, r.all())
 }
 
-// judge asks porcupine and fails the test unless the history is linearizable.
-func judge(tb testing.TB, what string, m porcupine.Model, ops []porcupine.Operation) {
+// checkLinearizable fails the test unless porcupine finds ops linearizable under m.
+func checkLinearizable(tb testing.TB, what string, m porcupine.Model, ops []porcupine.Operation) {
 	tb.Helper()
 	res, info := porcupine.CheckOperationsVerbose(m, ops, wait.Timeout)
 	switch res {
@@ -143,16 +142,16 @@ func judge(tb testing.TB, what string, m porcupine.Model, ops []porcupine.Operat
 	}
 }
 
-// parts splits a history by name, in the order of first appearance.
-func parts(ops []porcupine.Operation, name func(in any) string) [][]porcupine.Operation {
-	at := map[string]int{}
+// partitionBy splits a history by name, in the order of first appearance.
+func partitionBy(ops []porcupine.Operation, name func(in any) string) [][]porcupine.Operation {
+	index := map[string]int{}
 	var out [][]porcupine.Operation
 	for _, op := range ops {
 		n := name(op.Input)
-		i, ok := at[n]
+		i, ok := index[n]
 		if !ok {
 			i = len(out)
-			at[n] = i
+			index[n] = i
 			out = append(out, nil)
 		}
 		out[i] = append(out[i], op)

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func verdict(r *Recorder) bool { return porcupine.CheckOperations(model, r.ops) }
+func verdict(r *Recorder) bool { return porcupine.CheckOperations(registerModel, r.ops) }
 
-func TestOldValueIsFound(t *testing.T) {
+func TestStaleReadIsDetected(t *testing.T) {
 	r := New()
 	r.Put(0, "k", "a").OK()
 	r.Put(0, "k", "b").OK()
@@ -21,7 +21,7 @@ func TestOldValueIsFound(t *testing.T) {
 }
 
 func TestOperationsOfOneVirtualInstantKeepTheirOrder(t *testing.T) {
-	synctest.Test(t, TestOldValueIsFound)
+	synctest.Test(t, TestStaleReadIsDetected)
 }
 
 func TestUnknownMayTakeEffectLate(t *testing.T) {

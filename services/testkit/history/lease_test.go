@@ -116,7 +116,7 @@ func TestLeases(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := NewLeases()
 				c.run(h, func(s float64) { <-time.After(time.Duration(s * float64(time.Second))) })
-				got := h.verdict(late)
+				got := h.allViolations(late)
 				if c.bad == "" {
 					require.Empty(t, got)
 					return

@@ -8,7 +8,7 @@ import (
 )
 
 func versionsOK(v *Versions) bool {
-	return revisionsInTime(v.ops) == nil && porcupine.CheckOperations(versionModel, v.ops)
+	return checkRevisionOrder(v.ops) == nil && porcupine.CheckOperations(versionModel, v.ops)
 }
 
 func TestVersions(t *testing.T) {

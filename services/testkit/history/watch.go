@@ -14,7 +14,8 @@ type Event struct {
 	Delete     bool
 	Revision   uint64
 	Sub        int
-	// Create and Version are those after a put; 0 where a watcher is not told.
+	// Create and Version are the key's create revision and version after a put, or 0 if the watch does
+	// not report them.
 	Create, Version uint64
 }
 
@@ -25,21 +26,20 @@ func (e Event) String() string {
 	return fmt.Sprintf("put(%s, %s) at %d.%d (create %d, version %d)", e.Key, quoteShort(e.Value), e.Revision, e.Sub, e.Create, e.Version)
 }
 
-// Log is what happened to the store, put together from what writers were told and
-// what a watcher of everything saw. It is built by one goroutine and then judges
-// feeds.
+// Log is the store's sequence of events, assembled from a watch of all keys and from the responses to
+// writers. One goroutine builds it, and it is then the reference against which feeds are checked.
 type Log struct {
-	events []Event // in order, without repeats
+	events []Event // sorted, without duplicates
 	acked  []Event
 	head   uint64
 }
 
-// NewLog makes the log of a store that has come to revision head, from all events up
-// to it in any order and any number of times.
+// NewLog returns the log of a store at the revision head. events must include all events up to head, and
+// may be unsorted and have duplicates.
 func NewLog(events []Event, head uint64) *Log {
 	l := &Log{events: append([]Event(nil), events...), head: head}
 	sort.SliceStable(l.events, func(i, j int) bool { return before(l.events[i], l.events[j]) })
-	l.events = slices.Compact(l.events) // what differs stays, for Check
+	l.events = slices.Compact(l.events) // conflicting events remain, and Check reports them
 	return l
 }
 
@@ -47,10 +47,10 @@ func before(a, b Event) bool {
 	return a.Revision < b.Revision || a.Revision == b.Revision && a.Sub < b.Sub
 }
 
-// Acknowledge adds what writers were told: each of these writes must be in the log.
+// Acknowledge adds acknowledged writes, which Check requires to be in the log.
 func (l *Log) Acknowledge(writes []Event) { l.acked = append(l.acked, writes...) }
 
-// Of gives the events of one key.
+// Of returns the events of one key.
 func (l *Log) Of(key string) (out []Event) {
 	for _, e := range l.events {
 		if e.Key == key {
@@ -60,44 +60,43 @@ func (l *Log) Of(key string) (out []Event) {
 	return out
 }
 
-// Events are all events in order. The slice is the log's own.
+// Events returns all events in order. The caller must not modify the slice.
 func (l *Log) Events() []Event { return l.events }
 
-// Check tells what is wrong with the log itself: an acknowledged write that is not in
-// it or is another one there, versions that do not count up, a place that was taken
-// twice.
+// Check returns an error if the log itself is inconsistent: an acknowledged write is missing or differs,
+// the versions of a key are not consecutive, or two events have the same position.
 func (l *Log) Check() error {
 	type key struct {
 		rev uint64
 		key string
 	}
-	at := make(map[key]Event, len(l.events))
-	type life struct{ create, version uint64 }
-	lives := map[string]life{}
+	byRevisionAndKey := make(map[key]Event, len(l.events))
+	type keyVersion struct{ create, version uint64 }
+	versions := map[string]keyVersion{}
 
 	for i, e := range l.events {
 		if i > 0 && !before(l.events[i-1], e) {
 			return fmt.Errorf("two events at one place: %s and %s", l.events[i-1], e)
 		}
-		at[key{e.Revision, e.Key}] = e
+		byRevisionAndKey[key{e.Revision, e.Key}] = e
 
-		was := lives[e.Key]
-		now := life{e.Create, e.Version}
+		prev := versions[e.Key]
+		cur := keyVersion{e.Create, e.Version}
 		switch {
-		case e.Delete && was.create == 0:
+		case e.Delete && prev.create == 0:
 			return fmt.Errorf("%s of a key that is not there", e)
 		case e.Delete:
-			now = life{}
-		case e.Version == 0: // not told
-			now = life{max(was.create, e.Revision), 0}
-		case was.create == 0 && now != life{e.Revision, 1}, was.create != 0 && now != life{was.create, was.version + 1}:
-			return fmt.Errorf("%s follows create %d, version %d", e, was.create, was.version)
+			cur = keyVersion{}
+		case e.Version == 0: // the watch does not report versions
+			cur = keyVersion{max(prev.create, e.Revision), 0}
+		case prev.create == 0 && cur != keyVersion{e.Revision, 1}, prev.create != 0 && cur != keyVersion{prev.create, prev.version + 1}:
+			return fmt.Errorf("%s follows create %d, version %d", e, prev.create, prev.version)
 		}
-		lives[e.Key] = now
+		versions[e.Key] = cur
 	}
 
 	for _, a := range l.acked {
-		e, ok := at[key{a.Revision, a.Key}]
+		e, ok := byRevisionAndKey[key{a.Revision, a.Key}]
 		if !ok || e.Value != a.Value || e.Delete != a.Delete {
 			return fmt.Errorf("%s was acknowledged; the log has %v there (%v)", a, e, ok)
 		}
@@ -105,7 +104,7 @@ func (l *Log) Check() error {
 	return nil
 }
 
-// At gives the keys of revision rev with their values.
+// At returns the keys and their values at the revision rev.
 func (l *Log) At(rev uint64) map[string]string {
 	out := map[string]string{}
 	for _, e := range l.events {
@@ -121,18 +120,17 @@ func (l *Log) At(rev uint64) map[string]string {
 	return out
 }
 
-// Feed is what one watcher was given, over all the times that it began anew where it
-// had stopped. Its methods may be called by any goroutine, in the order in which
-// things came.
+// Feed records what one watcher received, across all resumptions of its watch. Any goroutine may call its
+// methods, but they must be called in the order of arrival.
 type Feed struct {
-	// Name is for messages.
+	// Name identifies the watcher in error messages.
 	Name string
-	// Wants tells which events the watcher asked for; nil: all.
+	// Wants reports whether the watch covers an event. If it is nil, the watch covers all events.
 	Wants func(e *Event) bool
 
-	mu    sync.Mutex
-	steps []step
-	at    uint64 // revision that it has reached
+	mu      sync.Mutex
+	steps   []step
+	reached uint64 // the highest revision seen
 }
 
 type stepKind byte
@@ -149,7 +147,7 @@ type step struct {
 	events []Event
 }
 
-// NewFeed makes the feed of a watcher that begins after a revision.
+// NewFeed returns the feed of a watch that starts after the given revision.
 func NewFeed(name string, after uint64, wants func(e *Event) bool) *Feed {
 	f := &Feed{Name: name, Wants: wants}
 	f.Begin(after)
@@ -161,33 +159,33 @@ func (f *Feed) add(s step) {
 	defer f.mu.Unlock()
 	f.steps = append(f.steps, s)
 	if s.kind != stepCompacted {
-		f.at = max(f.at, s.rev)
+		f.reached = max(f.reached, s.rev)
 	}
 	for _, e := range s.events {
-		f.at = max(f.at, e.Revision)
+		f.reached = max(f.reached, e.Revision)
 	}
 }
 
-// Begin notes that the watch begins, or begins anew, after a revision.
+// Begin records that the watch starts or resumes after the given revision.
 func (f *Feed) Begin(after uint64) { f.add(step{kind: stepBegin, rev: after}) }
 
-// Batch notes a batch: its events, and the revision up to which it claims to tell
-// everything (0: it does not say). A batch without events is progress.
+// Batch records a batch of events. progress is the revision up to which the server claims to have sent
+// all events, or 0 if it makes no claim. A batch without events is a progress notification.
 func (f *Feed) Batch(progress uint64, events ...Event) {
 	f.add(step{kind: stepBatch, rev: progress, events: append([]Event(nil), events...)})
 }
 
-// Compacted notes that the watcher was told that the history before rev is gone.
+// Compacted records that the watch ended because the history before rev was compacted.
 func (f *Feed) Compacted(rev uint64) { f.add(step{kind: stepCompacted, rev: rev}) }
 
-// At is the revision that the watcher has reached, from where it can begin anew.
+// At returns the revision that the watcher has reached, after which it can resume.
 func (f *Feed) At() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.at
+	return f.reached
 }
 
-// Events are the events that came, as they came.
+// Events returns the received events in the order of arrival.
 func (f *Feed) Events() (out []Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -197,49 +195,49 @@ func (f *Feed) Events() (out []Event) {
 	return out
 }
 
-// Judge judges a feed: every event that the watcher wants came once, in order and as
-// it was, up to the revision that it reached; what it was told about its progress was
-// true; and nothing was left out but what it was told to be compacted.
+// Judge checks a feed against the log. Up to the revision that it reached, the watcher must have received
+// every wanted event exactly once, in order and unchanged, except those reported as compacted. Every
+// progress notification must have been true.
 func (l *Log) Judge(f *Feed) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := cursor{l: l, f: f}
+	c := feedChecker{log: l, feed: f}
 	for i, s := range f.steps {
-		if err := c.step(s); err != nil {
+		if err := c.checkStep(s); err != nil {
 			return fmt.Errorf("watcher %s, step %d of %d: %w", f.Name, i+1, len(f.steps), err)
 		}
 	}
 	return nil
 }
 
-// cursor is how far a feed has been judged.
-type cursor struct {
-	l     *Log
-	f     *Feed
-	begun bool
-	next  int    // index of the first event of the log that has not come
-	done  uint64 // revision up to which the watcher was told that it has everything
-	last  Event
-	told  uint64 // compact revision that it was told and has not begun after, else 0
+// feedChecker compares the steps of a feed with the log, one at a time.
+type feedChecker struct {
+	log         *Log
+	feed        *Feed
+	started     bool
+	next        int    // index of the first log event not yet received
+	progressRev uint64 // the watch is declared complete up to this revision
+	last        Event
+	compactRev  uint64 // set from a compaction notice until the watch resumes
 }
 
-func (c *cursor) step(s step) error {
+func (c *feedChecker) checkStep(s step) error {
 	switch s.kind {
 	case stepCompacted:
-		if s.rev <= c.done+1 {
-			return fmt.Errorf("it is told that what is before %d is compacted, and wants what follows %d", s.rev, c.done)
+		if s.rev <= c.progressRev+1 {
+			return fmt.Errorf("it is told that what is before %d is compacted, and wants what follows %d", s.rev, c.progressRev)
 		}
-		c.told = s.rev
+		c.compactRev = s.rev
 		return nil
 	case stepBegin:
-		return c.begin(s.rev)
+		return c.checkBegin(s.rev)
 	}
 
-	if c.told != 0 {
-		return fmt.Errorf("a batch came after the watch had ended as compacted at %d", c.told)
+	if c.compactRev != 0 {
+		return fmt.Errorf("a batch came after the watch had ended as compacted at %d", c.compactRev)
 	}
 	for _, e := range s.events {
-		if err := c.event(e); err != nil {
+		if err := c.checkEvent(e); err != nil {
 			return err
 		}
 	}
@@ -247,38 +245,39 @@ func (c *cursor) step(s step) error {
 	if s.rev == 0 {
 		return nil
 	}
-	return c.progress(s.rev)
+	return c.checkProgress(s.rev)
 }
 
-// begin moves on: only over what the watcher was told to be gone. The first one is
-// free.
-func (c *cursor) begin(after uint64) error {
-	if !c.begun {
-		c.begun, c.done = true, after
+// checkBegin checks that a resumed watch skips only revisions that were reported as compacted. The first
+// start may be at any revision.
+func (c *feedChecker) checkBegin(after uint64) error {
+	if !c.started {
+		c.started, c.progressRev = true, after
 		c.skip(after)
 		return nil
 	}
-	at := max(c.done, c.last.Revision)
-	if after < at || after > at && after >= c.told {
-		return fmt.Errorf("it begins anew after %d, and had reached %d (compacted before %d): a mistake of the test", after, at, c.told)
+	reached := max(c.progressRev, c.last.Revision)
+	if after < reached || after > reached && after >= c.compactRev {
+		return fmt.Errorf("it begins anew after %d, and had reached %d (compacted before %d): a mistake of the test", after, reached, c.compactRev)
 	}
-	c.told = 0
-	c.done = after
+	c.compactRev = 0
+	c.progressRev = after
 	c.skip(after)
 	return nil
 }
 
-// skip passes over the events up to a revision.
-func (c *cursor) skip(rev uint64) {
-	for c.next < len(c.l.events) && c.l.events[c.next].Revision <= rev {
+// skip advances past the log's events up to and including rev.
+func (c *feedChecker) skip(rev uint64) {
+	for c.next < len(c.log.events) && c.log.events[c.next].Revision <= rev {
 		c.next++
 	}
 }
 
-// ahead is the next event that the watcher wants, nil for none.
-func (c *cursor) ahead() *Event {
-	for c.next < len(c.l.events) {
-		if e := &c.l.events[c.next]; c.f.Wants == nil || c.f.Wants(e) {
+// nextWanted advances to the next event that the watcher should receive, and returns it, or nil at the
+// end of the log.
+func (c *feedChecker) nextWanted() *Event {
+	for c.next < len(c.log.events) {
+		if e := &c.log.events[c.next]; c.feed.Wants == nil || c.feed.Wants(e) {
 			return e
 		}
 		c.next++
@@ -286,12 +285,12 @@ func (c *cursor) ahead() *Event {
 	return nil
 }
 
-func (c *cursor) event(e Event) error {
+func (c *feedChecker) checkEvent(e Event) error {
 	switch {
-	case c.f.Wants != nil && !c.f.Wants(&e):
+	case c.feed.Wants != nil && !c.feed.Wants(&e):
 		return fmt.Errorf("%s comes and was not asked for", e)
-	case e.Revision <= c.done:
-		return fmt.Errorf("%s comes after the watcher was told that it had everything up to %d", e, c.done)
+	case e.Revision <= c.progressRev:
+		return fmt.Errorf("%s comes after the watcher was told that it had everything up to %d", e, c.progressRev)
 	case c.last.Revision != 0 && !before(c.last, e):
 		if e == c.last {
 			return fmt.Errorf("%s comes twice", e)
@@ -299,7 +298,7 @@ func (c *cursor) event(e Event) error {
 		return fmt.Errorf("%s comes after %s", e, c.last)
 	}
 
-	want := c.ahead()
+	want := c.nextWanted()
 	switch {
 	case want == nil:
 		return fmt.Errorf("%s comes, and nothing more happened", e)
@@ -315,18 +314,18 @@ func (c *cursor) event(e Event) error {
 	return nil
 }
 
-func (c *cursor) progress(rev uint64) error {
-	switch want := c.ahead(); {
-	case rev < c.done:
-		return fmt.Errorf("progress goes back from %d to %d", c.done, rev)
+func (c *feedChecker) checkProgress(rev uint64) error {
+	switch want := c.nextWanted(); {
+	case rev < c.progressRev:
+		return fmt.Errorf("progress goes back from %d to %d", c.progressRev, rev)
 	case rev < c.last.Revision:
 		return fmt.Errorf("progress %d is less than the revision of %s", rev, c.last)
-	case rev > c.l.head:
-		return fmt.Errorf("progress %d is ahead of the store, which is at %d", rev, c.l.head)
+	case rev > c.log.head:
+		return fmt.Errorf("progress %d is ahead of the store, which is at %d", rev, c.log.head)
 	case want != nil && want.Revision <= rev:
 		return fmt.Errorf("the watcher was told that it had everything up to %d, without %s", rev, *want)
 	}
-	c.done = rev
+	c.progressRev = rev
 	return nil
 }
 

@@ -66,8 +66,7 @@ func TestFeed(t *testing.T) {
 	}
 }
 
-// A watcher that is told that it was overtaken goes on at the compact revision, and
-// no sooner stands there.
+// A compaction notice does not advance At. Only resuming the watch does.
 func TestFeedAt(t *testing.T) {
 	f := NewFeed("w", 3, nil)
 	f.Batch(0, ev(5, 0, "a", "", 5, 1))

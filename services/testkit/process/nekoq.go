@@ -18,14 +18,14 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Nekoq is one node run from the built binary. Its addresses and folder stay the
-// same over restarts.
+// Nekoq is a node that runs as a process of the built binary. It keeps its addresses and data directory
+// across restarts.
 type Nekoq struct {
 	ID                               string
 	HTTP, Native, Cluster, Dir, Etcd string
 	NATS, DNS, Routes                string
 	bin                              string
-	args, set                        []string
+	args, settings                   []string
 	starts                           int
 	*Process
 
@@ -34,12 +34,12 @@ type Nekoq struct {
 	Token string
 }
 
-// Options of a NekoQ cluster of processes.
+// Options configures a cluster of NekoQ processes.
 type Options struct {
 	Bin   string   // the built binary
-	Dir   string   // holds a folder a node and the logs
-	Nodes int      // 1, 3 or 5; with 0 one LocalSwitch
-	Set   []string // more --set key=value for every node
+	Dir   string   // holds the logs, and a data directory for each node
+	Nodes int      // 1, 3 or 5; 0 selects one LocalSwitch node
+	Set   []string // additional key=value settings for every node
 }
 
 // StableLeader returns the given settings and Raft timeouts with which a stall of a few seconds starts no
@@ -51,7 +51,7 @@ func StableLeader(settings ...string) []string {
 // NewNekoq prepares the nodes without starting them. Their ports are reserved on loopback.
 func NewNekoq(o Options) ([]*Nekoq, error) {
 	n := max(o.Nodes, 1)
-	addrs, err := FreePorts(portsOfNode * n)
+	addrs, err := FreePorts(portsPerNode * n)
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +61,9 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 	for i := range n {
 		id := fmt.Sprintf("n%d", i+1)
 		nodes = append(nodes, &Nekoq{
-			ID: id, bin: o.Bin, set: o.Set, Dir: filepath.Join(o.Dir, id),
+			ID: id, bin: o.Bin, settings: o.Set, Dir: filepath.Join(o.Dir, id),
 		})
-		nodes[i].takePorts(addrs[portsOfNode*i:])
+		nodes[i].assignPorts(addrs[portsPerNode*i:])
 		peers = append(peers, fmt.Sprintf("%q", id+"="+nodes[i].Cluster))
 	}
 
@@ -71,7 +71,7 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 		node.args = []string{
 			"serve", "--data-dir", node.Dir, "--node-id", node.ID,
 		}
-		node.args = append(node.args, node.listens()...)
+		node.args = append(node.args, node.listenFlags()...)
 		if o.Nodes > 0 {
 			node.args = append(
 				node.args, "--mode", "cluster", "--insecure",
@@ -86,14 +86,14 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 	return nodes, nil
 }
 
-// JoinNekoq prepares one more node that joins through the members given.
+// JoinNekoq prepares an additional node that joins through the given members.
 func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
-	addrs, err := FreePorts(portsOfNode)
+	addrs, err := FreePorts(portsPerNode)
 	if err != nil {
 		return nil, err
 	}
-	node := &Nekoq{ID: id, bin: o.Bin, set: o.Set, Dir: filepath.Join(o.Dir, id)}
-	node.takePorts(addrs)
+	node := &Nekoq{ID: id, bin: o.Bin, settings: o.Set, Dir: filepath.Join(o.Dir, id)}
+	node.assignPorts(addrs)
 
 	var join []string
 	for _, m := range members {
@@ -103,61 +103,60 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 		"serve", "--data-dir", node.Dir, "--node-id", id, "--mode", "cluster", "--insecure",
 		"--set", "cluster.listen=" + node.Cluster, "--set", "cluster.join=[" + strings.Join(join, ",") + "]",
 	}
-	node.args = append(node.args, node.listens()...)
+	node.args = append(node.args, node.listenFlags()...)
 	for _, s := range o.Set {
 		node.args = append(node.args, "--set", s)
 	}
 	return node, nil
 }
 
-// portsOfNode is how many ports a node of a cluster has.
-const portsOfNode = 7
+const portsPerNode = 7
 
-func (n *Nekoq) takePorts(addrs []string) {
+func (n *Nekoq) assignPorts(addrs []string) {
 	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.Routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
 }
 
-// listens are the settings of the doors, but for that of the cluster.
-func (n *Nekoq) listens() []string {
+// listenFlags returns the flags that set the addresses of all listeners except the cluster port.
+func (n *Nekoq) listenFlags() []string {
 	return []string{
 		"--set", "http.listen=" + n.HTTP, "--set", "native.listen=" + n.Native, "--set", "warehouse.etcd.listen=" + n.Etcd,
 		"--set", "mq.nats.listen=" + n.NATS, "--set", "mq.nats.routes.listen=" + n.Routes, "--set", "naming.dns.listen=" + n.DNS,
 	}
 }
 
-// Enter makes the node one of a secure cluster before its first start. command is "init" or "join" of
-// `nekoq cluster` with its arguments, and the answer is its JSON.
+// Enter enrolls the node in a secure cluster before its first start. It runs `nekoq cluster` with
+// command, which is "init" or "join" and its arguments, and returns the JSON output.
 func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
-	own := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", n.Host(), "--set", "cluster.listen=" + n.Cluster}
-	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, own, n.listens())...)
-	cmd.Env = []string{} // without a home, init keeps no log-in
-	var said strings.Builder
-	cmd.Stderr = &said
+	nodeFlags := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", n.Host(), "--set", "cluster.listen=" + n.Cluster}
+	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, nodeFlags, n.listenFlags())...)
+	cmd.Env = []string{} // without HOME, init saves no login
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s: cluster %s: %w: %s%s", n.ID, command[0], err, out, &said)
+		return nil, fmt.Errorf("%s: cluster %s: %w: %s%s", n.ID, command[0], err, out, &stderr)
 	}
 	n.args = []string{"serve", "--data-dir", n.Dir}
-	for _, s := range n.set {
+	for _, s := range n.settings {
 		n.args = append(n.args, "--set", s)
 	}
 	return out, nil
 }
 
-// Args is the command line of the node.
+// Args returns the node's command-line arguments.
 func (n *Nekoq) Args() []string { return append([]string{}, n.args...) }
 
 // UseBinary makes the next Start run another build.
 func (n *Nekoq) UseBinary(bin string) { n.bin = bin }
 
-// Host is the address of the node's ports.
+// Host returns the IP address on which the node listens.
 func (n *Nekoq) Host() string {
 	host, _, _ := net.SplitHostPort(n.Cluster)
 	return host
 }
 
-// UseHost moves all ports to another address, before Enter.
+// UseHost moves all ports to another IP address. Call it before Enter.
 func (n *Nekoq) UseHost(host string) {
 	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS} {
 		_, port, _ := net.SplitHostPort(*addr)
@@ -165,19 +164,19 @@ func (n *Nekoq) UseHost(host string) {
 	}
 }
 
-// Start runs the node, with further arguments if any.
-func (n *Nekoq) Start(more ...string) error {
+// Start starts the node's process.
+func (n *Nekoq) Start(extraArgs ...string) error {
 	n.starts++
-	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts), nil, n.bin, append(append([]string{}, n.args...), more...)...)
+	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts), nil, n.bin, append(append([]string{}, n.args...), extraArgs...)...)
 	if err == nil {
 		n.Process = p
 	}
 	return err
 }
 
-// Ready waits until /readyz answers 200, and fails at once if the process ends.
+// Ready waits up to d until /readyz returns 200. It fails immediately if the process exits.
 func (n *Nekoq) Ready(ctx context.Context, d time.Duration) error {
-	return n.answers(ctx, d, "/readyz", "ready")
+	return n.waitForOK(ctx, d, "/readyz", "ready")
 }
 
 // WaitReady is Ready for tests.
@@ -194,25 +193,25 @@ func (n *Nekoq) WaitReady(t testing.TB) {
 	})
 }
 
-// Alive is Ready for a node that may have no reason to be: it waits for /healthz.
+// Alive is like Ready, but polls /healthz. It is for a node that is not expected to become ready.
 func (n *Nekoq) Alive(ctx context.Context, d time.Duration) error {
-	return n.answers(ctx, d, "/healthz", "alive")
+	return n.waitForOK(ctx, d, "/healthz", "alive")
 }
 
-func (n *Nekoq) answers(ctx context.Context, d time.Duration, path, state string) error {
-	var ended error
+func (n *Nekoq) waitForOK(ctx context.Context, d time.Duration, path, state string) error {
+	var exitErr error
 	err := Until(ctx, d, func(ctx context.Context) error {
 		select {
 		case <-n.Done():
-			ended = fmt.Errorf("%s ended with code %d:\n%s", n.ID, n.ExitCode(), n.Logs())
+			exitErr = fmt.Errorf("%s ended with code %d:\n%s", n.ID, n.ExitCode(), n.Logs())
 			return nil
 		default:
 		}
 		_, err := n.Get(ctx, path)
 		return err
 	})
-	if ended != nil {
-		return ended
+	if exitErr != nil {
+		return exitErr
 	}
 	if err != nil {
 		return fmt.Errorf("%s is not %s: %w\n%s", n.ID, state, err, n.Logs())
@@ -220,7 +219,7 @@ func (n *Nekoq) answers(ctx context.Context, d time.Duration, path, state string
 	return nil
 }
 
-// URL is that of a path at the node's HTTP door.
+// URL returns the URL of a path on the node's HTTP listener.
 func (n *Nekoq) URL(path string) string {
 	if n.TLS != nil {
 		return "https://" + n.HTTP + path
@@ -228,7 +227,7 @@ func (n *Nekoq) URL(path string) string {
 	return "http://" + n.HTTP + path
 }
 
-// Do sends a request to the node's HTTP door, with its token if it has one.
+// Do sends an HTTP request to the node. It adds the node's token unless the request has an Authorization header.
 func (n *Nekoq) Do(req *http.Request) (*http.Response, error) {
 	if (n.TLS != nil || n.Token != "") && req.Header.Get("Authorization") == "" {
 		req.Header.Set("Authorization", "Bearer "+n.Token)
@@ -239,7 +238,7 @@ func (n *Nekoq) Do(req *http.Request) (*http.Response, error) {
 	return (&http.Transport{TLSClientConfig: n.TLS, DisableKeepAlives: true}).RoundTrip(req)
 }
 
-// Get asks the node's HTTP door and wants 200.
+// Get returns the response body for a path. Any status but 200 is an error.
 func (n *Nekoq) Get(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
@@ -247,19 +246,19 @@ func (n *Nekoq) Get(ctx context.Context, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	res, err := n.Do(req)
+	resp, err := n.Do(req)
 	if err != nil {
 		return nil, err
 	}
-	defer res.Body.Close()
-	b, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = errors.New(res.Status + ": " + strings.TrimSpace(string(b)))
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = errors.New(resp.Status + ": " + strings.TrimSpace(string(b)))
 	}
 	return b, err
 }
 
-// Endpoints are the native doors.
+// Endpoints returns the addresses of the nodes' client ports.
 func Endpoints(nodes []*Nekoq) []string {
 	var e []string
 	for _, n := range nodes {

@@ -1,6 +1,5 @@
-// Package process starts real server processes for tests and benchmarks: the
-// built nekoq binary and its peers. Each process dies with the one that
-// started it. Test code only.
+// Package process starts real server processes for tests and benchmarks: the built nekoq binary, and the
+// servers that it is compared with. Each process is killed when its parent exits. Test code only.
 package process
 
 import (
@@ -18,12 +17,12 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Process is one server process of a side. It dies with the benchmark.
+// Process is a server process whose output goes to a log file.
 type Process struct {
-	name string
-	cmd  *exec.Cmd
-	logs string
-	done chan struct{}
+	name    string
+	cmd     *exec.Cmd
+	logPath string
+	done    chan struct{}
 }
 
 // Start runs a program with its output in dir/name.log.
@@ -41,18 +40,18 @@ func Start(dir, name string, env []string, bin string, args ...string) (*Process
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	p := &Process{name: name, cmd: cmd, logs: logPath, done: make(chan struct{})}
+	p := &Process{name: name, cmd: cmd, logPath: logPath, done: make(chan struct{})}
 	go func() { _ = cmd.Wait(); close(p.done) }()
 	return p, nil
 }
 
-// Kill is kill -9, and waits for the end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
 
-// Stop asks the process to end and kills it after ten seconds.
+// Stop sends SIGTERM, and kills the process if it has not exited after ten seconds.
 func (p *Process) Stop() { p.stopWithin(10 * time.Second) }
 
 // Terminate is Stop for a test that relies on a graceful shutdown: it kills only a process that hangs.
@@ -67,8 +66,7 @@ func (p *Process) stopWithin(limit time.Duration) {
 	}
 }
 
-// Memory gives resident memory in bytes: all of it, and the part that is not
-// backed by a file.
+// Memory returns the resident set size in bytes, and the part of it that is not backed by a file.
 func (p *Process) Memory() (rss, anon int64) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
@@ -90,7 +88,7 @@ func (p *Process) Memory() (rss, anon int64) {
 	return rss, anon
 }
 
-// Peak gives the most memory that was ever resident, in bytes.
+// Peak returns the peak resident set size in bytes.
 func (p *Process) Peak() int64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
@@ -105,7 +103,7 @@ func (p *Process) Peak() int64 {
 	return 0
 }
 
-// CPU gives the processor time that the process has used.
+// CPU returns the user and system time that the process has used.
 func (p *Process) CPU() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 	if err != nil {
@@ -130,7 +128,7 @@ func FreePorts(n int) ([]string, error) {
 	return addrs, nil
 }
 
-// Until calls f every 5 ms until it gives nil or the time is up. It serves benchmarks; tests use package wait.
+// Until calls f every 5 ms until it returns nil or d has passed. It is for benchmarks; tests use package wait.
 func Until(ctx context.Context, d time.Duration, f func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -151,7 +149,8 @@ func Until(ctx context.Context, d time.Duration, f func(ctx context.Context) err
 	}
 }
 
-// Freeze sends SIGSTOP and waits for all threads, which run on until the one that got the signal is scheduled.
+// Freeze sends SIGSTOP and waits until all threads have stopped. They keep running until the thread that
+// received the signal is scheduled.
 func (p *Process) Freeze() error {
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -171,20 +170,20 @@ func (p *Process) Freeze() error {
 // Thaw sends SIGCONT.
 func (p *Process) Thaw() error { return p.cmd.Process.Signal(syscall.SIGCONT) }
 
-// Signal sends any other signal.
+// Signal sends a signal to the process.
 func (p *Process) Signal(s os.Signal) error { return p.cmd.Process.Signal(s) }
 
-// Done is closed when the process has ended; ExitCode is then valid.
+// Done returns a channel that is closed when the process has exited. ExitCode is valid from then on.
 func (p *Process) Done() <-chan struct{} { return p.done }
 func (p *Process) ExitCode() int         { return p.cmd.ProcessState.ExitCode() }
 
-// Logs gives what the process has printed so far.
+// Logs returns the output of the process so far.
 func (p *Process) Logs() string {
-	b, _ := os.ReadFile(p.logs)
+	b, _ := os.ReadFile(p.logPath)
 	return string(b)
 }
 
-// Build compiles a command of this module into dir and gives its path.
+// Build compiles a command of this module into dir, and returns the path of the binary.
 func Build(ctx context.Context, dir, pkg string) (string, error) {
 	bin := filepath.Join(dir, filepath.Base(pkg))
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", bin, pkg)

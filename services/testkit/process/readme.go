@@ -13,16 +13,16 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Machines are those of the README, which names them before each command. Each has a loopback address
-// and a home folder of its own.
+// Machines simulates the hosts that a README names in its shell prompts ("host1$"). Each has its own
+// loopback address and home directory.
 type Machines struct {
 	Dir     string
-	Network string // the addresses are this and 1, 2, …
+	Network string // address prefix, to which the host's number is appended
 	bin     string
 	servers []*Process
 }
 
-// NewMachines has them live in dir, where the command nekoq is the binary bin.
+// NewMachines returns machines that have their home directories in dir, and run bin as the command nekoq.
 func NewMachines(bin, dir string) *Machines {
 	return &Machines{Dir: dir, Network: fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), 1+rand.IntN(250)), bin: bin}
 }
@@ -32,8 +32,9 @@ var (
 	joinToken     = regexp.MustCompile(`nqj1\.[\w-]+`)
 )
 
-// FollowReadme runs the commands that make a cluster, and gives them. Only the addresses differ from
-// the text, and the tokens are those that the commands print. Servers run until Stop.
+// FollowReadme runs the commands with which the document at path sets up a cluster, and returns them. It
+// substitutes only the addresses and the join tokens, which it takes from the output of an earlier
+// command. Servers run until Stop.
 func (m *Machines) FollowReadme(ctx context.Context, path string) (commands []string, err error) {
 	readme, err := os.ReadFile(path)
 	if err != nil {
@@ -59,7 +60,7 @@ func (m *Machines) FollowReadme(ctx context.Context, path string) (commands []st
 		}
 
 		if strings.HasSuffix(command, " serve") {
-			server, err := Start(m.Dir, name, m.env(name), "sh", m.script(name, command)...)
+			server, err := Start(m.Dir, name, m.env(name), "sh", m.shellArgs(name, command)...)
 			if err != nil {
 				return nil, err
 			}
@@ -78,11 +79,11 @@ func (m *Machines) FollowReadme(ctx context.Context, path string) (commands []st
 	return commands, nil
 }
 
-// Run gives what a shell command prints on a machine.
+// Run runs a shell command on a machine, and returns its combined output.
 func (m *Machines) Run(ctx context.Context, name, command string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", m.script(name, command)...)
+	cmd := exec.CommandContext(ctx, "sh", m.shellArgs(name, command)...)
 	cmd.Env = append(os.Environ(), m.env(name)...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -95,12 +96,12 @@ func (m *Machines) env(name string) []string {
 	}
 }
 
-// script runs a command in the folder of a machine.
-func (m *Machines) script(name, command string) []string {
+// shellArgs returns the arguments with which sh runs a command in a machine's home directory.
+func (m *Machines) shellArgs(name, command string) []string {
 	return []string{"-c", "cd " + filepath.Join(m.Dir, name) + " && exec " + command}
 }
 
-// Logs gives what the servers have printed.
+// Logs returns the output of all servers.
 func (m *Machines) Logs() (all string) {
 	for _, server := range m.servers {
 		all += server.name + ":\n" + server.Logs()
@@ -108,7 +109,7 @@ func (m *Machines) Logs() (all string) {
 	return all
 }
 
-// Stop ends the servers.
+// Stop stops the servers.
 func (m *Machines) Stop() {
 	for _, server := range m.servers {
 		server.Stop()

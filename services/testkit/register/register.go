@@ -1,5 +1,4 @@
-// Package register is a small service for tests of replicas: named registers with
-// put, append and compare-and-set, and a counter of how often each was written.
+// Package register is a small service for tests of replicas: named registers with put, append and compare-and-set.
 //
 // Register adds its table and commands to a registry. Only tests import it.
 package register
@@ -21,7 +20,7 @@ const (
 	KindPut    command.Kind = 0x7ff0
 	KindAppend command.Kind = 0x7ff1
 	KindCAS    command.Kind = 0x7ff2
-	KindFail   command.Kind = 0x7ff3 // is always refused
+	KindFail   command.Kind = 0x7ff3 // is always rejected
 	KindHalt   command.Kind = 0x7ff4 // stops the state machine
 )
 
@@ -60,7 +59,7 @@ func Register(reg *state.Registry) {
 		return nil, errs.Invalid("value", "bad", "good")
 	})
 	reg.Handle(KindHalt, "testkit.halt", 1, func(*state.Tx, *command.Command) ([]byte, error) {
-		return nil, bytes.ErrTooLarge // any error that is no *errs.Error
+		return nil, bytes.ErrTooLarge // any error other than *errs.Error halts
 	})
 }
 
@@ -69,32 +68,33 @@ func split(b []byte) (head, rest []byte) {
 	return b[1 : 1+n], b[1+n:]
 }
 
+// join encodes head with a one-byte length prefix, followed by rest. split is its inverse.
 func join(head string, rest []byte) []byte {
 	return append(append([]byte{byte(len(head))}, head...), rest...)
 }
 
-// Put sets key to value. The result is the value before.
+// Put returns a command that sets key to value. Its result is the previous value.
 func Put(key, value string) command.Command {
 	return command.Command{Kind: KindPut, Payload: join(key, []byte(value))}
 }
 
-// Append adds value to the end of key's.
+// Append returns a command that appends value to the register key. Its result is the new length.
 func Append(key, value string) command.Command {
 	return command.Command{Kind: KindAppend, Payload: join(key, []byte(value))}
 }
 
-// CAS sets key to value if it holds want; otherwise revision_mismatch.
+// CAS returns a command that sets key to value if it holds want, and fails with revision_mismatch otherwise.
 func CAS(key, want, value string) command.Command {
 	return command.Command{Kind: KindCAS, Payload: join(key, join(want, []byte(value)))}
 }
 
-// Fail is refused with invalid_argument.
+// Fail returns a command that is rejected with invalid_argument.
 func Fail() command.Command { return command.Command{Kind: KindFail} }
 
-// Halt stops the state machine that applies it.
+// Halt returns a command that stops the state machine that applies it.
 func Halt() command.Command { return command.Command{Kind: KindHalt} }
 
-// Get reads key from a view, "" for none.
+// Get returns the value of key, or "" if it does not exist.
 func Get(r state.Reader, key string) string {
 	v, _ := r.Get(Table, []byte(key))
 	return string(v)

@@ -1,10 +1,9 @@
-// Package replay shows that appliers are deterministic: it replays one list of
-// commands on machines that differ in everything that must not matter (batch
-// splits, flush timing, durability mode, restarts, snapshot points, time zone)
-// and compares results, events, chain hashes and content hashes.
+// Package replay checks that appliers are deterministic. It replays one list of commands on state
+// machines that differ in everything that must not matter (batch boundaries, flush timing, durability
+// mode, restarts, snapshot points, time zone), and compares results, events, chain hashes and content
+// hashes.
 //
-// Only tests import it. Check changes time.Local while it runs, so a test that
-// calls it must not be parallel.
+// Only tests import it. Check changes time.Local while it runs, so a test that calls it must not be parallel.
 package replay
 
 import (
@@ -22,8 +21,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// maxPrefixes bounds the snapshot points that Check tries.
-const maxPrefixes = 48
+// snapshotPoints is roughly how many snapshots Check takes of a long list of commands.
+const snapshotPoints = 48
 
 // Outcome is what a replay must reproduce.
 type Outcome struct {
@@ -33,42 +32,41 @@ type Outcome struct {
 	Hash    state.Hash
 }
 
-// Check replays cmds in every way and fails tb at the first difference.
-// register adds the services under test to a registry that has the state's own
-// tables. It returns the straight replay's outcome for further checks.
+// Check replays cmds in every variant, and fails tb at the first difference. register adds the services
+// under test to a new registry. Check returns the outcome of the baseline replay for further assertions.
 func Check(tb testing.TB, register func(*state.Registry), cmds []command.Command) Outcome {
 	tb.Helper()
 	if len(cmds) == 0 {
 		tb.Fatal("replay: no commands")
 	}
 
-	want := straight(tb, register, cmds)
+	want := replayBaseline(tb, register, cmds)
 	variants := []variant{
-		{name: "one batch", mode: state.Volatile, batch: func(int) int { return command.MaxBatchCommands }},
-		{name: "synced", mode: state.Synced, batch: func(int) int { return 7 }},
-		{name: "flush after every batch", mode: state.Logged, batch: func(int) int { return 3 }, flush: func(int) bool { return true }},
-		{name: "time zone", mode: state.Volatile, batch: func(int) int { return 5 }, zone: time.FixedZone("far", 13*3600+45*60)},
+		{name: "one batch", mode: state.Volatile, batchSize: func(int) int { return command.MaxBatchCommands }},
+		{name: "synced", mode: state.Synced, batchSize: func(int) int { return 7 }},
+		{name: "flush after every batch", mode: state.Logged, batchSize: func(int) int { return 3 }, flush: func(int) bool { return true }},
+		{name: "time zone", mode: state.Volatile, batchSize: func(int) int { return 5 }, zone: time.FixedZone("far", 13*3600+45*60)},
 	}
-	variants = append(variants, variant{name: "each undone before", mode: state.Logged, batch: func(int) int { return 3 }, undo: true})
+	variants = append(variants, variant{name: "each undone before", mode: state.Logged, batchSize: func(int) int { return 3 }, rollback: true})
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		variants = append(variants, variant{
 			name: fmt.Sprintf("random splits, flushes and restarts, seed %d", seed), mode: state.Logged,
-			batch:  func(int) int { return 1 + r.IntN(40) },
-			flush:  func(int) bool { return r.IntN(4) == 0 },
-			reopen: func(int) bool { return r.IntN(8) == 0 },
+			batchSize: func(int) int { return 1 + r.IntN(40) },
+			flush:     func(int) bool { return r.IntN(4) == 0 },
+			reopen:    func(int) bool { return r.IntN(8) == 0 },
 		})
 	}
 
 	for _, v := range variants {
 		v.run(tb, register, cmds, want)
 	}
-	prefixes(tb, register, cmds, want)
+	checkSnapshots(tb, register, cmds, want)
 	return want
 }
 
-// straight replays cmds one entry a command, the plainest way.
-func straight(tb testing.TB, register func(*state.Registry), cmds []command.Command) Outcome {
+// replayBaseline applies each command as a log entry of its own.
+func replayBaseline(tb testing.TB, register func(*state.Registry), cmds []command.Command) Outcome {
 	tb.Helper()
 	n := newNode(tb, register, filepath.Join(tb.TempDir(), "straight.db"), state.Volatile)
 	defer n.close(tb)
@@ -78,14 +76,14 @@ func straight(tb testing.TB, register func(*state.Registry), cmds []command.Comm
 	return n.outcome(tb)
 }
 
-// variant is one other way to replay.
+// variant is a way to replay that must match the baseline. Its functions get the number of commands applied so far.
 type variant struct {
 	name          string
 	mode          state.Mode
-	batch         func(at int) int
+	batchSize     func(at int) int
 	flush, reopen func(at int) bool
 	zone          *time.Location
-	undo          bool // try each command before as a step of several that are refused
+	rollback      bool // apply and roll back each command before applying it for real
 }
 
 func (v variant) run(tb testing.TB, register func(*state.Registry), cmds []command.Command, want Outcome) {
@@ -95,16 +93,16 @@ func (v variant) run(tb testing.TB, register func(*state.Registry), cmds []comma
 		time.Local = v.zone
 		defer func() { time.Local = old }()
 	}
-	if v.undo {
-		register = withRefusal(register)
+	if v.rollback {
+		register = withRejectKind(register)
 	}
 
 	n := newNode(tb, register, filepath.Join(tb.TempDir(), "variant.db"), v.mode)
-	n.undo = v.undo
+	n.rollback = v.rollback
 	defer func() { n.close(tb) }()
 
 	for at := 0; at < len(cmds); {
-		end := min(at+min(v.batch(at), command.MaxBatchCommands), len(cmds))
+		end := min(at+min(v.batchSize(at), command.MaxBatchCommands), len(cmds))
 		n.apply(tb, cmds, at, end)
 		at = end
 		if v.flush != nil && v.flush(at) {
@@ -120,15 +118,15 @@ func (v variant) run(tb testing.TB, register func(*state.Registry), cmds []comma
 	compare(tb, v.name, want, n.outcome(tb))
 }
 
-// prefixes takes a snapshot after each prefix, restores it on another machine
-// that held something else, and goes on there.
-func prefixes(tb testing.TB, register func(*state.Registry), cmds []command.Command, want Outcome) {
+// checkSnapshots takes snapshots at regular intervals. It restores each on a machine that already has
+// state, applies the remaining commands there, and compares the outcome.
+func checkSnapshots(tb testing.TB, register func(*state.Registry), cmds []command.Command, want Outcome) {
 	tb.Helper()
 	dir := tb.TempDir()
 	source := newNode(tb, register, filepath.Join(dir, "source.db"), state.Volatile)
 	defer source.close(tb)
 
-	step := max(1, len(cmds)/maxPrefixes)
+	step := max(1, len(cmds)/snapshotPoints)
 	for at := 0; at < len(cmds); {
 		end := min(at+step, len(cmds))
 		source.apply(tb, cmds, at, end)
@@ -155,7 +153,7 @@ func prefixes(tb testing.TB, register func(*state.Registry), cmds []command.Comm
 	}
 }
 
-// node is one machine and what came out of it.
+// node is a state machine and its recorded output.
 type node struct {
 	register func(*state.Registry)
 	opts     state.Options
@@ -163,37 +161,38 @@ type node struct {
 	hub      *recorder
 	results  []state.Result
 	chains   []uint64
-	undo     bool
+	rollback bool
 }
 
-// kindRefusal refuses everything.
-const kindRefusal command.Kind = 0xffff
+// kindReject is a command that is always rejected.
+const kindReject command.Kind = 0xffff
 
-func withRefusal(register func(*state.Registry)) func(*state.Registry) {
+func withRejectKind(register func(*state.Registry)) func(*state.Registry) {
 	return func(reg *state.Registry) {
 		register(reg)
-		reg.Handle(kindRefusal, "refusal", 1, func(*state.Tx, *command.Command) ([]byte, error) {
+		reg.Handle(kindReject, "refusal", 1, func(*state.Tx, *command.Command) ([]byte, error) {
 			return nil, errs.New(errs.FailedPrecond, "refused")
 		})
 	}
 }
 
-// withUndone puts before each command one that carries it out, is refused and so takes it back.
-func (n *node) withUndone(cmds []command.Command) (all []command.Command, own []int) {
+// interleaveRollbacks, if n.rollback is set, precedes each command that can be a transaction step with a
+// transaction that applies it and is then rejected. originals holds the indexes of cmds in all.
+func (n *node) interleaveRollbacks(cmds []command.Command) (all []command.Command, originals []int) {
 	for _, c := range cmds {
-		if n.undo && n.opts.Registry.CanBeStep(c.Kind) {
-			undone := c
-			undone.RequestID = command.RequestID{}
-			undone.Kind, undone.Payload = state.KindSteps, state.Steps([]state.Step{{Kind: c.Kind, Payload: c.Payload}, {Kind: kindRefusal}})
-			all = append(all, undone)
+		if n.rollback && n.opts.Registry.CanBeStep(c.Kind) {
+			rolledBack := c
+			rolledBack.RequestID = command.RequestID{}
+			rolledBack.Kind, rolledBack.Payload = state.KindSteps, state.Steps([]state.Step{{Kind: c.Kind, Payload: c.Payload}, {Kind: kindReject}})
+			all = append(all, rolledBack)
 		}
-		own = append(own, len(all))
+		originals = append(originals, len(all))
 		all = append(all, c)
 	}
-	return all, own
+	return all, originals
 }
 
-// recorder keeps what was published.
+// recorder is a watch.Publisher that collects the events.
 type recorder struct {
 	events []watch.Event
 	resets int
@@ -208,7 +207,7 @@ func newNode(tb testing.TB, register func(*state.Registry), path string, mode st
 	n := &node{register: register, hub: &recorder{}}
 	n.opts = state.Options{
 		Path: path, Events: n.hub, Mode: mode,
-		// Small and lazy, so that overlays of every age meet the file.
+		// Flush at a small size and never by time, so that reads combine the file with overlays of all ages.
 		Config: state.Config{FlushBytes: 4 << 10, FlushInterval: time.Hour, MmapBytes: 16 << 20},
 	}
 	n.open(tb)
@@ -239,11 +238,11 @@ func (n *node) reopen(tb testing.TB) {
 	n.open(tb)
 }
 
-// apply applies cmds[from:to] as one entry whose index is to, so that indexes
-// agree whatever the splits.
+// apply applies cmds[from:to] as one log entry. It uses to as the entry's index, so that indexes agree
+// however the commands are batched.
 func (n *node) apply(tb testing.TB, cmds []command.Command, from, to int) {
 	tb.Helper()
-	all, own := n.withUndone(cmds[from:to])
+	all, originals := n.interleaveRollbacks(cmds[from:to])
 	results, err := n.m.ApplyEntry(uint64(to), 1, command.AppendBatch(nil, all))
 	if err != nil {
 		tb.Fatalf("replay: commands %d to %d: %v", from, to-1, err)
@@ -252,7 +251,7 @@ func (n *node) apply(tb testing.TB, cmds []command.Command, from, to int) {
 		tb.Fatalf("replay: commands %d to %d gave %d results", from, to-1, len(results))
 	}
 
-	for _, at := range own {
+	for _, at := range originals {
 		r := results[at]
 		r.Data = bytes.Clone(r.Data)
 		n.results = append(n.results, r)
@@ -263,7 +262,7 @@ func (n *node) apply(tb testing.TB, cmds []command.Command, from, to int) {
 		tb.Fatalf("replay: no chain hash at index %d", to)
 	}
 	for range to - from - 1 {
-		n.chains = append(n.chains, 0) // inside a batch there is none
+		n.chains = append(n.chains, 0) // there is no chain hash inside a batch
 	}
 	n.chains = append(n.chains, chain)
 }

@@ -59,7 +59,7 @@ var impure = map[string]func(r *state.Registry){
 		r.Table(table, "t")
 		calls := 0
 		r.Handle(kindPut, "put", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-			calls++ // starts anew with each process, so a restart shows it
+			calls++ // not part of the replicated state
 			tx.Put(table, []byte{byte(calls)}, []byte{1})
 			return nil, nil
 		})

@@ -1,6 +1,5 @@
-// Package seats books the seats of a theatre. It is the example of "Write a service" in
-// docs/architecture.md, and no part of the program: a test hands it to a node
-// (server/seats_test.go).
+// Package seats books the seats of a theatre. It is the example that README.md ("Write a service")
+// explains. It is not part of the binary: only server/seats_test.go adds it to a node.
 //
 // A Service is safe for concurrent use.
 package seats
@@ -19,19 +18,19 @@ import (
 	"nekoq/services/watch"
 )
 
-// Register declares the table and the command of seats.
+// Register adds the service's table and command to reg.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Service is the seats as one node serves them.
+// Service implements the operations on one node.
 type Service struct {
 	replica replica.Replica
 	events  watch.Source
 }
 
-// New makes the service.
+// New returns a service that stores its bookings through r.
 func New(r replica.Replica, events watch.Source) *Service { return &Service{r, events} }
 
-// Operations gives what seats can do, for the doors.
+// Operations binds the declared operations to their handlers, for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{api.Book.Do(s.Book), api.List.Do(s.List), api.Watch.Open(s.Watch)}
 }
@@ -49,10 +48,10 @@ func (s *Service) Book(ctx context.Context, r *api.BookRequest) (*api.Seat, erro
 	if err != nil {
 		return nil, err
 	}
-	return shown(seat), nil
+	return toAPISeat(seat), nil
 }
 
-// List gives a page of the booked seats of a row.
+// List returns a page of the booked seats of a row.
 func (s *Service) List(ctx context.Context, r *api.ListRequest) (*api.SeatList, error) {
 	page := &api.SeatList{Seats: []api.Seat{}}
 	err := s.scan(ctx, replica.Linearizable, r.Row, r.Cursor(), func(seat table.Seat) bool {
@@ -60,13 +59,13 @@ func (s *Service) List(ctx context.Context, r *api.ListRequest) (*api.SeatList, 
 			page.GoOnAt([]byte{byte(seat.Number)})
 			return false
 		}
-		page.Seats = append(page.Seats, *shown(seat))
+		page.Seats = append(page.Seats, *toAPISeat(seat))
 		return true
 	})
 	return page, err
 }
 
-// scan is table.Scan over a view of its own.
+// scan runs table.Scan on a new view with the consistency c.
 func (s *Service) scan(ctx context.Context, c replica.Consistency, row string, from []byte, fn func(table.Seat) bool) error {
 	view, _, err := s.replica.View(ctx, c)
 	if err != nil {
@@ -76,41 +75,42 @@ func (s *Service) scan(ctx context.Context, c replica.Consistency, row string, f
 	return table.Scan(view, row, from, fn)
 }
 
-// Watch gives the bookings of a row one after the other, and then those to come.
+// Watch streams the bookings of a row after the requested revision: first the existing ones, and then new
+// ones as they are made.
 func (s *Service) Watch(_ context.Context, r *api.WatchRequest) (operation.Source[api.Seat], error) {
-	news := watch.Follow(s.events, watch.Filter{Topic: table.Topic, Start: []byte(r.Row)}, 1)
-	return &bookings{service: s, news: news, row: r.Row, last: r.Revision}, nil
+	follower := watch.Follow(s.events, watch.Filter{Topic: table.Topic, Start: []byte(r.Row)}, 1)
+	return &bookingStream{service: s, follower: follower, row: r.Row, lastRevision: r.Revision}, nil
 }
 
-// bookings reads the state, which has every booking. Events only tell it when to read
-// again, so a slow reader misses none.
-type bookings struct {
-	service *Service
-	news    *watch.Follower
-	row     string
-	last    uint64 // revision of the last booking that the reader has
+// bookingStream reads bookings from the state. It uses events only as a signal to read again, so a slow
+// reader misses no booking.
+type bookingStream struct {
+	service      *Service
+	follower     *watch.Follower
+	row          string
+	lastRevision uint64 // the revision of the last booking delivered
 }
 
 // Next waits for the next booking.
-func (b *bookings) Next(ctx context.Context) (*api.Seat, error) {
+func (b *bookingStream) Next(ctx context.Context) (*api.Seat, error) {
 	return longpoll.Until(ctx, func(ctx context.Context) (*api.Seat, longpoll.Wait, error) {
 		var next *api.Seat
 		err := b.service.scan(ctx, replica.Stale, b.row, nil, func(seat table.Seat) bool {
-			if seat.Revision > b.last {
-				next, b.last = shown(seat), seat.Revision
+			if seat.Revision > b.lastRevision {
+				next, b.lastRevision = toAPISeat(seat), seat.Revision
 			}
 			return next == nil
 		})
 		if next != nil || err != nil {
 			return next, nil, err
 		}
-		return nil, longpoll.Event(b.news), nil
+		return nil, longpoll.Event(b.follower), nil
 	})
 }
 
 // Close ends the watch.
-func (b *bookings) Close() { b.news.Close() }
+func (b *bookingStream) Close() { b.follower.Close() }
 
-func shown(s table.Seat) *api.Seat {
+func toAPISeat(s table.Seat) *api.Seat {
 	return &api.Seat{Number: s.Number, Name: s.Name, Revision: s.Revision}
 }

@@ -1,5 +1,5 @@
-// Package api declares what seats can do and the messages that travel. Server and Go
-// client share it. It holds no state.
+// Package api declares the operations of the seats service, with their requests and responses. The server
+// and the Go client share it.
 package api
 
 import (
@@ -26,11 +26,12 @@ var (
 	}
 )
 
+// on returns the permission required for an action on a row.
 func on(a auth.Action, row string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "seats", Kind: "row", Name: row}}}
 }
 
-// BookRequest books a seat.
+// BookRequest is the request of Book.
 type BookRequest struct {
 	Row  string `json:"row" maxBytes:"8" doc:"Row: 1 to 8 capital letters."`
 	Name string `json:"name" maxBytes:"100" doc:"For whom: 1 to 100 bytes."`
@@ -43,23 +44,23 @@ type Seat struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the booking."`
 }
 
-// Event names a booking in an event stream. A browser that reconnects goes on after its
-// revision.
+// Event returns the ID and type of the booking's server-sent event. A browser that reconnects resumes
+// after that revision.
 func (s *Seat) Event() (revision uint64, kind string) { return s.Revision, "booked" }
 
-// ListRequest asks for a page of a row.
+// ListRequest is the request of List.
 type ListRequest struct {
 	operation.Page
 	Row string `json:"row" maxBytes:"8" doc:"Row."`
 }
 
-// SeatList is one page.
+// SeatList is one page of booked seats.
 type SeatList struct {
 	Seats []Seat `json:"seats" doc:"Booked seats in the order of their numbers."`
 	operation.Next
 }
 
-// WatchRequest watches a row.
+// WatchRequest is the request of Watch.
 type WatchRequest struct {
 	Row      string `json:"row" maxBytes:"8" doc:"Row."`
 	Revision uint64 `json:"revision,omitempty" doc:"That of the last booking which the caller has. Without it all bookings come."`

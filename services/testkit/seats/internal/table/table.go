@@ -1,5 +1,5 @@
-// Package table is the replicated part of seats: its table, its command and the applier.
-// It owns what is stored. Only package seats imports it.
+// Package table holds the replicated state of the seats service: its table, its command and the applier.
+// Only package seats imports it.
 package table
 
 import (
@@ -12,35 +12,35 @@ import (
 	"nekoq/services/watch"
 )
 
-// The numbers of the service. Those of tests stand at the end of each range.
+// The IDs of the service's table, command and event topic. Test services use the end of each range.
 const (
-	Seats    state.TableID = 0x0fe0             // row, 0, number as one byte → Seat
-	KindBook command.Kind  = 0x7fe0             // Book; the result is the Seat
+	Seats    state.TableID = 0x0fe0             // key: row, 0x00, seat number (one byte); value: Seat
+	KindBook command.Kind  = 0x7fe0             // payload: Book; result: Seat
 	Topic                  = watch.Topic(Seats) // an event's key is the row
 )
 
-// SeatsInRow is a constant because the applier reads it: a setting could differ between
-// the nodes, and with it their states.
+// SeatsInRow is a constant because the applier reads it. A setting could differ between nodes, and their
+// states would diverge.
 const SeatsInRow = 20
 
-// Seat is a row of Seats.
+// Seat is a record of the table Seats.
 type Seat struct {
 	Number   uint64
 	Name     string
-	Revision uint64 // of the booking
+	Revision uint64 // the revision of the booking
 }
 
-// Fields is the stored form.
+// Fields defines the record's encoding.
 func (s *Seat) Fields(c *record.Codec) {
 	c.Uint(&s.Number)
 	c.String(&s.Name)
 	c.Uint(&s.Revision)
 }
 
-// Book books the first free seat.
+// Book is the payload of KindBook, which books the first free seat of a row.
 type Book struct{ Row, Name string }
 
-// Fields is the stored form.
+// Fields defines the payload's encoding.
 func (b *Book) Fields(c *record.Codec) {
 	c.String(&b.Row)
 	c.String(&b.Name)
@@ -79,8 +79,8 @@ func applyBook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 func prefix(row string) []byte { return append([]byte(row), 0) }
 
-// Scan calls fn for the booked seats of a row in their order, from that with the number
-// from on (nil for all), until it returns false.
+// Scan calls fn for the booked seats of a row in ascending order, until fn returns false. from is the
+// first seat number as one byte, or nil for the whole row.
 func Scan(r state.Reader, row string, from []byte, fn func(Seat) bool) (err error) {
 	r.Scan(Seats, append(prefix(row), from...), append([]byte(row), 1), func(_, stored []byte) bool {
 		var seat Seat

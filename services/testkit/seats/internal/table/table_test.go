@@ -9,7 +9,7 @@ import (
 	"nekoq/services/testkit/replay"
 )
 
-// The same log gives the same state, however it is replayed. One row gets full.
+// The same log produces the same state, however it is replayed. The commands fill one row.
 func TestReplay(t *testing.T) {
 	var log []command.Command
 	for i := range 3 * SeatsInRow {

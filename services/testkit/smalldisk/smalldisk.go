@@ -21,15 +21,15 @@ type Disk struct {
 	size atomic.Int64
 }
 
-// New returns an empty disk on which a class has room for so many bytes.
-func New(t testing.TB, c disk.Class, room int64) *Disk {
+// New returns an empty disk on which writers of the class c may use the given number of bytes.
+func New(t testing.TB, c disk.Class, available int64) *Disk {
 	d := &Disk{Dir: t.TempDir()}
 	d.Account = disk.New(disk.Options{Dir: d.Dir, Free: func(string) (int64, error) { return d.size.Load() - d.Used(), nil }})
-	d.Grow(room - d.Room(c))
+	d.Grow(available - d.Room(c))
 	return d
 }
 
-// Grow changes the size of the disk. Negative bytes stand for another program that fills it.
+// Grow changes the size of the disk. A negative value simulates another program that fills it.
 func (d *Disk) Grow(bytes int64) { d.size.Add(bytes) }
 
 // Used returns the size of all files.
@@ -43,22 +43,22 @@ func (d *Disk) Used() (bytes int64) {
 	return bytes
 }
 
-// Flood checks a writer of expendable data, with more writes than fit: it stays within its room,
-// gives its space up to another program, and resumes afterwards.
+// Flood tests a writer of expendable data with more writes than fit. The writer must stay within the
+// available space, free it when another program fills the disk, and resume afterwards.
 func (d *Disk) Flood(t testing.TB, writes int, write func(i int) error) {
 	t.Helper()
-	room := d.Room(disk.Expendable)
+	available := d.Room(disk.Expendable)
 	for i := range writes {
 		require.NoError(t, write(i))
-		require.LessOrEqual(t, d.Used(), room)
+		require.LessOrEqual(t, d.Used(), available)
 	}
 	require.NotEmpty(t, d.Dropped(time.Hour))
 
-	d.Grow(-room)
+	d.Grow(-available)
 	d.Reclaim()
-	require.Less(t, d.Used(), room/100)
+	require.Less(t, d.Used(), available/100)
 	require.Equal(t, errs.StorageFull, errs.CodeOf(write(writes)))
 
-	d.Grow(room)
+	d.Grow(available)
 	require.NoError(t, write(writes))
 }

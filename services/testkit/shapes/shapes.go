@@ -1,10 +1,10 @@
-// Package shapes gives tests outside of services/ the declared limits of requests, which are
-// internal to it. Test code only.
+// Package shapes re-exports the internal package that describes the declared limits of requests, for
+// tests outside services/. Test code only.
 package shapes
 
 import "nekoq/services/internal/shape"
 
-// The description of a request.
+// These types describe the fields of a request and their limits.
 type (
 	Shape = shape.Shape
 	Field = shape.Field

@@ -52,12 +52,12 @@ func Listen(t testing.TB) net.Listener {
 	return ln
 }
 
-// Reserve reserves a TCP and UDP port until the process ends or release is called, which may happen once.
+// Reserve reserves a TCP and UDP port until the process exits or release is called. Call release at most once.
 func Reserve() (addr string, release func(), err error) {
 	return outside(ephemeral()).reserve()
 }
 
-// span is the ports from first to last.
+// span is an inclusive range of ports.
 type span struct{ first, last int }
 
 // ephemeral returns the ports that the kernel assigns to connections and to listeners on port 0.
@@ -70,8 +70,9 @@ func ephemeral() span {
 	return s
 }
 
-// outside returns the larger span beside the ephemeral range, above the default ports of NekoQ and its
-// peers. If the ephemeral range leaves too little, only the locks protect a port.
+// outside returns the larger of the spans below and above the ephemeral range. It excludes the low ports,
+// where NekoQ and similar servers listen by default. If that span is too small, the result includes the
+// ephemeral range, and only the locks protect a port.
 func outside(ephemeral span) span {
 	const lowest, highest, minPorts = 10000, 65535, 2000
 	best := span{lowest, ephemeral.first - 1}

@@ -14,7 +14,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Options of NewCluster. The zero value is three nodes without TLS or authentication.
+// Options configures NewCluster. The zero value selects three nodes without TLS or authentication.
 type Options struct {
 	Nodes int
 	// Secure creates the cluster like `nekoq cluster init` and `nekoq cluster join`.
@@ -113,7 +113,7 @@ func (c *Cluster) Followers() []*Node {
 	return c.Running(c.Leader())
 }
 
-// ClientConfig returns the settings of a superuser's client of the given nodes, or else of all nodes.
+// ClientConfig returns the settings of a superuser's client for the given nodes, or for all nodes if none is given.
 func (c *Cluster) ClientConfig(only ...*Node) client.Config {
 	cfg := client.Config{TLS: c.TLS, Token: c.Token, NoDiscovery: len(only) > 0}
 	if len(only) == 0 {

@@ -58,15 +58,15 @@ type Node struct {
 	App  *server.App
 	Disk slowdisk.Disk
 
-	t      testing.TB
-	host   *memnet.Host // nil on the real clock
-	images string       // the parent of the data directories that Kill leaves
-	killed sync.WaitGroup
+	t              testing.TB
+	host           *memnet.Host // nil on the real clock
+	crashImagesDir string       // the parent of the data directories that Kill leaves
+	killed         sync.WaitGroup
 }
 
 // New returns a node that has not started yet.
 func New(t testing.TB, cfg configs.Config, deps server.Deps) *Node {
-	n := &Node{Config: cfg, Deps: deps, t: t, images: t.TempDir()}
+	n := &Node{Config: cfg, Deps: deps, t: t, crashImagesDir: t.TempDir()}
 	t.Cleanup(func() {
 		defer n.killed.Wait()
 		n.Stop()
@@ -87,7 +87,7 @@ func Local(t testing.TB, changes ...func(*configs.Config)) *Node {
 // ID returns the node's ID, which is also its host name in the virtual network.
 func (n *Node) ID() string { return n.Config.Node.ID }
 
-// Start starts the node. A member of a cluster is not ready yet when it returns.
+// Start starts the node. It does not wait for a cluster member to become ready.
 func (n *Node) Start() *Node {
 	n.t.Helper()
 	require.NoError(n.t, n.TryStart(), "start of node %s", n.ID())
@@ -124,7 +124,7 @@ func (n *Node) WaitReady() *Node {
 	return n
 }
 
-// Stop shuts the node down gracefully, unless it is down.
+// Stop shuts the node down gracefully. It does nothing if the node is already down.
 func (n *Node) Stop() {
 	n.t.Helper()
 	if a := n.App; a != nil {
@@ -144,7 +144,7 @@ func stop(a *server.App) error {
 func (n *Node) Kill() {
 	n.t.Helper()
 	synctest.Wait() // no file is being written
-	image, err := os.MkdirTemp(n.images, "")
+	image, err := os.MkdirTemp(n.crashImagesDir, "")
 	require.NoError(n.t, err)
 	require.NoError(n.t, copyDir(image, n.Config.Node.DataDir))
 	n.host.Crash()
@@ -157,7 +157,7 @@ func (n *Node) Kill() {
 // URL returns the address of a path on the running node's HTTP listener, without TLS.
 func (n *Node) URL(path string) string { return "http://" + n.App.HTTPAddr().String() + path }
 
-// Client returns a client of this running node alone, without TLS.
+// Client returns a client that connects only to this running node, without TLS.
 func (n *Node) Client() *client.Client {
 	n.t.Helper()
 	return Connect(n.t, client.Config{Endpoints: []string{n.App.NativeAddr().String()}, NoDiscovery: true})

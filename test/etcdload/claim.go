@@ -15,40 +15,40 @@ import (
 	"nekoq/warehouse/etcd/lockpb"
 )
 
-// The TTL of the leases on which locks and elections hang, in seconds: short enough
-// that holders lose them to faults.
-const claimTTL = 2
+// lockTTL is the TTL in seconds of the leases that locks and elections are attached to. It is short
+// enough for faults to make them expire.
+const lockTTL = 2
 
-// claimKind is a way to be the only one.
-type claimKind int
+// lockKind is one of etcd's mechanisms for mutual exclusion.
+type lockKind int
 
 const (
-	mutex       claimKind = iota // of the client library
-	lockService                  // of the server
-	election                     // of the client library
+	mutex       lockKind = iota // concurrency.Mutex of the client library
+	lockService                 // the server's Lock service
+	election                    // concurrency.Election of the client library
 )
 
-func (k claimKind) name() string { return [...]string{"lock/m", "lock/s", "elect/e"}[k] }
+func (k lockKind) name() string { return [...]string{"lock/m", "lock/s", "elect/e"}[k] }
 
-// guard is the key that only the holder writes.
-func (k claimKind) guard() string { return "guard/" + k.name() }
+// guardedKey returns the key that only the holder may write.
+func (k lockKind) guardedKey() string { return "guard/" + k.name() }
 
-// claim takes the lock, or leads, again and again, and writes while it does.
-func (l *Load) claim(client int, c *clientv3.Client, kind claimKind) {
+// runLockWorker calls holdOnce until the load stops.
+func (l *Load) runLockWorker(client int, c *clientv3.Client, kind lockKind) {
 	rnd := rand.New(rand.NewPCG(uint64(client), 2))
-	tick := time.NewTicker(4 * pause)
+	tick := time.NewTicker(4 * opInterval)
 	defer tick.Stop()
-	for l.next(tick) {
+	for l.waitTick(tick) {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*opTimeout)
-		l.tenure(ctx, client, c, kind, rnd)
+		l.holdOnce(ctx, client, c, kind, rnd)
 		cancel()
 	}
 }
 
-// tenure is one of them. Some holders die: their lease has to end first.
-func (l *Load) tenure(ctx context.Context, client int, c *clientv3.Client, kind claimKind, rnd *rand.Rand) {
+// holdOnce acquires the lock or the leadership, makes a few fenced writes, and gives it up in a randomly chosen way.
+func (l *Load) holdOnce(ctx context.Context, client int, c *clientv3.Client, kind lockKind, rnd *rand.Rand) {
 	op := l.fences.Acquire(client, kind.name())
-	lease, err := c.Grant(ctx, claimTTL)
+	lease, err := c.Grant(ctx, lockTTL)
 	if err != nil {
 		op.Drop()
 		return
@@ -62,85 +62,85 @@ func (l *Load) tenure(ctx context.Context, client int, c *clientv3.Client, kind 
 	key, token, err := acquire(ctx, c, s, kind)
 	if err != nil {
 		op.Drop()
-		_ = s.Close() // fails with the cluster; the lease ends then
+		_ = s.Close() // if this fails too, the lease expires
 		return
 	}
-	held := op.Held(token, claimTTL*time.Second)
-	l.held.Add(1)
+	tenure := op.Held(token, lockTTL*time.Second)
+	l.acquisitions.Add(1)
 
 	for i := range 1 + rnd.IntN(3) {
 		w := l.fences.Write(client, kind.name(), token)
-		res, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpPut(kind.guard(), fmt.Sprintf("%d by %d, %d", token, client, i))).Commit()
+		resp, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpPut(kind.guardedKey(), fmt.Sprintf("%d by %d, %d", token, client, i))).Commit()
 		switch {
 		case err != nil:
 			w.Drop()
-		case res.Succeeded:
+		case resp.Succeeded:
 			w.OK()
 		default:
 			w.Stale()
 		}
 	}
 
-	held.Leave()
+	tenure.Leave()
 	switch rnd.IntN(6) {
-	case 0: // dies
+	case 0: // simulate a crash: the next holder must wait for the lease to expire
 		s.Orphan()
 		return
-	case 1, 2: // gives back and is told whether it still held
+	case 1, 2: // release with a transaction, which reports whether the lock was still held
 		r := l.fences.Release(client, kind.name(), token)
-		res, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpDelete(key)).Commit()
+		resp, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpDelete(key)).Commit()
 		switch {
 		case err != nil:
 			r.Drop()
-		case res.Succeeded:
+		case resp.Succeeded:
 			r.OK()
 		default:
 			r.Stale()
 		}
 	case 3:
-		giveBack(ctx, c, s, kind, key, int64(token))
+		release(ctx, c, s, kind, key, int64(token))
 	}
-	_ = s.Close() // deletes the key where it is left
+	_ = s.Close() // revokes the lease, which deletes the key if it remains
 }
 
 func owns(key string, token uint64) clientv3.Cmp {
 	return clientv3.Compare(clientv3.CreateRevision(key), "=", int64(token))
 }
 
-// acquire gives the key that stands for the holder, and its create revision, which is
-// the fencing token.
-func acquire(ctx context.Context, c *clientv3.Client, s *concurrency.Session, kind claimKind) (key string, token uint64, err error) {
+// acquire waits for the lock or the leadership. It returns the holder's key and its create revision,
+// which is the fencing token.
+func acquire(ctx context.Context, c *clientv3.Client, s *concurrency.Session, kind lockKind) (key string, token uint64, err error) {
 	switch kind {
 	case mutex:
 		m := concurrency.NewMutex(s, kind.name())
 		if err := m.Lock(ctx); err != nil {
 			return "", 0, err
 		}
-		own := m.IsOwner()
-		return m.Key(), uint64(own.GetCompare().GetCreateRevision()), nil
+		isOwner := m.IsOwner()
+		return m.Key(), uint64(isOwner.GetCompare().GetCreateRevision()), nil
 	case election:
 		e := concurrency.NewElection(s, kind.name())
 		err := e.Campaign(ctx, fmt.Sprintf("%x", s.Lease()))
 		return e.Key(), uint64(e.Rev()), err
 	}
 
-	res, err := lockpb.NewLockClient(c.ActiveConnection()).Lock(ctx, &lockpb.LockRequest{Name: []byte(kind.name()), Lease: int64(s.Lease())})
+	resp, err := lockpb.NewLockClient(c.ActiveConnection()).Lock(ctx, &lockpb.LockRequest{Name: []byte(kind.name()), Lease: int64(s.Lease())})
 	if err != nil {
 		return "", 0, err
 	}
 
-	got, err := c.Get(ctx, string(res.Key))
+	got, err := c.Get(ctx, string(resp.Key))
 	if err != nil {
 		return "", 0, err
 	}
 	if len(got.Kvs) == 0 {
 		return "", 0, errors.New("lost already")
 	}
-	return string(res.Key), uint64(got.Kvs[0].CreateRevision), nil
+	return string(resp.Key), uint64(got.Kvs[0].CreateRevision), nil
 }
 
-// giveBack is what programs call; it does not tell whether the key was still there.
-func giveBack(ctx context.Context, c *clientv3.Client, s *concurrency.Session, kind claimKind, key string, rev int64) {
+// release unlocks or resigns as applications do, which does not report whether the key still existed.
+func release(ctx context.Context, c *clientv3.Client, s *concurrency.Session, kind lockKind, key string, rev int64) {
 	switch kind {
 	case election:
 		_ = concurrency.ResumeElection(s, kind.name(), key, rev).Resign(ctx)
@@ -151,21 +151,21 @@ func giveBack(ctx context.Context, c *clientv3.Client, s *concurrency.Session, k
 	}
 }
 
-// look asks who leads.
-func (l *Load) look(client int, c *clientv3.Client) {
-	tick := time.NewTicker(5 * pause)
+// pollLeader records the election's current leader until the load stops.
+func (l *Load) pollLeader(client int, c *clientv3.Client) {
+	tick := time.NewTicker(5 * opInterval)
 	defer tick.Stop()
-	for l.next(tick) {
+	for l.waitTick(tick) {
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 		op := l.fences.Look(client, election.name())
-		res, err := c.Get(ctx, election.name()+"/", clientv3.WithFirstCreate()...)
+		resp, err := c.Get(ctx, election.name()+"/", clientv3.WithFirstCreate()...)
 		switch {
 		case err != nil:
 			op.Drop()
-		case len(res.Kvs) == 0:
+		case len(resp.Kvs) == 0:
 			op.Saw(0)
 		default:
-			op.Saw(uint64(res.Kvs[0].CreateRevision))
+			op.Saw(uint64(resp.Kvs[0].CreateRevision))
 		}
 		cancel()
 	}

@@ -13,20 +13,20 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Finish stops the writers of a cluster that is whole again, waits until all leases
-// have ended and all watches have seen everything, and judges what clients were told.
+// Finish stops the workers, waits until all leases have expired and all watches have caught up, and
+// checks the recorded histories. The cluster must have been healed.
 func (l *Load) Finish() {
 	l.tb.Helper()
-	l.halt()
+	l.stopWorkers()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout)
 	defer cancel()
 
 	wait.NoError(l.tb, "all leases end", func() error {
-		one, cancel := context.WithTimeout(ctx, opTimeout)
+		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
-		res, err := l.all.Leases(one)
-		if err == nil && len(res.Leases) > 0 {
-			err = fmt.Errorf("%d are there", len(res.Leases))
+		resp, err := l.clusterClient.Leases(opCtx)
+		if err == nil && len(resp.Leases) > 0 {
+			err = fmt.Errorf("%d are there", len(resp.Leases))
 		}
 		return err
 	})
@@ -34,28 +34,28 @@ func (l *Load) Finish() {
 		l.leases.Found(id, "no lease is listed any more")
 	}
 
-	got, err := l.all.Get(ctx, "", clientv3.WithFromKey())
+	got, err := l.clusterClient.Get(ctx, "", clientv3.WithFromKey())
 	if err != nil {
 		l.tb.Fatal(err)
 	}
 	head := uint64(got.Header.Revision)
-	l.seeAll(ctx, head)
+	l.waitForWatches(ctx, head)
 	l.cancel()
 	l.watching.Wait()
 
-	l.judge(head)
-	l.compare(ctx, got)
+	l.checkHistories(head)
+	l.checkFinalState(ctx, got)
 }
 
-// seeAll waits until the watches that go on have come to a revision. Those that want
-// nothing of it learn so by asking for progress.
-func (l *Load) seeAll(ctx context.Context, head uint64) {
+// waitForWatches waits until the persistent watches have reached head. It requests progress
+// notifications, because a watch without matching events would not advance otherwise.
+func (l *Load) waitForWatches(ctx context.Context, head uint64) {
 	l.tb.Helper()
-	asked := time.Now()
+	lastRequest := time.Now()
 	wait.NoError(l.tb, "all watches see everything", func() error {
 		var behind *watcher
 		for _, w := range l.watchers {
-			if w.on && w.At() < head {
+			if w.persistent && w.At() < head {
 				behind = w
 			}
 		}
@@ -63,11 +63,11 @@ func (l *Load) seeAll(ctx context.Context, head uint64) {
 			return nil
 		}
 
-		if time.Since(asked) > 100*time.Millisecond {
-			asked = time.Now()
-			one, cancel := context.WithTimeout(ctx, opTimeout)
+		if time.Since(lastRequest) > 100*time.Millisecond {
+			lastRequest = time.Now()
+			opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 			defer cancel()
-			if err := behind.c.RequestProgress(clientv3.WithRequireLeader(one)); err != nil {
+			if err := behind.client.RequestProgress(clientv3.WithRequireLeader(opCtx)); err != nil {
 				return err
 			}
 		}
@@ -75,9 +75,11 @@ func (l *Load) seeAll(ctx context.Context, head uint64) {
 	})
 }
 
-func (l *Load) judge(head uint64) {
+// checkHistories checks the watches, keys, locks and leases. It also fails if the run never exercised
+// lease expiry, compaction or prev_kv.
+func (l *Load) checkHistories(head uint64) {
 	l.tb.Helper()
-	log := history.NewLog(l.everyone.Events(), head)
+	log := history.NewLog(l.reference.Events(), head)
 	log.Acknowledge(l.versions.Acked())
 	log.Acknowledge(l.pairs)
 	if err := log.Check(); err != nil {
@@ -87,7 +89,7 @@ func (l *Load) judge(head uint64) {
 	events, prevs := 0, 0
 	for _, w := range l.watchers {
 		if err := log.Judge(w.Feed); err != nil {
-			l.tb.Errorf("%v; all that it was given is in %s", err, w.save())
+			l.tb.Errorf("%v; all that it was given is in %s", err, w.saveTrace())
 		}
 		events += len(w.Events())
 		prevs += len(w.prevs)
@@ -99,56 +101,57 @@ func (l *Load) judge(head uint64) {
 		}
 	}
 
-	for _, k := range []claimKind{mutex, lockService, election} {
-		if err := history.TokensGrow(log.Of(k.guard()), tokenOf); err != nil {
+	for _, k := range []lockKind{mutex, lockService, election} {
+		if err := history.TokensGrow(log.Of(k.guardedKey()), tokenOf); err != nil {
 			l.tb.Error(err)
 		}
 	}
 	l.versions.Check(l.tb)
 	l.fences.Check(l.tb)
-	l.leases.Check(l.tb, l.o.Late)
+	l.leases.Check(l.tb, l.opts.Late)
 
-	if l.released.Load() == 0 || l.lost.Load() == 0 || prevs == 0 {
+	if l.expiredLeases.Load() == 0 || l.compactedWatches.Load() == 0 || prevs == 0 {
 		l.tb.Errorf("nothing tested: %d leases ended, %d watches were overtaken by the compaction, %d values before an event",
-			l.released.Load(), l.lost.Load(), prevs)
+			l.expiredLeases.Load(), l.compactedWatches.Load(), prevs)
 	}
 
 	l.tb.Logf("revision %d: %d operations on keys, %d on %d tenures of locks and elections, %d leases (%d ended by themselves), %d events to %d watches, %d told of a compaction",
-		head, l.versions.Len(), l.fences.Len(), l.held.Load(), l.leases.Len(), l.released.Load(), events, len(l.watchers), l.lost.Load())
+		head, l.versions.Len(), l.fences.Len(), l.acquisitions.Load(), l.leases.Len(), l.expiredLeases.Load(), events, len(l.watchers), l.compactedWatches.Load())
 }
 
-// save writes what a watch was given into a file.
-func (w *watcher) save() string {
+// saveTrace writes the watch's responses to a temporary file, and returns its path or the text of an error.
+func (w *watcher) saveTrace() string {
 	f, err := os.CreateTemp("", "watch-*.txt")
 	if err != nil {
 		return err.Error()
 	}
 	defer f.Close()
 	for _, line := range w.trace {
-		_, _ = fmt.Fprintln(f, line) // what is missing is seen
+		_, _ = fmt.Fprintln(f, line) // best effort
 	}
 	return f.Name()
 }
 
-// checkPrev compares the value before an event with the event before it.
-func checkPrev(log *history.Log, p prev) error {
+// checkPrev checks that the prev_kv of an event matches the key's previous event in the log.
+func checkPrev(log *history.Log, p prevRecord) error {
 	var before history.Event
-	for _, e := range log.Of(p.of.Key) {
-		if e.Revision >= p.of.Revision {
+	for _, e := range log.Of(p.event.Key) {
+		if e.Revision >= p.event.Revision {
 			break
 		}
 		before = e
 	}
-	was := p.was
-	if before.Delete || before.Revision != uint64(was.ModRevision) || before.Value != string(was.Value) ||
-		before.Create != uint64(was.CreateRevision) || before.Version != uint64(was.Version) {
-		return fmt.Errorf("before %s there was %s, and prev_kv says %v", p.of, before, was)
+	prevKV := p.kv
+	if before.Delete || before.Revision != uint64(prevKV.ModRevision) || before.Value != string(prevKV.Value) ||
+		before.Create != uint64(prevKV.CreateRevision) || before.Version != uint64(prevKV.Version) {
+		return fmt.Errorf("before %s there was %s, and prev_kv says %v", p.event, before, prevKV)
 	}
 	return nil
 }
 
-// compare wants the same keys and hashes of every node.
-func (l *Load) compare(ctx context.Context, got *clientv3.GetResponse) {
+// checkFinalState checks that the final keys in got match the watched events, and that every node has the
+// same keys and hash.
+func (l *Load) checkFinalState(ctx context.Context, got *clientv3.GetResponse) {
 	l.tb.Helper()
 	want := map[string]string{}
 	for _, kv := range got.Kvs {
@@ -158,33 +161,33 @@ func (l *Load) compare(ctx context.Context, got *clientv3.GetResponse) {
 		want[string(kv.Key)] = string(kv.Value)
 	}
 
-	final := map[string]string{}
-	for _, e := range l.everyone.Events() {
+	fromEvents := map[string]string{}
+	for _, e := range l.reference.Events() {
 		if e.Delete {
-			delete(final, e.Key)
+			delete(fromEvents, e.Key)
 		} else {
-			final[e.Key] = e.Value
+			fromEvents[e.Key] = e.Value
 		}
 	}
-	if !maps.Equal(want, final) {
-		l.tb.Errorf("the events lead to %d keys, and %d are there, or they have other values", len(final), len(want))
+	if !maps.Equal(want, fromEvents) {
+		l.tb.Errorf("the events lead to %d keys, and %d are there, or they have other values", len(fromEvents), len(want))
 	}
 
 	var hash uint32
-	for i, c := range l.each {
-		res, err := c.Get(ctx, "", clientv3.WithFromKey())
+	for i, c := range l.nodeClients {
+		resp, err := c.Get(ctx, "", clientv3.WithFromKey())
 		if err != nil {
 			l.tb.Fatal(err)
 		}
 		have := map[string]string{}
-		for _, kv := range res.Kvs {
+		for _, kv := range resp.Kvs {
 			have[string(kv.Key)] = string(kv.Value)
 		}
 		if !maps.Equal(want, have) {
 			l.tb.Errorf("node %d has other keys", i+1)
 		}
 
-		h, err := c.HashKV(ctx, l.o.Endpoints[i], got.Header.Revision)
+		h, err := c.HashKV(ctx, l.opts.Endpoints[i], got.Header.Revision)
 		if err != nil {
 			l.tb.Fatal(err)
 		}

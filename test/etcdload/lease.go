@@ -10,37 +10,36 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// The TTLs of leases that are kept alive over all faults, and of those that are left
-// to themselves, in seconds.
+// The TTLs in seconds of the lease that is renewed through all faults, and of the leases that are left to expire.
 const (
-	keptTTL      = 6
+	renewedTTL   = 6
 	abandonedTTL = 2
 )
 
 func (l *Load) grant(ctx context.Context, ttl int64) (clientv3.LeaseID, error) {
 	op := l.leases.Begin()
-	res, err := l.all.Grant(ctx, ttl)
+	resp, err := l.clusterClient.Grant(ctx, ttl)
 	if err != nil {
 		return 0, err
 	}
-	op.Granted(uint64(res.ID), time.Duration(res.TTL)*time.Second)
-	return res.ID, nil
+	op.Granted(uint64(resp.ID), time.Duration(resp.TTL)*time.Second)
+	return resp.ID, nil
 }
 
-// keepLeases keeps a lease alive through all nodes in turn, until the end.
-func (l *Load) keepLeases() {
+// keepLeaseAlive renews one lease through each node in turn, and revokes it when the load stops.
+func (l *Load) keepLeaseAlive() {
 	tick := time.NewTicker(300 * time.Millisecond)
 	defer tick.Stop()
 
 	id := clientv3.NoLease
-	for i := 0; l.next(tick); i++ {
+	for i := 0; l.waitTick(tick); i++ {
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout/2)
 		if id == clientv3.NoLease {
-			if got, err := l.grant(ctx, keptTTL); err == nil {
+			if got, err := l.grant(ctx, renewedTTL); err == nil {
 				id = got
 			}
 		} else {
-			l.keep(ctx, l.each[i%len(l.each)], id)
+			l.renew(ctx, l.nodeClients[i%len(l.nodeClients)], id)
 		}
 		cancel()
 	}
@@ -51,12 +50,12 @@ func (l *Load) keepLeases() {
 	l.leases.Revoking(uint64(id))
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()
-	if _, err := l.all.Revoke(ctx, id); err == nil { // else it ends by itself
+	if _, err := l.clusterClient.Revoke(ctx, id); err == nil { // otherwise the lease expires
 		l.leases.Gone(uint64(id), "its revocation was acknowledged")
 	}
 }
 
-func (l *Load) keep(ctx context.Context, c *clientv3.Client, id clientv3.LeaseID) {
+func (l *Load) renew(ctx context.Context, c *clientv3.Client, id clientv3.LeaseID) {
 	op := l.leases.Begin()
 	_, err := c.KeepAliveOnce(ctx, id)
 	switch {
@@ -67,62 +66,63 @@ func (l *Load) keep(ctx context.Context, c *clientv3.Client, id clientv3.LeaseID
 	default:
 		op.Maybe(uint64(id))
 	}
-	l.lookAt(ctx, c, id)
+	l.pollLease(ctx, c, id)
 }
 
-// lookAt asks for the time that a lease has left; true: it is gone.
-func (l *Load) lookAt(ctx context.Context, c *clientv3.Client, id clientv3.LeaseID) bool {
+// pollLease records the remaining time of a lease, and reports whether the lease has ended.
+func (l *Load) pollLease(ctx context.Context, c *clientv3.Client, id clientv3.LeaseID) bool {
 	op := l.leases.Look(uint64(id))
-	res, err := c.TimeToLive(ctx, id)
+	resp, err := c.TimeToLive(ctx, id)
 	switch {
 	case err != nil:
 		return false
-	case res.TTL < 0:
+	case resp.TTL < 0:
 		l.leases.Gone(uint64(id), "a look found it gone")
 		return true
 	}
-	// The answer is rounded down to whole seconds, and less than there is by the step
-	// of the lease clock, which is less than a second.
-	op.Remaining(uint64(id), time.Duration(min(res.TTL+2, res.GrantedTTL))*time.Second)
+	// The response can be up to two seconds too low: it is rounded down to whole seconds, and the step of
+	// the lease clock subtracts less than another second.
+	op.Remaining(uint64(id), time.Duration(min(resp.TTL+2, resp.GrantedTTL))*time.Second)
 	return false
 }
 
-// abandonLeases grants leases with a key each and waits for their end.
+// abandonLeases grants leases with one key each and lets them expire. It checks that each key disappears
+// with its lease.
 func (l *Load) abandonLeases() {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 
-	var open []clientv3.LeaseID
+	var live []clientv3.LeaseID
 	for i := 0; ; i++ {
-		going := l.next(tick)
-		if !going && len(open) == 0 {
+		running := l.waitTick(tick)
+		if !running && len(live) == 0 {
 			return
 		}
-		if !going {
+		if !running {
 			<-tick.C
 		}
 
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
-		c := l.each[i%len(l.each)]
-		if going && len(open) < 4 {
+		c := l.nodeClients[i%len(l.nodeClients)]
+		if running && len(live) < 4 {
 			if id, err := l.grant(ctx, abandonedTTL); err == nil {
 				_, _ = c.Put(ctx, leasedKey(id), "x", clientv3.WithLease(id))
-				open = append(open, id)
+				live = append(live, id)
 			}
 		}
 
-		left := open[:0]
-		for _, id := range open {
-			if !l.lookAt(ctx, c, id) {
-				left = append(left, id)
+		stillLive := live[:0]
+		for _, id := range live {
+			if !l.pollLease(ctx, c, id) {
+				stillLive = append(stillLive, id)
 				continue
 			}
-			l.released.Add(1)
-			if res, err := c.Get(ctx, leasedKey(id)); err == nil && len(res.Kvs) > 0 {
-				l.tb.Errorf("lease %x is gone and at revision %d its key is there: %v", id, res.Header.Revision, res.Kvs[0])
+			l.expiredLeases.Add(1)
+			if resp, err := c.Get(ctx, leasedKey(id)); err == nil && len(resp.Kvs) > 0 {
+				l.tb.Errorf("lease %x is gone and at revision %d its key is there: %v", id, resp.Header.Revision, resp.Kvs[0])
 			}
 		}
-		open = left
+		live = stillLive
 		cancel()
 	}
 }

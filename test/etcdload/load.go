@@ -1,8 +1,7 @@
-// Package etcdload uses the etcd door of a cluster as programs do, with etcd's own
-// Go client, while a test does bad things to the cluster: keys with conditions,
-// locks of the client library and of the Lock service, elections with fenced writes,
-// leases, watches of every sort on every node, and a compaction that never rests.
-// Afterwards all that the clients were told is judged (package history).
+// Package etcdload runs a workload against a cluster's etcd API with etcd's own Go client, while a test
+// injects faults. The workload has conditional writes, locks of the client library and of the Lock
+// service, elections with fenced writes, leases, several kinds of watches on every node, and continuous
+// compaction. Afterwards, package history checks all responses.
 //
 // A Load is driven by the test's goroutine. Only tests import it.
 package etcdload
@@ -28,11 +27,11 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Options of Start.
+// Options configures Start.
 type Options struct {
-	// Endpoints are the nodes' doors, one a node.
+	// Endpoints has the address of each node's etcd listener.
 	Endpoints []string
-	// Late is how much later than without trouble a lease may end.
+	// Late is how much faults may delay the expiry of a lease.
 	Late time.Duration
 	// TLS, User and Password are for a secure cluster.
 	TLS            *tls.Config
@@ -40,74 +39,74 @@ type Options struct {
 }
 
 const (
-	opTimeout = 3 * time.Second      // an operation that takes longer has an unknown outcome
-	pause     = 8 * time.Millisecond // of each worker between two operations
+	opTimeout  = 3 * time.Second      // an operation that takes longer has an unknown outcome
+	opInterval = 8 * time.Millisecond // between two operations of a worker
 )
 
-// Load is the clients of one test.
+// Load is a running workload and its recorded histories.
 type Load struct {
-	tb   testing.TB
-	o    Options
-	each []*clientv3.Client // one a node
-	all  *clientv3.Client   // of all nodes
+	tb            testing.TB
+	opts          Options
+	nodeClients   []*clientv3.Client // one for each node
+	clusterClient *clientv3.Client   // connects to all nodes
 
-	versions *history.Versions
-	fences   *history.Fences
-	leases   *history.Leases
-	everyone *watcher // sees everything, and is never overtaken by the compaction
-	watchers []*watcher
+	versions  *history.Versions
+	fences    *history.Fences
+	leases    *history.Leases
+	reference *watcher // watches all keys; compaction never overtakes it
+	watchers  []*watcher
 
-	// Keys are changed with every fault, so that few writes of unknown outcome meet on
-	// one key.
-	epoch    atomic.Int64
-	written  []atomic.Int64 // by node
-	held     atomic.Int64   // tenures of locks and elections
-	released atomic.Int64   // leases that were seen to end by themselves
-	lost     atomic.Int64   // watches that were told that what they want is compacted
+	// epoch is part of the key names. Progress increments it after each fault, so that few writes with an
+	// unknown outcome accumulate on one key.
+	epoch            atomic.Int64
+	written          []atomic.Int64 // successful writes by node
+	acquisitions     atomic.Int64   // locks acquired and elections won
+	expiredLeases    atomic.Int64   // abandoned leases that were seen to expire
+	compactedWatches atomic.Int64   // watches that ended because of compaction
 
 	stop     chan struct{}
-	ctx      context.Context // of the watches; ends when all is seen
+	ctx      context.Context // for the watches; ends when they have caught up
 	cancel   context.CancelFunc
 	workers  sync.WaitGroup
 	watching sync.WaitGroup
 
 	mu    sync.Mutex
-	pairs []history.Event // writes of transactions with two puts
+	pairs []history.Event // the acknowledged writes of putPair
 }
 
 // Start starts all clients.
 func Start(tb testing.TB, o Options) *Load {
 	tb.Helper()
 	l := &Load{
-		tb: tb, o: o, versions: history.NewVersions(), fences: history.NewFences(), leases: history.NewLeases(),
+		tb: tb, opts: o, versions: history.NewVersions(), fences: history.NewFences(), leases: history.NewLeases(),
 		written: make([]atomic.Int64, len(o.Endpoints)), stop: make(chan struct{}),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 
 	for _, e := range o.Endpoints {
-		l.each = append(l.each, o.client(tb, e))
+		l.nodeClients = append(l.nodeClients, o.client(tb, e))
 	}
-	l.all = o.client(tb, o.Endpoints...)
+	l.clusterClient = o.client(tb, o.Endpoints...)
 	// If the test fails before Finish, the workers must stop before their clients are closed.
-	tb.Cleanup(func() { l.halt(); l.cancel(); l.watching.Wait() })
+	tb.Cleanup(func() { l.stopWorkers(); l.cancel(); l.watching.Wait() })
 
-	l.watchAll()
-	for i, c := range l.each {
-		l.workers.Go(func() { l.useKeys(2*i, i, c) })
-		l.workers.Go(func() { l.useKeys(2*i+1, i, c) })
-		l.workers.Go(func() { l.claim(10+i, c, mutex) })
-		l.workers.Go(func() { l.claim(20+i, c, lockService) })
-		l.workers.Go(func() { l.claim(30+i, c, election) })
-		l.workers.Go(func() { l.look(40+i, c) })
-		l.workers.Go(func() { l.lookBack(i, c) })
+	l.startWatches()
+	for i, c := range l.nodeClients {
+		l.workers.Go(func() { l.runKeyWorker(2*i, i, c) })
+		l.workers.Go(func() { l.runKeyWorker(2*i+1, i, c) })
+		l.workers.Go(func() { l.runLockWorker(10+i, c, mutex) })
+		l.workers.Go(func() { l.runLockWorker(20+i, c, lockService) })
+		l.workers.Go(func() { l.runLockWorker(30+i, c, election) })
+		l.workers.Go(func() { l.pollLeader(40+i, c) })
+		l.workers.Go(func() { l.watchPastRevisions(i, c) })
 	}
-	l.workers.Go(l.keepLeases)
+	l.workers.Go(l.keepLeaseAlive)
 	l.workers.Go(l.abandonLeases)
 	l.workers.Go(l.compact)
 	return l
 }
 
-// Client is etcd's client of some endpoints, closed with the test.
+// Client returns an etcd client for the endpoints, which is closed when the test ends.
 func Client(tb testing.TB, endpoints ...string) *clientv3.Client {
 	tb.Helper()
 	return Options{}.client(tb, endpoints...)
@@ -128,7 +127,7 @@ func (o Options) client(tb testing.TB, endpoints ...string) *clientv3.Client {
 	return c
 }
 
-func (l *Load) halt() {
+func (l *Load) stopWorkers() {
 	select {
 	case <-l.stop:
 	default:
@@ -137,8 +136,8 @@ func (l *Load) halt() {
 	l.workers.Wait()
 }
 
-// next waits for the next turn of a worker; false: it is over.
-func (l *Load) next(t *time.Ticker) bool {
+// waitTick waits for the next tick. It returns false if the load has stopped.
+func (l *Load) waitTick(t *time.Ticker) bool {
 	select {
 	case <-l.stop:
 		return false
@@ -152,40 +151,40 @@ func (l *Load) next(t *time.Ticker) bool {
 	}
 }
 
-// Progress waits until writes through every node, locks and leases have got further,
-// and takes new keys.
+// Progress waits until more writes have succeeded through every node, and more locks have been acquired.
+// It then switches to new keys.
 func (l *Load) Progress() {
 	l.tb.Helper()
 	want := make([]int64, len(l.written))
 	for i := range want {
 		want[i] = l.written[i].Load() + 10
 	}
-	held := l.held.Load() + 2
+	wantAcquisitions := l.acquisitions.Load() + 2
 	wait.NoError(l.tb, "clients of every node get further", func() error {
 		for i := range want {
 			if n := l.written[i].Load(); n < want[i] {
 				return fmt.Errorf("%d more writes wanted through node %d", want[i]-n, i+1)
 			}
 		}
-		if n := l.held.Load(); n < held {
-			return fmt.Errorf("%d more tenures of locks wanted", held-n)
+		if n := l.acquisitions.Load(); n < wantAcquisitions {
+			return fmt.Errorf("%d more tenures of locks wanted", wantAcquisitions-n)
 		}
 		return nil
 	})
 	l.epoch.Add(1)
 }
 
-// did nothing: etcd says so before it proposes a write.
-func didNothing(err error) bool { return errors.Is(err, rpctypes.ErrNoLeader) }
+// hadNoEffect reports whether err means that the write was rejected before it was proposed.
+func hadNoEffect(err error) bool { return errors.Is(err, rpctypes.ErrNoLeader) }
 
-// useKeys reads and writes keys through one node.
-func (l *Load) useKeys(client, node int, c *clientv3.Client) {
+// runKeyWorker reads and writes keys through one node until the load stops.
+func (l *Load) runKeyWorker(client, node int, c *clientv3.Client) {
 	rnd := rand.New(rand.NewPCG(uint64(client), 1))
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(opInterval)
 	defer tick.Stop()
 
-	seen := map[string]uint64{} // revisions that the history has shown
-	for i := 0; l.next(tick); i++ {
+	seen := map[string]uint64{} // the last mod revision that this client saw for each key
+	for i := 0; l.waitTick(tick); i++ {
 		key := fmt.Sprintf("v/%03d/%d", l.epoch.Load(), rnd.IntN(3))
 		value := fmt.Sprintf("%d-%d", client, i)
 
@@ -203,7 +202,7 @@ func (l *Load) useKeys(client, node int, c *clientv3.Client) {
 		case n < 15:
 			l.removeIf(ctx, c, client, key, seen)
 		default:
-			wrote = l.pair(ctx, c, value)
+			wrote = l.putPair(ctx, c, value)
 		}
 		cancel()
 		if wrote {
@@ -214,23 +213,23 @@ func (l *Load) useKeys(client, node int, c *clientv3.Client) {
 
 func (l *Load) get(ctx context.Context, c *clientv3.Client, client int, key string, seen map[string]uint64) {
 	op := l.versions.Get(client, key)
-	res, err := c.Get(ctx, key)
+	resp, err := c.Get(ctx, key)
 	switch {
 	case err != nil:
 		op.Drop()
-	case len(res.Kvs) == 0:
+	case len(resp.Kvs) == 0:
 		op.Missing()
 		seen[key] = 0
 	default:
-		kv := res.Kvs[0]
+		kv := resp.Kvs[0]
 		op.Read(string(kv.Value), uint64(kv.ModRevision))
 		seen[key] = uint64(kv.ModRevision)
 	}
 }
 
-// failed ends a write that has failed.
-func failed(op *history.VersionOp, err error) {
-	if didNothing(err) {
+// recordFailure drops a failed write, or records its outcome as unknown.
+func recordFailure(op *history.VersionOp, err error) {
+	if hadNoEffect(err) {
 		op.Drop()
 	} else {
 		op.Unknown()
@@ -239,43 +238,43 @@ func failed(op *history.VersionOp, err error) {
 
 func (l *Load) put(ctx context.Context, c *clientv3.Client, client int, key, value string, seen map[string]uint64) bool {
 	op := l.versions.Put(client, key, value)
-	res, err := c.Put(ctx, key, value)
+	resp, err := c.Put(ctx, key, value)
 	if err != nil {
-		failed(op, err)
+		recordFailure(op, err)
 		return false
 	}
-	op.OK(uint64(res.Header.Revision))
-	seen[key] = uint64(res.Header.Revision)
+	op.OK(uint64(resp.Header.Revision))
+	seen[key] = uint64(resp.Header.Revision)
 	return true
 }
 
 func (l *Load) remove(ctx context.Context, c *clientv3.Client, client int, key string) {
 	op := l.versions.Delete(client, key)
-	res, err := c.Delete(ctx, key)
+	resp, err := c.Delete(ctx, key)
 	switch {
 	case err != nil:
-		failed(op, err)
-	case res.Deleted == 0:
+		recordFailure(op, err)
+	case resp.Deleted == 0:
 		op.Missing()
 	default:
-		op.OK(uint64(res.Header.Revision))
+		op.OK(uint64(resp.Header.Revision))
 	}
 }
 
 func (l *Load) putIf(ctx context.Context, c *clientv3.Client, client int, key, value string, seen map[string]uint64) bool {
 	rev := seen[key]
 	op := l.versions.PutIf(client, key, value, rev)
-	res, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", int64(rev))).Then(clientv3.OpPut(key, value)).Commit()
+	resp, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", int64(rev))).Then(clientv3.OpPut(key, value)).Commit()
 	switch {
 	case err != nil:
-		failed(op, err)
+		recordFailure(op, err)
 		return false
-	case !res.Succeeded:
+	case !resp.Succeeded:
 		op.Mismatch()
 		return false
 	}
-	op.OK(uint64(res.Header.Revision))
-	seen[key] = uint64(res.Header.Revision)
+	op.OK(uint64(resp.Header.Revision))
+	seen[key] = uint64(resp.Header.Revision)
 	return true
 }
 
@@ -285,49 +284,49 @@ func (l *Load) removeIf(ctx context.Context, c *clientv3.Client, client int, key
 		return
 	}
 	op := l.versions.DeleteIf(client, key, rev)
-	res, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", int64(rev))).Then(clientv3.OpDelete(key)).Commit()
+	resp, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", int64(rev))).Then(clientv3.OpDelete(key)).Commit()
 	switch {
 	case err != nil:
-		failed(op, err)
-	case !res.Succeeded:
+		recordFailure(op, err)
+	case !resp.Succeeded:
 		op.Mismatch()
 	default:
-		op.OK(uint64(res.Header.Revision))
+		op.OK(uint64(resp.Header.Revision))
 	}
 }
 
-// pair writes two keys in one transaction. The end of a key says at which place of
-// its revision it is; see place.
-func (l *Load) pair(ctx context.Context, c *clientv3.Client, value string) bool {
+// putPair writes two keys in one transaction. The suffix of each key is its position within the revision;
+// see toEvent.
+func (l *Load) putPair(ctx context.Context, c *clientv3.Client, value string) bool {
 	key := fmt.Sprintf("v/%03d/pair", l.epoch.Load())
-	res, err := c.Txn(ctx).Then(clientv3.OpPut(key+"#0", value), clientv3.OpPut(key+"#1", value)).Commit()
+	resp, err := c.Txn(ctx).Then(clientv3.OpPut(key+"#0", value), clientv3.OpPut(key+"#1", value)).Commit()
 	if err != nil {
 		return false
 	}
-	rev := uint64(res.Header.Revision)
+	rev := uint64(resp.Header.Revision)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pairs = append(l.pairs, history.Event{Key: key + "#0", Value: value, Revision: rev}, history.Event{Key: key + "#1", Value: value, Revision: rev, Sub: 1})
 	return true
 }
 
-// compact gives up all history but what the watcher of everything has not seen, and a
-// little more, so that other watchers are overtaken.
+// compact repeatedly compacts up to ten revisions behind the reference watcher, so that compaction
+// overtakes slower watchers.
 func (l *Load) compact() {
 	tick := time.NewTicker(40 * time.Millisecond)
 	defer tick.Stop()
 	last := uint64(0)
-	for i := 0; l.next(tick); i++ {
-		rev := l.everyone.At()
+	for i := 0; l.waitTick(tick); i++ {
+		rev := l.reference.At()
 		if rev < last+20 {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
-		var how []clientv3.CompactOption
+		var opts []clientv3.CompactOption
 		if i%8 == 0 {
-			how = append(how, clientv3.WithCompactPhysical())
+			opts = append(opts, clientv3.WithCompactPhysical())
 		}
-		if _, err := l.each[i%len(l.each)].Compact(ctx, int64(rev-10), how...); err == nil {
+		if _, err := l.nodeClients[i%len(l.nodeClients)].Compact(ctx, int64(rev-10), opts...); err == nil {
 			last = rev
 		}
 		cancel()

@@ -13,18 +13,18 @@ import (
 	"nekoq/services/testkit/history"
 )
 
-// watcher is one watch, which begins anew where it stood when it ends.
+// watcher records one watch, and tracks the revision at which it can resume.
 type watcher struct {
 	*history.Feed
-	c    *clientv3.Client
-	key  string
-	opts []clientv3.OpOption
-	on   bool   // until the end of the test
-	from uint64 // where it begins next
+	client      *clientv3.Client
+	key         string
+	opts        []clientv3.OpOption
+	persistent  bool   // resumed until the end of the test
+	resumeAfter uint64 // the next run starts after this revision
 
 	mu    sync.Mutex
-	prevs []prev
-	trace []traceLine // of every answer, for whoever has to find out what was wrong
+	prevs []prevRecord
+	trace []traceLine // every response, for debugging a failure
 }
 
 // traceLine is formatted only after a failure, because formatting events is expensive.
@@ -36,121 +36,121 @@ type traceLine struct {
 
 func (l traceLine) String() string { return l.at.Format("05.000 ") + fmt.Sprintf(l.format, l.args...) }
 
-// prev is the value before an event, as a watch with prev_kv gave it.
-type prev struct {
-	of  history.Event
-	was *mvccpb.KeyValue
+// prevRecord is an event and the prev_kv that came with it.
+type prevRecord struct {
+	event history.Event
+	kv    *mvccpb.KeyValue
 }
 
-// hot is the key of the watchers of one key.
-const hot = "guard/lock/m"
+// hotKey is the target of the single-key watches.
+const hotKey = "guard/lock/m"
 
-// watchAll starts the watches: on every node of one key, of a prefix with the values
-// before, and of everything with progress and fragments; one of everything that may go
-// to any node.
-func (l *Load) watchAll() {
+// startWatches starts the reference watch, which may use any node, and three watches on each node: of one
+// key, of a prefix with prev_kv, and of all keys with progress notifications and fragments.
+func (l *Load) startWatches() {
 	everything := func(*history.Event) bool { return true }
-	l.everyone = l.follow("of everything", l.all, "", everything, clientv3.WithFromKey())
-	for i, c := range l.each {
-		on := fmt.Sprintf(" on node %d", i+1)
-		l.follow("of one key"+on, c, hot, func(e *history.Event) bool { return e.Key == hot })
-		l.follow("of a prefix"+on, c, "v/", func(e *history.Event) bool { return strings.HasPrefix(e.Key, "v/") },
+	l.reference = l.startWatch("of everything", l.clusterClient, "", everything, clientv3.WithFromKey())
+	for i, c := range l.nodeClients {
+		suffix := fmt.Sprintf(" on node %d", i+1)
+		l.startWatch("of one key"+suffix, c, hotKey, func(e *history.Event) bool { return e.Key == hotKey })
+		l.startWatch("of a prefix"+suffix, c, "v/", func(e *history.Event) bool { return strings.HasPrefix(e.Key, "v/") },
 			clientv3.WithPrefix(), clientv3.WithPrevKV())
-		l.follow("of everything"+on, c, "", everything, clientv3.WithFromKey(), clientv3.WithProgressNotify(), clientv3.WithFragment())
+		l.startWatch("of everything"+suffix, c, "", everything, clientv3.WithFromKey(), clientv3.WithProgressNotify(), clientv3.WithFragment())
 	}
 }
 
-func (l *Load) follow(name string, c *clientv3.Client, key string, wants func(*history.Event) bool, opts ...clientv3.OpOption) *watcher {
-	w := &watcher{Feed: history.NewFeed(name, 0, wants), c: c, key: key, opts: opts, on: true}
+// startWatch starts a watch that is resumed whenever it ends.
+func (l *Load) startWatch(name string, c *clientv3.Client, key string, wants func(*history.Event) bool, opts ...clientv3.OpOption) *watcher {
+	w := &watcher{Feed: history.NewFeed(name, 0, wants), client: c, key: key, opts: opts, persistent: true}
 	l.watchers = append(l.watchers, w)
 	l.watching.Go(func() {
 		for l.ctx.Err() == nil {
 			w.run(l, clientv3.WithRequireLeader(l.ctx), 1<<62)
-			time.Sleep(pause) // a node without a leader rejects the watch at once
+			time.Sleep(opInterval) // a node without a leader rejects the watch at once
 		}
 	})
 	return w
 }
 
-// run watches until the watch ends or has given so many events.
-func (w *watcher) run(l *Load, ctx context.Context, most int) {
+// run records responses until the watch ends or has delivered maxEvents events.
+func (w *watcher) run(l *Load, ctx context.Context, maxEvents int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	opts := append([]clientv3.OpOption{clientv3.WithRev(int64(w.from + 1))}, w.opts...)
+	opts := append([]clientv3.OpOption{clientv3.WithRev(int64(w.resumeAfter + 1))}, w.opts...)
 	n := 0
-	w.note("watch from %d", w.from+1)
-	for r := range w.c.Watch(ctx, w.key, opts...) {
-		w.note("member %x revision %d created %v canceled %v compacted %d: %v", r.Header.MemberId, r.Header.Revision, r.Created, r.Canceled, r.CompactRevision, r.Events)
+	w.tracef("watch from %d", w.resumeAfter+1)
+	for r := range w.client.Watch(ctx, w.key, opts...) {
+		w.tracef("member %x revision %d created %v canceled %v compacted %d: %v", r.Header.MemberId, r.Header.Revision, r.Created, r.Canceled, r.CompactRevision, r.Events)
 		switch {
 		case r.CompactRevision > 0:
-			l.lost.Add(1)
+			l.compactedWatches.Add(1)
 			w.Compacted(uint64(r.CompactRevision))
-			w.from = uint64(r.CompactRevision) - 1
-			w.Begin(w.from)
+			w.resumeAfter = uint64(r.CompactRevision) - 1
+			w.Begin(w.resumeAfter)
 			return
-		case r.Err() != nil: // without a leader, or the node is ending
+		case r.Err() != nil: // there is no leader, or the node is shutting down
 		case len(r.Events) > 0:
-			w.take(r.Events)
-			if n += len(r.Events); n >= most {
+			w.record(r.Events)
+			if n += len(r.Events); n >= maxEvents {
 				return
 			}
 		case r.IsProgressNotify():
-			w.from = uint64(r.Header.Revision)
-			w.Batch(w.from)
+			w.resumeAfter = uint64(r.Header.Revision)
+			w.Batch(w.resumeAfter)
 		}
 	}
-	w.Begin(w.from)
+	w.Begin(w.resumeAfter)
 }
 
-func (w *watcher) note(form string, args ...any) {
+func (w *watcher) tracef(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.trace = append(w.trace, traceLine{time.Now(), form, args})
+	w.trace = append(w.trace, traceLine{time.Now(), format, args})
 }
 
-func (w *watcher) take(in []*clientv3.Event) {
+func (w *watcher) record(in []*clientv3.Event) {
 	out := make([]history.Event, len(in))
 	for i, e := range in {
-		out[i] = event(e)
+		out[i] = toEvent(e)
 		if e.PrevKv != nil {
 			w.mu.Lock()
-			w.prevs = append(w.prevs, prev{out[i], e.PrevKv})
+			w.prevs = append(w.prevs, prevRecord{out[i], e.PrevKv})
 			w.mu.Unlock()
 		}
 	}
-	w.from = out[len(out)-1].Revision
+	w.resumeAfter = out[len(out)-1].Revision
 	w.Batch(0, out...)
 }
 
-func event(e *clientv3.Event) history.Event {
+func toEvent(e *clientv3.Event) history.Event {
 	out := history.Event{
 		Key: string(e.Kv.Key), Value: string(e.Kv.Value), Delete: e.Type == mvccpb.DELETE, Revision: uint64(e.Kv.ModRevision),
 		Create: uint64(e.Kv.CreateRevision), Version: uint64(e.Kv.Version),
 	}
-	if strings.HasSuffix(out.Key, "#1") { // the second one of a pair
+	if strings.HasSuffix(out.Key, "#1") { // the second write of putPair
 		out.Sub = 1
 	}
 	return out
 }
 
-// lookBack begins at revisions of the past, some of which are gone.
-func (l *Load) lookBack(node int, c *clientv3.Client) {
+// watchPastRevisions runs short watches that start at past revisions, some of which are already compacted.
+func (l *Load) watchPastRevisions(node int, c *clientv3.Client) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 
-	for i := 0; l.next(tick); i++ {
-		back := uint64(20 + 15*(i%8))
-		at := l.everyone.At()
-		if at < back+1 {
+	for i := 0; l.waitTick(tick); i++ {
+		distance := uint64(20 + 15*(i%8))
+		at := l.reference.At()
+		if at < distance+1 {
 			continue
 		}
 
-		const least = "lease0" // locks and keys, and no leases
-		name := fmt.Sprintf("number %d from %d on node %d", i, at-back, node+1)
+		const firstKey = "lease0" // covers lock/ and v/, but not lease/
+		name := fmt.Sprintf("number %d from %d on node %d", i, at-distance, node+1)
 		w := &watcher{
-			Feed: history.NewFeed(name, at-back, func(e *history.Event) bool { return e.Key >= least }),
-			c:    c, key: least, opts: []clientv3.OpOption{clientv3.WithFromKey()}, from: at - back,
+			Feed:   history.NewFeed(name, at-distance, func(e *history.Event) bool { return e.Key >= firstKey }),
+			client: c, key: firstKey, opts: []clientv3.OpOption{clientv3.WithFromKey()}, resumeAfter: at - distance,
 		}
 
 		ctx, cancel := context.WithTimeout(l.ctx, opTimeout)

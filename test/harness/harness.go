@@ -21,10 +21,10 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Patience bounds every wait. Tests only reach it when they fail.
+// Patience is the timeout of every wait. Only a failing test reaches it.
 const Patience = wait.Timeout
 
-// Binary builds nekoq into a directory, unless TEST_NEKOQ_BIN names one that is built.
+// Binary builds nekoq into dir and returns its path. If TEST_NEKOQ_BIN is set, it returns that path instead.
 func Binary(dir string) (string, error) {
 	if bin := os.Getenv("TEST_NEKOQ_BIN"); bin != "" {
 		return bin, nil
@@ -33,7 +33,7 @@ func Binary(dir string) (string, error) {
 	return bin, process.BuildNekoq(context.Background(), ".", bin)
 }
 
-// Cluster is server processes and a client with all permissions.
+// Cluster holds the server processes, and a client with all permissions.
 type Cluster struct {
 	T      *testing.T
 	Dir    string
@@ -118,7 +118,7 @@ func (c *Cluster) Trust(caFile string) {
 	}
 }
 
-// stop ends the servers, and prints the end of all logs after a failure.
+// stop kills the servers and removes their files. If the test failed, it prints the end of each log first.
 func (c *Cluster) stop() {
 	for _, n := range c.Nodes {
 		if n.Process != nil {
@@ -179,7 +179,7 @@ func (c *Cluster) Eventually(what string, check func(ctx context.Context) error)
 	})
 }
 
-// Nekoq runs the command line with all permissions, and returns both output streams and the exit code.
+// Nekoq runs the CLI with all permissions, and returns its combined output and exit code.
 func (c *Cluster) Nekoq(args ...string) (output string, exitCode int) {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), 2*Patience)
@@ -192,8 +192,8 @@ func (c *Cluster) Nekoq(args ...string) (output string, exitCode int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// MustNekoq is Nekoq for a command that must succeed. The command line does not repeat a write whose outcome is
-// unknown, as after an election, so this does: in a cluster, the command must be safe to repeat.
+// MustNekoq is Nekoq for a command that must succeed. Unlike the CLI, it retries a write whose outcome is
+// unknown, as after an election. In a cluster, the command must therefore be idempotent.
 func (c *Cluster) MustNekoq(args ...string) string {
 	c.T.Helper()
 	var out string

@@ -1,6 +1,6 @@
-// Package archtest keeps the architecture true by tests: which package may
-// import which (layers.go, imports.go), what an applier may do (determinism.go), and that
-// every package says what it is.
+// Package archtest enforces the architecture's rules with tests: which packages may import each other
+// (layers.go, imports.go), what an applier may do (determinism.go), that a request writes only once
+// (writes.go), and that every package is documented.
 //
 // It has no state. Only its own tests use it.
 package archtest
@@ -20,7 +20,7 @@ const Module = "nekoq/"
 // root is the root of the repository, relative to the directory in which the tests run.
 const root = "../.."
 
-// Package is what go list says of one package.
+// Package is the output of go list for one package.
 type Package struct {
 	ImportPath   string
 	Name         string

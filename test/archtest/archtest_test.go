@@ -103,7 +103,7 @@ func TestAppliersAreDeterministic(t *testing.T) {
 				t.Errorf("%s: %d of the files %v are there", pkg, len(files), applierFiles)
 			}
 		} else if pkg == "services/access/accesstable" {
-			// These two make what doors read, and keep what they have worked out.
+			// These two compute and cache data that the listeners read.
 			files = slices.DeleteFunc(slices.Clone(files), func(f *ast.File) bool {
 				return slices.Contains([]string{"index.go", "rights.go"}, filepath.Base(p.Fset.Position(f.Pos()).Filename))
 			})
@@ -123,7 +123,7 @@ func TestAppliersAreDeterministic(t *testing.T) {
 
 // TestDeterminismCheckCatches gives the check one violation of each kind, and
 // pure code that it must accept.
-func TestDeterminismCheckCatches(t *testing.T) {
+func TestDeterminismCheckCatchesViolations(t *testing.T) {
 	for name, c := range map[string]struct{ imports, body, want string }{
 		"now":             {"time", "_ = time.Now()", "time.Now"},
 		"since":           {"time", "_ = time.Since(time.Time{})", "time.Since"},
@@ -224,7 +224,7 @@ func checkSource(t *testing.T, imports, body string) []string {
 }
 
 // TestImportCheckCatches gives the import check one violation of each kind.
-func TestImportCheckCatches(t *testing.T) {
+func TestImportCheckCatchesViolations(t *testing.T) {
 	for _, c := range []struct{ pkg, imp, want string }{
 		{"services/errs", "nekoq/services/state", "only from lower layers"},
 		{"services/state", "nekoq/services/replica", "only from lower layers"},
@@ -269,7 +269,7 @@ func TestImportCheckCatches(t *testing.T) {
 	}
 }
 
-func TestPackageCheckCatches(t *testing.T) {
+func TestPackageCheckCatchesViolations(t *testing.T) {
 	for _, p := range []Package{
 		{ImportPath: "nekoq/a", Name: "a", GoFiles: []string{"a.go"}},
 		{ImportPath: "nekoq/a", Name: "a", Doc: "This package does things."},

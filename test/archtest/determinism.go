@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Applier code must give the same state on every node, today and when a log is
-// replayed next year. These imports and calls make that impossible.
+// forbiddenImports maps the packages that appliers must not import to the reason. An applier must produce
+// the same state on every node, including when the log is replayed much later.
 var forbiddenImports = map[string]string{
 	"math/rand":               "randomness is drawn before proposing and carried in the command",
 	"math/rand/v2":            "randomness is drawn before proposing and carried in the command",
@@ -34,7 +34,7 @@ var forbiddenImports = map[string]string{
 	Module + "services/clock": "time is stamped into the command: use tx.Time()",
 }
 
-// forbiddenNames are by package path and name.
+// forbiddenNames maps a package path and an identifier to the reason why appliers must not use it.
 var forbiddenNames = map[string]map[string]string{
 	"time": {
 		"Now": timeReason, "Since": timeReason, "Until": timeReason, "After": timeReason, "AfterFunc": timeReason,
@@ -42,13 +42,13 @@ var forbiddenNames = map[string]map[string]string{
 		"Local":        "the time zone differs between nodes: use UTC",
 		"LoadLocation": "the time zone database differs between nodes: compute before proposing",
 	},
-	"github.com/google/uuid":   {"New": drawn, "NewString": drawn, "NewUUID": drawn, "NewRandom": drawn, "NewV7": drawn, "NewV6": drawn},
-	"github.com/oklog/ulid/v2": {"Make": drawn, "Now": drawn, "DefaultEntropy": drawn},
+	"github.com/google/uuid":   {"New": idReason, "NewString": idReason, "NewUUID": idReason, "NewRandom": idReason, "NewV7": idReason, "NewV6": idReason},
+	"github.com/oklog/ulid/v2": {"Make": idReason, "Now": idReason, "DefaultEntropy": idReason},
 }
 
 const (
 	timeReason = "time is stamped into the command: use tx.Time()"
-	drawn      = "ids are made before proposing and carried in the command"
+	idReason   = "ids are made before proposing and carried in the command"
 )
 
 // CheckDeterminism returns a message for everything in files that could make
@@ -67,18 +67,18 @@ func CheckDeterminism(fset *token.FileSet, files []*ast.File, info *types.Info) 
 			return true
 		})
 	}
-	return c.found
+	return c.violations
 }
 
 type checker struct {
-	fset  *token.FileSet
-	info  *types.Info
-	found []string
+	fset       *token.FileSet
+	info       *types.Info
+	violations []string
 }
 
 func (c *checker) report(n ast.Node, format string, args ...any) {
 	at := c.fset.Position(n.Pos())
-	c.found = append(c.found, fmt.Sprintf("%s:%d: ", at.Filename, at.Line)+fmt.Sprintf(format, args...))
+	c.violations = append(c.violations, fmt.Sprintf("%s:%d: ", at.Filename, at.Line)+fmt.Sprintf(format, args...))
 }
 
 func (c *checker) visit(n ast.Node, stack []ast.Node) {
@@ -94,53 +94,53 @@ func (c *checker) visit(n ast.Node, stack []ast.Node) {
 			c.report(n, "receives from a channel: Apply reads only the transaction, the entry and its payload")
 		}
 		if n.Op == token.AND {
-			c.mutates(n, n.X, "takes the address of")
+			c.checkMutation(n, n.X, "takes the address of")
 		}
 	case *ast.RangeStmt:
-		c.rangeStmt(n)
+		c.checkRange(n)
 	case *ast.AssignStmt:
 		if n.Tok != token.DEFINE {
 			for _, l := range n.Lhs {
-				c.mutates(n, l, "assigns to")
+				c.checkMutation(n, l, "assigns to")
 			}
 		}
 	case *ast.IncDecStmt:
-		c.mutates(n, n.X, "changes")
+		c.checkMutation(n, n.X, "changes")
 	case *ast.CallExpr:
-		c.call(n, stack)
+		c.checkCall(n, stack)
 	case *ast.SelectorExpr:
-		c.selector(n)
+		c.checkSelector(n)
 	}
 }
 
-func (c *checker) rangeStmt(n *ast.RangeStmt) {
+func (c *checker) checkRange(n *ast.RangeStmt) {
 	t := c.info.TypeOf(n.X)
 	if t == nil {
 		return
 	}
-	switch core(t).(type) {
+	switch underlying(t).(type) {
 	case *types.Map:
 		c.report(n, "ranges over a map: its order differs between nodes; range over slices.Sorted(maps.Keys(m))")
 	case *types.Chan:
 		c.report(n, "ranges over a channel: Apply reads only the transaction, the entry and its payload")
 	}
-	c.mutates(n, n.Key, "assigns to")
-	c.mutates(n, n.Value, "assigns to")
+	c.checkMutation(n, n.Key, "assigns to")
+	c.checkMutation(n, n.Value, "assigns to")
 }
 
-func core(t types.Type) types.Type { return t.Underlying() }
+func underlying(t types.Type) types.Type { return t.Underlying() }
 
-// mutates reports when e is, or is part of, a package-level variable.
-func (c *checker) mutates(at ast.Node, e ast.Expr, how string) {
+// checkMutation reports a violation if e, which the code may modify, is a package-level variable or part of one.
+func (c *checker) checkMutation(at ast.Node, e ast.Expr, verb string) {
 	for e != nil {
 		switch x := e.(type) {
 		case *ast.Ident:
-			c.global(at, x, how)
+			c.checkGlobal(at, x, verb)
 			return
 		case *ast.SelectorExpr:
 			if id, ok := x.X.(*ast.Ident); ok {
 				if _, isPkg := c.info.Uses[id].(*types.PkgName); isPkg {
-					c.global(at, x.Sel, how)
+					c.checkGlobal(at, x.Sel, verb)
 					return
 				}
 			}
@@ -159,19 +159,21 @@ func (c *checker) mutates(at ast.Node, e ast.Expr, how string) {
 	}
 }
 
-func (c *checker) global(at ast.Node, id *ast.Ident, how string) {
+func (c *checker) checkGlobal(at ast.Node, id *ast.Ident, verb string) {
 	v, ok := c.info.Uses[id].(*types.Var)
 	if !ok || v.IsField() || v.Pkg() == nil || v.Parent() != v.Pkg().Scope() {
 		return
 	}
-	c.report(at, "%s the package variable %s: what is kept outside the tables is not replicated", how, id.Name)
+	c.report(at, "%s the package variable %s: what is kept outside the tables is not replicated", verb, id.Name)
 }
 
-func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
+// checkCall reports builtins that modify a package-level variable, and map iterators that are not passed
+// directly to slices.Sorted.
+func (c *checker) checkCall(n *ast.CallExpr, stack []ast.Node) {
 	if id, ok := n.Fun.(*ast.Ident); ok {
 		if _, builtin := c.info.Uses[id].(*types.Builtin); builtin && len(n.Args) > 0 &&
 			slices.Contains([]string{"delete", "clear", "copy"}, id.Name) {
-			c.mutates(n, n.Args[0], "changes")
+			c.checkMutation(n, n.Args[0], "changes")
 		}
 	}
 	pkg, name := c.qualified(n.Fun)
@@ -203,14 +205,14 @@ func (c *checker) qualified(e ast.Expr) (pkg, name string) {
 	return "", ""
 }
 
-func (c *checker) selector(n *ast.SelectorExpr) {
+func (c *checker) checkSelector(n *ast.SelectorExpr) {
 	if pkg, name := c.qualified(n); pkg != "" {
 		if reason, bad := forbiddenNames[pkg][name]; bad {
 			c.report(n, "uses %s.%s: %s", pkg, name, reason)
 		}
 		return
 	}
-	// time.Time.Local, by any receiver.
+	// Catch the method time.Time.Local on any receiver.
 	if f, ok := c.info.Uses[n.Sel].(*types.Func); ok && f.FullName() == "(time.Time).Local" {
 		c.report(n, "uses the local time zone, which differs between nodes: use UTC")
 	}

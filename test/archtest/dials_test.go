@@ -22,13 +22,13 @@ var own = map[string]string{
 	"services/access/oidc": "to the provider that the settings name",
 }
 
-// Requests to addresses that users gave go through services/outgoing, which looks at the address that
-// they lead to. A client, transport or dialer of one's own would not.
-func TestOnlyTheGuardDials(t *testing.T) {
+// Requests to user-supplied addresses go through services/outgoing, which checks the resolved address. A
+// separate client, transport or dialer would bypass that check.
+func TestOutboundConnectionsUseTheGuard(t *testing.T) {
 	checked := 0
 	for _, p := range listAll(t) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
-		if forTests(pkg) || pkg == "services/localswitch" || isOwn(pkg) {
+		if isTestOnly(pkg) || pkg == "services/localswitch" || isOwn(pkg) {
 			continue
 		}
 		for _, name := range p.GoFiles {
@@ -66,8 +66,9 @@ var forbidden = map[string][]string{
 	"http": {"Get", "Head", "Post", "PostForm", "DefaultClient", "DefaultTransport"},
 }
 
-// dials gives the places in a file where connections are opened, or clients made that open them. A
-// transport is good as the argument of the guard's method Transport, a client when it has a transport.
+// dials returns the places in a file that open connections, or create clients that do. A transport is
+// allowed as the argument of the guard's Transport method, and a client is allowed if it sets a
+// transport.
 func dials(file *ast.File) (at []token.Pos) {
 	guarded := map[ast.Node]bool{}
 	ast.Inspect(file, func(n ast.Node) bool {
@@ -96,7 +97,7 @@ func dials(file *ast.File) (at []token.Pos) {
 	return at
 }
 
-// selected gives the parts of a name such as http.Client.
+// selected returns the parts of a qualified name such as http.Client.
 func selected(e ast.Expr) (of, name string) {
 	if s, ok := e.(*ast.SelectorExpr); ok {
 		if x, ok := s.X.(*ast.Ident); ok {

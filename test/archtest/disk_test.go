@@ -49,7 +49,7 @@ func TestWritersUseTheDiskAccount(t *testing.T) {
 	unused := maps.Clone(unaccounted)
 	for _, p := range listAll(t) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
-		if forTests(pkg) || outsideServer(pkg) {
+		if isTestOnly(pkg) || outsideServer(pkg) {
 			continue
 		}
 		at, claims := findWrites(t, p)

@@ -8,7 +8,7 @@ import (
 )
 
 // forTests reports whether a package exists only for tests, such as the testkit or numgentest.
-func forTests(pkg string) bool {
+func isTestOnly(pkg string) bool {
 	return under("services/testkit", "test")(pkg) || strings.HasSuffix(path.Base(pkg), "test")
 }
 
@@ -19,6 +19,7 @@ type external struct {
 	reason   string
 }
 
+// under returns a predicate for the given packages and those below them.
 func under(roots ...string) func(string) bool {
 	return func(pkg string) bool {
 		return slices.ContainsFunc(roots, func(r string) bool { return pkg == r || strings.HasPrefix(pkg, r+"/") })
@@ -37,8 +38,8 @@ var externals = []external{
 	},
 	{
 		[]string{"go.etcd.io/bbolt"},
-		// raftnode for the options of raft-boltdb's log store; backend writes files of etcd's, never the state's;
-		// format3 only reads files of that format.
+		// raftnode needs it for the options of raft-boltdb. backend writes etcd's files, never the state
+		// file. format3 only reads old files.
 		under("services/state", "services/replica/raftnode", "warehouse/etcd/internal/backend", "server/internal/format3"),
 		"only services/state touches the state file: what bypasses it is neither replicated nor in a snapshot",
 	},
@@ -77,7 +78,7 @@ var externals = []external{
 			"testing", "github.com/stretchr/testify", "pgregory.net/rapid", "go.uber.org/goleak",
 			"github.com/anishathalye/porcupine",
 		},
-		forTests,
+		isTestOnly,
 		"test libraries stay out of the program",
 	},
 }
@@ -104,7 +105,7 @@ func CheckImports(pkgs []Package) []string {
 		}
 		for _, imp := range p.Imports {
 			if to, inside := strings.CutPrefix(imp, Module); !inside {
-				out = append(out, checkOutside(pkg, imp)...)
+				out = append(out, checkExternal(pkg, imp)...)
 			} else if reason := ranks.forbids(pkg, to); reason != "" {
 				out = append(out, fmt.Sprintf("%s imports %s: %s", pkg, to, reason))
 			}
@@ -117,9 +118,9 @@ func CheckImports(pkgs []Package) []string {
 func (l layers) forbids(pkg, imported string) string {
 	from, to := l.entryOf(pkg), l.entryOf(imported)
 	switch {
-	case to == "" || forTests(pkg):
+	case to == "" || isTestOnly(pkg):
 		return ""
-	case forTests(imported):
+	case isTestOnly(imported):
 		return "it exists for tests and stays out of the program"
 	case from == to:
 		return ""
@@ -136,11 +137,11 @@ func (l layers) forbids(pkg, imported string) string {
 	return ""
 }
 
-func checkOutside(pkg, imp string) []string {
+func checkExternal(pkg, imp string) []string {
 	var out []string
 	for _, e := range externals {
 		for _, prefix := range e.prefixes {
-			if (imp == prefix || strings.HasPrefix(imp, prefix+"/")) && !e.allowed(pkg) && !forTests(pkg) {
+			if (imp == prefix || strings.HasPrefix(imp, prefix+"/")) && !e.allowed(pkg) && !isTestOnly(pkg) {
 				out = append(out, fmt.Sprintf("%s imports %s: %s", pkg, imp, e.reason))
 			}
 		}
@@ -148,11 +149,10 @@ func checkOutside(pkg, imp string) []string {
 	return out
 }
 
-// badNames say nothing about what a package owns.
-var badNames = []string{"util", "utils", "common", "types", "helper", "helpers", "misc", "base", "shared", "lib"}
+// vagueNames are package names that do not describe a responsibility.
+var vagueNames = []string{"util", "utils", "common", "types", "helper", "helpers", "misc", "base", "shared", "lib"}
 
-// CheckPackages returns a message for each package without a comment or with a
-// name that says nothing.
+// CheckPackages returns a message for each package with a missing or malformed comment, or a vague name.
 func CheckPackages(pkgs []Package) []string {
 	var out []string
 	for _, p := range pkgs {
@@ -163,7 +163,7 @@ func CheckPackages(pkgs []Package) []string {
 		if want := "Package " + p.Name + " "; p.Doc != "" && p.Name != "main" && !strings.HasPrefix(p.Doc, want) {
 			out = append(out, fmt.Sprintf("%s: its comment starts %.30q; want %q", p.ImportPath, p.Doc, want+"..."))
 		}
-		if slices.Contains(badNames, p.Name) {
+		if slices.Contains(vagueNames, p.Name) {
 			out = append(out, fmt.Sprintf("%s: the name %q does not say what it owns", p.ImportPath, p.Name))
 		}
 	}

@@ -14,13 +14,13 @@ var (
 	sharedCall = regexp.MustCompile(`oor\.ServeHTTP\(`)
 )
 
-// Every HTTP door is served by doors.Door.ServeHTTP.
-func TestHTTPDoorsAreServedAlike(t *testing.T) {
+// Every HTTP listener is served by doors.Door.ServeHTTP.
+func TestHTTPListenersShareOneServeFunction(t *testing.T) {
 	found := 0
 	for _, p := range listAll(t) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
 		// The agent's sidecar and relay are no listeners of a node. They reject foreign web pages themselves, and test that.
-		if forTests(pkg) || pkg == "services/doors" || pkg == "hosts/agent/internal/sidecar" || pkg == "hosts/agent/internal/relay" {
+		if isTestOnly(pkg) || pkg == "services/doors" || pkg == "hosts/agent/internal/sidecar" || pkg == "hosts/agent/internal/relay" {
 			continue
 		}
 		for _, name := range p.GoFiles {

@@ -15,7 +15,7 @@ import (
 func TestLeaderLoopsDoNotWaitByThemselves(t *testing.T) {
 	checked := 0
 	for _, p := range listAll(t) {
-		if forTests(strings.TrimPrefix(p.ImportPath, Module)) {
+		if isTestOnly(strings.TrimPrefix(p.ImportPath, Module)) {
 			continue
 		}
 

@@ -16,7 +16,7 @@ var (
 const serviceGuide = "services/testkit/seats/README.md"
 
 // Every Go excerpt of the guide is in the file that it names. An empty line separates two excerpts.
-func TestExcerptsAreTrue(t *testing.T) {
+func TestGuideExcerptsMatchTheCode(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, serviceGuide))
 	if err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func TestParsersAreBounded(t *testing.T) {
 	used := make([]bool, len(boundedBy))
 	for _, p := range listAll(t) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
-		if forTests(pkg) {
+		if isTestOnly(pkg) {
 			continue
 		}
 

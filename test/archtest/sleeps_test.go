@@ -19,7 +19,7 @@ func TestSleepsAndBackoffsAreNotCopied(t *testing.T) {
 	for _, p := range listAll(t) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
 		// sleep.On builds on clock.Sleep, and longpoll implements a context's deadline on an injected clock.
-		if forTests(pkg) || pkg == "services/clock" || pkg == "internal/longpoll" {
+		if isTestOnly(pkg) || pkg == "services/clock" || pkg == "internal/longpoll" {
 			continue
 		}
 

@@ -24,12 +24,12 @@ var basicWrite = regexp.MustCompile(`nekoq/.*\)\.Propose$|/peer\.Changer\)\.(Add
 // functions named in ignored do not count. A function that is passed as an argument counts as one write,
 // however often it is called.
 func FindSecondWrites(pkgs []*packages.Package, ignored ...string) map[string][2]token.Position {
-	w := newWriters(pkgs)
+	w := newWriteAnalysis(pkgs)
 	w.functions = slices.DeleteFunc(w.functions, func(f *ssa.Function) bool { return slices.Contains(ignored, declaredName(f)) })
 	for known := -1; known != len(w.known); {
 		known = len(w.known)
 		for _, f := range w.functions {
-			w.learn(f)
+			w.propagate(f)
 		}
 	}
 
@@ -45,8 +45,8 @@ func FindSecondWrites(pkgs []*packages.Package, ignored ...string) map[string][2
 	return found
 }
 
-// writers finds out which calls can write.
-type writers struct {
+// writeAnalysis determines which calls can write.
+type writeAnalysis struct {
 	functions  []*ssa.Function
 	operations map[types.Object]bool // declarations with the effect Write or Repeat
 	known      map[any]bool          // functions that write, and struct fields that hold one
@@ -54,8 +54,8 @@ type writers struct {
 	closures   map[*ssa.Package][]*ssa.Function
 }
 
-func newWriters(pkgs []*packages.Package) *writers {
-	w := &writers{
+func newWriteAnalysis(pkgs []*packages.Package) *writeAnalysis {
+	w := &writeAnalysis{
 		operations: map[types.Object]bool{}, known: map[any]bool{},
 		methods: map[string][]*ssa.Function{}, closures: map[*ssa.Package][]*ssa.Function{},
 	}
@@ -74,7 +74,7 @@ func newWriters(pkgs []*packages.Package) *writers {
 	return w
 }
 
-func (w *writers) add(f *ssa.Function) {
+func (w *writeAnalysis) add(f *ssa.Function) {
 	if f == nil {
 		return
 	}
@@ -89,7 +89,7 @@ func (w *writers) add(f *ssa.Function) {
 }
 
 // addOperations finds the variables that declare a writing operation, directly or through a function.
-func (w *writers) addOperations(p *packages.Package) {
+func (w *writeAnalysis) addOperations(p *packages.Package) {
 	if p.Name != "api" {
 		return
 	}
@@ -115,8 +115,9 @@ func (w *writers) addOperations(p *packages.Package) {
 	}
 }
 
-// learn notes whether f writes, and the fields in which it stores a function that does.
-func (w *writers) learn(f *ssa.Function) {
+// propagate adds f to w.known if it writes, and likewise the fields in which f stores a writing function.
+// It is repeated until w.known stops growing.
+func (w *writeAnalysis) propagate(f *ssa.Function) {
 	for _, b := range f.Blocks {
 		for _, in := range b.Instrs {
 			if store, ok := in.(*ssa.Store); ok {
@@ -131,7 +132,7 @@ func (w *writers) learn(f *ssa.Function) {
 }
 
 // writes reports whether an instruction is a call that can write.
-func (w *writers) writes(in ssa.Instruction) bool {
+func (w *writeAnalysis) writes(in ssa.Instruction) bool {
 	call, ok := in.(*ssa.Call)
 	if !ok {
 		return false
@@ -140,7 +141,8 @@ func (w *writers) writes(in ssa.Instruction) bool {
 		return true
 	}
 
-	// A function that is given a writer calls it, unless it only registers it and so cannot fail.
+	// Assume that a function calls a writer that is passed to it. A function without an error result is
+	// assumed only to register the writer.
 	return slices.ContainsFunc(call.Call.Args, func(arg ssa.Value) bool {
 		closure, ok := arg.(*ssa.MakeClosure)
 		return (returnsError(call.Call.Signature()) || ok && isLoopBody(closure.Fn.(*ssa.Function))) && w.isWriter(arg)
@@ -148,7 +150,7 @@ func (w *writers) writes(in ssa.Instruction) bool {
 }
 
 // methodWrites reports whether any implementation of an interface method writes.
-func (w *writers) methodWrites(m *types.Func) bool {
+func (w *writeAnalysis) methodWrites(m *types.Func) bool {
 	if basicWrite.MatchString(m.FullName()) {
 		return true
 	}
@@ -159,7 +161,7 @@ func (w *writers) methodWrites(m *types.Func) bool {
 }
 
 // isWriter reports whether a value is a function that writes, or the declaration of a writing operation.
-func (w *writers) isWriter(v ssa.Value) bool {
+func (w *writeAnalysis) isWriter(v ssa.Value) bool {
 	switch v := v.(type) {
 	case *ssa.Global:
 		return w.operations[v.Object()]
@@ -192,7 +194,7 @@ func (w *writers) isWriter(v ssa.Value) bool {
 	})
 }
 
-func (w *writers) functionWrites(f *ssa.Function) bool {
+func (w *writeAnalysis) functionWrites(f *ssa.Function) bool {
 	object, declared := f.Object().(*types.Func)
 	if !declared {
 		return w.known[f]
@@ -204,7 +206,7 @@ func (w *writers) functionWrites(f *ssa.Function) bool {
 }
 
 // findPair returns two writes of f, the second of which can follow the success of the first.
-func (w *writers) findPair(f *ssa.Function) (first, second ssa.Instruction) {
+func (w *writeAnalysis) findPair(f *ssa.Function) (first, second ssa.Instruction) {
 	for _, b := range f.Blocks {
 		for i, in := range b.Instrs {
 			if !w.writes(in) {
@@ -221,7 +223,7 @@ func (w *writers) findPair(f *ssa.Function) (first, second ssa.Instruction) {
 	return nil, nil
 }
 
-func (w *writers) nextWrite(first *ssa.Call, b *ssa.BasicBlock, from int, seen map[*ssa.BasicBlock]bool) ssa.Instruction {
+func (w *writeAnalysis) nextWrite(first *ssa.Call, b *ssa.BasicBlock, from int, seen map[*ssa.BasicBlock]bool) ssa.Instruction {
 	if i := slices.IndexFunc(b.Instrs[from:], w.writes); i >= 0 {
 		return b.Instrs[from+i]
 	}

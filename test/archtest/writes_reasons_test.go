@@ -56,7 +56,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/job.app.importCronJobs": "a job can be paused only once it exists",
 	"cmd/nekoq/internal/cli/mq.app.publish":         "input of any length is sent in atomic batches",
 
-	// What the first write leaves is completed, collected or valid by itself.
+	// The result of the first write is later completed or garbage-collected, or is valid on its own.
 	"client.Packages.send":                              upload,
 	"hosts/internal/packages.Service.upload":            upload,
 	"cmd/nekoq/internal/cli/app.app.applyFile":          upload,

@@ -27,7 +27,7 @@ var localCaches = []string{"client.replaceFile", "services/peer.Service.keepIden
 func TestNothingWritesTwiceWithoutAReason(t *testing.T) {
 	var paths []string
 	for _, p := range listAll(t) {
-		if pkg := strings.TrimPrefix(p.ImportPath, Module); !forTests(pkg) && !belowRequests(pkg) && len(p.GoFiles) > 0 {
+		if pkg := strings.TrimPrefix(p.ImportPath, Module); !isTestOnly(pkg) && !belowRequests(pkg) && len(p.GoFiles) > 0 {
 			paths = append(paths, p.ImportPath)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package release gives tests the last release, which this tree must stay compatible with
-// (docs/compatibility.md), and other commits of the history. Test code only.
+// Package release extracts and builds earlier commits for tests, in particular the last release, which
+// this tree must stay compatible with (docs/compatibility.md). Test code only.
 package release
 
 import (
@@ -58,7 +58,7 @@ func Build(ctx context.Context, root, commit, bin string) error {
 }
 
 // building serialises the builds, which would otherwise each compile the packages that they share.
-var building sync.Mutex
+var buildMu sync.Mutex
 
 // Binary returns the path of the nekoq command of a commit, which is given by its full hash.
 // It builds the command once, and keeps it in the user's cache directory.
@@ -72,15 +72,15 @@ func Binary(ctx context.Context, commit string) (string, error) {
 		return bin, nil
 	}
 
-	building.Lock()
-	defer building.Unlock()
+	buildMu.Lock()
+	defer buildMu.Unlock()
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
 	return bin, buildAtomically(ctx, commit, bin)
 }
 
-// buildAtomically never lets another process see a part of the file bin.
+// buildAtomically builds into a temporary file and renames it, so that other processes never see a partial binary.
 func buildAtomically(ctx context.Context, commit, bin string) error {
 	root, err := Root(ctx)
 	if err != nil {

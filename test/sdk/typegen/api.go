@@ -35,7 +35,7 @@ type operation struct {
 	pathParams, queryParams []string
 	body                    string // "json", "raw", or "" for none
 	idempotencyKey, streams bool
-	request                 object  // parameters and body members together
+	request                 object  // parameters and body fields together
 	response                *schema // nil for none
 }
 
@@ -121,7 +121,7 @@ func responseSchema(content map[string]media) *schema {
 	return nil
 }
 
-// add ignores a body member that is also a parameter.
+// add appends a field unless its name is taken, as when a body field is also a parameter.
 func (o *object) add(f field) {
 	if !slices.ContainsFunc(o.fields, func(have field) bool { return have.name == f.name }) {
 		o.fields = append(o.fields, f)
@@ -148,7 +148,7 @@ func (a *API) checkNames() error {
 	return nil
 }
 
-// reserved are the names that the generated files need for themselves.
+// reserved lists the type names that the generated files already use.
 var reserved = []string{
 	"Any", "ErrorCode", "Literal", "NamedTuple", "NotRequired", "OperationInfo", "OperationName", "Operations", "Record", "TypeAlias", "TypedDict",
 }

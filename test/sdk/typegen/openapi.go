@@ -72,15 +72,15 @@ func (s *schema) fields() (fields []field) {
 	return fields
 }
 
-// language is how one language spells types.
+// language describes the type syntax of a target language.
 type language struct {
 	scalars      map[string]string // by JSON type, and "binary" and "any"
 	list, object func(element string) string
 	enum         func(values []string) string
 }
 
-// typeOf spells a schema. The server writes 64-bit numbers that can exceed 2^53 as JSON strings,
-// and they stay strings here.
+// typeOf returns the type expression for a schema. The server writes 64-bit numbers that can exceed 2^53
+// as JSON strings, and they stay strings here.
 func (l *language) typeOf(s *schema) string {
 	switch {
 	case s == nil:

@@ -18,8 +18,9 @@ var python = language{
 	enum:   func(values []string) string { return "Literal[" + strings.Join(values, ", ") + "]" },
 }
 
-// notAttributes cannot be declared in a class body: keywords, and built-in types that they would hide.
-var notAttributes = strings.Fields(`and as assert async await break class continue def del elif else except finally for from
+// invalidAttributes lists the names that cannot be declared in a class body: keywords, and built-in types
+// that an attribute would shadow.
+var invalidAttributes = strings.Fields(`and as assert async await break class continue def del elif else except finally for from
 	global if import in is lambda nonlocal not or pass raise return try while with yield bool bytes dict float int list str`)
 
 const pythonHeader = `# Code generated from docs/openapi.json by "make fix-golden". DO NOT EDIT.
@@ -93,7 +94,7 @@ func writeTypedDict(b *bytes.Buffer, o object) {
 	}
 
 	needsQuotes := func(f field) bool {
-		return slices.Contains(notAttributes, f.name) || !token.IsIdentifier(f.name) && !token.IsKeyword(f.name)
+		return slices.Contains(invalidAttributes, f.name) || !token.IsIdentifier(f.name) && !token.IsKeyword(f.name)
 	}
 	if slices.ContainsFunc(o.fields, needsQuotes) {
 		fmt.Fprintf(b, "\n\n%s = TypedDict(%q, {  # noqa: RUF100, UP013\n", o.name, o.name)

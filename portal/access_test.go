@@ -6,8 +6,8 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Somebody switches identities on, makes a role, a user, a group and a token, asks why something is refused,
-// and sees who did all that.
+// An administrator enables authentication, creates a role, a user, a group and a token, checks why a
+// request is denied, and reads the audit log.
 func TestAccess(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -71,7 +71,7 @@ func TestAccess(t *testing.T) {
 	page.CheckAccess()
 	page.Picture("access-audit")
 
-	// Who may only read sees no button that would be refused.
+	// A read-only user sees no button whose action would be denied.
 	page.Click("Log out")
 	page.WaitFor("performance.getEntriesByType('navigation')[0].type === 'reload'") // the old document may ask for a login too
 	page.WaitText("Authentication is required")
@@ -84,7 +84,7 @@ func TestAccess(t *testing.T) {
 	page.WaitGone("New topic …")
 }
 
-func TestReaderSeesNoDeadButtons(t *testing.T) {
+func TestReadOnlyUserSeesNoForbiddenButtons(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/a", "x")

@@ -17,8 +17,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A value is found whose key one has forgotten, and Enter opens it.
-func TestFindAValue(t *testing.T) {
+// The search finds a key by its value, and Enter opens it.
+func TestSearchFindsAKeyByValue(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/app/db/url", "jdbc:postgres://db1:5432/shop")
@@ -65,8 +65,8 @@ func search(t *testing.T, page *portaltest.Page, words string, want ...string) {
 	})
 }
 
-// What somebody else changes appears at once.
-func TestChangesAppear(t *testing.T) {
+// Changes by other users appear immediately.
+func TestChangesAppearLive(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/first", "x")
@@ -96,9 +96,9 @@ func TestManyTabs(t *testing.T) {
 	}
 }
 
-// Pages that are open while their server is away say so, claim nothing that they can't know, and go on by themselves: also one
-// that was opened meanwhile.
-func TestServerIsStartedAnew(t *testing.T) {
+// While the server is down, open pages report the outage and claim nothing that they cannot know. They
+// recover automatically, including a page that was opened during the outage.
+func TestPagesRecoverFromServerRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	start := func(addr string) (url string, stop func()) {
@@ -121,7 +121,7 @@ func TestServerIsStartedAnew(t *testing.T) {
 	server := portaltest.At(t, url)
 	server.Do("PUT", "/v1/warehouse/kv/before", "x")
 	page := server.Open("/portal/keys")
-	page.Expect("ERR_") // while nobody listens
+	page.Expect("ERR_") // while the server is down
 	page.Expect("503")  // while it stops
 	page.WaitText("Live")
 	other := server.Open("/portal/cluster", portaltest.Look{Width: 390, Height: 844})
@@ -147,8 +147,8 @@ func TestServerIsStartedAnew(t *testing.T) {
 	other.WaitText("No queues yet.")
 }
 
-// Long work shows at the foot of every page, whoever began it, and can be stopped there.
-func TestLongWorkIsSeen(t *testing.T) {
+// Background tasks of any user appear in the footer of every page, and can be cancelled there.
+func TestBackgroundTasksAreShown(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	for i := range 3 {

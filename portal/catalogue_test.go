@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every text of a page stands in its Chinese catalogue, and nothing else does: a text
-// that was changed in a page would else stay English without a word.
+// A page's Chinese catalogue has exactly the texts of the page. Otherwise an edited text would silently
+// stay in English.
 func TestCatalogues(t *testing.T) {
 	for _, folder := range []string{"ui", "pages"} {
 		modules, err := filepath.Glob(folder + "/*.js")
@@ -110,8 +110,8 @@ var (
 	serverSays = regexp.MustCompile(`(?m)^// server says: (.*)$`)
 )
 
-// textsOf gives the texts of a module: those of t`…`, the second form of many(…), and the
-// words that the server says and the page names in a line "// server says: one, two".
+// textsOf returns the translatable texts of a module: those in t`…`, the second form of many(…), and
+// the server's words that the page lists in a line "// server says: one, two".
 func textsOf(source string) []string {
 	var texts []string
 	for _, line := range serverSays.FindAllStringSubmatch(source, -1) {

@@ -16,9 +16,9 @@ func statusOf(t *testing.T, n *portaltest.Node) (c api.Cluster) {
 	return c
 }
 
-// Members are steered from any node: leadership handed over, data compared, the command for a new
-// one, one removed. And a cluster without a majority says so, and how to get out of it.
-func TestSteerACluster(t *testing.T) {
+// From any node, an operator transfers leadership, compares data, gets the join command and removes a
+// member. A cluster without a majority reports that, and explains how to recover.
+func TestManageACluster(t *testing.T) {
 	t.Parallel()
 	nodes := portaltest.StartCluster(t)
 	leader := 0
@@ -66,7 +66,7 @@ func TestSteerACluster(t *testing.T) {
 	stay.Do("PUT", "/v1/mq/queues/mail", "{}")
 	overview := stay.Open("/portal/")
 	overview.WaitText("The cluster has two voters. One failure stops writes")
-	overview.Expect("503") // what needs the majority
+	overview.Expect("503") // requests that need a majority
 	page.Expect("503")
 	next.Stop()
 	overview.WaitText("Quorum is lost: writes are rejected, stale reads still work")
@@ -76,14 +76,14 @@ func TestSteerACluster(t *testing.T) {
 	overview.Click(next.ID)
 	overview.WaitText("The node is not responding.")
 
-	// What the node knows itself can be read all the same.
+	// The node's local information is still readable.
 	overview.Click("Messages")
 	overview.WaitFor(`document.querySelector('main tbody')?.innerText.includes('mail')`)
 	overview.WaitText("Not confirmed since")
 }
 
-// What another node says of itself is read on any node.
-func TestLookIntoANode(t *testing.T) {
+// The details of a node can be read through any other node.
+func TestInspectAnotherNode(t *testing.T) {
 	t.Parallel()
 	nodes := portaltest.StartCluster(t)
 	page := nodes[0].Open("/portal/cluster/n2/log")

@@ -48,7 +48,7 @@ func shopServer(t *testing.T) *portaltest.Server {
 	return server
 }
 
-// published gives what is live of an item.
+// published returns the live version of an item.
 func published(s *portaltest.Server, path string) string {
 	var item struct{ Content string }
 	_ = json.Unmarshal([]byte(s.Do("GET", configAPI+"/items/"+path, "")), &item)
@@ -62,7 +62,7 @@ func write(page *portaltest.Page, text string) {
 	page.Type(text)
 }
 
-// Somebody who has never seen it makes a group with its first value.
+// A first-time user creates a group with its first value.
 func TestConfigFirstValue(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -101,8 +101,8 @@ func TestConfigFirstValue(t *testing.T) {
 	page.WaitFor(editor + "?.querySelector('.cm-content').innerText === 'sesame'")
 }
 
-// Publishing shows first what would change: old on the left, new on the right. What the form doesn't
-// show stays as it is.
+// Publishing first shows a diff, with the old value on the left and the new one on the right. Fields that
+// the form does not show are preserved.
 func TestConfigPublishShowsTheDifference(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
@@ -132,9 +132,9 @@ func TestConfigPublishShowsTheDifference(t *testing.T) {
 	page.WaitGone("Unsaved changes")
 }
 
-// Two people edit one value: the second sees what the first did before it is overwritten, even if that
-// happened in the last moment.
-func TestConfigTwoPeople(t *testing.T) {
+// Two users edit one value. The second sees the first one's change before overwriting it, even if it was
+// made at the last moment.
+func TestConfigConcurrentEdits(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
 	const path = "default/shop/greeting"
@@ -164,8 +164,8 @@ func TestConfigTwoPeople(t *testing.T) {
 	require.Equal(t, "Welcome! And goodbye!", published(server, path))
 }
 
-// The editor gets the room, and the other keys stay in sight, also beside a long content.
-func TestConfigPlacesStayInSight(t *testing.T) {
+// The editor fills the available space, and the other keys stay visible, even beside long content.
+func TestConfigNavigationStaysVisible(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
 	server.Do("POST", configAPI+"/items/default/shop/long.yaml/publish", `{"content":"`+strings.Repeat(`- entry\n`, 5000)+`"}`)
@@ -177,19 +177,19 @@ func TestConfigPlacesStayInSight(t *testing.T) {
 	require.True(t, portaltest.Eval[bool](page, `(() => { const link = [...document.querySelectorAll('.tree a')].find((a) => a.innerText.includes('greeting')).getBoundingClientRect();
 		return link.top >= 0 && link.bottom < innerHeight; })()`))
 
-	// The addresses that the search gives lead here too.
+	// Links from search results lead here too.
 	page.Go("/portal/config/shop?area=default&key=long.yaml")
 	page.WaitText("long.yaml in")
 
-	// What was typed is there after a look at another key, and no question was asked.
+	// Unsaved input survives a visit to another key, without a confirmation prompt.
 	page.Click("greeting")
 	page.WaitText("greeting in")
 	page.Click("long.yaml")
 	page.WaitText("Unsaved changes")
 }
 
-// Some clients get a value first; it is seen who does, and it is stopped.
-func TestConfigGrayRelease(t *testing.T) {
+// A user releases a value to some clients, sees which ones get it, and stops the release.
+func TestConfigCanaryRelease(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
 	page := server.Open("/portal/config/shop/greeting?area=default")
@@ -225,7 +225,8 @@ func TestConfigGrayRelease(t *testing.T) {
 	page.WaitGone("vip: tier is gold")
 	require.NotContains(t, server.Do("GET", configAPI+"/effective/shop/greeting?labels=tier=gold", ""), "(new)")
 
-	// "Everybody" leaves out those on another gray release: that is said, and ended if one wants. Its name is not used again by accident.
+	// Publishing to everyone excludes the clients of another canary release. The page says so and offers
+	// to end that release, whose name is not reused by accident.
 	server.Do("PUT", configAPI+"/items/default/shop/greeting/gray/first", `{"rule":{"percent":100},"content":"Hi!"}`)
 	page.WaitText("first: 100% of clients")
 	page.Go("/portal/config/shop/greeting?area=default") // the content's revision refreshes separately, and would interrupt the review
@@ -278,7 +279,7 @@ func TestConfigHistoryAndRollback(t *testing.T) {
 	require.Contains(t, published(server, "default/shop/app.yaml"), "timeout: 3s")
 }
 
-// Drafts are reviewed and published together, or at a time.
+// Drafts are reviewed and published together, immediately or at a scheduled time.
 func TestConfigDrafts(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
@@ -337,7 +338,7 @@ func TestConfigAreas(t *testing.T) {
 	page.WaitGone("Oregon")
 }
 
-// Programs that name no area get one by rule.
+// A rule assigns an area to clients that name none.
 func TestConfigScopes(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
@@ -356,7 +357,7 @@ func TestConfigScopes(t *testing.T) {
 	page.WaitText("No rules:")
 }
 
-// An archive says what it would do before it does it.
+// The import of an archive shows a preview before it changes anything.
 func TestConfigImport(t *testing.T) {
 	t.Parallel()
 	from, to := shopServer(t), portaltest.Start(t)

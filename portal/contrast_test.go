@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every pair of colours that the portal puts on each other keeps WCAG AA: 4.5 for text, 3 for the edge of a control.
+// Every pair of foreground and background colours meets WCAG AA: a contrast of 4.5 for text, and 3 for
+// the border of a control.
 func TestContrast(t *testing.T) {
 	css, err := os.ReadFile("ui/ui.css")
 	require.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// A generator is made, gives an id that is taken apart, is changed and deleted.
+// A user creates a generator, generates and decodes an ID, and then edits and deletes the generator.
 func TestGenerator(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -49,8 +49,8 @@ func TestGenerator(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, status)
 }
 
-// A mistake is told in the server's words, beside the form that keeps what was typed.
-func TestGeneratorIsRefused(t *testing.T) {
+// The server's error message appears beside the form, which keeps its input.
+func TestInvalidGeneratorIsRejected(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("POST", "/v1/numgen/generators", `{"name":"orders","kind":"sequence"}`)

@@ -15,8 +15,8 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Somebody who has never seen jobs makes one, and sees when it will be due while typing. It runs by
-// hand, fails, is found by its failure, is run for the past, changed and paused.
+// A first-time user creates a job, and sees its next run times while typing. The user runs it manually,
+// finds it by its failure, and backfills, edits and pauses it.
 func TestJobs(t *testing.T) {
 	t.Parallel()
 	var broken atomic.Bool
@@ -58,7 +58,7 @@ func TestJobs(t *testing.T) {
 	page.CheckAccess()
 	page.Picture("jobs-run")
 
-	// The next one fails, which is told wherever one looks, and one click away.
+	// The next run fails. Every view reports the failure and links to it.
 	broken.Store(true)
 	page.Click("Run again")
 	waitIn(page, "dialog", "the target responded with 500")

@@ -29,8 +29,7 @@ func inTree(path string) string {
 	return fmt.Sprintf("[...document.querySelectorAll('.tree a')].find((e) => e.title === %q)", path)
 }
 
-// Complaint: the first level of a large tree takes minutes. Here it is one request, and what comes or goes while
-// one looks appears by itself.
+// The first level of a large tree loads with one request, and updates live as keys are added and deleted.
 func TestTreeFollowsTheServer(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -95,7 +94,7 @@ func TestRenameAFolder(t *testing.T) {
 	require.Equal(t, "of app/a", valueOf(server, "new/a"))
 }
 
-func TestDeleteAFolderAndBringItBack(t *testing.T) {
+func TestDeleteAndRestoreAFolder(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	for _, key := range []string{"app/a", "app/b", "other"} {
@@ -116,7 +115,7 @@ func TestDeleteAFolderAndBringItBack(t *testing.T) {
 	page.WaitFor(inTree("app/"))
 	require.Equal(t, "of app/b", valueOf(server, "app/b"))
 
-	// The changes of the folder are told as they come, and lead back too.
+	// The folder's changes appear live, and also offer a way to restore.
 	page.Click("Changes")
 	page.WaitText("deleted")
 	server.Do("PUT", "/v1/warehouse/kv/app/late", "")
@@ -145,8 +144,8 @@ func TestDeleteAFolderAndBringItBack(t *testing.T) {
 	require.Equal(t, "of app/a", valueOf(server, "app/a"))
 }
 
-// Complaint: rows chosen with Shift are forgotten, or acted on one by one.
-func TestChosenKeysAreDeletedTogether(t *testing.T) {
+// Rows that are selected with Shift stay selected, and are deleted together.
+func TestSelectedKeysAreDeletedTogether(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	for _, key := range []string{"a", "b", "c", "d", "e"} {
@@ -200,7 +199,7 @@ func TestExportAndImport(t *testing.T) {
 	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/app/text", ""), `"lease"`, "an import takes a key off its lease")
 }
 
-// Keys can be read on a node that has lost the others.
+// Keys can be read on a node that cannot reach its peers.
 func TestKeysWithoutALeader(t *testing.T) {
 	t.Parallel()
 	nodes := portaltest.StartCluster(t)

@@ -33,7 +33,7 @@ func fillKeys(server *portaltest.Server) {
 	}
 }
 
-// member gives one text of a JSON answer.
+// member returns a string field of a JSON response.
 func member(answer, name string) string {
 	all := map[string]any{}
 	_ = json.Unmarshal([]byte(answer), &all)
@@ -67,7 +67,7 @@ func waitValue(page *portaltest.Page, text string) {
 	page.WaitFor(fmt.Sprintf("%s?.textContent.includes(%q)", editor, text))
 }
 
-// What the Keys pages look like: make pictures.
+// This test takes the screenshots of the Keys pages for `make pictures`.
 func TestKeysPages(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -108,7 +108,7 @@ func TestCreateEditAndRollBackAKey(t *testing.T) {
 	require.Equal(t, "hello", valueOf(server, "app/greeting"))
 }
 
-// Complaint: of two people who edit one thing, the second overwrites the first unseen.
+// When two users edit one key, the second does not silently overwrite the first one's change.
 func TestTwoPeopleEditOneKey(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -123,7 +123,7 @@ func TestTwoPeopleEditOneKey(t *testing.T) {
 	diffs := `[...document.querySelectorAll('dialog .diff')].map((d) => d.innerText.replace(/\s+/g, ' ')).join('|')`
 	page.WaitFor(diffs + `.match(/- first.*\+ theirs.*\|.*- theirs.*\+ mine/)`)
 
-	// What comes while one reads does not slip in under the pointer: it is shown before anything is saved.
+	// A change that arrives while the user is reading is not accepted silently: it is shown before anything is saved.
 	server.Do("PUT", "/v1/warehouse/kv/shared", "newest\n")
 	page.WaitText("has just changed it")
 	page.WaitFor(diffs + `.includes('theirs') && ![...document.querySelectorAll('dialog button')].some((b) => b.innerText === 'Save')`)
@@ -147,7 +147,7 @@ func TestTwoPeopleEditOneKey(t *testing.T) {
 	require.Equal(t, "again", valueOf(server, "shared"))
 }
 
-// Complaint: saving a value loses what the form doesn't show.
+// Saving a value preserves attributes that the form does not show.
 func TestSavingKeepsTheLease(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -169,7 +169,7 @@ func TestSavingKeepsTheLease(t *testing.T) {
 	require.Equal(t, "grace", valueOf(server, "session"))
 }
 
-// Complaint: an empty value can't be saved, a last newline goes, line ends are changed.
+// Empty values, trailing newlines and line endings are saved unchanged.
 func TestValuesStayByteForByte(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -196,7 +196,7 @@ func TestValuesStayByteForByte(t *testing.T) {
 	page.WaitText("Binary value, 3 B")
 }
 
-// Complaint: a large value stops the browser.
+// A large value does not freeze the browser.
 func TestLargeValue(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -214,8 +214,8 @@ func TestLargeValue(t *testing.T) {
 	require.True(t, "x"+large == valueOf(server, "large.json")) // not printed
 }
 
-// Complaint: pages ask "leave without saving?", also when nothing was changed. Drafts are kept instead.
-func TestDraftsStay(t *testing.T) {
+// Pages keep drafts instead of asking "leave without saving?".
+func TestDraftsSurviveNavigation(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/warehouse/kv/a", "one")
@@ -241,7 +241,7 @@ func TestDraftsStay(t *testing.T) {
 		const {left, right, height} = b.getBoundingClientRect(); return left < 0 || right > innerWidth || height > 40; }).map((b) => b.innerText)`))
 }
 
-// Complaint: names that are long or deep break the layout.
+// Long or deeply nested names do not break the layout.
 func TestLongAndDeepNames(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)

@@ -7,7 +7,7 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Identities that are switched on while somebody types cost nothing of what was typed.
+// Enabling authentication while a user is typing does not lose the input.
 func TestLogIn(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -29,8 +29,8 @@ func TestLogIn(t *testing.T) {
 	page.WaitText("Log out")
 }
 
-// A new cluster's root has nothing but a token, and rules for everybody must not hide the way in.
-func TestLogInByTokenBesideAnonymous(t *testing.T) {
+// The root user of a new cluster has only a token, and anonymous access must not hide the login.
+func TestTokenLoginWithAnonymousAccess(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/auth/roles/lookup", `{"rules":["allow read service via dns"]}`)

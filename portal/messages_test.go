@@ -8,8 +8,8 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Somebody who has never seen messages makes a topic and a queue, publishes, and finds the
-// message; a dead letter is edited and delivered again.
+// A first-time user creates a topic and a queue, publishes a message and finds it, and then edits and
+// redelivers a dead letter.
 func TestMessages(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -37,7 +37,7 @@ func TestMessages(t *testing.T) {
 	require.Contains(t, server.Do("GET", "/v1/mq/queues/mail/messages", ""), "one cat")
 	require.Contains(t, server.Do("GET", "/v1/mq/queues/mail/messages", ""), `"kind":"new"`)
 
-	// What no queue gets leaves a trace.
+	// A message that reaches no queue leaves a trace.
 	page.Fill("Routing key", "other")
 	page.Click("Publish again")
 	page.WaitText("no queue received it")
@@ -53,7 +53,7 @@ func TestMessages(t *testing.T) {
 	receipt := portaltest.Eval[string](page, `fetch('/v1/mq/queues/mail/take', {method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{}'}).then((r) => r.json()).then((d) => d.messages[0].receipt)`)
 	server.Do("POST", "/v1/mq/queues/mail/receipts/reject", `{"receipts": ["`+receipt+`"], "reason": "no address"}`)
 
-	page.Click("Dead letters (1)") // the figures are here, so the list stays as it is
+	page.Click("Dead letters (1)") // the metrics have loaded, so the list no longer changes
 	page.WaitText("no address")
 	page.ClickOn(".list tbody tr")
 	page.WaitText("Dead letter reason: no address")

@@ -36,8 +36,8 @@ func startWith(t *testing.T, o localswitch.Options, around func(http.Handler) ht
 	return portaltest.At(t, door.URL)
 }
 
-// What is wrong stands first with its remedy, changes appear while one looks, and times have a zone.
-func TestOverviewTellsWhatIsWrong(t *testing.T) {
+// Problems are listed first with their remedy, changes appear live, and times show their zone.
+func TestOverviewShowsProblemsFirst(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/")
@@ -133,8 +133,8 @@ func TestOverviewWithDisabledServices(t *testing.T) {
 	page.WaitText("services.hosts = false")
 }
 
-// The chart of every range goes on moving.
-func TestChartsGoOnMoving(t *testing.T) {
+// The chart keeps updating for every time range.
+func TestChartsKeepUpdating(t *testing.T) {
 	t.Parallel()
 	clock := fakeclock.New(time.Now())
 	server := startWith(t, localswitch.Options{Clock: clock}, func(h http.Handler) http.Handler { return h })
@@ -167,8 +167,7 @@ func TestChartsGoOnMoving(t *testing.T) {
 	}
 }
 
-// One slow call holds up nothing else on the page.
-func TestSlowCallHoldsUpNothing(t *testing.T) {
+func TestSlowCallDoesNotBlockThePage(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	defer close(release)

@@ -13,8 +13,8 @@ import (
 
 func TestMain(m *testing.M) { portaltest.Main(m) }
 
-// Every page opens in both schemes, on a desk and on a phone, says no error, asks no other host, and can
-// be used with a keyboard and a screen reader.
+// Every page opens in both colour schemes, at desktop and phone sizes. It logs no error, contacts no
+// other host, and can be used with a keyboard and a screen reader.
 func TestPagesOpen(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -66,7 +66,7 @@ func pictureOf(path string) string {
 	return strings.NewReplacer("/", "-", "?", "-", "=", "-").Replace(path)
 }
 
-func TestPaletteGoesToPlaces(t *testing.T) {
+func TestCommandPaletteNavigates(t *testing.T) {
 	t.Parallel()
 	page := portaltest.Start(t).Open("/portal/")
 	page.Expect("404")

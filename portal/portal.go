@@ -1,6 +1,5 @@
-// Package portal is the console that people use in a browser, at /portal/ of the HTTP
-// door. It holds files alone: pages speak with the public REST API like any other
-// client. README.md tells how a page is written.
+// Package portal serves the web console at /portal/ on the HTTP listener. It has only static files: the
+// pages use the public REST API like any other client. README.md explains how to write a page.
 package portal
 
 import (
@@ -27,113 +26,112 @@ import (
 //go:embed portal.html fonts/*.woff2 lib/*.js lib/LICENSES.txt pages texts ui
 var embedded embed.FS
 
-// Config says where the files come from.
+// Config selects the source of the portal's files.
 type Config struct {
 	Files string `koanf:"files" doc:"Directory from which the portal's files are read on each request, for portal development. Empty uses the files embedded in the binary."`
 }
 
-// DefaultConfig takes the files in the program.
+// DefaultConfig returns a Config that serves the embedded files.
 func DefaultConfig() Config { return Config{} }
 
-// Validate refuses a folder without the portal in it.
+// Validate rejects a directory that does not contain the portal.
 func (c Config) Validate() []error {
 	if c.Files == "" {
 		return nil
 	}
-	if _, err := os.Stat(path.Join(c.Files, page)); err != nil {
-		return []error{errs.New(errs.InvalidArgument, "portal.files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, page).
+	if _, err := os.Stat(path.Join(c.Files, indexFile)); err != nil {
+		return []error{errs.New(errs.InvalidArgument, "portal.files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, indexFile).
 			With(errs.Detail{Field: "portal.files", Value: c.Files})}
 	}
 	return nil
 }
 
-// policy lets nothing in from elsewhere, and no inline script or style.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
+// contentSecurityPolicy forbids other origins, and inline scripts and styles.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
-// page is what every address of the portal that is no file answers with, so that all of
-// them can be opened and shared.
-const page = "portal.html"
+// indexFile is served for every path outside assetDirs, so that the URL of any page can be opened
+// directly and shared.
+const indexFile = "portal.html"
 
-// folders hold files; what is asked below them and is not there is not found.
-var folders = map[string]bool{"fonts": true, "lib": true, "pages": true, "texts": true, "ui": true}
+// assetDirs are the directories of static files. A missing file below them is a 404.
+var assetDirs = map[string]bool{"fonts": true, "lib": true, "pages": true, "texts": true, "ui": true}
 
-// Serve adds the portal to the HTTP door, and leads a browser that asks for / there.
+// Serve adds the portal's routes to s, and redirects / to the portal.
 func Serve(s *httpapi.Server, cfg Config) {
-	files := &files{from: embedded, packed: map[string]*file{}}
+	server := &fileServer{fsys: embedded, cache: map[string]*file{}}
 	if cfg.Files != "" {
-		files.from, files.packed = os.DirFS(cfg.Files), nil
+		server.fsys, server.cache = os.DirFS(cfg.Files), nil
 	}
 
 	html := map[string]*huma.Response{"200": {Description: "The portal's HTML page", Content: map[string]*huma.MediaType{"text/html": {Schema: &huma.Schema{Type: "string"}}}}}
 	httpapi.Raw(s, huma.Operation{
 		OperationID: "portal", Method: http.MethodGet, Path: "/portal/{path...}", Tags: []string{"system"}, Summary: "Open the web portal",
 		Parameters: []*huma.Param{{Name: "path", In: "path", Schema: &huma.Schema{Type: "string"}}}, Responses: html,
-	}, httpapi.Public(), func(c *gin.Context) { files.answer(c, httpapi.Param(c, "path")) }, httpapi.AnyQuery())
+	}, httpapi.Public(), func(c *gin.Context) { server.serve(c, httpapi.Param(c, "path")) }, httpapi.AnyQuery())
 
-	lead := func(c *gin.Context) { c.Redirect(http.StatusFound, "/portal/") }
-	httpapi.Raw(s, huma.Operation{OperationID: "root", Method: http.MethodGet, Path: "/", Hidden: true}, httpapi.Public(), lead)
-	httpapi.Raw(s, huma.Operation{OperationID: "portal-root", Method: http.MethodGet, Path: "/portal", Hidden: true}, httpapi.Public(), lead)
+	redirect := func(c *gin.Context) { c.Redirect(http.StatusFound, "/portal/") }
+	httpapi.Raw(s, huma.Operation{OperationID: "root", Method: http.MethodGet, Path: "/", Hidden: true}, httpapi.Public(), redirect)
+	httpapi.Raw(s, huma.Operation{OperationID: "portal-root", Method: http.MethodGet, Path: "/portal", Hidden: true}, httpapi.Public(), redirect)
 }
 
-// file is one file as it goes out.
+// file is a file that is ready to be served.
 type file struct {
-	plain, zipped []byte
-	kind, etag    string
+	plain, gzipped    []byte
+	contentType, etag string
 }
 
-// files gives the portal's files. Those in the program are packed once, when they are
-// first asked for.
-type files struct {
-	from   fs.FS
-	mu     sync.Mutex
-	packed map[string]*file // nil keeps nothing
+// fileServer serves the portal's files. It compresses and caches each embedded file on its first request.
+type fileServer struct {
+	fsys  fs.FS
+	mu    sync.Mutex
+	cache map[string]*file // nil disables caching
 }
 
-func (f *files) answer(c *gin.Context, name string) {
+func (f *fileServer) serve(c *gin.Context, name string) {
 	top, _, _ := strings.Cut(name, "/")
-	if !folders[top] {
-		name = page
+	if !assetDirs[top] {
+		name = indexFile
 	}
-	found, err := f.pack(name)
+	asset, err := f.load(name)
 	if err != nil {
 		httpapi.Fail(c, errs.New(errs.NotFound, "portal file %q not found", name))
 		return
 	}
 
 	h := c.Writer.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("Cache-Control", "no-cache") // keep it, but ask whether it is still the same
+	h.Set("Cache-Control", "no-cache") // browsers may cache, but must revalidate
 	h.Set("Vary", "Accept-Encoding")
-	h.Set("ETag", found.etag)
-	if c.GetHeader("If-None-Match") == found.etag {
+	h.Set("ETag", asset.etag)
+	if c.GetHeader("If-None-Match") == asset.etag {
 		c.Status(http.StatusNotModified)
 		return
 	}
 
 	if strings.Contains(c.GetHeader("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
-		c.Data(http.StatusOK, found.kind, found.zipped)
+		c.Data(http.StatusOK, asset.contentType, asset.gzipped)
 		return
 	}
-	c.Data(http.StatusOK, found.kind, found.plain)
+	c.Data(http.StatusOK, asset.contentType, asset.plain)
 }
 
-func (f *files) pack(name string) (*file, error) {
+func (f *fileServer) load(name string) (*file, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if found, ok := f.packed[name]; ok {
-		return found, nil
+	if asset, ok := f.cache[name]; ok {
+		return asset, nil
 	}
 
-	plain, err := fs.ReadFile(f.from, name)
+	plain, err := fs.ReadFile(f.fsys, name)
 	if err != nil {
 		return nil, err
 	}
-	var zipped bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&zipped, gzip.BestCompression)
+	var gzipped bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&gzipped, gzip.BestCompression)
 	if _, err := w.Write(plain); err != nil {
 		return nil, err
 	}
@@ -142,16 +140,16 @@ func (f *files) pack(name string) (*file, error) {
 	}
 
 	sum := sha256.Sum256(plain)
-	packed := &file{plain: plain, zipped: zipped.Bytes(), kind: kindOf(name), etag: `"` + hex.EncodeToString(sum[:8]) + `"`}
-	if f.packed != nil {
-		f.packed[name] = packed
+	loaded := &file{plain: plain, gzipped: gzipped.Bytes(), contentType: contentTypeOf(name), etag: `"` + hex.EncodeToString(sum[:8]) + `"`}
+	if f.cache != nil {
+		f.cache[name] = loaded
 	}
-	return packed, nil
+	return loaded, nil
 }
 
-// kindOf gives the content type, the same on every system: some have their own idea of
-// what .js is, and browsers refuse modules of another type.
-func kindOf(name string) string {
+// contentTypeOf returns the content type of a file. Some types are hard-coded, because the systems' MIME
+// tables differ on .js, and browsers reject modules with the wrong type.
+func contentTypeOf(name string) string {
 	switch ext := path.Ext(name); ext {
 	case ".js":
 		return "text/javascript; charset=utf-8"

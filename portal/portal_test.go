@@ -43,7 +43,7 @@ func TestFiles(t *testing.T) {
 	require.Equal(t, http.StatusNotModified, get("/portal/ui/shell.js", "If-None-Match", plain.Header().Get("ETag")).Code)
 }
 
-func TestOff(t *testing.T) {
+func TestPortalCanBeDisabled(t *testing.T) {
 	sw, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) { c.Services.Portal = false }})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, sw.Stop(t.Context())) }()

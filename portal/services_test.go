@@ -10,8 +10,7 @@ import (
 	"nekoq/portal/portaltest"
 )
 
-// Somebody registers an instance by hand, drains it with a reason, sees who did what and why, and
-// who uses the service.
+// A user registers an instance manually, drains it with a reason, and sees the service's history and its consumers.
 func TestServices(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t, func(c *configs.Config) { // web-2 sends no heartbeats
@@ -27,7 +26,7 @@ func TestServices(t *testing.T) {
 	page.Click("Register")
 	page.WaitText("1 instance receives traffic.")
 
-	// What others do is there by itself.
+	// Changes by other clients appear live.
 	server.Do("POST", "/v1/naming/instances", `{"instances": [{"service": "shop", "id": "web-2", "addresses": ["10.0.0.2"], "port": 8080, "zone": "b"}]}`)
 	page.WaitText("All 2 instances receive traffic.")
 	page.Click("10.0.0.1:8080")

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Without a leader pages ask a node for what it knows itself. They do it only where the operation
-// takes the parameter stale: others would refuse it.
+// Without a leader, pages fall back to stale reads. They do so only for operations that have the
+// parameter stale, because the others would reject it.
 func TestStalePaths(t *testing.T) {
 	source, err := os.ReadFile("ui/server.js")
 	require.NoError(t, err)

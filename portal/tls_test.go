@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// The portal over TLS: by HTTP/2, with streams beside requests, and a session that stays.
+// Over TLS the portal uses HTTP/2, runs streams alongside requests, and keeps its session.
 func TestOverTLS(t *testing.T) {
 	t.Parallel()
 	cfg := configs.Default()

@@ -1,10 +1,10 @@
-// Command build bundles the libraries of the portal into lib/. Only they are bundled: the portal's own modules are
-// served as they are written.
+// Command build bundles the portal's third-party libraries into lib/. The portal's own modules are served unbundled.
 //
-//	go run ./portal/build            writes lib/*.js and lib/LICENSES.txt
-//	go run ./portal/build -check     fails when they are not what packages.txt gives
+//	go run ./portal/build          writes lib/*.js and lib/LICENSES.txt
+//	go run ./portal/build -check   fails if those files are out of date
 //
-// lib/packages.txt pins every npm package by version and SHA-512. Packages come by "npm pack"; nothing of them is run.
+// lib/packages.txt pins every npm package by version and SHA-512. Packages are downloaded with "npm
+// pack", and none of their code is run.
 package main
 
 import (
@@ -29,7 +29,8 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 )
 
-// bundles say what the portal uses of its libraries; what is not named here is left out by tree shaking.
+// bundles maps each output file to its entry module, which exports what the portal uses. Tree shaking
+// removes the rest.
 var bundles = map[string]string{
 	"preact.js": `import {h} from "preact"; import htm from "htm"; export const html = htm.bind(h);
 		export {render, createContext, Fragment} from "preact";
@@ -66,15 +67,15 @@ func main() {
 		fmt.Fprintf(&text, "==== %s\n\n%s\n\n", pkg, strings.TrimSpace(licences[pkg]))
 	}
 	out["LICENSES.txt"] = []byte(text.String())
-	rules, err := os.ReadFile(filepath.Join(*cache, "node_modules", "axe-core", "axe.min.js")) // for the tests
+	axe, err := os.ReadFile(filepath.Join(*cache, "node_modules", "axe-core", "axe.min.js")) // for the tests
 	if err != nil {
 		log.Fatal(err)
 	}
-	out["../portaltest/testdata/axe.min.js"] = rules
+	out["../portaltest/testdata/axe.min.js"] = axe
 
 	for _, name := range slices.Sorted(maps.Keys(out)) {
 		path := filepath.Join("portal/lib", name)
-		fmt.Printf("%-16s %7d bytes, %6d with gzip\n", name, len(out[name]), gzipped(out[name]))
+		fmt.Printf("%-16s %7d bytes, %6d with gzip\n", name, len(out[name]), gzipSize(out[name]))
 		if have, err := os.ReadFile(path); *check && (err != nil || !bytes.Equal(have, out[name])) {
 			log.Fatalf("%s is not what lib/packages.txt gives: run go run ./portal/build", path)
 		}
@@ -86,7 +87,7 @@ func main() {
 	}
 }
 
-// bundle makes one ES module, and notes the licence of each package that has code in it.
+// bundle builds one ES module, and adds the licence of each package that contributes code to licences.
 func bundle(entry, cache string, licences map[string]string) ([]byte, error) {
 	res := api.Build(api.BuildOptions{
 		Stdin: &api.StdinOptions{Contents: entry, ResolveDir: cache}, AbsWorkingDir: cache,
@@ -154,6 +155,7 @@ func fetchAll(list, cache string) error {
 	return nil
 }
 
+// fetch downloads a package unless it is cached, verifies its checksum, and unpacks it into cache/node_modules.
 func fetch(name, version, sum, cache string) error {
 	file := filepath.Join(cache, strings.ReplaceAll(strings.TrimPrefix(name, "@"), "/", "-")+"-"+version+".tgz")
 	if _, err := os.Stat(file); err != nil {
@@ -187,7 +189,7 @@ func unpack(tgz []byte, dir string) error {
 			return err
 		}
 
-		_, rel, _ := strings.Cut(h.Name, "/") // the first folder is "package" in most, not in all
+		_, rel, _ := strings.Cut(h.Name, "/") // the top directory is usually "package", but not always
 		if h.Typeflag != tar.TypeReg || !filepath.IsLocal(rel) {
 			continue
 		}
@@ -203,7 +205,7 @@ func unpack(tgz []byte, dir string) error {
 	}
 }
 
-func gzipped(b []byte) int {
+func gzipSize(b []byte) int {
 	var buf bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&buf, gzip.BestCompression)
 	w.Write(b)

@@ -36,7 +36,7 @@ func (p *Page) click(target string) {
 	})
 }
 
-// Fill puts the cursor into a field, by its label, and types over what is there.
+// Fill focuses the field with the given label, and types text over its content.
 func (p *Page) Fill(label, text string) {
 	p.t.Helper()
 	target := locator("field", label)
@@ -45,7 +45,7 @@ func (p *Page) Fill(label, text string) {
 	})
 }
 
-// Upload gives a file to the file input of a label.
+// Upload selects a file in the file input with the given label.
 func (p *Page) Upload(label, file string) {
 	p.t.Helper()
 	target := locator("field", label)
@@ -65,18 +65,17 @@ func (p *Page) Choose(label, option string) {
 	p.poll(script, func(ctx context.Context) error { return execute(ctx, script) })
 }
 
-// Type presses keys one after the other, to whatever has the focus. Special keys are those of
-// github.com/chromedp/chromedp/kb.
+// Type sends key presses to the focused element. Special keys are those of github.com/chromedp/chromedp/kb.
 func (p *Page) Type(keys string) {
 	p.t.Helper()
 	p.Press(keys)
 }
 
-// Press presses a key with others held down, such as Press("s", chromedp.ModifierCtrl).
-func (p *Page) Press(key string, held ...chromedp.Modifier) {
+// Press presses a key with modifiers, as in Press("s", chromedp.ModifierCtrl).
+func (p *Page) Press(key string, modifiers ...chromedp.Modifier) {
 	p.t.Helper()
 	p.act("the keys "+quote(key), func(ctx context.Context) (input, error) {
-		return chromedp.KeyEvent(key, chromedp.KeyModifiers(held...)), execute(ctx, "portaltest.aimKeys()")
+		return chromedp.KeyEvent(key, chromedp.KeyModifiers(modifiers...)), execute(ctx, "portaltest.aimKeys()")
 	})
 }
 
@@ -88,8 +87,8 @@ func locator(by, argument string) string {
 // input is what the browser receives from its user: mouse events, keys or files.
 type input = chromedp.Action[chromedp.Void]
 
-// act sends input until its target has received it. The page can change between aim and the input's
-// arrival. Then actions.js intercepts the input, so it is safe to aim again.
+// act sends input until its target has received it. aim locates the target and returns the input. If the
+// page changes before the input arrives, actions.js intercepts it, so it is safe to retry.
 func (p *Page) act(what string, aim func(context.Context) (input, error)) {
 	p.t.Helper()
 	p.poll(what, func(ctx context.Context) error {

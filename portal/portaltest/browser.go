@@ -13,14 +13,14 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// shared is the one browser of a test binary; tests have sessions of their own in it.
+// shared is the browser that all tests of a binary share. Each test has its own session.
 var shared struct {
 	sync.Mutex
 	ctx  context.Context
 	stop func()
 }
 
-// Main runs the tests of a package and ends the browser after them. Call it from TestMain.
+// Main runs the tests of a package and then closes the browser. Call it from TestMain.
 func Main(m *testing.M) {
 	code := m.Run()
 	shared.Lock()
@@ -31,7 +31,8 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// browser starts Chromium when the first test needs it, always with the same pixels, hinting and language.
+// browser returns the shared Chromium, and starts it on first use with a fixed scale factor, font hinting
+// and language.
 func browser(t testing.TB) context.Context {
 	t.Helper()
 	shared.Lock()
@@ -52,9 +53,9 @@ func browser(t testing.TB) context.Context {
 		chromedp.Flag("disable-features", "Translate,InitialWebUI,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIReloadButton"),
 		chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("disable-quic", true), chromedp.Flag("font-render-hinting", "none"),
 		chromedp.Flag("force-device-scale-factor", "1"), chromedp.Flag("hide-scrollbars", true), chromedp.Flag("lang", "en"),
-		chromedp.Flag("ignore-certificate-errors", true)) // of servers with an authority of their own
+		chromedp.Flag("ignore-certificate-errors", true)) // test servers have their own CA
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // root has no sandbox
+		options = append(options, chromedp.NoSandbox) // the sandbox does not work as root
 	}
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, cancel := chromedp.NewContext(alloc)

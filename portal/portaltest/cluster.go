@@ -51,5 +51,5 @@ func (n *Node) Client(token string) *client.Client {
 	return nodes.Connect(n.t, client.Config{Endpoints: []string{n.node.App.NativeAddr().String()}, Token: token})
 }
 
-// Stop ends the node in good order. It may be called again.
+// Stop shuts the node down gracefully. It is idempotent.
 func (n *Node) Stop() { n.node.Stop() }

@@ -24,7 +24,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Look is how a page is opened. The zero value is 1440 x 900, light, English.
+// Look selects a page's viewport size, colour scheme and language. The zero value is 1440 x 900, light, English.
 type Look struct {
 	Width, Height int64
 	Dark          bool
@@ -37,42 +37,42 @@ type Page struct {
 	ctx    context.Context
 	server string
 
-	mu       sync.Mutex
-	said     []string // errors of the page
-	expected []string
+	mu         sync.Mutex
+	pageErrors []string
+	expected   []string
 }
 
-// Open opens an address of the portal and waits until nothing there is loading.
+// Open opens a path in a new browser session, and waits until the page has loaded.
 func (s *Server) Open(path string, look ...Look) *Page {
 	s.t.Helper()
-	how := Look{}
+	display := Look{}
 	if len(look) > 0 {
-		how = look[0]
+		display = look[0]
 	}
-	if how.Width == 0 {
-		how.Width, how.Height = 1440, 900
+	if display.Width == 0 {
+		display.Width, display.Height = 1440, 900
 	}
 
 	p := newPage(browser(s.t), s.t, s.URL, chromedp.WithNewBrowserContext())
 
 	scheme := "light"
-	if how.Dark {
+	if display.Dark {
 		scheme = "dark"
 	}
-	p.do(chromedp.EmulateViewport(how.Width, how.Height), chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+	p.do(chromedp.EmulateViewport(display.Width, display.Height), chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
 		_, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
 			{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
 		}})
 		return err
 	}))
-	if how.Language != "" {
-		p.runOnLoad(fmt.Sprintf("localStorage.setItem('language', %q)", how.Language))
+	if display.Language != "" {
+		p.runOnLoad(fmt.Sprintf("localStorage.setItem('language', %q)", display.Language))
 	}
 	p.Go(path)
 	return p
 }
 
-// OpenTab opens an address in another tab of the same window: it shares what tabs of a browser share.
+// OpenTab opens a path in a new tab of the same session, which shares cookies and storage with p.
 func (p *Page) OpenTab(path string) *Page {
 	p.t.Helper()
 	tab := newPage(p.ctx, p.t, p.server)
@@ -88,7 +88,7 @@ func newPage(parent context.Context, t testing.TB, server string, options ...chr
 	require.NoError(t, chromedp.Do(ctx)) // the tab ends with the context of its first Do
 	t.Cleanup(func() { cancel(); p.checkErrors() })
 
-	require.NoError(t, chromedp.Listen(ctx, p.listen))
+	require.NoError(t, chromedp.Listen(ctx, p.recordErrors))
 	p.runOnLoad(actionsScript)
 	return p
 }
@@ -102,20 +102,20 @@ func (p *Page) runOnLoad(script string) {
 	}))
 }
 
-// Go opens another address in the same tab, as a link from elsewhere does.
+// Go loads a path in the same tab, as an external link would.
 func (p *Page) Go(path string) {
 	p.t.Helper()
 	p.do(chromedp.Navigate(p.server + path))
 	p.Settle()
 }
 
-// Settle waits until fonts are there and nothing is loading.
+// Settle waits until the fonts have loaded and the page shows no loading indicator.
 func (p *Page) Settle() {
 	p.t.Helper()
 	p.WaitFor(`document.fonts.status === 'loaded' && document.querySelector('main')?.childElementCount > 0 && !document.querySelector('main [aria-busy=true], main .wait')`)
 }
 
-// WaitFor waits until a JavaScript expression is true. An expression that throws, as on an element that is not there, is not true yet.
+// WaitFor waits until a JavaScript expression is true. An exception, as for a missing element, counts as false.
 func (p *Page) WaitFor(expression string) {
 	p.t.Helper()
 	p.poll(expression, func(ctx context.Context) error {
@@ -142,15 +142,15 @@ func (p *Page) poll(what string, try func(context.Context) error) {
 		defer cancel()
 		err := try(ctx)
 		if err != nil {
-			time.Sleep(frame)
+			time.Sleep(pollInterval)
 		}
 		return err
 	})
 	succeeded = true
 }
 
-// frame paces polls: each one forces a layout, and takes time from the page that it waits for.
-const frame = 16 * time.Millisecond
+// pollInterval is about one frame. Each poll forces a layout, so faster polling would slow the page down.
+const pollInterval = 16 * time.Millisecond
 
 // WaitText waits until the page shows a text.
 func (p *Page) WaitText(text string) {
@@ -158,13 +158,13 @@ func (p *Page) WaitText(text string) {
 	p.WaitFor("document.body.innerText.includes(" + quote(text) + ")")
 }
 
-// WaitGone waits until the page shows a text no more.
+// WaitGone waits until the page no longer shows a text.
 func (p *Page) WaitGone(text string) {
 	p.t.Helper()
 	p.WaitFor("!document.body.innerText.includes(" + quote(text) + ")")
 }
 
-// Eval runs a script and gives what it makes.
+// Eval evaluates a script and returns its result.
 func Eval[T any](p *Page, script string) T {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
@@ -200,7 +200,7 @@ func (p *Page) HoldResponsesUntil(path string) {
 	p.Eval("portaltest.holdResponsesUntil(" + quote(path) + ")")
 }
 
-// Picture writes what the page looks like to a file of $PICTURES, if that names a folder.
+// Picture saves a screenshot as name.png in the directory $PICTURES, if that variable is set.
 func (p *Page) Picture(name string) {
 	p.t.Helper()
 	if dir := os.Getenv("PICTURES"); dir != "" {
@@ -215,11 +215,11 @@ func (p *Page) Picture(name string) {
 //go:embed testdata/axe.min.js
 var axe string
 
-// CheckAccess runs axe-core's rules and refuses serious findings.
+// CheckAccess runs the accessibility rules of axe-core, and fails the test on serious or critical violations.
 func (p *Page) CheckAccess() {
 	p.t.Helper()
 	if !Eval[bool](p, "'axe' in window") {
-		p.do(chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error { // by the debugger, which the page's policy does not bind
+		p.do(chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error { // the debugger is exempt from the content security policy
 			_, err := chromedp.Call(ctx, runtime.Evaluate, runtime.EvaluateParams{Expression: axe})
 			return err
 		}))
@@ -229,7 +229,7 @@ func (p *Page) CheckAccess() {
 	require.Empty(p.t, found, "axe-core")
 }
 
-// Expect names an error that the page may say, since the test provokes it.
+// Expect allows page errors that contain text, for a test that provokes them.
 func (p *Page) Expect(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -243,7 +243,7 @@ func (p *Page) do(steps ...chromedp.Action[chromedp.Void]) {
 	require.NoError(p.t, chromedp.Do(ctx, steps...))
 }
 
-// text is for messages, so it doesn't fail.
+// text returns the page's text for a failure message. It never fails the test itself.
 func (p *Page) text() string {
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
@@ -254,8 +254,8 @@ func (p *Page) text() string {
 	return text
 }
 
-// listen notes exceptions, console.error, what the browser itself refuses, and requests to others.
-func (p *Page) listen(event any) {
+// recordErrors records exceptions, console.error calls, errors that the browser logs, and requests to other origins.
+func (p *Page) recordErrors(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch ev := event.(type) {
@@ -264,19 +264,19 @@ func (p *Page) listen(event any) {
 		if ev.ExceptionDetails.Exception != nil {
 			text += " " + ev.ExceptionDetails.Exception.Description
 		}
-		p.said = append(p.said, text)
+		p.pageErrors = append(p.pageErrors, text)
 	case *runtime.EventConsoleAPICalled:
 		if ev.Type == "error" {
 			args, _ := json.Marshal(ev.Args)
-			p.said = append(p.said, "console.error "+string(args))
+			p.pageErrors = append(p.pageErrors, "console.error "+string(args))
 		}
 	case *cdplog.EventEntryAdded:
 		if ev.Entry.Level == "error" {
-			p.said = append(p.said, ev.Entry.Text+" "+ev.Entry.URL)
+			p.pageErrors = append(p.pageErrors, ev.Entry.Text+" "+ev.Entry.URL)
 		}
 	case *network.EventRequestWillBeSent:
 		if url := ev.Request.URL; !strings.HasPrefix(url, p.server+"/") && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "blob:") {
-			p.said = append(p.said, "a request to "+url)
+			p.pageErrors = append(p.pageErrors, "a request to "+url)
 		}
 	}
 }
@@ -284,13 +284,13 @@ func (p *Page) listen(event any) {
 func (p *Page) checkErrors() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, said := range p.said {
-		known := false
+	for _, message := range p.pageErrors {
+		isExpected := false
 		for _, e := range p.expected {
-			known = known || strings.Contains(said, e)
+			isExpected = isExpected || strings.Contains(message, e)
 		}
-		if !known {
-			p.t.Errorf("the page said an error: %s", said)
+		if !isExpected {
+			p.t.Errorf("the page said an error: %s", message)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package portaltest opens the portal in a real browser and acts as its user does:
+// Package portaltest drives the portal in a real browser, as a user would:
 //
 //	server := portaltest.Start(t)
 //	server.Do("PUT", "/v1/warehouse/kv/greeting", "hello")
@@ -6,8 +6,8 @@
 //	page.Click("Delete …")
 //	page.WaitText("Delete this key?")
 //
-// Every step waits for what it needs and fails the test when that doesn't come. At the end of a
-// test a page that said an error on its console, or asked another host, fails it too.
+// Every step waits for its target, and fails the test on a timeout. The test also fails if a page has
+// logged an unexpected error or contacted another host.
 package portaltest
 
 import (
@@ -24,14 +24,14 @@ import (
 	"nekoq/services/localswitch"
 )
 
-// Server is a NekoQ with its portal, at URL.
+// Server is a NekoQ server whose HTTP listener is at URL.
 type Server struct {
 	URL string
 	t   testing.TB
 }
 
-// Start runs a LocalSwitch for one test. change adjusts its settings. $PORTAL_FILES names the folder that has the
-// pages, so that a test that was built once can be run again after a change of them.
+// Start runs a LocalSwitch for one test. change adjusts its settings. If $PORTAL_FILES is set, the pages
+// are read from that directory, so that they can be edited without rebuilding the test.
 func Start(t testing.TB, change ...func(*configs.Config)) *Server {
 	t.Helper()
 	sw, err := localswitch.Start(t.Context(), localswitch.Options{Change: func(c *configs.Config) {
@@ -41,38 +41,38 @@ func Start(t testing.TB, change ...func(*configs.Config)) *Server {
 		}
 	}})
 	require.NoError(t, err)
-	door := httptest.NewServer(sw.Handler())
+	httpServer := httptest.NewServer(sw.Handler())
 	t.Cleanup(func() {
-		door.CloseClientConnections()
+		httpServer.CloseClientConnections()
 		_ = sw.Stop(t.Context())
-		door.Close()
+		httpServer.Close()
 	})
-	return At(t, door.URL)
+	return At(t, httpServer.URL)
 }
 
-// At is a server that runs already, such as a node of a cluster.
+// At returns the Server for a node that is already running at url.
 func At(t testing.TB, url string) *Server { return &Server{URL: url, t: t} }
 
-// Do sends a request, must have it accepted, and gives the answer's body.
+// Do sends a request that must succeed, and returns the response body.
 func (s *Server) Do(method, path, body string) string {
 	s.t.Helper()
-	status, answer := s.Try(method, path, body)
-	require.Less(s.t, status, 300, "%s %s: %s", method, path, answer)
-	return answer
+	status, respBody := s.Try(method, path, body)
+	require.Less(s.t, status, 300, "%s %s: %s", method, path, respBody)
+	return respBody
 }
 
-// Try sends a request that may be refused.
-func (s *Server) Try(method, path, body string) (status int, answer string) {
+// Try sends a request, and returns the status and body of the response.
+func (s *Server) Try(method, path, body string) (status int, respBody string) {
 	s.t.Helper()
 	req, err := http.NewRequestWithContext(s.t.Context(), method, s.URL+path, strings.NewReader(body))
 	require.NoError(s.t, err)
 	if body != "" && strings.HasPrefix(body, "{") && method != http.MethodPut {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	res, err := http.DefaultClient.Do(req)
+	resp, err := http.DefaultClient.Do(req)
 	require.NoError(s.t, err)
-	defer res.Body.Close()
-	data, err := io.ReadAll(res.Body)
+	defer resp.Body.Close()
+	data, err := io.ReadAll(resp.Body)
 	require.NoError(s.t, err)
-	return res.StatusCode, string(data)
+	return resp.StatusCode, string(data)
 }

@@ -14,11 +14,12 @@ const oldPath = "nekoq"
 
 // Each pattern captures the text before and after the module path.
 var (
-	// goModPath is the module path in a go.mod, also in that of a nested module.
+	// goModPath matches the module path in a go.mod, including that of a nested module.
 	goModPath = regexp.MustCompile(`(?m)(^|\s)` + oldPath + `(\s|/)`)
-	// importLine is an import in parentheses.
+	// importLine matches a line of an import block.
 	importLine = regexp.MustCompile(`(?m)^(\t(?:\w+ )?")` + oldPath + `(/[\w/]+")$`)
-	// prefixLiteral is how tests recognise the module's packages. The server derives the prefix by reflection.
+	// prefixLiteral matches the string by which tests recognise the module's packages. The server derives
+	// the prefix by reflection.
 	prefixLiteral = regexp.MustCompile(`(")` + oldPath + `(/")`)
 )
 
@@ -26,7 +27,7 @@ var (
 // cmd/nekoq/internal and "nekoq" must stay.
 type renamer struct {
 	replacement []byte
-	// packagePath is the module path at the start of a word, followed by a top-level directory.
+	// packagePath matches the module path at the start of a word, followed by a top-level directory.
 	packagePath *regexp.Regexp
 }
 
@@ -66,7 +67,7 @@ func (r *renamer) patterns(name string, content []byte) []*regexp.Regexp {
 	case path.Base(name) == "go.mod":
 		return []*regexp.Regexp{goModPath}
 	case strings.HasSuffix(name, ".pb.go"):
-		// The embedded descriptor has the path after its length, so changing the path would corrupt it.
+		// The embedded descriptor stores the path with a length prefix, so changing the path there would corrupt it.
 		return []*regexp.Regexp{importLine}
 	case strings.HasPrefix(name, "test/"):
 		return []*regexp.Regexp{r.packagePath, prefixLiteral}

@@ -176,7 +176,7 @@ func (c *ctl) running(args ...string) (out func() string, stop func()) {
 	}, cancel
 }
 
-func TestEtcdctlGoesOn(t *testing.T) {
+func TestEtcdctlLongRunningCommands(t *testing.T) {
 	slow.Test(t, "needs etcdctl")
 	t.Parallel()
 	a, b := node(t), node(t)

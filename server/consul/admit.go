@@ -15,25 +15,26 @@ import (
 // Limits of a request, which are checked before it is decoded.
 const (
 	maxHeaderBytes  = 128 << 10
-	largeBody       = 64 << 10 // above it the caller must be able to write something
+	largeBodyBytes  = 64 << 10 // a larger body must pass admitLargeBody
 	maxJSONValues   = 20_000
 	maxJSONElements = 4096
 )
 
-// readAll reads the body, and copies it to check as it arrives.
+// readAll reads the request body. It copies the bytes to check as they arrive, so that check can abort
+// the read with an error.
 func (r *request) readAll(check io.Writer) ([]byte, error) {
 	var body bytes.Buffer
-	from := io.TeeReader(r.Body, check)
+	src := io.TeeReader(r.Body, check)
 
 	var err error
-	if r.ContentLength <= largeBody {
-		_, err = io.CopyN(&body, from, largeBody+1)
+	if r.ContentLength <= largeBodyBytes {
+		_, err = io.CopyN(&body, src, largeBodyBytes+1)
 	}
 	if err == nil {
-		if err := r.door.admitLargeBody(r); err != nil {
+		if err := r.listener.admitLargeBody(r); err != nil {
 			return nil, err
 		}
-		_, err = body.ReadFrom(from)
+		_, err = body.ReadFrom(src)
 	}
 
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -48,20 +49,20 @@ func (r *request) readAll(check io.Writer) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
-// admitLargeBody rejects an unauthenticated client, unless the rules let it write some keys or services.
-// The exact permission is checked when the body is decoded.
+// admitLargeBody rejects an unauthenticated client, unless the policy lets it write some keys or
+// services. The exact permission is checked after the body is decoded.
 func (s *Door) admitLargeBody(r *request) error {
-	who := auth.FromContext(r.Context())
-	rules, ok := s.deps.Auth.(auth.Policy)
-	if !ok || rules.IsOff() || who.Name != auth.Anonymous {
+	caller := auth.FromContext(r.Context())
+	policy, ok := s.deps.Auth.(auth.Policy)
+	if !ok || policy.IsOff() || caller.Name != auth.Anonymous {
 		return nil
 	}
 
 	for _, d := range append(api.List.Needs(&api.ListRequest{}), keys.OnKeys(auth.Write, keys.FromKey(nil))) {
 		d.Action = auth.Write
-		if s.deps.Auth.Allow(r.Context(), who, d.Action, d.Resource) == nil || len(rules.See(who, d)) > 0 {
+		if s.deps.Auth.Allow(r.Context(), caller, d.Action, d.Resource) == nil || len(policy.See(caller, d)) > 0 {
 			return nil
 		}
 	}
-	return errs.New(errs.Forbidden, "%s may not write keys or services; send a token", who.Name)
+	return errs.New(errs.Forbidden, "%s may not write keys or services; send a token", caller.Name)
 }

@@ -32,21 +32,21 @@ func (s *Door) agentServices(r *request) error {
 		e := s.toEntry(in)
 		list[i] = agentView(&e)
 	}
-	if list, err = filtered(r, list); err != nil {
+	if list, err = applyFilter(r, list); err != nil {
 		return err
 	}
 	out := map[string]*service{}
 	for _, v := range list {
 		out[v.ID] = v
 	}
-	return r.answer(1, out)
+	return r.respond(1, out)
 }
 
 // agentService returns one service. With the parameter hash it waits until the service has another one.
 func (s *Door) agentService(r *request) error {
-	_, limit := s.waiting(r)
-	return s.repeat(r, limit, func(final bool) (bool, error) {
-		in, err := s.ownInstance(r, r.rest)
+	_, limit := s.blockingParams(r)
+	return s.poll(r, limit, func(final bool) (bool, error) {
+		in, err := s.ownInstance(r, r.pathArg)
 		if err != nil {
 			return false, err
 		}
@@ -61,7 +61,7 @@ func (s *Door) agentService(r *request) error {
 		v.ContentHash = strconv.FormatUint(xxh3.Hash(b), 16)
 		if v.ContentHash != r.get("hash") || final {
 			r.w.Header().Set("X-Consul-ContentHash", v.ContentHash)
-			return true, r.answer(1, v)
+			return true, r.respond(1, v)
 		}
 		return false, nil
 	})
@@ -77,14 +77,14 @@ func (s *Door) agentChecks(r *request) error {
 		e := s.toEntry(in)
 		list = append(list, e.agentChecks()...)
 	}
-	if list, err = filtered(r, list); err != nil {
+	if list, err = applyFilter(r, list); err != nil {
 		return err
 	}
 	out := map[string]check{}
 	for _, c := range list {
 		out[c.CheckID] = c
 	}
-	return r.answer(1, out)
+	return r.respond(1, out)
 }
 
 // health is a service with its checks and the worst of them.
@@ -107,7 +107,7 @@ func (s *Door) healthOf(in *api.Instance) health {
 var statusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: http.StatusTooManyRequests}
 
 func (r *request) answerHealth(status string, v any) error {
-	r.writeHead(1)
+	r.setQueryHeaders(1)
 	if r.get("format") == "text" || r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain") {
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		r.w.WriteHeader(cmp.Or(statusCodes[status], http.StatusServiceUnavailable))
@@ -126,7 +126,7 @@ func (r *request) answerHealth(status string, v any) error {
 }
 
 func (s *Door) agentHealthByID(r *request) error {
-	in, err := s.ownInstance(r, r.rest)
+	in, err := s.ownInstance(r, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (s *Door) agentHealthByID(r *request) error {
 }
 
 func (s *Door) agentHealthByName(r *request) error {
-	all, err := s.ownInstances(r, r.rest)
+	all, err := s.ownInstances(r, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (s *Door) agentHealthByName(r *request) error {
 	}
 
 	if len(list) == 0 {
-		return errs.New(errs.NotFound, "ServiceName %q is not registered by agent %s", r.rest, r.agent.name)
+		return errs.New(errs.NotFound, "ServiceName %q is not registered by agent %s", r.pathArg, r.agent.name)
 	}
 	return r.answerHealth(worst, list)
 }
@@ -160,7 +160,7 @@ const consulVersion = "1.21.0"
 
 func (s *Door) agentSelf(r *request) error {
 	id := nodeID(r.agent.name)
-	return r.answer(1, map[string]any{
+	return r.respond(1, map[string]any{
 		"Config": map[string]any{
 			"Datacenter": s.cfg.Datacenter, "PrimaryDatacenter": s.cfg.Datacenter, "NodeName": r.agent.name, "NodeID": id,
 			"Server": false, "Version": consulVersion, "VersionMetadata": "nekoq", "Revision": s.deps.Version,
@@ -191,11 +191,11 @@ func (s *Door) agentMembers(r *request) error {
 		out = append(out, one)
 	}
 
-	out, err := filtered(r, out)
+	out, err := applyFilter(r, out)
 	if err != nil {
 		return err
 	}
-	return r.answer(1, out)
+	return r.respond(1, out)
 }
 
 // raftPort is the port that clients expect in addresses of servers.
@@ -204,10 +204,10 @@ const raftPort = ":8300"
 func (s *Door) getLeader(r *request) error {
 	for _, m := range s.deps.Members() {
 		if m.Leads {
-			return r.answer(1, m.Address+raftPort)
+			return r.respond(1, m.Address+raftPort)
 		}
 	}
-	return r.answer(1, "")
+	return r.respond(1, "")
 }
 
 func (s *Door) listPeers(r *request) error {
@@ -215,5 +215,5 @@ func (s *Door) listPeers(r *request) error {
 	for _, m := range s.deps.Members() {
 		out = append(out, m.Address+raftPort)
 	}
-	return r.answer(1, out)
+	return r.respond(1, out)
 }

@@ -59,7 +59,7 @@ func (a agent) machine(serviceAddress string) string {
 
 // lock serializes the changes of an agent on this node, each of which reads a registration and replaces it.
 func (s *Door) lock(a agent) (unlock func()) {
-	mu := &s.agents[xxh3.HashString(a.name)%uint64(len(s.agents))]
+	mu := &s.agentLocks[xxh3.HashString(a.name)%uint64(len(s.agentLocks))]
 	mu.Lock()
 	return mu.Unlock
 }

@@ -21,10 +21,9 @@ import (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// answer writes an answer with the headers that clients read. They take one without
-// X-Consul-LastContact for an error.
-func (r *request) answer(index uint64, v any) error {
-	if r.Method == http.MethodGet { // a write has taken effect, and has reserved before
+// respond writes v as JSON, with the headers of a blocking query.
+func (r *request) respond(index uint64, v any) error {
+	if r.Method == http.MethodGet { // a write has already taken effect, and reserved its memory earlier
 		if err := memory.FromContext(r.Context()).Cover(memory.SizeOf(v)); err != nil {
 			return err
 		}
@@ -34,14 +33,16 @@ func (r *request) answer(index uint64, v any) error {
 	if err != nil {
 		return err
 	}
-	r.writeHead(index)
+	r.setQueryHeaders(index)
 	r.w.Header().Set("Content-Type", "application/json")
 	_, _ = r.w.Write(b)
 	return nil
 }
 
-// writeHead says where a blocking query goes on. 0 would have clients ask without a pause.
-func (r *request) writeHead(index uint64) {
+// setQueryHeaders sets the headers that Consul clients read; they treat a response without
+// X-Consul-LastContact as an error. index is where the client's next blocking query resumes. It is raised
+// to 1, because 0 would make clients poll in a busy loop.
+func (r *request) setQueryHeaders(index uint64) {
 	h := r.w.Header()
 	h.Set("X-Consul-Index", strconv.FormatUint(max(index, 1), 10))
 	h.Set("X-Consul-KnownLeader", "true")
@@ -60,29 +61,31 @@ func encode(v any, pretty bool) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// listNothing responds with an empty list that never changes.
-func (s *Door) listNothing(r *request) error {
-	return s.compose(r, func(context.Context) (any, error) { return []string{}, nil })
+// respondEmptyList responds with an empty list that never changes.
+func (s *Door) respondEmptyList(r *request) error {
+	return s.respondComputed(r, func(context.Context) (any, error) { return []string{}, nil })
 }
 
-// done responds to a change of an agent's services, which has no body.
-func (r *request) done() error {
-	r.door.nodes.writes.Add(1)
+// respondChanged acknowledges a change of an agent's services with an empty body, and marks the catalog
+// cache as outdated.
+func (r *request) respondChanged() error {
+	r.listener.catalog.writes.Add(1)
 	r.w.WriteHeader(http.StatusOK)
 	return nil
 }
 
-// waiting returns after which index the request waits for a change, and for how long. An index of 0
-// does not wait.
-func (s *Door) waiting(r *request) (index uint64, limit time.Duration) {
-	limit = min(cmp.Or(r.duration("wait"), s.cfg.DefaultWait), s.cfg.MaxWait)
-	// Clients that began together don't come back together.
-	return r.number("index"), limit + rand.N(limit/16+1)
+// blockingParams returns the index after which a blocking query waits for a change, and its timeout. An
+// index of 0 means that the query does not block.
+func (s *Door) blockingParams(r *request) (index uint64, timeout time.Duration) {
+	timeout = min(cmp.Or(r.duration("wait"), s.cfg.DefaultWait), s.cfg.MaxWait)
+	// Add jitter, so that clients that started together do not return together.
+	return r.number("index"), timeout + rand.N(timeout/16+1)
 }
 
-// limited gives the context of a wait. It ends with the time, the request and the door.
-func (s *Door) limited(r *request, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := longpoll.WithWait(r.Context(), limit)
+// waitContext returns the context for a blocking query's wait. It ends at the timeout, with the request,
+// or when the listener drains.
+func (s *Door) waitContext(r *request, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := longpoll.WithWait(r.Context(), timeout)
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() {
 		stop()
@@ -90,29 +93,30 @@ func (s *Door) limited(r *request, limit time.Duration) (context.Context, contex
 	}
 }
 
-// findInstances gives the instances of a service, and waits for other ones if the request says so.
-func (s *Door) findInstances(r *request, q *api.QueryRequest) (*api.Instances, error) {
-	if index, limit := s.waiting(r); index > 0 {
-		src, err := s.calls.watch(r.Context(), &api.WatchRequest{QueryRequest: *q, Index: index})
+// findInstances returns the instances of a service. A blocking query first waits until they change, or
+// until its timeout.
+func (s *Door) findInstances(r *request, req *api.QueryRequest) (*api.Instances, error) {
+	if index, timeout := s.blockingParams(r); index > 0 {
+		src, err := s.calls.watch(r.Context(), &api.WatchRequest{QueryRequest: *req, Index: index})
 		if err != nil {
 			return nil, err
 		}
 		defer src.Close()
-		ctx, cancel := s.limited(r, limit)
+		ctx, cancel := s.waitContext(r, timeout)
 		defer cancel()
 		if found, err := src.Next(ctx); err == nil || ctx.Err() == nil {
 			return found, err
 		}
 	}
-	return s.calls.query(r.Context(), q)
+	return s.calls.query(r.Context(), req)
 }
 
-// compose answers with what build makes of more than one service, and waits until that is another
-// one if the request says so. There is no sign of a change for all of it, so it is made again each
-// second.
-func (s *Door) compose(r *request, build func(ctx context.Context) (any, error)) error {
-	index, limit := s.waiting(r)
-	return s.repeat(r, limit, func(final bool) (bool, error) {
+// respondComputed responds with the result of build, for routes that span several services. Such a result
+// has no index and cannot be watched, so it gets a synthetic index, and a blocking query rebuilds it
+// every pollInterval until that index changes.
+func (s *Door) respondComputed(r *request, build func(ctx context.Context) (any, error)) error {
+	index, timeout := s.blockingParams(r)
+	return s.poll(r, timeout, func(final bool) (bool, error) {
 		v, err := build(r.Context())
 		if err != nil {
 			return false, err
@@ -126,25 +130,25 @@ func (s *Door) compose(r *request, build func(ctx context.Context) (any, error))
 		if err != nil {
 			return false, err
 		}
-		if now := s.indexes.of(questionOf(r.URL), b, s.clock.Now()); now != index || index == 0 || final {
-			return true, r.answer(now, v)
+		if current := s.indexes.indexFor(queryKey(r.URL), b, s.clock.Now()); current != index || index == 0 || final {
+			return true, r.respond(current, v)
 		}
 		account.Release()
 		return false, nil
 	})
 }
 
-// repeat calls respond at intervals until it has responded. When the wait ends, it makes a final
+// poll calls respond every pollInterval until it has responded. When the wait ends, it makes a final
 // call, which must respond.
-func (s *Door) repeat(r *request, limit time.Duration, respond func(final bool) (responded bool, err error)) error {
-	ctx, cancel := s.limited(r, limit)
+func (s *Door) poll(r *request, timeout time.Duration, respond func(final bool) (responded bool, err error)) error {
+	ctx, cancel := s.waitContext(r, timeout)
 	defer cancel()
 
 	done, err := longpoll.Until(ctx, func(context.Context) (bool, longpoll.Wait, error) {
 		if responded, err := respond(false); responded || err != nil {
 			return true, nil, err
 		}
-		return false, longpoll.After(s.clock, composePause), nil
+		return false, longpoll.After(s.clock, pollInterval), nil
 	})
 	if !done {
 		_, err = respond(true)
@@ -152,51 +156,54 @@ func (s *Door) repeat(r *request, limit time.Duration, respond func(final bool) 
 	return err
 }
 
-// composePause is how often composed answers are made while somebody waits.
-const composePause = time.Second
+// pollInterval is how often a blocking query without a watch checks for a change.
+const pollInterval = time.Second
 
-// questionOf names what a request asks, whatever it waits for.
-func questionOf(u *url.URL) string {
-	q := u.Query()
+// queryKey identifies the data that a request selects. It omits the parameters for blocking, consistency
+// and formatting.
+func queryKey(u *url.URL) string {
+	query := u.Query()
 	for _, name := range []string{"index", "wait", "stale", "max_stale", "consistent", "cached", "pretty"} {
-		q.Del(name)
+		query.Del(name)
 	}
-	return u.Path + "?" + q.Encode()
+	return u.Path + "?" + query.Encode()
 }
 
-// indexes give composed answers a number that changes with them and never goes back on a node:
-// the milliseconds of the change, and 20 bits of what it says. So two nodes with other answers
-// have other numbers.
-type indexes struct {
-	mu    sync.Mutex
-	known map[uint64]uint64 // by the hash of the question, which may be long
-	floor uint64
+// syntheticIndexes assigns indexes to computed responses. A query's index changes with its response, and
+// never decreases on one node. It is the time of the change in milliseconds, followed by hashBits of the
+// response's hash, so nodes with different responses return different indexes.
+type syntheticIndexes struct {
+	mu      sync.Mutex
+	byQuery map[uint64]uint64 // the last index, by hash because a query may be long
+	floor   uint64
 }
 
-// mostIndexes is how many questions are remembered.
-const mostIndexes = 10_000
+// maxTrackedQueries limits the size of byQuery. A full map is cleared, and its highest index becomes the
+// floor of all later indexes.
+const maxTrackedQueries = 10_000
 
 const hashBits = 20
 
-func (x *indexes) of(question string, content []byte, now time.Time) uint64 {
-	asked, hash := xxh3.HashString(question), xxh3.Hash(content)&(1<<hashBits-1)
+// indexFor returns the index of a query whose encoded response is content.
+func (x *syntheticIndexes) indexFor(query string, content []byte, now time.Time) uint64 {
+	queryHash, hash := xxh3.HashString(query), xxh3.Hash(content)&(1<<hashBits-1)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	old := x.known[asked]
+	old := x.byQuery[queryHash]
 	if old != 0 && old&(1<<hashBits-1) == hash {
 		return old
 	}
 
 	index := uint64(now.UnixMilli())<<hashBits | hash
-	if before := max(old, x.floor); index <= before {
-		index = (before>>hashBits+1)<<hashBits | hash
+	if prev := max(old, x.floor); index <= prev {
+		index = (prev>>hashBits+1)<<hashBits | hash
 	}
-	if x.known == nil || len(x.known) >= mostIndexes {
-		for _, i := range x.known {
+	if x.byQuery == nil || len(x.byQuery) >= maxTrackedQueries {
+		for _, i := range x.byQuery {
 			x.floor = max(x.floor, i)
 		}
-		x.known = map[uint64]uint64{}
+		x.byQuery = map[uint64]uint64{}
 	}
-	x.known[asked] = index
+	x.byQuery[queryHash] = index
 	return index
 }

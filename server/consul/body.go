@@ -25,7 +25,7 @@ func (r *request) readBody(out any) error {
 func decode(b []byte, out any) error {
 	var raw any
 	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber() // flags have 64 bits
+	d.UseNumber() // a key's flags need all 64 bits
 	if err := d.Decode(&raw); err != nil {
 		return err
 	}
@@ -39,8 +39,8 @@ func decode(b []byte, out any) error {
 	return d.Decode(out)
 }
 
-// withoutUnderscores renames fields, since clients write both CheckID and check_id. The keys of the
-// user's own maps stay.
+// withoutUnderscores removes underscores from the field names of decoded JSON, because clients write both
+// CheckID and check_id. It leaves the keys of user-defined maps unchanged.
 func withoutUnderscores(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -64,7 +64,7 @@ func sameName(written, field string) bool {
 	return strings.EqualFold(strings.ReplaceAll(written, "_", ""), field)
 }
 
-// duration is text such as 10s, or a number of nanoseconds.
+// duration is a time.Duration whose JSON form is a string such as "10s", or a number of nanoseconds.
 type duration time.Duration
 
 func (d *duration) UnmarshalJSON(b []byte) error {

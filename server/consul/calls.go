@@ -12,11 +12,11 @@ import (
 )
 
 type (
-	call[Q, A any]   func(ctx context.Context, q *Q) (*A, error)
-	stream[Q, M any] func(ctx context.Context, q *Q) (operation.Source[M], error)
+	call[Q, A any]   func(ctx context.Context, req *Q) (*A, error)
+	stream[Q, M any] func(ctx context.Context, req *Q) (operation.Source[M], error)
 )
 
-// calls are the operations that the door uses, behind the gate.
+// calls holds the discovery and key-value operations that the listener uses. Each runs through the gate.
 type calls struct {
 	register   call[api.RegisterRequest, api.Registered]
 	deregister call[api.DeregisterRequest, api.Deregistered]
@@ -28,54 +28,54 @@ type calls struct {
 
 	txn       call[keys.Txn, keys.TxnResult]
 	readRange call[keys.RangeRequest, keys.RangeResult]
-	past      call[keys.HistoryRequest, keys.HistoryResult]
+	history   call[keys.HistoryRequest, keys.HistoryResult]
 	watchKeys stream[keys.WatchRequest, keys.WatchBatch]
 	grant     call[keys.GrantRequest, keys.Lease]
-	keep      call[keys.LeaseRequest, keys.Lease]
+	keepAlive call[keys.LeaseRequest, keys.Lease]
 	revoke    call[keys.LeaseRequest, keys.Changed]
 }
 
-// newCalls finds them among the running ones. limit is how long each may take, as long as it
-// doesn't wait for a change.
-func newCalls(g *operation.Gate, list []*operation.Operation, limit time.Duration) calls {
+// newCalls looks the operations up in ops, which are those of the running services. timeout applies to
+// each unary call, but not to streams.
+func newCalls(g *operation.Gate, ops []*operation.Operation, timeout time.Duration) calls {
 	return calls{
-		register: typed(g, &api.Register, list, limit), deregister: typed(g, &api.Deregister, list, limit), report: typed(g, &api.Report, list, limit),
-		query: typed(g, &api.Query, list, limit), list: typed(g, &api.List, list, limit),
-		watch: typedStream(g, &api.Watch, list), watchList: typedStream(g, &api.WatchList, list),
-		txn: typed(g, &keys.Transact, list, limit), past: typed(g, &keys.GetHistory, list, limit), watchKeys: typedStream(g, &keys.Watch, list),
-		readRange: typed(g, &keys.Range, list, limit),
-		grant:     typed(g, &keys.GrantLease, list, limit), keep: typed(g, &keys.KeepLease, list, limit), revoke: typed(g, &keys.RevokeLease, list, limit),
+		register: bindCall(g, &api.Register, ops, timeout), deregister: bindCall(g, &api.Deregister, ops, timeout), report: bindCall(g, &api.Report, ops, timeout),
+		query: bindCall(g, &api.Query, ops, timeout), list: bindCall(g, &api.List, ops, timeout),
+		watch: bindStream(g, &api.Watch, ops), watchList: bindStream(g, &api.WatchList, ops),
+		txn: bindCall(g, &keys.Transact, ops, timeout), history: bindCall(g, &keys.GetHistory, ops, timeout), watchKeys: bindStream(g, &keys.Watch, ops),
+		readRange: bindCall(g, &keys.Range, ops, timeout),
+		grant:     bindCall(g, &keys.GrantLease, ops, timeout), keepAlive: bindCall(g, &keys.KeepLease, ops, timeout), revoke: bindCall(g, &keys.RevokeLease, ops, timeout),
 	}
 }
 
-// typed gives an operation as its declaration types it. One that is not among the running ones
-// answers why.
-func typed[Q, A any](g *operation.Gate, c *operation.Call[Q, A], list []*operation.Operation, limit time.Duration) call[Q, A] {
-	if o := find(c.Name, list); o != nil {
-		do := operation.Typed(g, c, o)
-		return func(ctx context.Context, q *Q) (*A, error) {
-			ctx, cancel := context.WithTimeout(ctx, limit)
+// bindCall returns a function that runs the operation c through the gate. If c is not in ops, the
+// function returns an error that says that its service is disabled.
+func bindCall[Q, A any](g *operation.Gate, c *operation.Call[Q, A], ops []*operation.Operation, timeout time.Duration) call[Q, A] {
+	if op := findOperation(c.Name, ops); op != nil {
+		do := operation.Typed(g, c, op)
+		return func(ctx context.Context, req *Q) (*A, error) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			return do(ctx, q)
+			return do(ctx, req)
 		}
 	}
-	return func(context.Context, *Q) (*A, error) { return nil, switchedOff(c.Name) }
+	return func(context.Context, *Q) (*A, error) { return nil, serviceDisabledError(c.Name) }
 }
 
-func typedStream[Q, M any](g *operation.Gate, c *operation.Stream[Q, M], list []*operation.Operation) stream[Q, M] {
-	if o := find(c.Name, list); o != nil {
-		return operation.TypedStream(g, c, o)
+func bindStream[Q, M any](g *operation.Gate, c *operation.Stream[Q, M], ops []*operation.Operation) stream[Q, M] {
+	if op := findOperation(c.Name, ops); op != nil {
+		return operation.TypedStream(g, c, op)
 	}
-	return func(context.Context, *Q) (operation.Source[M], error) { return nil, switchedOff(c.Name) }
+	return func(context.Context, *Q) (operation.Source[M], error) { return nil, serviceDisabledError(c.Name) }
 }
 
-func find(name string, list []*operation.Operation) *operation.Operation {
-	if i := slices.IndexFunc(list, func(o *operation.Operation) bool { return o.Name == name }); i >= 0 {
-		return list[i]
+func findOperation(name string, ops []*operation.Operation) *operation.Operation {
+	if i := slices.IndexFunc(ops, func(op *operation.Operation) bool { return op.Name == name }); i >= 0 {
+		return ops[i]
 	}
 	return nil
 }
 
-func switchedOff(name string) error {
+func serviceDisabledError(name string) error {
 	return errs.New(errs.Unimplemented, "operation %s is not available on this node: its service is disabled", name)
 }

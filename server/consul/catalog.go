@@ -20,10 +20,10 @@ func answerService[T any](s *Door, r *request, convert func(list []entry) []T) e
 	if err := prepareFilter[T](r); err != nil {
 		return err
 	}
-	if api.CheckService("service", r.rest) != nil {
-		return s.listNothing(r) // no service can have this name
+	if api.CheckService("service", r.pathArg) != nil {
+		return s.respondEmptyList(r) // no service can have this name
 	}
-	found, err := s.findInstances(r, &api.QueryRequest{Service: r.rest, Subscriber: r.program(), Filter: api.Filter{Area: r.area}})
+	found, err := s.findInstances(r, &api.QueryRequest{Service: r.pathArg, Subscriber: r.program(), Filter: api.Filter{Area: r.area}})
 	if err != nil {
 		return err
 	}
@@ -36,11 +36,11 @@ func answerService[T any](s *Door, r *request, convert func(list []entry) []T) e
 	}
 	sortByDistance(r, list, func(e entry) string { return e.Node.Node })
 
-	out, err := filtered(r, convert(list))
+	out, err := applyFilter(r, convert(list))
 	if err != nil {
 		return err
 	}
-	return r.answer(found.Index, out)
+	return r.respond(found.Index, out)
 }
 
 // sortByDistance follows the parameter near. There are no network coordinates: what is on that machine
@@ -137,13 +137,13 @@ func (s *Door) listServiceChecks(r *request) error {
 func (s *Door) listServices(r *request) error {
 	area := cmp.Or(r.area, defaultArea)
 	if r.has("filter") || r.has("node-meta") {
-		return s.compose(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
+		return s.respondComputed(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
 	}
 
-	index, limit := s.waiting(r)
+	index, limit := s.blockingParams(r)
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{Area: area, Index: index})
 	if errs.Has(err, errs.Forbidden) { // who may not follow all services gets those that it may see
-		return s.compose(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
+		return s.respondComputed(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
 	}
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (s *Door) listServices(r *request) error {
 	defer src.Close()
 	ctx, cancel := r.Context(), func() {}
 	if index > 0 {
-		ctx, cancel = s.limited(r, limit)
+		ctx, cancel = s.waitContext(r, limit)
 	}
 	defer cancel()
 
@@ -162,7 +162,7 @@ func (s *Door) listServices(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.answer(list.Index, tagsByName(list.Services))
+	return r.respond(list.Index, tagsByName(list.Services))
 }
 
 func tagsByName(list []api.Service) map[string][]string {
@@ -187,7 +187,7 @@ func (s *Door) filterServices(ctx context.Context, r *request, area string) (any
 			flat = append(flat, flatten(e))
 		}
 	}
-	if flat, err = filtered(r, flat); err != nil {
+	if flat, err = applyFilter(r, flat); err != nil {
 		return nil, err
 	}
 
@@ -227,12 +227,12 @@ const mostEntries = 100_000
 // everything gives the instances of all services. It is a second old at most, or a hundred times
 // what it takes to gather them. It must not be changed.
 func (s *Door) everything(ctx context.Context) ([]entry, error) {
-	s.nodes.mu.Lock()
-	defer s.nodes.mu.Unlock()
+	s.catalog.mu.Lock()
+	defer s.catalog.mu.Unlock()
 	began, who := s.clock.Now(), s.reader(ctx)
-	writes := s.nodes.writes.Load()
-	if began.Before(s.nodes.until) && s.nodes.who == who && (s.nodes.seen == writes || len(s.nodes.list) > maxFreshEntries) {
-		return s.nodes.list, nil
+	writes := s.catalog.writes.Load()
+	if began.Before(s.catalog.until) && s.catalog.who == who && (s.catalog.seen == writes || len(s.catalog.list) > maxFreshEntries) {
+		return s.catalog.list, nil
 	}
 
 	var out []entry
@@ -265,7 +265,7 @@ func (s *Door) everything(ctx context.Context) ([]entry, error) {
 		page.PageToken = services.NextPageToken
 	}
 	took := s.clock.Now().Sub(began)
-	s.nodes.list, s.nodes.who, s.nodes.seen, s.nodes.until = out, who, writes, began.Add(max(snapshotTime, 100*took))
+	s.catalog.list, s.catalog.who, s.catalog.seen, s.catalog.until = out, who, writes, began.Add(max(snapshotTime, 100*took))
 	return out, nil
 }
 
@@ -308,7 +308,7 @@ func (s *Door) machines(ctx context.Context, r *request) ([][]entry, error) {
 }
 
 func (s *Door) listNodes(r *request) error {
-	return s.compose(r, func(ctx context.Context) (any, error) {
+	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		machines, err := s.machines(ctx, r)
 		if err != nil {
 			return nil, err
@@ -317,7 +317,7 @@ func (s *Door) listNodes(r *request) error {
 		for i := range machines {
 			nodes[i] = machines[i][0].Node
 		}
-		return filtered(r, nodes)
+		return applyFilter(r, nodes)
 	})
 }
 
@@ -325,7 +325,7 @@ func (s *Door) listNodes(r *request) error {
 func (s *Door) machine(ctx context.Context, r *request) ([]entry, error) {
 	machines, err := s.machines(ctx, r)
 	for _, m := range machines {
-		if n := m[0].Node; strings.EqualFold(n.Node, r.rest) || n.ID == r.rest {
+		if n := m[0].Node; strings.EqualFold(n.Node, r.pathArg) || n.ID == r.pathArg {
 			return m, nil
 		}
 	}
@@ -343,14 +343,14 @@ func (s *Door) nodeServices(ctx context.Context, r *request) (*node, []*service,
 	for i := range on {
 		services[i] = on[i].Service
 	}
-	if services, err = filtered(r, services); err != nil || on == nil {
+	if services, err = applyFilter(r, services); err != nil || on == nil {
 		return nil, services, err
 	}
 	return on[0].Node, services, nil
 }
 
 func (s *Door) getNode(r *request) error {
-	return s.compose(r, func(ctx context.Context) (any, error) {
+	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		n, list, err := s.nodeServices(ctx, r)
 		if n == nil {
 			return nil, err // null is what clients know
@@ -364,19 +364,19 @@ func (s *Door) getNode(r *request) error {
 }
 
 func (s *Door) getNodeServices(r *request) error {
-	return s.compose(r, func(ctx context.Context) (any, error) {
+	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		n, list, err := s.nodeServices(ctx, r)
 		return map[string]any{"Node": n, "Services": list}, err
 	})
 }
 
 func (s *Door) listNodeChecks(r *request) error {
-	return s.compose(r, func(ctx context.Context) (any, error) {
+	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		on, err := s.machine(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		return filtered(r, checksOf(on))
+		return applyFilter(r, checksOf(on))
 	})
 }
 
@@ -399,19 +399,19 @@ func checksOf(list []entry) []check {
 }
 
 func (s *Door) listChecksByState(r *request) error {
-	switch r.rest {
+	switch r.pathArg {
 	case "any", "unknown", api.Passing, api.Warning, api.Critical:
 	default:
-		return errs.Invalid("state", r.rest, "any, passing, warning or critical")
+		return errs.Invalid("state", r.pathArg, "any, passing, warning or critical")
 	}
-	return s.compose(r, func(ctx context.Context) (any, error) {
+	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		machines, err := s.machines(ctx, r)
 		if err != nil {
 			return nil, err
 		}
 		checks := checksOf(slices.Concat(machines...))
-		checks = slices.DeleteFunc(checks, func(c check) bool { return r.rest != "any" && c.Status != r.rest })
-		return filtered(r, checks)
+		checks = slices.DeleteFunc(checks, func(c check) bool { return r.pathArg != "any" && c.Status != r.pathArg })
+		return applyFilter(r, checks)
 	})
 }
 
@@ -419,7 +419,7 @@ func (s *Door) listChecksByState(r *request) error {
 func (s *Door) listDatacenters(r *request) error {
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{})
 	if errs.Has(err, errs.Forbidden) {
-		return r.answer(1, []string{s.cfg.Datacenter})
+		return r.respond(1, []string{s.cfg.Datacenter})
 	}
 	if err != nil {
 		return err
@@ -438,5 +438,5 @@ func (s *Door) listDatacenters(r *request) error {
 		}
 	}
 	slices.Sort(out[1:])
-	return r.answer(list.Index, out)
+	return r.respond(list.Index, out)
 }

@@ -24,7 +24,7 @@ func (s *Door) registerCheck(r *request) error {
 		return err
 	}
 	if def.ServiceID == "" {
-		return notServed("node-level checks (without ServiceID) are not supported: every check belongs to a service")
+		return unsupportedError("node-level checks (without ServiceID) are not supported: every check belongs to a service")
 	}
 
 	defer s.lock(r.agent)()
@@ -42,7 +42,7 @@ func (s *Door) registerCheck(r *request) error {
 	if err := cs.apply(); err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }
 
 // takeCheckIDs removes the checks that a service has just registered from the agent's other services,
@@ -96,19 +96,19 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 
 func (s *Door) deregisterCheck(r *request) error {
 	defer s.lock(r.agent)()
-	in, err := s.checkedBy(r, r.rest)
+	in, err := s.checkedBy(r, r.pathArg)
 	if err != nil {
 		return err
 	}
 
-	remove := func(d *draft) { d.removeCheck(r.rest) }
-	if r.rest == nodeMaintenance {
+	remove := func(d *draft) { d.removeCheck(r.pathArg) }
+	if r.pathArg == nodeMaintenance {
 		return s.amendAll(r, remove)
 	}
 	if err := s.amend(r, in, remove); err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }
 
 func reportStatus(status string) handler {
@@ -128,25 +128,25 @@ func (s *Door) updateCheck(r *request) error {
 
 // report takes the result of a ttl check, on any node.
 func (s *Door) report(r *request, status, output string) error {
-	in, err := s.checkedBy(r, r.rest)
+	in, err := s.checkedBy(r, r.pathArg)
 	if err != nil {
 		return err
 	}
-	if resultOf(in, r.rest).Type != "ttl" || isMaintenance(r.rest) {
-		return errs.New(errs.Conflict, "CheckID %q does not have associated TTL: only TTL checks accept updates", r.rest)
+	if resultOf(in, r.pathArg).Type != "ttl" || isMaintenance(r.pathArg) {
+		return errs.New(errs.Conflict, "CheckID %q does not have associated TTL: only TTL checks accept updates", r.pathArg)
 	}
 
 	limit := maxOutputBytes
 	if o := readOwn(in.Data); o != nil {
-		limit = min(cmp.Or(o.Checks[r.rest].MaxOutput, limit), limit)
+		limit = min(cmp.Or(o.Checks[r.pathArg].MaxOutput, limit), limit)
 	}
 	if len(output) > limit {
 		output = fmt.Sprintf("%s ... (captured %d of %d bytes)", strings.ToValidUTF8(output[:limit], ""), limit, len(output))
 	}
 
-	_, err = s.calls.report(r.Context(), &api.ReportRequest{Service: in.Service, Area: in.Area, ID: in.ID, Check: r.rest, Status: status, Output: output})
+	_, err = s.calls.report(r.Context(), &api.ReportRequest{Service: in.Service, Area: in.Area, ID: in.ID, Check: r.pathArg, Status: status, Output: output})
 	if err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }

@@ -19,24 +19,24 @@ type Config struct {
 	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"How long shutdown waits for running Consul requests. Blocking queries end immediately."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Datacenter: "dc1", RequestTimeout: 10 * time.Second, DefaultWait: 5 * time.Minute, MaxWait: 10 * time.Minute, MaxBodyBytes: 2 << 20, DrainTimeout: 5 * time.Second}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting, with the setting's path relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	bad.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:8500, or empty to disable it")
-	plain := c.Datacenter != "" && len(c.Datacenter) <= 63 && !strings.ContainsFunc(c.Datacenter, func(r rune) bool {
+	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:8500, or empty to disable it")
+	validName := c.Datacenter != "" && len(c.Datacenter) <= 63 && !strings.ContainsFunc(c.Datacenter, func(r rune) bool {
 		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z')
 	})
-	bad.Want(plain, "datacenter", c.Datacenter, "1 to 63 characters from a-z, 0-9, - and _")
-	bad.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, 10*time.Minute)
-	bad.Time("default_wait", c.DefaultWait, time.Second, c.MaxWait)
-	bad.Time("max_wait", c.MaxWait, time.Second, time.Hour)
-	bad.Number("max_body_bytes", c.MaxBodyBytes, 4<<10, 1<<30, "bytes")
-	bad.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
-	return bad
+	problems.Want(validName, "datacenter", c.Datacenter, "1 to 63 characters from a-z, 0-9, - and _")
+	problems.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, 10*time.Minute)
+	problems.Time("default_wait", c.DefaultWait, time.Second, c.MaxWait)
+	problems.Time("max_wait", c.MaxWait, time.Second, time.Hour)
+	problems.Number("max_body_bytes", c.MaxBodyBytes, 4<<10, 1<<30, "bytes")
+	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
+	return problems
 }

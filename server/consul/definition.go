@@ -15,7 +15,7 @@ import (
 type tenancy struct{ Namespace, Partition string }
 
 func (t tenancy) validate() error {
-	return cmp.Or(isDefaultTenant("Namespace", t.Namespace), isDefaultTenant("Partition", t.Partition))
+	return cmp.Or(checkDefaultTenant("Namespace", t.Namespace), checkDefaultTenant("Partition", t.Partition))
 }
 
 // serviceDefinition is the body of agent/service/register.
@@ -55,11 +55,11 @@ func (d *serviceDefinition) validate(a agent) error {
 	case d.Weights != nil && (d.Weights.Passing < 1 || d.Weights.Warning < 0 || max(d.Weights.Passing, d.Weights.Warning) > maxWeight):
 		return errs.Invalid("Weights", *d.Weights, "Passing from 1 to 65535 and Warning from 0 to 65535")
 	case d.SocketPath != "":
-		return notServed("SocketPath is not supported: register an address and a port")
+		return unsupportedError("SocketPath is not supported: register an address and a port")
 	case d.Token != "":
-		return notServed("Token: send the token in the header X-Consul-Token")
+		return unsupportedError("Token: send the token in the header X-Consul-Token")
 	case d.Kind != "" || isSet(d.Connect) || isSet(d.Proxy):
-		return notServed("Kind, Connect and Proxy: the service mesh is not supported")
+		return unsupportedError("Kind, Connect and Proxy: the service mesh is not supported")
 	}
 	return d.tenancy.validate()
 }
@@ -177,7 +177,7 @@ func (c *checkDefinition) unsupported() string {
 
 func (c *checkDefinition) validate() error {
 	if why := c.unsupported(); why != "" {
-		return notServed(why)
+		return unsupportedError(why)
 	}
 
 	target, why := cmp.Or(c.HTTP, c.TCP, c.GRPC), ""

@@ -1,11 +1,11 @@
-// Package consul is the door for Consul's clients: its HTTP interface over discovery and the keys
-// of the warehouse.
+// Package consul serves Consul's HTTP API on top of service discovery and the key-value store.
 //
-// It owns the routes with their parameters (routes.go, params.go), the translation of requests
-// (definition.go) and responses (shapes.go, convert.go), what makes a Consul agent out of each
-// caller (agents.go), and keys with sessions and locks (keys.go, sessions.go). It keeps no
-// state: every node of a cluster answers every caller. All it does goes through the gate. A Door
-// is safe for concurrent use. Only the composition and tests import it.
+// It has the routes and their parameters (routes.go, params.go), the translation of requests
+// (definition.go) and responses (types.go, convert.go), the virtual Consul agent of each caller
+// (agents.go), and keys, sessions and locks (keys.go, sessions.go).
+//
+// The listener, a [Door], stores no data of its own, so any node can serve any caller. It calls the
+// services through the gate, and is safe for concurrent use. Package server wires it into a node.
 package consul
 
 import (
@@ -30,57 +30,58 @@ import (
 	"nekoq/services/operation"
 )
 
-// Member is a node of the cluster.
+// Member is a node of the NekoQ cluster. Leads is true for the leader.
 type Member struct {
-	ID, Address string // Address without a port
+	ID, Address string // Address has no port
 	Leads       bool
 }
 
-// Deps are what a Door is wired to.
+// Deps holds the dependencies of a Door.
 type Deps struct {
-	// Gate and Operations are those of the running services. Without the warehouse there are no
-	// keys and sessions.
+	// Gate runs the Operations, which are those of the running services. Keys and sessions require the
+	// warehouse service.
 	Gate       *operation.Gate
 	Operations []*operation.Operation
-	// Clients names the instances of the clients whose ids begin so; with whole, of that client alone.
-	Clients func(client string, whole bool) []api.RegisteredInstance
+	// Clients returns the instances of the discovery clients whose IDs start with client or, if exact is
+	// set, equal it.
+	Clients func(client string, exact bool) []api.RegisteredInstance
 	// HasArea reports whether an area exists; nil accepts every name.
 	HasArea func(area string) bool
 	Members func() []Member
-	// Identify says who shows a token; nil takes everybody for anonymous.
-	Identify func(ctx context.Context, shown, addr string) (auth.Principal, error)
-	// ByCertificate says who has shown a client certificate and nothing else; without a name it is
-	// nobody in particular. Nil takes no names from certificates.
+	// Identify authenticates a token. If it is nil, tokens are ignored.
+	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
+	// ByCertificate authenticates a caller without a token by its client certificate. A principal without
+	// a name means an anonymous caller. If it is nil, certificates are ignored.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
-	Auth          auth.Authorizer // what the gate asks; nil allows everything
+	Auth          auth.Authorizer // the gate's authorizer; nil allows everything
 	Version       string
-	Door          *doors.Door  // its shares of what all doors have; nil has no end
-	Clock         clock.Clock  // nil is the system's
-	Logger        *slog.Logger // nil discards
+	Door          *doors.Door  // the connection, memory and rate limits; nil means none
+	Clock         clock.Clock  // nil selects the system clock
+	Logger        *slog.Logger // nil discards the log
 }
 
-// Door is the door of one node.
+// Door is the Consul API listener of one node.
 type Door struct {
-	deps    Deps
-	cfg     Config
-	clock   clock.Clock
-	calls   calls
-	indexes indexes
-	nodes   snapshot
-	agents  [64]sync.Mutex // see lock
+	deps       Deps
+	cfg        Config
+	clock      clock.Clock
+	calls      calls
+	indexes    syntheticIndexes
+	catalog    snapshot
+	agentLocks [64]sync.Mutex // see lockAgent
 
 	srv    *http.Server
 	addr   net.Addr
 	failed chan error
-	ctx    context.Context // of all requests that wait; ends with the drain
+	ctx    context.Context // cancelled by Drain, which ends all blocking queries
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// New makes a door; nothing is opened yet.
+// New returns a listener. Start opens its port.
 func New(d Deps, cfg Config) (*Door, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	if d.Clock == nil {
 		d.Clock = clock.System()
@@ -108,21 +109,21 @@ func (s *Door) Start(context.Context) error {
 		ErrorLog: slog.NewLogLogger(s.deps.Logger.Handler(), slog.LevelDebug),
 	}
 	s.wg.Go(func() {
-		refuse := func(w http.ResponseWriter, _ *http.Request, err error) { fail(w, err) }
-		if err := s.deps.Door.ServeHTTP(s.srv, ln, refuse); !errors.Is(err, http.ErrServerClosed) {
+		reject := func(w http.ResponseWriter, _ *http.Request, err error) { writeError(w, err) }
+		if err := s.deps.Door.ServeHTTP(s.srv, ln, reject); !errors.Is(err, http.ErrServerClosed) {
 			s.failed <- err
 		}
 	})
 	return nil
 }
 
-// Addr is the address that is listened on, nil before Start.
+// Addr returns the listen address, or nil before Start.
 func (s *Door) Addr() net.Addr { return s.addr }
 
-// Failed carries the reason why the door cannot go on.
+// Failed returns a channel that receives the error if the listener fails.
 func (s *Door) Failed() <-chan error { return s.failed }
 
-// Drain takes no more requests and lets those under way end.
+// Drain stops accepting requests, ends blocking queries, and waits up to Config.DrainTimeout for running requests.
 func (s *Door) Drain(ctx context.Context) error {
 	s.cancel()
 	if s.srv == nil {
@@ -136,7 +137,7 @@ func (s *Door) Drain(ctx context.Context) error {
 	return nil
 }
 
-// Stop closes what is left.
+// Stop closes all remaining connections.
 func (s *Door) Stop(context.Context) error {
 	s.cancel()
 	if s.srv != nil {
@@ -146,46 +147,46 @@ func (s *Door) Stop(context.Context) error {
 	return nil
 }
 
-// request is one request with what every answer needs of it.
+// request is an HTTP request with its response writer and the values that handlers share.
 type request struct {
 	*http.Request
-	door   *Door
-	w      http.ResponseWriter
-	query  url.Values
-	agent  agent
-	area   string    // that the parameter dc names; empty is the area default
-	rest   string    // of the path, behind what names the route
-	filter predicate // nil until it is needed
+	listener *Door
+	w        http.ResponseWriter
+	query    url.Values
+	agent    agent
+	area     string    // selected by the parameter dc; empty for the default area
+	pathArg  string    // the path after the route's prefix: a name, an ID or a key
+	filter   predicate // compiled on first use
 }
 
-// handler answers a request, or gives the error to answer with.
+// handler writes the response to a request, or returns an error for ServeHTTP to write.
 type handler func(s *Door, r *request) error
 
-// ServeHTTP answers one request.
+// ServeHTTP authenticates, rate-limits and routes a request.
 func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
-	r := &request{Request: hr, door: s, w: w, query: hr.URL.Query()}
+	r := &request{Request: hr, listener: s, w: w, query: hr.URL.Query()}
 	path, ok := strings.CutPrefix(hr.URL.Path, "/v1/")
 	if !ok {
-		fail(w, errs.New(errs.NotFound, "path not found; this is the Consul-compatible API, whose paths start with /v1/"))
+		writeError(w, errs.New(errs.NotFound, "path not found; this is the Consul-compatible API, whose paths start with /v1/"))
 		return
 	}
 
 	hr.Body = http.MaxBytesReader(w, hr.Body, s.cfg.MaxBodyBytes)
-	who, err := s.callerOf(r)
+	caller, err := s.authenticate(r)
 	if err != nil {
-		fail(w, err)
+		writeError(w, err)
 		return
 	}
-	if early := s.deps.Door.Rates.Early(&who); early > 0 {
+	if delay := s.deps.Door.Rates.Early(&caller); delay > 0 {
 		w.Header().Set("Retry-After", "1")
-		fail(w, limits.Refused)
-		limits.HoldBack(w, hr, early)
+		writeError(w, limits.Refused)
+		limits.HoldBack(w, hr, delay)
 		return
 	}
 
-	r.Request = hr.WithContext(auth.NewContext(hr.Context(), who))
+	r.Request = hr.WithContext(auth.NewContext(hr.Context(), caller))
 	if err := s.serve(r, path); err != nil {
-		fail(w, err)
+		writeError(w, err)
 	}
 }
 
@@ -197,18 +198,18 @@ func (s *Door) serve(r *request, path string) error {
 		return err
 	}
 
-	to, rest, err := findRoute(r.Method, path)
+	rt, pathArg, err := findRoute(r.Method, path)
 	if err != nil {
 		return err
 	}
-	r.rest = rest
-	if err := s.checkParams(r, to); err != nil {
+	r.pathArg = pathArg
+	if err := s.checkParams(r, rt); err != nil {
 		return err
 	}
-	return to.do(s, r)
+	return rt.handle(s, r)
 }
 
-// requireLogin comes before every route, because some respond without calling an operation.
+// requireLogin checks auth.LoggedIn before every route, because some routes respond without passing through the gate.
 func (s *Door) requireLogin(r *request) error {
 	if auth.AllowsAll(s.deps.Auth) {
 		return nil
@@ -216,22 +217,23 @@ func (s *Door) requireLogin(r *request) error {
 	return auth.Ask(r.Context(), s.deps.Auth, []auth.Demand{auth.LoggedIn()})
 }
 
-// callerOf says who asks, by the token as Consul's clients send it.
-func (s *Door) callerOf(r *request) (auth.Principal, error) {
+// authenticate identifies the caller by its token, in any of the places where Consul clients send it, or
+// else by its client certificate.
+func (s *Door) authenticate(r *request) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Door: "consul", Addr: r.RemoteAddr}
-	shown := cmp.Or(r.Header.Get("X-Consul-Token"), r.Header.Get("Authorization"), r.get("token"))
-	if s.deps.Identify != nil && shown != "" {
+	credential := cmp.Or(r.Header.Get("X-Consul-Token"), r.Header.Get("Authorization"), r.get("token"))
+	if s.deps.Identify != nil && credential != "" {
 		var err error
-		if p, err = s.deps.Identify(auth.NewContext(r.Context(), p), shown, r.RemoteAddr); err != nil {
+		if p, err = s.deps.Identify(auth.NewContext(r.Context(), p), credential, r.RemoteAddr); err != nil {
 			return p, err
 		}
 	} else if s.deps.ByCertificate != nil && r.TLS != nil {
-		who, err := s.deps.ByCertificate(r.Context(), r.TLS, r.RemoteAddr)
+		caller, err := s.deps.ByCertificate(r.Context(), r.TLS, r.RemoteAddr)
 		if err != nil {
 			return p, err
 		}
-		if who.Name != "" {
-			p = who
+		if caller.Name != "" {
+			p = caller
 		}
 	}
 	p.Door = "consul"
@@ -240,7 +242,7 @@ func (s *Door) callerOf(r *request) (auth.Principal, error) {
 
 const defaultArea = "default"
 
-// datacenter is what Consul's clients call an area.
+// datacenter returns the datacenter name under which Consul clients see an area.
 func (s *Door) datacenter(area string) string {
 	if area == "" || area == defaultArea {
 		return s.cfg.Datacenter
@@ -248,11 +250,11 @@ func (s *Door) datacenter(area string) string {
 	return area
 }
 
-func notServed(why string) error { return errs.New(errs.Unimplemented, "%s", why) }
+func unsupportedError(reason string) error { return errs.New(errs.Unimplemented, "%s", reason) }
 
-// fail answers with an error, as plain text. Consul's clients try again after 500 and no other
-// code, so that is what all errors are that may pass.
-func fail(w http.ResponseWriter, err error) {
+// writeError writes err as plain text. Consul clients retry only after status 500, so every server error
+// except 501 is reported as 500.
+func writeError(w http.ResponseWriter, err error) {
 	e := errs.From(err)
 	status := errs.InfoOf(e.Code).Status
 	message := e.Message

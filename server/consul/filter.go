@@ -19,35 +19,35 @@ import (
 	"nekoq/services/memory"
 )
 
-// Filters are parsed by go-bexpr and evaluated here, because its evaluator has dropped two rules that
-// Consul keeps: a selector that passes through a list holds if it holds for one item, and selectors are
-// validated against the type, also when there is nothing to filter.
+// Filters are parsed by go-bexpr but evaluated here, because its evaluator has dropped two rules that
+// Consul keeps: a selector that passes through a list matches if any item matches, and selectors are
+// validated against the type even if there is nothing to filter.
 
 // Limits of a filter expression.
 const (
 	maxFilterBytes      = 16 << 10
-	maxFilterSteps      = 2_000_000       // of the parser, whose work multiplies with each level of parentheses
-	maxFilterLoops      = 3               // "any" and "all" within each other
-	maxFilterIterations = 100_000         // of all loops, for one result
+	maxFilterSteps      = 2_000_000       // parser steps, which multiply with each level of parentheses
+	maxFilterLoops      = 3               // nesting depth of "any" and "all"
+	maxFilterIterations = 100_000         // iterations of all loops for one result
 	maxFilterRegexp     = 20_000          // instructions of all regular expressions
 	maxFilterParens     = 2048            // each takes kilobytes of the parser's stack
 	maxFilterMatch      = 100_000_000     // instructions times bytes of one match, which cannot be interrupted
 	maxFilterTime       = 5 * time.Second // for all results
 )
 
-// What a filter reserves of the memory for requests.
+// The request memory that is reserved for compiling a filter.
 const (
-	filterTextBytes  = 512 // for each byte, mostly stack
+	filterTextBytes  = 512 // for each byte of the expression, mostly stack
 	filterParenBytes = 16 << 10
 	filterStepBytes  = 16 // the parser lists each token that it expected
 	instructionBytes = 512
 
-	// smallFilterSteps are enough for most filters, which need not reserve for maxFilterSteps.
+	// smallFilterSteps is enough for most filters, so that they need not reserve memory for maxFilterSteps.
 	smallFilterSteps = 20_000
 )
 
-// prepareFilter compiles the request's filter for results of type T, once: a blocking query filters
-// again and again.
+// prepareFilter compiles the request's filter for results of type T. It caches the filter in r, because a
+// blocking query applies it repeatedly.
 func prepareFilter[T any](r *request) error {
 	text := r.get("filter")
 	if text == "" || r.filter != nil {
@@ -69,8 +69,8 @@ func prepareFilter[T any](r *request) error {
 		r.filter, err = c.compile(tree)
 	}
 
-	if lacksMemory, ok := errors.AsType[*errs.Error](err); ok {
-		return lacksMemory
+	if memoryErr, ok := errors.AsType[*errs.Error](err); ok {
+		return memoryErr
 	}
 	if err != nil {
 		return badFilter(text, err)
@@ -78,6 +78,8 @@ func prepareFilter[T any](r *request) error {
 	return nil
 }
 
+// parseFilter parses an expression with a small step limit and, if that fails, again with the full limit.
+// It reserves the memory for each attempt in scratch.
 func parseFilter(scratch *memory.Scratch, text string) (tree any, err error) {
 	size := len(text)*filterTextBytes + strings.Count(text, "(")*filterParenBytes
 	for _, steps := range []int{smallFilterSteps, maxFilterSteps} {
@@ -86,7 +88,7 @@ func parseFilter(scratch *memory.Scratch, text string) (tree any, err error) {
 			return nil, err
 		}
 
-		// A stack that has grown would stay with the connection's goroutine.
+		// Parse in a separate goroutine, so that the connection's goroutine does not keep a large stack.
 		var parser sync.WaitGroup
 		parser.Go(func() { tree, err = grammar.Parse("", []byte(text), grammar.MaxExpressions(uint64(steps))) })
 		if parser.Wait(); err == nil {
@@ -96,8 +98,8 @@ func parseFilter(scratch *memory.Scratch, text string) (tree any, err error) {
 	return tree, err
 }
 
-// filtered keeps what the request's filter wants.
-func filtered[T any](r *request, list []T) ([]T, error) {
+// applyFilter returns the items of list that match the request's filter.
+func applyFilter[T any](r *request, list []T) ([]T, error) {
 	if err := prepareFilter[T](r); err != nil || r.filter == nil {
 		return list, err
 	}
@@ -131,11 +133,11 @@ type evaluation struct {
 	iterations int                               // for the current result
 
 	deadline time.Time
-	work     int   // since the clock was read
+	work     int   // work since the deadline was last checked
 	exceeded error // the limit that was reached
 }
 
-// spend counts work, in bytes that are examined, and reports whether the evaluation may go on.
+// spend accounts for work, measured in bytes examined, and reports whether the evaluation is still within its limits.
 func (e *evaluation) spend(work int) bool {
 	const overhead, workPerCheck = 64, 1 << 20
 	switch e.work += overhead + work; {
@@ -157,8 +159,9 @@ type (
 	valueTest func(e *evaluation, v reflect.Value) bool
 )
 
+// filterCompiler turns a parsed expression into a predicate on values of the type root.
 type filterCompiler struct {
-	ctx          context.Context // of the request
+	ctx          context.Context // the request's context, for reserving memory
 	root         reflect.Type
 	variables    []variable // in the order of evaluation.variables
 	instructions int
@@ -166,7 +169,7 @@ type filterCompiler struct {
 
 type variable struct {
 	name string
-	of   reflect.Type
+	typ  reflect.Type
 }
 
 func (c *filterCompiler) compile(expression any) (predicate, error) {
@@ -195,17 +198,18 @@ func (c *filterCompiler) compile(expression any) (predicate, error) {
 	return nil, fmt.Errorf("%T is not supported", expression)
 }
 
-// selector applies the test that last compiles to the selected value. absent is the result for a key
-// that a map does not have.
-func (c *filterCompiler) selector(s grammar.Selector, absent bool, last func(reflect.Type) (valueTest, error)) (predicate, error) {
+// selector compiles a predicate on the value that s selects, starting from a loop variable or from the
+// root. compileTest builds the test for that value's type. absent is the result for a missing map key or
+// list index.
+func (c *filterCompiler) selector(s grammar.Selector, absent bool, compileTest func(reflect.Type) (valueTest, error)) (predicate, error) {
 	from, path, slot := c.root, s.Path, -1
 	for i, v := range c.variables {
 		if v.name != "" && len(s.Path) > 0 && v.name == s.Path[0] {
-			from, path, slot = v.of, s.Path[1:], i
+			from, path, slot = v.typ, s.Path[1:], i
 		}
 	}
 
-	test, err := descend(from, path, absent, last)
+	test, err := descend(from, path, absent, compileTest)
 	if err != nil {
 		return nil, fmt.Errorf("selector %q: %w", s, err)
 	}
@@ -215,9 +219,11 @@ func (c *filterCompiler) selector(s grammar.Selector, absent bool, last func(ref
 	return func(e *evaluation) bool { return test(e, e.root) }, nil
 }
 
-func descend(t reflect.Type, path []string, absent bool, last func(reflect.Type) (valueTest, error)) (valueTest, error) {
+// descend compiles a test that follows path from a value of type t, and applies the test of compileTest
+// at its end. A nil pointer is treated as a zero value.
+func descend(t reflect.Type, path []string, absent bool, compileTest func(reflect.Type) (valueTest, error)) (valueTest, error) {
 	if t.Kind() == reflect.Pointer {
-		next, err := descend(t.Elem(), path, absent, last)
+		next, err := descend(t.Elem(), path, absent, compileTest)
 		return func(e *evaluation, v reflect.Value) bool {
 			if v.IsNil() {
 				return next(e, reflect.Zero(t.Elem()))
@@ -226,19 +232,19 @@ func descend(t reflect.Type, path []string, absent bool, last func(reflect.Type)
 		}, err
 	}
 	if len(path) == 0 {
-		return last(t)
+		return compileTest(t)
 	}
 
 	switch t.Kind() {
 	case reflect.Struct:
 		if field, ok := t.FieldByName(path[0]); ok && field.Tag.Get("bexpr") != "-" {
-			next, err := descend(field.Type, path[1:], absent, last)
+			next, err := descend(field.Type, path[1:], absent, compileTest)
 			return func(e *evaluation, v reflect.Value) bool { return next(e, v.FieldByIndex(field.Index)) }, err
 		}
 
 	case reflect.Map:
 		key := reflect.ValueOf(path[0])
-		next, err := descend(t.Elem(), path[1:], absent, last)
+		next, err := descend(t.Elem(), path[1:], absent, compileTest)
 		return func(e *evaluation, v reflect.Value) bool {
 			if v = v.MapIndex(key); v.IsValid() {
 				return next(e, v)
@@ -248,7 +254,7 @@ func descend(t reflect.Type, path []string, absent bool, last func(reflect.Type)
 
 	case reflect.Slice:
 		if i, err := strconv.Atoi(path[0]); err == nil && i >= 0 {
-			next, err := descend(t.Elem(), path[1:], absent, last)
+			next, err := descend(t.Elem(), path[1:], absent, compileTest)
 			return func(e *evaluation, v reflect.Value) bool {
 				if i < v.Len() {
 					return next(e, v.Index(i))
@@ -256,7 +262,7 @@ func descend(t reflect.Type, path []string, absent bool, last func(reflect.Type)
 				return absent
 			}, err
 		}
-		next, err := descend(t.Elem(), path, absent, last)
+		next, err := descend(t.Elem(), path, absent, compileTest)
 		return func(e *evaluation, v reflect.Value) bool {
 			for _, item := range v.Seq2() {
 				if next(e, item) {
@@ -269,7 +275,7 @@ func descend(t reflect.Type, path []string, absent bool, last func(reflect.Type)
 	return nil, fmt.Errorf("unknown field %q", path[0])
 }
 
-// loop compiles any and all over a list or a map.
+// loop compiles an "any" or "all" expression over a list or a map.
 func (c *filterCompiler) loop(x *grammar.CollectionExpression, t reflect.Type) (valueTest, error) {
 	slot := len(c.variables)
 	if slot == 2*maxFilterLoops {
@@ -322,7 +328,7 @@ func (c *filterCompiler) match(x *grammar.MatchExpression, t reflect.Type) (valu
 		}
 
 	case grammar.MatchIsNil, grammar.MatchIsNotNil:
-		holds = func(reflect.Value) bool { return false } // nothing that exists is null
+		holds = func(reflect.Value) bool { return false } // a value that exists is never null
 
 	case grammar.MatchMatches, grammar.MatchNotMatches:
 		if t.Kind() == reflect.String {

@@ -15,10 +15,10 @@ import (
 // followKeys answers with what read finds. If the request says so, it waits until one of the ranges
 // has changed after the revision that the caller knows. write answers under an index.
 func (s *Door) followKeys(r *request, of []keys.Span, read func(ctx context.Context) (revision uint64, write func(index uint64) error, err error)) error {
-	index, limit := s.waiting(r)
+	index, limit := s.blockingParams(r)
 	changed := true
 	if index > 0 {
-		ctx, cancel := s.limited(r, limit)
+		ctx, cancel := s.waitContext(r, limit)
 		defer cancel()
 		var err error
 		if changed, err = s.awaitKeys(ctx, of, index); err != nil {
@@ -97,7 +97,7 @@ func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool,
 
 // getKey gives a key, or with recurse or keys those that begin so.
 func (s *Door) getKey(r *request) error {
-	if err := checkName(r.rest); err != nil {
+	if err := checkName(r.pathArg); err != nil {
 		return err
 	}
 	if r.has("keys") {
@@ -108,10 +108,10 @@ func (s *Door) getKey(r *request) error {
 	}
 
 	tree := r.has("recurse")
-	if r.rest == "" && !tree {
+	if r.pathArg == "" && !tree {
 		return errs.New(errs.InvalidArgument, "Missing key name")
 	}
-	key := r.keyPrefix() + r.rest
+	key := r.keyPrefix() + r.pathArg
 	of := []keys.Span{keys.One([]byte(key)), keys.One([]byte(lockKeys + key))}
 	if tree {
 		of = append(spans("", key), spans(lockKeys, key)...)
@@ -144,13 +144,13 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 	}
 
 	if len(pairs) == 0 {
-		r.writeHead(index)
+		r.setQueryHeaders(index)
 		r.w.WriteHeader(http.StatusNotFound) // without a body, as clients expect it
 		return nil
 	}
 
 	if r.has("raw") && !r.has("recurse") {
-		r.writeHead(index)
+		r.setQueryHeaders(index)
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		r.w.Header().Set("X-Content-Type-Options", "nosniff")
 		r.w.Header().Set("Content-Security-Policy", "sandbox")
@@ -158,12 +158,12 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 		return nil
 	}
 
-	return r.answer(index, pairs)
+	return r.respond(index, pairs)
 }
 
 // listNames gives the names of keys, with separator only up to the next one.
 func (s *Door) listNames(r *request) error {
-	of := spans("", r.keyPrefix()+r.rest)
+	of := spans("", r.keyPrefix()+r.pathArg)
 	return s.followKeys(r, of, func(ctx context.Context) (uint64, func(uint64) error, error) {
 		t := &keys.Txn{}
 		for _, sp := range of {
@@ -181,8 +181,8 @@ func (s *Door) listNames(r *request) error {
 		for i := range res.Ops {
 			for _, kv := range res.Ops[i].Range.Items {
 				name := strings.TrimPrefix(string(kv.Key), r.keyPrefix())
-				if at := strings.Index(name[len(r.rest):], separator); separator != "" && at >= 0 {
-					name = name[:len(r.rest)+at+len(separator)]
+				if at := strings.Index(name[len(r.pathArg):], separator); separator != "" && at >= 0 {
+					name = name[:len(r.pathArg)+at+len(separator)]
 				}
 				if n := len(names); n == 0 || names[n-1] != name {
 					names = append(names, name)
@@ -190,12 +190,12 @@ func (s *Door) listNames(r *request) error {
 			}
 		}
 		return res.Revision, func(index uint64) error {
-			if len(names) == 0 && r.rest != "" {
-				r.writeHead(index)
+			if len(names) == 0 && r.pathArg != "" {
+				r.setQueryHeaders(index)
 				r.w.WriteHeader(http.StatusNotFound)
 				return nil
 			}
-			return r.answer(index, names)
+			return r.respond(index, names)
 		}, nil
 	})
 }
@@ -206,11 +206,11 @@ func (s *Door) putKey(r *request) error {
 	if err != nil {
 		return err
 	}
-	if r.rest == "" {
+	if r.pathArg == "" {
 		return errs.New(errs.InvalidArgument, "Missing key name")
 	}
 
-	op := keyOp{Verb: "set", Key: r.rest, Value: value, Flags: r.number("flags")}
+	op := keyOp{Verb: "set", Key: r.pathArg, Value: value, Flags: r.number("flags")}
 	given := 0
 	if r.has("cas") {
 		given++
@@ -259,14 +259,14 @@ func (s *Door) answerChange(r *request, op keyOp) error {
 	if len(refused) > 0 && refused[0].alone != nil {
 		return refused[0].alone
 	}
-	return r.answer(revision, len(refused) == 0)
+	return r.respond(revision, len(refused) == 0)
 }
 
 func (s *Door) deleteKey(r *request) error {
-	op := keyOp{Verb: "delete", Key: r.rest}
+	op := keyOp{Verb: "delete", Key: r.pathArg}
 	if r.has("recurse") {
 		op.Verb = "delete-tree"
-	} else if r.rest == "" {
+	} else if r.pathArg == "" {
 		return errs.New(errs.InvalidArgument, "Missing key name")
 	}
 	if r.has("cas") {
@@ -296,7 +296,7 @@ func (s *Door) runTxn(r *request) error {
 	ops := make([]keyOp, len(body))
 	for i, one := range body {
 		if one.KV == nil || one.Node != nil || one.Service != nil || one.Check != nil || one.Session != nil {
-			return notServed("operation " + itoa(i) + ": transactions support only KV, not Node, Service, Check or Session")
+			return unsupportedError("operation " + itoa(i) + ": transactions support only KV, not Node, Service, Check or Session")
 		}
 		ops[i] = *one.KV
 	}
@@ -314,9 +314,9 @@ func (s *Door) runTxn(r *request) error {
 		out.Results = append(out.Results, result{p})
 	}
 	if len(refused) == 0 {
-		return r.answer(revision, out)
+		return r.respond(revision, out)
 	}
-	r.writeHead(revision)
+	r.setQueryHeaders(revision)
 	r.w.Header().Set("Content-Type", "application/json")
 	r.w.WriteHeader(http.StatusConflict)
 	b, err := encode(out, r.has("pretty"))

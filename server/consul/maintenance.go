@@ -41,15 +41,17 @@ func (s *Door) maintainService(r *request) error {
 	}
 
 	defer s.lock(r.agent)()
-	in, err := s.ownInstance(r, r.rest)
+	in, err := s.ownInstance(r, r.pathArg)
 	if err != nil {
 		return err
 	}
-	err = s.amend(r, in, func(d *draft) { d.setMaintenance(r, serviceMaintenance+r.rest, "Service Maintenance Mode", "service") })
+	err = s.amend(r, in, func(d *draft) {
+		d.setMaintenance(r, serviceMaintenance+r.pathArg, "Service Maintenance Mode", "service")
+	})
 	if err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }
 
 func (s *Door) maintainAgent(r *request) error {
@@ -79,7 +81,7 @@ func (s *Door) amendAll(r *request, change func(d *draft)) error {
 	if err := cs.apply(); err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }
 
 // joinNodeMaintenance puts a new service into maintenance if its machine is. One other service shows that.

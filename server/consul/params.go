@@ -12,33 +12,33 @@ import (
 	"nekoq/services/errs"
 )
 
-// param is a query parameter that a route honours. A request with any other one is rejected.
+// param is a query parameter that a route accepts. A request with an undeclared parameter is rejected.
 type param struct {
-	name    string
-	check   func(name, value string) error // nil accepts every value
-	repeats bool
+	name       string
+	check      func(name, value string) error // nil accepts every value
+	repeatable bool
 }
 
-// everyRoute are the parameters that clients add to all requests once they are configured.
-var everyRoute = []param{
+// commonParams are accepted on every route, because a client that is configured with them adds them to all requests.
+var commonParams = []param{
 	{name: "dc"},
 	{name: "datacenter"},
 	{name: "token"},
 	{name: "pretty"},
-	{name: "wait", check: isDuration},
-	{name: "ns", check: isDefaultTenant},
-	{name: "partition", check: isDefaultTenant},
-	{name: "peer", check: isDefaultTenant},
-	{name: "sameness-group", check: isDefaultTenant},
-	{name: "sg", check: isDefaultTenant},
+	{name: "wait", check: checkDuration},
+	{name: "ns", check: checkDefaultTenant},
+	{name: "partition", check: checkDefaultTenant},
+	{name: "peer", check: checkDefaultTenant},
+	{name: "sameness-group", check: checkDefaultTenant},
+	{name: "sg", check: checkDefaultTenant},
 }
 
-// everyRead are those of all GET routes. No response comes from a cache, so cached and Cache-Control
-// always hold.
-var everyRead = []param{
-	{name: "index", check: isIndex},
+// readParams are accepted on every GET route. There is no agent cache, so "cached" and Cache-Control need
+// no handling.
+var readParams = []param{
+	{name: "index", check: checkIndex},
 	{name: "stale"},
-	{name: "max_stale", check: isDuration},
+	{name: "max_stale", check: checkDuration},
 	{name: "consistent"},
 	{name: "cached"},
 }
@@ -46,34 +46,34 @@ var everyRead = []param{
 var (
 	filterParam   = param{name: "filter"}
 	nearParam     = param{name: "near"}
-	tagParam      = param{name: "tag", repeats: true}
-	nodeMetaParam = param{name: "node-meta", repeats: true}
+	tagParam      = param{name: "tag", repeatable: true}
+	nodeMetaParam = param{name: "node-meta", repeatable: true}
 	// There is no central configuration, so merging it changes nothing.
 	mergeParam = param{name: "merge-central-config"}
 
-	formatParams      = []param{{name: "format", check: isOneOf("", "json", "text")}}
-	maintenanceParams = []param{{name: "enable", check: isBool}, {name: "reason"}}
+	formatParams      = []param{{name: "format", check: checkOneOf("", "json", "text")}}
+	maintenanceParams = []param{{name: "enable", check: checkBool}, {name: "reason"}}
 	noteParams        = []param{{name: "note"}}
-	casParam          = param{name: "cas", check: isNumber}
+	casParam          = param{name: "cas", check: checkNumber}
 )
 
 // maxRepeats is how often one query parameter may be given.
 const maxRepeats = 256
 
 // checkParams validates the query and the headers of a request against its route, and sets its area.
-func (s *Door) checkParams(r *request, to *route) error {
+func (s *Door) checkParams(r *request, rt *route) error {
 	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil {
 		return errs.New(errs.InvalidArgument, "the query cannot be decoded: %.200v; percent-encode its values", err)
 	}
 
-	known := slices.Concat(to.params, everyRoute)
-	if to.method == get {
-		known = append(known, everyRead...)
+	known := slices.Concat(rt.params, commonParams)
+	if rt.method == get {
+		known = append(known, readParams...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.query)) {
 		i := slices.IndexFunc(known, func(p param) bool { return p.name == name })
 		if i < 0 {
-			return unknownParam(name, to, known)
+			return unknownParam(name, rt, known)
 		}
 		if err := known[i].validate(r.query[name]); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (s *Door) checkParams(r *request, to *route) error {
 	}
 
 	for _, name := range []string{"X-Consul-Namespace", "X-Consul-Partition"} {
-		if err := isDefaultTenant(name, r.Header.Get(name)); err != nil {
+		if err := checkDefaultTenant(name, r.Header.Get(name)); err != nil {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func (p *param) validate(values []string) error {
 	if len(values) > maxRepeats {
 		return errs.New(errs.TooLarge, "%s: the parameter is given %d times; the limit is %d", p.name, len(values), maxRepeats)
 	}
-	if !p.repeats && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
+	if !p.repeatable && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
 		return errs.Invalid(p.name, strings.Join(values, ", "), "one value")
 	}
 	if p.check == nil {
@@ -113,49 +113,50 @@ func (p *param) validate(values []string) error {
 	return p.check(p.name, values[0])
 }
 
-func unknownParam(name string, to *route, known []param) error {
+func unknownParam(name string, rt *route, known []param) error {
 	names := make([]string, len(known))
 	for i := range known {
 		names[i] = known[i].name
 	}
-	return errs.New(errs.InvalidArgument, "%.100q is not a parameter of %s /v1/%s; its parameters are %s", name, to.method, to.path, strings.Join(names, ", "))
+	return errs.New(errs.InvalidArgument, "%.100q is not a parameter of %s /v1/%s; its parameters are %s", name, rt.method, rt.path, strings.Join(names, ", "))
 }
 
-// isDefaultTenant accepts the only namespace and partition there is. The wildcard means the same one.
-func isDefaultTenant(name, value string) error {
+// checkDefaultTenant accepts only the default namespace or partition, because there is no other. The
+// wildcard also selects it.
+func checkDefaultTenant(name, value string) error {
 	if value == "" || value == "*" || strings.EqualFold(value, "default") {
 		return nil
 	}
 	return errs.New(errs.Unimplemented, "%s=%.200s: namespaces, partitions and peers are not supported; use areas, as dc=AREA", name, value)
 }
 
-func isDuration(name, value string) error {
+func checkDuration(name, value string) error {
 	if d, err := time.ParseDuration(value); value != "" && (err != nil || d < 0) {
 		return errs.Invalid(name, value, "a duration with a unit, such as 30s")
 	}
 	return nil
 }
 
-func isNumber(name, value string) error {
+func checkNumber(name, value string) error {
 	if _, err := strconv.ParseUint(value, 10, 64); err != nil {
 		return errs.Invalid(name, value, "a number from 0 to 2^64-1")
 	}
 	return nil
 }
 
-func isIndex(name, value string) error { return isNumber(name, cmp.Or(value, "0")) }
+func checkIndex(name, value string) error { return checkNumber(name, cmp.Or(value, "0")) }
 
-func isBool(name, value string) error {
+func checkBool(name, value string) error {
 	if _, err := strconv.ParseBool(value); err != nil {
 		return errs.Invalid(name, value, "true or false")
 	}
 	return nil
 }
 
-// isFlag is isBool for a parameter that is true without a value.
-func isFlag(name, value string) error { return isBool(name, cmp.Or(value, "true")) }
+// checkFlag is checkBool for a parameter that is true when given without a value.
+func checkFlag(name, value string) error { return checkBool(name, cmp.Or(value, "true")) }
 
-func isOneOf(allowed ...string) func(name, value string) error {
+func checkOneOf(allowed ...string) func(name, value string) error {
 	return func(name, value string) error {
 		if !slices.Contains(allowed, value) {
 			return errs.Invalid(name, value, "one of "+strings.TrimPrefix(strings.Join(allowed, ", "), ", "))
@@ -164,12 +165,12 @@ func isOneOf(allowed ...string) func(name, value string) error {
 	}
 }
 
-// has reports whether a parameter is given, with a value or without one.
+// has reports whether a parameter is present, with or without a value.
 func (r *request) has(name string) bool { return r.query.Has(name) }
 
 func (r *request) get(name string) string { return r.query.Get(name) }
 
-// number, duration and flag read parameters that checkParams has validated. One that is not given is zero.
+// number, duration and flag return parameters that checkParams has validated, or the zero value if they are absent.
 func (r *request) number(name string) uint64 {
 	n, _ := strconv.ParseUint(r.get(name), 10, 64)
 	return n

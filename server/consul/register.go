@@ -157,18 +157,18 @@ func (s *Door) registerService(r *request) error {
 	if err := cs.apply(); err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }
 
 func (s *Door) deregisterService(r *request) error {
 	defer s.lock(r.agent)()
-	if len(s.refs(r, r.rest)) == 0 {
-		return unknownService(r, r.rest)
+	if len(s.refs(r, r.pathArg)) == 0 {
+		return unknownService(r, r.pathArg)
 	}
 	cs := s.newChangeSet(r)
-	cs.deregister(r.rest, "")
+	cs.deregister(r.pathArg, "")
 	if err := cs.apply(); err != nil {
 		return err
 	}
-	return r.done()
+	return r.respondChanged()
 }

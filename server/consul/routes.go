@@ -7,11 +7,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// route is one path below /v1/. One that ends with a slash takes what follows.
+// route is an endpoint under /v1/. A path that ends with a slash is a prefix, and the rest becomes request.pathArg.
 type route struct {
 	method, path string
-	do           handler
-	params       []param // beside everyRoute and everyRead
+	handle       handler
+	params       []param // in addition to commonParams and readParams
 }
 
 const (
@@ -20,13 +20,13 @@ const (
 	del = http.MethodDelete
 )
 
-// routes are looked through from the top.
+// routes is searched in order, and the first match wins.
 var routes = []route{
 	{get, "agent/self", (*Door).agentSelf, nil},
-	{get, "agent/members", (*Door).agentMembers, []param{filterParam, {name: "wan", check: isFlag}, {name: "segment", check: isOneOf("", "_all")}}},
+	{get, "agent/members", (*Door).agentMembers, []param{filterParam, {name: "wan", check: checkFlag}, {name: "segment", check: checkOneOf("", "_all")}}},
 	{get, "agent/services", (*Door).agentServices, []param{filterParam}},
 	{get, "agent/checks", (*Door).agentChecks, []param{filterParam}},
-	{put, "agent/service/register", (*Door).registerService, []param{{name: "replace-existing-checks", check: isFlag}}},
+	{put, "agent/service/register", (*Door).registerService, []param{{name: "replace-existing-checks", check: checkFlag}}},
 	{put, "agent/service/deregister/", (*Door).deregisterService, nil},
 	{put, "agent/service/maintenance/", (*Door).maintainService, maintenanceParams},
 	{get, "agent/service/", (*Door).agentService, []param{{name: "hash"}}},
@@ -46,7 +46,7 @@ var routes = []route{
 	{get, "catalog/node-services/", (*Door).getNodeServices, []param{filterParam, mergeParam}},
 	{get, "catalog/services", (*Door).listServices, []param{filterParam, nodeMetaParam}},
 	{get, "catalog/service/", (*Door).getService, []param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam}},
-	{get, "health/service/", (*Door).getHealth, []param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam, {name: "passing", check: isFlag}}},
+	{get, "health/service/", (*Door).getHealth, []param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam, {name: "passing", check: checkFlag}}},
 	{get, "health/checks/", (*Door).listServiceChecks, []param{filterParam, nodeMetaParam, nearParam}},
 	{get, "health/node/", (*Door).listNodeChecks, []param{filterParam}},
 	{get, "health/state/", (*Door).listChecksByState, []param{filterParam, nodeMetaParam, nearParam}},
@@ -54,9 +54,9 @@ var routes = []route{
 	{get, "status/peers", (*Door).listPeers, nil},
 
 	{get, "kv/", (*Door).getKey, []param{{name: "recurse"}, {name: "keys"}, {name: "raw"}, {name: "separator"}, {name: "seperator"}}},
-	{put, "kv/", (*Door).putKey, []param{casParam, {name: "flags", check: isNumber}, {name: "acquire"}, {name: "release"}}},
+	{put, "kv/", (*Door).putKey, []param{casParam, {name: "flags", check: checkNumber}, {name: "acquire"}, {name: "release"}}},
 	{del, "kv/", (*Door).deleteKey, []param{casParam, {name: "recurse"}}},
-	{put, "txn", (*Door).runTxn, everyRead},
+	{put, "txn", (*Door).runTxn, readParams},
 	{put, "session/create", (*Door).createSession, nil},
 	{put, "session/destroy/", (*Door).destroySession, nil},
 	{put, "session/renew/", (*Door).renewSession, nil},
@@ -64,13 +64,13 @@ var routes = []route{
 	{get, "session/node/", (*Door).listNodeSessions, nil},
 	{get, "session/list", (*Door).listSessions, nil},
 
-	{get, "event/list", (*Door).listNothing, []param{filterParam, {name: "name"}}},
-	{get, "coordinate/nodes", (*Door).listNothing, []param{nodeMetaParam, {name: "segment"}}},
-	{get, "coordinate/datacenters", (*Door).listNothing, nil},
+	{get, "event/list", (*Door).respondEmptyList, []param{filterParam, {name: "name"}}},
+	{get, "coordinate/nodes", (*Door).respondEmptyList, []param{nodeMetaParam, {name: "segment"}}},
+	{get, "coordinate/datacenters", (*Door).respondEmptyList, nil},
 }
 
-// reasons say why something of Consul's is not served, by the beginning of its path.
-var reasons = []struct{ path, why string }{
+// unsupportedPaths explains, by path prefix, why parts of Consul's API are not served.
+var unsupportedPaths = []struct{ path, reason string }{
 	{"catalog/register", "register a service at agent/service/register, from its own machine or with the header X-NekoQ-Agent"},
 	{"catalog/deregister", "deregister a service at agent/service/deregister/ID, from the machine that registered it or with the header X-NekoQ-Agent"},
 	{"event/fire", "instead of a user event, publish a message (docs/messaging.md)"},
@@ -92,13 +92,13 @@ var reasons = []struct{ path, why string }{
 // findRoute returns the route of a request, and the rest of its path.
 func findRoute(method, path string) (*route, string, error) {
 	if method == http.MethodPost {
-		method = put // some clients post what others put
+		method = put // some clients send POST instead of PUT
 	}
 	if method == http.MethodHead {
 		method = get
 	}
 
-	known := false
+	pathMatched := false
 	for i := range routes {
 		r := &routes[i]
 		rest, ok := strings.CutPrefix(path, r.path)
@@ -107,8 +107,8 @@ func findRoute(method, path string) (*route, string, error) {
 			continue
 		}
 		if r.method != method {
-			if known = true; rest == "" && !takesName {
-				break // this path and no other
+			if pathMatched = true; rest == "" && !takesName {
+				break // an exact match must not fall through to a prefix route
 			}
 			continue
 		}
@@ -118,18 +118,19 @@ func findRoute(method, path string) (*route, string, error) {
 		return r, rest, nil
 	}
 
-	if known {
+	if pathMatched {
 		return nil, "", errs.New(errs.MethodNotAllowed, "method %s is not allowed for /v1/%s", method, path)
 	}
 	return nil, "", unknownRoute(path)
 }
 
-// unknownRoute says why a path is not served, with 501, so that nobody takes it for a missing key or service.
+// unknownRoute returns the error for an unsupported path. Its status is 501, because clients would
+// mistake 404 for a missing key or service.
 func unknownRoute(path string) error {
-	for _, r := range reasons {
+	for _, r := range unsupportedPaths {
 		if path == r.path || strings.HasPrefix(path, r.path+"/") {
-			return notServed("/v1/" + path + " is not supported: " + r.why + ". See docs/consul-dns.md")
+			return unsupportedError("/v1/" + path + " is not supported: " + r.reason + ". See docs/consul-dns.md")
 		}
 	}
-	return notServed("/v1/" + path + " is not supported. See docs/consul-dns.md for the supported endpoints")
+	return unsupportedError("/v1/" + path + " is not supported. See docs/consul-dns.md for the supported endpoints")
 }

@@ -96,11 +96,11 @@ func (s *Door) createSession(r *request) error {
 	}
 	for _, check := range slices.Concat(asked.Checks, asked.NodeChecks) {
 		if check != "serfHealth" && check != "" {
-			return notServed("session checks: " + check + ": sessions expire by TTL, not by checks")
+			return unsupportedError("session checks: " + check + ": sessions expire by TTL, not by checks")
 		}
 	}
 	if len(asked.ServiceChecks) > 0 {
-		return notServed("ServiceChecks: sessions expire by TTL, not by checks")
+		return unsupportedError("ServiceChecks: sessions expire by TTL, not by checks")
 	}
 	if err := x.readDelay(asked.LockDelay); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (s *Door) createSession(r *request) error {
 	if err := s.storeSession(r.Context(), &x, ttl); err != nil {
 		return err
 	}
-	return r.answer(1, map[string]string{"ID": x.ID})
+	return r.respond(1, map[string]string{"ID": x.ID})
 }
 
 // storeSession grants the lease of a session and attaches its key. If the key is rejected it revokes
@@ -195,7 +195,7 @@ func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list
 }
 
 func (s *Door) destroySession(r *request) error {
-	x, err := s.findSession(r.Context(), r.area, r.rest)
+	x, err := s.findSession(r.Context(), r.area, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -205,12 +205,12 @@ func (s *Door) destroySession(r *request) error {
 			return err
 		}
 	}
-	return r.answer(1, true)
+	return r.respond(1, true)
 }
 
 func (s *Door) renewSession(r *request) error {
-	gone := errs.New(errs.NotFound, "Session id '%s' not found", r.rest)
-	x, err := s.findSession(r.Context(), r.area, r.rest)
+	gone := errs.New(errs.NotFound, "Session id '%s' not found", r.pathArg)
+	x, err := s.findSession(r.Context(), r.area, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -218,18 +218,18 @@ func (s *Door) renewSession(r *request) error {
 		return gone
 	}
 
-	_, err = s.calls.keep(r.Context(), &keys.LeaseRequest{ID: x.lease()})
+	_, err = s.calls.keepAlive(r.Context(), &keys.LeaseRequest{ID: x.lease()})
 	if errs.Has(err, errs.LeaseNotFound) {
 		return gone
 	}
 	if err != nil {
 		return err
 	}
-	return r.answer(x.ModifyIndex, []*session{x})
+	return r.respond(x.ModifyIndex, []*session{x})
 }
 
 func (s *Door) getSession(r *request) error {
-	return s.answerSessions(r, keys.One([]byte(sessionKeys+r.rest)), func(*session) bool { return true })
+	return s.answerSessions(r, keys.One([]byte(sessionKeys+r.pathArg)), func(*session) bool { return true })
 }
 
 func (s *Door) listSessions(r *request) error {
@@ -237,13 +237,13 @@ func (s *Door) listSessions(r *request) error {
 }
 
 func (s *Door) listNodeSessions(r *request) error {
-	return s.answerSessions(r, keys.Prefix([]byte(sessionKeys)), func(x *session) bool { return x.Node == r.rest })
+	return s.answerSessions(r, keys.Prefix([]byte(sessionKeys)), func(x *session) bool { return x.Node == r.pathArg })
 }
 
 func (s *Door) answerSessions(r *request, sp keys.Span, wants func(*session) bool) error {
 	return s.followKeys(r, []keys.Span{sp}, func(ctx context.Context) (uint64, func(index uint64) error, error) {
 		list, revision, err := s.readSessions(ctx, sp, r.allowsStale())
 		list = slices.DeleteFunc(list, func(x *session) bool { return x.Area != r.area || !wants(x) })
-		return revision, func(index uint64) error { return r.answer(index, list) }, err
+		return revision, func(index uint64) error { return r.respond(index, list) }, err
 	})
 }

@@ -290,7 +290,7 @@ func (s *Door) isDelayed(ctx context.Context, h *held) (bool, error) {
 	if h.about.Session == "" || h.about.Delay <= 0 || h.lock != nil {
 		return false, nil
 	}
-	past, err := s.calls.past(ctx, &keys.HistoryRequest{Key: []byte(lockKeys + h.key), Limit: 1})
+	past, err := s.calls.history(ctx, &keys.HistoryRequest{Key: []byte(lockKeys + h.key), Limit: 1})
 	if err != nil || len(past.Items) == 0 || !past.Items[0].Deleted {
 		return false, err // it is long ago
 	}

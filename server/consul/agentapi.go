@@ -14,14 +14,14 @@ import (
 	"nekoq/services/errs"
 )
 
-// agentView returns a service as the agent routes show it.
+// agentView returns a service in the form of the agent routes.
 func agentView(e *entry) *service {
 	v := *e.Service
 	v.Datacenter, v.Proxy, v.Connect = e.Node.Datacenter, nil, nil
 	return &v
 }
 
-// agentServices gives the services of the caller's agent, by id.
+// agentServices responds with the services of the caller's agent, keyed by ID.
 func (s *Door) agentServices(r *request) error {
 	all, err := s.visibleInstances(r)
 	if err != nil {
@@ -42,17 +42,18 @@ func (s *Door) agentServices(r *request) error {
 	return r.respond(1, out)
 }
 
-// agentService returns one service. With the parameter hash it waits until the service has another one.
+// agentService responds with one service. With the parameter hash, it blocks until the service's content
+// hash differs.
 func (s *Door) agentService(r *request) error {
-	_, limit := s.blockingParams(r)
-	return s.poll(r, limit, func(final bool) (bool, error) {
-		in, err := s.ownInstance(r, r.pathArg)
+	_, timeout := s.blockingParams(r)
+	return s.poll(r, timeout, func(final bool) (bool, error) {
+		in, err := s.requireAgentInstance(r, r.pathArg)
 		if err != nil {
 			return false, err
 		}
 		e := s.toEntry(in)
 		v := agentView(&e)
-		v.CreateIndex, v.ModifyIndex = 0, 0 // they also change with the checks
+		v.CreateIndex, v.ModifyIndex = 0, 0 // keep them out of the hash: they also change with the checks
 		b, err := encode(v, false)
 		if err != nil {
 			return false, err
@@ -87,30 +88,30 @@ func (s *Door) agentChecks(r *request) error {
 	return r.respond(1, out)
 }
 
-// health is a service with its checks and the worst of them.
-type health struct {
+// serviceHealth is a service with its checks and their worst status.
+type serviceHealth struct {
 	AggregatedStatus string
 	Service          *service
 	Checks           []check
 }
 
-func (s *Door) healthOf(in *api.Instance) health {
+func (s *Door) healthOf(in *api.Instance) serviceHealth {
 	e := s.toEntry(in)
-	out := health{AggregatedStatus: worstOf(e.Checks), Service: agentView(&e), Checks: e.agentChecks()}
+	out := serviceHealth{AggregatedStatus: worstStatus(e.Checks), Service: agentView(&e), Checks: e.agentChecks()}
 	if slices.ContainsFunc(e.Checks, func(c check) bool { return isMaintenance(c.CheckID) }) {
 		out.AggregatedStatus = "maintenance"
 	}
 	return out
 }
 
-// statusCodes are those with which load balancers are told the health.
-var statusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: http.StatusTooManyRequests}
+// healthStatusCodes maps a health status to the HTTP status that load balancers read. Any other health status is 503.
+var healthStatusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: http.StatusTooManyRequests}
 
-func (r *request) answerHealth(status string, v any) error {
+func (r *request) respondHealth(status string, v any) error {
 	r.setQueryHeaders(1)
 	if r.get("format") == "text" || r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain") {
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		r.w.WriteHeader(cmp.Or(statusCodes[status], http.StatusServiceUnavailable))
+		r.w.WriteHeader(cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable))
 		_, err := io.WriteString(r.w, status)
 		return err
 	}
@@ -120,27 +121,27 @@ func (r *request) answerHealth(status string, v any) error {
 		return err
 	}
 	r.w.Header().Set("Content-Type", "application/json")
-	r.w.WriteHeader(cmp.Or(statusCodes[status], http.StatusServiceUnavailable))
+	r.w.WriteHeader(cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable))
 	_, _ = r.w.Write(b)
 	return nil
 }
 
 func (s *Door) agentHealthByID(r *request) error {
-	in, err := s.ownInstance(r, r.pathArg)
+	in, err := s.requireAgentInstance(r, r.pathArg)
 	if err != nil {
 		return err
 	}
 	h := s.healthOf(in)
-	return r.answerHealth(h.AggregatedStatus, h)
+	return r.respondHealth(h.AggregatedStatus, h)
 }
 
 func (s *Door) agentHealthByName(r *request) error {
-	all, err := s.ownInstances(r, r.pathArg)
+	all, err := s.agentInstances(r, r.pathArg)
 	if err != nil {
 		return err
 	}
 
-	list, worst := []health{}, api.Passing
+	list, worst := []serviceHealth{}, api.Passing
 	for _, in := range all {
 		h := s.healthOf(in)
 		list = append(list, h)
@@ -152,10 +153,10 @@ func (s *Door) agentHealthByName(r *request) error {
 	if len(list) == 0 {
 		return errs.New(errs.NotFound, "ServiceName %q is not registered by agent %s", r.pathArg, r.agent.name)
 	}
-	return r.answerHealth(worst, list)
+	return r.respondHealth(worst, list)
 }
 
-// level of Consul's interface that the door speaks, for clients that look.
+// consulVersion is the Consul version that the listener reports to clients.
 const consulVersion = "1.21.0"
 
 func (s *Door) agentSelf(r *request) error {
@@ -177,18 +178,18 @@ type member struct {
 	Addr   string
 	Port   int
 	Tags   map[string]string
-	Status int // 1 is alive
+	Status int // 1 means alive
 }
 
 func (s *Door) agentMembers(r *request) error {
 	out := []member{}
 	for _, m := range s.deps.Members() {
 		tags := map[string]string{"dc": s.cfg.Datacenter, "role": "consul", "id": nodeID(m.ID)}
-		one := member{Name: m.ID, Addr: m.Address, Port: 8301, Tags: tags, Status: 1}
+		info := member{Name: m.ID, Addr: m.Address, Port: 8301, Tags: tags, Status: 1}
 		if r.flag("wan") {
-			one.Name, one.Port = m.ID+"."+s.cfg.Datacenter, 8302
+			info.Name, info.Port = m.ID+"."+s.cfg.Datacenter, 8302
 		}
-		out = append(out, one)
+		out = append(out, info)
 	}
 
 	out, err := applyFilter(r, out)
@@ -198,7 +199,7 @@ func (s *Door) agentMembers(r *request) error {
 	return r.respond(1, out)
 }
 
-// raftPort is the port that clients expect in addresses of servers.
+// raftPort is the port that clients expect in a server's address.
 const raftPort = ":8300"
 
 func (s *Door) getLeader(r *request) error {

@@ -14,20 +14,20 @@ import (
 	"nekoq/services/errs"
 )
 
-// AgentHeader names the agent that a request is for, where the address of the caller doesn't tell
-// the machines apart, such as behind a proxy.
+// AgentHeader is the header that names a request's agent. It is for callers that cannot be distinguished
+// by their address, such as those behind a proxy.
 const AgentHeader = "X-NekoQ-Agent"
 
-// agent is what stands in for a Consul agent. There is one on each machine of a Consul cluster,
-// and ids of services are unique on their agent only. Here all machines ask the same few nodes, so
-// that each caller's address is an agent of its own.
+// agent is a virtual Consul agent. Consul runs an agent on every machine, and a service ID is unique only
+// within its agent. With NekoQ all machines call the same few nodes, so each client address is treated as
+// a separate agent.
 type agent struct {
-	name string // as a node of the catalogue, such as 10-1-2-3
-	host string // its address
+	name string // the node name in the catalog, such as 10-1-2-3
+	host string // the caller's address
 }
 
-// identify finds out whose agent the request is for.
-func (s *Door) identify(r *request) error {
+// resolveAgent sets r.agent from the caller's address and AgentHeader.
+func (s *Door) resolveAgent(r *request) error {
 	host := "127.0.0.1"
 	if h, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 		host = h
@@ -48,24 +48,25 @@ func (s *Door) identify(r *request) error {
 	return nil
 }
 
-// machine returns the host that the checks of a service call localhost. A caller that names its agent
-// is behind a proxy or a NAT, so the address of the service says more than its own.
-func (a agent) machine(serviceAddress string) string {
+// checkHost returns the host that replaces localhost in the checks of a service. That is normally the
+// agent's address. A remote caller that names its agent is behind a proxy or a NAT, so the service's
+// address is used instead.
+func (a agent) checkHost(serviceAddress string) string {
 	if ip, _ := netip.ParseAddr(a.host); a.name == nodeName(a.host) || ip.IsLoopback() {
 		return a.host
 	}
 	return strings.Trim(cmp.Or(serviceAddress, a.host), "[]")
 }
 
-// lock serializes the changes of an agent on this node, each of which reads a registration and replaces it.
-func (s *Door) lock(a agent) (unlock func()) {
+// lockAgent serializes this node's changes to an agent, because each reads a registration and then replaces it.
+func (s *Door) lockAgent(a agent) (unlock func()) {
 	mu := &s.agentLocks[xxh3.HashString(a.name)%uint64(len(s.agentLocks))]
 	mu.Lock()
 	return mu.Unlock
 }
 
-// nodeName gives the name of a machine. One that is only known by its address has one that the
-// DNS door can read: 10-1-2-3 is 10.1.2.3.
+// nodeName returns the catalog name of a host. An IP address becomes a label that the DNS listener can
+// decode: 10.1.2.3 becomes 10-1-2-3.
 func nodeName(host string) string {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return strings.NewReplacer(".", "-", ":", "-").Replace(addr.String())
@@ -73,35 +74,36 @@ func nodeName(host string) string {
 	return host
 }
 
-// nodeID gives a machine an id that is the same on every node.
+// nodeID derives the UUID of a catalog node from its name, so that all NekoQ nodes report the same ID.
 func nodeID(name string) string { return uuid.NewSHA1(uuid.NameSpaceDNS, []byte(name)).String() }
 
-// client is the id under which discovery knows a service of an agent. Each is a client of its own,
-// so that the check of one doesn't keep others alive.
-func (a agent) client(id string) string { return "consul/" + a.name + "/" + id }
+// clientID returns the discovery client ID for the agent's service id. Each service is a separate client,
+// so that its check does not keep other services alive.
+func (a agent) clientID(id string) string { return "consul/" + a.name + "/" + id }
 
-// instanceID is the id of the instance, unique over all agents.
+// instanceID returns the discovery instance ID for the agent's service id. It is unique across agents.
 func (a agent) instanceID(id string) string { return id + "@" + a.name }
 
-// refs names the services of the caller's agent in the request's area: that of an id, or all for "".
-func (s *Door) refs(r *request, id string) []api.RegisteredInstance {
-	all := s.deps.Clients(r.agent.client(id), id != "")
+// agentInstanceRefs returns references to the instances that the caller's agent has in the request's
+// area: those with the service ID id, or all if id is empty.
+func (s *Door) agentInstanceRefs(r *request, id string) []api.RegisteredInstance {
+	all := s.deps.Clients(r.agent.clientID(id), id != "")
 	return slices.DeleteFunc(all, func(ref api.RegisteredInstance) bool { return ref.Area != cmp.Or(r.area, defaultArea) })
 }
 
-// findOwn returns a service that the caller's agent has registered, nil for none.
-func (s *Door) findOwn(r *request, id string) (*api.Instance, error) {
-	for _, ref := range s.refs(r, id) {
-		if in, err := s.instanceAt(r, &ref); in != nil || err != nil {
+// findAgentInstance returns the instance that the caller's agent registered under a service ID, or nil.
+func (s *Door) findAgentInstance(r *request, id string) (*api.Instance, error) {
+	for _, ref := range s.agentInstanceRefs(r, id) {
+		if in, err := s.loadInstance(r, &ref); in != nil || err != nil {
 			return in, err
 		}
 	}
 	return nil, nil
 }
 
-// ownInstance is findOwn for a service that must exist.
-func (s *Door) ownInstance(r *request, id string) (*api.Instance, error) {
-	in, err := s.findOwn(r, id)
+// requireAgentInstance is like findAgentInstance, but returns a NotFound error instead of nil.
+func (s *Door) requireAgentInstance(r *request, id string) (*api.Instance, error) {
+	in, err := s.findAgentInstance(r, id)
 	if in == nil && err == nil {
 		err = unknownService(r, id)
 	}
@@ -113,8 +115,8 @@ func unknownService(r *request, id string) error {
 		id, r.agent.name, AgentHeader)
 }
 
-// instanceAt gives an instance by its name, nil when it is gone.
-func (s *Door) instanceAt(r *request, ref *api.RegisteredInstance) (*api.Instance, error) {
+// loadInstance returns the instance that ref names, or nil if it no longer exists.
+func (s *Door) loadInstance(r *request, ref *api.RegisteredInstance) (*api.Instance, error) {
 	found, err := s.calls.query(r.Context(), &api.QueryRequest{Service: ref.Service, Filter: api.Filter{Area: ref.Area, Exact: true, Disabled: true}})
 	if err != nil {
 		return nil, err
@@ -127,15 +129,15 @@ func (s *Door) instanceAt(r *request, ref *api.RegisteredInstance) (*api.Instanc
 	return nil, nil
 }
 
-func isRefusal(err error) bool {
+func isDenied(err error) bool {
 	return errs.Has(err, errs.Forbidden) || errs.Has(err, errs.Unauthenticated)
 }
 
-// visibleInstances gives the services of the caller's agent that the caller may read.
+// visibleInstances returns the instances of the caller's agent, without those that the caller may not read.
 func (s *Door) visibleInstances(r *request) (out []*api.Instance, err error) {
-	for _, ref := range s.refs(r, "") {
-		in, err := s.instanceAt(r, &ref)
-		if err != nil && !isRefusal(err) {
+	for _, ref := range s.agentInstanceRefs(r, "") {
+		in, err := s.loadInstance(r, &ref)
+		if err != nil && !isDenied(err) {
 			return nil, err
 		}
 		if in != nil {
@@ -145,15 +147,15 @@ func (s *Door) visibleInstances(r *request) (out []*api.Instance, err error) {
 	return out, nil
 }
 
-// ownInstances gives the services of the caller's agent that have a name, or all for "". The caller
-// must be allowed to read each.
-func (s *Door) ownInstances(r *request, name string) (out []*api.Instance, err error) {
-	for _, ref := range s.refs(r, "") {
+// agentInstances returns the instances of the caller's agent with the given service name, or all if name
+// is empty. It fails if the caller may not read one of them.
+func (s *Door) agentInstances(r *request, name string) (out []*api.Instance, err error) {
+	for _, ref := range s.agentInstanceRefs(r, "") {
 		if name != "" && !strings.EqualFold(ref.Service, name) {
 			continue
 		}
 
-		in, err := s.instanceAt(r, &ref)
+		in, err := s.loadInstance(r, &ref)
 		if err != nil {
 			return nil, err
 		}

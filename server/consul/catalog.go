@@ -14,23 +14,24 @@ import (
 	"nekoq/services/errs"
 )
 
-// answerService responds with what convert makes of the instances of a service that the request wants.
-// The order is the same for all routes: some clients pair two responses by it.
-func answerService[T any](s *Door, r *request, convert func(list []entry) []T) error {
+// respondInstances responds with the matching instances of the service in the path, in the form that
+// convert returns. All routes use the same order, because some clients pair the items of two responses by
+// position.
+func respondInstances[T any](s *Door, r *request, convert func(list []entry) []T) error {
 	if err := prepareFilter[T](r); err != nil {
 		return err
 	}
 	if api.CheckService("service", r.pathArg) != nil {
 		return s.respondEmptyList(r) // no service can have this name
 	}
-	found, err := s.findInstances(r, &api.QueryRequest{Service: r.pathArg, Subscriber: r.program(), Filter: api.Filter{Area: r.area}})
+	found, err := s.findInstances(r, &api.QueryRequest{Service: r.pathArg, Subscriber: r.subscriberName(), Filter: api.Filter{Area: r.area}})
 	if err != nil {
 		return err
 	}
 
 	list := make([]entry, 0, len(found.Instances))
 	for i := range found.Instances {
-		if e := s.toEntry(&found.Instances[i]); r.wants(&e) {
+		if e := s.toEntry(&found.Instances[i]); r.matchesEntry(&e) {
 			list = append(list, e)
 		}
 	}
@@ -43,8 +44,8 @@ func answerService[T any](s *Door, r *request, convert func(list []entry) []T) e
 	return r.respond(found.Index, out)
 }
 
-// sortByDistance follows the parameter near. There are no network coordinates: what is on that machine
-// comes first.
+// sortByDistance implements the parameter near. There are no network coordinates, so it only moves the
+// items of the named node to the front.
 func sortByDistance[T any](r *request, list []T, nodeOf func(T) string) {
 	near := r.get("near")
 	if near == "" {
@@ -63,9 +64,9 @@ func sortByDistance[T any](r *request, list []T, nodeOf func(T) string) {
 	slices.SortStableFunc(list, func(a, b T) int { return cmp.Compare(distance(a), distance(b)) })
 }
 
-// program names who asks, for people who want to know who uses a service. Go's usual header says
-// nothing.
-func (r *request) program() string {
+// subscriberName returns the User-Agent, under which the caller is listed as a subscriber of a service.
+// It returns "" for Go's default, which identifies no program, and for overlong values.
+func (r *request) subscriberName() string {
 	name := r.UserAgent()
 	if strings.HasPrefix(name, "Go-http-client") || len(name) > 200 {
 		return ""
@@ -73,20 +74,20 @@ func (r *request) program() string {
 	return name
 }
 
-// wants judges the parameters tag and node-meta. Several mean all of them.
-func (r *request) wants(e *entry) bool {
+// matchesEntry reports whether e matches all tag and node-meta parameters.
+func (r *request) matchesEntry(e *entry) bool {
 	for _, tag := range r.query["tag"] {
 		if !slices.ContainsFunc(e.Service.Tags, func(t string) bool { return strings.EqualFold(t, tag) }) {
 			return false
 		}
 	}
-	return r.wantsNode(e.Node)
+	return r.matchesNode(e.Node)
 }
 
-func (r *request) wantsNode(n *node) bool {
+func (r *request) matchesNode(n *node) bool {
 	for _, pair := range r.query["node-meta"] {
 		name, value, _ := strings.Cut(pair, ":")
-		if have, ok := n.Meta[name]; !ok || have != value {
+		if actual, ok := n.Meta[name]; !ok || actual != value {
 			return false
 		}
 	}
@@ -94,26 +95,26 @@ func (r *request) wantsNode(n *node) bool {
 }
 
 func (s *Door) getService(r *request) error {
-	return answerService(s, r, func(list []entry) []catalogService {
+	return respondInstances(s, r, func(list []entry) []catalogService {
 		flat := make([]catalogService, len(list))
 		for i := range list {
-			flat[i] = flatten(&list[i])
+			flat[i] = toCatalogService(&list[i])
 		}
 		return flat
 	})
 }
 
 func (s *Door) getHealth(r *request) error {
-	return answerService(s, r, func(list []entry) []entry {
+	return respondInstances(s, r, func(list []entry) []entry {
 		if !r.flag("passing") {
 			return list
 		}
-		return slices.DeleteFunc(list, func(e entry) bool { return worstOf(e.Checks) != api.Passing })
+		return slices.DeleteFunc(list, func(e entry) bool { return worstStatus(e.Checks) != api.Passing })
 	})
 }
 
-// worstOf gives the status of a list of checks.
-func worstOf(list []check) string {
+// worstStatus returns the worst status among the checks.
+func worstStatus(list []check) string {
 	worst := api.Passing
 	for i := range list {
 		if isWorse(list[i].Status, worst) {
@@ -124,7 +125,7 @@ func worstOf(list []check) string {
 }
 
 func (s *Door) listServiceChecks(r *request) error {
-	return answerService(s, r, func(list []entry) []check {
+	return respondInstances(s, r, func(list []entry) []check {
 		checks := []check{}
 		for i := range list {
 			checks = append(checks, list[i].serviceChecks()...)
@@ -133,16 +134,16 @@ func (s *Door) listServiceChecks(r *request) error {
 	})
 }
 
-// listServices gives the names of all services with their tags.
+// listServices responds with the names and tags of all services.
 func (s *Door) listServices(r *request) error {
 	area := cmp.Or(r.area, defaultArea)
 	if r.has("filter") || r.has("node-meta") {
 		return s.respondComputed(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
 	}
 
-	index, limit := s.blockingParams(r)
+	index, timeout := s.blockingParams(r)
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{Area: area, Index: index})
-	if errs.Has(err, errs.Forbidden) { // who may not follow all services gets those that it may see
+	if errs.Has(err, errs.Forbidden) { // without permission to watch all services, poll the visible ones
 		return s.respondComputed(r, func(ctx context.Context) (any, error) { return s.filterServices(ctx, r, area) })
 	}
 	if err != nil {
@@ -151,13 +152,13 @@ func (s *Door) listServices(r *request) error {
 	defer src.Close()
 	ctx, cancel := r.Context(), func() {}
 	if index > 0 {
-		ctx, cancel = s.waitContext(r, limit)
+		ctx, cancel = s.waitContext(r, timeout)
 	}
 	defer cancel()
 
 	list, err := src.Next(ctx)
 	if present, ok := src.(interface{ Present() *api.ServiceList }); ok && err != nil && ctx.Err() != nil {
-		list, err = present.Present(), nil // nothing new in time
+		list, err = present.Present(), nil // the wait ended without a change
 	}
 	if err != nil {
 		return err
@@ -175,16 +176,17 @@ func tagsByName(list []api.Service) map[string][]string {
 	return out
 }
 
-// filterServices gives the services that have instances which the request wants.
+// filterServices returns the names and tags of the services with an instance that matches the request's
+// filter and node-meta parameters.
 func (s *Door) filterServices(ctx context.Context, r *request, area string) (any, error) {
-	all, err := s.everything(ctx)
+	all, err := s.allEntries(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var flat []catalogService
 	for i := range all {
-		if e := &all[i]; e.Service.Datacenter == s.datacenter(area) && r.wantsNode(e.Node) {
-			flat = append(flat, flatten(e))
+		if e := &all[i]; e.Service.Datacenter == s.datacenter(area) && r.matchesNode(e.Node) {
+			flat = append(flat, toCatalogService(e))
 		}
 	}
 	if flat, err = applyFilter(r, flat); err != nil {
@@ -207,31 +209,33 @@ func (s *Door) filterServices(ctx context.Context, r *request, area string) (any
 	return out, nil
 }
 
-// snapshot holds all instances for a short while: routes that want them all are asked seldom.
-type snapshot struct {
-	mu    clock.Mutex
-	list  []entry
-	who   auth.Principal // who may see it
-	until time.Time
+// catalogCache briefly holds the last result of allEntries. The routes that need all instances are rarely called.
+type catalogCache struct {
+	mu        clock.Mutex
+	list      []entry
+	principal auth.Principal // the caller whose permissions the list reflects
+	expiry    time.Time
 
-	writes atomic.Uint64 // counts the changes that came through this listener
-	seen   uint64        // writes, when the list was made
+	writes        atomic.Uint64 // counts the changes that came through this listener
+	writesAtBuild uint64        // the value of writes when the list was built
 }
 
-// maxFreshEntries is the size up to which a snapshot is made again after each write.
+// maxFreshEntries is the size up to which a write through this listener invalidates the cache. A larger
+// list is kept until it expires.
 const maxFreshEntries = 1000
 
-// mostEntries is how many instances the routes serve that go over all services.
-const mostEntries = 100_000
+// maxCatalogEntries limits the instances for routes that span all services.
+const maxCatalogEntries = 100_000
 
-// everything gives the instances of all services. It is a second old at most, or a hundred times
-// what it takes to gather them. It must not be changed.
-func (s *Door) everything(ctx context.Context) ([]entry, error) {
+// allEntries returns the instances of all services that the caller may list. The result is cached for
+// minCacheTTL, or for a hundred times as long as it took to build if that is longer. The caller must not
+// modify it.
+func (s *Door) allEntries(ctx context.Context) ([]entry, error) {
 	s.catalog.mu.Lock()
 	defer s.catalog.mu.Unlock()
-	began, who := s.clock.Now(), s.reader(ctx)
+	start, principal := s.clock.Now(), s.cachePrincipal(ctx)
 	writes := s.catalog.writes.Load()
-	if began.Before(s.catalog.until) && s.catalog.who == who && (s.catalog.seen == writes || len(s.catalog.list) > maxFreshEntries) {
+	if start.Before(s.catalog.expiry) && s.catalog.principal == principal && (s.catalog.writesAtBuild == writes || len(s.catalog.list) > maxFreshEntries) {
 		return s.catalog.list, nil
 	}
 
@@ -245,8 +249,8 @@ func (s *Door) everything(ctx context.Context) ([]entry, error) {
 			if err := ctx.Err(); err != nil {
 				return nil, errs.From(err)
 			}
-			if len(out)+x.Instances > mostEntries {
-				return nil, errs.New(errs.Unimplemented, "more than %d instances, too many for an endpoint that covers all services; query each service at health/service/NAME", mostEntries)
+			if len(out)+x.Instances > maxCatalogEntries {
+				return nil, errs.New(errs.Unimplemented, "more than %d instances, too many for an endpoint that covers all services; query each service at health/service/NAME", maxCatalogEntries)
 			}
 			found, err := s.calls.query(ctx, &api.QueryRequest{Service: x.Name, Filter: api.Filter{Area: x.Area, Exact: true}})
 			if err != nil {
@@ -264,67 +268,69 @@ func (s *Door) everything(ctx context.Context) ([]entry, error) {
 		page = api.ListRequest{}
 		page.PageToken = services.NextPageToken
 	}
-	took := s.clock.Now().Sub(began)
-	s.catalog.list, s.catalog.who, s.catalog.seen, s.catalog.until = out, who, writes, began.Add(max(snapshotTime, 100*took))
+	elapsed := s.clock.Now().Sub(start)
+	s.catalog.list, s.catalog.principal, s.catalog.writesAtBuild, s.catalog.expiry = out, principal, writes, start.Add(max(minCacheTTL, 100*elapsed))
 	return out, nil
 }
 
-// reader says for whom something is read, where that makes a difference.
-func (s *Door) reader(ctx context.Context) auth.Principal {
-	if rules, ok := s.deps.Auth.(auth.Policy); s.deps.Auth == nil || ok && rules.IsOff() {
+// cachePrincipal returns the principal for which the catalog is cached. With authentication disabled, all
+// callers share the zero principal.
+func (s *Door) cachePrincipal(ctx context.Context) auth.Principal {
+	if policy, ok := s.deps.Auth.(auth.Policy); s.deps.Auth == nil || ok && policy.IsOff() {
 		return auth.Principal{}
 	}
 	return auth.FromContext(ctx)
 }
 
-// snapshotTime is how old such a list may be.
-const snapshotTime = 500 * time.Millisecond
+// minCacheTTL is the shortest expiry of the catalog cache.
+const minCacheTTL = 500 * time.Millisecond
 
-// machines gives the machines of a data centre with what is on them, in the order of their names.
-func (s *Door) machines(ctx context.Context, r *request) ([][]entry, error) {
-	all, err := s.everything(ctx)
+// entriesByNode returns the instances in the request's datacenter, grouped by catalog node and sorted by
+// node name. It applies the parameters node-meta and near.
+func (s *Door) entriesByNode(ctx context.Context, r *request) ([][]entry, error) {
+	all, err := s.allEntries(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	at, out := map[string]int{}, [][]entry{}
+	indexByNode, out := map[string]int{}, [][]entry{}
 	for _, e := range all {
-		if e.Node.Datacenter != s.datacenter(r.area) || !r.wantsNode(e.Node) {
+		if e.Node.Datacenter != s.datacenter(r.area) || !r.matchesNode(e.Node) {
 			continue
 		}
 
-		i, ok := at[e.Node.Node]
+		i, ok := indexByNode[e.Node.Node]
 		if !ok {
 			i = len(out)
-			at[e.Node.Node] = i
+			indexByNode[e.Node.Node] = i
 			out = append(out, nil)
 		}
 		out[i] = append(out[i], e)
 	}
 
 	slices.SortFunc(out, func(a, b []entry) int { return strings.Compare(a[0].Node.Node, b[0].Node.Node) })
-	sortByDistance(r, out, func(on []entry) string { return on[0].Node.Node })
+	sortByDistance(r, out, func(entries []entry) string { return entries[0].Node.Node })
 	return out, nil
 }
 
 func (s *Door) listNodes(r *request) error {
 	return s.respondComputed(r, func(ctx context.Context) (any, error) {
-		machines, err := s.machines(ctx, r)
+		nodeGroups, err := s.entriesByNode(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		nodes := make([]*node, len(machines))
-		for i := range machines {
-			nodes[i] = machines[i][0].Node
+		nodes := make([]*node, len(nodeGroups))
+		for i := range nodeGroups {
+			nodes[i] = nodeGroups[i][0].Node
 		}
 		return applyFilter(r, nodes)
 	})
 }
 
-// machine gives what is on the machine that the path names, by its name or id.
-func (s *Door) machine(ctx context.Context, r *request) ([]entry, error) {
-	machines, err := s.machines(ctx, r)
-	for _, m := range machines {
+// nodeEntries returns the instances of the catalog node whose name or ID is in the path.
+func (s *Door) nodeEntries(ctx context.Context, r *request) ([]entry, error) {
+	nodeGroups, err := s.entriesByNode(ctx, r)
+	for _, m := range nodeGroups {
 		if n := m[0].Node; strings.EqualFold(n.Node, r.pathArg) || n.ID == r.pathArg {
 			return m, nil
 		}
@@ -332,28 +338,28 @@ func (s *Door) machine(ctx context.Context, r *request) ([]entry, error) {
 	return nil, err
 }
 
-// nodeServices returns the machine that the path names, nil for an unknown one, and its wanted services.
+// nodeServices returns the catalog node in the path, or nil if it is unknown, and its services that match the filter.
 func (s *Door) nodeServices(ctx context.Context, r *request) (*node, []*service, error) {
-	on, err := s.machine(ctx, r)
+	entries, err := s.nodeEntries(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	services := make([]*service, len(on))
-	for i := range on {
-		services[i] = on[i].Service
+	services := make([]*service, len(entries))
+	for i := range entries {
+		services[i] = entries[i].Service
 	}
-	if services, err = applyFilter(r, services); err != nil || on == nil {
+	if services, err = applyFilter(r, services); err != nil || entries == nil {
 		return nil, services, err
 	}
-	return on[0].Node, services, nil
+	return entries[0].Node, services, nil
 }
 
 func (s *Door) getNode(r *request) error {
 	return s.respondComputed(r, func(ctx context.Context) (any, error) {
 		n, list, err := s.nodeServices(ctx, r)
 		if n == nil {
-			return nil, err // null is what clients know
+			return nil, err // clients expect null for an unknown node
 		}
 		services := map[string]*service{}
 		for _, v := range list {
@@ -372,15 +378,15 @@ func (s *Door) getNodeServices(r *request) error {
 
 func (s *Door) listNodeChecks(r *request) error {
 	return s.respondComputed(r, func(ctx context.Context) (any, error) {
-		on, err := s.machine(ctx, r)
+		entries, err := s.nodeEntries(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		return applyFilter(r, checksOf(on))
+		return applyFilter(r, checksOf(entries))
 	})
 }
 
-// checksOf gives the checks of entries, that of each machine once.
+// checksOf returns the checks of the entries. Each node-level check appears only once.
 func checksOf(list []entry) []check {
 	out, known := []check{}, map[[2]string]bool{}
 	for i := range list {
@@ -405,17 +411,17 @@ func (s *Door) listChecksByState(r *request) error {
 		return errs.Invalid("state", r.pathArg, "any, passing, warning or critical")
 	}
 	return s.respondComputed(r, func(ctx context.Context) (any, error) {
-		machines, err := s.machines(ctx, r)
+		nodeGroups, err := s.entriesByNode(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		checks := checksOf(slices.Concat(machines...))
+		checks := checksOf(slices.Concat(nodeGroups...))
 		checks = slices.DeleteFunc(checks, func(c check) bool { return r.pathArg != "any" && c.Status != r.pathArg })
 		return applyFilter(r, checks)
 	})
 }
 
-// listDatacenters gives the areas that have instances.
+// listDatacenters responds with the default datacenter, followed by the areas that have instances.
 func (s *Door) listDatacenters(r *request) error {
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{})
 	if errs.Has(err, errs.Forbidden) {

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/replica"
 )
 
-// changeSet collects the changes of instances that one request makes. Instances live in memory, where no
-// transaction spans them, so all changes are prepared and authorised before the first is made.
+// changeSet collects the changes that one request makes to instances. Instances are kept in memory, and
+// no transaction spans them, so all changes are prepared and authorized before the first is applied.
 type changeSet struct {
 	s       *Door
 	r       *request
@@ -21,23 +21,23 @@ type changeSet struct {
 
 func (s *Door) newChangeSet(r *request) *changeSet { return &changeSet{s: s, r: r} }
 
-// put registers a draft. It stays until it is deregistered, or a check removes it.
+// put queues the registration of a draft. The instance stays until it is deregistered, or a failing check removes it.
 func (cs *changeSet) put(d *draft) {
-	// With one order, registering the same again changes nothing.
+	// Sort the checks, so that repeating a registration changes nothing.
 	slices.SortFunc(d.spec.Checks, func(a, b api.Check) int { return strings.Compare(a.Name, b.Name) })
-	d.spec.Data = d.own.encode()
-	q := &api.RegisterRequest{
-		Client: cs.r.agent.client(d.own.ID), Instances: []api.Registration{d.spec}, Times: api.Times{Forever: true}, Caller: cs.r.agent.host, KeptChecks: d.kept,
+	d.spec.Data = d.data.encode()
+	req := &api.RegisterRequest{
+		Client: cs.r.agent.clientID(d.data.ID), Instances: []api.Registration{d.spec}, Times: api.Times{Forever: true}, Caller: cs.r.agent.host, KeptChecks: d.keptChecks,
 	}
 
-	cs.needs = append(cs.needs, api.Register.Needs(q)...)
+	cs.needs = append(cs.needs, api.Register.Needs(req)...)
 	cs.changes = append(cs.changes, func() error {
-		_, err := cs.s.calls.register(cs.r.Context(), q)
+		_, err := cs.s.calls.register(cs.r.Context(), req)
 		return err
 	})
 }
 
-// amend registers an instance again after a change.
+// amend queues the re-registration of an instance, as modified by change.
 func (cs *changeSet) amend(in *api.Instance, change func(d *draft)) error {
 	d, err := draftOf(in)
 	if err != nil {
@@ -48,24 +48,25 @@ func (cs *changeSet) amend(in *api.Instance, change func(d *draft)) error {
 	return nil
 }
 
-// deregister removes what the caller's agent has under an id, except in the service named keep.
-func (cs *changeSet) deregister(id, keep string) {
-	for _, ref := range cs.s.refs(cs.r, id) {
-		if strings.EqualFold(ref.Service, keep) {
+// deregister queues the removal of the agent's instances with the service ID id, except in the service exceptService.
+func (cs *changeSet) deregister(id, exceptService string) {
+	for _, ref := range cs.s.agentInstanceRefs(cs.r, id) {
+		if strings.EqualFold(ref.Service, exceptService) {
 			continue
 		}
-		q := &api.DeregisterRequest{Service: ref.Service, Area: ref.Area, ID: ref.ID}
-		cs.needs = append(cs.needs, api.Deregister.Needs(q)...)
+		req := &api.DeregisterRequest{Service: ref.Service, Area: ref.Area, ID: ref.ID}
+		cs.needs = append(cs.needs, api.Deregister.Needs(req)...)
 		cs.changes = append(cs.changes, func() error {
-			_, err := cs.s.calls.deregister(cs.r.Context(), q)
+			_, err := cs.s.calls.deregister(cs.r.Context(), req)
 			return err
 		})
 	}
 }
 
-// apply makes the changes in order.
+// apply authorizes all changes and applies them in order. It reports a failure after the first change as
+// a partial result.
 func (cs *changeSet) apply() error {
-	if err := cs.s.require(cs.r.Context(), cs.needs); err != nil {
+	if err := cs.s.authorize(cs.r.Context(), cs.needs); err != nil {
 		return err
 	}
 	for i, change := range cs.changes {
@@ -78,8 +79,8 @@ func (cs *changeSet) apply() error {
 	return nil
 }
 
-// require checks the permissions of later operations in advance.
-func (s *Door) require(ctx context.Context, needs []auth.Demand) error {
+// authorize checks the permissions of later operations in advance.
+func (s *Door) authorize(ctx context.Context, needs []auth.Demand) error {
 	if auth.AllowsAll(s.deps.Auth) {
 		return nil
 	}

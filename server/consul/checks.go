@@ -27,8 +27,8 @@ func (s *Door) registerCheck(r *request) error {
 		return unsupportedError("node-level checks (without ServiceID) are not supported: every check belongs to a service")
 	}
 
-	defer s.lock(r.agent)()
-	in, err := s.ownInstance(r, def.ServiceID)
+	defer s.lockAgent(r.agent)()
+	in, err := s.requireAgentInstance(r, def.ServiceID)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (s *Door) registerCheck(r *request) error {
 	if err := cs.amend(in, func(d *draft) { d.defineCheck(r, &def, in) }); err != nil {
 		return err
 	}
-	if err := cs.takeCheckIDs(def.ServiceID, []*checkDefinition{&def}); err != nil {
+	if err := cs.claimCheckIDs(def.ServiceID, []*checkDefinition{&def}); err != nil {
 		return err
 	}
 	if err := cs.apply(); err != nil {
@@ -45,9 +45,9 @@ func (s *Door) registerCheck(r *request) error {
 	return r.respondChanged()
 }
 
-// takeCheckIDs removes the checks that a service has just registered from the agent's other services,
-// because the id of a check is unique on its agent.
-func (cs *changeSet) takeCheckIDs(serviceID string, checks []*checkDefinition) error {
+// claimCheckIDs queues the removal of the given checks from the agent's other services, because a check
+// ID is unique within its agent. It skips the default IDs, which contain the service ID.
+func (cs *changeSet) claimCheckIDs(serviceID string, checks []*checkDefinition) error {
 	checks = slices.DeleteFunc(slices.Clone(checks), func(c *checkDefinition) bool { return strings.HasPrefix(c.ID+":", "service:"+serviceID+":") })
 	if len(checks) == 0 {
 		return nil
@@ -58,7 +58,7 @@ func (cs *changeSet) takeCheckIDs(serviceID string, checks []*checkDefinition) e
 	}
 
 	for _, in := range all {
-		if in.ID == cs.r.agent.instanceID(serviceID) || !slices.ContainsFunc(checks, func(c *checkDefinition) bool { return resultOf(in, c.ID) != nil }) {
+		if in.ID == cs.r.agent.instanceID(serviceID) || !slices.ContainsFunc(checks, func(c *checkDefinition) bool { return findCheck(in, c.ID) != nil }) {
 			continue
 		}
 		err := cs.amend(in, func(d *draft) {
@@ -73,10 +73,11 @@ func (cs *changeSet) takeCheckIDs(serviceID string, checks []*checkDefinition) e
 	return nil
 }
 
-// checkedBy finds the service of the caller's agent that has a check. The usual id, service:ID, names it.
-func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
-	if of, ok := strings.CutPrefix(id, "service:"); ok && of != "" {
-		if in, err := s.findOwn(r, of); err != nil || resultOf(in, id) != nil {
+// findCheckOwner returns the instance of the caller's agent that has the check id. A default check ID,
+// "service:ID", is tried as a direct lookup first.
+func (s *Door) findCheckOwner(r *request, id string) (*api.Instance, error) {
+	if serviceID, ok := strings.CutPrefix(id, "service:"); ok && serviceID != "" {
+		if in, err := s.findAgentInstance(r, serviceID); err != nil || findCheck(in, id) != nil {
 			return in, err
 		}
 	}
@@ -85,18 +86,18 @@ func (s *Door) checkedBy(r *request, id string) (*api.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(all, func(in *api.Instance) bool { return resultOf(in, id) != nil }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in *api.Instance) bool { return findCheck(in, id) != nil }); i >= 0 {
 		return all[i], nil
 	}
 
-	// Clients register again when they read this code.
+	// Clients register again when they get this status.
 	return nil, errs.New(errs.NotFound, "Unknown check ID %q. Ensure that the check ID is passed, not the check name. This request is for agent %s; select another with the header %s",
 		id, r.agent.name, AgentHeader)
 }
 
 func (s *Door) deregisterCheck(r *request) error {
-	defer s.lock(r.agent)()
-	in, err := s.checkedBy(r, r.pathArg)
+	defer s.lockAgent(r.agent)()
+	in, err := s.findCheckOwner(r, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (s *Door) deregisterCheck(r *request) error {
 }
 
 func reportStatus(status string) handler {
-	return func(s *Door, r *request) error { return s.report(r, status, r.get("note")) }
+	return func(s *Door, r *request) error { return s.reportCheck(r, status, r.get("note")) }
 }
 
 func (s *Door) updateCheck(r *request) error {
@@ -123,22 +124,22 @@ func (s *Door) updateCheck(r *request) error {
 	if !isStatus(body.Status) {
 		return errs.New(errs.InvalidArgument, "Invalid check status: %.100q: want passing, warning or critical", body.Status)
 	}
-	return s.report(r, body.Status, body.Output)
+	return s.reportCheck(r, body.Status, body.Output)
 }
 
-// report takes the result of a ttl check, on any node.
-func (s *Door) report(r *request, status, output string) error {
-	in, err := s.checkedBy(r, r.pathArg)
+// reportCheck submits the result of the TTL check in the path. Any node accepts it.
+func (s *Door) reportCheck(r *request, status, output string) error {
+	in, err := s.findCheckOwner(r, r.pathArg)
 	if err != nil {
 		return err
 	}
-	if resultOf(in, r.pathArg).Type != "ttl" || isMaintenance(r.pathArg) {
+	if findCheck(in, r.pathArg).Type != "ttl" || isMaintenance(r.pathArg) {
 		return errs.New(errs.Conflict, "CheckID %q does not have associated TTL: only TTL checks accept updates", r.pathArg)
 	}
 
 	limit := maxOutputBytes
-	if o := readOwn(in.Data); o != nil {
-		limit = min(cmp.Or(o.Checks[r.pathArg].MaxOutput, limit), limit)
+	if data := decodeConsulData(in.Data); data != nil {
+		limit = min(cmp.Or(data.Checks[r.pathArg].MaxOutput, limit), limit)
 	}
 	if len(output) > limit {
 		output = fmt.Sprintf("%s ... (captured %d of %d bytes)", strings.ToValidUTF8(output[:limit], ""), limit, len(output))

@@ -10,17 +10,17 @@ import (
 	"nekoq/naming/api"
 )
 
-// toEntry tells an instance in Consul's words. It may have been registered at any door.
+// toEntry converts an instance to Consul's format. The instance may have been registered through any API.
 func (s *Door) toEntry(in *api.Instance) entry {
-	o := readOwn(in.Data)
-	if o == nil {
-		o = &own{ID: in.ID, Address: first(in.Addresses), Host: first(in.Addresses)}
-		o.Agent = nodeName(o.Host)
+	data := decodeConsulData(in.Data)
+	if data == nil {
+		data = &consulData{ID: in.ID, Address: first(in.Addresses), Host: first(in.Addresses)}
+		data.Agent = nodeName(data.Host)
 	}
 	index := uint64(max(in.Registered.UnixMilli(), 1))
 
 	n := &node{
-		ID: nodeID(o.Agent), Node: o.Agent, Address: cmp.Or(o.Host, first(in.Addresses)), Datacenter: s.datacenter(in.Area),
+		ID: nodeID(data.Agent), Node: data.Agent, Address: cmp.Or(data.Host, first(in.Addresses)), Datacenter: s.datacenter(in.Area),
 		Meta: map[string]string{}, CreateIndex: index, ModifyIndex: index,
 	}
 	n.TaggedAddresses = map[string]string{"lan": n.Address, "wan": n.Address}
@@ -31,29 +31,29 @@ func (s *Door) toEntry(in *api.Instance) entry {
 		n.Meta["zone"] = in.Zone
 	}
 
-	v := &service{
-		ID: o.ID, Service: in.Service, Tags: append([]string{}, in.Tags...), Meta: cloned(in.Metadata), Port: in.Port, Address: o.Address,
-		TaggedAddresses: notNil(o.Tagged), EnableTagOverride: o.Override, CreateIndex: index, ModifyIndex: index, Weights: weights{1, 1},
-		Locality: o.Locality, Proxy: &proxy{}, Connect: &connect{},
+	svc := &service{
+		ID: data.ID, Service: in.Service, Tags: append([]string{}, in.Tags...), Meta: cloneNotNil(in.Metadata), Port: in.Port, Address: data.Address,
+		TaggedAddresses: notNil(data.Tagged), EnableTagOverride: data.Override, CreateIndex: index, ModifyIndex: index, Weights: weights{1, 1},
+		Locality: data.Locality, Proxy: &proxy{}, Connect: &connect{},
 	}
-	for _, tag := range addressTags(v.Address) {
-		if _, ok := v.TaggedAddresses[tag]; !ok {
-			v.TaggedAddresses[tag] = serviceAddress{v.Address, v.Port}
+	for _, tag := range addressTags(svc.Address) {
+		if _, ok := svc.TaggedAddresses[tag]; !ok {
+			svc.TaggedAddresses[tag] = serviceAddress{svc.Address, svc.Port}
 		}
 	}
 	if in.Weight != nil {
-		v.Weights.Passing = max(int(math.Round(*in.Weight)), 1)
+		svc.Weights.Passing = max(int(math.Round(*in.Weight)), 1)
 	}
-	if o.Weights != nil {
-		v.Weights.Warning = o.Weights.Warning
+	if data.Weights != nil {
+		svc.Weights.Warning = data.Weights.Warning
 		if in.Edited == nil || in.Edited.Weight == nil {
-			v.Weights.Passing = max(o.Weights.Passing, 1) // it may be above api.MaxWeight
+			svc.Weights.Passing = max(data.Weights.Passing, 1) // Consul's weight may exceed api.MaxWeight
 		}
 	}
 	for _, p := range in.Ports {
-		v.Ports = append(v.Ports, servicePort{p.Name, p.Port, p.Name == o.Default || o.Default == "" && p.Port == in.Port})
+		svc.Ports = append(svc.Ports, servicePort{p.Name, p.Port, p.Name == data.Default || data.Default == "" && p.Port == in.Port})
 	}
-	return entry{Node: n, Service: v, Checks: toChecks(in, o, v, index)}
+	return entry{Node: n, Service: svc, Checks: toChecks(in, data, svc, index)}
 }
 
 // addressTags returns the tagged addresses that Consul derives from an IP address.
@@ -74,27 +74,29 @@ func first(list []string) string {
 	return list[0]
 }
 
-// toChecks tells the health of an instance. Clients take the worst check for it, so one more is
-// there when no check says what the instance is, such as when its client is silent.
-func toChecks(in *api.Instance, o *own, v *service, index uint64) []check {
-	of := check{Node: o.Agent, ServiceID: o.ID, ServiceName: v.Service, ServiceTags: v.Tags, CreateIndex: index, ModifyIndex: index}
+// toChecks returns the Consul checks of an instance, starting with serfHealth. Clients derive an
+// instance's health from its worst check. If the instance is less healthy than all its checks, for
+// example after missed heartbeats, its status is put on its first TTL check or, without one, on an extra
+// check.
+func toChecks(in *api.Instance, data *consulData, svc *service, index uint64) []check {
+	base := check{Node: data.Agent, ServiceID: data.ID, ServiceName: svc.Service, ServiceTags: svc.Tags, CreateIndex: index, ModifyIndex: index}
 	out := make([]check, 0, 2+len(in.Results))
-	alive := of
-	alive.CheckID, alive.Name, alive.Status, alive.Output = "serfHealth", "Serf Health Status", api.Passing, "Agent alive and reachable"
-	alive.ServiceID, alive.ServiceName, alive.ServiceTags = "", "", []string{}
-	out = append(out, alive)
+	serfHealth := base
+	serfHealth.CheckID, serfHealth.Name, serfHealth.Status, serfHealth.Output = "serfHealth", "Serf Health Status", api.Passing, "Agent alive and reachable"
+	serfHealth.ServiceID, serfHealth.ServiceName, serfHealth.ServiceTags = "", "", []string{}
+	out = append(out, serfHealth)
 
 	worst := api.Passing
 	for _, r := range in.Results {
-		c := of
+		c := base
 		c.CheckID, c.Name, c.Status, c.Output, c.Type = r.Name, r.Name, cmp.Or(r.Status, api.Passing), r.Output, r.Type
-		if said, ok := o.Checks[r.Name]; ok {
-			c.Name, c.Notes = said.Name, said.Notes
-			if r.Type != "ttl" && said.MaxOutput > 0 { // reports are cut when they arrive
-				c.Output = strings.ToValidUTF8(c.Output[:min(len(c.Output), said.MaxOutput)], "")
+		if meta, ok := data.Checks[r.Name]; ok {
+			c.Name, c.Notes = meta.Name, meta.Notes
+			if r.Type != "ttl" && meta.MaxOutput > 0 { // the output of a TTL check is truncated when it is reported
+				c.Output = strings.ToValidUTF8(c.Output[:min(len(c.Output), meta.MaxOutput)], "")
 			}
 		}
-		c.Definition = definition{Interval: time.Duration(r.Interval).String(), Timeout: time.Duration(r.Timeout).String()}
+		c.Definition = checkDetails{Interval: time.Duration(r.Interval).String(), Timeout: time.Duration(r.Timeout).String()}
 		switch r.Type {
 		case "http":
 			c.Definition.HTTP = r.Target
@@ -104,7 +106,7 @@ func toChecks(in *api.Instance, o *own, v *service, index uint64) []check {
 			c.Definition.GRPC = r.Target
 		}
 		if isMaintenance(r.Name) {
-			c.Type, c.Output, c.Definition = "maintenance", "", definition{}
+			c.Type, c.Output, c.Definition = "maintenance", "", checkDetails{}
 		}
 		if r.Name == nodeMaintenance {
 			c.ServiceID, c.ServiceName, c.ServiceTags = "", "", []string{}
@@ -125,18 +127,18 @@ func toChecks(in *api.Instance, o *own, v *service, index uint64) []check {
 		}
 	}
 	if isWorse(in.Status, worst) {
-		c := of
-		c.CheckID, c.Name, c.Status, c.Output = "nekoq:"+o.ID, "Health", in.Status, in.Reason
+		c := base
+		c.CheckID, c.Name, c.Status, c.Output = "nekoq:"+data.ID, "Health", in.Status, in.Reason
 		out = append(out, c)
 	}
 	return out
 }
 
-var badness = map[string]int{api.Passing: 0, api.Warning: 1, api.Critical: 2}
+var severity = map[string]int{api.Passing: 0, api.Warning: 1, api.Critical: 2}
 
-func isWorse(a, b string) bool { return badness[a] > badness[b] }
+func isWorse(a, b string) bool { return severity[a] > severity[b] }
 
 func isStatus(text string) bool {
-	_, ok := badness[text]
+	_, ok := severity[text]
 	return ok
 }

@@ -35,12 +35,12 @@ type serviceDefinition struct {
 	Check             *checkDefinition
 	Checks            []*checkDefinition
 
-	// These are rejected when they are set.
+	// A request that sets any of these fields is rejected.
 	Kind, SocketPath, Token string
 	Connect, Proxy          any
 }
 
-// maxWeight is Consul's.
+// maxWeight is Consul's limit for a weight.
 const maxWeight = 65535
 
 func (d *serviceDefinition) validate(a agent) error {
@@ -64,7 +64,7 @@ func (d *serviceDefinition) validate(a agent) error {
 	return d.tenancy.validate()
 }
 
-// isSet reports whether decoded JSON has more than zero values, which some clients always send.
+// isSet reports whether decoded JSON contains a non-zero value. Some clients always send zero values.
 func isSet(v any) bool {
 	switch v := v.(type) {
 	case map[string]any:
@@ -81,7 +81,7 @@ func isSet(v any) bool {
 	return v != nil && v != "" && v != false && v != 0.0
 }
 
-// checks returns the checks of a service with their default ids and names.
+// checks returns the checks of a service, with default IDs and names filled in.
 func (d *serviceDefinition) checks() ([]*checkDefinition, error) {
 	var list []*checkDefinition
 	if d.Check != nil && !d.Check.isEmpty() {
@@ -98,11 +98,11 @@ func (d *serviceDefinition) checks() ([]*checkDefinition, error) {
 		if c.ServiceID != "" && c.ServiceID != id {
 			return nil, errs.Invalid("ServiceID", c.ServiceID, "the ID of the service that is being registered, or none")
 		}
-		usual := "service:" + id
+		defaultID := "service:" + id
 		if len(list) > 1 {
-			usual += ":" + itoa(i+1)
+			defaultID += ":" + itoa(i+1)
 		}
-		c.ID, c.Name = cmp.Or(c.CheckID, c.ID, usual), cmp.Or(c.Name, "Service '"+d.Name+"' check")
+		c.ID, c.Name = cmp.Or(c.CheckID, c.ID, defaultID), cmp.Or(c.Name, "Service '"+d.Name+"' check")
 	}
 	return list, nil
 }
@@ -112,7 +112,7 @@ func (d *serviceDefinition) checks() ([]*checkDefinition, error) {
 type checkDefinition struct {
 	tenancy
 	ID        string
-	CheckID   string // the same, within a service
+	CheckID   string // the name of the ID field inside a service definition
 	ServiceID string
 	Name      string
 	Notes     string
@@ -138,23 +138,23 @@ type checkDefinition struct {
 	OutputMaxSize                  int
 	DeregisterCriticalServiceAfter duration
 
-	// These are rejected when they are set.
+	// A request that sets any of these fields is rejected.
 	Args, ScriptArgs                       []string
 	Script, DockerContainerID, UDP, H2PING string
 	AliasNode, AliasService, OSService     string
 	Token                                  string
-	// These belong to the rejected types.
+	// These fields are ignored, because they apply only to unsupported check types.
 	Shell        string
 	H2PingUseTLS bool
 }
 
 func (c *checkDefinition) isEmpty() bool {
 	var fields any
-	b, _ := json.Marshal(c) // plain values
+	b, _ := json.Marshal(c) // cannot fail for these field types
 	return json.Unmarshal(b, &fields) == nil && !isSet(fields)
 }
 
-// unsupported names the field that cannot be honoured, "" for none.
+// unsupported returns a message about the first unsupported field that is set, or "".
 func (c *checkDefinition) unsupported() string {
 	switch {
 	case len(c.Args)+len(c.ScriptArgs) > 0 || c.Script != "":
@@ -176,33 +176,33 @@ func (c *checkDefinition) unsupported() string {
 }
 
 func (c *checkDefinition) validate() error {
-	if why := c.unsupported(); why != "" {
-		return unsupportedError(why)
+	if reason := c.unsupported(); reason != "" {
+		return unsupportedError(reason)
 	}
 
-	target, why := cmp.Or(c.HTTP, c.TCP, c.GRPC), ""
+	target, reason := cmp.Or(c.HTTP, c.TCP, c.GRPC), ""
 	switch {
 	case target != c.HTTP+c.TCP+c.GRPC:
-		why = "only one of HTTP, TCP and GRPC can be specified; register a check for each"
+		reason = "only one of HTTP, TCP and GRPC can be specified; register a check for each"
 	case c.Interval > 0 && c.TTL > 0:
-		why = "Interval and TTL cannot both be specified"
+		reason = "Interval and TTL cannot both be specified"
 	case target != "" && c.Interval <= 0:
-		why = "Interval must be > 0 for HTTP, TCP and GRPC checks"
+		reason = "Interval must be > 0 for HTTP, TCP and GRPC checks"
 	case target == "" && c.TTL <= 0:
-		why = "TTL must be > 0 for TTL checks; other checks need HTTP, TCP or GRPC"
+		reason = "TTL must be > 0 for TTL checks; other checks need HTTP, TCP or GRPC"
 	case c.OutputMaxSize < 0:
-		why = "OutputMaxSize must be positive"
+		reason = "OutputMaxSize must be positive"
 	case c.FailuresBeforeWarning > c.FailuresBeforeCritical:
-		why = "FailuresBeforeWarning can't be higher than FailuresBeforeCritical"
+		reason = "FailuresBeforeWarning can't be higher than FailuresBeforeCritical"
 	case c.Status != "" && !isStatus(c.Status):
 		return errs.Invalid("Status", c.Status, "passing, warning or critical")
 	default:
 		return c.tenancy.validate()
 	}
-	return errs.New(errs.InvalidArgument, "Invalid check %.255q: %s", c.ID, why)
+	return errs.New(errs.InvalidArgument, "Invalid check %.255q: %s", c.ID, reason)
 }
 
-// Defaults and bounds of a check, as Consul has them.
+// The defaults and limits of a check, as in Consul.
 const (
 	defaultTimeout = duration(10 * time.Second)
 	minInterval    = duration(time.Second)
@@ -210,8 +210,9 @@ const (
 	maxOutputBytes = 4096
 )
 
-// toCheck translates a valid check. machine is the host that it calls localhost.
-func (c *checkDefinition) toCheck(machine string) api.Check {
+// toCheck converts a valid definition to a discovery check. localhost is the host that "localhost" means
+// in its target.
+func (c *checkDefinition) toCheck(localhost string) api.Check {
 	out := api.Check{Name: c.ID, Initial: cmp.Or(c.Status, api.Critical)}
 	if c.DeregisterCriticalServiceAfter > 0 {
 		out.RemoveAfter = operation.Duration(max(c.DeregisterCriticalServiceAfter, minRemoveAfter))
@@ -233,7 +234,7 @@ func (c *checkDefinition) toCheck(machine string) api.Check {
 	out.Interval = operation.Duration(max(c.Interval, minInterval))
 	out.Timeout = operation.Duration(cmp.Or(max(c.Timeout, 0), defaultTimeout))
 	out.Passes, out.Failures, out.WarnAfter = max(c.SuccessBeforePassing, 1), max(c.FailuresBeforeCritical, 1), max(c.FailuresBeforeWarning, 0)
-	out.Localhost, out.TLSServerName, out.Undamped = machine, c.TLSServerName, true
+	out.Localhost, out.TLSServerName, out.Undamped = localhost, c.TLSServerName, true
 	if c.TLSSkipVerify {
 		out.TLSVerify = new(bool)
 	}

@@ -170,7 +170,7 @@ func (s *Door) listNames(r *request) error {
 			t.Then = append(t.Then, keys.Op{Range: &keys.RangeRequest{Span: sp, Stale: r.allowsStale(), KeysOnly: true, SkipCount: true}})
 		}
 		res, err := s.calls.txn(ctx, t)
-		if isRefusal(err) {
+		if isDenied(err) {
 			res, err = s.readVisible(ctx, t.Then, err)
 		}
 		if err != nil {
@@ -330,7 +330,7 @@ func (s *Door) readVisible(ctx context.Context, ranges []keys.Op, refusal error)
 	out := &keys.TxnResult{}
 	for _, op := range ranges {
 		part, err := s.calls.readRange(ctx, op.Range)
-		if isRefusal(err) {
+		if isDenied(err) {
 			continue
 		}
 		if err != nil {

@@ -67,7 +67,7 @@ type Door struct {
 	clock      clock.Clock
 	calls      calls
 	indexes    syntheticIndexes
-	catalog    snapshot
+	catalog    catalogCache
 	agentLocks [64]sync.Mutex // see lockAgent
 
 	srv    *http.Server
@@ -194,7 +194,7 @@ func (s *Door) serve(r *request, path string) error {
 	if err := s.requireLogin(r); err != nil {
 		return err
 	}
-	if err := s.identify(r); err != nil {
+	if err := s.resolveAgent(r); err != nil {
 		return err
 	}
 

@@ -10,10 +10,10 @@ import (
 	"nekoq/services/operation"
 )
 
-// Maintenance is a critical ttl check that takes no reports. A machine exists only through its services,
-// so each of them carries the check of the machine.
+// Maintenance mode is a critical TTL check that accepts no reports; these are its check IDs. A catalog
+// node exists only through its services, so each of them carries the node's maintenance check.
 const (
-	serviceMaintenance = "_service_maintenance:" // and the id of the service
+	serviceMaintenance = "_service_maintenance:" // followed by the service ID
 	nodeMaintenance    = "_node_maintenance"
 )
 
@@ -21,27 +21,28 @@ func isMaintenance(checkID string) bool {
 	return checkID == nodeMaintenance || strings.HasPrefix(checkID, serviceMaintenance)
 }
 
-var errNoEnable = errs.New(errs.InvalidArgument, "Missing value for enable: want true or false")
+var errMissingEnable = errs.New(errs.InvalidArgument, "Missing value for enable: want true or false")
 
-// setMaintenance follows the parameters enable and reason. The first reason stays.
-func (d *draft) setMaintenance(r *request, id, name, of string) {
+// setMaintenance adds or removes the maintenance check id, according to the parameters enable and reason.
+// Enabling it again keeps the first reason.
+func (d *draft) setMaintenance(r *request, id, name, subject string) {
 	if !r.flag("enable") {
 		d.removeCheck(id)
 		return
 	}
-	if _, ok := d.own.Checks[id]; !ok {
-		reason := cmp.Or(r.get("reason"), "Maintenance mode is enabled for this "+of+", but no reason was provided. This is a default message.")
-		d.setCheck(api.Check{Name: id, Type: "ttl", Interval: operation.Duration(24 * time.Hour), Initial: api.Critical}, ownCheck{Name: name, Notes: reason}, nil)
+	if _, ok := d.data.Checks[id]; !ok {
+		reason := cmp.Or(r.get("reason"), "Maintenance mode is enabled for this "+subject+", but no reason was provided. This is a default message.")
+		d.setCheck(api.Check{Name: id, Type: "ttl", Interval: operation.Duration(24 * time.Hour), Initial: api.Critical}, checkMeta{Name: name, Notes: reason}, nil)
 	}
 }
 
-func (s *Door) maintainService(r *request) error {
+func (s *Door) setServiceMaintenance(r *request) error {
 	if !r.has("enable") {
-		return errNoEnable
+		return errMissingEnable
 	}
 
-	defer s.lock(r.agent)()
-	in, err := s.ownInstance(r, r.pathArg)
+	defer s.lockAgent(r.agent)()
+	in, err := s.requireAgentInstance(r, r.pathArg)
 	if err != nil {
 		return err
 	}
@@ -54,13 +55,13 @@ func (s *Door) maintainService(r *request) error {
 	return r.respondChanged()
 }
 
-func (s *Door) maintainAgent(r *request) error {
+func (s *Door) setAgentMaintenance(r *request) error {
 	if !r.has("enable") {
-		return errNoEnable
+		return errMissingEnable
 	}
 
-	defer s.lock(r.agent)()
-	if r.flag("enable") && len(s.refs(r, "")) == 0 {
+	defer s.lockAgent(r.agent)()
+	if r.flag("enable") && len(s.agentInstanceRefs(r, "")) == 0 {
 		return errs.New(errs.NotFound, "enable=true: agent %s has no services, and an agent exists only through its services; register one first", r.agent.name)
 	}
 	return s.amendAll(r, func(d *draft) { d.setMaintenance(r, nodeMaintenance, "Node Maintenance Mode", "node") })
@@ -68,7 +69,7 @@ func (s *Door) maintainAgent(r *request) error {
 
 // amendAll changes every service of the caller's agent, and responds.
 func (s *Door) amendAll(r *request, change func(d *draft)) error {
-	all, err := s.ownInstances(r, "")
+	all, err := s.agentInstances(r, "")
 	if err != nil {
 		return err
 	}
@@ -84,11 +85,12 @@ func (s *Door) amendAll(r *request, change func(d *draft)) error {
 	return r.respondChanged()
 }
 
-// joinNodeMaintenance puts a new service into maintenance if its machine is. One other service shows that.
-func (s *Door) joinNodeMaintenance(r *request, d *draft) error {
-	for _, ref := range s.refs(r, "") {
-		in, err := s.instanceAt(r, &ref)
-		if err != nil && !isRefusal(err) {
+// inheritNodeMaintenance puts a new service into maintenance if its node is in maintenance. All services
+// of the node carry the check, so it reads only one.
+func (s *Door) inheritNodeMaintenance(r *request, d *draft) error {
+	for _, ref := range s.agentInstanceRefs(r, "") {
+		in, err := s.loadInstance(r, &ref)
+		if err != nil && !isDenied(err) {
 			return err
 		}
 		if in != nil {

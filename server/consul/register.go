@@ -9,44 +9,44 @@ import (
 	"nekoq/services/errs"
 )
 
-// draft is a registration that is being put together.
+// draft is a registration that is being built or modified.
 type draft struct {
-	spec api.Registration
-	own  *own
-	kept []string // checks that the request does not define: their TTL goes on
+	spec       api.Registration
+	data       *consulData
+	keptChecks []string // checks that the request does not redefine, whose TTLs keep running
 }
 
-// newDraft translates a service without its checks.
+// newDraft converts a service definition, without its checks.
 func newDraft(r *request, def *serviceDefinition) *draft {
-	o := &own{
+	data := &consulData{
 		ID: cmp.Or(def.ID, def.Name), Agent: r.agent.name, Host: r.agent.host, Address: def.Address, Tagged: def.TaggedAddresses,
-		Weights: def.Weights, Override: def.EnableTagOverride, Locality: def.Locality, Checks: map[string]ownCheck{},
+		Weights: def.Weights, Override: def.EnableTagOverride, Locality: def.Locality, Checks: map[string]checkMeta{},
 	}
 	spec := api.InstanceSpec{
-		ID: r.agent.instanceID(o.ID), Addresses: []string{cmp.Or(def.Address, r.agent.host)}, Port: def.Port, Tags: def.Tags, Metadata: def.Meta, Weight: o.weight(),
+		ID: r.agent.instanceID(data.ID), Addresses: []string{cmp.Or(def.Address, r.agent.host)}, Port: def.Port, Tags: def.Tags, Metadata: def.Meta, Weight: data.weight(),
 	}
 	for _, p := range def.Ports {
 		spec.Ports = append(spec.Ports, api.Port{Name: p.Name, Port: p.Port})
 		if p.Default {
-			o.Default, spec.Port = p.Name, p.Port
+			data.Default, spec.Port = p.Name, p.Port
 		}
 	}
-	return &draft{spec: api.Registration{Service: def.Name, Area: r.area, InstanceSpec: spec}, own: o}
+	return &draft{spec: api.Registration{Service: def.Name, Area: r.area, InstanceSpec: spec}, data: data}
 }
 
-// draftOf returns the registration of an instance, without an operator's changes.
+// draftOf reconstructs the registration of an instance, without the overrides that an operator has made.
 func draftOf(in *api.Instance) (*draft, error) {
-	o := readOwn(in.Data)
-	if o == nil {
+	data := decodeConsulData(in.Data)
+	if data == nil {
 		return nil, errs.New(errs.Conflict, "the instance %q was not registered through the Consul API", in.ID)
 	}
-	o.Checks = notNil(o.Checks)
+	data.Checks = notNil(data.Checks)
 
-	d := &draft{spec: api.Registration{Service: in.Service, Area: in.Area, InstanceSpec: in.InstanceSpec}, own: o}
+	d := &draft{spec: api.Registration{Service: in.Service, Area: in.Area, InstanceSpec: in.InstanceSpec}, data: data}
 	d.spec.Checks = nil
 	d.keepChecks(in, func(string) bool { return true })
 	if in.Edited != nil {
-		d.spec.Disabled, d.spec.Weight, d.spec.Metadata = false, o.weight(), cloned(in.Metadata)
+		d.spec.Disabled, d.spec.Weight, d.spec.Metadata = false, data.weight(), cloneNotNil(in.Metadata)
 		for name := range in.Edited.Metadata {
 			delete(d.spec.Metadata, name)
 		}
@@ -54,47 +54,49 @@ func draftOf(in *api.Instance) (*draft, error) {
 	return d, nil
 }
 
-// keepChecks takes over the wanted checks of an instance.
-func (d *draft) keepChecks(in *api.Instance, wanted func(id string) bool) {
-	o := readOwn(in.Data)
-	if o == nil {
+// keepChecks copies the checks of in that keep selects into the draft.
+func (d *draft) keepChecks(in *api.Instance, keep func(id string) bool) {
+	data := decodeConsulData(in.Data)
+	if data == nil {
 		return
 	}
 	for _, c := range in.Results {
-		// A check that is not in own.Checks comes from the definition of the service.
-		if about, ok := o.Checks[c.Name]; ok && wanted(c.Name) {
-			d.setCheck(c.Check, about, in)
-			d.kept = append(d.kept, c.Name)
+		// A check that is not in data.Checks belongs to the service's definition in discovery, and not to
+		// this registration.
+		if meta, ok := data.Checks[c.Name]; ok && keep(c.Name) {
+			d.setCheck(c.Check, meta, in)
+			d.keptChecks = append(d.keptChecks, c.Name)
 		}
 	}
 }
 
-// defineCheck adds a check, or replaces the one with its id. had is the instance so far, or nil.
-func (d *draft) defineCheck(r *request, c *checkDefinition, had *api.Instance) {
-	d.setCheck(c.toCheck(r.agent.machine(d.own.Address)), ownCheck{Name: c.Name, Notes: c.Notes, MaxOutput: c.OutputMaxSize}, had)
+// defineCheck adds a check, or replaces the check with the same ID. prev is the currently registered
+// instance, or nil.
+func (d *draft) defineCheck(r *request, c *checkDefinition, prev *api.Instance) {
+	d.setCheck(c.toCheck(r.agent.checkHost(d.data.Address)), checkMeta{Name: c.Name, Notes: c.Notes, MaxOutput: c.OutputMaxSize}, prev)
 }
 
-// setCheck lets a check that had has already keep its status, as Consul does.
-func (d *draft) setCheck(c api.Check, about ownCheck, had *api.Instance) {
-	if old := resultOf(had, c.Name); old != nil {
+// setCheck adds or replaces a check. As in Consul, a check that prev already has keeps its status.
+func (d *draft) setCheck(c api.Check, meta checkMeta, prev *api.Instance) {
+	if old := findCheck(prev, c.Name); old != nil {
 		c.Initial = old.Initial
-		if !strings.EqualFold(had.Service, d.spec.Service) {
-			c.Initial = old.Status // results do not follow an instance to another service
+		if !strings.EqualFold(prev.Service, d.spec.Service) {
+			c.Initial = old.Status // discovery does not carry results over to another service name
 		}
 	}
 	d.removeCheck(c.Name)
 	d.spec.Checks = append(d.spec.Checks, c)
-	d.own.Checks[c.Name] = about
+	d.data.Checks[c.Name] = meta
 }
 
 func (d *draft) removeCheck(id string) {
 	d.spec.Checks = slices.DeleteFunc(d.spec.Checks, func(c api.Check) bool { return c.Name == id })
-	d.kept = slices.DeleteFunc(d.kept, func(kept string) bool { return kept == id })
-	delete(d.own.Checks, id)
+	d.keptChecks = slices.DeleteFunc(d.keptChecks, func(name string) bool { return name == id })
+	delete(d.data.Checks, id)
 }
 
-// resultOf returns a check of an instance, nil if there is no such check or no instance.
-func resultOf(in *api.Instance, id string) *api.CheckResult {
+// findCheck returns a check of an instance, or nil if in is nil or has no such check.
+func findCheck(in *api.Instance, id string) *api.CheckResult {
 	if in == nil {
 		return nil
 	}
@@ -104,7 +106,7 @@ func resultOf(in *api.Instance, id string) *api.CheckResult {
 	return nil
 }
 
-// amend registers one instance again after a change.
+// amend re-registers one instance, as modified by change.
 func (s *Door) amend(r *request, in *api.Instance, change func(d *draft)) error {
 	cs := s.newChangeSet(r)
 	if err := cs.amend(in, change); err != nil {
@@ -113,8 +115,8 @@ func (s *Door) amend(r *request, in *api.Instance, change func(d *draft)) error 
 	return cs.apply()
 }
 
-// registerService registers a service in place of what the caller's agent has under that id. The checks
-// that it had stay, unless the request says replace-existing-checks.
+// registerService registers a service, and replaces the agent's service with the same ID. Existing checks
+// are kept, unless the request sets replace-existing-checks.
 func (s *Door) registerService(r *request) error {
 	var def serviceDefinition
 	if err := r.readBody(&def); err != nil {
@@ -133,25 +135,25 @@ func (s *Door) registerService(r *request) error {
 		}
 	}
 
-	defer s.lock(r.agent)()
+	defer s.lockAgent(r.agent)()
 	d := newDraft(r, &def)
-	had, err := s.findOwn(r, d.own.ID)
+	prev, err := s.findAgentInstance(r, d.data.ID)
 	if err != nil {
 		return err
 	}
-	if had != nil {
-		d.keepChecks(had, func(id string) bool { return id == nodeMaintenance || !r.flag("replace-existing-checks") })
-	} else if err := s.joinNodeMaintenance(r, d); err != nil {
+	if prev != nil {
+		d.keepChecks(prev, func(id string) bool { return id == nodeMaintenance || !r.flag("replace-existing-checks") })
+	} else if err := s.inheritNodeMaintenance(r, d); err != nil {
 		return err
 	}
 	for _, c := range checks {
-		d.defineCheck(r, c, had)
+		d.defineCheck(r, c, prev)
 	}
 
 	cs := s.newChangeSet(r)
 	cs.put(d)
-	cs.deregister(d.own.ID, def.Name) // under another name it was another service
-	if err := cs.takeCheckIDs(d.own.ID, checks); err != nil {
+	cs.deregister(d.data.ID, def.Name) // the ID may have been registered under another service name
+	if err := cs.claimCheckIDs(d.data.ID, checks); err != nil {
 		return err
 	}
 	if err := cs.apply(); err != nil {
@@ -161,8 +163,8 @@ func (s *Door) registerService(r *request) error {
 }
 
 func (s *Door) deregisterService(r *request) error {
-	defer s.lock(r.agent)()
-	if len(s.refs(r, r.pathArg)) == 0 {
+	defer s.lockAgent(r.agent)()
+	if len(s.agentInstanceRefs(r, r.pathArg)) == 0 {
 		return unknownService(r, r.pathArg)
 	}
 	cs := s.newChangeSet(r)

@@ -128,7 +128,7 @@ func (s *Door) storeSession(ctx context.Context, x *session, ttl operation.Durat
 		return err
 	}
 	put := &keys.Txn{Then: []keys.Op{{Put: &keys.PutOp{Key: []byte(sessionKeys + x.ID), Value: b, Lease: x.lease()}}}}
-	if err := s.require(ctx, keys.Transact.Needs(put)); err != nil {
+	if err := s.authorize(ctx, keys.Transact.Needs(put)); err != nil {
 		return err
 	}
 

@@ -9,8 +9,8 @@ import (
 	"nekoq/naming/api"
 )
 
-// What travels, with the names that Consul's clients know. Lists and maps are never null: some
-// clients go through them without looking. Filters use the same names.
+// The JSON types of responses, with Consul's field names, which filters also use. Lists and maps are
+// never null, because some clients iterate over them without checking.
 
 type node struct {
 	ID              string
@@ -39,7 +39,8 @@ type weights struct{ Passing, Warning int }
 
 type locality struct{ Region, Zone string }
 
-// proxy and connect are always empty, since there is no service mesh. Clients and filters name their fields.
+// proxy and connect are always empty, because there is no service mesh. They exist because clients and
+// filters refer to their fields.
 type proxy struct {
 	DestinationServiceName, DestinationServiceID string `json:",omitempty"`
 	LocalServiceAddress, LocalServiceSocketPath  string `json:",omitempty"`
@@ -102,34 +103,34 @@ type check struct {
 	ServiceName string
 	ServiceTags []string
 	Type        string
-	Definition  definition `bexpr:"-"`
+	Definition  checkDetails `bexpr:"-"`
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-type definition struct {
+type checkDetails struct {
 	Interval, Timeout string `json:",omitempty"`
 	HTTP              string `json:",omitempty"`
 	TCP               string `json:",omitempty"`
 	GRPC              string `json:",omitempty"`
 }
 
-// entry is an instance of a service, as the health routes tell it.
+// entry is a service instance in the form of the health routes.
 type entry struct {
 	Node    *node
 	Service *service
 	Checks  []check
 }
 
-// serviceChecks returns the checks of the service, without those of its machine.
+// serviceChecks returns the checks of the service, without the node-level checks.
 func (e *entry) serviceChecks() []check {
 	return slices.DeleteFunc(slices.Clone(e.Checks), func(c check) bool { return c.ServiceID == "" })
 }
 
-// agentChecks returns the checks that an agent has itself: all but serfHealth, which is the first.
+// agentChecks returns the checks that the agent routes list: all except serfHealth, which comes first.
 func (e *entry) agentChecks() []check { return e.Checks[1:] }
 
-// catalogService is the same, as the catalogue tells it.
+// catalogService is a service instance in the form of the catalog routes.
 type catalogService struct {
 	ID                       string
 	Node                     string
@@ -157,7 +158,7 @@ type catalogService struct {
 	ModifyIndex              uint64
 }
 
-func flatten(e *entry) catalogService {
+func toCatalogService(e *entry) catalogService {
 	n, s := e.Node, e.Service
 	return catalogService{
 		ID: n.ID, Node: n.Node, Address: n.Address, Datacenter: n.Datacenter, TaggedAddresses: n.TaggedAddresses, NodeMeta: n.Meta,
@@ -167,50 +168,51 @@ func flatten(e *entry) catalogService {
 	}
 }
 
-// own is what Consul's clients say of an instance and discovery has no words for. It travels as
-// the data of the instance.
-type own struct {
+// consulData holds the parts of a Consul registration for which discovery has no fields. It is stored as
+// JSON in the instance's Data.
+type consulData struct {
 	ID       string                    `json:"id"`
 	Agent    string                    `json:"agent"`
-	Host     string                    `json:"host,omitempty"`    // address of the agent
-	Address  string                    `json:"address,omitempty"` // as it was given
+	Host     string                    `json:"host,omitempty"`    // the agent's address
+	Address  string                    `json:"address,omitempty"` // as registered, so it may be empty
 	Tagged   map[string]serviceAddress `json:"tagged,omitempty"`
 	Weights  *weights                  `json:"weights,omitempty"`
 	Override bool                      `json:"override,omitempty"`
 	Locality *locality                 `json:"locality,omitempty"`
-	Default  string                    `json:"default,omitempty"` // name of the default port
-	Checks   map[string]ownCheck       `json:"checks,omitempty"`  // by id
+	Default  string                    `json:"default,omitempty"` // the name of the default port
+	Checks   map[string]checkMeta      `json:"checks,omitempty"`  // by check ID
 }
 
-type ownCheck struct {
+type checkMeta struct {
 	Name      string `json:"name"`
 	Notes     string `json:"notes,omitempty"`
 	MaxOutput int    `json:"max_output,omitempty"`
 }
 
-// weight returns the weight of the instance in discovery, nil for the default.
-func (o *own) weight() *float64 {
-	if o.Weights == nil {
+// weight returns the instance's weight in discovery, or nil for the default.
+func (c *consulData) weight() *float64 {
+	if c.Weights == nil {
 		return nil
 	}
-	return new(float64(min(o.Weights.Passing, api.MaxWeight)))
+	return new(float64(min(c.Weights.Passing, api.MaxWeight)))
 }
 
-type ownData struct {
-	Consul *own `json:"consul"`
+type dataEnvelope struct {
+	Consul *consulData `json:"consul"`
 }
 
-func (o *own) encode() string {
-	b, _ := json.Marshal(ownData{o}) // of texts and numbers
+func (c *consulData) encode() string {
+	b, _ := json.Marshal(dataEnvelope{c}) // cannot fail for these field types
 	return string(b)
 }
 
-// readOwn gives what an instance says that Consul's clients registered, nil for others.
-func readOwn(data string) *own {
+// decodeConsulData decodes an instance's Data. It returns nil if the instance was not registered through
+// the Consul API.
+func decodeConsulData(data string) *consulData {
 	if !strings.HasPrefix(data, `{"consul":`) {
 		return nil
 	}
-	var d ownData
+	var d dataEnvelope
 	if json.Unmarshal([]byte(data), &d) != nil {
 		return nil
 	}
@@ -224,4 +226,4 @@ func notNil[V any](m map[string]V) map[string]V {
 	return m
 }
 
-func cloned[V any](m map[string]V) map[string]V { return notNil(maps.Clone(m)) }
+func cloneNotNil[V any](m map[string]V) map[string]V { return notNil(maps.Clone(m)) }

@@ -12,16 +12,17 @@ import (
 	keys "nekoq/warehouse/api"
 )
 
-// followKeys answers with what read finds. If the request says so, it waits until one of the ranges
-// has changed after the revision that the caller knows. write answers under an index.
-func (s *Door) followKeys(r *request, of []keys.Span, read func(ctx context.Context) (revision uint64, write func(index uint64) error, err error)) error {
-	index, limit := s.blockingParams(r)
+// blockingRead serves a read of keys. A blocking query first waits until one of the ranges changes after
+// its index. read then returns the revision of the data, and a function that writes the response with a
+// given index.
+func (s *Door) blockingRead(r *request, ranges []keys.Span, read func(ctx context.Context) (revision uint64, write func(index uint64) error, err error)) error {
+	index, timeout := s.blockingParams(r)
 	changed := true
 	if index > 0 {
-		ctx, cancel := s.waitContext(r, limit)
+		ctx, cancel := s.waitContext(r, timeout)
 		defer cancel()
 		var err error
-		if changed, err = s.awaitKeys(ctx, of, index); err != nil {
+		if changed, err = s.awaitKeys(ctx, ranges, index); err != nil {
 			return err
 		}
 	}
@@ -31,35 +32,35 @@ func (s *Door) followKeys(r *request, of []keys.Span, read func(ctx context.Cont
 		return err
 	}
 	if !changed {
-		revision = index // clients take the same number for no news
+		revision = index // the same index tells clients that nothing changed
 	}
 	return write(revision)
 }
 
-// awaitKeys waits for the first change of ranges after a revision, false when none came in time.
-func (s *Door) awaitKeys(ctx context.Context, of []keys.Span, after uint64) (bool, error) {
+// awaitKeys waits until one of the ranges changes after the given revision. It returns false if ctx ends first.
+func (s *Door) awaitKeys(ctx context.Context, ranges []keys.Span, after uint64) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	type news struct {
+	type watchResult struct {
 		changed bool
 		err     error
 	}
-	all := make(chan news, len(of))
-	for _, sp := range of {
+	results := make(chan watchResult, len(ranges))
+	for _, sp := range ranges {
 		go func() {
 			changed, err := s.awaitSpan(ctx, sp, after)
-			all <- news{changed, err}
+			results <- watchResult{changed, err}
 		}()
 	}
 
-	var first *news
-	for range of {
-		n := <-all
+	var first *watchResult
+	for range ranges {
+		n := <-results
 		if first == nil {
 			first = &n
-			cancel() // the others end too
+			cancel() // stop the other watches
 		}
-		first.changed = first.changed || n.changed // a read can outlast the wait
+		first.changed = first.changed || n.changed // a watch may still find a change after the wait has ended
 	}
 	if first.err != nil {
 		return false, first.err
@@ -84,7 +85,7 @@ func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool,
 		batch, err := src.Next(ctx)
 		switch {
 		case errs.Has(err, errs.Compacted) || errs.Has(err, errs.WatchReset) || errs.Has(err, errs.WatcherTooSlow):
-			return true, nil // whoever looks again sees all
+			return true, nil // events may be lost, so assume a change
 		case err != nil && ctx.Err() != nil:
 			return false, nil
 		case err != nil:
@@ -95,9 +96,9 @@ func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool,
 	}
 }
 
-// getKey gives a key, or with recurse or keys those that begin so.
+// getKey responds with one key or, with the parameter recurse or keys, with all keys under a prefix.
 func (s *Door) getKey(r *request) error {
-	if err := checkName(r.pathArg); err != nil {
+	if err := checkNotReserved(r.pathArg); err != nil {
 		return err
 	}
 	if r.has("keys") {
@@ -107,37 +108,38 @@ func (s *Door) getKey(r *request) error {
 		return errs.New(errs.InvalidArgument, "separator applies only to key listings; add the parameter keys")
 	}
 
-	tree := r.has("recurse")
-	if r.pathArg == "" && !tree {
+	recurse := r.has("recurse")
+	if r.pathArg == "" && !recurse {
 		return errs.New(errs.InvalidArgument, "Missing key name")
 	}
 	key := r.keyPrefix() + r.pathArg
-	of := []keys.Span{keys.One([]byte(key)), keys.One([]byte(lockKeys + key))}
-	if tree {
-		of = append(spans("", key), spans(lockKeys, key)...)
+	ranges := []keys.Span{keys.One([]byte(key)), keys.One([]byte(lockPrefix + key))}
+	if recurse {
+		ranges = append(spans("", key), spans(lockPrefix, key)...)
 	}
-	return s.followKeys(r, of, func(ctx context.Context) (uint64, func(uint64) error, error) {
+	return s.blockingRead(r, ranges, func(ctx context.Context) (uint64, func(uint64) error, error) {
 		read := s.readTree
-		if !tree {
-			read = func(ctx context.Context, key string, stale bool) ([]*held, uint64, error) {
+		if !recurse {
+			read = func(ctx context.Context, key string, stale bool) ([]*keyState, uint64, error) {
 				return s.readKeys(ctx, []string{key}, stale)
 			}
 		}
 		list, revision, err := read(ctx, key, r.allowsStale())
-		return revision, func(index uint64) error { return r.answerPairs(index, list) }, err
+		return revision, func(index uint64) error { return r.respondPairs(index, list) }, err
 	})
 }
 
-// separator also accepts the misspelling that Consul keeps.
+// separator returns the parameter separator. Like Consul, it also accepts the misspelled name.
 func (r *request) separator() string { return cmp.Or(r.get("separator"), r.get("seperator")) }
 
-// allowsStale is false with max_stale, because a linearizable read keeps every bound.
+// allowsStale reports whether a stale read may serve the request. With max_stale the read is
+// linearizable, which satisfies any bound.
 func (r *request) allowsStale() bool { return r.has("stale") && r.duration("max_stale") == 0 }
 
-func (r *request) answerPairs(index uint64, list []*held) error {
+func (r *request) respondPairs(index uint64, list []*keyState) error {
 	pairs := []*pair{}
-	for _, h := range list {
-		if p := h.pair(); p != nil {
+	for _, ks := range list {
+		if p := ks.pair(); p != nil {
 			p.Key = strings.TrimPrefix(p.Key, r.keyPrefix())
 			pairs = append(pairs, p)
 		}
@@ -145,7 +147,7 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 
 	if len(pairs) == 0 {
 		r.setQueryHeaders(index)
-		r.w.WriteHeader(http.StatusNotFound) // without a body, as clients expect it
+		r.w.WriteHeader(http.StatusNotFound) // clients expect no body
 		return nil
 	}
 
@@ -161,12 +163,13 @@ func (r *request) answerPairs(index uint64, list []*held) error {
 	return r.respond(index, pairs)
 }
 
-// listNames gives the names of keys, with separator only up to the next one.
+// listNames responds with the key names under a prefix. With a separator, each name is cut after the
+// first separator that follows the prefix, and duplicates are dropped.
 func (s *Door) listNames(r *request) error {
-	of := spans("", r.keyPrefix()+r.pathArg)
-	return s.followKeys(r, of, func(ctx context.Context) (uint64, func(uint64) error, error) {
+	ranges := spans("", r.keyPrefix()+r.pathArg)
+	return s.blockingRead(r, ranges, func(ctx context.Context) (uint64, func(uint64) error, error) {
 		t := &keys.Txn{}
-		for _, sp := range of {
+		for _, sp := range ranges {
 			t.Then = append(t.Then, keys.Op{Range: &keys.RangeRequest{Span: sp, Stale: r.allowsStale(), KeysOnly: true, SkipCount: true}})
 		}
 		res, err := s.calls.txn(ctx, t)
@@ -200,7 +203,8 @@ func (s *Door) listNames(r *request) error {
 	})
 }
 
-// putKey sets a key; with cas only at an index, with acquire and release under a lock.
+// putKey sets a key. The parameter cas makes the write conditional on the key's index, and acquire and
+// release also lock or unlock the key.
 func (s *Door) putKey(r *request) error {
 	value, err := r.readAll(io.Discard)
 	if err != nil {
@@ -211,55 +215,57 @@ func (s *Door) putKey(r *request) error {
 	}
 
 	op := keyOp{Verb: "set", Key: r.pathArg, Value: value, Flags: r.number("flags")}
-	given := 0
+	modes := 0
 	if r.has("cas") {
-		given++
+		modes++
 		op.Verb, op.Index = "cas", r.number("cas")
 	}
 	for name, verb := range map[string]string{"acquire": "lock", "release": "unlock"} {
 		if r.has(name) {
-			given++
+			modes++
 			op.Verb, op.Session = verb, r.get(name)
 		}
 	}
-	if given > 1 {
+	if modes > 1 {
 		return errs.New(errs.InvalidArgument, "Conflicting flags: want at most one of cas, acquire and release")
 	}
-	return s.answerChange(r, op)
+	return s.respondKeyOp(r, op)
 }
 
-// changeKeysOf is changeKeys in the request's data centre.
-func (s *Door) changeKeysOf(r *request, ops []keyOp) (results []*pair, refused []opError, revision uint64, err error) {
+// runKeyOps validates ops and runs them with changeKeys. It adds the prefix of the request's datacenter
+// to their keys, and removes it from the results.
+func (s *Door) runKeyOps(r *request, ops []keyOp) (results []*pair, failed []opError, revision uint64, err error) {
 	for i := range ops {
 		op := &ops[i]
-		if err := cmp.Or(checkName(op.Key), op.validate()); err != nil {
+		if err := cmp.Or(checkNotReserved(op.Key), op.validate()); err != nil {
 			return nil, nil, 0, err
 		}
 		if op.Key == "" && !strings.HasSuffix(op.Verb, "-tree") {
-			refused = append(refused, opError{OpIndex: i, What: "Must provide key"})
+			failed = append(failed, opError{OpIndex: i, What: "Must provide key"})
 		}
 		op.Key = r.keyPrefix() + op.Key
 	}
-	if len(refused) > 0 {
-		return nil, refused, 0, nil
+	if len(failed) > 0 {
+		return nil, failed, 0, nil
 	}
 
-	results, refused, revision, err = s.changeKeys(r.Context(), r.area, ops)
+	results, failed, revision, err = s.changeKeys(r.Context(), r.area, ops)
 	for _, p := range results {
 		p.Key = strings.TrimPrefix(p.Key, r.keyPrefix())
 	}
-	return results, refused, revision, err
+	return results, failed, revision, err
 }
 
-func (s *Door) answerChange(r *request, op keyOp) error {
-	_, refused, revision, err := s.changeKeysOf(r, []keyOp{op})
+// respondKeyOp runs a single operation, and responds with whether its condition held.
+func (s *Door) respondKeyOp(r *request, op keyOp) error {
+	_, failed, revision, err := s.runKeyOps(r, []keyOp{op})
 	if err != nil {
 		return err
 	}
-	if len(refused) > 0 && refused[0].alone != nil {
-		return refused[0].alone
+	if len(failed) > 0 && failed[0].standaloneErr != nil {
+		return failed[0].standaloneErr
 	}
-	return r.respond(revision, len(refused) == 0)
+	return r.respond(revision, len(failed) == 0)
 }
 
 func (s *Door) deleteKey(r *request) error {
@@ -275,13 +281,13 @@ func (s *Door) deleteKey(r *request) error {
 		}
 		op.Verb, op.Index = "delete-cas", r.number("cas")
 	}
-	return s.answerChange(r, op)
+	return s.respondKeyOp(r, op)
 }
 
-// mostOps is how many operations Consul takes in a transaction.
-const mostOps = 128
+// maxTxnOps is Consul's limit for the operations of a transaction.
+const maxTxnOps = 128
 
-// runTxn carries out operations on keys, all or none.
+// runTxn serves /v1/txn, which applies key operations atomically.
 func (s *Door) runTxn(r *request) error {
 	var body []struct {
 		KV                            *keyOp
@@ -290,18 +296,18 @@ func (s *Door) runTxn(r *request) error {
 	if err := r.readBody(&body); err != nil {
 		return err
 	}
-	if len(body) > mostOps {
-		return errs.New(errs.TooLarge, "Transaction contains too many operations (%d > %d)", len(body), mostOps)
+	if len(body) > maxTxnOps {
+		return errs.New(errs.TooLarge, "Transaction contains too many operations (%d > %d)", len(body), maxTxnOps)
 	}
 	ops := make([]keyOp, len(body))
-	for i, one := range body {
-		if one.KV == nil || one.Node != nil || one.Service != nil || one.Check != nil || one.Session != nil {
+	for i, item := range body {
+		if item.KV == nil || item.Node != nil || item.Service != nil || item.Check != nil || item.Session != nil {
 			return unsupportedError("operation " + itoa(i) + ": transactions support only KV, not Node, Service, Check or Session")
 		}
-		ops[i] = *one.KV
+		ops[i] = *item.KV
 	}
 
-	results, refused, revision, err := s.changeKeysOf(r, ops)
+	results, failed, revision, err := s.runKeyOps(r, ops)
 	if err != nil {
 		return err
 	}
@@ -309,11 +315,11 @@ func (s *Door) runTxn(r *request) error {
 	out := struct {
 		Results []result
 		Errors  []opError
-	}{[]result{}, append([]opError{}, refused...)}
+	}{[]result{}, append([]opError{}, failed...)}
 	for _, p := range results {
 		out.Results = append(out.Results, result{p})
 	}
-	if len(refused) == 0 {
+	if len(failed) == 0 {
 		return r.respond(revision, out)
 	}
 	r.setQueryHeaders(revision)
@@ -324,9 +330,10 @@ func (s *Door) runTxn(r *request) error {
 	return err
 }
 
-// readVisible reads what the caller may see of ranges that were refused as a whole. The refusal stands
-// when that is nothing. The revision is that of the first read, so no later change is missed.
-func (s *Door) readVisible(ctx context.Context, ranges []keys.Op, refusal error) (*keys.TxnResult, error) {
+// readVisible reads the keys that the caller may see in ranges that were denied as a whole. It returns
+// denied if every range is denied again. The result has the revision of the first read, so that a
+// blocking query misses no later change.
+func (s *Door) readVisible(ctx context.Context, ranges []keys.Op, denied error) (*keys.TxnResult, error) {
 	out := &keys.TxnResult{}
 	for _, op := range ranges {
 		part, err := s.calls.readRange(ctx, op.Range)
@@ -340,7 +347,7 @@ func (s *Door) readVisible(ctx context.Context, ranges []keys.Op, refusal error)
 	}
 
 	if len(out.Ops) == 0 {
-		return nil, refusal
+		return nil, denied
 	}
 	out.Header = out.Ops[0].Range.Header
 	return out, nil

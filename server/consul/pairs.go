@@ -13,46 +13,46 @@ import (
 	keys "nekoq/warehouse/api"
 )
 
-// Consul's keys are those of the warehouse: a value that a client puts here is there for every
-// other door, and the other way round. What the warehouse has no place for stands below ownKeys,
-// where only this door looks:
+// Consul keys are ordinary keys of the key-value store, which all other APIs share. Data for which the
+// store has no fields is kept in internal keys under reservedPrefix:
 //
-//	.consul/about/KEY    flags and the number of times that the key was locked
-//	.consul/lock/KEY     the session that holds it. It hangs on the session's lease and goes with it
-//	.consul/session/ID   a session, on its lease too
-//	.consul/dc/AREA/KEY  a key of another data centre
+//	.consul/about/KEY    the key's flags, lock count and lock delay (keyMeta)
+//	.consul/lock/KEY     the ID of the session that holds the lock, attached to the session's lease
+//	.consul/session/ID   a session, attached to its lease
+//	.consul/dc/AREA/KEY  a key of a datacenter other than the default
 const (
-	ownKeys     = ".consul/"
-	aboutKeys   = ownKeys + "about/"
-	lockKeys    = ownKeys + "lock/"
-	sessionKeys = ownKeys + "session/"
-	areaKeys    = ownKeys + "dc/"
+	reservedPrefix = ".consul/"
+	metaPrefix     = reservedPrefix + "about/"
+	lockPrefix     = reservedPrefix + "lock/"
+	sessionPrefix  = reservedPrefix + "session/"
+	areaPrefix     = reservedPrefix + "dc/"
 )
 
-// keyPrefix returns what precedes the keys of the request's data centre in the store.
+// keyPrefix returns the prefix under which the keys of the request's datacenter are stored.
 func (r *request) keyPrefix() string {
 	if r.area == "" {
 		return ""
 	}
-	return areaKeys + r.area + "/"
+	return areaPrefix + r.area + "/"
 }
 
-// JudgedAs gives what rules are asked about when this door touches one of its own keys for a caller:
-// the key that a note is about, and leases for a session. Other resources stay as they are.
+// JudgedAs returns the resource to authorize when the listener accesses r for a caller. A metadata or
+// lock key is authorized as the key that it describes, and a session key as leases. Other resources are
+// returned unchanged.
 func JudgedAs(r auth.Resource) auth.Resource {
-	for _, notes := range []string{aboutKeys, lockKeys, sessionKeys} {
-		name, begins := strings.CutPrefix(r.Name, notes)
-		if !begins || r.Service != "warehouse" || r.Kind != "kv" {
+	for _, internalPrefix := range []string{metaPrefix, lockPrefix, sessionPrefix} {
+		name, startsInside := strings.CutPrefix(r.Name, internalPrefix)
+		if !startsInside || r.Service != "warehouse" || r.Kind != "kv" {
 			continue
 		}
 
-		end, ends := strings.CutPrefix(r.End, notes)
-		if r.End == string(keys.PrefixEnd([]byte(notes))) {
-			end, ends = "\xff", true
+		end, endsInside := strings.CutPrefix(r.End, internalPrefix)
+		if r.End == string(keys.PrefixEnd([]byte(internalPrefix))) {
+			end, endsInside = "\xff", true
 		}
 		switch {
-		case !ends && r.End != "": // the range goes on into other keys
-		case notes == sessionKeys:
+		case !endsInside && r.End != "": // the range extends beyond the prefix, so leave it unchanged
+		case internalPrefix == sessionPrefix:
 			return keys.OnLeases(auth.Read).Resource
 		default:
 			r.Name, r.End = name, end
@@ -62,53 +62,53 @@ func JudgedAs(r auth.Resource) auth.Resource {
 	return r
 }
 
-// pair is a key as clients know it.
+// pair is a key in Consul's JSON format.
 type pair struct {
 	LockIndex   uint64
 	Key         string
 	Flags       uint64
-	Value       []byte // null for none
+	Value       []byte // null if empty
 	CreateIndex uint64
 	ModifyIndex uint64
 	Session     string `json:",omitempty"`
 
-	pending bool // the transaction under way writes it, and gives it its indexes
+	pending bool // written by the current transaction, so its indexes are set after the commit
 }
 
-// about is what stands beside a key.
-type about struct {
+// keyMeta is the Consul metadata of a key, stored under metaPrefix.
+type keyMeta struct {
 	Flags uint64 `json:"flags,omitempty"`
 	Locks uint64 `json:"locks,omitempty"`
-	// Session that locked it last, until it unlocks it, and for how many milliseconds after its end
-	// nobody else may.
+	// Session is the session that last locked the key; an unlock clears it. Delay is the lock delay in
+	// milliseconds, during which the key cannot be locked after that session ends, or deleteWithSession.
 	Session string `json:"session,omitempty"`
 	Delay   int64  `json:"delay,omitempty"`
 }
 
-// held is one key with all that belongs to it, read at one revision.
-type held struct {
-	key         string
-	value, info *keys.KV // nil: not there
-	lock        *keys.KV
-	about       about
-	lockMatters bool // for an operation on it
+// keyState is a key with its metadata and lock, read at one revision.
+type keyState struct {
+	key           string
+	value, metaKV *keys.KV // nil if absent
+	lock          *keys.KV
+	meta          keyMeta
+	compareLock   bool // an operation depends on the lock, so the commit must check it
 }
 
-func (h *held) session() string {
-	if h.lock == nil {
+func (ks *keyState) session() string {
+	if ks.lock == nil {
 		return ""
 	}
-	return string(h.lock.Value)
+	return string(ks.lock.Value)
 }
 
-// pair gives it as clients know it, nil when there is no such key.
-func (h *held) pair() *pair {
-	if h.value == nil {
+// pair returns the key in Consul's format, or nil if it does not exist.
+func (ks *keyState) pair() *pair {
+	if ks.value == nil {
 		return nil
 	}
 	p := &pair{
-		LockIndex: h.about.Locks, Key: h.key, Flags: h.about.Flags, Value: h.value.Value,
-		CreateIndex: h.value.CreateRevision, ModifyIndex: h.value.ModRevision, Session: h.session(), pending: h.value.ModRevision == 0,
+		LockIndex: ks.meta.Locks, Key: ks.key, Flags: ks.meta.Flags, Value: ks.value.Value,
+		CreateIndex: ks.value.CreateRevision, ModifyIndex: ks.value.ModRevision, Session: ks.session(), pending: ks.value.ModRevision == 0,
 	}
 	if len(p.Value) == 0 {
 		p.Value = nil
@@ -116,40 +116,40 @@ func (h *held) pair() *pair {
 	return p
 }
 
-// modified is the revision that conditions are compared with, 0 for no such key.
-func (h *held) modified() uint64 {
-	if h.value == nil {
+// modRevision returns the key's ModifyIndex. It is 0 if the key does not exist, or has an uncommitted write.
+func (ks *keyState) modRevision() uint64 {
+	if ks.value == nil {
 		return 0
 	}
-	return h.value.ModRevision
+	return ks.value.ModRevision
 }
 
-// checkName keeps clients out of what is the door's own.
-func checkName(key string) error {
-	if strings.HasPrefix(key, ownKeys) {
-		return errs.New(errs.Forbidden, "key: %.200q is reserved: keys under %s are internal to the Consul API", key, ownKeys)
+// checkNotReserved rejects keys under reservedPrefix.
+func checkNotReserved(key string) error {
+	if strings.HasPrefix(key, reservedPrefix) {
+		return errs.New(errs.Forbidden, "key: %.200q is reserved: keys under %s are internal to the Consul API", key, reservedPrefix)
 	}
 	return nil
 }
 
-// spans returns the ranges of the keys that begin with prefix, without the reserved ones. With notes,
-// which is aboutKeys or lockKeys, it returns the ranges of their notes.
-func spans(notes, prefix string) []keys.Span {
-	all := keys.Prefix([]byte(notes + prefix))
-	if !strings.HasPrefix(ownKeys, prefix) {
+// spans returns the ranges of the keys that start with prefix, without the reserved keys. If
+// internalPrefix is metaPrefix or lockPrefix, it returns the ranges of their metadata or locks instead.
+func spans(internalPrefix, prefix string) []keys.Span {
+	all := keys.Prefix([]byte(internalPrefix + prefix))
+	if !strings.HasPrefix(reservedPrefix, prefix) {
 		return []keys.Span{all}
 	}
-	reserved := []byte(notes + ownKeys)
+	reserved := []byte(internalPrefix + reservedPrefix)
 	return []keys.Span{{Key: all.Key, End: reserved}, {Key: keys.PrefixEnd(reserved), End: all.End}}
 }
 
-// treeSpans returns the ranges of the keys that begin with prefix, and of their notes.
+// treeSpans returns the ranges of the keys that start with prefix, and of their metadata and locks.
 func treeSpans(prefix string) []keys.Span {
-	return slices.Concat(spans("", prefix), spans(aboutKeys, prefix), spans(lockKeys, prefix))
+	return slices.Concat(spans("", prefix), spans(metaPrefix, prefix), spans(lockPrefix, prefix))
 }
 
-// without cuts a key out of ranges.
-func without(ranges []keys.Span, key string) (out []keys.Span) {
+// excludeKey returns ranges without key, by splitting each range that contains it.
+func excludeKey(ranges []keys.Span, key string) (out []keys.Span) {
 	for _, sp := range ranges {
 		start, end := sp.Bounds()
 		if key < string(start) || end != nil && key >= string(end) {
@@ -166,27 +166,27 @@ func without(ranges []keys.Span, key string) (out []keys.Span) {
 	return out
 }
 
-// readKeys reads keys with what belongs to them, at one revision. Those that don't exist are in the
-// list too.
-func (s *Door) readKeys(ctx context.Context, names []string, stale bool) (list []*held, revision uint64, err error) {
-	of := make([]keys.Span, 0, 3*len(names))
+// readKeys reads the state of the named keys at one revision. The list also has an element for each key
+// that does not exist.
+func (s *Door) readKeys(ctx context.Context, names []string, stale bool) (list []*keyState, revision uint64, err error) {
+	ranges := make([]keys.Span, 0, 3*len(names))
 	for _, name := range names {
-		of = append(of, keys.One([]byte(name)), keys.One([]byte(aboutKeys+name)), keys.One([]byte(lockKeys+name)))
+		ranges = append(ranges, keys.One([]byte(name)), keys.One([]byte(metaPrefix+name)), keys.One([]byte(lockPrefix+name)))
 	}
-	found, revision, err := s.gather(ctx, of, stale)
+	found, revision, err := s.readRanges(ctx, ranges, stale)
 	for _, name := range names {
-		h := found[name]
-		if h == nil {
-			h = &held{key: name}
+		ks := found[name]
+		if ks == nil {
+			ks = &keyState{key: name}
 		}
-		list = append(list, h)
+		list = append(list, ks)
 	}
 	return list, revision, err
 }
 
-// readTree reads the keys that begin so, in the order of their names.
-func (s *Door) readTree(ctx context.Context, prefix string, stale bool) (list []*held, revision uint64, err error) {
-	found, revision, err := s.gather(ctx, treeSpans(prefix), stale)
+// readTree reads the state of the existing keys that start with prefix, sorted by name.
+func (s *Door) readTree(ctx context.Context, prefix string, stale bool) (list []*keyState, revision uint64, err error) {
+	found, revision, err := s.readRanges(ctx, treeSpans(prefix), stale)
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		if found[name].value != nil {
 			list = append(list, found[name])
@@ -195,10 +195,10 @@ func (s *Door) readTree(ctx context.Context, prefix string, stale bool) (list []
 	return list, revision, err
 }
 
-// gather reads ranges at one revision, and puts together what belongs to a key.
-func (s *Door) gather(ctx context.Context, of []keys.Span, stale bool) (found map[string]*held, revision uint64, err error) {
+// readRanges reads ranges at one revision, and groups values, metadata and locks by key.
+func (s *Door) readRanges(ctx context.Context, ranges []keys.Span, stale bool) (found map[string]*keyState, revision uint64, err error) {
 	t := &keys.Txn{}
-	for _, sp := range of {
+	for _, sp := range ranges {
 		t.Then = append(t.Then, keys.Op{Range: &keys.RangeRequest{Span: sp, Stale: stale, SkipCount: true}})
 	}
 	res, err := s.calls.txn(ctx, t)
@@ -206,10 +206,10 @@ func (s *Door) gather(ctx context.Context, of []keys.Span, stale bool) (found ma
 		return nil, 0, err
 	}
 
-	found = map[string]*held{}
-	at := func(key string) *held {
+	found = map[string]*keyState{}
+	stateOf := func(key string) *keyState {
 		if found[key] == nil {
-			found[key] = &held{key: key}
+			found[key] = &keyState{key: key}
 		}
 		return found[key]
 	}
@@ -218,63 +218,65 @@ func (s *Door) gather(ctx context.Context, of []keys.Span, stale bool) (found ma
 		for k := range items {
 			kv := &items[k]
 			name := string(kv.Key)
-			if key, ok := strings.CutPrefix(name, aboutKeys); ok {
-				at(key).info = kv
-				_ = json.Unmarshal(kv.Value, &at(key).about) // others may have written there
-			} else if key, ok := strings.CutPrefix(name, lockKeys); ok {
-				at(key).lock = kv
+			if key, ok := strings.CutPrefix(name, metaPrefix); ok {
+				stateOf(key).metaKV = kv
+				_ = json.Unmarshal(kv.Value, &stateOf(key).meta) // another API may have written invalid JSON
+			} else if key, ok := strings.CutPrefix(name, lockPrefix); ok {
+				stateOf(key).lock = kv
 			} else {
-				at(name).value = kv
+				stateOf(name).value = kv
 			}
 		}
 	}
 	return found, res.Revision, nil
 }
 
-// plan is a transaction that is made of what was read: it takes effect if that is still so.
-type plan struct{ txn keys.Txn }
+// txnBuilder builds an optimistic transaction, which takes effect only if the keys that were read are unchanged.
+type txnBuilder struct{ txn keys.Txn }
 
-// expects demands that a key is as it was read. What stands beside it only changes together with it,
-// but for a lock that ends with its session: that is demanded where the lock mattered.
-func (p *plan) expects(h *held, lock bool) {
-	p.demand(h.key, h.value)
-	if lock {
-		p.demand(lockKeys+h.key, h.lock)
+// requireUnchanged adds the condition that a key is as it was read. That covers its metadata and lock,
+// which change only together with the key. The exception is a lock that ends with its session, so
+// includeLock adds a condition for the lock.
+func (tb *txnBuilder) requireUnchanged(ks *keyState, includeLock bool) {
+	tb.compareModRevision(ks.key, ks.value)
+	if includeLock {
+		tb.compareModRevision(lockPrefix+ks.key, ks.lock)
 	}
 }
 
-func (p *plan) demand(name string, kv *keys.KV) {
+func (tb *txnBuilder) compareModRevision(name string, kv *keys.KV) {
 	c := keys.Compare{Span: keys.One([]byte(name)), Target: keys.CompareMod}
 	if kv != nil {
 		c.Number = int64(kv.ModRevision)
 	}
-	p.txn.If = append(p.txn.If, c)
+	tb.txn.If = append(tb.txn.If, c)
 }
 
-// write puts what has become of a key. before is how it was read.
-func (p *plan) write(before, h *held) {
-	p.writeOne(h.key, before.value, h.value)
-	p.writeOne(lockKeys+h.key, before.lock, h.lock)
+// write adds the operations that change a key from the state before to ks.
+func (tb *txnBuilder) write(before, ks *keyState) {
+	tb.writeOne(ks.key, before.value, ks.value)
+	tb.writeOne(lockPrefix+ks.key, before.lock, ks.lock)
 
-	info := h.info
-	if h.value == nil || h.about == (about{}) {
-		info = nil
-	} else if before.info == nil || h.about != before.about {
-		b, _ := json.Marshal(h.about) // of numbers and a text
-		info = &keys.KV{Value: b}
-		if h.value.Lease != 0 {
-			info.Lease = h.value.Lease // it goes with the key
+	metaKV := ks.metaKV
+	if ks.value == nil || ks.meta == (keyMeta{}) {
+		metaKV = nil
+	} else if before.metaKV == nil || ks.meta != before.meta {
+		b, _ := json.Marshal(ks.meta) // cannot fail for these field types
+		metaKV = &keys.KV{Value: b}
+		if ks.value.Lease != 0 {
+			metaKV.Lease = ks.value.Lease // delete the metadata together with the key
 		}
 	}
-	p.writeOne(aboutKeys+h.key, before.info, info)
+	tb.writeOne(metaPrefix+ks.key, before.metaKV, metaKV)
 }
 
-func (p *plan) writeOne(name string, before, now *keys.KV) {
+// writeOne adds a put or a delete for one stored key. Equal pointers mean that the key is unchanged.
+func (tb *txnBuilder) writeOne(name string, before, after *keys.KV) {
 	switch {
-	case now == before:
-	case now == nil:
-		p.txn.Then = append(p.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: keys.One([]byte(name))}})
+	case after == before:
+	case after == nil:
+		tb.txn.Then = append(tb.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: keys.One([]byte(name))}})
 	default:
-		p.txn.Then = append(p.txn.Then, keys.Op{Put: &keys.PutOp{Key: []byte(name), Value: bytes.Clone(now.Value), Lease: now.Lease}})
+		tb.txn.Then = append(tb.txn.Then, keys.Op{Put: &keys.PutOp{Key: []byte(name), Value: bytes.Clone(after.Value), Lease: after.Lease}})
 	}
 }

@@ -18,24 +18,25 @@ import (
 	keys "nekoq/warehouse/api"
 )
 
-// session is a lease of the warehouse in Consul's words.
+// session is a Consul session. It is backed by a lease, and stored as JSON in a key that is attached to that lease.
 type session struct {
 	ID            string
 	Name          string
 	Node          string
 	LockDelay     time.Duration // nanoseconds
-	Behavior      string        // release or delete: what becomes of its keys
+	Behavior      string        // "release" or "delete": what happens to its locked keys when it ends
 	TTL           string
 	NodeChecks    []string
 	ServiceChecks []string
 	CreateIndex   uint64
 	ModifyIndex   uint64
-	Area          string `json:",omitempty"` // of another data centre
+	Area          string `json:",omitempty"` // empty in the default datacenter
 }
 
-// lease is the id of its lease, which is made of its own.
-func (x *session) lease() uint64 { return leaseOf(x.ID) }
+// lease returns the ID of the session's lease.
+func (sess *session) lease() uint64 { return leaseOf(sess.ID) }
 
+// leaseOf derives a lease ID from the low 63 bits of a session ID. It returns 0 if id is not a UUID.
 func leaseOf(id string) uint64 {
 	u, err := uuid.Parse(id)
 	if err != nil {
@@ -48,16 +49,17 @@ func leaseOf(id string) uint64 {
 	return n & math.MaxInt64
 }
 
-// Bounds of a session's TTL and what it may delay, as Consul has them.
+// Consul's limits and defaults for a session's TTL and lock delay. unlimitedTTL is the lease TTL of a
+// session without a TTL.
 const (
-	shortestSession = 10 * time.Second
-	longestSession  = 24 * time.Hour
-	longestDelay    = time.Minute
-	usualDelay      = 15 * time.Second
-	endless         = operation.Duration(9_000_000_000 * time.Second)
+	minSessionTTL    = 10 * time.Second
+	maxSessionTTL    = 24 * time.Hour
+	maxLockDelay     = time.Minute
+	defaultLockDelay = 15 * time.Second
+	unlimitedTTL     = operation.Duration(9_000_000_000 * time.Second)
 )
 
-// newSession is what a client asks for.
+// newSession is the body of session/create.
 type newSession struct {
 	tenancy
 	Name, Node, Behavior, TTL string
@@ -65,93 +67,94 @@ type newSession struct {
 	Checks, NodeChecks        []string
 	ServiceChecks             []any
 
-	// Some clients send a whole session, whose other fields the server sets.
+	// Some clients send a whole session, including these fields that the server assigns.
 	ID                       string
 	CreateIndex, ModifyIndex uint64
 }
 
-// createSession grants a lease. Consul ends a session between one and two of its TTLs after the
-// last renewal, and clients count on the longer time, so the lease has that.
+// createSession creates a session and its lease. Consul expires a session between one and two TTLs after
+// its last renewal. Clients rely on the longer time, so the lease gets twice the TTL.
 func (s *Door) createSession(r *request) error {
-	var asked newSession
-	if err := r.readBody(&asked); err != nil {
+	var req newSession
+	if err := r.readBody(&req); err != nil {
 		return err
 	}
-	if err := asked.validate(); err != nil {
+	if err := req.validate(); err != nil {
 		return err
 	}
-	if asked.ID != "" {
-		return errs.Invalid("ID", asked.ID, "no ID: the server assigns it")
+	if req.ID != "" {
+		return errs.Invalid("ID", req.ID, "no ID: the server assigns it")
 	}
 
-	x := session{
-		ID: uuid.NewString(), Name: asked.Name, Node: cmp.Or(asked.Node, r.agent.name), Behavior: cmp.Or(asked.Behavior, "release"), TTL: asked.TTL,
-		NodeChecks: []string{"serfHealth"}, ServiceChecks: []string{}, LockDelay: usualDelay, Area: r.area,
+	sess := session{
+		ID: uuid.NewString(), Name: req.Name, Node: cmp.Or(req.Node, r.agent.name), Behavior: cmp.Or(req.Behavior, "release"), TTL: req.TTL,
+		NodeChecks: []string{"serfHealth"}, ServiceChecks: []string{}, LockDelay: defaultLockDelay, Area: r.area,
 	}
-	if (asked.Checks != nil || asked.NodeChecks != nil) && len(asked.Checks)+len(asked.NodeChecks) == 0 {
-		x.NodeChecks = []string{}
+	if (req.Checks != nil || req.NodeChecks != nil) && len(req.Checks)+len(req.NodeChecks) == 0 {
+		sess.NodeChecks = []string{}
 	}
-	if x.Behavior != "release" && x.Behavior != "delete" {
-		return errs.New(errs.InvalidArgument, "Invalid Behavior setting %q: want release or delete", x.Behavior)
+	if sess.Behavior != "release" && sess.Behavior != "delete" {
+		return errs.New(errs.InvalidArgument, "Invalid Behavior setting %q: want release or delete", sess.Behavior)
 	}
-	for _, check := range slices.Concat(asked.Checks, asked.NodeChecks) {
+	for _, check := range slices.Concat(req.Checks, req.NodeChecks) {
 		if check != "serfHealth" && check != "" {
 			return unsupportedError("session checks: " + check + ": sessions expire by TTL, not by checks")
 		}
 	}
-	if len(asked.ServiceChecks) > 0 {
+	if len(req.ServiceChecks) > 0 {
 		return unsupportedError("ServiceChecks: sessions expire by TTL, not by checks")
 	}
-	if err := x.readDelay(asked.LockDelay); err != nil {
+	if err := sess.parseLockDelay(req.LockDelay); err != nil {
 		return err
 	}
 
-	ttl := endless
-	if x.TTL != "" && x.TTL != "0" && x.TTL != "0s" {
-		d, err := time.ParseDuration(x.TTL)
-		if err != nil || d < shortestSession || d > longestSession {
-			return errs.New(errs.InvalidArgument, "Invalid Session TTL %q: want 10s to 24h", x.TTL)
+	ttl := unlimitedTTL
+	if sess.TTL != "" && sess.TTL != "0" && sess.TTL != "0s" {
+		d, err := time.ParseDuration(sess.TTL)
+		if err != nil || d < minSessionTTL || d > maxSessionTTL {
+			return errs.New(errs.InvalidArgument, "Invalid Session TTL %q: want 10s to 24h", sess.TTL)
 		}
 		ttl = operation.Duration(2 * d)
 	}
-	if err := s.storeSession(r.Context(), &x, ttl); err != nil {
+	if err := s.storeSession(r.Context(), &sess, ttl); err != nil {
 		return err
 	}
-	return r.respond(1, map[string]string{"ID": x.ID})
+	return r.respond(1, map[string]string{"ID": sess.ID})
 }
 
-// storeSession grants the lease of a session and attaches its key. If the key is rejected it revokes
-// the lease, which may have no TTL to end it.
-func (s *Door) storeSession(ctx context.Context, x *session, ttl operation.Duration) error {
-	b, err := json.Marshal(x)
+// storeSession grants a session's lease and writes its key. If the write fails it revokes the lease,
+// which might otherwise never expire.
+func (s *Door) storeSession(ctx context.Context, sess *session, ttl operation.Duration) error {
+	b, err := json.Marshal(sess)
 	if err != nil {
 		return err
 	}
-	put := &keys.Txn{Then: []keys.Op{{Put: &keys.PutOp{Key: []byte(sessionKeys + x.ID), Value: b, Lease: x.lease()}}}}
+	put := &keys.Txn{Then: []keys.Op{{Put: &keys.PutOp{Key: []byte(sessionPrefix + sess.ID), Value: b, Lease: sess.lease()}}}}
 	if err := s.authorize(ctx, keys.Transact.Needs(put)); err != nil {
 		return err
 	}
 
-	if _, err := s.calls.grant(ctx, &keys.GrantRequest{ID: x.lease(), TTL: ttl}); err != nil {
+	if _, err := s.calls.grant(ctx, &keys.GrantRequest{ID: sess.lease(), TTL: ttl}); err != nil {
 		return err
 	}
 	if _, err = s.calls.txn(ctx, put); err == nil {
 		return nil
 	}
-	if _, stays := s.calls.revoke(context.WithoutCancel(ctx), &keys.LeaseRequest{ID: x.lease()}); stays != nil {
-		return replica.Partial(err, "lease %d was granted for the session", x.lease())
+	if _, revokeErr := s.calls.revoke(context.WithoutCancel(ctx), &keys.LeaseRequest{ID: sess.lease()}); revokeErr != nil {
+		return replica.Partial(err, "lease %d was granted for the session", sess.lease())
 	}
 	return err
 }
 
-// readDelay reads text such as 15s, or a number: of seconds if it is small, else of nanoseconds.
-func (x *session) readDelay(raw json.RawMessage) error {
+// parseLockDelay sets LockDelay from a string such as "15s" or from a number. A number below 1000 means
+// seconds, and any other nanoseconds.
+func (sess *session) parseLockDelay(raw json.RawMessage) error {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil
 	}
 	text := strings.Trim(string(raw), `"`)
 	d, err := time.ParseDuration(text)
-	if n, isNumber := strconv.ParseInt(text, 10, 64); isNumber == nil {
+	if n, parseErr := strconv.ParseInt(text, 10, 64); parseErr == nil {
 		d, err = time.Duration(n), nil
 		if n < 1000 {
 			d *= time.Second
@@ -160,16 +163,16 @@ func (x *session) readDelay(raw json.RawMessage) error {
 	if err != nil || d < 0 {
 		return errs.New(errs.InvalidArgument, "Invalid LockDelay %s: want a duration such as 15s; values above 60s are capped", text)
 	}
-	x.LockDelay = d
+	sess.LockDelay = d
 	return nil
 }
 
-// findSession returns a session of an area, nil for one that is unknown or has ended.
+// findSession returns the session id in area, or nil if it is unknown or has ended.
 func (s *Door) findSession(ctx context.Context, area, id string) (*session, error) {
 	if leaseOf(id) == 0 {
 		return nil, nil
 	}
-	list, _, err := s.readSessions(ctx, keys.One([]byte(sessionKeys+id)), false)
+	list, _, err := s.readSessions(ctx, keys.One([]byte(sessionPrefix+id)), false)
 	if err != nil || len(list) == 0 || list[0].Area != area {
 		return nil, err
 	}
@@ -184,23 +187,23 @@ func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list
 	list = []*session{}
 	for i := range res.Ops[0].Range.Items {
 		kv := &res.Ops[0].Range.Items[i]
-		x := &session{}
-		if json.Unmarshal(kv.Value, x) != nil {
-			continue // somebody wrote it at another door
+		sess := &session{}
+		if json.Unmarshal(kv.Value, sess) != nil {
+			continue // not a session: written through another API
 		}
-		x.CreateIndex, x.ModifyIndex = kv.CreateRevision, kv.ModRevision
-		list = append(list, x)
+		sess.CreateIndex, sess.ModifyIndex = kv.CreateRevision, kv.ModRevision
+		list = append(list, sess)
 	}
 	return list, res.Revision, nil
 }
 
 func (s *Door) destroySession(r *request) error {
-	x, err := s.findSession(r.Context(), r.area, r.pathArg)
+	sess, err := s.findSession(r.Context(), r.area, r.pathArg)
 	if err != nil {
 		return err
 	}
-	if x != nil {
-		_, err := s.calls.revoke(r.Context(), &keys.LeaseRequest{ID: x.lease()})
+	if sess != nil {
+		_, err := s.calls.revoke(r.Context(), &keys.LeaseRequest{ID: sess.lease()})
 		if err != nil && !errs.Has(err, errs.LeaseNotFound) {
 			return err
 		}
@@ -209,41 +212,41 @@ func (s *Door) destroySession(r *request) error {
 }
 
 func (s *Door) renewSession(r *request) error {
-	gone := errs.New(errs.NotFound, "Session id '%s' not found", r.pathArg)
-	x, err := s.findSession(r.Context(), r.area, r.pathArg)
+	notFound := errs.New(errs.NotFound, "Session id '%s' not found", r.pathArg)
+	sess, err := s.findSession(r.Context(), r.area, r.pathArg)
 	if err != nil {
 		return err
 	}
-	if x == nil {
-		return gone
+	if sess == nil {
+		return notFound
 	}
 
-	_, err = s.calls.keepAlive(r.Context(), &keys.LeaseRequest{ID: x.lease()})
+	_, err = s.calls.keepAlive(r.Context(), &keys.LeaseRequest{ID: sess.lease()})
 	if errs.Has(err, errs.LeaseNotFound) {
-		return gone
+		return notFound
 	}
 	if err != nil {
 		return err
 	}
-	return r.respond(x.ModifyIndex, []*session{x})
+	return r.respond(sess.ModifyIndex, []*session{sess})
 }
 
 func (s *Door) getSession(r *request) error {
-	return s.answerSessions(r, keys.One([]byte(sessionKeys+r.pathArg)), func(*session) bool { return true })
+	return s.respondSessions(r, keys.One([]byte(sessionPrefix+r.pathArg)), func(*session) bool { return true })
 }
 
 func (s *Door) listSessions(r *request) error {
-	return s.answerSessions(r, keys.Prefix([]byte(sessionKeys)), func(*session) bool { return true })
+	return s.respondSessions(r, keys.Prefix([]byte(sessionPrefix)), func(*session) bool { return true })
 }
 
 func (s *Door) listNodeSessions(r *request) error {
-	return s.answerSessions(r, keys.Prefix([]byte(sessionKeys)), func(x *session) bool { return x.Node == r.pathArg })
+	return s.respondSessions(r, keys.Prefix([]byte(sessionPrefix)), func(sess *session) bool { return sess.Node == r.pathArg })
 }
 
-func (s *Door) answerSessions(r *request, sp keys.Span, wants func(*session) bool) error {
-	return s.followKeys(r, []keys.Span{sp}, func(ctx context.Context) (uint64, func(index uint64) error, error) {
+func (s *Door) respondSessions(r *request, sp keys.Span, match func(*session) bool) error {
+	return s.blockingRead(r, []keys.Span{sp}, func(ctx context.Context) (uint64, func(index uint64) error, error) {
 		list, revision, err := s.readSessions(ctx, sp, r.allowsStale())
-		list = slices.DeleteFunc(list, func(x *session) bool { return x.Area != r.area || !wants(x) })
+		list = slices.DeleteFunc(list, func(sess *session) bool { return sess.Area != r.area || !match(sess) })
 		return revision, func(index uint64) error { return r.respond(index, list) }, err
 	})
 }

@@ -16,7 +16,7 @@ import (
 	keys "nekoq/warehouse/api"
 )
 
-// keyOp is one operation on keys: what a request says, or one of many in a transaction.
+// keyOp is one key operation: a whole KV request, or one step of a transaction.
 type keyOp struct {
 	tenancy
 	Verb    string
@@ -27,55 +27,55 @@ type keyOp struct {
 	Session string
 }
 
-// opError says which operation did not go, and why.
+// opError reports which operation of a transaction failed, and why.
 type opError struct {
-	OpIndex int
-	What    string
-	alone   error // the response to this operation outside a transaction, if that is not false
+	OpIndex       int
+	What          string
+	standaloneErr error // the error to return outside a transaction; if nil, the response is false
 }
 
 // invalidOp is an error that a transaction reports for one of its operations.
 type invalidOp struct{ error }
 
-// mostTries is how often a change is made anew because somebody else was faster.
-const mostTries = 20
+// maxTxnAttempts limits the attempts of a transaction that conflicts with concurrent writes.
+const maxTxnAttempts = 20
 
-// changeKeys carries operations out, all or none. It reads what they are about, works out what becomes
-// of it, and writes that if nobody has changed it since. refused says which operations don't hold;
-// then nothing is done.
-func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (results []*pair, refused []opError, revision uint64, err error) {
-	for try := range mostTries {
-		w := work{s: s, area: area, now: map[string]*held{}, before: map[string]*held{}, sessions: map[string]*session{}}
-		if err := w.readAll(ctx, ops); err != nil {
+// changeKeys applies ops atomically, with optimistic concurrency: it reads their keys, applies the
+// operations in memory, and commits if the keys are unchanged. Otherwise it retries. failed lists the
+// operations that are invalid or whose conditions do not hold; if there are any, nothing is written.
+func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (results []*pair, failed []opError, revision uint64, err error) {
+	for attempt := range maxTxnAttempts {
+		a := txnAttempt{s: s, area: area, current: map[string]*keyState{}, original: map[string]*keyState{}, sessions: map[string]*session{}}
+		if err := a.readAll(ctx, ops); err != nil {
 			return nil, nil, 0, err
 		}
 		for i := range ops {
-			pairs, why, err := w.do(ctx, &ops[i])
+			pairs, failure, err := a.apply(ctx, &ops[i])
 			if invalid, ok := errors.AsType[invalidOp](err); ok {
-				refused = append(refused, opError{i, errs.From(invalid.error).Message, invalid.error})
+				failed = append(failed, opError{i, errs.From(invalid.error).Message, invalid.error})
 				continue
 			}
 			if err != nil {
 				return nil, nil, 0, err
 			}
-			if why != "" {
-				refused = append(refused, opError{OpIndex: i, What: why})
+			if failure != "" {
+				failed = append(failed, opError{OpIndex: i, What: failure})
 				continue
 			}
-			if err := w.reserve(ctx, pairs); err != nil {
+			if err := a.reserve(ctx, pairs); err != nil {
 				return nil, nil, 0, err
 			}
 			results = append(results, pairs...)
 		}
-		if len(refused) > 0 {
-			return nil, refused, w.revision, nil
+		if len(failed) > 0 {
+			return nil, failed, a.revision, nil
 		}
 
-		done, revision, err := w.commit(ctx)
+		committed, revision, err := a.commit(ctx)
 		if err != nil {
 			return nil, nil, 0, err
 		}
-		if done {
+		if committed {
 			for _, p := range results {
 				if p.pending {
 					p.ModifyIndex = revision
@@ -87,41 +87,41 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			return results, nil, revision, nil
 		}
 		results = nil
-		if try > 2 {
-			sleep.On(ctx, s.clock, time.Duration(try)*time.Millisecond)
+		if attempt > 2 {
+			sleep.On(ctx, s.clock, time.Duration(attempt)*time.Millisecond)
 		}
 	}
-	return nil, nil, 0, errs.New(errs.Unavailable, "the same keys were modified concurrently %d times in a row; try again", mostTries)
+	return nil, nil, 0, errs.New(errs.Unavailable, "the same keys were modified concurrently %d times in a row; try again", maxTxnAttempts)
 }
 
-// work is one try.
-type work struct {
-	s           *Door
-	area        string
-	now, before map[string]*held // by key
-	sessions    map[string]*session
-	trees       []string // prefixes to delete
-	revision    uint64
-	response    int64 // bytes of the results so far
+// txnAttempt is the state of one attempt of changeKeys.
+type txnAttempt struct {
+	s                 *Door
+	area              string
+	current, original map[string]*keyState // by key: after the operations so far, and as read
+	sessions          map[string]*session
+	deletedTrees      []string // prefixes to delete
+	revision          uint64
+	responseBytes     int64 // the size of the results so far
 }
 
 // maxTxnResponse bounds the results of a transaction, which may name the same keys many times.
 const maxTxnResponse = 32 << 20
 
-// reserve counts results before anything is written.
-func (w *work) reserve(ctx context.Context, results []*pair) error {
-	if w.response += memory.SizeOf(results); w.response > maxTxnResponse {
+// reserve checks the response size limit and reserves memory for results, before anything is written.
+func (a *txnAttempt) reserve(ctx context.Context, results []*pair) error {
+	if a.responseBytes += memory.SizeOf(results); a.responseBytes > maxTxnResponse {
 		return operation.ResponseTooLarge(maxTxnResponse, "read fewer keys in one transaction")
 	}
-	return memory.FromContext(ctx).Cover(w.response)
+	return memory.FromContext(ctx).Cover(a.responseBytes)
 }
 
-// readPart is how many keys are read at once: each takes three of the 128 operations that a
+// readBatchKeys is the number of keys in one read. Each key takes three of the 128 operations that a
 // transaction may have.
-const readPart = 40
+const readBatchKeys = 40
 
-// readAll reads the keys that operations are about.
-func (w *work) readAll(ctx context.Context, ops []keyOp) error {
+// readAll reads the keys of all single-key operations.
+func (a *txnAttempt) readAll(ctx context.Context, ops []keyOp) error {
 	var names []string
 	for i := range ops {
 		if !strings.HasSuffix(ops[i].Verb, "-tree") && !slices.Contains(names, ops[i].Key) {
@@ -129,238 +129,240 @@ func (w *work) readAll(ctx context.Context, ops []keyOp) error {
 		}
 	}
 
-	for part := range slices.Chunk(names, readPart) {
-		list, revision, err := w.s.readKeys(ctx, part, false)
+	for part := range slices.Chunk(names, readBatchKeys) {
+		list, revision, err := a.s.readKeys(ctx, part, false)
 		if err != nil {
 			return err
 		}
-		w.revision = revision
-		for _, h := range list {
-			w.remember(h)
+		a.revision = revision
+		for _, ks := range list {
+			a.track(ks)
 		}
 	}
 	return nil
 }
 
-func (w *work) remember(h *held) *held {
-	if w.now[h.key] == nil {
-		before := *h
-		w.before[h.key], w.now[h.key] = &before, h
-		if w.inDeletedTree(h.key) {
-			h.value, h.lock, h.about = nil, nil, about{}
+// track adds a key that was read to the attempt, unless it is already tracked, and returns its current state.
+func (a *txnAttempt) track(ks *keyState) *keyState {
+	if a.current[ks.key] == nil {
+		original := *ks
+		a.original[ks.key], a.current[ks.key] = &original, ks
+		if a.inDeletedTree(ks.key) {
+			ks.value, ks.lock, ks.meta = nil, nil, keyMeta{}
 		}
 	}
-	return w.now[h.key]
+	return a.current[ks.key]
 }
 
-func (w *work) inDeletedTree(key string) bool {
-	return slices.ContainsFunc(w.trees, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+func (a *txnAttempt) inDeletedTree(key string) bool {
+	return slices.ContainsFunc(a.deletedTrees, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
-// do carries one operation out in memory. why says why it doesn't hold.
-func (w *work) do(ctx context.Context, op *keyOp) (out []*pair, why string, err error) {
+// apply applies one operation in memory. failure is the message for a condition that does not hold.
+func (a *txnAttempt) apply(ctx context.Context, op *keyOp) (out []*pair, failure string, err error) {
 	switch op.Verb {
 	case "get-tree", "delete-tree":
-		return w.doTree(ctx, op)
+		return a.applyTree(ctx, op)
 	case "check-session", "lock", "unlock", "set", "cas", "get", "get-or-empty", "check-index", "check-not-exists", "delete", "delete-cas":
 	default:
 		return nil, "", invalidOp{errs.Invalid("Verb", op.Verb, "set, cas, lock, unlock, get, get-tree, get-or-empty, check-index, check-session, check-not-exists, delete, delete-cas or delete-tree")}
 	}
 
-	h := w.now[op.Key]
-	have := h.modified()
+	ks := a.current[op.Key]
+	modRevision := ks.modRevision()
 	switch op.Verb {
 	case "get":
-		if h.value == nil {
+		if ks.value == nil {
 			return nil, fmt.Sprintf("key %q doesn't exist", op.Key), nil
 		}
-		return []*pair{h.pair()}, "", nil
+		return []*pair{ks.pair()}, "", nil
 	case "get-or-empty":
-		if h.value == nil {
+		if ks.value == nil {
 			return []*pair{{Key: op.Key}}, "", nil
 		}
-		return []*pair{h.pair()}, "", nil
+		return []*pair{ks.pair()}, "", nil
 	case "check-index":
-		if have != op.Index || have == 0 {
-			return nil, fmt.Sprintf("current modify index %d does not match %d of key %q", have, op.Index, op.Key), nil
+		if modRevision != op.Index || modRevision == 0 {
+			return nil, fmt.Sprintf("current modify index %d does not match %d of key %q", modRevision, op.Index, op.Key), nil
 		}
-		return h.withoutValue(), "", nil
+		return ks.withoutValue(), "", nil
 	case "check-not-exists":
-		if h.value != nil {
-			why = fmt.Sprintf("key %q exists", op.Key)
+		if ks.value != nil {
+			failure = fmt.Sprintf("key %q exists", op.Key)
 		}
-		return nil, why, nil
+		return nil, failure, nil
 	case "check-session":
-		h.lockMatters = true
-		if h.session() != op.Session || h.value == nil {
-			return nil, fmt.Sprintf("failed session check for key %q, current session %q", op.Key, h.session()), nil
+		ks.compareLock = true
+		if ks.session() != op.Session || ks.value == nil {
+			return nil, fmt.Sprintf("failed session check for key %q, current session %q", op.Key, ks.session()), nil
 		}
-		return h.withoutValue(), "", nil
+		return ks.withoutValue(), "", nil
 	case "delete", "delete-cas":
-		if op.Verb == "delete-cas" && h.value != nil && (have != op.Index || have == 0) {
+		if op.Verb == "delete-cas" && ks.value != nil && (modRevision != op.Index || modRevision == 0) {
 			return nil, fmt.Sprintf("failed to delete key %q, index is stale", op.Key), nil
 		}
-		h.value, h.lock, h.about = nil, nil, about{}
+		ks.value, ks.lock, ks.meta = nil, nil, keyMeta{}
 		return nil, "", nil
 	case "cas":
-		if have != op.Index || have == 0 && h.value != nil {
+		if modRevision != op.Index || modRevision == 0 && ks.value != nil {
 			return nil, fmt.Sprintf("failed to set key %q, index is stale", op.Key), nil
 		}
 	case "lock", "unlock":
-		why, err := w.turnLock(ctx, h, op)
-		if why != "" || err != nil {
-			return nil, why, err
+		failure, err := a.applyLock(ctx, ks, op)
+		if failure != "" || err != nil {
+			return nil, failure, err
 		}
 	}
 
-	h.set(op)
-	return h.withoutValue(), "", nil
+	ks.set(op)
+	return ks.withoutValue(), "", nil
 }
 
-// withoutValue is the result of a write or a check.
-func (h *held) withoutValue() []*pair {
-	p := h.pair()
+// withoutValue returns the result of a write or a check, which omits the value.
+func (ks *keyState) withoutValue() []*pair {
+	p := ks.pair()
 	p.Value = nil
 	return []*pair{p}
 }
 
-// set gives a key its value. While a session holds it that takes its keys along, it hangs on the
-// session's lease.
-func (h *held) set(op *keyOp) {
+// set sets a key's value and flags. If a session with the behaviour "delete" holds the lock, the key is
+// attached to that session's lease.
+func (ks *keyState) set(op *keyOp) {
 	v := keys.KV{Value: op.Value}
-	if h.value != nil {
-		v.CreateRevision = h.value.CreateRevision
+	if ks.value != nil {
+		v.CreateRevision = ks.value.CreateRevision
 	}
-	if h.lock != nil && h.about.Delay == keyGoes {
-		v.Lease = h.lock.Lease
+	if ks.lock != nil && ks.meta.Delay == deleteWithSession {
+		v.Lease = ks.lock.Lease
 	}
-	h.value, h.about.Flags = &v, op.Flags
+	ks.value, ks.meta.Flags = &v, op.Flags
 }
 
-// keyGoes marks a key that is deleted with its session.
-const keyGoes = -1
+// deleteWithSession is the keyMeta.Delay of a key that is deleted when its session ends.
+const deleteWithSession = -1
 
-// turnLock takes a key for a session, or gives it free.
-func (w *work) turnLock(ctx context.Context, h *held, op *keyOp) (why string, err error) {
+// applyLock acquires or releases the lock of a key for op.Session.
+func (a *txnAttempt) applyLock(ctx context.Context, ks *keyState, op *keyOp) (failure string, err error) {
 	if op.Session == "" {
 		return "", invalidOp{errs.New(errs.InvalidArgument, "missing session for key %q", op.Key)}
 	}
-	h.lockMatters = true
+	ks.compareLock = true
 	if op.Verb == "unlock" {
-		if h.session() != op.Session {
+		if ks.session() != op.Session {
 			return fmt.Sprintf("failed to unlock key %q: lock isn't held, or held by another session", op.Key), nil
 		}
-		h.lock, h.about.Session, h.about.Delay = nil, "", 0
+		ks.lock, ks.meta.Session, ks.meta.Delay = nil, "", 0
 		return "", nil
 	}
 
-	by := w.sessions[op.Session]
-	if by == nil {
-		if by, err = w.s.findSession(ctx, w.area, op.Session); err != nil {
+	sess := a.sessions[op.Session]
+	if sess == nil {
+		if sess, err = a.s.findSession(ctx, a.area, op.Session); err != nil {
 			return "", err
 		}
-		if by == nil {
+		if sess == nil {
 			return "", invalidOp{errs.New(errs.Unavailable, "invalid session %q: it is unknown or has expired", op.Session)}
 		}
-		w.sessions[op.Session] = by
+		a.sessions[op.Session] = sess
 	}
-	switch held := h.session(); {
-	case held == op.Session:
+	switch holder := ks.session(); {
+	case holder == op.Session:
 		return "", nil
-	case held != "":
+	case holder != "":
 		return fmt.Sprintf("failed to lock key %q: lock is already held", op.Key), nil
 	}
-	delayed, err := w.s.isDelayed(ctx, h)
+	delayed, err := a.s.inLockDelay(ctx, ks)
 	if err != nil || delayed {
 		return fmt.Sprintf("failed to lock key %q due to lock delay", op.Key), err
 	}
 
-	h.lock = &keys.KV{Value: []byte(op.Session), Lease: by.lease()}
-	h.about.Locks++
-	h.about.Session, h.about.Delay = op.Session, min(by.LockDelay, longestDelay).Milliseconds()
-	if by.Behavior == "delete" {
-		h.about.Delay = keyGoes
+	ks.lock = &keys.KV{Value: []byte(op.Session), Lease: sess.lease()}
+	ks.meta.Locks++
+	ks.meta.Session, ks.meta.Delay = op.Session, min(sess.LockDelay, maxLockDelay).Milliseconds()
+	if sess.Behavior == "delete" {
+		ks.meta.Delay = deleteWithSession
 	}
 	return "", nil
 }
 
-// isDelayed tells whether a key stays locked for a while because its session ended without giving
-// it free: the holder may not have noticed yet.
-func (s *Door) isDelayed(ctx context.Context, h *held) (bool, error) {
-	if h.about.Session == "" || h.about.Delay <= 0 || h.lock != nil {
+// inLockDelay reports whether a key cannot be locked yet, because its last session ended without
+// unlocking it and the holder may not have noticed. The end of the session is the time at which its lock
+// key was deleted.
+func (s *Door) inLockDelay(ctx context.Context, ks *keyState) (bool, error) {
+	if ks.meta.Session == "" || ks.meta.Delay <= 0 || ks.lock != nil {
 		return false, nil
 	}
-	past, err := s.calls.history(ctx, &keys.HistoryRequest{Key: []byte(lockKeys + h.key), Limit: 1})
-	if err != nil || len(past.Items) == 0 || !past.Items[0].Deleted {
-		return false, err // it is long ago
+	history, err := s.calls.history(ctx, &keys.HistoryRequest{Key: []byte(lockPrefix + ks.key), Limit: 1})
+	if err != nil || len(history.Items) == 0 || !history.Items[0].Deleted {
+		return false, err // a deletion that is no longer in the history counts as old
 	}
-	ended := time.Unix(0, past.Items[0].Modified)
-	return s.clock.Now().Before(ended.Add(time.Duration(h.about.Delay) * time.Millisecond)), nil
+	ended := time.Unix(0, history.Items[0].Modified)
+	return s.clock.Now().Before(ended.Add(time.Duration(ks.meta.Delay) * time.Millisecond)), nil
 }
 
-func (w *work) doTree(ctx context.Context, op *keyOp) (out []*pair, why string, err error) {
+func (a *txnAttempt) applyTree(ctx context.Context, op *keyOp) (out []*pair, failure string, err error) {
 	if op.Verb == "delete-tree" {
-		w.trees = append(w.trees, op.Key)
-		for key, h := range w.now {
+		a.deletedTrees = append(a.deletedTrees, op.Key)
+		for key, ks := range a.current {
 			if strings.HasPrefix(key, op.Key) {
-				h.value, h.lock, h.about = nil, nil, about{}
+				ks.value, ks.lock, ks.meta = nil, nil, keyMeta{}
 			}
 		}
 		return nil, "", nil
 	}
 
-	list, revision, err := w.s.readTree(ctx, op.Key, false)
+	list, revision, err := a.s.readTree(ctx, op.Key, false)
 	if err != nil {
 		return nil, "", err
 	}
-	w.revision = revision
-	for _, h := range list {
-		w.remember(h)
+	a.revision = revision
+	for _, ks := range list {
+		a.track(ks)
 	}
-	for _, key := range slices.Sorted(maps.Keys(w.now)) { // with the changes of earlier operations
-		if p := w.now[key].pair(); p != nil && strings.HasPrefix(key, op.Key) {
+	for _, key := range slices.Sorted(maps.Keys(a.current)) { // includes the changes of earlier operations
+		if p := a.current[key].pair(); p != nil && strings.HasPrefix(key, op.Key) {
 			out = append(out, p)
 		}
 	}
 	return out, "", nil
 }
 
-// commit writes what has changed, if all that was read still holds.
-func (w *work) commit(ctx context.Context) (done bool, revision uint64, err error) {
-	p := plan{}
+// commit writes the changes in one transaction. It returns false if a key or a session that was read has changed.
+func (a *txnAttempt) commit(ctx context.Context) (committed bool, revision uint64, err error) {
+	tb := txnBuilder{}
 	var deleted []keys.Span
-	for _, prefix := range w.trees {
+	for _, prefix := range a.deletedTrees {
 		deleted = append(deleted, treeSpans(prefix)...)
 	}
 
-	for key, h := range w.now {
-		p.expects(w.before[key], h.lockMatters)
-		if h.value == nil && w.inDeletedTree(key) {
+	for key, ks := range a.current {
+		tb.requireUnchanged(a.original[key], ks.compareLock)
+		if ks.value == nil && a.inDeletedTree(key) {
 			continue
 		}
-		p.write(w.before[key], h)
-		for _, name := range []string{key, aboutKeys + key, lockKeys + key} { // it was set after its tree was deleted
-			deleted = without(deleted, name)
+		tb.write(a.original[key], ks)
+		for _, name := range []string{key, metaPrefix + key, lockPrefix + key} { // keep a key that was set after its tree was deleted
+			deleted = excludeKey(deleted, name)
 		}
 	}
-	for id, by := range w.sessions {
-		p.txn.If = append(p.txn.If, keys.Compare{Span: keys.One([]byte(sessionKeys + id)), Target: keys.CompareCreate, Number: int64(by.CreateIndex)})
+	for id, sess := range a.sessions {
+		tb.txn.If = append(tb.txn.If, keys.Compare{Span: keys.One([]byte(sessionPrefix + id)), Target: keys.CompareCreate, Number: int64(sess.CreateIndex)})
 	}
 	for _, sp := range deleted {
-		p.txn.Then = append(p.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: sp}})
+		tb.txn.Then = append(tb.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: sp}})
 	}
 
-	if len(p.txn.Then) == 0 {
-		if len(w.now) < 2 {
-			return true, w.revision, nil
+	if len(tb.txn.Then) == 0 {
+		if len(a.current) < 2 {
+			return true, a.revision, nil
 		}
-		// All that was read must have been so at one moment.
-		p.txn.Then = []keys.Op{{Range: &keys.RangeRequest{Span: p.txn.If[0].Span, KeysOnly: true}}}
+		// There is nothing to write, but the comparisons must still show that all reads were consistent.
+		tb.txn.Then = []keys.Op{{Range: &keys.RangeRequest{Span: tb.txn.If[0].Span, KeysOnly: true}}}
 	}
 
-	res, err := w.s.calls.txn(ctx, &p.txn)
+	res, err := a.s.calls.txn(ctx, &tb.txn)
 	if errs.Has(err, errs.LeaseNotFound) {
-		return false, 0, nil // a session has just ended, and its locks with it
+		return false, 0, nil // a session has just ended and released its locks, so retry
 	}
 	if err != nil {
 		return false, 0, err

@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) jobApply() *cobra.Command {
-	var r api.ApplyRequest
+	var req api.ApplyRequest
 	var prune api.Choice
 	var files []string
 	cmd := &cobra.Command{
@@ -33,10 +33,10 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 	}
 	f := cmd.Flags()
 	f.StringArrayVarP(&files, "file", "f", nil, "job file or directory; - is standard input (repeatable)")
-	f.BoolVar(&r.DryRun, "dry-run", false, "show the changes without applying them")
+	f.BoolVar(&req.DryRun, "dry-run", false, "show the changes without applying them")
 	doPrune := f.Bool("prune", false, "delete selected jobs that the files do not define")
 	all := f.Bool("all", false, "select all jobs for --prune")
-	choiceFlags(f, &prune)
+	addSelectorFlags(f, &prune)
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -47,19 +47,19 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 		if err != nil {
 			return err
 		}
-		r.Jobs = jobfile.Specs(in.Jobs)
+		req.Jobs = jobfile.Specs(in.Jobs)
 
 		if *doPrune {
-			if err := checkPrune(&prune, *all, r.Jobs); err != nil {
+			if err := checkPrune(&prune, *all, req.Jobs); err != nil {
 				return err
 			}
 			for _, path := range in.Skipped {
 				a.Notef("skipped %s: not a job file", path)
 			}
-			r.Prune = &prune
+			req.Prune = &prune
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := a.applyJobs(ctx, c, &r); err != nil {
+			if err := a.applyJobs(ctx, c, &req); err != nil {
 				return jobfile.Locate(err, in.Jobs)
 			}
 			return nil
@@ -68,7 +68,7 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 	return cmd
 }
 
-// checkPrune rejects a choice that would delete more than the user is likely to mean.
+// checkPrune rejects a --prune selection that would probably delete more jobs than the user intends.
 func checkPrune(prune *api.Choice, all bool, jobs []api.NamedSpec) error {
 	if isEmpty(prune) && !all {
 		return errs.New(errs.InvalidArgument, "--prune would delete every job that the files do not define; select jobs with --area, --label or --begins, or pass --all")
@@ -81,29 +81,30 @@ func checkPrune(prune *api.Choice, all bool, jobs []api.NamedSpec) error {
 	return nil
 }
 
-// applyJobs sends jobs and shows what has changed.
-func (a *app) applyJobs(ctx context.Context, c *client.Client, r *api.ApplyRequest) error {
-	done, err := client.Call(ctx, c, &api.Apply, r)
-	for err == nil && done.More && !r.DryRun {
+// applyJobs sends req and prints the changes. The server limits how many jobs one request prunes, so req
+// is repeated until pruning is complete.
+func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
+	resp, err := client.Call(ctx, c, &api.Apply, req)
+	for err == nil && resp.More && !req.DryRun {
 		var next *api.Applied
-		if next, err = client.Call(ctx, c, &api.Apply, r); err != nil {
+		if next, err = client.Call(ctx, c, &api.Apply, req); err != nil {
 			a.Notef("the jobs were applied, but pruning is incomplete")
 			break
 		}
-		next.Changes = append(done.Changes, next.Changes[len(r.Jobs):]...)
-		done = next
+		next.Changes = append(resp.Changes, next.Changes[len(req.Jobs):]...)
+		resp = next
 	}
-	if err == nil && done.More {
+	if err == nil && resp.More {
 		a.Notef("more jobs would be deleted than the %d shown", api.MaxApply)
 	}
 
-	return a.PrintResponse(err, done, func(t *output.Table) {
+	return a.PrintResponse(err, resp, func(t *output.Table) {
 		verbs := map[string]string{"created": "created", "changed": "changed", "deleted": "deleted"}
-		if r.DryRun {
+		if req.DryRun {
 			verbs = map[string]string{"created": "would create", "changed": "would change", "deleted": "would delete"}
 		}
 		counts := map[string]int{}
-		for _, change := range done.Changes {
+		for _, change := range resp.Changes {
 			counts[change.Action]++
 			if change.Action == "unchanged" {
 				continue
@@ -118,14 +119,14 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, r *api.ApplyReque
 			}
 		}
 
-		var sum []string
+		var summary []string
 		for _, action := range []string{"created", "changed", "deleted", "unchanged"} {
 			if n := counts[action]; n > 0 {
-				sum = append(sum, fmt.Sprintf("%d %s", n, action))
+				summary = append(summary, fmt.Sprintf("%d %s", n, action))
 			}
 		}
-		text := cmp.Or(strings.Join(sum, ", "), "no jobs")
-		if r.DryRun {
+		text := cmp.Or(strings.Join(summary, ", "), "no jobs")
+		if req.DryRun {
 			text = "dry run: " + text
 		}
 		t.Row(text)
@@ -152,7 +153,7 @@ func (a *app) jobExport() *cobra.Command {
 the existing job's secret.`,
 		Example: "  nekoq job export --area shop > shop.yaml",
 	}
-	choiceFlags(cmd.Flags(), &choice)
+	addSelectorFlags(cmd.Flags(), &choice)
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		jobs, err := listJobs(ctx, c, choice)
@@ -168,22 +169,22 @@ the existing job's secret.`,
 	return cmd
 }
 
-// listJobs reads all pages.
+// listJobs returns all selected jobs, reading every page.
 func listJobs(ctx context.Context, c *client.Client, choice api.Choice) (jobs []api.Job, err error) {
-	r := api.ListJobsRequest{Choice: choice}
+	req := api.ListJobsRequest{Choice: choice}
 	for {
-		page, err := client.Call(ctx, c, &api.ListJobs, &r)
+		page, err := client.Call(ctx, c, &api.ListJobs, &req)
 		if err != nil {
 			return nil, err
 		}
 		jobs = append(jobs, page.Jobs...)
-		if r.PageToken = page.NextPageToken; r.PageToken == "" {
+		if req.PageToken = page.NextPageToken; req.PageToken == "" {
 			return jobs, nil
 		}
 	}
 }
 
-// writeJobs writes a file of jobs: YAML, or with -o json JSON.
+// writeJobs prints a job file in YAML, or in JSON with -o json.
 func (a *app) writeJobs(jobs []api.NamedSpec) error {
 	if a.Output == "json" {
 		return a.Print(map[string]any{"jobs": jobs}, nil)

@@ -36,13 +36,14 @@ Refer to a job outside the default area as AREA/JOB.`,
   nekoq job history backup --failed`,
 	}
 	cmd.AddCommand(a.jobList(), a.jobGet(), a.jobApply(), a.jobExport(), a.jobImport(), a.jobDelete())
-	cmd.AddCommand(a.jobRun(), a.jobBackfill(), a.jobHold("pause", true), a.jobHold("resume", false), a.jobNext())
+	cmd.AddCommand(a.jobRun(), a.jobBackfill(), a.jobPauseOrResume("pause", true), a.jobPauseOrResume("resume", false), a.jobNext())
 	cmd.AddCommand(a.jobHistory(), a.jobLogs(), a.jobKill(), a.jobVersions(), a.jobRollback(), a.jobWorkers(), a.jobWork())
 	cmd.AddCommand(a.jobCalendars(), a.jobLimits(), a.jobAlarms())
 	a.CompleteSubcommands(cmd, jobNames, "apply", "import", "kill", "work", "export")
 	return cmd
 }
 
+// jobNames returns shell completions for a job argument.
 func jobNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
 	area, name := splitJob(prefix)
 	page, err := client.Call(ctx, c, &api.ListJobs, &api.ListJobsRequest{Page: operation.Page{Limit: invocation.MaxCompletions}, Choice: api.Choice{Area: area, Prefix: name}, Stale: true})
@@ -55,7 +56,7 @@ func jobNames(ctx context.Context, c *client.Client, prefix string) (names []str
 	return names
 }
 
-// splitJob parts AREA/JOB. Without an area it is "", which is default.
+// splitJob splits AREA/JOB. If text has no area, area is "", which means the default area.
 func splitJob(text string) (area, name string) {
 	if i := strings.LastIndexByte(text, '/'); i >= 0 {
 		return text[:i], text[i+1:]
@@ -63,6 +64,7 @@ func splitJob(text string) (area, name string) {
 	return "", text
 }
 
+// joinJob returns AREA/JOB, or only JOB in the default area.
 func joinJob(area, name string) string {
 	if area == "" || area == api.RootArea {
 		return name
@@ -70,8 +72,8 @@ func joinJob(area, name string) string {
 	return area + "/" + name
 }
 
-// choiceFlags choose jobs.
-func choiceFlags(f *pflag.FlagSet, c *api.Choice) {
+// addSelectorFlags adds the flags that select jobs by area, label and name prefix.
+func addSelectorFlags(f *pflag.FlagSet, c *api.Choice) {
 	f.StringVar(&c.Area, "area", "", "select jobs in this area")
 	f.StringArrayVarP(&c.Labels, "label", "l", nil, "select jobs with this label, such as team=shop (repeatable)")
 	f.StringVar(&c.Prefix, "begins", "", "select jobs with this name prefix")
@@ -79,46 +81,46 @@ func choiceFlags(f *pflag.FlagSet, c *api.Choice) {
 
 func isEmpty(c *api.Choice) bool { return c.Area == "" && c.Prefix == "" && len(c.Labels) == 0 }
 
-// params are a flag such as day=monday.
-type params map[string]string
+// keyValueFlag is a repeatable flag of NAME=VALUE pairs, such as day=monday.
+type keyValueFlag map[string]string
 
-func (p *params) Type() string { return "NAME=VALUE" }
+func (p *keyValueFlag) Type() string { return "NAME=VALUE" }
 
-func (p *params) String() string { return "" }
+func (p *keyValueFlag) String() string { return "" }
 
-func (p *params) Set(text string) error {
+func (p *keyValueFlag) Set(text string) error {
 	name, value, ok := strings.Cut(text, "=")
 	if !ok || name == "" {
 		return errors.New("want NAME=VALUE")
 	}
 	if *p == nil {
-		*p = params{}
+		*p = keyValueFlag{}
 	}
 	(*p)[name] = value
 	return nil
 }
 
 func (a *app) jobList() *cobra.Command {
-	r := api.ListJobsRequest{}
+	req := api.ListJobsRequest{}
 	cmd := &cobra.Command{
 		Use: "list [PREFIX]", Short: "List jobs with their next and last runs", Args: cobra.MaximumNArgs(1),
 		Example: "  nekoq job list\n  nekoq job list -l team=shop --only failing",
 	}
-	choiceFlags(cmd.Flags(), &r.Choice)
-	cmd.Flags().StringVar(&r.Only, "only", "", "filter by status: failing, running or paused")
+	addSelectorFlags(cmd.Flags(), &req.Choice)
+	cmd.Flags().StringVar(&req.Only, "only", "", "filter by status: failing, running or paused")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if len(args) > 0 {
-			r.Area, r.Prefix = splitJob(args[0])
+			req.Area, req.Prefix = splitJob(args[0])
 		}
 		list := api.JobList{Jobs: []api.Job{}}
 		for {
-			page, err := client.Call(ctx, c, &api.ListJobs, &r)
+			page, err := client.Call(ctx, c, &api.ListJobs, &req)
 			if err != nil {
 				return err
 			}
 			list.Jobs = append(list.Jobs, page.Jobs...)
-			if r.PageToken = page.NextPageToken; r.PageToken == "" {
+			if req.PageToken = page.NextPageToken; req.PageToken == "" {
 				break
 			}
 		}
@@ -127,60 +129,61 @@ func (a *app) jobList() *cobra.Command {
 			t.Row("JOB", "SCHEDULE", "NEXT", "LAST RUN", "ENDED", "STATUS")
 			for i := range list.Jobs {
 				j := &list.Jobs[i]
-				t.Row(joinJob(j.Area, j.Name), dueWords(&j.JobSpec), output.Time(j.State.Next), j.State.LastOutcome, output.Time(j.State.LastEnded), jobNow(&j.State))
+				t.Row(joinJob(j.Area, j.Name), describeSchedule(&j.JobSpec), output.Time(j.State.Next), j.State.LastOutcome, output.Time(j.State.LastEnded), describeState(&j.State))
 			}
 		})
 	})
 	return cmd
 }
 
-// dueWords says shortly when a job is due.
-func dueWords(s *api.JobSpec) string {
-	var words []string
+// describeSchedule summarizes a job's schedule and its upstream jobs.
+func describeSchedule(s *api.JobSpec) string {
+	var parts []string
 	if d := s.Schedule; d != nil {
 		switch {
 		case d.Cron != "":
-			words = append(words, strings.TrimSpace(d.Cron+" "+d.Zone))
+			parts = append(parts, strings.TrimSpace(d.Cron+" "+d.Zone))
 		case d.Every > 0:
-			words = append(words, "every "+d.Every.String())
+			parts = append(parts, "every "+d.Every.String())
 		case d.AfterEnd > 0:
-			words = append(words, d.AfterEnd.String()+" after each run")
+			parts = append(parts, d.AfterEnd.String()+" after each run")
 		default:
-			words = append(words, "once")
+			parts = append(parts, "once")
 		}
 	}
 
-	var before []string
+	var upstream []string
 	for _, dependency := range s.After {
-		before = append(before, joinJob(dependency.Area, dependency.Job))
+		upstream = append(upstream, joinJob(dependency.Area, dependency.Job))
 	}
-	if len(before) > 0 {
-		words = append(words, "after "+strings.Join(before, ", "))
+	if len(upstream) > 0 {
+		parts = append(parts, "after "+strings.Join(upstream, ", "))
 	}
-	if len(words) == 0 {
+	if len(parts) == 0 {
 		return "manual"
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }
 
-func jobNow(s *api.JobState) string {
-	var words []string
+// describeState summarizes a job's state. It returns "" if there is nothing to report.
+func describeState(s *api.JobState) string {
+	var parts []string
 	if s.Blocked != "" {
-		words = append(words, "blocked")
+		parts = append(parts, "blocked")
 	}
 	if s.Paused {
-		words = append(words, "paused")
+		parts = append(parts, "paused")
 	}
 	if s.Running > 0 {
-		words = append(words, output.Count(s.Running, "run"))
+		parts = append(parts, output.Count(s.Running, "run"))
 	}
 	if s.Failures > 1 {
-		words = append(words, fmt.Sprintf("failed %d times", s.Failures))
+		parts = append(parts, fmt.Sprintf("failed %d times", s.Failures))
 	}
 	if len(s.Unmet) > 0 {
-		words = append(words, "waiting for "+strings.Join(s.Unmet, ", "))
+		parts = append(parts, "waiting for "+strings.Join(s.Unmet, ", "))
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }
 
 func (a *app) jobGet() *cobra.Command {
@@ -219,17 +222,17 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 		if next.Words != "" {
 			t.Row("schedule", next.Words)
 		} else {
-			t.Row("schedule", dueWords(&job.JobSpec))
+			t.Row("schedule", describeSchedule(&job.JobSpec))
 		}
 		for i, due := range next.Times {
 			title := ""
 			if i == 0 {
 				title = "next"
 			}
-			t.Text(title + "\t" + dueText(due) + "\n")
+			t.Text(title + "\t" + formatDueTime(due) + "\n")
 		}
 
-		t.Row("status", jobNow(&job.State))
+		t.Row("status", describeState(&job.State))
 		if job.State.LastRun != "" {
 			t.Row("last run", fmt.Sprintf("%s %s at %s", job.State.LastRun, job.State.LastOutcome, output.Time(job.State.LastEnded)))
 		}
@@ -246,7 +249,7 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 	})
 }
 
-func dueText(due api.DueTime) string {
+func formatDueTime(due api.DueTime) string {
 	if due.Moved {
 		return output.Time(due.At) + " (moved by a clock change)"
 	}
@@ -264,37 +267,37 @@ func (a *app) jobDelete() *cobra.Command {
 	}
 }
 
-// jobHold is pause and resume.
-func (a *app) jobHold(word string, paused bool) *cobra.Command {
-	r := api.PauseRequest{Paused: paused}
+// jobPauseOrResume returns the command "pause" or "resume".
+func (a *app) jobPauseOrResume(verb string, paused bool) *cobra.Command {
+	req := api.PauseRequest{Paused: paused}
 	short := "Pause jobs"
 	if !paused {
 		short = "Resume paused jobs"
 	}
 	cmd := &cobra.Command{
-		Use: word + " [JOB]", Short: short, Args: cobra.MaximumNArgs(1),
+		Use: verb + " [JOB]", Short: short, Args: cobra.MaximumNArgs(1),
 		Long:    short + ": the one named, or all that the flags select.",
-		Example: fmt.Sprintf("  nekoq job %s backup\n  nekoq job %s -l team=shop\n  nekoq job %s --all", word, word, word),
+		Example: fmt.Sprintf("  nekoq job %s backup\n  nekoq job %s -l team=shop\n  nekoq job %s --all", verb, verb, verb),
 	}
-	choiceFlags(cmd.Flags(), &r.Choice)
+	addSelectorFlags(cmd.Flags(), &req.Choice)
 	all := cmd.Flags().Bool("all", false, "select all jobs")
-	cmd.Flags().BoolVar(&r.Below, "below", false, "include all downstream jobs")
+	cmd.Flags().BoolVar(&req.Below, "below", false, "include all downstream jobs")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if len(args) == 0 && isEmpty(&r.Choice) && !*all {
+		if len(args) == 0 && isEmpty(&req.Choice) && !*all {
 			return errs.New(errs.InvalidArgument, "no job selected: specify JOB, a filter such as --label, or --all")
 		}
 		if len(args) > 0 {
-			r.Area, r.Job = splitJob(args[0])
+			req.Area, req.Job = splitJob(args[0])
 		}
 
-		done, err := client.Call(ctx, c, &api.Pause, &r)
-		return a.PrintResponse(err, done, func(t *output.Table) {
-			for _, job := range done.Jobs {
-				t.Row(word + "d " + joinJob(job.Area, job.Name))
+		resp, err := client.Call(ctx, c, &api.Pause, &req)
+		return a.PrintResponse(err, resp, func(t *output.Table) {
+			for _, job := range resp.Jobs {
+				t.Row(verb + "d " + joinJob(job.Area, job.Name))
 			}
-			if len(done.Jobs) == 0 {
-				t.Row("nothing to " + word)
+			if len(resp.Jobs) == 0 {
+				t.Row("nothing to " + verb)
 			}
 		})
 	})
@@ -302,7 +305,7 @@ func (a *app) jobHold(word string, paused bool) *cobra.Command {
 }
 
 func (a *app) jobNext() *cobra.Command {
-	var r api.PreviewRequest
+	var req api.PreviewRequest
 	var s api.Schedule
 	var from string
 	cmd := &cobra.Command{
@@ -314,29 +317,29 @@ func (a *app) jobNext() *cobra.Command {
 	f.StringVar(&s.Zone, "zone", "", "time zone of the cron expression (default UTC)")
 	f.StringArrayVar(&s.Exclude, "exclude", nil, "calendar of days to exclude (repeatable)")
 	f.StringVar(&from, "from", "", "start time (default: now)")
-	f.IntVarP(&r.Count, "number", "n", 10, "number of scheduled times to show")
+	f.IntVarP(&req.Count, "number", "n", 10, "number of scheduled times to show")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		switch {
-		case len(args) > 0 && s.Cron == "" && strings.ContainsAny(args[0], " @"): // no name has these
+		case len(args) > 0 && s.Cron == "" && strings.ContainsAny(args[0], " @"): // job names contain neither character
 			s.Cron = args[0]
 		case len(args) > 0:
-			r.Area, r.Job = splitJob(args[0])
+			req.Area, req.Job = splitJob(args[0])
 		case s.Cron == "":
 			return errs.New(errs.InvalidArgument, "specify JOB or --cron")
 		}
 		if s.Cron != "" {
-			r.Schedule = &s
+			req.Schedule = &s
 		}
-		if r.From, err = syntax.ParseTime("--from", from); err != nil {
+		if req.From, err = syntax.ParseTime("--from", from); err != nil {
 			return err
 		}
 
-		next, err := client.Call(ctx, c, &api.GetPreview, &r)
+		next, err := client.Call(ctx, c, &api.GetPreview, &req)
 		return a.PrintResponse(err, next, func(t *output.Table) {
 			t.Row(next.Words)
 			for _, due := range next.Times {
-				t.Row(dueText(due))
+				t.Row(formatDueTime(due))
 			}
 			if len(next.Times) == 0 {
 				t.Row("no further scheduled times")

@@ -13,7 +13,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// jobCalendars, jobLimits and jobAlarms are what jobs share. Alone they list; set makes or changes one.
+// jobCalendars returns "nekoq job calendars". Like "limits" and "alarms", it manages objects that jobs
+// share, and lists them when it has no subcommand.
 func (a *app) jobCalendars() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "calendars", Short: "List or manage calendars of days that schedules exclude", Args: cobra.NoArgs,
@@ -94,8 +95,8 @@ func (a *app) jobAlarms() *cobra.Command {
 			return a.PrintResponse(err, list, func(t *output.Table) {
 				t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES", "OWNER", "BLOCKED")
 				for i := range list.Alarms {
-					one := &list.Alarms[i]
-					t.Row(one.Alarm, strings.Join(one.On, " "), one.Area, strings.Join(one.Labels, " "), strings.TrimSpace(one.URL+" "+one.Topic), one.Owner, one.Blocked)
+					alert := &list.Alarms[i]
+					t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "), strings.TrimSpace(alert.URL+" "+alert.Topic), alert.Owner, alert.Blocked)
 				}
 			})
 		}),

@@ -20,18 +20,18 @@ import (
 )
 
 func (a *app) jobRun() *cobra.Command {
-	r := api.RunJobRequest{}
+	req := api.RunJobRequest{}
 	cmd := &cobra.Command{
 		Use: "run JOB", Short: "Run a job now", Args: cobra.ExactArgs(1),
 		Long:    `Run a job now. With --follow, the exit code is 1 if the run fails.`,
 		Example: "  nekoq job run backup\n  nekoq job run report -p day=2026-12-24 --follow",
 	}
-	cmd.Flags().VarP((*params)(&r.Params), "param", "p", "override a job parameter for this run (repeatable)")
+	cmd.Flags().VarP((*keyValueFlag)(&req.Params), "param", "p", "override a job parameter for this run (repeatable)")
 	follow := cmd.Flags().Bool("follow", false, "stream the log and wait for the run to finish")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Area, r.Job = splitJob(args[0])
-		run, err := client.Call(ctx, c, &api.RunJob, &r)
+		req.Area, req.Job = splitJob(args[0])
+		run, err := client.Call(ctx, c, &api.RunJob, &req)
 		if err != nil || !*follow {
 			return a.PrintResponse(err, run, func(t *output.Table) { t.Row("run " + run.ID) })
 		}
@@ -41,9 +41,10 @@ func (a *app) jobRun() *cobra.Command {
 	return cmd
 }
 
-// followRun prints the log of a run until it ends, and fails as the run did.
-func (a *app) followRun(ctx context.Context, c *client.Client, id string, r api.LogRequest) error {
-	lines, err := client.Watch(ctx, c, &api.FollowLog, func() *api.LogRequest { again := r; return &again })
+// followRun streams a run's log until the run ends, and returns a nonzero exit status unless it
+// succeeded. After a reconnect, the stream resumes after the last printed line.
+func (a *app) followRun(ctx context.Context, c *client.Client, id string, req api.LogRequest) error {
+	lines, err := client.Watch(ctx, c, &api.FollowLog, func() *api.LogRequest { resume := req; return &resume })
 	if err != nil {
 		return err
 	}
@@ -56,8 +57,8 @@ func (a *app) followRun(ctx context.Context, c *client.Client, id string, r api.
 		if err != nil {
 			return err
 		}
-		r.After, r.Tail = line.Number, 0
-		if err := a.logLine(line); err != nil {
+		req.After, req.Tail = line.Number, 0
+		if err := a.printLogLine(line); err != nil {
 			return err
 		}
 	}
@@ -66,14 +67,14 @@ func (a *app) followRun(ctx context.Context, c *client.Client, id string, r api.
 	if err != nil {
 		return err
 	}
-	a.Notef("run %s: %s", id, runWords(run))
+	a.Notef("run %s: %s", id, describeRun(run))
 	if run.State != api.Succeeded {
 		return exit.Status(exit.Error)
 	}
 	return nil
 }
 
-func (a *app) logLine(line *api.LogLine) error {
+func (a *app) printLogLine(line *api.LogLine) error {
 	if a.Output == "json" {
 		return a.PrintJSONLine(line)
 	}
@@ -81,42 +82,42 @@ func (a *app) logLine(line *api.LogLine) error {
 	return err
 }
 
-// runWords says how a run is or ended.
-func runWords(r *api.Run) string {
-	text := strings.ReplaceAll(r.State, "_", " ")
-	if r.Status != 0 {
-		text += fmt.Sprintf(" (%d)", r.Status)
+// describeRun formats a run's state, with its status code and reason if it has them.
+func describeRun(run *api.Run) string {
+	text := strings.ReplaceAll(run.State, "_", " ")
+	if run.Status != 0 {
+		text += fmt.Sprintf(" (%d)", run.Status)
 	}
-	if r.Reason != "" {
-		text += ": " + r.Reason
+	if run.Reason != "" {
+		text += ": " + run.Reason
 	}
 	return text
 }
 
 func (a *app) jobLogs() *cobra.Command {
-	r := api.LogRequest{}
+	req := api.LogRequest{}
 	cmd := &cobra.Command{
 		Use: "logs JOB|RUN", Aliases: []string{"log"}, Short: "Print the log of a run", Args: cobra.ExactArgs(1),
 		Long:    "Print the log of a run, or of a job's latest run.",
 		Example: "  nekoq job logs backup\n  nekoq job logs backup --follow",
 	}
 	follow := cmd.Flags().Bool("follow", false, "stream the log until the run finishes")
-	cmd.Flags().IntVar(&r.Tail, "tail", 0, "print only this many of the last lines")
+	cmd.Flags().IntVar(&req.Tail, "tail", 0, "print only this many of the last lines")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		if r.Run, err = findRun(ctx, c, args[0]); err != nil {
+		if req.Run, err = findRun(ctx, c, args[0]); err != nil {
 			return err
 		}
 		if *follow {
-			return a.followRun(ctx, c, r.Run, r)
+			return a.followRun(ctx, c, req.Run, req)
 		}
 
-		log, err := client.Call(ctx, c, &api.GetLog, &r)
+		log, err := client.Call(ctx, c, &api.GetLog, &req)
 		if err != nil || a.Output == "json" {
 			return a.PrintResponse(err, log, nil)
 		}
 		for i := range log.Lines {
-			if err := a.logLine(&log.Lines[i]); err != nil {
+			if err := a.printLogLine(&log.Lines[i]); err != nil {
 				return err
 			}
 		}
@@ -128,7 +129,7 @@ func (a *app) jobLogs() *cobra.Command {
 	return cmd
 }
 
-// findRun takes the id of a run, or a job for its newest run.
+// findRun resolves text, a run ID or a job name, to a run ID. A job name selects the job's latest run.
 func findRun(ctx context.Context, c *client.Client, text string) (string, error) {
 	run, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: text})
 	if err == nil {
@@ -153,7 +154,7 @@ func findRun(ctx context.Context, c *client.Client, text string) (string, error)
 }
 
 func (a *app) jobHistory() *cobra.Command {
-	r := api.ListRunsRequest{}
+	req := api.ListRunsRequest{}
 	var since string
 	cmd := &cobra.Command{
 		Use: "history [JOB]", Aliases: []string{"runs"}, Short: "List the runs of a job, or all active runs", Args: cobra.MaximumNArgs(1),
@@ -161,22 +162,22 @@ func (a *app) jobHistory() *cobra.Command {
 	}
 	f := cmd.Flags()
 	failed := f.Bool("failed", false, "only runs that failed, were lost or timed out")
-	f.Var((*syntax.NameList)(&r.States), "state", "filter by comma-separated run states, such as skipped")
+	f.Var((*syntax.NameList)(&req.States), "state", "filter by comma-separated run states, such as skipped")
 	f.StringVar(&since, "since", "", "only runs scheduled since this time, date or duration ago")
-	f.IntVarP(&r.Limit, "number", "n", 20, "maximum number of runs")
+	f.IntVarP(&req.Limit, "number", "n", 20, "maximum number of runs")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		if len(args) > 0 {
-			r.Area, r.Job = splitJob(args[0])
+			req.Area, req.Job = splitJob(args[0])
 		}
 		if *failed {
-			r.States = append(r.States, "bad")
+			req.States = append(req.States, "bad")
 		}
-		if r.Since, err = syntax.ParseTime("--since", since); err != nil {
+		if req.Since, err = syntax.ParseTime("--since", since); err != nil {
 			return err
 		}
 
-		page, err := client.Call(ctx, c, &api.ListRuns, &r)
+		page, err := client.Call(ctx, c, &api.ListRuns, &req)
 		return a.PrintResponse(err, page, func(t *output.Table) {
 			t.Row("RUN", "JOB", "SCHEDULED", "DELAY", "DURATION", "OUTCOME", "BY")
 			for i := range page.Runs {
@@ -190,27 +191,27 @@ func (a *app) jobHistory() *cobra.Command {
 	return cmd
 }
 
-func showRun(t *output.Table, r *api.Run) {
-	took := ""
-	if !r.Started.IsZero() && !r.Ended.IsZero() {
-		took = r.Ended.Sub(r.Started).Round(time.Millisecond).String()
+func showRun(t *output.Table, run *api.Run) {
+	duration := ""
+	if !run.Started.IsZero() && !run.Ended.IsZero() {
+		duration = run.Ended.Sub(run.Started).Round(time.Millisecond).String()
 	}
-	due := output.Time(r.Due)
-	if r.Count > 1 {
-		due = fmt.Sprintf("%s to %s, %s", due, output.Time(r.Until), output.Count(r.Count, "time"))
+	due := output.Time(run.Due)
+	if run.Count > 1 {
+		due = fmt.Sprintf("%s to %s, %s", due, output.Time(run.Until), output.Count(run.Count, "time"))
 	}
-	late := time.Duration(r.Late).Round(time.Millisecond).String()
-	if r.Cause == "backfill" { // it was due long ago on purpose
-		late = ""
+	delay := time.Duration(run.Late).Round(time.Millisecond).String()
+	if run.Cause == "backfill" { // a backfill is late by design
+		delay = ""
 	}
-	t.Row(r.ID, joinJob(r.Area, r.Job), due, late, took, runWords(r), r.Worker)
+	t.Row(run.ID, joinJob(run.Area, run.Job), due, delay, duration, describeRun(run), run.Worker)
 }
 
 func (a *app) jobKill() *cobra.Command {
 	return &cobra.Command{
 		Use: "kill RUN...", Short: "Terminate runs", Args: cobra.MinimumNArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			// A mistyped ID stops the command before it has killed anything.
+			// Check the later IDs first, so that a typo stops the command before any run is killed.
 			for _, id := range args[1:] {
 				if _, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: id}); err != nil && !errs.Has(err, errs.Forbidden) {
 					return err
@@ -230,7 +231,7 @@ func (a *app) jobKill() *cobra.Command {
 			}
 			return a.Print(map[string]any{"runs": runs}, func(t *output.Table) {
 				for i := range runs {
-					t.Row(runs[i].ID, runWords(&runs[i]))
+					t.Row(runs[i].ID, describeRun(&runs[i]))
 				}
 			})
 		}),
@@ -238,7 +239,7 @@ func (a *app) jobKill() *cobra.Command {
 }
 
 func (a *app) jobBackfill() *cobra.Command {
-	r := api.BackfillRequest{}
+	req := api.BackfillRequest{}
 	var from, until string
 	cmd := &cobra.Command{
 		Use: "backfill JOB", Short: "Run a job for past scheduled times", Args: cobra.ExactArgs(1),
@@ -247,29 +248,29 @@ func (a *app) jobBackfill() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&from, "from", "", "start of the range: a time, a date or a duration ago")
 	f.StringVar(&until, "until", "0s", "end of the range: a time, a date or a duration ago")
-	f.VarP((*params)(&r.Params), "param", "p", "override a job parameter for these runs (repeatable)")
-	f.BoolVar(&r.DryRun, "dry-run", false, "list the scheduled times without starting runs")
+	f.VarP((*keyValueFlag)(&req.Params), "param", "p", "override a job parameter for these runs (repeatable)")
+	f.BoolVar(&req.DryRun, "dry-run", false, "list the scheduled times without starting runs")
 	_ = cmd.MarkFlagRequired("from")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		r.Area, r.Job = splitJob(args[0])
-		if r.From, err = syntax.ParseTime("--from", from); err != nil {
+		req.Area, req.Job = splitJob(args[0])
+		if req.From, err = syntax.ParseTime("--from", from); err != nil {
 			return err
 		}
-		if r.Until, err = syntax.ParseTime("--until", until); err != nil {
+		if req.Until, err = syntax.ParseTime("--until", until); err != nil {
 			return err
 		}
 
-		done, err := client.Call(ctx, c, &api.BackfillJob, &r)
-		return a.PrintResponse(err, done, func(t *output.Table) {
-			for i, due := range done.Times {
-				if i < len(done.Runs) {
-					t.Row(dueText(due), "run "+done.Runs[i])
+		resp, err := client.Call(ctx, c, &api.BackfillJob, &req)
+		return a.PrintResponse(err, resp, func(t *output.Table) {
+			for i, due := range resp.Times {
+				if i < len(resp.Runs) {
+					t.Row(formatDueTime(due), "run "+resp.Runs[i])
 				} else {
-					t.Row(dueText(due))
+					t.Row(formatDueTime(due))
 				}
 			}
-			t.Row(output.Count(len(done.Times), "scheduled time"))
+			t.Row(output.Count(len(resp.Times), "scheduled time"))
 		})
 	})
 	return cmd

@@ -21,13 +21,13 @@ import (
 )
 
 func (a *app) jobWorkers() *cobra.Command {
-	r := api.ListWorkersRequest{}
+	req := api.ListWorkersRequest{}
 	cmd := &cobra.Command{Use: "workers", Short: "List workers", Args: cobra.NoArgs}
-	cmd.Flags().StringVar(&r.Area, "area", "", "filter by area")
-	cmd.Flags().StringVar(&r.Queue, "queue", "", "filter by queue")
+	cmd.Flags().StringVar(&req.Area, "area", "", "filter by area")
+	cmd.Flags().StringVar(&req.Queue, "queue", "", "filter by queue")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		page, err := client.Call(ctx, c, &api.ListWorkers, &r)
+		page, err := client.Call(ctx, c, &api.ListWorkers, &req)
 		return a.PrintResponse(err, page, func(t *output.Table) {
 			t.Row("WORKER", "NAME", "QUEUES", "BUSY", "SLOTS", "SINCE")
 			for i := range page.Workers {
@@ -66,29 +66,30 @@ A run that was started within a trace also has TRACEPARENT and TRACESTATE.`,
 		if len(args) == 1 {
 			return errs.New(errs.InvalidArgument, "missing command: nekoq job work %s -- COMMAND", args[0])
 		}
-		if _, err := exec.LookPath(args[1]); err != nil { // else every run would fail by a mistyped name
+		if _, err := exec.LookPath(args[1]); err != nil { // otherwise a typo would fail every run
 			return errs.New(errs.InvalidArgument, "cannot run %s: %v", args[1], err).Wrap(err)
 		}
-		ctx, end := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
-		defer end()
+		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
+		defer stop()
 
-		w.Queues, w.OnContact = []string{args[0]}, a.noteContact
-		w.Do = func(ctx context.Context, run *client.JobRun) error { return a.runForJob(ctx, run, args[1:]) }
+		w.Queues, w.OnContact = []string{args[0]}, a.reportConnection
+		w.Do = func(ctx context.Context, run *client.JobRun) error { return a.executeRun(ctx, run, args[1:]) }
 		return a.WithRetryingClient(func(c *client.Client) error { return c.Jobs().Work(ctx, w) })
 	}
 	return cmd
 }
 
-func (a *app) noteContact(lost error) {
-	if lost != nil {
-		a.Notef("the worker is not connected to a server and keeps retrying: %v", lost)
+func (a *app) reportConnection(err error) {
+	if err != nil {
+		a.Notef("the worker is not connected to a server and keeps retrying: %v", err)
 	} else {
 		a.Notef("the worker is connected")
 	}
 }
 
-// runForJob runs a command that does a run.
-func (a *app) runForJob(ctx context.Context, run *client.JobRun, command []string) error {
+// executeRun executes command for one run. The run's input is its standard input, and its output goes to
+// the run's log.
+func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(run.Input), run, run
 	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_RUN="+run.Run, "NEKOQ_JOB="+joinJob(run.Area, run.Job), "NEKOQ_DUE="+output.Time(run.Due),

@@ -21,15 +21,17 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// held is what "nekoq lock" and "nekoq elect" differ in.
-type held struct {
-	what, verb string // "lock", "hold"
-	variable   string // names it in the command's environment
-	take       func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, error)
-	try        func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, client.Claim, error)
-	look       func(ctx context.Context, c *client.Client, name string) (client.Claim, error)
+// lockKind holds the differences between "nekoq lock" and "nekoq elect". The rest of the package treats
+// leadership as a lock.
+type lockKind struct {
+	noun, verb    string // such as "lock" and "hold"
+	envVar        string // passes the lock's name to the command
+	acquire       func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error)
+	tryAcquire    func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error)
+	currentHolder func(ctx context.Context, c *client.Client, name string) (client.Claim, error)
 }
 
+// holdFlags holds the options of both commands.
 type holdFlags struct {
 	ttl, wait, grace time.Duration
 	try              bool
@@ -43,7 +45,7 @@ func (f *holdFlags) add(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.grace, "grace", 5*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
 }
 
-func (f *holdFlags) check() error {
+func (f *holdFlags) validate() error {
 	switch {
 	case f.ttl < time.Second:
 		return errs.Invalid("--ttl", f.ttl, "at least 1s")
@@ -57,7 +59,7 @@ func (f *holdFlags) check() error {
 	return nil
 }
 
-const environmentOfHeld = `The command's environment has NEKOQ_%s, NEKOQ_FENCING_TOKEN and NEKOQ_LEASE. A store that remembers
+const environmentHelp = `The command's environment has NEKOQ_%s, NEKOQ_FENCING_TOKEN and NEKOQ_LEASE. A store that remembers
 the highest token can reject a former holder; "nekoq kv txn --holding" does this for keys.`
 
 // app builds the commands of this package for one invocation.
@@ -73,7 +75,7 @@ func Command(state *invocation.State) *cobra.Command {
 command, hold the lock until interrupted. The lease is renewed across server failures. If renewal
 fails for --ttl, the lock is lost: the command is terminated and the exit code is 4.
 
-` + fmt.Sprintf(environmentOfHeld, "LOCK") + `
+` + fmt.Sprintf(environmentHelp, "LOCK") + `
 
 "nekoq kv lock NAME" shows the current holder.`,
 		Example: `  nekoq lock deploy -- ./deploy.sh
@@ -83,19 +85,19 @@ fails for --ttl, the lock is lost: the command is terminated and the exit code i
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.holder, "holder", "", "holder name shown to other clients (default host:pid)")
-	h := held{
-		what: "lock", verb: "hold", variable: "NEKOQ_LOCK",
-		take: func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, error) {
-			return c.Locks().Acquire(ctx, on, name, holder)
+	kind := lockKind{
+		noun: "lock", verb: "hold", envVar: "NEKOQ_LOCK",
+		acquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error) {
+			return c.Locks().Acquire(ctx, session, name, holder)
 		},
-		try: func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
-			return c.Locks().Try(ctx, on, name, holder)
+		tryAcquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
+			return c.Locks().Try(ctx, session, name, holder)
 		},
-		look: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
+		currentHolder: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
 			return c.Locks().Holder(ctx, name)
 		},
 	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.hold(cmd, &h, &f, args[0], args[1:]) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.hold(cmd, &kind, &f, args[0], args[1:]) }
 	return cmd
 }
 
@@ -109,7 +111,7 @@ func ElectCommand(state *invocation.State) *cobra.Command {
 Without a command, lead until interrupted. The lease is renewed across server failures. If renewal
 fails for --ttl, leadership is lost: the command is terminated and the exit code is 4.
 
-` + fmt.Sprintf(environmentOfHeld, "ELECTION") + `
+` + fmt.Sprintf(environmentHelp, "ELECTION") + `
 
 "nekoq kv election NAME" shows the current leader.`,
 		Example: `  nekoq elect scheduler host1:8080 -- ./scheduler
@@ -118,28 +120,28 @@ fails for --ttl, leadership is lost: the command is terminated and the exit code
 		Args: syntax.ArgsThenCommand(2, "NAME and VALUE"),
 	}
 	f.add(cmd)
-	h := held{
-		what: "election", verb: "lead", variable: "NEKOQ_ELECTION",
-		take: func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, error) {
-			return c.Elections().Campaign(ctx, on, name, holder)
+	kind := lockKind{
+		noun: "election", verb: "lead", envVar: "NEKOQ_ELECTION",
+		acquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error) {
+			return c.Elections().Campaign(ctx, session, name, holder)
 		},
-		try: func(ctx context.Context, c *client.Client, on *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
-			return c.Elections().Try(ctx, on, name, holder)
+		tryAcquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
+			return c.Elections().Try(ctx, session, name, holder)
 		},
-		look: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
+		currentHolder: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
 			return c.Elections().Leader(ctx, name)
 		},
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.holder = args[1]
-		return a.hold(cmd, &h, &f, args[0], args[2:])
+		return a.hold(cmd, &kind, &f, args[0], args[2:])
 	}
 	return cmd
 }
 
-// hold takes it, runs the command or waits for an interrupt, and gives it back.
-func (a *app) hold(cmd *cobra.Command, h *held, f *holdFlags, name string, command []string) error {
-	if err := f.check(); err != nil {
+// hold acquires the lock, runs the command or waits for an interrupt, and releases the lock.
+func (a *app) hold(cmd *cobra.Command, kind *lockKind, f *holdFlags, name string, command []string) error {
+	if err := f.validate(); err != nil {
 		return err
 	}
 	if f.holder == "" {
@@ -150,8 +152,8 @@ func (a *app) hold(cmd *cobra.Command, h *held, f *holdFlags, name string, comma
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	return a.WithRetryingClient(func(c *client.Client) error {
-		first, cancel := context.WithTimeout(ctx, a.Timeout)
-		session, err := c.Leases().Session(first, f.ttl)
+		sessionCtx, cancel := context.WithTimeout(ctx, a.Timeout)
+		session, err := c.Leases().Session(sessionCtx, f.ttl)
 		cancel()
 		if err != nil {
 			return err
@@ -160,55 +162,57 @@ func (a *app) hold(cmd *cobra.Command, h *held, f *holdFlags, name string, comma
 		defer func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
 			defer cancel()
-			_ = session.Close(ctx) // else the lease ends by itself
+			_ = session.Close(ctx) // if this fails, the lease expires
 		}()
 
-		l, err := a.takeHeld(ctx, c, h, f, session, name)
+		l, err := a.acquire(ctx, c, kind, f, session, name)
 		if err != nil {
 			return err
 		}
-		if err := a.printHeld(h, name, f.holder, l, session, len(command) > 0); err != nil {
+		if err := a.printAcquired(kind, name, f.holder, l, session, len(command) > 0); err != nil {
 			return err
 		}
-		return a.while(ctx, h, f, l, session, name, command)
+		return a.runAndRelease(ctx, kind, f, l, session, name, command)
 	})
 }
 
-// takeHeld takes it at once, or waits in line and says for whom.
-func (a *app) takeHeld(ctx context.Context, c *client.Client, h *held, f *holdFlags, on *client.Session, name string) (*client.Lock, error) {
-	once, cancel := context.WithTimeout(ctx, a.Timeout)
-	l, now, err := h.try(once, c, on, name, f.holder)
+// acquire acquires the lock. If another client holds it, acquire fails with --try; otherwise it reports
+// the holder and waits, for at most --wait.
+func (a *app) acquire(ctx context.Context, c *client.Client, kind *lockKind, f *holdFlags, session *client.Session, name string) (*client.Lock, error) {
+	tryCtx, cancel := context.WithTimeout(ctx, a.Timeout)
+	l, claim, err := kind.tryAcquire(tryCtx, c, session, name, f.holder)
 	cancel()
 	if err != nil || l != nil {
 		return l, err
 	}
 
-	taken := func(more string) error {
-		return errs.New(errs.Conflict, "%s %q is held by %q with token %d%s", h.what, name, now.Holder, now.Token, more).
+	conflictErr := func(suffix string) error {
+		return errs.New(errs.Conflict, "%s %q is held by %q with token %d%s", kind.noun, name, claim.Holder, claim.Token, suffix).
 			With(errs.Detail{Field: "NAME", Value: name})
 	}
 	if f.try {
-		return nil, taken("")
+		return nil, conflictErr("")
 	}
 
-	fmt.Fprintf(a.Stderr, "nekoq: waiting for %s %s, held by %q with token %d\n", h.what, name, now.Holder, now.Token)
-	wait := ctx
+	fmt.Fprintf(a.Stderr, "nekoq: waiting for %s %s, held by %q with token %d\n", kind.noun, name, claim.Holder, claim.Token)
+	waitCtx := ctx
 	if f.wait > 0 {
-		wait, cancel = context.WithTimeout(ctx, f.wait)
+		waitCtx, cancel = context.WithTimeout(ctx, f.wait)
 		defer cancel()
 	}
-	if l, err = h.take(wait, c, on, name, f.holder); err == nil || ctx.Err() != nil || wait.Err() == nil {
+	if l, err = kind.acquire(waitCtx, c, session, name, f.holder); err == nil || ctx.Err() != nil || waitCtx.Err() == nil {
 		return l, err
 	}
 
-	look, cancel := context.WithTimeout(ctx, a.Timeout)
+	lookupCtx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
-	if last, lookErr := h.look(look, c, name); lookErr == nil {
-		now = last
+	if latest, lookupErr := kind.currentHolder(lookupCtx, c, name); lookupErr == nil {
+		claim = latest
 	}
-	return nil, taken(fmt.Sprintf(" and was not released within %s", f.wait))
+	return nil, conflictErr(fmt.Sprintf(" and was not released within %s", f.wait))
 }
 
+// HeldJSON is the JSON output for an acquired lock or leadership.
 type HeldJSON struct {
 	Name   string `json:"name"`
 	Holder string `json:"holder"`
@@ -216,58 +220,59 @@ type HeldJSON struct {
 	Lease  string `json:"lease"`
 }
 
-// printHeld says what is held: on the standard output, unless a command has that for
-// itself.
-func (a *app) printHeld(h *held, name, holder string, l *client.Lock, on *client.Session, command bool) error {
+// printAcquired prints the fencing token. If there is a command, it prints to standard error, because
+// standard output belongs to the command.
+func (a *app) printAcquired(kind *lockKind, name, holder string, l *client.Lock, session *client.Session, hasCommand bool) error {
 	w := a.Stdout
-	if command {
+	if hasCommand {
 		w = a.Stderr
 	}
 	if a.Output == "json" {
-		return a.WriteJSONLine(w, HeldJSON{Name: name, Holder: holder, Token: l.Token, Lease: form.LeaseText(on.ID())})
+		return a.WriteJSONLine(w, HeldJSON{Name: name, Holder: holder, Token: l.Token, Lease: form.LeaseText(session.ID())})
 	}
-	if command {
-		_, err := fmt.Fprintf(w, "nekoq: acquired %s %s with token %d\n", h.what, name, l.Token)
+	if hasCommand {
+		_, err := fmt.Fprintf(w, "nekoq: acquired %s %s with token %d\n", kind.noun, name, l.Token)
 		return err
 	}
 	_, err := fmt.Fprintf(w, "token %d\n", l.Token)
 	return err
 }
 
-// while runs the command, or waits for an interrupt, and then gives it back.
-func (a *app) while(ctx context.Context, h *held, f *holdFlags, l *client.Lock, on *client.Session, name string, command []string) error {
-	lost := func() error {
-		return errs.New(errs.NotLeader, "%s %s was lost: %v", h.what, name, errs.From(on.Err()).Message)
+// runAndRelease runs the command, or waits for an interrupt if there is none, and then releases the lock.
+// Losing the lock takes precedence over the command's result.
+func (a *app) runAndRelease(ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string) error {
+	lostErr := func() error {
+		return errs.New(errs.NotLeader, "%s %s was lost: %v", kind.noun, name, errs.From(session.Err()).Message)
 	}
 
-	var ended error
+	var runErr error
 	if len(command) == 0 {
 		select {
 		case <-l.Done():
-			return lost()
+			return lostErr()
 		case <-ctx.Done():
 		}
 	} else {
-		ended = a.runHeld(ctx, h, f, l, on, name, command)
+		runErr = a.runCommand(ctx, kind, f, l, session, name, command)
 		select {
 		case <-l.Done():
-			return lost()
+			return lostErr()
 		default:
 		}
 	}
 
-	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
+	releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
 	defer cancel()
-	if err := l.Release(back); errs.Has(err, errs.NotLeader) {
-		return errs.New(errs.NotLeader, "%s %s was lost before it was released", h.what, name).Wrap(err)
-	} else if err != nil && ended == nil {
+	if err := l.Release(releaseCtx); errs.Has(err, errs.NotLeader) {
+		return errs.New(errs.NotLeader, "%s %s was lost before it was released", kind.noun, name).Wrap(err)
+	} else if err != nil && runErr == nil {
 		return err
 	}
-	return ended
+	return runErr
 }
 
-// runHeld runs the command; it is ended when ctx ends or when what it needs is lost.
-func (a *app) runHeld(ctx context.Context, h *held, f *holdFlags, l *client.Lock, on *client.Session, name string, command []string) error {
+// runCommand runs the command, and terminates it when ctx ends or the lock is lost.
+func (a *app) runCommand(ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -280,11 +285,11 @@ func (a *app) runHeld(ctx context.Context, h *held, f *holdFlags, l *client.Lock
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr
 	c.Env = append(append([]string{}, a.Environ...),
-		h.variable+"="+name, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(l.Token, 10), "NEKOQ_LEASE="+strconv.FormatUint(on.ID(), 10))
+		kind.envVar+"="+name, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(l.Token, 10), "NEKOQ_LEASE="+strconv.FormatUint(session.ID(), 10))
 	c.WaitDelay = f.grace
 
 	if err := child.Run(c); invocation.HasErrorCode(err) && ctx.Err() != nil {
-		return nil // it was not begun
+		return nil // cancelled before the command started
 	} else {
 		return err
 	}

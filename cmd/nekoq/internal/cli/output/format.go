@@ -10,19 +10,19 @@ import (
 	"unicode/utf8"
 )
 
-// Count is "1 item" or "2 items".
-func Count[T int | int64 | uint64](n T, one string) string {
+// Count formats n with the singular or plural of noun, such as "1 item" or "2 items".
+func Count[T int | int64 | uint64](n T, noun string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + noun
 	}
-	if stem, ok := strings.CutSuffix(one, "y"); ok && !strings.HasSuffix(stem, "e") && !strings.HasSuffix(stem, "a") { // entries, but keys and days
-		one = stem + "ie"
+	if stem, ok := strings.CutSuffix(noun, "y"); ok && !strings.HasSuffix(stem, "e") && !strings.HasSuffix(stem, "a") { // "entries", but "keys" and "days"
+		noun = stem + "ie"
 	}
-	return fmt.Sprintf("%d %ss", n, one)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// Printable shows bytes that are text as they are, and others quoted, on one
-// line of at most limit runes (0 for no bound).
+// Printable formats b on one line: unchanged if it is printable text, and quoted otherwise. The result is
+// truncated to limit runes; 0 is unlimited.
 func Printable(b []byte, limit int) string {
 	s := string(b)
 	plain := isText(b) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
@@ -37,7 +37,7 @@ func Printable(b []byte, limit int) string {
 
 func isText(b []byte) bool { return utf8.Valid(b) }
 
-// UnixNano shows a time in Unix nanoseconds to people, in UTC to the second; "" for 0.
+// UnixNano formats Unix nanoseconds as RFC 3339 in UTC. It returns "" for 0.
 func UnixNano(unixNano int64) string {
 	if unixNano == 0 {
 		return ""
@@ -48,7 +48,7 @@ func UnixNano(unixNano int64) string {
 // UTC formats a time as RFC 3339 in UTC.
 func UTC(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// Time shows a time to people, and "" for none.
+// Time formats t as RFC 3339 in its own time zone. It returns "" for the zero time.
 func Time(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -64,7 +64,7 @@ func OrDash(text string) string {
 	return text
 }
 
-// MaxValueWidth bounds a value in a table, in runes.
+// MaxValueWidth is the maximum width of a value in a table, in runes.
 const MaxValueWidth = 60
 
 // Labels formats labels as a=1,b=2, sorted by name.
@@ -79,7 +79,7 @@ func Labels(labels map[string]string) string {
 // Words turns a state such as timed_out into "timed out".
 func Words(state string) string { return strings.ReplaceAll(state, "_", " ") }
 
-// Size formats a number of bytes for people.
+// Size formats a number of bytes in binary units, such as "1.5 MiB".
 func Size(bytes int64) string {
 	size, unit := float64(bytes), 0
 	for size >= 1024 && unit < 4 {

@@ -27,7 +27,7 @@ func Neutralize(text string) string {
 	return b.String()
 }
 
-// FromHost puts the name of a host before each line, and ends the last line.
+// FromHost prefixes each line of text with the host's name, and adds a final newline if it is missing.
 func FromHost(host, text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 )
 
-// Table writes aligned columns for people.
+// Table writes human-readable output in aligned columns.
 type Table struct {
 	w   *tabwriter.Writer
 	err error
@@ -20,8 +20,8 @@ func NewTable(w io.Writer) *Table {
 	return &Table{w: tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.StripEscape)}
 }
 
-// Row writes one line; empty cells show as "-". What would break the line, or tell
-// the terminal something, shows quoted: names and comments are what anybody says.
+// Row writes one row, with "-" for empty cells. Cells may hold untrusted text, so a cell with control
+// characters is quoted to keep it from breaking the row or controlling the terminal.
 func (t *Table) Row(cells ...any) {
 	for i, c := range cells {
 		text := Printable([]byte(fmt.Sprint(c)), 0)
@@ -38,7 +38,7 @@ func (t *Table) Row(cells ...any) {
 	_, _ = io.WriteString(t.w, "\n")
 }
 
-// Text writes lines as they are.
+// Text writes lines without quoting them. Tabs still separate columns.
 func (t *Table) Text(lines string) {
 	if _, err := io.WriteString(t.w, lines); err != nil && t.err == nil {
 		t.err = err

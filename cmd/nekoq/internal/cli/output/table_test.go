@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What others wrote neither breaks a table nor reaches the terminal.
-func TestTablesQuoteWhatIsNotPlain(t *testing.T) {
+// Untrusted text can neither break a table nor control the terminal.
+func TestTableQuotesControlCharacters(t *testing.T) {
 	var out strings.Builder
 	tab := NewTable(&out)
 	tab.Row("NAME", "DESCRIPTION")

@@ -21,10 +21,10 @@ func ComponentsCommand(state *invocation.State) *cobra.Command {
 		Use: "components [ID]", Short: "Show a node's components with their states and dependencies", Args: cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.Complete(invocation.NodeNames),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			s, err := client.Call(ctx, c, &api.GetServices, &api.NodeRequest{OnNode: syntax.OptionalNode(args)})
-			return a.PrintResponse(err, s, func(t *output.Table) {
+			resp, err := client.Call(ctx, c, &api.GetServices, &api.NodeRequest{OnNode: syntax.OptionalNode(args)})
+			return a.PrintResponse(err, resp, func(t *output.Table) {
 				t.Row("NAME", "STATE", "SINCE", "NEEDS", "NOTE")
-				for _, c := range s.Services {
+				for _, c := range resp.Services {
 					note := c.Error
 					if c.OffReason != "" {
 						note = c.OffReason
@@ -32,8 +32,8 @@ func ComponentsCommand(state *invocation.State) *cobra.Command {
 					t.Row(c.Name, c.State, c.Since.UTC().Format(time.RFC3339), strings.Join(c.Needs, ","), note)
 				}
 
-				if !s.Ready {
-					t.Row("not ready: " + s.Reason)
+				if !resp.Ready {
+					t.Row("not ready: " + resp.Reason)
 				}
 			})
 		}),

@@ -13,25 +13,26 @@ import (
 
 // Flags are the flags of every command that loads a configuration.
 type Flags struct {
-	file     string
-	set      []string
-	short    [3]string
-	insecure bool
+	file           string
+	set            []string
+	shortcutValues [3]string
+	insecure       bool
 }
 
-// shortForms are flags that stand for keys.
-var shortForms = [3]struct{ flag, key, usage string }{
+// shortcuts lists the flags that abbreviate --set for one setting. Flags.shortcutValues has the same order.
+var shortcuts = [3]struct{ flag, key, usage string }{
 	{"data-dir", "node.data_dir", "data `DIRECTORY` of the node (setting node.data_dir)"},
 	{"mode", "mode", "server `MODE`: localswitch or cluster (setting mode)"},
 	{"node-id", "node.id", "unique `ID` of this node (setting node.id)"},
 }
 
+// Add registers the flags and their shell completions on cmd.
 func (f *Flags) Add(a *invocation.State, cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.file, "config", "c", a.Getenv("NEKOQ_CONFIG", ""), "TOML `FILE` with the settings; defaults to nekoq.toml in the data directory (env NEKOQ_CONFIG)")
 	flags.StringArrayVar(&f.set, "set", nil, "`SETTING` as key=value, which overrides the file and the environment; can be repeated")
-	for i, s := range shortForms {
-		flags.StringVar(&f.short[i], s.flag, "", s.usage)
+	for i, s := range shortcuts {
+		flags.StringVar(&f.shortcutValues[i], s.flag, "", s.usage)
 	}
 	flags.BoolVar(&f.insecure, "insecure", false, "run a cluster node without certificates, for tests only (setting insecure)")
 	_ = cmd.MarkFlagFilename("config", "toml")
@@ -47,14 +48,16 @@ func (f *Flags) Add(a *invocation.State, cmd *cobra.Command) {
 	})
 }
 
+// Load loads the settings from the file, the environment and the flags. Without --config, it looks for
+// the file in the data directory.
 func (f *Flags) Load(a *invocation.State, cmd *cobra.Command) (*configs.Loaded, error) {
 	src := configs.Source{File: f.file, Environ: a.Environ, Set: f.set, Memory: memory.Detect()}
 	if src.File == "" {
-		src.File = invocation.SettingsFile(f.folder(a, cmd))
+		src.File = invocation.SettingsFile(f.dataDir(a, cmd))
 	}
-	for i, s := range shortForms {
+	for i, s := range shortcuts {
 		if cmd.Flags().Changed(s.flag) {
-			src.Flags = append(src.Flags, configs.Flag{Name: "--" + s.flag, Key: s.key, Value: f.short[i]})
+			src.Flags = append(src.Flags, configs.Flag{Name: "--" + s.flag, Key: s.key, Value: f.shortcutValues[i]})
 		}
 	}
 	if cmd.Flags().Changed("insecure") {
@@ -63,9 +66,9 @@ func (f *Flags) Load(a *invocation.State, cmd *cobra.Command) (*configs.Loaded, 
 	return configs.Load(src)
 }
 
-// folder is the data folder that the flags and the environment name. That of a node that init or join has
-// made has its settings too.
-func (f *Flags) folder(a *invocation.State, cmd *cobra.Command) string {
+// dataDir returns the data directory selected by the flags and the environment. "nekoq cluster init" and
+// "nekoq cluster join" store the node's settings there.
+func (f *Flags) dataDir(a *invocation.State, cmd *cobra.Command) string {
 	dir := a.DataDir()
 	for _, s := range f.set {
 		if value, ok := strings.CutPrefix(s, "node.data_dir="); ok {
@@ -73,7 +76,7 @@ func (f *Flags) folder(a *invocation.State, cmd *cobra.Command) string {
 		}
 	}
 	if cmd.Flags().Changed("data-dir") {
-		dir = f.short[0]
+		dir = f.shortcutValues[0]
 	}
 	return dir
 }

@@ -15,14 +15,14 @@ func SettingsCommand(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	cmd := &cobra.Command{Use: "settings", Short: "Check and print the settings of a server", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
 
-	var checked Flags
+	var checkFlags Flags
 	check := &cobra.Command{
 		Use:     "check",
 		Short:   "Validate the settings without starting a server",
 		Example: "  nekoq settings check --config nekoq.toml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := checked.Load(a.State, cmd)
+			loaded, err := checkFlags.Load(a.State, cmd)
 			if err != nil {
 				return err
 			}
@@ -34,9 +34,9 @@ func SettingsCommand(state *invocation.State) *cobra.Command {
 			})
 		},
 	}
-	checked.Add(a.State, check)
+	checkFlags.Add(a.State, check)
 
-	var printed Flags
+	var printFlags Flags
 	var origin bool
 	show := &cobra.Command{
 		Use:   "print",
@@ -46,14 +46,14 @@ follow on standard error.`,
 		Example: "  nekoq settings print --origin",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := printed.Load(a.State, cmd)
+			loaded, err := printFlags.Load(a.State, cmd)
 			if perr := loaded.Print(a.Stdout, origin); perr != nil {
 				return perr
 			}
 			return err
 		},
 	}
-	printed.Add(a.State, show)
+	printFlags.Add(a.State, show)
 	show.Flags().BoolVar(&origin, "origin", false, "show where each value was set")
 
 	cmd.AddCommand(check, show)

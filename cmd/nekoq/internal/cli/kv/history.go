@@ -15,8 +15,9 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// spanArg reads KEY, or PREFIX with --prefix.
-func spanArg(cmd *cobra.Command) func(arg string) client.KeySpan {
+// addPrefixFlag adds --prefix, and returns a function that converts the KEY argument to a single key or a
+// prefix accordingly.
+func addPrefixFlag(cmd *cobra.Command) func(arg string) client.KeySpan {
 	prefix := cmd.Flags().Bool("prefix", false, "treat KEY as a prefix")
 	return func(arg string) client.KeySpan {
 		if *prefix {
@@ -34,7 +35,7 @@ func (a *app) kvDiff() *cobra.Command {
 		Example: "  nekoq kv diff --prefix app/ --from 120\n  nekoq kv diff app/db --from 120 --to 130",
 	}
 
-	span := spanArg(cmd)
+	span := addPrefixFlag(cmd)
 	cmd.Flags().Uint64Var(&from, "from", 0, "old revision")
 	cmd.Flags().Uint64Var(&to, "to", 0, "new revision (default: the latest)")
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of keys (default: set by the server)")
@@ -45,7 +46,7 @@ func (a *app) kvDiff() *cobra.Command {
 		return a.PrintResponse(err, form.DifferencesOf(&res), func(t *output.Table) {
 			t.Row("KEY", "FROM", "TO")
 			for _, d := range res.Differences {
-				t.Row(output.Printable(d.Key, output.MaxValueWidth), side(d.From), side(d.To))
+				t.Row(output.Printable(d.Key, output.MaxValueWidth), valueOrDash(d.From), valueOrDash(d.To))
 			}
 			if res.More {
 				t.Row("...", "", "")
@@ -55,7 +56,7 @@ func (a *app) kvDiff() *cobra.Command {
 	return cmd
 }
 
-func side(kv *client.KeyValue) string {
+func valueOrDash(kv *client.KeyValue) string {
 	if kv == nil {
 		return "-"
 	}
@@ -64,29 +65,29 @@ func side(kv *client.KeyValue) string {
 
 func (a *app) kvRollback() *cobra.Command {
 	var rev uint64
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "rollback KEY", Short: "Restore keys to an earlier revision, atomically", Args: cobra.ExactArgs(1),
 		Example: "  nekoq kv rollback --prefix app/ --revision 120 --dry-run\n  nekoq kv rollback --prefix app/ --revision 120",
 	}
 
-	span := spanArg(cmd)
+	span := addPrefixFlag(cmd)
 	cmd.Flags().Uint64Var(&rev, "revision", 0, "revision to restore")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "show the number of affected keys and the first few, without changing them")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
 	_ = cmd.MarkFlagRequired("revision") // the flag exists
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		var o []client.KVOption
-		if dry {
-			o = append(o, client.DryRun())
+		var opts []client.KVOption
+		if dryRun {
+			opts = append(opts, client.DryRun())
 		}
 
-		res, err := c.KV().Rollback(ctx, span(args[0]), rev, o...)
+		res, err := c.KV().Rollback(ctx, span(args[0]), rev, opts...)
 		if err != nil {
 			return err
 		}
-		if dry {
-			return a.emitPlan(res, fmt.Sprintf("%d would be written, %d deleted", res.Put, res.Deleted), append(res.Keys, res.DeletedKeys...), res.Put+res.Deleted)
+		if dryRun {
+			return a.printDryRun(res, fmt.Sprintf("%d would be written, %d deleted", res.Put, res.Deleted), append(res.Keys, res.DeletedKeys...), res.Put+res.Deleted)
 		}
 		return a.Print(map[string]uint64{"revision": res.Revision, "put": res.Put, "deleted": res.Deleted}, func(t *output.Table) {
 			t.Row(fmt.Sprintf("revision %d: %d written, %d deleted", res.Revision, res.Put, res.Deleted))
@@ -98,21 +99,21 @@ func (a *app) kvRollback() *cobra.Command {
 func (a *app) kvHistory() *cobra.Command {
 	cmd := &cobra.Command{Use: "history KEY", Short: "List the versions of a key, newest first", Args: cobra.ExactArgs(1)}
 	limit := cmd.Flags().Int("limit", 0, "maximum number of versions (0 is unlimited)")
-	options := readFlags(cmd, false)
+	options := addReadFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 0 {
 			return errs.Invalid("--limit", *limit, "0 (all) or more")
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			all, compacted, err := historyOf(ctx, c, args[0], options(), *limit)
+			versions, compacted, err := readHistory(ctx, c, args[0], options(), *limit)
 			if err != nil {
 				return err
 			}
 
-			return a.Print(map[string]any{"key": args[0], "compact_revision": compacted, "items": form.VersionsOf(all, true)}, func(t *output.Table) {
+			return a.Print(map[string]any{"key": args[0], "compact_revision": compacted, "items": form.VersionsOf(versions, true)}, func(t *output.Table) {
 				t.Row("REVISION", "CHANGE", "VALUE", "TIME", "BY")
-				for _, kv := range all {
+				for _, kv := range versions {
 					if kv.Deleted {
 						t.Row(kv.ModRevision, "delete", "", output.UnixNano(kv.Modified), kv.Actor)
 					} else {
@@ -125,17 +126,18 @@ func (a *app) kvHistory() *cobra.Command {
 	return cmd
 }
 
-// historyOf reads page after page, the newest version first; limit 0 is all.
-func historyOf(ctx context.Context, c *client.Client, key string, o []client.KVOption, limit int) (all []keys.KV, compacted uint64, err error) {
-	all = []keys.KV{}
-	for before := uint64(0); ; before = all[len(all)-1].ModRevision {
-		page, err := c.KV().History(ctx, key, append(slices.Clip(o), client.WithLimit(pageOf(limit, len(all))), client.BeforeRevision(before))...)
+// readHistory returns up to limit versions of key, newest first, and the compaction revision. A limit of
+// 0 is unlimited.
+func readHistory(ctx context.Context, c *client.Client, key string, opts []client.KVOption, limit int) (versions []keys.KV, compacted uint64, err error) {
+	versions = []keys.KV{}
+	for before := uint64(0); ; before = versions[len(versions)-1].ModRevision {
+		page, err := c.KV().History(ctx, key, append(slices.Clip(opts), client.WithLimit(pageSize(limit, len(versions))), client.BeforeRevision(before))...)
 		if err != nil {
 			return nil, 0, err
 		}
-		all = append(all, page.Items...)
-		if !page.More || len(page.Items) == 0 || limit > 0 && len(all) >= limit {
-			return all, page.CompactRevision, nil
+		versions = append(versions, page.Items...)
+		if !page.More || len(page.Items) == 0 || limit > 0 && len(versions) >= limit {
+			return versions, page.CompactRevision, nil
 		}
 	}
 }
@@ -149,9 +151,9 @@ func (a *app) kvCompact() *cobra.Command {
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				at, err := c.KV().Compact(ctx, rev)
-				return a.PrintResponse(err, map[string]any{"compact_revision": at}, func(t *output.Table) {
-					t.Row(fmt.Sprintf("history begins at revision %d", at))
+				compacted, err := c.KV().Compact(ctx, rev)
+				return a.PrintResponse(err, map[string]any{"compact_revision": compacted}, func(t *output.Table) {
+					t.Row(fmt.Sprintf("history begins at revision %d", compacted))
 				})
 			})
 		},

@@ -37,15 +37,15 @@ func Command(state *invocation.State) *cobra.Command {
 	a.CompleteSubcommands(cmd, keyNames, "compact")
 	cmd.AddCommand(
 		a.kvTxn(), a.kvDiff(), a.kvRollback(), a.kvFolder(), a.kvQuota(), a.kvSpace(), a.kvDefrag(), a.kvLease(),
-		a.kvClaims("lock", "locks", "Acquire a lock with \"nekoq lock\".", func(c *client.Client) claimants { return c.Locks() }),
-		a.kvClaims("election", "elections", "Campaign with \"nekoq elect\".", func(c *client.Client) claimants { return elections{c.Elections()} }),
+		a.kvClaims("lock", "locks", "Acquire a lock with \"nekoq lock\".", func(c *client.Client) claimReader { return c.Locks() }),
+		a.kvClaims("election", "elections", "Campaign with \"nekoq elect\".", func(c *client.Client) claimReader { return elections{c.Elections()} }),
 	)
 	return cmd
 }
 
-// conditions add --if-revision, whose 0 means "must not exist", and --holding in the words
-// of nekoq kv txn.
-func conditions(cmd *cobra.Command) func() ([]client.KVOption, error) {
+// addConditionFlags adds --if-revision (0 means that the key must not exist) and --holding, with the
+// syntax of "nekoq kv txn". The returned function converts them to options.
+func addConditionFlags(cmd *cobra.Command) func() ([]client.KVOption, error) {
 	var rev uint64
 	var holding []string
 	cmd.Flags().Uint64Var(&rev, "if-revision", 0, "fail unless the key is at this mod revision (0: must not exist)")
@@ -71,7 +71,7 @@ func conditions(cmd *cobra.Command) func() ([]client.KVOption, error) {
 	}
 }
 
-// writeJSON is a write's answer in the words of the REST door.
+// writeJSON is the JSON output of a put or delete, with the field names of the REST API.
 type writeJSON struct {
 	Key            string `json:"key"`
 	ModRevision    uint64 `json:"mod_revision"`
@@ -99,21 +99,21 @@ func (a *app) kvPut() *cobra.Command {
 		Long: `Write a key. The value, which may be binary, comes from the argument, from standard input (-) or
 from --file.`,
 	}
-	options := conditions(cmd)
+	options := addConditionFlags(cmd)
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "delete the key after this time unless it is written again")
 	cmd.Flags().Uint64Var(&lease, "lease", 0, "attach the key to the lease with this ID")
 	cmd.Flags().StringVar(&file, "file", "", "read the value from this file; - is standard input")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		o, err := options()
+		opts, err := options()
 		switch {
 		case err != nil:
 			return err
 		case lease != 0 && ttl != 0:
 			return errs.New(errs.InvalidArgument, "--ttl cannot be combined with --lease")
 		case lease != 0:
-			o = append(o, client.WithLease(lease))
+			opts = append(opts, client.WithLease(lease))
 		case ttl > 0:
-			o = append(o, client.WithTTL(ttl))
+			opts = append(opts, client.WithTTL(ttl))
 		case cmd.Flags().Changed("ttl"):
 			return errs.Invalid("--ttl", ttl, "a duration above 0, such as 30s")
 		}
@@ -123,7 +123,7 @@ from --file.`,
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			w, err := c.KV().Put(ctx, args[0], value, o...)
+			w, err := c.KV().Put(ctx, args[0], value, opts...)
 			if err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func (a *app) kvGet() *cobra.Command {
 only the value is written. With -o json, the value is base64.`,
 	}
 	raw := cmd.Flags().Bool("raw", false, "print only the bytes of the value")
-	options := readFlags(cmd, true)
+	options := addReadFlags(cmd, true)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		res, err := c.KV().Read(ctx, args[0], options()...)
 		if err != nil {
@@ -157,39 +157,39 @@ only the value is written. With -o json, the value is base64.`,
 				With(errs.Detail{Field: "key", Value: args[0]})
 		}
 
-		chosen := cmd.Flags().Changed("output") || a.Getenv("NEKOQ_OUTPUT", "") != ""
-		if *raw || !a.Terminal && !chosen {
+		explicitFormat := cmd.Flags().Changed("output") || a.Getenv("NEKOQ_OUTPUT", "") != ""
+		if *raw || !a.Terminal && !explicitFormat {
 			_, err := a.Stdout.Write(res.KV.Value)
 			return err
 		}
 		return a.Print(form.VersionOf(&res.KV, true), func(t *output.Table) {
 			showKey(t, res.KV)
 			if res.Stale != nil {
-				t.Row("stale", staleText(res.Stale))
+				t.Row("stale", describeLag(res.Stale))
 			}
 		})
 	})
 	return cmd
 }
 
-// readFlags add --stale and, where the past can be read, --revision.
-func readFlags(cmd *cobra.Command, past bool) func() []client.KVOption {
+// addReadFlags adds --stale and, if withRevision is set, --revision. The returned function converts them to options.
+func addReadFlags(cmd *cobra.Command, withRevision bool) func() []client.KVOption {
 	stale, revision := cmd.Flags().Bool("stale", false, "allow a stale read from the connected node, without contacting the leader"), new(uint64)
-	if past {
+	if withRevision {
 		revision = cmd.Flags().Uint64("revision", 0, "read at this key revision")
 	}
-	return func() (o []client.KVOption) {
+	return func() (opts []client.KVOption) {
 		if *stale {
-			o = append(o, client.Stale())
+			opts = append(opts, client.Stale())
 		}
 		if *revision != 0 {
-			o = append(o, client.AtRevision(*revision))
+			opts = append(opts, client.AtRevision(*revision))
 		}
-		return o
+		return opts
 	}
 }
 
-func staleText(lag *keys.Lag) string {
+func describeLag(lag *keys.Lag) string {
 	if !lag.LeaderKnown {
 		return "no contact with a leader since the server started"
 	}
@@ -218,12 +218,12 @@ func (a *app) kvDel() *cobra.Command {
 		Example: "  nekoq kv delete app/db --if-revision 17\n  nekoq kv delete --prefix app/old/ --dry-run\n  nekoq kv delete --prefix app/old/\n  nekoq kv delete app/leader --holding election:app=42",
 	}
 
-	options := conditions(cmd)
+	options := addConditionFlags(cmd)
 	prefix := cmd.Flags().Bool("prefix", false, "treat KEY as a prefix")
-	dry := cmd.Flags().Bool("dry-run", false, "with --prefix, show the number of keys and the first few, without deleting them")
+	dryRun := cmd.Flags().Bool("dry-run", false, "with --prefix, show the number of keys and the first few, without deleting them")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		o, err := options()
+		opts, err := options()
 		if err != nil {
 			return err
 		}
@@ -231,17 +231,17 @@ func (a *app) kvDel() *cobra.Command {
 			if cmd.Flags().Changed("if-revision") {
 				return errs.New(errs.InvalidArgument, "--if-revision applies to a single key and cannot be combined with --prefix")
 			}
-			if *dry {
-				o = append(o, client.DryRun())
+			if *dryRun {
+				opts = append(opts, client.DryRun())
 			}
-			return a.deletePrefix(cmd, args[0], *dry, o)
+			return a.deletePrefix(cmd, args[0], *dryRun, opts)
 		}
-		if *dry {
+		if *dryRun {
 			return errs.New(errs.InvalidArgument, "--dry-run requires --prefix")
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			w, err := c.KV().Delete(ctx, args[0], o...)
+			w, err := c.KV().Delete(ctx, args[0], opts...)
 			if err != nil {
 				return err
 			}
@@ -259,19 +259,19 @@ func (a *app) kvDel() *cobra.Command {
 	return cmd
 }
 
-func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dry bool, o []client.KVOption) error {
+func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dryRun bool, opts []client.KVOption) error {
 	return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-		d, err := c.KV().DeletePrefix(ctx, prefix, o...)
+		d, err := c.KV().DeletePrefix(ctx, prefix, opts...)
 		if err != nil {
 			return err
 		}
 
-		if dry {
+		if dryRun {
 			names := make([]string, len(d.Prev))
 			for i := range d.Prev {
 				names[i] = string(d.Prev[i].Key)
 			}
-			return a.emitPlan(map[string]any{"deleted": d.Deleted, "keys": names, "revision": d.Revision}, fmt.Sprintf("%s would be deleted", output.Count(d.Deleted, "key")), names, d.Deleted)
+			return a.printDryRun(map[string]any{"deleted": d.Deleted, "keys": names, "revision": d.Revision}, fmt.Sprintf("%s would be deleted", output.Count(d.Deleted, "key")), names, d.Deleted)
 		}
 
 		return a.Print(map[string]uint64{"deleted": d.Deleted, "revision": d.Revision}, func(t *output.Table) {
@@ -293,34 +293,34 @@ func (a *app) kvList() *cobra.Command {
 	limit := cmd.Flags().Int("limit", 0, "maximum number of keys (0 is unlimited)")
 	end := cmd.Flags().String("end", "", "list the range [PREFIX, END) instead of a prefix")
 	keysOnly := cmd.Flags().Bool("keys-only", false, "omit the values")
-	options := readFlags(cmd, true)
+	options := addReadFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 0 {
 			return errs.Invalid("--limit", *limit, "0 (all) or more")
 		}
-		start, o := strings.Join(args, ""), options()
+		start, opts := strings.Join(args, ""), options()
 		span := client.SpanPrefix(start)
 		if *end != "" {
 			span = client.SpanRange(start, *end)
 		}
 		if *keysOnly {
-			o = append(o, client.KeysOnly())
+			opts = append(opts, client.KeysOnly())
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			all, revision, err := listAll(ctx, c, span, o, *limit)
+			all, revision, err := listAll(ctx, c, span, opts, *limit)
 			if err != nil {
 				return err
 			}
-			return a.Print(map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) { listed(t, all, *keysOnly) })
+			return a.Print(map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) { showKeys(t, all, *keysOnly) })
 		})
 	}
 	return cmd
 }
 
-// listAll reads page after page; limit 0 is all.
-func listAll(ctx context.Context, c *client.Client, span client.KeySpan, o []client.KVOption, limit int) (all []keys.KV, revision uint64, err error) {
-	for page, err := range c.KV().Pages(ctx, span, append(slices.Clip(o), client.WithLimit(pageOf(limit, 0)))...) {
+// listAll returns up to limit keys in span, and the revision at which they were read. A limit of 0 is unlimited.
+func listAll(ctx context.Context, c *client.Client, span client.KeySpan, opts []client.KVOption, limit int) (all []keys.KV, revision uint64, err error) {
+	for page, err := range c.KV().Pages(ctx, span, append(slices.Clip(opts), client.WithLimit(pageSize(limit, 0)))...) {
 		if err != nil {
 			return nil, 0, err
 		}
@@ -333,15 +333,15 @@ func listAll(ctx context.Context, c *client.Client, span client.KeySpan, o []cli
 	return all, revision, nil
 }
 
-// pageOf is how many rows the next request asks for.
-func pageOf(limit, have int) int {
+// pageSize returns the number of items to request next, given the overall limit and the number already fetched.
+func pageSize(limit, fetched int) int {
 	if limit > 0 {
-		return min(invocation.PageSize, limit-have)
+		return min(invocation.PageSize, limit-fetched)
 	}
 	return invocation.PageSize
 }
 
-func listed(t *output.Table, all []keys.KV, keysOnly bool) {
+func showKeys(t *output.Table, all []keys.KV, keysOnly bool) {
 	if keysOnly {
 		t.Row("KEY", "MOD REVISION", "VERSION", "MODIFIED")
 	} else {
@@ -356,6 +356,7 @@ func listed(t *output.Table, all []keys.KV, keysOnly bool) {
 	}
 }
 
+// keyNames returns shell completions for a key argument. It omits keys that are not printable.
 func keyNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
 	page, err := c.KV().List(ctx, prefix, client.KeysOnly(), client.Stale(), client.WithLimit(invocation.MaxCompletions))
 	if err != nil {

@@ -40,7 +40,7 @@ func (a *app) kvLease() *cobra.Command {
 		})
 	}
 
-	one := func(use, short string, fn func(ctx context.Context, l *client.Leases, id uint64) error) *cobra.Command {
+	commandWithID := func(use, short string, fn func(ctx context.Context, l *client.Leases, id uint64) error) *cobra.Command {
 		c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1)}
 		if use == "get" {
 			c.Aliases = []string{"ttl", "timetolive"}
@@ -65,9 +65,9 @@ func (a *app) kvLease() *cobra.Command {
 	}
 
 	cmd.AddCommand(grant, a.leaseList(),
-		one("get", "Show the remaining TTL and the keys of a lease", func(ctx context.Context, l *client.Leases, id uint64) error { return show(l.Get(ctx, id)) }),
+		commandWithID("get", "Show the remaining TTL and the keys of a lease", func(ctx context.Context, l *client.Leases, id uint64) error { return show(l.Get(ctx, id)) }),
 		a.kvKeepAlive(show),
-		one("revoke", "Revoke a lease and delete its keys", func(ctx context.Context, l *client.Leases, id uint64) error {
+		commandWithID("revoke", "Revoke a lease and delete its keys", func(ctx context.Context, l *client.Leases, id uint64) error {
 			if err := l.Revoke(ctx, id); err != nil {
 				return err
 			}
@@ -77,7 +77,7 @@ func (a *app) kvLease() *cobra.Command {
 	return cmd
 }
 
-func (a *app) leaseDetails(cmd *cobra.Command, limit int) error {
+func (a *app) printLeaseDetails(cmd *cobra.Command, limit int) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		out := []client.LeaseDetail{}
 		for d, err := range c.Leases().Details(ctx) {
@@ -97,7 +97,6 @@ func (a *app) leaseDetails(cmd *cobra.Command, limit int) error {
 	})
 }
 
-// leaseList lists the leases, by id or with what hangs on each.
 func (a *app) leaseList() *cobra.Command {
 	list := &cobra.Command{
 		Use: "list", Short: "List leases", Args: cobra.NoArgs,
@@ -112,7 +111,7 @@ omitted.`,
 			return errs.Invalid("--limit", *limit, "0 or more")
 		}
 		if *detail {
-			return a.leaseDetails(cmd, *limit)
+			return a.printLeaseDetails(cmd, *limit)
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			out := []string{}
@@ -142,7 +141,6 @@ func parseLease(text string) (uint64, error) {
 	return id, nil
 }
 
-// kvKeepAlive keeps a lease alive, once or until it is interrupted.
 func (a *app) kvKeepAlive(show func(client.LeaseInfo, error) error) *cobra.Command {
 	var hold bool
 	cmd := &cobra.Command{
@@ -161,18 +159,18 @@ func (a *app) kvKeepAlive(show func(client.LeaseInfo, error) error) *cobra.Comma
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return show(c.Leases().KeepAlive(ctx, id)) })
 		}
 		return a.WithRetryingClient(func(c *client.Client) error {
-			return keepOn(cmd.Context(), c.Leases(), id, a.Timeout)
+			return keepAliveLoop(cmd.Context(), c.Leases(), id, a.Timeout)
 		})
 	}
 	return cmd
 }
 
-// keepOn keeps a lease alive until ctx ends. Without an answer for a whole TTL it may
-// be gone, and goes on being asked for: only a server can say that it is.
-func keepOn(ctx context.Context, l *client.Leases, id uint64, timeout time.Duration) error {
+// keepAliveLoop renews a lease until ctx ends or an error is permanent. It keeps retrying even after a
+// whole TTL without a response, because only a server knows whether the lease has expired.
+func keepAliveLoop(ctx context.Context, l *client.Leases, id uint64, timeout time.Duration) error {
 	for {
-		try, cancel := context.WithTimeout(ctx, timeout)
-		info, err := l.KeepAlive(try, id)
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
+		info, err := l.KeepAlive(attemptCtx, id)
 		cancel()
 		switch {
 		case ctx.Err() != nil:

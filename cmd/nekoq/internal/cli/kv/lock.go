@@ -13,31 +13,32 @@ import (
 	"nekoq/services/errs"
 )
 
-// sameClaim tells whether nothing has changed that is shown.
+// sameClaim reports whether two claims have the same holder, token and waiters.
 func sameClaim(a, b *client.Claim) bool {
 	return a.Holder == b.Holder && a.Token == b.Token && slices.Equal(a.Waiting, b.Waiting)
 }
 
-// claimants are locks or elections.
-type claimants interface {
+// claimReader reads locks or elections. A claim is the holder, fencing token and waiters of one lock or election.
+type claimReader interface {
 	List(ctx context.Context) ([]client.NamedClaim, error)
 	Holder(ctx context.Context, name string) (client.Claim, error)
 	Observe(ctx context.Context, name string) (*client.Observation, error)
 }
 
+// elections adapts client.Elections to claimReader.
 type elections struct{ *client.Elections }
 
 func (e elections) Holder(ctx context.Context, name string) (client.Claim, error) {
 	return e.Leader(ctx, name)
 }
 
-// kvClaims shows locks or elections.
-func (a *app) kvClaims(one, many, more string, of func(c *client.Client) claimants) *cobra.Command {
+// kvClaims returns "nekoq kv lock" or "nekoq kv election". hint is appended to its help.
+func (a *app) kvClaims(singular, plural, hint string, readerOf func(c *client.Client) claimReader) *cobra.Command {
 	var watch bool
 	var count int
 	cmd := &cobra.Command{
-		Use: one + " [NAME]", Short: "List " + many + ", or show the holder and waiters of one", Args: cobra.MaximumNArgs(1),
-		Long: "List the held " + many + ", or show the holder, fencing token and waiters of one.\n" + more,
+		Use: singular + " [NAME]", Short: "List " + plural + ", or show the holder and waiters of one", Args: cobra.MaximumNArgs(1),
+		Long: "List the held " + plural + ", or show the holder, fencing token and waiters of one.\n" + hint,
 	}
 
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "print a line for every change of holder or waiters until interrupted")
@@ -45,15 +46,15 @@ func (a *app) kvClaims(one, many, more string, of func(c *client.Client) claiman
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case watch && len(args) == 0:
-			return errs.New(errs.InvalidArgument, "--watch requires the NAME of one of the %s", many)
+			return errs.New(errs.InvalidArgument, "--watch requires the NAME of one of the %s", plural)
 		case watch:
-			return a.observeClaim(cmd, args[0], count, of)
+			return a.observeClaim(cmd, args[0], count, readerOf)
 		case len(args) == 0:
-			return a.listClaims(cmd, of)
+			return a.listClaims(cmd, readerOf)
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			claim, err := of(c).Holder(ctx, args[0])
+			claim, err := readerOf(c).Holder(ctx, args[0])
 			return a.PrintResponse(err, claim, func(t *output.Table) {
 				if claim.Token == 0 {
 					t.Row("nobody")
@@ -71,9 +72,9 @@ func (a *app) kvClaims(one, many, more string, of func(c *client.Client) claiman
 	return cmd
 }
 
-func (a *app) listClaims(cmd *cobra.Command, of func(c *client.Client) claimants) error {
+func (a *app) listClaims(cmd *cobra.Command, readerOf func(c *client.Client) claimReader) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		all, err := of(c).List(ctx)
+		all, err := readerOf(c).List(ctx)
 		return a.PrintResponse(err, map[string]any{"claims": append([]client.NamedClaim{}, all...)}, func(t *output.Table) {
 			t.Row("NAME", "HOLDER", "TOKEN", "SINCE", "WAITING")
 			for _, n := range all {
@@ -83,25 +84,26 @@ func (a *app) listClaims(cmd *cobra.Command, of func(c *client.Client) claimants
 	})
 }
 
-// observeClaim prints one line for each state.
-func (a *app) observeClaim(cmd *cobra.Command, name string, count int, of func(c *client.Client) claimants) error {
+// observeClaim prints a line for each state of a lock or election, until it is interrupted or has printed
+// count lines.
+func (a *app) observeClaim(cmd *cobra.Command, name string, count int, readerOf func(c *client.Client) claimReader) error {
 	return a.WithFailFastClient(func(c *client.Client) error {
 		ctx := cmd.Context()
-		o, err := of(c).Observe(ctx, name)
+		o, err := readerOf(c).Observe(ctx, name)
 		if err != nil {
 			return err
 		}
 		defer o.Close()
 
 		var last client.Claim
-		for seen := 0; ; {
+		for printed := 0; ; {
 			c, err := o.Next(ctx)
 			switch {
 			case ctx.Err() != nil:
 				return nil
 			case err != nil:
 				return err
-			case seen > 0 && sameClaim(&c, &last): // told again after the loss of a server
+			case printed > 0 && sameClaim(&c, &last): // resent after a failover
 				continue
 			case a.Output == "json":
 				err = a.PrintJSONLine(c)
@@ -111,7 +113,7 @@ func (a *app) observeClaim(cmd *cobra.Command, name string, count int, of func(c
 				_, err = fmt.Fprintf(a.Stdout, "%s token %d waiting %d\n", output.Printable([]byte(c.Holder), 0), c.Token, len(c.Waiting))
 			}
 			last = c
-			if seen++; err != nil || seen == count {
+			if printed++; err != nil || printed == count {
 				return err
 			}
 		}

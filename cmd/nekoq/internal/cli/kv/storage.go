@@ -21,12 +21,12 @@ func (a *app) kvQuota() *cobra.Command {
 
 	list := &cobra.Command{Use: "list", Short: "List quotas and their usage", Args: cobra.NoArgs}
 	list.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		qs, err := c.KV().Quotas(ctx)
-		return a.PrintResponse(err, map[string]any{"quotas": qs}, func(t *output.Table) {
+		quotas, err := c.KV().Quotas(ctx)
+		return a.PrintResponse(err, map[string]any{"quotas": quotas}, func(t *output.Table) {
 			t.Row("PREFIX", "KEYS", "BYTES", "WATCHES", "WRITES/S")
-			of := func(used, most uint64) string { return fmt.Sprintf("%d/%s", used, limitText(most)) }
-			for _, q := range qs {
-				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), of(q.Keys, q.MaxKeys), of(q.Bytes, q.MaxBytes), of(q.Watches, q.MaxWatches), limitText(q.WriteRate))
+			usage := func(used, limit uint64) string { return fmt.Sprintf("%d/%s", used, formatLimit(limit)) }
+			for _, q := range quotas {
+				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), usage(q.Keys, q.MaxKeys), usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), formatLimit(q.WriteRate))
 			}
 		})
 	})
@@ -57,7 +57,7 @@ func (a *app) kvQuota() *cobra.Command {
 	return cmd
 }
 
-func limitText(n uint64) string {
+func formatLimit(n uint64) string {
 	if n == 0 {
 		return "-"
 	}
@@ -80,12 +80,12 @@ automatically when space is freed.`,
 				return err
 			}
 		}
-		return a.space(c.KV().Space(ctx))
+		return a.printSpace(c.KV().Space(ctx))
 	})
 	return cmd
 }
 
-func (a *app) space(sp client.KeySpace, err error) error {
+func (a *app) printSpace(sp client.KeySpace, err error) error {
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ keeps serving. Select the node with --endpoints.`,
 		Example: "  nekoq kv defrag --endpoints 127.0.0.1:9313",
 	}
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		return a.space(c.KV().Defragment(ctx))
+		return a.printSpace(c.KV().Defragment(ctx))
 	})
 	return cmd
 }
@@ -130,12 +130,12 @@ func (a *app) kvStatus() *cobra.Command {
 				t.Row("compact revision", s.CompactRevision)
 				t.Row("store revision", s.StoreRevision)
 				if s.Stale != nil {
-					t.Row("stale", staleText(s.Stale))
+					t.Row("stale", describeLag(s.Stale))
 				}
 			})
 		}),
 	}
 
-	options = readFlags(cmd, false)
+	options = addReadFlags(cmd, false)
 	return cmd
 }

@@ -22,7 +22,7 @@ The time it takes does not depend on the number of keys.`,
 		Example: "  nekoq kv tree\n  nekoq kv tree app/",
 	}
 	limit := cmd.Flags().Int("limit", 0, "maximum number of entries (0 is unlimited)")
-	options := readFlags(cmd, false)
+	options := addReadFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		prefix := strings.Join(args, "")
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -37,8 +37,8 @@ The time it takes does not depend on the number of keys.`,
 				level.Children = append(level.Children, child)
 			}
 
-			shown := form.LevelOf(prefix, &level)
-			return a.Print(map[string]any{"prefix": prefix, "children": shown.Children, "more": shown.More}, func(t *output.Table) {
+			levelJSON := form.LevelOf(prefix, &level)
+			return a.Print(map[string]any{"prefix": prefix, "children": levelJSON.Children, "more": levelJSON.More}, func(t *output.Table) {
 				t.Row("NAME", "KEYS", "BYTES", "MOD REVISION")
 				for _, c := range level.Children {
 					name := output.Printable(c.Name, 0)
@@ -60,15 +60,15 @@ The time it takes does not depend on the number of keys.`,
 	return cmd
 }
 
-// kvCopy is copy, and move.
+// kvCopy returns "nekoq kv copy", or "nekoq kv move" if move is set.
 func (a *app) kvCopy(move bool) *cobra.Command {
-	verb, done := "copy", "copied"
+	verb, pastTense := "copy", "copied"
 	if move {
-		verb, done = "move", "moved"
+		verb, pastTense = "move", "moved"
 	}
 	cmd := &cobra.Command{
 		Use: verb + " FROM TO", Short: strings.ToUpper(verb[:1]) + verb[1:] + " a key or a folder of keys", Args: cobra.ExactArgs(2),
-		Long: "If both names end with a slash, a whole folder is " + done + "; otherwise neither may.\n" +
+		Long: "If both names end with a slash, a whole folder is " + pastTense + "; otherwise neither may.\n" +
 			"The operation is atomic and limited to 100,000 keys and 64 MiB. The new keys keep their leases\nand start a new history.",
 		Example: fmt.Sprintf("  nekoq kv %s app/ old/app/ --dry-run\n  nekoq kv %s app/db app/db-2 --if-exists replace", verb, verb),
 	}
@@ -76,40 +76,41 @@ func (a *app) kvCopy(move bool) *cobra.Command {
 		cmd.Aliases = []string{"rename"}
 	}
 
-	r := client.KeyCopy{Move: move}
-	cmd.Flags().StringVar((*string)(&r.IfExists), "if-exists", "refuse", "how to handle existing destination keys: refuse, skip or replace")
-	cmd.Flags().Uint64Var(&r.IfUnchangedSince, "if-unchanged-since", 0, "fail if any of the keys changed after this revision, such as that of a dry run")
-	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
+	req := client.KeyCopy{Move: move}
+	cmd.Flags().StringVar((*string)(&req.IfExists), "if-exists", "refuse", "how to handle existing destination keys: refuse, skip or replace")
+	cmd.Flags().Uint64Var(&req.IfUnchangedSince, "if-unchanged-since", 0, "fail if any of the keys changed after this revision, such as that of a dry run")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.From, r.To = []byte(args[0]), []byte(args[1])
+		req.From, req.To = []byte(args[0]), []byte(args[1])
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			res, err := c.KV().Copy(ctx, r)
+			res, err := c.KV().Copy(ctx, req)
 			if err != nil {
 				return err
 			}
-			if r.DryRun && len(res.ExistingKeys) > 0 && (r.IfExists == "" || r.IfExists == "refuse") {
+			if req.DryRun && len(res.ExistingKeys) > 0 && (req.IfExists == "" || req.IfExists == "refuse") {
 				return errs.New(errs.AlreadyExists, "to: %d keys already exist, starting with %q; choose another name, or skip or replace them with --if-exists", res.Existing, res.ExistingKeys[0])
 			}
-			if r.DryRun {
-				return a.emitPlan(res, fmt.Sprintf("%s would be %s, %d already exist", output.Count(res.Copied, "key"), done, res.Existing), res.Keys, res.Copied)
+			if req.DryRun {
+				return a.printDryRun(res, fmt.Sprintf("%s would be %s, %d already exist", output.Count(res.Copied, "key"), pastTense, res.Existing), res.Keys, res.Copied)
 			}
 			return a.Print(res, func(t *output.Table) {
-				t.Row(fmt.Sprintf("%s %s at revision %d, %d already existed", output.Count(res.Copied, "key"), done, res.Revision, res.Existing))
+				t.Row(fmt.Sprintf("%s %s at revision %d, %d already existed", output.Count(res.Copied, "key"), pastTense, res.Revision, res.Existing))
 			})
 		})
 	}
 	return cmd
 }
 
-// emitPlan shows what a dry run has found: a sentence, and the first of all keys.
-func (a *app) emitPlan(answer any, sentence string, first []string, all uint64) error {
-	return a.Print(answer, func(t *output.Table) {
-		t.Row(sentence)
-		for _, name := range first {
+// printDryRun prints a summary and a sample of the keys that an operation would affect. total is the
+// number of all such keys. With -o json, it prints resp instead.
+func (a *app) printDryRun(resp any, summary string, sample []string, total uint64) error {
+	return a.Print(resp, func(t *output.Table) {
+		t.Row(summary)
+		for _, name := range sample {
 			t.Row("  " + output.Printable([]byte(name), 0))
 		}
-		if uint64(len(first)) < all {
+		if uint64(len(sample)) < total {
 			t.Row("  ...")
 		}
 	})

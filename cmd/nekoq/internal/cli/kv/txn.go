@@ -81,7 +81,7 @@ func (a *app) kvTxn() *cobra.Command {
 	return cmd
 }
 
-// readTxn reads the transaction out of the flags or the file.
+// readTxn reads the transaction from the flags or from a file. Only --holding can be combined with a file.
 func (a *app) readTxn(args []string, lines txnLines) (*keys.Txn, error) {
 	var (
 		t   *form.Txn
@@ -101,9 +101,9 @@ func (a *app) readTxn(args []string, lines txnLines) (*keys.Txn, error) {
 			return nil, err
 		}
 		if t, err = parseTxn(text); err == nil {
-			var held *form.Txn
-			if held, err = (txnLines{holding: lines.holding}).parse(); err == nil {
-				t.Holding = append(t.Holding, held.Holding...)
+			var fromFlags *form.Txn
+			if fromFlags, err = (txnLines{holding: lines.holding}).parse(); err == nil {
+				t.Holding = append(t.Holding, fromFlags.Holding...)
 			}
 		}
 	}
@@ -114,14 +114,14 @@ func (a *app) readTxn(args []string, lines txnLines) (*keys.Txn, error) {
 	return t.Txn()
 }
 
-// showTxn tells what was carried out, one line an operation.
+// showTxn writes the result of each operation that ran. indent is empty unless the transaction is nested.
 func showTxn(t *output.Table, txn *keys.Txn, res *keys.TxnResult, indent string) {
-	ops, said := txn.Then, "succeeded"
+	ops, outcome := txn.Then, "succeeded"
 	if !res.Succeeded {
-		ops, said = txn.Else, "a condition does not hold"
+		ops, outcome = txn.Else, "a condition does not hold"
 	}
 	if len(txn.If) > 0 || indent == "" {
-		t.Row(indent + said)
+		t.Row(indent + outcome)
 	}
 	for i := range res.Ops {
 		if i < len(ops) {
@@ -134,7 +134,7 @@ func showTxn(t *output.Table, txn *keys.Txn, res *keys.TxnResult, indent string)
 }
 
 func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
-	was := func(kv *keys.KV) {
+	showPrev := func(kv *keys.KV) {
 		t.Row(indent+"  was "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth), fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
 	}
 
@@ -142,12 +142,12 @@ func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
 	case res.Put != nil && op.Put != nil:
 		t.Row(indent+"put "+output.Printable(op.Put.Key, 0), fmt.Sprintf("revision %d, version %d", res.Put.Revision, res.Put.Version))
 		if res.Put.Prev != nil {
-			was(res.Put.Prev)
+			showPrev(res.Put.Prev)
 		}
 	case res.Delete != nil && op.Delete != nil:
 		t.Row(indent+"del "+output.Printable(op.Delete.Span.Key, 0), fmt.Sprintf("%d deleted", res.Delete.Deleted))
 		for i := range res.Delete.Prev {
-			was(&res.Delete.Prev[i])
+			showPrev(&res.Delete.Prev[i])
 		}
 	case res.Range != nil && op.Range != nil:
 		t.Row(indent+"get "+output.Printable(op.Range.Span.Key, 0), fmt.Sprintf("%d of %d", len(res.Range.Items), res.Range.Count))

@@ -14,7 +14,7 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// txnLines is a transaction as people write it: one line each.
+// txnLines is an unparsed transaction, with one line for each condition or operation.
 type txnLines struct{ conditions, then, otherwise, holding []string }
 
 func (l txnLines) empty() bool {
@@ -47,24 +47,25 @@ func (l txnLines) parse() (*form.Txn, error) {
 	return t, err
 }
 
-// parseTxn reads a file: JSON, or blocks of lines.
+// parseTxn parses a transaction file: JSON, or etcdctl's three blocks (conditions, then, else) separated
+// by empty lines.
 func parseTxn(text []byte) (*form.Txn, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return parseJSON("the transaction", text)
 	}
 
 	var blocks [3][]string
-	at := 0
+	current := 0
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		switch {
 		case strings.HasPrefix(line, "#"):
-		case line != "" && at < len(blocks):
-			blocks[at] = append(blocks[at], line)
+		case line != "" && current < len(blocks):
+			blocks[current] = append(blocks[current], line)
 		case line != "":
 			return nil, errs.New(errs.InvalidArgument, "unexpected %q after the third block: want conditions, then and else, separated by empty lines", line)
 		default:
-			at++
+			current++
 		}
 	}
 
@@ -75,24 +76,24 @@ func parseTxn(text []byte) (*form.Txn, error) {
 	return l.parse()
 }
 
-func parseJSON(what string, text []byte) (*form.Txn, error) {
+func parseJSON(source string, text []byte) (*form.Txn, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	t := &form.Txn{}
 	if err := d.Decode(t); err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s is not a valid JSON body for POST /v1/warehouse/txn: %s", what, strings.TrimPrefix(err.Error(), "json: ")).Wrap(err)
+		return nil, errs.New(errs.InvalidArgument, "%s is not a valid JSON body for POST /v1/warehouse/txn: %s", source, strings.TrimPrefix(err.Error(), "json: ")).Wrap(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errs.New(errs.InvalidArgument, "%s: unexpected data after the closing brace", what)
+		return nil, errs.New(errs.InvalidArgument, "%s: unexpected data after the closing brace", source)
 	}
 	return t, nil
 }
 
-// words splits a line at spaces; what stands in quotes is one word.
-func words(line string) (out []string, err error) {
+// splitWords splits a line at spaces and tabs. A quoted string is one word.
+func splitWords(line string) (out []string, err error) {
 	for rest := strings.TrimSpace(line); rest != ""; rest = strings.TrimLeft(rest, " \t") {
 		var w string
-		if w, rest, err = word(rest, " \t"); err != nil {
+		if w, rest, err = cutWord(rest, " \t"); err != nil {
 			return nil, err
 		}
 		out = append(out, w)
@@ -100,8 +101,9 @@ func words(line string) (out []string, err error) {
 	return out, nil
 }
 
-// word takes one word off the front: quoted, or up to one of the bytes in stop.
-func word(s, stop string) (w, rest string, err error) {
+// cutWord returns the first word of s and the rest. A word is a quoted string, or the text before the
+// first of the bytes in stop.
+func cutWord(s, stop string) (w, rest string, err error) {
 	switch {
 	case s == "":
 		return "", "", nil
@@ -126,35 +128,35 @@ func word(s, stop string) (w, rest string, err error) {
 	return s, "", nil
 }
 
-const conditionForm = `a condition such as 'version(KEY) = 0', 'mod(KEY) > 17', 'value(KEY) = "text"', 'lease(KEY) = 0', 'exists(KEY)' or 'missing(KEY)'`
+const conditionSyntax = `a condition such as 'version(KEY) = 0', 'mod(KEY) > 17', 'value(KEY) = "text"', 'lease(KEY) = 0', 'exists(KEY)' or 'missing(KEY)'`
 
 var (
 	conditionTargets = map[string]string{
 		"version": "version", "ver": "version", "create": "create_revision", "create_revision": "create_revision", "c": "create_revision",
 		"mod": "mod_revision", "mod_revision": "mod_revision", "m": "mod_revision", "value": "value", "val": "value", "lease": "lease",
 	}
-	conditionRelations = []struct{ sign, is string }{{"==", "equal"}, {"!=", "not_equal"}, {"=", "equal"}, {">", "greater"}, {"<", "less"}}
+	conditionOperators = []struct{ sign, is string }{{"==", "equal"}, {"!=", "not_equal"}, {"=", "equal"}, {">", "greater"}, {"<", "less"}}
 )
 
 func parseCondition(line string) (c form.Condition, err error) {
-	bad := func() (form.Condition, error) { return c, errs.Invalid("--if", line, conditionForm) }
+	invalid := func() (form.Condition, error) { return c, errs.Invalid("--if", line, conditionSyntax) }
 	target, rest, ok := strings.Cut(strings.TrimSpace(line), "(")
 	if !ok {
-		return bad()
+		return invalid()
 	}
-	if c.Key, rest, err = word(strings.TrimSpace(rest), ")"); err != nil {
+	if c.Key, rest, err = cutWord(strings.TrimSpace(rest), ")"); err != nil {
 		return c, err
 	}
 	c.Key = strings.TrimSpace(c.Key)
 	if rest, ok = strings.CutPrefix(strings.TrimSpace(rest), ")"); !ok || c.Key == "" {
-		return bad()
+		return invalid()
 	}
 
 	rest = strings.TrimSpace(rest)
 	switch target = strings.TrimSpace(target); target {
 	case "exists", "missing":
 		if rest != "" {
-			return bad()
+			return invalid()
 		}
 		c.Target = "create_revision"
 		if c.Is = "equal"; target == "exists" {
@@ -164,26 +166,26 @@ func parseCondition(line string) (c form.Condition, err error) {
 	}
 
 	if c.Target, ok = conditionTargets[target]; !ok {
-		return bad()
+		return invalid()
 	}
 
-	// The relation, and behind it the value.
-	for _, r := range conditionRelations {
-		if after, is := strings.CutPrefix(rest, r.sign); is {
+	// Parse the comparison operator, and then the value.
+	for _, r := range conditionOperators {
+		if after, found := strings.CutPrefix(rest, r.sign); found {
 			c.Is, rest = r.is, strings.TrimSpace(after)
 			break
 		}
 	}
 	if c.Is == "" || rest == "" {
-		return bad()
+		return invalid()
 	}
 
-	v, rest, err := word(rest, "")
+	v, rest, err := cutWord(rest, "")
 	if err != nil {
 		return c, err
 	}
 	if strings.TrimSpace(rest) != "" {
-		return bad()
+		return invalid()
 	}
 
 	switch c.Target {
@@ -193,7 +195,7 @@ func parseCondition(line string) (c form.Condition, err error) {
 		c.Lease = v
 	default:
 		if c.Number, err = strconv.ParseInt(v, 10, 64); err != nil {
-			return bad()
+			return invalid()
 		}
 	}
 	return c, nil
@@ -225,42 +227,43 @@ func parseHolding(line string) (h form.Held, err error) {
 
 func parseOperations(flag string, lines []string) (out []form.Operation, err error) {
 	for _, line := range lines {
-		o, err := parseOperation(flag, strings.TrimSpace(line))
+		op, err := parseOperation(flag, strings.TrimSpace(line))
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, o)
+		out = append(out, op)
 	}
 	return out, nil
 }
 
-const operationForm = `an operation such as 'put KEY VALUE', 'get KEY', 'get KEY --prefix', 'del KEY' or 'txn {"then":[…]}'`
+const operationSyntax = `an operation such as 'put KEY VALUE', 'get KEY', 'get KEY --prefix', 'del KEY' or 'txn {"then":[…]}'`
 
-func parseOperation(flag, line string) (o form.Operation, err error) {
-	if text, is := strings.CutPrefix(line, "txn "); is {
-		o.Txn, err = parseJSON("the transaction of "+flag, []byte(text))
-		return o, err
+func parseOperation(flag, line string) (op form.Operation, err error) {
+	if text, nested := strings.CutPrefix(line, "txn "); nested {
+		op.Txn, err = parseJSON("the transaction of "+flag, []byte(text))
+		return op, err
 	}
-	all, err := words(line)
+	fields, err := splitWords(line)
 	if err != nil {
-		return o, err
+		return op, err
 	}
-	if len(all) == 0 {
-		return o, errs.Invalid(flag, line, operationForm)
+	if len(fields) == 0 {
+		return op, errs.Invalid(flag, line, operationSyntax)
 	}
 
-	// Each operation has flags of its own, and fill takes over what they and the arguments say.
-	f := pflag.NewFlagSet(all[0], pflag.ContinueOnError)
+	// Each operation has its own flags. After they are parsed, fill copies the positional arguments into
+	// the operation.
+	f := pflag.NewFlagSet(fields[0], pflag.ContinueOnError)
 	var span form.Span
 	var fill func(args []string)
-	least, most := 1, 2
-	switch all[0] {
+	minArgs, maxArgs := 1, 2
+	switch fields[0] {
 	case "put":
 		p := &form.PutOperation{}
 		f.StringVar(&p.TTL, "ttl", "", "")
 		f.StringVar(&p.Lease, "lease", "", "")
 		f.BoolVar(&p.Prev, "prev", false, "")
-		o.Put, least = p, 2
+		op.Put, minArgs = p, 2
 		fill = func(args []string) { p.Key, p.Text = args[0], &args[1] }
 	case "get":
 		r := &form.RangeOperation{}
@@ -268,28 +271,28 @@ func parseOperation(flag, line string) (o form.Operation, err error) {
 		f.Uint64Var(&r.Revision, "revision", 0, "")
 		f.BoolVar(&r.KeysOnly, "keys-only", false, "")
 		f.BoolVar(&r.CountOnly, "count", false, "")
-		o.Range = r
+		op.Range = r
 		fill = func([]string) { r.Span = span }
 	case "del", "delete":
 		d := &form.DeleteOperation{}
 		f.BoolVar(&d.Prev, "prev", false, "")
-		o.Delete = d
+		op.Delete = d
 		fill = func([]string) { d.Span = span }
 	default:
-		return o, errs.Invalid(flag, line, operationForm)
+		return op, errs.Invalid(flag, line, operationSyntax)
 	}
 
 	prefix := false
-	if o.Put == nil {
+	if op.Put == nil {
 		f.BoolVar(&prefix, "prefix", false, "")
 	}
-	if err := f.Parse(all[1:]); err != nil {
-		return o, errs.New(errs.InvalidArgument, "%s: %q: %v; see nekoq kv txn --help", flag, line, err).With(errs.Detail{Field: flag, Value: line, Limit: operationForm})
+	if err := f.Parse(fields[1:]); err != nil {
+		return op, errs.New(errs.InvalidArgument, "%s: %q: %v; see nekoq kv txn --help", flag, line, err).With(errs.Detail{Field: flag, Value: line, Limit: operationSyntax})
 	}
 
 	args := f.Args()
-	if len(args) < least || len(args) > most || prefix && len(args) > 1 {
-		return o, errs.Invalid(flag, line, operationForm)
+	if len(args) < minArgs || len(args) > maxArgs || prefix && len(args) > 1 {
+		return op, errs.Invalid(flag, line, operationSyntax)
 	}
 
 	switch {
@@ -301,5 +304,5 @@ func parseOperation(flag, line string) (o form.Operation, err error) {
 		span.Key = args[0]
 	}
 	fill(args)
-	return o, nil
+	return op, nil
 }

@@ -14,7 +14,7 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// eventJSON is one change, one line each.
+// eventJSON is one line of the JSON output of "nekoq kv watch".
 type eventJSON struct {
 	Type         string          `json:"type"`
 	KV           form.KeyVersion `json:"kv"`
@@ -36,20 +36,20 @@ interrupted watch without a gap.`,
 		if len(args) == 0 && !*prefix {
 			return errs.New(errs.InvalidArgument, "specify a KEY, or --prefix to watch all keys")
 		}
-		var o []client.KVOption
+		var opts []client.KVOption
 		if cmd.Flags().Changed("after") {
-			o = append(o, client.AfterRevision(*after))
+			opts = append(opts, client.AfterRevision(*after))
 		}
 		if *prev {
-			o = append(o, client.WithPrev())
+			opts = append(opts, client.WithPrev())
 		}
 
 		return a.WithFailFastClient(func(c *client.Client) error {
-			begin := c.KV().WatchKey
+			watch := c.KV().WatchKey
 			if *prefix {
-				begin = c.KV().Watch
+				watch = c.KV().Watch
 			}
-			w, err := begin(cmd.Context(), strings.Join(args, ""), o...)
+			w, err := watch(cmd.Context(), strings.Join(args, ""), opts...)
 			switch {
 			case cmd.Context().Err() != nil:
 				return nil // interrupted
@@ -57,15 +57,15 @@ interrupted watch without a gap.`,
 				return err
 			}
 			defer w.Close()
-			return a.events(cmd.Context(), w, *count)
+			return a.printEvents(cmd.Context(), w, *count)
 		})
 	}
 	return cmd
 }
 
-// events prints the changes of a watch until it is interrupted, or count of them.
-func (a *app) events(ctx context.Context, w *client.KeyWatch, count int) error {
-	for seen := 0; ; {
+// printEvents prints events until ctx ends or it has printed count events. A count of 0 is unlimited.
+func (a *app) printEvents(ctx context.Context, w *client.KeyWatch, count int) error {
+	for printed := 0; ; {
 		events, err := w.Next(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -74,17 +74,17 @@ func (a *app) events(ctx context.Context, w *client.KeyWatch, count int) error {
 			return err
 		}
 		for _, e := range events {
-			if err := a.event(e); err != nil {
+			if err := a.printEvent(e); err != nil {
 				return err
 			}
-			if seen++; seen == count {
+			if printed++; printed == count {
 				return nil
 			}
 		}
 	}
 }
 
-func (a *app) event(e keys.Event) error {
+func (a *app) printEvent(e keys.Event) error {
 	kind := "put"
 	if e.Kind == keys.EventDelete {
 		kind = "delete"
@@ -103,8 +103,8 @@ func (a *app) event(e keys.Event) error {
 	return err
 }
 
-// folderJSON is one event of a folder, one line each.
-type folderJSON struct {
+// folderEventJSON is one line of the JSON output of "nekoq kv folder".
+type folderEventJSON struct {
 	Type string          `json:"type"`
 	KV   form.KeyVersion `json:"kv"`
 }
@@ -128,7 +128,7 @@ interrupted. No event is lost or repeated, even on failover.`,
 			}
 			defer w.Close()
 
-			for seen := 0; ; {
+			for printed := 0; ; {
 				events, err := w.Next(ctx)
 				switch {
 				case ctx.Err() != nil:
@@ -137,10 +137,10 @@ interrupted. No event is lost or repeated, even on failover.`,
 					return err
 				}
 				for i := range events {
-					if err := a.folderEvent(&events[i]); err != nil {
+					if err := a.printFolderEvent(&events[i]); err != nil {
 						return err
 					}
-					if seen++; seen == count {
+					if printed++; printed == count {
 						return nil
 					}
 				}
@@ -150,10 +150,10 @@ interrupted. No event is lost or repeated, even on failover.`,
 	return cmd
 }
 
-func (a *app) folderEvent(e *client.FolderEvent) error {
+func (a *app) printFolderEvent(e *client.FolderEvent) error {
 	deleted := e.Kind == client.FolderDeleted
 	if a.Output == "json" {
-		return a.PrintJSONLine(folderJSON{Type: string(e.Kind), KV: form.VersionOf(&e.KV, !deleted)})
+		return a.PrintJSONLine(folderEventJSON{Type: string(e.Kind), KV: form.VersionOf(&e.KV, !deleted)})
 	}
 	text := fmt.Sprintf("%d %s %s", e.KV.ModRevision, e.Kind, output.Printable(e.KV.Key, 0))
 	if !deleted {

@@ -10,10 +10,10 @@ import (
 	"nekoq/services/operation"
 )
 
-// ShowHelp is what a command does that only has sub-commands.
+// ShowHelp is the RunE of a command that only groups subcommands.
 func ShowHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 
-// TakesArguments marks a command that takes arguments though there are others below it.
+// TakesArguments annotates a command that has subcommands and also takes arguments of its own.
 var TakesArguments = map[string]string{ArgumentsAnnotation: "yes"}
 
 // ArgumentsAnnotation is the key of TakesArguments.

@@ -17,14 +17,14 @@ import (
 	"nekoq/services/operation"
 )
 
-// PrefixFlag lets a list take --prefix as other commands do. What it lists begins with its
-// argument anyway.
+// PrefixFlag lets a list command accept --prefix, for consistency with other commands. The flag has no
+// effect, because the argument is always a prefix.
 func PrefixFlag(cmd *cobra.Command) {
 	cmd.Flags().Bool("prefix", true, "accepted for consistency; the argument is always a prefix")
 	_ = cmd.Flags().MarkHidden("prefix") // the flag exists
 }
 
-// NameList is a flag such as one,two.
+// NameList is a flag that holds comma-separated names.
 type NameList []string
 
 func (n *NameList) Type() string { return "names" }
@@ -52,8 +52,8 @@ func (l *Labels) Set(text string) error {
 		if !ok || name == "" {
 			return errors.New("want NAME=VALUE, or several separated by commas")
 		}
-		if first, twice := (*l)[name]; twice && first != value {
-			return fmt.Errorf("the label %s already has the value %q; it can have only one", name, first)
+		if prev, exists := (*l)[name]; exists && prev != value {
+			return fmt.Errorf("the label %s already has the value %q; it can have only one", name, prev)
 		}
 		(*l)[name] = value
 	}
@@ -72,7 +72,7 @@ func (p *Plugins) Set(text string) (err error) {
 	if name == "" || path == "" {
 		return errors.New("want NAME=PATH, such as redis=./redis.py")
 	}
-	if _, twice := (*p)[name]; twice {
+	if _, exists := (*p)[name]; exists {
 		return fmt.Errorf("the plug-in %s is given twice", name)
 	}
 
@@ -89,13 +89,13 @@ func (p *Plugins) Set(text string) (err error) {
 	return nil
 }
 
-// DurationFlag defines a flag for a duration of the API, with its current value as the default.
+// DurationFlag defines a flag for an operation.Duration, with its current value as the default.
 func DurationFlag(f *pflag.FlagSet, d *operation.Duration, name, usage string) {
 	f.DurationVar((*time.Duration)(d), name, time.Duration(*d), usage)
 }
 
-// ParseAgo reads how long ago something was, such as 2h or 7d. It requires a unit, because a bare
-// number is more likely a year or a Unix time than a count of seconds.
+// ParseAgo parses an age such as 2h or 7d. It requires a unit, because a bare number is more likely a
+// year or a Unix time than a count of seconds.
 func ParseAgo(text string) (ago time.Duration, ok bool) {
 	if _, err := strconv.ParseFloat(text, 64); err == nil && text != "0" {
 		return 0, false
@@ -104,7 +104,8 @@ func ParseAgo(text string) (ago time.Duration, ok bool) {
 	return ago, err == nil
 }
 
-// ParseTime reads a time, a day, or how long ago.
+// ParseTime parses an RFC 3339 time, a UTC date, or an age such as 2h. It returns the zero time for "".
+// flag names the value in errors.
 func ParseTime(flag, text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -135,8 +136,8 @@ func IfRevisionFlag(cmd *cobra.Command, usage string) *RevisionFlag {
 
 // Apply returns a client whose changes require the revision, if the flag is set.
 func (f *RevisionFlag) Apply(c client.Conf) client.Conf {
-	if at := f.Get(); at != nil {
-		return c.IfRevision(*at)
+	if rev := f.Get(); rev != nil {
+		return c.IfRevision(*rev)
 	}
 	return c
 }

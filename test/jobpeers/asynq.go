@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// asynqServers share the slots. A server takes one task at a time from redis, so it needs many to
-// share a sync of the disk.
+// asynqServers is the number of servers that share the slots. Each fetches one task at a time from Redis,
+// so it takes many servers to amortize a disk sync.
 const asynqServers = 32
 
 func (b *burst) startAsynq(ctx context.Context) error {

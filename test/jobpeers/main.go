@@ -1,7 +1,7 @@
-// Command jobpeers has River or asynq run jobs that are due in the same second, and reports how late
-// each began. test/bench starts it, measures it and kills it.
+// Command jobpeers uses River or asynq to run jobs that are all due in the same second, and reports how
+// late each one started. test/bench starts, measures and kills the process.
 //
-// It is a module of its own, so that NekoQ does not depend on its peers.
+// It is a separate module, so that NekoQ does not depend on the systems that it is compared with.
 package main
 
 import (
@@ -14,14 +14,15 @@ import (
 	"time"
 )
 
-// Both peers look as often as NekoQ; with their defaults they would be seconds late. They get the most
-// slots that River allows: with fewer than jobs, its later runs wait for the results of earlier ones.
+// Both systems poll as often as NekoQ; with their defaults they would be seconds late. They get River's
+// maximum concurrency, because with fewer workers than jobs its later runs wait for the results of
+// earlier ones.
 const (
-	slots = 10_000                // runs at a time
-	tick  = 50 * time.Millisecond // between two looks for what is due
+	slots = 10_000                // concurrent runs
+	tick  = 50 * time.Millisecond // the interval between polls for due jobs
 )
 
-// burst is jobs that are due together and do nothing.
+// burst is a set of no-op jobs that are due at the same time.
 type burst struct {
 	store string
 	jobs  int
@@ -45,7 +46,7 @@ func main() {
 	if err := b.measure(ctx, *peer, *report); err != nil {
 		log.Fatal(err)
 	}
-	<-ctx.Done() // the benchmark reads the processor time of this process
+	<-ctx.Done() // stay alive, so that the benchmark can read this process's CPU time
 }
 
 func (b *burst) measure(ctx context.Context, peer, report string) error {

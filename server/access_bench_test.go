@@ -53,9 +53,9 @@ func BenchmarkRequests(b *testing.B) {
 	run("on", dial(b, a, basic("alice", password)))
 }
 
-// BenchmarkWatchesJudgedAnew judges 10,000 watches of 1,000 users, as after each change of users and
-// roles.
-func BenchmarkWatchesJudgedAnew(b *testing.B) {
+// BenchmarkReauthorizeWatches rechecks the permissions of 10,000 watches of 1,000 users, as happens after
+// each change of users or roles.
+func BenchmarkReauthorizeWatches(b *testing.B) {
 	a := startInProcess(b, server.Deps{})
 	_, err := client.Call(b.Context(), dial(b, a, ""), &api.Enable, &api.EnableRequest{Password: "secret"})
 	require.NoError(b, err)

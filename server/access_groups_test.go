@@ -27,7 +27,7 @@ func newTeam(t *testing.T) *shopNode {
 	return n
 }
 
-func TestGroupsGiveRoles(t *testing.T) {
+func TestGroupsGrantRoles(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newTeam(t)
 		mayWrite := func(user, key string) *api.Verdict {
@@ -43,7 +43,7 @@ func TestGroupsGiveRoles(t *testing.T) {
 		require.Equal(t, []string{"books", "shop"}, self.Roles)
 		require.Equal(t, []string{"team"}, self.Groups)
 
-		// Who leaves loses what is open, and the others stay.
+		// A removed member's open watch ends, and the other members keep their permissions.
 		watch, err := alice.KV().Watch(t.Context(), "books/a")
 		require.NoError(t, err)
 		defer watch.Close()
@@ -56,7 +56,7 @@ func TestGroupsGiveRoles(t *testing.T) {
 	})
 }
 
-func TestGroupsHoldOnlyWhatExists(t *testing.T) {
+func TestGroupsHaveNoDanglingReferences(t *testing.T) {
 	n := newTeam(t)
 	for _, r := range []*api.SetUserGroupRequest{
 		{Group: "team", Add: []string{"orders"}},

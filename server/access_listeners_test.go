@@ -29,8 +29,8 @@ import (
 	"nekoq/test/nodes"
 )
 
-// shopNode is a LocalSwitch on which identities are on: root has the password secret, and alice, whose
-// role is shop, sesame.
+// shopNode is a LocalSwitch with authentication enabled. root has the password "secret". alice has the
+// role shop and the password "sesame".
 type shopNode struct {
 	*testing.T
 	app  *server.App
@@ -52,12 +52,12 @@ func setUpShop(t *testing.T, a *server.App) *shopNode {
 	return n
 }
 
-// as connects over the native door.
+// as connects to the client port with a credential.
 func (n *shopNode) as(token string) *client.Client {
 	return connectInProcess(n, n.app, client.Config{Token: token, FailFast: true})
 }
 
-// ask sends a request over HTTP and gives status and body.
+// ask sends an HTTP request, and returns the response and its body.
 func (n *shopNode) ask(method, path, body string, header ...string) (*http.Response, string) {
 	req, err := http.NewRequestWithContext(n.Context(), method, "http://nekoq"+path, strings.NewReader(body))
 	require.NoError(n, err)
@@ -87,13 +87,13 @@ func TestEnablingAuthenticationKeepsClients(t *testing.T) {
 	})
 }
 
-// The same person may do the same on each door, and who shows nothing may do nothing.
-func TestDoorsAgree(t *testing.T) {
+// A user has the same permissions on every listener, and an unauthenticated client has none.
+func TestPermissionsAreTheSameOnEveryListener(t *testing.T) {
 	n := newShopNode(t)
 	_, err := n.root.KV().Put(t.Context(), "shop/secret/key", []byte("x"))
 	require.NoError(t, err)
 
-	// Each door tries to write a key, and says whether it was refused.
+	// Each function writes a key through one listener, and reports whether the write was denied.
 	etcdAs := func(user, password string) func(key string) error {
 		return func(key string) error {
 			c, err := clientv3.New(clientv3.Config{
@@ -136,7 +136,7 @@ func TestDoorsAgree(t *testing.T) {
 		require.NoError(t, who.root("other"), door)
 	}
 
-	// What is public stays so.
+	// Public routes stay public.
 	for _, path := range []string{"/healthz", "/v1/auth"} {
 		res, _ := n.ask("GET", path, "")
 		require.Equal(t, 200, res.StatusCode, path)
@@ -145,7 +145,7 @@ func TestDoorsAgree(t *testing.T) {
 	require.Equal(t, 401, res.StatusCode, body)
 }
 
-func TestNATS(t *testing.T) {
+func TestNATSPermissions(t *testing.T) {
 	// Over TCP, because rejecting an in-process connection takes 10 seconds.
 	n := setUpShop(t, nodes.Local(t, withNATS).App)
 	for _, call := range []func() error{
@@ -179,8 +179,8 @@ func TestNATS(t *testing.T) {
 	require.ErrorIs(t, wait.Receive(t, "the topic other rejects alice", refused), nats.ErrPermissionViolation)
 }
 
-// The right to leases is none to what others have hung on theirs.
-func TestLeasesOfOthers(t *testing.T) {
+// The permission for leases does not extend to the resources that other users have attached to their leases.
+func TestLeasePermissionDoesNotCoverOthersAttachments(t *testing.T) {
 	n := newShopNode(t)
 	_, err := client.Call(t.Context(), n.root, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read,write key/shop/*", "allow write lease", "allow write lock/shop/*"}})
 	require.NoError(t, err)
@@ -202,15 +202,15 @@ func TestLeasesOfOthers(t *testing.T) {
 	do(403, alice, "DELETE", "leases/8", "")
 	do(200, alice, "DELETE", "leases/9", "")
 
-	// Nor by a lock of her own that hangs on the same lease.
+	// Attaching her own lock to the same lease does not help either.
 	do(200, alice, "PUT", "locks/shop%2Fa", `{"lease":"7","holder":"a"}`)
 	do(403, alice, "DELETE", "locks/shop%2Fa?lease=7&revoke=true", "")
 	do(200, root, "GET", "kv/private", "")
 	do(200, root, "DELETE", "leases/7", "")
 }
 
-// Nobody gets a message into a topic by having NekoQ publish it.
-func TestTopicsBehindOthers(t *testing.T) {
+// A user cannot bypass a topic's permissions by making NekoQ publish to it.
+func TestIndirectPublishNeedsTopicPermission(t *testing.T) {
 	n := newShopNode(t)
 	_, err := client.Call(t.Context(), n.root, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow * topic/mine", "allow * job"}})
 	require.NoError(t, err)
@@ -229,7 +229,7 @@ func TestTopicsBehindOthers(t *testing.T) {
 	put(201, "/v1/scheduling/jobs/fine", job("mine"))
 }
 
-// A producer can't delete its topic, nor a worker its queue.
+// A producer cannot delete its topic, nor a consumer its queue.
 func TestDeletingTopologyNeedsAdmin(t *testing.T) {
 	n := newShopNode(t)
 	for _, path := range []string{"topics/orders", "queues/bills", "queues/bills/groups/g"} {
@@ -260,7 +260,7 @@ func TestTokens(t *testing.T) {
 			require.Equal(t, errs.Forbidden, errs.CodeOf(refused), "%s: %v", name, refused)
 		}
 
-		// A refusal says whose rules it comes from.
+		// The error says whose rules denied the request.
 		require.ErrorContains(t, second(ci.KV().Put(t.Context(), "shop/a", nil)), "the token "+made.ID+" (ci) of alice may not write")
 		require.NotContains(t, second(ci.KV().Get(t.Context(), "shop/secret/a")).Error(), "token")
 
@@ -278,7 +278,7 @@ func TestTokens(t *testing.T) {
 }
 
 // A browser logs in, and gets a cookie that scripts and other sites can't use.
-func TestBrowser(t *testing.T) {
+func TestBrowserLoginSetsAProtectedCookie(t *testing.T) {
 	n := newShopNode(t)
 	res, body := n.ask("POST", "/v1/auth/login", `{"user":"alice","password":"sesame"}`, "Content-Type", "application/json")
 	require.Equal(t, 200, res.StatusCode, body)
@@ -305,8 +305,8 @@ func TestBrowser(t *testing.T) {
 	require.Equal(t, 200, res.StatusCode)
 }
 
-// Guessing is slowed down, however the name is written.
-func TestGuessing(t *testing.T) {
+// Failed logins are throttled, however the user name is spelled.
+func TestPasswordGuessingIsThrottled(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		for i, name := range []string{"alice", "Alice", "ALICE ", "alice", "alice", "alice", "alice", "alice", "alice", "alice", "alice"} {
@@ -320,7 +320,7 @@ func TestGuessing(t *testing.T) {
 	})
 }
 
-func TestVerdicts(t *testing.T) {
+func TestPermissionCheckNamesTheDecidingRule(t *testing.T) {
 	n := newShopNode(t)
 	for _, c := range []struct {
 		action, resource string
@@ -337,7 +337,7 @@ func TestVerdicts(t *testing.T) {
 		require.Equal(t, c.rule, v.Rule)
 	}
 
-	// Who looks after users can't shut everybody out.
+	// An administrator cannot lock all users out.
 	no := true
 	_, err := client.Call(t.Context(), n.root, &api.SetUser, &api.SetUserRequest{User: "root", Disabled: &no})
 	require.Equal(t, errs.Conflict, errs.CodeOf(err))
@@ -347,8 +347,9 @@ func TestVerdicts(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// The stream of changes ends with the right to one of its subjects, and names nothing from then on.
-func TestChangesEndWithTheRightToASubject(t *testing.T) {
+// The change stream ends when the reader loses the permission for one of its subjects, and reveals no
+// names afterwards.
+func TestChangeStreamEndsWhenAPermissionIsRevoked(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		rules := []string{"allow read system/changes*", "allow read key/shop/*"}
@@ -374,7 +375,7 @@ func TestChangesEndWithTheRightToASubject(t *testing.T) {
 	})
 }
 
-// Who knows the id of a client session can end it, and read the answers that it keeps.
+// The ID of a client session is enough to end the session and to read its stored responses.
 func TestClientSessionsCannotBeGuessed(t *testing.T) {
 	n := newShopNode(t)
 	own := call(n, n.as(basic("alice", "sesame")), &peerapi.OpenSession, &operation.Empty{})
@@ -382,7 +383,7 @@ func TestClientSessionsCannotBeGuessed(t *testing.T) {
 	require.Greater(t, own.ID^next.ID, uint64(1<<24))
 }
 
-// Who may only write a key does not get its value by asking for the version before.
+// A user who may only write a key cannot read it by requesting the previous value.
 func TestPreviousValuesNeedRead(t *testing.T) {
 	n := newShopNode(t)
 	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{Rules: []string{"allow write key"}})

@@ -29,7 +29,7 @@ import (
 
 // These tests are about what a request touches beside the thing that it names.
 
-// aliceWith gives alice these rules alone, and connects as her.
+// aliceWith replaces alice's rules with the given ones, and connects as her.
 func (n *shopNode) aliceWith(rules ...string) *client.Client {
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: rules})
 	return n.as(basic("alice", "sesame"))
@@ -37,10 +37,10 @@ func (n *shopNode) aliceWith(rules ...string) *client.Client {
 
 func assertForbidden[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A], q *Q) {
 	n.Helper()
-	assert.Equal(n, errs.Forbidden, refusalOf(n, c, op, q), op.Name)
+	assert.Equal(n, errs.Forbidden, errorCodeOf(n, c, op, q), op.Name)
 }
 
-func TestNeedsOfLeases(t *testing.T) {
+func TestPermissionsForLeases(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		alice := n.aliceWith("allow read,write key/shop/*", "deny delete key/shop/kept", "allow read,write lease")
@@ -65,7 +65,7 @@ func TestNeedsOfLeases(t *testing.T) {
 	})
 }
 
-func TestNeedsOfDeregisteringAClient(t *testing.T) {
+func TestPermissionsForDeregisteringAClient(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		alice := n.aliceWith("allow read service", "allow write service/default/shop")
@@ -81,7 +81,7 @@ func TestNeedsOfDeregisteringAClient(t *testing.T) {
 	})
 }
 
-func TestNeedsOfJobsInOtherAreas(t *testing.T) {
+func TestPermissionsForJobsInOtherAreas(t *testing.T) {
 	n := newShopNode(t)
 	spec := jobs.JobSpec{Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}}
 	for _, area := range []string{"eu", "us"} {
@@ -101,7 +101,7 @@ func TestNeedsOfJobsInOtherAreas(t *testing.T) {
 	assert.NotEmpty(t, asRoot(n, &jobs.Apply, apply).Changes[0].Diff)
 }
 
-func TestNeedsOfWhatTheServerSends(t *testing.T) {
+func TestPermissionsForWebhooksAndJobAlerts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
@@ -114,13 +114,13 @@ func TestNeedsOfWhatTheServerSends(t *testing.T) {
 	})
 }
 
-func TestNeedsOfDeletingAGenerator(t *testing.T) {
+func TestPermissionsForDeletingAGenerator(t *testing.T) {
 	n := newShopNode(t)
 	asRoot(n, &numgen.Create, &numgen.CreateRequest{Name: "orders"})
 	assertForbidden(n, n.aliceWith("allow write id/orders"), &numgen.Delete, &numgen.DeleteRequest{Name: "orders"})
 }
 
-func TestNeedsOfReferences(t *testing.T) {
+func TestPermissionsForReferences(t *testing.T) {
 	n := newShopNode(t)
 	alice := n.aliceWith("allow * config/default/shop/*")
 	importOf := func(content string) *config.ImportRequest {
@@ -140,7 +140,7 @@ func TestNeedsOfReferences(t *testing.T) {
 	assertForbidden(n, alice, &config.Import, importOf(utf16))
 }
 
-func TestNeedsOfAParentArea(t *testing.T) {
+func TestPermissionsForAParentArea(t *testing.T) {
 	n := newShopNode(t)
 	asRoot(n, &areas.Create, &areas.CreateRequest{Name: "prod"})
 	alice, prod := n.aliceWith("allow * area/dev*", "allow read config/dev*"), "prod"
@@ -155,7 +155,7 @@ func TestNeedsOfAParentArea(t *testing.T) {
 	call(n, alice, &areas.Update, &areas.UpdateRequest{Name: "dev", Parent: &prod})
 }
 
-func TestNeedsOfTaskResults(t *testing.T) {
+func TestPermissionsForTaskResults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		n.aliceWith("allow read *", "deny read key/hidden")
@@ -174,12 +174,12 @@ func TestNeedsOfTaskResults(t *testing.T) {
 	})
 }
 
-func TestNeedsOfOwnCredentials(t *testing.T) {
+func TestPermissionsForOwnCredentials(t *testing.T) {
 	n := newShopNode(t)
 	alice := n.aliceWith("allow read auth")
 	asRoot(n, &api.LogIn, &api.LogInRequest{User: "root", Password: "secret"})
 	session := &api.SessionRequest{ID: asRoot(n, &api.ListSessions, &api.SessionsRequest{User: "root"}).Sessions[0].ID}
-	assert.Equal(t, errs.NotFound, refusalOf(n, alice, &api.EndSession, session))
+	assert.Equal(t, errs.NotFound, errorCodeOf(n, alice, &api.EndSession, session))
 
 	// A token with rules may revoke itself, and nothing else of its user.
 	full := asRoot(n, &api.CreateToken, &api.CreateTokenRequest{})
@@ -194,7 +194,7 @@ func TestNeedsOfOwnCredentials(t *testing.T) {
 	assert.Equal(t, 401, res.StatusCode, text)
 }
 
-func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
+func TestPermissionsForKeepingALeaseAlive(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		alice := n.aliceWith("allow read,write key/shop/*", "allow read,write lease")
@@ -209,7 +209,8 @@ func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
 		}
 		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: roots})
 
-		// What others attach does not take a lease from its grantor. Losing the permission does.
+		// The user who granted a lease keeps control of it when others attach resources, but not after
+		// losing the permission.
 		call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: hers})
 		assertForbidden(n, n.aliceWith("allow read,write lease"), &keys.KeepLease, &keys.LeaseRequest{ID: hers})
 
@@ -219,7 +220,7 @@ func TestNeedsOfKeepingALeaseAlive(t *testing.T) {
 	})
 }
 
-func TestNeedsOfLeavingAnArea(t *testing.T) {
+func TestPermissionsForLeavingAnArea(t *testing.T) {
 	n := newShopNode(t)
 	for _, area := range []areas.CreateRequest{{Name: "prod"}, {Name: "eu", Parent: "prod"}, {Name: "us", Parent: "prod"}, {Name: "p1", Parent: "eu"}} {
 		asRoot(n, &areas.Create, &area)
@@ -239,7 +240,7 @@ func TestNeedsOfLeavingAnArea(t *testing.T) {
 	call(n, n.aliceWith("allow admin area/prod"), &areas.Update, moveTo(areas.Root))
 }
 
-func TestNeedsOfAWorker(t *testing.T) {
+func TestPermissionsForAWorker(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})

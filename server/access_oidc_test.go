@@ -27,8 +27,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// provider is an OpenID provider at which everybody is who says so. test/oidc tests the
-// same against a real one.
+// provider is a fake OpenID provider that accepts any claimed identity. test/oidc runs the same checks
+// against a real one.
 type provider struct {
 	*testing.T
 	*httptest.Server
@@ -37,7 +37,7 @@ type provider struct {
 	mu     sync.Mutex
 	says   jwt.MapClaims         // of who logs in next
 	logins map[string]url.Values // by code
-	device bool                  // somebody has entered the code
+	device bool                  // the user has entered the code
 }
 
 func newProvider(t *testing.T) *provider {
@@ -147,7 +147,7 @@ func (b browser) get(t *testing.T, address string) (*http.Response, string) {
 	return res, string(body)
 }
 
-func TestPeopleLogInElsewhere(t *testing.T) {
+func TestOIDCLogin(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t)
 	sw, _ := startSwitch(t, "", func(c *configs.Config) {
@@ -195,7 +195,7 @@ func TestPeopleLogInElsewhere(t *testing.T) {
 			res, body := logIn(newBrowser(t, sw), claims)
 			require.Equal(t, 401, res.StatusCode, "%s: %s", name, body)
 		}
-		// Somebody sends a link with a log-in of his own.
+		// Login CSRF: the browser follows a link to the callback of a login that it did not start.
 		res, _ := newBrowser(t, sw).get(t, "http://nekoq/v1/auth/oidc/callback?code=code-x&state=x")
 		require.Equal(t, 401, res.StatusCode)
 		for _, elsewhere := range []string{"https://evil.example/", "//evil.example", `/\evil.example`} {

@@ -34,7 +34,7 @@ func newProgram(n *shopNode, name string) *api.NewKey {
 	return call(n, n.root, &api.CreateKey, &api.CreateKeyRequest{Service: name})
 }
 
-// getToken asks for an access token over HTTP, as nobody.
+// getToken requests an access token over HTTP, as an unauthenticated client.
 func (n *shopNode) getToken(q *api.AccessTokenRequest) (*api.AccessToken, int) {
 	n.Helper()
 	body, err := json.Marshal(q)
@@ -104,7 +104,7 @@ func TestProgramsLogInWithKeysAndUseTokens(t *testing.T) {
 		_, err := n.as(token.Text).KV().Get(t.Context(), "shop/a")
 		require.NoError(t, err)
 
-		// What a program gets for another one is worth nothing here: that one could use it.
+		// A token for another audience is not valid here, because its recipient could replay it.
 		other, _ := n.getToken(&api.AccessTokenRequest{Key: key.ID, Secret: key.Secret, Audience: "billing"})
 		res, _ = n.ask("GET", "/v1/warehouse/kv/shop/a", "", "Authorization", "Bearer "+other.Text)
 		require.Equal(t, 401, res.StatusCode)
@@ -189,8 +189,8 @@ func (l lagging) Current(name string) any {
 	return l.Replica.Current(name)
 }
 
-// A token that was just made works on a node that lags, and a right that was just taken does not
-// (Consul responds "ACL not found" there).
+// A lagging node accepts a token that was just created, and denies a permission that was just revoked.
+// (Consul responds "ACL not found" to such a token.)
 func TestLaggingNodeSeesNewTokensAndRevocations(t *testing.T) {
 	n := newShopNode(t)
 	r := n.app.Replica()
@@ -207,25 +207,25 @@ func TestLaggingNodeSeesNewTokensAndRevocations(t *testing.T) {
 	require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 }
 
-// What a door keeps about a key is judged as that key, also where its own name would be allowed.
-func TestDoorNamesComeBeforeRules(t *testing.T) {
+// A listener's metadata about a key is authorized as that key, even if the rules would allow the metadata's own name.
+func TestListenerNamesAreMappedBeforeRulesApply(t *testing.T) {
 	n := newShopNode(t)
-	judge := access.New(access.DefaultConfig(), clock.System(), nil)
-	judge.Attach(n.app.Replica())
-	judge.UseDoorNames("consul", func(r auth.Resource) auth.Resource {
+	authorizer := access.New(access.DefaultConfig(), clock.System(), nil)
+	authorizer.Attach(n.app.Replica())
+	authorizer.UseDoorNames("consul", func(r auth.Resource) auth.Resource {
 		r.Name = strings.TrimPrefix(r.Name, "shop/about/")
 		return r
 	})
 
 	made := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
-	p, err := judge.Identify(t.Context(), made.Text, "")
+	p, err := authorizer.Identify(t.Context(), made.Text, "")
 	require.NoError(t, err)
 	note := auth.Resource{Service: "warehouse", Kind: "kv", Name: "shop/about/payroll"}
 
 	p.Door = "http"
-	require.NoError(t, judge.Allow(t.Context(), p, auth.Read, note))
+	require.NoError(t, authorizer.Allow(t.Context(), p, auth.Read, note))
 	p.Door = "consul"
-	require.Equal(t, errs.Forbidden, errs.CodeOf(judge.Allow(t.Context(), p, auth.Read, note)))
+	require.Equal(t, errs.Forbidden, errs.CodeOf(authorizer.Allow(t.Context(), p, auth.Read, note)))
 }
 
 // Users of an identity provider never get a local password by accident, as Nacos' LDAP users did.
@@ -243,9 +243,9 @@ func TestExternalUsersHaveNoPassword(t *testing.T) {
 	}
 }
 
-// Sessions are listed and ended alone, and a long poll that ends in the same moment reports it
-// (Consul responds with an empty 200).
-func TestSessionsEnd(t *testing.T) {
+// Sessions can be listed and ended individually. A long poll that ends at the same moment reports the end
+// of its session (Consul responds with an empty 200).
+func TestLoginSessionsCanBeListedAndEnded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		logIn := func() *api.Session {
@@ -284,8 +284,8 @@ func TestSessionsEnd(t *testing.T) {
 	})
 }
 
-// Whoever lost root's password, and may write where the nodes keep their data, gets a new token.
-func TestRecovery(t *testing.T) {
+// An operator who has lost root's password, but can write to the nodes' data directories, gets a new token.
+func TestRootAccessRecovery(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		folder, ids := t.TempDir(), []string{"n1", "n2"}
@@ -327,8 +327,8 @@ type named struct {
 
 func (n named) NodeID() string { return n.id }
 
-// A program that opens more connections at once than log-ins may wait gets them all.
-func TestEqualLogInsShareOneCheck(t *testing.T) {
+// A program can open more connections at once than the limit of waiting logins.
+func TestIdenticalLoginsShareOneCheck(t *testing.T) {
 	n := newShopNode(t)
 	asRoot(n, &api.SetUser, &api.SetUserRequest{User: "alice", Password: new("sesame")}) // at the real cost, so that logins overlap
 	fresh := access.New(access.DefaultConfig(), clock.System(), nil)

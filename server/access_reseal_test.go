@@ -16,7 +16,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-func TestKeysOfProgramsAreSealedAnew(t *testing.T) {
+func TestServiceAccountKeysAreReencrypted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		key := newProgram(n, "orders")
@@ -37,8 +37,8 @@ func TestKeysOfProgramsAreSealedAnew(t *testing.T) {
 	})
 }
 
-// The state of a secure cluster, and so a backup, is not enough to sign a log-in.
-func TestTheKeyOfLogInsIsSealed(t *testing.T) {
+// Neither the state of a secure cluster nor a backup of it is enough to forge a login.
+func TestLoginSigningKeyIsEncrypted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		service := server.Find[*access.Service](n.app)

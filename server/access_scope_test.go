@@ -20,7 +20,7 @@ import (
 	areas "nekoq/warehouse/areas/api"
 )
 
-func refusalOf[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A], q *Q) errs.Code {
+func errorCodeOf[Q, A any](n *shopNode, c *client.Client, op *operation.Call[Q, A], q *Q) errs.Code {
 	_, err := client.Call(n.Context(), c, op, q)
 	return errs.CodeOf(err)
 }
@@ -31,7 +31,7 @@ func TestWorkersStayInTheirArea(t *testing.T) {
 		asRoot(n, &areas.Create, &areas.CreateRequest{Name: "eu"})
 		asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read *", "allow write worker/eu"}})
 		alice := n.as(basic("alice", "sesame"))
-		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}), "to read is not to work")
+		require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}), "to read is not to work")
 		own := call(n, alice, &jobs.Register, &jobs.RegisterRequest{Area: "eu", Queues: []string{"q"}}).Worker
 		call(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own})
 
@@ -41,10 +41,10 @@ func TestWorkersStayInTheirArea(t *testing.T) {
 		asRoot(n, &jobs.Apply, &jobs.ApplyRequest{Jobs: []jobs.NamedSpec{{Name: "pay", JobSpec: spec}}})
 		run := asRoot(n, &jobs.Poll, &jobs.PollRequest{Worker: foreign, Wait: operation.Duration(20 * time.Second)}).Runs[0]
 
-		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: foreign}))
-		require.Equal(t, errs.LeaseNotFound, refusalOf(n, alice, &jobs.Leave, &jobs.WorkerRequest{Worker: foreign + ".eu"}))
+		require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: foreign}))
+		require.Equal(t, errs.LeaseNotFound, errorCodeOf(n, alice, &jobs.Leave, &jobs.WorkerRequest{Worker: foreign + ".eu"}))
 		done := []jobs.DoneRun{{Run: run.Run, Token: run.Token, Outcome: jobs.Succeeded}}
-		require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own, Done: done}))
+		require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.Poll, &jobs.PollRequest{Worker: own, Done: done}))
 	})
 }
 
@@ -68,13 +68,13 @@ func TestLogInByTokenKeepsItsRules(t *testing.T) {
 	require.Equal(t, 401, res.StatusCode)
 }
 
-func TestRemovalFromAMistypedGroupIsRefused(t *testing.T) {
+func TestRemovalFromAMistypedGroupIsRejected(t *testing.T) {
 	n := newShopNode(t)
-	require.Equal(t, errs.NotFound, refusalOf(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "taem", Remove: []string{"alice"}}))
+	require.Equal(t, errs.NotFound, errorCodeOf(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "taem", Remove: []string{"alice"}}))
 }
 
-// What a start reads of users and tokens must not stay in pages of the state file, which are used again.
-func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
+// The users and tokens that are loaded at startup must not point into pages of the state file, which are reused.
+func TestLoadedCredentialsSurvivePageReuse(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *shopNode {
 		return &shopNode{T: t, app: startInProcess(t, server.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir = dir })}
@@ -94,7 +94,7 @@ func TestCredentialsOutliveThePagesOfTheirStart(t *testing.T) {
 	}
 }
 
-func TestParametersOfAJobTakeTheRightToItsTopic(t *testing.T) {
+func TestJobParametersNeedTopicPermission(t *testing.T) {
 	n := newShopNode(t)
 	asRoot(n, &api.SetRole, &api.SetRoleRequest{Role: "shop", Rules: []string{"allow read,write job", "allow write topic/open"}})
 	for _, topic := range []string{"open", "closed"} {
@@ -103,9 +103,9 @@ func TestParametersOfAJobTakeTheRightToItsTopic(t *testing.T) {
 	}
 
 	alice, params := n.as(basic("alice", "sesame")), map[string]string{"text": "hers"}
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "closed", Params: params}))
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.BackfillJob, &jobs.BackfillRequest{Job: "closed", Params: params}))
-	require.Equal(t, errs.Forbidden, refusalOf(n, alice, &jobs.Rollback, &jobs.RollbackRequest{Job: "closed", Version: 1}))
+	require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "closed", Params: params}))
+	require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.BackfillJob, &jobs.BackfillRequest{Job: "closed", Params: params}))
+	require.Equal(t, errs.Forbidden, errorCodeOf(n, alice, &jobs.Rollback, &jobs.RollbackRequest{Job: "closed", Version: 1}))
 
 	call(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "closed"})
 	call(n, alice, &jobs.RunJob, &jobs.RunJobRequest{Job: "open", Params: params})

@@ -89,8 +89,8 @@ func TestSecretsStayWithTheirDestination(t *testing.T) {
 			job, _, _ := strings.Cut(what, " ")
 			r := read(job)
 			change(&r.JobSpec)
-			assert.Equal(t, errs.InvalidArgument, refusalOf(n, alice, &jobs.SetJob, r), what)
-			assert.Equal(t, errs.InvalidArgument, refusalOf(n, alice, &jobs.Apply, &jobs.ApplyRequest{Jobs: []jobs.NamedSpec{{Name: job, JobSpec: r.JobSpec}}}), what)
+			assert.Equal(t, errs.InvalidArgument, errorCodeOf(n, alice, &jobs.SetJob, r), what)
+			assert.Equal(t, errs.InvalidArgument, errorCodeOf(n, alice, &jobs.Apply, &jobs.ApplyRequest{Jobs: []jobs.NamedSpec{{Name: job, JobSpec: r.JobSpec}}}), what)
 		}
 
 		for _, job := range []string{"http", "command"} {
@@ -102,7 +102,7 @@ func TestSecretsStayWithTheirDestination(t *testing.T) {
 	})
 }
 
-func TestGuessAtASecretIsAChange(t *testing.T) {
+func TestApplyDoesNotConfirmAGuessedSecret(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		alice := n.aliceWith("allow read,write job")
@@ -162,7 +162,7 @@ func TestSecretsReachOnlyTheirServer(t *testing.T) {
 	})
 }
 
-func TestSecretsOfWebhooksAndAlarms(t *testing.T) {
+func TestSecretsOfWebhooksAndJobAlerts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		const url, elsewhere = "http://bob:" + madeUp + "@127.0.0.1:1/", "http://" + hidden + "@127.0.0.1:2/"
@@ -173,13 +173,13 @@ func TestSecretsOfWebhooksAndAlarms(t *testing.T) {
 		assertHides(t, hook)
 		assert.Equal(t, hook.URL, asRoot(n, &mq.SetWebhook, &hook).URL)
 		hook.URL = elsewhere
-		assert.Equal(t, errs.InvalidArgument, refusalOf(n, n.root, &mq.SetWebhook, &hook))
+		assert.Equal(t, errs.InvalidArgument, errorCodeOf(n, n.root, &mq.SetWebhook, &hook))
 
 		alarm := asRoot(n, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", URL: url, Secret: madeUp})
 		assertHides(t, alarm)
 		assert.Equal(t, hidden, asRoot(n, &jobs.SetAlarm, alarm).Secret)
 		for _, alarm.URL = range []string{elsewhere, "http://127.0.0.1:2/"} {
-			assert.Equal(t, errs.InvalidArgument, refusalOf(n, n.root, &jobs.SetAlarm, alarm))
+			assert.Equal(t, errs.InvalidArgument, errorCodeOf(n, n.root, &jobs.SetAlarm, alarm))
 		}
 	})
 }
@@ -217,6 +217,6 @@ func TestSecretsOfHealthChecks(t *testing.T) {
 		}
 
 		shown.Target = "http://127.0.0.1:1/"
-		assert.Equal(t, errs.InvalidArgument, refusalOf(n, n.root, &naming.Register, register(shown)))
+		assert.Equal(t, errs.InvalidArgument, errorCodeOf(n, n.root, &naming.Register, register(shown)))
 	})
 }

@@ -185,8 +185,8 @@ const (
 	alone      = "a LocalSwitch refuses it; services/peer/internal/table has its line"
 )
 
-// Each operation that changes something leaves exactly the lines that it should, with who, from where
-// and by which request; or somebody has said why not.
+// Each write operation leaves exactly the expected audit records, with the actor, source address and
+// request, unless it is exempt for a stated reason.
 func TestEveryChangeIsAudited(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := inProcess(t, nil, theatre)
@@ -244,9 +244,9 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	})
 }
 
-// A token that was used, and a password, stand in no log line, no line of the audit
-// and no trace, also when they came in the query. What was refused is kept.
-func TestTheAuditKeepsNoSecrets(t *testing.T) {
+// Tokens and passwords appear in no log line, audit record or trace, even if they were sent in the query.
+// Denied requests are audited.
+func TestAuditLogContainsNoSecrets(t *testing.T) {
 	t.Parallel()
 	var log, traces lockedBuffer
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -13,10 +13,10 @@ import (
 	config "nekoq/warehouse/config/api"
 )
 
-// What a request does not name itself is judged by where it is: a run that is named by its id, and
-// the area that a client's labels choose.
-func TestRightsCountWhereThingsAre(t *testing.T) {
-	n := newJudged(t)
+// If a request does not name an area, it is authorized against the area that it resolves to: that of a
+// run given by ID, or the one that a client's labels select.
+func TestPermissionsApplyToTheResolvedArea(t *testing.T) {
+	n := newDenyNode(t)
 	for _, area := range []string{"ours", "theirs"} {
 		call(n, n.root, &areas.Create, &areas.CreateRequest{Name: area})
 	}

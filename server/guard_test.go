@@ -61,7 +61,7 @@ func (b *syncBuffer) text() string {
 	return b.String()
 }
 
-// secrets are the texts that nobody may find; plain is one that lies beside them.
+// secrets are the values that must not leak. plain is a public value that is stored beside them.
 var secrets = []string{"s3cret-of-config", "s3cret-of-header", "s3cret-of-job", "s3cret-of-variable", "s3cret-of-alarm", "s3cret-of-webhook", "s3cret-of-old-key", "s3cret-of-shop"}
 
 const (
@@ -81,7 +81,7 @@ func newGuarded(t *testing.T) *guarded {
 	g.a = nodes.New(t, cfg, server.Deps{Log: g.log, InProcess: true}).Start().App
 	g.c = newClient(t, g.a, new(atomic.Bool))
 
-	g.keepSecrets()
+	g.storeSecrets()
 	cfg.Outgoing.Deny = []string{"127.0.0.2"}
 	taken, _, err := g.a.Reload(cfg)
 	require.NoError(t, err)
@@ -92,7 +92,7 @@ func newGuarded(t *testing.T) *guarded {
 var secretItem = client.ConfAddress{Area: "default", Group: "a", Key: "a"}
 
 // keepSecrets stores one of each kind, all under the name a.
-func (g *guarded) keepSecrets() {
+func (g *guarded) storeSecrets() {
 	yes, url := true, "http://"+g.denied.Addr().String()
 	_, err := g.c.Conf().Publish(g.t.Context(), client.ConfPublish{Address: secretItem, Bytes: []byte(secrets[0]), Secret: &yes, Comment: plain})
 	require.NoError(g.t, err)
@@ -112,19 +112,20 @@ func (g *guarded) keepSecrets() {
 	call(g.t, g.c, &mqapi.SetWebhook, &mqapi.Webhook{Queue: "a", URL: url, Secret: secrets[5], PreviousSecret: secrets[6], Headers: &mqapi.WebhookHeaders{"X-Shop": secrets[7]}})
 }
 
-// Secrets are on no disk, in no log and in no answer but those to people who may read them, and are
-// sealed anew after a change of the key. What users name leads to no address that the settings close.
+// Secrets never appear in plain text on disk or in logs, and only in responses to users who may read
+// them. They are re-encrypted after a key rotation. User-supplied URLs cannot reach addresses that the
+// settings deny.
 func TestSecretsAndWebhooksAreGuarded(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)
-	t.Run("requests to a closed network are refused", g.refusesToSend)
-	t.Run("whoever may read secrets gets them", g.givesSecrets)
+	t.Run("requests to a closed network are refused", g.blocksDeniedAddresses)
+	t.Run("whoever may read secrets gets them", g.revealsSecrets)
 	t.Run("a reader finds no secret in any answer", g.hidesSecrets)
-	t.Run("nothing readable lies on the disk or in the log", g.keepsNothingReadable)
-	t.Run("a new key seals all of them", g.sealsAnew)
+	t.Run("nothing readable lies on the disk or in the log", g.storesNoPlaintext)
+	t.Run("a new key seals all of them", g.reencrypts)
 }
 
-func (g *guarded) refusesToSend(t *testing.T) {
+func (g *guarded) blocksDeniedAddresses(t *testing.T) {
 	call(g.t, g.c, &mqapi.Publish, &mqapi.PublishRequest{Topic: "a", Messages: []mqapi.NewMessage{{Key: "a", Content: mqapi.ContentOf([]byte(plain))}}})
 	wait.For(t, "the message is a dead letter that says why", func() bool {
 		dead := call(g.t, g.c, &mqapi.ListDead, &mqapi.DeadRequest{Queue: "a"}).Messages
@@ -144,7 +145,7 @@ func (g *guarded) refusesToSend(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "somebody connected")
 }
 
-func (g *guarded) givesSecrets(t *testing.T) {
+func (g *guarded) revealsSecrets(t *testing.T) {
 	shown, err := g.c.Conf().Item(t.Context(), secretItem, "")
 	require.NoError(t, err)
 	require.True(t, shown.Secret)
@@ -163,7 +164,7 @@ func (g *guarded) givesSecrets(t *testing.T) {
 	require.True(t, again.Release.Secret)
 }
 
-// hidesSecrets asks every GET route as somebody with the role system:reader.
+// hidesSecrets requests every GET route as a user with the role system:reader.
 func (g *guarded) hidesSecrets(t *testing.T) {
 	call(g.t, g.c, &api.Enable, &api.EnableRequest{Password: password})
 	as := func(user, method, path, body string) *httptest.ResponseRecorder {
@@ -193,7 +194,7 @@ func (g *guarded) hidesSecrets(t *testing.T) {
 			if route.Method != http.MethodGet {
 				continue
 			}
-			for _, change := range []func(reflect.Value){func(reflect.Value) {}, setSwitches} {
+			for _, change := range []func(reflect.Value){func(reflect.Value) {}, setAllBools} {
 				q := o.NewRequest()
 				members := reflect.ValueOf(q).Elem()
 				fillRequired(members)
@@ -212,7 +213,7 @@ func (g *guarded) hidesSecrets(t *testing.T) {
 					if rec.Code == 200 {
 						good.Add(1)
 					}
-					g.findNothing(o.Name+" "+r.URL.String(), rec.Body.Bytes())
+					g.assertNoSecrets(o.Name+" "+r.URL.String(), rec.Body.Bytes())
 				})
 			}
 		}
@@ -222,20 +223,20 @@ func (g *guarded) hidesSecrets(t *testing.T) {
 	require.Equal(t, 200, as("root", "POST", "/v1/auth/disable", "").Code)
 }
 
-// setSwitches asks for all that an answer may have.
-func setSwitches(v reflect.Value) {
+// setAllBools sets every boolean field of a request, so that the response includes all optional parts.
+func setAllBools(v reflect.Value) {
 	for i := range v.NumField() {
 		switch f := v.Field(i); {
 		case f.Kind() == reflect.Bool && f.CanSet():
 			f.SetBool(true)
 		case f.Kind() == reflect.Struct && v.Type().Field(i).Anonymous:
-			setSwitches(f)
+			setAllBools(f)
 		}
 	}
 }
 
 // findNothing looks for secrets as they are, and in base64.
-func (g *guarded) findNothing(where string, b []byte) {
+func (g *guarded) assertNoSecrets(where string, b []byte) {
 	for _, secret := range secrets {
 		encoded := base64.StdEncoding.EncodeToString([]byte(secret))
 		if bytes.Contains(b, []byte(secret)) || bytes.Contains(b, []byte(encoded[:len(encoded)-4])) {
@@ -244,7 +245,7 @@ func (g *guarded) findNothing(where string, b []byte) {
 	}
 }
 
-func (g *guarded) keepsNothingReadable(t *testing.T) {
+func (g *guarded) storesNoPlaintext(t *testing.T) {
 	found := false
 	err := filepath.WalkDir(g.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -252,15 +253,15 @@ func (g *guarded) keepsNothingReadable(t *testing.T) {
 		}
 		b, err := os.ReadFile(path)
 		found = found || bytes.Contains(b, []byte(plain))
-		g.findNothing(path, b)
+		g.assertNoSecrets(path, b)
 		return err
 	})
 	require.NoError(t, err)
 	require.True(t, found, "what is not secret lies there as it is")
-	g.findNothing("the log", []byte(g.log.text()))
+	g.assertNoSecrets("the log", []byte(g.log.text()))
 }
 
-func (g *guarded) sealsAnew(t *testing.T) {
+func (g *guarded) reencrypts(t *testing.T) {
 	ring := server.Find[*seal.Keyring](g.a)
 	require.NoError(t, ring.Keep(seal.NewKey()))
 	old := func() (rows int) {

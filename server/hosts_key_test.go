@@ -30,7 +30,7 @@ var hostKeyOperations = []string{
 	// These find only the caller's own clients, tokens and invitations.
 	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "hosts.invite_list",
 
-	// Anybody may call these.
+	// Any caller may use these.
 	"system.ping", "hosts.agent_endpoints", "hosts.agent_enrol",
 	"auth.self", "auth.can", "auth.logout", "auth.public_keys", "auth.oidc", "auth.oidc_callback", "auth.device", "auth.device_session",
 }

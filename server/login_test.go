@@ -27,7 +27,7 @@ var openPaths = []string{"/sampling", "/v1/metrics", "/", "/healthz", "/readyz",
 // Without credentials, no route of a listener responds but those that the manual lists. The user anonymous
 // may use DNS here, which must open nothing else. Consul's routes are tested in their package.
 func TestEveryRouteNeedsALogin(t *testing.T) {
-	n := newJudged(t)
+	n := newDenyNode(t)
 
 	isRejected := func(t *testing.T, req *http.Request) {
 		rec := httptest.NewRecorder()

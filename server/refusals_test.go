@@ -40,23 +40,23 @@ import (
 	"nekoq/services/wire"
 )
 
-// judged is a node with all doors open and identities on. root's password is secret; mallory, whose
-// password is sesame, may do everything but to what is called a. She has that from a group.
-type judged struct {
+// denyNode is a node with all listeners and authentication enabled. root has the password "secret".
+// mallory has the password "sesame" and, through a group, all permissions except on resources named "a".
+type denyNode struct {
 	*testing.T
 	*server.App
 	root       *client.Client
 	mqtt, http string
 }
 
-func newJudged(t *testing.T) *judged {
+func newDenyNode(t *testing.T) *denyNode {
 	cfg := configs.Default()
 	cfg.Node.DataDir = ""
 	for _, listen := range []*string{&cfg.HTTP.Listen, &cfg.Native.Listen, &cfg.Etcd.Listen, &cfg.NATS.Listen, &cfg.DNS.Listen, &cfg.Consul.Listen} {
 		*listen = "127.0.0.1:0"
 	}
 	cfg.MQTT.Listen = loopback.Addr(t)
-	n := &judged{T: t, App: startNode(t, cfg), mqtt: cfg.MQTT.Listen}
+	n := &denyNode{T: t, App: startNode(t, cfg), mqtt: cfg.MQTT.Listen}
 	n.http = "http://" + n.HTTPAddr().String()
 
 	enableAuth(t, n.App)
@@ -89,14 +89,13 @@ func basic(user, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
 }
 
-func (n *judged) as(token string) *client.Client {
+func (n *denyNode) as(token string) *client.Client {
 	return connect(n, client.Config{Endpoints: []string{n.NativeAddr().String()}, Token: token, FailFast: true})
 }
 
-// The same denied names are refused on each door, by every operation that there is. docs/permissions.md
-// has the outcome as a table.
-func TestRefusalsOnEachDoor(t *testing.T) {
-	n := newJudged(t)
+// Every operation on every listener rejects the same denied names. docs/permissions.md has the results as a table.
+func TestDenyRulesApplyOnEveryListener(t *testing.T) {
+	n := newDenyNode(t)
 	type row struct{ refused, partly int }
 	rows := map[string]*row{}
 
@@ -132,7 +131,7 @@ func TestRefusalsOnEachDoor(t *testing.T) {
 
 		for _, route := range o.Routes {
 			rec := httptest.NewRecorder()
-			ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout) // for a stream that is not refused
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout) // for a stream that is not denied
 			hr := httpRequest(t, o, route, q).WithContext(ctx)
 			hr.Header.Set("Authorization", basic("mallory", "sesame"))
 			n.Handler().ServeHTTP(rec, hr)
@@ -144,7 +143,7 @@ func TestRefusalsOnEachDoor(t *testing.T) {
 		}
 	}
 
-	others := n.refusalsElsewhere()
+	others := n.denialsOfOtherProtocols()
 	var table strings.Builder
 	table.WriteString("| resource kind | operations over HTTP and the client port | other listeners |\n|---|---|---|\n")
 	for _, kind := range policy.Kinds() {
@@ -179,18 +178,18 @@ func checkSection(t *testing.T, path, name, want string) {
 	}
 }
 
-// refusalsElsewhere has mallory try the same on the doors of other protocols, and gives what each
-// answers by the kind of the resource.
-func (n *judged) refusalsElsewhere() map[string][]string {
+// denialsOfOtherProtocols makes mallory's requests on the listeners of other protocols, and returns their
+// responses by resource kind.
+func (n *denyNode) denialsOfOtherProtocols() map[string][]string {
 	out := map[string][]string{}
-	n.etcdRefuses(out)
-	n.consulRefuses(out)
-	n.dnsRefuses(out)
-	n.messagesAreRefused(out)
+	n.collectEtcdDenials(out)
+	n.collectConsulDenials(out)
+	n.collectDNSDenials(out)
+	n.collectMessagingDenials(out)
 	return out
 }
 
-func (n *judged) etcdRefuses(out map[string][]string) {
+func (n *denyNode) collectEtcdDenials(out map[string][]string) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{n.EtcdAddr().String()}, Username: "mallory", Password: "sesame", Context: n.Context()})
 	require.NoError(n, err)
 	defer c.Close()
@@ -215,7 +214,7 @@ func (n *judged) etcdRefuses(out map[string][]string) {
 
 func second[A any](_ A, err error) error { return err }
 
-func (n *judged) consulRefuses(out map[string][]string) {
+func (n *denyNode) collectConsulDenials(out map[string][]string) {
 	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{User: "mallory"})
 	for kind, paths := range map[string][]string{"key": {"kv/a"}, "service": {"health/service/a", "catalog/service/a"}} {
 		code := 0
@@ -234,7 +233,7 @@ func (n *judged) consulRefuses(out map[string][]string) {
 	}
 }
 
-func (n *judged) dnsRefuses(out map[string][]string) {
+func (n *denyNode) collectDNSDenials(out map[string][]string) {
 	ask := func(name string) int {
 		q := new(dns.Msg)
 		q.SetQuestion(name, dns.TypeA)
@@ -250,7 +249,7 @@ func (n *judged) dnsRefuses(out map[string][]string) {
 
 // messagesAreRefused publishes to the topics a and b as NATS client and as MQTT device: only b gets
 // something.
-func (n *judged) messagesAreRefused(out map[string][]string) {
+func (n *denyNode) collectMessagingDenials(out map[string][]string) {
 	for _, topic := range []string{"a", "b"} {
 		call(n, n.root, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: topic})
 		call(n, n.root, &mqapi.SetQueue, &mqapi.SetQueueRequest{Queue: "of-" + topic})
@@ -289,7 +288,7 @@ func (n *judged) messagesAreRefused(out map[string][]string) {
 }
 
 func TestListenersLeakNoDataOrSecrets(t *testing.T) {
-	n := newJudged(t)
+	n := newDenyNode(t)
 	ask := func(method, path string, header ...string) (int, string) {
 		req, err := http.NewRequestWithContext(t.Context(), method, n.http, nil)
 		require.NoError(t, err)
@@ -350,7 +349,7 @@ func TestListenersLeakNoDataOrSecrets(t *testing.T) {
 	})
 }
 
-// A token that was used stands in no log, whether it came in a header or in the query.
+// A token appears in no log, whether it was sent in a header or in the query.
 func TestTokensAreNotLogged(t *testing.T) {
 	cfg := configs.Default()
 	cfg.Node.DataDir, cfg.HTTP.AccessLog, cfg.Telemetry.LogLevel = "", "all", "debug"

@@ -23,7 +23,7 @@ import (
 
 // Each case is a way around permissions that was reported against a similar system.
 func TestKnownPermissionBypassesAreRejected(t *testing.T) {
-	n := newJudged(t)
+	n := newDenyNode(t)
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: []string{"allow write key", "allow * job/eu/*"}})
 	root, mallory := []string{"Authorization", basic("root", "secret")}, []string{"Authorization", basic("mallory", "sesame")}
 
@@ -65,8 +65,8 @@ func TestKnownPermissionBypassesAreRejected(t *testing.T) {
 	})
 }
 
-// NATS over WebSocket refuses foreign pages and denied topics.
-func (s *secured) guardsWebSocket(t *testing.T) {
+// NATS over WebSocket rejects foreign origins and denied topics.
+func (s *tlsNode) guardsWebSocket(t *testing.T) {
 	upgrade := []string{"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA=="}
 	wantStatus(t, s.web(false), 403, "GET", "https://"+s.websocket, "", append(upgrade, "Origin", "https://evil.example")...)
 
@@ -80,8 +80,8 @@ func (s *secured) guardsWebSocket(t *testing.T) {
 	require.ErrorIs(t, browser.LastError(), nats.ErrPermissionViolation)
 }
 
-// servesCurl shows a certificate with curl, which speaks HTTP/2 at the etcd door too.
-func (s *secured) servesCurl(t *testing.T) {
+// servesCurl presents a client certificate with curl, which also uses HTTP/2 on the etcd listener.
+func (s *tlsNode) servesCurl(t *testing.T) {
 	slow.Test(t, "needs curl")
 	for _, request := range [][]string{
 		{"https://" + s.HTTPAddr().String() + "/v1/warehouse/kv/shop/a"},
@@ -92,14 +92,14 @@ func (s *secured) servesCurl(t *testing.T) {
 	}
 }
 
-func (n *judged) etcdAs(user, password string) *clientv3.Client {
+func (n *denyNode) etcdAs(user, password string) *clientv3.Client {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{n.EtcdAddr().String()}, Username: user, Password: password, Logger: zap.NewNop()})
 	require.NoError(n, err)
 	n.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// wantStatus sends a request and gives the body of its answer.
+// wantStatus sends a request, checks the status, and returns the response body.
 func wantStatus(t *testing.T, c *http.Client, status int, method, url, body string, header ...string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))

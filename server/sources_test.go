@@ -33,9 +33,9 @@ func dialerAt(network, source string) *net.Dialer {
 	return &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
 }
 
-// Each network finds its own services, also when the door has kept the answer for another one.
+// Each network finds its own services, even if the listener has cached the response for another network.
 func TestDNSHasViewsBySource(t *testing.T) {
-	n := newJudged(t)
+	n := newDenyNode(t)
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "lookup", Rules: []string{
 		"allow read service via dns from 127.0.1.0/24", "allow read service/default/web via dns from 127.0.2.0/24",
 	}})
@@ -63,9 +63,9 @@ func TestDNSHasViewsBySource(t *testing.T) {
 	require.NotEmpty(t, ask("udp", office, "web.svc.nekoq.", dns.TypeA).Answer)
 }
 
-// Rules with from count at the etcd door and its JSON gateway, whatever address a client claims.
-func TestEtcdKnowsTheSource(t *testing.T) {
-	n := newJudged(t)
+// Rules with "from" apply on the etcd listener and its JSON gateway, whatever address a client claims.
+func TestEtcdEnforcesSourceAddressRules(t *testing.T) {
+	n := newDenyNode(t)
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: []string{"allow * key from 127.0.0.0/8", "deny * key from " + lobby}})
 	token := call(n, n.root, &api.CreateToken, &api.CreateTokenRequest{User: "mallory"}).Text
 
@@ -81,7 +81,7 @@ func TestEtcdKnowsTheSource(t *testing.T) {
 		require.NoError(t, err)
 		defer c.Close()
 
-		// The second put is judged in the log too, since its lease has a key.
+		// The second put is also authorized when it is applied, because its lease has a key.
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "token", token, "nekoq-client", office+":1")
 		lease, err := c.Grant(ctx, 600)
 		require.NoError(t, err)

@@ -42,8 +42,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// secured is a LocalSwitch whose doors need TLS. Its user alice may read the keys below shop/.
-type secured struct {
+// tlsNode is a LocalSwitch whose listeners require TLS. Its user alice may read the keys below shop/.
+type tlsNode struct {
 	*server.App
 	t               *testing.T
 	caFile          string
@@ -53,9 +53,9 @@ type secured struct {
 	mqtt, websocket string
 }
 
-func startSecured(t *testing.T) *secured {
+func startTLSNode(t *testing.T) *tlsNode {
 	users := tlstest.New(t, time.Now())
-	s := &secured{t: t, mqtt: loopback.Addr(t), websocket: loopback.Addr(t)}
+	s := &tlsNode{t: t, mqtt: loopback.Addr(t), websocket: loopback.Addr(t)}
 	s.alice, s.aliceFile = users.User("alice")
 
 	cfg := configs.Default()
@@ -78,7 +78,7 @@ func startSecured(t *testing.T) *secured {
 }
 
 // trust reads the server's authority.
-func (s *secured) trust(file string) {
+func (s *tlsNode) trust(file string) {
 	text, err := os.ReadFile(file)
 	require.NoError(s.t, err)
 	s.caFile, s.roots = file, x509.NewCertPool()
@@ -86,7 +86,7 @@ func (s *secured) trust(file string) {
 }
 
 // fill makes some keys, and alice.
-func (s *secured) fill(c *client.Client) {
+func (s *tlsNode) fill(c *client.Client) {
 	put(s.t, c, "shop/a", "1")
 	put(s.t, c, "other", "1")
 	call(s.t, c, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: "shop"})
@@ -102,26 +102,26 @@ func put(t *testing.T, c *client.Client, key, value string) {
 }
 
 // tls trusts the server, and shows certificates.
-func (s *secured) tls(shown ...tls.Certificate) *tls.Config {
-	return &tls.Config{RootCAs: s.roots, Certificates: shown, MinVersion: tls.VersionTLS12}
+func (s *tlsNode) tls(certs ...tls.Certificate) *tls.Config {
+	return &tls.Config{RootCAs: s.roots, Certificates: certs, MinVersion: tls.VersionTLS12}
 }
 
-// native gives a client of the native door that shows a token, or certificates.
-func (s *secured) native(token string, shown ...tls.Certificate) *client.Client {
-	return connect(s.t, client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, TLS: s.tls(shown...), Token: token, FailFast: true})
+// native returns a client of the client port that authenticates with a token or certificates.
+func (s *tlsNode) native(token string, certs ...tls.Certificate) *client.Client {
+	return connect(s.t, client.Config{Endpoints: []string{"tls://" + s.NativeAddr().String()}, TLS: s.tls(certs...), Token: token, FailFast: true})
 }
 
-// web gives a client of HTTP/1.1 or HTTP/2.
-func (s *secured) web(h2 bool, shown ...tls.Certificate) *http.Client {
-	tr := &http.Transport{TLSClientConfig: s.tls(shown...), Protocols: new(http.Protocols)}
+// web returns an HTTP/1.1 or HTTP/2 client.
+func (s *tlsNode) web(h2 bool, certs ...tls.Certificate) *http.Client {
+	tr := &http.Transport{TLSClientConfig: s.tls(certs...), Protocols: new(http.Protocols)}
 	tr.Protocols.SetHTTP1(!h2)
 	tr.Protocols.SetHTTP2(h2)
 	s.t.Cleanup(tr.CloseIdleConnections)
 	return &http.Client{Transport: tr, Timeout: wait.Timeout}
 }
 
-// ask sends a request and gives the answer; one that is not 200 is an error.
-func (s *secured) ask(c *http.Client, method, url, body string) (string, error) {
+// ask sends a request and returns the response body. Any status but 200 is an error.
+func (s *tlsNode) ask(c *http.Client, method, url, body string) (string, error) {
 	req, err := http.NewRequestWithContext(s.t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
@@ -138,14 +138,14 @@ func (s *secured) ask(c *http.Client, method, url, body string) (string, error) 
 	return string(text), err
 }
 
-func (s *secured) etcd(shown ...tls.Certificate) *clientv3.Client {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.EtcdAddr().String()}, TLS: s.tls(shown...), DialTimeout: wait.Timeout, Logger: zap.NewNop()})
+func (s *tlsNode) etcd(certs ...tls.Certificate) *clientv3.Client {
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.EtcdAddr().String()}, TLS: s.tls(certs...), DialTimeout: wait.Timeout, Logger: zap.NewNop()})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-func (s *secured) nats(url string, o ...nats.Option) (*nats.Conn, error) {
+func (s *tlsNode) nats(url string, o ...nats.Option) (*nats.Conn, error) {
 	c, err := nats.Connect(url, append(o, nats.RootCAs(s.caFile), nats.NoReconnect(), nats.Timeout(wait.Timeout))...)
 	if err == nil {
 		s.t.Cleanup(c.Close)
@@ -155,31 +155,31 @@ func (s *secured) nats(url string, o ...nats.Option) (*nats.Conn, error) {
 
 // doorsWithCertificates open a connection that shows certificates, and give what asks over it for
 // something that alice may do.
-var doorsWithCertificates = map[string]func(s *secured, shown ...tls.Certificate) (ask func() error){
-	"HTTP/1.1": func(s *secured, shown ...tls.Certificate) func() error { return s.readsKey(s.web(false, shown...)) },
-	"HTTP/2":   func(s *secured, shown ...tls.Certificate) func() error { return s.readsKey(s.web(true, shown...)) },
-	"native": func(s *secured, shown ...tls.Certificate) func() error {
-		c := s.native("", shown...)
+var listenersWithCertificates = map[string]func(s *tlsNode, certs ...tls.Certificate) (ask func() error){
+	"HTTP/1.1": func(s *tlsNode, certs ...tls.Certificate) func() error { return s.readsKey(s.web(false, certs...)) },
+	"HTTP/2":   func(s *tlsNode, certs ...tls.Certificate) func() error { return s.readsKey(s.web(true, certs...)) },
+	"native": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		c := s.native("", certs...)
 		return func() error { _, err := c.KV().Get(s.t.Context(), "shop/a"); return err }
 	},
-	"etcd": func(s *secured, shown ...tls.Certificate) func() error {
-		c := s.etcd(shown...)
+	"etcd": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		c := s.etcd(certs...)
 		return func() error { _, err := c.Get(s.t.Context(), "shop/a"); return err }
 	},
-	"JSON gateway":             func(s *secured, shown ...tls.Certificate) func() error { return s.readsRange(s.web(false, shown...)) },
-	"JSON gateway over HTTP/2": func(s *secured, shown ...tls.Certificate) func() error { return s.readsRange(s.web(true, shown...)) },
-	"Consul": func(s *secured, shown ...tls.Certificate) func() error {
-		c := s.web(true, shown...)
+	"JSON gateway":             func(s *tlsNode, certs ...tls.Certificate) func() error { return s.readsRange(s.web(false, certs...)) },
+	"JSON gateway over HTTP/2": func(s *tlsNode, certs ...tls.Certificate) func() error { return s.readsRange(s.web(true, certs...)) },
+	"Consul": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		c := s.web(true, certs...)
 		return func() error {
 			_, err := s.ask(c, http.MethodGet, "https://"+s.ConsulAddr().String()+"/v1/kv/shop/a?raw", "")
 			return err
 		}
 	},
-	"gRPC": func(s *secured, shown ...tls.Certificate) func() error {
-		return s.publishesOverGRPC(grpccredentials.NewTLS(s.tls(shown...)))
+	"gRPC": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		return s.publishesOverGRPC(grpccredentials.NewTLS(s.tls(certs...)))
 	},
-	"NATS": func(s *secured, shown ...tls.Certificate) func() error {
-		c, err := s.nats("tls://"+s.NATSAddr().String(), nats.Secure(s.tls(shown...)))
+	"NATS": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		c, err := s.nats("tls://"+s.NATSAddr().String(), nats.Secure(s.tls(certs...)))
 		return func() error {
 			if err != nil {
 				return err
@@ -189,7 +189,7 @@ var doorsWithCertificates = map[string]func(s *secured, shown ...tls.Certificate
 	},
 }
 
-func (s *secured) publishesOverGRPC(transport grpccredentials.TransportCredentials) func() error {
+func (s *tlsNode) publishesOverGRPC(transport grpccredentials.TransportCredentials) func() error {
 	conn, err := grpc.NewClient(s.GRPCAddr().String(), grpc.WithTransportCredentials(transport))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = conn.Close() })
@@ -199,27 +199,27 @@ func (s *secured) publishesOverGRPC(transport grpccredentials.TransportCredentia
 	}
 }
 
-func (s *secured) readsKey(c *http.Client) func() error {
+func (s *tlsNode) readsKey(c *http.Client) func() error {
 	return func() error {
 		_, err := s.ask(c, http.MethodGet, "https://"+s.HTTPAddr().String()+"/v1/warehouse/kv/shop/a", "")
 		return err
 	}
 }
 
-func (s *secured) readsRange(c *http.Client) func() error {
+func (s *tlsNode) readsRange(c *http.Client) func() error {
 	return func() error {
 		_, err := s.ask(c, http.MethodPost, "https://"+s.EtcdAddr().String()+"/v3/kv/range", `{"key":"`+base64.StdEncoding.EncodeToString([]byte("shop/a"))+`"}`)
 		return err
 	}
 }
 
-// A certificate names its user on every door, also through the JSON gateway.
-// A user who is disabled is refused at once, over old connections too.
-func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
+// A certificate identifies its user on every listener, including the JSON gateway. A disabled user is
+// rejected immediately, even on existing connections.
+func TestCertificatesAuthenticateOnEveryListener(t *testing.T) {
 	t.Parallel()
-	s := startSecured(t)
+	s := startTLSNode(t)
 	old := map[string]func() error{}
-	for name, open := range doorsWithCertificates {
+	for name, open := range listenersWithCertificates {
 		t.Run(name, func(t *testing.T) {
 			old[name] = open(s, s.alice)
 			require.NoError(t, old[name]())
@@ -229,7 +229,7 @@ func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
 	_, err := s.etcd(s.alice).Get(t.Context(), "other")
 	require.ErrorContains(t, err, "permission denied")
 
-	t.Run("plain clients are told", s.tellsPlainClients)
+	t.Run("plain clients are told", s.rejectsPlaintextClients)
 	t.Run("more clients", s.servesMoreClients)
 	t.Run("curl", s.servesCurl)
 	t.Run("WebSocket", s.guardsWebSocket)
@@ -243,7 +243,7 @@ func TestCertificatesNameUsersOnEveryDoor(t *testing.T) {
 }
 
 // Clients without TLS hear what is wrong, in the words of each protocol.
-func (s *secured) tellsPlainClients(t *testing.T) {
+func (s *tlsNode) rejectsPlaintextClients(t *testing.T) {
 	const told = "requires TLS"
 	plain := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	for name, addr := range map[string]net.Addr{"http": s.HTTPAddr(), "consul": s.ConsulAddr(), "etcd": s.EtcdAddr()} {
@@ -285,8 +285,8 @@ func (s *secured) tellsPlainClients(t *testing.T) {
 	require.ErrorContains(t, other.Ping(t.Context()), "does not use TLS")
 }
 
-// servesMoreClients is what differs from door to door.
-func (s *secured) servesMoreClients(t *testing.T) {
+// servesMoreClients tests the cases that are specific to one listener.
+func (s *tlsNode) servesMoreClients(t *testing.T) {
 	slow.Test(t, "needs etcdctl")
 	bundle, err := s.ask(s.web(true), http.MethodGet, "https://"+s.HTTPAddr().String()+"/.well-known/nekoq-ca.pem", "")
 	require.NoError(t, err)
@@ -305,7 +305,7 @@ func (s *secured) servesMoreClients(t *testing.T) {
 	require.Len(t, res.Cookies(), 1)
 	require.True(t, res.Cookies()[0].Secure)
 
-	// An answer and a body that are larger than any window of HTTP/2.
+	// The request and the response are larger than any HTTP/2 flow-control window.
 	big := strings.Repeat("x", 1<<20)
 	c := s.web(true, s.alice)
 	req, err = http.NewRequestWithContext(t.Context(), http.MethodPut, "https://"+s.HTTPAddr().String()+"/v1/warehouse/kv/shop/big", strings.NewReader(big))
@@ -340,9 +340,8 @@ func (s *secured) servesMoreClients(t *testing.T) {
 	require.NoError(t, device.Close())
 }
 
-// The doors of a cluster with certificates need TLS without a setting, and its authority signs what
-// users show there.
-func TestDoorsOfASecureCluster(t *testing.T) {
+// The listeners of a secure cluster require TLS by default, and its CA signs the users' client certificates.
+func TestSecureClusterListenersRequireTLS(t *testing.T) {
 	t.Parallel()
 	token, id, hash := credentials.NewToken()
 	dir, addr := t.TempDir(), loopback.Addr(t)
@@ -357,7 +356,7 @@ func TestDoorsOfASecureCluster(t *testing.T) {
 		*listen = "127.0.0.1:0"
 	}
 	cfg.TLS.ClientName = tlsdoor.CommonName
-	s := &secured{App: startNode(t, cfg), t: t}
+	s := &tlsNode{App: startNode(t, cfg), t: t}
 	wait.For(t, "ready", func() bool { return s.Ready(t.Context()) == nil && s.NATSAddr() != nil })
 	s.trust(filepath.Join(dir, trust.Folder, trust.AuthorityFile))
 	root := s.native(token)
@@ -377,23 +376,23 @@ func TestDoorsOfASecureCluster(t *testing.T) {
 	alice, err := tls.X509KeyPair([]byte(made.Certificate), keyText)
 	require.NoError(t, err)
 	old := map[string]func() error{}
-	for name, open := range doorsWithCertificates {
+	for name, open := range listenersWithCertificates {
 		old[name] = open(s, alice)
 		require.NoError(t, old[name](), name)
 		require.Error(t, open(s)(), name)
 	}
 
-	// The next alice is somebody else.
+	// A new user named alice is a different user.
 	call(t, root, &access.DeleteUser, &access.UserRequest{User: "alice"})
 	s.fill(root)
-	for name, open := range doorsWithCertificates {
+	for name, open := range listenersWithCertificates {
 		require.Error(t, open(s, alice)(), name)
 		wait.For(t, name+" refuses the old connection", func() bool { return old[name]() != nil })
 	}
 }
 
 // The settings of TLS are checked together.
-func TestTLSWithoutFiles(t *testing.T) {
+func TestMissingCertificateFilesFailTheStart(t *testing.T) {
 	cfg := configs.Default()
 	cfg.TLS.HTTP, cfg.TLS.CertFile, cfg.TLS.KeyFile = tlsdoor.Required, "none.pem", "none.key"
 	cfg.Node.DataDir, cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.NATS.Listen, cfg.DNS.Listen = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0", "", "", ""

@@ -101,7 +101,7 @@ func TestAlertsSurviveARestartInOrder(t *testing.T) {
 	})
 }
 
-func TestAlertEndpointsDelayNoOther(t *testing.T) {
+func TestAlertEndpointsDoNotDelayEachOther(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		frozen := loopback.Server(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -180,7 +180,7 @@ func TestAlertRulesNeedTheirServices(t *testing.T) {
 	})
 }
 
-func TestAlertSecretsAreHiddenAndResealed(t *testing.T) {
+func TestAlertSecretsAreHiddenAndReencrypted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const token = "t0ken0fTheEndp0int123"
 		s, hook := startAlertSite(t), newAlertHook(t, false)

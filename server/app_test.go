@@ -17,8 +17,8 @@ import (
 	"nekoq/test/nodes"
 )
 
-// A limit holds also where its section is not used.
-func TestValuesOutsideTheirLimits(t *testing.T) {
+// A setting's limits apply even if its section is unused.
+func TestOutOfRangeSettingsAreRejected(t *testing.T) {
 	for key, change := range map[string]func(*configs.Config){
 		"cluster.entry_wait": func(c *configs.Config) { c.Cluster.Raft.EntryWait = 5 * time.Second },
 		"cluster.dead_after": func(c *configs.Config) { c.Cluster.Peer.DeadAfter = -1 },
@@ -78,9 +78,8 @@ func TestThreeNodesServeOneState(t *testing.T) {
 	})
 }
 
-// The folder of the other mode is called that: nothing in it is damaged, and it serves
-// its own mode afterwards.
-func TestFolderOfTheOtherModeIsRefused(t *testing.T) {
+// The error names the mode of the data directory, which stays intact and still works in that mode.
+func TestDataDirOfTheOtherModeIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		others := false // in the list of the first nodes
 		config := func(mode, dir string) configs.Config {
@@ -109,7 +108,7 @@ func TestFolderOfTheOtherModeIsRefused(t *testing.T) {
 		for mode, other := range map[string]string{configs.ModeCluster: configs.ModeLocalSwitch, configs.ModeLocalSwitch: configs.ModeCluster} {
 			dir := t.TempDir()
 			require.NoError(t, run(mode, dir, "1"))
-			others = other == configs.ModeCluster // alone, it could begin a cluster with that folder
+			others = other == configs.ModeCluster // without peers, the node could start a cluster from that directory
 			err := run(other, dir, "2")
 			others = false
 			require.ErrorContains(t, err, "start it with mode = "+mode)
@@ -119,8 +118,7 @@ func TestFolderOfTheOtherModeIsRefused(t *testing.T) {
 	})
 }
 
-// What can be taken over takes effect, the rest is named, and settings that are not valid
-// change nothing.
+// Reloadable settings take effect, the other changes are reported, and invalid settings change nothing.
 func TestReload(t *testing.T) {
 	a := inProcess(t, nil)
 	c := dial(t, a, "")

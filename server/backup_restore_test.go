@@ -37,8 +37,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// startSwitch starts a LocalSwitch with a data folder, and with NATS on the real clock.
-// It can be stopped before the test ends.
+// startSwitch starts a LocalSwitch with a data directory and, on the real clock, with NATS. It can be
+// stopped before the test ends.
 func startSwitch(t *testing.T, dir string, change func(*configs.Config)) (sw *localswitch.Switch, stop func()) {
 	t.Helper()
 	sw, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir, Change: func(cfg *configs.Config) {
@@ -138,7 +138,7 @@ func acquire(t *testing.T, c *client.Client, name string) *client.Lock {
 	return lock
 }
 
-// seedServices uses every service. Nothing of it changes by itself while the test runs.
+// seedServices stores data in every service. None of it changes in the background during the test.
 func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 	t.Helper()
 	c, ctx := sw.Client(), wait.Context(t)
@@ -167,7 +167,7 @@ func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 	}, client.ApplyPipelineOptions{})
 	require.NoError(t, err)
 
-	// Somebody has taken the first message and will never say how it went.
+	// A consumer has received the first message and will never acknowledge it.
 	_, err = c.MQ().CreateTopic(ctx, "mail", client.TopicSpec{})
 	require.NoError(t, err)
 	_, err = c.MQ().CreateQueue(ctx, "mailer", client.QueueSpec{})
@@ -195,8 +195,8 @@ func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 	return lock
 }
 
-// changedByRestore are the tables that a restore changes, or the start of a node. Each gets a row more at
-// most, or loses what nobody holds any more.
+// changedByRestore lists the tables that a restore or a node's start changes. Each gains at most one row,
+// or loses the rows whose holders no longer exist.
 var changedByRestore = map[string]bool{
 	"audit_blocks": true, "audit_meta": true, "lease_clock": true, "lease_leases": true, "lease_attached": true, "sessions": true, "system": true,
 	"jobs_holders": true, "jobs_plans": true, "jobs_due": true,
@@ -204,8 +204,8 @@ var changedByRestore = map[string]bool{
 	"warehouse_kv": true, "warehouse_log": true, "warehouse_meta": true,
 }
 
-// A backup taken while everything is in use has all of it at one revision. What it is restored to goes on where
-// nothing of what was given out since can come twice.
+// A backup taken under load has all services at one revision. The restored node never reissues a value
+// that was issued after the backup.
 func TestBackupUnderLoadIsRestored(t *testing.T) {
 	t.Parallel()
 	old, stop := startSwitch(t, t.TempDir(), nil)
@@ -234,7 +234,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	enough()
 	load.Wait()
 
-	// What is given out after it is lost, and not to come again.
+	// Values issued after the backup are lost, and must not be issued again.
 	ids.draw(t, c)
 	last, err := c.KV().Put(t.Context(), "lost", nil)
 	require.NoError(t, err)
@@ -304,8 +304,8 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	require.NoError(t, c.Leases().Revoke(t.Context(), held.Lease))
 	require.Greater(t, acquire(t, c, "door").Token, late.Token)
 
-	// The message that somebody had comes again, the job waits for its next time, and the stream is
-	// there with who reads it.
+	// The unacknowledged message is redelivered, the job waits for its next run, and the stream exists
+	// with its consumer.
 	var texts []string
 	for len(texts) < 2 {
 		messages, err := c.MQ().Take(t.Context(), client.TakeMessages{Queue: "mailer", Max: 2, Wait: operation.Duration(time.Minute)})
@@ -329,7 +329,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	require.Equal(t, "0", string(m.Data()))
 }
 
-// A damaged file leaves an empty folder empty, so the next one can go there.
+// Restoring a damaged file leaves the directory empty, so that another backup can be restored into it.
 func TestDamagedBackupRestoresNothing(t *testing.T) {
 	sw, _ := startSwitch(t, t.TempDir(), nil)
 	_, err := sw.Client().KV().Put(wait.Context(t), "a", []byte("b"))
@@ -354,7 +354,7 @@ func TestDamagedBackupRestoresNothing(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	// A folder that has anything of a node stays as it is.
+	// A directory that holds any file of a node is left unchanged.
 	full := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(full, "state.db"), []byte("mine"), 0o600))
 	_, err = restoreBackup(t, file, full)
@@ -362,8 +362,8 @@ func TestDamagedBackupRestoresNothing(t *testing.T) {
 	require.Equal(t, []string{"state.db"}, fileNames(t, full))
 }
 
-// Backups come by themselves, the old ones go, and a folder that can't be written to is told in what needs
-// attention.
+// Backups are taken automatically, old ones are deleted, and an unwritable directory is reported as
+// needing attention.
 func TestBackupsOnASchedule(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "backups")
@@ -393,7 +393,7 @@ func TestBackupsOnASchedule(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, kept[0].Manifest, checked.Manifest)
 
-		// Something else stands in the folder's place.
+		// The directory's path is taken by something else.
 		require.NoError(t, os.RemoveAll(dir))
 		require.NoError(t, os.WriteFile(dir, nil, 0o600))
 		_, err = client.Call(t.Context(), c, &api.Save, &api.SaveRequest{})
@@ -408,7 +408,7 @@ func TestBackupsOnASchedule(t *testing.T) {
 	})
 }
 
-// Over HTTP a backup is a file, and says how much is in it.
+// Over HTTP a backup is a file download that reports how much it contains.
 func TestBackupOverHTTP(t *testing.T) {
 	sw := localswitch.ForTest(t)
 	res, err := sw.HTTPClient().Get("http://nekoq/v1/system/backup?no_streams=true")

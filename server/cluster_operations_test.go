@@ -79,7 +79,7 @@ func (m *member) stream(do func(ctx context.Context, js jetstream.JetStream) err
 	return do(ctx, js)
 }
 
-// nodes gives the members as this one sees them.
+// nodes returns the cluster's members as this node sees them.
 func (m *member) nodes() map[string]api.Node {
 	m.t.Helper()
 	all := map[string]api.Node{}
@@ -93,9 +93,9 @@ func (m *member) clusterID() string {
 	return get[api.Cluster](m.t, m.App, "/v1/system/cluster").ClusterID
 }
 
-// A node in maintenance refuses new work and names another one, hands leadership over, leaves discovery, and stays
-// so over a restart. A backup of the cluster begins a new one that others join, and so does a survivor whose
-// majority is lost.
+// A node in maintenance rejects new work and names another node, transfers leadership, leaves discovery,
+// and stays in maintenance after a restart. A new cluster that other nodes join can be started from a
+// backup, or from the survivor of a lost majority.
 func TestMaintenanceBackupAndRecovery(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCluster(t, func(cfg *configs.Config) { cfg.Naming.ReadyAfter = time.Second })
@@ -239,8 +239,8 @@ func TestStreamsSurviveRecovery(t *testing.T) {
 	wait.For(t, "it votes", isVoter)
 }
 
-// `nekoq cluster init` makes a secure cluster of a restored folder, and the token that it gives counts,
-// whether the backup had users or not. A recovery gives such a cluster another authority.
+// `nekoq cluster init` turns a restored data directory into a secure cluster. The token that it returns
+// is valid whether or not the backup had users. Recovering such a cluster replaces its CA.
 func TestRestoredAndRecoveredClustersAreSecure(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		old := inProcess(t, nil)

@@ -42,7 +42,7 @@ func followChanges(t *testing.T, a *server.App, lastID string, of ...string) *ev
 	return &events{t: t, r: bufio.NewScanner(res.Body), id: lastID}
 }
 
-// until gives the data of the next event of a kind about something.
+// until returns the data of the next event with the given kind and subject.
 func (e *events) until(kind, of string) map[string]any {
 	e.t.Helper()
 	got := ""
@@ -72,8 +72,8 @@ func names(data map[string]any) (out []string) {
 	return out
 }
 
-// Every subject tells what its service changes.
-func TestOneStreamForAll(t *testing.T) {
+// Every subject reports the changes of its service.
+func TestChangeStreamCoversAllServices(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := startNode(t, nodes.Config(t))
 		do := func(method, path, body string) {
@@ -113,7 +113,7 @@ func TestOneStreamForAll(t *testing.T) {
 }
 
 // A reader that comes from another node misses nothing.
-func TestStreamGoesOnAtAnotherNode(t *testing.T) {
+func TestChangeStreamResumesOnAnotherNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		apps := appsByID(startCluster(t))
 		put := func(key string) {
@@ -144,8 +144,8 @@ func TestStreamGoesOnAtAnotherNode(t *testing.T) {
 	})
 }
 
-// Whatever a service has is found by its name and by what is in it, with a link to its page.
-func TestSearchGoesOverAllServices(t *testing.T) {
+// Every resource is found by its name and by its content, with a link to its page.
+func TestSearchCoversAllServices(t *testing.T) {
 	a := inProcess(t, nil)
 	do := func(method, path, body string) string {
 		t.Helper()
@@ -176,8 +176,9 @@ func TestSearchGoesOverAllServices(t *testing.T) {
 	}
 }
 
-// Each long operation with an answer goes on as a task for who prefers that, also those with a form of their own.
-func TestLongWorkAsATask(t *testing.T) {
+// Each long operation that has a response runs as a background task if the caller prefers that, including
+// those with a custom HTTP format.
+func TestLongOperationsRunAsTasks(t *testing.T) {
 	a := inProcess(t, nil)
 	send := func(req *http.Request, prefer string) (*httptest.ResponseRecorder, map[string]any) {
 		t.Helper()
@@ -221,7 +222,7 @@ func TestLongWorkAsATask(t *testing.T) {
 	_, list := do("GET", "/v1/system/tasks", "")
 	require.Len(t, list["tasks"], long)
 
-	// The answer is kept with the task, and the progress counts keys.
+	// The response is stored with the task, and the progress counts keys.
 	for _, key := range []string{"a/1", "a/2", "b"} {
 		rec, _ := send(httptest.NewRequestWithContext(t.Context(), "PUT", "/v1/warehouse/kv/"+key, strings.NewReader("x")), "")
 		require.Equal(t, 200, rec.Code)
@@ -233,14 +234,14 @@ func TestLongWorkAsATask(t *testing.T) {
 	require.EqualValues(t, 2, task["result"].(map[string]any)["deleted"], "as the operation answers over HTTP")
 	require.Equal(t, "DELETE /v1/warehouse/kv?prefix=a/", task["subject"])
 
-	// What is refused is refused at once, and short work answers itself.
+	// Rejections are immediate, and short operations respond directly.
 	rec, _ := do("DELETE", "/v1/warehouse/kv?prefix=a/&what=x", "respond-async")
 	require.Equal(t, 400, rec.Code)
 	rec, _ = do("DELETE", "/v1/warehouse/kv/b", "respond-async")
 	require.Equal(t, 200, rec.Code)
 }
 
-// A task may be asked about and cancelled on any node.
+// A task can be queried and cancelled on any node.
 func TestTaskOnAnotherNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		apps := appsByID(startCluster(t))

@@ -39,7 +39,7 @@ func TestEveryRouteIsDocumented(t *testing.T) {
 }
 
 // Every route that is not public asks the authorizer before it acts.
-func TestEveryRouteAsksFirst(t *testing.T) {
+func TestEveryRouteIsAuthorizedFirst(t *testing.T) {
 	httpapitest.CheckAsks(t, func(deny *authtest.Recorder) *httpapi.Server { return inProcess(t, deny).HTTP() },
 		map[string]string{"POST /v1/traces": "{}", "POST /v1/logs": "{}"},
 		"GET /sampling", "POST /v1/metrics",

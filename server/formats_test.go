@@ -20,8 +20,8 @@ var unwritten = map[string]string{
 	"system": "it has a row from the first raised cluster version on",
 }
 
-// Every kind of command and every table stands in a golden file of formats, so that none
-// changes unseen.
+// Every kind of command and every table appears in a golden file of package formats, so that no encoding
+// changes unnoticed.
 func TestEveryFormatHasAGoldenFile(t *testing.T) {
 	var golden strings.Builder
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
@@ -50,8 +50,7 @@ func TestEveryFormatHasAGoldenFile(t *testing.T) {
 	}
 }
 
-// Every kind of command says whether the audit keeps what it changes.
-func TestEveryKindSpeaksOfTheAudit(t *testing.T) {
+func TestEveryKindDeclaresWhetherItIsAudited(t *testing.T) {
 	reg := newRegistry(services)
 	for _, k := range reg.Kinds() {
 		if _, said := reg.IsAudited(k.ID); !said {

@@ -27,8 +27,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// crowded is a node with all doors open and little memory for what is unfinished.
-func crowded(t *testing.T) *server.App {
+// startLimitedNode starts a node with all listeners enabled, and little memory for incomplete requests.
+func startLimitedNode(t *testing.T) *server.App {
 	cfg := configs.Default()
 	cfg.Node.DataDir = ""
 	cfg.HTTP.Listen, cfg.Native.Listen, cfg.Etcd.Listen, cfg.Consul.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
@@ -40,30 +40,30 @@ func crowded(t *testing.T) *server.App {
 	return startNode(t, cfg)
 }
 
-func TestNobodyTakesADoorForHimself(t *testing.T) {
-	a := crowded(t)
+func TestClientsCannotMonopolizeAListener(t *testing.T) {
+	a := startLimitedNode(t)
 	c := newClient(t, a, new(atomic.Bool))
 	_, err := c.KV().Put(t.Context(), "a", []byte("b"))
 	require.NoError(t, err)
 
-	t.Run("who asks too often over HTTP is told when to come again", func(t *testing.T) { refusesTheHasty(t, a) })
-	t.Run("clients are listed, redirected and refused", func(t *testing.T) { sendsClientsAway(t, a, c) })
-	t.Run("half requests of strangers are bounded together", func(t *testing.T) { boundsStrangers(t, a) })
+	t.Run("rate-limited HTTP clients get Retry-After", func(t *testing.T) { checkRateLimit(t, a) })
+	t.Run("clients are listed, redirected and rejected", func(t *testing.T) { checkClientManagement(t, a, c) })
+	t.Run("partial unauthenticated requests share one memory limit", func(t *testing.T) { checkPartialRequestsAreBounded(t, a) })
 }
 
-// from gives a client with an address of its own.
-func from(addr string) *http.Client {
+// clientFrom returns an HTTP client with the given source address.
+func clientFrom(addr string) *http.Client {
 	local := &net.TCPAddr{IP: net.ParseIP(addr)}
 	return &http.Client{Transport: &http.Transport{DialContext: (&net.Dialer{LocalAddr: local}).DialContext, DisableKeepAlives: true}}
 }
 
-func refusesTheHasty(t *testing.T, a *server.App) {
+func checkRateLimit(t *testing.T, a *server.App) {
 	for addr, url := range map[string]string{
 		"127.0.0.3": "http://" + a.HTTPAddr().String() + "/v1/warehouse/kv/a?raw=true", "127.0.0.6": "http://" + a.ConsulAddr().String() + "/v1/kv/a?raw",
 	} {
-		hasty, counts := from(addr), map[int]int{}
+		httpClient, counts := clientFrom(addr), map[int]int{}
 		for i := 0; i < 8 || counts[429] == 0 && i < 100; i++ {
-			res, err := hasty.Get(url)
+			res, err := httpClient.Get(url)
 			require.NoError(t, err)
 			res.Body.Close()
 			if counts[res.StatusCode]++; res.StatusCode == http.StatusTooManyRequests {
@@ -73,20 +73,20 @@ func refusesTheHasty(t *testing.T, a *server.App) {
 		require.Positive(t, counts[200], url)
 		require.Positive(t, counts[429], url)
 
-		res, err := from("127.0.0.4").Get(url)
+		res, err := clientFrom("127.0.0.4").Get(url)
 		require.NoError(t, err)
 		require.Equal(t, 200, res.StatusCode, "others are served")
 		res.Body.Close()
 	}
 	for range 8 {
-		res, err := from("127.0.0.3").Get("http://" + a.HTTPAddr().String() + "/healthz")
+		res, err := clientFrom("127.0.0.3").Get("http://" + a.HTTPAddr().String() + "/healthz")
 		require.NoError(t, err)
 		require.Equal(t, 200, res.StatusCode, "health is never refused")
 		res.Body.Close()
 	}
 }
 
-func sendsClientsAway(t *testing.T, a *server.App, c *client.Client) {
+func checkClientManagement(t *testing.T, a *server.App, c *client.Client) {
 	kv, err := clientv3.New(clientv3.Config{Endpoints: []string{a.EtcdAddr().String()}, DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	defer kv.Close()
@@ -106,10 +106,10 @@ func sendsClientsAway(t *testing.T, a *server.App, c *client.Client) {
 	require.Positive(t, doors["etcd"])
 	require.Equal(t, 1, doors["nats"])
 
-	// Everybody is back after a moment, and nothing fails.
-	told, err := client.Call(t.Context(), c, &api.RedirectClients, &api.RedirectRequest{})
+	// All clients reconnect promptly, and no request fails.
+	redirected, err := client.Call(t.Context(), c, &api.RedirectClients, &api.RedirectRequest{})
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, told.Clients, 3)
+	require.GreaterOrEqual(t, redirected.Clients, 3)
 	_, err = c.KV().Get(t.Context(), "a")
 	require.NoError(t, err)
 	_, err = kv.Get(t.Context(), "a")
@@ -123,7 +123,7 @@ func sendsClientsAway(t *testing.T, a *server.App, c *client.Client) {
 	refuse(wait.Timeout)
 	_, err = kv.Get(t.Context(), "a")
 	require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
-	res, err := from("127.0.0.4").Get("http://" + a.HTTPAddr().String() + "/v1/warehouse/kv/a")
+	res, err := clientFrom("127.0.0.4").Get("http://" + a.HTTPAddr().String() + "/v1/warehouse/kv/a")
 	require.NoError(t, err)
 	require.Equal(t, http.StatusTooManyRequests, res.StatusCode)
 	res.Body.Close()
@@ -139,17 +139,17 @@ func sendsClientsAway(t *testing.T, a *server.App, c *client.Client) {
 	require.NoError(t, err)
 }
 
-// strangers is how many connections each send half a request, of so many bytes.
+// Each of partialConns connections sends the first partialBytes of a request.
 const (
-	strangers = 100
-	halfBytes = 1 << 20
+	partialConns = 100
+	partialBytes = 1 << 20
 )
 
-// boundsStrangers is NATS' advisory GHSA-8r68-gvr4-jh7j at each door.
-func boundsStrangers(t *testing.T, a *server.App) {
-	body := strings.Repeat("x", halfBytes)
+// checkPartialRequestsAreBounded tests each listener for the flaw of the NATS advisory GHSA-8r68-gvr4-jh7j.
+func checkPartialRequestsAreBounded(t *testing.T, a *server.App) {
+	body := strings.Repeat("x", partialBytes)
 	post := func(path string) string {
-		return fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, 2*halfBytes, body)
+		return fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, 2*partialBytes, body)
 	}
 	for _, door := range []struct{ name, addr, half string }{
 		{"http", a.HTTPAddr().String(), post("/v1/warehouse/kv/x")},
@@ -161,11 +161,11 @@ func boundsStrangers(t *testing.T, a *server.App) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		var open []net.Conn
-		for range strangers {
+		for range partialConns {
 			conn, err := net.Dial("tcp", door.addr)
 			require.NoError(t, err)
 			open = append(open, conn)
-			_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond)) // one that is refused is not read to its end
+			_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond)) // the server does not read a rejected request to its end
 			_, _ = io.WriteString(conn, door.half)
 		}
 		runtime.GC()

@@ -45,8 +45,7 @@ func TestLocalSwitchServesEveryServiceInProcess(t *testing.T) {
 	require.Equal(t, http.StatusOK, res.StatusCode)
 }
 
-// A client that ends leaves nothing in the replicated state, and one that tries once has
-// put nothing there.
+// A closed client leaves no session in the replicated state, and a client without retries never opens one.
 func TestClientSessionsEnd(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		sw, _ := startSwitch(t, "", nil)
@@ -79,7 +78,7 @@ func TestClientSessionsEnd(t *testing.T) {
 	})
 }
 
-// Two in one process do not see each other.
+// Two LocalSwitches in one process share no state.
 func TestSwitchesAreIndependent(t *testing.T) {
 	a, b := localswitch.ForTest(t), localswitch.ForTest(t)
 	_, err := a.Client().KV().Put(wait.Context(t), "k", []byte("a"))
@@ -88,7 +87,7 @@ func TestSwitchesAreIndependent(t *testing.T) {
 	require.True(t, errs.Has(err, errs.NotFound), err)
 }
 
-func TestDataFolderIsKept(t *testing.T) {
+func TestDataDirIsKept(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 3 {
 		s, err := localswitch.Start(t.Context(), localswitch.Options{DataDir: dir})

@@ -19,7 +19,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// get reads an answer of a node.
+// get reads a response from a node.
 func get[A any](t *testing.T, n *server.App, path string) (a A) {
 	t.Helper()
 	code, body := request(t, "GET", n.HTTPAddr().String(), path, "")
@@ -28,8 +28,8 @@ func get[A any](t *testing.T, n *server.App, path string) (a A) {
 	return a
 }
 
-// Any node answers for any other, and names the members when it is asked for another one.
-func TestAnyNodeAnswersForAnyOther(t *testing.T) {
+// Any node serves requests for any other. For an unknown node, the error lists the members.
+func TestAnyNodeForwardsToAnyOther(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		apps := appsByID(startCluster(t, func(c *configs.Config) { c.HTTP.AccessLog = "all" }))
 		for asked, n := range apps {
@@ -82,8 +82,7 @@ func followLog(t *testing.T, n *server.App, id string, other *server.App) {
 	t.Fatalf("the stream ended: %v", lines.Err())
 }
 
-// What needs attention is the same on every node that lives, and the command that it gives
-// for a new member works.
+// All live nodes report the same problems, and the suggested command for adding a member works.
 func TestAttentionAndJoin(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		apps := appsByID(startCluster(t))
@@ -130,7 +129,7 @@ func TestAttentionAndJoin(t *testing.T) {
 	})
 }
 
-// sets gives the settings of a command.
+// sets returns the settings in a command line.
 func sets(command []string) (out []string) {
 	for i, word := range command {
 		if word == "--set" {

@@ -21,13 +21,13 @@ import (
 	"nekoq/services/wire"
 )
 
-// openOperations may be called by anybody. The list is here so that nothing joins it by accident.
+// openOperations require no permission. They are listed here so that none is added by accident.
 var openOperations = map[string]bool{
 	"system.ping": true,
-	// What everybody may do for himself.
+	// Operations on the caller's own account.
 	"auth.self": true, "auth.login": true, "auth.logout": true, "auth.password": true, "auth.can": true,
 	"auth.token_list": true, "auth.token_create": true, "auth.session_list": true, "auth.session_end": true,
-	// Who asks shows what it wants to log in with.
+	// The request itself carries the credentials.
 	"auth.account_register": true, "auth.access_token": true, "auth.public_keys": true,
 	"auth.oidc": true, "auth.oidc_callback": true, "auth.device": true, "auth.device_session": true,
 	// An agent verifies the cluster, and enrols with a token.
@@ -53,9 +53,9 @@ var ownForms = map[string][2]string{
 	"POST /v1/warehouse/rollback":         {"/v1/warehouse/rollback", `{"key":"a","revision":1}`},
 }
 
-// Every operation is refused to whom the authorizer refuses it, on every door, and each
-// door asks for the same.
-func TestEveryDoorAsksTheSame(t *testing.T) {
+// Every listener rejects an operation that the authorizer denies, and all listeners require the same
+// permissions for it.
+func TestEveryListenerRequiresTheSamePermissions(t *testing.T) {
 	deny := authtest.DenyAll()
 	a := inProcess(t, deny, theatre)
 	conn := dialNative(t, a)
@@ -95,8 +95,8 @@ func TestEveryDoorAsksTheSame(t *testing.T) {
 	}
 }
 
-// No route of the API and no native method is registered but as an operation.
-func TestNothingIsServedButOperations(t *testing.T) {
+// Every API route and every client-port method belongs to a declared operation.
+func TestOnlyOperationsAreServed(t *testing.T) {
 	a := inProcess(t, nil, theatre)
 	known := map[string]bool{}
 	for _, o := range a.Operations() {
@@ -177,7 +177,7 @@ func httpRequest(t *testing.T, o *operation.Operation, r operation.Route, q any)
 		}
 	}
 
-	path = restOfPath.ReplaceAllString(path, "a") // what the request may leave out
+	path = restOfPath.ReplaceAllString(path, "a") // optional fields
 	body := []byte(nil)
 	if r.Method != http.MethodGet && r.Method != http.MethodDelete && len(members) > 0 {
 		body, err = json.Marshal(members)
@@ -190,7 +190,7 @@ func httpRequest(t *testing.T, o *operation.Operation, r operation.Route, q any)
 	return req
 }
 
-// fillRequired gives every member that a request must have some value.
+// fillRequired sets every required field of a request to some value.
 func fillRequired(v reflect.Value) {
 	for i := range v.NumField() {
 		f, field := v.Type().Field(i), v.Field(i)

@@ -174,7 +174,7 @@ func TestTakingOverAJob(t *testing.T) {
 	})
 }
 
-// What is left of a replaced definition does not get the permissions of the user who replaced it.
+// Work that remains from a replaced definition does not get the permissions of the user who replaced it.
 func TestReplacedWorkKeepsItsOwner(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newOwnerSite(t, `PUT /v1/scheduling/limits/all {"most": 0}`)

@@ -136,7 +136,7 @@ var permissionsInNotes = []string{
 	"hosts.invite_list", "hosts.invite_delete", "hosts.host_maintenance",
 }
 
-// docs/permissions.md is what the operations declare.
+// docs/permissions.md matches the declarations of the operations.
 func TestPermissionsPageIsGenerated(t *testing.T) {
 	have, err := os.ReadFile(permissionsPage)
 	require.NoError(t, err)

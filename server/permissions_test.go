@@ -75,7 +75,7 @@ func readPermissions(t *testing.T) (all []documented) {
 	return all
 }
 
-// The permission that the manual gives for an operation is enough, and less is not.
+// The permission that the manual lists for an operation is both sufficient and necessary.
 func TestDocumentedPermissions(t *testing.T) {
 	n := newPermissionNode(t)
 	undocumented := maps.Clone(n.operations)
@@ -231,8 +231,8 @@ func (n *permissionNode) send(t *testing.T, p auth.Principal, o *operation.Opera
 	return errs.CodeOf(err)
 }
 
-// ownRequests are for operations whose declaration does not tell which fields name their subject.
-// Callers change them, so each gets new ones.
+// ownRequests returns requests for the operations whose declaration does not show which fields name their
+// subject. Callers modify the requests, so each call creates new ones.
 func ownRequests() map[string]any {
 	return map[string]any{
 		keys.Put.Name:           keys.PutOp{Key: []byte("a")},

@@ -91,7 +91,7 @@ func TestJSONIsMeasuredBeforeItIsDecoded(t *testing.T) {
 	}
 }
 
-func TestBinaryListsAreCountedBeforeTheyAreMade(t *testing.T) {
+func TestBinaryListsAreCountedBeforeAllocation(t *testing.T) {
 	const n = 200_000
 	for field, q := range map[string]interface{ Decode([]byte) error }{
 		"messages":  &mq.PublishRequest{Messages: make([]mq.NewMessage, n)},

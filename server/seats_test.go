@@ -33,13 +33,13 @@ var theatre = server.Extra{
 	},
 }
 
-// forgetful is a connection that breaks in place of an answer when it is told to.
-type forgetful struct {
+// lossyConn is a connection that, on demand, breaks instead of delivering a response.
+type lossyConn struct {
 	net.Conn
 	lose *atomic.Bool
 }
 
-func (c forgetful) Read(b []byte) (int, error) {
+func (c lossyConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if c.lose.CompareAndSwap(true, false) {
 		_ = c.Close()
@@ -54,13 +54,13 @@ func newClient(t *testing.T, a *server.App, lose *atomic.Bool) *client.Client {
 		Endpoints: []string{"in-process"},
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
 			conn, err := a.Dial(ctx)
-			return forgetful{conn, lose}, err
+			return lossyConn{conn, lose}, err
 		},
 	})
 }
 
-// One declaration serves REST and the Go client, a retried booking takes one seat, and the
-// authorizer is asked on every door.
+// One declaration serves REST and the Go client, a retried booking takes one seat, and every listener
+// checks permissions.
 func TestExampleService(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ctx := wait.Context(t)
@@ -82,7 +82,7 @@ func TestExampleService(t *testing.T) {
 			return client.Call(ctx, c, &api.Book, &api.BookRequest{Row: row, Name: name})
 		}
 
-		// Both doors book in one row.
+		// Book seats in the same row through both listeners.
 		code, body := rest("POST", "/v1/seats/A/book", `{"name":"Ann"}`)
 		require.Equal(t, http.StatusCreated, code, body)
 		require.Contains(t, body, `"number":1`)
@@ -90,7 +90,7 @@ func TestExampleService(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 2, second.Number)
 
-		// The answer is lost, the client asks again, and gets the seat that it has.
+		// The response is lost. The client retries, and gets the seat that it has already booked.
 		lose.Store(true)
 		third, err := book("A", "Cleo")
 		require.NoError(t, err)
@@ -121,7 +121,7 @@ func TestExampleService(t *testing.T) {
 			}
 		}
 
-		// Who may not is refused, whatever the door.
+		// Every listener rejects a caller without permission.
 		_, err = book("ROYAL", "Eve")
 		require.True(t, errs.Has(err, errs.Forbidden), "%v", err)
 		code, body = rest("POST", "/v1/seats/ROYAL/book", `{"name":"Eve"}`)

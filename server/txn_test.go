@@ -18,9 +18,9 @@ import (
 	areasapi "nekoq/warehouse/areas/api"
 )
 
-// A transaction over all services is one change on each door, and none when any of its steps is
-// refused, by its service, its condition or the authorizer.
-func TestTransactionOverServices(t *testing.T) {
+// On every listener, a transaction across all services is one change. It changes nothing if a step is
+// rejected by its service, its condition or the authorizer.
+func TestTransactionAcrossServices(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a := inProcess(t, nil)
 		var lose atomic.Bool
@@ -53,7 +53,7 @@ func TestTransactionOverServices(t *testing.T) {
 			require.Empty(t, messages)
 		}
 
-		// Each is refused by its last step, which the error names.
+		// Each transaction is rejected at its last step, which the error names.
 		for name, last := range map[string]struct {
 			step client.Step
 			code errs.Code
@@ -70,7 +70,7 @@ func TestTransactionOverServices(t *testing.T) {
 			nothing()
 		}
 
-		// The answer gets lost, and the client asks again: it takes effect once.
+		// The response is lost and the client retries. The transaction takes effect once.
 		all := steps()
 		lose.Store(true)
 		revision, err := c.Transact(ctx, all...)

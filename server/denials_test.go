@@ -247,7 +247,7 @@ func (n *denyNode) collectDNSDenials(out map[string][]string) {
 	out["service"] = append(out["service"], "DNS: "+dns.RcodeToString[code])
 }
 
-// messagesAreRefused publishes to the topics a and b as NATS client and as MQTT device: only b gets
+// collectMessagingDenials publishes to the topics a and b as NATS client and as MQTT device: only b gets
 // something.
 func (n *denyNode) collectMessagingDenials(out map[string][]string) {
 	for _, topic := range []string{"a", "b"} {

@@ -22,7 +22,7 @@ import (
 
 const (
 	permissionsPage = "../docs/permissions.md"
-	// denialsBegin starts the end of the page, which TestRefusalsOnEachDoor writes.
+	// denialsBegin starts the end of the page, which TestDenyRulesApplyOnEveryListener writes.
 	denialsBegin = "<!-- denials: written by TestRefusalsOnEachDoor -->\n"
 )
 

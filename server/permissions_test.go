@@ -93,7 +93,7 @@ func TestDocumentedPermissions(t *testing.T) {
 	require.Empty(t, slices.Sorted(maps.Keys(undocumented)), "operations without a section in permissionSections")
 }
 
-// permissionNode calls operations through the gate, which all listeners share (TestEveryDoorAsksTheSame).
+// permissionNode calls operations through the gate, which all listeners share (TestEveryListenerRequiresTheSamePermissions).
 type permissionNode struct {
 	app        *server.App
 	gate       *operation.Gate

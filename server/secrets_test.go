@@ -91,7 +91,7 @@ func newGuarded(t *testing.T) *guarded {
 
 var secretItem = client.ConfAddress{Area: "default", Group: "a", Key: "a"}
 
-// keepSecrets stores one of each kind, all under the name a.
+// storeSecrets stores one of each kind, all under the name a.
 func (g *guarded) storeSecrets() {
 	yes, url := true, "http://"+g.denied.Addr().String()
 	_, err := g.c.Conf().Publish(g.t.Context(), client.ConfPublish{Address: secretItem, Bytes: []byte(secrets[0]), Secret: &yes, Comment: plain})
@@ -235,7 +235,7 @@ func setAllBools(v reflect.Value) {
 	}
 }
 
-// findNothing looks for secrets as they are, and in base64.
+// assertNoSecrets looks for secrets as they are, and in base64.
 func (g *guarded) assertNoSecrets(where string, b []byte) {
 	for _, secret := range secrets {
 		encoded := base64.StdEncoding.EncodeToString([]byte(secret))

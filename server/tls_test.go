@@ -153,7 +153,7 @@ func (s *tlsNode) nats(url string, o ...nats.Option) (*nats.Conn, error) {
 	return c, err
 }
 
-// doorsWithCertificates open a connection that shows certificates, and give what asks over it for
+// listenersWithCertificates open a connection that shows certificates, and give what asks over it for
 // something that alice may do.
 var listenersWithCertificates = map[string]func(s *tlsNode, certs ...tls.Certificate) (ask func() error){
 	"HTTP/1.1": func(s *tlsNode, certs ...tls.Certificate) func() error { return s.readsKey(s.web(false, certs...)) },

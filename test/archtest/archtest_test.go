@@ -121,7 +121,7 @@ func TestAppliersAreDeterministic(t *testing.T) {
 	}
 }
 
-// TestDeterminismCheckCatches gives the check one violation of each kind, and
+// TestDeterminismCheckCatchesViolations gives the check one violation of each kind, and
 // pure code that it must accept.
 func TestDeterminismCheckCatchesViolations(t *testing.T) {
 	for name, c := range map[string]struct{ imports, body, want string }{
@@ -223,7 +223,7 @@ func checkSource(t *testing.T, imports, body string) []string {
 	return CheckDeterminism(sourceFset, []*ast.File{file}, info)
 }
 
-// TestImportCheckCatches gives the import check one violation of each kind.
+// TestImportCheckCatchesViolations gives the import check one violation of each kind.
 func TestImportCheckCatchesViolations(t *testing.T) {
 	for _, c := range []struct{ pkg, imp, want string }{
 		{"services/errs", "nekoq/services/state", "only from lower layers"},

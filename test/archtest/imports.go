@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// forTests reports whether a package exists only for tests, such as the testkit or numgentest.
+// isTestOnly reports whether a package exists only for tests, such as the testkit or numgentest.
 func isTestOnly(pkg string) bool {
 	return under("services/testkit", "test")(pkg) || strings.HasSuffix(path.Base(pkg), "test")
 }

@@ -141,6 +141,7 @@ const (
 	stepCompacted
 )
 
+// step is one recorded call of Batch, Begin or Compacted.
 type step struct {
 	kind   stepKind
 	rev    uint64

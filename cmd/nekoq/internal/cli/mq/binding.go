@@ -14,8 +14,9 @@ import (
 	"nekoq/services/errs"
 )
 
-// bindingFlags give the binding that the arguments TOPIC QUEUE [KEY] and the flags name.
-func bindingFlags(f *pflag.FlagSet) func(args []string) (client.Binding, error) {
+// addBindingFlags adds the flags that match headers. The returned function builds a binding from them and
+// the arguments TOPIC QUEUE [KEY].
+func addBindingFlags(f *pflag.FlagSet) func(args []string) (client.Binding, error) {
 	headers := f.StringArrayP("header", "H", nil, "header that messages must also match, as NAME=VALUE (repeatable)")
 	anyOf := f.Bool("any", false, "match any of the headers instead of all")
 
@@ -47,9 +48,9 @@ func (a *app) mqBind() *cobra.Command {
 receives one copy even if several bindings match.`,
 		Example: "  nekoq mq bind orders mail\n  nekoq mq bind orders mail 'order.*'\n  nekoq mq bind orders audit --header region=eu",
 	}
-	binding := bindingFlags(cmd.Flags())
+	parseBinding := addBindingFlags(cmd.Flags())
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		b, err := binding(args)
+		b, err := parseBinding(args)
 		if err == nil {
 			b, err = c.MQ().Bind(ctx, b)
 		}
@@ -63,9 +64,9 @@ func (a *app) mqUnbind() *cobra.Command {
 		Use: "unbind TOPIC QUEUE [KEY]", Short: "Remove a binding", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(topicNames),
 		Long: `Remove a binding, given the same key and headers that created it. The queue keeps its messages.`,
 	}
-	binding := bindingFlags(cmd.Flags())
+	parseBinding := addBindingFlags(cmd.Flags())
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		b, err := binding(args)
+		b, err := parseBinding(args)
 		if err == nil {
 			err = c.MQ().Unbind(ctx, b)
 		}
@@ -79,15 +80,15 @@ func (a *app) mqBindings() *cobra.Command {
 	topic := cmd.Flags().String("topic", "", "filter by topic")
 	queue := cmd.Flags().String("queue", "", "filter by queue")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		all, err := c.MQ().Bindings(ctx, *topic, *queue)
-		return a.PrintResponse(err, mqapi.BindingList{Bindings: all}, func(t *output.Table) { showBindings(t, all) })
+		bindings, err := c.MQ().Bindings(ctx, *topic, *queue)
+		return a.PrintResponse(err, mqapi.BindingList{Bindings: bindings}, func(t *output.Table) { showBindings(t, bindings) })
 	})
 	return cmd
 }
 
-func showBindings(t *output.Table, all []client.Binding) {
+func showBindings(t *output.Table, bindings []client.Binding) {
 	t.Row("TOPIC", "QUEUE", "KEY", "HEADERS", "BY")
-	for _, b := range all {
+	for _, b := range bindings {
 		headers := ""
 		if len(b.Headers) > 0 {
 			headers = strings.TrimPrefix(fmt.Sprint(b.Headers), "map")

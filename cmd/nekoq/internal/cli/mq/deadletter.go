@@ -13,55 +13,55 @@ import (
 	"nekoq/services/operation"
 )
 
-func (a *app) mqDead() *cobra.Command {
+func (a *app) mqDeadLetters() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dlq", Aliases: []string{"dead"}, Short: "Manage dead letters", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Example: "  nekoq mq dlq list mail --search 'no address'\n  nekoq mq dlq redrive mail 1234-0\n  nekoq mq dlq redrive mail --rate 10",
 	}
-	cmd.AddCommand(a.deadList(), a.deadRedrive(), a.deadDelete())
+	cmd.AddCommand(a.deadLetterList(), a.deadLetterRedrive(), a.deadLetterDelete())
 	a.CompleteSubcommands(cmd, queueNames)
 	return cmd
 }
 
-func (a *app) deadList() *cobra.Command {
+func (a *app) deadLetterList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list QUEUE", Short: "List or search dead letters", Args: cobra.ExactArgs(1)}
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	limit := cmd.Flags().Int("limit", 20, "maximum number of messages")
 	query := cmd.Flags().String("search", "", "filter by words in the reason, key, headers or content")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		list, err := client.Call(ctx, c, &mqapi.ListDead, &mqapi.DeadRequest{Page: operation.Page{Limit: *limit}, Queue: args[0], Group: *group, Query: *query})
-		return a.messageList(err, list, "REASON", func(m *client.Message) any {
+		return a.printMessages(err, list, "REASON", func(m *client.Message) any {
 			return fmt.Sprintf("%s (%s)", m.Death.Reason, output.Count(m.Attempt, "delivery"))
 		})
 	})
 	return cmd
 }
 
-func (a *app) deadRedrive() *cobra.Command {
-	r := client.RedriveMessages{}
+func (a *app) deadLetterRedrive() *cobra.Command {
+	req := client.RedriveMessages{}
 	cmd := &cobra.Command{Use: "redrive QUEUE [ID...]", Short: "Redeliver the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
-	group := groupFlag(cmd)
-	cmd.Flags().Float64Var(&r.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
+	group := addGroupFlag(cmd)
+	cmd.Flags().Float64Var(&req.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			r.Queue, r.Group, r.IDs = args[0], *group, args[1:]
-			moved, err := c.MQ().Redrive(ctx, r)
-			return a.moved(err, moved, "will be redelivered")
+			req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
+			count, err := c.MQ().Redrive(ctx, req)
+			return a.printMessageCount(err, count, "will be redelivered")
 		})
 	}
 	return cmd
 }
 
-func (a *app) deadDelete() *cobra.Command {
+func (a *app) deadLetterDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete QUEUE [ID...]", Short: "Delete the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			moved, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
+			resp, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
 			if err != nil {
 				return err
 			}
-			return a.moved(nil, moved.Messages, "deleted")
+			return a.printMessageCount(nil, resp.Messages, "deleted")
 		})
 	}
 	return cmd

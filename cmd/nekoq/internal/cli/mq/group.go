@@ -21,9 +21,9 @@ func (a *app) mqGroups() *cobra.Command {
 		Long: `Manage consumer groups. Each group receives every message of its queue, and its consumers share the
 messages. A queue without groups has a default consumer group.`,
 	}
-	change := func(word, short string, do func(ctx context.Context, at client.MQ, queue, group string) (client.QueueGroup, error)) *cobra.Command {
+	groupCommand := func(verb, short string, do func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error)) *cobra.Command {
 		return &cobra.Command{
-			Use: word + " QUEUE GROUP", Short: short, Args: cobra.ExactArgs(2),
+			Use: verb + " QUEUE GROUP", Short: short, Args: cobra.ExactArgs(2),
 			RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 				group, err := do(ctx, c.MQ(), args[0], args[1])
 				return a.PrintResponse(err, group, func(t *output.Table) {
@@ -39,12 +39,12 @@ messages. A queue without groups has a default consumer group.`,
 			queue, err := c.MQ().GetQueue(ctx, args[0])
 			return a.PrintResponse(err, map[string]any{"groups": queue.Groups}, func(t *output.Table) { showGroups(t, []client.Queue{queue}) })
 		}),
-	}, change("create", "Create a consumer group, which receives messages from now on", func(ctx context.Context, at client.MQ, queue, group string) (client.QueueGroup, error) {
-		return at.CreateGroup(ctx, queue, group)
-	}), change("pause", "Pause delivery to a consumer group", func(ctx context.Context, at client.MQ, queue, group string) (client.QueueGroup, error) {
-		return at.PauseGroup(ctx, queue, group, true)
-	}), change("resume", "Resume delivery to a consumer group", func(ctx context.Context, at client.MQ, queue, group string) (client.QueueGroup, error) {
-		return at.PauseGroup(ctx, queue, group, false)
+	}, groupCommand("create", "Create a consumer group, which receives messages from now on", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+		return mq.CreateGroup(ctx, queue, group)
+	}), groupCommand("pause", "Pause delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+		return mq.PauseGroup(ctx, queue, group, true)
+	}), groupCommand("resume", "Resume delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+		return mq.PauseGroup(ctx, queue, group, false)
 	}), &cobra.Command{
 		Use: "delete QUEUE GROUP", Short: "Delete a consumer group and its messages", Args: cobra.ExactArgs(2),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -89,19 +89,19 @@ func (a *app) mqLag() *cobra.Command {
 	}
 }
 
-// groupFlag names the subscribe group of a queue.
-func groupFlag(cmd *cobra.Command) *string {
+// addGroupFlag adds --group, which selects a consumer group of the queue.
+func addGroupFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().StringP("group", "g", "", "consumer group (default: the queue's default group)")
 }
 
 func (a *app) mqPeek() *cobra.Command {
 	cmd := &cobra.Command{Use: "peek QUEUE", Short: "Show messages and their consumers without receiving them", Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames)}
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
 	query := cmd.Flags().String("search", "", "filter by words in the key, headers or content")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		list, err := client.Call(ctx, c, &mqapi.Peek, &mqapi.PeekRequest{Page: operation.Page{Limit: *limit}, Queue: args[0], Group: *group, Query: *query})
-		return a.messageList(err, list, "CONSUMER", func(m *client.Message) any {
+		return a.printMessages(err, list, "CONSUMER", func(m *client.Message) any {
 			switch {
 			case m.Holder == nil:
 				return ""
@@ -114,26 +114,28 @@ func (a *app) mqPeek() *cobra.Command {
 	return cmd
 }
 
-func (a *app) moved(err error, messages uint64, what string) error {
-	return a.PrintResponse(err, mqapi.Moved{Messages: messages}, func(t *output.Table) { t.Row(output.Count(messages, "message") + " " + what) })
+// printMessageCount prints how many messages a request affected, such as "3 messages deleted", or returns
+// err if the request failed.
+func (a *app) printMessageCount(err error, messages uint64, outcome string) error {
+	return a.PrintResponse(err, mqapi.Moved{Messages: messages}, func(t *output.Table) { t.Row(output.Count(messages, "message") + " " + outcome) })
 }
 
 func (a *app) mqPurge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "purge QUEUE", Short: "Delete the messages of a consumer group, except unacknowledged ones", Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
 	}
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			moved, err := c.MQ().Purge(ctx, args[0], *group)
-			return a.moved(err, moved, "deleted")
+			count, err := c.MQ().Purge(ctx, args[0], *group)
+			return a.printMessageCount(err, count, "deleted")
 		})
 	}
 	return cmd
 }
 
 func (a *app) mqSeek() *cobra.Command {
-	r := client.SeekMessages{}
+	req := client.SeekMessages{}
 	cmd := &cobra.Command{
 		Use: "seek QUEUE TOPIC", Short: "Replay or skip the retained messages of a topic", Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(queueNames),
 		Long: `Move a consumer group to the oldest retained message of a topic, or to --id or --since. Earlier
@@ -142,23 +144,23 @@ topics create".`,
 		Example: "  nekoq mq seek mail orders --since 2h\n  nekoq mq seek mail orders --id 1234-0",
 	}
 
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	since := cmd.Flags().String("since", "", "start at this publish time, such as 2026-12-24T18:00:00Z or 2h (ago)")
-	cmd.Flags().StringVar(&r.ID, "id", "", "start at the message with this ID")
+	cmd.Flags().StringVar(&req.ID, "id", "", "start at the message with this ID")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if ago, ok := syntax.ParseAgo(*since); ok {
-			r.Time = time.Now().Add(-ago)
+			req.Time = time.Now().Add(-ago)
 		} else if *since != "" {
-			if r.Time, err = time.Parse(time.RFC3339, *since); err != nil {
+			if req.Time, err = time.Parse(time.RFC3339, *since); err != nil {
 				return errs.Invalid("--since", *since, "a time such as 2026-12-24T18:00:00Z, or a duration ago such as 2h")
 			}
 		}
 
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			r.Queue, r.Group, r.Topic = args[0], *group, args[1]
-			moved, err := c.MQ().Seek(ctx, r)
-			return a.moved(err, moved, "replayed or dropped")
+			req.Queue, req.Group, req.Topic = args[0], *group, args[1]
+			count, err := c.MQ().Seek(ctx, req)
+			return a.printMessageCount(err, count, "replayed or dropped")
 		})
 	}
 	return cmd

@@ -33,9 +33,9 @@ bound to it, and consumers receive them from the queues.`,
   nekoq mq sub mail -- ./send-mail.sh`,
 	}
 	cmd.AddCommand(a.mqPublish(), a.mqSubscribe(), a.mqPull())
-	cmd.AddCommand(a.mqSettle()...)
+	cmd.AddCommand(a.mqAckCommands()...)
 	cmd.AddCommand(a.mqTopics(), a.mqQueues(), a.mqGroups(), a.mqBind(), a.mqUnbind(), a.mqBindings())
-	cmd.AddCommand(a.mqDead(), a.mqDelayed(), a.mqPeek(), a.mqPurge(), a.mqSeek(), a.mqLag(), a.mqWebhooks())
+	cmd.AddCommand(a.mqDeadLetters(), a.mqDelayed(), a.mqPeek(), a.mqPurge(), a.mqSeek(), a.mqLag(), a.mqWebhooks())
 	return cmd
 }
 
@@ -55,41 +55,43 @@ func queueNames(ctx context.Context, c *client.Client, prefix string) (names []s
 	return names
 }
 
-// durations are a flag such as 1s,10s,1m.
-type durations []operation.Duration
+// durationList is a flag that holds comma-separated durations, such as 1s,10s,1m.
+type durationList []operation.Duration
 
-func (d *durations) Type() string { return "durations" }
+func (d *durationList) Type() string { return "durations" }
 
-func (d *durations) String() string {
-	words := make([]string, len(*d))
-	for i, one := range *d {
-		words[i] = one.String()
+func (d *durationList) String() string {
+	parts := make([]string, len(*d))
+	for i, duration := range *d {
+		parts[i] = duration.String()
 	}
-	return strings.Join(words, ",")
+	return strings.Join(parts, ",")
 }
 
-func (d *durations) Set(text string) error {
+func (d *durationList) Set(text string) error {
 	*d = nil
-	for word := range strings.SplitSeq(text, ",") {
-		one, err := time.ParseDuration(word)
+	for part := range strings.SplitSeq(text, ",") {
+		duration, err := time.ParseDuration(part)
 		if err != nil {
 			return err
 		}
-		*d = append(*d, operation.Duration(one))
+		*d = append(*d, operation.Duration(duration))
 	}
 	return nil
 }
 
-// setAgain gives the flags of to the values that were given for those of the same names.
-func setAgain(given, to *pflag.FlagSet) (changed bool, err error) {
-	to.VisitAll(func(f *pflag.Flag) {
-		if g := given.Lookup(f.Name); g != nil && g.Changed && err == nil {
-			changed, err = true, to.Set(f.Name, g.Value.String())
+// copyChangedFlags copies the flags that the user set in src to the flags of the same name in dst, and
+// reports whether there were any. The update commands bind dst to the stored spec, so that all other
+// settings keep their values.
+func copyChangedFlags(src, dst *pflag.FlagSet) (changed bool, err error) {
+	dst.VisitAll(func(f *pflag.Flag) {
+		if g := src.Lookup(f.Name); g != nil && g.Changed && err == nil {
+			changed, err = true, dst.Set(f.Name, g.Value.String())
 		}
 	})
 	return changed, err
 }
 
-func nothingToChange(cmd *cobra.Command) error {
+func errNothingToUpdate(cmd *cobra.Command) error {
 	return errs.New(errs.InvalidArgument, "nothing to update: pass at least one flag; see %s --help", cmd.CommandPath())
 }

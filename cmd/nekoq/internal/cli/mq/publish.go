@@ -83,18 +83,19 @@ batches of 1,000 messages.`,
 	return cmd
 }
 
-// maxBatchMessages is how many messages go with one request.
+// maxBatchMessages is the maximum number of messages in one publish request.
 const maxBatchMessages = 1000
 
-// publish sends all messages, and shows their ids.
+// publish sends the messages in batches, and prints the ID of a single message or the number of messages.
+// Earlier batches stay published if a later one fails.
 func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		all, total := p.Messages, client.Published{}
-		for len(all) > 0 {
-			part := p
-			part.Messages = all[:min(len(all), maxBatchMessages)]
-			all = all[len(part.Messages):]
-			published, err := c.MQ().Send(ctx, part)
+		remaining, total := p.Messages, client.Published{}
+		for len(remaining) > 0 {
+			batch := p
+			batch.Messages = remaining[:min(len(remaining), maxBatchMessages)]
+			remaining = remaining[len(batch.Messages):]
+			published, err := c.MQ().Send(ctx, batch)
 			if err != nil && len(total.IDs) > 0 {
 				return fmt.Errorf("after publishing %s: %w", output.Count(len(total.IDs), "message"), err)
 			}
@@ -145,5 +146,5 @@ func (a *app) mqDelayed() *cobra.Command {
 
 func (a *app) listDelayed(ctx context.Context, c *client.Client, topic string) error {
 	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{Page: operation.Page{Limit: 100}, Topic: topic})
-	return a.messageList(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
+	return a.printMessages(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
 }

@@ -13,14 +13,14 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 )
 
-// queueFlags are what one says of a queue.
-func queueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
+// addQueueFlags binds flags to the settings in s, with their current values as the defaults.
+func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 	f.Int64Var(&s.MaxMessages, "max-messages", s.MaxMessages, "maximum ready, unacknowledged, delayed and prepared messages per consumer group")
 	f.Int64Var(&s.MaxBytes, "max-bytes", s.MaxBytes, "maximum bytes per consumer group (default 1 GiB)")
 	f.StringVar(&s.WhenFull, "when-full", s.WhenFull, "policy when a limit is reached: refuse (default) or drop_oldest")
 	syntax.DurationFlag(f, &s.TTL, "ttl", "time after which an undelivered message expires")
 	syntax.DurationFlag(f, &s.AckWait, "ack-wait", "time to acknowledge a message before redelivery (default 5s)")
-	f.Var((*durations)(&s.BackOff), "back-off", "ack wait for each successive delivery, such as 1s,10s,1m; the last value repeats")
+	f.Var((*durationList)(&s.BackOff), "back-off", "ack wait for each successive delivery, such as 1s,10s,1m; the last value repeats")
 	f.Int64Var(&s.MaxDeliveries, "max-deliveries", s.MaxDeliveries, "deliveries after which a message becomes a dead letter (default 16)")
 	f.StringVar(&s.DeadLetters, "dead-letters", s.DeadLetters, "policy for dead letters: keep (default) or drop")
 	f.Int64Var(&s.DeadMaxMessages, "dead-max-messages", s.DeadMaxMessages, "maximum dead letters per consumer group (default --max-messages, or 1000000)")
@@ -88,10 +88,10 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 
 		t.Row("ack wait", q.AckWait)
 		if len(q.BackOff) > 0 {
-			t.Row("back-off", (*durations)(&q.BackOff))
+			t.Row("back-off", (*durationList)(&q.BackOff))
 		}
 		t.Row("dead letters", fmt.Sprintf("after %s: %s", output.Count(q.MaxDeliveries, "delivery"), q.DeadLetters))
-		t.Row("dead letter limits", deadLimits(&q.QueueSpec))
+		t.Row("dead letter limits", describeDeadLetterLimits(&q.QueueSpec))
 
 		t.Row("description", q.Description)
 		t.Row("revision", q.Revision)
@@ -104,8 +104,8 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 	})
 }
 
-// deadLimits describes the limits of a queue's dead letters, with their defaults.
-func deadLimits(s *client.QueueSpec) string {
+// describeDeadLetterLimits formats a queue's dead-letter limits, with defaults filled in.
+func describeDeadLetterLimits(s *client.QueueSpec) string {
 	limits := s.DeadLimits()
 	age := "kept forever"
 	if limits.Retention > 0 {
@@ -124,24 +124,24 @@ func (a *app) queueCreate() *cobra.Command {
 			return a.showQueue(&queue, err)
 		}),
 	}
-	queueFlags(cmd.Flags(), &spec)
+	addQueueFlags(cmd.Flags(), &spec)
 	return cmd
 }
 
 func (a *app) queueUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update QUEUE", Short: "Update the given settings of a queue", Args: cobra.ExactArgs(1)}
-	queueFlags(cmd.Flags(), new(client.QueueSpec))
+	addQueueFlags(cmd.Flags(), new(client.QueueSpec))
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		queue, err := c.MQ().GetQueue(ctx, args[0])
 		if err != nil {
 			return err
 		}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		queueFlags(flags, &queue.QueueSpec)
-		if changed, err := setAgain(cmd.Flags(), flags); err != nil {
+		addQueueFlags(flags, &queue.QueueSpec)
+		if changed, err := copyChangedFlags(cmd.Flags(), flags); err != nil {
 			return err
 		} else if !changed {
-			return nothingToChange(cmd)
+			return errNothingToUpdate(cmd)
 		}
 		queue, err = c.MQ().UpdateQueue(ctx, args[0], queue.Revision, queue.QueueSpec)
 		return a.showQueue(&queue, err)

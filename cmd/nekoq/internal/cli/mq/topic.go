@@ -14,8 +14,8 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 )
 
-// topicFlags are what one says of a topic. Flags that are not given leave it as it is.
-func topicFlags(f *pflag.FlagSet, s *client.TopicSpec) {
+// addTopicFlags binds flags to the settings in s, with their current values as the defaults.
+func addTopicFlags(f *pflag.FlagSet, s *client.TopicSpec) {
 	f.StringVar(&s.Level, "level", s.Level, "delivery guarantee: at_least_once (default), exactly_once or at_most_once")
 	f.StringVar(&s.OrderBy, "order-by", s.OrderBy, "deliver messages in order per value of: key, or header:NAME")
 	f.StringVar(&s.Alternate, "alternate", s.Alternate, "topic that receives unroutable messages")
@@ -61,11 +61,11 @@ func (a *app) listTopics(ctx context.Context, c *client.Client, prefix string) e
 	return a.PrintResponse(err, map[string]any{"topics": append([]client.Topic{}, topics...)}, func(t *output.Table) {
 		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "DESCRIPTION")
 		for i := range topics {
-			kept := uint64(0)
+			retained := uint64(0)
 			if topics[i].Kept != nil {
-				kept = topics[i].Kept.Messages
+				retained = topics[i].Kept.Messages
 			}
-			t.Row(topics[i].Name, topics[i].Level, topics[i].Kind, topics[i].OrderBy, kept, topics[i].Description)
+			t.Row(topics[i].Name, topics[i].Level, topics[i].Kind, topics[i].OrderBy, retained, topics[i].Description)
 		}
 	})
 }
@@ -81,7 +81,7 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 		t.Row("alternate", topic.Alternate)
 		t.Row("producers", strings.Join(topic.Producers, " "))
 
-		t.Row("retention", keeps(&topic.TopicSpec))
+		t.Row("retention", describeRetention(&topic.TopicSpec))
 		if topic.Kept != nil {
 			t.Row("retained", fmt.Sprintf("%s, %s, from %s", output.Count(topic.Kept.Messages, "message"), output.Count(topic.Kept.Bytes, "byte"), topic.Kept.First))
 		}
@@ -98,8 +98,8 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 	})
 }
 
-// keeps says what a topic keeps for replays.
-func keeps(s *client.TopicSpec) string {
+// describeRetention formats the limits on the messages that a topic retains for replay.
+func describeRetention(s *client.TopicSpec) string {
 	var limits []string
 	if s.KeepAge > 0 {
 		limits = append(limits, s.KeepAge.String())
@@ -123,25 +123,25 @@ func (a *app) topicCreate() *cobra.Command {
 			return a.showTopic(&topic, err)
 		}),
 	}
-	topicFlags(cmd.Flags(), &spec)
+	addTopicFlags(cmd.Flags(), &spec)
 	cmd.Flags().StringVar(&spec.Kind, "kind", "", "topic kind: queue (default) routes messages to queues, log is an event log")
 	return cmd
 }
 
 func (a *app) topicUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update TOPIC", Short: "Update the given settings of a topic", Args: cobra.ExactArgs(1)}
-	topicFlags(cmd.Flags(), new(client.TopicSpec))
+	addTopicFlags(cmd.Flags(), new(client.TopicSpec))
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		topic, err := c.MQ().GetTopic(ctx, args[0])
 		if err != nil {
 			return err
 		}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		topicFlags(flags, &topic.TopicSpec)
-		if changed, err := setAgain(cmd.Flags(), flags); err != nil {
+		addTopicFlags(flags, &topic.TopicSpec)
+		if changed, err := copyChangedFlags(cmd.Flags(), flags); err != nil {
 			return err
 		} else if !changed {
-			return nothingToChange(cmd)
+			return errNothingToUpdate(cmd)
 		}
 		topic, err = c.MQ().UpdateTopic(ctx, args[0], topic.Revision, topic.TopicSpec)
 		return a.showTopic(&topic, err)

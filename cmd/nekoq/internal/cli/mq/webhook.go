@@ -31,7 +31,7 @@ its last delivery. A 410 response disables the webhook until you enable it.`,
 	}
 
 	remove := &cobra.Command{Use: "delete QUEUE", Short: "Delete a webhook, leaving the messages to consumers", Args: cobra.ExactArgs(1)}
-	group := groupFlag(remove)
+	group := addGroupFlag(remove)
 	remove.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		_, err := client.Call(ctx, c, &mqapi.DeleteWebhook, &mqapi.DeleteWebhookRequest{Queue: args[0], Group: *group})
 		return a.PrintDeleted(args[0], err)
@@ -62,15 +62,15 @@ func (a *app) webhookCreate() *cobra.Command {
 			return err
 		}
 
-		set, err := client.Call(ctx, c, &mqapi.SetWebhook, &hook)
-		return a.PrintResponse(err, set, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*set}) })
+		stored, err := client.Call(ctx, c, &mqapi.SetWebhook, &hook)
+		return a.PrintResponse(err, stored, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*stored}) })
 	})
 	return cmd
 }
 
 func (a *app) webhookEnable() *cobra.Command {
 	cmd := &cobra.Command{Use: "enable QUEUE", Short: "Resume a webhook that is disabled, paused or blocked, and become its owner", Args: cobra.ExactArgs(1)}
-	group := groupFlag(cmd)
+	group := addGroupFlag(cmd)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: args[0]})
 		if err != nil {
@@ -82,13 +82,14 @@ func (a *app) webhookEnable() *cobra.Command {
 		}
 
 		all.Webhooks[i].Disabled = false
-		set, err := client.Call(ctx, c, &mqapi.SetWebhook, &all.Webhooks[i])
-		return a.PrintResponse(err, set, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*set}) })
+		stored, err := client.Call(ctx, c, &mqapi.SetWebhook, &all.Webhooks[i])
+		return a.PrintResponse(err, stored, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*stored}) })
 	})
 	return cmd
 }
 
-// parseWebhookHeaders quotes no value in its errors.
+// parseWebhookHeaders parses headers of the form NAME=VALUE or "NAME: VALUE". Its errors never include a
+// value, which may be a secret.
 func parseWebhookHeaders(lines []string) (*mqapi.WebhookHeaders, error) {
 	if len(lines) == 0 {
 		return nil, nil // older servers do not know the field
@@ -96,14 +97,14 @@ func parseWebhookHeaders(lines []string) (*mqapi.WebhookHeaders, error) {
 
 	headers := mqapi.WebhookHeaders{}
 	for i, line := range lines {
-		at := strings.IndexAny(line, "=:")
-		if at < 0 {
+		sep := strings.IndexAny(line, "=:")
+		if sep < 0 {
 			return nil, errs.New(errs.InvalidArgument, "--header: header %d is not NAME=VALUE", i+1)
 		}
-		if _, repeated := headers[line[:at]]; repeated {
-			return nil, errs.Invalid("--header", line[:at], "each name once")
+		if _, repeated := headers[line[:sep]]; repeated {
+			return nil, errs.Invalid("--header", line[:sep], "each name once")
 		}
-		headers[line[:at]] = strings.TrimSpace(line[at+1:])
+		headers[line[:sep]] = strings.TrimSpace(line[sep+1:])
 	}
 	return &headers, nil
 }

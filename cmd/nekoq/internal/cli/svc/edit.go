@@ -20,103 +20,104 @@ const overrideHelp = `
 INSTANCE is an instance ID, or address:port if IDs change on each start. The override survives
 restarts and re-registration, records its author, and expires after matching no instance for 7 days.`
 
-// svcEdit is a command that decides about an instance. What was decided before stays, but for what
-// change changes.
-func (a *app) svcEdit(use, short, long string, arguments int, change func(e *naming.EditSpec, args []string) error) *cobra.Command {
+// overrideCommand returns a command that applies change to the operator's override of an instance, which
+// the API calls an edit. The other fields of the override keep their values. An override that becomes
+// empty is deleted.
+func (a *app) overrideCommand(use, short, long string, numArgs int, change func(e *naming.EditSpec, args []string) error) *cobra.Command {
 	var area, reason string
-	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(arguments), Long: long}
-	areaFlag(cmd.Flags(), &area)
+	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(numArgs), Long: long}
+	addAreaFlag(cmd.Flags(), &area)
 	cmd.Flags().StringVar(&reason, "reason", "", "reason for the override, shown to other operators")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		now, err := editOf(ctx, c, area, args[0], args[1])
+		current, err := getOverride(ctx, c, area, args[0], args[1])
 		if err != nil {
 			return err
 		}
-		edit := now.EditSpec
+		edit := current.EditSpec
 		if err := change(&edit, args[2:]); err != nil {
 			return err
 		}
 
 		if edit.Weight == nil && edit.Offline == nil && edit.Drain == nil && edit.Priority == nil && len(edit.Metadata) == 0 {
-			_, err := client.Call(ctx, c, &naming.DeleteEdit, &naming.UneditRequest{Service: args[0], Area: now.Area, ID: now.ID})
+			_, err := client.Call(ctx, c, &naming.DeleteEdit, &naming.UneditRequest{Service: args[0], Area: current.Area, ID: current.ID})
 			if errs.Has(err, errs.NotFound) {
-				err = nil // nothing was decided about it
+				err = nil // there was no override
 			}
-			return a.PrintResponse(err, naming.Edit{Service: args[0], Area: now.Area, ID: now.ID}, func(t *output.Table) { t.Row(args[1] + " has no overrides") })
+			return a.PrintResponse(err, naming.Edit{Service: args[0], Area: current.Area, ID: current.ID}, func(t *output.Table) { t.Row(args[1] + " has no overrides") })
 		}
-		made, err := client.Call(ctx, c, &naming.SetEdit, &naming.EditRequest{Service: args[0], Area: now.Area, ID: now.ID, EditSpec: edit, Reason: reason})
-		return a.PrintResponse(err, made, func(t *output.Table) { t.Row(made.ID + ": " + editText(&made.EditSpec)) })
+		stored, err := client.Call(ctx, c, &naming.SetEdit, &naming.EditRequest{Service: args[0], Area: current.Area, ID: current.ID, EditSpec: edit, Reason: reason})
+		return a.PrintResponse(err, stored, func(t *output.Table) { t.Row(stored.ID + ": " + describeOverride(&stored.EditSpec)) })
 	})
 	return cmd
 }
 
-// editOf gives what is decided about an instance now. at is its id, or its address and port: what is
-// decided about those holds for whoever is there.
-func editOf(ctx context.Context, c *client.Client, area, service, at string) (naming.Edit, error) {
-	now, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: service, Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
+// getOverride returns the current override of an instance, or an empty override if it has none. instance
+// is an ID or address:port. An override by address applies to whichever instance has that address.
+func getOverride(ctx context.Context, c *client.Client, area, service, instance string) (naming.Edit, error) {
+	resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: service, Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
 	if err != nil {
 		return naming.Edit{}, err
 	}
-	var there []string
-	for i := range now.Instances {
-		in := &now.Instances[i]
-		if in.ID != at && balance.AddressOf(in, "") != at {
-			there = append(there, in.ID)
+	var otherIDs []string
+	for i := range resp.Instances {
+		inst := &resp.Instances[i]
+		if inst.ID != instance && balance.AddressOf(inst, "") != instance {
+			otherIDs = append(otherIDs, inst.ID)
 			continue
 		}
-		if in.Edited != nil {
-			return *in.Edited, nil
+		if inst.Edited != nil {
+			return *inst.Edited, nil
 		}
-		return naming.Edit{Area: now.Area, ID: at}, nil
+		return naming.Edit{Area: resp.Area, ID: instance}, nil
 	}
 
-	help := ""
-	if near := errs.Nearest(at, there); near != "" {
-		help = "; did you mean " + near + "?"
+	hint := ""
+	if near := errs.Nearest(instance, otherIDs); near != "" {
+		hint = "; did you mean " + near + "?"
 	}
-	return naming.Edit{}, errs.New(errs.NotFound, "service %s has no instance %s in area %s%s", service, at, now.Area, help).
-		With(errs.Detail{Field: "INSTANCE", Value: at})
+	return naming.Edit{}, errs.New(errs.NotFound, "service %s has no instance %s in area %s%s", service, instance, resp.Area, hint).
+		With(errs.Detail{Field: "INSTANCE", Value: instance})
 }
 
-// editText says what is decided.
-func editText(e *naming.EditSpec) string {
-	var words []string
+// describeOverride formats the fields that an override sets.
+func describeOverride(e *naming.EditSpec) string {
+	var parts []string
 	if e.Offline != nil && *e.Offline {
-		words = append(words, "offline")
+		parts = append(parts, "offline")
 	}
 	if e.Drain != nil && *e.Drain {
-		words = append(words, "drained: finishes current requests and receives no new ones")
+		parts = append(parts, "drained: finishes current requests and receives no new ones")
 	}
 	if e.Weight != nil {
-		words = append(words, fmt.Sprintf("weight %g", *e.Weight))
+		parts = append(parts, fmt.Sprintf("weight %g", *e.Weight))
 	}
 	if e.Priority != nil {
-		words = append(words, fmt.Sprintf("priority %d", *e.Priority))
+		parts = append(parts, fmt.Sprintf("priority %d", *e.Priority))
 	}
 	for name, value := range e.Metadata {
-		words = append(words, name+"="+value)
+		parts = append(parts, name+"="+value)
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }
 
 func (a *app) svcOffline() *cobra.Command {
-	return a.svcEdit("offline SERVICE INSTANCE", "Take an instance offline", "Stop routing requests to an instance until \"nekoq svc online\"."+overrideHelp, 2,
+	return a.overrideCommand("offline SERVICE INSTANCE", "Take an instance offline", "Stop routing requests to an instance until \"nekoq svc online\"."+overrideHelp, 2,
 		func(e *naming.EditSpec, _ []string) error { e.Offline = new(true); return nil })
 }
 
 func (a *app) svcDrain() *cobra.Command {
-	return a.svcEdit("drain SERVICE INSTANCE", "Drain an instance",
+	return a.overrideCommand("drain SERVICE INSTANCE", "Drain an instance",
 		"Let an instance finish its requests, and route no new ones to it until \"nekoq svc online\"."+overrideHelp, 2,
 		func(e *naming.EditSpec, _ []string) error { e.Drain = new(true); return nil })
 }
 
 func (a *app) svcOnline() *cobra.Command {
-	return a.svcEdit("online SERVICE INSTANCE", "Put an offline or drained instance back into service", "", 2,
+	return a.overrideCommand("online SERVICE INSTANCE", "Put an offline or drained instance back into service", "", 2,
 		func(e *naming.EditSpec, _ []string) error { e.Offline, e.Drain = nil, nil; return nil })
 }
 
 func (a *app) svcWeight() *cobra.Command {
-	return a.svcEdit("weight SERVICE INSTANCE WEIGHT|-", "Override the weight of an instance",
+	return a.overrideCommand("weight SERVICE INSTANCE WEIGHT|-", "Override the weight of an instance",
 		"Override the relative weight of an instance: 1 is the default, 0 receives no requests, and -\nrestores the registered weight."+overrideHelp, 3,
 		func(e *naming.EditSpec, args []string) error {
 			if args[0] == "-" {
@@ -133,8 +134,8 @@ func (a *app) svcWeight() *cobra.Command {
 }
 
 func (a *app) svcDefine() *cobra.Command {
-	r := naming.SetServiceRequest{}
-	check, drop := "", false
+	req := naming.SetServiceRequest{}
+	check, remove := "", false
 	cmd := &cobra.Command{
 		Use: "define SERVICE", Short: "Set the metadata, default health check and protection of a service", Args: cobra.ExactArgs(1),
 		Long: `Set the metadata, default health check and protection threshold of a service. A definition is
@@ -143,68 +144,68 @@ one.`,
 		Example: "  nekoq svc define shop --owner 'team web' --protect 0.3 --check http=/health",
 	}
 	f := cmd.Flags()
-	areaFlag(f, &r.Area)
-	f.Float64Var(&r.Protect, "protect", 0, "healthy fraction (0 to 1) below which callers get the last good list, for up to 5 minutes; 0 disables")
-	f.StringVar(&r.Balance, "balance", "", "load-balancing hint for clients: weighted, round_robin, least_busy or hash")
+	addAreaFlag(f, &req.Area)
+	f.Float64Var(&req.Protect, "protect", 0, "healthy fraction (0 to 1) below which callers get the last good list, for up to 5 minutes; 0 disables")
+	f.StringVar(&req.Balance, "balance", "", "load-balancing hint for clients: weighted, round_robin, least_busy or hash")
 	f.StringVar(&check, "check", "", checkUsage+"; \"\" removes it")
-	f.StringVar(&r.Owner, "owner", "", "owner of the service")
-	f.StringVar(&r.Description, "description", "", "description of the service")
-	f.BoolVar(&drop, "delete", false, "delete the definition, keeping the instances")
+	f.StringVar(&req.Owner, "owner", "", "owner of the service")
+	f.StringVar(&req.Description, "description", "", "description of the service")
+	f.BoolVar(&remove, "delete", false, "delete the definition, keeping the instances")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Service = args[0]
-		if drop {
-			_, err := client.Call(ctx, c, &naming.DeleteService, &naming.DeleteServiceRequest{Service: r.Service, Area: r.Area})
-			return a.PrintDeleted(r.Service, err)
+		req.Service = args[0]
+		if remove {
+			_, err := client.Call(ctx, c, &naming.DeleteService, &naming.DeleteServiceRequest{Service: req.Service, Area: req.Area})
+			return a.PrintDeleted(req.Service, err)
 		}
-		now, err := definitionOf(ctx, c, r.Area, r.Service)
+		current, err := getDefinition(ctx, c, req.Area, req.Service)
 		if err != nil {
 			return err
 		}
-		given := r.ServiceSpec
-		r.ServiceSpec = now
+		fromFlags := req.ServiceSpec
+		req.ServiceSpec = current
 		for name, set := range map[string]func(){
-			"protect": func() { r.Protect = given.Protect }, "balance": func() { r.Balance = given.Balance }, "owner": func() { r.Owner = given.Owner },
-			"description": func() { r.Description = given.Description },
+			"protect": func() { req.Protect = fromFlags.Protect }, "balance": func() { req.Balance = fromFlags.Balance }, "owner": func() { req.Owner = fromFlags.Owner },
+			"description": func() { req.Description = fromFlags.Description },
 		} {
 			if f.Changed(name) {
 				set()
 			}
 		}
 		if f.Changed("check") {
-			r.Check = nil
+			req.Check = nil
 			if check != "" {
-				if r.Check, err = parseCheck(check); err != nil {
+				if req.Check, err = parseCheck(check); err != nil {
 					return err
 				}
 			}
 		}
 
-		made, err := client.Call(ctx, c, &naming.SetService, &r)
-		return a.PrintResponse(err, made, func(t *output.Table) {
-			t.Row("service", made.Name)
-			t.Row("area", made.Area)
-			t.Row("protection", made.Protect)
-			t.Row("balance", made.Balance)
-			if made.Check != nil {
-				t.Row("check", strings.TrimSuffix(made.Check.Type+" "+made.Check.Target, " "))
+		stored, err := client.Call(ctx, c, &naming.SetService, &req)
+		return a.PrintResponse(err, stored, func(t *output.Table) {
+			t.Row("service", stored.Name)
+			t.Row("area", stored.Area)
+			t.Row("protection", stored.Protect)
+			t.Row("balance", stored.Balance)
+			if stored.Check != nil {
+				t.Row("check", strings.TrimSuffix(stored.Check.Type+" "+stored.Check.Target, " "))
 			}
-			t.Row("owner", made.Owner)
-			t.Row("description", made.Description)
-			t.Row("revision", made.Revision)
+			t.Row("owner", stored.Owner)
+			t.Row("description", stored.Description)
+			t.Row("revision", stored.Revision)
 		})
 	})
 	return cmd
 }
 
-// definitionOf gives what a service is defined as now, nothing if it is not.
-func definitionOf(ctx context.Context, c *client.Client, area, service string) (naming.ServiceSpec, error) {
-	r := naming.ListRequest{Area: area, Prefix: service}
+// getDefinition returns the definition of a service, or the zero value if it has none.
+func getDefinition(ctx context.Context, c *client.Client, area, service string) (naming.ServiceSpec, error) {
+	req := naming.ListRequest{Area: area, Prefix: service}
 	if area == "" {
-		r.Area = "default"
+		req.Area = "default"
 	}
 	for {
-		page, err := client.Call(ctx, c, &naming.List, &r)
+		page, err := client.Call(ctx, c, &naming.List, &req)
 		if err != nil {
 			return naming.ServiceSpec{}, err
 		}
@@ -213,7 +214,7 @@ func definitionOf(ctx context.Context, c *client.Client, area, service string) (
 				return page.Services[i].ServiceSpec, nil
 			}
 		}
-		if r.PageToken = page.NextPageToken; r.PageToken == "" {
+		if req.PageToken = page.NextPageToken; req.PageToken == "" {
 			return naming.ServiceSpec{}, nil
 		}
 	}

@@ -27,9 +27,9 @@ import (
 
 const checkUsage = "health check that the servers run, as TYPE[=TARGET]: http=/health, tcp or grpc"
 
-// registerFlags are what one says of an instance, as the command line has it.
+// registerFlags holds the flags of "nekoq svc register".
 type registerFlags struct {
-	r                       client.Registration
+	registration            client.Registration
 	weight                  float64
 	ports, metadata, checks []string
 	interval, linger, grace time.Duration
@@ -52,43 +52,43 @@ command's environment has NEKOQ_SERVICE and NEKOQ_INSTANCE.`,
 	}
 	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := f.read(args[0], cmd.Flags().Changed("weight")); err != nil {
+		if err := f.parse(args[0], cmd.Flags().Changed("weight")); err != nil {
 			return err
 		}
-		if f.r.Persistent {
+		if f.registration.Persistent {
 			if len(args) > 1 {
 				return errs.New(errs.InvalidArgument, "--persistent cannot be combined with a command")
 			}
-			return a.registerForever(cmd, f.r)
+			return a.registerPersistent(cmd, f.registration)
 		}
-		return a.registerWhile(cmd, &f, args[1:])
+		return a.registerWhileRunning(cmd, &f, args[1:])
 	}
 	return cmd
 }
 
 func (f *registerFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	areaFlag(flags, &f.r.Area)
-	flags.StringVar(&f.r.ID, "id", "", "instance ID, unique within the service and area (default: its address and port)")
-	flags.StringArrayVar(&f.r.Addresses, "address", nil, "IP address or host name of the instance (repeatable; default: as seen by the server)")
+	addAreaFlag(flags, &f.registration.Area)
+	flags.StringVar(&f.registration.ID, "id", "", "instance ID, unique within the service and area (default: its address and port)")
+	flags.StringArrayVar(&f.registration.Addresses, "address", nil, "IP address or host name of the instance (repeatable; default: as seen by the server)")
 	flags.StringArrayVarP(&f.ports, "port", "p", nil, "port of the instance, or NAME=PORT for an additional one (repeatable)")
 	flags.Float64Var(&f.weight, "weight", 1, "relative share of requests")
-	flags.StringArrayVar(&f.r.Tags, "tag", nil, "tag of the instance (repeatable)")
-	flags.StringVar(&f.r.Version, "version", "", "version of the application")
-	flags.StringVar(&f.r.Zone, "zone", "", "zone of the instance; callers in the same zone prefer it")
+	flags.StringArrayVar(&f.registration.Tags, "tag", nil, "tag of the instance (repeatable)")
+	flags.StringVar(&f.registration.Version, "version", "", "version of the application")
+	flags.StringVar(&f.registration.Zone, "zone", "", "zone of the instance; callers in the same zone prefer it")
 	flags.StringArrayVarP(&f.metadata, "metadata", "m", nil, "instance metadata, as NAME=VALUE (repeatable)")
 	flags.StringArrayVar(&f.checks, "check", nil, checkUsage+" (repeatable)")
 	flags.DurationVar(&f.interval, "interval", 0, "interval between health checks (default 10s)")
-	flags.BoolVar(&f.r.Persistent, "persistent", false, "exit immediately and keep the instance until \"nekoq svc deregister\"")
+	flags.BoolVar(&f.registration.Persistent, "persistent", false, "exit immediately and keep the instance until \"nekoq svc deregister\"")
 	flags.DurationVar(&f.linger, "linger", time.Second, "time between deregistering and sending SIGTERM to the command")
 	flags.DurationVar(&f.grace, "grace", 10*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
 }
 
-// read makes the registration of the flags.
-func (f *registerFlags) read(service string, weighted bool) error {
-	f.r.Service = service
-	if weighted {
-		f.r.Weight = &f.weight
+// parse completes f.registration with the service name and the flags that need parsing.
+func (f *registerFlags) parse(service string, hasWeight bool) error {
+	f.registration.Service = service
+	if hasWeight {
+		f.registration.Weight = &f.weight
 	}
 	for _, text := range f.ports {
 		name, number, named := strings.Cut(text, "=")
@@ -101,11 +101,11 @@ func (f *registerFlags) read(service string, weighted bool) error {
 		}
 		switch {
 		case named:
-			f.r.Ports = append(f.r.Ports, client.InstancePort{Name: name, Port: port})
-		case f.r.Port != 0:
-			return errs.New(errs.InvalidArgument, "--port %d, --port %d: only one port may be unnamed; use a name, such as --port admin=%d", f.r.Port, port, port)
+			f.registration.Ports = append(f.registration.Ports, client.InstancePort{Name: name, Port: port})
+		case f.registration.Port != 0:
+			return errs.New(errs.InvalidArgument, "--port %d, --port %d: only one port may be unnamed; use a name, such as --port admin=%d", f.registration.Port, port, port)
 		default:
-			f.r.Port = port
+			f.registration.Port = port
 		}
 	}
 
@@ -114,10 +114,10 @@ func (f *registerFlags) read(service string, weighted bool) error {
 		if !ok || name == "" {
 			return errs.Invalid("--metadata", text, "NAME=VALUE")
 		}
-		if f.r.Metadata == nil {
-			f.r.Metadata = map[string]string{}
+		if f.registration.Metadata == nil {
+			f.registration.Metadata = map[string]string{}
 		}
-		f.r.Metadata[name] = value
+		f.registration.Metadata[name] = value
 	}
 	for _, text := range f.checks {
 		check, err := parseCheck(text)
@@ -125,12 +125,12 @@ func (f *registerFlags) read(service string, weighted bool) error {
 			return err
 		}
 		check.Interval = operation.Duration(f.interval)
-		f.r.Checks = append(f.r.Checks, *check)
+		f.registration.Checks = append(f.registration.Checks, *check)
 	}
 	return nil
 }
 
-// parseCheck reads TYPE[=TARGET].
+// parseCheck parses a health check of the form TYPE[=TARGET].
 func parseCheck(text string) (*naming.Check, error) {
 	kind, target, _ := strings.Cut(text, "=")
 	if !slices.Contains([]string{"http", "tcp", "grpc", "ttl"}, kind) {
@@ -139,14 +139,14 @@ func parseCheck(text string) (*naming.Check, error) {
 	return &naming.Check{Type: kind, Target: target}, nil
 }
 
-func (a *app) registerForever(cmd *cobra.Command, r client.Registration) error {
+func (a *app) registerPersistent(cmd *cobra.Command, registration client.Registration) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		made, err := c.Naming().Register(ctx, r)
+		instance, err := c.Naming().Register(ctx, registration)
 		if err != nil {
 			return err
 		}
-		return a.Print(registeredJSON{r.Service, made.ID()}, func(t *output.Table) {
-			t.Row(fmt.Sprintf("registered %s of %s; remove it with: nekoq svc deregister %s %s", made.ID(), r.Service, r.Service, made.ID()))
+		return a.Print(registeredJSON{registration.Service, instance.ID()}, func(t *output.Table) {
+			t.Row(fmt.Sprintf("registered %s of %s; remove it with: nekoq svc deregister %s %s", instance.ID(), registration.Service, registration.Service, instance.ID()))
 		})
 	})
 }
@@ -156,8 +156,9 @@ type registeredJSON struct {
 	ID      string `json:"id"`
 }
 
-// registerWhile keeps an instance registered while a command runs, or until an interrupt.
-func (a *app) registerWhile(cmd *cobra.Command, f *registerFlags, command []string) error {
+// registerWhileRunning keeps an instance registered while the command runs, or until an interrupt if
+// there is no command.
+func (a *app) registerWhileRunning(cmd *cobra.Command, f *registerFlags, command []string) error {
 	if len(command) > 0 {
 		if _, err := exec.LookPath(command[0]); err != nil {
 			return errs.New(errs.InvalidArgument, "cannot run %s: %v", command[0], err).Wrap(err)
@@ -166,64 +167,66 @@ func (a *app) registerWhile(cmd *cobra.Command, f *registerFlags, command []stri
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	return a.WithRetryingClient(func(c *client.Client) error {
-		first, cancel := context.WithTimeout(ctx, a.Timeout)
-		made, err := c.Naming().Register(first, f.r)
+		registerCtx, cancel := context.WithTimeout(ctx, a.Timeout)
+		instance, err := c.Naming().Register(registerCtx, f.registration)
 		cancel()
 		if err != nil {
 			return err
 		}
-		withdraw := func() {
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
+		deregister := func() {
+			cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
 			defer cancel()
-			if err := made.Close(last); err != nil {
-				a.Notef("could not deregister %s, which will expire automatically: %s", made.ID(), errs.From(err).Message)
+			if err := instance.Close(cleanupCtx); err != nil {
+				a.Notef("could not deregister %s, which will expire automatically: %s", instance.ID(), errs.From(err).Message)
 			}
 		}
 
 		if len(command) == 0 {
-			defer withdraw()
+			defer deregister()
 			if a.Output == "json" {
-				err = a.PrintJSONLine(registeredJSON{f.r.Service, made.ID()})
+				err = a.PrintJSONLine(registeredJSON{f.registration.Service, instance.ID()})
 			} else {
-				_, err = fmt.Fprintf(a.Stdout, "registered %s of %s until interrupted\n", made.ID(), f.r.Service)
+				_, err = fmt.Fprintf(a.Stdout, "registered %s of %s until interrupted\n", instance.ID(), f.registration.Service)
 			}
 			if err == nil {
 				<-ctx.Done()
 			}
 			return err
 		}
-		a.Notef("registered %s of %s", made.ID(), f.r.Service)
-		return a.runRegistered(ctx, f, made.ID(), withdraw, command)
+		a.Notef("registered %s of %s", instance.ID(), f.registration.Service)
+		return a.runRegistered(ctx, f, instance.ID(), deregister, command)
 	})
 }
 
-// runRegistered runs the command. When ctx ends, callers get to know first, and then the command.
-func (a *app) runRegistered(ctx context.Context, f *registerFlags, id string, withdraw func(), command []string) error {
-	running, end := context.WithCancel(context.WithoutCancel(ctx))
-	ended, withdrawn := make(chan struct{}), make(chan struct{})
+// runRegistered runs the command and deregisters the instance when it exits. If ctx ends first, it
+// deregisters the instance, waits for --linger so that callers stop sending requests, and only then
+// terminates the command.
+func (a *app) runRegistered(ctx context.Context, f *registerFlags, id string, deregister func(), command []string) error {
+	commandCtx, terminate := context.WithCancel(context.WithoutCancel(ctx))
+	exited, deregistered := make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(withdrawn)
+		defer close(deregistered)
 		select {
-		case <-ended:
-			withdraw()
+		case <-exited:
+			deregister()
 			return
 		case <-ctx.Done():
 		}
-		withdraw()
-		sleep.Unless(ended, f.linger)
-		end()
+		deregister()
+		sleep.Unless(exited, f.linger)
+		terminate()
 	}()
 
-	c := exec.CommandContext(running, command[0], command[1:]...)
+	c := exec.CommandContext(commandCtx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr
-	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_SERVICE="+f.r.Service, "NEKOQ_INSTANCE="+id)
+	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_SERVICE="+f.registration.Service, "NEKOQ_INSTANCE="+id)
 	c.WaitDelay = f.grace
 	err := child.Run(c)
-	close(ended)
-	<-withdrawn
-	end()
+	close(exited)
+	<-deregistered
+	terminate()
 
-	// A command that ended as it was told to has done well.
+	// Exiting on the SIGTERM of a requested shutdown counts as success.
 	if status, ok := errors.AsType[exit.Status](err); ok && ctx.Err() != nil && status == 128+exit.Status(syscall.SIGTERM) {
 		return nil
 	}
@@ -237,13 +240,13 @@ func (a *app) svcDeregister() *cobra.Command {
 		Long: `Deregister an instance, such as a persistent one. A running application registers again with its
 next heartbeat; use "nekoq svc offline" to stop its requests.`,
 	}
-	areaFlag(cmd.Flags(), &area)
+	addAreaFlag(cmd.Flags(), &area)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		gone, err := client.Call(ctx, c, &naming.Deregister, &naming.DeregisterRequest{Service: args[0], Area: area, ID: args[1]})
-		if err == nil && gone.Instances == 0 {
+		resp, err := client.Call(ctx, c, &naming.Deregister, &naming.DeregisterRequest{Service: args[0], Area: area, ID: args[1]})
+		if err == nil && resp.Instances == 0 {
 			err = errs.New(errs.NotFound, "service %s has no instance %s", args[0], args[1])
 		}
-		return a.PrintResponse(err, gone, func(t *output.Table) { t.Row("deregistered " + args[1]) })
+		return a.PrintResponse(err, resp, func(t *output.Table) { t.Row("deregistered " + args[1]) })
 	})
 	return cmd
 }

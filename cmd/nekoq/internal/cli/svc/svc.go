@@ -56,30 +56,30 @@ func serviceNames(ctx context.Context, c *client.Client, prefix string) (names [
 	return slices.Compact(names)
 }
 
-func areaFlag(f *pflag.FlagSet, area *string) {
+func addAreaFlag(f *pflag.FlagSet, area *string) {
 	f.StringVar(area, "area", "", "area of the service (default \"default\")")
 }
 
 func (a *app) svcList() *cobra.Command {
-	r := naming.ListRequest{}
+	req := naming.ListRequest{}
 	cmd := &cobra.Command{
 		Use: "ls [PREFIX]", Aliases: []string{"list"}, Short: "List services with their health", Args: cobra.MaximumNArgs(1),
 		Example: "  nekoq svc ls\n  nekoq svc ls shop --tag v2",
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Area, "area", "", "only services with instances in this area (default: all areas)")
-	f.StringVar(&r.Search, "search", "", "only services whose name contains this text")
-	f.StringVar(&r.Tag, "tag", "", "only services that have instances with this tag")
+	f.StringVar(&req.Area, "area", "", "only services with instances in this area (default: all areas)")
+	f.StringVar(&req.Search, "search", "", "only services whose name contains this text")
+	f.StringVar(&req.Tag, "tag", "", "only services that have instances with this tag")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Prefix = strings.Join(args, "")
+		req.Prefix = strings.Join(args, "")
 		all := naming.ServiceList{Services: []naming.Service{}}
 		for {
-			page, err := client.Call(ctx, c, &naming.List, &r)
+			page, err := client.Call(ctx, c, &naming.List, &req)
 			if err != nil {
 				return err
 			}
 			all.Services, all.Index = append(all.Services, page.Services...), page.Index
-			if r.PageToken = page.NextPageToken; r.PageToken == "" {
+			if req.PageToken = page.NextPageToken; req.PageToken == "" {
 				break
 			}
 		}
@@ -95,20 +95,20 @@ func (a *app) svcList() *cobra.Command {
 	return cmd
 }
 
-// filterFlags choose instances.
-func filterFlags(f *pflag.FlagSet, q *naming.Filter) {
-	f.StringVar(&q.Area, "area", "", "area to query, falling back to its nearest ancestor with instances (default \"default\")")
-	f.BoolVar(&q.Exact, "exact", false, "do not fall back to ancestor areas")
-	f.BoolVar(&q.Healthy, "healthy", false, "only instances whose status is passing or warning")
-	f.StringArrayVar(&q.Tags, "tag", nil, "only instances with this tag (repeatable)")
-	f.StringArrayVar(&q.NoTags, "no-tag", nil, "only instances without this tag (repeatable)")
-	f.StringVar(&q.Versions, "versions", "", "only instances in this version range, such as '>=1.2,<2'")
-	f.StringVar(&q.Zone, "zone", "", "list the instances in this zone first")
-	f.StringVar(&q.Where, "where", "", `filter expression, such as 'metadata.shard == "7" && weight > 0.5'`)
+// addFilterFlags adds the flags that select instances.
+func addFilterFlags(f *pflag.FlagSet, filter *naming.Filter) {
+	f.StringVar(&filter.Area, "area", "", "area to query, falling back to its nearest ancestor with instances (default \"default\")")
+	f.BoolVar(&filter.Exact, "exact", false, "do not fall back to ancestor areas")
+	f.BoolVar(&filter.Healthy, "healthy", false, "only instances whose status is passing or warning")
+	f.StringArrayVar(&filter.Tags, "tag", nil, "only instances with this tag (repeatable)")
+	f.StringArrayVar(&filter.NoTags, "no-tag", nil, "only instances without this tag (repeatable)")
+	f.StringVar(&filter.Versions, "versions", "", "only instances in this version range, such as '>=1.2,<2'")
+	f.StringVar(&filter.Zone, "zone", "", "list the instances in this zone first")
+	f.StringVar(&filter.Where, "where", "", `filter expression, such as 'metadata.shard == "7" && weight > 0.5'`)
 }
 
 func (a *app) svcShow() *cobra.Command {
-	q := naming.QueryRequest{}
+	req := naming.QueryRequest{}
 	addresses := false
 	cmd := &cobra.Command{
 		Use: "show SERVICE", Aliases: []string{"get", "resolve"}, Short: "Show the instances of a service", Args: cobra.ExactArgs(1),
@@ -116,90 +116,92 @@ func (a *app) svcShow() *cobra.Command {
 		Example: "  nekoq svc show shop\n  nekoq svc show shop --tag v2 --zone eu-1\n  curl \"http://$(nekoq svc show shop --addresses | head -1)/\"",
 	}
 
-	filterFlags(cmd.Flags(), &q.Filter)
+	addFilterFlags(cmd.Flags(), &req.Filter)
 	cmd.Flags().BoolVar(&addresses, "addresses", false, "print only host:port of the healthy instances that receive requests, one per line")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		q.Service, q.Subscriber, q.Disabled = args[0], "nekoq-cli", !addresses
-		q.Healthy = q.Healthy || addresses
-		answer, err := client.Call(ctx, c, &naming.Query, &q)
+		req.Service, req.Subscriber, req.Disabled = args[0], "nekoq-cli", !addresses
+		req.Healthy = req.Healthy || addresses
+		resp, err := client.Call(ctx, c, &naming.Query, &req)
 		if err != nil {
 			return err
 		}
 
-		if len(answer.Instances) == 0 {
-			if err := a.emitNothing(answer); err != nil {
+		if len(resp.Instances) == 0 {
+			if err := a.printEmptyJSON(resp); err != nil {
 				return err
 			}
-			return errs.New(errs.NotFound, "no matching instance of %s in area %s", q.Service, cmp.Or(q.Area, "default"))
+			return errs.New(errs.NotFound, "no matching instance of %s in area %s", req.Service, cmp.Or(req.Area, "default"))
 		}
 
 		if addresses && a.Output != "json" {
-			return a.printAddresses(answer)
+			return a.printAddresses(resp)
 		}
-		return a.Print(answer, func(t *output.Table) { instanceTable(t, answer) })
+		return a.Print(resp, func(t *output.Table) { showInstances(t, resp) })
 	})
 	return cmd
 }
 
-// emitNothing gives programs the empty list that they can read.
-func (a *app) emitNothing(answer *naming.Instances) error {
+// printEmptyJSON prints resp with an empty list if the output is JSON, so that scripts get a result that
+// they can parse.
+func (a *app) printEmptyJSON(resp *naming.Instances) error {
 	if a.Output != "json" {
 		return nil
 	}
-	answer.Instances = []naming.Instance{}
-	return a.Print(answer, nil)
+	resp.Instances = []naming.Instance{}
+	return a.Print(resp, nil)
 }
 
-func (a *app) printAddresses(answer *naming.Instances) error {
-	for i := range answer.Instances {
-		if _, err := fmt.Fprintln(a.Stdout, balance.AddressOf(&answer.Instances[i], "")); err != nil {
+func (a *app) printAddresses(resp *naming.Instances) error {
+	for i := range resp.Instances {
+		if _, err := fmt.Fprintln(a.Stdout, balance.AddressOf(&resp.Instances[i], "")); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func instanceTable(t *output.Table, answer *naming.Instances) {
-	if answer.Protected {
+func showInstances(t *output.Table, resp *naming.Instances) {
+	if resp.Protected {
 		t.Row("too few instances are healthy: callers also get critical ones, for up to 5 minutes")
 	}
 	t.Row("INSTANCE", "ADDRESS", "STATUS", "WEIGHT", "ZONE", "VERSION", "TAGS", "NOTE")
-	for i := range answer.Instances {
-		in := &answer.Instances[i]
-		t.Row(in.ID, balance.AddressOf(in, ""), in.Status, weightOf(in), in.Zone, in.Version, strings.Join(in.Tags, " "), noteOf(in))
+	for i := range resp.Instances {
+		inst := &resp.Instances[i]
+		t.Row(inst.ID, balance.AddressOf(inst, ""), inst.Status, weightOf(inst), inst.Zone, inst.Version, strings.Join(inst.Tags, " "), instanceNote(inst))
 	}
 }
 
-func weightOf(in *naming.Instance) float64 {
-	if in.Weight == nil {
+func weightOf(inst *naming.Instance) float64 {
+	if inst.Weight == nil {
 		return 1
 	}
-	return *in.Weight
+	return *inst.Weight
 }
 
-// noteOf says why an instance gets no requests, or what was decided about it.
-func noteOf(in *naming.Instance) string {
+// instanceNote returns the NOTE column: why the instance receives no requests, and the author and reason
+// of its override.
+func instanceNote(inst *naming.Instance) string {
 	var notes []string
 	switch {
-	case in.Draining:
+	case inst.Draining:
 		notes = append(notes, "drained")
-	case in.Edited != nil && in.Edited.Offline != nil && *in.Edited.Offline:
+	case inst.Edited != nil && inst.Edited.Offline != nil && *inst.Edited.Offline:
 		notes = append(notes, "offline")
-	case in.Disabled:
+	case inst.Disabled:
 		notes = append(notes, "disabled")
 	}
 
-	if in.Edited != nil {
-		by := "by " + in.Edited.Actor
-		if in.Edited.Reason != "" {
-			by += ": " + in.Edited.Reason
+	if inst.Edited != nil {
+		by := "by " + inst.Edited.Actor
+		if inst.Edited.Reason != "" {
+			by += ": " + inst.Edited.Reason
 		}
 		notes = append(notes, by)
 	}
 
-	if in.Reason != "" {
-		notes = append(notes, in.Reason)
+	if inst.Reason != "" {
+		notes = append(notes, inst.Reason)
 	}
 	return strings.Join(notes, "; ")
 }
@@ -214,7 +216,7 @@ between servers. With -o json, each line is the complete list.`,
 		Example: "  nekoq svc watch shop\n  nekoq svc watch shop --healthy -o json | while read -r list; do ./reload.sh \"$list\"; done",
 	}
 
-	filterFlags(cmd.Flags(), &filter)
+	addFilterFlags(cmd.Flags(), &filter)
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "exit after this many lines (0 is unlimited)")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -231,24 +233,26 @@ between servers. With -o json, each line is the complete list.`,
 	return cmd
 }
 
+// printChanges prints the instances and then their changes, until ctx ends or it has printed count lines
+// (0 is unlimited). Only the first result is subject to --timeout.
 func (a *app) printChanges(ctx context.Context, watch *client.InstanceWatch, count int) error {
-	before, printed := map[string]string{}, 0
-	first, cancel := context.WithTimeout(ctx, a.Timeout)
-	now, err := watch.Next(first)
+	prev, printed := map[string]string{}, 0
+	firstCtx, cancel := context.WithTimeout(ctx, a.Timeout)
+	current, err := watch.Next(firstCtx)
 	cancel()
 	if err != nil && watch.Err() != nil {
-		return watch.Err() // more than that time is up
+		return watch.Err() // more informative than the timeout
 	}
 
-	for ; err == nil; now, err = watch.Next(ctx) {
+	for ; err == nil; current, err = watch.Next(ctx) {
 		lines := []string{}
 		if a.Output == "json" {
-			if err := a.PrintJSONLine(now); err != nil {
+			if err := a.PrintJSONLine(current); err != nil {
 				return err
 			}
 			printed++
 		} else {
-			lines = changedLines(before, now)
+			lines = changedLines(prev, current)
 		}
 
 		for _, line := range lines {
@@ -270,27 +274,27 @@ func (a *app) printChanges(ctx context.Context, watch *client.InstanceWatch, cou
 	return err
 }
 
-// changedLines gives a line for each instance that is new, another one or gone, and takes note in
-// before.
-func changedLines(before map[string]string, now *client.Instances) (lines []string) {
-	there := map[string]bool{}
-	for i := range now.Instances {
-		in := &now.Instances[i]
-		there[in.ID] = true
-		text := fmt.Sprintf("%s %s %s weight %g", output.Printable([]byte(in.ID), 0), balance.AddressOf(in, ""), in.Status, weightOf(in))
-		if note := noteOf(in); note != "" {
+// changedLines returns a line for each instance that was added, changed or removed. prev maps instance
+// IDs to their last lines, and is updated.
+func changedLines(prev map[string]string, current *client.Instances) (lines []string) {
+	present := map[string]bool{}
+	for i := range current.Instances {
+		inst := &current.Instances[i]
+		present[inst.ID] = true
+		text := fmt.Sprintf("%s %s %s weight %g", output.Printable([]byte(inst.ID), 0), balance.AddressOf(inst, ""), inst.Status, weightOf(inst))
+		if note := instanceNote(inst); note != "" {
 			text += " (" + output.Printable([]byte(note), 0) + ")"
 		}
 
-		if before[in.ID] != text {
-			before[in.ID] = text
+		if prev[inst.ID] != text {
+			prev[inst.ID] = text
 			lines = append(lines, text)
 		}
 	}
 
-	for id := range before {
-		if !there[id] {
-			delete(before, id)
+	for id := range prev {
+		if !present[id] {
+			delete(prev, id)
 			lines = append(lines, output.Printable([]byte(id), 0)+" gone")
 		}
 	}
@@ -300,30 +304,30 @@ func changedLines(before map[string]string, now *client.Instances) (lines []stri
 func (a *app) svcChecks() *cobra.Command {
 	area := ""
 	cmd := &cobra.Command{Use: "checks SERVICE [INSTANCE]", Short: "Show health checks and their latest results", Args: cobra.RangeArgs(1, 2)}
-	areaFlag(cmd.Flags(), &area)
+	addAreaFlag(cmd.Flags(), &area)
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		answer, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: args[0], Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
+		resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: args[0], Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
 		if err != nil {
 			return err
 		}
 		if len(args) > 1 {
-			answer.Instances = slices.DeleteFunc(answer.Instances, func(in naming.Instance) bool { return in.ID != args[1] })
-			if len(answer.Instances) == 0 {
-				return errs.New(errs.NotFound, "service %s has no instance %s in area %s", args[0], args[1], answer.Area)
+			resp.Instances = slices.DeleteFunc(resp.Instances, func(inst naming.Instance) bool { return inst.ID != args[1] })
+			if len(resp.Instances) == 0 {
+				return errs.New(errs.NotFound, "service %s has no instance %s in area %s", args[0], args[1], resp.Area)
 			}
 		}
 
-		return a.Print(answer, func(t *output.Table) {
+		return a.Print(resp, func(t *output.Table) {
 			t.Row("INSTANCE", "CHECK", "TYPE", "STATUS", "SINCE", "RUN BY", "OUTPUT")
-			for i := range answer.Instances {
-				in := &answer.Instances[i]
-				for j := range in.Results {
-					check := &in.Results[j]
-					t.Row(in.ID, cmp.Or(check.Name, check.Type), check.Type, check.Status, timeText(check.Since), check.Node, check.Output)
+			for i := range resp.Instances {
+				inst := &resp.Instances[i]
+				for j := range inst.Results {
+					check := &inst.Results[j]
+					t.Row(inst.ID, cmp.Or(check.Name, check.Type), check.Type, check.Status, formatTime(check.Since), check.Node, check.Output)
 				}
-				if len(in.Results) == 0 {
-					t.Row(in.ID, "", "heartbeats", in.Status, "", in.Node, in.Reason)
+				if len(inst.Results) == 0 {
+					t.Row(inst.ID, "", "heartbeats", inst.Status, "", inst.Node, inst.Reason)
 				}
 			}
 		})
@@ -331,8 +335,8 @@ func (a *app) svcChecks() *cobra.Command {
 	return cmd
 }
 
-// timeText shows a time to people, "" for none.
-func timeText(at time.Time) string {
+// formatTime formats a time as RFC 3339 in UTC. It returns "" for the zero time.
+func formatTime(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
@@ -340,20 +344,20 @@ func timeText(at time.Time) string {
 }
 
 func (a *app) svcHistory() *cobra.Command {
-	r := naming.HistoryRequest{}
+	req := naming.HistoryRequest{}
 	cmd := &cobra.Command{
 		Use: "history SERVICE [INSTANCE]", Short: "Show the registration and status history of instances", Args: cobra.RangeArgs(1, 2),
 		Long: `Show when and why instances were registered, removed or changed status, newest first. The connected
 node reports up to 100 changes per service that it has observed.`,
 	}
-	areaFlag(cmd.Flags(), &r.Area)
+	addAreaFlag(cmd.Flags(), &req.Area)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Service, r.ID = args[0], strings.Join(args[1:], "")
-		history, err := client.Call(ctx, c, &naming.GetHistory, &r)
+		req.Service, req.ID = args[0], strings.Join(args[1:], "")
+		history, err := client.Call(ctx, c, &naming.GetHistory, &req)
 		return a.PrintResponse(err, history, func(t *output.Table) {
 			t.Row("TIME", "INSTANCE", "STATUS", "REASON")
 			for _, change := range history.Changes {
-				t.Row(timeText(change.Time), change.ID, change.Status, change.Reason)
+				t.Row(formatTime(change.Time), change.ID, change.Status, change.Reason)
 			}
 		})
 	})
@@ -361,23 +365,23 @@ node reports up to 100 changes per service that it has observed.`,
 }
 
 func (a *app) svcSubscribers() *cobra.Command {
-	r := naming.SubscribersRequest{}
+	req := naming.SubscribersRequest{}
 	cmd := &cobra.Command{
 		Use: "subscribers [SERVICE]", Short: "List the applications that use services", Args: cobra.MaximumNArgs(1),
 		Long: `List the applications that are watching a service or queried it in the last ten minutes.`,
 	}
-	cmd.Flags().StringVar(&r.Subscriber, "program", "", "filter by application name")
+	cmd.Flags().StringVar(&req.Subscriber, "program", "", "filter by application name")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Service = strings.Join(args, "")
+		req.Service = strings.Join(args, "")
 		all := naming.Subscribers{Subscribers: []naming.Subscriber{}}
 		for {
-			page, err := client.Call(ctx, c, &naming.ListSubscribers, &r)
+			page, err := client.Call(ctx, c, &naming.ListSubscribers, &req)
 			if err != nil {
 				return err
 			}
 			all.Subscribers = append(all.Subscribers, page.Subscribers...)
-			if r.PageToken = page.NextPageToken; r.PageToken == "" {
+			if req.PageToken = page.NextPageToken; req.PageToken == "" {
 				break
 			}
 		}
@@ -386,7 +390,7 @@ func (a *app) svcSubscribers() *cobra.Command {
 			t.Row("SERVICE", "APPLICATION", "ADDRESS", "LISTENER", "WATCHING", "LAST QUERY", "NODE")
 			for i := range all.Subscribers {
 				s := &all.Subscribers[i]
-				t.Row(s.Service, s.Name, s.Address, s.Door, s.Watches, timeText(s.Last), s.Node)
+				t.Row(s.Service, s.Name, s.Address, s.Door, s.Watches, formatTime(s.Last), s.Node)
 			}
 		})
 	})

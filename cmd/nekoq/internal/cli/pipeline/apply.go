@@ -27,11 +27,11 @@ still applied. A pipeline that is stored counts as a success, even if it is pend
 A change of the source or the mode requires --reset. See docs/pipelines.md for the fields.`,
 		Example: "  nekoq pipeline apply -f orders.yaml --dry-run\n  nekoq pipeline apply -f orders.yaml -f payments.yaml",
 	}
-	var o client.ApplyPipelineOptions
+	var opts client.ApplyPipelineOptions
 	f := cmd.Flags()
 	files := f.StringArrayP("file", "f", nil, "pipeline `FILE` in YAML or JSON, or - for standard input (repeatable)")
-	f.BoolVar(&o.DryRun, "dry-run", false, "validate on the server and report what would change")
-	f.BoolVar(&o.Reset, "reset", false, "forget the position of every pipeline in the files and start over")
+	f.BoolVar(&opts.DryRun, "dry-run", false, "validate on the server and report what would change")
+	f.BoolVar(&opts.Reset, "reset", false, "forget the position of every pipeline in the files and start over")
 	wait := f.Duration("wait", 3*time.Second, "maximum time to wait for the pipelines to run or fail; 0 returns at once")
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
@@ -45,7 +45,7 @@ A change of the source or the mode requires --reset. See docs/pipelines.md for t
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return a.applyAll(ctx, c.Pipelines(), defs, o, *wait)
+			return a.applyAll(ctx, c.Pipelines(), defs, opts, *wait)
 		})
 	}
 	return cmd
@@ -70,15 +70,15 @@ func (a *app) readDefinitions(paths []string) (all []pipelinefile.Definition, er
 }
 
 // applyAll sends every definition before it waits, so that the pipelines start together.
-func (a *app) applyAll(ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, o client.ApplyPipelineOptions, wait time.Duration) error {
+func (a *app) applyAll(ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, opts client.ApplyPipelineOptions, wait time.Duration) error {
 	names := make([]string, len(defs))
 	for i := range defs {
 		names[i] = defs[i].Name
 	}
 
 	var results []api.Applied
-	failure := a.each(ctx, names, func(i int) error {
-		applied, err := p.Apply(ctx, names[i], defs[i].Spec, o)
+	failure := a.forEach(ctx, names, func(i int) error {
+		applied, err := p.Apply(ctx, names[i], defs[i].Spec, opts)
 		if err != nil {
 			return defs[i].Locate(err)
 		}
@@ -89,30 +89,31 @@ func (a *app) applyAll(ctx context.Context, p client.Pipelines, defs []pipelinef
 	deadline := time.Now().Add(wait)
 	for i := range results {
 		r := &results[i]
-		if !o.DryRun {
+		if !opts.DryRun {
 			awaitState(ctx, p, r, deadline)
 		}
-		if err := a.Print(r, func(t *output.Table) { showApplied(t, r, o.DryRun) }); err != nil {
+		if err := a.Print(r, func(t *output.Table) { showApplied(t, r, opts.DryRun) }); err != nil {
 			return cmp.Or(failure, err)
 		}
 	}
 	return failure
 }
 
-// awaitState refreshes the pipeline of a result until it has started or failed, or the deadline passes.
+// awaitState polls and updates r.Pipeline until it has started or failed, or the deadline passes. A
+// failure from before the update does not end the wait.
 func awaitState(ctx context.Context, pipelines client.Pipelines, r *api.Applied, deadline time.Time) {
 	lastErrorAt := r.Pipeline.LastErrorAt
 	for {
 		p := &r.Pipeline
-		failedBefore := r.Outcome == api.Updated && p.State == api.Failed && p.LastErrorAt.Equal(lastErrorAt)
-		if !failedBefore && !slices.Contains([]string{api.Pending, api.Starting}, p.State) || !time.Now().Before(deadline) {
+		staleFailure := r.Outcome == api.Updated && p.State == api.Failed && p.LastErrorAt.Equal(lastErrorAt)
+		if !staleFailure && !slices.Contains([]string{api.Pending, api.Starting}, p.State) || !time.Now().Before(deadline) {
 			return
 		}
 
 		time.Sleep(pollInterval)
 		current, err := pipelines.Get(ctx, p.Name)
 		if err != nil {
-			return // the change was made, and the last known state is the best report
+			return // the apply succeeded, so report the last known state
 		}
 		*p = current
 	}
@@ -125,7 +126,7 @@ func showApplied(t *output.Table, r *api.Applied, dryRun bool) {
 		return
 	}
 
-	t.Row(p.Name + ": " + r.Outcome + ", " + stateOf(&p.Status))
+	t.Row(p.Name + ": " + r.Outcome + ", " + formatState(&p.Status))
 	if p.Reason != "" {
 		t.Text(indented(p.Reason))
 	}

@@ -19,7 +19,7 @@ import (
 func (a *app) start() *cobra.Command {
 	return &cobra.Command{
 		Use: "start NAME...", Short: "Start stopped pipelines at their positions",
-		RunE: a.onEach(a.change("starting", client.Pipelines.Start)),
+		RunE: a.runEach(a.controlAction("starting", client.Pipelines.Start)),
 	}
 }
 
@@ -29,29 +29,29 @@ func (a *app) stop() *cobra.Command {
 		Long: `Stop pipelines, which keep their positions. PostgreSQL keeps its write-ahead log for a stopped
 pipeline, so delete one that you no longer need.`,
 		Example: "  nekoq pipeline stop orders payments",
-		RunE:    a.onEach(a.change("stopping", client.Pipelines.Stop)),
+		RunE:    a.runEach(a.controlAction("stopping", client.Pipelines.Stop)),
 	}
 }
 
 func (a *app) restart() *cobra.Command {
 	return &cobra.Command{
 		Use: "restart NAME...", Short: "Reconnect pipelines and resume at their positions",
-		RunE: a.onEach(a.change("restarting", client.Pipelines.Restart)),
+		RunE: a.runEach(a.controlAction("restarting", client.Pipelines.Restart)),
 	}
 }
 
 func (a *app) reset() *cobra.Command {
-	return a.confirmed("Forget the position of %s and start over?", &cobra.Command{
+	return a.withConfirmation("Forget the position of %s and start over?", &cobra.Command{
 		Use: "reset NAME...", Short: "Forget the positions of pipelines and start over",
 		Long: `Forget the positions of pipelines and start over. A pipeline that copies writes everything again; one
 that only follows skips what it has not read yet. The sink is not emptied.`,
 		Example: "  nekoq pipeline reset orders --yes",
-		RunE:    a.onEach(a.change("reset", client.Pipelines.Reset)),
+		RunE:    a.runEach(a.controlAction("reset", client.Pipelines.Reset)),
 	})
 }
 
-// change makes the action of a request that returns the pipeline.
-func (a *app) change(verb string, request func(client.Pipelines, context.Context, string) (api.Pipeline, error)) action {
+// controlAction returns an action that calls request, and prints verb and the pipeline's name.
+func (a *app) controlAction(verb string, request func(client.Pipelines, context.Context, string) (api.Pipeline, error)) action {
 	return func(ctx context.Context, pipelines client.Pipelines, name string) error {
 		p, err := request(pipelines, ctx, name)
 		return a.PrintResponse(err, p, func(t *output.Table) { t.Row(verb + " " + name) })
@@ -59,12 +59,12 @@ func (a *app) change(verb string, request func(client.Pipelines, context.Context
 }
 
 func (a *app) delete() *cobra.Command {
-	return a.confirmed("Delete the definition and position of %s?", &cobra.Command{
+	return a.withConfirmation("Delete the definition and position of %s?", &cobra.Command{
 		Use: "delete NAME...", Short: "Delete pipelines with their positions",
 		Long: `Delete pipelines with their positions. A runtime removes what they created in databases, such as a
 replication slot. If none can, the command says how to remove it.`,
 		Example: "  nekoq pipeline delete orders --yes",
-		RunE: a.onEachSlowly(func(ctx context.Context, p client.Pipelines, name string) error {
+		RunE: a.runEachSlow(func(ctx context.Context, p client.Pipelines, name string) error {
 			deleted, err := p.Delete(ctx, name)
 			result := struct {
 				Name      string   `json:"name"`
@@ -82,8 +82,9 @@ replication slot. If none can, the command says how to remove it.`,
 	})
 }
 
-// confirmed makes a command ask first when a person runs it. question has a verb for the names.
-func (a *app) confirmed(question string, cmd *cobra.Command) *cobra.Command {
+// withConfirmation makes cmd ask for confirmation on a terminal, unless --yes is set. question is a
+// format string with a %s for the pipeline names.
+func (a *app) withConfirmation(question string, cmd *cobra.Command) *cobra.Command {
 	yes := cmd.Flags().BoolP("yes", "y", false, "do not ask for confirmation on a terminal")
 	run := cmd.RunE
 
@@ -104,16 +105,16 @@ func (a *app) isInteractive() bool {
 	return a.Terminal && (!isFile || isatty.IsTerminal(f.Fd()))
 }
 
-// readYes reads the answer to a question. An interrupt means no.
+// readYes reads a line from standard input and reports whether it confirms. An interrupt means no.
 func (a *app) readYes(ctx context.Context) bool {
-	answer := make(chan string, 1)
+	input := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(a.Stdin).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
+		input <- strings.ToLower(strings.TrimSpace(line))
 	}()
 
 	select {
-	case text := <-answer:
+	case text := <-input:
 		return text == "y" || text == "yes"
 	case <-ctx.Done():
 		return false

@@ -45,7 +45,7 @@ A command with several names goes on after a failure, and exits with the code of
 	return cmd
 }
 
-// completeNames offers the pipelines that the command line does not have yet.
+// completeNames returns shell completions for the pipelines that are not yet among the arguments.
 func (a *app) completeNames(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.Complete(func(ctx context.Context, c *client.Client, prefix string) (names []string) {
 		all, _ := c.Pipelines().List(ctx) // completion has no way to report an error
@@ -58,23 +58,23 @@ func (a *app) completeNames(cmd *cobra.Command, args []string, prefix string) ([
 	})(cmd, nil, prefix)
 }
 
-// action is what a command does with one pipeline. It prints its own result.
+// action performs a command on one pipeline and prints the result.
 type action func(ctx context.Context, p client.Pipelines, name string) error
 
-// onEach makes the function of a command whose arguments are pipelines.
-func (a *app) onEach(do action) func(*cobra.Command, []string) error {
+// runEach returns a RunE that calls do for each pipeline in the arguments.
+func (a *app) runEach(do action) func(*cobra.Command, []string) error {
 	return a.RunWithClient(a.forNames(do))
 }
 
-// onEachSlowly is onEach for requests that wait for a runtime.
-func (a *app) onEachSlowly(do action) func(*cobra.Command, []string) error {
+// runEachSlow is runEach with a longer timeout, for requests that wait for a runtime.
+func (a *app) runEachSlow(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, names []string) error {
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error { return a.forNames(do)(ctx, c, names) })
 	}
 }
 
-// onEachRetrying is onEachSlowly for requests that change nothing.
-func (a *app) onEachRetrying(do action) func(*cobra.Command, []string) error {
+// runEachRetrying is runEachSlow with retries, for requests that change nothing.
+func (a *app) runEachRetrying(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, names []string) error {
 		return a.WithSlowRetryingClient(cmd, func(ctx context.Context, c *client.Client) error { return a.forNames(do)(ctx, c, names) })
 	}
@@ -82,41 +82,43 @@ func (a *app) onEachRetrying(do action) func(*cobra.Command, []string) error {
 
 func (a *app) forNames(do action) func(context.Context, *client.Client, []string) error {
 	return func(ctx context.Context, c *client.Client, names []string) error {
-		return a.each(ctx, names, func(i int) error { return do(ctx, c.Pipelines(), names[i]) })
+		return a.forEach(ctx, names, func(i int) error { return do(ctx, c.Pipelines(), names[i]) })
 	}
 }
 
-// errFindings ends a command that has printed problems or differences.
+// errFindings is the exit status of a command that has already printed the problems or differences it found.
 const errFindings = exit.Status(exit.Error)
 
-// each calls do for every name. It reports each failure and returns the exit code of the first.
-func (a *app) each(ctx context.Context, names []string, do func(i int) error) error {
-	var first exit.Status
+// forEach calls do for every name, and continues after a failed request. It reports each failure and
+// returns the exit status of the first. With a single name, or once ctx has ended, it returns the error
+// itself.
+func (a *app) forEach(ctx context.Context, names []string, do func(i int) error) error {
+	var firstStatus exit.Status
 	for i, name := range names {
 		err := do(i)
 		if err == nil {
 			continue
 		}
-		if !invocation.HasErrorCode(err) { // findings, or the output failed
+		if !invocation.HasErrorCode(err) { // errFindings, or a failure to write the output
 			if status, ok := err.(exit.Status); ok {
-				first = cmp.Or(first, status)
+				firstStatus = cmp.Or(firstStatus, status)
 				continue
 			}
 			return err
 		}
 
-		// The message may quote a database or a plug-in.
+		// The message may contain untrusted text from a database or a plug-in.
 		e := *errs.From(err)
 		e.Message = output.Neutralize(e.Message)
 		if len(names) == 1 || ctx.Err() != nil {
 			return &e
 		}
 		a.reportFailure(name, &e)
-		first = cmp.Or(first, exit.Status(exit.For(e.Code)))
+		firstStatus = cmp.Or(firstStatus, exit.Status(exit.For(e.Code)))
 	}
 
-	if first != exit.OK {
-		return first
+	if firstStatus != exit.OK {
+		return firstStatus
 	}
 	return nil
 }

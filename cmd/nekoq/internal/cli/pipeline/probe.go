@@ -17,7 +17,7 @@ func (a *app) check() *cobra.Command {
 		Long: `Have a runtime connect to the source and the sink of each pipeline, change nothing, and name what to fix.
 The exit code is 1 if it finds a problem.`,
 		Example: "  nekoq pipeline check orders",
-		RunE: a.onEachRetrying(func(ctx context.Context, p client.Pipelines, name string) error {
+		RunE: a.runEachRetrying(func(ctx context.Context, p client.Pipelines, name string) error {
 			checked, err := p.Check(ctx, name)
 			result := struct {
 				Name string `json:"name"`
@@ -49,7 +49,7 @@ func (a *app) verify() *cobra.Command {
 		Long: `Have a runtime run the steps over the whole source and compare the results with the sink's tables or
 file. The exit code is 1 if records differ. It waits 10 minutes, unless --timeout is given.`,
 		Example: "  nekoq pipeline verify orders --timeout 1h",
-		RunE: a.onEachRetrying(func(ctx context.Context, p client.Pipelines, name string) error {
+		RunE: a.runEachRetrying(func(ctx context.Context, p client.Pipelines, name string) error {
 			verified, err := p.Verify(ctx, name)
 			result := struct {
 				Name string `json:"name"`

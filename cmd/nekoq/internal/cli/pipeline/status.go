@@ -26,7 +26,7 @@ func (a *app) list() *cobra.Command {
 				t.Row("PIPELINE", "STATE", "READ", "WRITTEN", "ERRORS", "LAG", "REASON")
 				for i := range all {
 					p := &all[i]
-					t.Row(p.Name, stateOf(&p.Status), p.Counts.Read, p.Counts.Written, p.Counts.Errors, lagOf(&p.Status), brief(p.Reason))
+					t.Row(p.Name, formatState(&p.Status), p.Counts.Read, p.Counts.Written, p.Counts.Errors, formatLag(&p.Status), truncate(p.Reason))
 				}
 			})
 		}),
@@ -34,14 +34,14 @@ func (a *app) list() *cobra.Command {
 }
 
 func (a *app) show() *cobra.Command {
-	shown := 0
+	printed := 0
 	return &cobra.Command{
 		Use: "show NAME...", Aliases: []string{"get", "status"}, Short: "Show the state, counts and tasks of pipelines",
 		Long: "Show the state, counts and tasks of pipelines. With -o json, each has its whole definition.",
-		RunE: a.onEach(func(ctx context.Context, pipelines client.Pipelines, name string) error {
+		RunE: a.runEach(func(ctx context.Context, pipelines client.Pipelines, name string) error {
 			p, err := pipelines.Get(ctx, name)
 			return a.PrintResponse(err, p, func(t *output.Table) {
-				if shown++; shown > 1 {
+				if printed++; printed > 1 {
 					t.Text("\n")
 				}
 				showPipeline(t, &p)
@@ -51,27 +51,27 @@ func (a *app) show() *cobra.Command {
 }
 
 func showPipeline(t *output.Table, p *api.Pipeline) {
-	optional := func(name, value string) {
+	optionalRow := func(name, value string) {
 		if value != "" {
 			t.Row(name, value)
 		}
 	}
 
 	t.Row("pipeline", p.Name)
-	t.Row("state", stateOf(&p.Status))
-	optional("reason", p.Reason)
-	optional("owner", p.Owner)
+	t.Row("state", formatState(&p.Status))
+	optionalRow("reason", p.Reason)
+	optionalRow("owner", p.Owner)
 	t.Row("source", describeSource(&p.Spec.Source))
-	optional("mode", p.Spec.Mode)
-	optional("steps", describeSteps(p.Spec.Steps))
+	optionalRow("mode", p.Spec.Mode)
+	optionalRow("steps", describeSteps(p.Spec.Steps))
 	t.Row("sink", describeSink(&p.Spec.Sink))
 	if p.Spec.OnError != nil {
 		t.Row("on error", "topic "+p.Spec.OnError.Topic)
 	}
-	optional("labels", output.Labels(p.Spec.Labels))
+	optionalRow("labels", output.Labels(p.Spec.Labels))
 
 	t.Row("records", fmt.Sprintf("%d read, %d written, %d filtered, %d bad", p.Counts.Read, p.Counts.Written, p.Counts.Filtered, p.Counts.Errors))
-	optional("lag", lagOf(&p.Status))
+	optionalRow("lag", formatLag(&p.Status))
 	if p.Backlog > 0 {
 		t.Row("backlog", output.Count(p.Backlog, "record"))
 	}
@@ -79,7 +79,7 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 		t.Row("retained log", output.Size(int64(p.RetainedBytes)))
 	}
 	if p.Read.Max > 0 || p.Write.Max > 0 {
-		t.Row("batch mean/max", fmt.Sprintf("read %s, steps %s, write %s", timing(p.Read), timing(p.Steps), timing(p.Write)))
+		t.Row("batch mean/max", fmt.Sprintf("read %s, steps %s, write %s", formatTiming(p.Read), formatTiming(p.Steps), formatTiming(p.Write)))
 	}
 	if p.LastError != "" && p.LastError != p.Reason {
 		t.Row("last error", output.Time(p.LastErrorAt)+" "+p.LastError)
@@ -89,31 +89,31 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	t.Row("TASK", "STATE", "RUNTIME", "RECORDS/S", "LAG", "REASON")
 	for i := range p.Tasks {
 		task := &p.Tasks[i]
-		t.Row(task.Index, stateOf(&task.Status), task.Runtime, fmt.Sprintf("%.0f", task.Rate), lagOf(&task.Status), brief(task.Reason))
+		t.Row(task.Index, formatState(&task.Status), task.Runtime, fmt.Sprintf("%.0f", task.Rate), formatLag(&task.Status), truncate(task.Reason))
 	}
 }
 
-func stateOf(s *api.Status) string {
+func formatState(s *api.Status) string {
 	if s.State == api.Running && s.Copying {
 		return s.State + " (copying)"
 	}
 	return s.State
 }
 
-// lagOf leaves out a lag of 0 that only means that nothing measures it.
-func lagOf(s *api.Status) string {
+// formatLag formats the lag. It returns "" for a lag of 0 outside the state "running", where the lag is not measured.
+func formatLag(s *api.Status) string {
 	if s.State != api.Running && s.Lag == 0 {
 		return ""
 	}
 	return time.Duration(s.Lag).Round(time.Millisecond).String()
 }
 
-func timing(t api.Timing) string {
+func formatTiming(t api.Timing) string {
 	round := func(d operation.Duration) time.Duration { return time.Duration(d).Round(10 * time.Microsecond) }
 	return fmt.Sprintf("%s/%s", round(t.Mean), round(t.Max))
 }
 
-func brief(text string) string { return output.Printable([]byte(text), output.MaxValueWidth) }
+func truncate(text string) string { return output.Printable([]byte(text), output.MaxValueWidth) }
 
 func describeSource(s *api.Source) string {
 	switch {
@@ -192,7 +192,7 @@ func (a *app) runtimes() *cobra.Command {
 					if r.Files {
 						files = "yes"
 					}
-					t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","), files, output.Time(r.LastSeen), brief(strings.Join(r.Tasks, " ")))
+					t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","), files, output.Time(r.LastSeen), truncate(strings.Join(r.Tasks, " ")))
 				}
 			})
 		}),

@@ -27,7 +27,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// maxLineBytes leaves room for the attributes of an event, and for data in base64.
+// maxLineBytes limits an input line. It exceeds the record limit to allow for an event's attributes and
+// for data in base64.
 const maxLineBytes = 2 * api.MaxRecordBytes
 
 func (a *app) try() *cobra.Command {
@@ -115,11 +116,11 @@ func checkPlugins(all []api.Step, programs map[string]string) error {
 	return nil
 }
 
-// trial runs a chain over standard input.
+// trial runs a pipeline's steps on the lines of standard input, and counts the results.
 type trial struct {
 	*invocation.State
 	chain  *steps.Chain
-	topic  string // of the sink
+	topic  string // the sink's topic
 	out    *bufio.Writer
 	counts api.Counts
 }
@@ -206,7 +207,7 @@ func (t *trial) print(number int, r *connector.Record) error {
 	}
 
 	if r.Topic != "" {
-		_ = t.out.Flush() // its error returns with the next write
+		_ = t.out.Flush() // the next write reports any error
 		t.Notef("line %d: routed to topic %s", number, r.Topic)
 	}
 	return t.WriteJSONLine(t.out, event)
@@ -219,7 +220,7 @@ func (t *trial) reportBad(number int, err error) {
 		message = errs.From(err).Message
 	}
 
-	_ = t.out.Flush() // keeps the order on a terminal
+	_ = t.out.Flush() // keeps stdout and stderr in order on a terminal
 	if t.Output == "json" {
 		_ = t.WriteJSONLine(t.Stderr, map[string]any{"line": number, "error": message})
 		return

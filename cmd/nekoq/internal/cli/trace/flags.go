@@ -14,7 +14,7 @@ import (
 
 const maxLimit = 1000
 
-// checkLimit also rejects 0, which the API would take for its default.
+// checkLimit validates --limit. It rejects 0, which the API would replace with its default.
 func checkLimit(limit int) error {
 	if limit < 1 || limit > maxLimit {
 		return errs.Invalid("--limit", limit, "1 to 1000")
@@ -53,8 +53,8 @@ func (f *periodFlags) parse() (p api.Period, err error) {
 	return p, nil
 }
 
-// inPeriod gives cmd the flags of a time range, and makes its function.
-func (a *app) inPeriod(cmd *cobra.Command, fn func(context.Context, client.Traces, api.Period, []string) error) func(*cobra.Command, []string) error {
+// runWithPeriod adds --since and --until to cmd, and returns a RunE that calls fn with that time range.
+func (a *app) runWithPeriod(cmd *cobra.Command, fn func(context.Context, client.Traces, api.Period, []string) error) func(*cobra.Command, []string) error {
 	flags := addPeriodFlags(cmd)
 	return a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		p, err := flags.parse()

@@ -21,7 +21,7 @@ var levels = []string{"trace", "debug", "info", "warn", "error", "fatal"}
 // LogsCommand returns "nekoq logs".
 func LogsCommand(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
-	var r api.LogsRequest
+	var req api.LogsRequest
 	cmd := &cobra.Command{
 		Use: "logs [SERVICE]", Short: "Search and follow the logs of services", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(a.serviceNames),
 		Long: `Print the newest matching log records, oldest first: time, level, service, host, text and attributes.
@@ -33,62 +33,62 @@ A warning on standard error names the nodes that did not respond.`,
 	}
 
 	f := cmd.Flags()
-	f.StringVar(&r.Host, "host", "", "only records from this host")
-	f.StringVar(&r.Level, "level", "", "lowest level: "+strings.Join(levels, ", "))
-	f.StringVar(&r.Query, "grep", "", "only records that contain all these `WORDS`, in any case")
-	f.StringVar(&r.TraceID, "trace", "", "only records of the trace with this `ID`, by default of any age")
-	f.IntVar(&r.Limit, "limit", 100, "maximum number of past records, up to 1000")
+	f.StringVar(&req.Host, "host", "", "only records from this host")
+	f.StringVar(&req.Level, "level", "", "lowest level: "+strings.Join(levels, ", "))
+	f.StringVar(&req.Query, "grep", "", "only records that contain all these `WORDS`, in any case")
+	f.StringVar(&req.TraceID, "trace", "", "only records of the trace with this `ID`, by default of any age")
+	f.IntVar(&req.Limit, "limit", 100, "maximum number of past records, up to 1000")
 	follow := f.BoolP("follow", "f", false, "print new records until interrupted")
 	period := addPeriodFlags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("level", cobra.FixedCompletions(levels, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if r.Service, err = optionalService(args); err != nil {
+		if req.Service, err = optionalService(args); err != nil {
 			return err
 		}
-		if r.Period, err = period.parse(); err != nil {
+		if req.Period, err = period.parse(); err != nil {
 			return err
 		}
-		if err := checkLimit(r.Limit); err != nil {
+		if err := checkLimit(req.Limit); err != nil {
 			return err
 		}
-		r.Level = strings.ToLower(r.Level)
+		req.Level = strings.ToLower(req.Level)
 
 		if !*follow {
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.searchLogs(ctx, c.Traces(), r) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.searchLogs(ctx, c.Traces(), req) })
 		}
 		if period.until != "" {
 			return errs.New(errs.InvalidArgument, "--until cannot be combined with --follow")
 		}
-		return a.WithRetryingClient(func(c *client.Client) error { return a.followLogs(cmd.Context(), c.Traces(), r) })
+		return a.WithRetryingClient(func(c *client.Client) error { return a.followLogs(cmd.Context(), c.Traces(), req) })
 	}
 	return cmd
 }
 
-func (a *app) searchLogs(ctx context.Context, traces client.Traces, r api.LogsRequest) error {
-	list, err := traces.Logs(ctx, r)
+func (a *app) searchLogs(ctx context.Context, traces client.Traces, req api.LogsRequest) error {
+	list, err := traces.Logs(ctx, req)
 	if err != nil {
 		return err
 	}
 
-	a.warn(list.Coverage, list.Incomplete)
-	if len(list.Records) == r.Limit {
-		a.Notef("showing the newest %s; use --limit or --until for older ones", output.Count(r.Limit, "record"))
+	a.warnIfIncomplete(list.Coverage, list.Incomplete)
+	if len(list.Records) == req.Limit {
+		a.Notef("showing the newest %s; use --limit or --until for older ones", output.Count(req.Limit, "record"))
 	}
 	return a.printRecords(list.Records)
 }
 
 // followLogs prints records until ctx ends. It reports each outage once.
-func (a *app) followLogs(ctx context.Context, traces client.Traces, r api.LogsRequest) error {
+func (a *app) followLogs(ctx context.Context, traces client.Traces, req api.LogsRequest) error {
 	var missing []string
-	var failure error
+	var lastErr error
 	failures := 0
-	for list, err := range traces.FollowLogs(ctx, r) {
+	for list, err := range traces.FollowLogs(ctx, req) {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if failure = err; err != nil {
-			// Only a second error shows that the first was temporary.
+		if lastErr = err; err != nil {
+			// A permanent error ends the iteration, so only a second error shows that the client is retrying.
 			if failures++; failures == 2 {
 				a.Notef("retrying: %s", printable(errs.From(err).Message))
 			}
@@ -97,14 +97,14 @@ func (a *app) followLogs(ctx context.Context, traces client.Traces, r api.LogsRe
 		failures = 0
 
 		if list.Incomplete || !slices.Equal(list.MissingNodes, missing) {
-			a.warn(list.Coverage, list.Incomplete)
+			a.warnIfIncomplete(list.Coverage, list.Incomplete)
 		}
 		missing = list.MissingNodes
 		if err := a.printRecords(list.Records); err != nil {
 			return err
 		}
 	}
-	return failure
+	return lastErr
 }
 
 func (a *app) printRecords(records []api.LogRecord) (err error) {
@@ -121,11 +121,12 @@ func (a *app) printRecords(records []api.LogRecord) (err error) {
 	return nil
 }
 
-// formatRecord indents the further lines of a body, so that they cannot pass for records.
+// formatRecord formats a log record. It indents the continuation lines of the body, so that they cannot
+// be mistaken for records.
 func formatRecord(r *api.LogRecord) string {
 	body := strings.ReplaceAll(output.Neutralize(strings.TrimRight(r.Body, "\r\n")), "\n", "\n    ")
 	line := fmt.Sprintf("%s %-5s %s %s %s%s", r.Time.UTC().Format(timeLayout), strings.ToUpper(output.OrDash(r.Level)),
-		word(r.Service), word(output.OrDash(r.Host)), body, pairs(r.Attributes))
+		quoteIfNeeded(r.Service), quoteIfNeeded(output.OrDash(r.Host)), body, formatAttributes(r.Attributes))
 	if r.TraceID != "" {
 		line += " trace=" + r.TraceID
 	}

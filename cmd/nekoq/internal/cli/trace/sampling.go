@@ -26,9 +26,9 @@ NekoQ stores every span that it receives.`,
 		list, err := c.Traces().Sampling(ctx)
 		return a.PrintResponse(err, list, func(t *output.Table) {
 			t.Row("SERVICE", "RATE")
-			t.Row("(default)", percent(list.Default, rateDigits))
+			t.Row("(default)", formatPercent(list.Default, rateDigits))
 			for _, s := range list.Services {
-				t.Row(s.Service, percent(s.Rate, rateDigits))
+				t.Row(s.Service, formatPercent(s.Rate, rateDigits))
 			}
 		})
 	})
@@ -54,7 +54,7 @@ func (a *app) setSampling() *cobra.Command {
 
 			err = c.Traces().SetSampling(ctx, service, rate)
 			return a.PrintResponse(err, api.Sampling{SamplingRequest: api.SamplingRequest{Service: service}, Rate: rate}, func(t *output.Table) {
-				t.Row("set " + rateName(service) + " to " + percent(rate, rateDigits))
+				t.Row("set " + rateName(service) + " to " + formatPercent(rate, rateDigits))
 			})
 		}),
 	}
@@ -74,7 +74,8 @@ func (a *app) unsetSampling() *cobra.Command {
 	}
 }
 
-// optionalService rejects an empty argument, so that an unset shell variable does not address all services.
+// optionalService returns the SERVICE argument, or "" if there is none. It rejects an empty argument, so
+// that an unset shell variable does not select all services.
 func optionalService(args []string) (string, error) {
 	if len(args) == 0 {
 		return "", nil

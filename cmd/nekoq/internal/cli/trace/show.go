@@ -29,7 +29,7 @@ func (a *app) show() *cobra.Command {
 	}
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		trace, err := c.Traces().Get(ctx, args[0])
-		a.warn(trace.Coverage, false)
+		a.warnIfIncomplete(trace.Coverage, false)
 		if trace.Truncated {
 			a.Notef("the trace is too large; showing %s", output.Count(len(trace.Spans), "span"))
 		}
@@ -41,7 +41,7 @@ func (a *app) show() *cobra.Command {
 func showWaterfall(t *output.Table, trace *api.Trace) {
 	start, total := extent(trace.Spans)
 	t.Text(fmt.Sprintf("trace %s: %s in %s, started %s\n\n",
-		printable(trace.TraceID), output.Count(len(trace.Spans), "span"), rounded(operation.Duration(total)), start.UTC().Format(timeLayout)))
+		printable(trace.TraceID), output.Count(len(trace.Spans), "span"), formatDuration(operation.Duration(total)), start.UTC().Format(timeLayout)))
 
 	t.Row("SPAN", "SERVICE", "START", "DURATION", "TIMELINE", "STATUS")
 	for _, r := range arrange(trace.Spans) {
@@ -50,7 +50,7 @@ func showWaterfall(t *output.Table, trace *api.Trace) {
 			name += " (parent missing)"
 		}
 		offset := r.Start.Sub(start)
-		t.Row(name, output.Printable([]byte(r.Service), output.MaxValueWidth), rounded(operation.Duration(offset)), rounded(r.Duration),
+		t.Row(name, output.Printable([]byte(r.Service), output.MaxValueWidth), formatDuration(operation.Duration(offset)), formatDuration(r.Duration),
 			bar(offset, time.Duration(r.Duration), total), status(r.Span))
 	}
 }
@@ -88,7 +88,7 @@ func status(s *api.Span) string {
 	return "error: " + output.Printable([]byte(s.Message), 2*output.MaxValueWidth)
 }
 
-// row is a span at its place in the tree.
+// row is a span with its depth in the tree.
 type row struct {
 	*api.Span
 	depth int
@@ -114,9 +114,9 @@ func arrange(spans []api.Span) []row {
 		listed[i] = true
 		rows = append(rows, row{&spans[i], depth})
 
-		below := children[spans[i].SpanID]
+		childIndexes := children[spans[i].SpanID]
 		delete(children, spans[i].SpanID)
-		for _, child := range below {
+		for _, child := range childIndexes {
 			add(child, depth+1)
 		}
 	}
@@ -127,7 +127,7 @@ func arrange(spans []api.Span) []row {
 		}
 	}
 	for i := range spans {
-		add(i, 0) // what remains is in or below a cycle
+		add(i, 0) // the remaining spans are in or below a cycle
 	}
 	return rows
 }

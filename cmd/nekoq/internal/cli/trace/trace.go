@@ -54,13 +54,13 @@ func (a *app) services() *cobra.Command {
 		Long:    "List the services that sent spans or logs. Requests are server, consumer and root spans, weighted by sampling.",
 		Example: "  nekoq trace services --since 24h",
 	}
-	cmd.RunE = a.inPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
+	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
 		list, err := traces.Services(ctx, p)
-		a.warn(list.Coverage, false)
+		a.warnIfIncomplete(list.Coverage, false)
 		if err == nil && len(list.Services) == 0 {
 			a.Notef("no service sent spans or logs in this period; set OTEL_EXPORTER_OTLP_ENDPOINT to the HTTP address of a node")
 		}
-		return a.PrintResponse(err, list, func(t *output.Table) { showFigures(t, "SERVICE", "REQUESTS", list.Services) })
+		return a.PrintResponse(err, list, func(t *output.Table) { showMetrics(t, "SERVICE", "REQUESTS", list.Services) })
 	})
 	return cmd
 }
@@ -71,52 +71,52 @@ func (a *app) top() *cobra.Command {
 		Long:    "Show the figures of each operation of a service, the most frequent first. With -o json, the result also has them by time.",
 		Example: "  nekoq trace top shop --since 1h",
 	}
-	cmd.RunE = a.inPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
+	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
 		m, err := traces.Metrics(ctx, api.MetricsRequest{Service: args[0], Period: p})
-		a.warn(m.Coverage, false)
+		a.warnIfIncomplete(m.Coverage, false)
 		if err == nil && len(m.Operations) == 0 {
 			a.Notef(`service %q sent no spans in this period; see "nekoq trace services"`, args[0])
 		}
-		return a.PrintResponse(err, m, func(t *output.Table) { showFigures(t, "OPERATION", "SPANS", m.Operations) })
+		return a.PrintResponse(err, m, func(t *output.Table) { showMetrics(t, "OPERATION", "SPANS", m.Operations) })
 	})
 	return cmd
 }
 
-func showFigures(t *output.Table, nameHead, countHead string, rows []api.NamedFigures) {
-	t.Row(nameHead, countHead, "ERRORS", "ERROR RATE", "P50", "P95", "P99")
+func showMetrics(t *output.Table, nameHeader, countHeader string, rows []api.NamedFigures) {
+	t.Row(nameHeader, countHeader, "ERRORS", "ERROR RATE", "P50", "P95", "P99")
 	for _, r := range rows {
 		if r.Count == 0 {
 			t.Row(r.Name, 0, 0, "", "", "", "")
 			continue
 		}
-		t.Row(r.Name, fmt.Sprintf("%.0f", r.Count), fmt.Sprintf("%.0f", r.Errors), percent(r.Errors/r.Count, 3), rounded(r.P50), rounded(r.P95), rounded(r.P99))
+		t.Row(r.Name, fmt.Sprintf("%.0f", r.Count), fmt.Sprintf("%.0f", r.Errors), formatPercent(r.Errors/r.Count, 3), formatDuration(r.P50), formatDuration(r.P95), formatDuration(r.P99))
 	}
 }
 
 func (a *app) list() *cobra.Command {
-	var r api.FindRequest
+	var req api.FindRequest
 	cmd := &cobra.Command{
 		Use: "list SERVICE", Short: "List recent, slow or failed traces of a service", Args: cobra.ExactArgs(1),
 		Example: "  nekoq trace list shop --failed\n  nekoq trace list shop --slow --operation 'GET /cart' --since 24h",
 	}
 	f := cmd.Flags()
-	f.BoolVar(&r.Failed, "failed", false, "only traces in which a span of the service failed")
+	f.BoolVar(&req.Failed, "failed", false, "only traces in which a span of the service failed")
 	slow := f.Bool("slow", false, "list the slowest traces instead of the newest")
-	f.StringVar(&r.Operation, "operation", "", "only spans with this name")
-	syntax.DurationFlag(f, &r.MinDuration, "min-duration", "only spans that took at least this long")
-	f.IntVar(&r.Limit, "limit", 20, "maximum number of traces, up to 1000")
+	f.StringVar(&req.Operation, "operation", "", "only spans with this name")
+	syntax.DurationFlag(f, &req.MinDuration, "min-duration", "only spans that took at least this long")
+	f.IntVar(&req.Limit, "limit", 20, "maximum number of traces, up to 1000")
 
-	cmd.RunE = a.inPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
-		if err := checkLimit(r.Limit); err != nil {
+	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
+		if err := checkLimit(req.Limit); err != nil {
 			return err
 		}
-		r.Service, r.Period = args[0], p
+		req.Service, req.Period = args[0], p
 		if *slow {
-			r.Order = api.Slowest
+			req.Order = api.Slowest
 		}
 
-		list, err := traces.Find(ctx, r)
-		a.warn(list.Coverage, list.Incomplete)
+		list, err := traces.Find(ctx, req)
+		a.warnIfIncomplete(list.Coverage, list.Incomplete)
 		return a.PrintResponse(err, list, func(t *output.Table) {
 			t.Row("TRACE", "STARTED", "DURATION", "STATUS", "OPERATION")
 			for _, m := range list.Traces {
@@ -124,7 +124,7 @@ func (a *app) list() *cobra.Command {
 				if m.Error {
 					status = "error"
 				}
-				t.Row(m.TraceID, output.UTC(m.Start), rounded(m.Duration), status, m.Operation)
+				t.Row(m.TraceID, output.UTC(m.Start), formatDuration(m.Duration), status, m.Operation)
 			}
 		})
 	})
@@ -136,9 +136,9 @@ func (a *app) callMap() *cobra.Command {
 		Use: "map", Short: "List the calls between services", Args: cobra.NoArgs,
 		Long: "List which service calls which. The counts are those of a sample of traces, not totals.",
 	}
-	cmd.RunE = a.inPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
+	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
 		m, err := traces.Map(ctx, p)
-		a.warn(m.Coverage, false)
+		a.warnIfIncomplete(m.Coverage, false)
 		return a.PrintResponse(err, m, func(t *output.Table) {
 			t.Row("FROM", "TO", "CALLS", "ERRORS")
 			for _, call := range m.Calls {
@@ -150,8 +150,8 @@ func (a *app) callMap() *cobra.Command {
 	return cmd
 }
 
-// warn says on standard error why a result may lack data.
-func (a *app) warn(c api.Coverage, incomplete bool) {
+// warnIfIncomplete warns on standard error if nodes did not respond or the search stopped early.
+func (a *app) warnIfIncomplete(c api.Coverage, incomplete bool) {
 	if len(c.MissingNodes) > 0 {
 		a.Notef("the result is incomplete: no response from %s", printable(strings.Join(c.MissingNodes, ", ")))
 	}

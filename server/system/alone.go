@@ -11,18 +11,19 @@ import (
 	"nekoq/services/state"
 )
 
-// Alone is the membership of a LocalSwitch: one node that is always the leader.
+// Alone implements Cluster for LocalSwitch: a single node that is always the leader. HTTP and Native are
+// the addresses of its HTTP listener and its client port.
 type Alone struct {
 	ID, HTTP, Native, Software string
 	Clock                      clock.Clock
 	Machine                    *state.Machine
 }
 
-// Status describes the one node.
+// Status describes the node as a healthy cluster with one voter.
 func (a *Alone) Status(context.Context) (api.Cluster, error) {
 	index, term := a.Machine.Applied()
 	view := a.Machine.View()
-	if view == nil { // a stop that is cut short closes the state under the loop that asks
+	if view == nil { // an aborted shutdown closes the state while the sampling loop still runs
 		return api.Cluster{}, errs.New(errs.ShuttingDown, "the node has stopped")
 	}
 	version := view.ClusterVersion()
@@ -38,48 +39,48 @@ func (a *Alone) Status(context.Context) (api.Cluster, error) {
 	}, nil
 }
 
-// Members gives the one node.
+// Members returns the only node.
 func (a *Alone) Members() []api.Member { return []api.Member{{ID: a.ID, Role: "voter"}} }
 
-// CompareHashes gives the one node's hashes.
-func (a *Alone) CompareHashes(ctx context.Context, r api.HashRequest) (api.HashReport, error) {
-	h, err := a.Machine.Hash(ctx, r.Content)
+// CompareHashes returns the node's state hashes. Without peers, they are always reported as equal.
+func (a *Alone) CompareHashes(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
+	h, err := a.Machine.Hash(ctx, req.Content)
 	if err != nil {
 		return api.HashReport{}, err
 	}
 	node := api.NodeHash{ID: a.ID, Verdict: api.HashEqual, Index: h.Index, Chain: fmt.Sprintf("%016x", h.Chain)}
-	if r.Content {
+	if req.Content {
 		node.Content = fmt.Sprintf("%016x", h.Content)
 	}
 	return api.HashReport{At: a.Clock.Now().UTC().Truncate(time.Millisecond), LeaderID: a.ID, Index: h.Index, Equal: true, Nodes: []api.NodeHash{node}}, nil
 }
 
-func (a *Alone) refuse(verb string) error {
-	return errs.New(errs.FailedPrecond, "%s: LocalSwitch is a single node without peers; this requires mode = \"cluster\"", verb)
+func (a *Alone) errNeedsCluster(op string) error {
+	return errs.New(errs.FailedPrecond, "%s: LocalSwitch is a single node without peers; this requires mode = \"cluster\"", op)
 }
 
-// Security is that of a process without peers: nothing connects it to others.
+// Security reports no CAs and no invitations, because the node has no peer connections to secure.
 func (a *Alone) Security(context.Context) (api.Security, error) {
 	return api.Security{ClusterID: "localswitch", Phase: "plain", Authorities: []api.Authority{}, Invitations: []api.Invitation{}}, nil
 }
 
-// ChangeSecurity, Invite, Remove, Promote and Transfer are refused.
+// ChangeSecurity always fails, because it requires cluster mode. So do Invite, Remove, Promote and Transfer.
 func (a *Alone) ChangeSecurity(context.Context, api.SecurityRequest) (api.Security, error) {
-	return api.Security{}, a.refuse("security")
+	return api.Security{}, a.errNeedsCluster("security")
 }
 
 func (a *Alone) Invite(context.Context, api.InviteRequest) (api.Invitation, error) {
-	return api.Invitation{}, a.refuse("invite")
+	return api.Invitation{}, a.errNeedsCluster("invite")
 }
 
 func (a *Alone) Remove(context.Context, api.RemoveRequest) (api.Done, error) {
-	return api.Done{}, a.refuse("remove")
+	return api.Done{}, a.errNeedsCluster("remove")
 }
 
 func (a *Alone) Promote(context.Context, api.PromoteRequest) (api.Done, error) {
-	return api.Done{}, a.refuse("promote")
+	return api.Done{}, a.errNeedsCluster("promote")
 }
 
 func (a *Alone) Transfer(context.Context, api.TransferRequest) (api.Done, error) {
-	return api.Done{}, a.refuse("transfer")
+	return api.Done{}, a.errNeedsCluster("transfer")
 }

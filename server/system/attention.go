@@ -12,52 +12,53 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// wholeCluster is the subject of notices that are about no single node.
-const wholeCluster = "cluster"
+// clusterSubject is the subject of notices about the cluster as a whole.
+const clusterSubject = "cluster"
 
-// othersPatience bounds the question to the other nodes for what they know.
-const othersPatience = 2 * time.Second
+// peerTimeout limits how long callPeers waits for the other nodes.
+const peerTimeout = 2 * time.Second
 
-// Attention gives what needs attention in the whole cluster, or what this node knows of
-// itself when it is named.
-func (s *Service) Attention(ctx context.Context, q *api.NodeRequest) (*api.Attention, error) {
-	if q.Node != "" {
-		return &api.Attention{Notices: s.ownNotices(ctx)}, nil
+// Attention returns the notices, the problems that need an operator's attention, of the whole cluster. If
+// req names a node, it returns only this node's local notices.
+func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Attention, error) {
+	if req.Node != "" {
+		return &api.Attention{Notices: s.localNotices(ctx)}, nil
 	}
 
-	all := append(s.clusterNotices(ctx), s.ownNotices(ctx)...)
-	all = append(all, s.othersNotices(ctx)...)
+	notices := append(s.clusterNotices(ctx), s.localNotices(ctx)...)
+	notices = append(notices, s.peerNotices(ctx)...)
 
-	// What concerns the state of all is told by each node. The one that knows it longest counts.
-	slices.SortStableFunc(all, func(a, b api.Notice) int {
+	// Every node reports problems of the replicated state. Of such duplicates, keep the oldest.
+	slices.SortStableFunc(notices, func(a, b api.Notice) int {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Subject, b.Subject), a.Since.Compare(b.Since))
 	})
-	all = slices.CompactFunc(all, func(a, b api.Notice) bool { return a.Code == b.Code && a.Subject == b.Subject })
+	notices = slices.CompactFunc(notices, func(a, b api.Notice) bool { return a.Code == b.Code && a.Subject == b.Subject })
 
-	// The worst first, and what concerns the whole cluster before its members.
-	weight := func(n api.Notice) (w int) {
+	// Sort by severity, and put the cluster's notices before others of the same severity.
+	rank := func(n api.Notice) (w int) {
 		if n.Severity == api.Bad {
 			w -= 2
 		}
-		if n.Subject == wholeCluster {
+		if n.Subject == clusterSubject {
 			w--
 		}
 		return w
 	}
-	slices.SortStableFunc(all, func(a, b api.Notice) int { return cmp.Compare(weight(a), weight(b)) })
-	return &api.Attention{Notices: all}, nil
+	slices.SortStableFunc(notices, func(a, b api.Notice) int { return cmp.Compare(rank(a), rank(b)) })
+	return &api.Attention{Notices: notices}, nil
 }
 
-// othersNotices are those that the other members know of themselves. That one does not
-// answer is a notice of its own.
-func (s *Service) othersNotices(ctx context.Context) (all []api.Notice) {
-	askOthers(ctx, s, &api.GetAttention, api.On, func(a *api.Attention) { all = append(all, a.Notices...) })
-	return all
+// peerNotices returns the local notices of the other nodes. It skips nodes that do not respond;
+// clusterNotices reports nodes that are down.
+func (s *Service) peerNotices(ctx context.Context) (notices []api.Notice) {
+	callPeers(ctx, s, &api.GetAttention, api.On, func(resp *api.Attention) { notices = append(notices, resp.Notices...) })
+	return notices
 }
 
-// askOthers asks all other members at once, and takes the answers of those that answer soon.
-func askOthers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q, A], ask func(id string) *Q, take func(*A)) {
-	ctx, cancel := context.WithTimeout(ctx, othersPatience)
+// callPeers calls all other nodes concurrently and passes their responses to collect, one at a time. It
+// ignores nodes that fail or do not respond within peerTimeout.
+func callPeers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q, A], newRequest func(id string) *Q, collect func(*A)) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 
 	var (
@@ -69,11 +70,11 @@ func askOthers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q
 			continue
 		}
 		wg.Go(func() {
-			a, err := operation.CallNode(ctx, s.Nodes, m.ID, call, ask(m.ID))
+			resp, err := operation.CallNode(ctx, s.Nodes, m.ID, call, newRequest(m.ID))
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				take(a)
+				collect(resp)
 			}
 		})
 	}
@@ -81,65 +82,67 @@ func askOthers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q
 	wg.Wait()
 }
 
-// ownNotices judges this node.
-func (s *Service) ownNotices(ctx context.Context) []api.Notice {
-	all := []api.Notice{}
-	for _, rule := range ownRules {
+// localNotices evaluates nodeRules and the services' rules on this node.
+func (s *Service) localNotices(ctx context.Context) []api.Notice {
+	notices := []api.Notice{}
+	for _, rule := range nodeRules {
 		if n := rule(s, ctx); n != nil {
 			n.Subject = s.NodeID
-			all = append(all, *n)
+			notices = append(notices, *n)
 		}
 	}
 	for _, rule := range s.Rules() {
-		all = append(all, rule.Judge(ctx)...)
+		notices = append(notices, rule.Judge(ctx)...)
 	}
-	return s.own.date(all, s.Clock.Now())
+	return s.localTracker.fillSince(notices, s.Clock.Now())
 }
 
-// clusterNotices judges the members as this node sees them.
+// clusterNotices evaluates clusterRules on this node's view of the cluster, and warns if the cluster has
+// no certificates.
 func (s *Service) clusterNotices(ctx context.Context) []api.Notice {
 	c, err := s.Cluster.Status(ctx)
 	if err != nil {
-		return s.whole.date([]api.Notice{{
+		return s.clusterTracker.fillSince([]api.Notice{{
 			Code: "no_status", Severity: api.Bad, Subject: s.NodeID, Text: "The cluster status is unknown: " + errs.From(err).Message,
 			Remedy: "Check the node's log", Link: linkCluster,
 		}}, s.Clock.Now())
 	}
 
-	all := []api.Notice{}
+	notices := []api.Notice{}
 	for _, rule := range clusterRules {
-		all = append(all, rule(&c)...)
+		notices = append(notices, rule(&c)...)
 	}
 	if s.Insecure() {
-		all = append(all, api.Notice{
-			Code: "insecure", Severity: api.Warn, Subject: wholeCluster, Text: "Anyone who can reach a node's ports can read and change all data",
+		notices = append(notices, api.Notice{
+			Code: "insecure", Severity: api.Warn, Subject: clusterSubject, Text: "Anyone who can reach a node's ports can read and change all data",
 			Remedy: "Run nekoq cluster secure to issue node certificates. Until then, expose the ports only to a trusted network", Link: linkCluster,
 		})
 	}
-	return s.whole.date(all, s.Clock.Now())
+	return s.clusterTracker.fillSince(notices, s.Clock.Now())
 }
 
-// sinceWhen knows since when notices have been there.
-type sinceWhen struct {
-	mu    sync.Mutex
-	first map[[2]string]time.Time // by code and subject
+// noticeTracker remembers when each active notice first appeared.
+type noticeTracker struct {
+	mu        sync.Mutex
+	firstSeen map[[2]string]time.Time // keyed by code and subject
 }
 
-// date fills in Since where the rule doesn't know it, and forgets what is over.
-func (w *sinceWhen) date(all []api.Notice, now time.Time) []api.Notice {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	first := make(map[[2]string]time.Time, len(all))
-	for i := range all {
-		n, key := &all[i], [2]string{all[i].Code, all[i].Subject}
+// fillSince sets Since to the time when a notice was first seen, unless its rule has set it. It forgets
+// the notices that are no longer in the list.
+func (t *noticeTracker) fillSince(notices []api.Notice, now time.Time) []api.Notice {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	firstSeen := make(map[[2]string]time.Time, len(notices))
+	for i := range notices {
+		n, key := &notices[i], [2]string{notices[i].Code, notices[i].Subject}
 		if n.Since.IsZero() {
 			n.Since = now.UTC().Truncate(time.Second)
-			if known, ok := w.first[key]; ok {
-				n.Since = known
+			if since, ok := t.firstSeen[key]; ok {
+				n.Since = since
 			}
 		}
-		first[key] = n.Since
+		firstSeen[key] = n.Since
 	}
-	w.first = first
-	return all
+	t.firstSeen = firstSeen
+	return notices
 }

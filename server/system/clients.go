@@ -12,27 +12,28 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// Connections are those of a door that keeps them.
+// Connections is implemented by listeners that keep long-lived client connections.
 type Connections interface {
-	// Clients gives who is connected.
+	// Clients returns the connected clients.
 	Clients() []api.Client
-	// Redirect has those of them connect anew for which is true, and counts them.
-	Redirect(which func(c *api.Client) bool) int
+	// Redirect makes the matching clients reconnect, and returns their number.
+	Redirect(match func(c *api.Client) bool) int
 }
 
-// maxRefused bounds how long somebody is refused without a setting.
-const maxRefused = 24 * time.Hour
+// maxRejectDuration limits how long RefuseClients can block a client. A longer block requires a setting.
+const maxRejectDuration = 24 * time.Hour
 
-// ListClients tells who is connected to this node, or to all.
-func (s *Service) ListClients(ctx context.Context, r *api.ClientsRequest) (*api.ClientList, error) {
-	list := s.ownClients()
-	if r.Node == "" {
-		askOthers(ctx, s, &api.GetClients, func(id string) *api.ClientsRequest {
-			other := *r
-			other.Node = id
-			return &other
-		}, func(a *api.ClientList) {
-			list.Clients, list.Refused = append(list.Clients, a.Clients...), append(list.Refused, a.Refused...)
+// ListClients returns the connected and the blocked clients: of this node if req names it, and of all
+// nodes otherwise.
+func (s *Service) ListClients(ctx context.Context, req *api.ClientsRequest) (*api.ClientList, error) {
+	list := s.localClients()
+	if req.Node == "" {
+		callPeers(ctx, s, &api.GetClients, func(id string) *api.ClientsRequest {
+			peerReq := *req
+			peerReq.Node = id
+			return &peerReq
+		}, func(resp *api.ClientList) {
+			list.Clients, list.Refused = append(list.Clients, resp.Clients...), append(list.Refused, resp.Refused...)
 		})
 	}
 	slices.SortStableFunc(list.Clients, func(a, b api.Client) int {
@@ -41,10 +42,10 @@ func (s *Service) ListClients(ctx context.Context, r *api.ClientsRequest) (*api.
 	return list, nil
 }
 
-func (s *Service) ownClients() *api.ClientList {
+func (s *Service) localClients() *api.ClientList {
 	list := &api.ClientList{Clients: []api.Client{}, Refused: []api.RefusedClient{}}
-	for _, door := range s.Doors() {
-		list.Clients = append(list.Clients, door.Clients()...)
+	for _, listener := range s.Doors() {
+		list.Clients = append(list.Clients, listener.Clients()...)
 	}
 	for i := range list.Clients {
 		list.Clients[i].Node = s.NodeID
@@ -55,8 +56,9 @@ func (s *Service) ownClients() *api.ClientList {
 	return list
 }
 
-// chooser tells whether a connection is of a user and from a network; "" is any.
-func chooser(name, address string) (func(c *api.Client) bool, error) {
+// newClientMatcher returns a function that reports whether a client has the given user name and connects
+// from the given address or network. An empty argument matches all clients.
+func newClientMatcher(name, address string) (func(c *api.Client) bool, error) {
 	network := netip.Prefix{}
 	if address != "" {
 		var err error
@@ -65,55 +67,56 @@ func chooser(name, address string) (func(c *api.Client) bool, error) {
 		}
 	}
 	return func(c *api.Client) bool {
-		from, _ := netip.ParseAddrPort(c.Address)
-		return (name == "" || name == c.Name) && (address == "" || network.Contains(from.Addr().Unmap()))
+		remote, _ := netip.ParseAddrPort(c.Address)
+		return (name == "" || name == c.Name) && (address == "" || network.Contains(remote.Addr().Unmap()))
 	}, nil
 }
 
-// RedirectClients has clients of this node, or of all, connect anew.
-func (s *Service) RedirectClients(ctx context.Context, r *api.RedirectRequest) (*api.Redirected, error) {
-	which, err := chooser(r.Name, r.Address)
+// RedirectClients makes the matching clients reconnect: on this node if req names it, and on all nodes otherwise.
+func (s *Service) RedirectClients(ctx context.Context, req *api.RedirectRequest) (*api.Redirected, error) {
+	match, err := newClientMatcher(req.Name, req.Address)
 	if err != nil {
 		return nil, err
 	}
 	out := &api.Redirected{}
-	for _, door := range s.Doors() {
-		out.Clients += door.Redirect(which)
+	for _, listener := range s.Doors() {
+		out.Clients += listener.Redirect(match)
 	}
-	if r.Node == "" {
-		askOthers(ctx, s, &api.RedirectClients, func(id string) *api.RedirectRequest {
-			other := *r
-			other.Node = id
-			return &other
-		}, func(a *api.Redirected) { out.Clients += a.Clients })
+	if req.Node == "" {
+		callPeers(ctx, s, &api.RedirectClients, func(id string) *api.RedirectRequest {
+			peerReq := *req
+			peerReq.Node = id
+			return &peerReq
+		}, func(resp *api.Redirected) { out.Clients += resp.Clients })
 	}
 	return out, nil
 }
 
-// RefuseClients refuses all requests of somebody for a time, on this node or on all.
-func (s *Service) RefuseClients(ctx context.Context, r *api.RefuseRequest) (*api.ClientList, error) {
-	which, err := chooser(r.Name, r.Address)
+// RefuseClients rejects all requests of the matching clients for the duration req.For, and makes them
+// reconnect. It applies to this node if req names it, and to all nodes otherwise.
+func (s *Service) RefuseClients(ctx context.Context, req *api.RefuseRequest) (*api.ClientList, error) {
+	match, err := newClientMatcher(req.Name, req.Address)
 	switch {
 	case err != nil:
 		return nil, err
-	case r.Name == "" && r.Address == "":
+	case req.Name == "" && req.Address == "":
 		return nil, errs.New(errs.InvalidArgument, "name, address: at least one is required to select the clients to reject").With(errs.Detail{Field: "name"})
-	case r.For < 0 || time.Duration(r.For) > maxRefused:
-		return nil, errs.Invalid("for", r.For, "0s to 24h")
+	case req.For < 0 || time.Duration(req.For) > maxRejectDuration:
+		return nil, errs.Invalid("for", req.For, "0s to 24h")
 	}
 
-	s.Rates.Refuse(limits.Refusal{Name: r.Name, Network: r.Address, Until: time.Now().Add(time.Duration(r.For))})
-	for _, door := range s.Doors() {
-		if r.For > 0 {
-			door.Redirect(which)
+	s.Rates.Refuse(limits.Refusal{Name: req.Name, Network: req.Address, Until: time.Now().Add(time.Duration(req.For))})
+	for _, listener := range s.Doors() {
+		if req.For > 0 {
+			listener.Redirect(match)
 		}
 	}
-	if r.Node == "" {
-		askOthers(ctx, s, &api.RefuseClients, func(id string) *api.RefuseRequest {
-			other := *r
-			other.Node = id
-			return &other
+	if req.Node == "" {
+		callPeers(ctx, s, &api.RefuseClients, func(id string) *api.RefuseRequest {
+			peerReq := *req
+			peerReq.Node = id
+			return &peerReq
 		}, func(*api.ClientList) {})
 	}
-	return s.ListClients(ctx, &api.ClientsRequest{OnNode: r.OnNode})
+	return s.ListClients(ctx, &api.ClientsRequest{OnNode: req.OnNode})
 }

@@ -18,66 +18,67 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// The history has a point each historyStep, and as many of them as an hour has.
+// The history has one point per historyStep, and covers one hour.
 const (
 	historyStep   = 10 * time.Second
 	historyPoints = int(time.Hour / historyStep)
 )
 
-// History keeps an hour of rates, latencies and sizes of this node in memory. It takes them
-// from the metrics, some 2 ms of processor time for each point.
+// History keeps the last hour of this node's rates, latencies and sizes in memory. It samples them from
+// the Prometheus metrics, at about 2 ms of CPU time per point.
 type History struct {
 	clock   clock.Clock
 	metrics prometheus.Gatherer
 
 	mu     sync.Mutex
-	times  []time.Time // of the points, oldest first
-	values [][]float32 // of each of allSeries
+	times  []time.Time // the time of each point, oldest first
+	values [][]float32 // indexed like allSeries, then like times
 
-	// Of the goroutine that looks: what it saw last, and when.
-	last []reading
-	at   time.Time
+	// The previous sample and its time. Only the sampling goroutine uses them, so mu does not guard them.
+	last     []reading
+	lastTime time.Time
 }
 
-// NewHistory makes an empty history. Service.Run fills it.
+// NewHistory returns an empty history. Service.Start begins to fill it.
 func NewHistory(metrics prometheus.Gatherer, c clock.Clock) *History {
 	return &History{clock: c, metrics: metrics, values: make([][]float32, len(allSeries)), last: make([]reading, len(allSeries))}
 }
 
-// look reads the metrics. The first look only gives what the second is compared with.
-func (h *History) look() {
-	list, _ := h.metrics.Gather() // what can't be read is missing in the list
+// sample reads the metrics and adds a point. The first call only records the baseline for the second.
+func (h *History) sample() {
+	list, _ := h.metrics.Gather() // on error, the list has the metrics that could be gathered
 	families := make(map[string]*dto.MetricFamily, len(list))
 	for _, f := range list {
 		families[f.GetName()] = f
 	}
 
 	now := h.clock.Now()
-	seconds, first := now.Sub(h.at).Seconds(), h.at.IsZero()
+	seconds, first := now.Sub(h.lastTime).Seconds(), h.lastTime.IsZero()
 	point := make([]float32, len(allSeries))
 	for i := range allSeries {
 		s := &allSeries[i]
-		r := s.take(families)
-		point[i] = float32(s.read(r, h.last[i], seconds))
+		r := s.collect(families)
+		point[i] = float32(s.compute(r, h.last[i], seconds))
 		h.last[i] = r
 	}
-	h.at = now
+	h.lastTime = now
 	if !first && seconds > 0 {
 		h.add(now, point)
 	}
 }
 
+// add appends a point, and evicts the oldest point if the history is full.
 func (h *History) add(at time.Time, point []float32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	old := max(0, len(h.times)+1-historyPoints)
-	h.times = append(slices.Delete(h.times, 0, old), at)
+	excess := max(0, len(h.times)+1-historyPoints)
+	h.times = append(slices.Delete(h.times, 0, excess), at)
 	for i, v := range point {
-		h.values[i] = append(slices.Delete(h.values[i], 0, old), v)
+		h.values[i] = append(slices.Delete(h.values[i], 0, excess), v)
 	}
 }
 
-// latest gives the last values of a series, at most n.
+// latest returns the values of the last n points of a series, omitting points without a value.
 func (h *History) latest(name string, n int) (out []float64) {
 	i := slices.IndexFunc(allSeries, func(s series) bool { return s.name == name })
 	h.mu.Lock()
@@ -90,13 +91,13 @@ func (h *History) latest(name string, n int) (out []float64) {
 	return out
 }
 
-// History answers for this node, or puts the whole cluster together.
-func (s *Service) History(ctx context.Context, q *api.HistoryRequest) (*api.History, error) {
-	chosen, err := chooseSeries(q.Series)
+// History returns this node's history or, with req.Cluster, the merged history of all nodes that respond.
+func (s *Service) History(ctx context.Context, req *api.HistoryRequest) (*api.History, error) {
+	selected, err := selectSeries(req.Series)
 	if err != nil {
 		return nil, err
 	}
-	since, step := time.Duration(q.Since), time.Duration(q.Step)
+	since, step := time.Duration(req.Since), time.Duration(req.Step)
 	if since == 0 {
 		since = time.Hour
 	}
@@ -105,87 +106,88 @@ func (s *Service) History(ctx context.Context, q *api.HistoryRequest) (*api.Hist
 	}
 	switch {
 	case since < 0:
-		return nil, errs.Invalid("since", q.Since.String(), "a duration above 0, such as 10m")
+		return nil, errs.Invalid("since", req.Since.String(), "a duration above 0, such as 10m")
 	case step < historyStep || step%historyStep != 0:
-		return nil, errs.Invalid("step", q.Step.String(), "a multiple of 10s, such as 1m")
+		return nil, errs.Invalid("step", req.Step.String(), "a multiple of 10s, such as 1m")
 	}
 
-	own := s.Past.read(chosen, since, step)
-	if !q.Cluster {
-		return own, nil
+	local := s.Past.read(selected, since, step)
+	if !req.Cluster {
+		return local, nil
 	}
-	all := []*api.History{own}
-	askOthers(ctx, s, &api.GetHistory, func(id string) *api.HistoryRequest {
-		return &api.HistoryRequest{OnNode: operation.OnNode{Node: id}, Series: q.Series, Since: q.Since, Step: q.Step}
+	all := []*api.History{local}
+	callPeers(ctx, s, &api.GetHistory, func(id string) *api.HistoryRequest {
+		return &api.HistoryRequest{OnNode: operation.OnNode{Node: id}, Series: req.Series, Since: req.Since, Step: req.Step}
 	}, func(h *api.History) { all = append(all, h) })
-	return mergeNodes(all, chosen, int64(step/time.Second)), nil
+	return mergeNodes(all, selected, int64(step/time.Second)), nil
 }
 
-// mergeNodes puts the histories of several nodes together. They look at other moments of a
-// step, so the times are those of its beginning.
-func mergeNodes(all []*api.History, chosen []int, step int64) *api.History {
-	type place struct{ node, row int }
-	places := map[int64][]place{}
+// mergeNodes merges the histories of several nodes. Nodes sample at different moments within a step, so
+// each merged point has the start time of its step. step is in seconds.
+func mergeNodes(all []*api.History, selected []int, step int64) *api.History {
+	type pointRef struct{ node, row int }
+	pointsByStep := map[int64][]pointRef{}
 	for node, h := range all {
 		for row, at := range h.Series["time"] {
-			begin := int64(*at) / step * step
-			places[begin] = append(places[begin], place{node, row})
+			stepStart := int64(*at) / step * step
+			pointsByStep[stepStart] = append(pointsByStep[stepStart], pointRef{node, row})
 		}
 	}
-	times := slices.Sorted(maps.Keys(places))
-	if n := len(times); n > 0 && len(places[times[n-1]]) < len(all) {
-		times = times[:n-1] // some have not looked yet
+	times := slices.Sorted(maps.Keys(pointsByStep))
+	if n := len(times); n > 0 && len(pointsByStep[times[n-1]]) < len(all) {
+		times = times[:n-1] // some nodes have not sampled the last step yet
 	}
 
 	out := &api.History{StepSeconds: int(step), Series: map[string][]*float64{"time": {}}}
-	for _, begin := range times {
-		at := float64(begin)
+	for _, stepStart := range times {
+		at := float64(stepStart)
 		out.Series["time"] = append(out.Series["time"], &at)
 	}
-	for _, i := range chosen {
+	for _, i := range selected {
 		s, column := &allSeries[i], []*float64{}
-		for _, begin := range times {
+		for _, stepStart := range times {
 			var known []float64
-			for _, p := range places[begin] {
+			for _, p := range pointsByStep[stepStart] {
 				if v := all[p.node].Series[s.name][p.row]; v != nil {
 					known = append(known, *v)
 				}
 			}
-			column = append(column, fourDigits(known, s.across))
+			column = append(column, aggregateRounded(known, s.overNodes))
 		}
 		out.Series[s.name] = column
 	}
 	return out
 }
 
-// chooseSeries gives the places of the series that a list with commas names; all for "".
-func chooseSeries(list string) (chosen []int, err error) {
+// selectSeries returns the indexes in allSeries of a comma-separated list of names. An empty list selects all series.
+func selectSeries(list string) (selected []int, err error) {
 	var names []string
 	for i := range allSeries {
 		names = append(names, allSeries[i].name)
 		if list == "" {
-			chosen = append(chosen, i)
+			selected = append(selected, i)
 		}
 	}
 	if list == "" {
-		return chosen, nil
+		return selected, nil
 	}
 	for name := range strings.SplitSeq(list, ",") {
 		i := slices.Index(names, strings.TrimSpace(name))
 		if i < 0 {
 			return nil, errs.Invalid("series", name, "one or more of "+strings.Join(names, ", "))
 		}
-		chosen = append(chosen, i)
+		selected = append(selected, i)
 	}
-	return chosen, nil
+	return selected, nil
 }
 
-// read gives the points since then. Those of one step become one, at the time of the last.
-func (h *History) read(chosen []int, since, step time.Duration) *api.History {
+// read returns the points of the selected series that are no older than since. Points within the same
+// step are merged, and get the time of the last of them.
+func (h *History) read(selected []int, since, step time.Duration) *api.History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := &api.History{StepSeconds: int(step / time.Second), Series: map[string][]*float64{"time": {}}}
-	for _, i := range chosen {
+	for _, i := range selected {
 		out.Series[allSeries[i].name] = []*float64{}
 	}
 
@@ -195,37 +197,38 @@ func (h *History) read(chosen []int, since, step time.Duration) *api.History {
 	}
 	for from < len(h.times) {
 		to := from + 1
-		for end := h.times[from].Truncate(step); to < len(h.times) && h.times[to].Truncate(step).Equal(end); {
+		for stepStart := h.times[from].Truncate(step); to < len(h.times) && h.times[to].Truncate(step).Equal(stepStart); {
 			to++
 		}
 		at := float64(h.times[to-1].Unix())
 		out.Series["time"] = append(out.Series["time"], &at)
-		for _, i := range chosen {
+		for _, i := range selected {
 			s := &allSeries[i]
-			out.Series[s.name] = append(out.Series[s.name], s.mergeKnown(h.values[i][from:to]))
+			out.Series[s.name] = append(out.Series[s.name], s.mergePoints(h.values[i][from:to]))
 		}
 		from = to
 	}
 	return out
 }
 
-// mergeKnown makes one value of those that are there; nil is none.
-func (s *series) mergeKnown(points []float32) *float64 {
+// mergePoints merges consecutive points, ignoring those without a value. It returns nil if no point has a value.
+func (s *series) mergePoints(points []float32) *float64 {
 	known := make([]float64, 0, len(points))
 	for _, v := range points {
 		if !math.IsNaN(float64(v)) {
 			known = append(known, float64(v))
 		}
 	}
-	return fourDigits(known, s.merge)
+	return aggregateRounded(known, s.overTime)
 }
 
-// fourDigits rounds what is made of the values; of none, nothing is made.
-func fourDigits(values []float64, of func([]float64) float64) *float64 {
+// aggregateRounded aggregates values and rounds the result to four significant digits. It returns nil if
+// there are no values.
+func aggregateRounded(values []float64, aggregate func([]float64) float64) *float64 {
 	if len(values) == 0 {
 		return nil
 	}
-	v := of(values)
+	v := aggregate(values)
 	if v != 0 {
 		digits := math.Pow10(3 - int(math.Floor(math.Log10(math.Abs(v)))))
 		v = math.Round(v*digits) / digits

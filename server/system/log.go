@@ -17,37 +17,37 @@ const (
 	maxLines     = 5000
 )
 
-// ReadLog gives the last lines of this node's log.
-func (s *Service) ReadLog(_ context.Context, q *api.LogRequest) (*api.Log, error) {
-	f, err := lineFilter(q)
+// ReadLog returns the last matching lines of this node's log.
+func (s *Service) ReadLog(_ context.Context, req *api.LogRequest) (*api.Log, error) {
+	f, err := lineFilter(req)
 	if err != nil {
 		return nil, err
 	}
-	lines, upTo, _ := s.Log.Read(f)
-	out := &api.Log{Lines: make([]api.LogLine, len(lines)), Last: upTo}
+	lines, last, _ := s.Log.Read(f)
+	out := &api.Log{Lines: make([]api.LogLine, len(lines)), Last: last}
 	for i := range lines {
-		out.Lines[i] = lineOf(&lines[i])
+		out.Lines[i] = toAPILine(&lines[i])
 	}
 	return out, nil
 }
 
-func lineFilter(q *api.LogRequest) (f telemetry.LineFilter, err error) {
-	f = telemetry.LineFilter{After: q.After, Level: slog.LevelDebug, Words: q.Query, Limit: q.Limit}
-	if q.Level != "" {
-		f.Level, err = telemetry.ParseLevel(q.Level)
+func lineFilter(req *api.LogRequest) (f telemetry.LineFilter, err error) {
+	f = telemetry.LineFilter{After: req.After, Level: slog.LevelDebug, Words: req.Query, Limit: req.Limit}
+	if req.Level != "" {
+		f.Level, err = telemetry.ParseLevel(req.Level)
 	}
 	switch {
 	case err != nil:
-		return f, errs.Invalid("level", q.Level, "debug, info, warn or error")
-	case q.Limit < 0 || q.Limit > maxLines:
-		return f, errs.Invalid("limit", q.Limit, "1 to 5000")
-	case q.Limit == 0:
+		return f, errs.Invalid("level", req.Level, "debug, info, warn or error")
+	case req.Limit < 0 || req.Limit > maxLines:
+		return f, errs.Invalid("limit", req.Limit, "1 to 5000")
+	case req.Limit == 0:
 		f.Limit = defaultLines
 	}
 	return f, nil
 }
 
-func lineOf(l *telemetry.Line) api.LogLine {
+func toAPILine(l *telemetry.Line) api.LogLine {
 	out := api.LogLine{Number: l.Number, Time: l.Time, Level: strings.ToLower(l.Level.String()), Text: l.Message}
 	for _, a := range l.Attributes {
 		out.Attributes = append(out.Attributes, api.LogAttribute(a))
@@ -55,35 +55,36 @@ func lineOf(l *telemetry.Line) api.LogLine {
 	return out
 }
 
-// FollowLog begins with the last lines and goes on with each new one.
-func (s *Service) FollowLog(_ context.Context, q *api.LogRequest) (operation.Source[api.LogLine], error) {
-	f, err := lineFilter(q)
+// FollowLog streams the last matching lines of this node's log, and then each new line.
+func (s *Service) FollowLog(_ context.Context, req *api.LogRequest) (operation.Source[api.LogLine], error) {
+	f, err := lineFilter(req)
 	if err != nil {
 		return nil, err
 	}
-	return &follower{log: s.Log, filter: f}, nil
+	return &logStream{log: s.Log, filter: f}, nil
 }
 
-// follower reads on where it has been.
-type follower struct {
+// logStream is the source of FollowLog. filter.After is its position in the log, and lines holds the
+// lines that were read but not yet returned.
+type logStream struct {
 	log    *telemetry.Tail
 	filter telemetry.LineFilter
 	lines  []telemetry.Line
 }
 
-func (f *follower) Next(ctx context.Context) (*api.LogLine, error) {
+func (s *logStream) Next(ctx context.Context) (*api.LogLine, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.LogLine, longpoll.Wait, error) {
-		if len(f.lines) == 0 {
+		if len(s.lines) == 0 {
 			var written <-chan struct{}
-			if f.lines, f.filter.After, written = f.log.Read(f.filter); len(f.lines) == 0 {
+			if s.lines, s.filter.After, written = s.log.Read(s.filter); len(s.lines) == 0 {
 				return nil, longpoll.Signal(written), nil
 			}
 		}
 
-		line := lineOf(&f.lines[0])
-		f.lines = f.lines[1:]
+		line := toAPILine(&s.lines[0])
+		s.lines = s.lines[1:]
 		return &line, nil, nil
 	})
 }
 
-func (f *follower) Close() {}
+func (s *logStream) Close() {}

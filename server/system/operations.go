@@ -8,8 +8,8 @@ import (
 	"nekoq/services/wire"
 )
 
-// Operations gives what a node and its cluster can do, for the doors. hello is what a
-// client learns of the node when it connects.
+// Operations returns the node and cluster operations for the listeners to serve. hello returns the server
+// information that a client receives when it connects.
 func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operation {
 	return []*operation.Operation{
 		api.OpenSession.Do(s.OpenSession),
@@ -44,8 +44,9 @@ func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operatio
 	}
 }
 
+// byValue adapts a handler that takes and returns values to one that uses pointers.
 func byValue[Q, A any](do func(context.Context, Q) (A, error)) func(context.Context, *Q) (*A, error) {
-	return func(ctx context.Context, q *Q) (*A, error) { return pointerTo(do(ctx, *q)) }
+	return func(ctx context.Context, req *Q) (*A, error) { return pointerTo(do(ctx, *req)) }
 }
 
-func pointerTo[A any](a A, err error) (*A, error) { return &a, err }
+func pointerTo[A any](resp A, err error) (*A, error) { return &resp, err }

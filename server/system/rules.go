@@ -11,67 +11,67 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// Pages of the portal where something can be done.
+// Portal pages that notices link to.
 const (
 	linkCluster = "/portal/cluster"
 	linkLog     = "/portal/cluster/%s/log"
 )
 
-// Marks from which on something needs attention.
+// Thresholds for notices.
 const (
-	diskMark   = 512 << 20 // free bytes
-	filesMark  = 0.8       // of the file descriptors
-	syncMark   = 0.1       // seconds of a sync, for a minute
-	behindMark = 5000      // log entries
-	clockMark  = time.Second
+	minFreeDiskBytes = 512 << 20 // or twice the disk reserve, if that is more
+	maxFileUsage     = 0.8       // fraction of the file descriptor limit
+	maxSyncSeconds   = 0.1       // 99th percentile, sustained for a minute
+	maxLagEntries    = 5000      // Raft log entries
+	maxClockSkew     = time.Second
 )
 
-// ownRules judge a node by what it knows of itself. The subject is the node.
-var ownRules = []func(s *Service, ctx context.Context) *api.Notice{
-	judgeReadiness, judgeDisk, judgeFiles, judgeSync,
+// nodeRules check the local node. Each returns a notice or nil, and localNotices sets the node as its subject.
+var nodeRules = []func(s *Service, ctx context.Context) *api.Notice{
+	checkReadiness, checkDiskSpace, checkFileDescriptors, checkSyncLatency,
 }
 
-func judgeReadiness(s *Service, ctx context.Context) *api.Notice {
+func checkReadiness(s *Service, ctx context.Context) *api.Notice {
 	if s.Graph.Ready(ctx) == nil {
 		return nil
 	}
 
-	var why []string
-	for _, part := range s.Graph.Snapshot() {
-		code, message, _ := strings.Cut(part.Error, ": ")
-		// That there is no leader is the cluster's matter, and maintenance has a notice of its own.
-		if part.Error != "" && code != string(errs.NoLeader) && code != string(errs.ShuttingDown) {
-			why = append(why, part.Name+": "+message)
+	var reasons []string
+	for _, component := range s.Graph.Snapshot() {
+		code, message, _ := strings.Cut(component.Error, ": ")
+		// checkQuorum reports a missing leader, and maintenance has a notice of its own.
+		if component.Error != "" && code != string(errs.NoLeader) && code != string(errs.ShuttingDown) {
+			reasons = append(reasons, component.Name+": "+message)
 		}
 	}
-	if len(why) == 0 {
+	if len(reasons) == 0 {
 		return nil
 	}
 	return &api.Notice{
-		Code: "not_ready", Severity: api.Bad, Text: "The node is not fully ready. " + upperFirst(strings.Join(why, "; ")),
+		Code: "not_ready", Severity: api.Bad, Text: "The node is not fully ready. " + upperFirst(strings.Join(reasons, "; ")),
 		Remedy: "Follow the advice in the message, and check the node's log for details", Link: fmt.Sprintf(linkLog, s.NodeID),
 	}
 }
 
-func judgeDisk(s *Service, _ context.Context) *api.Notice {
+func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 	free, reserve, err := s.Disk()
-	if err != nil || free >= max(diskMark, 2*reserve) {
+	if err != nil || free >= max(minFreeDiskBytes, 2*reserve) {
 		return nil
 	}
 	n := &api.Notice{
-		Code: "disk_nearly_full", Severity: api.Warn, Text: "The disk of the data directory has " + sizeText(free) + " left",
+		Code: "disk_nearly_full", Severity: api.Warn, Text: "The disk of the data directory has " + formatSize(free) + " left",
 		Remedy: "Free space on that disk, or enlarge it", Link: linkCluster,
 	}
 	if free < reserve {
 		n.Code, n.Severity = "disk_full", api.Bad
-		n.Text += "; below " + sizeText(reserve) + " the node rejects writes"
+		n.Text += "; below " + formatSize(reserve) + " the node rejects writes"
 	}
 	return n
 }
 
-func judgeFiles(s *Service, _ context.Context) *api.Notice {
+func checkFileDescriptors(s *Service, _ context.Context) *api.Notice {
 	open, limit := s.Past.latest("files", 1), s.Past.latest("files_limit", 1)
-	if len(open) == 0 || len(limit) == 0 || open[0] < filesMark*limit[0] {
+	if len(open) == 0 || len(limit) == 0 || open[0] < maxFileUsage*limit[0] {
 		return nil
 	}
 	return &api.Notice{
@@ -80,24 +80,24 @@ func judgeFiles(s *Service, _ context.Context) *api.Notice {
 	}
 }
 
-func judgeSync(s *Service, _ context.Context) *api.Notice {
-	const minute = int(time.Minute / historyStep)
-	times := s.Past.latest("sync_p99", minute)
-	if len(times) < minute || slices.Min(times) < syncMark {
+func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
+	const pointsPerMinute = int(time.Minute / historyStep)
+	latencies := s.Past.latest("sync_p99", pointsPerMinute)
+	if len(latencies) < pointsPerMinute || slices.Min(latencies) < maxSyncSeconds {
 		return nil
 	}
 	return &api.Notice{
-		Code: "disk_slow", Severity: api.Warn, Text: fmt.Sprintf("Disk syncs take %.0f ms or more, which delays every write", 1000*slices.Min(times)),
+		Code: "disk_slow", Severity: api.Warn, Text: fmt.Sprintf("Disk syncs take %.0f ms or more, which delays every write", 1000*slices.Min(latencies)),
 		Remedy: "Put the data directory on a dedicated disk, preferably a local SSD", Link: linkCluster,
 	}
 }
 
-// clusterRules judge the members.
-var clusterRules = []func(c *api.Cluster) []api.Notice{judgeQuorum, judgeMembers, judgeVersions, judgeClocks}
+// clusterRules check the cluster's status.
+var clusterRules = []func(c *api.Cluster) []api.Notice{checkQuorum, checkMembers, checkVersions, checkClocks}
 
-func judgeQuorum(c *api.Cluster) []api.Notice {
+func checkQuorum(c *api.Cluster) []api.Notice {
 	q := c.Quorum
-	n := api.Notice{Subject: wholeCluster, Severity: api.Bad, Link: linkCluster}
+	n := api.Notice{Subject: clusterSubject, Severity: api.Bad, Link: linkCluster}
 	switch {
 	case q.State == api.QuorumLost:
 		n.Code, n.Text = "no_majority", fmt.Sprintf("Quorum is lost: %d of %d voters are reachable and %d are needed. Writes are rejected", q.Alive, q.Voters, q.Needed)
@@ -114,7 +114,7 @@ func judgeQuorum(c *api.Cluster) []api.Notice {
 	return []api.Notice{n}
 }
 
-func judgeMembers(c *api.Cluster) (all []api.Notice) {
+func checkMembers(c *api.Cluster) (notices []api.Notice) {
 	for _, m := range c.Nodes {
 		n := api.Notice{Subject: m.ID, Link: linkCluster}
 		switch {
@@ -127,33 +127,33 @@ func judgeMembers(c *api.Cluster) (all []api.Notice) {
 				n.Since = m.LastSeen.UTC().Truncate(time.Second)
 			}
 			n.Remedy = "Restart the node with its data directory"
-			if c.Quorum.State != api.QuorumLost { // else nothing can be removed any more
+			if c.Quorum.State != api.QuorumLost { // removing a node requires a quorum
 				n.Remedy += ". If it is lost for good, remove it before another node fails"
 			}
-		case m.Lag > behindMark:
+		case m.Lag > maxLagEntries:
 			n.Code, n.Severity, n.Text = "member_behind", api.Warn, fmt.Sprintf("The node is %d log entries behind the others", m.Lag)
 			n.Remedy = "It catches up automatically. If the lag grows, check its disk and network"
 		}
 		if n.Code != "" {
-			all = append(all, n)
+			notices = append(notices, n)
 		}
 
 		if m.State == api.HashDiverged {
-			all = append(all, api.Notice{
+			notices = append(notices, api.Notice{
 				Code: "state_differs", Severity: api.Bad, Subject: m.ID, Text: "The node's data differs from the leader's, so its responses cannot be trusted",
 				Remedy: "Stop the node, remove it, and join it again with an empty data directory", Link: linkCluster,
 			})
 		}
 	}
-	return all
+	return notices
 }
 
-func judgeVersions(c *api.Cluster) []api.Notice {
-	var runs []string
+func checkVersions(c *api.Cluster) []api.Notice {
+	var nodeVersions []string
 	versions := map[string]bool{}
 	for _, m := range c.Nodes {
 		if m.Software != "" {
-			runs = append(runs, m.ID+" "+m.Software)
+			nodeVersions = append(nodeVersions, m.ID+" "+m.Software)
 			versions[m.Software] = true
 		}
 	}
@@ -161,44 +161,44 @@ func judgeVersions(c *api.Cluster) []api.Notice {
 		return nil
 	}
 	return []api.Notice{{
-		Code: "versions_differ", Severity: api.Warn, Subject: wholeCluster, Text: "The nodes run different versions: " + strings.Join(runs, ", "),
+		Code: "versions_differ", Severity: api.Warn, Subject: clusterSubject, Text: "The nodes run different versions: " + strings.Join(nodeVersions, ", "),
 		Remedy: "Finish the upgrade: restart the older nodes with the new version, one at a time", Link: linkCluster,
 	}}
 }
 
-// judgeClocks compares each clock with the one in the middle.
-func judgeClocks(c *api.Cluster) (all []api.Notice) {
-	var ahead []time.Duration
+// checkClocks compares the clock of each live node with the median.
+func checkClocks(c *api.Cluster) (notices []api.Notice) {
+	var offsets []time.Duration
 	for _, m := range c.Nodes {
 		if m.Alive {
-			ahead = append(ahead, time.Duration(m.ClockAhead))
+			offsets = append(offsets, time.Duration(m.ClockAhead))
 		}
 	}
-	if len(ahead) < 2 {
+	if len(offsets) < 2 {
 		return nil
 	}
-	slices.Sort(ahead)
-	middle := ahead[len(ahead)/2]
+	slices.Sort(offsets)
+	median := offsets[len(offsets)/2]
 
 	for _, m := range c.Nodes {
-		off := time.Duration(m.ClockAhead) - middle
-		if !m.Alive || off.Abs() < clockMark {
+		skew := time.Duration(m.ClockAhead) - median
+		if !m.Alive || skew.Abs() < maxClockSkew {
 			continue
 		}
-		word := "ahead of"
-		if off < 0 {
-			word = "behind"
+		direction := "ahead of"
+		if skew < 0 {
+			direction = "behind"
 		}
-		all = append(all, api.Notice{
-			Code: "clock_off", Severity: api.Warn, Subject: m.ID, Text: fmt.Sprintf("The node's clock is %s %s the others", off.Abs().Round(100*time.Millisecond), word),
+		notices = append(notices, api.Notice{
+			Code: "clock_off", Severity: api.Warn, Subject: m.ID, Text: fmt.Sprintf("The node's clock is %s %s the others", skew.Abs().Round(100*time.Millisecond), direction),
 			Remedy: "Synchronise it with NTP (chrony, systemd-timesyncd): IDs and timestamps depend on it", Link: linkCluster,
 		})
 	}
-	return all
+	return notices
 }
 
-// sizeText is a number of bytes for people.
-func sizeText(bytes int64) string {
+// formatSize formats a number of bytes in binary units.
+func formatSize(bytes int64) string {
 	size, unit := float64(bytes), 0
 	for size >= 1024 && unit < 4 {
 		size /= 1024

@@ -10,7 +10,7 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// Each trouble of a cluster has its notice, with a way out, and a cluster that is well has none.
+// Each cluster problem yields a notice with a remedy, and a healthy cluster yields none.
 func TestClusterRules(t *testing.T) {
 	judge := func(change func(c *api.Cluster)) (codes []string) {
 		c := api.Cluster{LeaderID: "n1", Nodes: []api.Node{
@@ -45,11 +45,11 @@ func TestClusterRules(t *testing.T) {
 		down(&c.Nodes[1])
 		down(&c.Nodes[2])
 	}))
-	// Without a majority nothing can be removed, so nobody is told to.
+	// Removing a node requires a quorum, so the remedy does not suggest it.
 	lost := api.Cluster{Quorum: api.Quorum{State: api.QuorumLost}, Nodes: []api.Node{{ID: "n1", Reason: "node n1 does not answer"}}}
-	require.NotContains(t, judgeMembers(&lost)[0].Remedy, "remove")
+	require.NotContains(t, checkMembers(&lost)[0].Remedy, "remove")
 	lost.Quorum.State = api.QuorumDegraded
-	require.Contains(t, judgeMembers(&lost)[0].Remedy, "remove")
+	require.Contains(t, checkMembers(&lost)[0].Remedy, "remove")
 
 	require.Equal(t, []string{"no_leader cluster bad"}, judge(func(c *api.Cluster) { c.LeaderID = "" }))
 	require.Equal(t, []string{"no_spare cluster warn"}, judge(func(c *api.Cluster) { c.Nodes = c.Nodes[:2] }))
@@ -57,19 +57,19 @@ func TestClusterRules(t *testing.T) {
 	require.Equal(t, []string{"state_differs n2 bad"}, judge(func(c *api.Cluster) { c.Nodes[1].State = api.HashDiverged }))
 	require.Equal(t, []string{"versions_differ cluster warn"}, judge(func(c *api.Cluster) { c.Nodes[1].Software = "v2" }))
 	require.Equal(t, []string{"clock_off n2 warn"}, judge(func(c *api.Cluster) { c.Nodes[1].ClockAhead = operation.Duration(time.Minute) }))
-	// It is the clock of the node that answers which is off.
+	// The skewed clock is that of the responding node.
 	require.Equal(t, []string{"clock_off n1 warn"}, judge(func(c *api.Cluster) {
 		c.Nodes[1].ClockAhead, c.Nodes[2].ClockAhead = operation.Duration(-time.Minute), operation.Duration(-time.Minute)
 	}))
 }
 
-// A notice keeps its beginning while it lasts, and has a new one when it comes back.
-func TestSinceWhen(t *testing.T) {
-	var w sinceWhen
+// A notice keeps its start time while it is active, and gets a new start time if it recurs.
+func TestNoticeTracker(t *testing.T) {
+	var w noticeTracker
 	start := time.Unix(1_700_000_000, 0).UTC()
 	notices := func() []api.Notice { return []api.Notice{{Code: "a", Subject: "n1"}} }
-	require.Equal(t, start, w.date(notices(), start)[0].Since)
-	require.Equal(t, start, w.date(notices(), start.Add(time.Minute))[0].Since)
-	w.date(nil, start.Add(2*time.Minute))
-	require.Equal(t, start.Add(time.Hour), w.date(notices(), start.Add(time.Hour))[0].Since)
+	require.Equal(t, start, w.fillSince(notices(), start)[0].Since)
+	require.Equal(t, start, w.fillSince(notices(), start.Add(time.Minute))[0].Since)
+	w.fillSince(nil, start.Add(2*time.Minute))
+	require.Equal(t, start.Add(time.Hour), w.fillSince(notices(), start.Add(time.Hour))[0].Since)
 }

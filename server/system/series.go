@@ -10,49 +10,51 @@ import (
 	"nekoq/services/errs"
 )
 
-// series is a line of the history, made from the node's metrics.
+// series defines one time series of the history in terms of the node's metrics.
 type series struct {
-	name, text string
-	// from are the families of metrics that count together, orFrom the one that stands in
-	// for them on a node that has none of them.
-	from   []string
-	orFrom string
-	// only leaves out metrics; nil takes all.
-	only func(m *dto.Metric) bool
-	read func(now, before reading, seconds float64) float64
-	// merge makes one value of those of several steps, across of those of several nodes.
-	merge, across func(values []float64) float64
+	name, description string
+	// metrics names the metric families that are added up. fallback names the family to use on a node
+	// that has none of them.
+	metrics  []string
+	fallback string
+	// filter selects metrics within the families; nil selects all. compute derives a point from two
+	// consecutive readings and the time between them.
+	filter  func(m *dto.Metric) bool
+	compute func(cur, prev reading, seconds float64) float64
+	// overTime merges the values of consecutive points, and overNodes the values of several nodes.
+	overTime, overNodes func(values []float64) float64
 }
 
-// reading is what the metrics of a series say at one moment.
+// reading holds the raw values of a series' metrics at one moment.
 type reading struct {
-	known  bool
-	sum    float64             // of counters and gauges
-	counts map[float64]float64 // of histograms, by the upper bound of the bucket
+	found  bool
+	sum    float64             // sum of counters and gauges
+	counts map[float64]float64 // histogram counts by upper bound, not cumulative
 }
 
-// nothing stands where a series has no value: no write is not a write that took no time.
-var nothing = math.NaN()
+// noValue marks a point without a value. It differs from zero: an interval without writes has no latency,
+// not a latency of zero.
+var noValue = math.NaN()
 
-// allSeries is what the history keeps, in the order of the documentation.
+// allSeries lists the series of the history, in the order of the documentation.
 var allSeries = []series{
-	{name: "writes", text: "state changes per second, from all clients and nodes", from: []string{"nekoq_state_revision"}, read: rate, merge: mean, across: worst},
-	{name: "requests", text: "requests per second on this node's listeners", from: requestCounts, read: rate, merge: mean, across: sum},
-	{name: "errors", text: "requests per second that failed with a server error", from: requestCounts, only: isServerError, read: rate, merge: mean, across: sum},
-	{name: "request_p99", text: "99th percentile of request latency in seconds, excluding long polls and streams", from: []string{"nekoq_http_request_seconds", "nekoq_wire_request_seconds"}, read: p99, merge: worst, across: worst},
-	{name: "commit_p99", text: "99th percentile of the commit latency of write batches in seconds; in a cluster, measured on the leader", from: []string{"nekoq_raftnode_commit_seconds", "nekoq_local_commit_seconds"}, read: p99, merge: worst, across: worst},
-	{name: "sync_p99", text: "99th percentile of disk sync latency in seconds", from: []string{"nekoq_raftnode_log_sync_seconds"}, orFrom: "nekoq_state_commit_seconds", read: p99, merge: worst, across: worst},
-	{name: "ids", text: "IDs issued per second by this node", from: []string{"nekoq_numgen_ids_total"}, read: rate, merge: mean, across: sum},
-	{name: "cpu", text: "CPU cores used by the process", from: []string{"process_cpu_seconds_total"}, read: rate, merge: mean, across: sum},
-	{name: "memory", text: "memory used by the process, in bytes", from: []string{"process_resident_memory_bytes"}, read: value, merge: worst, across: sum},
-	{name: "state_bytes", text: "size of the state file, in bytes", from: []string{"nekoq_state_file_bytes"}, read: value, merge: worst, across: sum},
-	{name: "files", text: "open file descriptors", from: []string{"process_open_fds"}, read: value, merge: worst, across: sum},
-	{name: "files_limit", text: "maximum number of open file descriptors", from: []string{"process_max_fds"}, read: value, merge: worst, across: sum},
+	{name: "writes", description: "state changes per second, from all clients and nodes", metrics: []string{"nekoq_state_revision"}, compute: rate, overTime: mean, overNodes: maximum},
+	{name: "requests", description: "requests per second on this node's listeners", metrics: requestCounts, compute: rate, overTime: mean, overNodes: sum},
+	{name: "errors", description: "requests per second that failed with a server error", metrics: requestCounts, filter: isServerError, compute: rate, overTime: mean, overNodes: sum},
+	{name: "request_p99", description: "99th percentile of request latency in seconds, excluding long polls and streams", metrics: []string{"nekoq_http_request_seconds", "nekoq_wire_request_seconds"}, compute: p99, overTime: maximum, overNodes: maximum},
+	{name: "commit_p99", description: "99th percentile of the commit latency of write batches in seconds; in a cluster, measured on the leader", metrics: []string{"nekoq_raftnode_commit_seconds", "nekoq_local_commit_seconds"}, compute: p99, overTime: maximum, overNodes: maximum},
+	{name: "sync_p99", description: "99th percentile of disk sync latency in seconds", metrics: []string{"nekoq_raftnode_log_sync_seconds"}, fallback: "nekoq_state_commit_seconds", compute: p99, overTime: maximum, overNodes: maximum},
+	{name: "ids", description: "IDs issued per second by this node", metrics: []string{"nekoq_numgen_ids_total"}, compute: rate, overTime: mean, overNodes: sum},
+	{name: "cpu", description: "CPU cores used by the process", metrics: []string{"process_cpu_seconds_total"}, compute: rate, overTime: mean, overNodes: sum},
+	{name: "memory", description: "memory used by the process, in bytes", metrics: []string{"process_resident_memory_bytes"}, compute: gauge, overTime: maximum, overNodes: sum},
+	{name: "state_bytes", description: "size of the state file, in bytes", metrics: []string{"nekoq_state_file_bytes"}, compute: gauge, overTime: maximum, overNodes: sum},
+	{name: "files", description: "open file descriptors", metrics: []string{"process_open_fds"}, compute: gauge, overTime: maximum, overNodes: sum},
+	{name: "files_limit", description: "maximum number of open file descriptors", metrics: []string{"process_max_fds"}, compute: gauge, overTime: maximum, overNodes: sum},
 }
 
 var requestCounts = []string{"nekoq_http_requests_total", "nekoq_wire_requests_total", "nekoq_etcd_requests_total", "nekoq_grpc_requests_total"}
 
-// isServerError tells the requests that failed by the fault of a server.
+// isServerError reports whether m counts requests that failed with a server error.
 func isServerError(m *dto.Metric) bool {
 	for _, l := range m.GetLabel() {
 		switch l.GetName() {
@@ -65,21 +67,21 @@ func isServerError(m *dto.Metric) bool {
 	return false
 }
 
-// take reads the metrics of a series.
-func (s *series) take(families map[string]*dto.MetricFamily) (r reading) {
-	for _, name := range s.from {
+// collect returns the current reading of the series.
+func (s *series) collect(families map[string]*dto.MetricFamily) (r reading) {
+	for _, name := range s.metrics {
 		s.add(&r, families[name])
 	}
-	if !r.known {
-		s.add(&r, families[s.orFrom])
+	if !r.found {
+		s.add(&r, families[s.fallback])
 	}
 	return r
 }
 
 func (s *series) add(r *reading, family *dto.MetricFamily) {
-	r.known = r.known || family != nil
+	r.found = r.found || family != nil
 	for _, m := range family.GetMetric() {
-		if s.only != nil && !s.only(m) {
+		if s.filter != nil && !s.filter(m) {
 			continue
 		}
 		r.sum += m.GetGauge().GetValue() + m.GetCounter().GetValue()
@@ -91,73 +93,73 @@ func (s *series) add(r *reading, family *dto.MetricFamily) {
 		if r.counts == nil {
 			r.counts = map[float64]float64{}
 		}
-		below := uint64(0)
+		cumulative := uint64(0)
 		for _, b := range h.GetBucket() {
-			r.counts[b.GetUpperBound()] += float64(b.GetCumulativeCount() - below)
-			below = b.GetCumulativeCount()
+			r.counts[b.GetUpperBound()] += float64(b.GetCumulativeCount() - cumulative)
+			cumulative = b.GetCumulativeCount()
 		}
-		r.counts[math.Inf(1)] += float64(h.GetSampleCount() - below)
+		r.counts[math.Inf(1)] += float64(h.GetSampleCount() - cumulative)
 	}
 }
 
-func value(now, _ reading, _ float64) float64 {
-	if !now.known {
-		return nothing
+func gauge(cur, _ reading, _ float64) float64 {
+	if !cur.found {
+		return noValue
 	}
-	return now.sum
+	return cur.sum
 }
 
-// rate is the growth in a second. What began anew has none.
-func rate(now, before reading, seconds float64) float64 {
-	if !now.known || now.sum < before.sum {
-		return nothing
+// rate returns a counter's increase per second, or noValue if the counter is missing or was reset.
+func rate(cur, prev reading, seconds float64) float64 {
+	if !cur.found || cur.sum < prev.sum {
+		return noValue
 	}
-	return (now.sum - before.sum) / seconds
+	return (cur.sum - prev.sum) / seconds
 }
 
-// p99 is the time within which 99 % of what came since the last look was done.
-func p99(now, before reading, _ float64) float64 {
+// p99 returns the 99th percentile of the observations since the previous reading.
+func p99(cur, prev reading, _ float64) float64 {
 	counts := map[float64]float64{}
-	maps.Copy(counts, now.counts)
-	for bound, n := range before.counts {
+	maps.Copy(counts, cur.counts)
+	for bound, n := range prev.counts {
 		counts[bound] -= n
 	}
 	return quantile(counts, 0.99)
 }
 
-// quantile looks for the bucket of the quantile and takes it as evenly filled. counts has
-// every bound, also of buckets without a count.
+// quantile estimates a quantile by linear interpolation within its bucket. counts must have every upper
+// bound, including those of empty buckets.
 func quantile(counts map[float64]float64, q float64) float64 {
 	total := 0.0
 	for _, n := range counts {
 		total += n
 	}
 	if total <= 0 {
-		return nothing
+		return noValue
 	}
 
-	lower, left := 0.0, q*total
+	lower, remaining := 0.0, q*total
 	for _, bound := range slices.Sorted(maps.Keys(counts)) {
 		n := counts[bound]
-		if n > 0 && left <= n {
+		if n > 0 && remaining <= n {
 			if math.IsInf(bound, 1) {
-				return lower // that is all the histogram can tell
+				return lower // the last bucket has no upper bound
 			}
-			return lower + (bound-lower)*left/n
+			return lower + (bound-lower)*remaining/n
 		}
-		left -= n
+		remaining -= n
 		lower = bound
 	}
 	return lower
 }
 
-func sum(values []float64) (all float64) {
+func sum(values []float64) (total float64) {
 	for _, v := range values {
-		all += v
+		total += v
 	}
-	return all
+	return total
 }
 
 func mean(values []float64) float64 { return sum(values) / float64(len(values)) }
 
-func worst(values []float64) float64 { return slices.Max(values) }
+func maximum(values []float64) float64 { return slices.Max(values) }

@@ -26,8 +26,8 @@ func values(h *api.History, name string) []float64 {
 	return out
 }
 
-// The history says what happened between two looks: rates by the second, latencies of what
-// came since, and nothing where nothing came.
+// A point describes the interval between two samples: rates per second, and latencies of that interval
+// only. An interval without observations has no latency.
 func TestHistory(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	requests := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "nekoq_wire_requests_total"}, []string{"code"})
@@ -43,10 +43,10 @@ func TestHistory(t *testing.T) {
 			commits.Observe(took)
 		}
 		clock.Advance(historyStep)
-		s.Past.look()
+		s.Past.sample()
 	}
 
-	s.Past.look()
+	s.Past.sample()
 	step(100, 10, 20, 100, 0.015)
 	step(0, 0, 0, 0, 0)
 	step(50, 0, 0, 10, 1)
@@ -78,13 +78,13 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// It holds an hour and no more.
+// The history holds at most one hour.
 func TestHistoryIsBounded(t *testing.T) {
 	clock := fakeclock.New(time.Unix(1_700_000_000, 0))
 	h := NewHistory(prometheus.NewRegistry(), clock)
 	for range 3 * historyPoints {
 		clock.Advance(historyStep)
-		h.look()
+		h.sample()
 	}
 	out := h.read([]int{0}, 24*time.Hour, historyStep)
 	require.Len(t, out.Series["time"], historyPoints)
@@ -97,8 +97,8 @@ func TestQuantile(t *testing.T) {
 	require.InDelta(t, 2, quantile(map[float64]float64{1: 0, 2: 0, math.Inf(1): 3}, 0.5), 1e-9)
 }
 
-// The whole cluster: what each node does is added up, and a step counts when all have looked.
-func TestHistoryOfTheCluster(t *testing.T) {
+// The cluster's history adds up the nodes' values, and includes the last step only when all nodes have sampled it.
+func TestClusterHistory(t *testing.T) {
 	column := func(values ...float64) (out []*float64) {
 		for _, v := range values {
 			if v < 0 {
@@ -109,7 +109,7 @@ func TestHistoryOfTheCluster(t *testing.T) {
 		}
 		return out
 	}
-	chosen, err := chooseSeries("writes,requests,commit_p99")
+	chosen, err := selectSeries("writes,requests,commit_p99")
 	require.NoError(t, err)
 	h := mergeNodes([]*api.History{
 		{Series: map[string][]*float64{"time": column(11, 21, 31), "writes": column(5, 5, 5), "requests": column(1, 2, 3), "commit_p99": column(-1, 0.1, 0.1)}},

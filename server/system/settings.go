@@ -14,42 +14,43 @@ import (
 	"nekoq/services/peer/api"
 )
 
-// ListSettings gives the settings of this node.
+// ListSettings returns the settings of this node.
 func (s *Service) ListSettings(context.Context, *api.NodeRequest) (*api.Settings, error) {
 	out := &api.Settings{}
-	for _, one := range s.Settings() {
-		out.Settings = append(out.Settings, api.Setting(one))
+	for _, setting := range s.Settings() {
+		out.Settings = append(out.Settings, api.Setting(setting))
 	}
 	return out, nil
 }
 
-// Invite gives the command by which a new node joins this cluster.
-func (s *Service) Invite(ctx context.Context, q *api.InviteRequest) (*api.Invitation, error) {
+// Invite returns an invitation with the command that joins a new node to this cluster.
+func (s *Service) Invite(ctx context.Context, req *api.InviteRequest) (*api.Invitation, error) {
 	if !s.Insecure() {
-		out, err := s.Cluster.Invite(ctx, *q)
+		out, err := s.Cluster.Invite(ctx, *req)
 		if err != nil {
 			return nil, err
 		}
 		out.Command = []string{"nekoq", "cluster", "join", out.Token}
-		if q.Host != "" {
-			out.Command = append(out.Command, "--advertise", q.Host)
+		if req.Host != "" {
+			out.Command = append(out.Command, "--advertise", req.Host)
 		}
 		out.Line = shellLine(out.Command)
 		return &out, nil
 	}
-	return s.inviteInsecure(ctx, q)
+	return s.inviteInsecure(ctx, req)
 }
 
-// inviteInsecure is for a cluster without certificates: whoever reaches it may join.
-func (s *Service) inviteInsecure(ctx context.Context, q *api.InviteRequest) (*api.Invitation, error) {
+// inviteInsecure builds the join command for a cluster without certificates. It needs no token, because
+// any node that can reach the cluster may join.
+func (s *Service) inviteInsecure(ctx context.Context, req *api.InviteRequest) (*api.Invitation, error) {
 	cluster, err := s.Cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	id := q.ID
+	id := req.ID
 	for n := 1; id == ""; n++ {
-		if free := "n" + strconv.Itoa(n); !slices.ContainsFunc(cluster.Nodes, func(n api.Node) bool { return n.ID == free }) {
-			id = free
+		if candidate := "n" + strconv.Itoa(n); !slices.ContainsFunc(cluster.Nodes, func(n api.Node) bool { return n.ID == candidate }) {
+			id = candidate
 		}
 	}
 	if err := peer.CheckID("id", id); err != nil {
@@ -70,31 +71,32 @@ func (s *Service) inviteInsecure(ctx context.Context, q *api.InviteRequest) (*ap
 		"nekoq", "serve", "--mode", "cluster", "--insecure", "--node-id", id, "--data-dir", "nekoq-data/" + id,
 		"--set", "cluster.join=" + strings.Join(members, ","),
 	}}
-	for _, address := range s.addressesOn(cmp.Or(q.Host, "HOST")) {
+	for _, address := range s.listenSettings(cmp.Or(req.Host, "HOST")) {
 		out.Command = append(out.Command, "--set", address)
 	}
 	out.Line = shellLine(out.Command)
 	return out, nil
 }
 
-// addressesOn gives the settings by which the ports that are open by default listen on a host.
-func (s *Service) addressesOn(host string) (out []string) {
-	for _, one := range s.Settings() {
-		_, port, err := net.SplitHostPort(strings.Trim(one.Default, `"`))
-		if err == nil && strings.HasSuffix(one.Key, ".listen") {
-			out = append(out, one.Key+"="+net.JoinHostPort(host, port))
+// listenSettings returns key=value settings that bind each listener that is enabled by default to its
+// default port on host.
+func (s *Service) listenSettings(host string) (out []string) {
+	for _, setting := range s.Settings() {
+		_, port, err := net.SplitHostPort(strings.Trim(setting.Default, `"`))
+		if err == nil && strings.HasSuffix(setting.Key, ".listen") {
+			out = append(out, setting.Key+"="+net.JoinHostPort(host, port))
 		}
 	}
 	return out
 }
 
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@%+-]+$`)
+var shellSafeWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@%+-]+$`)
 
-// shellLine quotes what a shell would change.
+// shellLine joins words into a command line, quoting the words that a shell would interpret.
 func shellLine(words []string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
-		if quoted[i] = w; !plainWord.MatchString(w) {
+		if quoted[i] = w; !shellSafeWord.MatchString(w) {
 			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 	}

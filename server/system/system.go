@@ -1,7 +1,7 @@
-// Package system is what a node says of itself and of its cluster, and the
-// operator's verbs on membership. Client sessions are opened here too.
+// Package system serves the operations on a node and its cluster: status, notices, metric history, logs,
+// settings, connected clients and membership changes. It also opens and closes client sessions.
 //
-// A Service is safe for concurrent use. Only package server makes one.
+// A Service is safe for concurrent use. Only package server creates it.
 package system
 
 import (
@@ -26,11 +26,11 @@ import (
 	"nekoq/services/telemetry"
 )
 
-// Cluster is the membership of the cluster: services/peer, or Alone in
-// LocalSwitch. Every verb may be asked on every node.
+// Cluster reads and changes the cluster's membership. It is implemented by services/peer, or by Alone in
+// LocalSwitch. Every method may be called on any node.
 type Cluster interface {
-	// Members are the nodes as this node's own state has them, not older than any view
-	// of it that was taken before. It asks nobody.
+	// Members returns the nodes in the local state, without contacting other nodes. The result is at
+	// least as recent as any view taken before the call.
 	Members() []api.Member
 	Status(ctx context.Context) (api.Cluster, error)
 	Remove(ctx context.Context, r api.RemoveRequest) (api.Done, error)
@@ -40,19 +40,20 @@ type Cluster interface {
 	Admission
 }
 
-// Admission is how nodes come into the cluster and know each other.
+// Admission controls how nodes join the cluster and authenticate each other.
 type Admission interface {
 	Invite(ctx context.Context, r api.InviteRequest) (api.Invitation, error)
 	Security(ctx context.Context) (api.Security, error)
 	ChangeSecurity(ctx context.Context, r api.SecurityRequest) (api.Security, error)
 }
 
-// Deps is what a Service is made of.
+// Deps holds the dependencies of a Service. Graph has the node's components, Nodes calls other nodes, and
+// Past is the metric history.
 type Deps struct {
 	NodeID  string
 	Mode    string
 	Version string
-	// Insecure tells whether this node is one of a cluster without certificates.
+	// Insecure reports whether this node belongs to a cluster without certificates.
 	Insecure func() bool
 	Started  time.Time
 	Clock    clock.Clock
@@ -63,18 +64,18 @@ type Deps struct {
 	Nodes    operation.Nodes
 	Past     *History
 	Log      *telemetry.Tail
-	// Settings are those in force.
+	// Settings returns the effective settings.
 	Settings func() []configs.Setting
-	// Rules are those of the services, for this node.
+	// Rules returns the services' rules for this node's notices.
 	Rules func() []console.Rule
-	// Disk gives the free bytes of the data folder, and how many of them are kept in reserve.
+	// Disk returns the free bytes on the disk of the data directory, and the size of the reserve.
 	Disk func() (free, reserve int64, err error)
-	// Doors are those that keep connections, and Rates what callers may ask of all doors.
+	// Doors returns the listeners that keep client connections. Rates is the rate limiter that all listeners share.
 	Doors func() []Connections
 	Rates *limits.Limiter
 }
 
-// Store is what the service reads of the state machine.
+// Store is the part of the state machine that the service reads.
 type Store interface {
 	Applied() (index, term uint64)
 	Durable() uint64
@@ -82,35 +83,37 @@ type Store interface {
 	Storage() error
 }
 
-// Service answers for the node.
+// Service implements the system operations of one node.
 type Service struct {
 	Deps
-	own, whole sinceWhen // of what this node knows of itself, and of the cluster
+	localTracker, clusterTracker noticeTracker // for localNotices and clusterNotices
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// New makes a Service.
+// New returns a Service.
 func New(d Deps) *Service { return &Service{Deps: d} }
 
-// Start begins to keep the history, and to note since when something needs attention.
+// Start starts the background loop that samples the history and tracks notices.
 func (s *Service) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.Past.look()
+	s.Past.sample()
 	ticker := s.Clock.NewTicker(historyStep)
-	s.wg.Go(func() { s.keepHistory(ctx, ticker) })
+	s.wg.Go(func() { s.sampleLoop(ctx, ticker) })
 }
 
-// Stop ends what Start began. The state must still be open.
+// Stop stops the background loop and waits for it. The state must still be open.
 func (s *Service) Stop(context.Context) error {
 	s.cancel()
 	s.wg.Wait()
 	return nil
 }
 
-func (s *Service) keepHistory(ctx context.Context, ticker clock.Ticker) {
+// sampleLoop samples the metrics on each tick. It also evaluates the rules, so that the start of a notice
+// is recorded even if no client asks for it.
+func (s *Service) sampleLoop(ctx context.Context, ticker clock.Ticker) {
 	defer ticker.Stop()
 	for {
 		select {
@@ -118,13 +121,13 @@ func (s *Service) keepHistory(ctx context.Context, ticker clock.Ticker) {
 			return
 		case <-ticker.C():
 		}
-		s.Past.look()
-		s.ownNotices(ctx)
+		s.Past.sample()
+		s.localNotices(ctx)
 		s.clusterNotices(ctx)
 	}
 }
 
-// Self answers for this node, from what it knows without asking others.
+// Self describes this node without contacting other nodes.
 func (s *Service) Self(context.Context, *api.NodeRequest) (*api.Self, error) {
 	leader, term := s.Replica.Leader()
 	view := s.State.View()
@@ -144,7 +147,7 @@ func (s *Service) Self(context.Context, *api.NodeRequest) (*api.Self, error) {
 	return n, nil
 }
 
-// Services gives the graph and asks every component whether it serves.
+// Services returns the states of the node's components, and whether all of them are ready.
 func (s *Service) Services(ctx context.Context, _ *api.NodeRequest) (*api.Services, error) {
 	out := &api.Services{Ready: true, Services: s.Graph.Snapshot()}
 	if err := s.Graph.Ready(ctx); err != nil {
@@ -153,22 +156,22 @@ func (s *Service) Services(ctx context.Context, _ *api.NodeRequest) (*api.Servic
 	return out, nil
 }
 
-// OpenSession makes a client session.
+// OpenSession opens a client session, in which retried writes are deduplicated.
 func (s *Service) OpenSession(ctx context.Context, _ *operation.Empty) (*api.Session, error) {
 	var secret [8]byte
-	_, _ = rand.Read(secret[:]) // it never fails
+	_, _ = rand.Read(secret[:]) // never fails
 
 	cmd := state.OpenSession(binary.BigEndian.Uint64(secret[:]))
 	auth.FromContext(ctx).Sign(&cmd)
-	r, err := s.Replica.Propose(ctx, cmd)
+	result, err := s.Replica.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	id, err := state.SessionID(r.Data)
+	id, err := state.SessionID(result.Data)
 	return &api.Session{ID: id}, err
 }
 
-// CloseSession ends a client session, so that it doesn't stay for native.session_ttl.
+// CloseSession closes a client session, which would otherwise remain until native.session_ttl expires.
 func (s *Service) CloseSession(ctx context.Context, session *api.Session) (*operation.Empty, error) {
 	cmd := state.CloseSession(session.ID)
 	auth.FromContext(ctx).Sign(&cmd)

@@ -1,4 +1,4 @@
-// Package apidoc has the parts of the REST API's description that span services.
+// Package apidoc holds the parts of the REST API's description that span services.
 package apidoc
 
 import (
@@ -8,7 +8,7 @@ import (
 	"nekoq/services/httpapi"
 )
 
-// Describe gives the HTTP listener what it cannot derive from the operations.
+// Describe adds the OpenAPI tags, security schemes and path hints to s, which cannot derive them from the operations.
 func Describe(s *httpapi.Server) {
 	s.API().Tags = apiTags
 	s.UseSecuritySchemes(securitySchemes)
@@ -55,7 +55,7 @@ const (
 	etcdNote   = "etcd clients must use the etcd listener (warehouse.etcd.listen)"
 )
 
-// pathHints has the paths that users of other systems try first.
+// pathHints maps the paths that users of other systems are likely to try to the right path or listener.
 var pathHints = httpapi.PathHints{
 	Prefixes: map[string]string{
 		"kv": "/v1/warehouse/kv", "keys": "/v1/warehouse/kv", "store": "/v1/warehouse/kv",

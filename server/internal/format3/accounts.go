@@ -11,10 +11,11 @@ import (
 	"nekoq/services/record"
 )
 
-// accounts converts the users and roles of the etcd listener into those of all listeners.
+// accounts converts users and roles. In format 3 they applied only to the etcd listener; now they apply
+// to all listeners.
 //
-// Some names were ordinary in format 3 and now grant access: the permissions of the user "anonymous" go to
-// unauthenticated clients, and a built-in role has rules of its own. Such users and roles are renamed.
+// Some names were ordinary in format 3 and now grant access: unauthenticated clients get the permissions
+// of the user "anonymous", and a built-in role has rules of its own. Such users and roles are renamed.
 type accounts struct {
 	users, roles map[string]string // new names by old name
 	enabled      bool
@@ -22,15 +23,15 @@ type accounts struct {
 
 func newAccounts(src *source) *accounts {
 	roles := accesstable.BuiltInRoles()
-	delete(roles, accesstable.Root) // it meant the same
+	delete(roles, accesstable.Root) // root had the same meaning in format 3
 	return &accounts{
-		users: freeNames(src, "etcd_users", []string{auth.Anonymous}),
-		roles: freeNames(src, "etcd_roles", slices.Sorted(maps.Keys(roles))),
+		users: renameReserved(src, "etcd_users", []string{auth.Anonymous}),
+		roles: renameReserved(src, "etcd_roles", slices.Sorted(maps.Keys(roles))),
 	}
 }
 
-// freeNames finds an unused name for each reserved one that the table has.
-func freeNames(src *source, table string, reserved []string) map[string]string {
+// renameReserved maps each reserved name that exists in table to an unused name.
+func renameReserved(src *source, table string, reserved []string) map[string]string {
 	b := src.tx.Bucket([]byte(table))
 	taken := func(name string) bool { return b != nil && b.Get([]byte(name)) != nil }
 
@@ -101,8 +102,8 @@ func (a *accounts) convertMeta(value []byte) ([]byte, error) {
 	return record.Encode(&accesstable.AuthMeta{Enabled: m.Enabled, Revision: m.Revision, Secret: m.Secret}), nil
 }
 
-// report logs what changes for clients.
-func (a *accounts) report(log *slog.Logger) {
+// logChanges warns about the changes that affect clients.
+func (a *accounts) logChanges(log *slog.Logger) {
 	for old, name := range a.users {
 		log.Warn("renamed a user whose name is reserved in this version", "old", old, "new", name)
 	}

@@ -6,6 +6,7 @@ import (
 	"nekoq/services/record"
 )
 
+// area is a row of the table "areas". Its JSON tags describe the old encoding, and Fields the new encoding.
 type area struct {
 	Name            string    `json:"name"`
 	Parent          string    `json:"parent"`

@@ -12,20 +12,21 @@ import (
 	keys "nekoq/warehouse/api"
 )
 
-// Native clients of format 3 send the same hello as the first released ones, but some of their methods have other
-// messages, and some numbers now belong to other methods. So they are recognised by their requests.
+// On the client port, format 3 clients send the same hello as the first released clients. But some of
+// their methods have different messages, and some method numbers have been reassigned. They must
+// therefore be recognised by their requests.
 
 var errClientTooOld = errs.New(errs.VersionTooOld, "this client is too old for this server's native protocol: upgrade the client")
 
-// ScreenClient rejects a request that only a client of format 3 sends. It is a wire.ServerOptions.Screen.
+// ScreenClient rejects a request that only a format 3 client would send. It is used as wire.ServerOptions.Screen.
 func ScreenClient(r wire.Unversioned) error {
-	if isOldKeyRequest(r) || isOldJSONRequest(r) || isOldCommandLine(r) {
+	if isOldKeyRequest(r) || isOldJSONRequest(r) || isOldCLIRequest(r) {
 		return errClientTooOld
 	}
 	return nil
 }
 
-// Methods as format 3 numbers them.
+// Method numbers in format 3.
 const (
 	methodIDs = 0x0100
 
@@ -41,8 +42,9 @@ const (
 	methodListen  = 0x0273
 )
 
-// nowJSON are the methods of compaction, status, leases and locks, whose requests were binary.
-var nowJSON = []wire.Method{0x0206, 0x0207, 0x020a, 0x020b, 0x020c, 0x020d, 0x020e, 0x0210, 0x0211, 0x0213}
+// formerlyBinaryMethods lists the methods for compaction, status, leases and locks. Their requests were
+// binary in format 3, and are now JSON.
+var formerlyBinaryMethods = []wire.Method{0x0206, 0x0207, 0x020a, 0x020b, 0x020c, 0x020d, 0x020e, 0x0210, 0x0211, 0x0213}
 
 func isOldKeyRequest(r wire.Unversioned) bool {
 	switch r.Method {
@@ -55,14 +57,15 @@ func isOldKeyRequest(r wire.Unversioned) bool {
 	case methodList, methodRelease:
 		return !r.Stream
 	}
-	return slices.Contains(nowJSON, r.Method) && len(r.Payload) > 0 && r.Payload[0] < '\t' // flags, not text
+	return slices.Contains(formerlyBinaryMethods, r.Method) && len(r.Payload) > 0 && r.Payload[0] < '\t' // a flags byte, which cannot start JSON
 }
 
-// hasLayout tells whether a message is exactly a byte of flags, numbers, and byte strings.
-func hasLayout(message []byte, numbers, byteStrings int) bool {
+// hasLayout reports whether message consists of exactly a flags byte and the given numbers of varints and
+// byte strings.
+func hasLayout(message []byte, varints, byteStrings int) bool {
 	r := record.NewReader(message)
 	r.Byte()
-	skipNumbers(&r, numbers)
+	skipVarints(&r, varints)
 	for range byteStrings {
 		r.Bytes()
 	}
@@ -74,7 +77,7 @@ func isCurrentPut(message []byte) bool {
 	return put.Decode(message) == nil && bytes.Equal(put.Append(nil), message)
 }
 
-// removedFields are the fields that requests had and no longer have, by method.
+// removedFields lists, by method, the JSON fields that only format 3 requests have.
 var removedFields = map[wire.Method][]string{
 	0x0103: {"after"}, 0x0107: {"from"}, // lists of generators and workers
 	0x0212: {"do"},                       // quotas, space, diff, rollback
@@ -87,7 +90,7 @@ var removedFields = map[wire.Method][]string{
 	methodListen: nil,
 }
 
-// maxScreenedBytes bounds the JSON that is read before a request is authorised.
+// maxScreenedBytes limits the JSON that is parsed here, before the request is authorized.
 const maxScreenedBytes = 2 << 20
 
 func isOldJSONRequest(r wire.Unversioned) bool {
@@ -95,32 +98,33 @@ func isOldJSONRequest(r wire.Unversioned) bool {
 	if !listed || len(r.Payload) > maxScreenedBytes {
 		return false
 	}
-	var q struct {
+	var fields struct {
 		After, From, Do, Before, Type, Direct, Content json.RawMessage
 		HasContent                                     json.RawMessage `json:"has_content"`
 		Client                                         string
 		InParts                                        bool `json:"in_parts"`
 	}
-	if json.Unmarshal(r.Payload, &q) != nil {
+	if json.Unmarshal(r.Payload, &fields) != nil {
 		return false
 	}
 
 	switch r.Method {
-	case methodListen: // later clients that fill in their own name also ask for parts
-		return strings.HasPrefix(q.Client, r.Agent+"@") && !q.InParts
-	case methodPublish, methodCanary: // later clients leave it out
-		if string(q.Content) == "null" {
+	case methodListen: // newer clients that generate their own name also set in_parts
+		return strings.HasPrefix(fields.Client, r.Agent+"@") && !fields.InParts
+	case methodPublish, methodCanary: // newer clients omit a null content
+		if string(fields.Content) == "null" {
 			return true
 		}
 	}
 
 	sent := map[string]json.RawMessage{
-		"after": q.After, "from": q.From, "do": q.Do, "before": q.Before, "type": q.Type, "direct": q.Direct, "content": q.Content, "has_content": q.HasContent,
+		"after": fields.After, "from": fields.From, "do": fields.Do, "before": fields.Before, "type": fields.Type, "direct": fields.Direct, "content": fields.Content, "has_content": fields.HasContent,
 	}
 	return slices.ContainsFunc(removed, func(name string) bool { return sent[name] != nil })
 }
 
-// isOldCommandLine recognises writes whose request looks current. Later command lines send them without a session.
-func isOldCommandLine(r wire.Unversioned) bool {
+// isOldCLIRequest recognises writes of the old CLI whose payload looks current. The old CLI sends them in
+// a session, and newer versions do not.
+func isOldCLIRequest(r wire.Unversioned) bool {
 	return r.Agent == "nekoq-cli" && r.InSession && (r.Method == methodIDs || r.Method == methodDraft)
 }

@@ -6,7 +6,8 @@ import (
 	"nekoq/services/record"
 )
 
-// The rows of the configuration centre.
+// The types in this file are the rows of the configuration centre. Their JSON tags describe the old
+// encoding, and their Fields methods the new encoding (see fromJSON).
 
 type content struct {
 	Type       string `json:"type"`
@@ -22,6 +23,7 @@ func (x *content) Fields(c *record.Codec) {
 	c.Bool(&x.References) // the lowest bit of the flags
 }
 
+// stamp records the revision, time, author and comment of a change.
 type stamp struct {
 	Revision uint64    `json:"revision"`
 	Time     time.Time `json:"time"`
@@ -36,7 +38,7 @@ func (s *stamp) Fields(c *record.Codec) {
 	c.String(&s.Comment)
 }
 
-// version is what releases, drafts, scheduled releases and canaries have in common.
+// version holds the fields that releases, drafts, scheduled releases and canaries share.
 type version struct {
 	content
 	stamp
@@ -191,6 +193,7 @@ func (n *configCounters) Fields(c *record.Codec) {
 	c.Uint(&n.Revision)
 }
 
+// listener is a client that watches a configuration item.
 type listener struct {
 	Client   string            `json:"client"`
 	Addr     string            `json:"addr"`

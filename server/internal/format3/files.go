@@ -10,8 +10,9 @@ import (
 	"nekoq/services/datafile"
 )
 
-// install copies those of the named small files that exist.
-func install(from, to string, names ...string) error {
+// installFiles copies the named files between two directories, replacing each atomically. It skips
+// missing files. The files must be small, because they are read into memory.
+func installFiles(from, to string, names ...string) error {
 	for _, name := range names {
 		content, err := os.ReadFile(filepath.Join(from, name))
 		if err == nil {
@@ -26,8 +27,9 @@ func install(from, to string, names ...string) error {
 	return nil
 }
 
-// preserve links or copies those of the named files and directories that exist.
-func preserve(from, to string, names ...string) error {
+// preserveFiles hard-links or copies the named files and directories into the directory to, and syncs it.
+// It skips missing names.
+func preserveFiles(from, to string, names ...string) error {
 	for _, name := range names {
 		source, target := filepath.Join(from, name), filepath.Join(to, name)
 		info, err := os.Stat(source)
@@ -47,18 +49,18 @@ func preserve(from, to string, names ...string) error {
 }
 
 func preserveDir(from, to string) error {
-	names, err := list(from)
+	names, err := listDir(from)
 	if err != nil {
 		return err
 	}
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
-	return preserve(from, to, names...)
+	return preserveFiles(from, to, names...)
 }
 
-// list returns the names in a directory, none if it is missing, without the file system's own.
-func list(dir string) (names []string, err error) {
+// listDir returns the names in dir, except lost+found. A missing directory counts as empty.
+func listDir(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -71,7 +73,7 @@ func list(dir string) (names []string, err error) {
 	return names, err
 }
 
-// linkOrCopy gives a file a second name, or copies it where a hard link is not possible.
+// linkOrCopy hard-links a file, or copies it if that fails.
 func linkOrCopy(from, to string) error {
 	if from, err := filepath.EvalSymlinks(from); err == nil && os.Link(from, to) == nil {
 		return nil
@@ -90,7 +92,8 @@ func linkOrCopy(from, to string) error {
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
-// exists counts a path that cannot be examined as present: using it reports why.
+// exists reports whether path exists. A path that cannot be examined counts as existing, so that the
+// caller gets the error when it uses the path.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)

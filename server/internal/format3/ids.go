@@ -7,6 +7,7 @@ import (
 	"nekoq/services/record"
 )
 
+// generator is the row of an ID generator. Its JSON tags describe the old encoding, and Fields the new encoding.
 type generator struct {
 	Name        string `json:"name"`
 	Kind        string `json:"kind"`
@@ -54,7 +55,7 @@ func (g *generator) Fields(c *record.Codec) {
 	c.Time(&g.Created)
 }
 
-// worker is a worker number. Its high-water time keeps time-based IDs from repeating.
+// worker is the row of a worker number. Its high-water time keeps time-based IDs from repeating.
 type worker struct {
 	Token     uint64 `json:"t"`
 	Holder    string `json:"h"`
@@ -73,10 +74,10 @@ func (w *worker) Fields(c *record.Codec) {
 	c.Int(&w.Expires)
 }
 
-// convertSegmentHolder makes the last of six numbers, a time, signed.
+// convertSegmentHolder re-encodes the last of six varints, a time, as a signed varint.
 func convertSegmentHolder(value []byte) ([]byte, error) {
 	r := record.NewReader(value)
-	skipNumbers(&r, 5)
+	skipVarints(&r, 5)
 	head := len(value) - r.Len()
 	leased := int64(r.Uint())
 

@@ -15,7 +15,8 @@ const (
 	newFlagLinks = 1 << 1
 )
 
-// convertRecord converts one version of a key: it loses its version byte, and one flag moves.
+// convertRecord converts one version of a key. It drops the leading version byte and moves flagLinks to
+// its new bit. The other fields are only validated.
 func convertRecord(value []byte) ([]byte, error) {
 	row, err := cutVersion(value, 1)
 	if err != nil {
@@ -32,7 +33,7 @@ func convertRecord(value []byte) ([]byte, error) {
 		newFlags |= newFlagLinks
 		r.Bytes()
 	}
-	skipNumbers(&r, 5) // version, lease, two times, store revision
+	skipVarints(&r, 5) // version, lease, two times, store revision
 	r.Bytes()          // actor
 	r.Rest()           // value
 	if err := r.Err("a key version"); err != nil {
@@ -42,18 +43,19 @@ func convertRecord(value []byte) ([]byte, error) {
 	return slices.Concat([]byte{newFlags}, row[1:]), nil
 }
 
-// keepMark checks a row of the history index, which has not changed.
-func keepMark(value []byte) ([]byte, error) {
+// keepHistoryIndexRow validates a row of the history index, whose encoding is unchanged.
+func keepHistoryIndexRow(value []byte) ([]byte, error) {
 	r := record.NewReader(value)
-	skipNumbers(&r, 3)
+	skipVarints(&r, 3)
 	r.Rest()
 	return value, r.Err("its value")
 }
 
-// keyValues converts the tables of the key-value store that depend on each other.
-type keyValues struct {
-	// saved is how much smaller the history has become. Compaction subtracts the size of each row from a total.
-	saved uint64
+// kvConverter converts the key-value store's change log, and then the totals that depend on it.
+type kvConverter struct {
+	// savedBytes is how much the conversion has shrunk the change log. The stored size of the history
+	// must shrink by as much, because compaction subtracts each row's size from it.
+	savedBytes uint64
 }
 
 // Kinds of a change.
@@ -64,7 +66,7 @@ const (
 
 // convertChange converts the records in a row of the change log: the tombstone of a delete, and
 // the version that the change superseded.
-func (kv *keyValues) convertChange(value []byte) ([]byte, error) {
+func (kv *kvConverter) convertChange(value []byte) ([]byte, error) {
 	r := record.NewReader(value)
 	kind, key := r.Byte(), r.Bytes()
 	var tombstone []byte
@@ -93,12 +95,12 @@ func (kv *keyValues) convertChange(value []byte) ([]byte, error) {
 	}
 	out = append(record.AppendUints(out, back), superseded...)
 
-	kv.saved += uint64(len(value) - len(out))
+	kv.savedBytes += uint64(len(value) - len(out))
 	return out, nil
 }
 
 // convertMeta converts the row of revisions and totals: nine big-endian numbers, of which a row may lack the last four.
-func (kv *keyValues) convertMeta(value []byte) ([]byte, error) {
+func (kv *kvConverter) convertMeta(value []byte) ([]byte, error) {
 	row, err := cutVersion(value, 1)
 	if err != nil {
 		return nil, err
@@ -111,6 +113,6 @@ func (kv *keyValues) convertMeta(value []byte) ([]byte, error) {
 
 	historyBytes := out[5*8:]
 	total := binary.BigEndian.Uint64(historyBytes)
-	binary.BigEndian.PutUint64(historyBytes, total-min(total, kv.saved))
+	binary.BigEndian.PutUint64(historyBytes, total-min(total, kv.savedBytes))
 	return out, nil
 }

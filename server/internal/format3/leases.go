@@ -13,7 +13,7 @@ const (
 	leaseHasMoreKeys
 )
 
-// convertLease drops the version byte, and puts a length before the metadata at the end.
+// convertLease drops the version byte, and adds a length prefix to the trailing metadata.
 func convertLease(value []byte) ([]byte, error) {
 	row, err := cutVersion(value, 2)
 	if err != nil {
@@ -23,7 +23,7 @@ func convertLease(value []byte) ([]byte, error) {
 	r := record.NewReader(row)
 	flags := r.Flags(leaseAuto | leaseHoldsKey | leaseHasMoreKeys)
 	r.Byte()           // owner
-	skipNumbers(&r, 3) // TTL, deadline, revision of the grant
+	skipVarints(&r, 3) // TTL, deadline, revision of the grant
 	if flags&leaseHoldsKey != 0 {
 		r.Byte() // the key's owner
 		if r.Bytes() == nil {

@@ -30,13 +30,13 @@ func convertMember(value []byte) ([]byte, error) {
 	}
 	r.Uint()           // supported version
 	r.Bytes()          // software
-	skipNumbers(&r, 2) // state, revision of the join
+	skipVarints(&r, 2) // state, revision of the join
 
 	var noKey [32]byte
 	return record.AppendBytes(record.AppendUints(row[:len(row):len(row)], 0), noKey[:]), r.Err("a cluster node")
 }
 
-// etcdMember is where etcd clients reach a member.
+// etcdMember holds the URLs at which etcd clients reach a node.
 type etcdMember struct {
 	ID   string   `json:"id"`
 	URLs []string `json:"urls"`
@@ -47,7 +47,7 @@ func (m *etcdMember) Fields(c *record.Codec) {
 	stringList(c, &m.URLs)
 }
 
-// announcedMember was added by `etcdctl member add`.
+// announcedMember is a member that was added with `etcdctl member add`.
 type announcedMember struct {
 	Number   uint64   `json:"number"`
 	URLs     []string `json:"urls"`

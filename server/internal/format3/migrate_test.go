@@ -30,7 +30,7 @@ func oldDirectory(t *testing.T) state.Options {
 	reg.Table(contents, "conf_contents")
 	opts := state.Options{Path: filepath.Join(t.TempDir(), stateFile), Registry: reg, Mode: state.Synced, Logger: slog.New(slog.DiscardHandler)}
 
-	position := []byte(marker)
+	position := []byte(formatMarker)
 	for _, n := range []uint64{7, 1, 42, 0, 0, 0} { // index, term, revision, …
 		position = binary.BigEndian.AppendUint64(position, n)
 	}
@@ -87,7 +87,7 @@ func finishAndCheck(t *testing.T, opts state.Options, original map[string]string
 	require.NoError(t, datafile.LoadJSON(filepath.Join(dir, identityFile), &id))
 	assert.EqualValues(t, 3, id.Joined)
 
-	kept, _ := filepath.Glob(filepath.Join(dir, keptPrefix+"*"))
+	kept, _ := filepath.Glob(filepath.Join(dir, backupPrefix+"*"))
 	require.Len(t, kept, 1)
 	assert.True(t, assert.ObjectsAreEqual(original, files(t, kept[0])), "the original files are kept")
 	assert.NoDirExists(t, filepath.Join(dir, stagingDir))
@@ -159,7 +159,7 @@ func TestCrashAfterTheCommit(t *testing.T) {
 	original := files(t, dir)
 	require.NoError(t, Migrate(t.Context(), opts))
 
-	require.NoError(t, install(filepath.Join(dir, stagingDir, newDir), dir, identityFile))
+	require.NoError(t, installFiles(filepath.Join(dir, stagingDir, newDir), dir, identityFile))
 	finishAndCheck(t, opts, original)
 }
 

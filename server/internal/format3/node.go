@@ -17,71 +17,72 @@ import (
 	"nekoq/services/state"
 )
 
-// This program cannot apply entries of format 3, so a node gives up its log and starts from a snapshot
-// at its applied index. It may do that only if all entries behind that index are housekeeping.
+// This version cannot apply format 3 log entries, so a node discards its Raft log and starts from a
+// snapshot at its applied index. That is allowed only if all entries after that index are housekeeping.
 //
-// That loses no write. A committed write is in the logs of a majority, and those of them that migrate have
-// applied it. One of them votes in every election, and only for a node whose snapshot is at least as new.
-// Nodes whose snapshots differ from the leader's get its state (see raftnode.Seed).
+// No write is lost. A committed write is in the logs of a majority, and each of those nodes migrates only
+// if it has applied the write. Every election needs the vote of one of them, which goes only to a node
+// whose snapshot is at least as new. Nodes whose snapshots differ from the leader's receive the leader's
+// state (see raftnode.Seed).
 
-// housekeeping are the commands that an idle or stopping node proposes, and that no client misses.
-var housekeeping = []command.Kind{
+// housekeepingKinds lists the commands that an idle or stopping node proposes. Dropping them loses no client data.
+var housekeepingKinds = []command.Kind{
 	0x0001, 0x0002, 0x0003, // client sessions, which are dropped anyway
 	0x0103,         // a member's addresses, which it reports again
 	0x0200,         // a step of the lease clock: leases last that much longer
-	0x1005, 0x1007, // unused worker time and segment numbers given back: IDs have a gap
-	0x2056, 0x2057, // who listens to configuration, which nodes report again
+	0x1005, 0x1007, // release of unused worker time and segment numbers: IDs have a gap
+	0x2056, 0x2057, // configuration listeners, which nodes report again
 	0x20b0, // a member's etcd address, which it reports again
 }
 
-// maxDropped bounds the housekeeping commands that a node drops. Another node may have applied them and
-// shown their store revisions, so every node skips that many.
-const maxDropped = 100_000
+// maxDroppedCommands limits the housekeeping commands that a node drops. Another node may have applied
+// them and exposed their store revisions to clients, so every node advances its revision by this number.
+const maxDroppedCommands = 100_000
 
-// convertNode writes the identity and the Raft directory of a cluster node to built, and returns the
-// checkpoint of the new state file. A LocalSwitch has neither.
-func convertNode(dir, built string, at state.Checkpoint) (state.Checkpoint, error) {
-	if err := convertIdentity(filepath.Join(dir, identityFile), filepath.Join(built, identityFile)); err != nil {
-		return at, err
+// convertNode writes the identity file and the Raft directory of a cluster node to buildDir; LocalSwitch
+// has neither. It returns the checkpoint for the new state file.
+func convertNode(dir, buildDir string, checkpoint state.Checkpoint) (state.Checkpoint, error) {
+	if err := convertIdentity(filepath.Join(dir, identityFile), filepath.Join(buildDir, identityFile)); err != nil {
+		return checkpoint, err
 	}
-	old := filepath.Join(dir, raftDir)
-	if isLocalSwitch := at.Index > 0 && len(at.Configuration) == 0; isLocalSwitch || !exists(old) {
-		return at, nil
-	}
-
-	if err := checkApplied(old, at.Index); err != nil {
-		return at, err
-	}
-	if len(at.Configuration) == 0 {
-		return at, nil // it has not joined yet
+	oldRaftDir := filepath.Join(dir, raftDir)
+	if isLocalSwitch := checkpoint.Index > 0 && len(checkpoint.Configuration) == 0; isLocalSwitch || !exists(oldRaftDir) {
+		return checkpoint, nil
 	}
 
-	// Entries from now on have a higher term than any that this node has seen.
-	term, err := readTerm(old)
+	if err := checkApplied(oldRaftDir, checkpoint.Index); err != nil {
+		return checkpoint, err
+	}
+	if len(checkpoint.Configuration) == 0 {
+		return checkpoint, nil // the node has not joined a cluster yet
+	}
+
+	// New entries must have a higher term than any that this node has seen.
+	term, err := readTerm(oldRaftDir)
 	if err != nil {
-		return at, errs.File("the node's vote in "+old, err, rejoin)
+		return checkpoint, errs.File("the node's vote in "+oldRaftDir, err, rejoinAdvice)
 	}
-	if err := raftnode.Seed(built, max(term, at.Term)+1, at); err != nil {
-		return at, err
+	if err := raftnode.Seed(buildDir, max(term, checkpoint.Term)+1, checkpoint); err != nil {
+		return checkpoint, err
 	}
 
-	at.Index, at.Term = 0, 0
-	at.Revision += maxDropped
-	return at, nil
+	checkpoint.Index, checkpoint.Term = 0, 0
+	checkpoint.Revision += maxDroppedCommands
+	return checkpoint, nil
 }
 
-const rejoin = "migrate the other nodes, run `nekoq cluster remove` for this one, and let it join with an empty data directory"
+const rejoinAdvice = "migrate the other nodes, run `nekoq cluster remove` for this one, and let it join with an empty data directory"
 
 // checkApplied rejects a Raft directory with writes that the state file lacks.
 func checkApplied(dir string, applied uint64) error {
 	snap, err := readSnapshot(dir)
 	switch {
 	case err != nil:
-		return errs.File("the snapshot record in "+dir, err, rejoin)
+		return errs.File("the snapshot record in "+dir, err, rejoinAdvice)
 	case snap.Data != "" && applied < snap.Index:
 		return errNotApplied(snap.Index, applied)
 	case applied < snap.StateIndex:
-		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", applied, dir, snap.StateIndex, rejoin)
+		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", applied, dir, snap.StateIndex, rejoinAdvice)
 	}
 
 	dropped := 0
@@ -91,7 +92,7 @@ func checkApplied(dir string, applied uint64) error {
 			return nil
 		case raft.LogCommand:
 			return command.ParseBatch(entry.Data, func(c *command.Command) error {
-				if dropped++; dropped > maxDropped || !slices.Contains(housekeeping, c.Kind) {
+				if dropped++; dropped > maxDroppedCommands || !slices.Contains(housekeepingKinds, c.Kind) {
 					return errNotApplied(entry.Index, applied)
 				}
 				return nil
@@ -100,7 +101,7 @@ func checkApplied(dir string, applied uint64) error {
 		return errNotApplied(entry.Index, applied)
 	})
 	if err != nil {
-		return errs.File("the Raft log in "+dir, err, rejoin)
+		return errs.File("the Raft log in "+dir, err, rejoinAdvice)
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func errNotApplied(index, applied uint64) error {
 		"and let it join with an empty data directory (docs/operations.md#from-data-format-3)", index, applied)
 }
 
-// identity is node.json. Format 3 has neither stamps nor a checksum.
+// identity is the content of node.json. In format 3, the file has neither stamps nor a checksum.
 type identity struct {
 	NodeID      string `json:"node_id"`
 	Incarnation string `json:"incarnation"`
@@ -136,9 +137,9 @@ func convertIdentity(from, to string) error {
 		err = decodeJSON(content, &id)
 	}
 	if err != nil {
-		return errs.File(from, err, rejoin)
+		return errs.File(from, err, rejoinAdvice)
 	}
 
-	id.Stamps.Present = 1<<32 | uint64(rand.Uint32()) // a count and a random number
+	id.Stamps.Present = 1<<32 | uint64(rand.Uint32()) // a counter in the high half, random bits in the low half
 	return datafile.SaveJSON(to, id)
 }

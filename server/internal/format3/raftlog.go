@@ -27,7 +27,7 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// snapshot is what matters of snapshot.json.
+// snapshot holds the fields of snapshot.json that the migration needs.
 type snapshot struct {
 	Index      uint64 `json:"index"`
 	StateIndex uint64 `json:"state_index"`
@@ -45,8 +45,8 @@ func readSnapshot(dir string) (s snapshot, err error) {
 	return s, err
 }
 
-// readTerm returns the current term from the vote file. That has two slots, each with a magic,
-// a length, a sequence number, pairs of name and value, and a checksum.
+// readTerm returns the current term from the vote file. The file has two slots, each with a magic number,
+// a length, a sequence number, name-value pairs and a checksum. Damaged slots are skipped.
 func readTerm(dir string) (term uint64, err error) {
 	const slotBytes, headBytes = 4096, 16
 
@@ -128,7 +128,7 @@ func readBoltLog(path string, from uint64, visit func(*raft.Log) error) error {
 	return err
 }
 
-// readWAL reads the segment files one by one, because opening the log would repair it.
+// readWAL reads the segment files directly, because opening the log would repair it and so modify the original.
 func readWAL(dir string, from uint64, visit func(*raft.Log) error) error {
 	segments, err := listSegments(dir)
 	if err != nil {
@@ -139,7 +139,7 @@ func readWAL(dir string, from uint64, visit func(*raft.Log) error) error {
 	for _, s := range segments {
 		sealed, end := !s.SealTime.IsZero(), uint64(0)
 		if sealed {
-			end = s.MaxIndex + 1 // what follows in the file was truncated
+			end = s.MaxIndex + 1 // later entries in the file were truncated from the log
 		}
 		if sealed && end <= from {
 			continue

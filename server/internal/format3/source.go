@@ -19,19 +19,20 @@ import (
 
 const (
 	metaBucket = "_meta"
-	// marker is the magic and the version. Six big-endian numbers follow it.
-	marker = "NQSTATE\x00\x00\x03"
+	// formatMarker is the magic string and format version that start the checkpoint record. Six
+	// big-endian numbers follow it.
+	formatMarker = "NQSTATE\x00\x00\x03"
 )
 
 // source is an open state file of format 3: one bbolt bucket for each table, rows without checksums.
 type source struct {
-	path string
-	db   *bolt.DB
-	tx   *bolt.Tx
-	at   state.Checkpoint
+	path       string
+	db         *bolt.DB
+	tx         *bolt.Tx
+	checkpoint state.Checkpoint
 }
 
-// openSource opens the file for writing, which takes the exclusive lock, and never writes.
+// openSource opens the old state file. It never writes, but opens the file read-write to take the exclusive lock.
 func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 	s := &source{path: path}
 	defer func() {
@@ -40,7 +41,7 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 		}
 	}()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer recoverDamage(path, &err)
+	defer recoverCorruption(path, &err)
 
 	before, err := os.Stat(path)
 	if err != nil {
@@ -49,7 +50,7 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 	s.db, err = bolt.Open(path, 0o600, &bolt.Options{Timeout: cmp.Or(lockTimeout, time.Second), NoFreelistSync: true})
 
 	// Another process may have migrated the file while this one waited for the lock.
-	if now, statErr := os.Stat(path); errors.Is(err, berrors.ErrTimeout) || statErr == nil && !os.SameFile(before, now) {
+	if after, statErr := os.Stat(path); errors.Is(err, berrors.ErrTimeout) || statErr == nil && !os.SameFile(before, after) {
 		return nil, errs.New(errs.Conflict, "the state file %s is in use by another process; stop it", path)
 	}
 	if err != nil {
@@ -59,8 +60,8 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 	if s.tx, err = s.db.Begin(false); err != nil {
 		return nil, err
 	}
-	if s.at, err = readCheckpoint(s.tx); err != nil {
-		return nil, errs.File("the state file "+path, err, restoreCopy)
+	if s.checkpoint, err = readCheckpoint(s.tx); err != nil {
+		return nil, errs.File("the state file "+path, err, restoreAdvice)
 	}
 	return s, nil
 }
@@ -70,7 +71,7 @@ func readCheckpoint(tx *bolt.Tx) (state.Checkpoint, error) {
 	if b == nil {
 		return state.Checkpoint{}, errors.New("it has no format marker")
 	}
-	numbers, ok := bytes.CutPrefix(b.Get([]byte("state")), []byte(marker))
+	numbers, ok := bytes.CutPrefix(b.Get([]byte("state")), []byte(formatMarker))
 	if !ok || len(numbers) != 6*8 {
 		return state.Checkpoint{}, errors.New("its position record is not in format 3")
 	}
@@ -82,8 +83,8 @@ func readCheckpoint(tx *bolt.Tx) (state.Checkpoint, error) {
 	}, nil
 }
 
-// eachRow calls fn with the rows of a table in key order, and names the row in an error of its own.
-// A table that the file lacks is empty.
+// eachRow calls fn for the rows of a table in key order, and adds the row's key to any error. A missing
+// table counts as empty.
 func (s *source) eachRow(table string, fn func(key, value []byte) error) error {
 	b := s.tx.Bucket([]byte(table))
 	if b == nil {
@@ -101,7 +102,7 @@ func (s *source) eachRow(table string, fn func(key, value []byte) error) error {
 			previous, err = key, fn(key, value)
 		}
 		if err != nil {
-			return errs.File(fmt.Sprintf("the row %.64q of table %s in %s", key, table, s.path), err, restoreCopy)
+			return errs.File(fmt.Sprintf("the row %.64q of table %s in %s", key, table, s.path), err, restoreAdvice)
 		}
 		return nil
 	})
@@ -116,9 +117,9 @@ func (s *source) close() {
 	}
 }
 
-// recoverDamage turns the panic with which bbolt meets a damaged page into an error.
-func recoverDamage(path string, err *error) {
+// recoverCorruption converts bbolt's panic on a corrupt page into an error. It must be deferred.
+func recoverCorruption(path string, err *error) {
 	if p := recover(); p != nil {
-		*err = errs.File(path, fmt.Errorf("%v", p), restoreCopy)
+		*err = errs.File(path, fmt.Errorf("%v", p), restoreAdvice)
 	}
 }

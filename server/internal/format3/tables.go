@@ -17,45 +17,45 @@ import (
 	"nekoq/services/state"
 )
 
-// table says what becomes of the rows of one table.
+// table describes how to convert one table.
 type table struct {
 	name    string
-	newName string // empty if the name stays
+	newName string // empty if unchanged
 	keySize int    // 0 if it varies
-	// convert returns the new value of a row. Without it the table is dropped.
+	// convert returns the new value of a row. If it is nil, the table is dropped.
 	convert func(value []byte) ([]byte, error)
-	// renamed holds the keys that change.
+	// renamed maps old keys to new keys, for the keys that change.
 	renamed map[string]string
 }
 
 // listTables returns all tables of format 3, in the order in which they are converted.
-func listTables(kv *keyValues, auth *accounts) []table {
+func listTables(kv *kvConverter, auth *accounts) []table {
 	return []table{
-		// Sessions hold responses for the retries of clients that must be upgraded anyway.
+		// Sessions are dropped: they hold only responses for retries by clients that must be upgraded anyway.
 		{name: "sessions"},
 		{name: "system", convert: convertClusterVersion},
 
 		{name: "peer.cluster", convert: keep},
 		{name: "peer.members", convert: convertMember},
-		{name: "peer.removed", convert: versionedNumbers(1)},
+		{name: "peer.removed", convert: versionedVarints(1)},
 
 		{name: "lease_leases", keySize: 8, convert: convertLease},
 		{name: "lease_attached", convert: keepSized(0)},
 		{name: "lease_clock", convert: convertLeaseClock},
 
 		{name: "numgen_generators", convert: fromJSON[generator]},
-		{name: "numgen_counters", keySize: 4, convert: keepNumbers(3)},
+		{name: "numgen_counters", keySize: 4, convert: keepVarints(3)},
 		{name: "numgen_workers", keySize: 2, convert: fromJSON[worker]},
 		{name: "numgen_holders", convert: keepSized(8)},
 		{name: "numgen_free_blocks", keySize: 12, convert: keepSized(8)},
 		{name: "numgen_segment_holders", convert: convertSegmentHolder},
-		{name: "numgen_meta", convert: keepNumbers(2)},
+		{name: "numgen_meta", convert: keepVarints(2)},
 
 		{name: "warehouse_kv", convert: convertRecord},
-		{name: "warehouse_hist", convert: keepMark},
+		{name: "warehouse_hist", convert: keepHistoryIndexRow},
 		{name: "warehouse_log", keySize: 12, convert: kv.convertChange},
-		{name: "warehouse_meta", convert: kv.convertMeta}, // after the log
-		{name: "warehouse_quota", convert: versionedNumbers(8)},
+		{name: "warehouse_meta", convert: kv.convertMeta}, // must follow warehouse_log
+		{name: "warehouse_quota", convert: versionedVarints(8)},
 
 		{name: "areas", convert: fromJSON[area]},
 		{name: "area_children", convert: keepSized(0)},
@@ -81,13 +81,13 @@ func listTables(kv *keyValues, auth *accounts) []table {
 // convertTables passes every row of src to put, in its new form.
 func convertTables(ctx context.Context, src *source, put state.PutRow, log *slog.Logger) error {
 	auth := newAccounts(src)
-	tables := listTables(&keyValues{}, auth)
+	tables := listTables(&kvConverter{}, auth)
 
 	err := src.tx.ForEach(func(name []byte, _ *bolt.Bucket) error {
 		if string(name) == metaBucket || slices.ContainsFunc(tables, func(t table) bool { return t.name == string(name) }) {
 			return nil
 		}
-		return errs.New(errs.Corrupt, "%s contains the table %.64q, which is not part of format 3; start the binary that wrote it, or %s", src.path, name, restoreCopy)
+		return errs.New(errs.Corrupt, "%s contains the table %.64q, which is not part of format 3; start the binary that wrote it, or %s", src.path, name, restoreAdvice)
 	})
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func convertTables(ctx context.Context, src *source, put state.PutRow, log *slog
 		}
 	}
 
-	auth.report(log)
+	auth.logChanges(log)
 	return nil
 }
 
@@ -131,6 +131,7 @@ func (t *table) putRow(put state.PutRow, key, value []byte) error {
 
 func keep(value []byte) ([]byte, error) { return value, nil }
 
+// keepSized returns a conversion that only checks that a value has size bytes.
 func keepSized(size int) func([]byte) ([]byte, error) {
 	return func(value []byte) ([]byte, error) {
 		if len(value) != size {
@@ -140,23 +141,23 @@ func keepSized(size int) func([]byte) ([]byte, error) {
 	}
 }
 
-// keepNumbers keeps a row of n varints.
-func keepNumbers(n int) func([]byte) ([]byte, error) {
+// keepVarints returns a conversion that only checks that a value consists of n varints.
+func keepVarints(n int) func([]byte) ([]byte, error) {
 	return func(value []byte) ([]byte, error) {
 		r := record.NewReader(value)
-		skipNumbers(&r, n)
+		skipVarints(&r, n)
 		return value, r.Err("its value")
 	}
 }
 
-// versionedNumbers drops the version byte in front of n varints.
-func versionedNumbers(n int) func([]byte) ([]byte, error) {
+// versionedVarints returns a conversion that drops the version byte in front of n varints.
+func versionedVarints(n int) func([]byte) ([]byte, error) {
 	return func(value []byte) ([]byte, error) {
 		rest, err := cutVersion(value, 1)
 		if err != nil {
 			return nil, err
 		}
-		return keepNumbers(n)(rest)
+		return keepVarints(n)(rest)
 	}
 }
 
@@ -167,13 +168,14 @@ func cutVersion(value []byte, version byte) ([]byte, error) {
 	return value[1:], nil
 }
 
-func skipNumbers(r *record.Reader, n int) {
+func skipVarints(r *record.Reader, n int) {
 	for range n {
 		r.Uint()
 	}
 }
 
-// fromJSON converts a row whose type has the old form in its JSON tags and the new one in Fields.
+// fromJSON converts a row from JSON to the binary encoding. T describes the old encoding with its JSON
+// tags, and the new encoding with its Fields method.
 func fromJSON[T any, P record.Pointer[T]](value []byte) ([]byte, error) {
 	var row T
 	if err := decodeJSON(value, &row); err != nil {
@@ -182,7 +184,7 @@ func fromJSON[T any, P record.Pointer[T]](value []byte) ([]byte, error) {
 	return record.Encode(P(&row)), nil
 }
 
-// decodeJSON rejects unknown fields, which would be lost.
+// decodeJSON decodes value strictly. It rejects unknown fields and trailing data, which the migration would lose.
 func decodeJSON(value []byte, to any) error {
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.DisallowUnknownFields()

@@ -17,7 +17,8 @@ const (
 	maxLines     = 5000
 )
 
-// ReadLog returns the last matching lines of this node's log.
+// ReadLog returns matching lines of this node's log: those after req.After if it is set, and otherwise
+// the last lines.
 func (s *Service) ReadLog(_ context.Context, req *api.LogRequest) (*api.Log, error) {
 	f, err := lineFilter(req)
 	if err != nil {
@@ -55,7 +56,7 @@ func toAPILine(l *telemetry.Line) api.LogLine {
 	return out
 }
 
-// FollowLog streams the last matching lines of this node's log, and then each new line.
+// FollowLog streams the lines that ReadLog would return, and then each later matching line.
 func (s *Service) FollowLog(_ context.Context, req *api.LogRequest) (operation.Source[api.LogLine], error) {
 	f, err := lineFilter(req)
 	if err != nil {

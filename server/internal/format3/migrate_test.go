@@ -163,7 +163,7 @@ func TestCrashAfterTheCommit(t *testing.T) {
 	finishAndCheck(t, opts, original)
 }
 
-func TestStateOfSeveralTransactions(t *testing.T) {
+func TestMigrateStateLargerThanOneTransaction(t *testing.T) {
 	opts := oldDirectory(t)
 	value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 3<<20) }
 	for i := range 7 {

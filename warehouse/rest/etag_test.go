@@ -10,7 +10,7 @@ import (
 )
 
 // with is do that expects a status, and of errors the code and the header at fault.
-func (d *door) with(method, path string, status int, code, field string, header ...string) answer {
+func (d *testServer) with(method, path string, status int, code, field string, header ...string) response {
 	d.t.Helper()
 	value := ""
 	if method == "PUT" {
@@ -59,7 +59,7 @@ func TestReadsByETag(t *testing.T) {
 	})
 }
 
-// Compare and set by the headers of HTTP.
+// Compare-and-swap works with HTTP precondition headers.
 func TestWritesByETag(t *testing.T) {
 	d := open(t)
 	const refused = "failed_precondition"

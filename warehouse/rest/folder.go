@@ -12,11 +12,12 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// folder watches a folder. As a stream: an event of type list with the existing keys,
-// then created, modified and deleted. As a poll: without revision the existing keys;
-// with it, what changed after, waiting for it if asked to.
-func folder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) (operation.Source[api.FolderStep], error)) {
-	after, resumes, wait, err := followed(c)
+// watchFolder serves a watch on a folder, which is a key prefix that ends with a slash. A stream starts
+// with a list event for the existing keys, unless it resumes, and continues with created, modified and
+// deleted events. A poll without a revision returns the existing keys. With a revision it returns the
+// later changes, and waits for them if wait is set.
+func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) (operation.Source[api.FolderStep], error)) {
+	after, resumes, wait, err := parseWatchParams(c)
 	if err == nil && resumes && after == 0 && !httpapi.WantsStream(c) {
 		err = errs.Invalid("revision", 0, "1 or more; omit it to list the existing keys")
 	}
@@ -31,28 +32,28 @@ func folder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) 
 	}
 	defer src.Close()
 	if httpapi.WantsStream(c) {
-		first := after == 0
+		listing := after == 0
 		httpapi.Stream(c, func(ctx context.Context) ([]httpapi.Event, error) {
 			step, err := src.Next(ctx)
 			if err != nil {
 				return nil, err
 			}
-			defer func() { first = false }()
-			return folderEvents(step, first), nil
+			defer func() { listing = false }()
+			return folderEvents(step, listing), nil
 		})
 		return
 	}
 
-	own := operation.Own[*warehouse.Folder](c.Request.Context(), src)
-	defer own.Release()
-	f, step := own.Source, &api.FolderStep{}
+	owned := operation.Own[*warehouse.Folder](c.Request.Context(), src)
+	defer owned.Release()
+	f, step := owned.Source, &api.FolderStep{}
 	switch {
 	case !resumes:
-		step, err = f.Next(own.Context)
+		step, err = f.Next(owned.Context)
 	case wait.For == 0:
-		step, err = f.Past(own.Context)
+		step, err = f.Past(owned.Context)
 	default:
-		_, err = httpapi.LongPoll(own.Context, wait.For, func(ctx context.Context) error {
+		_, err = httpapi.LongPoll(owned.Context, wait.For, func(ctx context.Context) error {
 			for {
 				next, err := f.Next(ctx)
 				if err != nil {
@@ -65,21 +66,21 @@ func folder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) 
 		})
 	}
 	if err == nil {
-		err = own.Check()
+		err = owned.Check()
 	}
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	step.Revision = f.Revision()
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.step(step, !resumes)
 	b.send(c)
 }
 
-func (b *buffer) step(step *api.FolderStep, first bool) {
+func (b *buffer) step(step *api.FolderStep, listing bool) {
 	b.uint("revision", step.Revision)
-	if first {
+	if listing {
 		b.array("existing", len(step.Events), func(i int) { b.kv(&step.Events[i].KV, true) })
 		return
 	}
@@ -89,18 +90,20 @@ func (b *buffer) step(step *api.FolderStep, first bool) {
 	})
 }
 
-func folderEvents(step *api.FolderStep, first bool) []httpapi.Event {
+// folderEvents converts a step to server-sent events. Only the last event of a revision has an ID, so a
+// client never resumes in the middle of a revision.
+func folderEvents(step *api.FolderStep, listing bool) []httpapi.Event {
 	switch {
-	case first:
-		return []httpapi.Event{{ID: step.Revision, Type: "list", Data: object(func(b *buffer) { b.step(step, true) })}}
+	case listing:
+		return []httpapi.Event{{ID: step.Revision, Type: "list", Data: eventData(func(b *buffer) { b.step(step, true) })}}
 	case len(step.Events) == 0:
-		return []httpapi.Event{progress(step.Revision)}
+		return []httpapi.Event{progressEvent(step.Revision)}
 	}
 
 	out := make([]httpapi.Event, len(step.Events))
 	for i := range step.Events {
 		e := &step.Events[i]
-		out[i] = httpapi.Event{Type: string(e.Kind), Data: object(func(b *buffer) { b.kv(&e.KV, true) })}
+		out[i] = httpapi.Event{Type: string(e.Kind), Data: eventData(func(b *buffer) { b.kv(&e.KV, true) })}
 		if i+1 == len(step.Events) || step.Events[i+1].KV.ModRevision != e.KV.ModRevision {
 			out[i].ID = e.KV.ModRevision
 		}

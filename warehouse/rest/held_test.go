@@ -9,9 +9,8 @@ import (
 	"nekoq/services/auth/authtest"
 )
 
-// A delete, of a key or of many, can demand that a lock or election is still held, as
-// a put can.
-func TestHeldDeletes(t *testing.T) {
+// Like a put, a delete of a key or range can require a current fencing token.
+func TestFencedDeletes(t *testing.T) {
 	for many, param := range map[string]string{"locks": "if_lock", "elections": "if_election"} {
 		t.Run(many, func(t *testing.T) {
 			d := open(t)
@@ -21,8 +20,8 @@ func TestHeldDeletes(t *testing.T) {
 			for _, k := range []string{"k", "p/1", "p/2", "q"} {
 				d.ok("PUT", keys+k, "x")
 			}
-			d.refused("DELETE", keys+"k?if_revision=99&"+held, "", http.StatusConflict, "revision_mismatch", "if_revision")
-			d.refused("DELETE", keys+"none?if_revision=99&"+held, "", http.StatusConflict, "revision_mismatch", "if_revision", "does not exist")
+			d.wantProblem("DELETE", keys+"k?if_revision=99&"+held, "", http.StatusConflict, "revision_mismatch", "if_revision")
+			d.wantProblem("DELETE", keys+"none?if_revision=99&"+held, "", http.StatusConflict, "revision_mismatch", "if_revision", "does not exist")
 			k := d.ok("GET", keys+"k", "")
 			gone := d.ok("DELETE", fmt.Sprintf("%sk?if_revision=%.0f&%s", keys, k.json["mod_revision"], held), "")
 			d.has(gone, map[string]any{"key": "k", "deleted": true, "prev_revision": int(k.json["mod_revision"].(float64))})
@@ -35,7 +34,7 @@ func TestHeldDeletes(t *testing.T) {
 			d.ok("DELETE", fmt.Sprintf("/v1/warehouse/%s/jobs?lease=%s", many, first.json["lease"]), "")
 			d.ok("PUT", "/v1/warehouse/"+many+"/jobs", `{"holder":"two","ttl":"60s"}`)
 			for _, lost := range []string{keys + "q?" + held, keys + "none?" + held, keys + "q?if_revision=99&" + held, "/v1/warehouse/kv?prefix=q&" + held} {
-				d.refused("DELETE", lost, "", http.StatusConflict, "stale_token", "token", "jobs")
+				d.wantProblem("DELETE", lost, "", http.StatusConflict, "stale_token", "token", "jobs")
 			}
 			d.ok("GET", keys+"q", "")
 		})
@@ -57,7 +56,7 @@ func TestDeleteRange(t *testing.T) {
 	deleted("start=r", 1)
 	bad := func(query, field string, words ...string) {
 		t.Helper()
-		d.refused("DELETE", "/v1/warehouse/kv"+query, "", http.StatusBadRequest, "invalid_argument", field, words...)
+		d.wantProblem("DELETE", "/v1/warehouse/kv"+query, "", http.StatusBadRequest, "invalid_argument", field, words...)
 	}
 	bad("", "prefix", "start=%00")
 	bad("?prefix=", "prefix")
@@ -70,14 +69,14 @@ func TestDeleteRange(t *testing.T) {
 	bad("?prefix=a&token=4", "token", "if_lock or if_election")
 	bad("?prefix=a&if_lock=l", "token", "1 or greater")
 	bad("?prefix=a&if_lock=l&if_election=e&token=1", "if_election", "not both")
-	d.refused("DELETE", "/v1/warehouse/kv?prefix="+strings.Repeat("a", 5000), "", http.StatusRequestEntityTooLarge, "too_large", "key", "4096")
-	d.refused("DELETE", "/v1/warehouse/kv?prefix=a&limit=1", "", http.StatusBadRequest, "unknown_field", "limit")
-	d.refused("DELETE", "/v1/warehouse/kv?prefix=/_sys/", "", http.StatusForbidden, "forbidden", "key")
+	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix="+strings.Repeat("a", 5000), "", http.StatusRequestEntityTooLarge, "too_large", "key", "4096")
+	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix=a&limit=1", "", http.StatusBadRequest, "unknown_field", "limit")
+	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix=/_sys/", "", http.StatusForbidden, "forbidden", "key")
 	deleted("start=%00", 2)
 	d.has(d.ok("GET", "/v1/warehouse/kv?count=true", ""), map[string]any{"count": 0})
 }
 
-func TestHeldDeletesAsk(t *testing.T) {
+func TestFencedDeletePermissions(t *testing.T) {
 	r := &authtest.Recorder{}
 	d := openAs(t, r)
 	a := d.ok("PUT", "/v1/warehouse/locks/l", `{"holder":"x","ttl":"60s"}`)

@@ -14,31 +14,31 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// buffer builds one JSON object without reflection; get is a hot path.
+// buffer builds a JSON object without reflection, because reading a key is a hot path.
 type buffer struct{ b []byte }
 
-var buffers = sync.Pool{New: func() any { return &buffer{b: make([]byte, 0, 1024)} }}
+var bufferPool = sync.Pool{New: func() any { return &buffer{b: make([]byte, 0, 1024)} }}
 
-func takeBuffer() *buffer {
-	b := buffers.Get().(*buffer)
+func newObjectBuffer() *buffer {
+	b := bufferPool.Get().(*buffer)
 	b.b = append(b.b[:0], '{')
 	return b
 }
 
-// free gives the buffer back, unless one large answer made it large.
+// free returns the buffer to the pool, unless it has grown large.
 func (b *buffer) free() {
 	if cap(b.b) <= 256<<10 {
-		buffers.Put(b)
+		bufferPool.Put(b)
 	}
 }
 
 var jsonType = []string{"application/json"}
 
-// send closes the object and answers with it.
+// send closes the object, writes it as the response, and frees the buffer.
 func (b *buffer) send(c *gin.Context) {
 	b.b = append(b.b, '}')
 	c.Writer.Header()["Content-Type"] = jsonType
-	write(c, b.b)
+	writeBody(c, b.b)
 	b.free()
 }
 
@@ -46,31 +46,31 @@ var rawType = []string{"application/octet-stream"}
 
 func sendRaw(c *gin.Context, value []byte) {
 	c.Writer.Header()["Content-Type"] = rawType
-	write(c, value)
+	writeBody(c, value)
 }
 
-// object is the data of an event: a JSON object that fill writes.
-func object(fill func(b *buffer)) httpapi.EventData {
-	return func(to []byte) []byte {
-		b := &buffer{b: append(to, '{')}
+// eventData returns the data of a server-sent event: a JSON object whose fields fill writes.
+func eventData(fill func(b *buffer)) httpapi.EventData {
+	return func(dst []byte) []byte {
+		b := &buffer{b: append(dst, '{')}
 		fill(b)
 		return append(b.b, '}')
 	}
 }
 
-// small is an answer that net/http holds back until the handler is through, and then
-// tells the length of without another string.
-const small = 2048
+// maxBufferedBody is the size up to which net/http buffers a body and sets Content-Length itself, which
+// saves an allocation.
+const maxBufferedBody = 2048
 
-func write(c *gin.Context, body []byte) {
-	if len(body) > small || c.Request.Method == http.MethodHead {
+func writeBody(c *gin.Context, body []byte) {
+	if len(body) > maxBufferedBody || c.Request.Method == http.MethodHead {
 		c.Writer.Header()["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	c.Writer.WriteHeader(http.StatusOK)
-	_, _ = c.Writer.Write(body) // the client is gone; there is nobody to tell
+	_, _ = c.Writer.Write(body) // an error means that the client has disconnected
 }
 
-// name begins a member.
+// name writes the name of the next field.
 func (b *buffer) name(n string) {
 	if b.b[len(b.b)-1] != '{' {
 		b.b = append(b.b, ',')
@@ -95,7 +95,7 @@ func (b *buffer) text(n, v string) {
 	b.b = appendJSONString(b.b, v)
 }
 
-// lease is a 64-bit id, so a string.
+// lease writes a non-zero lease ID. It uses a string, because JSON numbers can lose 64-bit precision.
 func (b *buffer) lease(id uint64) {
 	if id != 0 {
 		b.name("lease")
@@ -131,14 +131,14 @@ func (b *buffer) array(n string, count int, each func(i int)) {
 	b.b = append(b.b, ']')
 }
 
-// kv writes the members of a key. A key that is not UTF-8 (another door wrote it)
-// has its bytes beside the readable form.
-func (b *buffer) kv(kv *api.KV, value bool) {
+// kv writes the fields of a key. A key that is not valid UTF-8, which other protocols can create, is also
+// written in base64.
+func (b *buffer) kv(kv *api.KV, withValue bool) {
 	b.key(kv.Key)
 	if kv.Deleted {
 		b.bool("deleted", true)
 	} else {
-		if value {
+		if withValue {
 			b.base64("value", kv.Value)
 		}
 		b.uint("create_revision", kv.CreateRevision)

@@ -49,7 +49,7 @@ func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, e
 	}
 
 	httpapi.SetETag(c.Request.Context(), strconv.FormatUint(res.Revision, 10))
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.text("key", string(op.Key))
 	b.uint("revision", res.Revision)
 	b.uint("create_revision", res.CreateRevision)
@@ -61,21 +61,21 @@ func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, e
 	b.send(c)
 }
 
-// ask carries out the request that was read from a query. Without an answer it has told the
-// error.
-func ask[Q, A any](q *query, do func(context.Context, *Q) (*A, error), r *Q) *A {
+// invoke calls do with the request that was parsed from q. If parsing or the call failed, it sends the
+// error response and returns nil.
+func invoke[Q, A any](q *query, do func(context.Context, *Q) (*A, error), req *Q) *A {
 	err := q.err
 	if err == nil {
-		var a *A
-		if a, err = do(q.c.Request.Context(), r); err == nil {
-			return a
+		var resp *A
+		if resp, err = do(q.c.Request.Context(), req); err == nil {
+			return resp
 		}
 	}
 	httpapi.Fail(q.c, err)
 	return nil
 }
 
-// holding reads the lock or election that must be held.
+// holding parses the fencing parameters if_lock, if_election and token.
 func (q *query) holding() []api.Token {
 	lock, _ := q.get("if_lock")
 	election, _ := q.get("if_election")
@@ -97,28 +97,28 @@ func (q *query) holding() []api.Token {
 	return []api.Token{t}
 }
 
-// firstRead is how much of a value is read before its buffer grows.
-const firstRead = 32 << 10
+// initialReadBytes is the minimum growth of readBody's buffer, unless the rest of the body is shorter.
+const initialReadBytes = 32 << 10
 
-// readBody reads the value. The caller frees it once the write is through, which keeps
-// a copy of its own.
-func readBody(r *http.Request) (*buffer, error) {
-	v := buffers.Get().(*buffer)
+// readBody reads the request body into a pooled buffer. The caller may free it once the put returns,
+// because the put copies the value.
+func readBody(req *http.Request) (*buffer, error) {
+	v := bufferPool.Get().(*buffer)
 	v.b = v.b[:0]
-	if r.Body == nil || r.ContentLength == 0 {
+	if req.Body == nil || req.ContentLength == 0 {
 		return v, nil
 	}
 
-	// The buffer grows with what has arrived, since announcing a length costs a client nothing.
+	// Grow the buffer only as data arrives, because a client can declare any Content-Length at no cost.
 	for {
 		if len(v.b) == cap(v.b) {
-			more := max(3*len(v.b), firstRead)
-			if r.ContentLength > 0 {
-				more = min(more, int(r.ContentLength)+1-len(v.b)) // one more, to meet the end
+			more := max(3*len(v.b), initialReadBytes)
+			if req.ContentLength > 0 {
+				more = min(more, int(req.ContentLength)+1-len(v.b)) // one extra byte to read the EOF
 			}
 			v.b = slices.Grow(v.b, more)
 		}
-		n, err := r.Body.Read(v.b[len(v.b):cap(v.b)])
+		n, err := req.Body.Read(v.b[len(v.b):cap(v.b)])
 		switch v.b = v.b[:len(v.b)+n]; {
 		case err == nil:
 		case errors.Is(err, io.EOF):
@@ -134,12 +134,12 @@ func readBody(r *http.Request) (*buffer, error) {
 func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) {
 	q := query{c: c}
 	op := api.DeleteOp{Span: api.One(q.key()), If: q.condition(), Holding: q.holding()}
-	res := ask(&q, do, &op)
+	res := invoke(&q, do, &op)
 	if res == nil {
 		return
 	}
 
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.text("key", string(op.Key))
 	b.bool("deleted", res.Deleted > 0)
 	b.uint("revision", res.Revision)
@@ -148,26 +148,26 @@ func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.Del
 	b.send(c)
 }
 
-// deleteRange deletes the keys with a prefix or of a range. It must be named: an empty
-// one, which a script may send by mistake, would be all keys.
+// deleteRange deletes the keys of a prefix or range. It rejects an empty prefix or start, which a script
+// might send by mistake and which would select all keys.
 func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) {
 	q := query{c: c}
 	span := q.span()
 	if len(span.Key) == 0 {
 		q.fail("prefix", "", "a non-empty prefix or start; start=%00 selects all keys")
 	}
-	for _, name := range []string{"If-Match", "If-None-Match"} { // they are of one key
+	for _, name := range []string{"If-Match", "If-None-Match"} { // these apply only to a single key
 		if v := c.GetHeader(name); v != "" {
 			q.fail(name, v, "no such parameter in a range delete")
 		}
 	}
 	op := api.DeleteOp{Span: span, Holding: q.holding(), DryRun: q.bool("dry_run")}
-	res := ask(&q, do, &op)
+	res := invoke(&q, do, &op)
 	if res == nil {
 		return
 	}
 
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.uint("deleted", res.Deleted)
 	if op.DryRun {
 		b.array("keys", len(res.Prev), func(i int) { b.kv(&res.Prev[i], false) })
@@ -179,32 +179,32 @@ func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.D
 
 func get(c *gin.Context, do func(context.Context, *api.GetRequest) (*api.GetResult, error)) {
 	q := query{c: c}
-	r := api.GetRequest{Key: q.key(), Stale: q.stale()}
+	req := api.GetRequest{Key: q.key(), Stale: q.stale()}
 	raw := q.bool("raw")
 	rev, has := q.uint("revision")
-	_, polls := q.get("wait") // for no time at all: revision is what the caller has seen
-	if !polls {
-		r.Revision = rev
+	_, isPoll := q.get("wait") // with a zero wait, revision is the last one that the caller saw
+	if !isPoll {
+		req.Revision = rev
 	}
-	if has && rev == 0 && !polls {
+	if has && rev == 0 && !isPoll {
 		q.fail("revision", "0", "1 or more")
 	}
-	res := ask(&q, do, &r)
+	res := invoke(&q, do, &req)
 	if res == nil {
 		return
 	}
 
 	var changed *bool
-	if polls {
+	if isPoll {
 		changed = new(has && res.KV.ModRevision > rev)
 	}
-	answerKey(c, r.Key, res, raw, changed)
+	sendKey(c, req.Key, res, raw, changed)
 }
 
-// answerKey answers with a key, as JSON or raw. changed is for requests that waited.
-func answerKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *bool) {
+// sendKey responds with a key as JSON or as its raw value. changed is nil unless the request is a poll.
+func sendKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *bool) {
 	h := c.Writer.Header()
-	headers(h, &res.Header)
+	setRevisionHeaders(h, &res.Header)
 	if changed != nil {
 		h["Nekoq-Changed"] = []string{strconv.FormatBool(*changed)}
 	}
@@ -214,24 +214,24 @@ func answerKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed
 		return
 	}
 
-	known, err := httpapi.NotModified(c.Request.Context(), strconv.FormatUint(res.KV.ModRevision, 10))
+	notModified, err := httpapi.NotModified(c.Request.Context(), strconv.FormatUint(res.KV.ModRevision, 10))
 	switch {
 	case err != nil:
 		httpapi.Fail(c, err)
 		return
-	case known:
+	case notModified:
 		c.Status(http.StatusNotModified)
 		c.Writer.WriteHeaderNow()
 		return
 	case raw:
-		kvHeaders(h, &res.KV)
+		setKVHeaders(h, &res.KV)
 		sendRaw(c, res.KV.Value)
 		return
 	}
 
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.kv(&res.KV, true)
-	b.uint("revision", res.KV.ModRevision) // as a put answers it, and as if_revision and wait take it
+	b.uint("revision", res.KV.ModRevision) // the same revision that a put returns and that if_revision and polls expect
 	if changed != nil {
 		b.bool("changed", *changed)
 	}
@@ -239,10 +239,10 @@ func answerKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed
 	b.send(c)
 }
 
-// watchKey waits for a change of a key, or answers with an event for each.
+// watchKey serves a long poll for the next change of a key, or streams its changes as server-sent events.
 func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (operation.Source[api.GetResult], error)) {
 	q := query{c: c}
-	r := api.WatchKeyRequest{Key: q.key()}
+	req := api.WatchKeyRequest{Key: q.key()}
 	raw := q.bool("raw")
 	if q.err != nil {
 		httpapi.Fail(c, q.err)
@@ -254,9 +254,9 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 		return
 	}
 	if after, resumes, err := httpapi.ResumeFrom(c); err == nil && resumes {
-		r.Revision = &after
+		req.Revision = &after
 	}
-	src, err := open(c.Request.Context(), &r)
+	src, err := open(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -270,65 +270,65 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 				return nil, err
 			}
 			if !res.Found {
-				return []httpapi.Event{{ID: res.Revision, Type: "delete", Data: object(func(b *buffer) { b.key(r.Key) })}}, nil
+				return []httpapi.Event{{ID: res.Revision, Type: "delete", Data: eventData(func(b *buffer) { b.key(req.Key) })}}, nil
 			}
-			return []httpapi.Event{{ID: res.KV.ModRevision, Type: "put", Data: object(func(b *buffer) { b.kv(&res.KV, true) })}}, nil
+			return []httpapi.Event{{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true) })}}, nil
 		})
 		return
 	}
 
 	// The key is read after the wait, under the request's own deadline.
-	own := operation.Own[*warehouse.KeyWait](c.Request.Context(), src)
-	defer own.Release()
-	key := own.Source
+	owned := operation.Own[*warehouse.KeyWait](c.Request.Context(), src)
+	defer owned.Release()
+	key := owned.Source
 	changed := key.Changed
 	if !changed && w.For > 0 {
-		timedOut, err := httpapi.LongPoll(own.Context, w.For, key.Wait)
+		timedOut, err := httpapi.LongPoll(owned.Context, w.For, key.Wait)
 		if err != nil {
 			httpapi.Fail(c, err)
 			return
 		}
 		changed = !timedOut
 	}
-	res, err := key.Get(own.Context)
+	res, err := key.Get(owned.Context)
 	if err == nil {
-		err = own.Check()
+		err = owned.Check()
 	}
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
-	answerKey(c, r.Key, res, raw, &changed)
+	sendKey(c, req.Key, res, raw, &changed)
 }
 
 func list(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) {
 	return func(c *gin.Context, do func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) {
-		q, now := query{c: c}, limits()
-		counts := q.bool("count")
-		r := api.RangeRequest{
-			Span: q.span(), Stale: q.stale(), KeysOnly: q.bool("keys_only"), Limit: int64(q.limit(&now)), MaxBytes: now.MaxPageBytes, SkipCount: !counts,
+		q, cfg := query{c: c}, limits()
+		wantCount := q.bool("count")
+		req := api.RangeRequest{
+			Span: q.span(), Stale: q.stale(), KeysOnly: q.bool("keys_only"), Limit: int64(q.limit(&cfg)), MaxBytes: cfg.MaxPageBytes, SkipCount: !wantCount,
 		}
 		rev, has := q.uint("revision")
-		if r.Revision = rev; has && rev == 0 {
+		if req.Revision = rev; has && rev == 0 {
 			q.fail("revision", "0", "1 or more")
 		}
-		page := q.page(&r)
-		res := ask(&q, do, &r)
+		page := q.page(&req)
+		res := invoke(&q, do, &req)
 		if res == nil {
 			return
 		}
 
-		if r.Revision != 0 {
-			res.Revision = r.Revision
+		if req.Revision != 0 {
+			res.Revision = req.Revision
 		}
-		headers(c.Writer.Header(), &res.Header)
-		b := takeBuffer()
-		b.array("items", len(res.Items), func(i int) { b.kv(&res.Items[i], !r.KeysOnly) })
+		setRevisionHeaders(c.Writer.Header(), &res.Header)
+		b := newObjectBuffer()
+		b.array("items", len(res.Items), func(i int) { b.kv(&res.Items[i], !req.KeysOnly) })
 		b.uint("revision", res.Revision)
-		if counts {
-			b.uint("count", page.before+res.Count)
+		if wantCount {
+			b.uint("count", page.offset+res.Count)
 		}
-		b.text("next_page_token", page.next(res))
+		b.text("next_page_token", page.nextToken(res))
 		if res.Filtered {
 			b.bool("filtered", true)
 		}
@@ -339,17 +339,17 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 
 func history(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) {
 	return func(c *gin.Context, do func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) {
-		q, now := query{c: c}, limits()
-		r := api.HistoryRequest{Key: q.key(), Stale: q.stale(), KeysOnly: q.keysOnly(), Limit: q.limit(&now)}
-		r.Before, _ = q.uint("before")
-		res := ask(&q, do, &r)
+		q, cfg := query{c: c}, limits()
+		req := api.HistoryRequest{Key: q.key(), Stale: q.stale(), KeysOnly: q.keysOnly(), Limit: q.limit(&cfg)}
+		req.Before, _ = q.uint("before")
+		res := invoke(&q, do, &req)
 		if res == nil {
 			return
 		}
 
-		headers(c.Writer.Header(), &res.Header)
-		b := takeBuffer()
-		b.array("versions", len(res.Items), func(i int) { b.kv(&res.Items[i], !r.KeysOnly) })
+		setRevisionHeaders(c.Writer.Header(), &res.Header)
+		b := newObjectBuffer()
+		b.array("versions", len(res.Items), func(i int) { b.kv(&res.Items[i], !req.KeysOnly) })
 		b.bool("more", res.More)
 		b.uint("revision", res.Revision)
 		b.uint("compact_revision", res.CompactRevision)
@@ -358,18 +358,17 @@ func history(limits func() warehouse.Config) func(*gin.Context, func(context.Con
 	}
 }
 
-// headers tells the revision, and of a stale answer the lag, for answers of any
-// form.
-func headers(h http.Header, a *api.Header) {
-	h["Nekoq-Revision"] = []string{strconv.FormatUint(a.Revision, 10)}
-	if a.Stale != nil {
-		h["Nekoq-Lag-Entries"] = []string{strconv.FormatUint(a.Stale.Entries, 10)}
-		h["Nekoq-Lag-Age"] = []string{a.Stale.Age.String()}
-		h["Nekoq-Leader-Known"] = []string{strconv.FormatBool(a.Stale.LeaderKnown)}
+// setRevisionHeaders sets the response headers for the revision and, after a stale read, the replication lag.
+func setRevisionHeaders(h http.Header, header *api.Header) {
+	h["Nekoq-Revision"] = []string{strconv.FormatUint(header.Revision, 10)}
+	if header.Stale != nil {
+		h["Nekoq-Lag-Entries"] = []string{strconv.FormatUint(header.Stale.Entries, 10)}
+		h["Nekoq-Lag-Age"] = []string{header.Stale.Age.String()}
+		h["Nekoq-Leader-Known"] = []string{strconv.FormatBool(header.Stale.LeaderKnown)}
 	}
 }
 
-func kvHeaders(h http.Header, kv *api.KV) {
+func setKVHeaders(h http.Header, kv *api.KV) {
 	h["Nekoq-Mod-Revision"] = []string{strconv.FormatUint(kv.ModRevision, 10)}
 	h["Nekoq-Create-Revision"] = []string{strconv.FormatUint(kv.CreateRevision, 10)}
 	h["Nekoq-Version"] = []string{strconv.FormatUint(kv.Version, 10)}

@@ -15,7 +15,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-func (d *door) json(method, path, body string) answer {
+func (d *testServer) json(method, path, body string) response {
 	d.t.Helper()
 	a := d.do(method, path, body)
 	if a.status != http.StatusOK && a.status != http.StatusCreated {
@@ -51,14 +51,14 @@ func TestLeases(t *testing.T) {
 		if gone := d.do("GET", "/v1/warehouse/kv/l/a", ""); gone.status != 404 {
 			t.Errorf("a key of a revoked lease: %s", gone.body)
 		}
-		for _, k := range []string{"l/a", "l/b"} { // both went as one revision, the one that was told
+		for _, k := range []string{"l/a", "l/b"} { // both keys were deleted in the returned revision
 			h := d.ok("GET", "/v1/warehouse/history/"+k, "")
 			if member(h.json, "versions", 0, "deleted") != true || member(h.json, "versions", 0, "mod_revision") != r.json["revision"] {
 				t.Errorf("revoked at %v: %s", r.json["revision"], h.body)
 			}
 		}
 		for _, c := range [][2]string{{"GET", "/v1/warehouse/leases/7"}, {"DELETE", "/v1/warehouse/leases/7"}, {"POST", "/v1/warehouse/leases/7/keepalive"}, {"PUT", "/v1/warehouse/kv/x?lease=7"}} {
-			d.refused(c[0], c[1], "", http.StatusNotFound, "lease_not_found", "")
+			d.wantProblem(c[0], c[1], "", http.StatusNotFound, "lease_not_found", "")
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestLeasePages(t *testing.T) {
 	}
 	bad := func(query, code, field string) {
 		t.Helper()
-		d.refused("GET", "/v1/warehouse/leases?"+query, "", http.StatusBadRequest, code, field)
+		d.wantProblem("GET", "/v1/warehouse/leases?"+query, "", http.StatusBadRequest, code, field)
 	}
 	bad("limit=-1", "invalid_argument", "limit")
 	bad("limit=1000000", "invalid_argument", "limit")
@@ -109,7 +109,7 @@ func TestBadLeases(t *testing.T) {
 	d.json("POST", "/v1/warehouse/leases", `{"id":"7","ttl":"90s"}`)
 	bad := func(method, path, body, field string, words ...string) {
 		t.Helper()
-		d.refused(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
+		d.wantProblem(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
 	}
 	const leases = "/v1/warehouse/leases"
 	bad("POST", leases, `{}`, "ttl", "required")
@@ -120,20 +120,20 @@ func TestBadLeases(t *testing.T) {
 	bad("POST", leases, `{"ttl":true}`, "ttl")
 	bad("POST", leases, `{"ttl":"30s","id":"x"}`, "id", "a 64-bit integer")
 	bad("POST", leases, `{"ttl":"30s","id":"9223372036854775808"}`, "id", "1 to 9223372036854775807")
-	d.refused("POST", leases, `{"ttl":"30s","id":"7"}`, http.StatusConflict, "already_exists", "")
-	d.refused("POST", leases, `{"tll":"30s"}`, http.StatusBadRequest, "unknown_field", "tll", "did you mean ttl?")
+	d.wantProblem("POST", leases, `{"ttl":"30s","id":"7"}`, http.StatusConflict, "already_exists", "")
+	d.wantProblem("POST", leases, `{"tll":"30s"}`, http.StatusBadRequest, "unknown_field", "tll", "did you mean ttl?")
 	bad("GET", leases+"/x", "", "id", "a non-negative integer")
 	bad("DELETE", leases+"/-1", "", "id")
 	bad("GET", leases+"/7?keys=maybe", "", "keys", "want true or false")
-	d.refused("GET", leases+"/7?key=true", "", http.StatusBadRequest, "unknown_field", "key", "keys")
-	d.refused("POST", leases+"/8/keepalive", "", http.StatusNotFound, "lease_not_found", "")
+	d.wantProblem("GET", leases+"/7?key=true", "", http.StatusBadRequest, "unknown_field", "key", "keys")
+	d.wantProblem("POST", leases+"/8/keepalive", "", http.StatusNotFound, "lease_not_found", "")
 	bad("PUT", "/v1/warehouse/kv/a?lease=7&ttl=5s", "", "ttl", "not both")
 	bad("PUT", "/v1/warehouse/kv/a?lease=0", "", "lease")
 	bad("PUT", "/v1/warehouse/kv/a?lease=x", "", "lease")
 }
 
-// One of many who want a lock at once has it; each next one has a greater token, and a
-// write under an old token is refused.
+// Only one of many contenders holds a lock. Each later holder has a greater token, and a write with an
+// old token is rejected.
 func TestLocks(t *testing.T) {
 	for _, many := range []string{"locks", "elections"} {
 		virtual.Run(t, many, func(t *testing.T) {
@@ -174,13 +174,13 @@ func TestLocks(t *testing.T) {
 				t.Errorf("leases are left: %s", a.body)
 			}
 			first := d.ok("PUT", path, `{"holder":"one","ttl":"60s"}`)
-			put := func(token any) answer {
+			put := func(token any) response {
 				return d.do("PUT", fmt.Sprintf("/v1/warehouse/kv/k?%s=jobs/nightly&token=%v", param, token), "x")
 			}
 			if a := put(first.json["token"]); a.status != 200 {
 				t.Errorf("a write of the holder: %s", a.body)
 			}
-			// Who does not get it in time is told by whom it is held, and leaves no trace.
+			// A caller that times out gets the holder's name and leaves the queue.
 			loser := d.ok("PUT", path, `{"holder":"two","ttl":"60s","wait":"1ms"}`)
 			if loser.json["held"] != false || loser.json["holder"] != "one" || loser.json["token"] != first.json["token"] || loser.json["lease"] != nil ||
 				loser.json["own_token"] != nil || len(loser.json["waiting"].([]any)) != 0 {
@@ -198,7 +198,7 @@ func TestLocks(t *testing.T) {
 			if again.json["own_token"] != stays.json["own_token"] || len(again.json["waiting"].([]any)) != 1 {
 				t.Errorf("again: %s", again.body)
 			}
-			d.refused("DELETE", fmt.Sprintf("%s?lease=%s&token=99999", path, first.json["lease"]), "", http.StatusConflict, "not_leader", "token", "99999")
+			d.wantProblem("DELETE", fmt.Sprintf("%s?lease=%s&token=99999", path, first.json["lease"]), "", http.StatusConflict, "not_leader", "token", "99999")
 			d.ok("DELETE", "/v1/warehouse/leases/"+first.json["lease"].(string), "")
 			now := d.ok("GET", fmt.Sprintf("%s?wait=1m&token=%.0f", path, first.json["token"]), "")
 			if now.json["holder"] != "two" || now.json["token"].(float64) <= first.json["token"].(float64) || now.json["since"] == nil {
@@ -214,14 +214,14 @@ func TestLocks(t *testing.T) {
 	}
 }
 
-// A look that waits answers at the change, and at the end of its wait without one.
-func TestLookWaits(t *testing.T) {
+// A long poll returns when the state changes or when it times out.
+func TestClaimLongPoll(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		if a := d.ok("GET", "/v1/warehouse/elections/e?wait=20ms&token=0", ""); a.json["token"] != 0.0 || a.json["holder"] != "" {
 			t.Errorf("nobody: %s", a.body)
 		}
-		got := make(chan answer, 1)
+		got := make(chan response, 1)
 		go func() { got <- d.do("GET", "/v1/warehouse/elections/e?wait=1m&token=0", "") }()
 		lead := d.ok("PUT", "/v1/warehouse/elections/e", `{"holder":"me","ttl":"60s"}`)
 		if a := <-got; a.json["holder"] != "me" || a.json["token"] != lead.json["token"] || a.json["held"] != false {
@@ -247,7 +247,7 @@ func TestBadClaims(t *testing.T) {
 		path := "/v1/warehouse/" + many + "/a"
 		bad := func(method, path, body, field string, words ...string) {
 			t.Helper()
-			d.refused(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
+			d.wantProblem(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
 		}
 		bad("PUT", path, `{}`, "holder", "required")
 		bad("PUT", path, `{"holder":""}`, "holder", "1 to 1024 bytes")
@@ -262,8 +262,8 @@ func TestBadClaims(t *testing.T) {
 		bad("PUT", path, `{"holder":"x","wait":"-1s"}`, "wait")
 		bad("PUT", path, `{"holder":"x","lease":"z"}`, "lease", "a 64-bit integer")
 		bad("PUT", path, `{"holder":"x","lease":"7","ttl":"5s"}`, "ttl", "not both")
-		d.refused("PUT", path, `{"holder":"x","lease":"7"}`, http.StatusNotFound, "lease_not_found", "")
-		d.refused("PUT", path, `{"holder":"x","lock":"7"}`, http.StatusBadRequest, "unknown_field", "lock")
+		d.wantProblem("PUT", path, `{"holder":"x","lease":"7"}`, http.StatusNotFound, "lease_not_found", "")
+		d.wantProblem("PUT", path, `{"holder":"x","lock":"7"}`, http.StatusBadRequest, "unknown_field", "lock")
 		bad("GET", path+"?wait=x", "", "wait")
 		bad("GET", path+"?wait=100h", "", "wait", "http.max_wait")
 		bad("GET", path+"?wait=1s&token=x", "", "token", "a non-negative integer")
@@ -272,22 +272,22 @@ func TestBadClaims(t *testing.T) {
 		bad("DELETE", path, "", "lease", "required")
 		bad("DELETE", path+"?lease=0", "", "lease")
 		bad("DELETE", path+"?lease=1&token=-1", "", "token")
-		d.refused("DELETE", path+"?lease=1", "", http.StatusConflict, "not_leader", "lease")
+		d.wantProblem("DELETE", path+"?lease=1", "", http.StatusConflict, "not_leader", "lease")
 	}
 	bad := func(query, field string, words ...string) {
 		t.Helper()
 		for _, method := range []string{"PUT", "DELETE"} {
-			d.refused(method, "/v1/warehouse/kv/k?"+query, "", http.StatusBadRequest, "invalid_argument", field, words...)
+			d.wantProblem(method, "/v1/warehouse/kv/k?"+query, "", http.StatusBadRequest, "invalid_argument", field, words...)
 		}
 	}
 	bad("token=4", "token", "if_lock or if_election")
 	bad("if_lock=a", "token", "1 or greater")
 	bad("if_lock=a&if_election=b&token=4", "if_election", "not both")
-	d.refused("PUT", "/v1/warehouse/kv/k?if_lock=a&token=4", "", http.StatusConflict, "stale_token", "")
+	d.wantProblem("PUT", "/v1/warehouse/kv/k?if_lock=a&token=4", "", http.StatusConflict, "stale_token", "")
 }
 
-// Claims ask for the lock or election by name; a fenced write also for the lock.
-func TestClaimsAsk(t *testing.T) {
+// A claim requires permission on the named lock or election, and so does a fenced write.
+func TestClaimPermissions(t *testing.T) {
 	r := &authtest.Recorder{}
 	d := openAs(t, r)
 	asked := func(want string) {
@@ -314,8 +314,7 @@ func TestClaimsAsk(t *testing.T) {
 	asked("watch warehouse/kv/a/..a0")
 }
 
-// A claim whose caller goes away while it waits does not stay in line.
-func TestWaiterThatGoesAway(t *testing.T) {
+func TestDisconnectedWaiterLeavesQueue(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.ok("PUT", "/v1/warehouse/locks/l", `{"holder":"one","ttl":"60s"}`)
@@ -356,7 +355,7 @@ func TestFolderWatchListsKeysThenChanges(t *testing.T) {
 			t.Fatalf("existing: %s", a.body)
 		}
 		since := fmt.Sprintf("%.0f", a.json["revision"])
-		got := make(chan answer, 1)
+		got := make(chan response, 1)
 		go func() { got <- d.do("GET", "/v1/warehouse/folders/f/?wait=1m&revision="+since, "") }()
 		d.ok("PUT", "/v1/warehouse/kv/f/b", "2")
 		if b := <-got; member(b.json, "events", 0, "type") != "created" || member(b.json, "events", 0, "key") != "f/b" || b.json["revision"] != a.json["revision"].(float64)+1 {
@@ -389,13 +388,13 @@ func TestFolderWatchListsKeysThenChanges(t *testing.T) {
 		if want := "created modified deleted"; strings.Join(events, " ") != want {
 			t.Errorf("stream: %v, want %s", events, want)
 		}
-		d.refused("GET", "/v1/warehouse/folders/f", "", http.StatusBadRequest, "invalid_argument", "path", "ends with /")
-		d.refused("GET", "/v1/warehouse/folders/f/?revision=0", "", http.StatusBadRequest, "invalid_argument", "revision")
-		d.refused("GET", "/v1/warehouse/folders/f/?revision=999", "", http.StatusBadRequest, "future_revision", "revision")
+		d.wantProblem("GET", "/v1/warehouse/folders/f", "", http.StatusBadRequest, "invalid_argument", "path", "ends with /")
+		d.wantProblem("GET", "/v1/warehouse/folders/f/?revision=0", "", http.StatusBadRequest, "invalid_argument", "revision")
+		d.wantProblem("GET", "/v1/warehouse/folders/f/?revision=999", "", http.StatusBadRequest, "future_revision", "revision")
 	})
 }
 
-func TestUpkeep(t *testing.T) {
+func TestMaintenance(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.ok("PUT", "/v1/warehouse/kv/t/a", "1")
@@ -412,8 +411,8 @@ func TestUpkeep(t *testing.T) {
 		d.has(d.ok("POST", "/v1/warehouse/rollback", `{"prefix":"t/","revision":2}`), map[string]any{"revision": 5, "put": 1, "deleted": 1})
 		d.has(d.ok("GET", "/v1/warehouse/kv/t/a", ""), map[string]any{"value": "MQ==", "mod_revision": 5, "version": 3})
 		d.ok("PUT", "/v1/warehouse/quotas", `{"prefix":"t/","max_keys":1,"max_bytes":100}`)
-		d.refused("PUT", "/v1/warehouse/kv/t/b", "", http.StatusInsufficientStorage, "quota_exceeded", "max_keys", "1 keys")
-		d.refused("PUT", "/v1/warehouse/kv/t/a", strings.Repeat("x", 200), http.StatusInsufficientStorage, "quota_exceeded", "max_bytes", "100 bytes")
+		d.wantProblem("PUT", "/v1/warehouse/kv/t/b", "", http.StatusInsufficientStorage, "quota_exceeded", "max_keys", "1 keys")
+		d.wantProblem("PUT", "/v1/warehouse/kv/t/a", strings.Repeat("x", 200), http.StatusInsufficientStorage, "quota_exceeded", "max_bytes", "100 bytes")
 		d.ok("PUT", "/v1/warehouse/kv/u/b", "another tenant goes on")
 		q := d.ok("GET", "/v1/warehouse/quotas", "")
 		if member(q.json, "quotas", 0, "keys") != 1.0 || member(q.json, "quotas", 0, "max_keys") != 1.0 {
@@ -424,19 +423,19 @@ func TestUpkeep(t *testing.T) {
 			t.Errorf("removed: %s", q.body)
 		}
 		d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":65536}`), map[string]any{"limit_bytes": 65536})
-		d.refused("PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 70000), http.StatusInsufficientStorage, "quota_exceeded", "")
+		d.wantProblem("PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 70000), http.StatusInsufficientStorage, "quota_exceeded", "")
 		d.has(d.ok("PUT", "/v1/warehouse/space", `{"limit_bytes":0}`), map[string]any{"limit_bytes": 8 << 30})
-		d.refused("POST", "/v1/warehouse/defrag", "", http.StatusServiceUnavailable, "service_off", "") // no file stands behind this door
+		d.wantProblem("POST", "/v1/warehouse/defrag", "", http.StatusServiceUnavailable, "service_off", "") // this server has no state file
 
 		bad := func(method, path, body, field string, words ...string) {
 			t.Helper()
-			d.refused(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
+			d.wantProblem(method, path, body, http.StatusBadRequest, "invalid_argument", field, words...)
 		}
 		bad("GET", "/v1/warehouse/diff", "", "from", "required")
 		bad("GET", "/v1/warehouse/diff?from=0", "", "from")
 		bad("GET", "/v1/warehouse/diff?from=1&key=a&prefix=b", "", "key", "one of key, prefix")
 		bad("GET", "/v1/warehouse/diff?from=1&limit=-1", "", "limit")
-		d.refused("GET", "/v1/warehouse/diff?from=99", "", http.StatusBadRequest, "future_revision", "revision")
+		d.wantProblem("GET", "/v1/warehouse/diff?from=99", "", http.StatusBadRequest, "future_revision", "revision")
 		bad("POST", "/v1/warehouse/rollback", `{"revision":1}`, "key")
 		bad("POST", "/v1/warehouse/rollback", `{"key":"a"}`, "revision", "required")
 		bad("PUT", "/v1/warehouse/quotas", `{}`, "prefix", "required")
@@ -444,9 +443,9 @@ func TestUpkeep(t *testing.T) {
 		bad("PUT", "/v1/warehouse/quotas", `{"prefix":"a","write_rate":1000000001}`, "write_rate", "1000000000")
 		bad("PUT", "/v1/warehouse/space", `{"limit_bytes":65535}`, "limit_bytes", "65536")
 		bad("PUT", "/v1/warehouse/space", `{}`, "limit_bytes", "required")
-		d.refused("PUT", "/v1/warehouse/quotas", `{"prefix":"/_sys/","max_keys":1}`, http.StatusForbidden, "forbidden", "key")
+		d.wantProblem("PUT", "/v1/warehouse/quotas", `{"prefix":"/_sys/","max_keys":1}`, http.StatusForbidden, "forbidden", "key")
 		d.ok("POST", "/v1/warehouse/compact", `{"revision":4}`)
-		d.refused("POST", "/v1/warehouse/rollback", `{"key":"t/a","revision":2}`, http.StatusGone, "compacted", "revision")
-		d.refused("GET", "/v1/warehouse/diff?from=2", "", http.StatusGone, "compacted", "revision")
+		d.wantProblem("POST", "/v1/warehouse/rollback", `{"key":"t/a","revision":2}`, http.StatusGone, "compacted", "revision")
+		d.wantProblem("GET", "/v1/warehouse/diff?from=2", "", http.StatusGone, "compacted", "revision")
 	})
 }

@@ -15,8 +15,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// query reads query parameters; the first mistake sticks. A request without a
-// query costs nothing.
+// query parses query parameters and keeps the first error. It does no work for a request without a query string.
 type query struct {
 	c   *gin.Context
 	err error
@@ -35,7 +34,7 @@ func (q *query) fail(field, value, limit string) {
 	}
 }
 
-// uint gives a number, with whether it was given.
+// uint parses a number and reports whether the parameter is present.
 func (q *query) uint(name string) (uint64, bool) {
 	v, ok := q.get(name)
 	if !ok {
@@ -48,7 +47,7 @@ func (q *query) uint(name string) (uint64, bool) {
 	return n, true
 }
 
-// condition reads if_revision and the headers that stand for it.
+// condition parses if_revision and the equivalent headers If-Match and If-None-Match.
 func (q *query) condition() api.Condition {
 	var d httpapi.Demand
 	d.Revision, d.Set = q.uint("if_revision")
@@ -59,7 +58,7 @@ func (q *query) condition() api.Condition {
 	return api.Condition{Set: d.Set, Revision: d.Revision, Exists: d.Exists}
 }
 
-// limit gives the entries of a page.
+// limit returns the page size.
 func (q *query) limit(limits *warehouse.Config) int {
 	v, ok := q.get("limit")
 	if !ok {
@@ -75,7 +74,7 @@ func (q *query) limit(limits *warehouse.Config) int {
 func (q *query) bool(name string) bool {
 	v, ok := q.get(name)
 	if !ok || v == "" {
-		return ok // ?raw is ?raw=true
+		return ok // ?raw means ?raw=true
 	}
 	b, err := strconv.ParseBool(v)
 	if err != nil {
@@ -84,7 +83,7 @@ func (q *query) bool(name string) bool {
 	return b
 }
 
-// keysOnly tells whether values are to be left out.
+// keysOnly reports whether the request has values=false.
 func (q *query) keysOnly() bool {
 	_, given := q.get("values")
 	return given && !q.bool("values")
@@ -98,7 +97,7 @@ func (q *query) stale() bool {
 	return stale
 }
 
-// ttl gives 0 when none is given.
+// ttl returns 0 if the parameter is absent.
 func (q *query) ttl() time.Duration {
 	v, ok := q.get("ttl")
 	if !ok {
@@ -118,10 +117,10 @@ func (q *query) text(field, v string) []byte {
 	return []byte(v)
 }
 
-// key gives the key of the path.
+// key returns the key from the request path.
 func (q *query) key() []byte { return q.text("key", httpapi.Param(q.c, "key")) }
 
-// span gives the keys that prefix, or start and end, name; without any of them all keys.
+// span returns the keys selected by prefix, or by start and end. The default is all keys.
 func (q *query) span() api.Span {
 	prefix, isPrefix := q.get("prefix")
 	from, hasStart := q.get("start")
@@ -133,7 +132,7 @@ func (q *query) span() api.Span {
 		return api.Prefix(q.text("prefix", prefix))
 	case hasEnd && to == "":
 		q.fail("end", to, "a key after start, or no end")
-	case hasEnd && (to <= from || to == "\x00"): // no key is before that
+	case hasEnd && (to <= from || to == "\x00"): // no key sorts before "\x00"
 		q.fail("end", to, "a key after start")
 	case hasEnd:
 		return api.Span{Key: q.text("start", from), End: q.text("end", to)}
@@ -141,17 +140,17 @@ func (q *query) span() api.Span {
 	return api.FromKey(q.text("start", from))
 }
 
-// page is where a list stands between two requests.
+// page is the state of a paginated list.
 type page struct {
-	scope  uint64 // of the query, to which its tokens belong
-	rev    uint64 // that all pages show, 0 before the first
-	before uint64 // entries of the pages before
+	scope  uint64 // ties page tokens to this query
+	rev    uint64 // revision of all pages; 0 until it is known
+	offset uint64 // number of keys on earlier pages
 }
 
-// page reads page_token, and makes r go on after it.
-func (q *query) page(r *api.RangeRequest) page {
-	scope := operation.Scope("warehouse.range", string(r.Key), string(r.End), strconv.FormatUint(r.Revision, 10), strconv.FormatBool(r.KeysOnly))
-	p := page{scope: scope, rev: r.Revision}
+// page parses page_token, and adjusts req to continue after the previous page at the same revision.
+func (q *query) page(req *api.RangeRequest) page {
+	scope := operation.Scope("warehouse.range", string(req.Key), string(req.End), strconv.FormatUint(req.Revision, 10), strconv.FormatBool(req.KeysOnly))
+	p := page{scope: scope, rev: req.Revision}
 	token, has := q.get("page_token")
 	if !has {
 		return p
@@ -159,7 +158,7 @@ func (q *query) page(r *api.RangeRequest) page {
 
 	cursor, err := operation.OpenToken(token, scope)
 	rev, n := binary.Uvarint(cursor)
-	before, m := binary.Uvarint(cursor[max(n, 0):])
+	offset, m := binary.Uvarint(cursor[max(n, 0):])
 	switch {
 	case err != nil && q.err == nil:
 		q.err = err
@@ -167,21 +166,21 @@ func (q *query) page(r *api.RangeRequest) page {
 	case token == "" || n <= 0 || m <= 0:
 		q.fail("page_token", token, "the next_page_token of the previous page, or no token")
 	default:
-		if len(r.End) == 0 {
-			r.End = append(r.Key, 0)
+		if len(req.End) == 0 {
+			req.End = append(req.Key, 0)
 		}
-		r.Key, r.Revision = append(cursor[n+m:], 0), rev
-		p.rev, p.before = rev, before
+		req.Key, req.Revision = append(cursor[n+m:], 0), rev
+		p.rev, p.offset = rev, offset
 	}
 	return p
 }
 
-// next gives the token of the page after res, "" when there is none.
-func (p *page) next(res *api.RangeResult) string {
+// nextToken returns the token for the page after res, or "" if res is the last page.
+func (p *page) nextToken(res *api.RangeResult) string {
 	if !res.More {
 		return ""
 	}
 	cursor := binary.AppendUvarint(nil, res.Revision)
-	cursor = binary.AppendUvarint(cursor, p.before+uint64(len(res.Items)))
+	cursor = binary.AppendUvarint(cursor, p.offset+uint64(len(res.Items)))
 	return operation.SealToken(append(cursor, res.Items[len(res.Items)-1].Key...), p.scope)
 }

@@ -1,10 +1,9 @@
-// Package rest is the HTTP form of those operations of warehouse whose JSON is not their
-// members: keys with raw bodies, ranges, watches, transactions.
+// Package rest serves the key-value operations whose HTTP format is not the plain JSON of their api
+// types: keys with raw bodies, ranges, watches and transactions.
 //
-// Keys stand in the path, percent-decoded, slashes and all; they must be UTF-8 here,
-// since JSON cannot show other bytes (the native door takes any). Answers of hot paths are
-// encoded by hand, and shapes.go describes them for the document. Only the composition
-// imports it.
+// A key is the percent-decoded rest of the path, including slashes. It must be valid UTF-8, because JSON
+// cannot represent other bytes; the client port accepts any. Responses on hot paths are encoded by hand,
+// and schemas.go describes them for the OpenAPI document. Package server registers the handlers.
 package rest
 
 import (
@@ -19,31 +18,34 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// Forms gives them. limits tells those of the service, which may change.
+// Forms returns the custom HTTP handlers. limits returns the service's current settings, which can change
+// at run time.
 func Forms(limits func() warehouse.Config) []httpapi.Form {
 	return []httpapi.Form{
 		httpapi.FormOf(&api.Put, documentPut, put),
 		httpapi.FormOf(&api.Get, documentKey[keyAnswer]("raw", "revision", "stale"), get),
 		httpapi.FormOfStream(&api.WatchKey, documentKey[keyAnswer]("raw", "revision", "wait"), watchKey),
 		httpapi.FormOf(&api.Delete, documentDelete, deleteKey),
-		httpapi.FormOf(&api.DeleteRange, document[deletedKeys](rangeParams, "dry_run", heldParams), deleteRange),
+		httpapi.FormOf(&api.DeleteRange, document[deletedKeys](rangeParams, "dry_run", fencingParams), deleteRange),
 		httpapi.FormOf(&api.Range, document[keyList](rangeParams, listParams), list(limits)),
 		httpapi.FormOf(&api.GetHistory, documentKey[keyHistory]("stale", "before", "limit", "values"), history(limits)),
 		httpapi.FormOfStream(&api.Watch, document[keyEvents](rangeParams, "key", "revision", "wait", "prev", "values"), watch),
-		httpapi.FormOfStream(&api.WatchFolder, documentFolder, folder),
+		httpapi.FormOfStream(&api.WatchFolder, documentFolder, watchFolder),
 
-		httpapi.FormWith(&api.Transact, (*form.Txn).Txn, func(_ *form.Txn, a *api.TxnResult) *form.Result { return form.ResultOf(a) }),
-		httpapi.FormWith(&api.Diff, diffRequest, func(_ *form.DiffRequest, a *api.Differences) *form.Differences { return form.DifferencesOf(a) }),
-		httpapi.FormWith(&api.RollBack, func(r *form.RollbackRequest) (*api.RollbackRequest, error) {
-			span, err := r.Span.Span("key")
-			return &api.RollbackRequest{Span: span, Revision: r.Revision, DryRun: r.DryRun}, err
-		}, func(_ *form.RollbackRequest, a *api.Rollback) *api.Rollback { return a }),
-		httpapi.FormWith(&api.Tree, (*form.TreeRequest).Tree, func(r *form.TreeRequest, a *api.TreeLevel) *form.TreeLevel { return form.LevelOf(r.Prefix, a) }),
-		httpapi.FormWith(&api.Copy, (*form.CopyRequest).Copy, func(_ *form.CopyRequest, a *api.Copied) *api.Copied { return a }),
+		httpapi.FormWith(&api.Transact, (*form.Txn).Txn, func(_ *form.Txn, resp *api.TxnResult) *form.Result { return form.ResultOf(resp) }),
+		httpapi.FormWith(&api.Diff, diffRequest, func(_ *form.DiffRequest, resp *api.Differences) *form.Differences { return form.DifferencesOf(resp) }),
+		httpapi.FormWith(&api.RollBack, func(req *form.RollbackRequest) (*api.RollbackRequest, error) {
+			span, err := req.Span.Span("key")
+			return &api.RollbackRequest{Span: span, Revision: req.Revision, DryRun: req.DryRun}, err
+		}, func(_ *form.RollbackRequest, resp *api.Rollback) *api.Rollback { return resp }),
+		httpapi.FormWith(&api.Tree, (*form.TreeRequest).Tree, func(req *form.TreeRequest, resp *api.TreeLevel) *form.TreeLevel {
+			return form.LevelOf(req.Prefix, resp)
+		}),
+		httpapi.FormWith(&api.Copy, (*form.CopyRequest).Copy, func(_ *form.CopyRequest, resp *api.Copied) *api.Copied { return resp }),
 	}
 }
 
-// params are the query parameters, by name: type and text.
+// params maps each query parameter to its OpenAPI type and description.
 var params = map[string][2]string{
 	"prefix":      {"string", "Select the keys with this prefix."},
 	"start":       {"string", "First key of the range (inclusive). Cannot be combined with prefix."},
@@ -68,17 +70,17 @@ var params = map[string][2]string{
 	"token":       {"integer", "Fencing token for if_lock or if_election. An outdated token is rejected with stale_token."},
 }
 
-// paramBytes are the limits of parameters that become a field of another name.
+// paramBytes holds the size limits of parameters whose request field has a different name.
 var paramBytes = map[string]int{"prefix": table.MaxKey, "start": table.MaxKey, "key": table.MaxKey}
 
 const (
-	rangeParams = "prefix start end"
-	listParams  = "revision stale keys_only count limit page_token"
-	heldParams  = "if_lock if_election token"
+	rangeParams   = "prefix start end"
+	listParams    = "revision stale keys_only count limit page_token"
+	fencingParams = "if_lock if_election token"
 )
 
-// document describes an operation with query parameters (names, several in a text are
-// parted by spaces) and the answer A.
+// document returns a function that adds query parameters and the response type A to an OpenAPI operation.
+// Each element of names may list several parameters, separated by spaces.
 func document[A any](names ...string) func(*httpapi.Server, *huma.Operation) {
 	return func(s *httpapi.Server, doc *huma.Operation) {
 		for _, name := range strings.Fields(strings.Join(names, " ")) {
@@ -95,7 +97,8 @@ func document[A any](names ...string) func(*httpapi.Server, *huma.Operation) {
 	}
 }
 
-// documentKey is document of an operation on the key in the path.
+// documentKey is like document, for an operation with a key in its path. If the first name is "raw", it
+// also documents the raw response and ETags.
 func documentKey[A any](names ...string) func(*httpapi.Server, *huma.Operation) {
 	return func(s *httpapi.Server, doc *huma.Operation) {
 		pathParam(doc, "key", "The key. It spans the rest of the path and may contain slashes.")
@@ -112,7 +115,7 @@ func pathParam(doc *huma.Operation, name, text string) {
 }
 
 func documentPut(s *httpapi.Server, doc *huma.Operation) {
-	documentKey[written]("if_revision", "ttl", "lease", heldParams)(s, doc)
+	documentKey[written]("if_revision", "ttl", "lease", fencingParams)(s, doc)
 	httpapi.WriteTags(doc)
 	doc.RequestBody = &huma.RequestBody{
 		Description: "The value to store.", Content: map[string]*huma.MediaType{"application/octet-stream": rawValue()},
@@ -124,7 +127,7 @@ func rawValue() *huma.MediaType {
 }
 
 func documentDelete(s *httpapi.Server, doc *huma.Operation) {
-	documentKey[deletedKey]("if_revision", heldParams)(s, doc)
+	documentKey[deletedKey]("if_revision", fencingParams)(s, doc)
 	httpapi.WriteTags(doc)
 }
 
@@ -133,12 +136,12 @@ func documentFolder(s *httpapi.Server, doc *huma.Operation) {
 	document[folderStep]("revision", "wait")(s, doc)
 }
 
-func diffRequest(r *form.DiffRequest) (*api.DiffRequest, error) {
-	out := &api.DiffRequest{Span: api.FromKey([]byte{0}), From: r.From, To: r.To, Limit: r.Limit} // every key
-	if r.Span == (form.Span{}) {
+func diffRequest(req *form.DiffRequest) (*api.DiffRequest, error) {
+	out := &api.DiffRequest{Span: api.FromKey([]byte{0}), From: req.From, To: req.To, Limit: req.Limit} // every key
+	if req.Span == (form.Span{}) {
 		return out, nil
 	}
 	var err error
-	out.Span, err = r.Span.Span("key")
+	out.Span, err = req.Span.Span("key")
 	return out, err
 }

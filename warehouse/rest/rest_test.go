@@ -30,8 +30,8 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// door is warehouse behind a real HTTP server.
-type door struct {
+// testServer serves the store on a real HTTP server.
+type testServer struct {
 	t   *testing.T
 	srv *httpapi.Server
 	url string
@@ -39,10 +39,10 @@ type door struct {
 	ctx context.Context
 }
 
-func open(t *testing.T) *door { return openAs(t, nil) }
+func open(t *testing.T) *testServer { return openAs(t, nil) }
 
 // openAs asks authz; nil allows everything.
-func openAs(t *testing.T, authz auth.Authorizer) *door {
+func openAs(t *testing.T, authz auth.Authorizer) *testServer {
 	t.Helper()
 	reg := state.NewRegistry()
 	warehousetest.Register(reg)
@@ -76,17 +76,17 @@ func openAs(t *testing.T, authz auth.Authorizer) *door {
 		}
 		cancel()
 	})
-	return &door{t: t, srv: s, url: srv.URL, cl: srv.Client(), ctx: ctx}
+	return &testServer{t: t, srv: s, url: srv.URL, cl: srv.Client(), ctx: ctx}
 }
 
-type answer struct {
+type response struct {
 	status int
 	header http.Header
 	body   string
 	json   map[string]any
 }
 
-func (d *door) do(method, path, body string, header ...string) answer {
+func (d *testServer) do(method, path, body string, header ...string) response {
 	d.t.Helper()
 	req, err := http.NewRequestWithContext(d.ctx, method, d.url+path, strings.NewReader(body))
 	if err != nil {
@@ -104,7 +104,7 @@ func (d *door) do(method, path, body string, header ...string) answer {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	a := answer{status: res.StatusCode, header: res.Header, body: string(b)}
+	a := response{status: res.StatusCode, header: res.Header, body: string(b)}
 	if strings.Contains(res.Header.Get("Content-Type"), "json") {
 		if err := json.Unmarshal(b, &a.json); err != nil {
 			d.t.Fatalf("%s %s: %v in %s", method, path, err, b)
@@ -116,7 +116,7 @@ func (d *door) do(method, path, body string, header ...string) answer {
 	return a
 }
 
-func (d *door) ok(method, path, body string, header ...string) answer {
+func (d *testServer) ok(method, path, body string, header ...string) response {
 	d.t.Helper()
 	a := d.do(method, path, body, header...)
 	if a.status != http.StatusOK {
@@ -125,8 +125,8 @@ func (d *door) ok(method, path, body string, header ...string) answer {
 	return a
 }
 
-// has checks members of the JSON answer; numbers are float64.
-func (d *door) has(a answer, want map[string]any) {
+// has checks fields of the JSON response. Numbers are float64.
+func (d *testServer) has(a response, want map[string]any) {
 	d.t.Helper()
 	for k, v := range want {
 		if n, ok := v.(int); ok {
@@ -221,7 +221,7 @@ func TestLists(t *testing.T) {
 	}
 }
 
-// Every mistake gets a problem document that names field, value and limit.
+// Each invalid request gets a problem document that names the field, the value and the limit.
 func TestBadInput(t *testing.T) {
 	d := open(t)
 	d.ok("PUT", "/v1/warehouse/kv/k", "v")
@@ -302,7 +302,7 @@ func TestLongPolls(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.ok("PUT", "/v1/warehouse/kv/w/a", "1")
-		// What has happened already is answered at once.
+		// A poll for a past change returns immediately.
 		a := d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=1&wait=20s", "")
 		d.has(a, map[string]any{"revision": 2})
 		ev := a.json["events"].([]any)[0].(map[string]any)
@@ -313,7 +313,7 @@ func TestLongPolls(t *testing.T) {
 		d.has(d.ok("GET", "/v1/warehouse/watch?prefix=w/&revision=2&wait=60ms", ""), map[string]any{"revision": 2})
 		d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=2&wait=60ms", ""), map[string]any{"changed": false, "mod_revision": 2, "revision": 2})
 		d.has(d.ok("GET", "/v1/warehouse/kv/w/a?revision=1&wait=20s", ""), map[string]any{"changed": true})
-		got := make(chan answer, 2)
+		got := make(chan response, 2)
 		go func() { got <- d.do("GET", "/v1/warehouse/watch?key=w/a&revision=2&wait=20s&prev=true", "") }()
 		go func() { got <- d.do("GET", "/v1/warehouse/kv/w/a?revision=2&wait=20s", "") }()
 		d.ok("PUT", "/v1/warehouse/kv/w/b", "other")
@@ -359,7 +359,7 @@ func readEvent(r *bufio.Reader) (e sseEvent, err error) {
 	}
 }
 
-func (d *door) stream(path string, header ...string) (*bufio.Reader, func()) {
+func (d *testServer) stream(path string, header ...string) (*bufio.Reader, func()) {
 	d.t.Helper()
 	ctx, cancel := context.WithCancel(d.ctx)
 	req, err := http.NewRequestWithContext(ctx, "GET", d.url+path, nil)
@@ -427,9 +427,9 @@ func TestStream(t *testing.T) {
 	})
 }
 
-// The revision that a read tells is the one that a conditional write and a long poll of
-// the same key want, whatever else was written and compacted meanwhile.
-func TestRevisionOfAReadGoesBackIn(t *testing.T) {
+// The revision returned by a read is valid for a conditional write and a long poll of that key, despite
+// other writes and compactions.
+func TestReadRevisionWorksInConditionsAndPolls(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := open(t)
 		d.ok("PUT", "/v1/warehouse/kv/mine", "1")

@@ -6,9 +6,10 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// The shapes of the answers that are encoded by hand (json.go), for the document.
+// These types describe the hand-encoded responses (json.go) in the OpenAPI document. Their names become
+// the names of its schemas.
 
-// written answers a put.
+// written is the response to a put.
 type written struct {
 	Key            string `json:"key" doc:"Name of the key."`
 	Revision       uint64 `json:"revision" doc:"Revision of this write, which is the key's new mod revision."`
@@ -20,7 +21,7 @@ type written struct {
 	StoreRevision  uint64 `json:"store_revision" doc:"Global store revision, usable as a fencing token."`
 }
 
-// keyAnswer answers a get.
+// keyAnswer is the response to a get.
 type keyAnswer struct {
 	form.Key
 	Revision uint64   `json:"revision" doc:"Mod revision of the key, for use in if_revision and long polls."`
@@ -28,7 +29,7 @@ type keyAnswer struct {
 	Stale    *api.Lag `json:"stale,omitempty" doc:"For a stale read: how far this node may lag behind the leader."`
 }
 
-// deletedKey answers a delete of one key, deletedKeys of many.
+// deletedKey is the response to a single-key delete.
 type deletedKey struct {
 	Key           string `json:"key" doc:"Name of the key."`
 	Deleted       bool   `json:"deleted" doc:"Whether the key existed."`
@@ -37,6 +38,7 @@ type deletedKey struct {
 	StoreRevision uint64 `json:"store_revision" doc:"Global store revision, shared by all services."`
 }
 
+// deletedKeys is the response to a range delete.
 type deletedKeys struct {
 	Deleted       uint64            `json:"deleted" doc:"Number of keys deleted, or matched in a dry run."`
 	Keys          []form.KeyVersion `json:"keys,omitempty" doc:"Dry run only: the first 20 matching keys."`

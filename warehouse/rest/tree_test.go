@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// names gives a member of each element of a list in the answer.
-func names(a answer, list, member string) string {
+// names returns one field of each element of a list in the response.
+func names(a response, list, member string) string {
 	var out []string
 	for _, c := range a.json[list].([]any) {
 		out = append(out, fmt.Sprint(c.(map[string]any)[member]))
@@ -17,7 +17,7 @@ func names(a answer, list, member string) string {
 	return strings.Join(out, " ")
 }
 
-func (d *door) putAll(keys ...string) {
+func (d *testServer) putAll(keys ...string) {
 	d.t.Helper()
 	for _, k := range keys {
 		d.ok("PUT", "/v1/warehouse/kv/"+k, "value of "+k)
@@ -58,7 +58,7 @@ func TestTree(t *testing.T) {
 func TestCopyAndMove(t *testing.T) {
 	d := open(t)
 	d.putAll("app/a", "app/b/c", "old/a") // revisions 2 to 4
-	post := func(body string) answer { return d.do("POST", "/v1/warehouse/copy", body) }
+	post := func(body string) response { return d.do("POST", "/v1/warehouse/copy", body) }
 
 	a := post(`{"from":"app/","to":"old/","dry_run":true}`)
 	d.has(a, map[string]any{"copied": 1, "existing": 1, "revision": 4})
@@ -73,7 +73,7 @@ func TestCopyAndMove(t *testing.T) {
 		t.Errorf("after the move: %s", a.body)
 	}
 
-	// What somebody has changed since the dry run is not overwritten unseen.
+	// A key that changed since the dry run is not silently overwritten.
 	d.putAll("old/a")
 	if a := post(`{"from":"new/","to":"old/","if_exists":"replace","if_unchanged_since":5}`); a.status != 409 || a.json["code"] != "revision_mismatch" {
 		t.Errorf("a change unseen: %d %s", a.status, a.body)
@@ -107,7 +107,7 @@ func TestDryRuns(t *testing.T) {
 	d.has(d.ok("GET", "/v1/warehouse/status", ""), map[string]any{"revision": 5, "keys": 3})
 }
 
-// Who lists versions or follows changes need not carry the values.
+// Histories and watches can omit the values.
 func TestWithoutValues(t *testing.T) {
 	d := open(t)
 	large := strings.Repeat("x", 1<<20)

@@ -13,8 +13,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// refused wants a problem with a code, and details that name the field.
-func (d *door) refused(method, path, body string, status int, code, field string, words ...string) {
+// wantProblem expects a problem document with the given code and with details that name the field.
+func (d *testServer) wantProblem(method, path, body string, status int, code, field string, words ...string) {
 	d.t.Helper()
 	a := d.do(method, path, body)
 	if a.status != status || a.json["code"] != code {
@@ -133,15 +133,15 @@ func TestBadTransactions(t *testing.T) {
 		{body: `{"then":{}}`, status: 400, code: "invalid_argument", field: "then"},
 		{body: `{`, status: 400, code: "invalid_argument", field: "body"},
 	} {
-		d.refused("POST", "/v1/warehouse/txn", c.body, c.status, c.code, c.field, c.words...)
+		d.wantProblem("POST", "/v1/warehouse/txn", c.body, c.status, c.code, c.field, c.words...)
 	}
 	if a := d.ok("GET", "/v1/warehouse/kv?prefix=", ""); len(a.json["items"].([]any)) != 0 {
 		t.Errorf("a refused transaction wrote: %s", a.body)
 	}
 }
 
-// A transaction is asked for key by key: who may write a/ needs nothing beyond it.
-func TestTransactionsAreAskedForKeyByKey(t *testing.T) {
+// A transaction within a/ requires no permission outside it.
+func TestTransactionsAreAuthorizedPerKey(t *testing.T) {
 	r := &authtest.Recorder{Answer: func(a authtest.Ask) error {
 		if !strings.HasPrefix(a.Resource.Name, "a/") && a.Resource.Kind == "kv" || a.Action == auth.Delete {
 			return errs.New(errs.Forbidden, "no %s of %s", a.Action, a.Resource)
@@ -174,18 +174,18 @@ func TestTransactionsAreAskedForKeyByKey(t *testing.T) {
 		`{"then":[{"put":{"key":"a/1"}},{"txn":{"else":[{"txn":{"then":[{"put":{"key":"b"}}]}}]}}]}`,
 		`{"if_holding":[{"key":"b","token":2}],"then":[{"put":{"key":"a/1"}}]}`,
 	} {
-		d.refused("POST", "/v1/warehouse/txn", body, http.StatusForbidden, "forbidden", "")
+		d.wantProblem("POST", "/v1/warehouse/txn", body, http.StatusForbidden, "forbidden", "")
 	}
 	// A rollback deletes what did not exist, so it needs that too.
-	d.refused("POST", "/v1/warehouse/rollback", `{"prefix":"a/","revision":1}`, http.StatusForbidden, "forbidden", "")
-	d.refused("GET", "/v1/warehouse/diff?prefix=b&from=1", "", http.StatusForbidden, "forbidden", "")
+	d.wantProblem("POST", "/v1/warehouse/rollback", `{"prefix":"a/","revision":1}`, http.StatusForbidden, "forbidden", "")
+	d.wantProblem("GET", "/v1/warehouse/diff?prefix=b&from=1", "", http.StatusForbidden, "forbidden", "")
 	d.ok("GET", "/v1/warehouse/diff?prefix=a/&from=1", "")
 	if a := d.do("GET", "/v1/warehouse/kv/a/1", ""); a.json["revision"] != before {
 		t.Errorf("a forbidden transaction was carried out: %s", a.body)
 	}
 }
 
-// Of many transactions that want the same, one gets it.
+// Exactly one of many competing transactions succeeds.
 func TestConcurrentTransactions(t *testing.T) {
 	d := open(t)
 	const n = 16

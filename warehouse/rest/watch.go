@@ -12,67 +12,68 @@ import (
 	"nekoq/warehouse/api"
 )
 
+// watch serves a watch on a key or range, as server-sent events or as a long poll.
 func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operation.Source[api.WatchBatch], error)) {
 	q := query{c: c}
-	r := api.WatchRequest{Prev: q.bool("prev"), KeysOnly: q.keysOnly()}
+	req := api.WatchRequest{Prev: q.bool("prev"), KeysOnly: q.keysOnly()}
 	if key, ok := q.get("key"); ok {
-		r.Exact, r.Start = true, q.text("key", key)
+		req.Exact, req.Start = true, q.text("key", key)
 		for _, other := range []string{"prefix", "start", "end"} {
-			if v, too := q.get(other); too {
+			if v, present := q.get(other); present {
 				q.fail(other, v, "only one of key, prefix, or start and end")
 			}
 		}
 	} else {
-		r.Start, r.End = q.span().Bounds()
+		req.Start, req.End = q.span().Bounds()
 	}
-	after, resumes, wait, err := followed(c)
-	if r.After, r.Now = after, !resumes; q.err == nil {
+	after, resumes, wait, err := parseWatchParams(c)
+	if req.After, req.Now = after, !resumes; q.err == nil {
 		q.err = err
 	}
 	if q.err != nil {
 		httpapi.Fail(c, q.err)
 		return
 	}
-	src, err := open(c.Request.Context(), &r)
+	src, err := open(c.Request.Context(), &req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	defer src.Close()
 	if httpapi.WantsStream(c) {
-		s := &events{next: src.Next, values: !r.KeysOnly}
-		httpapi.Stream(c, s.batch)
+		s := &eventStream{next: src.Next, withValues: !req.KeysOnly}
+		httpapi.Stream(c, s.nextEvents)
 		return
 	}
 
-	// A long poll answers with the changes that there are, or waits for the first.
-	own := operation.Own[*warehouse.WatchSource](c.Request.Context(), src)
-	defer own.Release()
-	w := own.Source
+	// A long poll returns the pending changes, or waits for the first.
+	owned := operation.Own[*warehouse.WatchSource](c.Request.Context(), src)
+	defer owned.Release()
+	w := owned.Source
 	var batch api.WatchBatch
 	if wait.For == 0 {
-		batch, err = w.Past(own.Context)
+		batch, err = w.Past(owned.Context)
 	} else {
-		_, err = httpapi.LongPoll(own.Context, wait.For, func(ctx context.Context) (err error) {
+		_, err = httpapi.LongPoll(owned.Context, wait.For, func(ctx context.Context) (err error) {
 			batch, err = w.NextEvents(ctx)
 			return err
 		})
 	}
 	if err == nil {
-		err = own.Check()
+		err = owned.Check()
 	}
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
-	b := takeBuffer()
+	b := newObjectBuffer()
 	b.uint("revision", w.From())
-	b.array("events", len(batch.Events), func(i int) { b.event(&batch.Events[i], !r.KeysOnly) })
+	b.array("events", len(batch.Events), func(i int) { b.event(&batch.Events[i], !req.KeysOnly) })
 	b.send(c)
 }
 
-// followed reads from where a stream or a long poll goes on, and how long the latter waits.
-func followed(c *gin.Context) (after uint64, resumes bool, wait httpapi.Wait, err error) {
+// parseWatchParams returns the revision, if any, after which a stream or long poll resumes, and the poll's wait.
+func parseWatchParams(c *gin.Context) (after uint64, resumes bool, wait httpapi.Wait, err error) {
 	if !httpapi.WantsStream(c) {
 		wait, err = httpapi.WaitOf(c)
 		return wait.Revision, wait.HasRevision, wait, err
@@ -84,15 +85,15 @@ func followed(c *gin.Context) (after uint64, resumes bool, wait httpapi.Wait, er
 	return after, resumes, wait, err
 }
 
-// events turns batches into server-sent events. Only the last event of a revision carries
-// its id, so a client that was cut off within a revision gets it whole again.
-type events struct {
-	next   func(ctx context.Context) (*api.WatchBatch, error)
-	values bool // tell them
-	out    []httpapi.Event
+// eventStream converts watch batches to server-sent events. Only the last event of a revision has an ID,
+// so a client that disconnects within a revision receives all of it again.
+type eventStream struct {
+	next       func(ctx context.Context) (*api.WatchBatch, error)
+	withValues bool
+	out        []httpapi.Event
 }
 
-func (s *events) batch(ctx context.Context) ([]httpapi.Event, error) {
+func (s *eventStream) nextEvents(ctx context.Context) ([]httpapi.Event, error) {
 	clear(s.out) // an idle stream must not keep the values of its last events
 	s.out = s.out[:0]
 	batch, err := s.next(ctx)
@@ -100,12 +101,12 @@ func (s *events) batch(ctx context.Context) ([]httpapi.Event, error) {
 		return nil, err
 	}
 	if len(batch.Events) == 0 {
-		return []httpapi.Event{progress(batch.Revision)}, nil
+		return []httpapi.Event{progressEvent(batch.Revision)}, nil
 	}
 
 	for i := range batch.Events {
 		e := &batch.Events[i]
-		out := httpapi.Event{Type: kindName(e.Kind), Data: object(func(b *buffer) { b.event(e, s.values) })}
+		out := httpapi.Event{Type: kindName(e.Kind), Data: eventData(func(b *buffer) { b.event(e, s.withValues) })}
 		if i+1 == len(batch.Events) || batch.Events[i+1].KV.ModRevision != e.KV.ModRevision {
 			out.ID = e.KV.ModRevision
 		}
@@ -114,9 +115,9 @@ func (s *events) batch(ctx context.Context) ([]httpapi.Event, error) {
 	return s.out, nil
 }
 
-// progress tells how far a watch without news has come.
-func progress(revision uint64) httpapi.Event {
-	return httpapi.Event{ID: revision, Type: "progress", Data: object(func(b *buffer) { b.uint("revision", revision) })}
+// progressEvent returns the event that reports the revision of an idle watch.
+func progressEvent(revision uint64) httpapi.Event {
+	return httpapi.Event{ID: revision, Type: "progress", Data: eventData(func(b *buffer) { b.uint("revision", revision) })}
 }
 
 func kindName(k api.EventKind) string {
@@ -126,16 +127,16 @@ func kindName(k api.EventKind) string {
 	return "put"
 }
 
-func (b *buffer) event(e *api.Event, values bool) {
+func (b *buffer) event(e *api.Event, withValues bool) {
 	b.text("type", kindName(e.Kind))
-	b.kv(&e.KV, values)
+	b.kv(&e.KV, withValues)
 	if e.PrevRevision != 0 {
 		b.uint("prev_revision", e.PrevRevision)
 	}
 	if e.Prev != nil {
 		b.name("prev")
 		b.b = append(b.b, '{')
-		b.kv(e.Prev, values)
+		b.kv(e.Prev, withValues)
 		b.b = append(b.b, '}')
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Key is a key in an answer.
+// Key is the JSON form of a key in a response.
 type Key struct {
 	Key            string    `json:"key" doc:"Name of the key."`
 	KeyBytes       []byte    `json:"key_base64,omitempty" doc:"Key in base64, if it is not valid UTF-8."`
-	Deleted        bool      `json:"deleted,omitempty" hidden:"true"` // only of a KeyVersion
+	Deleted        bool      `json:"deleted,omitempty" hidden:"true"` // exists so that Key converts to KeyVersion
 	Value          []byte    `json:"value" doc:"Value in base64."`
 	CreateRevision uint64    `json:"create_revision" doc:"Revision at which the key was created."`
 	ModRevision    uint64    `json:"mod_revision" doc:"Revision at which the key was last changed."`
@@ -24,7 +24,7 @@ type Key struct {
 	StoreRevision  uint64    `json:"store_revision" doc:"Global store revision, shared by all services."`
 }
 
-// KeyOf is kv in an answer; nil stays nil.
+// KeyOf converts kv to its JSON form. It returns nil if kv is nil.
 func KeyOf(kv *api.KV) *Key {
 	if kv == nil {
 		return nil
@@ -59,25 +59,25 @@ type KeyVersion struct {
 	StoreRevision  uint64    `json:"store_revision" doc:"Global store revision, shared by all services."`
 }
 
-// VersionOf is kv as a version, with its value or without.
-func VersionOf(kv *api.KV, value bool) KeyVersion {
+// VersionOf converts kv to a KeyVersion, with or without its value.
+func VersionOf(kv *api.KV, withValue bool) KeyVersion {
 	k := KeyVersion(*KeyOf(kv))
-	if kv.Deleted || !value {
+	if kv.Deleted || !withValue {
 		k.Value = nil
 	}
 	return k
 }
 
-// VersionsOf is VersionOf of each.
-func VersionsOf(kvs []api.KV, value bool) []KeyVersion {
+// VersionsOf applies VersionOf to each element.
+func VersionsOf(kvs []api.KV, withValue bool) []KeyVersion {
 	out := make([]KeyVersion, len(kvs))
 	for i := range kvs {
-		out[i] = VersionOf(&kvs[i], value)
+		out[i] = VersionOf(&kvs[i], withValue)
 	}
 	return out
 }
 
-// LeaseText is the id of a lease in an answer, "" for none.
+// LeaseText formats a lease ID. It returns "" for 0.
 func LeaseText(id uint64) string {
 	if id == 0 {
 		return ""
@@ -85,7 +85,7 @@ func LeaseText(id uint64) string {
 	return strconv.FormatUint(id, 10)
 }
 
-// KeysOf is KeyOf of each.
+// KeysOf applies KeyOf to each element.
 func KeysOf(kvs []api.KV) []Key {
 	out := make([]Key, 0, len(kvs))
 	for i := range kvs {
@@ -94,7 +94,7 @@ func KeysOf(kvs []api.KV) []Key {
 	return out
 }
 
-// OperationResult answers one operation, in the member of its name.
+// OperationResult is the result of one Operation. Only the field of the same name is set.
 type OperationResult struct {
 	Put    *PutAnswer    `json:"put,omitempty" doc:"Result of a put."`
 	Delete *DeleteAnswer `json:"delete,omitempty" doc:"Result of a delete."`
@@ -102,7 +102,7 @@ type OperationResult struct {
 	Txn    *Result       `json:"txn,omitempty" doc:"Result of a nested transaction."`
 }
 
-// PutAnswer answers a put.
+// PutAnswer is the result of a put.
 type PutAnswer struct {
 	Revision       uint64 `json:"revision" doc:"Revision of the write."`
 	CreateRevision uint64 `json:"create_revision" doc:"Revision at which the key was created."`
@@ -111,20 +111,20 @@ type PutAnswer struct {
 	Prev           *Key   `json:"prev,omitempty" doc:"Previous version of the key, if requested."`
 }
 
-// DeleteAnswer answers a delete.
+// DeleteAnswer is the result of a delete.
 type DeleteAnswer struct {
 	Deleted uint64 `json:"deleted" doc:"Number of keys deleted."`
 	Prev    []Key  `json:"prev,omitzero" doc:"Deleted keys, if requested."`
 }
 
-// RangeAnswer answers a range.
+// RangeAnswer is the result of a range read.
 type RangeAnswer struct {
 	Items []Key  `json:"items" doc:"Matching keys."`
 	Count uint64 `json:"count" doc:"Number of keys in the range, regardless of the limit."`
 	More  bool   `json:"more" doc:"Whether the limit omitted further keys."`
 }
 
-// Result answers a transaction.
+// Result is the response to a transaction.
 type Result struct {
 	Succeeded     bool              `json:"succeeded" doc:"Whether all conditions were true."`
 	Revision      uint64            `json:"revision" doc:"Revision of the key-value store. If the transaction changed a key, this is the revision of that change."`
@@ -132,7 +132,7 @@ type Result struct {
 	Results       []OperationResult `json:"results" doc:"Result of each operation that ran, in order."`
 }
 
-// ResultOf is the answer of a transaction.
+// ResultOf converts a transaction's result to its JSON form.
 func ResultOf(t *api.TxnResult) *Result {
 	out := &Result{Succeeded: t.Succeeded, Revision: t.Revision, StoreRevision: t.StoreRevision, Results: make([]OperationResult, len(t.Ops))}
 	for i := range t.Ops {

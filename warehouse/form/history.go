@@ -2,7 +2,7 @@ package form
 
 import "nekoq/warehouse/api"
 
-// RollbackRequest makes keys what they were at a revision.
+// RollbackRequest restores keys to their values at a revision.
 type RollbackRequest struct {
 	Span
 	Revision uint64 `json:"revision" minimum:"1" doc:"Revision to restore the keys to."`
@@ -17,25 +17,25 @@ type DiffRequest struct {
 	Limit int    `json:"limit,omitempty" minimum:"0" doc:"Maximum number of keys to return."`
 }
 
-// Difference is a key that differs; a side that is missing did not exist.
+// Difference is a key that differs between two revisions. From or To is nil if the key did not exist then.
 type Difference struct {
 	Key  string `json:"key" doc:"Name of the key."`
 	From *Key   `json:"from,omitempty" doc:"The key at the older revision. Absent if it did not exist."`
 	To   *Key   `json:"to,omitempty" doc:"The key at the newer revision. Absent if it did not exist."`
 }
 
-// Differences answers a DiffRequest.
+// Differences is the response to a DiffRequest.
 type Differences struct {
 	Differences []Difference `json:"differences" doc:"Keys that differ, in byte order."`
 	More        bool         `json:"more" doc:"Whether more differences exist. To continue, set start to just after the last key."`
 	Revision    uint64       `json:"revision" doc:"Revision of the key-value store."`
 }
 
-// DifferencesOf answers with a.
-func DifferencesOf(a *api.Differences) *Differences {
-	out := &Differences{More: a.More, Revision: a.Revision, Differences: make([]Difference, len(a.Differences))}
-	for i := range a.Differences {
-		d := &a.Differences[i]
+// DifferencesOf converts resp to its JSON form.
+func DifferencesOf(resp *api.Differences) *Differences {
+	out := &Differences{More: resp.More, Revision: resp.Revision, Differences: make([]Difference, len(resp.Differences))}
+	for i := range resp.Differences {
+		d := &resp.Differences[i]
 		out.Differences[i] = Difference{Key: string(d.Key), From: KeyOf(d.From), To: KeyOf(d.To)}
 	}
 	return out

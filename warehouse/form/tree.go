@@ -16,12 +16,12 @@ type TreeRequest struct {
 	Stale     bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
-// Tree reads the request.
+// Tree converts r to the API request.
 func (r *TreeRequest) Tree() (*api.TreeRequest, error) {
 	return &api.TreeRequest{Prefix: []byte(r.Prefix), Delimiter: []byte(r.Delimiter), After: []byte(r.After), Limit: r.Limit, Stale: r.Stale}, nil
 }
 
-// TreeLevel answers it.
+// TreeLevel is the response to a TreeRequest.
 type TreeLevel struct {
 	Prefix string `json:"prefix" doc:"Prefix that was listed."`
 	api.Header
@@ -42,7 +42,7 @@ type TreeChild struct {
 	Lease       string `json:"lease,omitempty" doc:"For a key: the ID of its lease, if any."`
 }
 
-// LevelOf is one level in an answer.
+// LevelOf converts the listing of prefix to its JSON form.
 func LevelOf(prefix string, l *api.TreeLevel) *TreeLevel {
 	out := &TreeLevel{Prefix: prefix, Header: l.Header, Children: make([]TreeChild, len(l.Children)), More: l.More, Part: l.Part}
 	for i := range l.Children {
@@ -68,7 +68,7 @@ type CopyRequest struct {
 	DryRun           bool         `json:"dry_run,omitempty" doc:"Return the number of keys that would be written, and the first of them, without changing anything."`
 }
 
-// Copy reads the request.
+// Copy converts r to the API request.
 func (r *CopyRequest) Copy() (*api.CopyRequest, error) {
 	return &api.CopyRequest{
 		From: []byte(r.From), To: []byte(r.To), Move: r.Move, IfExists: r.IfExists, IfUnchangedSince: r.IfUnchangedSince, DryRun: r.DryRun,

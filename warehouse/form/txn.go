@@ -1,8 +1,8 @@
-// Package form is warehouse in JSON: keys, spans, transactions and their answers, as
-// the REST door and the command line read and write them.
+// Package form defines the JSON forms of keys, spans, transactions and their responses, which the REST
+// API and the CLI share.
 //
-// It owns the words and which of them go together; what they mean is the Service's.
-// It keeps nothing. The doors and the command line import it.
+// It converts between these forms and the types of package api, and checks which fields may be combined.
+// It has no state, and leaves the semantics to warehouse.Service.
 package form
 
 import (
@@ -17,7 +17,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Span names keys: one of key, prefix, or start with or without end.
+// Span selects keys by exactly one of Key, Prefix, or Start with an optional End.
 type Span struct {
 	Key    string `json:"key,omitempty" maxBytes:"8192" doc:"Select a single key."`
 	Prefix string `json:"prefix,omitempty" maxBytes:"8192" doc:"Select the keys with this prefix."`
@@ -25,7 +25,7 @@ type Span struct {
 	End    string `json:"end,omitempty" maxBytes:"8192" doc:"End of the range (exclusive). Requires start."`
 }
 
-// Span reads the span; field names it in the error.
+// Span validates s and converts it to an api.Span. field is its name in errors.
 func (s *Span) Span(field string) (api.Span, error) {
 	given := 0
 	for _, v := range []string{s.Key, s.Prefix, s.Start} {
@@ -58,7 +58,7 @@ type Condition struct {
 	Text   *string `json:"text,omitempty" maxBytes:"33554432" setting:"warehouse.max_value_bytes" doc:"Value to compare with, as UTF-8 text, for the value target."`
 }
 
-// Operation is one operation of a transaction: exactly one member.
+// Operation is one operation of a transaction. Exactly one field must be set.
 type Operation struct {
 	Put    *PutOperation    `json:"put,omitempty" doc:"Write a key."`
 	Delete *DeleteOperation `json:"delete,omitempty" doc:"Delete keys."`
@@ -95,7 +95,7 @@ type RangeOperation struct {
 	CountOnly bool   `json:"count_only,omitempty" doc:"Return only the number of keys."`
 }
 
-// Held demands that a lock, an election or a key is still held under a token.
+// Held is a fencing condition: a lock, election or key must still be held with the token Number.
 type Held struct {
 	Lock     string `json:"lock,omitempty" maxBytes:"512" doc:"Name of a lock."`
 	Election string `json:"election,omitempty" maxBytes:"512" doc:"Name of an election."`
@@ -116,28 +116,28 @@ var (
 		"version": api.CompareVersion, "create_revision": api.CompareCreate, "mod_revision": api.CompareMod,
 		"value": api.CompareValue, "lease": api.CompareLease,
 	}
-	relations = map[string]api.CompareResult{"": api.Equal, "equal": api.Equal, "not_equal": api.NotEqual, "greater": api.Greater, "less": api.Less}
-	sortings  = map[string]api.SortTarget{
+	operators   = map[string]api.CompareResult{"": api.Equal, "equal": api.Equal, "not_equal": api.NotEqual, "greater": api.Greater, "less": api.Less}
+	sortTargets = map[string]api.SortTarget{
 		"": api.SortByKey, "key": api.SortByKey, "version": api.SortByVersion, "create_revision": api.SortByCreate,
 		"mod_revision": api.SortByMod, "value": api.SortByValue,
 	}
 	orders = map[string]api.SortOrder{"": api.Unsorted, "ascending": api.Ascending, "descending": api.Descending}
 )
 
-// oneOf gives what a word stands for.
-func oneOf[T any](field, word string, words map[string]T) (T, error) {
-	v, ok := words[word]
+// parseEnum looks up name in values. Its error lists the valid names.
+func parseEnum[T any](field, name string, values map[string]T) (T, error) {
+	v, ok := values[name]
 	if !ok {
-		list := slices.Sorted(maps.Keys(words))
+		list := slices.Sorted(maps.Keys(values))
 		if list[0] == "" {
 			list = list[1:]
 		}
-		return v, errs.Invalid(field, word, "one of "+strings.Join(list, ", "))
+		return v, errs.Invalid(field, name, "one of "+strings.Join(list, ", "))
 	}
 	return v, nil
 }
 
-func value(field string, v []byte, text *string) ([]byte, error) {
+func valueOrText(field string, v []byte, text *string) ([]byte, error) {
 	if text == nil {
 		return v, nil
 	}
@@ -147,7 +147,7 @@ func value(field string, v []byte, text *string) ([]byte, error) {
 	return []byte(*text), nil
 }
 
-// Lease reads the id of a lease; "" is 0.
+// Lease parses a lease ID. It returns 0 for "".
 func Lease(field, v string) (uint64, error) {
 	if v == "" {
 		return 0, nil
@@ -159,13 +159,13 @@ func Lease(field, v string) (uint64, error) {
 	return id, nil
 }
 
-// Txn reads the transaction. An error names the member at fault by its path.
-func (t *Txn) Txn() (*api.Txn, error) { return t.read("") }
+// Txn validates t and converts it to an api.Txn. Errors identify the invalid field by its path.
+func (t *Txn) Txn() (*api.Txn, error) { return t.toAPI("") }
 
-func (t *Txn) read(path string) (*api.Txn, error) {
+func (t *Txn) toAPI(path string) (*api.Txn, error) {
 	out := &api.Txn{}
 	for i := range t.If {
-		c, err := t.If[i].compare(path + "if[" + strconv.Itoa(i) + "]")
+		c, err := t.If[i].toAPI(path + "if[" + strconv.Itoa(i) + "]")
 		if err != nil {
 			return nil, err
 		}
@@ -181,14 +181,14 @@ func (t *Txn) read(path string) (*api.Txn, error) {
 	}
 
 	var err error
-	if out.Then, err = operations(path+"then", t.Then); err != nil {
+	if out.Then, err = operationsToAPI(path+"then", t.Then); err != nil {
 		return nil, err
 	}
-	out.Else, err = operations(path+"else", t.Else)
+	out.Else, err = operationsToAPI(path+"else", t.Else)
 	return out, err
 }
 
-// Token reads what is held; field names it in the error.
+// Token validates h and converts it to an api.Token. field is its name in errors.
 func (h *Held) Token(field string) (api.Token, error) {
 	t := api.Token{Token: h.Number}
 	given := 0
@@ -207,18 +207,18 @@ func (h *Held) Token(field string) (api.Token, error) {
 	return t, nil
 }
 
-func (c *Condition) compare(field string) (out api.Compare, err error) {
+func (c *Condition) toAPI(field string) (out api.Compare, err error) {
 	if out.Span, err = c.Span.Span(field); err != nil {
 		return out, err
 	}
-	if out.Target, err = oneOf(field+".target", c.Target, targets); err != nil {
+	if out.Target, err = parseEnum(field+".target", c.Target, targets); err != nil {
 		return out, err
 	}
-	if out.Result, err = oneOf(field+".is", c.Is, relations); err != nil {
+	if out.Result, err = parseEnum(field+".is", c.Is, operators); err != nil {
 		return out, err
 	}
 	out.Number = c.Number
-	if out.Value, err = value(field, c.Value, c.Text); err != nil || c.Target != "lease" {
+	if out.Value, err = valueOrText(field, c.Value, c.Text); err != nil || c.Target != "lease" {
 		return out, err
 	}
 	id, err := Lease(field+".lease", c.Lease)
@@ -226,10 +226,10 @@ func (c *Condition) compare(field string) (out api.Compare, err error) {
 	return out, err
 }
 
-func operations(field string, ops []Operation) ([]api.Op, error) {
+func operationsToAPI(field string, ops []Operation) ([]api.Op, error) {
 	var out []api.Op
 	for i := range ops {
-		o, err := ops[i].op(field + "[" + strconv.Itoa(i) + "]")
+		o, err := ops[i].toAPI(field + "[" + strconv.Itoa(i) + "]")
 		if err != nil {
 			return nil, err
 		}
@@ -238,11 +238,11 @@ func operations(field string, ops []Operation) ([]api.Op, error) {
 	return out, nil
 }
 
-func (o *Operation) op(field string) (out api.Op, err error) {
+func (o *Operation) toAPI(field string) (out api.Op, err error) {
 	given := 0
 	if o.Put != nil {
 		given++
-		out.Put, err = o.Put.op(field + ".put")
+		out.Put, err = o.Put.toAPI(field + ".put")
 	}
 	if o.Delete != nil && err == nil {
 		given++
@@ -251,11 +251,11 @@ func (o *Operation) op(field string) (out api.Op, err error) {
 	}
 	if o.Range != nil && err == nil {
 		given++
-		out.Range, err = o.Range.op(field + ".range")
+		out.Range, err = o.Range.toAPI(field + ".range")
 	}
 	if o.Txn != nil && err == nil {
 		given++
-		out.Txn, err = o.Txn.read(field + ".txn.")
+		out.Txn, err = o.Txn.toAPI(field + ".txn.")
 	}
 
 	if err == nil && given != 1 {
@@ -264,7 +264,7 @@ func (o *Operation) op(field string) (out api.Op, err error) {
 	return out, err
 }
 
-func (r *RangeOperation) op(field string) (*api.RangeRequest, error) {
+func (r *RangeOperation) toAPI(field string) (*api.RangeRequest, error) {
 	out := &api.RangeRequest{Limit: r.Limit, Revision: r.Revision, KeysOnly: r.KeysOnly, CountOnly: r.CountOnly}
 	var err error
 	if out.Span, err = r.Span.Span(field); err != nil {
@@ -273,17 +273,17 @@ func (r *RangeOperation) op(field string) (*api.RangeRequest, error) {
 	if r.Limit < 0 {
 		return nil, errs.Invalid(field+".limit", r.Limit, "0 (all) or more")
 	}
-	if out.SortBy, err = oneOf(field+".sort_by", r.SortBy, sortings); err != nil {
+	if out.SortBy, err = parseEnum(field+".sort_by", r.SortBy, sortTargets); err != nil {
 		return nil, err
 	}
-	out.Order, err = oneOf(field+".order", r.Order, orders)
+	out.Order, err = parseEnum(field+".order", r.Order, orders)
 	return out, err
 }
 
-func (p *PutOperation) op(field string) (*api.PutOp, error) {
+func (p *PutOperation) toAPI(field string) (*api.PutOp, error) {
 	out := &api.PutOp{Key: []byte(p.Key), Prev: p.Prev, IgnoreValue: p.IgnoreValue, IgnoreLease: p.IgnoreLease}
 	var err error
-	if out.Value, err = value(field, p.Value, p.Text); err != nil {
+	if out.Value, err = valueOrText(field, p.Value, p.Text); err != nil {
 		return nil, err
 	}
 	if out.Lease, err = Lease(field+".lease", p.Lease); err != nil {

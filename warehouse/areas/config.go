@@ -8,14 +8,13 @@ type Config struct {
 	MaxWatchers int `koanf:"max_watchers" live:"true" doc:"Maximum concurrent watches of the area tree on this node. Further watches are rejected with 429."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config { return Config{MaxAreas: 10_000, MaxWatchers: 100_000} }
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid setting, with the field's path relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
-	bad.Number("max_areas", int64(c.MaxAreas), 1, 1_000_000, "")
-	bad.Number("max_watchers", int64(c.MaxWatchers), 1, 10_000_000, "")
-	return bad
+	var problems errs.Limits
+	problems.Number("max_areas", int64(c.MaxAreas), 1, 1_000_000, "")
+	problems.Number("max_watchers", int64(c.MaxWatchers), 1, 10_000_000, "")
+	return problems
 }

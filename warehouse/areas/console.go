@@ -11,7 +11,7 @@ import (
 	"nekoq/warehouse/areas/internal/table"
 )
 
-// Subjects gives the tree of areas to the stream of changes.
+// Subjects returns the subject of the console's change stream for areas.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind:  "areas",
@@ -20,22 +20,23 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", "areas:"+name, "areas, without a name")
 			}
-			return console.Events{Filter: watch.Filter{Topic: Topic}, Change: nameArea, Since: s.changedSince}, nil
+			return console.Events{Filter: watch.Filter{Topic: Topic}, Change: toNamedChange, Since: s.changedSince}, nil
 		},
 	}}
 }
 
-func nameArea(e *watch.Event) (console.NamedChange, bool) {
+func toNamedChange(e *watch.Event) (console.NamedChange, bool) {
 	return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(table.Event).Deleted}, true
 }
 
-// changedSince knows only whether the tree has changed: it keeps nothing of deleted areas.
+// changedSince cannot list missed changes, because deleted areas leave no record. It succeeds only if the
+// tree has not changed since revision.
 func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]console.NamedChange, bool, error) {
 	t, err := s.Tree(ctx, true)
 	return nil, err == nil && t.Revision() <= revision, err
 }
 
-// Finders gives areas to the search, by names and descriptions.
+// Finders returns the console's search over the names and descriptions of areas.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "areas", Find: func(ctx context.Context, q *console.Query) error {
 		t, err := s.Tree(ctx, true)

@@ -1,12 +1,10 @@
-// Package areas is the tree of areas: named places that services group things by,
-// each below another, the root being default.
+// Package areas manages areas, the namespaces by which services group their resources. Areas form a tree
+// whose root is "default".
 //
-// It owns the rules of the tree, the list of levels from an area up to the root,
-// and the watch over it. The tree stands in memory on every node, as part of each
-// read view, so a question costs no read of the tables.
+// The package validates changes to the tree, lists an area's ancestors, and serves watches. Every read
+// view has the tree in memory, so queries do not read the tables.
 //
-// A Service is safe for concurrent use; a Watcher is read by one goroutine. Other
-// parts of warehouse and the composition import it.
+// A Service is safe for concurrent use, but a Watcher must be read by a single goroutine.
 package areas
 
 import (
@@ -30,41 +28,41 @@ import (
 	"nekoq/warehouse/areas/internal/table"
 )
 
-// Topic is that of the events of changed areas.
+// Topic is the event topic for changes of areas.
 const Topic = table.Topic
 
-// Tree is the whole tree at one revision: immutable, and cheap to have.
+// Tree is an immutable snapshot of all areas. It is cheap to obtain.
 type Tree = table.Tree
 
-// Register declares the tables and commands of areas. What it returns is for other
-// services of every node, when they register.
+// Register declares the tables and commands of areas. Other services use the result during their own
+// registration, on every node.
 func Register(reg *state.Registry) *Registered { return &Registered{users: table.Register(reg)} }
 
-// Registered is how the appliers of other services see areas.
+// Registered connects the appliers of other services to areas.
 type Registered struct{ users *table.Users }
 
-// AddUser keeps areas from being deleted while uses says that something stands in
-// them. name is what the refusal calls it, such as "config items".
+// AddUser prevents an area from being deleted while uses reports that it contains resources. name
+// describes them in the error, such as "config items".
 func (r *Registered) AddUser(name string, uses func(r state.Reader, area string) bool) {
 	r.users.Add(name, uses)
 }
 
-// OnShape has f called by the appliers when an area was made, moved or deleted.
+// OnShape sets the function that appliers call after an area is created, moved or deleted.
 func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.users.OnShape(f) }
 
-// Exists tells an applier whether there is such an area.
+// Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 
-// Exists reports whether there is such an area.
+// Exists reports whether an area exists.
 func Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 
-// TreeOf gives the tree as a view sees it.
+// TreeOf returns the tree of a view.
 func TreeOf(v *state.View) *Tree { return v.Frozen(table.IndexName).(*Tree) }
 
-// Present gives the tree as this node has it, without a view: for what asks at each request.
+// Present returns this node's current tree without opening a view, for callers that need it on every request.
 func Present(r replica.Viewer) *Tree { return r.Current(table.IndexName).(*Tree) }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
@@ -72,7 +70,7 @@ type Deps struct {
 	Logger  *slog.Logger    // nil discards
 }
 
-// Service is the areas of one node.
+// Service serves the area operations on one node.
 type Service struct {
 	replica  replica.Replica
 	events   watch.Source
@@ -82,10 +80,10 @@ type Service struct {
 	watchers atomic.Int64
 }
 
-// New makes the service.
+// New returns a Service, or an error if cfg is invalid.
 func New(d Deps, cfg Config) (*Service, error) {
-	if bad := cfg.Validate(); len(bad) > 0 {
-		return nil, errors.Join(bad...)
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, errors.Join(problems...)
 	}
 	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth, log: d.Logger}
 	s.cfg.Store(&cfg)
@@ -95,22 +93,21 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live
-// may differ from the present ones.
+// SetConfig replaces the settings at run time. Only settings tagged live may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Operations gives what areas can do, for the doors.
+// Operations returns the operations that listeners serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.Create.Do(s.Create), api.Get.Do(s.Get), api.List.Do(s.List), api.Update.Do(s.Update), api.Delete.Do(s.Delete),
 		api.GetLevels.Do(s.Levels),
-		api.Watch.Open(func(ctx context.Context, r *api.WatchRequest) (operation.Source[api.Change], error) {
-			return s.Watch(ctx, r)
+		api.Watch.Open(func(ctx context.Context, req *api.WatchRequest) (operation.Source[api.Change], error) {
+			return s.Watch(ctx, req)
 		}),
 	}
 }
 
-// Tree gives the whole tree. A stale one is this node's own, at once.
+// Tree returns all areas. If stale is set, it returns this node's local tree without waiting.
 func (s *Service) Tree(ctx context.Context, stale bool) (*Tree, error) {
 	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(stale))
 	if err != nil {
@@ -120,18 +117,18 @@ func (s *Service) Tree(ctx context.Context, stale bool) (*Tree, error) {
 	return TreeOf(v), nil
 }
 
-// Create makes an area. An area of that name is already_exists.
-func (s *Service) Create(ctx context.Context, r *api.CreateRequest) (*api.Area, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Create creates an area. It fails with already_exists if the name is taken.
+func (s *Service) Create(ctx context.Context, req *api.CreateRequest) (*api.Area, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	if r.Parent == "" {
-		r.Parent = api.Root
+	if req.Parent == "" {
+		req.Parent = api.Root
 	}
-	if err := api.CheckName("parent", r.Parent); err != nil {
+	if err := api.CheckName("parent", req.Parent); err != nil {
 		return nil, err
 	}
-	if err := checkDescription(r.Description); err != nil {
+	if err := checkDescription(req.Description); err != nil {
 		return nil, err
 	}
 
@@ -139,88 +136,87 @@ func (s *Service) Create(ctx context.Context, r *api.CreateRequest) (*api.Area, 
 	if err != nil {
 		return nil, err
 	}
-	if _, known := t.Get(r.Name); !known && t.Len() >= s.cfg.Load().MaxAreas {
+	if _, exists := t.Get(req.Name); !exists && t.Len() >= s.cfg.Load().MaxAreas {
 		return nil, errs.New(errs.Exhausted, "too many areas: %d exist, and the limit is areas.max_areas = %d", t.Len(), s.cfg.Load().MaxAreas).
 			With(errs.Detail{Field: "areas.max_areas", Limit: strconv.Itoa(s.cfg.Load().MaxAreas)})
 	}
 
-	return s.write(ctx, table.KindCreate, &table.Create{Name: r.Name, Parent: r.Parent, Description: r.Description})
+	return s.write(ctx, table.KindCreate, &table.Create{Name: req.Name, Parent: req.Parent, Description: req.Description})
 }
 
-// Update moves an area or changes its description. What changes nothing is no
-// error and moves no revision.
-func (s *Service) Update(ctx context.Context, r *api.UpdateRequest) (*api.Area, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Update moves an area or changes its description. An update that changes nothing succeeds and keeps the revision.
+func (s *Service) Update(ctx context.Context, req *api.UpdateRequest) (*api.Area, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	if r.Parent == nil && r.Description == nil {
+	if req.Parent == nil && req.Description == nil {
 		return nil, errs.New(errs.InvalidArgument, "parent, description: no change specified").
 			With(errs.Detail{Field: "parent", Help: "specify parent, description or both"})
 	}
-	if r.Parent != nil && !(r.Name == api.Root && *r.Parent == "") {
-		if err := api.CheckName("parent", *r.Parent); err != nil {
+	if req.Parent != nil && !(req.Name == api.Root && *req.Parent == "") {
+		if err := api.CheckName("parent", *req.Parent); err != nil {
 			return nil, err
 		}
 	}
-	if r.Description != nil {
-		if err := checkDescription(*r.Description); err != nil {
+	if req.Description != nil {
+		if err := checkDescription(*req.Description); err != nil {
 			return nil, err
 		}
 	}
 
-	parent, err := s.allowedParent(ctx, r)
+	parent, err := s.authorizeMove(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return s.write(ctx, table.KindUpdate, &table.Update{Name: r.Name, Parent: parent, Description: r.Description, IfRevision: r.IfRevision})
+	return s.write(ctx, table.KindUpdate, &table.Update{Name: req.Name, Parent: parent, Description: req.Description, IfRevision: req.IfRevision})
 }
 
-// Delete removes an area that has no areas below it and is used by nothing.
-func (s *Service) Delete(ctx context.Context, r *api.DeleteRequest) (*api.Deleted, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Delete removes an area that has no children and contains no resources.
+func (s *Service) Delete(ctx context.Context, req *api.DeleteRequest) (*api.Deleted, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	if err := s.mayDelete(ctx, r.Name); err != nil {
+	if err := s.authorizeDelete(ctx, req.Name); err != nil {
 		return nil, err
 	}
 
-	a, err := s.write(ctx, table.KindDelete, &table.Delete{Name: r.Name, IfRevision: r.IfRevision})
+	a, err := s.write(ctx, table.KindDelete, &table.Delete{Name: req.Name, IfRevision: req.IfRevision})
 	if err != nil {
 		return nil, err
 	}
 	return &api.Deleted{Revision: a.Revision}, nil
 }
 
-// write proposes a command and gives the area that it is about.
+// write proposes a command and returns the affected area.
 func (s *Service) write(ctx context.Context, kind command.Kind, payload record.Fields) (*api.Area, error) {
 	stored, _, err := replica.SubmitFor[table.Area](ctx, s.replica, kind, payload)
 	if err != nil {
 		return nil, err
 	}
-	a := shown(stored)
+	a := toAPI(stored)
 	return &a, nil
 }
 
-// shown is how a caller sees a stored area.
-func shown(a table.Area) api.Area {
+// toAPI converts a stored area to its API form.
+func toAPI(a table.Area) api.Area {
 	return api.Area{
 		Name: a.Name, Parent: a.Parent, Description: a.Description, CreatedRevision: a.CreatedRevision, Revision: a.Revision,
-		Created: timeText(a.Created), Updated: timeText(a.Updated), Actor: a.Actor,
+		Created: formatTime(a.Created), Updated: formatTime(a.Updated), Actor: a.Actor,
 	}
 }
 
-// All gives every area in the order of their names.
+// All returns all areas, ordered by name.
 func All(t *Tree) []api.Area {
 	all := make([]api.Area, 0, t.Len())
 	t.Ascend("", func(a table.Area) bool {
-		all = append(all, shown(a))
+		all = append(all, toAPI(a))
 		return true
 	})
 	return all
 }
 
-// timeText is empty for what never happened.
-func timeText(unixNano int64) string {
+// formatTime formats a time as RFC 3339. It returns "" for 0.
+func formatTime(unixNano int64) string {
 	if unixNano == 0 {
 		return ""
 	}
@@ -234,73 +230,73 @@ func checkDescription(d string) error {
 	return nil
 }
 
-// Get gives an area.
-func (s *Service) Get(ctx context.Context, r *api.GetRequest) (*api.Area, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Get returns an area.
+func (s *Service) Get(ctx context.Context, req *api.GetRequest) (*api.Area, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	t, err := s.Tree(ctx, r.Stale)
+	t, err := s.Tree(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
-	stored, ok := t.Get(r.Name)
+	stored, ok := t.Get(req.Name)
 	if !ok {
-		return nil, table.NotFound("name", r.Name)
+		return nil, table.NotFound("name", req.Name)
 	}
-	a := shown(stored)
+	a := toAPI(stored)
 	return &a, nil
 }
 
-// Levels gives the area first, then each parent, the root last.
-func (s *Service) Levels(ctx context.Context, r *api.GetRequest) (*api.Levels, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Levels returns an area followed by its ancestors, ending with the root.
+func (s *Service) Levels(ctx context.Context, req *api.GetRequest) (*api.Levels, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	t, err := s.Tree(ctx, r.Stale)
+	t, err := s.Tree(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
-	l := t.Levels(r.Name)
+	l := t.Levels(req.Name)
 	if l == nil {
-		return nil, table.NotFound("name", r.Name)
+		return nil, table.NotFound("name", req.Name)
 	}
 	return &api.Levels{Levels: l, Revision: t.Revision()}, nil
 }
 
-// List gives areas in the order of their names.
-func (s *Service) List(ctx context.Context, r *api.ListRequest) (*api.AreaList, error) {
-	if r.Parent != "" {
-		if err := api.CheckName("parent", r.Parent); err != nil {
+// List returns a page of areas, ordered by name.
+func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.AreaList, error) {
+	if req.Parent != "" {
+		if err := api.CheckName("parent", req.Parent); err != nil {
 			return nil, err
 		}
 	}
 
-	t, err := s.Tree(ctx, r.Stale)
+	t, err := s.Tree(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 
-	out, sight := &api.AreaList{Areas: []api.Area{}, Revision: t.Revision()}, auth.SightOf(ctx, "warehouse", "area")
+	out, visible := &api.AreaList{Areas: []api.Area{}, Revision: t.Revision()}, auth.SightOf(ctx, "warehouse", "area")
 	add := func(a table.Area) bool {
-		if !sight.Shows(a.Name) {
+		if !visible.Shows(a.Name) {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, out.Areas) {
+		if operation.IsPageFull(&req.Page, out.Areas) {
 			out.GoOnAt([]byte(a.Name))
 			return false
 		}
-		out.Areas = append(out.Areas, shown(a))
+		out.Areas = append(out.Areas, toAPI(a))
 		return true
 	}
 
-	from := string(r.Cursor())
-	if r.Parent == "" {
+	from := string(req.Cursor())
+	if req.Parent == "" {
 		t.Ascend(from, add)
 		return out, nil
 	}
-	if _, ok := t.Get(r.Parent); !ok {
-		return nil, table.NotFound("parent", r.Parent)
+	if _, ok := t.Get(req.Parent); !ok {
+		return nil, table.NotFound("parent", req.Parent)
 	}
-	t.Children(r.Parent, from, add)
+	t.Children(req.Parent, from, add)
 	return out, nil
 }

@@ -20,16 +20,16 @@ func applyCreate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	if Exists(tx, p.Name) {
 		return nil, errs.New(errs.AlreadyExists, "name: area %q already exists", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}
-	above, err := levelsAbove(tx, p.Parent)
+	ancestors, err := parentLevels(tx, p.Parent)
 	if err != nil {
 		return nil, err
 	}
-	if len(above) >= MaxDepth {
-		return nil, tooDeep(p.Parent, len(above)+1)
+	if len(ancestors) >= MaxDepth {
+		return nil, tooDeepError(p.Parent, len(ancestors)+1)
 	}
 
 	a := Area{Name: p.Name, Parent: p.Parent, Description: p.Description, CreatedRevision: tx.Next(), Created: tx.Time()}
-	return writeArea(tx, cmd, a, nil), users.reshaped(tx)
+	return writeArea(tx, cmd, a, nil), users.notifyShapeChange(tx)
 }
 
 func applyUpdate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, error) {
@@ -37,7 +37,7 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	old, err := existing(tx, p.Name, p.IfRevision)
+	old, err := getExisting(tx, p.Name, p.IfRevision)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	}
 	row := writeArea(tx, cmd, a, &old)
 	if a.Parent != old.Parent {
-		return row, users.reshaped(tx)
+		return row, users.notifyShapeChange(tx)
 	}
 	return row, nil
 }
@@ -71,15 +71,15 @@ func applyDelete(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	if p.Name == Root {
 		return nil, errs.New(errs.Conflict, "name: area %q is the root and cannot be deleted", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}
-	a, err := existing(tx, p.Name, p.IfRevision)
+	a, err := getExisting(tx, p.Name, p.IfRevision)
 	if err != nil {
 		return nil, err
 	}
-	if below := children(tx, p.Name); len(below) > 0 {
-		return nil, errs.New(errs.Conflict, "name: area %q has child areas, such as %q; delete or move them first", p.Name, below[0]).
+	if childNames := children(tx, p.Name); len(childNames) > 0 {
+		return nil, errs.New(errs.Conflict, "name: area %q has child areas, such as %q; delete or move them first", p.Name, childNames[0]).
 			With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without children"})
 	}
-	for _, u := range users.list {
+	for _, u := range users.checks {
 		if u.uses(tx, p.Name) {
 			return nil, errs.New(errs.Conflict, "name: area %q has %s; delete or move them first", p.Name, u.name).
 				With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without " + u.name})
@@ -92,11 +92,11 @@ func applyDelete(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	tx.Put(Meta, metaKey, record.Encode(&meta{revision: a.Revision}))
 	tx.Emit(Topic, []byte(a.Name), Event{Area: a, Deleted: true})
 	tx.Note(state.Note{Kind: "area", Name: []byte(a.Name), Action: state.Deleted})
-	return record.Encode(&a), users.reshaped(tx)
+	return record.Encode(&a), users.notifyShapeChange(tx)
 }
 
-// writeArea writes the row of a, and that below its parent; old is the area as it was, nil
-// for a new one.
+// writeArea stores an area and its entry in Children, emits the event and the audit record, and returns
+// the row. old is the previous state, or nil for a new area.
 func writeArea(tx *state.Tx, cmd *command.Command, a Area, old *Area) []byte {
 	stamp(tx, cmd, &a)
 	row := record.Encode(&a)
@@ -118,13 +118,13 @@ func writeArea(tx *state.Tx, cmd *command.Command, a Area, old *Area) []byte {
 	return row
 }
 
-// stamp notes the change that cmd is.
+// stamp records the revision, time and actor of cmd in a.
 func stamp(tx *state.Tx, cmd *command.Command, a *Area) {
 	a.Revision, a.Updated, a.Actor = tx.Next(), tx.Time(), cmd.Actor
 }
 
-// existing reads an area that must be there, and at ifRevision where that is given.
-func existing(tx *state.Tx, name string, ifRevision *uint64) (Area, error) {
+// getExisting reads an area. It fails if the area does not exist, or if ifRevision is set and does not match.
+func getExisting(tx *state.Tx, name string, ifRevision *uint64) (Area, error) {
 	a, ok, err := Get(tx, name)
 	if err != nil {
 		return a, err
@@ -139,8 +139,8 @@ func existing(tx *state.Tx, name string, ifRevision *uint64) (Area, error) {
 	return a, nil
 }
 
-// levelsAbove gives the levels from a parent that must be there up to the root.
-func levelsAbove(tx *state.Tx, parent string) ([]string, error) {
+// parentLevels returns parent and its ancestors. It fails if parent does not exist.
+func parentLevels(tx *state.Tx, parent string) ([]string, error) {
 	levels, err := Levels(tx, parent)
 	if err == nil && levels == nil {
 		err = NotFound("parent", parent)
@@ -148,31 +148,30 @@ func levelsAbove(tx *state.Tx, parent string) ([]string, error) {
 	return levels, err
 }
 
-// checkMove refuses a parent that would cut name off from the root or make the tree too
-// deep.
+// checkMove rejects a move of the root, and a move that would create a cycle or exceed MaxDepth.
 func checkMove(tx *state.Tx, name, parent string) error {
 	if name == Root {
 		return errs.New(errs.Conflict, "parent: area %q is the root and cannot be moved", name).With(errs.Detail{Field: "parent", Value: parent})
 	}
-	above, err := levelsAbove(tx, parent)
+	ancestors, err := parentLevels(tx, parent)
 	if err != nil {
 		return err
 	}
 
-	elsewhere := errs.Detail{Field: "parent", Value: parent, Limit: "an area that is not a descendant of " + name}
+	detail := errs.Detail{Field: "parent", Value: parent, Limit: "an area that is not a descendant of " + name}
 	if parent == name {
-		return errs.New(errs.Conflict, "parent: area %q cannot be its own parent", name).With(elsewhere)
+		return errs.New(errs.Conflict, "parent: area %q cannot be its own parent", name).With(detail)
 	}
-	if slices.Contains(above, name) {
-		return errs.New(errs.Conflict, "parent: %q is a descendant of %q, so the move would create a cycle", parent, name).With(elsewhere)
+	if slices.Contains(ancestors, name) {
+		return errs.New(errs.Conflict, "parent: %q is a descendant of %q, so the move would create a cycle", parent, name).With(detail)
 	}
-	if depth := len(above) + height(tx, name, MaxDepth); depth > MaxDepth {
-		return tooDeep(parent, depth)
+	if depth := len(ancestors) + height(tx, name, MaxDepth); depth > MaxDepth {
+		return tooDeepError(parent, depth)
 	}
 	return nil
 }
 
-func tooDeep(parent string, depth int) error {
+func tooDeepError(parent string, depth int) error {
 	return errs.New(errs.InvalidArgument, "parent: under %q the tree would be %d levels deep; the maximum is %d", parent, depth, MaxDepth).
 		With(errs.Detail{Field: "parent", Value: parent, Limit: fmt.Sprintf("at most %d levels", MaxDepth)})
 }

@@ -9,7 +9,7 @@ import (
 	"nekoq/services/state"
 )
 
-// IndexName is the tree in memory; a view's frozen copy of it is a *Tree.
+// IndexName names the in-memory index of areas. Its frozen copy in a view is a *Tree.
 const IndexName = "areas"
 
 // Tree is the whole tree at one revision. It is immutable and may outlive the
@@ -17,10 +17,10 @@ const IndexName = "areas"
 type Tree struct {
 	revision uint64
 	byName   *btree.Map[string, Area]
-	byParent *btree.Map[string, struct{}] // parent, 0, name
+	byParent *btree.Map[string, struct{}] // keyed by childKey
 }
 
-// Revision is that of the last change to the tree, 0 when there was none.
+// Revision returns the store revision of the last change to the tree, or 0 if there was none.
 func (t *Tree) Revision() uint64 { return t.revision }
 
 // Names yields the names of all areas in order.
@@ -28,13 +28,13 @@ func (t *Tree) Names(yield func(string) bool) {
 	t.Ascend("", func(a Area) bool { return yield(a.Name) })
 }
 
-// Len is the number of areas.
+// Len returns the number of areas.
 func (t *Tree) Len() int { return t.byName.Len() }
 
-// Get gives an area.
+// Get returns an area and reports whether it exists.
 func (t *Tree) Get(name string) (Area, bool) { return t.byName.Get(name) }
 
-// Levels gives the area and those above it up to the root, nil for an unknown one.
+// Levels returns an area followed by its ancestors, or nil if it does not exist.
 func (t *Tree) Levels(name string) []string {
 	var out []string
 	for len(out) < MaxDepth {
@@ -51,13 +51,12 @@ func (t *Tree) Levels(name string) []string {
 	return out
 }
 
-// Ascend calls fn with the areas from name on, in the order of names, until it
-// returns false.
+// Ascend calls fn with the areas in name order, starting at from, until fn returns false.
 func (t *Tree) Ascend(from string, fn func(a Area) bool) {
 	t.byName.Ascend(from, func(_ string, a Area) bool { return fn(a) })
 }
 
-// Children calls fn with the areas right below parent from the name from on.
+// Children is like Ascend, for the direct children of parent.
 func (t *Tree) Children(parent, from string, fn func(a Area) bool) {
 	prefix := string(childKey(parent, ""))
 	t.byParent.Ascend(prefix+from, func(k string, _ struct{}) bool {
@@ -70,7 +69,7 @@ func (t *Tree) Children(parent, from string, fn func(a Area) bool) {
 	})
 }
 
-// Below gives all areas below one, however deep.
+// Below returns the names of all descendants of an area.
 func (t *Tree) Below(name string) (names []string) {
 	t.Children(name, "", func(a Area) bool {
 		names = append(append(names, a.Name), t.Below(a.Name)...)
@@ -79,7 +78,7 @@ func (t *Tree) Below(name string) (names []string) {
 	return names
 }
 
-// index is the Tree that follows the tables.
+// index keeps a mutable Tree in sync with the tables.
 type index struct{ t Tree }
 
 func newIndex() *index {
@@ -93,14 +92,13 @@ func (x *index) clear() {
 	x.t.byName.Set(Root, Area{Name: Root})
 }
 
-// Rebuild starts anew from the tables.
+// Rebuild recreates the index from the tables.
 func (x *index) Rebuild(r state.Reader) {
 	x.clear()
 	state.FeedIndex(x, r, Areas, Meta)
 }
 
-// Change follows one row. A row that cannot be read is a defect that the applier
-// of the next command on it reports; the tree leaves it as it was.
+// Change applies the change of one row. It skips a corrupt row, which the next applier that reads the row reports.
 func (x *index) Change(t state.TableID, key, value []byte) {
 	if t == Meta {
 		if m, err := record.Decode[meta](value); err == nil {
@@ -110,8 +108,8 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	}
 
 	name := string(key)
-	old, had := x.t.byName.Get(name)
-	if had && name != Root {
+	old, existed := x.t.byName.Get(name)
+	if existed && name != Root {
 		x.t.byParent.Delete(string(childKey(old.Parent, name)))
 	}
 	if value == nil {
@@ -128,13 +126,13 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	}
 }
 
-// Save is for commands of several steps.
+// Save returns a function that rolls the index back, for commands with several steps.
 func (x *index) Save() func() {
 	before := x.Freeze().(*Tree)
 	return func() { x.t = *before }
 }
 
-// Freeze shares the nodes until one side writes.
+// Freeze returns a copy-on-write snapshot.
 func (x *index) Freeze() any {
 	return &Tree{revision: x.t.revision, byName: x.t.byName.Copy(), byParent: x.t.byParent.Copy()}
 }

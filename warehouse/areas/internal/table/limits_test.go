@@ -7,7 +7,7 @@ import (
 	"nekoq/warehouse/areas/internal/table"
 )
 
-// The API's limits are those that the appliers judge by.
+// The API declares the same limits that the appliers enforce.
 func TestLimitsAgree(t *testing.T) {
 	if api.Root != table.Root || api.MaxDepth != table.MaxDepth {
 		t.Fatalf("the root is %q and %q, the depth %d and %d", api.Root, table.Root, api.MaxDepth, table.MaxDepth)

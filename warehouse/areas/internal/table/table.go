@@ -1,10 +1,8 @@
-// Package table is the replicated part of areas: the tables, the appliers that
-// change them, and the index that answers for the tree.
+// Package table is the replicated state of areas: the tables, their appliers, and the in-memory index of the tree.
 //
-// It owns the bytes of rows, payloads and results: a field that is added needs a new
-// kind with a newer since (docs/architecture.md). Appliers are pure: they read the
-// transaction, the command and constants, check first and write last. Only package areas
-// imports it.
+// It defines the encoding of rows, payloads and results. A new field requires a new command kind with a
+// newer cluster version (see docs/architecture.md). Appliers read only the transaction, the command and
+// constants, and validate before they write. Only package areas imports this package.
 package table
 
 import (
@@ -15,17 +13,17 @@ import (
 	"nekoq/services/watch"
 )
 
-// Topic is that of areas' events.
+// Topic is the event topic for changes of areas.
 const Topic watch.Topic = 0x90
 
 // The tables.
 const (
-	Areas    state.TableID = 0x90 // name → Area; the root only once it was described
-	Children state.TableID = 0x91 // parent, 0, name → nothing
+	Areas    state.TableID = 0x90 // name → Area; the root has no row until it gets a description
+	Children state.TableID = 0x91 // childKey(parent, name) → empty
 	Meta     state.TableID = 0x92 // "tree" → meta
 )
 
-// The commands. Their result is the Area, of a deletion as it was.
+// The command kinds and their payloads. Each returns the created, updated or deleted Area.
 const (
 	KindCreate command.Kind = 0x2040 // Create
 	KindUpdate command.Kind = 0x2041 // Update
@@ -35,18 +33,18 @@ const (
 // Root is the name of the area at the top. It always exists.
 const Root = "default"
 
-// MaxDepth is the most areas from the root down to the deepest, the root included.
+// MaxDepth is the maximum number of levels in the tree, including the root.
 const MaxDepth = 16
 
 // Area is a row of Areas.
 type Area struct {
 	Name, Parent, Description string
 	CreatedRevision, Revision uint64 // store revisions of the creation and the last change
-	Created, Updated          int64  // Unix nanoseconds; 0 for a root that was never described
-	Actor                     string // who changed it last
+	Created, Updated          int64  // Unix nanoseconds; may be 0 for the root
+	Actor                     string // author of the last change
 }
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (a *Area) Fields(c *record.Codec) {
 	c.String(&a.Name)
 	c.String(&a.Parent)
@@ -58,24 +56,24 @@ func (a *Area) Fields(c *record.Codec) {
 	c.String(&a.Actor)
 }
 
-// Create makes an area below Parent.
+// Create is the payload that creates an area below Parent.
 type Create struct{ Name, Parent, Description string }
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (p *Create) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	c.String(&p.Parent)
 	c.String(&p.Description)
 }
 
-// Update moves an area, describes it, or both. Nil leaves a member as it is.
+// Update is the payload that changes an area's parent, description or both. Nil fields remain unchanged.
 type Update struct {
 	Name                string
 	Parent, Description *string
-	IfRevision          *uint64 // that the area must be at
+	IfRevision          *uint64 // required revision of the area, if set
 }
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (p *Update) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	record.Optional(c, &p.Parent, (*record.Codec).String)
@@ -83,47 +81,47 @@ func (p *Update) Fields(c *record.Codec) {
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
 }
 
-// Delete removes an area that nothing stands in.
+// Delete is the payload that removes an empty area.
 type Delete struct {
 	Name       string
-	IfRevision *uint64 // that the area must be at
+	IfRevision *uint64 // required revision of the area, if set
 }
 
-// Fields is the stored form.
+// Fields defines the stored format.
 func (p *Delete) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
 }
 
-// Event is what watchers get; its key is the area's name.
+// Event notifies watchers of a changed area. Its key is the area's name.
 type Event struct {
 	Area    Area
 	Deleted bool
 }
 
-// Users tells whether something stands in an area, which then cannot be deleted.
-// Services add theirs when they register, all nodes the same.
+// Users holds the hooks of the services that use areas; it is unrelated to user accounts. Services add
+// them during registration, identically on all nodes.
 type Users struct {
-	list    []user
+	checks  []usageCheck
 	onShape func(tx *state.Tx) error
 }
 
-type user struct {
+type usageCheck struct {
 	name string
 	uses func(r state.Reader, area string) bool
 }
 
-// Add adds a user under a name that the refusal shows, such as "config items".
-// uses is called by the applier and reads nothing but r.
+// Add prevents an area from being deleted while uses reports that it contains resources. name describes
+// them in the error, such as "config items". uses runs in the applier and must read only r.
 func (u *Users) Add(name string, uses func(r state.Reader, area string) bool) {
-	u.list = append(u.list, user{name: name, uses: uses})
+	u.checks = append(u.checks, usageCheck{name: name, uses: uses})
 }
 
-// OnShape has f called by the appliers when an area was made, moved or deleted: rules that name an
-// area count for those below it.
+// OnShape sets the function that appliers call after an area is created, moved or deleted. It exists
+// because access rules on an area also apply to its descendants.
 func (u *Users) OnShape(f func(tx *state.Tx) error) { u.onShape = f }
 
-func (u *Users) reshaped(tx *state.Tx) error {
+func (u *Users) notifyShapeChange(tx *state.Tx) error {
 	if u.onShape == nil {
 		return nil
 	}
@@ -136,12 +134,12 @@ func Register(reg *state.Registry) *Users {
 	reg.Table(Areas, "areas")
 	reg.Table(Children, "area_children")
 	reg.Table(Meta, "area_meta")
-	with := func(apply func(*state.Tx, *command.Command, *Users) ([]byte, error)) state.Applier {
+	withUsers := func(apply func(*state.Tx, *command.Command, *Users) ([]byte, error)) state.Applier {
 		return func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return apply(tx, cmd, users) }
 	}
-	reg.Handle(KindCreate, "area_create", 1, with(applyCreate))
-	reg.Handle(KindUpdate, "area_update", 1, with(applyUpdate))
-	reg.Handle(KindDelete, "area_delete", 1, with(applyDelete))
+	reg.Handle(KindCreate, "area_create", 1, withUsers(applyCreate))
+	reg.Handle(KindUpdate, "area_update", 1, withUsers(applyUpdate))
+	reg.Handle(KindDelete, "area_delete", 1, withUsers(applyDelete))
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
 	reg.Current(IndexName)
@@ -151,7 +149,7 @@ func Register(reg *state.Registry) *Users {
 var metaKey = []byte("tree")
 
 // meta is the row of Meta.
-type meta struct{ revision uint64 } // of the tree's last change
+type meta struct{ revision uint64 } // revision of the tree's last change
 
 func (m *meta) Fields(c *record.Codec) { c.Uint(&m.revision) }
 
@@ -165,7 +163,7 @@ func Get(r state.Reader, name string) (a Area, ok bool, err error) {
 	return a, err == nil, err
 }
 
-// Exists tells whether there is such an area.
+// Exists reports whether an area exists.
 func Exists(r state.Reader, name string) bool {
 	if name == Root {
 		return true
@@ -174,7 +172,7 @@ func Exists(r state.Reader, name string) bool {
 	return ok
 }
 
-// Levels gives the area and those above it up to the root, nil for an unknown one.
+// Levels returns an area followed by its ancestors, or nil if it does not exist.
 func Levels(r state.Reader, name string) ([]string, error) {
 	var levels []string
 	for len(levels) <= MaxDepth {
@@ -195,7 +193,7 @@ func childKey(parent, name string) []byte {
 	return append(append([]byte(parent), 0), name...)
 }
 
-// children gives the names right below parent.
+// children returns the names of parent's direct children.
 func children(r state.Reader, parent string) []string {
 	var names []string
 	start := childKey(parent, "")
@@ -207,19 +205,18 @@ func children(r state.Reader, parent string) []string {
 	return names
 }
 
-// height is the number of levels from name down to the deepest area below it, name's own
-// included. It looks at most left levels further down.
-func height(r state.Reader, name string, left int) int {
-	below := 0
-	if left > 0 {
+// height returns the number of levels in the subtree of name, including name. It descends at most maxLevels levels.
+func height(r state.Reader, name string, maxLevels int) int {
+	tallest := 0
+	if maxLevels > 0 {
 		for _, child := range children(r, name) {
-			below = max(below, height(r, child, left-1))
+			tallest = max(tallest, height(r, child, maxLevels-1))
 		}
 	}
-	return below + 1
+	return tallest + 1
 }
 
-// NotFound is the answer for an unknown area.
+// NotFound returns the error for an unknown area.
 func NotFound(field, name string) error {
 	return errs.New(errs.NotFound, "%s: area %q not found", field, name).With(errs.Detail{Field: field, Value: name})
 }

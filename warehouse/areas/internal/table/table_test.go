@@ -202,7 +202,7 @@ func dump(t *Tree) string {
 	return fmt.Sprintf("%d %s %q", t.Revision(), b, keys)
 }
 
-func TestRootMayBeDescribed(t *testing.T) {
+func TestRootCanHaveDescription(t *testing.T) {
 	s := open(t, t.TempDir())
 	defer func() { _ = s.m.Close() }()
 	text, zero := "the top", uint64(0)

@@ -45,17 +45,17 @@ func (s *Service) ListClaims(ctx context.Context, req *api.ListClaimsRequest) (*
 		}
 	}
 	err = table.VisibleRange(v.View, start, end, func(k []byte, rec *table.Record) bool {
-		owner, _ := claimName(prefix, k)
-		if !visible.Shows(owner) {
+		nextName, _ := claimName(prefix, k)
+		if !visible.Shows(nextName) {
 			return true
 		}
-		if owner != name {
+		if nextName != name {
 			flush()
 			if operation.IsPageFull(&req.Page, out.Claims) {
 				out.GoOnAt([]byte(name))
 				return false
 			}
-			name = owner
+			name = nextName
 		}
 		kv := table.NewKV(bytes.Clone(k), rec)
 		kv.Value = bytes.Clone(kv.Value)

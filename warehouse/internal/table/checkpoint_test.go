@@ -30,7 +30,7 @@ func TestCheckpoints(t *testing.T) {
 		}
 		want := i // down to the first version
 		if i >= checkpointInterval {
-			want = i%checkpointInterval + 1 // down to the one that has a mark
+			want = i%checkpointInterval + 1 // back to the last checkpoint
 		}
 		if links != want {
 			t.Fatalf("version %d has %d links, want %d", i+1, links, want)

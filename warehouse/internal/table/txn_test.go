@@ -137,7 +137,7 @@ func relation(r api.CompareResult, order int) bool {
 	return r == api.Equal && order == 0 || r == api.Greater && order > 0 || r == api.Less && order < 0 || r == api.NotEqual && order != 0
 }
 
-func shown(r *api.TxnResult) (out []string) {
+func formatResults(r *api.TxnResult) (out []string) {
 	for i := range r.Ops {
 		switch o := &r.Ops[i]; {
 		case o.Put != nil:
@@ -153,7 +153,7 @@ func shown(r *api.TxnResult) (out []string) {
 			out = append(out, fmt.Sprintf("%s %d", a, o.Revision))
 		case o.Txn != nil:
 			out = append(out, fmt.Sprint("txn ", o.Txn.Succeeded))
-			out = append(out, shown(o.Txn)...)
+			out = append(out, formatResults(o.Txn)...)
 		}
 	}
 	return out
@@ -213,7 +213,7 @@ func modelTxn(rt *rapid.T, s *store, m *model) {
 		rt.Fatalf("txn: %v", err)
 	}
 	rev, ok, want := m.plain(t)
-	if got := shown(&res); res.Revision != rev || res.Succeeded != ok || fmt.Sprint(got) != fmt.Sprint(want) {
+	if got := formatResults(&res); res.Revision != rev || res.Succeeded != ok || fmt.Sprint(got) != fmt.Sprint(want) {
 		rt.Fatalf("txn gave %d %v %q; model %d %v %q", res.Revision, res.Succeeded, got, rev, ok, want)
 	}
 }

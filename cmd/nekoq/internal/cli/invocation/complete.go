@@ -13,42 +13,43 @@ import (
 )
 
 const (
-	// completeWithin bounds the wait of a shell that completes a word.
+	// completionTimeout limits how long a shell waits for completions.
 	completionTimeout = time.Second
-	MaxCompletions    = 100
+	// MaxCompletions is the page size of list requests for shell completion.
+	MaxCompletions = 100
 )
 
-// Complete fills in the first argument from what a server has. Without a server
-// there is nothing to offer, and no error: a shell would print it into the line.
-func (s *State) Complete(ask func(ctx context.Context, c *client.Client, prefix string) []string) cobra.CompletionFunc {
+// Complete returns a shell completion function for the first argument, with the candidates that list gets
+// from a server. It ignores errors, because a shell would print them into the command line.
+func (s *State) Complete(list func(ctx context.Context, c *client.Client, prefix string) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		var words []string
+		var candidates []string
 		if len(args) == 0 && s.ResolveConnection(cmd) == nil && !s.needsPassword() {
 			_ = s.WithFailFastClient(func(c *client.Client) error {
 				ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 				defer cancel()
-				words = ask(ctx, c, prefix)
+				candidates = list(ctx, c, prefix)
 				return nil
 			})
 		}
-		return words, cobra.ShellCompDirectiveNoFileComp
+		return candidates, cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// CompleteSubcommands gives every sub-command that takes a name its completion.
-func (s *State) CompleteSubcommands(cmd *cobra.Command, ask func(context.Context, *client.Client, string) []string, except ...string) {
+// CompleteSubcommands sets Complete(list) on every subcommand of cmd that takes an argument, unless except names it.
+func (s *State) CompleteSubcommands(cmd *cobra.Command, list func(context.Context, *client.Client, string) []string, except ...string) {
 	skip := map[string]bool{}
 	for _, e := range except {
 		skip[e] = true
 	}
 	for _, c := range cmd.Commands() {
 		if strings.Contains(c.Use, " ") && !skip[c.Name()] {
-			c.ValidArgsFunction = s.Complete(ask)
+			c.ValidArgsFunction = s.Complete(list)
 		}
 	}
 }
 
-// NodeNames completes the IDs of the nodes.
+// NodeNames returns the node IDs for shell completion, each with its role and state.
 func NodeNames(ctx context.Context, c *client.Client, _ string) (names []string) {
 	s, err := c.ClusterStatus(ctx)
 	if err != nil {
@@ -60,7 +61,7 @@ func NodeNames(ctx context.Context, c *client.Client, _ string) (names []string)
 	return names
 }
 
-// ContextNames completes the names of the contexts.
+// ContextNames returns the context names for shell completion, each with its endpoints.
 func (s *State) ContextNames(withDefault bool) (names []string) {
 	if f, err := s.Contexts().Load(); err == nil {
 		for _, name := range f.Names() {

@@ -18,14 +18,14 @@ import (
 	"nekoq/services/operation"
 )
 
-// DefaultEndpoint is where a LocalSwitch without configuration listens.
+// DefaultEndpoint is the client port of a LocalSwitch with default settings.
 const DefaultEndpoint = "127.0.0.1:9313"
 
-const endpointForm = "host:port, such as " + DefaultEndpoint + " (also set by NEKOQ_ENDPOINTS)"
+const endpointSyntax = "host:port, such as " + DefaultEndpoint + " (also set by NEKOQ_ENDPOINTS)"
 
-// AddConnectionFlags gives cmd and its subcommands the flags that select a server and credentials.
+// AddConnectionFlags adds the flags that select a server and credentials to cmd and its subcommands.
 func (s *State) AddConnectionFlags(cmd *cobra.Command) {
-	timeout, err := operation.ParseDuration(s.Getenv("NEKOQ_TIMEOUT", "5s")) // the SDKs read it too, also as seconds
+	timeout, err := operation.ParseDuration(s.Getenv("NEKOQ_TIMEOUT", "5s")) // also accepts plain seconds, as the SDKs do
 	if err != nil {
 		timeout = -1 // rejected when a command runs
 	}
@@ -48,31 +48,30 @@ func (s *State) AddConnectionFlags(cmd *cobra.Command) {
 	})
 }
 
-// WithClient runs fn with a connection. Each of its requests may take as long as --timeout
-// says, so a long list is read to its end.
+// WithClient calls fn with a fail-fast client. --timeout applies to each request and not to fn as a
+// whole, so that a list of many pages is read to its end.
 func (s *State) WithClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
 	return s.WithFailFastClient(func(c *client.Client) error { return fn(cmd.Context(), c) })
 }
 
-// RunWithClient makes the function of a command that is nothing but requests.
+// RunWithClient returns a cobra RunE function that calls fn through WithClient.
 func (s *State) RunWithClient(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return s.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
 }
 
-// RunWithRetryingClient is RunWithClient for a command that goes on over the loss of servers.
+// RunWithRetryingClient is RunWithClient for a command that must survive server outages.
 func (s *State) RunWithRetryingClient(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return s.WithRetryingClient(func(c *client.Client) error { return fn(cmd.Context(), c, args) })
 	}
 }
 
-// slowTimeout bounds work that grows with what is there, such as an import, unless --timeout
-// says how long it may take.
+// slowTimeout is the request timeout for work that grows with the data, such as an import. --timeout overrides it.
 const slowTimeout = 10 * time.Minute
 
-// WithSlowClient is online for such work.
+// WithSlowClient is WithClient with the timeout raised to slowTimeout, unless --timeout was given.
 func (s *State) WithSlowClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
 	s.extendTimeout(cmd)
 	return s.WithClient(cmd, fn)
@@ -81,10 +80,10 @@ func (s *State) WithSlowClient(cmd *cobra.Command, fn func(ctx context.Context, 
 // WithSlowRetryingClient is WithSlowClient for idempotent work, which is retried on a new leader.
 // The first response must come within the usual timeout, so that a wrong address is reported early.
 func (s *State) WithSlowRetryingClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
-	usual := s.Timeout
+	pingTimeout := s.Timeout
 	s.extendTimeout(cmd)
 	return s.WithRetryingClient(func(c *client.Client) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), usual)
+		ctx, cancel := context.WithTimeout(cmd.Context(), pingTimeout)
 		defer cancel()
 		if err := c.Ping(ctx); err != nil {
 			return err
@@ -107,14 +106,14 @@ func TLSConfig(c contextfile.Context) (*tls.Config, error) {
 	if c.CA == "" && c.Cert == "" {
 		return nil, nil
 	}
-	out := &tls.Config{}
+	cfg := &tls.Config{}
 	if c.CA != "" {
 		text, err := os.ReadFile(c.CA)
 		if err != nil {
 			return nil, errs.New(errs.InvalidArgument, "--ca: %v (also set by NEKOQ_CA and by contexts)", err)
 		}
-		out.RootCAs = x509.NewCertPool()
-		if !out.RootCAs.AppendCertsFromPEM(text) {
+		cfg.RootCAs = x509.NewCertPool()
+		if !cfg.RootCAs.AppendCertsFromPEM(text) {
 			return nil, errs.Invalid("--ca", c.CA, "a PEM file with certificates")
 		}
 	}
@@ -124,24 +123,26 @@ func TLSConfig(c contextfile.Context) (*tls.Config, error) {
 		if err != nil {
 			return nil, errs.New(errs.InvalidArgument, "--cert: %s (use --cert-key if the private key is in a separate file)", strings.TrimPrefix(err.Error(), "tls: "))
 		}
-		out.Certificates = []tls.Certificate{pair}
+		cfg.Certificates = []tls.Certificate{pair}
 	}
-	return out, nil
+	return cfg, nil
 }
 
-// WithFailFastClient is online for what waits by intent. It gives up when every endpoint has
-// failed once.
+// WithFailFastClient calls fn with a client that gives up when every endpoint has failed once, and then
+// closes the client.
 func (s *State) WithFailFastClient(fn func(c *client.Client) error) error {
 	return s.withClient(true, fn)
 }
 
-// WithRetryingClient is connected for what goes on over the loss of servers.
+// WithRetryingClient calls fn with a client that keeps reconnecting while servers are down, and then
+// closes the client.
 func (s *State) WithRetryingClient(fn func(c *client.Client) error) error {
 	return s.withClient(false, fn)
 }
 
-// dialTimeout grows with --timeout where each endpoint gets only one attempt. It leaves time to try the other
-// endpoints, and for the request. Zero is the client's default.
+// dialTimeout returns the timeout for connecting to one endpoint, or zero for the client's default. A
+// fail-fast client tries each endpoint only once, so its dial timeout grows with --timeout, but leaves
+// time for the other endpoints and for the request.
 func (s *State) dialTimeout(failFast bool) time.Duration {
 	if !failFast {
 		return 0
@@ -157,20 +158,20 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	if err != nil {
 		return err
 	}
-	secured, err := TLSConfig(s.conn.Context)
+	tlsConfig, err := TLSConfig(s.conn.Context)
 	if err != nil {
 		return err
 	}
 
-	part := sync.OnceFunc(func() {
+	warnPartialList := sync.OnceFunc(func() {
 		if !s.PrintsNoList {
 			s.Notef("the result is incomplete: items that you have no permission to read are omitted")
 		}
 	})
 	c, err := s.Connect(client.Config{
-		OnPartialList: func(string) { part() },
+		OnPartialList: func(string) { warnPartialList() },
 		DialTimeout:   s.dialTimeout(failFast),
-		Endpoints:     s.conn.Endpoints, TLS: secured, Token: token, Timeout: s.Timeout, FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
+		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout, FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
 		OnNewGenerator: func(name, kind string) {
 			s.Notef("created generator %q of kind %s; if the name was a typo, run: nekoq id delete %s", name, kind, name)
 		},
@@ -187,5 +188,5 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	return fn(c)
 }
 
-// PageSize is the number of rows that one request of a list asks for.
+// PageSize is the number of items that list commands request per page.
 const PageSize = 1000

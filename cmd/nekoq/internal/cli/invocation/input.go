@@ -23,7 +23,7 @@ func (s *State) ReadValue(args []string, file string) ([]byte, error) {
 	case args[0] == "-":
 		return s.ReadFile("", "-")
 	case IsFile(args[0]):
-		// It may be meant so: keys do hold names of files.
+		// Only warn, because a file name can be the intended value.
 		s.Notef("the value is the literal text %q; to use the content of that file, pass --file %s", args[0], args[0])
 	}
 	return []byte(args[0]), nil
@@ -35,9 +35,9 @@ func IsFile(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// ReadFile gives the bytes of a file, or for - of the standard input. what is the flag or
-// argument that names it.
-func (s *State) ReadFile(what, name string) ([]byte, error) {
+// ReadFile reads the named file, or standard input if name is "-". label identifies the flag or argument
+// in error messages.
+func (s *State) ReadFile(label, name string) ([]byte, error) {
 	if name == "-" {
 		b, err := format.ReadAll(s.Stdin, format.MaxFileBytes)
 		if err != nil {
@@ -47,31 +47,31 @@ func (s *State) ReadFile(what, name string) ([]byte, error) {
 	}
 	b, err := format.ReadFile(name, format.MaxFileBytes)
 	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s: %v", what, err).Wrap(err)
+		return nil, errs.New(errs.InvalidArgument, "%s: %v", label, err).Wrap(err)
 	}
 	return b, nil
 }
 
 // ReadTextFile is ReadFile for text, which it converts to UTF-8.
-func (s *State) ReadTextFile(what, name string) ([]byte, error) {
-	b, err := s.ReadFile(what, name)
+func (s *State) ReadTextFile(label, name string) ([]byte, error) {
+	b, err := s.ReadFile(label, name)
 	if err != nil {
 		return nil, err
 	}
 	if b, err = confapi.PlainText(b); err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s: %v", what, err)
+		return nil, errs.New(errs.InvalidArgument, "%s: %v", label, err)
 	}
 	return b, nil
 }
 
-// ReadPassword reads a line from the standard input.
-func (s *State) ReadPassword(what string) (string, error) {
+// ReadPassword reads a non-empty line from standard input. It prints prompt only if s.Terminal is set.
+func (s *State) ReadPassword(prompt string) (string, error) {
 	if s.Terminal {
-		fmt.Fprintf(s.Stderr, "%s: ", what)
+		fmt.Fprintf(s.Stderr, "%s: ", prompt)
 	}
 	line, err := bufio.NewReader(s.Stdin).ReadString('\n')
 	if line = strings.TrimRight(line, "\r\n"); line == "" {
-		return "", errs.New(errs.InvalidArgument, "%s: missing on standard input", what).Wrap(err)
+		return "", errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt).Wrap(err)
 	}
 	return line, nil
 }

@@ -20,36 +20,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// Env is the process around a command.
+// Env is a command's process environment, and the functions of package server that commands need. Tests replace both.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Environ        []string
 	Version        string
-	// Terminal tells whether a person reads Stdout.
+	// Terminal is true if Stdout is a terminal.
 	Terminal bool
-	// Serve runs a node until a signal or ctx ends it. again reads the settings anew, from
-	// where loaded came.
-	Serve func(ctx context.Context, loaded *configs.Loaded, again func() (*configs.Loaded, error)) error
-	// Verify and Restore work on backups without a server. log takes what parts of the program say.
-	Verify  func(ctx context.Context, in io.Reader, scratch string, log io.Writer, report func(done, total int64)) (*backup.Checked, error)
-	Restore func(ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64)) (*backup.Restored, error)
-	// Inspect tells what a stopped node has, and Recover makes it the first one of a new cluster. That
-	// gives the store revision with which it goes on.
+	// Serve runs a node until a signal or ctx stops it. reload reads the settings again from the sources of loaded.
+	Serve func(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error
+	// Verify and Restore process a backup without a running server. They write their log to log.
+	Verify  func(ctx context.Context, in io.Reader, scratchDir string, log io.Writer, progress func(done, total int64)) (*backup.Checked, error)
+	Restore func(ctx context.Context, in io.Reader, dataDir string, log io.Writer, progress func(done, total int64)) (*backup.Restored, error)
+	// Inspect describes the data of a stopped node. Recover makes that node the first member of a new
+	// cluster, and returns the store revision at which the cluster continues.
 	Inspect func(cfg configs.Config, log io.Writer) (*Survivor, error)
 	Recover func(ctx context.Context, cfg configs.Config, log io.Writer) (revision uint64, err error)
 	// SkipEntry makes a stopped node skip an entry of its Raft log, if confirm agrees.
 	SkipEntry func(cfg configs.Config, log io.Writer, index uint64, confirm func(*LogEntry) bool) (*LogEntry, error)
-	// Connect opens the online commands' connection: client.New, except in tests.
+	// Connect creates the client for commands that need a server. It is client.New, except in tests.
 	Connect func(client.Config) (*client.Client, error)
 }
 
-// State is one run of the command line.
+// State holds the environment, the global flags and the connection settings of one run of the CLI.
 type State struct {
 	Env
 	Output  string
 	Timeout time.Duration
-	Offline bool // the command asks no server
+	Offline bool // the command does not contact a server
 
 	// PrintsNoList omits the warning about filtered lists, for a command that lists only to look up a name.
 	PrintsNoList bool
@@ -58,20 +57,20 @@ type State struct {
 	flags   contextfile.Context // the other connection flags
 	given   contextfile.Context // flags, completed from the environment
 	conn    Connection          // given, completed from a context
-	connErr error               // why there is no conn
+	connErr error               // the error from resolving conn
 }
 
-// Getenv returns an environment variable, or otherwise if it is unset or empty.
-func (s *State) Getenv(name, otherwise string) string {
+// Getenv returns an environment variable, or fallback if it is unset or empty.
+func (s *State) Getenv(name, fallback string) string {
 	for i := len(s.Environ) - 1; i >= 0; i-- {
 		if v, ok := strings.CutPrefix(s.Environ[i], name+"="); ok && v != "" {
 			return v
 		}
 	}
-	return otherwise
+	return fallback
 }
 
-// ProcessEnv is the Env of a real process, without Serve.
+// ProcessEnv returns the Env of this process. The caller sets Version and the server's functions.
 func ProcessEnv() Env {
 	return Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Environ: os.Environ(), Terminal: isTerminal(os.Stdout), Connect: client.New}
 }
@@ -85,7 +84,7 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// Survivor is what a stopped node has.
+// Survivor describes a stopped node from which a cluster can be recovered.
 type Survivor struct {
 	DataDir   string    `json:"data_dir"`
 	NodeID    string    `json:"node_id"`

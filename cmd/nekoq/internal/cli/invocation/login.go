@@ -17,7 +17,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// credentials returns the client's token for the connection's user or token.
+// credentials returns the value for client.Config.Token: the connection's token, or its user as Basic
+// credentials. It prompts for a missing password.
 func (s *State) credentials() (string, error) {
 	c := &s.conn
 	if c.Token != "" && c.User != "" {
@@ -48,7 +49,8 @@ func (s *State) Contexts() contextfile.Store {
 	return contextfile.Store{Dir: filepath.Join(dir, "nekoq")}
 }
 
-// ContextHint explains the part that a context has in a connection or authentication error.
+// ContextHint returns a suffix for the message of a connection or authentication error that explains how
+// a context was involved. It returns "" if there is nothing to add.
 func (s *State) ContextHint(e *errs.Error) string {
 	switch {
 	case e.Code != errs.Unauthenticated && !client.ReachedNoServer(e):
@@ -63,7 +65,8 @@ func (s *State) ContextHint(e *errs.Error) string {
 	return ""
 }
 
-// PrepareLogin drops stored credentials, which may have expired, and accepts the name of a new context.
+// PrepareLogin adjusts the connection for a login. It ignores the stored credentials, which may have
+// expired, and allows naming a context that does not exist yet.
 func (s *State) PrepareLogin() error {
 	if errs.Has(s.connErr, errs.NotFound) {
 		if err := contextfile.CheckName(s.namedContext()); err != nil {
@@ -79,8 +82,9 @@ func (s *State) PrepareLogin() error {
 	return s.connErr
 }
 
-// SaveSession stores a session in a context and reports where. Unless the context was named, it
-// does not replace other credentials than an earlier session of the same user.
+// SaveSession stores a session token in a context and prints the context's name. Unless the user named
+// the context, it replaces only an earlier session of the same user. If no context fits, it saves the
+// session in one named user@cluster.
 func (s *State) SaveSession(user, token string) {
 	name, named := s.conn.Name, s.namedContext()
 	err := s.Contexts().Update(func(f *contextfile.File) error {
@@ -95,10 +99,10 @@ func (s *State) SaveSession(user, token string) {
 				f.Current, f.Implicit = name, true
 			}
 		case named != "" && named != contextfile.Default && !exists:
-			name, f.Current, f.Implicit = named, named, !s.besideNode()
+			name, f.Current, f.Implicit = named, named, !s.hasLocalNode()
 		default:
-			place := cmp.Or(name[strings.LastIndexByte(name, '@')+1:], strings.TrimPrefix(c.Endpoints[0], "tls://"))
-			name = strings.Join(strings.Fields(user), "-") + "@" + place
+			cluster := cmp.Or(name[strings.LastIndexByte(name, '@')+1:], strings.TrimPrefix(c.Endpoints[0], "tls://"))
+			name = strings.Join(strings.Fields(user), "-") + "@" + cluster
 			f.Current, f.Implicit = name, f.Implicit || !stored
 		}
 
@@ -106,26 +110,28 @@ func (s *State) SaveSession(user, token string) {
 		return f.Put(name, c)
 	})
 	if err != nil {
-		s.Notef("the session was not saved: %s", message(err))
+		s.Notef("the session was not saved: %s", errorMessage(err))
 		return
 	}
 
 	if s.Output != "json" {
 		s.Notef("saved the session in context %q", name)
 	}
-	s.noteIfShadowed(name, "")
+	s.warnIfShadowed(name, "")
 }
 
-// besideNode reports whether the working directory has a node, which would hide an implicit context.
-func (s *State) besideNode() bool {
+// hasLocalNode reports whether localNode finds a node, which would take precedence over an implicitly
+// selected context.
+func (s *State) hasLocalNode() bool {
 	_, found := s.localNode()
 	return found
 }
 
-// noteIfShadowed warns if a plain command here would use neither the saved context nor its cluster.
-func (s *State) noteIfShadowed(name, clusterID string) {
-	plain := State{Env: s.Env}
-	next, err := plain.selectContext(s.Getenv("NEKOQ_CONTEXT", ""))
+// warnIfShadowed warns if a command without connection flags, run in this directory, would use neither
+// the saved context nor its cluster.
+func (s *State) warnIfShadowed(name, clusterID string) {
+	withoutFlags := State{Env: s.Env}
+	next, err := withoutFlags.selectContext(s.Getenv("NEKOQ_CONTEXT", ""))
 	if err == nil && s.Output != "json" && next.Name != name && (clusterID == "" || next.ClusterID != clusterID) {
 		s.Notef("commands here still follow %s; switch with `nekoq context use %s`", next.Source, name)
 	}
@@ -151,8 +157,8 @@ func (s *State) CheckNewContext(dataDir string) error {
 	return err
 }
 
-// SaveCluster stores the root token of a new cluster in a context, makes that current and returns its
-// name. It returns "" after a note if it cannot, because the cluster exists in any case.
+// SaveCluster stores the root token of a new cluster in a context, makes that context current and returns
+// its name. On failure it only warns and returns "", because the cluster has already been created.
 func (s *State) SaveCluster(cfg *configs.Config, token string) string {
 	c := nodeContext(cfg.Node.DataDir, cfg)
 	c.Token = token
@@ -169,16 +175,16 @@ func (s *State) SaveCluster(cfg *configs.Config, token string) string {
 		return nil
 	})
 	if err = cmp.Or(err, s.saveLogin(c.ClusterID, token)); err != nil {
-		s.Notef("the root token was not saved: %s", message(err))
+		s.Notef("the root token was not saved: %s", errorMessage(err))
 		return ""
 	}
-	s.noteIfShadowed(name, c.ClusterID)
+	s.warnIfShadowed(name, c.ClusterID)
 	return name
 }
 
 // AddNode adds a node that has joined on this machine to the contexts of its cluster.
 func (s *State) AddNode(clusterID, endpoint string) {
-	s.updateCluster(clusterID, func(c *contextfile.Context) {
+	s.updateClusterContexts(clusterID, func(c *contextfile.Context) {
 		if !c.HasEndpoint(endpoint) {
 			c.Endpoints = append(c.Endpoints, endpoint)
 		}
@@ -192,14 +198,14 @@ func (s *State) MoveLogin(from, to string) {
 	}
 	if token := s.readLogins()[from]; token != "" {
 		if err := s.saveLogin(to, token); err != nil {
-			s.Notef("the root token was not saved for the new cluster: %s", message(err))
+			s.Notef("the root token was not saved for the new cluster: %s", errorMessage(err))
 		}
 	}
-	s.updateCluster(from, func(c *contextfile.Context) { c.ClusterID = to })
+	s.updateClusterContexts(from, func(c *contextfile.Context) { c.ClusterID = to })
 }
 
-// updateCluster changes the contexts of a cluster, if the user has any.
-func (s *State) updateCluster(clusterID string, change func(*contextfile.Context)) {
+// updateClusterContexts applies change to each stored context of a cluster.
+func (s *State) updateClusterContexts(clusterID string, change func(*contextfile.Context)) {
 	if _, err := os.Stat(s.Contexts().Path()); err != nil || s.Contexts().Dir == "" {
 		return
 	}
@@ -213,11 +219,12 @@ func (s *State) updateCluster(clusterID string, change func(*contextfile.Context
 		return nil
 	})
 	if err != nil {
-		s.Notef("the contexts were not updated: %s", message(err))
+		s.Notef("the contexts were not updated: %s", errorMessage(err))
 	}
 }
 
-// loginsFile has root tokens by cluster ID, for commands that run beside a node's data directory.
+// loginsFile returns the path of the file that maps cluster IDs to root tokens. The built-in context gets
+// its token from there (see localNode).
 func (s *State) loginsFile() string { return filepath.Join(s.Contexts().Dir, "logins.json") }
 
 func (s *State) readLogins() map[string]string {
@@ -240,7 +247,7 @@ func (s *State) saveLogin(cluster, token string) error {
 	return datafile.SaveJSON(s.loginsFile(), logins)
 }
 
-// ForgetLogin removes the copy of a root token that commands beside a data directory use.
+// ForgetLogin removes a root token from the logins file.
 func (s *State) ForgetLogin(token string) error {
 	logins := s.readLogins()
 	before := len(logins)
@@ -251,8 +258,8 @@ func (s *State) ForgetLogin(token string) error {
 	return datafile.SaveJSON(s.loginsFile(), logins)
 }
 
-// message is the text of err without its error code.
-func message(err error) string {
+// errorMessage returns the text of err without its error code.
+func errorMessage(err error) string {
 	if HasErrorCode(err) {
 		return errs.From(err).Message
 	}

@@ -8,7 +8,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 )
 
-// PrintJSONLine writes v as JSON on one line, for a stream of them.
+// PrintJSONLine prints v as one line of JSON. It is for commands that stream their output.
 func (s *State) PrintJSONLine(v any) error { return s.WriteJSONLine(s.Stdout, v) }
 
 // WriteJSONLine is PrintJSONLine for another writer.
@@ -18,8 +18,8 @@ func (s *State) WriteJSONLine(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-// Print writes v as JSON, or calls people for the form that people read.
-func (s *State) Print(v any, people func(t *output.Table)) error {
+// Print prints v with --output json, and otherwise calls printTable.
+func (s *State) Print(v any, printTable func(t *output.Table)) error {
 	if s.Output == "json" {
 		enc := json.NewEncoder(s.Stdout)
 		enc.SetEscapeHTML(false)
@@ -27,22 +27,22 @@ func (s *State) Print(v any, people func(t *output.Table)) error {
 		return enc.Encode(v)
 	}
 	t := output.NewTable(s.Stdout)
-	people(t)
+	printTable(t)
 	return t.Flush()
 }
 
 // PrintResponse returns err if the request failed, and otherwise prints its response.
-func (s *State) PrintResponse(err error, v any, people func(t *output.Table)) error {
+func (s *State) PrintResponse(err error, v any, printTable func(t *output.Table)) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(v, people)
+	return s.Print(v, printTable)
 }
 
-// Notef tells a person something that is no error.
+// Notef prints a notice or warning to standard error.
 func (s *State) Notef(text string, args ...any) { fmt.Fprintf(s.Stderr, "nekoq: "+text+"\n", args...) }
 
-// Progressf shows a person how far long work has come.
+// Progressf prints a progress message to standard error if s.Terminal is set.
 func (s *State) Progressf(text string, args ...any) {
 	if s.Terminal {
 		fmt.Fprintf(s.Stderr, "nekoq: "+text+"\n", args...)
@@ -54,8 +54,8 @@ func (s *State) PrintDeleted(name string, err error) error {
 	return s.PrintResponse(err, map[string]any{"name": name, "deleted": true}, func(t *output.Table) { t.Row("deleted " + name) })
 }
 
-// WriteUntrusted writes text from another machine to s.Stdout or s.Stderr. A terminal gets its
-// control characters neutralised; a pipe or file gets it unchanged.
+// WriteUntrusted writes text from another machine to w, which is s.Stdout or s.Stderr. It neutralises
+// control characters for a terminal, and keeps them for a pipe or file.
 func (s *State) WriteUntrusted(w io.Writer, text string) error {
 	if isTerminal(w) || s.Terminal && w == s.Stdout {
 		text = output.Neutralize(text)

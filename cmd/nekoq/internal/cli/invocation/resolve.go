@@ -18,7 +18,7 @@ import (
 	"nekoq/services/peer/trust"
 )
 
-// Connection is where a command connects to, and as whom.
+// Connection holds the endpoints and credentials that a command uses.
 type Connection struct {
 	contextfile.Context
 	// Name is the stored context in use, or "" if there is none.
@@ -33,8 +33,9 @@ func (s *State) Connection() (Connection, error) { return s.conn, s.connErr }
 // FlagSettings returns the connection flags that were given, without the environment.
 func (s *State) FlagSettings() contextfile.Context { return s.flags }
 
-// ResolveConnection combines the flags, the environment and the contexts. A fault of the contexts
-// is reported when the command connects, since some commands with these flags never do.
+// ResolveConnection computes the connection from the flags, the environment and the stored contexts. An
+// error in the contexts is deferred until the command connects, because some commands with connection
+// flags never do.
 func (s *State) ResolveConnection(cmd *cobra.Command) error {
 	if cmd.Flag("endpoints") == nil {
 		s.Offline = true
@@ -49,16 +50,16 @@ func (s *State) ResolveConnection(cmd *cobra.Command) error {
 		return errs.Invalid("--context", "", "the name of a context")
 	}
 	if cmd.Flag("endpoints").Changed && len(s.flags.Endpoints) == 0 {
-		return errs.Invalid("--endpoints", "", endpointForm)
+		return errs.Invalid("--endpoints", "", endpointSyntax)
 	}
 
 	s.given = s.flags
-	if s.context == "" { // the variables may be meant for another cluster than the flag names
+	if s.context == "" { // with --context, the variables may belong to a different cluster
 		s.given = s.withEnvironment(s.flags)
 	}
 	for i, e := range s.given.Endpoints {
 		if s.given.Endpoints[i] = strings.TrimSpace(e); !contextfile.IsEndpoint(s.given.Endpoints[i]) {
-			return errs.Invalid("--endpoints", s.given.Endpoints[i], endpointForm)
+			return errs.Invalid("--endpoints", s.given.Endpoints[i], endpointSyntax)
 		}
 	}
 
@@ -66,7 +67,8 @@ func (s *State) ResolveConnection(cmd *cobra.Command) error {
 	return nil
 }
 
-// withEnvironment fills what the flags leave empty. Secrets are not flag defaults, which --help shows.
+// withEnvironment fills the empty fields of c from environment variables. They are not used as flag
+// defaults, because --help would then show secrets.
 func (s *State) withEnvironment(c contextfile.Context) contextfile.Context {
 	if list := s.Getenv("NEKOQ_ENDPOINTS", ""); len(c.Endpoints) == 0 && list != "" {
 		c.Endpoints = strings.Split(list, ",")
@@ -80,7 +82,7 @@ func (s *State) withEnvironment(c contextfile.Context) contextfile.Context {
 	return c
 }
 
-// namedContext is the context that --context or NEKOQ_CONTEXT names.
+// namedContext returns the value of --context or NEKOQ_CONTEXT.
 func (s *State) namedContext() string { return cmp.Or(s.context, s.Getenv("NEKOQ_CONTEXT", "")) }
 
 // resolve applies the flags and the environment on top of a context.
@@ -100,7 +102,7 @@ func (s *State) resolve(named string) (Connection, error) {
 			}
 			conn = Connection{Context: contextfile.Context{CA: ca}, Source: "--endpoints or NEKOQ_ENDPOINTS"}
 		}
-		conn.Endpoints = keepTLS(given.Endpoints, conn.Endpoints)
+		conn.Endpoints = keepTLSPrefix(given.Endpoints, conn.Endpoints)
 	}
 
 	if given.HasCredentials() || given.Cert != "" && conn.Name != "" {
@@ -116,11 +118,11 @@ func (s *State) resolve(named string) (Connection, error) {
 	return conn, nil
 }
 
-// keepTLS returns endpoints with the tls:// prefix that they have in their context.
-func keepTLS(endpoints, ofContext []string) []string {
+// keepTLSPrefix returns a copy of endpoints, with tls:// added to those that have it in contextEndpoints.
+func keepTLSPrefix(endpoints, contextEndpoints []string) []string {
 	out := slices.Clone(endpoints)
 	for i, e := range out {
-		if slices.Contains(ofContext, "tls://"+e) {
+		if slices.Contains(contextEndpoints, "tls://"+e) {
 			out[i] = "tls://" + e
 		}
 	}
@@ -137,7 +139,7 @@ func (s *State) selectContext(named string) (Connection, error) {
 
 	file, err := s.Contexts().Load()
 	if err != nil && named == "" && (len(s.given.Endpoints) > 0 || hasNode && errors.Is(err, fs.ErrPermission)) {
-		return local, nil // this command does not depend on the file, or runs as a node's user with another's HOME
+		return local, nil // the file is not needed, or the node's OS user runs with another user's HOME
 	}
 	if err != nil {
 		return Connection{}, err
@@ -158,14 +160,16 @@ func (s *State) selectContext(named string) (Connection, error) {
 	return storedContext(file, file.Current, "the last nekoq cluster init or nekoq auth login")
 }
 
+// storedContext returns the connection for a stored context. It fails if the context's data directory now
+// belongs to another cluster.
 func storedContext(file *contextfile.File, name, source string) (Connection, error) {
 	c, err := file.Get(name)
 	if err != nil {
 		return Connection{}, err
 	}
 	if c.DataDir != "" {
-		if now := trust.ClusterOf(c.DataDir); now != "" && now != c.ClusterID {
-			return Connection{}, errs.New(errs.FailedPrecond, "context %[1]q is for cluster %[2]s, but %[3]s belongs to cluster %[4]s; remove it with `nekoq context delete %[1]s`", name, c.ClusterID, c.DataDir, now)
+		if clusterID := trust.ClusterOf(c.DataDir); clusterID != "" && clusterID != c.ClusterID {
+			return Connection{}, errs.New(errs.FailedPrecond, "context %[1]q is for cluster %[2]s, but %[3]s belongs to cluster %[4]s; remove it with `nekoq context delete %[1]s`", name, c.ClusterID, c.DataDir, clusterID)
 		}
 	}
 	return Connection{Context: c, Name: name, Source: source}, nil
@@ -182,8 +186,9 @@ func (s *State) DefaultContext() contextfile.Context {
 	return conn.Context
 }
 
-// localNode is the built-in context: the node whose data directory `nekoq serve` would use here, with
-// the token that init has saved for its cluster. Without such a node, it is the default endpoint.
+// localNode returns the built-in context: the node whose data directory `nekoq serve` would use here,
+// with the token that `cluster init` saved. If there is no such node, it returns the default endpoint and
+// false.
 func (s *State) localNode() (conn Connection, found bool) {
 	dir := s.DataDir()
 	conn = Connection{Context: contextfile.Context{Endpoints: []string{DefaultEndpoint}}, Source: "the default endpoint"}
@@ -203,7 +208,7 @@ func (s *State) localNode() (conn Connection, found bool) {
 	return conn, true
 }
 
-// nodeContext says how to reach the cluster node with the data directory dir.
+// nodeContext returns a context, without credentials, for the cluster node whose data directory is dir.
 func nodeContext(dir string, cfg *configs.Config) contextfile.Context {
 	c := contextfile.Context{Endpoints: []string{cfg.NativeAdvertise()}, ClusterID: trust.ClusterOf(dir)}
 	if c.ClusterID != "" {
@@ -215,7 +220,7 @@ func nodeContext(dir string, cfg *configs.Config) contextfile.Context {
 	return c
 }
 
-// DataDir is the data directory that `nekoq serve` uses here without arguments.
+// DataDir returns the data directory that `nekoq serve` uses here without arguments.
 func (s *State) DataDir() string {
 	return s.Getenv("NEKOQ_NODE__DATA_DIR", configs.Default().Node.DataDir)
 }

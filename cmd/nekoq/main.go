@@ -1,5 +1,5 @@
-// Command nekoq is the server and its command line in one binary. It owns
-// nothing but the wiring: the words are in internal/cli, the node in package server.
+// Command nekoq is the server and its CLI in one binary. This package only connects the commands in
+// internal/cli to package server.
 package main
 
 import (
@@ -18,8 +18,8 @@ import (
 )
 
 func main() {
-	// The JSON gateway's library tells standard error of every client that goes away. What
-	// matters is in the answers, and in our own log.
+	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the
+	// responses and in the node's own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	env := invocation.ProcessEnv()
 	env.Version = server.Version()
@@ -38,12 +38,12 @@ func main() {
 	os.Exit(cli.Main(ctx, os.Args[1:], env))
 }
 
-func serve(ctx context.Context, loaded *configs.Loaded, again func() (*configs.Loaded, error)) error {
-	// Whoever reads the log may go. Go ends a program that writes to a broken standard error,
-	// unless it asks for this signal.
+func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error {
+	// Keep running if the process that reads the log exits. Unless SIGPIPE is handled, Go terminates a
+	// program that writes to a broken pipe on standard error.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
-	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: again})
+	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: reload})
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ import (
 // Default is the name of the built-in context: the node in ./nekoq-data, or the default endpoint.
 const Default = "default"
 
-// Context is how to reach and authenticate to one cluster. Its paths are absolute once it is stored.
+// Context holds the endpoints and credentials for one cluster. Its paths are absolute once it is stored.
 type Context struct {
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"`
@@ -37,7 +37,7 @@ type Context struct {
 	CertKey   string   `json:"cert_key,omitempty"`
 	User      string   `json:"user,omitempty"` // NAME or NAME:PASSWORD
 	Token     string   `json:"token,omitempty"`
-	// SessionOf is the user whose session Token is, if it came from a login.
+	// SessionOf is the user who logged in, if Token is a session token from a login.
 	SessionOf string `json:"session_of,omitempty"`
 	// DataDir is set if CA is in a node's data directory. The context is valid as long as that
 	// directory belongs to ClusterID.
@@ -55,7 +55,7 @@ func (c Context) HasEndpoint(endpoint string) bool {
 	})
 }
 
-// File is the content of the file.
+// File is the content of contexts.json.
 type File struct {
 	Current string `json:"current,omitempty"`
 	// Implicit is set if a command other than `context use` chose Current. A data directory in the
@@ -93,7 +93,8 @@ func (f *File) Put(name string, c Context) (err error) {
 	return nil
 }
 
-// A bounded repetition of these classes would take 10 MB at each start.
+// validName leaves the length to CheckName: compiling a bounded repetition of these classes would take 10
+// MB at each start.
 var validName = regexp.MustCompile(`^[^\pZ\pC-][^\pZ\pC]*$`)
 
 // CheckName validates the name of a new context.
@@ -113,7 +114,7 @@ func IsEndpoint(text string) bool {
 	return err == nil && host != "" && port != ""
 }
 
-// Store is the file in a configuration directory. Dir is "" for a user without one.
+// Store reads and updates contexts.json in Dir. Dir is "" if the user has no configuration directory.
 type Store struct{ Dir string }
 
 // Path returns the path of the file.
@@ -138,7 +139,7 @@ func (s Store) Load() (*File, error) {
 	return f, nil
 }
 
-// maxFileBytes is room for thousands of contexts.
+// maxFileBytes is enough for thousands of contexts.
 const maxFileBytes = 4 << 20
 
 func readBounded(path string) ([]byte, error) {
@@ -148,7 +149,7 @@ func readBounded(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// decode parses the file as we or a text editor saved it.
+// decode parses and validates the file, which a text editor may have saved in another encoding.
 func (f *File) decode(content []byte) error {
 	text, err := confapi.PlainText(content)
 	if err != nil || len(bytes.TrimSpace(text)) == 0 {

@@ -10,8 +10,8 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 )
 
-// Who deleted this key? One command, and one line that a person reads.
-func TestWhoDeletedThisKey(t *testing.T) {
+// One command prints one readable line that names the user who deleted a key.
+func TestAuditShowsWhoDeletedAKey(t *testing.T) {
 	s := newShell(t)
 	for _, line := range []string{"kv put app/db one", "kv put app/db two", "kv delete app/db", "kv put app/db three"} {
 		s.has(line)

@@ -15,7 +15,7 @@ import (
 	"nekoq/services/localswitch"
 )
 
-// A backup is taken, checked and put back by commands, each of which says what it found.
+// The commands that create, verify and restore a backup each print a summary.
 func TestBackupCommands(t *testing.T) {
 	node := localswitch.ForTest(t).App()
 	s, dir := setup{connect: on(node)}, t.TempDir()

@@ -90,7 +90,7 @@ type app struct {
 
 func newApp(env invocation.Env) *app { return &app{State: &invocation.State{Env: env}} }
 
-// Main runs one command and gives the exit code.
+// Main runs one command and returns the exit code.
 func Main(ctx context.Context, args []string, env invocation.Env) int {
 	a := newApp(env)
 	root := a.root()
@@ -102,7 +102,7 @@ func Main(ctx context.Context, args []string, env invocation.Env) int {
 	if err == nil {
 		return exit.OK
 	}
-	return a.report(cmd, err)
+	return a.reportError(cmd, err)
 }
 
 const rootLong = `NekoQ provides IDs, service discovery, a key-value store, configuration, messaging, pipelines,
@@ -121,7 +121,7 @@ func (a *app) root() *cobra.Command {
 		DisableAutoGenTag: true,
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.checkGlobals(cmd); err != nil {
+			if err := a.checkGlobalFlags(cmd); err != nil {
 				return err
 			}
 			if err := cmd.ValidateRequiredFlags(); err != nil {
@@ -156,13 +156,13 @@ func (a *app) root() *cobra.Command {
 	return root
 }
 
-func (a *app) checkGlobals(cmd *cobra.Command) error {
+func (a *app) checkGlobalFlags(cmd *cobra.Command) error {
 	if a.Output != "table" && a.Output != "json" {
 		bad := a.Output
 		a.Output = "table"
 		return errs.Invalid("--output", bad, "table or json")
 	}
-	// Everything that goes on until it is interrupted ends after --count lines.
+	// All streaming commands have --count, so it is validated once here.
 	if f := cmd.Flag("count"); f != nil && strings.HasPrefix(f.Value.String(), "-") {
 		return errs.Invalid("--count", f.Value, "0 (unlimited) or more")
 	}

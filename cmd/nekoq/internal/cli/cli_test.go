@@ -64,7 +64,7 @@ func golden(t *testing.T, path, got string) {
 
 var at = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// dial gives Env.Connect for a server in this process.
+// dial returns an Env.Connect for a server in this process.
 func dial(to func(ctx context.Context) (net.Conn, error)) func(client.Config) (*client.Client, error) {
 	return func(cfg client.Config) (*client.Client, error) {
 		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return to(ctx) }
@@ -91,11 +91,11 @@ func clientOf(t *testing.T, sw *node.App) *client.Client {
 	})
 }
 
-// answers are what a cluster says of itself, by method of the native door.
-type answers map[wire.Method]any
+// cannedResponses maps methods of the client port to a fake cluster's responses.
+type cannedResponses map[wire.Method]any
 
-// clusterOf is a server that knows nothing but these answers.
-func clusterOf(t *testing.T, given answers) func(client.Config) (*client.Client, error) {
+// fakeCluster fakes a server that returns only the given responses.
+func fakeCluster(t *testing.T, given cannedResponses) func(client.Config) (*client.Client, error) {
 	mux := wire.NewMux()
 	for method, answer := range given {
 		mux.Unary(method, fmt.Sprintf("scripted_%x", uint16(method)), func(_ context.Context, _, dst []byte) ([]byte, error) {
@@ -130,7 +130,7 @@ func healthyCluster() api.Cluster {
 	return c
 }
 
-var threeNodes = answers{
+var threeNodes = cannedResponses{
 	wire.MethodClusterStatus: healthyCluster(),
 	wire.MethodNode: client.Node{
 		ID: "n1", Mode: "cluster", Version: "v1", Go: "go1.26", Insecure: true, Uptime: "1m0s", LeaderID: "n2", Term: 3, AppliedIndex: 40, DurableIndex: 38, Revision: 30, Cluster: 1,
@@ -177,7 +177,7 @@ type setup struct {
 	connect  func(client.Config) (*client.Client, error) // a whole NekoQ of its own without
 	stdin    string
 	environ  []string
-	pipe     bool // nobody reads the output at a terminal
+	pipe     bool // the output is not a terminal
 	serveErr error
 	ctx      context.Context
 }
@@ -211,8 +211,8 @@ func run(t *testing.T, s setup, args ...string) result {
 	return r
 }
 
-// changes are the parts of an answer that differ from run to run: times, ids that are
-// random in part, and revisions that all services count together.
+// changes matches the output that differs between runs: times, partly random IDs, and revisions, which
+// all services share.
 var changes = []struct{ pattern, shown string }{
 	{`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`, "TIME"},
 	{`\b[0-9a-f]{32}\b`, "ID"},
@@ -250,7 +250,7 @@ func TestTranscripts(t *testing.T) {
 		"kv delete app/db", "kv delete nope", "kv delete app/db -o json", "kv put app/b \xff", "kv watch app/db --after 1 -n 2", "kv watch --prefix --after 1 -n 2 -o json",
 		"kv watch", "kv history app/db", "kv history app/db -o json", "kv compact 4", "kv compact x", "kv status", "kv status -o json",
 	))
-	golden(t, "testdata/cluster.golden", transcript(t, clusterOf(t, threeNodes),
+	golden(t, "testdata/cluster.golden", transcript(t, fakeCluster(t, threeNodes),
 		"cluster status", "cluster status -o json", "cluster node", "cluster invite n4", "cluster invite -o json", "cluster ca show", "cluster ca show --pem", "cluster promote n4",
 		"cluster attention", "cluster settings n1", "cluster settings --all -o json", "cluster log", "cluster log n2 -o json", "cluster history",
 		"cluster remove n2", "cluster transfer", "cluster verify", "components", "components -o json",
@@ -299,7 +299,7 @@ func TestEndpointsAndTimeout(t *testing.T) {
 	})
 }
 
-func TestPutTakesBytesFromThreePlaces(t *testing.T) {
+func TestPutReadsArgumentFileOrStdin(t *testing.T) {
 	sw := startNode(t)
 	c := clientOf(t, sw)
 	file := filepath.Join(t.TempDir(), "v")
@@ -335,7 +335,7 @@ func TestGetIsRawInAPipe(t *testing.T) {
 	require.Contains(t, get(true, "-o", "table"), "mod revision")
 }
 
-func TestListsGoThroughThePages(t *testing.T) {
+func TestListsReadAllPages(t *testing.T) {
 	sw := startNode(t)
 	c := clientOf(t, sw)
 	for i := range invocation.PageSize + 5 {
@@ -355,7 +355,7 @@ func TestListsGoThroughThePages(t *testing.T) {
 	}
 }
 
-func TestInterruptedWatchEndsWell(t *testing.T) {
+func TestInterruptedWatchExitsWithSuccess(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.Zero(t, run(t, setup{ctx: ctx}, "kv", "watch", "k").code)
@@ -369,7 +369,7 @@ func TestExitCodes(t *testing.T) {
 		for _, output := range []string{"table", "json"} {
 			var errOut bytes.Buffer
 			a := &app{State: &invocation.State{Env: invocation.Env{Stderr: &errOut}, Output: output}, running: true}
-			require.Equal(t, want, a.report(nil, errs.New(code, "so it is")), code)
+			require.Equal(t, want, a.reportError(nil, errs.New(code, "so it is")), code)
 			shown := "nekoq: so it is (" + string(code) + ")\n"
 			if output == "json" {
 				shown = `"code":"` + string(code) + `"`
@@ -382,7 +382,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestUnreachableServer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var out, errOut bytes.Buffer
 		code := Main(t.Context(), []string{"kv", "get", "k", "--endpoints", "127.0.0.1:1"}, invocation.Env{
@@ -404,7 +404,7 @@ func TestLostQuorumAndDivergenceShowInTheExitCode(t *testing.T) {
 	lost := healthyCluster()
 	lost.Quorum.Alive = 1
 	lost.Quorum.Judge()
-	bad := clusterOf(t, answers{
+	bad := fakeCluster(t, cannedResponses{
 		wire.MethodClusterStatus: lost, wire.MethodCompareHashes: api.HashReport{Nodes: []api.NodeHash{{ID: "n3", Verdict: api.HashDiverged}}},
 	})
 	r := run(t, setup{connect: bad}, "cluster", "status")
@@ -499,13 +499,13 @@ func TestVersionAndCompletion(t *testing.T) {
 		require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "id", "next", "").out, "orders")
 		require.Contains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "get", "").out, "app/db")
 		require.NotContains(t, run(t, setup{connect: on(sw)}, "__complete", "kv", "put", "k", "").out, "app/db")
-		three := clusterOf(t, threeNodes)
+		three := fakeCluster(t, threeNodes)
 		require.Contains(t, run(t, setup{connect: three}, "__complete", "cluster", "transfer", "").out, "n2\tleader, ready")
 		require.NotContains(t, run(t, setup{connect: three}, "__complete", "cluster", "invite", "").out, "n2")
 	})
 }
 
-func TestCompletionAsksTheServersThatAreNamed(t *testing.T) {
+func TestCompletionUsesTheGivenEndpoints(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		require.Equal(t, []string{invocation.DefaultEndpoint}, run(t, setup{}, "__complete", "kv", "get", "").endpoints)
 		r := run(t, setup{environ: []string{"NEKOQ_ENDPOINTS=h1:1,h2:2"}}, "__complete", "kv", "get", "")

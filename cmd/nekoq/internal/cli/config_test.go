@@ -166,9 +166,8 @@ func TestConfCommands(t *testing.T) {
 	})
 }
 
-// Bad command lines of areas and the configuration centre are told apart from what
-// the server refuses, and say what is wrong.
-func TestConfAndAreaRefusals(t *testing.T) {
+// Usage errors of the area and config commands are distinguished from server errors, and say what is wrong.
+func TestConfigAndAreaErrors(t *testing.T) {
 	s := newShell(t)
 	s.has("area create eu")
 	s.has("area create north --parent eu")
@@ -217,7 +216,7 @@ func TestConfAndAreaRefusals(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
-// A name of a file where the content belongs would be what all clients get.
+// Without --file, a file's name would be published to all clients as the content.
 func TestForgottenFileFlag(t *testing.T) {
 	s := newShell(t)
 	t.Chdir(t.TempDir())
@@ -232,8 +231,8 @@ func TestForgottenFileFlag(t *testing.T) {
 	s.has("kv put k notes", "revision", "--file notes") // a key may hold a name
 }
 
-// An archive that is too large for one request is tried as a whole and imported in parts,
-// with what belongs to an item together.
+// An archive that is too large for one request gets a complete dry run and is then imported in parts. The
+// files of one item stay in the same part.
 func TestImportInParts(t *testing.T) {
 	s := newShell(t)
 	conf := clientOf(t, s.sw).Conf()
@@ -257,8 +256,8 @@ func TestImportInParts(t *testing.T) {
 	s.has("conf get default/shop/c --info", "draft text, 3 bytes")
 	s.has("conf get default/shop/b --info", "description long")
 
-	// Nothing is taken in when one part is refused in the trial, and what came in before a
-	// later refusal is told.
+	// Nothing is imported if the dry run rejects a part. If a part fails later, the command reports what
+	// was already imported.
 	other, err := importer.Split([]client.ConfFile{{Name: "default/new/a"}, {Name: "default/shop/a", Bytes: []byte("2")}}, 1, 100)
 	require.NoError(t, err)
 	_, err = importer.Import(t.Context(), conf, client.ConfImport{}, other, progressf)
@@ -274,8 +273,8 @@ func TestImportInParts(t *testing.T) {
 	require.ErrorContains(t, err, "items imported before the error: 2")
 }
 
-// The same words work in all commands, and a slip is answered with what was meant.
-func TestWords(t *testing.T) {
+// The same verbs work in all command groups, and a typo gets a suggestion.
+func TestAliasesAndSuggestions(t *testing.T) {
 	s := newShell(t)
 	for _, line := range []string{
 		"kv put app/a 1", "kv list --prefix app/", "kv ls app/", "kv del app/a", "kv rm app/a", "kv delete --prefix app/",
@@ -327,7 +326,7 @@ nekoq: kinds: "stars" is not valid: want one or more of alerts, apps, areas, con
 		"search 80 --names --kinds values -o json", "search x --kinds stars"))
 }
 
-func TestASecretHasItsOwnSize(t *testing.T) {
+func TestSecretShowsItsPlaintextSize(t *testing.T) {
 	s := newShell(t)
 	s.has("config publish default/g/s 0123456789 --secret")
 	s.has("config history default/g/s", " 10 ")

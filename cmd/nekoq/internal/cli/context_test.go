@@ -221,7 +221,7 @@ func TestConcurrentContextUpdates(t *testing.T) {
 	assert.Equal(t, writers, strings.Count(o.ok("context list"), "c:1"))
 }
 
-func TestCredentialsLeaveWithTheirContext(t *testing.T) {
+func TestCredentialsAreRemovedWithTheirContext(t *testing.T) {
 	o := newOperator(t)
 	dir := filepath.Join(o.home, "a")
 	beside := "NEKOQ_NODE__DATA_DIR=" + dir

@@ -41,7 +41,7 @@ after: [{job: report}]
 target: {worker: {queue: reports, input: "echo after"}}
 `
 
-// Files of jobs are applied, changed, written again and cut down; the second time nothing changes.
+// Job files are applied, changed, exported and pruned. Applying them twice changes nothing.
 func TestJobsAsFiles(t *testing.T) {
 	s := newTerminal(t)
 	job := func(stdin string, args ...string) string {
@@ -87,7 +87,7 @@ func TestJobsAsFiles(t *testing.T) {
 	require.Equal(t, "resumed "+name+"\n", job("", "resume", name))
 }
 
-// What jobs share is made, listed and deleted; a calendar takes effect at once.
+// Rules that jobs share are created, listed and deleted. A calendar takes effect at once.
 func TestJobRules(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newTerminal(t)
@@ -108,7 +108,7 @@ func TestJobRules(t *testing.T) {
 	})
 }
 
-// A worker on a machine does runs with a command: its output is their log, its exit code their outcome.
+// A worker executes each run as a command, whose output is the run's log and whose exit code is its outcome.
 func TestJobsRunByCommand(t *testing.T) {
 	t.Parallel()
 	s := newTerminal(t)
@@ -145,8 +145,8 @@ func TestJobsRunByCommand(t *testing.T) {
 	require.Empty(t, filled.Runs)
 }
 
-// What is wrong is named with its place, and nothing is changed.
-func TestRefusedJobs(t *testing.T) {
+// Each error is reported with its location, and nothing is changed.
+func TestInvalidJobsAreRejected(t *testing.T) {
 	s := newTerminal(t)
 	for _, c := range []struct {
 		stdin, want string

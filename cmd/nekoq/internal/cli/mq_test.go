@@ -30,7 +30,7 @@ func (s *terminal) mq(stdin string, args ...string) string {
 	return r.out
 }
 
-func TestMessagesByCommand(t *testing.T) {
+func TestMessagingCommands(t *testing.T) {
 	s := mqTerminal(t)
 	require.Regexp(t, `^id \d+-0\n$`, s.mq("", "pub", "orders", "one", "-k", "order.a", "-H", "kind=new"))
 	require.Equal(t, "2 messages published\n", s.mq("two\nthree\n", "pub", "orders", "--lines", "-k", "order.b"))
@@ -53,7 +53,7 @@ func TestMessagesByCommand(t *testing.T) {
 	require.Equal(t, "3 messages deleted\n", s.mq("", "purge", "mail"))
 }
 
-// A message is done when its command has succeeded; exit code 65 makes it a dead letter.
+// A message is acknowledged when its command succeeds; exit code 65 makes it a dead letter.
 func TestCommandForEachMessage(t *testing.T) {
 	s := mqTerminal(t)
 	s.mq("", "pub", "orders", "good", "-k", "order.a")
@@ -71,7 +71,7 @@ func TestCommandForEachMessage(t *testing.T) {
 	require.Regexp(t, `bad`, s.mq("", "pull", "mail"))
 }
 
-// A command that is not there costs no message a delivery.
+// A command that does not exist uses up no delivery attempt.
 func TestMissingCommandForMessages(t *testing.T) {
 	s := mqTerminal(t)
 	s.mq("", "pub", "orders", "x", "-k", "order.a")
@@ -93,7 +93,7 @@ func TestUpdateTopicsAndQueues(t *testing.T) {
 	require.Equal(t, exit.Usage, s.run("", "mq", "queues", "update", "mail").code)
 }
 
-func TestDelayedByCommand(t *testing.T) {
+func TestDelayedMessageCommands(t *testing.T) {
 	s := mqTerminal(t)
 	var published mqapi.Published
 	require.NoError(t, json.Unmarshal([]byte(s.mq("", "pub", "orders", "late", "-k", "order.a", "--delay", "1h", "-o", "json")), &published))

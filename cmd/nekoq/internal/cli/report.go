@@ -25,15 +25,14 @@ func exitHelp() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// report prints err for the reader at hand and gives the exit code. cmd is the command
-// that was understood, or as far as it was.
-func (a *app) report(cmd *cobra.Command, err error) int {
-	if many, ok := errors.AsType[configs.Problems](err); ok {
-		fmt.Fprintf(a.Stderr, "nekoq: %s\n", many.Error())
+// reportError prints err to standard error and returns the exit code. cmd is the deepest command that cobra matched.
+func (a *app) reportError(cmd *cobra.Command, err error) int {
+	if problems, ok := errors.AsType[configs.Problems](err); ok {
+		fmt.Fprintf(a.Stderr, "nekoq: %s\n", problems.Error())
 		return exit.Usage
 	}
 
-	if !a.running && !invocation.HasErrorCode(err) { // cobra's own words for a bad command line
+	if !a.running && !invocation.HasErrorCode(err) { // a usage error from cobra
 		err = errs.New(errs.InvalidArgument, "%s; see %s --help", strings.TrimSuffix(err.Error(), "\n"), cmd.CommandPath())
 	}
 	if status, ok := errors.AsType[exit.Status](err); ok {
@@ -51,19 +50,19 @@ func (a *app) report(cmd *cobra.Command, err error) int {
 	}
 	message += a.ContextHint(e)
 	if a.Output == "json" {
-		a.errorJSON(e, message)
+		a.printErrorJSON(e, message)
 	} else {
 		fmt.Fprintf(a.Stderr, "nekoq: %s (%s)\n", message, e.Code)
 	}
 
 	code := exit.For(e.Code)
 	if a.Offline && code != exit.Usage {
-		return exit.Error // no server was asked: the other codes speak of its answers
+		return exit.Error // the other codes describe a server's response
 	}
 	return code
 }
 
-func (a *app) errorJSON(e *errs.Error, message string) {
+func (a *app) printErrorJSON(e *errs.Error, message string) {
 	text, err := json.Marshal(struct {
 		Code      errs.Code     `json:"code"`
 		Message   string        `json:"message"`

@@ -135,7 +135,7 @@ func TestTxn(t *testing.T) {
 	require.Contains(t, s.run("", "kv", "get", "t").out, "lease")
 }
 
-func TestTxnRefusals(t *testing.T) {
+func TestTxnErrors(t *testing.T) {
 	s := newTerminal(t)
 	for _, c := range []struct {
 		stdin, want string
@@ -241,7 +241,7 @@ func TestLostLockEndsItsCommand(t *testing.T) {
 	require.Contains(t, r.errOut, "election e was lost")
 }
 
-func TestInterruptEndsTheCommandAndGivesTheLockBack(t *testing.T) {
+func TestInterruptStopsTheCommandAndReleasesTheLock(t *testing.T) {
 	s := newTerminal(t)
 	b := s.start("", "lock", "l", "--", "sh", "-c", "echo up; exec sleep 600")
 	wait.For(t, "it runs", func() bool { return strings.Contains(b.out.String(), "up") })
@@ -275,8 +275,8 @@ func TestElections(t *testing.T) {
 	require.Equal(t, "e\n", r.out)
 }
 
-// Puts and deletes can demand what transactions can: that a lock is still held.
-func TestWritesWhileHeld(t *testing.T) {
+// Like transactions, puts and deletes can require that a lock is still held.
+func TestWritesGuardedByALock(t *testing.T) {
 	s := newTerminal(t)
 	r := s.run("", "lock", "l", "--", "sh", "-c", "echo $NEKOQ_FENCING_TOKEN")
 	require.Zero(t, r.code, r.errOut)
@@ -297,7 +297,7 @@ func TestWritesWhileHeld(t *testing.T) {
 	require.Equal(t, exit.NotFound, s.run("", "kv", "get", "a/2").code)
 }
 
-func TestHoldRefusals(t *testing.T) {
+func TestLockAndElectErrors(t *testing.T) {
 	s := newTerminal(t)
 	for want, args := range map[string][]string{
 		"want NAME; see nekoq lock --help":                         {"lock"},
@@ -330,7 +330,7 @@ func TestHoldRefusals(t *testing.T) {
 	require.Equal(t, exit.NotFound, s.run("", "kv", "lease", "keepalive", "77", "--hold").code)
 }
 
-func TestLeasesAndFolder(t *testing.T) {
+func TestLeasesAndDirectoryListing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newTerminal(t)
 		var lease struct{ ID string }
@@ -406,8 +406,8 @@ func TestTreeCopyAndDryRuns(t *testing.T) {
 	s.end(lock)
 }
 
-// Programs get the words of the REST door from every command, writes too.
-func TestJSONInTheWordsOfREST(t *testing.T) {
+// The JSON output of every command, including writes, has the field names of the REST API.
+func TestJSONOutputMatchesREST(t *testing.T) {
 	s := newTerminal(t)
 	require.Zero(t, s.run("", "kv", "put", "f/a", "1").code)
 	require.Zero(t, s.run("", "kv", "put", "f/b", "2").code)

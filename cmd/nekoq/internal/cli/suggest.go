@@ -11,17 +11,18 @@ import (
 	"nekoq/services/errs"
 )
 
-// One thing has one word in all commands: list, get, put, create, delete, watch. A prefix
-// of keys or names is the argument, with --prefix where it would else be a single key.
+// All command groups use the same verbs: list, get, put, create, delete, watch. A prefix of keys or names
+// is passed as the argument, with --prefix if the argument would otherwise mean a single key.
 
-// aliases are words that are taken for the one of ours.
+// aliases maps a command's name to other names that are accepted for it.
 var aliases = map[string][]string{
 	"delete": {"del", "rm"},
 	"remove": {"rm"},
 	"list":   {"ls"},
 }
 
-// synonyms are words of other tools. They are not taken, but the refusal names ours.
+// synonyms maps a command's name to its names in other tools. These are rejected with an error that
+// suggests the command.
 var synonyms = map[string][]string{
 	"components": {"services", "parts"},
 	"create":     {"add", "new", "make"},
@@ -42,34 +43,33 @@ var synonyms = map[string][]string{
 	"watch":      {"listen", "follow", "subscribe"},
 }
 
-// addSuggestions gives a command and all below it the same words, and refusals that name
-// what was meant.
+// addSuggestions adds aliases and "did you mean" errors to c and all its subcommands.
 func addSuggestions(c *cobra.Command) {
 	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
-	c.SetFlagErrorFunc(unknownFlag)
+	c.SetFlagErrorFunc(suggestFlag)
 	if c.HasSubCommands() && c.Annotations[syntax.ArgumentsAnnotation] == "" {
-		c.Args = knownCommand
+		c.Args = rejectUnknownCommand
 	}
 	for _, sub := range c.Commands() {
 		addSuggestions(sub)
 	}
 }
 
-// knownCommand refuses the argument of a command that has only others below it.
-func knownCommand(c *cobra.Command, args []string) error {
+// rejectUnknownCommand validates the arguments of a command group, where any argument is an unknown subcommand.
+func rejectUnknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	help := "see " + c.CommandPath() + " --help"
-	if near := suggestCommands(c, args[0]); len(near) > 0 {
-		help = "did you mean " + c.CommandPath() + " " + strings.Join(near, ", or ") + "?"
+	if nearest := suggestCommands(c, args[0]); len(nearest) > 0 {
+		help = "did you mean " + c.CommandPath() + " " + strings.Join(nearest, ", or ") + "?"
 	}
 	return errs.New(errs.InvalidArgument, "unknown command \"%s %s\"; %s", c.CommandPath(), args[0], help).
 		With(errs.Detail{Field: "command", Value: args[0], Help: help})
 }
 
-// suggestCommands are those that another tool calls by this word, else those whose names are
-// nearest to it.
+// suggestCommands returns the subcommands that have word as a synonym or, if there are none, those with
+// the smallest edit distance to word.
 func suggestCommands(c *cobra.Command, word string) (names []string) {
 	var all []string
 	for _, sub := range c.Commands() {
@@ -78,9 +78,9 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 			names = append(names, sub.Name())
 		}
 	}
-	if near := errs.Nearest(word, all); len(names) == 0 && near != "" {
-		edits := errs.Distance(word, near, len(word))
-		for _, name := range all { // confg is as near to conf as to config
+	if nearest := errs.Nearest(word, all); len(names) == 0 && nearest != "" {
+		edits := errs.Distance(word, nearest, len(word))
+		for _, name := range all { // include ties: "confg" matches "conf" and "config"
 			if errs.Distance(word, name, edits) == edits {
 				names = append(names, name)
 			}
@@ -89,8 +89,8 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 	return names
 }
 
-// unknownFlag adds the nearest flag to cobra's words for one that is not there.
-func unknownFlag(c *cobra.Command, err error) error {
+// suggestFlag replaces cobra's error for an unknown flag with one that suggests the most similar flag.
+func suggestFlag(c *cobra.Command, err error) error {
 	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if !unknown {
 		return err
@@ -98,8 +98,8 @@ func unknownFlag(c *cobra.Command, err error) error {
 	var known []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
 	help := "see " + c.CommandPath() + " --help"
-	if near := errs.Nearest(name, known); near != "" {
-		help = "did you mean --" + near + "?"
+	if nearest := errs.Nearest(name, known); nearest != "" {
+		help = "did you mean --" + nearest + "?"
 	}
 	return errs.New(errs.InvalidArgument, "%s has no flag --%s; %s", c.CommandPath(), name, help).
 		With(errs.Detail{Field: "--" + name, Help: help})

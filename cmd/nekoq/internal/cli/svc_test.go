@@ -22,8 +22,8 @@ func (s *terminal) svc(args ...string) string {
 	return r.out
 }
 
-// An operator registers an instance for good, decides about it, and takes all back.
-func TestServicesByCommand(t *testing.T) {
+// An operator registers a persistent instance, overrides its settings, and undoes both.
+func TestServiceCommands(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newTerminal(t)
 		s.svc("register", "shop", "--address", "10.0.0.1", "-p", "8080", "-p", "grpc=9090", "--tag", "v2", "-m", "shard=7", "--persistent")

@@ -10,8 +10,8 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 )
 
-// Files that are no certificates are refused before anybody is asked.
-func TestFilesOfTLS(t *testing.T) {
+// Invalid certificate files are rejected before a server is contacted.
+func TestInvalidTLSFiles(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none.pem")
 	require.NoError(t, os.WriteFile(none, []byte("no certificate"), 0o600))
 	for want, args := range map[string][]string{

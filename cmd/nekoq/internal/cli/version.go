@@ -16,13 +16,13 @@ func (a *app) addVersion(root *cobra.Command) {
 		RunE: func(*cobra.Command, []string) error { return a.printVersion() },
 	})
 
-	wanted := root.Flags().Bool("version", false, "print the version and exit")
-	otherwise := root.RunE
+	showVersion := root.Flags().Bool("version", false, "print the version and exit")
+	runRoot := root.RunE
 	root.RunE = func(cmd *cobra.Command, args []string) error {
-		if *wanted {
+		if *showVersion {
 			return a.printVersion()
 		}
-		return otherwise(cmd, args)
+		return runRoot(cmd, args)
 	}
 }
 

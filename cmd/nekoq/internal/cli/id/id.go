@@ -41,9 +41,9 @@ func (a *app) idNext() *cobra.Command {
 		Use: "next NAME", Short: "Generate IDs, one per line", Args: cobra.ExactArgs(1),
 		Long: `Generate IDs, one per line. By default, a generator that does not exist is created on first use.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			got, err := c.Numgen().IDs(ctx, args[0], n)
-			return a.PrintResponse(err, map[string]any{"generator": args[0], "ids": got}, func(*output.Table) {
-				fmt.Fprintln(a.Stdout, strings.Join(got, "\n"))
+			generated, err := c.Numgen().IDs(ctx, args[0], n)
+			return a.PrintResponse(err, map[string]any{"generator": args[0], "ids": generated}, func(*output.Table) {
+				fmt.Fprintln(a.Stdout, strings.Join(generated, "\n"))
 			})
 		}),
 	}
@@ -52,25 +52,25 @@ func (a *app) idNext() *cobra.Command {
 }
 
 func (a *app) idCreate() *cobra.Command {
-	var r ids.CreateRequest
+	var req ids.CreateRequest
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an ID generator", Args: cobra.ExactArgs(1),
 		Long: `Create an ID generator. Repeating the command with the same kind and options changes nothing;
 different ones are a conflict.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			r.Name = args[0]
-			g, err := c.Numgen().Create(ctx, r)
-			return a.PrintResponse(err, g, func(t *output.Table) { generator(t, g) })
+			req.Name = args[0]
+			g, err := c.Numgen().Create(ctx, req)
+			return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
 		}),
 	}
-	cmd.Flags().StringVar(&r.Kind, "kind", "", "generator kind: "+strings.Join(idgen.Kinds(), ", ")+" (default: set by the server)")
-	cmd.Flags().StringVar(&r.Description, "description", "", "description of the generator")
+	cmd.Flags().StringVar(&req.Kind, "kind", "", "generator kind: "+strings.Join(idgen.Kinds(), ", ")+" (default: set by the server)")
+	cmd.Flags().StringVar(&req.Description, "description", "", "description of the generator")
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(idgen.Kinds(), cobra.ShellCompDirectiveNoFileComp))
-	optionFlags(cmd, &r.Options)
+	addOptionFlags(cmd, &req.Options)
 	return cmd
 }
 
-func optionFlags(cmd *cobra.Command, o *ids.Options) {
+func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
 	f := cmd.Flags()
 	f.StringVar(&o.Epoch, "epoch", "", "snowflake: start of the timestamp (RFC 3339)")
 	f.IntVar(&o.TimeBits, "time-bits", 0, "snowflake: timestamp bits (default 41)")
@@ -85,18 +85,18 @@ func optionFlags(cmd *cobra.Command, o *ids.Options) {
 	f.StringVar(&o.Of, "of", "", "format: generator kind that supplies the numbers (default sequence)")
 }
 
-func generator(t *output.Table, g *ids.Generator) {
+func printGenerator(t *output.Table, g *ids.Generator) {
 	t.Row("name", g.Name)
 	t.Row("kind", g.Kind)
 	t.Row("element", g.Element)
 	t.Row("description", g.Description)
-	t.Row("options", optionsText(g.Options))
+	t.Row("options", formatOptions(g.Options))
 	t.Row("created", g.Created)
 	t.Row("revision", g.UpdatedRevision)
 }
 
-// optionsText lists the options that are set.
-func optionsText(o ids.Options) string {
+// formatOptions returns the options that are set, as name=value pairs.
+func formatOptions(o ids.Options) string {
 	var out []string
 	add := func(name string, v any, set bool) {
 		if set {
@@ -116,22 +116,22 @@ func optionsText(o ids.Options) string {
 }
 
 func (a *app) idList() *cobra.Command {
-	var r ids.ListRequest
+	var req ids.ListRequest
 	cmd := &cobra.Command{
 		Use: "list [PREFIX]", Short: "List ID generators", Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				r.Prefix = args[0]
+				req.Prefix = args[0]
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				all := []ids.Generator{}
-				for r.Limit = invocation.PageSize; ; {
-					page, err := c.Numgen().List(ctx, r)
+				for req.Limit = invocation.PageSize; ; {
+					page, err := c.Numgen().List(ctx, req)
 					if err != nil {
 						return err
 					}
 					all = append(all, page.Generators...)
-					if r.PageToken = page.NextPageToken; r.PageToken == "" {
+					if req.PageToken = page.NextPageToken; req.PageToken == "" {
 						break
 					}
 				}
@@ -139,7 +139,7 @@ func (a *app) idList() *cobra.Command {
 				return a.Print(ids.GeneratorList{Generators: all}, func(t *output.Table) {
 					t.Row("NAME", "KIND", "OPTIONS", "CREATED", "DESCRIPTION")
 					for _, g := range all {
-						t.Row(g.Name, g.Kind, optionsText(g.Options), g.Created, g.Description)
+						t.Row(g.Name, g.Kind, formatOptions(g.Options), g.Created, g.Description)
 					}
 				})
 			})
@@ -155,7 +155,7 @@ func (a *app) idGet() *cobra.Command {
 		Use: "get NAME", Short: "Show an ID generator", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			g, err := c.Numgen().Get(ctx, args[0])
-			return a.PrintResponse(err, g, func(t *output.Table) { generator(t, g) })
+			return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
 		}),
 	}
 }
@@ -169,20 +169,20 @@ func (a *app) idUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update NAME", Short: "Update the description or step sizes of a generator", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := ids.UpdateRequest{Name: args[0]}
+			req := ids.UpdateRequest{Name: args[0]}
 			if cmd.Flags().Changed("description") {
-				r.Description = &description
+				req.Description = &description
 			}
 			if cmd.Flags().Changed("min-step") {
-				r.MinStep = &minStep
+				req.MinStep = &minStep
 			}
 			if cmd.Flags().Changed("max-step") {
-				r.MaxStep = &maxStep
+				req.MaxStep = &maxStep
 			}
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				g, err := c.Numgen().Update(ctx, r)
-				return a.PrintResponse(err, g, func(t *output.Table) { generator(t, g) })
+				g, err := c.Numgen().Update(ctx, req)
+				return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
 			})
 		},
 	}
@@ -206,18 +206,18 @@ func (a *app) idDelete() *cobra.Command {
 }
 
 func (a *app) idDecode() *cobra.Command {
-	var r ids.DecodeRequest
+	var req ids.DecodeRequest
 	cmd := &cobra.Command{
 		Use: "decode ID", Short: "Decode an ID into its parts", Args: cobra.ExactArgs(1),
 		Long: "Decode an ID into its parts. Specify either its generator or its kind.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if (r.Name == "") == (r.Kind == "") {
+			if (req.Name == "") == (req.Kind == "") {
 				return errs.New(errs.InvalidArgument, "specify either --generator or --kind")
 			}
-			r.ID = args[0]
+			req.ID = args[0]
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				d, err := c.Numgen().Decode(ctx, r)
+				d, err := c.Numgen().Decode(ctx, req)
 				return a.PrintResponse(err, d, func(t *output.Table) {
 					t.Row("kind", d.Kind)
 					if d.Time != "" {
@@ -231,9 +231,9 @@ func (a *app) idDecode() *cobra.Command {
 		},
 	}
 
-	cmd.Flags().StringVar(&r.Name, "generator", "", "generator that issued the ID")
-	cmd.Flags().StringVar(&r.Kind, "kind", "", "kind of the ID: "+strings.Join(idgen.Kinds(), ", "))
-	optionFlags(cmd, &r.Options)
+	cmd.Flags().StringVar(&req.Name, "generator", "", "generator that issued the ID")
+	cmd.Flags().StringVar(&req.Kind, "kind", "", "kind of the ID: "+strings.Join(idgen.Kinds(), ", "))
+	addOptionFlags(cmd, &req.Options)
 	return cmd
 }
 
@@ -242,14 +242,14 @@ func (a *app) idWorkers() *cobra.Command {
 		Use: "workers", Short: "List worker IDs and their holders", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all := []ids.WorkerInfo{}
-			var r ids.WorkersRequest
-			for r.Limit = invocation.PageSize; ; {
-				page, err := c.Numgen().Workers(ctx, r)
+			var req ids.WorkersRequest
+			for req.Limit = invocation.PageSize; ; {
+				page, err := c.Numgen().Workers(ctx, req)
 				if err != nil {
 					return err
 				}
 				all = append(all, page.Workers...)
-				if r.PageToken = page.NextPageToken; r.PageToken == "" {
+				if req.PageToken = page.NextPageToken; req.PageToken == "" {
 					break
 				}
 			}

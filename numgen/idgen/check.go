@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// checkDigit is one algorithm of check characters. compute gives the characters
-// over the values of those characters of text that take part; alnum algorithms
-// count letters, the others only decimal digits.
-type checkDigit struct {
+// checkAlgorithm is a check digit algorithm. compute returns width check characters for the numeric
+// values of a text's characters. An alnum algorithm covers letters and digits; the others cover only
+// decimal digits.
+type checkAlgorithm struct {
 	name    string
 	alnum   bool
 	width   int
@@ -17,9 +17,9 @@ type checkDigit struct {
 
 const alnum37 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ*"
 
-// checkDigits are the algorithms by name: Luhn (ISO/IEC 7812-1) and the pure and
-// hybrid systems of ISO/IEC 7064.
-var checkDigits = []checkDigit{
+// checkAlgorithms lists the supported algorithms: Luhn (ISO/IEC 7812-1) and the pure and hybrid systems
+// of ISO/IEC 7064.
+var checkAlgorithms = []checkAlgorithm{
 	{name: "luhn", width: 1, compute: luhn},
 	{name: "mod11_2", width: 1, compute: func(v []byte) string { return pureMod(v, 11, 2, "0123456789X") }},
 	{name: "mod11_10", width: 1, compute: func(v []byte) string { return hybridMod(v, 10) }},
@@ -28,25 +28,25 @@ var checkDigits = []checkDigit{
 	{name: "mod37_36", alnum: true, width: 1, compute: func(v []byte) string { return hybridMod(v, 36) }},
 }
 
-func checkByName(name string) (*checkDigit, bool) {
-	i := slices.IndexFunc(checkDigits, func(c checkDigit) bool { return c.name == name })
+func checkByName(name string) (*checkAlgorithm, bool) {
+	i := slices.IndexFunc(checkAlgorithms, func(c checkAlgorithm) bool { return c.name == name })
 	if i < 0 {
 		return nil, false
 	}
-	return &checkDigits[i], true
+	return &checkAlgorithms[i], true
 }
 
 func checkNames() string {
 	var names []string
-	for _, c := range checkDigits {
+	for _, c := range checkAlgorithms {
 		names = append(names, c.name)
 	}
 	return strings.Join(names, ", ")
 }
 
-// of computes the check characters of text: digits, and for alnum algorithms
-// letters in upper case, count; everything else is passed over.
-func (c *checkDigit) of(text []byte) string {
+// checksum returns the check characters of text. It covers digits and, for alnum algorithms, letters
+// regardless of case. All other characters are ignored.
+func (c *checkAlgorithm) checksum(text []byte) string {
 	var buf [64]byte
 	values := buf[:0]
 	for _, ch := range text {
@@ -76,7 +76,8 @@ func luhn(values []byte) string {
 	return string(rune('0' + (10-sum%10)%10))
 }
 
-// pureMod is a pure system with one check character: the string with it is 1 modulo m.
+// pureMod implements an ISO/IEC 7064 pure system with radix r and one check character. The string
+// including that character is 1 modulo m.
 func pureMod(values []byte, m, r int, alphabet string) string {
 	p := 0
 	for _, v := range values {
@@ -86,7 +87,7 @@ func pureMod(values []byte, m, r int, alphabet string) string {
 	return alphabet[c : c+1]
 }
 
-// mod97 is MOD 97-10: two digits, so that the number with them is 1 modulo 97.
+// mod97 implements MOD 97-10. The number including its two check digits is 1 modulo 97.
 func mod97(values []byte) string {
 	p := 0
 	for _, v := range values {
@@ -96,7 +97,8 @@ func mod97(values []byte) string {
 	return string([]byte{'0' + byte(c/10), '0' + byte(c%10)})
 }
 
-// hybridMod is MOD m+1,m: one check character of the alphabet itself.
+// hybridMod implements the hybrid system MOD m+1,m, whose single check character comes from the same
+// alphabet as the input.
 func hybridMod(values []byte, m int) string {
 	p := m
 	for _, v := range values {

@@ -8,17 +8,16 @@ import (
 	"nekoq/services/errs"
 )
 
-// Part is one named part of a decoded id.
+// Part is one named field of a decoded ID.
 type Part struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
 }
 
-// Decoded is what an id says about itself.
+// Decoded holds the information that is encoded in an ID.
 type Decoded struct {
 	Kind string `json:"kind"`
-	// Time is when the id was made, RFC 3339 with milliseconds; empty for kinds
-	// that carry none.
+	// Time is when the ID was generated, in RFC 3339 with milliseconds. It is empty for kinds without a timestamp.
 	Time  string `json:"time,omitempty"`
 	Parts []Part `json:"parts"`
 }
@@ -26,9 +25,11 @@ type Decoded struct {
 // RFC3339ms is RFC 3339 with milliseconds.
 const RFC3339ms = "2006-01-02T15:04:05.000Z07:00"
 
-func part10(name string, v uint64) Part { return Part{Name: name, Value: strconv.FormatUint(v, 10)} }
+func decimalPart(name string, v uint64) Part {
+	return Part{Name: name, Value: strconv.FormatUint(v, 10)}
+}
 
-// Decode takes an id of the layout apart.
+// Decode splits an ID of this layout into its fields.
 func (l Layout) Decode(text string) (Decoded, error) {
 	n, err := l.Kind.ParseText(text)
 	if err != nil {
@@ -39,34 +40,34 @@ func (l Layout) Decode(text string) (Decoded, error) {
 
 func (l Layout) decodeNumber(n Number) Decoded {
 	d := Decoded{Kind: l.Kind.String()}
-	at := func(unixMS uint64) {
+	addTime := func(unixMS uint64) {
 		d.Time = time.UnixMilli(int64(unixMS)).UTC().Format(RFC3339ms)
-		d.Parts = append(d.Parts, part10("unix_ms", unixMS))
+		d.Parts = append(d.Parts, decimalPart("unix_ms", unixMS))
 	}
 
 	switch l.Kind {
 	case ID128:
-		at(n.Hi>>16 + EpochMS)
-		d.Parts = append(d.Parts, part10("ms", n.Hi>>16), part10("worker", n.Hi&0xffff), part10("element", n.Lo>>32), part10("sequence", n.Lo&0xffffffff))
+		addTime(n.Hi>>16 + EpochMS)
+		d.Parts = append(d.Parts, decimalPart("ms", n.Hi>>16), decimalPart("worker", n.Hi&0xffff), decimalPart("element", n.Lo>>32), decimalPart("sequence", n.Lo&0xffffffff))
 	case Snowflake:
 		ms := n.Lo >> (l.WorkerBits + l.SlotBits)
-		at(ms + uint64(l.Epoch))
-		d.Parts = append(d.Parts, part10("ms", ms), part10("worker", n.Lo>>l.SlotBits&(1<<l.WorkerBits-1)), part10("sequence", n.Lo&(1<<l.SlotBits-1)))
+		addTime(ms + uint64(l.Epoch))
+		d.Parts = append(d.Parts, decimalPart("ms", ms), decimalPart("worker", n.Lo>>l.SlotBits&(1<<l.WorkerBits-1)), decimalPart("sequence", n.Lo&(1<<l.SlotBits-1)))
 	case UUIDv7:
-		at(n.Hi >> 16)
-		d.Parts = append(d.Parts, part10("counter", n.Hi&0xfff<<10|n.Lo>>52&0x3ff), part10("worker", n.Lo>>36&0xffff),
+		addTime(n.Hi >> 16)
+		d.Parts = append(d.Parts, decimalPart("counter", n.Hi&0xfff<<10|n.Lo>>52&0x3ff), decimalPart("worker", n.Lo>>36&0xffff),
 			Part{Name: "random", Value: strconv.FormatUint(n.Lo&(1<<36-1), 16)})
 	case ULID:
-		at(n.Hi >> 16)
-		d.Parts = append(d.Parts, part10("counter", n.Hi&0xffff<<8|n.Lo>>56), part10("worker", n.Lo>>40&0xffff),
+		addTime(n.Hi >> 16)
+		d.Parts = append(d.Parts, decimalPart("counter", n.Hi&0xffff<<8|n.Lo>>56), decimalPart("worker", n.Lo>>40&0xffff),
 			Part{Name: "random", Value: strconv.FormatUint(n.Lo&(1<<40-1), 16)})
 	default:
-		d.Parts = append(d.Parts, part10("number", n.Lo))
+		d.Parts = append(d.Parts, decimalPart("number", n.Lo))
 	}
 	return d
 }
 
-// TimeOf is when a packed id of a timed layout was made.
+// TimeOf returns the timestamp of an ID. The layout must be of a time-based kind.
 func (l Layout) TimeOf(n Number) time.Time {
 	switch l.Kind {
 	case ID128:
@@ -77,16 +78,16 @@ func (l Layout) TimeOf(n Number) time.Time {
 	return time.UnixMilli(int64(n.Hi >> 16))
 }
 
-// Decode takes a formatted id apart, verifies its check characters, and decodes
-// the number by the layout of the kind behind it.
-func (t *Template) Decode(text string, behind Layout) (Decoded, error) {
-	bad := func(want string, args ...any) (Decoded, error) {
+// Decode splits a formatted ID into its fields and verifies its check characters. It decodes the embedded
+// number with the underlying layout.
+func (t *Template) Decode(text string, underlying Layout) (Decoded, error) {
+	invalid := func(want string, args ...any) (Decoded, error) {
 		return Decoded{}, errs.Invalid("id", text, strings.TrimSpace(want))
 	}
 
-	width := len(text) - t.fixed
-	if width < max(t.pad, 1) || width > 128 {
-		return bad("an ID that matches the generator's template: " + strconv.Itoa(t.fixed+max(t.pad, 1)) + " characters or more")
+	width := len(text) - t.fixedWidth
+	if width < max(t.minDigits, 1) || width > 128 {
+		return invalid("an ID that matches the generator's template: " + strconv.Itoa(t.fixedWidth+max(t.minDigits, 1)) + " characters or more")
 	}
 
 	d := Decoded{Kind: Format.String()}
@@ -104,40 +105,40 @@ func (t *Template) Decode(text string, behind Layout) (Decoded, error) {
 		switch p.kind {
 		case partLiteral:
 			if s != p.text {
-				return bad("the literal " + strconv.Quote(p.text) + " at position " + strconv.Itoa(len(before)+1))
+				return invalid("the literal " + strconv.Quote(p.text) + " at position " + strconv.Itoa(len(before)+1))
 			}
 		case partNumber:
 			n, ok := t.parseDigits(s)
 			if !ok {
-				return bad("a number in base " + strconv.FormatUint(t.base, 10) + " at position " + strconv.Itoa(len(before)+1))
+				return invalid("a number in base " + strconv.FormatUint(t.base, 10) + " at position " + strconv.Itoa(len(before)+1))
 			}
 			number = n
 		case partDate:
 			parts, ok := decodeDate(p.text, s)
 			if !ok {
-				return bad("a date in the format " + p.text + " at position " + strconv.Itoa(len(before)+1))
+				return invalid("a date in the format " + p.text + " at position " + strconv.Itoa(len(before)+1))
 			}
 			d.Parts = append(d.Parts, parts...)
 		case partCheck:
-			if want := t.check.of([]byte(before)); s != want {
-				return bad("the check characters " + want + " (" + t.check.name + ") at position " + strconv.Itoa(len(before)+1))
+			if want := t.check.checksum([]byte(before)); s != want {
+				return invalid("the check characters " + want + " (" + t.check.name + ") at position " + strconv.Itoa(len(before)+1))
 			}
 			d.Parts = append(d.Parts, Part{Name: "check", Value: s})
 		}
 	}
 
-	if !behind.Kind.Wide() && (number.Hi != 0 || number.Lo > 1<<63-1) {
-		return bad("a number of at most 63 bits")
+	if !underlying.Kind.Wide() && (number.Hi != 0 || number.Lo > 1<<63-1) {
+		return invalid("a number of at most 63 bits")
 	}
-	inner := behind.decodeNumber(number)
+	inner := underlying.decodeNumber(number)
 	d.Time = inner.Time
 	d.Parts = append(d.Parts, inner.Parts...)
 	return d, nil
 }
 
 func (t *Template) parseDigits(s string) (n Number, ok bool) {
-	if len(s) > max(t.pad, 1) && s[0] == t.alphabet[0] {
-		return n, false // wider than its padding, so it does not begin with a zero
+	if len(s) > max(t.minDigits, 1) && s[0] == t.alphabet[0] {
+		return n, false // leading zeros are valid only as padding
 	}
 	for i := range len(s) {
 		v := strings.IndexByte(t.alphabet, s[i])
@@ -159,6 +160,7 @@ var dateNames = map[string]string{
 // dateMax is the greatest value of each token.
 var dateMax = map[string]int{"yyyy": 9999, "yy": 99, "MM": 12, "dd": 31, "DDD": 366, "HH": 23, "mm": 59, "ss": 59, "SSS": 999}
 
+// decodeDate parses s according to the date pattern tokens, which must have the same length.
 func decodeDate(tokens, s string) (parts []Part, ok bool) {
 	for tokens != "" {
 		var tok string

@@ -142,8 +142,7 @@ func TestIDsParseWithCommonLibraries(t *testing.T) {
 	}
 }
 
-// Every split of bits and every span over milliseconds and workers packs ids
-// that increase and decode to what went in.
+// For any field widths and any span of milliseconds and workers, the packed IDs increase and decode to their inputs.
 func TestSnowflakeSpans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := Layout{Kind: Snowflake, Epoch: EpochMS}
@@ -154,8 +153,8 @@ func TestSnowflakeSpans(t *testing.T) {
 			t.Skip("too wide")
 		}
 		workers := []uint16{1, 4, 7}[:rapid.IntRange(1, 3).Draw(t, "workers")]
-		perMS := l.slots() * uint64(len(workers))
-		s := Span{MS: EpochMS + 5, Slot: rapid.Uint64Range(0, perMS-1).Draw(t, "first"), N: rapid.IntRange(1, 300).Draw(t, "n"), Workers: workers, Slots: l.slots()}
+		perMS := l.slotsPerMS() * uint64(len(workers))
+		s := Span{MS: EpochMS + 5, Slot: rapid.Uint64Range(0, perMS-1).Draw(t, "first"), N: rapid.IntRange(1, 300).Draw(t, "n"), Workers: workers, Slots: l.slotsPerMS()}
 		packed := l.Append(nil, s, nil)
 		if len(packed) != 8*s.N {
 			t.Fatal(len(packed))
@@ -190,7 +189,7 @@ func TestHighWater(t *testing.T) {
 		t.Fatal(err)
 	}
 	g, _ := w.Grant()
-	if last := s.reach(nil, 0); last > g.High {
+	if last := s.logicalTime(nil, 0); last > g.High {
 		t.Fatalf("an id at %d, past the high-water time %d", last, g.High)
 	}
 	l.set(func() { l.fail = nil })
@@ -210,9 +209,8 @@ func TestHighWater(t *testing.T) {
 	}
 }
 
-// The high-water time is kept ahead in the background while ids are made, and
-// no longer when none are.
-func TestKeeping(t *testing.T) {
+// The high-water time is extended in the background only while IDs are being generated.
+func TestHighWaterIsExtendedUntilIdle(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		clk := fakeclock.New(time.Time{})
 		l := &leaser{}
@@ -225,7 +223,7 @@ func TestKeeping(t *testing.T) {
 			synctest.Wait()
 			clk.Advance(2 * time.Second)
 		}
-		wait.For(t, "the renewals end", func() bool { return !w.keeping.Load() })
+		wait.For(t, "the renewals end", func() bool { return !w.keepAliveRunning.Load() })
 		l.mu.Lock()
 		calls := l.calls
 		l.mu.Unlock()
@@ -237,7 +235,7 @@ func TestKeeping(t *testing.T) {
 
 // Demand beyond 4,096 ids a millisecond first runs ahead of the clock, then
 // takes further worker numbers, and then waits.
-func TestDemand(t *testing.T) {
+func TestHighLoadAddsWorkersThenWaits(t *testing.T) {
 	clk := fakeclock.New(time.Time{})
 	w := newTestWorker(t, clk, &leaser{})
 	s := w.Stream(DefaultSnowflake())
@@ -303,7 +301,7 @@ func TestLayoutChecks(t *testing.T) {
 	}
 }
 
-func TestParseTextRefuses(t *testing.T) {
+func TestParseTextRejectsInvalidIDs(t *testing.T) {
 	for _, c := range []struct {
 		kind Kind
 		bad  []string

@@ -1,16 +1,17 @@
-// Package idgen turns time, worker numbers and leased blocks into ids. It is
-// the one place with the rules that keep ids unique and increasing, and both the
-// server and the Go client run it.
+// Package idgen generates IDs from the clock, worker numbers and leased blocks. It holds the rules that
+// keep IDs unique and increasing, and runs both in the server and in the Go client.
 //
-// It owns the bit layouts of the kinds, the streams that hand out (time, slot)
-// pairs under a worker's durable high-water time, the leased blocks of
-// segments, the templates of formatted ids with their check digits, and the
-// decoding of all of them. It knows nothing of where leases come from: a Worker
-// and a Segment ask an interface.
+// A time-based ID contains a timestamp, a worker number and a slot, which counts the IDs within one
+// millisecond. A [Layout] defines the bits. A [Worker] leases worker numbers together with a durable
+// high-water time, the latest timestamp that it may use, and a [Stream] assigns timestamps and slots up
+// to that time. A [SegmentSource] issues numbers from leased blocks. A [Template] formats a number with
+// dates and check digits. Leases come from a [WorkerLeaser] or a [BlockLeaser]; the node or client that
+// owns a lease is its holder.
 //
-// Worker, Stream and Segment are safe for concurrent use; Layout, Template and
-// the codecs are immutable. It may be imported by numgen and its doors and by
-// client; it imports only services/errs and services/clock of NekoQ.
+// Batches of IDs are packed: each ID is 8 or 16 big-endian bytes or, if it is formatted, a length-prefixed text.
+//
+// Worker, Stream and SegmentSource are safe for concurrent use; Layout and Template are immutable. The
+// package depends on no server code, because the Go SDK imports it.
 package idgen
 
 import (
@@ -18,8 +19,8 @@ import (
 	"time"
 )
 
-// Kind is what ids look like and how they come to be. The numbers travel on the
-// native door and stand in the state: only ever appended.
+// Kind determines the format of IDs and how they are generated. Its values are part of the client
+// protocol, so new kinds may only be appended.
 type Kind uint8
 
 const (
@@ -34,17 +35,17 @@ const (
 
 var kindNames = []string{ID128: "id128", Snowflake: "snowflake", UUIDv7: "uuidv7", ULID: "ulid", Segment: "segment", Sequence: "sequence", Format: "format"}
 
-// Kinds are the names of all kinds, in their order.
+// Kinds returns the names of all kinds, ordered by value.
 func Kinds() []string { return slices.Clone(kindNames[1:]) }
 
-// ParseKind gives the kind of a name.
+// ParseKind returns the kind with the given name, and reports whether there is one.
 func ParseKind(name string) (Kind, bool) {
 	i := slices.Index(kindNames, name)
 	return Kind(max(i, 0)), i > 0
 }
 
-// Behind is the kind whose numbers a generator hands out: of, where it is a format over
-// that kind, and else its own.
+// Behind returns the underlying kind that supplies a generator's numbers. That is the kind named by of
+// for a format generator, and kind itself for all others.
 func Behind(kind, of string) Kind {
 	if kind == Format.String() {
 		kind = of
@@ -60,14 +61,13 @@ func (k Kind) String() string {
 	return kindNames[k]
 }
 
-// Timed tells whether ids of the kind carry a time and a worker number.
+// Timed reports whether the kind is time-based, so that its IDs contain a timestamp and a worker number.
 func (k Kind) Timed() bool { return k >= ID128 && k <= ULID }
 
-// Wide tells whether ids of the kind have 128 bits.
+// Wide reports whether IDs of the kind have 128 bits.
 func (k Kind) Wide() bool { return k == ID128 || k == UUIDv7 || k == ULID }
 
-// Size is the packed size of one id in bytes; 0 for format, whose ids are texts
-// with a length before each.
+// Size returns the size of one packed ID in bytes. It is 0 for Format, whose IDs are length-prefixed texts.
 func (k Kind) Size() int {
 	switch {
 	case k.Wide():
@@ -78,8 +78,8 @@ func (k Kind) Size() int {
 	return 8
 }
 
-// EpochMS is NekoQ's epoch, 2018-03-21T13:30:00Z, in Unix milliseconds: the
-// zero of id128 and the default one of snowflake.
+// EpochMS is NekoQ's epoch, 2018-03-21T13:30:00Z, in Unix milliseconds. It is the epoch of id128 and the
+// default epoch of snowflake.
 const EpochMS = 1521639000000
 
 // Epoch is EpochMS as a time.
@@ -88,14 +88,14 @@ var Epoch = time.UnixMilli(EpochMS).UTC()
 // WideWorkerBits is the width of the worker number in the 128-bit kinds.
 const WideWorkerBits = 16
 
-// firstWide is the lowest worker number for layouts with 16 bits of it, so that
-// they leave the small numbers to the narrow ones.
-const firstWide = 1024
+// firstWideWorker is the lowest worker number for layouts with 16 worker bits. Lower numbers are reserved
+// for narrower layouts.
+const firstWideWorker = 1024
 
-// WorkerRange is where the worker numbers of a width are taken from: [from, to).
+// WorkerRange returns the range [from, to) of worker numbers for layouts with width worker bits.
 func WorkerRange(width uint) (from, to int) {
 	if width >= WideWorkerBits {
-		return firstWide, 1 << WideWorkerBits
+		return firstWideWorker, 1 << WideWorkerBits
 	}
 	return 0, 1 << width
 }

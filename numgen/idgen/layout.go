@@ -8,23 +8,23 @@ import (
 	"nekoq/services/errs"
 )
 
-// Layout is the bit layout of one timed generator.
+// Layout is the bit layout of a time-based generator's IDs.
 type Layout struct {
 	Kind    Kind
-	Element uint32 // id128
+	Element uint32 // id128 only: the generator's unique number
 
-	// Snowflake only: zero of the time in Unix milliseconds, and the split.
+	// Snowflake only: the epoch in Unix milliseconds, and the widths of the fields.
 	Epoch                          int64
 	TimeBits, WorkerBits, SlotBits uint
 }
 
-// DefaultSnowflake is the 41 + 10 + 12 split on NekoQ's epoch.
+// DefaultSnowflake returns the layout with 41 time bits, 10 worker bits, 12 slot bits and NekoQ's epoch.
 func DefaultSnowflake() Layout {
 	return Layout{Kind: Snowflake, Epoch: EpochMS, TimeBits: 41, WorkerBits: 10, SlotBits: 12}
 }
 
-// Limits of a snowflake's split. Together they make at most 63 bits, so that an
-// id is a positive int64.
+// Limits of a snowflake's field widths. The widths must also add up to at most 63 bits, so that an ID is
+// a positive int64.
 const (
 	MinTimeBits   = 32 // 49 days
 	MaxTimeBits   = 48
@@ -33,7 +33,7 @@ const (
 	MaxSlotBits   = 22
 )
 
-// Check refuses a split that cannot work; now is in Unix milliseconds.
+// Check validates the field widths and the epoch of a snowflake layout. now is in Unix milliseconds.
 func (l Layout) Check(now int64) error {
 	if l.Kind != Snowflake {
 		return nil
@@ -55,7 +55,7 @@ func (l Layout) Check(now int64) error {
 	return nil
 }
 
-// WorkerWidth is how many bits a worker number may have here.
+// WorkerWidth returns the width of the worker number in bits.
 func (l Layout) WorkerWidth() uint {
 	if l.Kind == Snowflake {
 		return l.WorkerBits
@@ -63,12 +63,11 @@ func (l Layout) WorkerWidth() uint {
 	return WideWorkerBits
 }
 
-// shared tells whether generators of the kind share their ids' space.
-func (l Layout) shared() bool { return l.Kind == UUIDv7 || l.Kind == ULID }
+// sharesStream reports whether all generators of this kind use the same Stream of a Worker (see Worker.Stream).
+func (l Layout) sharesStream() bool { return l.Kind == UUIDv7 || l.Kind == ULID }
 
-// slots is how many ids one worker number makes in a millisecond. uuidv7 and
-// ulid spend 22 and 24 bits on the counter.
-func (l Layout) slots() uint64 {
+// slotsPerMS returns how many IDs one worker number yields per millisecond.
+func (l Layout) slotsPerMS() uint64 {
 	switch l.Kind {
 	case Snowflake:
 		return 1 << l.SlotBits
@@ -80,8 +79,8 @@ func (l Layout) slots() uint64 {
 	return 1 << 32
 }
 
-// firstMS and lastMS bound the times that the layout can carry, in Unix ms.
-// The first is one after the epoch, so that no id is zero.
+// firstMS returns the earliest timestamp that the layout supports, in Unix ms. It is one millisecond
+// after the epoch, so that no ID is zero.
 func (l Layout) firstMS() int64 {
 	switch l.Kind {
 	case Snowflake:
@@ -92,6 +91,7 @@ func (l Layout) firstMS() int64 {
 	return 1
 }
 
+// lastMS returns the latest timestamp that the layout supports, in Unix ms.
 func (l Layout) lastMS() int64 {
 	switch l.Kind {
 	case Snowflake:
@@ -107,8 +107,8 @@ const (
 	ulidCounterBits = 24
 )
 
-// Span is n consecutive places in time, claimed from a Stream: from (MS, Slot)
-// on, Slots*len(Workers) to a millisecond, worker by worker in each.
+// Span is a run of N consecutive slots claimed from a Stream, starting at Slot in the millisecond MS.
+// Each millisecond has Slots*len(Workers) slots, ordered by worker number.
 type Span struct {
 	MS      int64 // Unix ms
 	Slot    uint64
@@ -117,8 +117,8 @@ type Span struct {
 	Slots   uint64 // per worker number and millisecond
 }
 
-// Append packs the span's ids: 8 or 16 bytes each, big endian, in order. rnd
-// fills the random bits of uuidv7 and ulid.
+// Append appends the span's IDs to dst in order, as 8 or 16 big-endian bytes each. rnd supplies the
+// random bits of uuidv7 and ulid.
 func (l Layout) Append(dst []byte, s Span, rnd *rand.ChaCha8) []byte {
 	switch l.Kind {
 	case Snowflake:
@@ -129,6 +129,7 @@ func (l Layout) Append(dst []byte, s Span, rnd *rand.ChaCha8) []byte {
 	return l.append128(dst, s)
 }
 
+// grow extends dst by n bytes, and returns the extended slice and its last n bytes.
 func grow(dst []byte, n int) ([]byte, []byte) {
 	if cap(dst)-len(dst) < n {
 		dst = append(make([]byte, 0, len(dst)+n), dst...)
@@ -136,9 +137,8 @@ func grow(dst []byte, n int) ([]byte, []byte) {
 	return dst[:len(dst)+n], dst[len(dst) : len(dst)+n]
 }
 
-// next gives the run of the span's slots that share a millisecond and a worker
-// number, and cuts it off the span.
-func (s *Span) next() (ms int64, worker uint16, first uint64, n int) {
+// nextRun removes and returns the span's leading slots that share a millisecond and a worker number.
+func (s *Span) nextRun() (ms int64, worker uint16, first uint64, n int) {
 	perMS := s.Slots * uint64(len(s.Workers))
 	if s.Slot == perMS {
 		s.MS++
@@ -156,7 +156,7 @@ func (s *Span) next() (ms int64, worker uint16, first uint64, n int) {
 func (l Layout) appendSnowflake(dst []byte, s Span) []byte {
 	dst, out := grow(dst, 8*s.N)
 	for s.N > 0 {
-		ms, worker, first, n := s.next()
+		ms, worker, first, n := s.nextRun()
 		id := uint64(ms-l.Epoch)<<(l.WorkerBits+l.SlotBits) | uint64(worker)<<l.SlotBits | first
 		for range n {
 			binary.BigEndian.PutUint64(out, id)
@@ -170,7 +170,7 @@ func (l Layout) appendSnowflake(dst []byte, s Span) []byte {
 func (l Layout) append128(dst []byte, s Span) []byte {
 	dst, out := grow(dst, 16*s.N)
 	for s.N > 0 {
-		ms, worker, first, n := s.next()
+		ms, worker, first, n := s.nextRun()
 		hi := uint64(ms-EpochMS)<<16 | uint64(worker)
 		lo := uint64(l.Element)<<32 | first
 		for range n {
@@ -183,8 +183,8 @@ func (l Layout) append128(dst []byte, s Span) []byte {
 	return dst
 }
 
-// appendRandom makes uuidv7 and ulid: 48 bits of Unix ms, a counter that makes
-// them increase, the worker number that makes them unique, and random bits.
+// appendRandom appends uuidv7 or ulid IDs. They consist of 48 bits of Unix ms, a counter that makes them
+// increase, the worker number that makes them unique, and random bits.
 //
 //	uuidv7: ms 48 | version 4 | counter 12 | variant 2 | counter 10 | worker 16 | random 36
 //	ulid:   ms 48 | counter 24 | worker 16 | random 40
@@ -193,7 +193,7 @@ func (l Layout) append128(dst []byte, s Span) []byte {
 func (l Layout) appendRandom(dst []byte, s Span, rnd *rand.ChaCha8) []byte {
 	dst, out := grow(dst, 16*s.N)
 	for s.N > 0 {
-		ms, worker, first, n := s.next()
+		ms, worker, first, n := s.nextRun()
 		for c := first; c < first+uint64(n); c++ {
 			var hi, lo uint64
 			if l.Kind == UUIDv7 {

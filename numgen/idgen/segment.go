@@ -11,7 +11,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Block is a leased run of numbers: Lo <= id < Hi.
+// Block is a leased range of numbers: Lo <= id < Hi.
 type Block struct {
 	Lo uint64 `json:"lo,string"`
 	Hi uint64 `json:"hi,string"`
@@ -19,62 +19,62 @@ type Block struct {
 	Token uint64 `json:"token,string"`
 }
 
-// Len is how many numbers the block has.
+// Len returns the size of the block.
 func (b Block) Len() uint64 { return b.Hi - b.Lo }
 
-// BlockLeaser is where blocks come from. Lease gives a block of up to step
-// numbers, all above every block that the holder had before; nonce names the
-// attempt, so that a repeated one gets the same block. after is the greatest
-// number leased so far. Return gives back what was not used, under the nonce of
-// the newest lease.
+// BlockLeaser supplies the blocks of a SegmentSource.
+//
+// Lease returns a block of up to step numbers, all above the holder's earlier blocks. nonce identifies
+// the attempt, so that a retry gets the same block. after is the greatest number leased so far. Return
+// releases unused numbers; its nonce is that of the latest lease.
 type BlockLeaser interface {
 	Lease(ctx context.Context, step, nonce, after uint64) (Block, error)
-	Return(ctx context.Context, rest []Block, nonce uint64) error
+	Return(ctx context.Context, unused []Block, nonce uint64) error
 }
 
-// SegmentConfig is how a Segment behaves.
+// SegmentConfig configures a SegmentSource. The step is the size of the next block to lease.
 type SegmentConfig struct {
 	MinStep, MaxStep uint64
-	// Refill is how long a block should last: one that is used up sooner makes
-	// the next one twice as large, one that lasts twice as long half as large.
+	// Refill is the target lifetime of a block. The step doubles if a block is used up sooner, and halves
+	// if it lasts more than twice as long.
 	Refill  time.Duration
-	Timeout time.Duration // of one call to the leaser
+	Timeout time.Duration // limits each refill
 	Clock   clock.Clock
 	Logger  *slog.Logger
-	// OnRefill is told of every leased block's size; may be nil.
+	// OnRefill, if not nil, is called with the size of each leased block.
 	OnRefill func(n uint64)
 }
 
-// SegmentSource gives increasing 64-bit numbers out of leased blocks. It keeps
-// two: when half of the present one is used, the next one is leased beside.
+// SegmentSource issues increasing 64-bit numbers from leased blocks. When less than half a step remains,
+// it leases the next block in the background.
 type SegmentSource struct {
 	cfg    SegmentConfig
 	leaser BlockLeaser
 
-	mu       sync.Mutex
-	blocks   []Block // ascending; the first is in use
-	left     uint64  // numbers in blocks
-	step     uint64
-	leasedAt time.Time // when the newest block was leased
-	fetching bool
-	closed   bool
+	mu          sync.Mutex
+	blocks      []Block // ascending; the first is in use
+	remaining   uint64  // count of numbers in blocks
+	step        uint64
+	leasedAt    time.Time // when the newest block was leased
+	prefetching bool
+	closed      bool
 
-	turn   chan struct{} // one lease at a time
-	nonce  uint64        // under turn; changes once its lease has succeeded
-	after  uint64        // under turn; greatest number leased
-	wanted uint64        // under turn; step of an attempt that has not succeeded yet, 0 for none
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	leaseLock   chan struct{} // serializes leases; guards the next three fields
+	nonce       uint64        // incremented after each successful lease
+	maxLeased   uint64        // greatest number leased so far
+	pendingStep uint64        // step of an unconfirmed lease attempt, or 0
+	ctx         context.Context
+	cancel      context.CancelFunc
+	wg          sync.WaitGroup
 }
 
-// NewSegment makes a SegmentSource. nonce is where its attempts count from; it
-// must differ from those of the holder's earlier lives, so it is random.
+// NewSegment returns a SegmentSource. nonce identifies its first lease attempt. It should be random,
+// because it must differ from the nonces that the holder used before a restart.
 func NewSegment(cfg SegmentConfig, leaser BlockLeaser, nonce uint64) *SegmentSource {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &SegmentSource{cfg: cfg, leaser: leaser, step: cfg.MinStep, turn: make(chan struct{}, 1), nonce: nonce}
+	s := &SegmentSource{cfg: cfg, leaser: leaser, step: cfg.MinStep, leaseLock: make(chan struct{}, 1), nonce: nonce}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -87,11 +87,10 @@ func (s *SegmentSource) SetSteps(minStep, maxStep uint64) {
 	s.step = min(max(s.step, minStep), maxStep)
 }
 
-// Append packs n numbers onto dst, 8 bytes each, increasing. When a lease fails
-// it has taken nothing.
+// Append appends n increasing numbers to dst, 8 bytes each. If it fails, it consumes no numbers.
 func (s *SegmentSource) Append(ctx context.Context, dst []byte, n int) ([]byte, error) {
 	for {
-		out, ok := s.take(dst, uint64(n))
+		out, ok := s.tryAppend(dst, uint64(n))
 		if ok {
 			return out, nil
 		}
@@ -101,14 +100,15 @@ func (s *SegmentSource) Append(ctx context.Context, dst []byte, n int) ([]byte, 
 	}
 }
 
-func (s *SegmentSource) take(dst []byte, n uint64) ([]byte, bool) {
+// tryAppend appends n numbers to dst if that many are available, and starts a prefetch when the blocks run low.
+func (s *SegmentSource) tryAppend(dst []byte, n uint64) ([]byte, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.left < n {
+	if s.closed || s.remaining < n {
 		return dst, false
 	}
 	dst, out := grow(dst, int(8*n))
-	s.left -= n
+	s.remaining -= n
 
 	for n > 0 {
 		b := &s.blocks[0]
@@ -124,34 +124,34 @@ func (s *SegmentSource) take(dst []byte, n uint64) ([]byte, bool) {
 		}
 	}
 
-	if s.left < s.step/2 && !s.fetching {
-		s.fetching = true
+	if s.remaining < s.step/2 && !s.prefetching {
+		s.prefetching = true
 		s.wg.Go(s.prefetch)
 	}
 	return dst, true
 }
 
-// prefetch leases the next block beside the one in use. Its failure costs
-// nothing: whoever finds the blocks empty asks again and is told why.
+// prefetch leases the next block in the background. A failure is only logged: an Append that runs out of
+// numbers retries the lease and returns its error.
 func (s *SegmentSource) prefetch() {
 	s.mu.Lock()
-	want := s.left + 1
+	want := s.remaining + 1
 	s.mu.Unlock()
-	// Not under s.ctx: a lease cut off on the way would leave a gap behind.
+	// Do not use s.ctx: cancelling a lease in flight would leave a gap.
 	err := s.fetch(context.Background(), want)
 	s.mu.Lock()
-	s.fetching = false
+	s.prefetching = false
 	s.mu.Unlock()
 	if err != nil && s.ctx.Err() == nil {
 		s.cfg.Logger.Warn("cannot lease the next segment; IDs are generated until the current one is used up", "err", err)
 	}
 }
 
-// fetch leases blocks until n numbers are there or a lease fails.
+// fetch leases blocks until n numbers are available or a lease fails.
 func (s *SegmentSource) fetch(ctx context.Context, n uint64) error {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.leaseLock <- struct{}{}:
+		defer func() { <-s.leaseLock }()
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	case <-s.ctx.Done():
@@ -162,31 +162,31 @@ func (s *SegmentSource) fetch(ctx context.Context, n uint64) error {
 	defer cancel()
 	for {
 		s.mu.Lock()
-		closed, left := s.closed, s.left
+		closed, remaining := s.closed, s.remaining
 		s.mu.Unlock()
 		if closed {
 			return errStopping()
 		}
-		if left >= n {
+		if remaining >= n {
 			return nil
 		}
 
-		if s.wanted == 0 {
-			s.wanted = s.nextStep(n - left)
+		if s.pendingStep == 0 {
+			s.pendingStep = s.nextStep(n - remaining)
 		}
-		b, err := s.leaser.Lease(ctx, s.wanted, s.nonce, s.after)
+		b, err := s.leaser.Lease(ctx, s.pendingStep, s.nonce, s.maxLeased)
 		if err != nil {
-			// The block may have been leased all the same. The next attempt has the
-			// same nonce and gets it then.
+			// The lease may have been committed despite the error. The next attempt uses the same nonce
+			// and then gets that block.
 			return segmentError(err)
 		}
-		s.leased(b)
+		s.addBlock(b)
 	}
 }
 
-// leased takes a block in. The caller has the turn.
-func (s *SegmentSource) leased(b Block) {
-	s.wanted, s.after = 0, b.Hi-1
+// addBlock records a successful lease. The caller must hold leaseLock.
+func (s *SegmentSource) addBlock(b Block) {
+	s.pendingStep, s.maxLeased = 0, b.Hi-1
 	s.nonce++
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -195,14 +195,15 @@ func (s *SegmentSource) leased(b Block) {
 	} else {
 		s.blocks = append(s.blocks, b)
 	}
-	s.left += b.Len()
+	s.remaining += b.Len()
 	s.leasedAt = s.cfg.Clock.Now()
 	if s.cfg.OnRefill != nil {
 		s.cfg.OnRefill(b.Len())
 	}
 }
 
-// nextStep adapts the step to how long the newest block has lasted.
+// nextStep adapts the step to how long the latest block lasted, and returns the size to lease, which is
+// at least missing.
 func (s *SegmentSource) nextStep(missing uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,6 +219,7 @@ func (s *SegmentSource) nextStep(missing uint64) uint64 {
 	return max(s.step, missing)
 }
 
+// segmentError converts a failure to reach the leader into a NoLeader error that explains the effect on the segment.
 func segmentError(err error) error {
 	e := errs.From(err)
 	switch e.Code {
@@ -227,28 +229,28 @@ func segmentError(err error) error {
 	return err
 }
 
-// Close stops the source and gives back what was not used.
+// Close stops the source and returns its unused numbers to the leaser. It first retries an unconfirmed
+// lease, so that this block is returned too.
 func (s *SegmentSource) Close(ctx context.Context) error {
 	s.stop()
-	s.turn <- struct{}{} // a lease under way has ended by now
-	defer func() { <-s.turn }()
-	if s.wanted != 0 {
-		if b, err := s.leaser.Lease(ctx, s.wanted, s.nonce, s.after); err == nil {
-			s.leased(b)
+	s.leaseLock <- struct{}{} // waits for a lease in flight
+	defer func() { <-s.leaseLock }()
+	if s.pendingStep != 0 {
+		if b, err := s.leaser.Lease(ctx, s.pendingStep, s.nonce, s.maxLeased); err == nil {
+			s.addBlock(b)
 		}
 	}
 	s.mu.Lock()
-	rest := s.blocks
-	s.blocks, s.left = nil, 0
+	unused := s.blocks
+	s.blocks, s.remaining = nil, 0
 	s.mu.Unlock()
-	if len(rest) == 0 {
+	if len(unused) == 0 {
 		return nil
 	}
-	return s.leaser.Return(ctx, rest, s.nonce-1)
+	return s.leaser.Return(ctx, unused, s.nonce-1)
 }
 
-// Discard stops the source without giving anything back, for a generator that
-// is gone.
+// Discard stops the source without returning any numbers. Use it when the generator was deleted.
 func (s *SegmentSource) Discard() { s.stop() }
 
 func (s *SegmentSource) stop() {

@@ -19,7 +19,7 @@ type blocks struct {
 	last     Block
 	steps    []uint64
 	returned []Block
-	lose     int // answers to lose after the work was done
+	lose     int // responses to drop after the lease took effect
 	fail     error
 }
 
@@ -56,7 +56,7 @@ func newTestSegment(clk *fakeclock.Clock, b *blocks) *SegmentSource {
 	return NewSegment(SegmentConfig{MinStep: 10, MaxStep: 1000, Refill: 10 * time.Second, Timeout: wait.Timeout, Clock: clk}, b, 99)
 }
 
-func TestSegmentIsDenseAndGivesBack(t *testing.T) {
+func TestSegmentHasNoGapsAndReturnsUnusedNumbers(t *testing.T) {
 	clk, b := fakeclock.New(time.Time{}), &blocks{}
 	s := newTestSegment(clk, b)
 	next := uint64(1)
@@ -68,7 +68,7 @@ func TestSegmentIsDenseAndGivesBack(t *testing.T) {
 			b.mu.Unlock()
 		}
 		packed, err := s.Append(t.Context(), nil, 1+i%25)
-		if err != nil { // an answer was lost: the next attempt gets the same block
+		if err != nil { // a response was lost: the retry gets the same block
 			if lost++; !errs.Has(err, errs.NoLeader) {
 				t.Fatal(err)
 			}
@@ -125,7 +125,7 @@ func TestSegmentStepFollowsDemand(t *testing.T) {
 	}
 }
 
-func TestSegmentGoesOnWithoutLeader(t *testing.T) {
+func TestSegmentContinuesWithoutLeader(t *testing.T) {
 	clk, b := fakeclock.New(time.Time{}), &blocks{}
 	s := newTestSegment(clk, b)
 	defer s.Discard()

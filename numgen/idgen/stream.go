@@ -9,77 +9,78 @@ import (
 	"nekoq/services/errs"
 )
 
-// Stream hands out the places in time of one generator on one holder. Its times
-// never repeat and never go back, whatever the clock does: when the clock
-// stands still or steps back, slots go on under the last time and then on to
-// later ones.
+// Stream assigns timestamps and slots to the IDs of one generator on one holder. It is a logical clock:
+// if the wall clock stalls or steps back, the stream uses the remaining slots of its last millisecond and
+// then moves on to later ones. Its time goes back only when the Worker switches worker numbers after a
+// step of more than MaxDrift.
 type Stream struct {
-	layout Layout
-	multi  bool // several worker numbers share a millisecond
+	layout      Layout
+	multiWorker bool // may use several worker numbers per millisecond
 
-	mu    sync.Mutex
-	last  int64  // Unix ms of the last id
-	slot  uint64 // next slot in last
-	wall  int64  // furthest that the clock has been seen, or the lease's floor
-	grant *grant // the grant that last and slot belong to
-	least uint64 // generation of the first grant under which ids may be made
-	rnd   *rand.ChaCha8
-	// retired streams make no more ids, whoever still holds an old grant.
+	mu            sync.Mutex
+	last          int64  // timestamp of the last ID, Unix ms
+	slot          uint64 // next slot in the millisecond last
+	wall          int64  // highest clock reading or grant floor seen so far
+	grant         *grant // the grant that last and slot belong to
+	minGeneration uint64 // grants of older generations are rejected
+	rnd           *rand.ChaCha8
+	// A retired stream generates no more IDs, even for a caller that still has a grant.
 	retired bool
 }
 
-// NewStream makes the stream of a layout.
+// NewStream returns a stream for the layout.
 func NewStream(l Layout) *Stream {
-	s := &Stream{layout: l, multi: l.Kind == Snowflake}
-	if l.shared() {
+	s := &Stream{layout: l, multiWorker: l.Kind == Snowflake}
+	if l.sharesStream() {
 		var seed [32]byte
 		if _, err := crand.Read(seed[:]); err != nil {
-			panic(err) // the runtime ends the program before that
+			panic(err) // unreachable: crypto/rand crashes the program instead
 		}
 		s.rnd = rand.NewChaCha8(seed)
 	}
 	return s
 }
 
-// Layout is what the stream's ids look like.
+// Layout returns the layout of the stream's IDs.
 func (s *Stream) Layout() Layout { return s.layout }
 
-// verdict of one attempt to claim.
-type verdict int
+// claimResult is the outcome of Stream.claim.
+type claimResult int
 
 const (
-	claimed   verdict = iota
-	needGrant         // no grant, or its high-water time does not reach far enough
-	tooFast           // logical time ran ahead of the clock by the whole of max_ahead
-	wentBack          // the clock stands too far behind the last time
-	tooEarly          // the clock stands before the layout's first time
-	exhausted         // the layout's time bits are used up
+	claimed     claimResult = iota
+	needGrant               // there is no usable grant, or its high-water time is too early
+	tooFast                 // logical time would be more than MaxAhead ahead of the clock
+	clockBehind             // the clock is more than MaxDrift behind
+	tooEarly                // the clock is before the layout's first timestamp
+	exhausted               // the layout's time bits are used up
 )
 
-// claim takes n places in time and packs their ids onto dst. wait is how long
-// until it may succeed, for tooFast; back is how far the clock stands behind, for wentBack.
-func (s *Stream) claim(dst []byte, g *grant, now int64, n int, lim Limits) (out []byte, v verdict, d time.Duration) {
+// claim takes n slots under the grant g and appends their IDs to dst. It changes nothing unless the
+// result is claimed. For tooFast, d is how long to wait; for clockBehind, it is how far the clock is
+// behind.
+func (s *Stream) claim(dst []byte, g *grant, now int64, n int, lim Limits) (out []byte, result claimResult, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if g == nil || s.retired || g.generation < s.least {
+	if g == nil || s.retired || g.generation < s.minGeneration {
 		return dst, needGrant, 0
 	}
 
 	workers := g.numbers
-	if !s.multi {
+	if !s.multiWorker {
 		workers = workers[:1]
 	}
-	per := s.layout.slots()
-	perMS := per * uint64(len(workers))
+	perWorker := s.layout.slotsPerMS()
+	perMS := perWorker * uint64(len(workers))
 
 	last, slot := s.last, s.slot
 	if s.grant != g && (s.grant == nil || s.grant.generation != g.generation) {
-		last, slot = max(last, g.floor), perMS // the next id is after both
+		last, slot = max(last, g.floor), perMS // mark the millisecond full, so the next ID is later
 	}
 
 	wall := max(s.wall, now, g.floor)
 	if back := wall - now; back > lim.MaxDrift.Milliseconds() {
-		return dst, wentBack, time.Duration(back) * time.Millisecond
+		return dst, clockBehind, time.Duration(back) * time.Millisecond
 	}
 
 	if now > last {
@@ -101,22 +102,22 @@ func (s *Stream) claim(dst []byte, g *grant, now int64, n int, lim Limits) (out 
 		return dst, needGrant, 0
 	}
 
-	dst = s.layout.Append(dst, Span{MS: last, Slot: slot, N: n, Workers: workers, Slots: per}, s.rnd)
+	dst = s.layout.Append(dst, Span{MS: last, Slot: slot, N: n, Workers: workers, Slots: perWorker}, s.rnd)
 	s.grant, s.wall = g, wall
 	s.last, s.slot = end, (slot+uint64(n)-1)%perMS+1
 	return dst, claimed, 0
 }
 
-// chunk is how many ids may be claimed at once, so that one claim spans no more
-// than half of max_ahead and can always succeed after a wait.
-func (s *Stream) chunk(n int, lim Limits) int {
-	most := s.layout.slots() * uint64(max(lim.MaxAhead.Milliseconds()/2, 1))
-	return int(min(uint64(n), most))
+// chunkSize returns how many of n IDs to claim at once. A claim spans at most half of MaxAhead, so that
+// it can always succeed after a wait.
+func (s *Stream) chunkSize(n int, lim Limits) int {
+	limit := s.layout.slotsPerMS() * uint64(max(lim.MaxAhead.Milliseconds()/2, 1))
+	return int(min(uint64(n), limit))
 }
 
-// reach is the time from which the next ids are made: the clock, or where the
-// stream stands ahead of it.
-func (s *Stream) reach(g *grant, now int64) int64 {
+// logicalTime returns the time from which the next IDs are generated: the latest of now, the last ID's
+// timestamp and the floor of g, which may be nil.
+func (s *Stream) logicalTime(g *grant, now int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now = max(now, s.last)
@@ -126,17 +127,18 @@ func (s *Stream) reach(g *grant, now int64) int64 {
 	return now
 }
 
-// restart lets a stream that stands after latest begin anew, under grants from that
-// generation on only: an older one has numbers that may have been used at these times.
+// restart resets the stream's time if it is after latest. The stream then accepts only grants of the
+// given generation or newer, because the worker numbers of older grants may already have been used with
+// the timestamps that now repeat.
 func (s *Stream) restart(generation uint64, latest int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last > latest {
-		s.least, s.last, s.slot, s.wall, s.grant = generation, 0, 0, 0, nil
+		s.minGeneration, s.last, s.slot, s.wall, s.grant = generation, 0, 0, 0, nil
 	}
 }
 
-// retire ends the stream and gives the time of its last id in Unix ms, 0 for none.
+// retire stops the stream and returns the timestamp of its last ID in Unix ms, or 0 if there is none.
 func (s *Stream) retire() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,9 +146,10 @@ func (s *Stream) retire() int64 {
 	return s.last
 }
 
-// Limits say how far logical time may stand from the clock.
+// Limits bounds the difference between a stream's logical time and the clock.
 type Limits struct {
-	// MaxDrift is how far back the clock may step before ids are refused.
+	// MaxDrift is how far the clock may step back before IDs can no longer be generated under the current
+	// worker number.
 	MaxDrift time.Duration
 	// MaxAhead is how far demand may push logical time ahead of the clock.
 	MaxAhead time.Duration

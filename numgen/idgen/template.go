@@ -17,7 +17,7 @@ const (
 	MaxPad      = 64  // digits
 )
 
-// Reset says when the counter of a formatted sequence starts again.
+// Reset specifies when the counter of a formatted sequence restarts.
 type Reset string
 
 const (
@@ -38,32 +38,32 @@ const (
 
 type part struct {
 	kind  partKind
-	text  string // literal, or date tokens
-	width int    // of literal, date and check
+	text  string // the literal text or the date pattern
+	width int    // in bytes; 0 for the number, whose width varies
 }
 
-// Template is a parsed template of formatted ids. It is immutable.
+// Template is a parsed template for formatted IDs. It is immutable.
 //
-// A template is literal text with parts in braces; {{ and }} stand for braces.
+// A template is literal text with placeholders in braces; {{ and }} stand for literal braces.
 //
-//	{n}  {n:8}  {n:8,base=36,lower}   the number: least width, base 10 16 32 36 62
-//	{yyyyMMdd}  {yy-DDD}  {HHmmss}    date: yyyy yy MM dd DDD HH mm ss SSS and - . _ / :
-//	{check=luhn}                      check characters over what stands before
+//	{n} {n:8} {n:8,base=36,lower}   the number: minimum width, base 10 16 32 36 62
+//	{yyyyMMdd} {yy-DDD} {HHmmss}    date: yyyy yy MM dd DDD HH mm ss SSS and - . _ / :
+//	{check=luhn}                    check characters over the preceding text
 //
-// Exactly one {n}; everything else has a fixed width, so an id has one reading.
+// There must be exactly one {n}. All other parts have a fixed width, so an ID can be decoded unambiguously.
 type Template struct {
-	parts    []part
-	zone     *time.Location
-	reset    Reset
-	pad      int
-	base     uint64
-	alphabet string
-	check    *checkDigit
-	dates    bool
-	fixed    int // width of everything but the number
+	parts      []part
+	zone       *time.Location
+	reset      Reset
+	minDigits  int
+	base       uint64
+	alphabet   string
+	check      *checkAlgorithm
+	hasDate    bool
+	fixedWidth int // width of everything but the number
 }
 
-// alphabets of the bases; 32 is Crockford's.
+// Alphabets of the bases. Base 32 uses Crockford's; bases 10 and 36 use a prefix of digits62.
 const (
 	digits16 = "0123456789abcdef"
 	digits32 = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
@@ -76,8 +76,8 @@ func templateError(text string, pos int, reason string, args ...any) error {
 		With(errs.Detail{Field: "template", Value: text, Limit: r, Help: "position " + strconv.Itoa(pos+1)})
 }
 
-// ParseTemplate parses a template. zone is an IANA name, "" for UTC. A reset
-// demands that the date in the template tells the periods apart.
+// ParseTemplate parses a template. zone is an IANA name, or "" for UTC. With a reset, the date in the
+// template must distinguish the periods.
 func ParseTemplate(text, zone string, reset Reset) (*Template, error) {
 	if text == "" || len(text) > MaxTemplate {
 		return nil, errs.Invalid("template", text, "1 to "+strconv.Itoa(MaxTemplate)+" bytes")
@@ -147,9 +147,11 @@ func (t *Template) parse(text string) error {
 
 func (t *Template) add(p part) {
 	t.parts = append(t.parts, p)
-	t.fixed += p.width
+	t.fixedWidth += p.width
 }
 
+// parsePart parses body, the text between a pair of braces. The whole template text and the offset pos
+// are used in errors.
 func (t *Template) parsePart(text string, pos int, body string) error {
 	switch {
 	case body == "":
@@ -168,7 +170,7 @@ func (t *Template) parseNumber(text string, pos int, opts string) error {
 	}
 
 	t.base = 10
-	letters := ""
+	letterCase := ""
 	for opt := range strings.SplitSeq(opts, ",") {
 		base, isBase := strings.CutPrefix(opt, "base=")
 		switch {
@@ -181,13 +183,13 @@ func (t *Template) parseNumber(text string, pos int, opts string) error {
 				return templateError(text, pos, "base %q; want 10, 16, 32, 36 or 62", base)
 			}
 		case opt == "lower" || opt == "upper":
-			letters = opt
+			letterCase = opt
 		default:
 			n, err := strconv.Atoi(opt)
 			if err != nil || n < 1 || n > MaxPad {
 				return templateError(text, pos, "%q; want a width from 1 to %d, base=, lower or upper", opt, MaxPad)
 			}
-			t.pad = n
+			t.minDigits = n
 		}
 	}
 
@@ -200,10 +202,10 @@ func (t *Template) parseNumber(text string, pos int, opts string) error {
 		t.alphabet = digits62[:t.base]
 	}
 
-	if letters != "" && t.base == 62 {
+	if letterCase != "" && t.base == 62 {
 		return templateError(text, pos, "base 62 needs both upper-case and lower-case letters")
 	}
-	switch letters {
+	switch letterCase {
 	case "lower":
 		t.alphabet = strings.ToLower(t.alphabet)
 	case "upper":
@@ -233,12 +235,12 @@ func (t *Template) parseCheck(text string, pos int, name string) error {
 	return nil
 }
 
-// dateTokens, longer ones first where they share a beginning.
+// dateTokens lists the fields of a date pattern. A token must come before any token that is its prefix.
 var dateTokens = []string{"yyyy", "yy", "MM", "dd", "DDD", "HH", "mm", "ss", "SSS"}
 
 const dateSeparators = "-._/:"
 
-// nextToken cuts the first token or separator off a date part.
+// nextToken splits the first token or separator off a date pattern. token is empty if s starts with neither.
 func nextToken(s string) (token, rest string) {
 	for _, tok := range dateTokens {
 		if r, ok := strings.CutPrefix(s, tok); ok {
@@ -260,13 +262,13 @@ func (t *Template) parseDate(text string, pos int, body string) error {
 		}
 		rest = r
 	}
-	t.dates = true
+	t.hasDate = true
 	t.add(part{kind: partDate, text: body, width: len(body)})
 	return nil
 }
 
-// has tells whether any date part has the token.
-func (t *Template) has(tokens ...string) bool {
+// hasDateToken reports whether any date part contains one of the tokens.
+func (t *Template) hasDateToken(tokens ...string) bool {
 	for _, p := range t.parts {
 		if p.kind != partDate {
 			continue
@@ -284,11 +286,11 @@ func (t *Template) has(tokens ...string) bool {
 	return false
 }
 
-// checkReset refuses a reset after which the same id could come again.
+// checkReset rejects a reset after which IDs could repeat.
 func (t *Template) checkReset(text string) error {
-	year := t.has("yyyy", "yy")
-	month := t.has("MM") || t.has("DDD")
-	day := t.has("DDD") || t.has("MM") && t.has("dd")
+	year := t.hasDateToken("yyyy", "yy")
+	month := t.hasDateToken("MM") || t.hasDateToken("DDD")
+	day := t.hasDateToken("DDD") || t.hasDateToken("MM") && t.hasDateToken("dd")
 	missing := ""
 
 	switch t.reset {
@@ -315,8 +317,8 @@ func (t *Template) checkReset(text string) error {
 	return nil
 }
 
-// Period is the number of the reset period that at lies in: 20261121, 202611 or
-// 2026, and 0 without reset. Later periods have greater numbers.
+// Period returns the number of the reset period that contains at, such as 20261121, 202611 or 2026, or 0
+// without a reset. Later periods have greater numbers.
 func (t *Template) Period(at time.Time) uint64 {
 	at = at.In(t.zone)
 	y, m, d := uint64(at.Year()), uint64(at.Month()), uint64(at.Day())
@@ -331,7 +333,7 @@ func (t *Template) Period(at time.Time) uint64 {
 	return 0
 }
 
-// PeriodStart is the first moment of a period.
+// PeriodStart returns the time at which a period begins.
 func (t *Template) PeriodStart(period uint64) time.Time {
 	y, m, d := period, uint64(1), uint64(1)
 	switch t.reset {
@@ -343,7 +345,7 @@ func (t *Template) PeriodStart(period uint64) time.Time {
 	return time.Date(int(y), time.Month(m), int(d), 0, 0, 0, 0, t.zone)
 }
 
-// AppendPacked renders one id and packs it: its length, then its text.
+// AppendPacked is like Append, but prefixes the ID with its length.
 func (t *Template) AppendPacked(dst []byte, n Number, at time.Time) []byte {
 	var buf [128]byte
 	text := t.Append(buf[:0], n, at)
@@ -351,10 +353,10 @@ func (t *Template) AppendPacked(dst []byte, n Number, at time.Time) []byte {
 	return append(dst, text...)
 }
 
-// Append renders one id.
+// Append formats the ID with the number n and the time at, and appends it to dst.
 func (t *Template) Append(dst []byte, n Number, at time.Time) []byte {
 	start := len(dst)
-	if t.dates {
+	if t.hasDate {
 		at = at.In(t.zone)
 	}
 	for _, p := range t.parts {
@@ -366,7 +368,7 @@ func (t *Template) Append(dst []byte, n Number, at time.Time) []byte {
 		case partDate:
 			dst = appendDate(dst, p.text, at)
 		case partCheck:
-			dst = append(dst, t.check.of(dst[start:])...)
+			dst = append(dst, t.check.checksum(dst[start:])...)
 		}
 	}
 	return dst
@@ -375,7 +377,7 @@ func (t *Template) Append(dst []byte, n Number, at time.Time) []byte {
 func (t *Template) appendNumber(dst []byte, n Number) []byte {
 	var buf [128]byte
 	i := len(buf)
-	for n != (Number{}) || i > len(buf)-max(t.pad, 1) {
+	for n != (Number{}) || i > len(buf)-max(t.minDigits, 1) {
 		var r uint64
 		n, r = n.divmod(t.base)
 		i--

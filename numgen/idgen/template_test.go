@@ -27,13 +27,13 @@ func TestCheckDigits(t *testing.T) {
 		if !ok {
 			t.Fatal(c.name)
 		}
-		if got := algo.of([]byte(c.text)); got != c.want {
+		if got := algo.checksum([]byte(c.text)); got != c.want {
 			t.Errorf("%s of %s is %s, want %s", c.name, c.text, got, c.want)
 		}
 	}
 }
 
-// What check characters are for: one wrong digit is always found.
+// Check characters always detect a single wrong digit.
 func TestCheckFindsOneWrongDigit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		digits := []byte(rapid.StringMatching(`[0-9]{1,20}`).Draw(t, "digits"))
@@ -42,11 +42,11 @@ func TestCheckFindsOneWrongDigit(t *testing.T) {
 		if digits[i] == other {
 			return
 		}
-		for _, c := range checkDigits {
-			was := c.of(digits)
+		for _, c := range checkAlgorithms {
+			was := c.checksum(digits)
 			wrong := append([]byte(nil), digits...)
 			wrong[i] = other
-			if c.of(wrong) == was {
+			if c.checksum(wrong) == was {
 				t.Fatalf("%s: %s and %s have %s both", c.name, digits, wrong, was)
 			}
 		}
@@ -96,7 +96,7 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
-func TestTemplateRefused(t *testing.T) {
+func TestInvalidTemplatesAreRejected(t *testing.T) {
 	for _, c := range []struct {
 		template, zone string
 		reset          Reset
@@ -158,8 +158,7 @@ func TestPeriods(t *testing.T) {
 	}
 }
 
-// A formatted id reads back to its number, whatever the template, and a changed
-// one is not taken for another.
+// With any template, a formatted ID decodes to its number, and a modified ID is not mistaken for another.
 func TestTemplateRoundTrip(t *testing.T) {
 	at := time.Date(2026, 11, 9, 8, 7, 6, 5e6, time.UTC)
 	rapid.Check(t, func(t *rapid.T) {
@@ -176,13 +175,13 @@ func TestTemplateRoundTrip(t *testing.T) {
 		n := rapid.Uint64Range(0, 1<<63-1).Draw(t, "n")
 		id := string(tpl.Append(nil, Number{Lo: n}, at))
 		d, err := tpl.Decode(id, Layout{Kind: Sequence})
-		if err != nil || d.Parts[len(d.Parts)-1] != part10("number", n) {
+		if err != nil || d.Parts[len(d.Parts)-1] != decimalPart("number", n) {
 			t.Fatal(text, id, d, err)
 		}
 	})
 }
 
-func TestTemplateDecodeRefuses(t *testing.T) {
+func TestTemplateDecodeRejectsInvalidIDs(t *testing.T) {
 	tpl, err := ParseTemplate("A-{yyyyMM}-{n:4}{check=luhn}", "", ResetMonth)
 	if err != nil {
 		t.Fatal(err)
@@ -213,7 +212,7 @@ func FuzzTemplate(f *testing.F) {
 		n &= 1<<63 - 1
 		id := string(tpl.Append(nil, Number{Lo: n}, time.UnixMilli(int64(n%(1<<41)))))
 		d, err := tpl.Decode(id, Layout{Kind: Sequence})
-		if err != nil || d.Parts[len(d.Parts)-1] != part10("number", n) {
+		if err != nil || d.Parts[len(d.Parts)-1] != decimalPart("number", n) {
 			t.Fatalf("%q: %q: %v %v", text, id, d, err)
 		}
 	})

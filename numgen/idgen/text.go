@@ -12,27 +12,27 @@ import (
 	"nekoq/services/errs"
 )
 
-// Number is an id as an unsigned number of 128 bits.
+// Number is an ID as an unsigned 128-bit integer.
 type Number struct{ Hi, Lo uint64 }
 
-// divmod divides by a small number.
+// divmod returns the quotient and remainder of n/d.
 func (n Number) divmod(d uint64) (q Number, r uint64) {
 	q.Hi, r = n.Hi/d, n.Hi%d
 	q.Lo, r = bits.Div64(r, n.Lo, d)
 	return q, r
 }
 
-// muladd is n*m + a; ok is false when it does not fit.
+// muladd returns n*m + a, and false if the result overflows.
 func (n Number) muladd(m, a uint64) (Number, bool) {
-	over, hi := bits.Mul64(n.Hi, m)
+	overflow, hi := bits.Mul64(n.Hi, m)
 	carry, lo := bits.Mul64(n.Lo, m)
 	hi, c1 := bits.Add64(hi, carry, 0)
 	lo, c2 := bits.Add64(lo, a, 0)
 	hi, c3 := bits.Add64(hi, 0, c2)
-	return Number{hi, lo}, over == 0 && c1 == 0 && c3 == 0
+	return Number{hi, lo}, overflow == 0 && c1 == 0 && c3 == 0
 }
 
-// Unpack gives the number of a packed id of 8 or 16 bytes.
+// Unpack returns the number of a packed ID of 8 or 16 bytes.
 func Unpack(p []byte) Number {
 	if len(p) == 16 {
 		return Number{binary.BigEndian.Uint64(p), binary.BigEndian.Uint64(p[8:])}
@@ -46,8 +46,7 @@ func (n Number) bytes() (b [16]byte) {
 	return b
 }
 
-// Next cuts the first packed id of kind k off p. ok is false at the end and for
-// damaged input, which the caller tells apart by len(p).
+// Next splits the first packed ID off p. ok is false if p is empty or malformed.
 func (k Kind) Next(p []byte) (id, rest []byte, ok bool) {
 	if size := k.Size(); size > 0 {
 		if len(p) < size {
@@ -62,8 +61,8 @@ func (k Kind) Next(p []byte) (id, rest []byte, ok bool) {
 	return p[w : w+int(n)], p[w+int(n):], true
 }
 
-// AppendText writes one packed id as its text: 32 lower-case hex digits, a
-// decimal number, a UUID, a ULID, or the formatted text itself.
+// AppendText appends the text of one packed ID to dst: 32 lower-case hex digits, a decimal number, a
+// UUID, a ULID, or the formatted text itself.
 func (k Kind) AppendText(dst, id []byte) []byte {
 	switch k {
 	case ID128:
@@ -87,7 +86,7 @@ func (k Kind) AppendText(dst, id []byte) []byte {
 	return strconv.AppendUint(dst, binary.BigEndian.Uint64(id), 10)
 }
 
-// TextSize is about how long one id's text is, to size buffers.
+// TextSize estimates the length of one ID's text, for sizing buffers.
 func (k Kind) TextSize() int {
 	switch k {
 	case ID128:
@@ -100,7 +99,7 @@ func (k Kind) TextSize() int {
 	return 20
 }
 
-// AppendLines writes all packed ids as lines, without a final newline.
+// AppendLines appends the texts of the packed IDs to dst, one per line, without a final newline.
 func (k Kind) AppendLines(dst, packed []byte) []byte {
 	first := true
 	for {
@@ -115,7 +114,7 @@ func (k Kind) AppendLines(dst, packed []byte) []byte {
 	}
 }
 
-// Texts gives all packed ids as strings that share one allocation.
+// Texts returns the packed IDs as strings that share one allocation. n is the expected count.
 func (k Kind) Texts(packed []byte, n int) []string {
 	buf := make([]byte, 0, n*k.TextSize())
 	ends := make([]int, 0, n)
@@ -136,7 +135,7 @@ func (k Kind) Texts(packed []byte, n int) []string {
 	return out
 }
 
-// ParseText turns the text of an id that is not a format back into its number.
+// ParseText parses the text of an ID into its number. It does not support Format.
 func (k Kind) ParseText(text string) (Number, error) {
 	switch k {
 	case ID128:

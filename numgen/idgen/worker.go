@@ -13,8 +13,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// Grant is what a holder may do: make ids under these worker numbers with times
-// after Floor and up to High.
+// Grant allows its holder to generate IDs with the given worker numbers and with timestamps after Floor
+// and up to High, the high-water time.
 type Grant struct {
 	Numbers []uint16 `json:"numbers"` // ascending
 	// Token is the store revision of the acquisition: the fencing token.
@@ -23,21 +23,21 @@ type Grant struct {
 	High  int64  `json:"high_ms,string"`  // Unix ms, durable
 }
 
-// AcquireRequest asks for worker numbers in [Min, Max).
+// AcquireRequest requests a worker number in [Min, Max).
 type AcquireRequest struct {
 	Holder string `json:"holder" maxBytes:"1024"`
-	// Ephemeral holders never come back, so nothing is remembered of them.
+	// Ephemeral means that the holder's name is never reused, so no history is kept for it.
 	Ephemeral bool          `json:"ephemeral"`
 	Min       int           `json:"min"`
 	Max       int           `json:"max"`
 	NowMS     int64         `json:"now_ms,string"`     // the holder's clock, Unix ms
-	ReserveMS int64         `json:"reserve_ms,string"` // high-water ahead of the clock
-	DriftMS   int64         `json:"drift_ms,string"`   // a floor further ahead of the clock is of no use
+	ReserveMS int64         `json:"reserve_ms,string"` // how far ahead to set the high-water time
+	DriftMS   int64         `json:"drift_ms,string"`   // how far ahead of NowMS a usable floor may be
 	TTL       time.Duration `json:"ttl_ns,string"`
 }
 
-// ExtendRequest moves the high-water time on, and raises the number of workers
-// to Count where free ones are left.
+// ExtendRequest advances the high-water time. It also adds free worker numbers, if there are any, until
+// the holder has Count.
 type ExtendRequest struct {
 	Holder    string        `json:"holder" maxBytes:"1024"`
 	Ephemeral bool          `json:"ephemeral"`
@@ -51,97 +51,97 @@ type ExtendRequest struct {
 	TTL       time.Duration `json:"ttl_ns,string"`
 }
 
-// ReleaseRequest gives the numbers back. LastMS is the time of the last id made
-// under them: the next holder starts after it.
+// ReleaseRequest releases worker numbers. LastMS is the timestamp of the last ID generated with them; the
+// next holder starts after it.
 type ReleaseRequest struct {
 	Numbers []uint16 `json:"numbers" maxCount:"65536"`
 	Token   uint64   `json:"token,string"`
 	LastMS  int64    `json:"last_ms,string"`
 }
 
-// WorkerLeaser is where grants come from: the replicated state, directly on a
-// server and through the native door in the client. Extend fails with
-// stale_token when the numbers have gone to somebody else.
+// WorkerLeaser obtains grants from the replicated state: directly on a server, and through the client
+// port in a client. Extend fails with stale_token if the lease has been superseded.
 type WorkerLeaser interface {
 	Acquire(ctx context.Context, r AcquireRequest) (Grant, error)
 	Extend(ctx context.Context, r ExtendRequest) (Grant, error)
 	Release(ctx context.Context, r ReleaseRequest) error
 }
 
-// WorkerConfig is how a Worker behaves.
+// WorkerConfig configures a Worker.
 type WorkerConfig struct {
 	Holder    string
 	Ephemeral bool
-	Min, Max  int // range of worker numbers asked for
-	// MaxNumbers is how many worker numbers demand may bring the holder to.
+	Min, Max  int // range [Min, Max) of acceptable worker numbers
+	// MaxNumbers limits how many worker numbers the holder acquires under load.
 	MaxNumbers int
 	Limits
-	Reserve time.Duration // high-water ahead of the clock
-	TTL     time.Duration // of the lease, in replicated time
-	Idle    time.Duration // without an id for so long, the high-water is no longer extended
-	Timeout time.Duration // of one call to the leaser
+	Reserve time.Duration // how far ahead of the clock the high-water time is kept
+	TTL     time.Duration // lifetime of the lease, in replicated time
+	Idle    time.Duration // extensions stop after this long without an ID
+	Timeout time.Duration // limits each acquisition or renewal
 	Clock   clock.Clock
 	Logger  *slog.Logger
-	// OnGrant is told of every new grant, OnLost of a superseded one; both may be nil.
+	// OnGrant is called for each new or extended grant, and OnLost when the lease was superseded. Both may be nil.
 	OnGrant func(Grant)
 	OnLost  func()
 }
 
-// grant is a Grant as the streams see it. A new generation makes every stream
-// start after the floor; an extension keeps the generation.
+// grant is the immutable form of a Grant that streams use. The generation changes with each acquisition
+// and when worker numbers are added, which makes every stream continue after the floor. A plain extension
+// keeps the generation.
 type grant struct {
 	generation uint64
 	numbers    []uint16
 	token      uint64
 	floor      int64
 	high       int64
-	acquired   int64 // the holder's clock then, Unix ms
+	acquiredAt int64 // by the holder's clock, Unix ms
 }
 
-// Worker holds one lease of worker numbers and keeps its durable high-water
-// time ahead of the clock for as long as ids are made. No id is ever made past
-// the high-water time, so nothing that happens to the lease can repeat one.
+// Worker holds a lease of worker numbers, and keeps its durable high-water time ahead of the clock while
+// IDs are being generated. No ID has a timestamp after the high-water time, and the next holder starts
+// after it, so losing the lease cannot cause duplicates.
 type Worker struct {
 	cfg    WorkerConfig
 	leaser WorkerLeaser
 
-	cur     atomic.Pointer[grant]
-	lastUse atomic.Int64 // Unix ms
-	want    atomic.Int32 // worker numbers
-	keeping atomic.Bool
+	cur              atomic.Pointer[grant]
+	lastUse          atomic.Int64 // Unix ms
+	wantNumbers      atomic.Int32 // how many worker numbers to request
+	keepAliveRunning atomic.Bool
 
-	turn    chan struct{} // one renewal at a time
-	mu      sync.Mutex    // guards the rest of this block
-	streams []*Stream
-	closed  bool
-	// retiredLast is the time of the last id of all retired streams, Unix ms.
+	renewLock chan struct{} // serializes changes of the grant
+	mu        sync.Mutex    // guards the rest of this block
+	streams   []*Stream
+	closed    bool
+	// retiredLast is the latest timestamp that any retired stream used, in Unix ms.
 	retiredLast int64
-	// least is the generation with which times began anew; 0 for never.
-	least uint64
+	// minGeneration is the generation passed to the last restartStreams, or 0. New streams inherit it.
+	minGeneration uint64
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// NewWorker makes a Worker. It takes no lease before the first id.
+// NewWorker returns a Worker. It acquires its lease when the first ID is requested.
 func NewWorker(cfg WorkerConfig, leaser WorkerLeaser) *Worker {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	w := &Worker{cfg: cfg, leaser: leaser, turn: make(chan struct{}, 1)}
-	w.want.Store(1)
+	w := &Worker{cfg: cfg, leaser: leaser, renewLock: make(chan struct{}, 1)}
+	w.wantNumbers.Store(1)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	return w
 }
 
-// Stream makes a stream whose times are covered by this worker's lease. All
-// uuidv7 of a worker share one, and so do all ulid: nothing in those ids tells
-// generators apart, so one counter must.
+// Stream returns a stream that is covered by this worker's lease. All uuidv7 generators share one stream,
+// and so do all ulid generators: those IDs do not identify their generator, so only a shared counter
+// keeps them unique.
 func (w *Worker) Stream(l Layout) *Stream {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if l.shared() {
+	if l.sharesStream() {
 		for _, s := range w.streams {
 			if s.layout.Kind == l.Kind {
 				return s
@@ -149,15 +149,15 @@ func (w *Worker) Stream(l Layout) *Stream {
 		}
 	}
 	s := NewStream(l)
-	s.last = w.retiredLast // one made anew under an old name goes on where that ended
-	s.least = w.least
+	s.last = w.retiredLast // a recreated generator continues after its predecessor
+	s.minGeneration = w.minGeneration
 	w.streams = append(w.streams, s)
 	return s
 }
 
-// Retire ends a stream, for a generator that is gone.
+// Retire stops the stream of a deleted generator. Shared streams are not affected.
 func (w *Worker) Retire(s *Stream) {
-	if s.layout.shared() {
+	if s.layout.sharesStream() {
 		return
 	}
 	w.mu.Lock()
@@ -166,7 +166,7 @@ func (w *Worker) Retire(s *Stream) {
 	w.streams = slices.DeleteFunc(w.streams, func(o *Stream) bool { return o == s })
 }
 
-// Grant gives the present grant; ok is false when there is none.
+// Grant returns the current grant. ok is false if there is none.
 func (w *Worker) Grant() (g Grant, ok bool) {
 	c := w.cur.Load()
 	if c == nil {
@@ -175,43 +175,45 @@ func (w *Worker) Grant() (g Grant, ok bool) {
 	return Grant{Numbers: c.numbers, Token: c.token, Floor: c.floor, High: c.high}, true
 }
 
-// Last is the latest time in an id of any of the streams.
+// Last returns the latest timestamp that any of the worker's streams has used.
 func (w *Worker) Last() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := w.retiredLast
 	for _, s := range w.streams {
-		last = max(last, s.reach(nil, 0))
+		last = max(last, s.logicalTime(nil, 0))
 	}
 	return time.UnixMilli(last)
 }
 
-// Append makes n ids of s and packs them onto dst. It waits for the lease where
-// it must, and for the clock where demand has run ahead of it.
+// Append generates n IDs from s and appends them to dst, packed. It may wait for the lease to be renewed
+// or, under high load, for the clock to catch up.
 func (w *Worker) Append(ctx context.Context, s *Stream, dst []byte, n int) ([]byte, error) {
 	start := len(dst)
 	for n > 0 {
-		part := s.chunk(n, w.cfg.Limits)
-		out, err := w.appendChunk(ctx, s, dst, part)
+		chunk := s.chunkSize(n, w.cfg.Limits)
+		out, err := w.appendChunk(ctx, s, dst, chunk)
 		if err != nil {
 			return dst[:start], err
 		}
-		dst, n = out, n-part
+		dst, n = out, n-chunk
 	}
 	return dst, nil
 }
 
+// appendChunk claims n IDs at once. If the claim fails for a reason that a new grant or waiting can fix,
+// it does that and retries.
 func (w *Worker) appendChunk(ctx context.Context, s *Stream, dst []byte, n int) ([]byte, error) {
 	for tries := 0; ; tries++ {
 		g := w.cur.Load()
 		now := w.cfg.Clock.Now().UnixMilli()
-		out, v, d := s.claim(dst, g, now, n, w.cfg.Limits)
+		out, result, d := s.claim(dst, g, now, n, w.cfg.Limits)
 
-		switch v {
+		switch result {
 		case claimed:
-			w.used(g, now)
+			w.recordUse(g, now)
 			return out, nil
-		case wentBack:
+		case clockBehind:
 			if tries > 16 || !w.mayRenumber(g, now) {
 				return dst, clockMovedBack(d, w.cfg.MaxDrift)
 			}
@@ -224,39 +226,40 @@ func (w *Worker) appendChunk(ctx context.Context, s *Stream, dst []byte, n int) 
 		case exhausted:
 			return dst, errs.New(errs.Exhausted, "the generator's time bits ran out at %s", time.UnixMilli(s.layout.lastMS()).UTC().Format(time.RFC3339))
 		case tooFast:
-			if err := w.tooFast(ctx, s, g, d); err != nil {
+			if err := w.scaleOrWait(ctx, s, g, d); err != nil {
 				return dst, err
 			}
 		case needGrant:
 			if tries > 16 {
 				return dst, errs.New(errs.Unavailable, "the worker lease cannot be extended fast enough: its high-water time stays behind the clock")
 			}
-			if err := w.renew(ctx, g, s.reach(g, now)); err != nil {
+			if err := w.renew(ctx, g, s.logicalTime(g, now)); err != nil {
 				return dst, err
 			}
 		}
 	}
 }
 
-// used notes a use and sees to it that the high-water time moves on in good time.
-func (w *Worker) used(g *grant, now int64) {
+// recordUse records the time of the last use, and starts keepAlive unless it is running.
+func (w *Worker) recordUse(g *grant, now int64) {
 	if w.lastUse.Load() != now {
 		w.lastUse.Store(now)
 	}
-	if !w.keeping.Load() && w.keeping.CompareAndSwap(false, true) {
+	if !w.keepAliveRunning.Load() && w.keepAliveRunning.CompareAndSwap(false, true) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.closed {
 			return
 		}
-		w.wg.Go(w.keep)
+		w.wg.Go(w.keepAlive)
 	}
 }
 
-// tooFast asks for one more worker number where that helps, and else waits.
-func (w *Worker) tooFast(ctx context.Context, s *Stream, g *grant, d time.Duration) error {
-	if have := len(g.numbers); s.multi && have < w.cfg.MaxNumbers && int(w.want.Load()) <= have {
-		w.want.Store(int32(have + 1))
+// scaleOrWait handles a stream that has run too far ahead of the clock. It requests another worker number
+// if the stream can use one, and otherwise waits for d.
+func (w *Worker) scaleOrWait(ctx context.Context, s *Stream, g *grant, d time.Duration) error {
+	if have := len(g.numbers); s.multiWorker && have < w.cfg.MaxNumbers && int(w.wantNumbers.Load()) <= have {
+		w.wantNumbers.Store(int32(have + 1))
 		if err := w.renew(ctx, g, w.cfg.Clock.Now().UnixMilli()); err != nil {
 			return err
 		}
@@ -272,15 +275,15 @@ func (w *Worker) tooFast(ctx context.Context, s *Stream, g *grant, d time.Durati
 		return nil
 	case <-ctx.Done():
 		return errs.New(errs.TooManyRequests, "the generator is at its maximum rate of %d IDs per millisecond on this node; the deadline passed while waiting for the clock",
-			s.layout.slots()*uint64(len(g.numbers))).Wrap(ctx.Err())
+			s.layout.slotsPerMS()*uint64(len(g.numbers))).Wrap(ctx.Err())
 	case <-w.ctx.Done():
 		return errStopping()
 	}
 }
 
-// keep extends the high-water time while ids are made.
-func (w *Worker) keep() {
-	defer w.keeping.Store(false)
+// keepAlive extends the high-water time periodically until the worker is idle or closed.
+func (w *Worker) keepAlive() {
+	defer w.keepAliveRunning.Store(false)
 
 	for sleep.On(w.ctx, w.cfg.Clock, w.cfg.Reserve*2/5) {
 		now := w.cfg.Clock.Now().UnixMilli()
@@ -298,10 +301,10 @@ func (w *Worker) keep() {
 	}
 }
 
-// renew gets a grant that is newer than old: it extends the present lease, or
-// takes a new one when there is none or it has been superseded.
+// renew obtains a grant that is newer than old. It extends the current lease, or acquires a new one if
+// there is none or it has been superseded.
 func (w *Worker) renew(ctx context.Context, old *grant, now int64) error {
-	return w.replace(ctx, old, func(ctx context.Context) error {
+	return w.replaceGrant(ctx, old, func(ctx context.Context) error {
 		if old == nil {
 			return w.acquire(ctx, now)
 		}
@@ -319,35 +322,34 @@ func (w *Worker) renew(ctx context.Context, old *grant, now int64) error {
 	})
 }
 
-// renumberPause is how long it takes until a worker number is sought again when there was
-// none whose time has passed, in ms of the clock.
-const renumberPause = 10_000
+// renumberBackoffMS is the time between attempts to switch worker numbers when the last attempt found no
+// usable number.
+const renumberBackoffMS = 10_000
 
-// mayRenumber tells whether another worker number may help: not when this one was sought
-// just now and is no better.
+// mayRenumber reports whether switching worker numbers is worth a try. It is not if g was acquired
+// recently and its floor was already too far ahead then.
 func (w *Worker) mayRenumber(g *grant, now int64) bool {
-	since := now - g.acquired
-	return g.floor <= g.acquired+w.cfg.MaxDrift.Milliseconds() || since >= renumberPause || since <= -renumberPause
+	since := now - g.acquiredAt
+	return g.floor <= g.acquiredAt+w.cfg.MaxDrift.Milliseconds() || since >= renumberBackoffMS || since <= -renumberBackoffMS
 }
 
-// renumber takes another worker number after the clock was set back too far to go on
-// under this one.
+// renumber acquires another worker number after the clock was set back too far to continue with the current one.
 func (w *Worker) renumber(ctx context.Context, old *grant, now int64) error {
-	return w.replace(ctx, old, func(ctx context.Context) error { return w.acquire(ctx, now) })
+	return w.replaceGrant(ctx, old, func(ctx context.Context) error { return w.acquire(ctx, now) })
 }
 
-// replace calls get for a grant that replaces old, unless somebody else has just done so.
-func (w *Worker) replace(ctx context.Context, old *grant, get func(ctx context.Context) error) error {
+// replaceGrant calls get while holding renewLock, unless another goroutine has already replaced old.
+func (w *Worker) replaceGrant(ctx context.Context, old *grant, get func(ctx context.Context) error) error {
 	select {
-	case w.turn <- struct{}{}:
-		defer func() { <-w.turn }()
+	case w.renewLock <- struct{}{}:
+		defer func() { <-w.renewLock }()
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	case <-w.ctx.Done():
 		return errStopping()
 	}
 	if w.cur.Load() != old {
-		return nil // somebody else has just renewed
+		return nil
 	}
 	if w.ctx.Err() != nil {
 		return errStopping()
@@ -360,7 +362,7 @@ func (w *Worker) replace(ctx context.Context, old *grant, get func(ctx context.C
 func (w *Worker) extend(ctx context.Context, old *grant, now int64) error {
 	g, err := w.leaser.Extend(ctx, ExtendRequest{
 		Holder: w.cfg.Holder, Ephemeral: w.cfg.Ephemeral, Numbers: old.numbers, Token: old.token,
-		Min: w.cfg.Min, Max: w.cfg.Max, Count: max(int(w.want.Load()), len(old.numbers)),
+		Min: w.cfg.Min, Max: w.cfg.Max, Count: max(int(w.wantNumbers.Load()), len(old.numbers)),
 		NowMS: now, ReserveMS: w.reserveMS(), TTL: w.cfg.TTL,
 	})
 	if err != nil {
@@ -372,7 +374,7 @@ func (w *Worker) extend(ctx context.Context, old *grant, now int64) error {
 		next.generation++
 		next.floor = max(old.floor, g.Floor)
 	}
-	w.set(&next)
+	w.setGrant(&next)
 	return nil
 }
 
@@ -388,36 +390,37 @@ func (w *Worker) acquire(ctx context.Context, now int64) error {
 	if latest := time.UnixMilli(now).Add(w.cfg.MaxDrift); w.Last().After(latest) && g.Floor <= latest.UnixMilli() {
 		w.cfg.Logger.Warn("the clock was set back: IDs continue under another worker number at the clock's time, and do not sort after earlier ones",
 			"holder", w.cfg.Holder, "back", w.Last().Sub(time.UnixMilli(now)))
-		w.restart(g.Token, latest.UnixMilli())
+		w.restartStreams(g.Token, latest.UnixMilli())
 	}
-	w.set(&grant{generation: g.Token, numbers: g.Numbers, token: g.Token, floor: g.Floor, high: g.High, acquired: now})
+	w.setGrant(&grant{generation: g.Token, numbers: g.Numbers, token: g.Token, floor: g.Floor, high: g.High, acquiredAt: now})
 	w.cfg.Logger.Info("worker lease acquired", "holder", w.cfg.Holder, "workers", g.Numbers, "token", g.Token,
 		"floor", time.UnixMilli(g.Floor).UTC())
 	return nil
 }
 
-// restart makes the streams that stand after latest begin anew with a grant that was
-// acquired: no id under its numbers carries a time after its floor.
-func (w *Worker) restart(generation uint64, latest int64) {
+// restartStreams resets the streams whose time is after latest, for use with a newly acquired grant. That
+// is safe because no existing ID with the grant's worker numbers has a timestamp after its floor.
+func (w *Worker) restartStreams(generation uint64, latest int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.least, w.retiredLast = generation, 0
+	w.minGeneration, w.retiredLast = generation, 0
 	for _, s := range w.streams {
 		s.restart(generation, latest)
 	}
 }
 
-// reserveMS covers the demand that may run ahead of the clock as well.
+// reserveMS returns how far ahead to set the high-water time. It includes MaxAhead, because load may push
+// timestamps that far ahead of the clock.
 func (w *Worker) reserveMS() int64 { return (w.cfg.Reserve + w.cfg.MaxAhead).Milliseconds() }
 
-func (w *Worker) set(g *grant) {
+func (w *Worker) setGrant(g *grant) {
 	w.cur.Store(g)
 	if w.cfg.OnGrant != nil {
 		w.cfg.OnGrant(Grant{Numbers: g.numbers, Token: g.token, Floor: g.floor, High: g.high})
 	}
 }
 
-// leaseError says what the loss of the leader means here.
+// leaseError converts a failure to reach the leader into a NoLeader error that explains the effect on the lease.
 func leaseError(err error) error {
 	if err == nil {
 		return nil
@@ -430,8 +433,8 @@ func leaseError(err error) error {
 	return err
 }
 
-// Close stops the making of ids and gives the lease back with the time of the
-// last id, so that the next holder need not wait for the clock.
+// Close stops ID generation and releases the lease. It reports the timestamp of the last ID, so that the
+// next holder need not wait for the clock to reach the high-water time.
 func (w *Worker) Close(ctx context.Context) error {
 	w.mu.Lock()
 	if w.closed {
@@ -444,7 +447,7 @@ func (w *Worker) Close(ctx context.Context) error {
 	w.cancel()
 	w.wg.Wait()
 	select {
-	case w.turn <- struct{}{}: // kept: nobody renews any more
+	case w.renewLock <- struct{}{}: // never unlocked, which prevents further renewals
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	}
@@ -456,6 +459,8 @@ func (w *Worker) Close(ctx context.Context) error {
 	return w.leaser.Release(ctx, r)
 }
 
+// retireAll drops the grant, retires all streams and returns the request that releases the lease. held is
+// false if there was no grant.
 func (w *Worker) retireAll() (r ReleaseRequest, held bool) {
 	g := w.cur.Swap(nil)
 	if g == nil {

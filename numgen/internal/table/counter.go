@@ -14,15 +14,14 @@ import (
 
 func itoa[T int | int64 | uint64](v T) string { return strconv.FormatInt(int64(v), 10) }
 
-// counter is the row of a sequence or segment: the next number that has not
-// been given out.
+// counter is the row of a sequence or segment generator in Counters. next is the next number to allocate.
 type counter struct {
 	start  uint64
 	next   uint64
-	period uint64 // of a sequence that resets
+	period uint64 // current reset period; 0 if there is none
 }
 
-// MaxNumber is the greatest number given out: ids fit an int64.
+// MaxNumber is the greatest number that is issued, so that IDs fit an int64.
 const MaxNumber = math.MaxInt64
 
 func getCounter(r state.Reader, element uint32) (c counter, ok bool, err error) {
@@ -34,7 +33,7 @@ func getCounter(r state.Reader, element uint32) (c counter, ok bool, err error) 
 	return c, err == nil, err
 }
 
-// NextNumber returns the next number of a sequence, 0 if it is not known.
+// NextNumber returns the next number of a sequence, or 0 if its counter is missing or unreadable.
 func NextNumber(r state.Reader, element uint32) uint64 {
 	c, _, _ := getCounter(r, element)
 	return c.next
@@ -45,10 +44,10 @@ func (c counter) put(tx *state.Tx, element uint32) {
 	tx.Put(Counters, elementKey(element), row)
 }
 
-// Allocation asks for N numbers of a sequence. Period and PeriodStart (Unix
-// seconds) are of the moment AtMS (Unix ms) at which the asking node stands, 0
-// without reset. AtMS comes back with the result, so that a retried request is
-// rendered with the time of the first.
+// Allocation requests N numbers of a sequence. For formatted IDs, AtMS is the requesting node's time in
+// Unix ms. Period and PeriodStart (Unix seconds) describe the reset period at that time, and are 0
+// without a reset. The result echoes AtMS, so that a retry is formatted with the time of the first
+// attempt.
 type Allocation struct {
 	Element     uint32
 	N           uint64
@@ -57,7 +56,7 @@ type Allocation struct {
 	AtMS        uint64
 }
 
-// Encode gives the payload.
+// Encode returns the command's payload.
 func (a *Allocation) Encode() []byte {
 	return record.AppendUints(make([]byte, 0, 40), uint64(a.Element), a.N, a.Period, a.PeriodStart, a.AtMS)
 }
@@ -72,29 +71,29 @@ func decodeAllocation(b []byte) (a Allocation, err error) {
 	return a, f.Err("an ID allocation")
 }
 
-// Allocated is its result: numbers First to First+N-1 of the period.
+// Allocated is the result of an Allocation: the numbers First to First+N-1 in Period.
 type Allocated struct {
 	First  uint64
 	Period uint64
 	AtMS   uint64
 }
 
-// DecodeAllocated reads the result of an allocation.
+// DecodeAllocated decodes the result of an allocation.
 func DecodeAllocated(b []byte) (a Allocated, err error) {
 	return a, record.DecodeUints("the result of an ID allocation", b, &a.First, &a.Period, &a.AtMS)
 }
 
-// maxAheadOfCluster bounds how far in the future a node's clock may put what it
-// proposes. A step of an hour passes; a clock that is days ahead would spoil a
-// period or a worker number for as long.
+// maxAheadOfCluster limits how far a proposed time may be ahead of the replicated time. A clock step of
+// an hour is tolerated, but a clock that is days ahead would spoil a reset period or a worker number for
+// as many days.
 const maxAheadOfCluster = 24 * time.Hour
 
-func clockAhead(by time.Duration) error {
+func errClockAhead(by time.Duration) error {
 	return errs.New(errs.Unavailable, "this node's clock is %s ahead of the cluster's, more than %s; correct the clock", by.Round(time.Second), maxAheadOfCluster)
 }
 
-// applyAllocate gives the next numbers. A period only ever moves on: a node
-// whose clock is behind gets numbers of the newer one and is told so.
+// applyAllocate allocates the next numbers of a sequence. The period never moves back: a node whose clock
+// is behind gets numbers of the newer period, which the result names.
 func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	a, err := decodeAllocation(cmd.Payload)
 	if err != nil {
@@ -105,14 +104,14 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if !ok {
-		return nil, gone(a.Element)
+		return nil, errGeneratorDeleted(a.Element)
 	}
 
 	if a.Period > c.period {
 		if ahead := int64(a.PeriodStart) - tx.Time()/int64(time.Second); ahead > int64(maxAheadOfCluster/time.Second) {
-			return nil, clockAhead(time.Duration(min(ahead, math.MaxInt32)) * time.Second)
+			return nil, errClockAhead(time.Duration(min(ahead, math.MaxInt32)) * time.Second)
 		}
-		skip, err := skippedIn(tx, a.PeriodStart, c.next-c.start)
+		skip, err := skipAtPeriodStart(tx, a.PeriodStart, c.next-c.start)
 		if err != nil {
 			return nil, err
 		}

@@ -15,13 +15,13 @@ import (
 // Generator is a row of Generators.
 type Generator struct {
 	Name, Kind, Description          string
-	Element                          uint32 // durable, unique, never used again
+	Element                          uint32 // the generator's unique number; never reused
 	Options                          Options
 	CreatedRevision, UpdatedRevision uint64 // store revisions
 	Created                          int64  // Unix nanoseconds
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (g *Generator) Fields(c *record.Codec) {
 	c.String(&g.Name)
 	c.String(&g.Kind)
@@ -33,10 +33,10 @@ func (g *Generator) Fields(c *record.Codec) {
 	c.Int(&g.Created)
 }
 
-// behind is the kind whose numbers the generator hands out.
-func (g *Generator) behind() idgen.Kind { return idgen.Behind(g.Kind, g.Options.Of) }
+// underlyingKind returns the kind that supplies the generator's numbers.
+func (g *Generator) underlyingKind() idgen.Kind { return idgen.Behind(g.Kind, g.Options.Of) }
 
-// Options of a generator, with defaults filled in. What they mean stands in numgen/api.
+// Options holds a generator's options, with defaults filled in. They are documented in numgen/api.
 type Options struct {
 	Epoch            string
 	TimeBits         int
@@ -50,7 +50,7 @@ type Options struct {
 	Of               string
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (o *Options) Fields(c *record.Codec) {
 	c.String(&o.Epoch)
 	record.Int(c, &o.TimeBits)
@@ -65,13 +65,13 @@ func (o *Options) Fields(c *record.Codec) {
 	c.String(&o.Of)
 }
 
-// Create makes a generator. Its options were checked and have their defaults.
+// Create creates a generator. The service has already validated the options and filled in defaults.
 type Create struct {
 	Name, Kind, Description string
 	Options                 Options
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *Create) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	c.String(&p.Kind)
@@ -79,15 +79,14 @@ func (p *Create) Fields(c *record.Codec) {
 	p.Options.Fields(c)
 }
 
-// Update changes what can be changed without making an id come twice. Nil leaves a member
-// as it is.
+// Update changes the settings of a generator that cannot cause duplicate IDs. Nil fields are left unchanged.
 type Update struct {
 	Name             string
 	Description      *string
 	MinStep, MaxStep *int64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *Update) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	record.Optional(c, &p.Description, (*record.Codec).String)
@@ -98,34 +97,34 @@ func (p *Update) Fields(c *record.Codec) {
 // Delete removes a generator.
 type Delete struct{ Name string }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *Delete) Fields(c *record.Codec) { c.String(&p.Name) }
 
-var metaKey = []byte("elements")
+var elementsKey = []byte("elements")
 
-// elements is the row of Meta.
-type elements struct {
-	last  uint64 // element given out
-	count uint64 // of generators
+// elementCounts is the row of Meta that assigns element numbers and counts generators.
+type elementCounts struct {
+	last  uint64 // last element assigned
+	count uint64 // number of existing generators
 }
 
-// Fields is the stored form.
-func (e *elements) Fields(c *record.Codec) {
+// Fields defines the binary encoding.
+func (e *elementCounts) Fields(c *record.Codec) {
 	c.Uint(&e.last)
 	c.Uint(&e.count)
 }
 
-func readElements(r state.Reader) (elements, error) {
-	b, ok := r.Get(Meta, metaKey)
+func readElementCounts(r state.Reader) (elementCounts, error) {
+	b, ok := r.Get(Meta, elementsKey)
 	if !ok {
-		return elements{}, nil
+		return elementCounts{}, nil
 	}
-	return record.Decode[elements](b)
+	return record.Decode[elementCounts](b)
 }
 
-// Count is the number of generators.
+// Count returns the number of generators.
 func Count(r state.Reader) (uint64, error) {
-	e, err := readElements(r)
+	e, err := readElementCounts(r)
 	return e.count, err
 }
 
@@ -139,8 +138,8 @@ func Get(r state.Reader, name string) (g Generator, ok bool, err error) {
 	return g, err == nil, err
 }
 
-// List calls fn for the generators after the name after that begin with prefix,
-// in the order of names, until it returns false.
+// List calls fn for the generators whose names start with prefix and are greater than after, in name
+// order, until fn returns false.
 func List(r state.Reader, prefix, after string, fn func(Generator) bool) error {
 	start := []byte(prefix)
 	if after != "" && after >= prefix {
@@ -167,19 +166,19 @@ func applyCreate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// Made again with the same options it is no change.
+	// Creating an identical generator again is a no-op.
 	old, ok, err := Get(tx, p.Name)
 	if err != nil {
 		return nil, err
 	}
 	if ok {
-		if d := difference(&old, &p); d != nil {
+		if d := firstDifference(&old, &p); d != nil {
 			return nil, errs.New(errs.AlreadyExists, "generator %s already exists with %s %s, not %s", p.Name, d.Field, d.Limit, d.Value).With(*d)
 		}
 		return record.Encode(&old), nil
 	}
 
-	e, err := readElements(tx)
+	e, err := readElementCounts(tx)
 	if err != nil {
 		return nil, err
 	}
@@ -191,14 +190,15 @@ func applyCreate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		Name: p.Name, Kind: p.Kind, Description: p.Description, Element: uint32(e.last + 1), Options: p.Options,
 		CreatedRevision: tx.Next(), UpdatedRevision: tx.Next(), Created: tx.Time(),
 	}
-	tx.Put(Meta, metaKey, record.Encode(&elements{last: e.last + 1, count: e.count + 1}))
-	if k := g.behind(); k == idgen.Segment || k == idgen.Sequence {
+	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last + 1, count: e.count + 1}))
+	if k := g.underlyingKind(); k == idgen.Segment || k == idgen.Sequence {
 		start := uint64(max(g.Options.Start, 1))
 		counter{start: start, next: start}.put(tx, g.Element)
 	}
 	return writeGenerator(tx, &g), nil
 }
 
+// writeGenerator stores g, emits its event and returns the encoded row.
 func writeGenerator(tx *state.Tx, g *Generator) []byte {
 	row := record.Encode(g)
 	tx.Put(Generators, []byte(g.Name), row)
@@ -206,10 +206,11 @@ func writeGenerator(tx *state.Tx, g *Generator) []byte {
 	return row
 }
 
-// difference names the first member in which a repeated create differs.
-func difference(old *Generator, p *Create) *errs.Detail {
+// firstDifference describes the first field in which p differs from the existing generator, or returns
+// nil if they match.
+func firstDifference(old *Generator, p *Create) *errs.Detail {
 	a, b := old.Options, p.Options
-	for _, f := range []struct{ name, was, want string }{
+	for _, f := range []struct{ name, have, want string }{
 		{"kind", old.Kind, p.Kind},
 		{"options.of", a.Of, b.Of},
 		{"options.epoch", a.Epoch, b.Epoch},
@@ -224,14 +225,14 @@ func difference(old *Generator, p *Create) *errs.Detail {
 		{"options.reset", a.Reset, b.Reset},
 		{"description", old.Description, p.Description},
 	} {
-		if f.was != f.want {
-			return &errs.Detail{Field: f.name, Value: quoted(f.want), Limit: quoted(f.was), Help: "create it with the same options, use another name, or delete it first"}
+		if f.have != f.want {
+			return &errs.Detail{Field: f.name, Value: quoteIfEmpty(f.want), Limit: quoteIfEmpty(f.have), Help: "create it with the same options, use another name, or delete it first"}
 		}
 	}
 	return nil
 }
 
-func quoted(s string) string {
+func quoteIfEmpty(s string) string {
 	if s == "" {
 		return `""`
 	}
@@ -268,9 +269,9 @@ func applyUpdate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return writeGenerator(tx, &g), nil
 }
 
-// setSteps takes over the steps of a segment that are given.
+// setSteps applies the step bounds that p sets. Only segment generators have them.
 func (g *Generator) setSteps(p *Update) error {
-	if g.behind() != idgen.Segment {
+	if g.underlyingKind() != idgen.Segment {
 		return errs.New(errs.InvalidArgument, "min_step and max_step apply only to segment generators, but generator %s is of kind %s", g.Name, g.Kind).
 			With(errs.Detail{Field: "min_step", Limit: "a generator of kind segment"})
 	}
@@ -286,7 +287,7 @@ func (g *Generator) setSteps(p *Update) error {
 	return nil
 }
 
-// NotFound is the answer for an unknown generator.
+// NotFound returns the error for an unknown generator.
 func NotFound(name string) error {
 	return errs.New(errs.NotFound, "generator %q not found", name).
 		With(errs.Detail{Field: "name", Value: name, Help: "create it with POST /v1/numgen/generators"})
@@ -304,7 +305,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if !ok {
 		return nil, NotFound(p.Name)
 	}
-	e, err := readElements(tx)
+	e, err := readElementCounts(tx)
 	if err != nil {
 		return nil, err
 	}
@@ -313,7 +314,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Delete(Counters, elementKey(g.Element))
 	deleteElement(tx, FreeBlocks, g.Element)
 	deleteElement(tx, SegmentHolders, g.Element)
-	tx.Put(Meta, metaKey, record.Encode(&elements{last: e.last, count: e.count - 1}))
+	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
 	emit(tx, g, true)
 	return record.Encode(&g), nil
 }

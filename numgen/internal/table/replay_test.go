@@ -13,7 +13,7 @@ import (
 	"nekoq/services/testkit/replay"
 )
 
-// commands is a log of every kind of command, many of which are refused.
+// commands returns a log with every kind of command, many of which are rejected.
 func commands(n int, seed uint64) []command.Command {
 	r := rand.New(rand.NewPCG(seed, 7))
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -61,7 +61,7 @@ func commands(n int, seed uint64) []command.Command {
 	return out
 }
 
-// The same log gives the same state, however it is split, restarted or snapshot.
+// The same log produces the same state, regardless of batching, restarts and snapshots.
 func TestReplay(t *testing.T) {
 	for seed := range uint64(3) {
 		out := replay.Check(t, Register, commands(400, seed))

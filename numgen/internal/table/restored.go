@@ -11,60 +11,62 @@ import (
 	"nekoq/services/state"
 )
 
-// After a restore, numbers and times that were given out since the backup are not known. So
-// counters go on far above where they stood, and worker numbers begin above every time that the lost
-// state can have granted.
+// A restored state does not know which numbers and timestamps were issued after the backup. To avoid
+// duplicates, counters jump far ahead, and workers start after the timestamps that the lost state may
+// have granted.
 
 const (
-	// lostAhead is how far ahead of the clock ids may have been made before the restore. It is
-	// less than the drift that workers allow themselves by default.
-	lostAhead = 8 * time.Second
-	// lostElements is how many generators may have been made that are not known any more.
-	lostElements = 1000
-	// leastSkipped and skippedFold say how many numbers are left out: some at least, and so many
-	// times as many as were given out on average in the time since the backup.
-	leastSkipped = 1000
-	skippedFold  = 10
+	// restoreTimeMargin is how far ahead of the clock ID timestamps may have been before the restore. It
+	// is less than the clock drift that workers tolerate by default.
+	restoreTimeMargin = 8 * time.Second
+	// skippedElements is how many element numbers are skipped, to cover generators created after the backup.
+	skippedElements = 1000
+	// A counter skips skipFactor times what it would have issued since the backup at its average rate,
+	// and at least minSkipped numbers.
+	minSkipped = 1000
+	skipFactor = 10
 )
 
 var restoredKey = []byte("restored")
 
-// restored is the row of the last restore.
-type restored struct {
+// restoreRecord is the row of Meta that describes the last restore.
+type restoreRecord struct {
 	at   uint64 // Unix seconds
-	high int64  // Unix ms: ids may carry times up to this one
+	high int64  // latest timestamp that earlier IDs may have, Unix ms
 }
 
-func readRestored(r state.Reader) (x restored, ok bool, err error) {
+func readRestoreRecord(r state.Reader) (rec restoreRecord, ok bool, err error) {
 	row, ok := r.Get(Meta, restoredKey)
 	if !ok {
-		return x, false, nil
+		return rec, false, nil
 	}
 	var high uint64
-	err = record.DecodeUints("the restore record of the ID service", row, &x.at, &high)
-	x.high = int64(high)
-	return x, err == nil, err
+	err = record.DecodeUints("the restore record of the ID service", row, &rec.at, &high)
+	rec.high = int64(high)
+	return rec, err == nil, err
 }
 
-// lostHigh is the time up to which ids may have been made under any worker number.
-func lostHigh(r state.Reader) (int64, error) {
-	x, _, err := readRestored(r)
-	return x.high, err
+// restoreFloor returns the latest timestamp that any worker number may have used before the last restore,
+// or 0 if there was no restore.
+func restoreFloor(r state.Reader) (int64, error) {
+	rec, _, err := readRestoreRecord(r)
+	return rec.high, err
 }
 
-// skipLost keeps numbers from coming twice.
-func skipLost(tx *state.Tx, r *state.Restoration) error {
-	high := r.Now.Add(lostAhead).UnixMilli()
+// skipAfterRestore advances timestamps, element numbers and counters past the values that may have been
+// issued since the backup.
+func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
+	high := r.Now.Add(restoreTimeMargin).UnixMilli()
 	tx.Put(Meta, restoredKey, record.AppendUints(nil, uint64(r.Now.Unix()), uint64(high)))
 
-	e, err := readElements(tx)
+	e, err := readElementCounts(tx)
 	if err != nil {
 		return err
 	}
-	e.last = min(e.last+lostElements, math.MaxUint32)
-	tx.Put(Meta, metaKey, record.Encode(&e))
+	e.last = min(e.last+skippedElements, math.MaxUint32)
+	tx.Put(Meta, elementsKey, record.Encode(&e))
 
-	// What was given back may be in other hands by now, and no holder has a block any more.
+	// Free blocks may have been leased since the backup, and the holders' leases are no longer valid.
 	deleteAll(tx, FreeBlocks)
 	deleteAll(tx, SegmentHolders)
 
@@ -80,41 +82,44 @@ func skipLost(tx *state.Tx, r *state.Restoration) error {
 	return nil
 }
 
+// skipNumbers advances the counter of g, if it has one, by at most half of its remaining numbers.
 func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
-	c, counts, err := getCounter(tx, g.Element)
-	if err != nil || !counts {
+	c, hasCounter, err := getCounter(tx, g.Element)
+	if err != nil || !hasCounter {
 		return err
 	}
 
-	// A number that begins anew each day says nothing of its speed but what it has reached.
-	given, least, gap, age := c.next-c.start, uint64(leastSkipped), uint64(1), uint64(1)
+	// The average rate is issued/age, and gap is the time since the backup, in seconds. The rate of a
+	// counter that resets is unknown, so its estimate uses only the count of the current period.
+	issued, minSkip, gap, age := c.next-c.start, uint64(minSkipped), uint64(1), uint64(1)
 	if c.period == 0 {
 		gap = uint64(r.Gap()/time.Second) + 1
 		age = uint64(max(r.Taken.Unix()-g.Created/int64(time.Second), 0)) + 1
 	}
-	if g.behind() == idgen.Segment { // each node and client leases a block at a time
-		least = 100 * max(uint64(g.Options.MinStep), leastSkipped)
+	if g.underlyingKind() == idgen.Segment { // each node and client leases a block at a time
+		minSkip = 100 * max(uint64(g.Options.MinStep), minSkipped)
 	}
 
-	over, skip := bits.Mul64(given/age+1, skippedFold*gap)
-	if over > 0 {
+	overflow, skip := bits.Mul64(issued/age+1, skipFactor*gap)
+	if overflow > 0 {
 		skip = math.MaxUint64
 	}
 	if c.next < MaxNumber {
-		c.next += min(max(skip, least), (MaxNumber-c.next)/2)
+		c.next += min(max(skip, minSkip), (MaxNumber-c.next)/2)
 	}
 	c.put(tx, g.Element)
 	return nil
 }
 
-// skippedIn gives how many numbers to leave out at the beginning of a period, in which the lost
-// state may have given some. used is how many there were in the period before.
-func skippedIn(r state.Reader, periodStart, used uint64) (uint64, error) {
-	x, ok, err := readRestored(r)
-	if err != nil || !ok || periodStart > x.at {
+// skipAtPeriodStart returns how many numbers to skip when a counter enters a new period. If the period
+// began before the last restore, the lost state may have issued numbers in it. used is the count of the
+// previous period.
+func skipAtPeriodStart(r state.Reader, periodStart, used uint64) (uint64, error) {
+	rec, ok, err := readRestoreRecord(r)
+	if err != nil || !ok || periodStart > rec.at {
 		return 0, err
 	}
-	return max(used, leastSkipped), nil
+	return max(used, minSkipped), nil
 }
 
 func deleteAll(tx *state.Tx, t state.TableID) {

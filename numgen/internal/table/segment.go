@@ -11,19 +11,18 @@ import (
 	"nekoq/services/state"
 )
 
-// LeaseSegment asks for a block of up to Step numbers, all above After and above
-// everything that Holder had before. Nonce names the attempt: repeated, it gets
-// the same block.
+// LeaseSegment requests a block of up to Step numbers, all greater than After and than any number that
+// Holder may have used. Nonce identifies the attempt, so that a retry gets the same block.
 type LeaseSegment struct {
 	Element   uint32
 	Holder    string
-	Ephemeral bool // the holder never comes back under this name
+	Ephemeral bool // the holder's name is never reused
 	Step      uint64
 	Nonce     uint64
 	After     uint64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *LeaseSegment) Fields(c *record.Codec) {
 	record.Uint(c, &p.Element)
 	c.String(&p.Holder)
@@ -33,37 +32,38 @@ func (p *LeaseSegment) Fields(c *record.Codec) {
 	c.Uint(&p.After)
 }
 
-// Block is the numbers from Lo up to, but not including, Hi.
+// Block is the range of numbers [Lo, Hi).
 type Block struct {
 	Lo, Hi uint64
 	Token  uint64 // store revision of the lease
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (b *Block) Fields(c *record.Codec) {
 	c.Uint(&b.Lo)
 	c.Uint(&b.Hi)
 	c.Uint(&b.Token)
 }
 
-// segmentHolder is what is known of one holder of a segment: its newest block
-// by nonce, and the greatest number that it may have used.
+// segmentHolder is a row of SegmentHolders. block is the holder's latest lease, and last is the greatest
+// number that the holder may have used.
 type segmentHolder struct {
-	nonce uint64 // of the newest lease; 0 when the rest of it was given back
-	block Block
-	last  uint64
-	at    int64 // Unix seconds of the newest lease
+	nonce    uint64 // identifies the latest lease; 0 after a ReturnSegment
+	block    Block
+	last     uint64
+	leasedAt int64 // Unix seconds
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (h *segmentHolder) Fields(c *record.Codec) {
 	c.Uint(&h.nonce)
 	h.block.Fields(c)
 	c.Uint(&h.last)
-	c.Int(&h.at)
+	c.Int(&h.leasedAt)
 }
 
-// holderKey sorts ephemeral holders apart, so that old ones are found.
+// holderKey returns a key of SegmentHolders. Ephemeral holders sort after the others, so that
+// staleHolders can scan them alone.
 func holderKey(element uint32, holder string, ephemeral bool) []byte {
 	return append(record.AppendBool(elementKey(element), ephemeral), holder...)
 }
@@ -78,10 +78,10 @@ func applyLeaseSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if !ok {
-		return nil, gone(p.Element)
+		return nil, errGeneratorDeleted(p.Element)
 	}
 
-	// A repeated attempt gets the block of the first one.
+	// A retry gets the same block as the first attempt.
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)
 	var h segmentHolder
 	row, known := tx.Get(SegmentHolders, key)
@@ -94,11 +94,11 @@ func applyLeaseSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 
-	// Numbers that were given back come before new ones.
+	// Reuse returned numbers before allocating new ones.
 	var blk Block
-	lo, hi, freed := firstFree(tx, p.Element, max(h.last, p.After))
+	lo, hi, reused := firstFree(tx, p.Element, max(h.last, p.After))
 	switch {
-	case freed:
+	case reused:
 		blk = Block{Lo: lo, Hi: lo + min(hi-lo, p.Step)}
 	case c.next > MaxNumber:
 		return nil, errs.New(errs.Exhausted, "the segment's numbers are used up: the last one is %d", uint64(MaxNumber))
@@ -114,8 +114,8 @@ func applyLeaseSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 
-	// Writes from here on.
-	if freed {
+	// All checks have passed; write the changes.
+	if reused {
 		tx.Delete(FreeBlocks, freeKey(p.Element, lo))
 		if blk.Hi < hi {
 			tx.Put(FreeBlocks, freeKey(p.Element, blk.Hi), binary.BigEndian.AppendUint64(nil, hi))
@@ -127,7 +127,7 @@ func applyLeaseSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	for _, k := range stale {
 		tx.Delete(SegmentHolders, k)
 	}
-	h = segmentHolder{nonce: p.Nonce, block: blk, last: blk.Hi - 1, at: tx.Time() / int64(time.Second)}
+	h = segmentHolder{nonce: p.Nonce, block: blk, last: blk.Hi - 1, leasedAt: tx.Time() / int64(time.Second)}
 	tx.Put(SegmentHolders, key, record.Encode(&h))
 	return record.Encode(&blk), nil
 }
@@ -136,7 +136,7 @@ func freeKey(element uint32, lo uint64) []byte {
 	return binary.BigEndian.AppendUint64(elementKey(element), lo)
 }
 
-// firstFree is the lowest block given back that lies above last.
+// firstFree returns the lowest free block that starts above last.
 func firstFree(r state.Reader, element uint32, last uint64) (lo, hi uint64, ok bool) {
 	r.Scan(FreeBlocks, freeKey(element, last+1), elementKey(element+1), func(k, v []byte) bool {
 		lo, hi, ok = binary.BigEndian.Uint64(k[4:]), binary.BigEndian.Uint64(v), true
@@ -145,42 +145,42 @@ func firstFree(r state.Reader, element uint32, last uint64) (lo, hi uint64, ok b
 	return lo, hi, ok
 }
 
-// Ephemeral holders that went without giving back are forgotten after a week, a
-// few at every arrival of a new one.
+// Ephemeral holders that never return their blocks are deleted after a week. Each new ephemeral holder
+// triggers a scan of a few rows.
 const (
-	holderMemory  = 7 * 24 * time.Hour
-	holdersLooked = 16
+	holderRetention   = 7 * 24 * time.Hour
+	maxHoldersScanned = 16
 )
 
+// staleHolders returns the keys of the expired rows among the generator's first maxHoldersScanned ephemeral holders.
 func staleHolders(tx *state.Tx, element uint32) (keys [][]byte, err error) {
-	looked := 0
+	scanned := 0
 	from, to := holderKey(element, "", true), elementKey(element+1)
 	tx.Scan(SegmentHolders, from, to, func(k, v []byte) bool {
 		var h segmentHolder
 		if h, err = record.Decode[segmentHolder](v); err != nil {
 			return false
 		}
-		if h.at < tx.Time()/int64(time.Second)-int64(holderMemory/time.Second) {
+		if h.leasedAt < tx.Time()/int64(time.Second)-int64(holderRetention/time.Second) {
 			keys = append(keys, bytes.Clone(k))
 		}
-		looked++
-		return looked < holdersLooked
+		scanned++
+		return scanned < maxHoldersScanned
 	})
 	return keys, err
 }
 
-// ReturnSegment gives back what Holder has not used of its blocks. Nonce is
-// that of its newest lease, so that giving back twice is refused: the numbers
-// may be in other hands by then.
+// ReturnSegment releases the unused parts of Holder's blocks. Nonce must match the holder's latest lease.
+// A second return is rejected, because the numbers may have been leased again by then.
 type ReturnSegment struct {
 	Element   uint32
 	Holder    string
 	Ephemeral bool
 	Nonce     uint64
-	Blocks    []Block // ascending; Token doesn't matter
+	Blocks    []Block // ascending; Token is ignored
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *ReturnSegment) Fields(c *record.Codec) {
 	record.Uint(c, &p.Element)
 	c.String(&p.Holder)
@@ -199,7 +199,7 @@ func applyReturnSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if !ok {
-		return nil, gone(p.Element)
+		return nil, errGeneratorDeleted(p.Element)
 	}
 
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)
@@ -222,7 +222,7 @@ func applyReturnSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		low = b.Hi
 	}
 
-	// Writes from here on.
+	// All checks have passed; write the changes.
 	for _, b := range p.Blocks {
 		tx.Put(FreeBlocks, freeKey(p.Element, b.Lo), binary.BigEndian.AppendUint64(nil, b.Hi))
 	}
@@ -239,9 +239,9 @@ func applyReturnSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// shrink takes free blocks at the top of the space back into it.
+// shrink removes the free blocks that directly precede c.next, and moves the counter back over them.
 func (c counter) shrink(tx *state.Tx, element uint32) {
-	was := c.next
+	prev := c.next
 	for {
 		var top uint64
 		found := false
@@ -257,7 +257,7 @@ func (c counter) shrink(tx *state.Tx, element uint32) {
 		tx.Delete(FreeBlocks, freeKey(element, top))
 		c.next = top
 	}
-	if c.next != was {
+	if c.next != prev {
 		c.put(tx, element)
 	}
 }

@@ -1,10 +1,9 @@
-// Package table is numgen's part of the replicated state: its tables, its
-// commands and their appliers.
+// Package table is numgen's part of the replicated state: its tables, commands and appliers.
 //
-// It owns the bytes of rows, payloads and results: a field that is added needs a new
-// kind with a newer since (docs/architecture.md). Appliers are pure: they read the
-// transaction and the command and nothing else, check first and write last. Only numgen
-// and its tests import it.
+// It defines the encoding of rows, payloads and results. Adding a field requires a new command kind with
+// a newer cluster version (see services/state/DESIGN.md). Appliers are pure: they read only the
+// transaction and the command, and finish all checks before they write. Only numgen and its tests import
+// the package.
 package table
 
 import (
@@ -16,15 +15,16 @@ import (
 	"nekoq/services/watch"
 )
 
-// The tables.
+// The tables, with their keys and values. An element is a generator's unique number, and a holder is the
+// node or client that owns a lease.
 const (
 	Generators     state.TableID = 0x40 // name → Generator
 	Counters       state.TableID = 0x41 // element → counter
-	Workers        state.TableID = 0x42 // worker number → workerRow
+	Workers        state.TableID = 0x42 // worker number → Worker
 	Holders        state.TableID = 0x43 // holder → high-water time of a number it lost, Unix ms
-	FreeBlocks     state.TableID = 0x44 // element, lo → hi: given back and not leased again
+	FreeBlocks     state.TableID = 0x44 // element, lo → hi of a returned block
 	SegmentHolders state.TableID = 0x45 // element, holder → segmentHolder
-	Meta           state.TableID = 0x46 // "elements" → elements, "restored" → restored
+	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord
 )
 
 // The commands, with their payloads and results.
@@ -40,7 +40,7 @@ const (
 	KindAllocate      command.Kind = 0x1008 // Allocation → Allocated
 )
 
-// Register declares tables and appliers. Every node does, whatever it serves.
+// Register declares the tables and appliers. Every node calls it, even if it does not serve IDs.
 func Register(reg *state.Registry) {
 	reg.Table(Generators, "numgen_generators")
 	reg.Table(Counters, "numgen_counters")
@@ -64,15 +64,16 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("ids and the numbers of workers are used all the time",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 
-	reg.OnRestored(skipLost)
+	reg.OnRestored(skipAfterRestore)
 }
 
-// Event is what watchers of a generator get; its key is the generator's name.
+// Event describes a change of a generator to watchers. Its key is the generator's name.
 type Event struct {
 	Generator Generator
 	Deleted   bool
 }
 
+// emit reports a change of g to watchers and to the audit log.
 func emit(tx *state.Tx, g Generator, deleted bool) {
 	tx.Emit(watch.TopicNumgen, []byte(g.Name), Event{Generator: g, Deleted: deleted})
 
@@ -85,6 +86,6 @@ func emit(tx *state.Tx, g Generator, deleted bool) {
 
 func elementKey(element uint32) []byte { return binary.BigEndian.AppendUint32(nil, element) }
 
-func gone(element uint32) error {
+func errGeneratorDeleted(element uint32) error {
 	return errs.New(errs.NotFound, "the generator with element %d has been deleted", element)
 }

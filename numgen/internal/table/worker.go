@@ -12,23 +12,23 @@ import (
 	"nekoq/services/state"
 )
 
-// MaxWorkers is the size of the space of worker numbers.
+// MaxWorkers is the count of distinct worker numbers.
 const MaxWorkers = 1 << idgen.WideWorkerBits
 
 // AcquireWorker leases a worker number in [Min, Max).
 type AcquireWorker struct {
 	Holder    string
-	Ephemeral bool // the holder never comes back, so nothing is remembered of it
+	Ephemeral bool // the holder's name is never reused, so no history is kept
 	Min, Max  int
 	NowMS     int64 // the holder's clock, Unix ms
-	ReserveMS int64 // high-water time ahead of the clock
-	// DriftMS is how far ahead of its clock the holder can go on making ids. A number whose
-	// time is further ahead is given up for another one.
+	ReserveMS int64 // how far ahead to set the high-water time
+	// DriftMS is how far ahead of its clock the holder can generate IDs. A worker number whose high-water
+	// time is further ahead is exchanged for another, if possible.
 	DriftMS int64
 	TTL     time.Duration
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *AcquireWorker) Fields(c *record.Codec) {
 	c.String(&p.Holder)
 	c.Bool(&p.Ephemeral)
@@ -40,8 +40,8 @@ func (p *AcquireWorker) Fields(c *record.Codec) {
 	record.Int(c, &p.TTL)
 }
 
-// ExtendWorker moves the high-water time on, and raises the number of workers to Count
-// where free ones are left.
+// ExtendWorker advances the high-water time. It also adds free worker numbers, if there are any, until
+// the holder has Count.
 type ExtendWorker struct {
 	Holder          string
 	Ephemeral       bool
@@ -53,7 +53,7 @@ type ExtendWorker struct {
 	TTL             time.Duration
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *ExtendWorker) Fields(c *record.Codec) {
 	c.String(&p.Holder)
 	c.Bool(&p.Ephemeral)
@@ -67,22 +67,22 @@ func (p *ExtendWorker) Fields(c *record.Codec) {
 	record.Int(c, &p.TTL)
 }
 
-// ReleaseWorker gives numbers back. LastMS is the time of the last id made under them.
+// ReleaseWorker releases worker numbers. LastMS is the timestamp of the last ID generated with them.
 type ReleaseWorker struct {
 	Numbers []uint16
 	Token   uint64
 	LastMS  int64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (p *ReleaseWorker) Fields(c *record.Codec) {
 	record.List(c, &p.Numbers, record.Uint)
 	c.Uint(&p.Token)
 	c.Int(&p.LastMS)
 }
 
-// Grant is worker numbers in ascending order, and the times, Unix ms, that ids under them
-// may carry: above Floor, up to High.
+// Grant lists leased worker numbers in ascending order. Their IDs may have timestamps after Floor and up
+// to High, in Unix ms.
 type Grant struct {
 	Numbers []uint16
 	Token   uint64 // store revision of the acquisition: the fencing token
@@ -90,7 +90,7 @@ type Grant struct {
 	High    int64
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (g *Grant) Fields(c *record.Codec) {
 	record.List(c, &g.Numbers, record.Uint)
 	c.Uint(&g.Token)
@@ -98,18 +98,18 @@ func (g *Grant) Fields(c *record.Codec) {
 	c.Int(&g.High)
 }
 
-// Worker is the row of one worker number. It stays for ever: its high-water time
-// is what keeps ids from coming twice.
+// Worker is the row of one worker number. Its high-water time is the latest timestamp that an ID with
+// this number may have. The row is never deleted, because that time prevents duplicate IDs.
 type Worker struct {
-	Token     uint64 // 0 when given back
-	Holder    string // present or last; "" when it was given up for its time
+	Token     uint64 // 0 after a release
+	Holder    string // current or last holder; "" if abandoned as too far ahead
 	Ephemeral bool
-	Floor     int64 // of the grant, Unix ms
+	Floor     int64 // the grant's floor, Unix ms
 	High      int64 // high-water time, Unix ms
-	Expires   int64 // replicated Unix ms
+	Expires   int64 // in replicated time, Unix ms
 }
 
-// Fields is the stored form.
+// Fields defines the binary encoding.
 func (w *Worker) Fields(c *record.Codec) {
 	c.Uint(&w.Token)
 	c.String(&w.Holder)
@@ -119,7 +119,7 @@ func (w *Worker) Fields(c *record.Codec) {
 	c.Int(&w.Expires)
 }
 
-// Held tells whether the lease runs.
+// Held reports whether the number has an unexpired lease.
 func (w *Worker) Held(r state.Reader) bool {
 	return w.Token != 0 && w.Expires > r.Time()/int64(time.Millisecond)
 }
@@ -128,8 +128,7 @@ func workerKey(n int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(
 
 func putWorker(tx *state.Tx, n int, w Worker) { tx.Put(Workers, workerKey(n), record.Encode(&w)) }
 
-// ScanWorkers calls fn for every worker number of [from, to) that was ever used, until it
-// returns false.
+// ScanWorkers calls fn for every worker number in [from, to) that was ever used, until fn returns false.
 func ScanWorkers(r state.Reader, from, to int, fn func(n int, w Worker) bool) error {
 	if from >= to {
 		return nil
@@ -150,26 +149,26 @@ func ScanWorkers(r state.Reader, from, to int, fn func(n int, w Worker) bool) er
 	return err
 }
 
-// pick is a free number, and the row it has had so far.
-type pick struct {
-	n   int
-	old Worker
+// workerEntry is a worker number with its row, which is zero if the number was never used.
+type workerEntry struct {
+	number int
+	row    Worker
 }
 
-// free finds the lowest free number whose high-water time has passed at now;
-// where there is none, the free one with the lowest high-water time.
-func free(tx *state.Tx, from, to int, now int64, not []int) (best pick, ok bool, err error) {
-	next := from // lowest number that the scan has not come by
+// findFreeWorker returns the lowest free number in [from, to) that was never used or whose high-water
+// time has passed at now. If there is none, it returns the free number with the earliest high-water time.
+func findFreeWorker(tx *state.Tx, from, to int, now int64, exclude []int) (best workerEntry, ok bool, err error) {
+	next := from // lowest number that the scan has not seen
 	err = ScanWorkers(tx, from, to, func(n int, w Worker) bool {
 		if n > next {
 			return false // next was never used
 		}
 		next = n + 1
-		if w.Held(tx) || slices.Contains(not, n) {
+		if w.Held(tx) || slices.Contains(exclude, n) {
 			return true
 		}
-		if !ok || w.High < best.old.High {
-			best, ok = pick{n: n, old: w}, true
+		if !ok || w.High < best.row.High {
+			best, ok = workerEntry{number: n, row: w}, true
 		}
 		return w.High > now
 	})
@@ -177,17 +176,17 @@ func free(tx *state.Tx, from, to int, now int64, not []int) (best pick, ok bool,
 		return best, false, err
 	}
 
-	// A number that was never used comes before one whose time has not passed yet.
-	if ok && best.old.High <= now {
+	// Prefer an unused number to one whose high-water time is still in the future.
+	if ok && best.row.High <= now {
 		return best, true, nil
 	}
 	if next < to {
-		return pick{n: next}, true, nil
+		return workerEntry{number: next}, true, nil
 	}
 	return best, ok, nil
 }
 
-func exhausted(from, to int) error {
+func errWorkersExhausted(from, to int) error {
 	return errs.New(errs.Exhausted, "all worker numbers from %d to %d are in use", from, to-1).
 		With(errs.Detail{Field: "worker", Limit: itoa(from) + " to " + itoa(to-1), Help: "GET /v1/numgen/workers lists their holders"})
 }
@@ -202,24 +201,26 @@ func checkRange(from, to int, reserve int64) error {
 	return nil
 }
 
+// checkClock rejects a holder's time now, in Unix ms, if it is too far ahead of the replicated time.
 func checkClock(tx *state.Tx, now int64) error {
 	if ahead := now - tx.Time()/int64(time.Millisecond); ahead > int64(maxAheadOfCluster/time.Millisecond) {
-		return clockAhead(time.Duration(min(ahead, int64(time.Hour)*24*365*100/int64(time.Millisecond))) * time.Millisecond)
+		return errClockAhead(time.Duration(min(ahead, int64(time.Hour)*24*365*100/int64(time.Millisecond))) * time.Millisecond)
 	}
 	return nil
 }
 
-// remember keeps the high-water time of a holder that loses its number, so that
-// its ids still increase when it comes back under another one.
-func remember(tx *state.Tx, p pick, by string) {
-	if p.old.Holder == "" || p.old.Ephemeral || p.old.Holder == by {
+// savePrevHolderHigh records the high-water time of the holder that loses p to newHolder, so that its IDs
+// still increase when it returns and gets another number.
+func savePrevHolderHigh(tx *state.Tx, p workerEntry, newHolder string) {
+	if p.row.Holder == "" || p.row.Ephemeral || p.row.Holder == newHolder {
 		return
 	}
-	if high := holderHigh(tx, p.old.Holder); p.old.High > high {
-		tx.Put(Holders, []byte(p.old.Holder), binary.BigEndian.AppendUint64(nil, uint64(p.old.High)))
+	if high := holderHigh(tx, p.row.Holder); p.row.High > high {
+		tx.Put(Holders, []byte(p.row.Holder), binary.BigEndian.AppendUint64(nil, uint64(p.row.High)))
 	}
 }
 
+// holderHigh returns the time that savePrevHolderHigh recorded for holder, or 0.
 func holderHigh(r state.Reader, holder string) int64 {
 	if b, ok := r.Get(Holders, []byte(holder)); ok {
 		return int64(binary.BigEndian.Uint64(b))
@@ -227,11 +228,12 @@ func holderHigh(r state.Reader, holder string) int64 {
 	return 0
 }
 
-// applyAcquireWorker leases one worker number. A holder gets its own number again
-// where it still has one, under a new token and after everything it was granted before.
+// applyAcquireWorker leases one worker number. A returning holder gets its previous number unless that
+// was reassigned. The grant has a new token and starts after all of the holder's earlier grants.
 //
-// When that lies too far ahead, since the holder's clock was wrong, it gets a number whose
-// time has passed: its ids are as unique, but do not come after all of its older ones.
+// If that start is too far in the future, because the holder's clock was wrong, the holder gets a number
+// with an earlier high-water time instead. Its IDs stay unique, but do not sort after all of its earlier
+// IDs.
 func applyAcquireWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r, err := record.Decode[AcquireWorker](cmd.Payload)
 	if err != nil {
@@ -244,101 +246,101 @@ func applyAcquireWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// The numbers that the holder has or had.
-	var own []pick
+	// Find the numbers whose current or last holder is the requester.
+	var owned []workerEntry
 	if err := ScanWorkers(tx, r.Min, r.Max, func(n int, w Worker) bool {
 		if w.Holder == r.Holder && w.Ephemeral == r.Ephemeral {
-			own = append(own, pick{n: n, old: w})
+			owned = append(owned, workerEntry{number: n, row: w})
 		}
 		return true
 	}); err != nil {
 		return nil, err
 	}
 
-	var got pick
-	if len(own) > 0 {
-		got = own[0]
+	var chosen workerEntry
+	if len(owned) > 0 {
+		chosen = owned[0]
 	} else {
-		p, ok, err := free(tx, r.Min, r.Max, r.NowMS, nil)
+		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, nil)
 		if err != nil {
 			return nil, err
 		}
 		if !ok {
-			return nil, exhausted(r.Min, r.Max)
+			return nil, errWorkersExhausted(r.Min, r.Max)
 		}
-		got = p
+		chosen = p
 	}
 
-	// Its ids go on after every time that it, or the number's last holder, may have used.
-	lost, err := lostHigh(tx)
+	// Start after every timestamp that this holder or the number's previous holder may have used.
+	restoredFloor, err := restoreFloor(tx)
 	if err != nil {
 		return nil, err
 	}
-	floor := max(holderHigh(tx, r.Holder), got.old.High, lost)
-	for _, p := range own {
-		floor = max(floor, p.old.High)
+	floor := max(holderHigh(tx, r.Holder), chosen.row.High, restoredFloor)
+	for _, p := range owned {
+		floor = max(floor, p.row.High)
 	}
 
 	if latest := r.NowMS + r.DriftMS; floor > latest {
-		p, ok, err := free(tx, r.Min, r.Max, r.NowMS, nil)
+		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, nil)
 		if err != nil {
 			return nil, err
 		}
-		if ok && p.old.High <= latest {
-			got, floor = p, max(p.old.High, min(lost, latest))
-			for i := range own {
-				own[i].old.Holder = ""
+		if ok && p.row.High <= latest {
+			chosen, floor = p, max(p.row.High, min(restoredFloor, latest))
+			for i := range owned {
+				owned[i].row.Holder = ""
 			}
 		}
 	}
 
-	// Writes from here on. What the holder gives back keeps its high-water time.
-	for _, p := range own {
-		if p.n != got.n {
-			p.old.Token, p.old.Expires = 0, 0
-			putWorker(tx, p.n, p.old)
+	// All checks have passed. Release the holder's other numbers, which keep their high-water times.
+	for _, p := range owned {
+		if p.number != chosen.number {
+			p.row.Token, p.row.Expires = 0, 0
+			putWorker(tx, p.number, p.row)
 		}
 	}
-	remember(tx, got, r.Holder)
+	savePrevHolderHigh(tx, chosen, r.Holder)
 	tx.Delete(Holders, []byte(r.Holder))
 	w := Worker{
 		Token: tx.Next(), Holder: r.Holder, Ephemeral: r.Ephemeral, Floor: floor,
 		High: max(r.NowMS, floor) + r.ReserveMS, Expires: expiry(tx, r.TTL),
 	}
-	putWorker(tx, got.n, w)
-	return record.Encode(&Grant{Numbers: []uint16{uint16(got.n)}, Token: w.Token, Floor: floor, High: w.High}), nil
+	putWorker(tx, chosen.number, w)
+	return record.Encode(&Grant{Numbers: []uint16{uint16(chosen.number)}, Token: w.Token, Floor: floor, High: w.High}), nil
 }
 
 func expiry(tx *state.Tx, ttl time.Duration) int64 {
 	return tx.Time()/int64(time.Millisecond) + ttl.Milliseconds()
 }
 
-// heldRows reads the rows of numbers and refuses a token that is no longer theirs.
-func heldRows(tx *state.Tx, numbers []uint16, token uint64) ([]pick, error) {
+// heldRows returns the rows of the given numbers. It fails with StaleToken unless all of them have the given token.
+func heldRows(tx *state.Tx, numbers []uint16, token uint64) ([]workerEntry, error) {
 	if len(numbers) == 0 || token == 0 {
 		return nil, errs.Invalid("numbers", len(numbers), "at least one worker number, and its token")
 	}
 
-	picks := make([]pick, 0, len(numbers))
+	entries := make([]workerEntry, 0, len(numbers))
 	for i, n := range numbers {
 		if i > 0 && n <= numbers[i-1] {
 			return nil, errs.Invalid("numbers", numbers, "worker numbers in ascending order")
 		}
 
-		p := pick{n: int(n)}
-		b, ok := tx.Get(Workers, workerKey(p.n))
+		p := workerEntry{number: int(n)}
+		b, ok := tx.Get(Workers, workerKey(p.number))
 		if ok {
 			var err error
-			if p.old, err = record.Decode[Worker](b); err != nil {
+			if p.row, err = record.Decode[Worker](b); err != nil {
 				return nil, err
 			}
 		}
-		if !ok || p.old.Token != token {
+		if !ok || p.row.Token != token {
 			return nil, errs.New(errs.StaleToken, "worker %d is no longer held under token %d", n, token)
 		}
-		picks = append(picks, p)
+		entries = append(entries, p)
 	}
-	return picks, nil
+	return entries, nil
 }
 
 func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -360,39 +362,39 @@ func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	high := r.NowMS + r.ReserveMS
 	numbers := make([]int, 0, len(rows)+1)
 	for _, p := range rows {
-		high = max(high, p.old.High)
-		numbers = append(numbers, p.n)
+		high = max(high, p.row.High)
+		numbers = append(numbers, p.number)
 	}
 
-	// Free numbers whose time has passed raise the holder to Count.
-	lost, err := lostHigh(tx)
+	// Add free numbers whose high-water time has passed, until the holder has Count.
+	restoredFloor, err := restoreFloor(tx)
 	if err != nil {
 		return nil, err
 	}
-	var added []pick
+	var added []workerEntry
 	floor := int64(0)
 	for len(numbers) < r.Count {
-		p, ok, err := free(tx, r.Min, r.Max, r.NowMS, numbers)
+		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, numbers)
 		if err != nil {
 			return nil, err
 		}
-		if !ok || max(p.old.High, lost) > r.NowMS {
-			break // better fewer numbers than a jump of the holder's time
+		if !ok || max(p.row.High, restoredFloor) > r.NowMS {
+			break // this number would make the holder's timestamps jump ahead
 		}
 		added = append(added, p)
-		numbers = append(numbers, p.n)
-		floor = max(floor, p.old.High)
+		numbers = append(numbers, p.number)
+		floor = max(floor, p.row.High)
 	}
 
-	// Writes from here on.
+	// All checks have passed; write the changes.
 	expires := expiry(tx, r.TTL)
 	for _, p := range rows {
-		p.old.High, p.old.Expires = high, expires
-		putWorker(tx, p.n, p.old)
+		p.row.High, p.row.Expires = high, expires
+		putWorker(tx, p.number, p.row)
 	}
 	for _, p := range added {
-		remember(tx, p, r.Holder)
-		putWorker(tx, p.n, Worker{Token: r.Token, Holder: r.Holder, Ephemeral: r.Ephemeral, Floor: p.old.High, High: high, Expires: expires})
+		savePrevHolderHigh(tx, p, r.Holder)
+		putWorker(tx, p.number, Worker{Token: r.Token, Holder: r.Holder, Ephemeral: r.Ephemeral, Floor: p.row.High, High: high, Expires: expires})
 	}
 
 	slices.Sort(numbers)
@@ -403,8 +405,8 @@ func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&g), nil
 }
 
-// applyReleaseWorker gives numbers back. The high-water time comes down to the last
-// id's: nobody makes ids under them any more.
+// applyReleaseWorker releases worker numbers. It lowers their high-water time to the timestamp of the
+// last ID, because the holder has stopped generating IDs.
 func applyReleaseWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r, err := record.Decode[ReleaseWorker](cmd.Payload)
 	if err != nil {
@@ -416,9 +418,9 @@ func applyReleaseWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	for _, p := range rows {
-		p.old.High = min(p.old.High, max(r.LastMS, p.old.Floor))
-		p.old.Token, p.old.Expires = 0, 0
-		putWorker(tx, p.n, p.old)
+		p.row.High = min(p.row.High, max(r.LastMS, p.row.Floor))
+		p.row.Token, p.row.Expires = 0, 0
+		putWorker(tx, p.number, p.row)
 	}
 	return nil, nil
 }

@@ -7,18 +7,17 @@ import (
 	"nekoq/services/console"
 )
 
-// clockMark is by how many seconds the clock may stand behind the latest id before that
-// needs attention.
-const clockMark = 5
+// clockBehindWarnSeconds is how far the clock must be behind the latest ID's timestamp to raise a warning.
+const clockBehindWarnSeconds = 5
 
-// Rules say when the generators need attention.
+// Rules returns the service's checks for the console's list of problems that need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "clock_behind_ids", Judge: s.judgeClock}}
+	return []console.Rule{{Code: "clock_behind_ids", Judge: s.checkClock}}
 }
 
-func (s *Service) judgeClock(context.Context) []console.Notice {
-	_, _, behind := s.workerState()
-	if behind < clockMark {
+func (s *Service) checkClock(context.Context) []console.Notice {
+	_, _, behind := s.workerStats()
+	if behind < clockBehindWarnSeconds {
 		return nil
 	}
 	return []console.Notice{{

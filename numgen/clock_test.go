@@ -78,8 +78,8 @@ func timeOf(t *testing.T, svc *numgen.Service, name, id string) time.Time {
 	return at
 }
 
-// Where no other worker number is free, ids wait for the clock, and asking for them costs
-// the log nothing.
+// If no other worker number is free, generation resumes only when the clock catches up, and the requests
+// until then write nothing to the log.
 func TestClockSetBackWithoutAnotherNumber(t *testing.T) {
 	clk := fakeclock.New(time.Time{})
 	n := numgentest.Local(t, clk)
@@ -124,8 +124,8 @@ func TestClockSetBackWithoutAnotherNumber(t *testing.T) {
 	}
 }
 
-// After a restart ids go on at once, though the clock was an hour ahead before it, and
-// none of them comes twice, also not on a node that gets the number which was given up.
+// Generation resumes immediately after a restart, although the clock was an hour ahead before it. No ID
+// repeats, even on the node that gets the abandoned worker number.
 func TestClockSetBackOverRestart(t *testing.T) {
 	clk := fakeclock.New(time.Time{})
 	cfg := numgen.DefaultConfig()
@@ -165,9 +165,9 @@ func TestClockSetBackOverRestart(t *testing.T) {
 	}
 }
 
-// Several nodes, restarts with and without notice, and clocks that step by up to an hour each: ids always come,
-// none twice, none zero, and each node's increase while its clock does.
-func TestNoDuplicatesWhateverTheClock(t *testing.T) {
+// With several nodes, crashes, graceful restarts and clock steps of up to an hour, IDs are always
+// available, unique and non-zero. Each node's IDs increase as long as its clock does.
+func TestNoDuplicatesUnderClockStepsAndRestarts(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		base := fakeclock.New(time.Time{})
 		shared := numgentest.Local(t, base)
@@ -237,8 +237,8 @@ func TestNoDuplicatesWhateverTheClock(t *testing.T) {
 	})
 }
 
-// Formatted numbers that start again each day: the date is that of the number's
-// period, also on a node whose clock is behind, and a period never comes back.
+// A formatted sequence with a daily reset shows the date of its number's period, even on a node whose
+// clock is behind. The period never moves back.
 func TestFormatPeriods(t *testing.T) {
 	start := time.Date(2026, 12, 31, 23, 59, 58, 0, time.UTC)
 	ahead, behind := fakeclock.New(start), fakeclock.New(start)
@@ -265,7 +265,7 @@ func TestFormatPeriods(t *testing.T) {
 	want(a, "20270101-0003")
 	behind.Step(25 * time.Hour)
 	want(b, "20270102-0001")
-	behind.Step(100 * 24 * time.Hour) // nonsense, and refused: it would spoil the period for as long
+	behind.Step(100 * 24 * time.Hour) // rejected: it would move the period far into the future
 	if ids, err := b.IDs(t.Context(), "bill", 1); !errs.Has(err, errs.Unavailable) {
 		t.Fatal(ids, err)
 	}

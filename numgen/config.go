@@ -28,7 +28,7 @@ type Config struct {
 	ClientLeases     bool          `koanf:"client_leases" live:"true" doc:"Allow clients to lease worker numbers and segments, so that they can generate IDs locally."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		DefaultKind:      "id128",
@@ -49,35 +49,34 @@ func DefaultConfig() Config {
 	}
 }
 
-// maxStep bounds a segment's step, so that a slip cannot burn the whole space.
+// maxStep limits the size of a leased block, so that a mistyped step cannot exhaust the number space.
 const maxStep = 1 << 40
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var bad errs.Limits
+	var problems errs.Limits
 	kinds := idgen.Kinds()
 	k, ok := idgen.ParseKind(c.DefaultKind)
-	bad.Want(ok && k != idgen.Format, "default_kind", c.DefaultKind, "one of "+strings.Join(kinds[:len(kinds)-1], ", ")+" (a format needs a template)")
-	bad.Want(c.MaxGenerators >= 1, "max_generators", c.MaxGenerators, "1 or more")
-	bad.Number("max_batch", int64(c.MaxBatch), 1, 1_000_000, "")
+	problems.Want(ok && k != idgen.Format, "default_kind", c.DefaultKind, "one of "+strings.Join(kinds[:len(kinds)-1], ", ")+" (a format needs a template)")
+	problems.Want(c.MaxGenerators >= 1, "max_generators", c.MaxGenerators, "1 or more")
+	problems.Number("max_batch", int64(c.MaxBatch), 1, 1_000_000, "")
 
-	bad.Time("worker_reserve", c.WorkerReserve, 100*time.Millisecond, time.Hour)
-	bad.Time("worker_ttl", c.WorkerTTL, time.Second, 30*24*time.Hour)
-	bad.Time("worker_idle", c.WorkerIdle, 0, 30*24*time.Hour)
-	bad.Time("max_clock_drift", c.MaxClockDrift, 0, 24*time.Hour)
-	bad.Time("max_ahead", c.MaxAhead, 2*time.Millisecond, time.Hour)
-	bad.Time("segment_refill", c.SegmentRefill, 100*time.Millisecond, 24*time.Hour)
-	bad.Time("lease_timeout", c.LeaseTimeout, 10*time.Millisecond, 10*time.Minute)
+	problems.Time("worker_reserve", c.WorkerReserve, 100*time.Millisecond, time.Hour)
+	problems.Time("worker_ttl", c.WorkerTTL, time.Second, 30*24*time.Hour)
+	problems.Time("worker_idle", c.WorkerIdle, 0, 30*24*time.Hour)
+	problems.Time("max_clock_drift", c.MaxClockDrift, 0, 24*time.Hour)
+	problems.Time("max_ahead", c.MaxAhead, 2*time.Millisecond, time.Hour)
+	problems.Time("segment_refill", c.SegmentRefill, 100*time.Millisecond, 24*time.Hour)
+	problems.Time("lease_timeout", c.LeaseTimeout, 10*time.Millisecond, 10*time.Minute)
 
-	// After a crash the times start that far ahead of a clock that is right.
+	// After a crash, timestamps can start this far ahead of a correct clock.
 	sum := c.WorkerReserve + c.MaxAhead
-	bad.Want(c.MaxClockDrift >= sum, "max_clock_drift", c.MaxClockDrift, "at least worker_reserve + max_ahead = "+sum.String())
-	bad.Want(c.WorkerTTL >= 2*c.WorkerReserve, "worker_ttl", c.WorkerTTL, "at least twice worker_reserve = "+(2*c.WorkerReserve).String())
+	problems.Want(c.MaxClockDrift >= sum, "max_clock_drift", c.MaxClockDrift, "at least worker_reserve + max_ahead = "+sum.String())
+	problems.Want(c.WorkerTTL >= 2*c.WorkerReserve, "worker_ttl", c.WorkerTTL, "at least twice worker_reserve = "+(2*c.WorkerReserve).String())
 
-	bad.Number("snowflake_workers", int64(c.SnowflakeWorkers), 1, 64, "")
-	bad.Number("segment_max_step", c.SegmentMaxStep, 1, maxStep, "")
-	bad.Want(c.SegmentMinStep >= 1 && (c.SegmentMinStep <= c.SegmentMaxStep || c.SegmentMaxStep < 1), "segment_min_step", c.SegmentMinStep,
+	problems.Number("snowflake_workers", int64(c.SnowflakeWorkers), 1, 64, "")
+	problems.Number("segment_max_step", c.SegmentMaxStep, 1, maxStep, "")
+	problems.Want(c.SegmentMinStep >= 1 && (c.SegmentMinStep <= c.SegmentMaxStep || c.SegmentMaxStep < 1), "segment_min_step", c.SegmentMinStep,
 		fmt.Sprintf("1 to segment_max_step = %d", c.SegmentMaxStep))
-	return bad
+	return problems
 }

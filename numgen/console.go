@@ -12,7 +12,7 @@ import (
 	"nekoq/services/watch"
 )
 
-// Subjects gives the generators to the stream of changes.
+// Subjects adds generators to the console's change stream.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind:  "generators",
@@ -21,16 +21,16 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", "generators:"+name, "generators, without a name")
 			}
-			return console.Events{Filter: watch.Filter{Topic: watch.TopicNumgen}, Change: nameGenerator}, nil
+			return console.Events{Filter: watch.Filter{Topic: watch.TopicNumgen}, Change: generatorChange}, nil
 		},
 	}}
 }
 
-func nameGenerator(e *watch.Event) (console.NamedChange, bool) {
+func generatorChange(e *watch.Event) (console.NamedChange, bool) {
 	return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(table.Event).Deleted}, true
 }
 
-// Finders gives generators to the search, by names and descriptions.
+// Finders lets the console search generators by name and description.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "generators", Find: func(ctx context.Context, q *console.Query) error {
 		v, _, err := s.replica.View(ctx, replica.Stale)

@@ -19,44 +19,42 @@ import (
 
 func utoa(v uint64) string { return strconv.FormatUint(v, 10) }
 
-// Create makes a generator. created is false when it was there already with the
-// same kind and options.
-func (s *Service) Create(ctx context.Context, r api.CreateRequest) (g *api.Generator, created bool, err error) {
-	if err := api.CheckNewName("name", r.Name); err != nil {
+// Create creates a generator. created is false if an identical generator already exists.
+func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Generator, created bool, err error) {
+	if err := api.CheckNewName("name", req.Name); err != nil {
 		return nil, false, err
 	}
-	if err := checkDescription(r.Description); err != nil {
+	if err := checkDescription(req.Description); err != nil {
 		return nil, false, err
 	}
 
-	if r.Kind == "" {
-		r.Kind = s.cfg.Load().DefaultKind
+	if req.Kind == "" {
+		req.Kind = s.cfg.Load().DefaultKind
 	}
-	kind, ok := idgen.ParseKind(r.Kind)
+	kind, ok := idgen.ParseKind(req.Kind)
 	if !ok {
-		return nil, false, errs.Invalid("kind", r.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
+		return nil, false, errs.Invalid("kind", req.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
 	}
 
-	opts, err := s.normalize(kind, r.Options)
+	opts, err := s.normalizeOptions(kind, req.Options)
 	if err != nil {
 		return nil, false, err
 	}
-	if err := s.roomForOne(ctx, r.Name); err != nil {
+	if err := s.checkGeneratorLimit(ctx, req.Name); err != nil {
 		return nil, false, err
 	}
 
 	stored, res, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindCreate, &table.Create{
-		Name: r.Name, Kind: r.Kind, Description: r.Description, Options: table.Options(opts),
+		Name: req.Name, Kind: req.Kind, Description: req.Description, Options: table.Options(opts),
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	out := shown(stored)
+	out := toAPIGenerator(stored)
 	return &out, res.Changed, nil
 }
 
-// shown is how a caller sees a stored generator.
-func shown(g table.Generator) api.Generator {
+func toAPIGenerator(g table.Generator) api.Generator {
 	return api.Generator{
 		Name: g.Name, Kind: g.Kind, Element: g.Element, Description: g.Description, Options: api.Options(g.Options),
 		CreatedRevision: g.CreatedRevision, UpdatedRevision: g.UpdatedRevision,
@@ -64,9 +62,9 @@ func shown(g table.Generator) api.Generator {
 	}
 }
 
-// roomForOne is asked before proposing: max_generators is this node's setting
-// and must not decide in the state machine.
-func (s *Service) roomForOne(ctx context.Context, name string) error {
+// checkGeneratorLimit rejects a new name once max_generators is reached. It runs before the command is
+// proposed, because an applier must not depend on a node's settings.
+func (s *Service) checkGeneratorLimit(ctx context.Context, name string) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
@@ -92,28 +90,27 @@ func checkDescription(d string) error {
 	return nil
 }
 
-// normalize checks the options of a kind and fills in their defaults, so that
-// equal generators have equal options. Options of other kinds are refused.
-func (s *Service) normalize(kind idgen.Kind, o api.Options) (api.Options, error) {
-	behind := kind
+// normalizeOptions validates the options of a kind and fills in defaults, so that equivalent generators
+// have equal options. It rejects options of other kinds.
+func (s *Service) normalizeOptions(kind idgen.Kind, o api.Options) (api.Options, error) {
+	underlying := kind
 	if kind == idgen.Format {
 		if o.Of == "" {
 			o.Of = idgen.Sequence.String()
 		}
 		var ok bool
-		if behind, ok = idgen.ParseKind(o.Of); !ok || behind == idgen.Format {
+		if underlying, ok = idgen.ParseKind(o.Of); !ok || underlying == idgen.Format {
 			return o, errs.Invalid("options.of", o.Of, "id128, snowflake, uuidv7, ulid, segment or sequence")
 		}
 	}
 
-	if err := foreign(kind, behind, o); err != nil {
+	if err := checkOptionsApply(kind, underlying, o); err != nil {
 		return o, err
 	}
 
-	// Each kind keeps the options that it has, with the defaults written out: later defaults change
-	// no generator.
-	if behind == idgen.Snowflake {
-		l, err := o.Layout(behind, 0)
+	// Store defaults explicitly, so that changing them later does not affect existing generators.
+	if underlying == idgen.Snowflake {
+		l, err := o.Layout(underlying, 0)
 		if err == nil {
 			err = l.Check(s.clock.Now().UnixMilli())
 		}
@@ -124,7 +121,7 @@ func (s *Service) normalize(kind idgen.Kind, o api.Options) (api.Options, error)
 		o.TimeBits, o.WorkerBits, o.SequenceBits = int(l.TimeBits), int(l.WorkerBits), int(l.SlotBits)
 	}
 
-	if behind == idgen.Segment || behind == idgen.Sequence {
+	if underlying == idgen.Segment || underlying == idgen.Sequence {
 		if o.Start == 0 {
 			o.Start = 1
 		}
@@ -133,7 +130,7 @@ func (s *Service) normalize(kind idgen.Kind, o api.Options) (api.Options, error)
 		}
 	}
 
-	if behind == idgen.Segment {
+	if underlying == idgen.Segment {
 		if o.MinStep == 0 {
 			o.MinStep = s.cfg.Load().SegmentMinStep
 			if o.MaxStep > 0 {
@@ -149,7 +146,7 @@ func (s *Service) normalize(kind idgen.Kind, o api.Options) (api.Options, error)
 	}
 
 	if kind == idgen.Format {
-		if o.Reset != "" && behind != idgen.Sequence {
+		if o.Reset != "" && underlying != idgen.Sequence {
 			return o, errs.Invalid("options.reset", o.Reset, "no value: only numbers of kind sequence can be reset")
 		}
 		if _, err := idgen.ParseTemplate(o.Template, o.TimeZone, idgen.Reset(o.Reset)); err != nil {
@@ -159,7 +156,7 @@ func (s *Service) normalize(kind idgen.Kind, o api.Options) (api.Options, error)
 	return o, nil
 }
 
-// checkSteps checks the steps that are given; nil is not given.
+// checkSteps validates min_step (lo) and max_step (hi). Either may be nil.
 func checkSteps(lo, hi *int64) error {
 	if hi != nil && (*hi < 1 || *hi > maxStep) {
 		return errs.Invalid("max_step", *hi, "1 to "+utoa(maxStep))
@@ -173,103 +170,103 @@ func checkSteps(lo, hi *int64) error {
 	return nil
 }
 
-// foreign refuses options that the kind does not have.
-func foreign(kind, behind idgen.Kind, o api.Options) error {
-	counted := behind == idgen.Segment || behind == idgen.Sequence
+// checkOptionsApply rejects options that apply to neither the kind nor its underlying kind.
+func checkOptionsApply(kind, underlying idgen.Kind, o api.Options) error {
+	hasCounter := underlying == idgen.Segment || underlying == idgen.Sequence
 	for _, f := range []struct {
-		name  string
-		set   bool
-		value any
-		fits  bool
-		of    string
+		name    string
+		set     bool
+		value   any
+		applies bool
+		kinds   string
 	}{
-		{"options.epoch", o.Epoch != "", o.Epoch, behind == idgen.Snowflake, "snowflake"},
-		{"options.time_bits", o.TimeBits != 0, o.TimeBits, behind == idgen.Snowflake, "snowflake"},
-		{"options.worker_bits", o.WorkerBits != 0, o.WorkerBits, behind == idgen.Snowflake, "snowflake"},
-		{"options.sequence_bits", o.SequenceBits != 0, o.SequenceBits, behind == idgen.Snowflake, "snowflake"},
-		{"options.start", o.Start != 0, o.Start, counted, "segment and sequence"},
-		{"options.min_step", o.MinStep != 0, o.MinStep, behind == idgen.Segment, "segment"},
-		{"options.max_step", o.MaxStep != 0, o.MaxStep, behind == idgen.Segment, "segment"},
+		{"options.epoch", o.Epoch != "", o.Epoch, underlying == idgen.Snowflake, "snowflake"},
+		{"options.time_bits", o.TimeBits != 0, o.TimeBits, underlying == idgen.Snowflake, "snowflake"},
+		{"options.worker_bits", o.WorkerBits != 0, o.WorkerBits, underlying == idgen.Snowflake, "snowflake"},
+		{"options.sequence_bits", o.SequenceBits != 0, o.SequenceBits, underlying == idgen.Snowflake, "snowflake"},
+		{"options.start", o.Start != 0, o.Start, hasCounter, "segment and sequence"},
+		{"options.min_step", o.MinStep != 0, o.MinStep, underlying == idgen.Segment, "segment"},
+		{"options.max_step", o.MaxStep != 0, o.MaxStep, underlying == idgen.Segment, "segment"},
 		{"options.template", o.Template != "", o.Template, kind == idgen.Format, "format"},
 		{"options.time_zone", o.TimeZone != "", o.TimeZone, kind == idgen.Format, "format"},
 		{"options.reset", o.Reset != "", o.Reset, kind == idgen.Format, "format"},
 		{"options.of", o.Of != "", o.Of, kind == idgen.Format, "format"},
 	} {
-		if f.set && !f.fits {
-			return errs.Invalid(f.name, f.value, "no value: this option is for "+f.of+", but the kind is "+kind.String())
+		if f.set && !f.applies {
+			return errs.Invalid(f.name, f.value, "no value: this option is for "+f.kinds+", but the kind is "+kind.String())
 		}
 	}
 	return nil
 }
 
-// Get gives a generator.
-func (s *Service) Get(ctx context.Context, r api.NameRequest) (*api.Generator, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Get returns a generator.
+func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(r.Stale))
+	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(req.Stale))
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
 
-	stored, ok, err := table.Get(v, r.Name)
+	stored, ok, err := table.Get(v, req.Name)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, table.NotFound(r.Name)
+		return nil, table.NotFound(req.Name)
 	}
-	g := shown(stored)
+	g := toAPIGenerator(stored)
 	return &g, nil
 }
 
-// List gives generators in the order of their names.
-func (s *Service) List(ctx context.Context, r api.ListRequest) (*api.GeneratorList, error) {
-	out, sight := &api.GeneratorList{Generators: []api.Generator{}}, auth.SightOf(ctx, "numgen", "generator")
-	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(r.Stale))
+// List returns a page of generators, ordered by name.
+func (s *Service) List(ctx context.Context, req api.ListRequest) (*api.GeneratorList, error) {
+	out, visible := &api.GeneratorList{Generators: []api.Generator{}}, auth.SightOf(ctx, "numgen", "generator")
+	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(req.Stale))
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
 
-	err = table.List(v, r.Prefix, string(r.Cursor()), func(g table.Generator) bool {
-		if !sight.Shows(g.Name) {
+	err = table.List(v, req.Prefix, string(req.Cursor()), func(g table.Generator) bool {
+		if !visible.Shows(g.Name) {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, out.Generators) {
+		if operation.IsPageFull(&req.Page, out.Generators) {
 			out.GoOnAt([]byte(out.Generators[len(out.Generators)-1].Name))
 			return false
 		}
-		out.Generators = append(out.Generators, shown(g))
+		out.Generators = append(out.Generators, toAPIGenerator(g))
 		return true
 	})
 	return out, err
 }
 
-// Update changes what can be changed safely.
-func (s *Service) Update(ctx context.Context, r api.UpdateRequest) (*api.Generator, error) {
-	if err := api.CheckName("name", r.Name); err != nil {
+// Update changes a generator's description and step bounds, which cannot cause duplicate IDs.
+func (s *Service) Update(ctx context.Context, req api.UpdateRequest) (*api.Generator, error) {
+	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	if r.Description != nil {
-		if err := checkDescription(*r.Description); err != nil {
+	if req.Description != nil {
+		if err := checkDescription(*req.Description); err != nil {
 			return nil, err
 		}
 	}
-	if err := checkSteps(r.MinStep, r.MaxStep); err != nil {
+	if err := checkSteps(req.MinStep, req.MaxStep); err != nil {
 		return nil, err
 	}
-	stored, _, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindUpdate, (*table.Update)(&r))
+	stored, _, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindUpdate, (*table.Update)(&req))
 	if err != nil {
 		return nil, err
 	}
-	g := shown(stored)
+	g := toAPIGenerator(stored)
 	return &g, nil
 }
 
-// Delete removes a generator. Its element is never given out again, so a
-// generator made anew under the name repeats no id128; a sequence starts again.
+// Delete removes a generator. Its element number is never reused, so a new generator with the same name
+// repeats no id128. A recreated sequence starts over.
 func (s *Service) Delete(ctx context.Context, name string) error {
 	if err := api.CheckName("name", name); err != nil {
 		return err
@@ -278,18 +275,18 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	s.changed(table.Event{Generator: g, Deleted: true}) // at once on this node
+	s.applyEvent(table.Event{Generator: g, Deleted: true}) // do not wait for the event on this node
 	return nil
 }
 
 // Workers lists the worker numbers that were ever used.
-func (s *Service) Workers(ctx context.Context, r api.WorkersRequest) (*api.WorkerList, error) {
+func (s *Service) Workers(ctx context.Context, req api.WorkersRequest) (*api.WorkerList, error) {
 	from := 0
-	if c := r.Cursor(); len(c) == 2 {
+	if c := req.Cursor(); len(c) == 2 {
 		from = int(binary.BigEndian.Uint16(c))
 	}
 	out := &api.WorkerList{Workers: []api.WorkerInfo{}}
-	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(r.Stale))
+	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(req.Stale))
 	if err != nil {
 		return nil, err
 	}
@@ -297,7 +294,7 @@ func (s *Service) Workers(ctx context.Context, r api.WorkersRequest) (*api.Worke
 
 	timeText := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(idgen.RFC3339ms) }
 	err = table.ScanWorkers(v, from, table.MaxWorkers, func(n int, w table.Worker) bool {
-		if operation.IsPageFull(&r.Page, out.Workers) {
+		if operation.IsPageFull(&req.Page, out.Workers) {
 			out.GoOnAt(binary.BigEndian.AppendUint16(nil, uint16(n)))
 			return false
 		}
@@ -311,21 +308,21 @@ func (s *Service) Workers(ctx context.Context, r api.WorkersRequest) (*api.Worke
 	return out, err
 }
 
-// Decode takes an id apart: by its generator, or by its kind alone.
-func (s *Service) Decode(ctx context.Context, r api.DecodeRequest) (*idgen.Decoded, error) {
+// Decode splits an ID into its fields, using either a named generator or a kind with options.
+func (s *Service) Decode(ctx context.Context, req api.DecodeRequest) (*idgen.Decoded, error) {
 	var d idgen.Decoded
 	switch {
-	case r.Name != "" && r.Kind != "":
-		return nil, errs.Invalid("kind", r.Kind, "no kind when a generator is named")
-	case r.Name != "":
-		h, err := s.existing(ctx, r.Name)
+	case req.Name != "" && req.Kind != "":
+		return nil, errs.Invalid("kind", req.Kind, "no kind when a generator is named")
+	case req.Name != "":
+		h, err := s.findHandle(ctx, req.Name)
 		if err != nil {
 			return nil, err
 		}
 		if h.template != nil {
-			d, err = h.template.Decode(r.ID, h.layout)
+			d, err = h.template.Decode(req.ID, h.layout)
 		} else {
-			d, err = h.layout.Decode(r.ID)
+			d, err = h.layout.Decode(req.ID)
 		}
 		if err != nil {
 			return nil, err
@@ -333,31 +330,31 @@ func (s *Service) Decode(ctx context.Context, r api.DecodeRequest) (*idgen.Decod
 		return &d, nil
 	}
 
-	// Without a generator, the kind and its options say how the id is read.
-	kind, ok := idgen.ParseKind(r.Kind)
+	// Without a generator, the kind and its options determine the layout.
+	kind, ok := idgen.ParseKind(req.Kind)
 	if !ok {
-		return nil, errs.Invalid("kind", r.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
+		return nil, errs.Invalid("kind", req.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
 	}
-	o, err := s.normalize(kind, r.Options)
+	o, err := s.normalizeOptions(kind, req.Options)
 	if err != nil {
 		return nil, err
 	}
-	behind := kind
+	underlying := kind
 	if kind == idgen.Format {
-		behind, _ = idgen.ParseKind(o.Of)
+		underlying, _ = idgen.ParseKind(o.Of)
 	}
 
-	l, err := o.Layout(behind, 0)
+	l, err := o.Layout(underlying, 0)
 	if err != nil {
 		return nil, err
 	}
 
 	if kind != idgen.Format {
-		d, err = l.Decode(r.ID)
+		d, err = l.Decode(req.ID)
 	} else {
 		var t *idgen.Template
 		if t, err = idgen.ParseTemplate(o.Template, o.TimeZone, idgen.Reset(o.Reset)); err == nil {
-			d, err = t.Decode(r.ID, l)
+			d, err = t.Decode(req.ID, l)
 		}
 	}
 	if err != nil {

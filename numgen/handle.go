@@ -13,16 +13,17 @@ import (
 	"nekoq/services/replica"
 )
 
-// handle is a generator on this node, ready to make ids.
+// handle is the in-memory state with which this node issues a generator's IDs. A sequence has neither a
+// stream nor a segment, because each request is a command.
 type handle struct {
-	element  uint32
-	kind     idgen.Kind
-	behind   idgen.Kind // kind of the numbers; differs from kind for format
-	layout   idgen.Layout
-	template *idgen.Template
-	gen      atomic.Pointer[api.Generator]
+	element    uint32
+	kind       idgen.Kind
+	underlying idgen.Kind // supplies the numbers; differs from kind only for Format
+	layout     idgen.Layout
+	template   *idgen.Template
+	gen        atomic.Pointer[api.Generator]
 
-	worker  *idgen.Worker // timed kinds
+	worker  *idgen.Worker // worker and stream are set for time-based kinds
 	stream  *idgen.Stream
 	segment *idgen.SegmentSource
 }
@@ -34,6 +35,7 @@ func (h *handle) update(g api.Generator) {
 	}
 }
 
+// discard stops the handle of a deleted generator.
 func (h *handle) discard() {
 	if h.stream != nil {
 		h.worker.Retire(h.stream)
@@ -43,11 +45,11 @@ func (h *handle) discard() {
 	}
 }
 
-// findOrCreate finds the handle of a name, and creates the generator when it is not
-// there and may be. created is true for the one caller whose request did it: the name
-// may be mistyped, so every door tells.
+// findOrCreate returns the handle of a generator. It creates a missing generator if auto_create is on and
+// the request is not a step of a transaction. created is true only for the request that created it. All
+// protocols report that, because the name may be a typo.
 func (s *Service) findOrCreate(ctx context.Context, name string) (h *handle, created bool, err error) {
-	h, err = s.existing(ctx, name)
+	h, err = s.findHandle(ctx, name)
 	if !errs.Has(err, errs.NotFound) || !s.cfg.Load().AutoCreate || replica.IsStep(ctx) {
 		return h, false, err
 	}
@@ -59,27 +61,27 @@ func (s *Service) findOrCreate(ctx context.Context, name string) (h *handle, cre
 	if created {
 		s.log.Info("generator created on first use", "generator", name, "kind", g.Kind)
 	}
-	h, err = s.existing(ctx, name)
+	h, err = s.findHandle(ctx, name)
 	return h, created, err
 }
 
-// cached finds a handle without touching the state.
-func (s *Service) cached(name string) *handle {
+// cachedHandle returns an open handle, or nil. It does not read the state.
+func (s *Service) cachedHandle(name string) *handle {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.handles[name]
 }
 
-// existing finds the handle of a generator that exists: in memory, in this
-// node's state, and then in the leader's.
-func (s *Service) existing(ctx context.Context, name string) (*handle, error) {
-	if h := s.cached(name); h != nil {
+// findHandle returns the handle of an existing generator. It tries the cache, then this node's state, and
+// then the state again after catching up with the leader.
+func (s *Service) findHandle(ctx context.Context, name string) (*handle, error) {
+	if h := s.cachedHandle(name); h != nil {
 		return h, nil
 	}
 	if err := api.CheckName("name", name); err != nil {
 		return nil, err
 	}
-	h, err := s.open(ctx, name)
+	h, err := s.openHandle(ctx, name)
 	if !errs.Has(err, errs.NotFound) {
 		return h, err
 	}
@@ -87,14 +89,13 @@ func (s *Service) existing(ctx context.Context, name string) (*handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.Release() // it has brought this node's state up to the leader's
-	return s.open(ctx, name)
+	v.Release() // needed only to catch up with the leader
+	return s.openHandle(ctx, name)
 }
 
-// open makes the handle from this node's state. State and handles are looked at
-// under one lock: a deletion that this view does not see yet comes as an event
-// afterwards, and finds the handle.
-func (s *Service) open(ctx context.Context, name string) (*handle, error) {
+// openHandle creates and caches a handle from this node's state. It holds s.mu from reading the state
+// until the handle is cached, so the event of a deletion that the view missed finds the handle.
+func (s *Service) openHandle(ctx context.Context, name string) (*handle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.handles[name]; h != nil {
@@ -117,7 +118,7 @@ func (s *Service) open(ctx context.Context, name string) (*handle, error) {
 		return nil, table.NotFound(name)
 	}
 
-	h, err := s.newHandle(shown(g))
+	h, err := s.newHandle(toAPIGenerator(g))
 	if err != nil {
 		return nil, err
 	}
@@ -127,11 +128,11 @@ func (s *Service) open(ctx context.Context, name string) (*handle, error) {
 
 func (s *Service) newHandle(g api.Generator) (*handle, error) {
 	kind, _ := idgen.ParseKind(g.Kind)
-	h := &handle{element: g.Element, kind: kind, behind: g.Behind()}
+	h := &handle{element: g.Element, kind: kind, underlying: g.Behind()}
 	h.gen.Store(&g)
 
 	var err error
-	if h.layout, err = g.Options.Layout(h.behind, g.Element); err != nil {
+	if h.layout, err = g.Options.Layout(h.underlying, g.Element); err != nil {
 		return nil, err
 	}
 	if kind == idgen.Format {
@@ -141,24 +142,25 @@ func (s *Service) newHandle(g api.Generator) (*handle, error) {
 	}
 
 	switch {
-	case h.behind.Timed():
-		h.worker = s.pool(h.layout.WorkerWidth())
+	case h.underlying.Timed():
+		h.worker = s.workerFor(h.layout.WorkerWidth())
 		h.stream = h.worker.Stream(h.layout)
-	case h.behind == idgen.Segment:
+	case h.underlying == idgen.Segment:
 		h.segment = idgen.NewSegment(idgen.SegmentConfig{
 			MinStep: uint64(g.Options.MinStep), MaxStep: uint64(g.Options.MaxStep), Refill: s.cfg.Load().SegmentRefill,
-			Timeout: s.cfg.Load().LeaseTimeout, Clock: s.clock, Logger: s.log.With("generator", g.Name), OnRefill: s.metrics.refill,
-		}, &blockLeaser{replica: s.replica, as: asNode, element: g.Element, holder: s.holder()}, rand.Uint64()>>1|1)
+			Timeout: s.cfg.Load().LeaseTimeout, Clock: s.clock, Logger: s.log.With("generator", g.Name), OnRefill: s.metrics.recordRefill,
+		}, &blockLeaser{replica: s.replica, withActor: asNode, element: g.Element, holder: s.holder()}, rand.Uint64()>>1|1)
 	}
 	return h, nil
 }
 
-// holder is this node's name in leases.
+// holder returns this node's name in leases.
 func (s *Service) holder() string { return "node:" + s.replica.NodeID() }
 
-// pool is the worker lease for a width of worker numbers. The caller has s.mu.
-func (s *Service) pool(width uint) *idgen.Worker {
-	if w := s.pools[width]; w != nil {
+// workerFor returns the Worker that all layouts with width worker bits share, creating it if necessary.
+// The caller must hold s.mu.
+func (s *Service) workerFor(width uint) *idgen.Worker {
+	if w := s.workers[width]; w != nil {
 		return w
 	}
 	from, to := idgen.WorkerRange(width)
@@ -167,8 +169,8 @@ func (s *Service) pool(width uint) *idgen.Worker {
 		Holder: holder, Min: from, Max: to, MaxNumbers: min(s.cfg.Load().SnowflakeWorkers, to-from),
 		Limits:  idgen.Limits{MaxDrift: s.cfg.Load().MaxClockDrift, MaxAhead: s.cfg.Load().MaxAhead},
 		Reserve: s.cfg.Load().WorkerReserve, TTL: s.cfg.Load().WorkerTTL, Idle: s.cfg.Load().WorkerIdle, Timeout: s.cfg.Load().LeaseTimeout,
-		Clock: s.clock, Logger: s.log, OnLost: s.metrics.lost.Inc,
+		Clock: s.clock, Logger: s.log, OnLost: s.metrics.leasesLost.Inc,
 	}, workerLeaser{s.replica, asNode})
-	s.pools[width] = w
+	s.workers[width] = w
 	return w
 }

@@ -14,7 +14,7 @@ import (
 	"nekoq/services/replica"
 )
 
-// IDs gives n ids of a generator as texts, increasing.
+// IDs returns n increasing IDs of a generator as strings.
 func (s *Service) IDs(ctx context.Context, name string, n int) ([]string, error) {
 	buf := getBuffer()
 	defer putBuffer(buf)
@@ -28,25 +28,27 @@ func (s *Service) IDs(ctx context.Context, name string, n int) ([]string, error)
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 1024); return &b }}
 
-// maxPooled keeps the buffer of a huge batch from living on, in bytes.
-const maxPooled = 1 << 20
+// maxPooledBytes keeps the buffers of very large batches out of the pool.
+const maxPooledBytes = 1 << 20
 
 func getBuffer() *[]byte { return buffers.Get().(*[]byte) }
 
 func putBuffer(b *[]byte) {
-	if cap(*b) <= maxPooled {
+	if cap(*b) <= maxPooledBytes {
 		buffers.Put(b)
 	}
 }
 
-// Append makes n ids of a generator and packs them onto dst; kind says how to
-// read them, and created whether this call has made the generator. It is the hot path:
-// with its lease in hand it touches no lock but the generator's and allocates nothing.
+// Append generates n IDs and appends them to dst, packed. kind determines their encoding, and created
+// reports whether this call created the generator.
+//
+// This is the hot path. While the lease covers the request, it allocates nothing and takes no exclusive
+// lock except the generator's.
 func (s *Service) Append(ctx context.Context, dst []byte, name string, n int) (kind idgen.Kind, packed []byte, created bool, err error) {
 	if err := s.CheckCount(n); err != nil {
 		return 0, dst, false, err
 	}
-	h := s.cached(name)
+	h := s.cachedHandle(name)
 	if h == nil {
 		if h, created, err = s.findOrCreate(ctx, name); err != nil {
 			return 0, dst, false, err
@@ -55,14 +57,14 @@ func (s *Service) Append(ctx context.Context, dst []byte, name string, n int) (k
 
 	out, err := s.issue(ctx, h, dst, n)
 	if err != nil {
-		s.metrics.failed(err)
+		s.metrics.recordFailure(err)
 		return h.kind, dst, created, err
 	}
-	s.metrics.issued(h.kind, n)
+	s.metrics.recordIssued(h.kind, n)
 	return h.kind, out, created, nil
 }
 
-// CheckCount refuses a count outside of 1 to the batch limit.
+// CheckCount rejects a count that is not between 1 and max_batch.
 func (s *Service) CheckCount(n int) error {
 	if n < 1 || n > s.cfg.Load().MaxBatch {
 		return BadCount(strconv.Itoa(n), s.cfg.Load().MaxBatch)
@@ -70,7 +72,7 @@ func (s *Service) CheckCount(n int) error {
 	return nil
 }
 
-// BadCount is the answer to a count that is no number from 1 to limit.
+// BadCount returns the error for a count that is not a number from 1 to limit.
 func BadCount(value string, limit int) error {
 	return errs.Invalid("count", value, "a number from 1 to "+strconv.Itoa(limit)+" (numgen.max_batch)")
 }
@@ -95,11 +97,11 @@ func (s *Service) issue(ctx context.Context, h *handle, dst []byte, n int) ([]by
 	return dst, nil
 }
 
-// allocate takes n numbers of a sequence: one command, which carries the
-// caller's request id, so that a retried request gets the same numbers.
+// allocate allocates n numbers of a sequence. It submits one command with the caller's request ID, so
+// that a retry gets the same numbers.
 func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocated, error) {
 	if replica.IsStep(ctx) {
-		if err := s.expectNumbers(ctx, h, n); err != nil {
+		if err := s.declareResponseSize(ctx, h, n); err != nil {
 			return table.Allocated{}, err
 		}
 	}
@@ -119,8 +121,9 @@ func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocat
 	return table.DecodeAllocated(res.Data)
 }
 
-// expectNumbers declares the response of a step of a transaction that takes n numbers of a sequence.
-func (s *Service) expectNumbers(ctx context.Context, h *handle, n int) error {
+// declareResponseSize declares the expected response size of a transaction step that allocates n numbers
+// of a sequence.
+func (s *Service) declareResponseSize(ctx context.Context, h *handle, n int) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
@@ -137,19 +140,19 @@ func (s *Service) expectNumbers(ctx context.Context, h *handle, n int) error {
 	return operation.ExpectResponse(ctx, size, size)
 }
 
-// issueFormat makes the numbers behind a template and renders them. Dates are
-// those of the number: the time in a timed id, and for a sequence the period
-// that its numbers belong to.
+// issueFormat generates numbers of the underlying kind and formats them with the template. The date in an
+// ID matches its number: it is the timestamp of a time-based ID, and lies within the reset period of a
+// sequence number.
 func (s *Service) issueFormat(ctx context.Context, h *handle, dst []byte, n int) ([]byte, error) {
 	t := h.template
-	if h.behind == idgen.Sequence {
+	if h.underlying == idgen.Sequence {
 		a, err := s.allocate(ctx, h, n)
 		if err != nil {
 			return dst, err
 		}
 		at := time.UnixMilli(int64(a.AtMS))
 		if t.Period(at) != a.Period {
-			at = t.PeriodStart(a.Period) // another node has begun it already
+			at = t.PeriodStart(a.Period) // another node has already begun a later period
 		}
 		for i := range uint64(n) {
 			dst = t.AppendPacked(dst, idgen.Number{Lo: a.First + i}, at)
@@ -171,10 +174,10 @@ func (s *Service) issueFormat(ctx context.Context, h *handle, dst []byte, n int)
 	}
 	*buf = packed
 
-	// Each number is put into the template at the time that it has, or now.
+	// Segment numbers have no timestamp and use the current time.
 	at := s.clock.Now()
 	for {
-		id, rest, ok := h.behind.Next(packed)
+		id, rest, ok := h.underlying.Next(packed)
 		if !ok {
 			return dst, nil
 		}

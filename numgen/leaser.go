@@ -12,76 +12,79 @@ import (
 	"nekoq/services/replica"
 )
 
-// lessee is in whose name leases are taken.
-type lessee func(ctx context.Context) context.Context
+// actorFunc returns the context for a lease command, and so selects on whose behalf the command is submitted.
+type actorFunc func(ctx context.Context) context.Context
 
-// asNode is for the node's own leases, in whoever's request they are taken: the request id
-// is left for the command that carries the caller's outcome.
+// asNode submits a command as the node, even if a caller's request triggered it. That leaves the request
+// ID for the command that produces the caller's result.
 func asNode(ctx context.Context) context.Context { return replica.AsNode(ctx, "numgen") }
 
+// asCaller submits a command as the caller. It is for the leases of clients.
 func asCaller(ctx context.Context) context.Context { return ctx }
 
-// workerLeaser leases worker numbers.
+// workerLeaser implements idgen.WorkerLeaser by submitting commands.
 type workerLeaser struct {
-	replica replica.Proposer
-	as      lessee
+	replica   replica.Proposer
+	withActor actorFunc
 }
 
-func (l workerLeaser) Acquire(ctx context.Context, r idgen.AcquireRequest) (idgen.Grant, error) {
-	g, _, err := replica.SubmitFor[table.Grant](l.as(ctx), l.replica, table.KindAcquireWorker, (*table.AcquireWorker)(&r))
+func (l workerLeaser) Acquire(ctx context.Context, req idgen.AcquireRequest) (idgen.Grant, error) {
+	g, _, err := replica.SubmitFor[table.Grant](l.withActor(ctx), l.replica, table.KindAcquireWorker, (*table.AcquireWorker)(&req))
 	return idgen.Grant(g), err
 }
 
-func (l workerLeaser) Extend(ctx context.Context, r idgen.ExtendRequest) (idgen.Grant, error) {
-	g, _, err := replica.SubmitFor[table.Grant](l.as(ctx), l.replica, table.KindExtendWorker, (*table.ExtendWorker)(&r))
+func (l workerLeaser) Extend(ctx context.Context, req idgen.ExtendRequest) (idgen.Grant, error) {
+	g, _, err := replica.SubmitFor[table.Grant](l.withActor(ctx), l.replica, table.KindExtendWorker, (*table.ExtendWorker)(&req))
 	return idgen.Grant(g), err
 }
 
-func (l workerLeaser) Release(ctx context.Context, r idgen.ReleaseRequest) error {
-	_, err := replica.Submit(l.as(ctx), l.replica, table.KindReleaseWorker, record.Encode((*table.ReleaseWorker)(&r)))
+func (l workerLeaser) Release(ctx context.Context, req idgen.ReleaseRequest) error {
+	_, err := replica.Submit(l.withActor(ctx), l.replica, table.KindReleaseWorker, record.Encode((*table.ReleaseWorker)(&req)))
 	return err
 }
 
-// blockLeaser leases the blocks of one segment generator to one holder.
+// blockLeaser implements idgen.BlockLeaser for one generator and one holder.
 type blockLeaser struct {
 	replica   replica.Proposer
-	as        lessee
+	withActor actorFunc
 	element   uint32
 	holder    string
 	ephemeral bool
 }
 
 func (l *blockLeaser) Lease(ctx context.Context, step, nonce, after uint64) (idgen.Block, error) {
-	b, _, err := replica.SubmitFor[table.Block](l.as(ctx), l.replica, table.KindLeaseSegment, &table.LeaseSegment{
+	b, _, err := replica.SubmitFor[table.Block](l.withActor(ctx), l.replica, table.KindLeaseSegment, &table.LeaseSegment{
 		Element: l.element, Holder: l.holder, Ephemeral: l.ephemeral, Step: step, Nonce: nonce, After: after,
 	})
 	return idgen.Block(b), err
 }
 
-func (l *blockLeaser) Return(ctx context.Context, rest []idgen.Block, nonce uint64) error {
+func (l *blockLeaser) Return(ctx context.Context, unused []idgen.Block, nonce uint64) error {
 	p := table.ReturnSegment{Element: l.element, Holder: l.holder, Ephemeral: l.ephemeral, Nonce: nonce}
-	for _, b := range rest {
+	for _, b := range unused {
 		p.Blocks = append(p.Blocks, table.Block(b))
 	}
-	_, err := replica.Submit(l.as(ctx), l.replica, table.KindReturnSegment, record.Encode(&p))
+	_, err := replica.Submit(l.withActor(ctx), l.replica, table.KindReturnSegment, record.Encode(&p))
 	return err
 }
 
-// clientHolder marks the leases of clients.
-const clientHolder = "client:"
+// clientHolderPrefix separates the holder names of clients from those of nodes.
+const clientHolderPrefix = "client:"
 
-func (s *Service) checkClient(holder string) (string, error) {
+// clientHolderName validates a client's holder name and returns it with its prefix. It fails if client
+// leases are disabled.
+func (s *Service) clientHolderName(holder string) (string, error) {
 	if !s.cfg.Load().ClientLeases {
 		return "", errs.New(errs.Forbidden, "client leases are disabled (numgen.client_leases = false)")
 	}
 	if err := api.CheckName("holder", holder); err != nil {
 		return "", err
 	}
-	return clientHolder + strings.TrimPrefix(holder, clientHolder), nil
+	return clientHolderPrefix + strings.TrimPrefix(holder, clientHolderPrefix), nil
 }
 
-// Terms gives what a client needs to make ids of a generator by itself. The
-// generator is created on first use, as everywhere.
+// Terms returns the generator and the settings that a client needs to generate IDs locally. Like Append,
+// it may create the generator on first use.
 func (s *Service) Terms(ctx context.Context, name string) (*api.LeaseTerms, error) {
 	if !s.cfg.Load().ClientLeases {
 		return nil, errs.New(errs.Forbidden, "client leases are disabled (numgen.client_leases = false)")
@@ -96,71 +99,74 @@ func (s *Service) Terms(ctx context.Context, name string) (*api.LeaseTerms, erro
 	}, nil
 }
 
-// AcquireWorker leases a worker number to a client, under the server's terms.
-func (s *Service) AcquireWorker(ctx context.Context, r idgen.AcquireRequest) (*idgen.Grant, error) {
-	holder, err := s.checkClient(r.Holder)
+// AcquireWorker leases a worker number to a client. The server's settings override the requested TTL and
+// drift, and cap the reserve.
+func (s *Service) AcquireWorker(ctx context.Context, req idgen.AcquireRequest) (*idgen.Grant, error) {
+	holder, err := s.clientHolderName(req.Holder)
 	if err != nil {
 		return nil, err
 	}
-	r.Holder, r.Ephemeral, r.TTL = holder, true, s.cfg.Load().WorkerTTL
-	r.ReserveMS, r.DriftMS = min(r.ReserveMS, (s.cfg.Load().WorkerReserve+s.cfg.Load().MaxAhead).Milliseconds()), s.cfg.Load().MaxClockDrift.Milliseconds()
-	g, err := workerLeaser{s.replica, asCaller}.Acquire(ctx, r)
+	req.Holder, req.Ephemeral, req.TTL = holder, true, s.cfg.Load().WorkerTTL
+	req.ReserveMS, req.DriftMS = min(req.ReserveMS, (s.cfg.Load().WorkerReserve+s.cfg.Load().MaxAhead).Milliseconds()), s.cfg.Load().MaxClockDrift.Milliseconds()
+	g, err := workerLeaser{s.replica, asCaller}.Acquire(ctx, req)
 	return &g, err
 }
 
-// ExtendWorker moves a client's high-water time on.
-func (s *Service) ExtendWorker(ctx context.Context, r idgen.ExtendRequest) (*idgen.Grant, error) {
-	holder, err := s.checkClient(r.Holder)
+// ExtendWorker advances a client's high-water time.
+func (s *Service) ExtendWorker(ctx context.Context, req idgen.ExtendRequest) (*idgen.Grant, error) {
+	holder, err := s.clientHolderName(req.Holder)
 	if err != nil {
 		return nil, err
 	}
-	r.Holder, r.Ephemeral, r.TTL = holder, true, s.cfg.Load().WorkerTTL
-	r.ReserveMS = min(r.ReserveMS, (s.cfg.Load().WorkerReserve + s.cfg.Load().MaxAhead).Milliseconds())
-	r.Count = min(r.Count, s.cfg.Load().SnowflakeWorkers)
-	g, err := workerLeaser{s.replica, asCaller}.Extend(ctx, r)
+	req.Holder, req.Ephemeral, req.TTL = holder, true, s.cfg.Load().WorkerTTL
+	req.ReserveMS = min(req.ReserveMS, (s.cfg.Load().WorkerReserve + s.cfg.Load().MaxAhead).Milliseconds())
+	req.Count = min(req.Count, s.cfg.Load().SnowflakeWorkers)
+	g, err := workerLeaser{s.replica, asCaller}.Extend(ctx, req)
 	return &g, err
 }
 
-// ReleaseWorker takes a client's worker numbers back.
-func (s *Service) ReleaseWorker(ctx context.Context, r idgen.ReleaseRequest) error {
-	return workerLeaser{s.replica, asCaller}.Release(ctx, r)
+// ReleaseWorker releases a client's worker numbers.
+func (s *Service) ReleaseWorker(ctx context.Context, req idgen.ReleaseRequest) error {
+	return workerLeaser{s.replica, asCaller}.Release(ctx, req)
 }
 
 // LeaseSegment leases a block to a client.
-func (s *Service) LeaseSegment(ctx context.Context, r api.LeaseSegmentRequest) (*idgen.Block, error) {
-	holder, err := s.checkClient(r.Holder)
+func (s *Service) LeaseSegment(ctx context.Context, req api.LeaseSegmentRequest) (*idgen.Block, error) {
+	holder, err := s.clientHolderName(req.Holder)
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.segmentHandle(ctx, r.Name, r.Element)
+	h, err := s.segmentHandle(ctx, req.Name, req.Element)
 	if err != nil {
 		return nil, err
 	}
 	o := h.gen.Load().Options
-	if most := uint64(max(o.MaxStep, int64(s.cfg.Load().MaxBatch))); r.Step < 1 || r.Step > most {
-		return nil, errs.Invalid("step", r.Step, "1 to "+utoa(most)+" (the generator's max_step)")
+	if limit := uint64(max(o.MaxStep, int64(s.cfg.Load().MaxBatch))); req.Step < 1 || req.Step > limit {
+		return nil, errs.Invalid("step", req.Step, "1 to "+utoa(limit)+" (the generator's max_step)")
 	}
-	l := blockLeaser{replica: s.replica, as: asCaller, element: h.element, holder: holder, ephemeral: true}
-	b, err := l.Lease(ctx, r.Step, r.Nonce, r.After)
+	l := blockLeaser{replica: s.replica, withActor: asCaller, element: h.element, holder: holder, ephemeral: true}
+	b, err := l.Lease(ctx, req.Step, req.Nonce, req.After)
 	return &b, err
 }
 
-// ReturnSegment takes a client's unused numbers back.
-func (s *Service) ReturnSegment(ctx context.Context, r api.ReturnSegmentRequest) error {
-	holder, err := s.checkClient(r.Holder)
+// ReturnSegment releases a client's unused numbers.
+func (s *Service) ReturnSegment(ctx context.Context, req api.ReturnSegmentRequest) error {
+	holder, err := s.clientHolderName(req.Holder)
 	if err != nil {
 		return err
 	}
-	h, err := s.segmentHandle(ctx, r.Name, r.Element)
+	h, err := s.segmentHandle(ctx, req.Name, req.Element)
 	if err != nil {
 		return err
 	}
-	l := blockLeaser{replica: s.replica, as: asCaller, element: h.element, holder: holder, ephemeral: true}
-	return l.Return(ctx, r.Blocks, r.Nonce)
+	l := blockLeaser{replica: s.replica, withActor: asCaller, element: h.element, holder: holder, ephemeral: true}
+	return l.Return(ctx, req.Blocks, req.Nonce)
 }
 
+// segmentHandle returns the handle of a segment generator. A non-zero element must match, which detects a
+// generator that was deleted and recreated.
 func (s *Service) segmentHandle(ctx context.Context, name string, element uint32) (*handle, error) {
-	h, err := s.existing(ctx, name)
+	h, err := s.findHandle(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// raftNodes starts a Raft group and gives numgen's view of each node.
+// raftNodes starts a Raft group and returns its nodes.
 func raftNodes(t *testing.T, n int) (*cluster.Cluster, []numgentest.Node) {
 	t.Helper()
 	hubs := cluster.NewHubs(t)
@@ -44,7 +44,7 @@ func TestSuiteOverRaft(t *testing.T) {
 	}
 }
 
-// Ids of every kind from all nodes while the leader is cut off, again and again: no duplicate, no zero, increasing
+// While the leader is partitioned repeatedly, IDs of every kind stay unique and non-zero, and increase
 // per generator and node.
 func TestIDsOverLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"nekoq/services/state"
 )
 
-// A request for numbers of a sequence that is retried under its request id gets
-// the same numbers, rendered with the same time; a new one gets the next.
+// A retry with the same request ID gets the same sequence numbers, formatted with the same time. A new
+// request gets the next numbers.
 func TestRetriedRequest(t *testing.T) {
 	n := numgentest.Local(t, clock.System())
 	svc, _ := numgentest.Start(t, n, clock.System(), numgen.DefaultConfig())
@@ -70,8 +70,8 @@ func (c *cut) Propose(ctx context.Context, cmd command.Command) (replica.Result,
 	return c.Replica.Propose(ctx, cmd)
 }
 
-// With the majority gone, ids go on until the lease or the segment ends, and
-// then fail with a clear error; sequences fail at once.
+// Without a quorum, IDs are issued until the lease or the segment runs out, and then fail with a clear
+// error. Sequences fail immediately.
 func TestWithoutMajority(t *testing.T) {
 	n := numgentest.Local(t, clock.System())
 	c := &cut{Replica: n.Replica}

@@ -1,15 +1,13 @@
-// Package numgen gives out ids: named generators of seven kinds, from 128-bit
-// ids made in memory to numbers without gaps.
+// Package numgen is the ID service. It provides named generators of seven kinds, from 128-bit IDs
+// generated in memory to gapless sequences. A generator is created by [Service.Create] or on first use.
 //
-// It owns the generators, the leases of worker numbers and segments, and the
-// rule that an id never carries a time at or below the committed high-water
-// time of its worker. What makes ids is in numgen/idgen, what is replicated in
-// numgen/internal/table. A generator is created by Create or on first use.
+// The service manages the generators and the leases of worker numbers and segments. Time-based IDs are
+// unique because a holder never exceeds the committed high-water time of its worker number, and the next
+// holder starts after that time. The algorithms are in numgen/idgen, and the replicated state is in
+// numgen/internal/table.
 //
-// A Service is safe for concurrent use. Worker leases and segments are taken on
-// first use, kept by goroutines that live as long as they are used, and given
-// back by Stop. numgen/rest, package server, services/localswitch
-// and tests import it; it imports no door.
+// A Service is safe for concurrent use. Leases are acquired on first use, renewed in the background while
+// they are in use, and released by [Service.Stop]. The package imports no listener.
 package numgen
 
 import (
@@ -30,14 +28,14 @@ import (
 	"nekoq/services/watch"
 )
 
-// Replica is what numgen needs of the replicated state.
+// Replica is the part of the replicated state's API that numgen uses.
 type Replica interface {
 	replica.Proposer
 	replica.Viewer
 	NodeID() string
 }
 
-// Deps are what a Service is built on. Logger and Metrics may be nil.
+// Deps holds the dependencies of a Service. Logger and Metrics may be nil.
 type Deps struct {
 	Replica Replica
 	Events  watch.Source
@@ -46,11 +44,10 @@ type Deps struct {
 	Metrics prometheus.Registerer
 }
 
-// Register declares numgen's tables and commands. Every node does, whether it
-// serves numgen or not.
+// Register declares numgen's tables and commands. Every node calls it, even if it does not serve IDs.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Service gives out ids.
+// Service manages generators and issues their IDs.
 type Service struct {
 	cfg     atomic.Pointer[Config]
 	replica Replica
@@ -61,24 +58,24 @@ type Service struct {
 
 	mu      sync.RWMutex
 	handles map[string]*handle
-	pools   map[uint]*idgen.Worker // by width of the worker number in bits
+	workers map[uint]*idgen.Worker // by width of the worker number in bits
 	stopped bool
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// New makes a Service. Start runs it.
+// New returns a Service. Call Start before using it.
 func New(d Deps, cfg Config) (*Service, error) {
-	if list := cfg.Validate(); len(list) > 0 {
-		return nil, list[0]
+	if problems := cfg.Validate(); len(problems) > 0 {
+		return nil, problems[0]
 	}
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{
 		replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger,
-		handles: make(map[string]*handle), pools: make(map[uint]*idgen.Worker),
+		handles: make(map[string]*handle), workers: make(map[uint]*idgen.Worker),
 	}
 	s.cfg.Store(&cfg)
 	m, err := newMetrics(d.Metrics, s)
@@ -89,30 +86,29 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live
-// may differ from the present ones.
+// SetConfig replaces the settings of a running service. Only fields tagged live may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Config gives the settings.
+// Config returns the current settings.
 func (s *Service) Config() Config { return *s.cfg.Load() }
 
-// Start begins to follow changes of generators.
+// Start begins to watch for changes of generators.
 func (s *Service) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	changes := watch.Follow(s.events, watch.Filter{Topic: watch.TopicNumgen}, 0)
-	s.wg.Go(func() { s.follow(ctx, changes) })
+	s.wg.Go(func() { s.watchGenerators(ctx, changes) })
 	return nil
 }
 
-// releaseTimeout is less than the time that a node allows a service for its drain.
+// releaseTimeout limits Stop. It is shorter than the time that a node allows a service to drain.
 const releaseTimeout = 10 * time.Second
 
-// Stop ends the making of ids and gives leases and unused numbers back, so that
-// an orderly stop leaves no gap. The replica must still run.
+// Stop ends ID generation and releases leases and unused numbers, so that a graceful shutdown leaves no
+// gap. The replica must still be running.
 //
-// Without a quorum, as on the last node of a cluster to stop, it gives up after releaseTimeout.
-// That is not an error: the leases expire, as they do after a crash.
+// Without a quorum, as on the last node of a cluster to stop, it gives up after releaseTimeout. That is
+// not an error: the leases expire, as they do after a crash.
 func (s *Service) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
@@ -124,46 +120,46 @@ func (s *Service) Stop(ctx context.Context) error {
 
 	s.mu.Lock()
 	s.stopped = true
-	handles, pools := s.handles, s.pools
-	s.handles, s.pools = map[string]*handle{}, map[uint]*idgen.Worker{}
+	handles, workers := s.handles, s.workers
+	s.handles, s.workers = map[string]*handle{}, map[uint]*idgen.Worker{}
 	s.mu.Unlock()
 
-	var first error
-	note := func(what string, err error) {
-		// A lease that is no longer ours, or a generator that is gone, needs no return.
+	var firstErr error
+	recordErr := func(what string, err error) {
+		// There is nothing to release if the lease was superseded or the generator deleted.
 		if err == nil || errs.Has(err, errs.StaleToken) || errs.Has(err, errs.NotFound) {
 			return
 		}
 		s.log.Warn(what+" could not be released", "err", err)
 		transient := errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown)
-		if first == nil && !transient {
-			first = err
+		if firstErr == nil && !transient {
+			firstErr = err
 		}
 	}
 
 	var closing sync.WaitGroup
-	var noteMu sync.Mutex
+	var errMu sync.Mutex
 	for name, h := range handles {
 		if h.segment == nil {
 			continue
 		}
 		closing.Go(func() {
 			err := h.segment.Close(ctx)
-			noteMu.Lock()
-			defer noteMu.Unlock()
-			note("the segment of "+name, err)
+			errMu.Lock()
+			defer errMu.Unlock()
+			recordErr("the segment of "+name, err)
 		})
 	}
 	closing.Wait()
 
-	for _, w := range pools {
-		note("a worker lease", w.Close(ctx))
+	for _, w := range workers {
+		recordErr("a worker lease", w.Close(ctx))
 	}
-	return first
+	return firstErr
 }
 
-// follow keeps the handles in step with the replicated generators.
-func (s *Service) follow(ctx context.Context, changes *watch.Follower) {
+// watchGenerators keeps the handles in sync with the replicated generators.
+func (s *Service) watchGenerators(ctx context.Context, changes *watch.Follower) {
 	defer changes.Close()
 	for {
 		events, missed, err := changes.Next(ctx)
@@ -178,17 +174,18 @@ func (s *Service) follow(ctx context.Context, changes *watch.Follower) {
 		}
 		for _, e := range events {
 			if ev, ok := e.Data.(table.Event); ok {
-				s.changed(ev)
+				s.applyEvent(ev)
 			}
 		}
 	}
 }
 
-func (s *Service) changed(ev table.Event) {
+// applyEvent updates or discards the handle of the generator that ev describes.
+func (s *Service) applyEvent(ev table.Event) {
 	s.mu.Lock()
 	h := s.handles[ev.Generator.Name]
-	// A handle goes only when its element is gone for good: another one for the
-	// same element would know nothing of the ids already made.
+	// Discard a handle only once its element is deleted. A second handle for the same element would not
+	// know which IDs were already generated.
 	switch {
 	case h == nil:
 	case ev.Deleted && h.element == ev.Generator.Element, ev.Generator.Element > h.element:
@@ -197,12 +194,12 @@ func (s *Service) changed(ev table.Event) {
 		h.discard()
 		return
 	case ev.Generator.Element == h.element:
-		h.update(shown(ev.Generator))
+		h.update(toAPIGenerator(ev.Generator))
 	}
 	s.mu.Unlock()
 }
 
-// resync compares all handles with the state.
+// resync reconciles all handles with the state after events were missed.
 func (s *Service) resync(ctx context.Context) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
@@ -210,8 +207,8 @@ func (s *Service) resync(ctx context.Context) error {
 	}
 	defer v.Release()
 
-	// Generators that were deleted or replaced meanwhile lose their handle.
-	var gone []*handle
+	// Discard the handles of generators that were deleted or recreated.
+	var obsolete []*handle
 	s.mu.Lock()
 	for name, h := range s.handles {
 		g, ok, err := table.Get(v, name)
@@ -220,14 +217,14 @@ func (s *Service) resync(ctx context.Context) error {
 			return err
 		}
 		if ok && g.Element == h.element {
-			h.update(shown(g))
+			h.update(toAPIGenerator(g))
 			continue
 		}
 		delete(s.handles, name)
-		gone = append(gone, h)
+		obsolete = append(obsolete, h)
 	}
 	s.mu.Unlock()
-	for _, h := range gone {
+	for _, h := range obsolete {
 		h.discard()
 	}
 	return nil

@@ -16,7 +16,7 @@ func TestSuiteLocal(t *testing.T) {
 	})
 }
 
-// Three nodes that share one state: everything but the network.
+// Three nodes share one state, which covers everything except the network.
 func TestSuiteThreeNodesOneState(t *testing.T) {
 	numgentest.Suite(t, func(t *testing.T) []numgentest.Node {
 		n := numgentest.Local(t, clock.System())

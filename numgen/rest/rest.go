@@ -1,7 +1,7 @@
-// Package rest is the form over HTTP of the one operation of numgen that is not plain
-// JSON: giving out ids, as JSON or as lines.
+// Package rest serves requests for IDs over HTTP, as JSON or as lines of text. All other operations of
+// numgen use the generic JSON handlers.
 //
-// It is hand-written, since it is hot. Only the composition and tests import it.
+// The handler is specialized because it is a hot path. Only package server and tests import the package.
 package rest
 
 import (
@@ -23,22 +23,23 @@ import (
 	"nekoq/services/wire"
 )
 
-// createdHeader tells the kind of a generator that a request for ids has made.
+// createdHeader holds the generator's kind if the request created the generator.
 const createdHeader = "Nekoq-Generator-Created"
 
-type form struct {
-	most int // numgen.max_batch
+// issueForm documents and serves api.Issue over HTTP.
+type issueForm struct {
+	maxBatch int // numgen.max_batch
 }
 
-type issue = func(ctx context.Context, r *api.IDsRequest) (*api.IDs, error)
+type issueFunc = func(ctx context.Context, r *api.IDsRequest) (*api.IDs, error)
 
-// Forms gives the forms of numgen's operations. maxBatch is the most ids of one request.
+// Forms returns numgen's custom HTTP formats. maxBatch is the maximum number of IDs in one request.
 func Forms(maxBatch int) []httpapi.Form {
-	f := &form{most: maxBatch}
+	f := &issueForm{maxBatch: maxBatch}
 	return []httpapi.Form{httpapi.FormOf(&api.Issue, f.document, f.serve, httpapi.NoHead())}
 }
 
-// StepForms gives the members of giving out ids as a step of a transaction.
+// StepForms returns the JSON format of a request for IDs as a step of a transaction.
 func StepForms() []httpapi.Form {
 	type request struct {
 		Name  string `json:"name" maxBytes:"128"`
@@ -46,20 +47,22 @@ func StepForms() []httpapi.Form {
 	}
 	return []httpapi.Form{httpapi.FormWith(&api.Issue, func(r *request) (*api.IDsRequest, error) {
 		return &api.IDsRequest{Name: r.Name, Count: max(r.Count, 1)}, nil
-	}, func(r *request, a *api.IDs) *idList { return &idList{IDs: a.Kind.Texts(a.Packed, max(r.Count, 1))} })}
+	}, func(r *request, resp *api.IDs) *idList {
+		return &idList{IDs: resp.Kind.Texts(resp.Packed, max(r.Count, 1))}
+	})}
 }
 
-func (f *form) document(s *httpapi.Server, doc *huma.Operation) {
+func (f *issueForm) document(s *httpapi.Server, doc *huma.Operation) {
 	str, num := &huma.Schema{Type: "string"}, &huma.Schema{Type: "integer"}
-	limit := strconv.Itoa(f.most)
-	made := map[string]*huma.Param{createdHeader: {Description: "Kind of the generator, if this request created it. If that is unexpected, check the name.", Schema: str}}
+	limit := strconv.Itoa(f.maxBatch)
+	headers := map[string]*huma.Param{createdHeader: {Description: "Kind of the generator, if this request created it. If that is unexpected, check the name.", Schema: str}}
 	lines := &huma.MediaType{Schema: str}
 	doc.Parameters = []*huma.Param{{Name: "name", In: "path", Description: "Generator.", Schema: str}}
 
 	if doc.Method == http.MethodGet {
 		doc.Description = "Returns n IDs in increasing order, one per line, without a final newline. Every request generates new IDs, so HEAD is not supported."
 		doc.Parameters = append(doc.Parameters, &huma.Param{Name: "n", In: "path", Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ".", Schema: num})
-		doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: made, Content: map[string]*huma.MediaType{"text/plain": lines}}
+		doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: headers, Content: map[string]*huma.MediaType{"text/plain": lines}}
 		return
 	}
 
@@ -67,34 +70,34 @@ func (f *form) document(s *httpapi.Server, doc *huma.Operation) {
 		"64-bit IDs are strings. With Accept: text/plain, the response has one ID per line and no final newline."
 	doc.Parameters = append(doc.Parameters, &huma.Param{Name: "count", In: "query", Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ". Default 1.", Schema: num})
 	doc.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: httpapi.Schema[countBody](s)}}}
-	doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: made, Content: map[string]*huma.MediaType{
+	doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: headers, Content: map[string]*huma.MediaType{
 		"application/json": {Schema: httpapi.Schema[idList](s)}, "text/plain": lines,
 	}}
 }
 
-// countBody is how a body says how many ids are wanted.
+// countBody is the optional body of a POST request.
 type countBody struct {
 	Count *int `json:"count,omitempty" doc:"Number of IDs; equivalent to the query parameter count."`
 }
 
-// idList documents the JSON that appendJSON writes.
+// idList is the JSON response. appendJSON writes the same format.
 type idList struct {
 	IDs []string `json:"ids" doc:"The IDs, in increasing order."`
 }
 
-// count reads a number of ids; anything else is refused with the limit.
-func (f *form) count(s string) (int, error) {
+// parseCount parses a count from 1 to maxBatch.
+func (f *issueForm) parseCount(s string) (int, error) {
 	n, err := strconv.Atoi(s)
-	if err != nil || s[0] == '+' || n < 1 || n > f.most {
-		return 0, numgen.BadCount(s, f.most)
+	if err != nil || s[0] == '+' || n < 1 || n > f.maxBatch {
+		return 0, numgen.BadCount(s, f.maxBatch)
 	}
 	return n, nil
 }
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 1024); return &b }}
 
-// maxPooled keeps the buffer of a huge batch from living on, in bytes.
-const maxPooled = 1 << 20
+// maxPooledBytes keeps the buffers of very large batches out of the pool.
+const maxPooledBytes = 1 << 20
 
 var (
 	plainType = []string{"text/plain; charset=utf-8"}
@@ -102,18 +105,18 @@ var (
 	noStore   = []string{"no-store"}
 )
 
-func (f *form) serve(c *gin.Context, do issue) {
+func (f *issueForm) serve(c *gin.Context, do issueFunc) {
 	if c.Request.Method == http.MethodGet {
-		n, err := f.count(httpapi.Param(c, "n"))
+		n, err := f.parseCount(httpapi.Param(c, "n"))
 		if err != nil {
 			httpapi.Fail(c, err)
 			return
 		}
-		answer(c, do, n, true)
+		writeIDs(c, do, n, true)
 		return
 	}
 
-	n, err := f.wanted(c)
+	n, err := f.requestedCount(c)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -124,14 +127,14 @@ func (f *form) serve(c *gin.Context, do issue) {
 			With(errs.Detail{Field: "Accept", Value: strings.Join(c.Request.Header["Accept"], ", "), Limit: "application/json, text/plain"}))
 		return
 	}
-	answer(c, do, n, plain)
+	writeIDs(c, do, n, plain)
 }
 
-// answer makes n ids and sends them, as lines or as JSON.
-func answer(c *gin.Context, do issue, n int, plain bool) {
+// writeIDs generates n IDs and writes the response: lines if plain is set, and JSON otherwise.
+func writeIDs(c *gin.Context, do issueFunc, n int, plain bool) {
 	packed, text := buffers.Get().(*[]byte), buffers.Get().(*[]byte)
-	defer keepBuffer(packed)
-	defer keepBuffer(text)
+	defer putBuffer(packed)
+	defer putBuffer(text)
 	ids, err := do(c.Request.Context(), &api.IDsRequest{Name: httpapi.Param(c, "name"), Count: n, Into: (*packed)[:0]})
 	if err != nil {
 		httpapi.Fail(c, err)
@@ -154,18 +157,19 @@ func answer(c *gin.Context, do issue, n int, plain bool) {
 	h["Cache-Control"] = noStore
 	h["Content-Length"] = []string{strconv.Itoa(len(out))}
 	c.Writer.WriteHeader(http.StatusOK)
-	_, _ = c.Writer.Write(out) // the client is gone; there is nobody to tell
+	_, _ = c.Writer.Write(out) // an error means that the client has disconnected
 }
 
-func keepBuffer(b *[]byte) {
-	if cap(*b) <= maxPooled {
+func putBuffer(b *[]byte) {
+	if cap(*b) <= maxPooledBytes {
 		buffers.Put(b)
 	}
 }
 
-// wanted reads how many ids a request wants: from the query, or from its body.
-func (f *form) wanted(c *gin.Context) (int, error) {
-	said, inQuery := c.GetQuery("count")
+// requestedCount returns the count from the query or the body, or 1 if neither has one. If both have one,
+// they must agree.
+func (f *issueForm) requestedCount(c *gin.Context) (int, error) {
+	value, given := c.GetQuery("count")
 	if body := c.Request.Body; body != nil && body != http.NoBody {
 		b, err := io.ReadAll(body)
 		if err != nil {
@@ -178,20 +182,21 @@ func (f *form) wanted(c *gin.Context) (int, error) {
 
 		if in.Count != nil {
 			inBody := strconv.Itoa(*in.Count)
-			if inQuery && said != inBody {
-				return 0, errs.Invalid("count", said, "the same value as in the body ("+inBody+"), or only one of the two")
+			if given && value != inBody {
+				return 0, errs.Invalid("count", value, "the same value as in the body ("+inBody+"), or only one of the two")
 			}
-			said, inQuery = inBody, true
+			value, given = inBody, true
 		}
 	}
 
-	if !inQuery {
+	if !given {
 		return 1, nil
 	}
-	return f.count(said)
+	return f.parseCount(value)
 }
 
-// wantsPlain takes the first content type that can be served; nothing said is JSON.
+// wantsPlain reports whether the first supported type in the Accept header is plain text. ok is false if
+// no type is supported. Without the header, the response is JSON.
 func wantsPlain(accept []string) (plain, ok bool) {
 	if len(accept) == 0 {
 		return false, true
@@ -213,8 +218,8 @@ func wantsPlain(accept []string) (plain, ok bool) {
 	return false, false
 }
 
-// appendJSON writes {"ids":[...]}. Only formatted ids can hold characters that
-// JSON escapes, and those are printable ASCII.
+// appendJSON appends {"ids":[...]} to dst. Only formatted IDs need escaping, and since they are printable
+// ASCII, only for quotes and backslashes.
 func appendJSON(dst []byte, kind idgen.Kind, packed []byte) []byte {
 	dst = append(dst, `{"ids":[`...)
 	for first := true; ; first = false {

@@ -134,7 +134,7 @@ func TestBadInput(t *testing.T) {
 	problem(t, serve(t, cfg), "POST", base+"/unknown/ids", "", 404, "not_found", "unknown")
 }
 
-func TestManage(t *testing.T) {
+func TestManageGenerators(t *testing.T) {
 	h := serve(t, numgen.DefaultConfig())
 	const base = "/v1/numgen/generators"
 	want := func(method, path, body string, status int, words ...string) string {
@@ -213,9 +213,8 @@ func BenchmarkSingle(b *testing.B) {
 	}
 }
 
-// A generator that GET /v1/numgen/{name}/{n} could not reach is not made, by no route and
-// not on first use.
-func TestNamesThatArePathsAreRefused(t *testing.T) {
+// A generator that GET /v1/numgen/{name}/{n} could not reach cannot be created, either explicitly or on first use.
+func TestNamesThatCollideWithRoutesAreRejected(t *testing.T) {
 	h := serve(t, numgen.DefaultConfig())
 	for _, name := range []string{"generators", "workers"} {
 		for _, req := range [][3]string{
@@ -234,8 +233,7 @@ func TestNamesThatArePathsAreRefused(t *testing.T) {
 	}
 }
 
-// Revisions and tokens are numbers, as in all other services; a stale read is asked for
-// in the words of all other services.
+// Revisions and tokens are JSON numbers, and stale reads use the same parameter as in all other services.
 func TestRevisionsAreNumbers(t *testing.T) {
 	h := serve(t, numgen.DefaultConfig())
 	if code, body := call(t, h, "POST", "/v1/numgen/generators/orders/ids", ""); code != http.StatusOK {
@@ -255,8 +253,7 @@ func TestRevisionsAreNumbers(t *testing.T) {
 	}
 }
 
-// How many ids are wanted may stand in the body, as with other requests of this API, and
-// what else stands there is refused.
+// The count may be in the body, as with other requests of this API. Unknown fields are rejected.
 func TestCountInTheBody(t *testing.T) {
 	h := serve(t, numgen.DefaultConfig())
 	const path = "/v1/numgen/generators/x/ids"
@@ -276,8 +273,8 @@ func TestCountInTheBody(t *testing.T) {
 	problem(t, h, "POST", path, `count=2`, 400, "invalid_argument", "JSON")
 }
 
-// A generator that a request for ids has made is told, once, by every route.
-func TestNewGeneratorIsTold(t *testing.T) {
+// On every route, only the request that created a generator reports the creation.
+func TestAutoCreationIsReported(t *testing.T) {
 	h := serve(t, numgen.DefaultConfig())
 	for _, x := range []struct{ method, path string }{{"POST", "/v1/numgen/generators/ordres/ids"}, {"GET", "/v1/numgen/odrers/1"}} {
 		for _, want := range []string{idgen.ID128.String(), ""} {

@@ -1,7 +1,7 @@
-// Package numgentest is numgen's conformance suite, to be run over every kind
-// of replica, and a fixture over the local one.
+// Package numgentest provides numgen's conformance suite, which runs against every kind of replica, and a
+// fixture with a local replica.
 //
-// It owns Suite and Local. A fixture belongs to one test. Only tests import it.
+// A fixture belongs to one test. Only tests import the package.
 package numgentest
 
 import (
@@ -17,20 +17,20 @@ import (
 	"nekoq/services/watch"
 )
 
-// Node is one node's side of the replicated state.
+// Node is one node's access to the replicated state.
 type Node struct {
 	Replica numgen.Replica
 	Events  watch.Source
 }
 
-// Local makes one node over a local replica without sync, whose commands are
-// stamped by clk. It is torn down with the test.
+// Local starts a node with a local replica that does not sync to disk. clk timestamps its commands. The
+// node stops when the test ends.
 func Local(tb testing.TB, clk clock.Clock) Node {
 	tb.Helper()
 	return At(tb, clk, filepath.Join(tb.TempDir(), "state.db"), state.Volatile)
 }
 
-// At is Local over a named state file.
+// At is like Local, but uses the given state file and mode.
 func At(tb testing.TB, clk clock.Clock, path string, mode state.Mode) Node {
 	tb.Helper()
 	reg := state.NewRegistry()
@@ -61,8 +61,7 @@ func At(tb testing.TB, clk clock.Clock, path string, mode state.Mode) Node {
 	return Node{Replica: r, Events: hub}
 }
 
-// Start runs a service on a node. stop stops it, once, and is called at the end
-// of the test if not before.
+// Start runs a service on a node. stop is idempotent, and is called automatically when the test ends.
 func Start(tb testing.TB, n Node, clk clock.Clock, cfg numgen.Config) (svc *numgen.Service, stop func()) {
 	tb.Helper()
 	svc, err := numgen.New(numgen.Deps{Replica: n.Replica, Events: n.Events, Clock: clk}, cfg)
@@ -90,12 +89,11 @@ func Start(tb testing.TB, n Node, clk clock.Clock, cfg numgen.Config) (svc *numg
 	return svc, stop
 }
 
-// Named is a node's replica under another node id, so that one state can serve
-// several nodes in a test.
+// Named overrides a replica's node ID, so that several nodes in a test can share one state.
 type Named struct {
 	numgen.Replica
 	ID string
 }
 
-// NodeID is the id.
+// NodeID returns n.ID.
 func (n Named) NodeID() string { return n.ID }

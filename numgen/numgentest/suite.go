@@ -15,25 +15,25 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Suite runs what every replica must give numgen, in virtual time. start makes a fresh
-// cluster of one or several nodes whose state has numgen's tables.
+// Suite runs the conformance tests in virtual time. start must return a new cluster of one or more nodes
+// with numgen's tables registered.
 func Suite(t *testing.T, start func(t *testing.T) []Node) {
 	for _, c := range []struct {
 		name string
 		run  func(t *testing.T, nodes []Node)
 	}{
-		{"concurrent batches over all nodes", concurrent},
-		{"element survives a restart of the service", elementSurvives},
-		{"sequences have no gap over all nodes", noGap},
-		{"an orderly stop leaves no gap in a segment", segmentStop},
-		{"a worker lease is superseded by a restart", workerRestart},
-		{"generators are managed from any node", managed},
+		{"concurrent batches over all nodes", testConcurrentBatches},
+		{"element survives a restart of the service", testElementSurvivesRestart},
+		{"sequences have no gap over all nodes", testSequenceHasNoGaps},
+		{"an orderly stop leaves no gap in a segment", testStopLeavesNoSegmentGap},
+		{"a worker lease is superseded by a restart", testRestartSupersedesLease},
+		{"generators are managed from any node", testManageFromAnyNode},
 	} {
 		virtual.Run(t, c.name, func(t *testing.T) { c.run(t, start(t)) })
 	}
 }
 
-func services(t *testing.T, nodes []Node) []*numgen.Service {
+func startServices(t *testing.T, nodes []Node) []*numgen.Service {
 	var out []*numgen.Service
 	for _, n := range nodes {
 		s, _ := Start(t, n, clock.System(), numgen.DefaultConfig())
@@ -42,7 +42,7 @@ func services(t *testing.T, nodes []Node) []*numgen.Service {
 	return out
 }
 
-// Options are generators of every kind, for tests.
+// Options returns create requests for generators of every kind, keyed by a name for each.
 func Options() map[string]api.CreateRequest {
 	return map[string]api.CreateRequest{
 		"id128": {Kind: "id128"}, "snowflake": {Kind: "snowflake"}, "uuidv7": {Kind: "uuidv7"}, "ulid": {Kind: "ulid"},
@@ -52,16 +52,15 @@ func Options() map[string]api.CreateRequest {
 	}
 }
 
-// Judge collects ids and finds what must not be: an id twice, a zero, or one
-// that does not come after the one before it from the same source.
+// Judge checks that IDs are unique, non-zero and increasing per source. The zero value is ready to use.
 type Judge struct {
 	mu   sync.Mutex
 	seen map[string]string
 	last map[string]string
 }
 
-// Add judges the ids that source got, in their order. Kinds with numbers of
-// varying width are compared by length first.
+// Add checks and records the IDs that source received, in order. IDs are compared by length first,
+// because numbers vary in width.
 func (j *Judge) Add(t testing.TB, source string, ids []string) {
 	t.Helper()
 	j.mu.Lock()
@@ -85,16 +84,16 @@ func (j *Judge) Add(t testing.TB, source string, ids []string) {
 	}
 }
 
-// SetBack is told that the clock of source was set back, or that it was restarted: its next
-// id need not come after the last one. None may come twice all the same.
+// SetBack records that source was restarted or its clock set back. Its next ID need not be greater than
+// its last, but must still be unique.
 func (j *Judge) SetBack(source string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	delete(j.last, source)
 }
 
-func concurrent(t *testing.T, nodes []Node) {
-	svcs := services(t, nodes)
+func testConcurrentBatches(t *testing.T, nodes []Node) {
+	svcs := startServices(t, nodes)
 	for name, req := range Options() {
 		req.Name = name
 		if _, _, err := svcs[0].Create(t.Context(), req); err != nil {
@@ -108,7 +107,7 @@ func concurrent(t *testing.T, nodes []Node) {
 		for i, svc := range svcs {
 			for w := range 3 {
 				wg.Go(func() {
-					// What one caller sees increases; what a node gives does too.
+					// The IDs that each caller receives must increase.
 					source := name + ", node " + strconv.Itoa(i) + " caller " + strconv.Itoa(w)
 					for r := range 20 {
 						ids, err := svc.IDs(t.Context(), name, 1+r*7%100)
@@ -125,7 +124,7 @@ func concurrent(t *testing.T, nodes []Node) {
 	}
 }
 
-func elementSurvives(t *testing.T, nodes []Node) {
+func testElementSurvivesRestart(t *testing.T, nodes []Node) {
 	n := nodes[0]
 	svc, stop := Start(t, n, clock.System(), numgen.DefaultConfig())
 	first, err := svc.IDs(t.Context(), "orders", 3)
@@ -159,7 +158,7 @@ func elementOf(t *testing.T, svc *numgen.Service, id string) string {
 	return Part(d, "element")
 }
 
-// Part is one part of a decoded id, "" when it has none of the name.
+// Part returns the named field of a decoded ID, or "" if there is none.
 func Part(d *idgen.Decoded, name string) string {
 	for _, p := range d.Parts {
 		if p.Name == name {
@@ -169,8 +168,8 @@ func Part(d *idgen.Decoded, name string) string {
 	return ""
 }
 
-func noGap(t *testing.T, nodes []Node) {
-	svcs := services(t, nodes)
+func testSequenceHasNoGaps(t *testing.T, nodes []Node) {
+	svcs := startServices(t, nodes)
 	if _, _, err := svcs[0].Create(t.Context(), api.CreateRequest{Name: "bills", Kind: "sequence"}); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +207,7 @@ func noGap(t *testing.T, nodes []Node) {
 	}
 }
 
-func segmentStop(t *testing.T, nodes []Node) {
+func testStopLeavesNoSegmentGap(t *testing.T, nodes []Node) {
 	n := nodes[0]
 	next := 1
 	for range 5 {
@@ -234,13 +233,13 @@ func segmentStop(t *testing.T, nodes []Node) {
 	}
 }
 
-func workerRestart(t *testing.T, nodes []Node) {
+func testRestartSupersedesLease(t *testing.T, nodes []Node) {
 	n := nodes[0]
 	cfg := numgen.DefaultConfig()
 	old, _ := Start(t, n, clock.System(), cfg)
 
 	var j Judge
-	take := func(svc *numgen.Service) {
+	generate := func(svc *numgen.Service) {
 		ids, err := svc.IDs(t.Context(), "flakes", 500)
 		if err != nil {
 			t.Fatal(err)
@@ -251,18 +250,18 @@ func workerRestart(t *testing.T, nodes []Node) {
 	if _, _, err := old.Create(t.Context(), api.CreateRequest{Name: "flakes", Kind: "snowflake"}); err != nil {
 		t.Fatal(err)
 	}
-	take(old)
+	generate(old)
 
-	// The node comes back while its former life, which was never stopped, still
-	// believes in its lease: the new one starts after all that was granted.
+	// Start a second instance while the first still considers its lease valid. The new instance must
+	// start after all timestamps granted to the old one.
 	fresh, _ := Start(t, n, clock.System(), cfg)
-	take(fresh)
+	generate(fresh)
 	ids, err := old.IDs(t.Context(), "flakes", 500)
 	if err != nil {
 		t.Fatal(err)
 	}
 	j.Add(t, "former life", ids)
-	take(fresh)
+	generate(fresh)
 
 	l, err := fresh.Workers(t.Context(), api.WorkersRequest{})
 	if err != nil {
@@ -273,8 +272,8 @@ func workerRestart(t *testing.T, nodes []Node) {
 	}
 }
 
-func managed(t *testing.T, nodes []Node) {
-	svcs := services(t, nodes)
+func testManageFromAnyNode(t *testing.T, nodes []Node) {
+	svcs := startServices(t, nodes)
 	ctx := t.Context()
 	first, last := svcs[0], svcs[len(svcs)-1]
 

@@ -16,7 +16,7 @@ import (
 	"nekoq/services/errs"
 )
 
-const rootDir = "/var/lib/nekoq-agent"
+const rootUserDir = "/var/lib/nekoq-agent"
 
 // app builds the commands of this package for one invocation.
 type app struct {
@@ -41,7 +41,7 @@ change its agent.toml.`,
 		RunE:    a.run,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&a.dir, "dir", "", "directory for the key, the journal and the apps (default "+rootDir+" for root, otherwise ~/.local/state/nekoq/agent)")
+	f.StringVar(&a.dir, "dir", "", "directory for the key, the journal and the apps (default "+rootUserDir+" for root, otherwise ~/.local/state/nekoq/agent)")
 	f.StringVar(&a.config, "config", "", "file that lists the allowed commands and apps (default "+agent.ConfigFile+" in the directory)")
 
 	cmd.AddCommand(a.join(), a.unit())
@@ -49,27 +49,27 @@ change its agent.toml.`,
 }
 
 func (a *app) run(cmd *cobra.Command, _ []string) error {
-	o, err := a.options()
+	opts, err := a.options()
 	if err != nil {
 		return err
 	}
-	o.Logger = slog.New(slog.NewTextHandler(a.Stderr, nil))
+	opts.Logger = slog.New(slog.NewTextHandler(a.Stderr, nil))
 	if a.Output == "json" {
-		o.Logger = slog.New(slog.NewJSONHandler(a.Stderr, nil))
+		opts.Logger = slog.New(slog.NewJSONHandler(a.Stderr, nil))
 	}
 
-	// Without this, Go ends the program when the reader of its log goes away.
+	// Unless SIGPIPE is handled, Go terminates the program when the process that reads its log exits.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	defer signal.Stop(brokenPipe)
 
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 	defer stop()
-	defer logHangups(o.Logger)()
-	return agent.Run(ctx, o)
+	defer logHangups(opts.Logger)()
+	return agent.Run(ctx, opts)
 }
 
-// logHangups keeps SIGHUP from ending the agent, until stop is called.
+// logHangups logs SIGHUP instead of letting it terminate the agent, until stop is called.
 func logHangups(logger *slog.Logger) (stop func()) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
@@ -85,7 +85,7 @@ func logHangups(logger *slog.Logger) (stop func()) {
 }
 
 func (a *app) join() *cobra.Command {
-	var o agent.JoinOptions
+	var opts agent.JoinOptions
 	cmd := &cobra.Command{
 		Use: "join TOKEN", Short: "Enrol this machine as a host", Args: cobra.ExactArgs(1),
 		Long: `Enrol this machine with a token from "nekoq host invite", and store its key. The token contains the
@@ -95,30 +95,30 @@ With - as the token, it is read from standard input, which keeps it out of the p
 		Example: "  nekoq agent join nqa1.…\n  nekoq agent join nqa1.… --name web1 --allow-apps 'prod/*'",
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Name, "name", "", "name of the host (default the machine's host name)")
-	f.StringArrayVar(&o.AllowApps, "allow-apps", nil, "write a first agent.toml that lets apps matching this AREA/NAME pattern run as the current user (repeatable)")
-	f.BoolVar(&o.Force, "force", false, "replace the key of a host that was removed or cloned")
+	f.StringVar(&opts.Name, "name", "", "name of the host (default the machine's host name)")
+	f.StringArrayVar(&opts.AllowApps, "allow-apps", nil, "write a first agent.toml that lets apps matching this AREA/NAME pattern run as the current user (repeatable)")
+	f.BoolVar(&opts.Force, "force", false, "replace the key of a host that was removed or cloned")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if o.Options, err = a.options(); err != nil {
+		if opts.Options, err = a.options(); err != nil {
 			return err
 		}
-		if o.Token = args[0]; o.Token == "-" {
+		if opts.Token = args[0]; opts.Token == "-" {
 			text, err := a.ReadTextFile("TOKEN", "-")
 			if err != nil {
 				return err
 			}
-			o.Token = string(text)
+			opts.Token = string(text)
 		}
 
-		name, err := agent.Join(cmd.Context(), o)
-		return a.PrintResponse(err, map[string]string{"host": name, "dir": o.Dir}, func(t *output.Table) {
+		name, err := agent.Join(cmd.Context(), opts)
+		return a.PrintResponse(err, map[string]string{"host": name, "dir": opts.Dir}, func(t *output.Table) {
 			start := "nekoq agent"
 			if a.dir != "" {
-				start += " --dir " + o.Dir
+				start += " --dir " + opts.Dir
 			}
 			if a.config != "" {
-				start += " --config " + o.Config
+				start += " --config " + opts.Config
 			}
 			t.Row("enrolled as " + name + "; start the agent with: " + start)
 		})
@@ -127,24 +127,24 @@ With - as the token, it is read from standard input, which keeps it out of the p
 }
 
 // options resolves the directory and the settings file to absolute paths.
-func (a *app) options() (o agent.Options, err error) {
-	o = agent.Options{Dir: a.dir, Version: a.Version}
-	if o.Dir == "" {
-		o.Dir = a.defaultDir()
+func (a *app) options() (opts agent.Options, err error) {
+	opts = agent.Options{Dir: a.dir, Version: a.Version}
+	if opts.Dir == "" {
+		opts.Dir = a.defaultDir()
 	}
-	if o.Dir == "" {
-		return o, errs.New(errs.InvalidArgument, "HOME is not set; choose the agent's directory with --dir")
+	if opts.Dir == "" {
+		return opts, errs.New(errs.InvalidArgument, "HOME is not set; choose the agent's directory with --dir")
 	}
 
-	if o.Dir, err = filepath.Abs(o.Dir); err == nil && a.config != "" {
-		o.Config, err = filepath.Abs(a.config)
+	if opts.Dir, err = filepath.Abs(opts.Dir); err == nil && a.config != "" {
+		opts.Config, err = filepath.Abs(a.config)
 	}
-	return o, err
+	return opts, err
 }
 
 func (a *app) defaultDir() string {
 	if os.Geteuid() == 0 {
-		return rootDir
+		return rootUserDir
 	}
 	if state := a.Getenv("XDG_STATE_HOME", ""); state != "" {
 		return filepath.Join(state, "nekoq", "agent")

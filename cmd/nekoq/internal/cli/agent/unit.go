@@ -41,7 +41,7 @@ func (a *app) unit() *cobra.Command {
 To upgrade the agent, replace the binary and restart the unit; apps keep running.`,
 		Example: "  nekoq agent unit > /etc/systemd/system/nekoq-agent.service\n  systemctl enable --now nekoq-agent",
 		RunE: func(*cobra.Command, []string) error {
-			o, err := a.options()
+			opts, err := a.options()
 			if err != nil {
 				return err
 			}
@@ -50,13 +50,13 @@ To upgrade the agent, replace the binary and restart the unit; apps keep running
 				return err
 			}
 
-			if err := agent.CheckEnrolled(o.Dir); err != nil {
+			if err := agent.CheckEnrolled(opts.Dir); err != nil {
 				fmt.Fprintln(a.Stderr, "warning:", errs.From(err).Message)
 			}
 
-			command := quoteForSystemd(binary) + " agent --dir " + quoteForSystemd(o.Dir)
-			if o.Config != "" {
-				command += " --config " + quoteForSystemd(o.Config)
+			command := quoteForSystemd(binary) + " agent --dir " + quoteForSystemd(opts.Dir)
+			if opts.Config != "" {
+				command += " --config " + quoteForSystemd(opts.Config)
 			}
 			var user string
 			if os.Geteuid() != 0 {
@@ -73,7 +73,7 @@ To upgrade the agent, replace the binary and restart the unit; apps keep running
 	}
 }
 
-// quoteForSystemd makes a path one word of a command line, in which systemd expands nothing.
+// quoteForSystemd escapes a path so that systemd treats it as one literal argument.
 func quoteForSystemd(path string) string {
 	path = strings.NewReplacer("%", "%%", "$", "$$").Replace(path)
 	if quoted := strconv.Quote(path); quoted != `"`+path+`"` || strings.ContainsAny(path, " '") {

@@ -51,13 +51,13 @@ func (a *app) list() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List firing and recently resolved alerts", Args: cobra.NoArgs}
 	onlyFiring := cmd.Flags().Bool("firing", false, "omit resolved alerts")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		list, err := a.alerts(ctx, c, func(alert api.Alert) bool { return !*onlyFiring || alert.State == api.Firing })
+		list, err := a.listAlerts(ctx, c, func(alert api.Alert) bool { return !*onlyFiring || alert.State == api.Firing })
 		return a.PrintResponse(err, list, func(t *output.Table) { printAlerts(t, list.Alerts) })
 	})
 	return cmd
 }
 
-func (a *app) alerts(ctx context.Context, c *client.Client, keep func(api.Alert) bool) (api.AlertList, error) {
+func (a *app) listAlerts(ctx context.Context, c *client.Client, keep func(api.Alert) bool) (api.AlertList, error) {
 	list, err := c.Alerts().List(ctx)
 	if list.Truncated {
 		a.Notef("only the newest %d alerts are listed", api.MaxListed)
@@ -84,7 +84,7 @@ func (a *app) show() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list, err := a.alerts(ctx, c, func(alert api.Alert) bool { return alert.Rule == rule.Name })
+			list, err := a.listAlerts(ctx, c, func(alert api.Alert) bool { return alert.Rule == rule.Name })
 
 			return a.PrintResponse(err, map[string]any{"rule": rule, "alerts": list.Alerts}, func(t *output.Table) {
 				printRules(t, rule)

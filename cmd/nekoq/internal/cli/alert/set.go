@@ -17,12 +17,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// conditionFlag selects a condition.
+// conditionFlag describes a flag that selects the condition of a rule.
 type conditionFlag struct {
-	name, on string
-	target   string                             // the flag that names what it watches, if any
-	parse    func(text string) (float64, error) // of the threshold; nil if the flag takes no value
-	usage    string
+	name, condition string
+	target          string                             // the entry of targetFlags that applies, if any
+	parse           func(text string) (float64, error) // parses the threshold; nil for a boolean flag
+	usage           string
 }
 
 var conditionFlags = []conditionFlag{
@@ -104,7 +104,7 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 			return errs.New(errs.InvalidArgument, "--%s does not apply to --%s; use --%s", name, c.name, c.target)
 		}
 	}
-	if rule.On = c.on; c.parse == nil {
+	if rule.On = c.condition; c.parse == nil {
 		return nil
 	}
 
@@ -115,17 +115,17 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 	return nil
 }
 
-// The errors of these functions say what is expected.
+// The threshold parsers return errors that describe the expected value, for use in errs.Invalid.
 
 func parsePercent(text string) (float64, error) {
-	number, hasSign := strings.CutSuffix(text, "%")
-	if fraction, err := strconv.ParseFloat(number+"e-2", 64); hasSign && err == nil && fraction >= 0 && fraction < 1 {
+	number, hasPercentSign := strings.CutSuffix(text, "%")
+	if fraction, err := strconv.ParseFloat(number+"e-2", 64); hasPercentSign && err == nil && fraction >= 0 && fraction < 1 {
 		return fraction, nil
 	}
 	return 0, errors.New("a percentage below 100%, such as 5%")
 }
 
-// parseDiskPercent rejects 0%, which the server would take for its default.
+// parseDiskPercent is parsePercent without 0%, which the server would replace with its default.
 func parseDiskPercent(text string) (float64, error) {
 	if fraction, err := parsePercent(text); err == nil && fraction > 0 {
 		return fraction, nil

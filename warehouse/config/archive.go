@@ -389,7 +389,7 @@ func (s *Service) intakeParts(in *intake, x *api.Archived, op *table.Op, check c
 		return errs.Invalid("draft", true, "false, because the archive contains drafts, canary releases or history")
 	}
 
-	op.Do, op.Number = table.DoTakeIn, x.Number
+	op.Do, op.Number = table.DoImport, x.Number
 	if x.ReadOnly {
 		op.ReadOnly = &x.ReadOnly
 	}

@@ -195,13 +195,13 @@ func (s *Service) planOne(ctx context.Context, v *state.View, in *intake, x *api
 
 	switch {
 	case !exists:
-		return &op, did, table.Overwrite(&op, &table.Row{})
+		return &op, did, table.CheckImport(&op, &table.Row{})
 	case !in.draft && holdsAll(row, x, &op):
 		return nil, "same", nil
 	case in.ifExists == api.IfExistsFail:
 		return nil, "", errs.New(errs.AlreadyExists, "already exists with different content; set if_exists to skip or overwrite")
 	}
-	return &op, did, table.Overwrite(&op, row)
+	return &op, did, table.CheckImport(&op, row)
 }
 
 // holdsAll tells whether an item has all that would be taken in. Its history is its

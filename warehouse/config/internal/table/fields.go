@@ -5,13 +5,13 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// The stored forms. They name each field, so a field that the API gets isn't stored unless
-// it is added here, which the golden file of formats notices.
+// The stored encodings list every field explicitly. A field that is added to an API type is not stored
+// until it is added here too, which changes testdata/formats.golden.
 
 // Release is a row of History.
 type Release api.Release
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Release) Fields(c *record.Codec) {
 	c.Uint(&r.Number)
 	contentFields(c, &r.Content)
@@ -25,7 +25,7 @@ func (r *Release) Fields(c *record.Codec) {
 // Group is a row of Groups, and the payload and result of KindGroupPut.
 type Group api.Group
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (g *Group) Fields(c *record.Codec) {
 	c.String(&g.Name)
 	c.String(&g.Description)
@@ -36,7 +36,7 @@ func (g *Group) Fields(c *record.Codec) {
 // Scope is a row of Scopes, and the payload and result of KindScopePut.
 type Scope api.Scope
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Scope) Fields(c *record.Codec) {
 	c.String(&s.Name)
 	record.Int(c, &s.Priority)
@@ -48,24 +48,24 @@ func (s *Scope) Fields(c *record.Codec) {
 // Name is the payload of KindGroupDelete and KindScopeDelete.
 type Name struct{ Name string }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Name) Fields(c *record.Codec) { c.String(&n.Name) }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Row) Fields(c *record.Codec) {
 	c.Uint(&r.ID)
 	c.Uint(&r.Last)
 	itemFields(c, &r.Item)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (n *Counters) Fields(c *record.Codec) {
 	c.Uint(&n.NextID)
 	c.Uint(&n.Items)
 	c.Uint(&n.Revision)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (o *Op) Fields(c *record.Codec) {
 	record.String(c, &o.Do)
 	addressFields(c, &o.Address)
@@ -87,7 +87,7 @@ func (o *Op) Fields(c *record.Codec) {
 	record.List(c, &o.Parts, record.Struct)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Part) Fields(c *record.Codec) {
 	c.String(&p.Kind)
 	record.Optional(c, &p.Content, contentFields)
@@ -100,19 +100,19 @@ func (p *Part) Fields(c *record.Codec) {
 	c.String(&p.Comment)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (b *Batch) Fields(c *record.Codec) { record.List(c, (*[]Op)(b), record.Struct) }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (w *Written) Fields(c *record.Codec) {
 	record.Optional(c, &w.Item, itemFields)
 	record.List(c, &w.Changed, (*record.Codec).Bool)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *Prune) Fields(c *record.Codec) { record.List(c, &p.Items, record.Struct) }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (p *PruneItem) Fields(c *record.Codec) {
 	addressFields(c, &p.Address)
 	c.Uint(&p.Through)
@@ -120,7 +120,7 @@ func (p *PruneItem) Fields(c *record.Codec) {
 	c.Uint(&p.Revision)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (r *Report) Fields(c *record.Codec) {
 	c.String(&r.Node)
 	record.List(c, &r.Listeners, listenerFields)
@@ -128,7 +128,7 @@ func (r *Report) Fields(c *record.Codec) {
 	c.Time(&r.Time)
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (f *Forget) Fields(c *record.Codec) { c.Time(&f.Before) }
 
 func addressFields(c *record.Codec, a *api.Address) {
@@ -155,7 +155,7 @@ func contentFields(c *record.Codec, x *api.Content) {
 	x.Refs, x.Secret = flags&hasRefs != 0, flags&isSecret != 0
 }
 
-// The flags of a content.
+// The bits of a content's stored flags.
 const (
 	hasRefs = 1 << iota
 	isSecret

@@ -11,38 +11,36 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// IndexName is the index in memory; a view's frozen copy of it is an *Index.
+// IndexName is the name of the in-memory index. A view's frozen copy has the type *Index.
 const IndexName = "conf"
 
-// Index is all items without their bytes, the groups and the scopes, as of one
-// revision. It is immutable and may outlive the view that it came from.
+// Index holds the metadata of all items, the groups and the scopes at one revision. It is immutable and
+// may outlive its view.
 type Index struct {
 	Counters Counters
-	items    *btree.Map[string, *Row] // by key in conf_items
+	items    *btree.Map[string, *Row] // by ItemKey
 	groups   *btree.Map[string, api.Group]
-	scopes   []api.Scope // first asked first; never changed in place
+	scopes   []api.Scope // in matching order; never modified in place
 }
 
-// Item gives an item that is not deleted.
+// Item returns an item. It reports false if the item is unknown or deleted.
 func (x *Index) Item(a api.Address) (*Row, bool) {
 	r, ok := x.items.Get(string(ItemKey(a)))
 	return r, ok && !r.Deleted
 }
 
-// Ascend calls fn with the items, deleted ones too, from key on until it returns
-// false.
+// Ascend calls fn for each item in key order, starting at from, until fn returns false. It includes deleted items.
 func (x *Index) Ascend(from string, fn func(key string, r *Row) bool) { x.items.Ascend(from, fn) }
 
-// AscendIn calls fn with the items of an area and a group, deleted ones too, from a key on
-// until it returns false. An empty area or group is every one; what does not belong to the
-// group is jumped over.
+// AscendIn is Ascend restricted to an area and a group. An empty area or group matches all. It seeks past
+// other groups instead of scanning them.
 func (x *Index) AscendIn(area, group, from string, fn func(key string, r *Row) bool) {
 	if area != "" {
 		from = max(from, area+"\x00"+group)
 	}
 
-	for jump := true; jump; {
-		jump = false
+	for seek := true; seek; {
+		seek = false
 		x.items.Ascend(from, func(key string, r *Row) bool {
 			switch {
 			case area != "" && r.Area != area:
@@ -54,68 +52,70 @@ func (x *Index) AscendIn(area, group, from string, fn func(key string, r *Row) b
 			default:
 				from = r.Area + "\x01" // the next area
 			}
-			jump = true
+			seek = true
 			return false
 		})
 	}
 }
 
-// Group gives the settings of a group.
+// Group returns the settings of a group.
 func (x *Index) Group(name string) (api.Group, bool) { return x.groups.Get(name) }
 
-// Groups gives all groups that have settings.
+// Groups returns all groups that have settings.
 func (x *Index) Groups() []api.Group { return x.groups.Values() }
 
-// Scopes gives all scopes, first asked first. The slice is shared.
+// Scopes returns all scopes in the order in which they are matched: highest priority first, then by name.
+// The caller must not modify the slice.
 func (x *Index) Scopes() []api.Scope { return x.scopes }
 
-type index struct{ x Index }
+// mutableIndex implements state.Index. It keeps an Index up to date as rows change.
+type mutableIndex struct{ current Index }
 
-func newIndex() *index {
-	i := &index{}
+func newMutableIndex() *mutableIndex {
+	i := &mutableIndex{}
 	i.clear()
 	return i
 }
 
-func (i *index) clear() {
-	i.x = Index{items: btree.NewMap[string, *Row](0), groups: btree.NewMap[string, api.Group](0)}
+func (i *mutableIndex) clear() {
+	i.current = Index{items: btree.NewMap[string, *Row](0), groups: btree.NewMap[string, api.Group](0)}
 }
 
-// Rebuild starts anew from the tables.
-func (i *index) Rebuild(r state.Reader) {
+// Rebuild reloads the index from the tables.
+func (i *mutableIndex) Rebuild(r state.Reader) {
 	i.clear()
 	state.FeedIndex(i, r, Items, Groups, Scopes, Meta)
 }
 
-// Change follows one row. A row that cannot be read is left as it was: the applier
-// of the next command on it reports it.
-func (i *index) Change(t state.TableID, key, value []byte) {
+// Change applies the change of one row; a nil value is a deletion. It ignores a row that cannot be
+// decoded, and leaves the error to the next applier that reads that row.
+func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 	name := string(key)
 	switch t {
 	case Items:
 		if value == nil {
-			i.x.items.Delete(name)
+			i.current.items.Delete(name)
 		} else if row, err := record.Decode[Row](value); err == nil {
-			i.x.items.Set(name, &row)
+			i.current.items.Set(name, &row)
 		}
 	case Groups:
 		if value == nil {
-			i.x.groups.Delete(name)
+			i.current.groups.Delete(name)
 		} else if g, err := record.Decode[Group](value); err == nil {
-			i.x.groups.Set(name, api.Group(g))
+			i.current.groups.Set(name, api.Group(g))
 		}
 	case Scopes:
-		i.scope(name, value)
+		i.updateScope(name, value)
 	case Meta:
 		if c, err := record.Decode[Counters](value); err == nil {
-			i.x.Counters = c
+			i.current.Counters = c
 		}
 	}
 }
 
-// scope copies the list, which frozen copies share.
-func (i *index) scope(name string, value []byte) {
-	list := slices.DeleteFunc(slices.Clone(i.x.scopes), func(s api.Scope) bool { return s.Name == name })
+// updateScope sets or deletes a scope. It copies the list, because frozen indexes share it.
+func (i *mutableIndex) updateScope(name string, value []byte) {
+	list := slices.DeleteFunc(slices.Clone(i.current.scopes), func(s api.Scope) bool { return s.Name == name })
 	if value != nil {
 		if s, err := record.Decode[Scope](value); err == nil {
 			list = append(list, api.Scope(s))
@@ -124,16 +124,16 @@ func (i *index) scope(name string, value []byte) {
 	slices.SortFunc(list, func(a, b api.Scope) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 	})
-	i.x.scopes = list
+	i.current.scopes = list
 }
 
-// Save is for commands of several steps.
-func (i *index) Save() func() {
-	before := i.Freeze().(*Index)
-	return func() { i.x = *before }
+// Save returns a function that restores the current index, to roll back a multi-step command.
+func (i *mutableIndex) Save() func() {
+	snapshot := i.Freeze().(*Index)
+	return func() { i.current = *snapshot }
 }
 
-// Freeze shares the nodes until one side writes.
-func (i *index) Freeze() any {
-	return &Index{Counters: i.x.Counters, items: i.x.items.Copy(), groups: i.x.groups.Copy(), scopes: i.x.scopes}
+// Freeze returns a copy-on-write snapshot of the index.
+func (i *mutableIndex) Freeze() any {
+	return &Index{Counters: i.current.Counters, items: i.current.items.Copy(), groups: i.current.groups.Copy(), scopes: i.current.scopes}
 }

@@ -9,13 +9,13 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Report is who listens at one node. It replaces the node's report before it; an
-// empty one takes it away.
+// Report lists the clients that listen for changes on one node. It replaces the node's previous report; a
+// report without listeners deletes it.
 type Report struct {
 	Node      string
 	Listeners []api.Listener
-	Left      int       // for lack of room
-	Time      time.Time // set when it is applied
+	Left      int       // number of listeners omitted because of the size limits
+	Time      time.Time // set by the applier
 }
 
 func applyReport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -36,37 +36,37 @@ func applyReport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func Reports(r state.Reader, fn func(Report)) error {
 	var err error
 	r.Scan(Listeners, nil, nil, func(_, v []byte) bool {
-		var x Report
-		if x, err = record.Decode[Report](v); err != nil {
+		var report Report
+		if report, err = record.Decode[Report](v); err != nil {
 			return false
 		}
-		fn(x)
+		fn(report)
 		return true
 	})
 	return err
 }
 
-// applyForget takes away the reports of nodes that are gone.
+// applyForget deletes the reports of nodes that have stopped reporting.
 func applyForget(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Forget](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
-	var gone [][]byte
+	var staleNodes [][]byte
 	err = Reports(tx, func(r Report) {
 		if r.Time.Before(p.Before) {
-			gone = append(gone, []byte(r.Node))
+			staleNodes = append(staleNodes, []byte(r.Node))
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range gone {
+	for _, k := range staleNodes {
 		tx.Delete(Listeners, k)
 	}
 	return nil, nil
 }
 
-// Forget takes away the reports from before a time.
+// Forget is the payload of KindForget, which deletes the reports that are older than Before.
 type Forget struct{ Before time.Time }

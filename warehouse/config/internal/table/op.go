@@ -8,24 +8,24 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Verb is what an Op does.
+// Verb is the action of an Op.
 type Verb string
 
-// The verbs. Only ever appended.
+// The verbs. They are stored in the log, so existing ones must not change.
 const (
 	DoDraft       Verb = "draft"
 	DoDiscard     Verb = "discard"
-	DoPublish     Verb = "publish" // the content of the op, or without one the draft
+	DoPublish     Verb = "publish" // publishes Content or, if it is nil, the draft
 	DoSchedule    Verb = "schedule"
 	DoUnschedule  Verb = "unschedule"
-	DoFire        Verb = "fire" // what is due; Number is the revision at which it was scheduled
+	DoFire        Verb = "fire" // publishes a due release; Number is the revision at which it was scheduled
 	DoRollback    Verb = "rollback"
 	DoDelete      Verb = "delete"
 	DoSettings    Verb = "settings"
 	DoGray        Verb = "gray"
 	DoGrayDrop    Verb = "gray_drop"
 	DoGrayPromote Verb = "gray_promote"
-	DoTakeIn      Verb = "take_in" // an item of an archive with its parts; Number is the release that is published
+	DoImport      Verb = "take_in" // imports an item with its Parts; Number is its current release
 )
 
 // Op changes one item.
@@ -34,21 +34,21 @@ type Op struct {
 	api.Address
 	If      *uint64
 	Content *api.Content
-	// Under is the hash of the schema that Content was checked against, empty for
-	// none. Under another one the op is refused, so that nothing is written that
-	// the item's schema was never asked about. Nil asks nothing.
+	// Under is the hash of the schema that Content was validated against, or empty if there was no
+	// schema. The applier rejects the op if the item has a different schema by then, so that no content
+	// bypasses validation. Nil skips this check.
 	Under   *string
 	Comment string
-	By      string // how a release came about, when not by the verb
+	By      string // origin of the release, such as an import; empty means a regular publish
 	Number  uint64
 	At      *time.Time
 
 	Description *string
 	ReadOnly    *bool
-	Schema      *api.Content // size 0 takes it away
+	Schema      *api.Content // size 0 removes the schema
 
 	Gray     string
-	Priority *int // nil leaves that of a gray release as it is
+	Priority *int // nil keeps the canary release's priority
 	Rule     *api.Rule
 
 	Parts []Part
@@ -57,10 +57,10 @@ type Op struct {
 	SchemaBytes []byte
 }
 
-// Batch is the payload of KindWrite: all of it happens, or none.
+// Batch is the payload of KindWrite. Its ops are applied atomically.
 type Batch []Op
 
-// Encode gives the payload.
+// Encode returns the command payload.
 func (b Batch) Encode() []byte {
 	size := 64
 	for i := range b {
@@ -69,7 +69,7 @@ func (b Batch) Encode() []byte {
 	return record.Append(make([]byte, 0, size), &b)
 }
 
-// Size is how many bytes of contents an op brings.
+// Size returns the total size of the op's contents and schema in bytes.
 func (o *Op) Size() int {
 	n := len(o.Bytes) + len(o.SchemaBytes)
 	for i := range o.Parts {
@@ -78,19 +78,19 @@ func (o *Op) Size() int {
 	return n
 }
 
-// decodeBatch refuses contents that aren't as long as they say.
+// decodeBatch decodes a payload, and rejects contents that do not have their declared size.
 func decodeBatch(payload []byte) (Batch, error) {
 	batch, err := record.Decode[Batch](payload)
 	if err != nil {
 		return nil, err
 	}
 
-	fits := func(c *api.Content, b []byte) bool { return c == nil && len(b) == 0 || c != nil && c.Size == len(b) }
+	sizeMatches := func(c *api.Content, b []byte) bool { return c == nil && len(b) == 0 || c != nil && c.Size == len(b) }
 	for i := range batch {
 		o := &batch[i]
-		ok := fits(o.Content, o.Bytes) && fits(o.Schema, o.SchemaBytes)
+		ok := sizeMatches(o.Content, o.Bytes) && sizeMatches(o.Schema, o.SchemaBytes)
 		for j := range o.Parts {
-			ok = ok && fits(o.Parts[j].Content, o.Parts[j].Bytes)
+			ok = ok && sizeMatches(o.Parts[j].Content, o.Parts[j].Bytes)
 		}
 		if !ok {
 			return nil, errs.Damaged("a configuration batch", "the content of %s does not have its declared size", o.Path())
@@ -99,8 +99,8 @@ func decodeBatch(payload []byte) (Batch, error) {
 	return batch, nil
 }
 
-// Written is the result of KindWrite: the item as it now is when the batch had one
-// op, and whether each op changed anything.
+// Written is the result of KindWrite. Item is the updated item if the batch had a single op. Changed
+// reports for each op whether it changed anything.
 type Written struct {
 	Item    *api.Item
 	Changed []bool

@@ -9,15 +9,14 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Prune is what the retention gives up. The leader finds it; a line names exactly
-// what may go, so that nothing goes that came after it looked.
+// Prune is the payload of KindPrune: the releases that the leader found to be past their retention. Each
+// entry names exactly what to delete, so that nothing written after the leader's scan is lost.
 type Prune struct {
 	Items []PruneItem
 }
 
-// PruneItem gives up the releases of an item up to and with Through. The one that
-// is published stays. Forget also gives up the item, when it is deleted and at
-// Revision still.
+// PruneItem deletes an item's releases up to and including the number Through, except the current
+// release. Forget also removes the item's row, if the item is deleted and still at Revision.
 type PruneItem struct {
 	api.Address
 	Through  uint64
@@ -32,8 +31,8 @@ func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	rows := make([]Row, len(p.Items))
-	for i, it := range p.Items {
-		row, ok, err := GetRow(tx, it.Address)
+	for i, item := range p.Items {
+		row, ok, err := GetRow(tx, item.Address)
 		if err != nil {
 			return nil, err
 		}
@@ -42,17 +41,17 @@ func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 
-	for i, it := range p.Items {
+	for i, item := range p.Items {
 		if row := &rows[i]; row.ID != 0 {
-			pruneItem(tx, it, row)
+			pruneItem(tx, item, row)
 		}
 	}
 	return nil, nil
 }
 
-func pruneItem(tx *state.Tx, it PruneItem, row *Row) {
+func pruneItem(tx *state.Tx, item PruneItem, row *Row) {
 	var numbers []uint64
-	tx.Scan(History, idKey(row.ID), historyKey(row.ID, it.Through+1), func(k, _ []byte) bool {
+	tx.Scan(History, idKey(row.ID), historyKey(row.ID, item.Through+1), func(k, _ []byte) bool {
 		numbers = append(numbers, binary.BigEndian.Uint64(k[8:]))
 		return true
 	})
@@ -62,7 +61,7 @@ func pruneItem(tx *state.Tx, it PruneItem, row *Row) {
 			tx.Delete(Contents, ReleaseKey(row.ID, n))
 		}
 	}
-	if it.Forget && row.Deleted && row.Revision == it.Revision {
-		tx.Delete(Items, ItemKey(it.Address))
+	if item.Forget && row.Deleted && row.Revision == item.Revision {
+		tx.Delete(Items, ItemKey(item.Address))
 	}
 }

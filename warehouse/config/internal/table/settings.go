@@ -16,14 +16,14 @@ func applyGroupPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := ReadCounters(tx)
+	counters, err := ReadCounters(tx)
 	if err != nil {
 		return nil, err
 	}
-	g.Stamp = stamp(tx, cmd, "")
+	g.Stamp = newStamp(tx, cmd, "")
 	b := record.Encode(&g)
 	tx.Put(Groups, []byte(g.Name), b)
-	putCounters(tx, c)
+	putCounters(tx, counters)
 	tx.Emit(watch.TopicConfig, groupEvent, Event{})
 	tx.Note(state.Note{Kind: "config", Name: []byte(g.Name), Action: state.Changed, Detail: "settings of the group"})
 	return b, nil
@@ -33,23 +33,24 @@ func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, deleteNamed(tx, Groups, cmd, "name: group %q has no settings", groupEvent)
 }
 
-func deleteNamed(tx *state.Tx, t state.TableID, cmd *command.Command, missing string, event []byte) error {
+// deleteNamed deletes the group settings or the scope that cmd names from the table t.
+func deleteNamed(tx *state.Tx, t state.TableID, cmd *command.Command, notFoundFormat string, eventKey []byte) error {
 	p, err := record.Decode[Name](cmd.Payload)
 	if err != nil {
 		return err
 	}
 	name := []byte(p.Name)
 	if _, ok := tx.Get(t, name); !ok {
-		return errs.New(errs.NotFound, missing, name).With(errs.Detail{Field: "name", Value: string(name)})
+		return errs.New(errs.NotFound, notFoundFormat, name).With(errs.Detail{Field: "name", Value: string(name)})
 	}
-	c, err := ReadCounters(tx)
+	counters, err := ReadCounters(tx)
 	if err != nil {
 		return err
 	}
 
 	tx.Delete(t, name)
-	putCounters(tx, c)
-	tx.Emit(watch.TopicConfig, event, Event{})
+	putCounters(tx, counters)
+	tx.Emit(watch.TopicConfig, eventKey, Event{})
 
 	n := state.Note{Kind: "config", Name: name, Action: state.Deleted, Detail: "settings of the group"}
 	if t == Scopes {
@@ -74,15 +75,15 @@ func applyScopePut(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, err
 		return nil, errs.New(errs.Exhausted, "too many scopes: the limit is %d", count).
 			With(errs.Detail{Field: "name", Value: s.Name, Limit: fmt.Sprint(api.MaxScopes)})
 	}
-	c, err := ReadCounters(tx)
+	counters, err := ReadCounters(tx)
 	if err != nil {
 		return nil, err
 	}
 
-	s.Stamp = stamp(tx, cmd, "")
+	s.Stamp = newStamp(tx, cmd, "")
 	b := record.Encode(&s)
 	tx.Put(Scopes, []byte(s.Name), b)
-	putCounters(tx, c)
+	putCounters(tx, counters)
 	tx.Emit(watch.TopicConfig, scopeEvent, Event{})
 	tx.Note(state.Note{Kind: "config", Name: []byte(s.Name), Action: state.Changed, Detail: "scope"})
 	return b, nil

@@ -1,24 +1,22 @@
-// Package table is the replicated part of the configuration centre: the tables,
-// the appliers that change them, and the index that answers for everything but
-// contents.
+// Package table is the replicated part of the configuration centre: its tables, their appliers, and an
+// in-memory index of items, groups and scopes.
 //
 // # Layout
 //
-//	conf_items      area 0 group 0 key      → Row
-//	conf_contents   item id, slot, number   → bytes
-//	conf_history    item id, number         → Release
-//	conf_schedule   time, item id           → item's key in conf_items
-//	conf_groups     name                    → Group
-//	conf_scopes     name                    → Scope
-//	conf_meta       "m"                     → Counters
-//	conf_listeners  node                    → Report
+//	conf_items      area 0 group 0 key     → Row
+//	conf_contents   item ID, slot, number  → bytes
+//	conf_history    item ID, number        → Release
+//	conf_schedule   time, item ID          → item's key in conf_items
+//	conf_groups     name                   → Group
+//	conf_scopes     name                   → Scope
+//	conf_meta       "m"                    → Counters
+//	conf_listeners  node                   → Report
 //
-// An item keeps its id and its numbers over its deletion, until the retention
-// forgets it. What has been validated (types, schemas, rules) was so before it was
-// proposed; appliers check the state only.
+// A deleted item keeps its ID and release numbers until retention removes its row. Content types, schemas
+// and rules are validated before a command is proposed; appliers check only conditions on the state.
 //
-// Appliers are pure: they read the transaction, the command and constants, check
-// first and write last. Only package config imports it.
+// Appliers are pure: they depend only on the transaction, the command and constants, and they finish all
+// checks before they write. Only package config imports this package.
 package table
 
 import (
@@ -44,7 +42,7 @@ const (
 	Listeners state.TableID = 0x9f
 )
 
-// The commands.
+// The command kinds, each with its payload and result.
 const (
 	KindWrite       command.Kind = 0x2050 // Batch → Written
 	KindPrune       command.Kind = 0x2051 // Prune → nothing
@@ -56,13 +54,14 @@ const (
 	KindForget      command.Kind = 0x2057 // Forget → nothing
 )
 
-// Areas is what appliers need of the tree of areas.
+// Areas is the part of the area tree that this package needs. AddUser registers a check that keeps an
+// area from being deleted while it is in use.
 type Areas interface {
 	Exists(r state.Reader, area string) bool
 	AddUser(name string, uses func(r state.Reader, area string) bool)
 }
 
-// Register declares tables, appliers and index.
+// Register declares the tables, the appliers and the index.
 func Register(reg *state.Registry, areas Areas) {
 	reg.Table(Items, "conf_items")
 	reg.Table(Contents, "conf_contents")
@@ -89,29 +88,28 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
 	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
 
-	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newIndex() })
+	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })
 	areas.AddUser("config items", usesArea)
 	areas.AddUser("configuration scopes", scopeUsesArea)
 }
 
-// Event is what listeners get: something changed, and it may concern them. Its key
-// is the item's key in conf_items, or what the names below begin with.
+// Event signals a change that may affect listening clients. Its key is an ItemKey, groupEvent or scopeEvent.
 type Event struct{}
 
-// The keys of events that concern no item alone.
+// The event keys for changes of group settings and of scopes.
 var (
 	groupEvent = []byte{0, 'g'}
 	scopeEvent = []byte{0, 's'}
 )
 
-// Row is an item as it stands in its table.
+// Row is a row of Items. ID identifies the item in Contents, History and Schedule.
 type Row struct {
 	api.Item
 	ID   uint64
-	Last uint64 // number of its last release
+	Last uint64 // highest release number so far
 }
 
-// Under is the hash of the item's schema, empty when it has none.
+// Under returns the hash of the item's schema, or "" if it has none.
 func (r *Row) Under() string {
 	if r.Schema == nil {
 		return ""
@@ -119,7 +117,7 @@ func (r *Row) Under() string {
 	return r.Schema.Hash
 }
 
-// IsSecret tells whether one of the contents that the item has now is secret.
+// IsSecret reports whether any of the item's current contents is secret.
 func (r *Row) IsSecret() bool {
 	for c := range r.Present {
 		if c.Secret {
@@ -129,7 +127,8 @@ func (r *Row) IsSecret() bool {
 	return false
 }
 
-// Present gives the contents that the item has now, each with its key in Contents.
+// Present iterates over the item's current contents with their keys in Contents: the release, the draft,
+// the scheduled release and the canary releases, in that order.
 func (r *Row) Present(yield func(c *api.Content, key []byte) bool) {
 	if r.Release != nil && !yield(&r.Release.Content, ReleaseKey(r.ID, r.Release.Number)) ||
 		r.Draft != nil && !yield(&r.Draft.Content, SlotKey(r.ID, SlotDraft)) ||
@@ -143,7 +142,7 @@ func (r *Row) Present(yield func(c *api.Content, key []byte) bool) {
 	}
 }
 
-// ItemKey is an item's key in its table. Names hold no zero bytes.
+// ItemKey returns an item's key in Items. Zero bytes can separate the parts, because names contain none.
 func ItemKey(a api.Address) []byte {
 	k := make([]byte, 0, len(a.Area)+len(a.Group)+len(a.Key)+2)
 	k = append(append(k, a.Area...), 0)
@@ -151,12 +150,12 @@ func ItemKey(a api.Address) []byte {
 	return append(k, a.Key...)
 }
 
-// Slots of contents.
+// A slot is the byte after the item ID in a key of Contents. It selects one of the item's contents.
 const (
-	SlotRelease   = 'r' // and the release's number
+	SlotRelease   = 'r' // followed by the release number
 	SlotDraft     = 'd'
 	SlotScheduled = 't'
-	SlotGray      = 'g' // and the gray release's name
+	SlotGray      = 'g' // followed by the canary release's name
 	SlotSchema    = 's'
 )
 
@@ -166,13 +165,13 @@ func contentKey(id uint64, slot byte, rest ...byte) []byte {
 	return append(append(idKey(id), slot), rest...)
 }
 
-// ReleaseKey, GrayKey and SlotKey are keys of contents.
+// ReleaseKey returns the key of a release in Contents.
 func ReleaseKey(id, number uint64) []byte { return contentKey(id, SlotRelease, idKey(number)...) }
 
-// GrayKey is the key of a gray release's content.
+// GrayKey returns the key of a canary release in Contents.
 func GrayKey(id uint64, name string) []byte { return contentKey(id, SlotGray, []byte(name)...) }
 
-// SlotKey is the key of a content that an item has one of.
+// SlotKey returns the key of an item's draft, scheduled release or schema in Contents.
 func SlotKey(id uint64, slot byte) []byte { return contentKey(id, slot) }
 
 func historyKey(id, number uint64) []byte { return binary.BigEndian.AppendUint64(idKey(id), number) }
@@ -181,14 +180,14 @@ func scheduleKey(at time.Time, id uint64) []byte {
 	return binary.BigEndian.AppendUint64(idKey(uint64(at.UnixNano())), id)
 }
 
-// Content reads bytes; the slice is the state's.
+// Content returns the stored bytes of a content. The slice belongs to the state and must not be modified.
 func Content(r state.Reader, key []byte) ([]byte, bool) { return r.Get(Contents, key) }
 
 // GetRow reads an item, deleted or not.
 func GetRow(r state.Reader, a api.Address) (row Row, ok bool, err error) { return RowAt(r, ItemKey(a)) }
 
-// read decodes the row of a key.
-func read[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (v T, ok bool, err error) {
+// readRecord reads and decodes one row.
+func readRecord[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (v T, ok bool, err error) {
 	b, ok := r.Get(t, key)
 	if !ok {
 		return v, false, nil
@@ -197,14 +196,14 @@ func read[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byt
 	return v, err == nil, err
 }
 
-// GetRelease reads one line of the history.
+// GetRelease reads one entry of an item's history.
 func GetRelease(r state.Reader, id, number uint64) (api.Release, bool, error) {
-	rel, ok, err := read[Release](r, History, historyKey(id, number))
+	rel, ok, err := readRecord[Release](r, History, historyKey(id, number))
 	return api.Release(rel), ok, err
 }
 
-// Releases calls fn with the releases before number, newest first, until it returns
-// false. before 0 is all.
+// Releases calls fn for an item's releases, newest first, until fn returns false. Unless before is 0, it
+// visits only release numbers below it.
 func Releases(r state.Reader, id, before uint64, fn func(api.Release) bool) error {
 	end := idKey(id + 1)
 	if before != 0 {
@@ -222,7 +221,7 @@ func Releases(r state.Reader, id, before uint64, fn func(api.Release) bool) erro
 	return err
 }
 
-// Oldest is the number of the oldest release that is kept, 0 for none.
+// Oldest returns the number of an item's oldest retained release, or 0 if there is none.
 func Oldest(r state.Reader, id uint64) (number uint64) {
 	r.Scan(History, idKey(id), idKey(id+1), func(k, _ []byte) bool {
 		number = binary.BigEndian.Uint64(k[8:])
@@ -231,13 +230,13 @@ func Oldest(r state.Reader, id uint64) (number uint64) {
 	return number
 }
 
-// Due is the first content that is to be published at a time.
+// Due is an entry of Schedule: an item and the time of its scheduled release.
 type Due struct {
 	At  time.Time
-	Key []byte // of the item
+	Key []byte // the item's key in Items
 }
 
-// FirstDue gives what is due first.
+// FirstDue returns the earliest scheduled release, which may be in the future.
 func FirstDue(r state.Reader) (d Due, ok bool) {
 	r.Scan(Schedule, nil, nil, func(k, v []byte) bool {
 		if len(k) == 16 {
@@ -251,37 +250,41 @@ func FirstDue(r state.Reader) (d Due, ok bool) {
 }
 
 // RowAt reads an item by its key.
-func RowAt(r state.Reader, key []byte) (row Row, ok bool, err error) { return read[Row](r, Items, key) }
+func RowAt(r state.Reader, key []byte) (row Row, ok bool, err error) {
+	return readRecord[Row](r, Items, key)
+}
 
 var metaKey = []byte("m")
 
 // Counters are the counts and the revision of the configuration centre.
 type Counters struct {
 	NextID   uint64
-	Items    uint64 // deleted ones are not counted
-	Revision uint64 // of the last change that may concern a listener
+	Items    uint64 // excludes deleted items
+	Revision uint64 // revision of the last change that may affect a listening client
 }
 
-// ReadCounters reads them.
+// ReadCounters returns the counters, which are zero before the first write.
 func ReadCounters(r state.Reader) (c Counters, err error) {
-	c, _, err = read[Counters](r, Meta, metaKey)
+	c, _, err = readRecord[Counters](r, Meta, metaKey)
 	return c, err
 }
 
+// putCounters stores c with the revision of the current command.
 func putCounters(tx *state.Tx, c Counters) {
 	c.Revision = tx.Next()
 	tx.Put(Meta, metaKey, record.Encode(&c))
 }
 
-func stamp(tx *state.Tx, cmd *command.Command, comment string) api.Stamp {
+func newStamp(tx *state.Tx, cmd *command.Command, comment string) api.Stamp {
 	return api.Stamp{Revision: tx.Next(), Time: time.Unix(0, tx.Time()).UTC(), Actor: cmd.Actor, Comment: comment}
 }
 
-// NotFound is the answer for an unknown item.
+// NotFound returns the error for an unknown item.
 func NotFound(a api.Address) error {
 	return errs.New(errs.NotFound, "item %q not found", a.Path()).With(errs.Detail{Field: "key", Value: a.Path()})
 }
 
+// usesArea reports whether an area has an item that is not deleted. An unreadable row counts as such an item.
 func usesArea(r state.Reader, area string) bool {
 	used := false
 	r.Scan(Items, append([]byte(area), 0), append([]byte(area), 1), func(_, v []byte) bool {
@@ -292,6 +295,7 @@ func usesArea(r state.Reader, area string) bool {
 	return used
 }
 
+// scopeUsesArea reports whether a scope assigns clients to an area. An unreadable row counts as such a scope.
 func scopeUsesArea(r state.Reader, area string) bool {
 	used := false
 	r.Scan(Scopes, nil, nil, func(_, v []byte) bool {

@@ -24,7 +24,7 @@ func (s *sink) Publish(b []watch.Event) { s.events = append(s.events, b...) }
 func (s *sink) Reached(uint64)          {}
 func (s *sink) Reset()                  {}
 
-// anyArea stands in for the tree: every area but "none" exists.
+// anyArea is a fake area tree in which every area except "none" exists.
 type anyArea struct {
 	users []func(state.Reader, string) bool
 }
@@ -75,12 +75,12 @@ func (s *store) apply(kind command.Kind, payload []byte) state.Result {
 	return res[0]
 }
 
-// rebuilt compares the index with one that is made anew.
+// rebuilt compares the index with one rebuilt from the tables.
 func (s *store) rebuilt() {
 	s.t.Helper()
 	v := s.m.View()
 	defer v.Release()
-	fresh := newIndex()
+	fresh := newMutableIndex()
 	fresh.Rebuild(v)
 	if a, b := dump(fresh.Freeze().(*Index)), dump(v.Frozen(IndexName).(*Index)); a != b {
 		s.t.Fatalf("rebuilt %s\nincremental %s", a, b)
@@ -135,7 +135,7 @@ func (s *store) must(o Op, content string) *api.Item {
 	return it
 }
 
-func (s *store) refused(code errs.Code, o Op, content string) {
+func (s *store) rejected(code errs.Code, o Op, content string) {
 	s.t.Helper()
 	if _, err := s.op(o, content); !errs.Has(err, code) {
 		s.t.Fatalf("%v, want %s", err, code)
@@ -155,11 +155,11 @@ func (s *store) rows() string {
 	return out
 }
 
-func TestLifeOfAnItem(t *testing.T) {
+func TestItemLifecycle(t *testing.T) {
 	s := open(t)
 	a := address("k")
-	s.refused(errs.NotFound, Op{Do: DoPublish, Address: a}, "")
-	s.refused(errs.NotFound, Op{Do: DoDraft, Address: api.Address{Area: "none", Group: "g", Key: "k"}}, "x")
+	s.rejected(errs.NotFound, Op{Do: DoPublish, Address: a}, "")
+	s.rejected(errs.NotFound, Op{Do: DoDraft, Address: api.Address{Area: "none", Group: "g", Key: "k"}}, "x")
 	s.must(Op{Do: DoDraft, Address: a, Comment: "first"}, "one")
 	one := s.must(Op{Do: DoPublish, Address: a}, "")
 	if one.Release.Number != 1 || one.Release.Comment != "first" || one.Draft != nil || one.Release.Actor != "test:me" {
@@ -173,21 +173,21 @@ func TestLifeOfAnItem(t *testing.T) {
 	if back.Release.Number != 3 || back.Release.Hash != "h-one" || back.Release.From != 1 {
 		t.Fatalf("%+v", back.Release)
 	}
-	s.refused(errs.NotFound, Op{Do: DoRollback, Address: a, Number: 9}, "")
+	s.rejected(errs.NotFound, Op{Do: DoRollback, Address: a, Number: 9}, "")
 	wrong := uint64(1)
-	s.refused(errs.RevisionMismatch, Op{Do: DoPublish, Address: a, If: &wrong}, "x")
+	s.rejected(errs.RevisionMismatch, Op{Do: DoPublish, Address: a, If: &wrong}, "x")
 	yes, no := true, false
 	s.must(Op{Do: DoSettings, Address: a, ReadOnly: &yes}, "")
 	for _, do := range []Verb{DoDraft, DoPublish, DoDelete, DoGray} {
-		s.refused(errs.FailedPrecond, Op{Do: do, Address: a, Gray: "g", Rule: &api.Rule{Percent: 1}}, "x")
+		s.rejected(errs.FailedPrecond, Op{Do: do, Address: a, Gray: "g", Rule: &api.Rule{Percent: 1}}, "x")
 	}
 	s.must(Op{Do: DoSettings, Address: a, ReadOnly: &no}, "")
 	gone := s.must(Op{Do: DoDelete, Address: a, Comment: "why"}, "")
 	if !gone.Deleted || gone.Release != nil {
 		t.Fatalf("%+v", gone)
 	}
-	s.refused(errs.NotFound, Op{Do: DoDelete, Address: a}, "")
-	s.refused(errs.NotFound, Op{Do: DoSettings, Address: a, ReadOnly: &no}, "")
+	s.rejected(errs.NotFound, Op{Do: DoDelete, Address: a}, "")
+	s.rejected(errs.NotFound, Op{Do: DoSettings, Address: a, ReadOnly: &no}, "")
 	again := s.must(Op{Do: DoRollback, Address: a, Number: 2}, "")
 	if again.Release.Number != 5 || again.Release.Hash != "h-two" {
 		t.Fatalf("%+v", again.Release)
@@ -206,21 +206,21 @@ func TestScheduleFiresOnce(t *testing.T) {
 		t.Fatalf("%+v", it)
 	}
 	fire := Op{Do: DoFire, Address: a, Number: it.Scheduled.Revision}
-	s.refused(errs.FailedPrecond, fire, "") // not due
+	s.rejected(errs.FailedPrecond, fire, "") // not due
 	later := at.Add(time.Hour)
 	moved := s.must(Op{Do: DoSchedule, Address: a, At: &later}, "two")
 	s.now = later
-	s.refused(errs.Conflict, fire, "") // means the schedule before
+	s.rejected(errs.Conflict, fire, "") // means the schedule before
 	fire.Number = moved.Scheduled.Revision
 	done := s.must(fire, "")
 	if done.Release.Hash != "h-two" || done.Release.By != api.BySchedule || done.Scheduled != nil {
 		t.Fatalf("%+v", done)
 	}
-	s.refused(errs.Conflict, fire, "")
+	s.rejected(errs.Conflict, fire, "")
 	at = s.now.Add(time.Hour)
 	s.must(Op{Do: DoSchedule, Address: a, At: &at}, "three")
 	yes := true
-	s.refused(errs.Conflict, Op{Do: DoSettings, Address: a, ReadOnly: &yes}, "")
+	s.rejected(errs.Conflict, Op{Do: DoSettings, Address: a, ReadOnly: &yes}, "")
 	back := s.must(Op{Do: DoUnschedule, Address: a}, "")
 	if back.Draft == nil || back.Draft.Hash != "h-three" || back.Scheduled != nil {
 		t.Fatalf("%+v", back)
@@ -232,15 +232,15 @@ func TestScheduleFiresOnce(t *testing.T) {
 	}
 }
 
-func TestGrayReleases(t *testing.T) {
+func TestCanaryReleases(t *testing.T) {
 	s := open(t)
 	a := address("k")
 	rule := &api.Rule{Percent: 10}
-	s.refused(errs.InvalidArgument, Op{Do: DoGray, Address: a, Gray: "g"}, "x")
+	s.rejected(errs.InvalidArgument, Op{Do: DoGray, Address: a, Gray: "g"}, "x")
 	for i := range api.MaxGray {
 		s.must(Op{Do: DoGray, Address: a, Gray: fmt.Sprint("g", i), Priority: new(i / 2), Rule: rule}, fmt.Sprint("c", i))
 	}
-	s.refused(errs.Exhausted, Op{Do: DoGray, Address: a, Gray: "more", Rule: rule}, "x")
+	s.rejected(errs.Exhausted, Op{Do: DoGray, Address: a, Gray: "more", Rule: rule}, "x")
 	it := s.must(Op{Do: DoGray, Address: a, Gray: "g0", Priority: new(99)}, "")
 	if it.Gray[0].Name != "g0" || it.Gray[1].Name != "g8" || it.Gray[2].Name != "g9" || it.Gray[0].Rule.Percent != 10 || it.Gray[0].Hash != "h-c0" {
 		t.Fatalf("%+v", it.Gray)
@@ -255,7 +255,7 @@ func TestGrayReleases(t *testing.T) {
 	for i := 1; i < api.MaxGray; i++ {
 		it = s.must(Op{Do: DoGrayDrop, Address: a, Gray: fmt.Sprint("g", i)}, "")
 	}
-	s.refused(errs.NotFound, Op{Do: DoGrayDrop, Address: a, Gray: "g1"}, "")
+	s.rejected(errs.NotFound, Op{Do: DoGrayDrop, Address: a, Gray: "g1"}, "")
 	if it.Gray != nil || s.rows() != "1 1 1 0 " {
 		t.Fatalf("%+v, rows %s", it, s.rows())
 	}
@@ -289,8 +289,8 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 	}
 }
 
-// What was checked against another schema than the item has is not written.
-func TestSchemaOfTheCheck(t *testing.T) {
+// Content that was validated against a schema other than the item's current one is rejected.
+func TestWriteIsRejectedAfterSchemaChange(t *testing.T) {
 	s := open(t)
 	a := address("k")
 	rule := &api.Rule{Percent: 10}
@@ -298,7 +298,7 @@ func TestSchemaOfTheCheck(t *testing.T) {
 	verbs := []Op{{Do: DoDraft}, {Do: DoPublish}, {Do: DoSchedule, At: &s.now}, {Do: DoGray, Gray: "g", Rule: rule}}
 	for _, op := range verbs {
 		op.Address, op.Under = a, &one
-		s.refused(errs.Conflict, op, "not there")
+		s.rejected(errs.Conflict, op, "not there")
 		op.Under = &none
 		s.must(op, "x")
 	}
@@ -306,12 +306,12 @@ func TestSchemaOfTheCheck(t *testing.T) {
 	s.must(schema, "")
 	for _, op := range verbs {
 		op.Address, op.Under = a, &none
-		s.refused(errs.Conflict, op, "y")
+		s.rejected(errs.Conflict, op, "y")
 		op.Under = &one
 		s.must(op, "y")
 	}
 	s.must(Op{Do: DoDelete, Address: a}, "")
-	s.refused(errs.Conflict, Op{Do: DoPublish, Address: a, Under: &one}, "z")
+	s.rejected(errs.Conflict, Op{Do: DoPublish, Address: a, Under: &one}, "z")
 	s.must(Op{Do: DoPublish, Address: a, Under: &none}, "z")
 }
 
@@ -395,7 +395,7 @@ func TestGroupsScopesAndReports(t *testing.T) {
 
 func TestReplay(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	verbs := []Verb{DoDraft, DoDraft, DoPublish, DoPublish, DoDiscard, DoSchedule, DoUnschedule, DoFire, DoRollback, DoDelete, DoSettings, DoGray, DoGrayDrop, DoGrayPromote, DoTakeIn}
+	verbs := []Verb{DoDraft, DoDraft, DoPublish, DoPublish, DoDiscard, DoSchedule, DoUnschedule, DoFire, DoRollback, DoDelete, DoSettings, DoGray, DoGrayDrop, DoGrayPromote, DoImport}
 	var cmds []command.Command
 	for i := range 400 {
 		now := time.Unix(int64(i), 0).UTC()
@@ -428,7 +428,7 @@ func TestReplay(t *testing.T) {
 				if o.Do == DoRollback {
 					o.Number = uint64(1 + r.IntN(4))
 				}
-				if o.Do == DoTakeIn {
+				if o.Do == DoImport {
 					c, bytes := text(fmt.Sprint("p", r.IntN(5)))
 					o.Number = 2
 					o.Parts = []Part{
@@ -487,7 +487,7 @@ func TestFormats(t *testing.T) {
 		write(Op{Do: DoGray, If: &first, Content: content(gray), Bytes: gray, Gray: "some", Priority: &priority, Rule: &rule}),
 		write(Op{Do: DoSchedule, Content: content(two), Bytes: two, At: &at, Comment: "at night"}),
 		write(Op{Do: DoDraft, Content: content(two), Bytes: two}),
-		{Kind: KindWrite, Payload: Batch{{Do: DoTakeIn, Address: address("taken"), Content: content(one), Bytes: one, Number: 4, ReadOnly: &yes, Parts: []Part{
+		{Kind: KindWrite, Payload: Batch{{Do: DoImport, Address: address("taken"), Content: content(one), Bytes: one, Number: 4, ReadOnly: &yes, Parts: []Part{
 			{Kind: api.PartHistory, Content: content(one), Bytes: one, Release: &api.Release{
 				Number: 4, Stamp: api.Stamp{Revision: 9, Time: at, Actor: "http:ann", Comment: "first"}, By: api.ByRollback, From: 2, Gray: "old",
 			}},

@@ -10,40 +10,41 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Part is one more content that DoTakeIn brings for its item.
+// Part is an additional content of an imported item: a history entry, a draft, a scheduled release or a
+// canary release.
 type Part struct {
 	Kind     string       // as in api.ArchivedPart
-	Content  *api.Content // nil for the line of a deletion
-	Release  *api.Release // history: number, who, when, why and how
-	Name     string       // gray
-	Priority int          // gray
-	Rule     *api.Rule    // gray
-	At       *time.Time   // scheduled
+	Content  *api.Content // nil for a history entry that records a deletion
+	Release  *api.Release // history entries only
+	Name     string       // canary releases only
+	Priority int          // canary releases only
+	Rule     *api.Rule    // canary releases only
+	At       *time.Time   // scheduled releases only
 	Comment  string
 	Bytes    []byte
 }
 
-// takeIn takes an item of an archive in: its history where the item was not known,
-// then what is published, then what stands beside it.
-func (w *writer) takeIn(o *Op, row *Row) error {
-	restored := row.Last == 0 && w.history(o, row)
-	if o.Content != nil && !(restored && w.current(o, row)) {
-		w.release(row, api.Release{Content: *o.Content, By: api.ByImport}, o.Bytes)
+// importItem writes an item from an archive: first its history, if the item has none yet, then the
+// published content, and then the other parts and the settings.
+func (w *writer) importItem(o *Op, row *Row) error {
+	restored := row.Last == 0 && w.restoreHistory(o, row)
+	if o.Content != nil && !(restored && w.restoreCurrentRelease(o, row)) {
+		w.addRelease(row, api.Release{Content: *o.Content, By: api.ByImport}, o.Bytes)
 	}
 
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		one := Op{Address: o.Address, Content: p.Content, Bytes: p.Bytes, Comment: p.Comment, At: p.At, Gray: p.Name, Priority: &p.Priority, Rule: p.Rule}
+		partOp := Op{Address: o.Address, Content: p.Content, Bytes: p.Bytes, Comment: p.Comment, At: p.At, Gray: p.Name, Priority: &p.Priority, Rule: p.Rule}
 		w.stamp.Comment = p.Comment
 		var err error
 		switch p.Kind {
 		case api.PartHistory:
 		case api.PartDraft:
-			w.draft(&one, row)
+			w.saveDraft(&partOp, row)
 		case api.PartScheduled:
-			err = w.schedule(&one, row)
+			err = w.schedule(&partOp, row)
 		case api.PartGray:
-			err = w.gray(&one, row)
+			err = w.putCanary(&partOp, row)
 		default:
 			err = errs.Damaged("a configuration command", "unknown part %q", p.Kind)
 		}
@@ -51,12 +52,12 @@ func (w *writer) takeIn(o *Op, row *Row) error {
 			return err
 		}
 	}
-	return w.settings(o, row)
+	return w.updateSettings(o, row)
 }
 
-// history writes the releases of an item that was not known as they were, and tells
+// restoreHistory writes the archived releases with their original numbers, actors and times. It reports
 // whether there were any.
-func (w *writer) history(o *Op, row *Row) bool {
+func (w *writer) restoreHistory(o *Op, row *Row) bool {
 	for i := range o.Parts {
 		p := &o.Parts[i]
 		if p.Kind != api.PartHistory {
@@ -75,9 +76,9 @@ func (w *writer) history(o *Op, row *Row) bool {
 	return row.Last > 0
 }
 
-// current makes the release that the archive names the one that is published, and
-// tells whether it is there with that content.
-func (w *writer) current(o *Op, row *Row) bool {
+// restoreCurrentRelease makes the restored release o.Number the published one. It reports false if the
+// history has no such release with the op's content.
+func (w *writer) restoreCurrentRelease(o *Op, row *Row) bool {
 	i := slices.IndexFunc(o.Parts, func(p Part) bool {
 		return p.Kind == api.PartHistory && p.Content != nil && p.Release.Number == o.Number && *p.Content == *o.Content
 	})
@@ -90,14 +91,14 @@ func (w *writer) current(o *Op, row *Row) bool {
 	return true
 }
 
-// Overwrite tells before the log what applying an op that takes an item in would
-// refuse, the item being as row.
-func Overwrite(o *Op, row *Row) error {
+// CheckImport returns the error that the applier would return for importing o over row, so that an import
+// can be rejected before it is proposed.
+func CheckImport(o *Op, row *Row) error {
 	if row.ReadOnly {
-		return isReadOnly(o)
+		return errReadOnly(o)
 	}
 
-	scheduled, gray := row.Scheduled != nil, len(row.Gray)
+	scheduled, canaries := row.Scheduled != nil, len(row.Gray)
 	for i := range o.Parts {
 		switch p := &o.Parts[i]; p.Kind {
 		case api.PartScheduled:
@@ -106,43 +107,42 @@ func Overwrite(o *Op, row *Row) error {
 			if slices.ContainsFunc(row.Gray, func(g api.Gray) bool { return g.Name == p.Name }) {
 				continue
 			}
-			if gray++; gray > api.MaxGray {
-				return tooManyGray(&Op{Address: o.Address, Gray: p.Name}, api.MaxGray)
+			if canaries++; canaries > api.MaxGray {
+				return errTooManyCanaries(&Op{Address: o.Address, Gray: p.Name}, api.MaxGray)
 			}
 		}
 	}
 
 	if scheduled && o.ReadOnly != nil && *o.ReadOnly {
-		return readOnlyWithSchedule(o)
+		return errReadOnlyWithSchedule(o)
 	}
 	return nil
 }
 
-func isReadOnly(o *Op) error {
+func errReadOnly(o *Op) error {
 	return errs.New(errs.FailedPrecond, "key: item %s is read-only; clear read_only first", o.Path()).
 		With(errs.Detail{Field: "read_only", Value: "true", Limit: "false"})
 }
 
-func readOnlyWithSchedule(o *Op) error {
+func errReadOnlyWithSchedule(o *Op) error {
 	return errs.New(errs.Conflict, "read_only: item %s has a scheduled release; cancel it first", o.Path()).
 		With(errs.Detail{Field: "read_only", Value: "true", Limit: "an item without a scheduled release"})
 }
 
-// checkParts refuses an op that was not made by this program.
+// checkParts rejects an op whose parts lack required fields. The service never proposes such an op.
 func checkParts(o *Op) error {
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		bad := p.Content == nil && p.Kind != api.PartHistory || p.Kind == api.PartHistory && p.Release == nil ||
+		incomplete := p.Content == nil && p.Kind != api.PartHistory || p.Kind == api.PartHistory && p.Release == nil ||
 			p.Kind == api.PartScheduled && p.At == nil || p.Kind == api.PartGray && p.Rule == nil
-		if bad {
+		if incomplete {
 			return errs.Damaged("a configuration command", "part %d of %s is incomplete", i, o.Path())
 		}
 	}
 	return nil
 }
 
-// tooManyGray is the refusal of one gray release more.
-func tooManyGray(o *Op, have int) error {
-	return errs.New(errs.Exhausted, "item %s has reached the limit of %d canary releases; promote or delete one", o.Path(), have).
+func errTooManyCanaries(o *Op, count int) error {
+	return errs.New(errs.Exhausted, "item %s has reached the limit of %d canary releases; promote or delete one", o.Path(), count).
 		With(errs.Detail{Field: "gray", Value: o.Gray, Limit: strconv.Itoa(api.MaxGray)})
 }

@@ -14,32 +14,32 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// writer carries one batch out: ops change copies of rows and note what is to be
-// written; commit writes when all of them were allowed.
+// writer applies one batch. Ops change copies of rows and buffer their writes, which commit passes to the
+// transaction only after all ops have succeeded.
 type writer struct {
-	tx     *state.Tx
-	cmd    *command.Command
-	areas  Areas
-	counts Counters
-	stamp  api.Stamp
-	writes []write
-	seen   map[string]bool
+	tx       *state.Tx
+	cmd      *command.Command
+	areas    Areas
+	counters Counters
+	stamp    api.Stamp
+	writes   []pendingWrite
+	seen     map[string]bool
 }
 
-type write struct {
+type pendingWrite struct {
 	table      state.TableID
-	key, value []byte // value nil deletes
+	key, value []byte // a nil value deletes the key
 }
 
 func (w *writer) put(t state.TableID, key, value []byte) {
 	if value == nil {
 		value = []byte{}
 	}
-	w.writes = append(w.writes, write{t, key, value})
+	w.writes = append(w.writes, pendingWrite{t, key, value})
 }
 
 func (w *writer) del(t state.TableID, key []byte) {
-	w.writes = append(w.writes, write{t, key, nil})
+	w.writes = append(w.writes, pendingWrite{t, key, nil})
 }
 
 func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
@@ -49,14 +49,14 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 	}
 
 	w := &writer{tx: tx, cmd: cmd, areas: areas, seen: map[string]bool{}}
-	if w.counts, err = ReadCounters(tx); err != nil {
+	if w.counters, err = ReadCounters(tx); err != nil {
 		return nil, err
 	}
 
 	out := Written{Changed: make([]bool, len(ops))}
 	for i := range ops {
-		w.stamp = stamp(tx, cmd, ops[i].Comment)
-		row, changed, err := w.op(&ops[i])
+		w.stamp = newStamp(tx, cmd, ops[i].Comment)
+		row, changed, err := w.applyOp(&ops[i])
 		if err != nil {
 			return nil, err
 		}
@@ -73,11 +73,12 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 	return record.Encode(&out), nil
 }
 
-// checkSize rejects a batch that writes too much. An op can name a stored content, which is then copied.
+// checkSize rejects a batch that writes too much. The size of the command is no bound, because an op such
+// as a rollback copies a stored content.
 func (w *writer) checkSize() error {
 	size := 0
-	for _, x := range w.writes {
-		size += len(x.value)
+	for _, pending := range w.writes {
+		size += len(pending.value)
 	}
 	if size <= state.MaxAtomicBytes || !w.tx.Budgeted() {
 		return nil
@@ -90,21 +91,21 @@ func (w *writer) commit() {
 	if len(w.writes) == 0 {
 		return
 	}
-	for _, x := range w.writes {
-		if x.value == nil {
-			w.tx.Delete(x.table, x.key)
+	for _, pending := range w.writes {
+		if pending.value == nil {
+			w.tx.Delete(pending.table, pending.key)
 			continue
 		}
-		w.tx.Put(x.table, x.key, x.value)
-		if x.table == Items {
-			w.tx.Emit(watch.TopicConfig, x.key, Event{})
+		w.tx.Put(pending.table, pending.key, pending.value)
+		if pending.table == Items {
+			w.tx.Emit(watch.TopicConfig, pending.key, Event{})
 		}
 	}
-	putCounters(w.tx, w.counts)
+	putCounters(w.tx, w.counters)
 }
 
-// op checks one op and notes its writes.
-func (w *writer) op(o *Op) (Row, bool, error) {
+// applyOp checks one op and buffers its writes. It returns the updated row, and whether the op changed anything.
+func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	key := ItemKey(o.Address)
 	if w.seen[string(key)] {
 		return Row{}, false, errs.Invalid("key", o.Path(), "each item only once per batch")
@@ -120,12 +121,11 @@ func (w *writer) op(o *Op) (Row, bool, error) {
 		return row, false, err
 	}
 	if o.Do != DoSettings && live && row.ReadOnly {
-		return row, false, isReadOnly(o)
+		return row, false, errReadOnly(o)
 	}
 
-	// A deleted item comes back by what brings it a content.
 	if !live {
-		if row, err = w.revive(o, row, known); err != nil {
+		if row, err = w.createRow(o, row, known); err != nil {
 			return row, false, err
 		}
 	}
@@ -134,36 +134,36 @@ func (w *writer) op(o *Op) (Row, bool, error) {
 			With(errs.Detail{Field: "schema", Help: "write the content again to validate it against the current schema"})
 	}
 
-	before, released := record.Encode(&row), row.Release
-	mark := len(w.writes)
-	if err := w.do(o, &row); err != nil {
+	before, prevRelease := record.Encode(&row), row.Release
+	prevWrites := len(w.writes)
+	if err := w.applyVerb(o, &row); err != nil {
 		return row, false, err
 	}
-	if live && len(w.writes) == mark && bytes.Equal(record.Encode(&row), before) {
+	if live && len(w.writes) == prevWrites && bytes.Equal(record.Encode(&row), before) {
 		return row, false, nil
 	}
 
 	if !live {
-		w.counts.Items++
+		w.counters.Items++
 		if !known {
-			w.counts.NextID++
+			w.counters.NextID++
 		}
 	}
 	row.Revision = w.tx.Next()
 	w.put(Items, key, record.Encode(&row))
-	w.note(o, released, row.Release)
+	w.audit(o, prevRelease, row.Release)
 	return row, true, nil
 }
 
-// note tells the audit what an op does to its item. Hashes of contents stand for them.
-func (w *writer) note(o *Op, before, after *api.Release) {
+// audit records an op in the audit log. The published contents before and after it are represented by their hashes.
+func (w *writer) audit(o *Op, before, after *api.Release) {
 	n := state.Note{Kind: "config", Name: []byte(o.Path()), Action: string(o.Do), By: w.stamp.Actor, Detail: w.stamp.Comment}
 	switch o.Do {
 	case DoSettings:
 		n.Action = state.Changed
 	case DoFire:
 		n.Action = string(DoPublish)
-	case DoTakeIn:
+	case DoImport:
 		n.Action = "import"
 	}
 	if before != nil {
@@ -175,26 +175,27 @@ func (w *writer) note(o *Op, before, after *api.Release) {
 	w.tx.Note(n)
 }
 
+// checkCondition enforces the op's if_revision. An unknown or deleted item is at revision 0.
 func checkCondition(o *Op, row *Row, live bool) error {
 	if o.If == nil {
 		return nil
 	}
-	have := row.Revision
+	current := row.Revision
 	if !live {
-		have = 0
+		current = 0
 	}
-	if *o.If == have {
+	if *o.If == current {
 		return nil
 	}
-	return errs.New(errs.RevisionMismatch, "if_revision: item %s is at revision %d, not %d", o.Path(), have, *o.If).
-		With(errs.Detail{Field: "if_revision", Value: strconv.FormatUint(*o.If, 10), Limit: strconv.FormatUint(have, 10)})
+	return errs.New(errs.RevisionMismatch, "if_revision: item %s is at revision %d, not %d", o.Path(), current, *o.If).
+		With(errs.Detail{Field: "if_revision", Value: strconv.FormatUint(*o.If, 10), Limit: strconv.FormatUint(current, 10)})
 }
 
-// revive makes the row of an item that is not there, where the verb brings a
-// content; a deleted item keeps its id and its numbers.
-func (w *writer) revive(o *Op, old Row, known bool) (Row, error) {
-	brings := o.Content != nil && (o.Do == DoDraft || o.Do == DoPublish || o.Do == DoSchedule || o.Do == DoGray) || o.Do == DoTakeIn
-	if !brings && !(known && o.Do == DoRollback) {
+// createRow returns a new row for an unknown or deleted item. Only an op that carries content, an import,
+// or the rollback of a deleted item can create one. A deleted item keeps its ID and release numbers.
+func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
+	hasContent := o.Content != nil && (o.Do == DoDraft || o.Do == DoPublish || o.Do == DoSchedule || o.Do == DoGray) || o.Do == DoImport
+	if !hasContent && !(known && o.Do == DoRollback) {
 		return old, NotFound(o.Address)
 	}
 	if !w.areas.Exists(w.tx, o.Area) {
@@ -203,7 +204,7 @@ func (w *writer) revive(o *Op, old Row, known bool) (Row, error) {
 
 	row := Row{ID: old.ID, Last: old.Last}
 	if !known {
-		row.ID = w.counts.NextID + 1
+		row.ID = w.counters.NextID + 1
 	}
 	row.Address = o.Address
 	row.Created = w.stamp
@@ -211,7 +212,7 @@ func (w *writer) revive(o *Op, old Row, known bool) (Row, error) {
 	return row, nil
 }
 
-func (w *writer) do(o *Op, row *Row) error {
+func (w *writer) applyVerb(o *Op, row *Row) error {
 	if o.Do == DoDraft && o.Content == nil || o.Do == DoSchedule && o.At == nil {
 		return errs.Damaged("the configuration", "the operation %q is incomplete", o.Do)
 	}
@@ -221,47 +222,47 @@ func (w *writer) do(o *Op, row *Row) error {
 
 	switch o.Do {
 	case DoDraft:
-		w.draft(o, row)
-		return w.settings(o, row) // an import brings some
+		w.saveDraft(o, row)
+		return w.updateSettings(o, row) // an import may include settings
 	case DoDiscard:
 		if row.Draft == nil {
-			return without(o, "draft")
+			return errMissing(o, "draft")
 		}
 		w.dropDraft(row)
 	case DoPublish:
 		if err := w.publish(o, row); err != nil {
 			return err
 		}
-		return w.settings(o, row) // an import brings some
+		return w.updateSettings(o, row) // an import may include settings
 	case DoSchedule:
 		return w.schedule(o, row)
 	case DoUnschedule:
 		return w.unschedule(o, row)
 	case DoFire:
-		return w.fire(o, row)
+		return w.publishDue(o, row)
 	case DoRollback:
 		return w.rollback(o, row)
 	case DoDelete:
-		w.delete(o, row)
+		w.deleteItem(o, row)
 	case DoSettings:
-		return w.settings(o, row)
+		return w.updateSettings(o, row)
 	case DoGray:
-		return w.gray(o, row)
+		return w.putCanary(o, row)
 	case DoGrayDrop, DoGrayPromote:
-		return w.endGray(o, row)
-	case DoTakeIn:
-		return w.takeIn(o, row)
+		return w.endCanary(o, row)
+	case DoImport:
+		return w.importItem(o, row)
 	default:
 		return errs.Damaged("the configuration", "unknown operation %q", o.Do)
 	}
 	return nil
 }
 
-func without(o *Op, what string) error {
+func errMissing(o *Op, what string) error {
 	return errs.New(errs.FailedPrecond, "item %s has no %s", o.Path(), what).With(errs.Detail{Field: what, Value: o.Path()})
 }
 
-func (w *writer) draft(o *Op, row *Row) {
+func (w *writer) saveDraft(o *Op, row *Row) {
 	if d := row.Draft; d != nil && d.Content == *o.Content && d.Comment == o.Comment {
 		return
 	}
@@ -280,13 +281,13 @@ func (w *writer) dropDraft(row *Row) {
 	w.del(Contents, SlotKey(row.ID, SlotDraft))
 }
 
-// takeContent gives the content that an op brings, else that of the draft, which it uses up.
+// takeContent returns the op's own content. If the op has none, it removes the draft and returns that.
 func (w *writer) takeContent(o *Op, row *Row) (api.Content, []byte, error) {
 	if o.Content != nil {
 		return *o.Content, o.Bytes, nil
 	}
 	if row.Draft == nil {
-		return api.Content{}, nil, without(o, "draft")
+		return api.Content{}, nil, errMissing(o, "draft")
 	}
 
 	c := row.Draft.Content
@@ -301,8 +302,8 @@ func (w *writer) takeContent(o *Op, row *Row) (api.Content, []byte, error) {
 	return c, b, nil
 }
 
-// release adds a release. The content that stands already is not released again.
-func (w *writer) release(row *Row, rel api.Release, content []byte) {
+// addRelease publishes a content as the next release, unless the current release has the same content.
+func (w *writer) addRelease(row *Row, rel api.Release, content []byte) {
 	if row.Release != nil && row.Release.Content == rel.Content {
 		return
 	}
@@ -318,7 +319,7 @@ func (w *writer) publish(o *Op, row *Row) error {
 	if err != nil {
 		return err
 	}
-	w.release(row, api.Release{Content: c, By: cmp.Or(o.By, api.ByPublish)}, b)
+	w.addRelease(row, api.Release{Content: c, By: cmp.Or(o.By, api.ByPublish)}, b)
 	return nil
 }
 
@@ -337,11 +338,11 @@ func (w *writer) schedule(o *Op, row *Row) error {
 	return nil
 }
 
-// takeScheduled takes what is scheduled out.
+// takeScheduled removes the scheduled release and returns it with its bytes.
 func (w *writer) takeScheduled(o *Op, row *Row) (*api.Scheduled, []byte, error) {
 	s := row.Scheduled
 	if s == nil {
-		return nil, nil, without(o, "scheduled release")
+		return nil, nil, errMissing(o, "scheduled release")
 	}
 	b, ok := w.tx.Get(Contents, SlotKey(row.ID, SlotScheduled))
 	if !ok {
@@ -353,7 +354,7 @@ func (w *writer) takeScheduled(o *Op, row *Row) (*api.Scheduled, []byte, error) 
 	return s, b, nil
 }
 
-// unschedule makes the content a draft again, unless there is one.
+// unschedule cancels the scheduled release. Its content becomes the draft, unless the item already has a draft.
 func (w *writer) unschedule(o *Op, row *Row) error {
 	s, b, err := w.takeScheduled(o, row)
 	if err != nil || row.Draft != nil {
@@ -368,9 +369,9 @@ func (w *writer) unschedule(o *Op, row *Row) error {
 	return nil
 }
 
-// fire publishes what is due. It happens once, whoever proposes it how often: the
-// schedule is gone afterwards, and another one has another revision.
-func (w *writer) fire(o *Op, row *Row) error {
+// publishDue publishes a scheduled release that is due. A duplicate proposal is rejected, because the
+// first one removes the scheduled release and a newer one has a different revision.
+func (w *writer) publishDue(o *Op, row *Row) error {
 	if row.Scheduled == nil || row.Scheduled.Revision != o.Number {
 		return errs.New(errs.Conflict, "the scheduled release of %s was changed concurrently", o.Path())
 	}
@@ -381,9 +382,9 @@ func (w *writer) fire(o *Op, row *Row) error {
 	if err != nil {
 		return err
 	}
-	// Who scheduled it published it.
+	// The release is attributed to the user who scheduled it.
 	w.stamp.Actor, w.stamp.Comment = s.Actor, s.Comment
-	w.release(row, api.Release{Content: s.Content, By: api.BySchedule}, b)
+	w.addRelease(row, api.Release{Content: s.Content, By: api.BySchedule}, b)
 	return nil
 }
 
@@ -400,12 +401,12 @@ func (w *writer) rollback(o *Op, row *Row) error {
 	if !ok {
 		return errs.Damaged("the configuration", "release %d of %s has no content", o.Number, o.Path())
 	}
-	w.release(row, api.Release{Content: rel.Content, By: api.ByRollback, From: o.Number}, b)
+	w.addRelease(row, api.Release{Content: rel.Content, By: api.ByRollback, From: o.Number}, b)
 	return nil
 }
 
-// delete leaves the history, with a line that says who deleted it.
-func (w *writer) delete(o *Op, row *Row) {
+// deleteItem reduces the row to a tombstone. The history is kept, with a new entry that records the deletion.
+func (w *writer) deleteItem(o *Op, row *Row) {
 	if row.Draft != nil {
 		w.dropDraft(row)
 	}
@@ -422,14 +423,14 @@ func (w *writer) delete(o *Op, row *Row) {
 
 	row.Last++
 	w.put(History, historyKey(row.ID, row.Last), record.Encode(&Release{Number: row.Last, Stamp: w.stamp, By: api.ByDelete}))
-	w.counts.Items--
+	w.counters.Items--
 	item := api.Item{Address: row.Address, Deleted: true, Created: row.Created}
 	*row = Row{Item: item, ID: row.ID, Last: row.Last}
 }
 
-func (w *writer) settings(o *Op, row *Row) error {
+func (w *writer) updateSettings(o *Op, row *Row) error {
 	if o.ReadOnly != nil && *o.ReadOnly && row.Scheduled != nil {
-		return readOnlyWithSchedule(o)
+		return errReadOnlyWithSchedule(o)
 	}
 	if o.ReadOnly != nil {
 		row.ReadOnly = *o.ReadOnly
@@ -452,16 +453,18 @@ func (w *writer) settings(o *Op, row *Row) error {
 	return nil
 }
 
-func (w *writer) gray(o *Op, row *Row) error {
-	at := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
+// putCanary creates or updates a canary release. It keeps row.Gray in matching order: highest priority
+// first, then by name.
+func (w *writer) putCanary(o *Op, row *Row) error {
+	i := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
 	row.Gray = slices.Clone(row.Gray)
 
 	g := api.Gray{Name: o.Gray}
-	if at >= 0 {
-		g = row.Gray[at]
+	if i >= 0 {
+		g = row.Gray[i]
 	} else {
 		if len(row.Gray) >= api.MaxGray {
-			return tooManyGray(o, len(row.Gray))
+			return errTooManyCanaries(o, len(row.Gray))
 		}
 		if o.Content == nil || o.Rule == nil {
 			return errs.New(errs.InvalidArgument, "gray: item %s has no canary release %q; a new one requires a rule and content", o.Path(), o.Gray).
@@ -480,8 +483,8 @@ func (w *writer) gray(o *Op, row *Row) error {
 		g.Content = *o.Content
 		w.put(Contents, GrayKey(row.ID, o.Gray), o.Bytes)
 	}
-	if at >= 0 {
-		row.Gray[at] = g
+	if i >= 0 {
+		row.Gray[i] = g
 	} else {
 		row.Gray = append(row.Gray, g)
 	}
@@ -492,10 +495,10 @@ func (w *writer) gray(o *Op, row *Row) error {
 	return nil
 }
 
-// endGray drops a gray release, after making it the release when it is promoted.
-func (w *writer) endGray(o *Op, row *Row) error {
-	at := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
-	if at < 0 {
+// endCanary removes a canary release. For DoGrayPromote it first publishes the content to all clients.
+func (w *writer) endCanary(o *Op, row *Row) error {
+	i := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
+	if i < 0 {
 		return errs.New(errs.NotFound, "gray: item %s has no canary release %q", o.Path(), o.Gray).
 			With(errs.Detail{Field: "gray", Value: o.Gray})
 	}
@@ -506,12 +509,12 @@ func (w *writer) endGray(o *Op, row *Row) error {
 			return errs.Damaged("the configuration", "the canary release %q of %s has no content", o.Gray, o.Path())
 		}
 		if w.stamp.Comment == "" {
-			w.stamp.Comment = row.Gray[at].Comment
+			w.stamp.Comment = row.Gray[i].Comment
 		}
-		w.release(row, api.Release{Content: row.Gray[at].Content, By: api.ByPromote, Gray: o.Gray}, b)
+		w.addRelease(row, api.Release{Content: row.Gray[i].Content, By: api.ByPromote, Gray: o.Gray}, b)
 	}
 
-	row.Gray = slices.Delete(slices.Clone(row.Gray), at, at+1)
+	row.Gray = slices.Delete(slices.Clone(row.Gray), i, i+1)
 	if len(row.Gray) == 0 {
 		row.Gray = nil
 	}

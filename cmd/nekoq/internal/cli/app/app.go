@@ -50,8 +50,8 @@ func appNames(ctx context.Context, c *client.Client, prefix string) (names []str
 // shortName returns AREA/APP, or APP in the default area.
 func shortName(ref api.AppRef) string { return strings.TrimPrefix(ref.String(), api.DefaultArea+"/") }
 
-// onApp makes the function of a command whose argument is an app.
-func (a *app) onApp(fn func(ctx context.Context, apps client.Apps, ref api.AppRef) error) func(*cobra.Command, []string) error {
+// runWithApp returns a cobra RunE function that resolves its first argument to an app and calls fn.
+func (a *app) runWithApp(fn func(ctx context.Context, apps client.Apps, ref api.AppRef) error) func(*cobra.Command, []string) error {
 	return a.RunWithRetryingClient(func(ctx context.Context, c *client.Client, args []string) error {
 		ref, err := a.resolve(ctx, c.Apps(), args[0])
 		if err != nil {
@@ -61,15 +61,16 @@ func (a *app) onApp(fn func(ctx context.Context, apps client.Apps, ref api.AppRe
 	})
 }
 
-// split reads AREA/APP or APP.
-func split(text string) api.AppRef {
+// parseRef parses AREA/APP or APP.
+func parseRef(text string) api.AppRef {
 	i := strings.LastIndexByte(text, '/')
 	return api.AppRef{Area: text[:max(i, 0)], Name: text[i+1:]}
 }
 
-// resolve reads AREA/APP or APP. The latter is the app in the default area, or else the only app of that name.
+// resolve finds the app that AREA/APP or APP refers to. APP alone means the app in the default area, or
+// else the only app of that name.
 func (a *app) resolve(ctx context.Context, apps client.Apps, text string) (api.AppRef, error) {
-	ref := split(text)
+	ref := parseRef(text)
 	if ref.Area != "" {
 		return ref, nil
 	}
@@ -109,15 +110,15 @@ func (a *app) list() *cobra.Command {
 				if s.Blocked != "" {
 					state += ", blocked"
 				}
-				t.Row(shortName(s.AppRef), state, number(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
+				t.Row(shortName(s.AppRef), state, formatNonZero(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
 			}
 		})
 	})
 	return cmd
 }
 
-// number leaves out 0, which means none.
-func number[T int | uint64](n T) string {
+// formatNonZero formats n, or returns "" for 0.
+func formatNonZero[T int | uint64](n T) string {
 	if n == 0 {
 		return ""
 	}
@@ -127,17 +128,17 @@ func number[T int | uint64](n T) string {
 func (a *app) status() *cobra.Command {
 	return &cobra.Command{
 		Use: "status APP", Aliases: []string{"get", "show"}, Short: "Show the rollout of an app and its state on each host", Args: cobra.ExactArgs(1),
-		RunE: a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+		RunE: a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 			s, err := apps.Get(ctx, ref)
-			return a.PrintResponse(err, s, func(t *output.Table) { showApp(t, &s) })
+			return a.PrintResponse(err, s, func(t *output.Table) { printApp(t, &s) })
 		}),
 	}
 }
 
-func showApp(t *output.Table, s *api.App) {
+func printApp(t *output.Table, s *api.App) {
 	t.Row("app", shortName(s.AppRef))
 	t.Row("state", output.Words(s.State))
-	t.Row("release", number(s.Current))
+	t.Row("release", formatNonZero(s.Current))
 	if s.Rollout != nil {
 		t.Row("rollout", describeRollout(s))
 	}
@@ -156,11 +157,11 @@ func showApp(t *output.Table, s *api.App) {
 	t.Row("HOST", "STATE", "RELEASE", "PID", "PORT", "STARTED", "RESTARTS", "MESSAGE")
 	for i := range s.Instances {
 		in := &s.Instances[i]
-		release := number(in.Release)
+		release := formatNonZero(in.Release)
 		if in.Wanted != 0 && in.Wanted != in.Release {
 			release = fmt.Sprintf("%s (wants %d)", output.OrDash(release), in.Wanted)
 		}
-		t.Row(in.Host, instanceState(in), release, number(in.PID), number(in.Port), output.Time(in.Started), in.Restarts, in.Message)
+		t.Row(in.Host, instanceState(in), release, formatNonZero(in.PID), formatNonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
 	}
 }
 
@@ -178,7 +179,7 @@ func (a *app) history() *cobra.Command {
 	return &cobra.Command{
 		Use: "history APP", Aliases: []string{"releases"}, Short: "List the last 20 releases of an app", Args: cobra.ExactArgs(1),
 		Long: "List the last 20 releases of an app. With -o json, each has its whole definition.",
-		RunE: a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+		RunE: a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 			releases, err := apps.Releases(ctx, ref)
 			return a.PrintResponse(err, api.ReleaseList{Releases: releases}, func(t *output.Table) {
 				t.Row("RELEASE", "STATE", "CREATED", "BY", "REASON", "ERROR")
@@ -194,7 +195,7 @@ func (a *app) stop() *cobra.Command {
 	return &cobra.Command{
 		Use: "stop APP", Short: "Stop an app on all hosts", Args: cobra.ExactArgs(1),
 		Long: `Stop an app on all hosts. "nekoq app restart" starts it again.`,
-		RunE: a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+		RunE: a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 			s, err := apps.Stop(ctx, ref)
 			return a.PrintResponse(err, s, func(t *output.Table) { t.Row("stopping " + shortName(ref)) })
 		}),
@@ -207,8 +208,8 @@ func (a *app) delete() *cobra.Command {
 		Long: "Stop an app, and delete it with its history. An app outside the default area must be named as AREA/APP.",
 		// A repeated delete must not find an app of the same name in another area.
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			err := c.Apps().Delete(ctx, split(args[0]))
-			if split(args[0]).Area == "" && (errs.Has(err, errs.NotFound) || errs.Has(err, errs.Forbidden)) {
+			err := c.Apps().Delete(ctx, parseRef(args[0]))
+			if parseRef(args[0]).Area == "" && (errs.Has(err, errs.NotFound) || errs.Has(err, errs.Forbidden)) {
 				if ref, lookupErr := a.resolve(ctx, c.Apps(), args[0]); lookupErr == nil && ref.Area != "" && ref.Area != api.DefaultArea {
 					return errs.New(errs.CodeOf(err), `the app is %s, and delete needs the full name: "nekoq app delete %[1]s"`, ref)
 				}

@@ -19,14 +19,14 @@ import (
 
 const (
 	pollInterval = time.Second
-	// silentHostDelay is how long the server may wait for a host before it responds without it.
-	silentHostDelay = 7 * time.Second
-	// maxLineBytes is the length at which a line is printed without its end.
+	// hostResponseTimeout is how long the server may wait for a host before it responds without that host's log.
+	hostResponseTimeout = 7 * time.Second
+	// maxLineBytes is the length above which an unfinished line is printed anyway.
 	maxLineBytes = 64 << 10
 )
 
 func (a *app) logs() *cobra.Command {
-	var r api.LogsRequest
+	var req api.LogsRequest
 	cmd := &cobra.Command{
 		Use: "logs APP", Aliases: []string{"log"}, Short: "Print the output of an app", Args: cobra.ExactArgs(1),
 		Long: `Print the standard output and standard error of an app, which its hosts keep. Each line begins with the
@@ -34,16 +34,16 @@ name of its host, unless --host is set. The exit code is 1 if a host did not res
 		Example: "  nekoq app logs shop\n  nekoq app logs shop --host web1 --tail 1000 --follow",
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Host, "host", "", "read only from this host")
-	f.IntVar(&r.Lines, "tail", 100, "number of last lines from each host, 1 to 10000")
+	f.StringVar(&req.Host, "host", "", "read only from this host")
+	f.IntVar(&req.Lines, "tail", 100, "number of last lines from each host, 1 to 10000")
 	follow := f.Bool("follow", false, "print new lines until interrupted")
 
-	cmd.RunE = a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
-		if r.Lines < 1 {
-			return errs.Invalid("--tail", r.Lines, "1 to 10000")
+	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+		if req.Lines < 1 {
+			return errs.Invalid("--tail", req.Lines, "1 to 10000")
 		}
-		r.AppRef = ref
-		t := &tail{app: a, apps: apps, request: r, follow: *follow, cursors: map[string]string{}, partial: map[string]string{}, problems: map[string]string{}}
+		req.AppRef = ref
+		t := &tail{app: a, apps: apps, request: req, follow: *follow, cursors: map[string]string{}, partial: map[string]string{}, lastErrors: map[string]string{}}
 		logs, err := t.read(ctx)
 		if err != nil {
 			return err
@@ -66,23 +66,23 @@ name of its host, unless --host is set. The exit code is 1 if a host did not res
 // tail prints the logs of several hosts.
 type tail struct {
 	*app
-	apps     client.Apps
-	request  api.LogsRequest
-	follow   bool
-	cursors  map[string]string // by host
-	partial  map[string]string // the start of a line whose end has not arrived
-	problems map[string]string // the last error, which is reported once
+	apps       client.Apps
+	request    api.LogsRequest
+	follow     bool
+	cursors    map[string]string // by host
+	partial    map[string]string // the start of a line whose end has not arrived
+	lastErrors map[string]string // by source, so that each error is printed once
 }
 
 // read returns the text after the cursors.
 func (t *tail) read(ctx context.Context) ([]api.HostLog, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.Timeout+silentHostDelay)
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout+hostResponseTimeout)
 	defer cancel()
 	t.request.After = slices.Collect(maps.Values(t.cursors))
 	return t.apps.Logs(ctx, t.request)
 }
 
-// poll prints new text until ctx ends. It outlasts the loss of hosts and nodes.
+// poll prints new text until ctx ends. It continues through outages of hosts and nodes.
 func (t *tail) poll(ctx context.Context) error {
 	for pause := pollInterval; ; {
 		if !sleep.For(ctx, pause) {
@@ -94,9 +94,9 @@ func (t *tail) poll(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			t.noteProblem("cluster", "")
+			t.warnOnce("cluster", "")
 		case exit.For(errs.CodeOf(err)) == exit.Unavailable:
-			t.noteProblem("cluster", errs.From(err).Message)
+			t.warnOnce("cluster", errs.From(err).Message)
 		default:
 			return err
 		}
@@ -113,7 +113,7 @@ func (t *tail) poll(ctx context.Context) error {
 
 func (t *tail) print(logs []api.HostLog) (hasText bool, err error) {
 	for _, log := range logs {
-		t.noteProblem("host "+log.Host, log.Error)
+		t.warnOnce("host "+log.Host, log.Error)
 		if log.Cursor != "" {
 			t.cursors[log.Host] = log.Cursor
 		}
@@ -135,7 +135,8 @@ func (t *tail) print(logs []api.HostLog) (hasText bool, err error) {
 	return hasText, nil
 }
 
-// wholeLines holds back the start of a line while its host is still writing.
+// wholeLines returns the complete lines of a host's log, and buffers an unfinished line while the host is
+// still writing.
 func (t *tail) wholeLines(log api.HostLog) string {
 	text := t.partial[log.Host] + log.Text
 	end := strings.LastIndexByte(text, '\n') + 1
@@ -146,9 +147,9 @@ func (t *tail) wholeLines(log api.HostLog) string {
 	return text[:end]
 }
 
-func (t *tail) noteProblem(source, problem string) {
-	if problem != "" && problem != t.problems[source] {
-		t.Notef("%s: %s", source, output.Printable([]byte(problem), 0))
+func (t *tail) warnOnce(source, message string) {
+	if message != "" && message != t.lastErrors[source] {
+		t.Notef("%s: %s", source, output.Printable([]byte(message), 0))
 	}
-	t.problems[source] = problem
+	t.lastErrors[source] = message
 }

@@ -22,7 +22,7 @@ func (a *app) promote() *cobra.Command {
 	cmd := &cobra.Command{Use: "promote APP", Short: "Continue a rollout after its canary", Args: cobra.ExactArgs(1)}
 	follow := followFlag(cmd)
 
-	cmd.RunE = a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 		s, err := apps.Promote(ctx, ref)
 		if err != nil || !*follow {
 			return a.printState(&s, err)
@@ -41,7 +41,7 @@ func (a *app) rollback() *cobra.Command {
 	to := cmd.Flags().Uint64("to", 0, "return to the completed release with this `NUMBER`")
 	follow := followFlag(cmd)
 
-	cmd.RunE = a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 		if cmd.Flags().Changed("to") && *to == 0 {
 			return errs.Invalid("--to", *to, `the number of a release, as in "nekoq app history"`)
 		}
@@ -49,7 +49,7 @@ func (a *app) rollback() *cobra.Command {
 		if err != nil || !*follow {
 			return a.printState(&s, err)
 		}
-		return a.followMove(ctx, apps, &s)
+		return a.followRollout(ctx, apps, &s)
 	})
 	return cmd
 }
@@ -58,12 +58,12 @@ func (a *app) restart() *cobra.Command {
 	cmd := &cobra.Command{Use: "restart APP", Aliases: []string{"start"}, Short: "Restart an app in batches, or start a stopped one", Args: cobra.ExactArgs(1)}
 	follow := followFlag(cmd)
 
-	cmd.RunE = a.onApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 		s, err := apps.Restart(ctx, ref)
 		if err != nil || !*follow {
 			return a.printState(&s, err)
 		}
-		return a.followMove(ctx, apps, &s)
+		return a.followRollout(ctx, apps, &s)
 	})
 	return cmd
 }
@@ -98,7 +98,7 @@ func describeRollout(s *api.App) string {
 // followRelease waits for the outcome of an app's latest release.
 func (a *app) followRelease(ctx context.Context, apps client.Apps, start *api.App) error {
 	p := a.newProgress(start)
-	release, err := apps.Wait(ctx, start.AppRef, start.Latest.Number, p.show)
+	release, err := apps.Wait(ctx, start.AppRef, start.Latest.Number, p.update)
 	if err != nil {
 		return p.interrupted(err)
 	}
@@ -120,10 +120,11 @@ func (a *app) followRelease(ctx context.Context, apps client.Apps, start *api.Ap
 	return a.printState(&p.last, nil)
 }
 
-// followMove waits for the end of a rollback or restart, which have no release of their own.
-func (a *app) followMove(ctx context.Context, apps client.Apps, start *api.App) error {
+// followRollout waits for the end of a rollback or restart. Neither creates a release that followRelease
+// could wait for.
+func (a *app) followRollout(ctx context.Context, apps client.Apps, start *api.App) error {
 	p := a.newProgress(start)
-	isUnderWay := func(s *api.App) bool {
+	inProgress := func(s *api.App) bool {
 		return s.Failure == "" && s.Rollout != nil && s.Rollout.Started.Equal(start.Rollout.Started)
 	}
 	if start.Rollout != nil {
@@ -131,7 +132,7 @@ func (a *app) followMove(ctx context.Context, apps client.Apps, start *api.App) 
 			if err != nil {
 				return p.interrupted(err)
 			}
-			if p.show(s); !isUnderWay(&s) {
+			if p.update(s); !inProgress(&s) {
 				break
 			}
 		}
@@ -149,14 +150,14 @@ func (a *app) followMove(ctx context.Context, apps client.Apps, start *api.App) 
 // progress reports on standard error what changes during a rollout.
 type progress struct {
 	*app
-	last  api.App
-	shown map[string]string // the last line about each host, and under "" about the rollout
+	last    api.App
+	printed map[string]string // the last line for each host; the key "" is the rollout
 }
 
 func (a *app) newProgress(start *api.App) *progress {
-	p := &progress{app: a, last: *start, shown: map[string]string{}}
+	p := &progress{app: a, last: *start, printed: map[string]string{}}
 	for i := range start.Instances {
-		p.shown[start.Instances[i].Host] = describeInstance(&start.Instances[i])
+		p.printed[start.Instances[i].Host] = describeInstance(&start.Instances[i])
 	}
 	return p
 }
@@ -172,20 +173,20 @@ func describeInstance(in *api.Instance) string {
 	return text
 }
 
-func (p *progress) show(s api.App) {
+func (p *progress) update(s api.App) {
 	p.last = s
 	for i := range s.Instances {
-		p.showOnce(s.Instances[i].Host, describeInstance(&s.Instances[i]))
+		p.printIfChanged(s.Instances[i].Host, describeInstance(&s.Instances[i]))
 	}
-	// Between two steps a rollout waits for nothing, which is not worth a line.
+	// Skip the uninformative state between two steps, in which a rollout waits for nothing.
 	if s.Rollout != nil && (s.Rollout.Note != "" || s.Rollout.Updated > 0) {
-		p.showOnce("", describeRollout(&s))
+		p.printIfChanged("", describeRollout(&s))
 	}
 }
 
-func (p *progress) showOnce(key, line string) {
-	if p.shown[key] != line {
-		p.shown[key] = line
+func (p *progress) printIfChanged(key, line string) {
+	if p.printed[key] != line {
+		p.printed[key] = line
 		p.Notef("%s", output.Printable([]byte(line), 0))
 	}
 }

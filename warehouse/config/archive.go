@@ -24,13 +24,14 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Export calls fn with what is published, item by item, hidden ones too: of one
-// group, of an area, or all; and with the parts that r asks for, one at a time,
-// each under the address of the item before. All of it is as of one revision, which
-// every call is told: changes made meanwhile do not show. fn delays the reuse of
-// space in the state file, so it must not wait for long.
-func (s *Service) Export(ctx context.Context, r api.ExportRequest, fn func(api.Archived) error) error {
-	if err := r.Check(); err != nil {
+// Export calls fn for each published item, including hidden ones, of a group, an area or all areas. After
+// an item it calls fn once for each requested part (a history entry, a draft, or a scheduled or canary
+// release), with the item's address.
+//
+// The export is a consistent snapshot, whose revision every call receives in AsOf. fn must not block for
+// long, because the open view delays the reuse of space in the state file.
+func (s *Service) Export(ctx context.Context, req api.ExportRequest, fn func(api.Archived) error) error {
+	if err := req.Check(); err != nil {
 		return err
 	}
 	v, err := s.view(ctx, false)
@@ -38,54 +39,54 @@ func (s *Service) Export(ctx context.Context, r api.ExportRequest, fn func(api.A
 		return err
 	}
 	defer v.Release()
-	if err := knownArea(v, r.Area); err != nil {
+	if err := checkAreaExists(v, req.Area); err != nil {
 		return err
 	}
-	asOf, some := v.Revision(), false
+	asOf, exported := v.Revision(), false
 
-	give := func(x api.Archived) error {
+	emit := func(item api.Archived) error {
 		if err := ctx.Err(); err != nil {
 			return errs.From(err)
 		}
-		x.AsOf, some = asOf, true
-		return fn(x)
+		item.AsOf, exported = asOf, true
+		return fn(item)
 	}
 
-	indexOf(v).AscendIn(r.Area, r.Group, "", func(_ string, row *table.Row) bool {
+	indexOf(v).AscendIn(req.Area, req.Group, "", func(_ string, row *table.Row) bool {
 		if !row.Deleted {
-			err = exportOne(v, row, &r, give)
+			err = exportItem(v, row, &req, emit)
 		}
 		return err == nil
 	})
 
-	if err == nil && !some && r.Group != "" { // groups are there by their items
-		err = errs.New(errs.NotFound, "group: %s has nothing to export", strings.TrimPrefix(r.Area+"/"+r.Group, "/")).With(errs.Detail{Field: "group", Value: r.Group})
+	if err == nil && !exported && req.Group != "" { // a group exists only through its items
+		err = errs.New(errs.NotFound, "group: %s has nothing to export", strings.TrimPrefix(req.Area+"/"+req.Group, "/")).With(errs.Detail{Field: "group", Value: req.Group})
 	}
 	return err
 }
 
-// exportOne gives one item, unless it has nothing of what is asked for. Of one with a secret it
-// gives the name alone.
-func exportOne(v *state.View, row *table.Row, r *api.ExportRequest, give func(api.Archived) error) error {
+// exportItem emits an item and its parts, unless it has neither a release nor a requested part. For an
+// item with secret content it emits only the address.
+func exportItem(v *state.View, row *table.Row, req *api.ExportRequest, emit func(api.Archived) error) error {
 	if row.IsSecret() {
-		return give(api.Archived{Address: row.Address, Secret: true})
+		return emit(api.Archived{Address: row.Address, Secret: true})
 	}
-	parts, err := partsOf(v, row, r)
+	parts, err := partsOf(v, row, req)
 	if err != nil || row.Release == nil && len(parts) == 0 {
 		return err
 	}
 
-	x, err := archived(v, row)
+	item, err := toArchived(v, row)
 	if err != nil {
 		return err
 	}
-	if len(r.With) > 0 {
-		x.ReadOnly = row.ReadOnly
+	if len(req.With) > 0 {
+		item.ReadOnly = row.ReadOnly
 	}
-	if row.Release != nil && r.Has(api.WithHistory) {
-		x.Number = row.Release.Number
+	if row.Release != nil && req.Has(api.WithHistory) {
+		item.Number = row.Release.Number
 	}
-	if err := give(x); err != nil {
+	if err := emit(item); err != nil {
 		return err
 	}
 
@@ -98,7 +99,7 @@ func exportOne(v *state.View, row *table.Row, r *api.ExportRequest, give func(ap
 			}
 			p.Bytes = bytes.Clone(b)
 		}
-		if err := give(api.Archived{Address: row.Address, Parts: []api.ArchivedPart{p.ArchivedPart}}); err != nil {
+		if err := emit(api.Archived{Address: row.Address, Parts: []api.ArchivedPart{p.ArchivedPart}}); err != nil {
 			return err
 		}
 		p.Bytes = nil
@@ -106,24 +107,25 @@ func exportOne(v *state.View, row *table.Row, r *api.ExportRequest, give func(ap
 	return nil
 }
 
-// keyedPart is a part and where its bytes are.
+// keyedPart is a part with the key of its bytes in table.Contents. The key is nil for a deletion.
 type keyedPart struct {
 	api.ArchivedPart
 	key []byte
 }
 
-func stamped(kind, typ string, s *api.Stamp) api.ArchivedPart {
+func newArchivedPart(kind, typ string, s *api.Stamp) api.ArchivedPart {
 	return api.ArchivedPart{Kind: kind, Type: typ, Time: s.Time, Actor: s.Actor, Comment: s.Comment}
 }
 
-// partsOf gives the parts of an item that are asked for, the oldest release first.
-func partsOf(v *state.View, row *table.Row, r *api.ExportRequest) (out []keyedPart, err error) {
-	if r.Has(api.WithHistory) {
+// partsOf returns the requested parts of an item without their bytes. The history comes first, oldest to
+// newest, and omits secret releases.
+func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyedPart, err error) {
+	if req.Has(api.WithHistory) {
 		err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
 			if rel.Secret {
 				return true
 			}
-			p := keyedPart{ArchivedPart: stamped(api.PartHistory, rel.Type, &rel.Stamp)}
+			p := keyedPart{ArchivedPart: newArchivedPart(api.PartHistory, rel.Type, &rel.Stamp)}
 			p.Number, p.By, p.From, p.Name = rel.Number, rel.By, rel.From, rel.Gray
 			if rel.By != api.ByDelete {
 				p.key = table.ReleaseKey(row.ID, rel.Number)
@@ -137,19 +139,19 @@ func partsOf(v *state.View, row *table.Row, r *api.ExportRequest) (out []keyedPa
 		slices.Reverse(out)
 	}
 
-	if d := row.Draft; d != nil && r.Has(api.WithDrafts) {
-		out = append(out, keyedPart{stamped(api.PartDraft, d.Type, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)})
+	if d := row.Draft; d != nil && req.Has(api.WithDrafts) {
+		out = append(out, keyedPart{newArchivedPart(api.PartDraft, d.Type, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)})
 	}
-	if c := row.Scheduled; c != nil && r.Has(api.WithDrafts) {
-		p := keyedPart{stamped(api.PartScheduled, c.Type, &c.Stamp), table.SlotKey(row.ID, table.SlotScheduled)}
+	if c := row.Scheduled; c != nil && req.Has(api.WithDrafts) {
+		p := keyedPart{newArchivedPart(api.PartScheduled, c.Type, &c.Stamp), table.SlotKey(row.ID, table.SlotScheduled)}
 		p.At = &c.At
 		out = append(out, p)
 	}
 
-	if r.Has(api.WithGray) {
+	if req.Has(api.WithGray) {
 		for i := range row.Gray {
 			g := &row.Gray[i]
-			p := keyedPart{stamped(api.PartGray, g.Type, &g.Stamp), table.GrayKey(row.ID, g.Name)}
+			p := keyedPart{newArchivedPart(api.PartGray, g.Type, &g.Stamp), table.GrayKey(row.ID, g.Name)}
 			p.Name, p.Priority, p.Rule = g.Name, g.Priority, &g.Rule
 			out = append(out, p)
 		}
@@ -157,37 +159,37 @@ func partsOf(v *state.View, row *table.Row, r *api.ExportRequest) (out []keyedPa
 	return out, nil
 }
 
-// Import takes a zip file in: area/group/key, or group/key with r.Area, or key with
-// r.Area and r.Group. What r names takes the place of what the path says. All of it
-// is taken in, or nothing.
-func (s *Service) Import(ctx context.Context, r api.ImportRequest) (*api.Outcome, error) {
-	if r.Area != "" {
-		if err := areasapi.CheckName("area", r.Area); err != nil {
+// Import imports a zip file atomically. Its paths have the form area/group/key. They may be group/key if
+// req.Area is set, or just key if req.Group is set too. The request's area and group override those in
+// the paths.
+func (s *Service) Import(ctx context.Context, req api.ImportRequest) (*api.Outcome, error) {
+	if req.Area != "" {
+		if err := areasapi.CheckName("area", req.Area); err != nil {
 			return nil, err
 		}
 	}
-	if r.Group != "" {
-		if err := api.CheckGroup("group", r.Group); err != nil {
+	if req.Group != "" {
+		if err := api.CheckGroup("group", req.Group); err != nil {
 			return nil, err
 		}
 	}
-	list, err := s.unpack(ctx, &r)
+	list, err := s.unpack(ctx, &req)
 	if err != nil {
 		return nil, err
 	}
-	return s.takeIn(ctx, intake{list: list, ifExists: r.IfExists, draft: r.Draft, dryRun: r.DryRun, comment: r.Comment, by: api.ByImport})
+	return s.importItems(ctx, importBatch{items: list, ifExists: req.IfExists, draft: req.Draft, dryRun: req.DryRun, comment: req.Comment, by: api.ByImport})
 }
 
 func badArchive(format string, args ...any) error {
 	return errs.New(errs.InvalidArgument, "archive: "+format, args...).With(errs.Detail{Field: "archive", Limit: "a zip file of area/group/key entries"})
 }
 
-// maxFiles bounds the files of an archive.
+// maxFiles limits the number of files in an archive.
 const maxFiles = 20 * api.MaxIntake
 
-// unpack reads an archive. Files that are no item's and no part's are refused.
-func (s *Service) unpack(ctx context.Context, r *api.ImportRequest) ([]api.Archived, error) {
-	z, err := zip.NewReader(bytes.NewReader(r.Archive), int64(len(r.Archive)))
+// unpack returns the items in the request's archive. It rejects files that belong to no item or part.
+func (s *Service) unpack(ctx context.Context, req *api.ImportRequest) ([]api.Archived, error) {
+	z, err := zip.NewReader(bytes.NewReader(req.Archive), int64(len(req.Archive)))
 	if err != nil {
 		return nil, badArchive("not a zip file: %s", err)
 	}
@@ -199,7 +201,7 @@ func (s *Service) unpack(ctx context.Context, r *api.ImportRequest) ([]api.Archi
 	if err != nil {
 		return nil, badArchive("%s", err)
 	}
-	if err := s.unwrap(ctx, entries); err != nil {
+	if err := s.stripTopDir(ctx, entries); err != nil {
 		return nil, err
 	}
 	if err := s.reserveUnpacked(ctx, entries); err != nil {
@@ -216,7 +218,7 @@ func (s *Service) unpack(ctx context.Context, r *api.ImportRequest) ([]api.Archi
 		if err != nil {
 			return nil, err
 		}
-		if _, twice := files[name]; twice {
+		if _, duplicate := files[name]; duplicate {
 			return nil, badArchive("duplicate entry %q", name)
 		}
 		files[name] = b
@@ -228,12 +230,13 @@ func (s *Service) unpack(ctx context.Context, r *api.ImportRequest) ([]api.Archi
 		}
 		order = append(order, name)
 	}
-	return assemble(r, &m, files, order)
+	return assembleItems(req, &m, files, order)
 }
 
-// unwrap removes a directory that was packed along with the areas in it. If an area has its name,
-// the files are rather one level too deep, and stay as they are.
-func (s *Service) unwrap(ctx context.Context, entries []*zip.File) error {
+// stripTopDir removes a common top directory from the entries' names, for an archive that was made of the
+// directory around the areas. If an area has that directory's name, the files are more likely nested one
+// level too deep, and the names are left unchanged.
+func (s *Service) stripTopDir(ctx context.Context, entries []*zip.File) error {
 	top := ""
 	for _, f := range entries {
 		if f.Name == api.ManifestName || format.IsLitter(f.Name) {
@@ -254,7 +257,7 @@ func (s *Service) unwrap(ctx context.Context, entries []*zip.File) error {
 		return err
 	}
 	defer v.Release()
-	if errs.Has(knownArea(v, top), errs.NotFound) {
+	if errs.Has(checkAreaExists(v, top), errs.NotFound) {
 		for _, f := range entries {
 			f.Name = strings.TrimPrefix(f.Name, top+"/")
 		}
@@ -262,9 +265,10 @@ func (s *Service) unwrap(ctx context.Context, entries []*zip.File) error {
 	return nil
 }
 
-// reserveUnpacked goes by the sizes that the archive declares: package zip fails on a file that is longer.
+// reserveUnpacked checks the unpacked size and reserves memory for it. It can trust the declared sizes,
+// because package zip fails on a file that is longer.
 func (s *Service) reserveUnpacked(ctx context.Context, entries []*zip.File) error {
-	limit, size := uint64(s.cfg.Load().MaxImportBytes)+1<<20, uint64(0) // and some for the manifest
+	limit, size := uint64(s.cfg.Load().MaxImportBytes)+1<<20, uint64(0) // 1 MiB extra for the manifest
 	for _, f := range entries {
 		if f.UncompressedSize64 > limit-size {
 			return errs.New(errs.TooLarge, "archive: the unpacked size exceeds config.max_import_bytes").
@@ -277,10 +281,10 @@ func (s *Service) reserveUnpacked(ctx context.Context, entries []*zip.File) erro
 
 var measureManifest = operation.JSONLimit[struct{ Manifest api.Manifest }]("Manifest")
 
-// manifestEntryBytes is what is reserved for each item and part of a manifest.
+// manifestEntryBytes is the memory reserved for each item and part of a manifest.
 const manifestEntryBytes = 128
 
-// readManifest measures a manifest and decodes it.
+// readManifest checks a manifest's limits, reserves memory for it and decodes it.
 func readManifest(ctx context.Context, b []byte, m *api.Manifest) error {
 	b, err := api.PlainText(b)
 	if err == nil {
@@ -299,7 +303,7 @@ func readManifest(ctx context.Context, b []byte, m *api.Manifest) error {
 	return nil
 }
 
-// decodeManifest refuses fields that are not known: what they say would be lost.
+// decodeManifest rejects unknown fields, because their data would be lost silently.
 func decodeManifest(b []byte, m *api.Manifest) error {
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.DisallowUnknownFields()
@@ -312,24 +316,25 @@ func decodeManifest(b []byte, m *api.Manifest) error {
 	return nil
 }
 
-// assemble puts the files together with what the manifest says of them.
-func assemble(r *api.ImportRequest, m *api.Manifest, files map[string][]byte, order []string) (list []api.Archived, err error) {
-	about := map[string]*api.Archived{}
-	used := 0
+// assembleItems combines the files with their metadata from the manifest. order lists the file names in
+// archive order.
+func assembleItems(req *api.ImportRequest, m *api.Manifest, files map[string][]byte, order []string) (list []api.Archived, err error) {
+	manifestItems := map[string]*api.Archived{}
+	partFiles := 0
 
-	// What the manifest names has to be there. Files of parts go to the item that they belong to.
+	// Every file that the manifest lists must exist. Attach the files of parts to their items.
 	for i := range m.Items {
-		x := &m.Items[i]
+		item := &m.Items[i]
 		switch {
-		case about[x.Path()] != nil:
-			return nil, badArchive("%s lists %q twice", api.ManifestName, x.Path())
-		case x.Unpublished && len(x.Parts) == 0:
-			return nil, badArchive("%s lists %q, which has neither a release nor any other content", api.ManifestName, x.Path())
+		case manifestItems[item.Path()] != nil:
+			return nil, badArchive("%s lists %q twice", api.ManifestName, item.Path())
+		case item.Unpublished && len(item.Parts) == 0:
+			return nil, badArchive("%s lists %q, which has neither a release nor any other content", api.ManifestName, item.Path())
 		}
-		about[x.Path()] = x
+		manifestItems[item.Path()] = item
 
-		for j := range x.Parts {
-			name := x.Parts[j].File(x.Address)
+		for j := range item.Parts {
+			name := item.Parts[j].File(item.Address)
 			if name == "" {
 				continue
 			}
@@ -337,73 +342,73 @@ func assemble(r *api.ImportRequest, m *api.Manifest, files map[string][]byte, or
 			if !ok {
 				return nil, badArchive("%s lists %q, which is missing", api.ManifestName, name)
 			}
-			x.Parts[j].Bytes = b
-			used++
+			item.Parts[j].Bytes = b
+			partFiles++
 		}
 
-		if x.Unpublished {
-			order = append(order, x.Path())
-		} else if _, ok := files[x.Path()]; !ok {
-			return nil, badArchive("%s lists %q, which is missing; remove that entry, or omit %s", api.ManifestName, x.Path(), api.ManifestName)
+		if item.Unpublished {
+			order = append(order, item.Path())
+		} else if _, ok := files[item.Path()]; !ok {
+			return nil, badArchive("%s lists %q, which is missing; remove that entry, or omit %s", api.ManifestName, item.Path(), api.ManifestName)
 		}
 	}
 
-	// What it does not name is taken by its path alone.
+	// A file that the manifest does not list becomes an item without metadata.
 	for _, name := range order {
 		if api.PartsFile(name) {
-			used--
+			partFiles--
 			continue
 		}
-		var x api.Archived
-		if said := about[name]; said != nil {
-			x = *said
+		var item api.Archived
+		if listed := manifestItems[name]; listed != nil {
+			item = *listed
 		} else if format.IsLitter(name) {
 			continue
 		}
-		x.Bytes = files[name]
-		if x.Address, err = place(r, name); err != nil {
+		item.Bytes = files[name]
+		if item.Address, err = addressOfFile(req, name); err != nil {
 			return nil, err
 		}
-		list = append(list, x)
+		list = append(list, item)
 	}
 
 	if len(list) == 0 {
 		return nil, badArchive("contains no items")
 	}
-	if used != 0 {
+	if partFiles != 0 {
 		return nil, badArchive("the files in _more/ do not match those listed in %s", api.ManifestName)
 	}
 	return list, nil
 }
 
-// maxNumber bounds the numbers of releases in an archive; an item counts on from
-// there.
-const maxNumber = math.MaxInt64 / 2
+// maxReleaseNumber limits imported release numbers. It leaves headroom, because later releases continue from them.
+const maxReleaseNumber = math.MaxInt64 / 2
 
-// intakeParts checks the parts of an item and adds them to the op that takes it in.
-func (s *Service) intakeParts(in *intake, x *api.Archived, op *table.Op, check checker) error {
-	if len(x.Parts) == 0 && !x.ReadOnly && !x.Unpublished {
+// prepareParts validates an item's parts and adds them to its op. The op stays a plain publish or draft
+// if the item needs nothing more.
+func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table.Op, check contentChecker) error {
+	if len(item.Parts) == 0 && !item.ReadOnly && !item.Unpublished {
 		return nil
 	}
-	if in.draft {
+	if batch.draft {
 		return errs.Invalid("draft", true, "false, because the archive contains drafts, canary releases or history")
 	}
 
-	op.Do, op.Number = table.DoImport, x.Number
-	if x.ReadOnly {
-		op.ReadOnly = &x.ReadOnly
+	op.Do, op.Number = table.DoImport, item.Number
+	if item.ReadOnly {
+		op.ReadOnly = &item.ReadOnly
 	}
 
 	last := uint64(0)
-	for i := range x.Parts {
-		p := &x.Parts[i]
-		part, err := s.intakePart(p, check)
-		if err == nil && p.Kind == api.PartScheduled && part.Kind == api.PartDraft && slices.ContainsFunc(x.Parts, isDraft) {
+	for i := range item.Parts {
+		p := &item.Parts[i]
+		part, err := s.preparePart(p, check)
+		if err == nil && p.Kind == api.PartScheduled && part.Kind == api.PartDraft && slices.ContainsFunc(item.Parts, isDraft) {
 			continue
 		}
 
 		if err == nil && p.Kind == api.PartHistory {
-			if p.Number <= last || p.Number > maxNumber {
+			if p.Number <= last || p.Number > maxReleaseNumber {
 				err = errs.Invalid("number", p.Number, "release numbers in ascending order, starting at 1")
 			}
 			last = p.Number
@@ -429,9 +434,8 @@ func partName(p *api.ArchivedPart) string {
 	return p.Kind
 }
 
-// intakePart checks one part. Old releases need not fit today's schema; a rollback
-// asks again.
-func (s *Service) intakePart(p *api.ArchivedPart, check checker) (out table.Part, err error) {
+// preparePart validates one part. Old releases need not match the current schema, because a rollback validates them.
+func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out table.Part, err error) {
 	if err := checkText("comment", p.Comment); err != nil {
 		return out, err
 	}
@@ -440,16 +444,16 @@ func (s *Service) intakePart(p *api.ArchivedPart, check checker) (out table.Part
 	var c api.Content
 	switch p.Kind {
 	case api.PartHistory:
-		return s.intakeRelease(p, out)
+		return s.prepareHistoryPart(p, out)
 	case api.PartDraft:
 	case api.PartScheduled:
 		switch now := s.clock.Now(); {
 		case p.At == nil:
 			return out, errs.Invalid("at", "", "the time of the scheduled release")
-		case p.At.After(now.Add(maxAhead)):
+		case p.At.After(now.Add(maxScheduleAhead)):
 			return out, errs.Invalid("at", p.At.Format(time.RFC3339), "a time within ten years")
 		case !p.At.After(now):
-			out.Kind = api.PartDraft // its time is over: somebody has to look at it
+			out.Kind = api.PartDraft // overdue, so leave it for a user to review
 		default:
 			at := p.At.UTC()
 			out.At = &at
@@ -474,7 +478,7 @@ func (s *Service) intakePart(p *api.ArchivedPart, check checker) (out table.Part
 	return out, err
 }
 
-func (s *Service) intakeRelease(p *api.ArchivedPart, out table.Part) (table.Part, error) {
+func (s *Service) prepareHistoryPart(p *api.ArchivedPart, out table.Part) (table.Part, error) {
 	if len(p.Actor) > command.MaxActorBytes {
 		return out, errs.Invalid("actor", p.Actor, "up to "+itoa(command.MaxActorBytes)+" bytes")
 	}
@@ -489,7 +493,7 @@ func (s *Service) intakeRelease(p *api.ArchivedPart, out table.Part) (table.Part
 	case api.ByDelete:
 		out.Bytes = nil
 	case api.ByPublish, api.BySchedule, api.ByRollback, api.ByPromote, api.ByImport, api.ByClone:
-		c, err := s.describe(p.Type, p.Bytes)
+		c, err := s.describeContent(p.Type, p.Bytes)
 		if err != nil {
 			return out, err
 		}
@@ -518,16 +522,16 @@ func readEntry(f *zip.File) ([]byte, error) {
 	return b, nil
 }
 
-// place gives the address of a file.
-func place(r *api.ImportRequest, name string) (a api.Address, err error) {
+// addressOfFile returns the item address for a path in the archive.
+func addressOfFile(req *api.ImportRequest, name string) (a api.Address, err error) {
 	parts := strings.Split(name, "/")
-	least := 3
-	if r.Area != "" {
-		if least = 2; r.Group != "" {
-			least = 1
+	minParts := 3
+	if req.Area != "" {
+		if minParts = 2; req.Group != "" {
+			minParts = 1
 		}
 	}
-	if len(parts) < least || len(parts) > 3 {
+	if len(parts) < minParts || len(parts) > 3 {
 		return a, badArchive("%q is not a valid item path: use area/group/key, group/key if area is given, or key if area and group are given", name)
 	}
 
@@ -539,11 +543,11 @@ func place(r *api.ImportRequest, name string) (a api.Address, err error) {
 		a.Area = parts[0]
 	}
 
-	if r.Area != "" {
-		a.Area = r.Area
+	if req.Area != "" {
+		a.Area = req.Area
 	}
-	if r.Group != "" {
-		a.Group = r.Group
+	if req.Group != "" {
+		a.Group = req.Group
 	}
 	return a, nil
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // Compare compares two groups key by key.
-func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Comparison, error) {
-	r.RightGroup = cmp.Or(r.RightGroup, r.LeftGroup)
+func (s *Service) Compare(ctx context.Context, req api.CompareRequest) (*api.Comparison, error) {
+	req.RightGroup = cmp.Or(req.RightGroup, req.LeftGroup)
 	for _, c := range []struct{ field, area, groupField, group string }{
-		{"left_area", r.LeftArea, "left_group", r.LeftGroup}, {"right_area", r.RightArea, "right_group", r.RightGroup},
+		{"left_area", req.LeftArea, "left_group", req.LeftGroup}, {"right_area", req.RightArea, "right_group", req.RightGroup},
 	} {
 		if err := areasapi.CheckName(c.field, c.area); err != nil {
 			return nil, err
@@ -23,22 +23,22 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 			return nil, err
 		}
 	}
-	v, err := s.view(ctx, r.Stale)
+	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	may := s.callerMayRead(ctx)
-	left, err := s.side(ctx, v, r.LeftArea, r.LeftGroup, r.Effective, may)
+	mayReadSecret := s.callerSecretAccess(ctx)
+	left, err := s.valuesToCompare(ctx, v, req.LeftArea, req.LeftGroup, req.Effective, mayReadSecret)
 	if err != nil {
 		return nil, err
 	}
-	right, err := s.side(ctx, v, r.RightArea, r.RightGroup, r.Effective, may)
+	right, err := s.valuesToCompare(ctx, v, req.RightArea, req.RightGroup, req.Effective, mayReadSecret)
 	if err != nil {
 		return nil, err
 	}
 
-	// Both sides are in the order of their keys.
+	// Merge the two sides, which are sorted by key.
 	out := &api.Comparison{Same: true, Keys: []api.Compared{}}
 	for len(left) > 0 || len(right) > 0 {
 		if err := ctx.Err(); err != nil {
@@ -47,13 +47,13 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 
 		switch {
 		case len(right) == 0 || len(left) > 0 && left[0].Key < right[0].Key:
-			out.Keys = append(out.Keys, api.Compared{Key: left[0].Key, Status: "left", LeftHash: shownHash(&left[0])})
+			out.Keys = append(out.Keys, api.Compared{Key: left[0].Key, Status: "left", LeftHash: visibleHash(&left[0])})
 			left = left[1:]
 		case len(left) == 0 || right[0].Key < left[0].Key:
-			out.Keys = append(out.Keys, api.Compared{Key: right[0].Key, Status: "right", RightHash: shownHash(&right[0])})
+			out.Keys = append(out.Keys, api.Compared{Key: right[0].Key, Status: "right", RightHash: visibleHash(&right[0])})
 			right = right[1:]
 		default:
-			c, err := compared(ctx, &r, &left[0], &right[0])
+			c, err := compareValues(ctx, &req, &left[0], &right[0])
 			if err != nil {
 				return nil, err
 			}
@@ -65,48 +65,49 @@ func (s *Service) Compare(ctx context.Context, r api.CompareRequest) (*api.Compa
 	return out, nil
 }
 
-func compared(ctx context.Context, r *api.CompareRequest, a, b *api.Value) (c api.Compared, err error) {
-	c = api.Compared{Key: a.Key, Status: "same", LeftHash: shownHash(a), RightHash: shownHash(b)}
+func compareValues(ctx context.Context, req *api.CompareRequest, a, b *api.Value) (c api.Compared, err error) {
+	c = api.Compared{Key: a.Key, Status: "same", LeftHash: visibleHash(a), RightHash: visibleHash(b)}
 	if a.Hash != b.Hash {
 		c.Status = "differs"
-		if r.Diff && !api.Hidden(a.Key) && !a.Secret && !b.Secret {
-			c.Unified, err = unified(ctx, r.LeftArea+"/"+r.LeftGroup+"/"+a.Key, r.RightArea+"/"+r.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
+		if req.Diff && !api.Hidden(a.Key) && !a.Secret && !b.Secret {
+			c.Unified, err = unifiedDiff(ctx, req.LeftArea+"/"+req.LeftGroup+"/"+a.Key, req.RightArea+"/"+req.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
 		}
 	}
 	return c, err
 }
 
-// shownHash keeps those of secrets back, from which a short one could be guessed.
-func shownHash(v *api.Value) string {
+// visibleHash returns a value's hash, or "" for a secret, because a short secret could be guessed from its hash.
+func visibleHash(v *api.Value) string {
 	if v.Secret {
 		return ""
 	}
 	return v.Hash
 }
 
-// side gives one side of a comparison in the order of keys. A secret that the caller may not
-// have differs from all others, so that nobody can guess it.
-func (s *Service) side(ctx context.Context, v *state.View, area, group string, effective bool, may func(api.Address) bool) (out []api.Value, err error) {
+// valuesToCompare returns one side of a comparison, sorted by key. Secrets are hashed by their plaintext.
+// A secret that the caller may not read gets a placeholder instead, so that comparisons cannot be used to
+// guess it.
+func (s *Service) valuesToCompare(ctx context.Context, v *state.View, area, group string, effective bool, mayReadSecret func(api.Address) bool) (out []api.Value, err error) {
 	defer func() {
 		for i := range out {
-			if x := &out[i]; x.Secret && x.Bytes != nil {
-				x.Hash = hashOf(x.Type, x.Bytes)
-			} else if x.Secret {
-				x.Hash = "secret of " + area + "/" + group
+			if value := &out[i]; value.Secret && value.Bytes != nil {
+				value.Hash = hashOf(value.Type, value.Bytes)
+			} else if value.Secret {
+				value.Hash = "secret of " + area + "/" + group
 			}
 		}
 	}()
 
-	d := s.newReading(ctx, v, &api.Client{})
-	d.may, d.masked = may, true
-	if _, ok := d.tree.Get(area); !ok {
+	res := s.newResolver(ctx, v, &api.Client{})
+	res.mayReadSecret, res.listWithheld = mayReadSecret, true
+	if _, ok := res.tree.Get(area); !ok {
 		return nil, errs.New(errs.NotFound, "area %q not found", area).With(errs.Detail{Field: "area", Value: area})
 	}
 	if effective {
-		e, err := d.evaluate(area, d.all(area, group), true)
+		e, err := res.evaluate(area, res.findAll(area, group), true)
 		return e.values, err
 	}
-	list, err := s.released(ctx, v, area, group, may)
+	list, err := s.publishedItems(ctx, v, area, group, mayReadSecret)
 	if err != nil {
 		return nil, err
 	}

@@ -21,12 +21,12 @@ type Config struct {
 	ListenerLinger    time.Duration `koanf:"listener_linger" doc:"Time for which a long-polling client stays listed as listening between two polls."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		MaxItems:          100_000,
 		MaxContentBytes:   api.MaxContent,
-		MaxImportBytes:    maxCommand,
+		MaxImportBytes:    maxCommandContentBytes,
 		MaxListeners:      100_000,
 		HistoryAge:        30 * 24 * time.Hour,
 		HistoryCount:      1000,
@@ -37,16 +37,15 @@ func DefaultConfig() Config {
 	}
 }
 
-// maxCommand is what fits into one command with the words around it.
-const maxCommand = 14 << 20
+// maxCommandContentBytes is how much content fits into one command, leaving space for its metadata.
+const maxCommandContentBytes = 14 << 20
 
-// Validate gives every mistake, each with the path of the field relative to the
-// section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Number("max_items", int64(c.MaxItems), 1, 10_000_000, "")
 	bad.Number("max_content_bytes", c.MaxContentBytes, 1, api.MaxContent, "bytes")
-	bad.Number("max_import_bytes", c.MaxImportBytes, 1, maxCommand, "bytes")
+	bad.Number("max_import_bytes", c.MaxImportBytes, 1, maxCommandContentBytes, "bytes")
 	bad.Number("max_listeners", int64(c.MaxListeners), 1, 10_000_000, "")
 	bad.Time("history_age", c.HistoryAge, time.Minute, 100*365*24*time.Hour)
 	bad.Number("history_count", int64(c.HistoryCount), 1, 1_000_000, "releases")

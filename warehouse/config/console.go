@@ -16,12 +16,11 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Subjects gives the configuration to the stream of changes: config:GROUP@AREA, where
-// either part may be empty.
+// Subjects returns the change stream's subject config:GROUP@AREA, in which either part may be empty.
 //
-// With an area it tells every change at the area and above it, whatever the group: a group
-// may quote others, and contents refer to any item. Without one it tells the items of the
-// group, or all.
+// With an area, the subject reports every change in that area and its ancestors regardless of the group,
+// because a group may include other groups and a content may reference any item. Without an area, it
+// reports the items of the group, or all items.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind: "config",
@@ -44,16 +43,16 @@ func (s *Service) Subjects() []console.Subject {
 
 			return console.Events{
 				Filter: watch.Filter{Topic: watch.TopicConfig},
-				Change: func(e *watch.Event) (console.NamedChange, bool) { return s.nameChange(group, area, e) },
+				Change: func(e *watch.Event) (console.NamedChange, bool) { return s.changeOfEvent(group, area, e) },
 				Since:  s.changedSince,
 			}, nil
 		},
 	}}
 }
 
-// nameChange names an item as area/group/key, and the settings of groups and the scopes as
-// groups and scopes.
-func (s *Service) nameChange(group, area string, e *watch.Event) (console.NamedChange, bool) {
+// changeOfEvent converts an event to a change, and reports whether it belongs to the subject. An item is
+// named area/group/key. Changes of group settings and scopes are named "groups" and "scopes".
+func (s *Service) changeOfEvent(group, area string, e *watch.Event) (console.NamedChange, bool) {
 	parts := bytes.SplitN(e.Key, []byte{0}, 3)
 	if len(parts) < 3 {
 		if bytes.HasSuffix(e.Key, []byte("s")) {
@@ -62,20 +61,20 @@ func (s *Service) nameChange(group, area string, e *watch.Event) (console.NamedC
 		return console.NamedChange{Name: "groups"}, true
 	}
 
-	at := api.Address{Area: string(parts[0]), Group: string(parts[1]), Key: string(parts[2])}
+	addr := api.Address{Area: string(parts[0]), Group: string(parts[1]), Key: string(parts[2])}
 	v, err := s.view(context.Background(), true)
 	if err != nil {
-		return console.NamedChange{Name: at.Path()}, true // the node is stopping
+		return console.NamedChange{Name: addr.Path()}, true // the node is stopping
 	}
 	defer v.Release()
-	if area != "" && !slices.Contains(s.newReading(context.Background(), v, nil).levelsOf(area), at.Area) || area == "" && group != "" && group != at.Group {
+	if area != "" && !slices.Contains(s.newResolver(context.Background(), v, nil).levelsOf(area), addr.Area) || area == "" && group != "" && group != addr.Group {
 		return console.NamedChange{}, false
 	}
-	_, there := indexOf(v).Item(at)
-	return console.NamedChange{Name: at.Path(), Deleted: !there}, true
+	_, exists := indexOf(v).Item(addr)
+	return console.NamedChange{Name: addr.Path(), Deleted: !exists}, true
 }
 
-// changedSince knows only whether anything has changed.
+// changedSince implements console.Events.Since. It cannot list changes, so it succeeds only if there were none.
 func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]console.NamedChange, bool, error) {
 	v, err := s.view(ctx, true)
 	if err != nil {
@@ -85,8 +84,9 @@ func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]c
 	return nil, indexOf(v).Counters.Revision <= revision, nil
 }
 
-// Finders gives configuration items to the search: by names, and by what is published, or
-// drafted where nothing is.
+// Finders returns the search finders for items. One searches names and descriptions. The other searches
+// the published content or, for an unpublished item, the first other content such as the draft. Secrets
+// never match.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{
 		{Kind: "config", Find: func(ctx context.Context, q *console.Query) error {
@@ -97,7 +97,7 @@ func (s *Service) Finders() []console.Finder {
 		}},
 		{Kind: "config", Contents: true, Find: func(ctx context.Context, q *console.Query) error {
 			return s.findItems(ctx, q, func(v *state.View, row *table.Row) (console.Rank, string) {
-				for c, key := range row.Present { // what is published comes first
+				for c, key := range row.Present { // only the first, which is the release if there is one
 					content, _ := table.Content(v, key)
 					if snippet, ok := q.MatchContent(content); ok && !c.Secret {
 						return console.InContents, snippet
@@ -110,7 +110,7 @@ func (s *Service) Finders() []console.Finder {
 	}
 }
 
-// findItems gives the items that match accepts.
+// findItems reports to q the items that match accepts.
 func (s *Service) findItems(ctx context.Context, q *console.Query, match func(v *state.View, row *table.Row) (console.Rank, string)) error {
 	v, err := s.view(ctx, true)
 	if err != nil {

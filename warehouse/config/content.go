@@ -15,7 +15,7 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// hashOf is what tells two contents apart, type and bytes.
+// hashOf returns the hash that identifies a content by its type and bytes.
 func hashOf(typ string, b []byte) string {
 	h := sha256.New()
 	h.Write([]byte(typ))
@@ -24,8 +24,8 @@ func hashOf(typ string, b []byte) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// describe checks what can be told from a content alone.
-func (s *Service) describe(typ string, b []byte) (api.Content, error) {
+// describeContent checks a content's size and type name, and returns its metadata. It does not parse the content.
+func (s *Service) describeContent(typ string, b []byte) (api.Content, error) {
 	c := api.Content{Type: typ, Size: len(b)}
 	if int64(len(b)) > s.cfg.Load().MaxContentBytes {
 		return c, errs.New(errs.TooLarge, "content: %d bytes exceeds the limit config.max_content_bytes = %d", len(b), s.cfg.Load().MaxContentBytes).
@@ -41,13 +41,13 @@ func (s *Service) describe(typ string, b []byte) (api.Content, error) {
 }
 
 func badContent(typ string, err error) error {
-	text := fmt.Sprintf("%.4000s", err) // it may quote the whole content
+	text := fmt.Sprintf("%.4000s", err) // the error may quote the whole content
 	return errs.New(errs.InvalidArgument, "content: not valid %s: %s", typ, text).
 		With(errs.Detail{Field: "content", Limit: "valid " + typ, Help: text})
 }
 
-// fits checks a content against its type and, with schema, against that.
-func fits(ctx context.Context, typ string, b []byte, schema jsonSchema) error {
+// validateContent checks that a content is valid for its type, and matches schema unless that is nil.
+func validateContent(ctx context.Context, typ string, b []byte, schema jsonSchema) error {
 	isJSON := typ == api.JSON && json.Valid(b)
 	switch {
 	case schema == nil && (typ == api.Text || isJSON):

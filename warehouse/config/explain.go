@@ -12,26 +12,26 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Bounds of what an explanation shows of the contents, in bytes: of one, and of all together.
+// An explanation truncates each content to maxLevelBytes, and all contents together to maxExplainBytes.
 const (
-	maxLevelBytes  = 4 << 10
-	maxLevelsBytes = 16 << 20
+	maxLevelBytes   = 4 << 10
+	maxExplainBytes = 16 << 20
 )
 
-// explain gives what a client gets, with every item that has a say in it, and the keys that
-// the client does not get.
-func (s *Service) explain(ctx context.Context, v *state.View, a *asked) (*api.Effective, error) {
-	a.may = func(api.Address) bool { return false } // it is for people who look on
-	e, err := s.effective(ctx, v, a, "")
+// explain returns a client's effective configuration with all candidate items ("levels") for each key. It
+// also lists the keys that the client does not receive.
+func (s *Service) explain(ctx context.Context, v *state.View, query *effectiveQuery) (*api.Effective, error) {
+	query.mayReadSecret = func(api.Address) bool { return false } // explanations are for display, so never include secrets
+	e, err := s.effective(ctx, v, query, "")
 	if err != nil {
 		return nil, err
 	}
-	levels, err := s.newReading(ctx, v, &a.client).levelsByKey(e.Area, a)
+	levels, err := s.newResolver(ctx, v, &query.client).levelsByKey(e.Area, query)
 	if err != nil {
 		return nil, err
 	}
 
-	e.Values = slices.Clone(e.Values) // the cache's are shared
+	e.Values = slices.Clone(e.Values) // the slice may be shared with the cache
 	for i := range e.Values {
 		value := &e.Values[i]
 		value.Levels = levels[value.Key]
@@ -40,23 +40,22 @@ func (s *Service) explain(ctx context.Context, v *state.View, a *asked) (*api.Ef
 			value.Levels[j].Counts = value.Levels[j].Address == value.Origin.Address
 		}
 	}
-	for key, of := range levels {
-		e.Unseen = append(e.Unseen, api.Unseen{Key: key, Levels: of})
+	for key, keyLevels := range levels {
+		e.Unseen = append(e.Unseen, api.Unseen{Key: key, Levels: keyLevels})
 	}
-	slices.SortFunc(e.Unseen, func(a, b api.Unseen) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(e.Unseen, func(query, b api.Unseen) int { return strings.Compare(query.Key, b.Key) })
 	return e, nil
 }
 
-// levelsByKey gives the items that a client's group could take its values from, in the order
-// in which they are asked.
-func (d *reading) levelsByKey(area string, a *asked) (map[string][]api.Level, error) {
-	out, room := map[string][]api.Level{}, maxLevelsBytes
+// levelsByKey returns the items that could supply each key of the queried group, in order of precedence.
+func (res *resolver) levelsByKey(area string, query *effectiveQuery) (map[string][]api.Level, error) {
+	out, remaining := map[string][]api.Level{}, maxExplainBytes
 	var err error
-	for _, from := range d.sources(a.Group) {
-		for _, level := range d.levelsOf(area) {
-			first := string(table.ItemKey(api.Address{Area: level, Group: from.group, Key: a.Key}))
-			d.x.AscendIn(level, from.group, first, func(_ string, row *table.Row) bool {
-				if a.Key != "" && row.Key != a.Key {
+	for _, src := range res.sources(query.Group) {
+		for _, level := range res.levelsOf(area) {
+			first := string(table.ItemKey(api.Address{Area: level, Group: src.group, Key: query.Key}))
+			res.index.AscendIn(level, src.group, first, func(_ string, row *table.Row) bool {
+				if query.Key != "" && row.Key != query.Key {
 					return false
 				}
 				if row.Deleted {
@@ -64,7 +63,7 @@ func (d *reading) levelsByKey(area string, a *asked) (map[string][]api.Level, er
 				}
 
 				var l api.Level
-				if l, err = d.levelOf(row, from.via, &room); err == nil {
+				if l, err = res.levelOf(row, src.via, &remaining); err == nil {
 					out[row.Key] = append(out[row.Key], l)
 				}
 				return err == nil
@@ -77,34 +76,34 @@ func (d *reading) levelsByKey(area string, a *asked) (map[string][]api.Level, er
 	return out, nil
 }
 
-// levelOf shows what an item would give the client. What a hidden one holds is for those who
-// manage it, and not told here; neither are secrets.
-func (d *reading) levelOf(row *table.Row, via string, room *int) (api.Level, error) {
+// levelOf describes the content that an item would supply to the client, and subtracts the returned bytes
+// from remaining. It omits the bytes of secrets, and of hidden items, which only their managers may read.
+func (res *resolver) levelOf(row *table.Row, via string, remaining *int) (api.Level, error) {
 	l := api.Level{ItemContent: api.ItemContent{Item: row.Item}, Via: via}
-	p, ok := d.choose(row)
+	p, ok := res.selectContent(row)
 	if !ok {
 		return l, nil
 	}
 	l.Which, l.Type, l.Secret = "release", p.content.Type, p.content.Secret
-	if p.gray != "" {
-		l.Which = "gray:" + p.gray
+	if p.canary != "" {
+		l.Which = "gray:" + p.canary
 	}
 	if api.Hidden(row.Key) || p.content.Secret {
 		return l, nil
 	}
 
-	b, err := d.load(&p)
+	b, err := res.load(&p)
 	if err != nil {
 		return l, err
 	}
-	most := min(maxLevelBytes, *room)
-	if l.Cut = len(b) > most; l.Cut {
-		for most > 0 && !utf8.RuneStart(b[most]) {
-			most--
+	limit := min(maxLevelBytes, *remaining)
+	if l.Cut = len(b) > limit; l.Cut {
+		for limit > 0 && !utf8.RuneStart(b[limit]) {
+			limit--
 		}
-		b = b[:most]
+		b = b[:limit]
 	}
-	*room -= len(b)
+	*remaining -= len(b)
 	l.Bytes = bytes.Clone(b)
 	return l, nil
 }

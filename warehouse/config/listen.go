@@ -22,117 +22,118 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Limits of what a client says of itself.
+// Limits on the name and labels that a client sends.
 const (
 	maxClientName = 128
 	maxLabels     = 16
 )
 
-// asked is a checked EffectiveRequest.
-type asked struct {
+// effectiveQuery is a validated EffectiveRequest with the caller's permission checks.
+type effectiveQuery struct {
 	api.EffectiveRequest
-	client api.Client
-	may    func(api.Address) bool  // whose secrets it gets
-	scoped func(area string) error // refuses an area that a scope has chosen; nil takes any
+	client        api.Client
+	mayReadSecret func(api.Address) bool
+	authorizeArea func(area string) error // checks an area chosen by a scope; nil allows any
 }
 
-func checkEffective(r api.EffectiveRequest) (*asked, error) {
-	if r.Explain && r.Hash != "" {
-		return nil, errs.Invalid("hash", r.Hash, "no hash with explain, which always returns all values")
+func newEffectiveQuery(req api.EffectiveRequest) (*effectiveQuery, error) {
+	if req.Explain && req.Hash != "" {
+		return nil, errs.Invalid("hash", req.Hash, "no hash with explain, which always returns all values")
 	}
-	if r.Area != "" {
-		if err := areasapi.CheckName("area", r.Area); err != nil {
+	if req.Area != "" {
+		if err := areasapi.CheckName("area", req.Area); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := api.CheckGroup("group", r.Group); err != nil {
+	if err := api.CheckGroup("group", req.Group); err != nil {
 		return nil, err
 	}
-	if r.Key != "" {
-		if err := api.CheckKey("key", r.Key); err != nil {
+	if req.Key != "" {
+		if err := api.CheckKey("key", req.Key); err != nil {
 			return nil, err
 		}
 	}
 
-	if len(r.Client) > maxClientName || !utf8.ValidString(r.Client) {
-		return nil, errs.Invalid("client", r.Client, "up to 128 bytes of UTF-8")
+	if len(req.Client) > maxClientName || !utf8.ValidString(req.Client) {
+		return nil, errs.Invalid("client", req.Client, "up to 128 bytes of UTF-8")
 	}
-	if len(r.Labels) > maxLabels {
-		return nil, errs.Invalid("labels", len(r.Labels), "at most 16 labels")
+	if len(req.Labels) > maxLabels {
+		return nil, errs.Invalid("labels", len(req.Labels), "at most 16 labels")
 	}
-	for _, k := range slices.Sorted(maps.Keys(r.Labels)) {
-		if k == "" || len(k) > api.MaxGroup || len(r.Labels[k]) > api.MaxKey || !utf8.ValidString(k+r.Labels[k]) {
+	for _, k := range slices.Sorted(maps.Keys(req.Labels)) {
+		if k == "" || len(k) > api.MaxGroup || len(req.Labels[k]) > api.MaxKey || !utf8.ValidString(k+req.Labels[k]) {
 			return nil, errs.Invalid("labels", k, "names of 1 to 128 bytes and values of at most 256 bytes, in UTF-8")
 		}
 	}
 
-	a := &asked{EffectiveRequest: r, client: api.Client{Name: r.Client, Labels: r.Labels}}
-	if r.IP != "" {
-		ip, err := netip.ParseAddr(r.IP)
+	query := &effectiveQuery{EffectiveRequest: req, client: api.Client{Name: req.Client, Labels: req.Labels}}
+	if req.IP != "" {
+		ip, err := netip.ParseAddr(req.IP)
 		if err != nil {
-			return nil, errs.Invalid("ip", r.IP, "an IP address")
+			return nil, errs.Invalid("ip", req.IP, "an IP address")
 		}
-		a.client.IP = ip
+		query.client.IP = ip
 	}
-	return a, nil
+	return query, nil
 }
 
-// Effective gives what a client gets: all keys of a group, or one. Hidden keys are
-// not among them. With r.Hash of the same, it gives no values.
-func (s *Service) Effective(ctx context.Context, r api.EffectiveRequest) (*api.Effective, error) {
-	r.IP = cmp.Or(r.IP, peerOf(ctx).Addr)
-	a, err := checkEffective(r)
+// Effective returns a client's effective configuration: all keys of a group, or one key. Hidden keys are
+// excluded. If req.Hash is still current, the response has no values.
+func (s *Service) Effective(ctx context.Context, req api.EffectiveRequest) (*api.Effective, error) {
+	req.IP = cmp.Or(req.IP, peerOf(ctx).Addr)
+	query, err := newEffectiveQuery(req)
 	if err != nil {
 		return nil, err
 	}
-	a.scoped = s.judgeScopes(ctx, a)
-	v, err := s.view(ctx, r.Stale)
+	query.authorizeArea = s.scopeAuthorizer(ctx, query)
+	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	if r.Explain {
-		return s.explain(ctx, v, a)
+	if req.Explain {
+		return s.explain(ctx, v, query)
 	}
-	a.may = s.callerMayRead(ctx)
-	return s.effective(ctx, v, a, r.Hash)
+	query.mayReadSecret = s.callerSecretAccess(ctx)
+	return s.effective(ctx, v, query, req.Hash)
 }
 
-// judgeScopes has the rules judge the area that a scope chooses by what the client says of itself.
-func (s *Service) judgeScopes(ctx context.Context, a *asked) func(string) error {
-	if s.auth == nil || a.Area != "" {
+// scopeAuthorizer returns the permission check for an area that a scope selects, or nil if the request
+// names its area. The check is needed because scopes match on attributes that the client itself supplies.
+func (s *Service) scopeAuthorizer(ctx context.Context, query *effectiveQuery) func(string) error {
+	if s.auth == nil || query.Area != "" {
 		return nil
 	}
 	return func(area string) error {
-		return auth.Ask(ctx, s.auth, []auth.Demand{{Action: auth.Read, Resource: api.Resource(area, a.Group, a.Key)}})
+		return auth.Ask(ctx, s.auth, []auth.Demand{{Action: auth.Read, Resource: api.Resource(area, query.Group, query.Key)}})
 	}
 }
 
-// effective works out what a client gets; the values only when their hash is not
-// have.
-func (s *Service) effective(ctx context.Context, v *state.View, a *asked, have string) (*api.Effective, error) {
-	d := s.newReading(ctx, v, &a.client)
-	d.may, d.masked = a.may, a.Explain
-	area := a.Area
+// effective computes a client's configuration, using the cache if possible. It includes the values only
+// if their hash differs from knownHash.
+func (s *Service) effective(ctx context.Context, v *state.View, query *effectiveQuery, knownHash string) (*api.Effective, error) {
+	res := s.newResolver(ctx, v, &query.client)
+	res.mayReadSecret, res.listWithheld = query.mayReadSecret, query.Explain
+	area := query.Area
 	if area == "" {
-		if area = d.scopeOf(); a.scoped != nil {
-			if err := a.scoped(area); err != nil {
+		if area = res.areaByScope(); query.authorizeArea != nil {
+			if err := query.authorizeArea(area); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if _, ok := d.tree.Get(area); !ok {
+	if _, ok := res.tree.Get(area); !ok {
 		return nil, errs.New(errs.NotFound, "area %q not found", area).With(errs.Detail{Field: "area", Value: area})
 	}
 
-	out := &api.Effective{Area: area, Group: a.Group, Revision: d.revision()}
+	out := &api.Effective{Area: area, Group: query.Group, Revision: res.revision()}
 	s.metrics.evaluations.Inc()
 
-	at := cacheKey{area, a.Group, a.Key}
-	if c, ok := s.cache.get(at, d); ok {
+	key := cacheKey{area, query.Group, query.Key}
+	if c, ok := s.cache.get(key, res); ok {
 		s.metrics.cached.Inc()
-		if out.Hash = c.hash; c.hash == have {
+		if out.Hash = c.hash; c.hash == knownHash {
 			return out, nil
 		}
 		if c.values != nil {
@@ -144,22 +145,22 @@ func (s *Service) effective(ctx context.Context, v *state.View, a *asked, have s
 		}
 	}
 
-	list := d.wanted(area, a)
-	e, err := d.evaluate(area, list, have == "")
+	list := res.findRequested(area, query)
+	e, err := res.evaluate(area, list, knownHash == "")
 	if err != nil {
 		return nil, err
 	}
-	out.Hash, out.Changed = e.hash, e.hash != have
-	if out.Changed && have != "" {
-		if e, err = d.evaluate(area, list, true); err != nil {
+	out.Hash, out.Changed = e.hash, e.hash != knownHash
+	if out.Changed && knownHash != "" {
+		if e, err = res.evaluate(area, list, true); err != nil {
 			return nil, err
 		}
 	}
 
-	s.cache.put(at, d, e)
+	s.cache.put(key, res, e)
 	out.Values = e.values
 	for _, secret := range e.withheld {
-		if a.Key != "" && !a.Explain {
+		if query.Key != "" && !query.Explain {
 			return nil, api.Withheld(secret)
 		}
 		if out.Changed {
@@ -169,53 +170,55 @@ func (s *Service) effective(ctx context.Context, v *state.View, a *asked, have s
 	return out, nil
 }
 
-// revision is the store revision of the last change that can move what a client
-// gets. A node that shows it has applied everything up to it.
-func (d *reading) revision() uint64 { return max(d.x.Counters.Revision, d.tree.Revision()) }
+// revision returns the store revision of the last change that can affect any client's configuration. A
+// node that reports it has applied all changes up to it.
+func (res *resolver) revision() uint64 { return max(res.index.Counters.Revision, res.tree.Revision()) }
 
-func (d *reading) wanted(area string, a *asked) []found {
+// findRequested returns the unresolved values that a query asks for: the whole group, or one key.
+func (res *resolver) findRequested(area string, query *effectiveQuery) []match {
 	switch {
-	case a.Key == "":
-		return d.all(area, a.Group)
-	case api.Hidden(a.Key):
+	case query.Key == "":
+		return res.findAll(area, query.Group)
+	case api.Hidden(query.Key):
 		return nil
 	}
-	if f, ok := d.find(area, a.Group, a.Key); ok {
-		return []found{f}
+	if f, ok := res.find(area, query.Group, query.Key); ok {
+		return []match{f}
 	}
 	return nil
 }
 
-// cache remembers what all clients get alike, as of the last change of items or
-// areas. Listeners that a change does not concern then cost a look-up, and so do all
-// but the first of those that get the same. What it gives is never changed.
-type cache struct {
-	mu           sync.Mutex
-	items, areas uint64 // revisions
-	sets         map[cacheKey]evaluated
-	bytes        int // of the values that are kept
+// effectiveCache holds the results that are the same for all clients, until the next change of items or
+// areas. A change wakes all listening clients, but only the first with each cacheKey pays for an
+// evaluation. Cached results must not be modified.
+type effectiveCache struct {
+	mu                           sync.Mutex
+	itemsRevision, areasRevision uint64 // the entries are valid at these revisions
+	entries                      map[cacheKey]evaluation
+	bytes                        int // total size of the cached values
 }
 
 type cacheKey struct{ area, group, key string }
 
-// Bounds of the cache. Without room for the values, the hash is kept.
+// The limits of the cache. If a result's values do not fit, only its hash is cached.
 const (
 	maxCached      = 100_000
 	maxCachedBytes = 16 << 20
 )
 
-func (c *cache) get(k cacheKey, d *reading) (evaluated, bool) {
+func (c *effectiveCache) get(k cacheKey, res *resolver) (evaluation, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.items != d.x.Counters.Revision || c.areas != d.tree.Revision() {
-		return evaluated{}, false
+	if c.itemsRevision != res.index.Counters.Revision || c.areasRevision != res.tree.Revision() {
+		return evaluation{}, false
 	}
-	e, ok := c.sets[k]
+	e, ok := c.entries[k]
 	return e, ok
 }
 
-func (c *cache) put(k cacheKey, d *reading, e evaluated) {
-	if d.gray || d.secrets {
+// put caches a result, unless it is outdated or depends on the client because of a canary release or a secret.
+func (c *effectiveCache) put(k cacheKey, res *resolver, e evaluation) {
+	if res.sawCanary || res.sawSecret {
 		return
 	}
 
@@ -226,62 +229,62 @@ func (c *cache) put(k cacheKey, d *reading, e evaluated) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	items, areas := d.x.Counters.Revision, d.tree.Revision()
-	if items < c.items || areas < c.areas {
+	itemsRevision, areasRevision := res.index.Counters.Revision, res.tree.Revision()
+	if itemsRevision < c.itemsRevision || areasRevision < c.areasRevision {
 		return
 	}
-	if c.sets == nil || items != c.items || areas != c.areas || len(c.sets) >= maxCached {
-		c.items, c.areas, c.sets, c.bytes = items, areas, map[cacheKey]evaluated{}, 0
+	if c.entries == nil || itemsRevision != c.itemsRevision || areasRevision != c.areasRevision || len(c.entries) >= maxCached {
+		c.itemsRevision, c.areasRevision, c.entries, c.bytes = itemsRevision, areasRevision, map[cacheKey]evaluation{}, 0
 	}
 
-	if old, ok := c.sets[k]; ok && old.values != nil {
+	if old, ok := c.entries[k]; ok && old.values != nil {
 		return
 	}
 	if c.bytes += size; c.bytes > maxCachedBytes {
 		c.bytes -= size
 		e.values = nil
 	}
-	c.sets[k] = e
+	c.entries[k] = e
 }
 
-// valueOverhead is about what a value takes beside its content, in bytes.
+// valueOverhead approximates the memory of a value without its content, in bytes.
 const valueOverhead = 512
 
-// Listening is one client that waits for changes, read by one goroutine.
+// Listening is one client's watch on its effective configuration. It is not safe for concurrent use.
 type Listening struct {
-	s     *Service
-	asked *asked
-	who   auth.Principal
-	entry *entry
-	hash  string
-	least uint64        // the revision of what the client has
-	seen  api.Effective // at the last look, without values
-	first bool
-	open  bool
+	s           *Service
+	query       *effectiveQuery
+	principal   auth.Principal
+	entry       *listenerEntry
+	hash        string
+	minRevision uint64        // the revision that the client has already seen
+	lastRead    api.Effective // the last result, without values
+	first       bool
+	open        bool
 }
 
-// Listen begins to listen for what a client with r.Hash does not have yet.
-func (s *Service) Listen(ctx context.Context, r api.EffectiveRequest) (*Listening, error) {
-	if r.Explain {
+// Listen starts a watch. req.Hash identifies the configuration that the client already has.
+func (s *Service) Listen(ctx context.Context, req api.EffectiveRequest) (*Listening, error) {
+	if req.Explain {
 		return nil, errs.Invalid("explain", "true", "no explain in a long poll or stream")
 	}
 	from := peerOf(ctx)
-	r.IP = cmp.Or(r.IP, from.Addr)
-	a, err := checkEffective(r)
+	req.IP = cmp.Or(req.IP, from.Addr)
+	query, err := newEffectiveQuery(req)
 	if err != nil {
 		return nil, err
 	}
-	a.scoped = s.judgeScopes(ctx, a)
-	l := &Listening{s: s, asked: a, who: auth.FromContext(ctx), hash: r.Hash, least: r.Revision, first: true, open: true}
-	l.seen = api.Effective{Area: r.Area, Group: r.Group, Hash: r.Hash, Revision: r.Revision}
-	l.entry, err = s.listeners.enter(s, a, from)
+	query.authorizeArea = s.scopeAuthorizer(ctx, query)
+	l := &Listening{s: s, query: query, principal: auth.FromContext(ctx), hash: req.Hash, minRevision: req.Revision, first: true, open: true}
+	l.lastRead = api.Effective{Area: req.Area, Group: req.Group, Hash: req.Hash, Revision: req.Revision}
+	l.entry, err = s.listeners.register(s, query, from)
 	if err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// peer is where a request comes from, as gray rules and the list of listeners see it.
+// peer is a request's IP address and protocol, for canary rules and the list of listening clients.
 type peer struct{ Addr, Door string }
 
 func peerOf(ctx context.Context) peer {
@@ -296,58 +299,59 @@ func peerOf(ctx context.Context) peer {
 	return peer{Door: p.Door}
 }
 
-// freshWithin bounds the wait for a linearizable first look; without a leader a
-// listener is told what this node has.
-const freshWithin = 2 * time.Second
+// leaderTimeout limits optional calls that need a leader, such as the linearizable first read of a watch,
+// which falls back to this node's local state.
+const leaderTimeout = 2 * time.Second
 
-// memoryPause is how long a listener waits before it asks for memory again.
-const memoryPause = 50 * time.Millisecond
+// memoryRetryDelay is how long a watch waits before it retries a failed memory reservation.
+const memoryRetryDelay = 50 * time.Millisecond
 
-// look gives a view, and whether it may be older than what the client has.
-func (l *Listening) look(ctx context.Context) (v *state.View, old bool, err error) {
-	if l.first && !l.asked.Stale {
-		short, cancel := context.WithTimeout(ctx, freshWithin)
-		v, err := l.s.view(short, false)
+// openView returns a view, and whether it may be older than the client's configuration. Only the first
+// read tries to be linearizable.
+func (l *Listening) openView(ctx context.Context) (v *state.View, mayLag bool, err error) {
+	if l.first && !l.query.Stale {
+		timeoutCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
+		v, err := l.s.view(timeoutCtx, false)
 		cancel()
 		if err == nil {
 			return v, false, nil
 		}
 	}
 	v, err = l.s.view(ctx, true)
-	return v, l.first && l.least > 0, err
+	return v, l.first && l.minRevision > 0, err
 }
 
-// Next waits until the client gets something that it does not have, by hash, and
-// gives all of it. What changes and does not concern the client wakes nobody. It
-// may be called again when its context ended.
+// Next blocks until the hash of the client's configuration changes, and returns the whole configuration.
+// Changes that do not affect the client do not end the wait. After a context error it may be called
+// again.
 func (l *Listening) Next(ctx context.Context) (*api.Effective, error) {
 	if !l.open {
 		return nil, errs.New(errs.Canceled, "the configuration watch is closed")
 	}
-	l.asked.may = l.s.mayRead(ctx, l.who)
+	l.query.mayReadSecret = l.s.secretAccess(ctx, l.principal)
 	return longpoll.Until(ctx, l.read)
 }
 
 // read returns the client's configuration if its hash has changed.
 func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, error) {
-	rung := l.s.bell.next()
-	v, old, err := l.look(ctx)
+	changed := l.s.notifier.next()
+	v, mayLag, err := l.openView(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	e, err := l.s.effective(ctx, v, l.asked, l.hash)
+	e, err := l.s.effective(ctx, v, l.query, l.hash)
 	v.Release()
-	if errors.Is(err, memory.ErrBusy) { // all listeners wake at once, and take turns
+	if errors.Is(err, memory.ErrBusy) { // all watches wake at once, so they must take turns
 		memory.FromContext(ctx).Release()
-		return nil, longpoll.After(clock.System(), memoryPause), nil
+		return nil, longpoll.After(clock.System(), memoryRetryDelay), nil
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 
-	l.seen = api.Effective{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision}
-	behind := old && e.Revision < l.least // this node has yet to catch up with the one before
+	l.lastRead = api.Effective{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision}
+	behind := mayLag && e.Revision < l.minRevision // this node lags behind the client's previous node
 	l.first = l.first && behind
 	l.entry.set(e.Area, l.hash)
 	if e.Changed && !behind {
@@ -356,17 +360,16 @@ func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, er
 		l.s.metrics.wakes.Inc()
 		return e, nil, nil
 	}
-	return nil, longpoll.Signal(rung), nil
+	return nil, longpoll.Signal(changed), nil
 }
 
-// Unchanged is the answer to a client that has waited for nothing: what it has, as of the
-// last look.
-func (l *Listening) Unchanged() *api.Effective { return &l.seen }
+// Unchanged returns the response for a long poll that timed out: the last result, without values.
+func (l *Listening) Unchanged() *api.Effective { return &l.lastRead }
 
-// Close ends the listening. It is called by the reader.
+// Close ends the watch. It must not be called concurrently with Next.
 func (l *Listening) Close() {
 	if l.open {
 		l.open = false
-		l.s.listeners.leave(l.entry, l.s.clock.Now())
+		l.s.listeners.unregister(l.entry, l.s.clock.Now())
 	}
 }

@@ -18,34 +18,35 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// registry is who listens at this node. A client that long-polls stays in it for a
-// while between two polls.
-type registry struct {
+// listenerRegistry tracks this node's listeners, which in this package are the clients that watch their
+// configuration. A long-polling client stays listed for config.listener_linger between two polls.
+type listenerRegistry struct {
 	mu      sync.Mutex
-	entries map[entryKey]*entry
+	entries map[listenerKey]*listenerEntry
 	active  int
-	version uint64 // moves with every change
+	version uint64 // incremented on every change of the list
 }
 
-type entryKey struct{ client, addr, area, group, key string }
+type listenerKey struct{ client, addr, area, group, key string }
 
-type entry struct {
-	r    *registry
-	key  entryKey
-	l    api.Listener
-	refs int
-	gone time.Time // when refs became 0
+// listenerEntry is one listener. refs counts its open watches. The registry's mutex guards the fields.
+type listenerEntry struct {
+	registry  *listenerRegistry
+	key       listenerKey
+	listener  api.Listener
+	refs      int
+	idleSince time.Time // when refs became 0
 }
 
-func (r *registry) init() { r.entries = map[entryKey]*entry{} }
+func (r *listenerRegistry) init() { r.entries = map[listenerKey]*listenerEntry{} }
 
-func (r *registry) count() int {
+func (r *listenerRegistry) count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.active
 }
 
-func (r *registry) enter(s *Service, a *asked, from peer) (*entry, error) {
+func (r *listenerRegistry) register(s *Service, query *effectiveQuery, from peer) (*listenerEntry, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active >= s.cfg.Load().MaxListeners {
@@ -58,13 +59,13 @@ func (r *registry) enter(s *Service, a *asked, from peer) (*entry, error) {
 		r.sweep(now, 0)
 	}
 
-	addr := cmp.Or(a.IP, from.Addr)
-	k := entryKey{a.Client, addr, a.Area, a.Group, a.Key}
+	addr := cmp.Or(query.IP, from.Addr)
+	k := listenerKey{query.Client, addr, query.Area, query.Group, query.Key}
 	e := r.entries[k]
 	if e == nil {
-		e = &entry{r: r, key: k, l: api.Listener{
-			Client: cmp.Or(a.Client, addr), Addr: addr, Labels: a.Labels, Door: from.Door, Node: s.replica.NodeID(),
-			Area: a.Area, Group: a.Group, Key: a.Key, Hash: a.Hash, Since: now.UTC(),
+		e = &listenerEntry{registry: r, key: k, listener: api.Listener{
+			Client: cmp.Or(query.Client, addr), Addr: addr, Labels: query.Labels, Door: from.Door, Node: s.replica.NodeID(),
+			Area: query.Area, Group: query.Group, Key: query.Key, Hash: query.Hash, Since: now.UTC(),
 		}}
 		r.entries[k] = e
 		r.version++
@@ -75,42 +76,42 @@ func (r *registry) enter(s *Service, a *asked, from peer) (*entry, error) {
 	return e, nil
 }
 
-// set notes what a client has.
-func (e *entry) set(area, hash string) {
-	e.r.mu.Lock()
-	defer e.r.mu.Unlock()
-	if e.l.Area != area || e.l.Hash != hash {
-		e.l.Area, e.l.Hash = area, hash
-		e.r.version++
+// set records the client's area and the hash of the configuration that it has.
+func (e *listenerEntry) set(area, hash string) {
+	e.registry.mu.Lock()
+	defer e.registry.mu.Unlock()
+	if e.listener.Area != area || e.listener.Hash != hash {
+		e.listener.Area, e.listener.Hash = area, hash
+		e.registry.version++
 	}
 }
 
-func (r *registry) leave(e *entry, now time.Time) {
+func (r *listenerRegistry) unregister(e *listenerEntry, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.active--
 	if e.refs--; e.refs == 0 {
-		e.gone = now
+		e.idleSince = now
 	}
 }
 
-// sweep forgets who has been away for longer than linger. The caller holds r.mu.
-func (r *registry) sweep(now time.Time, linger time.Duration) {
+// sweep removes the listeners that have had no open watch for linger or longer. The caller holds r.mu.
+func (r *listenerRegistry) sweep(now time.Time, linger time.Duration) {
 	for k, e := range r.entries {
-		if e.refs == 0 && now.Sub(e.gone) >= linger {
+		if e.refs == 0 && now.Sub(e.idleSince) >= linger {
 			delete(r.entries, k)
 			r.version++
 		}
 	}
 }
 
-// list gives all, in order, and the version that they show.
-func (r *registry) list(now time.Time, linger time.Duration) ([]api.Listener, uint64) {
+// list removes expired listeners, and returns the others, sorted, with the registry's version.
+func (r *listenerRegistry) list(now time.Time, linger time.Duration) ([]api.Listener, uint64) {
 	r.mu.Lock()
 	r.sweep(now, linger)
 	out := make([]api.Listener, 0, len(r.entries))
 	for _, e := range r.entries {
-		out = append(out, e.l)
+		out = append(out, e.listener)
 	}
 	version := r.version
 	r.mu.Unlock()
@@ -118,23 +119,22 @@ func (r *registry) list(now time.Time, linger time.Duration) ([]api.Listener, ui
 	return out, version
 }
 
-// A report holds as many listeners as fit into this many bytes, and at most
-// max_reported.
+// maxReportBytes limits the size of a report. config.max_reported limits the number of its listeners.
 const maxReportBytes = 512 << 10
 
-// Without changes a node's report is made anew after refreshEvery intervals, and
-// one that is older than staleAfter is that of a node that is gone.
+// A node repeats an unchanged report after refreshIntervals report intervals. A report older than
+// staleIntervals intervals is taken to be from a node that is down.
 const (
-	refreshEvery = 6
-	staleAfter   = 15
+	refreshIntervals = 6
+	staleIntervals   = 15
 )
 
-// reportLoop tells the other nodes who listens at this one.
+// reportLoop periodically replicates this node's listeners, so that every node can list them.
 func (s *Service) reportLoop(ctx context.Context) {
 	tick := s.clock.NewTicker(s.cfg.Load().ReportInterval)
 	defer tick.Stop()
-	var told uint64 // version
-	var at time.Time
+	var reportedVersion uint64
+	var reportedAt time.Time
 	reported := false
 
 	for {
@@ -146,15 +146,15 @@ func (s *Service) reportLoop(ctx context.Context) {
 
 		now := s.clock.Now()
 		list, version := s.listeners.list(now, s.cfg.Load().ListenerLinger)
-		old := now.Sub(at) >= refreshEvery*s.cfg.Load().ReportInterval
-		if version == told && !(old && reported) || len(list) == 0 && !reported {
-			told = version
+		refreshDue := now.Sub(reportedAt) >= refreshIntervals*s.cfg.Load().ReportInterval
+		if version == reportedVersion && !(refreshDue && reported) || len(list) == 0 && !reported {
+			reportedVersion = version
 			continue
 		}
 
-		short, cancel := context.WithTimeout(ctx, s.cfg.Load().ReportInterval+time.Second)
-		report := s.report(list)
-		_, err := replica.Submit(replica.AsNode(short, "conf"), s.replica, table.KindReport, record.Encode(&report))
+		timeoutCtx, cancel := context.WithTimeout(ctx, s.cfg.Load().ReportInterval+time.Second)
+		report := s.buildReport(list)
+		_, err := replica.Submit(replica.AsNode(timeoutCtx, "conf"), s.replica, table.KindReport, record.Encode(&report))
 		cancel()
 		if err != nil {
 			if ctx.Err() == nil {
@@ -163,51 +163,51 @@ func (s *Service) reportLoop(ctx context.Context) {
 			continue
 		}
 
-		told, at, reported = version, now, len(list) > 0
+		reportedVersion, reportedAt, reported = version, now, len(list) > 0
 	}
 }
 
-// report cuts the list to what a report holds.
-func (s *Service) report(list []api.Listener) table.Report {
+// buildReport returns a report with as many listeners as its limits allow.
+func (s *Service) buildReport(list []api.Listener) table.Report {
 	r := table.Report{Node: s.replica.NodeID()}
-	room := maxReportBytes
+	remaining := maxReportBytes
 	for i := range list {
 		b, err := json.Marshal(list[i])
-		if err != nil || i >= s.cfg.Load().MaxReported || len(b) > room {
+		if err != nil || i >= s.cfg.Load().MaxReported || len(b) > remaining {
 			r.Left = len(list) - i
 			break
 		}
-		room -= len(b)
+		remaining -= len(b)
 		r.Listeners = append(r.Listeners, list[i])
 	}
 	return r
 }
 
-// withdrawReport takes this node's report back.
+// withdrawReport deletes this node's report. It ignores failures, because the report expires anyway.
 func (s *Service) withdrawReport(ctx context.Context) error {
 	v, err := s.view(ctx, true)
 	if err != nil {
-		return nil // nothing to withdraw it from
+		return nil // the state is not available
 	}
-	mine := false
-	_ = table.Reports(v, func(r table.Report) { mine = mine || r.Node == s.replica.NodeID() })
+	hasReport := false
+	_ = table.Reports(v, func(r table.Report) { hasReport = hasReport || r.Node == s.replica.NodeID() })
 	v.Release()
-	if !mine {
+	if !hasReport {
 		return nil
 	}
-	short, cancel := context.WithTimeout(ctx, freshWithin)
+	timeoutCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	none := record.Encode(&table.Report{Node: s.replica.NodeID()})
-	if _, err := replica.Submit(replica.AsNode(short, "conf"), s.replica, table.KindReport, none); err != nil {
+	emptyReport := record.Encode(&table.Report{Node: s.replica.NodeID()})
+	if _, err := replica.Submit(replica.AsNode(timeoutCtx, "conf"), s.replica, table.KindReport, emptyReport); err != nil {
 		s.log.Info("config: failed to withdraw the report of listening clients; it will expire", "error", err)
 	}
 	return nil
 }
 
-// Listeners tells who listens, at all nodes, and which version each has. What
-// other nodes say is as old as config.report_interval.
-func (s *Service) Listeners(ctx context.Context, r api.ListenersRequest) (*api.ListenerList, error) {
-	if err := r.Check(); err != nil {
+// Listeners lists the listening clients of all nodes, with the hash of each one's configuration. The data
+// of other nodes may be config.report_interval old.
+func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api.ListenerList, error) {
+	if err := req.Check(); err != nil {
 		return nil, err
 	}
 	v, err := s.view(ctx, true)
@@ -215,40 +215,40 @@ func (s *Service) Listeners(ctx context.Context, r api.ListenersRequest) (*api.L
 		return nil, err
 	}
 	defer v.Release()
-	if err := knownArea(v, r.Area); err != nil {
+	if err := checkAreaExists(v, req.Area); err != nil {
 		return nil, err
 	}
 	now := s.clock.Now()
 	all, _ := s.listeners.list(now, s.cfg.Load().ListenerLinger)
 	out := &api.ListenerList{Listeners: []api.Listener{}}
-	err = table.Reports(v, func(x table.Report) {
-		if x.Node != s.replica.NodeID() && now.Sub(x.Time) < staleAfter*s.cfg.Load().ReportInterval {
-			all = append(all, x.Listeners...)
-			out.Left += x.Left
+	err = table.Reports(v, func(report table.Report) {
+		if report.Node != s.replica.NodeID() && now.Sub(report.Time) < staleIntervals*s.cfg.Load().ReportInterval {
+			all = append(all, report.Listeners...)
+			out.Left += report.Left
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	sight := sightOf(ctx)
+	visible := visibleItems(ctx)
 	all = slices.DeleteFunc(all, func(l api.Listener) bool {
-		return !sight.Shows(l.Area+"/"+l.Group+"/"+l.Key) || r.Area != "" && l.Area != r.Area || r.Group != "" && l.Group != r.Group || r.Key != "" && l.Key != r.Key
+		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || req.Area != "" && l.Area != req.Area || req.Group != "" && l.Group != req.Group || req.Key != "" && l.Key != req.Key
 	})
 	sortListeners(all)
-	if r.Explain {
+	if req.Explain {
 		if out.Behind, err = s.explainListeners(ctx, v, all); err != nil {
 			return nil, err
 		}
 	}
 
 	out.Total = len(all)
-	after := string(r.Cursor())
+	after := string(req.Cursor())
 	for i := range all {
-		if after != "" && orderOf(&all[i]) <= after {
+		if after != "" && listenerSortKey(&all[i]) <= after {
 			continue
 		}
-		if operation.IsPageFull(&r.Page, out.Listeners) {
-			out.GoOnAt([]byte(orderOf(&out.Listeners[len(out.Listeners)-1])))
+		if operation.IsPageFull(&req.Page, out.Listeners) {
+			out.GoOnAt([]byte(listenerSortKey(&out.Listeners[len(out.Listeners)-1])))
 			break
 		}
 		out.Listeners = append(out.Listeners, all[i])
@@ -256,107 +256,107 @@ func (s *Service) Listeners(ctx context.Context, r api.ListenersRequest) (*api.L
 	return out, nil
 }
 
-// explainListeners marks those that have another version than there is for them, and counts
-// them, and names the gray releases that each gets.
+// explainListeners sets each listener's canary releases, and marks the listeners whose configuration is
+// outdated. It returns their number.
 func (s *Service) explainListeners(ctx context.Context, v *state.View, all []api.Listener) (behind int, err error) {
 	for i := range all {
 		if err := ctx.Err(); err != nil {
 			return 0, errs.From(err)
 		}
 		l := &all[i]
-		hash, gray, err := s.versionFor(ctx, v, l)
+		hash, canaries, err := s.versionFor(ctx, v, l)
 		if err != nil {
 			return 0, err
 		}
-		if l.Gray, l.Behind = gray, hash != l.Hash; l.Behind {
+		if l.Gray, l.Behind = canaries, hash != l.Hash; l.Behind {
 			behind++
 		}
 	}
 	return behind, nil
 }
 
-// versionFor gives the version that a listener should have, and its gray releases.
-func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener) (hash string, gray []string, err error) {
-	a, err := checkEffective(api.EffectiveRequest{Area: l.Area, Group: l.Group, Key: l.Key, Client: l.Client, IP: l.Addr, Labels: l.Labels})
+// versionFor returns the configuration hash that a listener should have, and the canary releases that apply to it.
+func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener) (hash string, canaries []string, err error) {
+	query, err := newEffectiveQuery(api.EffectiveRequest{Area: l.Area, Group: l.Group, Key: l.Key, Client: l.Client, IP: l.Addr, Labels: l.Labels})
 	if err != nil {
 		return "", nil, err
 	}
-	d := s.newReading(ctx, v, &a.client)
-	at := cacheKey{l.Area, l.Group, l.Key}
-	if e, ok := s.cache.get(at, d); ok { // all clients get the same
+	res := s.newResolver(ctx, v, &query.client)
+	key := cacheKey{l.Area, l.Group, l.Key}
+	if e, ok := s.cache.get(key, res); ok { // the result is the same for all clients
 		return e.hash, nil, nil
 	}
 
-	who := seat{orderOf(l), l.Since.UnixNano()}
-	if known, ok := s.given.get(who, d); ok {
-		return known.hash, known.gray, nil
+	id := listenerID{listenerSortKey(l), l.Since.UnixNano()}
+	if cached, ok := s.versions.get(id, res); ok {
+		return cached.hash, cached.canaries, nil
 	}
-	list := d.wanted(l.Area, a)
+	list := res.findRequested(l.Area, query)
 	for i := range list {
-		if f := &list[i]; f.gray != "" {
-			gray = append(gray, f.address.Path()+"/"+f.gray)
+		if f := &list[i]; f.canary != "" {
+			canaries = append(canaries, f.address.Path()+"/"+f.canary)
 		}
 	}
-	e, err := d.evaluate(l.Area, list, false)
+	e, err := res.evaluate(l.Area, list, false)
 	if err != nil {
 		return "", nil, err
 	}
-	if d.secrets && e.hash != l.Hash { // those who may not have the secrets have another version
-		d.may = func(api.Address) bool { return false }
-		without, err := d.evaluate(l.Area, list, false)
+	if res.sawSecret && e.hash != l.Hash { // a client that may not read the secrets has a different hash
+		res.mayReadSecret = func(api.Address) bool { return false }
+		withoutSecrets, err := res.evaluate(l.Area, list, false)
 		if err != nil {
 			return "", nil, err
 		}
-		if without.hash == l.Hash {
-			e = without
+		if withoutSecrets.hash == l.Hash {
+			e = withoutSecrets
 		}
 	}
-	if s.cache.put(at, d, e); d.gray || d.secrets {
-		s.given.put(who, d, listenerVersion{e.hash, gray})
+	if s.cache.put(key, res, e); res.sawCanary || res.sawSecret {
+		s.versions.put(id, res, listenerVersion{e.hash, canaries})
 	}
-	return e.hash, gray, nil
+	return e.hash, canaries, nil
 }
 
-// given remembers what each listener gets, as of the last change, where not all get the same:
-// pages that are open ask again and again.
-type given struct {
-	mu           sync.Mutex
-	items, areas uint64 // revisions
-	versions     map[seat]listenerVersion
+// versionCache holds the results of versionFor that depend on the client, until the next change of items
+// or areas. Open portal pages request them repeatedly.
+type versionCache struct {
+	mu                           sync.Mutex
+	itemsRevision, areasRevision uint64 // the entries are valid at these revisions
+	versions                     map[listenerID]listenerVersion
 }
 
-type seat struct {
-	order string
-	since int64
+type listenerID struct {
+	sortKey string
+	since   int64
 }
 
 type listenerVersion struct {
-	hash string
-	gray []string
+	hash     string
+	canaries []string
 }
 
-func (g *given) get(who seat, d *reading) (listenerVersion, bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.items != d.x.Counters.Revision || g.areas != d.tree.Revision() {
+func (c *versionCache) get(id listenerID, res *resolver) (listenerVersion, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.itemsRevision != res.index.Counters.Revision || c.areasRevision != res.tree.Revision() {
 		return listenerVersion{}, false
 	}
-	v, ok := g.versions[who]
+	v, ok := c.versions[id]
 	return v, ok
 }
 
-func (g *given) put(who seat, d *reading, v listenerVersion) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	items, areas := d.x.Counters.Revision, d.tree.Revision()
-	if g.versions == nil || items != g.items || areas != g.areas || len(g.versions) >= maxCached {
-		g.items, g.areas, g.versions = items, areas, map[seat]listenerVersion{}
+func (c *versionCache) put(id listenerID, res *resolver, v listenerVersion) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	itemsRevision, areasRevision := res.index.Counters.Revision, res.tree.Revision()
+	if c.versions == nil || itemsRevision != c.itemsRevision || areasRevision != c.areasRevision || len(c.versions) >= maxCached {
+		c.itemsRevision, c.areasRevision, c.versions = itemsRevision, areasRevision, map[listenerID]listenerVersion{}
 	}
-	g.versions[who] = v
+	c.versions[id] = v
 }
 
-// orderOf is where a listener stands in the list, for the token of a page.
-func orderOf(l *api.Listener) string {
+// listenerSortKey returns a listener's position in the sorted list, which also serves as the page cursor.
+func listenerSortKey(l *api.Listener) string {
 	return strings.Join([]string{l.Area, l.Group, l.Key, l.Client, l.Addr, l.Node}, "\x00")
 }
 

@@ -11,8 +11,8 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Lookup returns the published value of one key for another service, with its references resolved.
-// Gray releases do not apply. allow is asked for the item and for each secret that the value contains.
+// Lookup returns the published value of one key for another service, with its references resolved. Canary
+// releases do not apply. allow must authorize the item and each secret that the value contains.
 func (s *Service) Lookup(ctx context.Context, v *state.View, a api.Address, allow func(auth.Demand) error) (*api.Value, error) {
 	value, _, err := s.LookupParts(ctx, v, a, allow)
 	return value, err
@@ -21,10 +21,10 @@ func (s *Service) Lookup(ctx context.Context, v *state.View, a api.Address, allo
 // Parts describes the items that a value is made of.
 type Parts struct {
 	Count     int    // the item itself, and one for each reference that was followed
-	PlainHash string // of the contents that are not secret
+	PlainHash string // hash of the contents that are not secret
 }
 
-// LookupParts is Lookup that also tells what the value is made of.
+// LookupParts is like Lookup, and also describes the items that the value is made of.
 func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address, allow func(auth.Demand) error) (*api.Value, Parts, error) {
 	if err := allow(auth.Demand{Action: auth.Read, Resource: api.Resource(a.Area, a.Group, a.Key)}); err != nil {
 		return nil, Parts{}, err
@@ -32,9 +32,9 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 
 	var denied error
 	isSecret := map[string]bool{} // by the hash of a content
-	d := s.newReading(ctx, v, nil)
-	d.may = func(secret api.Address) bool {
-		if p, ok := d.pick(secret.Area, secret.Group, secret.Key); ok {
+	res := s.newResolver(ctx, v, nil)
+	res.mayReadSecret = func(secret api.Address) bool {
+		if p, ok := res.selectNearest(secret.Area, secret.Group, secret.Key); ok {
 			isSecret[p.content.Hash] = true
 		}
 		if denied == nil {
@@ -42,23 +42,23 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		}
 		return denied == nil
 	}
-	item, ok := d.find(a.Area, a.Group, a.Key)
+	item, ok := res.find(a.Area, a.Group, a.Key)
 	if !ok || api.Hidden(a.Key) {
 		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors", a.Group, a.Key, a.Area)
 	}
 
-	e, err := d.evaluate(a.Area, []found{item}, true)
+	e, err := res.evaluate(a.Area, []match{item}, true)
 	switch {
 	case err != nil:
 		return nil, Parts{}, err
 	case denied != nil:
 		return nil, Parts{}, denied
-	case len(e.values[0].Problems) > 0 && e.values[0].Secret: // a problem quotes its reference
+	case len(e.values[0].Problems) > 0 && e.values[0].Secret: // a problem would quote part of the secret
 		return nil, Parts{}, errs.New(errs.FailedPrecond, "configuration item %s has unresolved references; read it with its secrets to see them", item.address.Path())
 	case len(e.values[0].Problems) > 0:
 		return nil, Parts{}, errs.New(errs.FailedPrecond, "configuration item %s has unresolved references: %s", item.address.Path(), strings.Join(e.values[0].Problems, "; "))
 	}
 
-	plain := slices.DeleteFunc(slices.Clone(d.loaded), func(hash string) bool { return isSecret[hash] })
-	return &e.values[0], Parts{Count: len(d.loaded), PlainHash: hashOf("", []byte(strings.Join(plain, "\n")))}, nil
+	plain := slices.DeleteFunc(slices.Clone(res.loadedHashes), func(hash string) bool { return isSecret[hash] })
+	return &e.values[0], Parts{Count: len(res.loadedHashes), PlainHash: hashOf("", []byte(strings.Join(plain, "\n")))}, nil
 }

@@ -13,26 +13,26 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// again is the pause after a proposal that failed.
-const again = 200 * time.Millisecond
+// retryDelay is the wait after a failed attempt to publish a scheduled release.
+const retryDelay = 200 * time.Millisecond
 
-// scheduleLoop runs on the leader and publishes what is due. A proposal that comes
-// twice, as over a change of leaders, publishes once: it names the schedule that it
-// means, which is gone afterwards.
+// scheduleLoop runs on the leader and publishes scheduled releases when they are due. A duplicate
+// proposal, as after a leader change, has no effect: it names a specific scheduled release, which the
+// first proposal removed.
 func (s *Service) scheduleLoop(ctx context.Context, _ uint64) {
-	loop := leader.Loop{Clock: s.clock, Changed: s.bell.next}
-	loop.Run(ctx, func(leader.Wakeup) leader.Next { return leader.WaitAtMost(s.fireDue(ctx)) })
+	loop := leader.Loop{Clock: s.clock, Changed: s.notifier.next}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next { return leader.WaitAtMost(s.publishDue(ctx)) })
 }
 
-// longest bounds the wait, so that a clock that is set is noticed.
-const longest = time.Minute
+// maxScheduleWait limits the wait, so that the loop notices when the wall clock is adjusted.
+const maxScheduleWait = time.Minute
 
-// fireDue publishes the first content if it is due, and tells how long to wait for
-// the next; 0 is not at all.
-func (s *Service) fireDue(ctx context.Context) time.Duration {
+// publishDue publishes the earliest scheduled release if it is due. It returns how long to wait before
+// the next call; 0 means not at all.
+func (s *Service) publishDue(ctx context.Context) time.Duration {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
-		return again
+		return retryDelay
 	}
 	due, ok := table.FirstDue(v)
 	var row table.Row
@@ -43,17 +43,17 @@ func (s *Service) fireDue(ctx context.Context) time.Duration {
 
 	if err != nil {
 		s.log.Error("config: cannot read a scheduled item", "error", err)
-		return longest
+		return maxScheduleWait
 	}
 	if !ok {
-		return longest
+		return maxScheduleWait
 	}
 
 	if wait := due.At.Sub(s.clock.Now()); wait > 0 {
-		return min(wait, longest)
+		return min(wait, maxScheduleWait)
 	}
 	if row.Scheduled == nil {
-		return again
+		return retryDelay
 	}
 
 	op := table.Op{Do: table.DoFire, Address: row.Address, Number: row.Scheduled.Revision}
@@ -61,7 +61,7 @@ func (s *Service) fireDue(ctx context.Context) time.Duration {
 		if ctx.Err() == nil && !errs.Has(err, errs.Conflict) {
 			s.log.Warn("config: failed to publish a scheduled release; will retry", "item", row.Path(), "error", err)
 		}
-		return again
+		return retryDelay
 	}
 	s.metrics.fired.Inc()
 	return 0
@@ -76,46 +76,46 @@ func (s *Service) retentionLoop(ctx context.Context, _ uint64) {
 	})
 }
 
-// staleReportsLoop runs on the leader and deletes the listener reports of nodes that are gone.
+// staleReportsLoop runs on the leader and deletes the listener reports of nodes that have stopped reporting.
 func (s *Service) staleReportsLoop(ctx context.Context, _ uint64) {
-	leader.Every(ctx, s.clock, staleAfter*s.cfg.Load().ReportInterval, func() {
-		if err := s.forget(ctx); err != nil && ctx.Err() == nil {
+	leader.Every(ctx, s.clock, staleIntervals*s.cfg.Load().ReportInterval, func() {
+		if err := s.deleteStaleReports(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("config: failed to remove stale listener reports; will retry", "error", err)
 		}
 	})
 }
 
-// Bounds of one step of the retention.
+// A prune command is full when it reaches either limit.
 const (
-	pruneItems    = 100
-	pruneReleases = 1000 // in one command
+	maxPruneItems    = 100
+	maxPruneReleases = 1000
 )
 
-// prune goes through all items, a step at a time.
+// prune deletes the expired releases of all items.
 func (s *Service) prune(ctx context.Context) error {
-	before := s.clock.Now().Add(-s.cfg.Load().HistoryAge)
+	cutoff := s.clock.Now().Add(-s.cfg.Load().HistoryAge)
 	for from, more := "", true; more; {
 		v, _, err := s.replica.View(ctx, replica.Stale)
 		if err != nil {
 			return err
 		}
 
-		// A part of what is old goes with each command, so that none is large.
+		// Work in batches, so that no command is large.
 		var p table.Prune
 		releases := 0
 		more = false
-		x := indexOf(v)
-		x.Ascend(from, func(k string, row *table.Row) bool {
-			if len(p.Items) >= pruneItems || releases >= pruneReleases {
+		index := indexOf(v)
+		index.Ascend(from, func(k string, row *table.Row) bool {
+			if len(p.Items) >= maxPruneItems || releases >= maxPruneReleases {
 				from, more = k, true
 				return false
 			}
-			it, n, e := s.pruneOf(v, row, before)
+			item, n, e := s.findExpired(v, row, cutoff)
 			if err = e; err != nil {
 				return false
 			}
-			if n > 0 || it.Forget {
-				p.Items = append(p.Items, it)
+			if n > 0 || item.Forget {
+				p.Items = append(p.Items, item)
 				releases += n
 			}
 			return true
@@ -137,49 +137,50 @@ func (s *Service) prune(ctx context.Context) error {
 	return nil
 }
 
-// pruneOf finds what may go of one item: what is older than before, and what is
-// beyond the count. Numbers and times grow together, so that is all up to one.
-func (s *Service) pruneOf(v state.Reader, row *table.Row, before time.Time) (it table.PruneItem, n int, err error) {
-	it = table.PruneItem{Address: row.Address, Revision: row.Revision}
+// findExpired returns an item's expired releases and their count. A release expires if it is older than
+// cutoff or beyond config.history_count. Release numbers and times increase together, so the expired
+// releases are all those up to some number.
+func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) (item table.PruneItem, n int, err error) {
+	item = table.PruneItem{Address: row.Address, Revision: row.Revision}
 	kept := 0
 	err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
 		current := row.Release != nil && row.Release.Number == rel.Number
-		if kept < s.cfg.Load().HistoryCount && (current || !rel.Time.Before(before)) {
+		if kept < s.cfg.Load().HistoryCount && (current || !rel.Time.Before(cutoff)) {
 			kept++
 			return true
 		}
-		it.Through = rel.Number
+		item.Through = rel.Number
 		return false
 	})
 
 	oldest := table.Oldest(v, row.ID)
-	if err != nil || it.Through == 0 || oldest == 0 {
-		return it, 0, err
+	if err != nil || item.Through == 0 || oldest == 0 {
+		return item, 0, err
 	}
-	if it.Through >= oldest+pruneReleases { // the rest goes another time
-		it.Through = oldest + pruneReleases - 1
+	if item.Through >= oldest+maxPruneReleases { // leave the rest for the next run
+		item.Through = oldest + maxPruneReleases - 1
 	}
 
-	n = int(it.Through - oldest + 1)
-	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= it.Through {
-		n-- // it stays
+	n = int(item.Through - oldest + 1)
+	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= item.Through {
+		n-- // the current release is never deleted
 	}
-	it.Forget = row.Deleted && it.Through == row.Last
-	return it, n, nil
+	item.Forget = row.Deleted && item.Through == row.Last
+	return item, n, nil
 }
 
-func (s *Service) forget(ctx context.Context) error {
-	before := s.clock.Now().Add(-staleAfter * s.cfg.Load().ReportInterval)
+func (s *Service) deleteStaleReports(ctx context.Context) error {
+	cutoff := s.clock.Now().Add(-staleIntervals * s.cfg.Load().ReportInterval)
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
 	}
-	old := false
-	err = table.Reports(v, func(r table.Report) { old = old || r.Time.Before(before) })
+	hasStale := false
+	err = table.Reports(v, func(r table.Report) { hasStale = hasStale || r.Time.Before(cutoff) })
 	v.Release()
-	if err != nil || !old {
+	if err != nil || !hasStale {
 		return err
 	}
-	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica, table.KindForget, record.Encode(&table.Forget{Before: before}))
+	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica, table.KindForget, record.Encode(&table.Forget{Before: cutoff}))
 	return err
 }

@@ -28,7 +28,7 @@ func numbered(pattern string, count int) string {
 	return b.String()
 }
 
-func TestParsingReservesWhatItTakes(t *testing.T) {
+func TestParsingReservesItsMemory(t *testing.T) {
 	long := strings.Repeat("t", 50_000)
 	for name, c := range map[string]struct{ typ, text string }{
 		"long table name":   {api.TOML, "[" + long + "]\n" + numbered("k%d=1\n", 1000)},
@@ -37,16 +37,16 @@ func TestParsingReservesWhatItTakes(t *testing.T) {
 		"carriage returns":  {api.YAML, numbered("k%d:\r", 30_000)},
 		"flow sequence":     {api.YAML, "[" + numbered("%d,", 50_000) + "]"},
 	} {
-		err := fits(withBudget(t, 16<<20), c.typ, []byte(c.text), nil)
+		err := validateContent(withBudget(t, 16<<20), c.typ, []byte(c.text), nil)
 		require.Equal(t, errs.TooLarge, errs.CodeOf(err), name)
 	}
 
 	ordinary := numbered("[servers.s%d]\nhost = \"db.example.com\"\nport = 5432\n", 5000)
-	require.NoError(t, fits(withBudget(t, 16<<20), api.TOML, []byte(ordinary), nil))
+	require.NoError(t, validateContent(withBudget(t, 16<<20), api.TOML, []byte(ordinary), nil))
 }
 
 func TestDiffsReserveForEachLine(t *testing.T) {
-	_, err := unified(withBudget(t, 16<<20), "a", "b", api.Text, api.Text, nil, bytes.Repeat([]byte("\n"), 1<<20))
+	_, err := unifiedDiff(withBudget(t, 16<<20), "a", "b", api.Text, api.Text, nil, bytes.Repeat([]byte("\n"), 1<<20))
 	require.Equal(t, errs.TooLarge, errs.CodeOf(err))
 }
 

@@ -7,34 +7,34 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// Operations gives what the configuration centre can do, for the doors.
+// Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {
-	// A content whose every byte is escaped fits too.
-	content := func(o *operation.Operation) *operation.Operation {
+	// JSON escaping can turn each byte of a content into six.
+	withContentLimit := func(o *operation.Operation) *operation.Operation {
 		return o.BodyUpTo(6*s.cfg.Load().MaxContentBytes + 4096)
 	}
 
 	return []*operation.Operation{
 		api.ListItems.DoValue(s.Items), api.GetItem.DoValue(s.Item), api.DeleteItem.DoValue(s.Delete), api.ChangeSettings.DoValue(s.Settings),
-		content(api.WriteDraft.DoValue(s.Draft)), api.DiscardDraft.DoValue(s.Discard),
-		content(api.Publish.DoValue(s.Publish)), api.PublishDrafts.DoValue(s.PublishDrafts), api.Unschedule.DoValue(s.Unschedule),
+		withContentLimit(api.WriteDraft.DoValue(s.Draft)), api.DiscardDraft.DoValue(s.Discard),
+		withContentLimit(api.Publish.DoValue(s.Publish)), api.PublishDrafts.DoValue(s.PublishDrafts), api.Unschedule.DoValue(s.Unschedule),
 		api.ListReleases.DoValue(s.History), api.Rollback.DoValue(s.Rollback), api.CompareContents.DoValue(s.Diff),
-		content(api.WriteGray.DoValue(s.Gray)), api.DropGray.DoValue(s.GrayDrop), api.PromoteGray.DoValue(s.GrayPromote),
+		withContentLimit(api.WriteGray.DoValue(s.Gray)), api.DropGray.DoValue(s.GrayDrop), api.PromoteGray.DoValue(s.GrayPromote),
 
-		content(api.Validate.DoValue(s.Validate)), api.GetOverview.DoValue(s.Overview),
+		withContentLimit(api.Validate.DoValue(s.Validate)), api.GetOverview.DoValue(s.Overview),
 		api.Clone.DoValue(s.Clone), api.Compare.DoValue(s.Compare),
 		api.Import.DoValue(s.Import).BodyUpTo(s.cfg.Load().MaxImportBytes + 1<<20),
-		api.Export.Send(func(ctx context.Context, r *api.ExportRequest, send func(*api.Archived) error) error {
-			return s.Export(ctx, *r, func(x api.Archived) error { return send(&x) })
+		api.Export.Send(func(ctx context.Context, req *api.ExportRequest, send func(*api.Archived) error) error {
+			return s.Export(ctx, *req, func(item api.Archived) error { return send(&item) })
 		}),
 
 		api.GetEffective.DoValue(s.Effective),
-		api.Listen.Open(func(ctx context.Context, r *api.EffectiveRequest) (operation.Source[api.Effective], error) {
-			l, err := s.Listen(ctx, *r)
-			if err != nil || !r.InParts {
+		api.Listen.Open(func(ctx context.Context, req *api.EffectiveRequest) (operation.Source[api.Effective], error) {
+			l, err := s.Listen(ctx, *req)
+			if err != nil || !req.InParts {
 				return l, err
 			}
-			return &inParts{Listening: l}, nil
+			return &splittingSource{Listening: l}, nil
 		}),
 		api.ListListeners.DoValue(s.Listeners),
 		api.ListGroups.DoValue(s.Groups), api.PutGroup.DoValue(s.GroupPut), api.DeleteGroup.DoValue(s.GroupDelete),
@@ -42,27 +42,26 @@ func (s *Service) Operations() []*operation.Operation {
 	}
 }
 
-// partBytes bounds the contents of one message of an update in parts; a larger content
-// goes alone.
-const partBytes = 4 << 20
+// maxPartBytes limits the contents in one message of a split update. A larger content gets a message of its own.
+const maxPartBytes = 4 << 20
 
-// inParts gives an update as several messages when it is large.
-type inParts struct {
+// splittingSource is a watch that sends a large update as several messages.
+type splittingSource struct {
 	*Listening
 	rest []*api.Effective
 }
 
-// Next gives the next part.
-func (p *inParts) Next(ctx context.Context) (*api.Effective, error) {
-	if len(p.rest) == 0 {
-		e, err := p.Listening.Next(ctx)
+// Next returns the next part of the current update, or waits for a new update.
+func (src *splittingSource) Next(ctx context.Context) (*api.Effective, error) {
+	if len(src.rest) == 0 {
+		e, err := src.Listening.Next(ctx)
 		if err != nil {
 			return nil, err
 		}
-		p.rest = splitEffective(e)
+		src.rest = splitEffective(e)
 	}
-	next := p.rest[0]
-	p.rest = p.rest[1:]
+	next := src.rest[0]
+	src.rest = src.rest[1:]
 	return next, nil
 }
 
@@ -70,7 +69,7 @@ func splitEffective(e *api.Effective) []*api.Effective {
 	parts, size := [][]api.Value{nil}, 0
 	for i := range e.Values {
 		n := len(e.Values[i].Bytes)
-		if size > 0 && size+n > partBytes {
+		if size > 0 && size+n > maxPartBytes {
 			parts, size = append(parts, nil), 0
 		}
 		size += n

@@ -11,10 +11,10 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Overview counts the items by group, and what of them waits for somebody.
-func (s *Service) Overview(ctx context.Context, r api.OverviewRequest) (*api.Overview, error) {
-	return seen(ctx, s, r.Stale, func(v *state.View) (*api.Overview, error) {
-		x, groups, sight := indexOf(v), map[string]*api.GroupCount{}, sightOf(ctx)
+// Overview counts each group's items, and how many of them have a draft, a scheduled release or a canary release.
+func (s *Service) Overview(ctx context.Context, req api.OverviewRequest) (*api.Overview, error) {
+	return withView(ctx, s, req.Stale, func(v *state.View) (*api.Overview, error) {
+		index, groups, visible := indexOf(v), map[string]*api.GroupCount{}, visibleItems(ctx)
 		countOf := func(name string) *api.GroupCount {
 			g := groups[name]
 			if g == nil {
@@ -25,12 +25,12 @@ func (s *Service) Overview(ctx context.Context, r api.OverviewRequest) (*api.Ove
 		}
 
 		out := &api.Overview{Groups: []api.GroupCount{}}
-		x.Ascend("", func(_ string, row *table.Row) bool {
-			if row.Deleted || !sight.Shows(row.Path()) {
+		index.Ascend("", func(_ string, row *table.Row) bool {
+			if row.Deleted || !visible.Shows(row.Path()) {
 				return true
 			}
 			g := countOf(row.Group)
-			if n := len(g.Areas); n == 0 || g.Areas[n-1] != row.Area { // items come area by area
+			if n := len(g.Areas); n == 0 || g.Areas[n-1] != row.Area { // items are sorted by area
 				g.Areas = append(g.Areas, row.Area)
 			}
 			countItem(&g.Counts, &row.Item)
@@ -38,19 +38,19 @@ func (s *Service) Overview(ctx context.Context, r api.OverviewRequest) (*api.Ove
 			return true
 		})
 
-		for _, settings := range x.Groups() {
-			if sight != nil && groups[settings.Name] == nil {
-				continue // its reader sees nothing of the group
+		for _, settings := range index.Groups() {
+			if visible != nil && groups[settings.Name] == nil {
+				continue // the caller may list no item of this group
 			}
 			g := countOf(settings.Name)
 			g.Description, g.Quotes = settings.Description, settings.Quotes
 		}
 
 		for _, name := range slices.Sorted(maps.Keys(groups)) {
-			if after := r.Cursor(); after != nil && name <= string(after) {
+			if after := req.Cursor(); after != nil && name <= string(after) {
 				continue
 			}
-			if operation.IsPageFull(&r.Page, out.Groups) {
+			if operation.IsPageFull(&req.Page, out.Groups) {
 				out.GoOnAt([]byte(out.Groups[len(out.Groups)-1].Name))
 				break
 			}

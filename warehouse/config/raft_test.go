@@ -66,9 +66,9 @@ func (g *nodes) node(id string) *config.Service {
 	return g.svcs[id]
 }
 
-// Contents that are due while the leader is killed are each published exactly once,
-// not early, and listeners of every node get them.
-func TestScheduleOverLeaderKill(t *testing.T) {
+// Releases that fall due while the leader is killed are published exactly once, are not early, and reach
+// the listeners on every node.
+func TestScheduledReleasesSurviveLeaderKill(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startNodes(t, 3)
 		l := g.WaitLeader()
@@ -127,8 +127,7 @@ func TestScheduleOverLeaderKill(t *testing.T) {
 	})
 }
 
-// Who listens at one node is seen at the others, and no longer once the node is
-// gone.
+// A node's listeners are listed on the other nodes until that node goes down.
 func TestListenersOfAllNodes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startNodes(t, 3)
@@ -175,7 +174,7 @@ func TestListenersOfAllNodes(t *testing.T) {
 	})
 }
 
-// Without a majority what is there can be read and listened to; nothing is written.
+// Without a quorum, existing items can be read and watched, but writes fail.
 func TestNoQuorum(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := startNodes(t, 3)

@@ -24,9 +24,9 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// GroupDelete forgets what belongs to a group as a whole; its items stay.
-func (s *Service) GroupDelete(ctx context.Context, r api.NameRequest) (*api.Done, error) {
-	return s.deleteNamed(ctx, table.KindGroupDelete, r.Name)
+// GroupDelete deletes a group's settings, but not its items.
+func (s *Service) GroupDelete(ctx context.Context, req api.NameRequest) (*api.Done, error) {
+	return s.deleteNamed(ctx, table.KindGroupDelete, req.Name)
 }
 
 func (s *Service) deleteNamed(ctx context.Context, kind command.Kind, name string) (*api.Done, error) {
@@ -37,27 +37,27 @@ func (s *Service) deleteNamed(ctx context.Context, kind command.Kind, name strin
 	return &api.Done{Revision: res.Revision}, err
 }
 
-// ScopeDelete takes a scope away.
-func (s *Service) ScopeDelete(ctx context.Context, r api.NameRequest) (*api.Done, error) {
-	return s.deleteNamed(ctx, table.KindScopeDelete, r.Name)
+// ScopeDelete deletes a scope.
+func (s *Service) ScopeDelete(ctx context.Context, req api.NameRequest) (*api.Done, error) {
+	return s.deleteNamed(ctx, table.KindScopeDelete, req.Name)
 }
 
-// seen answers from a view.
-func seen[Out any](ctx context.Context, s *Service, stale bool, from func(v *state.View) (*Out, error)) (*Out, error) {
+// withView calls fn with a view, and releases the view afterwards.
+func withView[Out any](ctx context.Context, s *Service, stale bool, fn func(v *state.View) (*Out, error)) (*Out, error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	return from(v)
+	return fn(v)
 }
 
-// seenItem answers from a view about an item, which may be a deleted one.
-func seenItem[Out any](ctx context.Context, s *Service, a api.Address, stale bool, from func(v *state.View, row *table.Row) (*Out, error)) (*Out, error) {
+// withItem is like withView, and also passes the row of an item, which may be deleted.
+func withItem[Out any](ctx context.Context, s *Service, a api.Address, stale bool, fn func(v *state.View, row *table.Row) (*Out, error)) (*Out, error) {
 	if err := a.Check(); err != nil {
 		return nil, err
 	}
-	return seen(ctx, s, stale, func(v *state.View) (*Out, error) {
+	return withView(ctx, s, stale, func(v *state.View) (*Out, error) {
 		row, ok, err := table.GetRow(v, a)
 		if err != nil {
 			return nil, err
@@ -65,34 +65,34 @@ func seenItem[Out any](ctx context.Context, s *Service, a api.Address, stale boo
 		if !ok {
 			return nil, table.NotFound(a)
 		}
-		return from(v, &row)
+		return fn(v, &row)
 	})
 }
 
 // Groups lists the groups that have settings.
-func (s *Service) Groups(ctx context.Context, r api.ListRequest) (*api.GroupList, error) {
-	return seen(ctx, s, r.Stale, func(v *state.View) (*api.GroupList, error) {
+func (s *Service) Groups(ctx context.Context, req api.ListRequest) (*api.GroupList, error) {
+	return withView(ctx, s, req.Stale, func(v *state.View) (*api.GroupList, error) {
 		return &api.GroupList{Groups: append([]api.Group{}, indexOf(v).Groups()...)}, nil
 	})
 }
 
-// Scopes lists the scopes in the order in which they are asked.
-func (s *Service) Scopes(ctx context.Context, r api.ListRequest) (*api.ScopeList, error) {
-	return seen(ctx, s, r.Stale, func(v *state.View) (*api.ScopeList, error) {
+// Scopes lists the scopes in the order in which they are matched.
+func (s *Service) Scopes(ctx context.Context, req api.ListRequest) (*api.ScopeList, error) {
+	return withView(ctx, s, req.Stale, func(v *state.View) (*api.ScopeList, error) {
 		return &api.ScopeList{Scopes: append([]api.Scope{}, indexOf(v).Scopes()...)}, nil
 	})
 }
 
-// Item gives an item with one of its contents. An item that has no release yet is
-// given without one when none was asked for by name, and a secret one only with Reveal.
-func (s *Service) Item(ctx context.Context, r api.ItemRequest) (*api.ItemContent, error) {
-	return seenItem(ctx, s, r.Address, r.Stale, func(v *state.View, row *table.Row) (*api.ItemContent, error) {
-		if row.Deleted && r.Which == "" {
-			return nil, table.NotFound(r.Address)
+// Item returns an item with the content that req.Which selects. The default is the current release, or no
+// content if there is none. Secret content is included only with req.Reveal.
+func (s *Service) Item(ctx context.Context, req api.ItemRequest) (*api.ItemContent, error) {
+	return withItem(ctx, s, req.Address, req.Stale, func(v *state.View, row *table.Row) (*api.ItemContent, error) {
+		if row.Deleted && req.Which == "" {
+			return nil, table.NotFound(req.Address)
 		}
 
-		out := &api.ItemContent{Item: row.Item, Which: r.Which}
-		if r.Which == "" {
+		out := &api.ItemContent{Item: row.Item, Which: req.Which}
+		if req.Which == "" {
 			if row.Release == nil {
 				return out, nil
 			}
@@ -104,27 +104,28 @@ func (s *Service) Item(ctx context.Context, r api.ItemRequest) (*api.ItemContent
 			return nil, err
 		}
 		out.Type, out.Secret = c.Type, c.Secret
-		if c.Secret && !r.Reveal {
+		if c.Secret && !req.Reveal {
 			return out, nil
 		}
 
 		if err := memory.Reserve(ctx, len(b)); err != nil {
 			return nil, err
 		}
-		b, err = s.open(r.Address, &c, b)
+		b, err = s.decrypt(req.Address, &c, b)
 		if out.Bytes = bytes.Clone(b); c.Secret && err == nil {
-			auth.Note(s.auth, auth.FromContext(ctx), auth.Demand{Action: "reveal", Resource: api.SecretResource(r.Address)}, nil)
+			auth.Note(s.auth, auth.FromContext(ctx), auth.Demand{Action: "reveal", Resource: api.SecretResource(req.Address)}, nil)
 		}
 		return out, err
 	})
 }
 
-// contentOf reads the content that which, given as field, names.
+// contentOf returns the item's content that which selects, as it is stored. field is the request field to
+// name in errors.
 func contentOf(v *state.View, row *table.Row, field, which string) (c api.Content, b []byte, err error) {
 	missing := errs.New(errs.NotFound, "%s: item %s has no %s", field, row.Path(), which).With(errs.Detail{Field: field, Value: which})
 	var key []byte
-	name, isGray := strings.CutPrefix(which, "gray:")
-	if isGray {
+	name, isCanary := strings.CutPrefix(which, "gray:")
+	if isCanary {
 		missing.Message = field + ": item " + row.Path() + " has no canary release " + strconv.Quote(name)
 	}
 
@@ -137,7 +138,7 @@ func contentOf(v *state.View, row *table.Row, field, which string) (c api.Conten
 		c, key = row.Scheduled.Content, table.SlotKey(row.ID, table.SlotScheduled)
 	case which == "schema" && row.Schema != nil:
 		c, key = *row.Schema, table.SlotKey(row.ID, table.SlotSchema)
-	case isGray:
+	case isCanary:
 		for i := range row.Gray {
 			if row.Gray[i].Name == name {
 				c, key = row.Gray[i].Content, table.GrayKey(row.ID, name)
@@ -159,7 +160,7 @@ func contentOf(v *state.View, row *table.Row, field, which string) (c api.Conten
 	return c, b, err
 }
 
-// contentAt reads bytes that must be there; the slice is the state's.
+// contentAt returns the bytes of a content that must exist. The slice belongs to the view.
 func contentAt(v *state.View, key []byte) ([]byte, error) {
 	b, ok := table.Content(v, key)
 	if !ok {
@@ -168,8 +169,8 @@ func contentAt(v *state.View, key []byte) ([]byte, error) {
 	return b, nil
 }
 
-// knownArea refuses a filter by an area that is not there; "" is no filter.
-func knownArea(v *state.View, area string) error {
+// checkAreaExists rejects an unknown area. It accepts "", which means no filter.
+func checkAreaExists(v *state.View, area string) error {
 	if area == "" {
 		return nil
 	}
@@ -179,39 +180,39 @@ func knownArea(v *state.View, area string) error {
 	return nil
 }
 
-// Items lists items in the order of area, group and key.
-func (s *Service) Items(ctx context.Context, r api.ItemsRequest) (*api.ItemList, error) {
-	if err := r.Check(); err != nil {
+// Items lists items, sorted by area, group and key.
+func (s *Service) Items(ctx context.Context, req api.ItemsRequest) (*api.ItemList, error) {
+	if err := req.Check(); err != nil {
 		return nil, err
 	}
-	v, err := s.view(ctx, r.Stale)
+	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	if err := knownArea(v, r.Area); err != nil {
+	if err := checkAreaExists(v, req.Area); err != nil {
 		return nil, err
 	}
 
-	if r.Latest > 0 {
-		return latestItems(ctx, v, &r), nil
+	if req.Latest > 0 {
+		return latestItems(ctx, v, &req), nil
 	}
-	out, sight := &api.ItemList{Items: []api.Item{}}, sightOf(ctx)
+	out, visible := &api.ItemList{Items: []api.Item{}}, visibleItems(ctx)
 	from := ""
-	if r.Area != "" && r.Group != "" {
-		from = string(table.ItemKey(api.Address{Area: r.Area, Group: r.Group, Key: r.Prefix}))
+	if req.Area != "" && req.Group != "" {
+		from = string(table.ItemKey(api.Address{Area: req.Area, Group: req.Group, Key: req.Prefix}))
 	}
-	if after := r.Cursor(); after != nil {
+	if after := req.Cursor(); after != nil {
 		from = max(from, string(after)+"\x00")
 	}
-	indexOf(v).AscendIn(r.Area, r.Group, from, func(_ string, row *table.Row) bool {
-		if !sight.Shows(row.Path()) {
+	indexOf(v).AscendIn(req.Area, req.Group, from, func(_ string, row *table.Row) bool {
+		if !visible.Shows(row.Path()) {
 			return true
 		}
-		if !r.Fits(&row.Item) {
-			return r.Area == "" || row.Key < r.Prefix || strings.HasPrefix(row.Key, r.Prefix) // else no later key begins so
+		if !req.Fits(&row.Item) {
+			return req.Area == "" || row.Key < req.Prefix || strings.HasPrefix(row.Key, req.Prefix) // stop after the keys with the prefix
 		}
-		if operation.IsPageFull(&r.Page, out.Items) {
+		if operation.IsPageFull(&req.Page, out.Items) {
 			out.GoOnAt(table.ItemKey(out.Items[len(out.Items)-1].Address))
 			return false
 		}
@@ -221,36 +222,36 @@ func (s *Service) Items(ctx context.Context, r api.ItemsRequest) (*api.ItemList,
 	return out, nil
 }
 
-// sightOf gives the items that a list may show, by their paths.
-func sightOf(ctx context.Context) *auth.Sight { return auth.SightOf(ctx, "warehouse", "config") }
+// visibleItems returns the paths of the items that the caller may list.
+func visibleItems(ctx context.Context) *auth.Sight { return auth.SightOf(ctx, "warehouse", "config") }
 
-// latestItems gives the items that were changed last, the newest first.
-func latestItems(ctx context.Context, v *state.View, r *api.ItemsRequest) *api.ItemList {
-	out, sight := &api.ItemList{Items: []api.Item{}}, sightOf(ctx)
-	indexOf(v).AscendIn(r.Area, r.Group, "", func(_ string, row *table.Row) bool {
-		if !r.Fits(&row.Item) || !sight.Shows(row.Path()) {
+// latestItems returns the req.Latest most recently changed items, newest first.
+func latestItems(ctx context.Context, v *state.View, req *api.ItemsRequest) *api.ItemList {
+	out, visible := &api.ItemList{Items: []api.Item{}}, visibleItems(ctx)
+	indexOf(v).AscendIn(req.Area, req.Group, "", func(_ string, row *table.Row) bool {
+		if !req.Fits(&row.Item) || !visible.Shows(row.Path()) {
 			return true
 		}
 		newer := func(i api.Item, revision uint64) int { return cmp.Compare(revision, i.Revision) }
-		if at, _ := slices.BinarySearchFunc(out.Items, row.Revision, newer); at < r.Latest {
-			out.Items = slices.Insert(out.Items, at, row.Item)
-			out.Items = out.Items[:min(len(out.Items), r.Latest)]
+		if pos, _ := slices.BinarySearchFunc(out.Items, row.Revision, newer); pos < req.Latest {
+			out.Items = slices.Insert(out.Items, pos, row.Item)
+			out.Items = out.Items[:min(len(out.Items), req.Latest)]
 		}
 		return true
 	})
 	return out
 }
 
-// History lists the releases of an item, newest first, those of a deleted item too.
-func (s *Service) History(ctx context.Context, r api.HistoryRequest) (*api.HistoryList, error) {
-	return seenItem(ctx, s, r.Address, r.Stale, func(v *state.View, row *table.Row) (*api.HistoryList, error) {
+// History lists an item's releases, newest first. The item may be deleted.
+func (s *Service) History(ctx context.Context, req api.HistoryRequest) (*api.HistoryList, error) {
+	return withItem(ctx, s, req.Address, req.Stale, func(v *state.View, row *table.Row) (*api.HistoryList, error) {
 		out := &api.HistoryList{Releases: []api.Release{}}
 		before := uint64(0)
-		if c := r.Cursor(); len(c) == 8 {
+		if c := req.Cursor(); len(c) == 8 {
 			before = binary.BigEndian.Uint64(c)
 		}
 		err := table.Releases(v, row.ID, before, func(rel api.Release) bool {
-			if operation.IsPageFull(&r.Page, out.Releases) {
+			if operation.IsPageFull(&req.Page, out.Releases) {
 				out.GoOnAt(binary.BigEndian.AppendUint64(nil, out.Releases[len(out.Releases)-1].Number))
 				return false
 			}
@@ -262,43 +263,42 @@ func (s *Service) History(ctx context.Context, r api.HistoryRequest) (*api.Histo
 }
 
 // Diff compares two contents of an item.
-func (s *Service) Diff(ctx context.Context, r api.DiffRequest) (*api.Diff, error) {
-	return seenItem(ctx, s, r.Address, r.Stale, func(v *state.View, row *table.Row) (*api.Diff, error) {
+func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, error) {
+	return withItem(ctx, s, req.Address, req.Stale, func(v *state.View, row *table.Row) (*api.Diff, error) {
 		var from api.Content
 		var fromBytes []byte
 		var err error
-		if r.From != "release" || row.Release != nil { // what was never published is compared with nothing
-			from, fromBytes, err = contentOf(v, row, "from", r.From)
+		if req.From != "release" || row.Release != nil { // a missing release counts as empty
+			from, fromBytes, err = contentOf(v, row, "from", req.From)
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		to, toBytes, err := contentOf(v, row, "to", r.To)
+		to, toBytes, err := contentOf(v, row, "to", req.To)
 		if err != nil {
 			return nil, err
 		}
 
-		path := r.Path()
+		path := req.Path()
 		if from.Secret || to.Secret {
-			return &api.Diff{From: r.From, To: r.To, Equal: from.Hash == to.Hash, Unified: unifiedSecrets(path+"@"+r.From, path+"@"+r.To, from.Hash == to.Hash)}, nil
+			return &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash, Unified: secretDiff(path+"@"+req.From, path+"@"+req.To, from.Hash == to.Hash)}, nil
 		}
-		text, err := unified(ctx, path+"@"+r.From, path+"@"+r.To, from.Type, to.Type, fromBytes, toBytes)
+		text, err := unifiedDiff(ctx, path+"@"+req.From, path+"@"+req.To, from.Type, to.Type, fromBytes, toBytes)
 		if err != nil {
 			return nil, err
 		}
-		return &api.Diff{From: r.From, To: r.To, Equal: from.Hash == to.Hash, Unified: text}, nil
+		return &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash, Unified: text}, nil
 	})
 }
 
-// maxDiff is the most bytes of both sides of which a difference is worked out, which
-// takes time that grows faster than they do.
-const maxDiff = 2 << 20
+// maxDiffBytes limits the total size of two contents to diff, because the time grows faster than linearly.
+const maxDiffBytes = 2 << 20
 
-// diffLineBytes is the memory that the library takes for a line.
+// diffLineBytes is the memory that the diff library needs per line.
 const diffLineBytes = 128
 
-func unified(ctx context.Context, from, to, fromType, toType string, a, b []byte) (string, error) {
+func unifiedDiff(ctx context.Context, from, to, fromType, toType string, a, b []byte) (string, error) {
 	head := ""
 	if fromType != toType && fromType != "" {
 		head = "content type " + fromType + " -> " + toType + "\n"
@@ -306,7 +306,7 @@ func unified(ctx context.Context, from, to, fromType, toType string, a, b []byte
 	if bytes.Equal(a, b) {
 		return head, nil
 	}
-	if len(a)+len(b) > maxDiff {
+	if len(a)+len(b) > maxDiffBytes {
 		return head + "--- " + from + "\n+++ " + to + "\nThe contents differ but are too large to diff.\n", nil
 	}
 

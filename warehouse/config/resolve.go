@@ -18,139 +18,145 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// reading works out effective values over one view for one client.
-type reading struct {
-	ctx    context.Context // of the request
-	r      state.Reader
-	tree   *areas.Tree
-	x      *table.Index
-	client *api.Client // nil gets no gray release
-	levels map[string][]string
-	gray   bool // a gray release was asked: other clients may get something else
+// resolver computes one client's effective values from one view. It applies included groups, inheritance
+// between areas and canary releases, and expands references.
+type resolver struct {
+	ctx       context.Context // the request's context
+	view      state.Reader
+	tree      *areas.Tree
+	index     *table.Index
+	client    *api.Client // nil matches no canary release
+	levels    map[string][]string
+	sawCanary bool // an item had a canary release, so the result depends on the client
 
-	// Secret contents are given to those whom may allows, nil to all. secrets tells that there
-	// were some, so that others may get something else. A masked reading names the others'.
-	ring    *seal.Keyring
-	may     func(api.Address) bool
-	secrets bool
-	masked  bool
-	opened  int          // how many secrets were read
-	refused *api.Address // the last secret that may did not allow
-	loaded  []string     // hashes of the stored contents that the last resolved one was made of
+	// mayReadSecret authorizes each secret content; nil allows all. sawSecret records that there was one,
+	// so the result depends on the caller. With listWithheld, denied secrets appear among the values,
+	// without their bytes.
+	keyring       *seal.Keyring
+	mayReadSecret func(api.Address) bool
+	sawSecret     bool
+	listWithheld  bool
+	decrypted     int          // number of secrets read so far
+	denied        *api.Address // the last secret that mayReadSecret denied
+	loadedHashes  []string     // the stored contents that the last resolve read
 
-	// own stands in for the content of one item that is not written yet; with, for
-	// those of others that are written together with it.
-	own  *candidate
-	with candidates
+	// During validation, contents that are not yet written override the stored ones. pending is the
+	// content being validated, and pendingBatch holds those published along with it.
+	pending      *candidate
+	pendingBatch candidates
 
-	scratch *memory.Scratch // for the content that was resolved last
+	scratch *memory.Scratch // reserves the memory of the last resolved content
 }
 
+// candidate is a content that is about to be written.
 type candidate struct {
 	address api.Address
 	content api.Content
 	bytes   []byte
 }
 
-// candidates are contents that are written at once.
+// candidates are the contents that one command publishes together.
 type candidates map[api.Address]*candidate
 
-func (s *Service) newReading(ctx context.Context, v *state.View, c *api.Client) *reading {
-	return &reading{ctx: ctx, r: v, ring: s.keys, tree: areas.TreeOf(v), x: indexOf(v), client: c, levels: map[string][]string{}, scratch: memory.NewScratch(ctx)}
+func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client) *resolver {
+	return &resolver{ctx: ctx, view: v, keyring: s.keys, tree: areas.TreeOf(v), index: indexOf(v), client: c, levels: map[string][]string{}, scratch: memory.NewScratch(ctx)}
 }
 
-// picked is the content that a client gets of one item.
-type picked struct {
+// selection is the content of an item that applies to the client.
+type selection struct {
 	address  api.Address
 	content  api.Content
-	key      []byte // of the content
-	bytes    []byte // of a candidate
+	key      []byte // in table.Contents; nil for a candidate
+	bytes    []byte // set only for a candidate
 	revision uint64
 	release  uint64
-	gray     string
+	canary   string
 }
 
-func (d *reading) load(p *picked) ([]byte, error) {
+// load returns the decrypted bytes of a content, without expanding its references.
+func (res *resolver) load(p *selection) ([]byte, error) {
 	if p.key == nil {
 		return p.bytes, nil
 	}
-	if err := d.ctx.Err(); err != nil {
+	if err := res.ctx.Err(); err != nil {
 		return nil, errs.From(err)
 	}
-	b, ok := table.Content(d.r, p.key)
+	b, ok := table.Content(res.view, p.key)
 	if !ok {
 		return nil, fmt.Errorf("config: the content of %s is missing", p.address.Path())
 	}
 
-	d.loaded = append(d.loaded, p.content.Hash)
+	res.loadedHashes = append(res.loadedHashes, p.content.Hash)
 	if p.content.Secret {
-		d.opened++
+		res.decrypted++
 	}
-	return openContent(d.ring, p.address, &p.content, b)
+	return decryptContent(res.keyring, p.address, &p.content, b)
 }
 
-// maySee notes that a content is secret, and tells whether the reading may have it.
-func (d *reading) maySee(p *picked) bool {
-	d.secrets = d.secrets || p.content.Secret
-	if !p.content.Secret || d.may == nil || d.may(p.address) {
+// allow reports whether the caller may read a content. It updates sawSecret and denied.
+func (res *resolver) allow(p *selection) bool {
+	res.sawSecret = res.sawSecret || p.content.Secret
+	if !p.content.Secret || res.mayReadSecret == nil || res.mayReadSecret(p.address) {
 		return true
 	}
-	d.refused = new(p.address)
+	res.denied = new(p.address)
 	return false
 }
 
-func (d *reading) levelsOf(area string) []string {
-	l, ok := d.levels[area]
+// levelsOf returns an area followed by its ancestors.
+func (res *resolver) levelsOf(area string) []string {
+	l, ok := res.levels[area]
 	if !ok {
-		l = d.tree.Levels(area)
-		d.levels[area] = l
+		l = res.tree.Levels(area)
+		res.levels[area] = l
 	}
 	return l
 }
 
-// pick gives what the nearest level has for the client.
-func (d *reading) pick(area, group, key string) (picked, bool) {
-	for _, level := range d.levelsOf(area) {
+// selectNearest returns the client's content for a key from area, or else from the nearest ancestor that has one.
+func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
+	for _, level := range res.levelsOf(area) {
 		a := api.Address{Area: level, Group: group, Key: key}
-		c := d.with[a]
-		if d.own != nil && d.own.address == a {
-			c = d.own
+		c := res.pendingBatch[a]
+		if res.pending != nil && res.pending.address == a {
+			c = res.pending
 		}
 		if c != nil {
-			return picked{address: a, content: c.content, bytes: c.bytes}, true
+			return selection{address: a, content: c.content, bytes: c.bytes}, true
 		}
-		if row, ok := d.x.Item(a); ok {
-			if p, ok := d.choose(row); ok {
+		if row, ok := res.index.Item(a); ok {
+			if p, ok := res.selectContent(row); ok {
 				return p, true
 			}
 		}
 	}
-	return picked{}, false
+	return selection{}, false
 }
 
-// choose gives the content of one item that the client gets: that of the first gray release
-// that picks it, else what is published.
-func (d *reading) choose(row *table.Row) (picked, bool) {
+// selectContent returns the item's first canary release that matches the client, or else its current release.
+func (res *resolver) selectContent(row *table.Row) (selection, bool) {
 	for i := range row.Gray {
-		d.gray = true
-		if g := &row.Gray[i]; d.client != nil && g.Rule.Fits(d.client, row.Path()+"/"+g.Name) {
-			return picked{address: row.Address, content: g.Content, key: table.GrayKey(row.ID, g.Name), revision: g.Revision, gray: g.Name}, true
+		res.sawCanary = true
+		if g := &row.Gray[i]; res.client != nil && g.Rule.Fits(res.client, row.Path()+"/"+g.Name) {
+			return selection{address: row.Address, content: g.Content, key: table.GrayKey(row.ID, g.Name), revision: g.Revision, canary: g.Name}, true
 		}
 	}
 	if rel := row.Release; rel != nil {
-		return picked{address: row.Address, content: rel.Content, key: table.ReleaseKey(row.ID, rel.Number), revision: rel.Revision, release: rel.Number}, true
+		return selection{address: row.Address, content: rel.Content, key: table.ReleaseKey(row.ID, rel.Number), revision: rel.Revision, release: rel.Number}, true
 	}
-	return picked{}, false
+	return selection{}, false
 }
 
-// source is a group that gives keys, and why.
+// source is a group that supplies keys. via is "own", "quoted" (included) or "global".
 type source struct{ group, via string }
 
-func (d *reading) sources(group string) []source {
+// sources returns the groups that supply a group's keys, in order of precedence: the group itself, the
+// groups that it includes, and the global group.
+func (res *resolver) sources(group string) []source {
 	out := []source{{group, "own"}}
-	if g, ok := d.x.Group(group); ok {
-		for _, q := range g.Quotes {
-			out = append(out, source{q, "quoted"})
+	if g, ok := res.index.Group(group); ok {
+		for _, included := range g.Quotes {
+			out = append(out, source{included, "quoted"})
 		}
 	}
 	if group != api.GlobalGroup {
@@ -159,47 +165,47 @@ func (d *reading) sources(group string) []source {
 	return out
 }
 
-// found is one effective value before it is resolved.
-type found struct {
-	picked
+// match is an effective value whose references are not yet expanded.
+type match struct {
+	selection
 	via string
 }
 
-// find gives one key of a group: own over quoted over global.
-func (d *reading) find(area, group, key string) (found, bool) {
-	for _, s := range d.sources(group) {
-		if p, ok := d.pick(area, s.group, key); ok {
-			return found{p, s.via}, true
+// find looks up one key in the group's sources.
+func (res *resolver) find(area, group, key string) (match, bool) {
+	for _, s := range res.sources(group) {
+		if p, ok := res.selectNearest(area, s.group, key); ok {
+			return match{p, s.via}, true
 		}
 	}
-	return found{}, false
+	return match{}, false
 }
 
-// all gives every key of a group that clients see, in order.
-func (d *reading) all(area, group string) []found {
-	have := map[string]bool{}
-	var out []found
-	for _, s := range d.sources(group) {
-		for _, key := range d.keys(area, s.group) {
-			if have[key] {
+// findAll looks up all keys of a group that are not hidden. The result is sorted by key.
+func (res *resolver) findAll(area, group string) []match {
+	seen := map[string]bool{}
+	var out []match
+	for _, s := range res.sources(group) {
+		for _, key := range res.visibleKeys(area, s.group) {
+			if seen[key] {
 				continue
 			}
-			if p, ok := d.pick(area, s.group, key); ok {
-				have[key] = true
-				out = append(out, found{p, s.via})
+			if p, ok := res.selectNearest(area, s.group, key); ok {
+				seen[key] = true
+				out = append(out, match{p, s.via})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b found) int { return strings.Compare(a.address.Key, b.address.Key) })
+	slices.SortFunc(out, func(a, b match) int { return strings.Compare(a.address.Key, b.address.Key) })
 	return out
 }
 
-// keys gives the keys that clients see of one group in an area and those above.
-func (d *reading) keys(area, group string) []string {
+// visibleKeys returns the keys of a group in an area and its ancestors, except hidden ones. It may return duplicates.
+func (res *resolver) visibleKeys(area, group string) []string {
 	var out []string
-	for _, level := range d.levelsOf(area) {
+	for _, level := range res.levelsOf(area) {
 		prefix := string(table.ItemKey(api.Address{Area: level, Group: group}))
-		d.x.Ascend(prefix, func(k string, row *table.Row) bool {
+		res.index.Ascend(prefix, func(k string, row *table.Row) bool {
 			key, ok := strings.CutPrefix(k, prefix)
 			if ok && !row.Deleted && !api.Hidden(key) {
 				out = append(out, key)
@@ -210,42 +216,42 @@ func (d *reading) keys(area, group string) []string {
 	return out
 }
 
-// problem is a reference that stands unresolved.
+// problem describes an unresolved reference.
 type problem struct {
 	text  string
-	fatal bool // a loop, or too deep, or too large: no change elsewhere would be meant to cure it
+	fatal bool // a cycle or an exceeded limit, which fails validation
 }
 
 // expansion resolves the references of one content.
 type expansion struct {
-	d        *reading
-	area     string
-	out      bytes.Buffer
-	room     int // bytes that may still be written
-	problems []problem
-	stack    []string
+	res       *resolver
+	area      string
+	out       bytes.Buffer
+	remaining int // bytes that may still be written
+	problems  []problem
+	stack     []string
 }
 
-// stepCost is what one reference costs of the room even when it is empty, so that
-// many of them end too.
-const stepCost = 64
+// referenceCost is deducted from expansion.remaining for each reference, so that the number of references
+// to empty contents is limited too.
+const referenceCost = 64
 
-// resolve gives the bytes that a client gets. The slice may be the state's. Its memory stays reserved
-// until the next call, or until the caller releases d.scratch.
-func (d *reading) resolve(area string, p *picked) ([]byte, []problem, error) {
-	d.scratch.Release()
-	d.loaded = d.loaded[:0]
-	b, err := d.load(p)
+// resolve returns a content with its references expanded. The slice may belong to the view. Its memory
+// stays reserved until the next call, or until the caller releases res.scratch.
+func (res *resolver) resolve(area string, p *selection) ([]byte, []problem, error) {
+	res.scratch.Release()
+	res.loadedHashes = res.loadedHashes[:0]
+	b, err := res.load(p)
 	if err != nil || !p.content.Refs {
 		return b, nil, err
 	}
 
-	x := &expansion{d: d, area: area, room: api.MaxContent, stack: []string{p.address.Path()}}
+	x := &expansion{res: res, area: area, remaining: api.MaxContent, stack: []string{p.address.Path()}}
 	if err := x.expand(b); err != nil {
 		return nil, nil, err
 	}
 	if x.out.Len() > api.MaxContent {
-		x.note(tooLarge)
+		x.addProblem(tooLarge)
 	}
 	return x.out.Bytes(), x.problems, nil
 }
@@ -269,60 +275,60 @@ func (x *expansion) expand(b []byte) error {
 	}
 }
 
-// replace writes what a reference stands for, or its text if it cannot be followed.
+// replace writes the referenced content, or the reference's own text if it cannot be followed.
 func (x *expansion) replace(ref *api.Reference, text []byte) error {
 	if ref.Escaped {
 		return x.write(text[1:])
 	}
 
-	why, err := x.follow(ref)
-	if why == nil {
+	unresolved, err := x.follow(ref)
+	if unresolved == nil {
 		return err
 	}
-	x.note(*why)
+	x.addProblem(*unresolved)
 	return x.write(text)
 }
 
-// write is the one way into the result, so that every byte is counted.
+// write appends to the result. All output must go through it, so that every byte is counted.
 func (x *expansion) write(b []byte) error {
-	if err := x.d.scratch.Grow(2 * len(b)); err != nil { // the buffer doubles
+	if err := x.res.scratch.Grow(2 * len(b)); err != nil { // the buffer doubles
 		return err
 	}
-	x.room -= len(b)
+	x.remaining -= len(b)
 	x.out.Write(b)
 	return nil
 }
 
-// maxProblems bounds what is told of one content.
+// maxProblems limits the problems reported for one content.
 const maxProblems = 20
 
-func (x *expansion) note(p problem) {
+func (x *expansion) addProblem(p problem) {
 	switch {
 	case slices.Contains(x.problems, p):
 	case len(x.problems) < maxProblems:
 		x.problems = append(x.problems, p)
-	case p.fatal: // it rejects the content, so harmless ones must not hide it
+	case p.fatal: // fails validation, so it must not be crowded out
 		x.problems[maxProblems-1] = p
 	}
 }
 
-// follow writes what a reference stands for, or returns why it cannot be followed.
+// follow writes the referenced content, or returns why the reference cannot be followed.
 func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	area := ref.Area
 	if area == "" {
 		area = x.area
 	}
 
-	if x.room -= stepCost; x.room < 0 {
+	if x.remaining -= referenceCost; x.remaining < 0 {
 		return &tooLarge, nil
 	}
-	p, ok := x.d.pick(area, ref.Group, ref.Key)
+	p, ok := x.res.selectNearest(area, ref.Group, ref.Key)
 	if !ok {
 		return &problem{ref.Text() + ": item not found in area " + area + " or its ancestors", false}, nil
 	}
 
 	path := p.address.Path()
-	if !x.d.maySee(&p) {
+	if !x.res.allow(&p) {
 		return &problem{ref.Text() + ": " + path + " is secret; reading it requires a separate permission", false}, nil
 	}
 	if slices.Contains(x.stack, path) {
@@ -332,12 +338,12 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 		return &problem{ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", true}, nil
 	}
 
-	b, err := x.d.load(&p)
+	b, err := x.res.load(&p)
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > x.room {
-		x.room = 0 // or each further reference would load and decrypt its content in vain
+	if len(b) > x.remaining {
+		x.remaining = 0 // or each further reference would load and decrypt its content in vain
 		return &tooLarge, nil
 	}
 	if !p.content.Refs {
@@ -350,55 +356,54 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	return nil, err
 }
 
-// evaluated is what a client gets.
-type evaluated struct {
+// evaluation is a client's effective configuration.
+type evaluation struct {
 	hash     string
 	values   []api.Value
-	withheld []api.Address // secrets that the client may not have
+	withheld []api.Address // secrets that the client may not read
 }
 
-// maxValuesBytes bounds the contents that one answer holds. References make them larger
-// than what is stored.
+// maxValuesBytes limits the contents in one response. References can make them larger than the stored data.
 const maxValuesBytes = 64 << 20
 
-// evaluate works out a set of values: their hash, and with values themselves.
-func (d *reading) evaluate(area string, list []found, values bool) (e evaluated, err error) {
-	defer d.scratch.Release()
+// evaluate computes the combined hash of the values in list and, if withValues is set, the resolved values too.
+func (res *resolver) evaluate(area string, list []match, withValues bool) (e evaluation, err error) {
+	defer res.scratch.Release()
 
 	h, size := sha256.New(), 0
 	for i := range list {
-		f := &list[i]
+		m := &list[i]
 		v := api.Value{
-			Key: f.address.Key, Type: f.content.Type, Hash: f.content.Hash, Revision: f.revision,
-			Origin: api.Origin{Address: f.address, Release: f.release, Gray: f.gray, Via: f.via}, Secret: f.content.Secret,
+			Key: m.address.Key, Type: m.content.Type, Hash: m.content.Hash, Revision: m.revision,
+			Origin: api.Origin{Address: m.address, Release: m.release, Gray: m.canary, Via: m.via}, Secret: m.content.Secret,
 		}
-		if !d.maySee(&f.picked) {
-			if e.withheld = append(e.withheld, f.address); d.masked {
+		if !res.allow(&m.selection) {
+			if e.withheld = append(e.withheld, m.address); res.listWithheld {
 				e.values = append(e.values, v)
 			}
 			fmt.Fprintf(h, "%s\x00withheld\n", v.Key)
 			continue
 		}
 
-		if values || f.content.Refs {
-			before := d.opened
-			b, problems, err := d.resolve(area, &f.picked)
+		if withValues || m.content.Refs {
+			before := res.decrypted
+			b, problems, err := res.resolve(area, &m.selection)
 			if err != nil {
 				return e, err
 			}
-			v.Secret = v.Secret || d.opened > before // by a reference
+			v.Secret = v.Secret || res.decrypted > before // it references a secret
 			for _, p := range problems {
 				v.Problems = append(v.Problems, p.text)
 			}
-			if f.content.Refs {
-				v.Hash = d.hashResolved(&v, b)
+			if m.content.Refs {
+				v.Hash = res.hashResolved(&v, b)
 			}
-			if values {
+			if withValues {
 				if size += len(b); size > maxValuesBytes {
-					return e, errs.New(errs.TooLarge, "response: the resolved contents of group %s in area %s exceed %d bytes in total; request individual keys", f.address.Group, area, maxValuesBytes).
+					return e, errs.New(errs.TooLarge, "response: the resolved contents of group %s in area %s exceed %d bytes in total; request individual keys", m.address.Group, area, maxValuesBytes).
 						With(errs.Detail{Field: "answer", Limit: itoa(maxValuesBytes) + " bytes"})
 				}
-				if err := memory.Reserve(d.ctx, len(b)); err != nil {
+				if err := memory.Reserve(res.ctx, len(b)); err != nil {
 					return e, err
 				}
 				v.Bytes = bytes.Clone(b)
@@ -413,58 +418,62 @@ func (d *reading) evaluate(area string, list []found, values bool) (e evaluated,
 	return e, nil
 }
 
-// hashResolved gives the hash of the value that was just resolved. One with a secret is hashed by what is
-// stored: the list of listeners shows their versions, against which anybody could try guesses.
-func (d *reading) hashResolved(v *api.Value, resolved []byte) string {
+// hashResolved returns the hash of the value that was just resolved. For a value that contains a secret
+// it uses the hashes of the stored contents, not the plaintext: the list of listeners shows configuration
+// hashes, against which anybody could test guesses.
+func (res *resolver) hashResolved(v *api.Value, resolved []byte) string {
 	if v.Secret {
-		return hashOf(v.Type, []byte(strings.Join(slices.Concat(d.loaded, v.Problems), "\n")))
+		return hashOf(v.Type, []byte(strings.Join(slices.Concat(res.loadedHashes, v.Problems), "\n")))
 	}
 	return hashOf(v.Type, resolved)
 }
 
-// scopeOf gives the area of the first scope that fits the client, else the root.
-func (d *reading) scopeOf() string {
-	for _, s := range d.x.Scopes() {
-		if s.Rule.Fits(d.client, "scope/"+s.Name) {
+// areaByScope returns the area of the first scope that matches the client, or else the root area.
+func (res *resolver) areaByScope() string {
+	for _, s := range res.index.Scopes() {
+		if s.Rule.Fits(res.client, "scope/"+s.Name) {
 			return s.Area
 		}
 	}
 	return "default"
 }
 
-// check refuses a content that does not fit its type or the item's schema, and one
-// whose references cannot work. With references it is the resolved content that
-// counts, unless some cannot be resolved yet; then the content as it stands may
-// fit instead. A reference to a secret that the caller may not read is not resolved.
-func (s *Service) check(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, with candidates) error {
+// checkContent rejects a content that is invalid for its type, does not match the item's schema, or has a
+// fatal reference problem.
+//
+// The content is validated with its references expanded. If some cannot be resolved yet, it is enough
+// that the unexpanded content is valid for its type. A reference to a secret that the caller may not read
+// stays unresolved.
+func (s *Service) checkContent(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, pendingBatch candidates) error {
 	row, known := indexOf(v).Item(a)
 	schema, err := s.schemaOf(v, row, known)
 	if err != nil {
 		return err
 	}
 
-	if c.Secret && !s.callerMayRead(ctx)(a) {
+	if c.Secret && !s.callerSecretAccess(ctx)(a) {
 		if schema != nil {
 			return errSchemaOnSecret(a)
 		}
 		return nil // its type was checked when it was written
 	}
-	if err = s.checkUnder(ctx, v, a, c, b, schema, with); c.Secret {
+	if err = s.checkWithSchema(ctx, v, a, c, b, schema, pendingBatch); c.Secret {
 		return withoutDetails(err)
 	}
 	return err
 }
 
-func (s *Service) checkUnder(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, with candidates) error {
-	d := s.newReading(ctx, v, &api.Client{})
+// checkWithSchema does the work of checkContent for a given schema, which may be nil.
+func (s *Service) checkWithSchema(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, pendingBatch candidates) error {
+	res := s.newResolver(ctx, v, &api.Client{})
 	if !c.Refs {
-		return fits(ctx, c.Type, b, schema)
+		return validateContent(ctx, c.Type, b, schema)
 	}
 
-	defer d.scratch.Release()
-	d.may = s.callerMayRead(ctx)
-	d.own, d.with = &candidate{address: a, content: c, bytes: b}, with
-	resolved, problems, err := d.resolve(a.Area, &picked{address: a, content: c, bytes: b})
+	defer res.scratch.Release()
+	res.mayReadSecret = s.callerSecretAccess(ctx)
+	res.pending, res.pendingBatch = &candidate{address: a, content: c, bytes: b}, pendingBatch
+	resolved, problems, err := res.resolve(a.Area, &selection{address: a, content: c, bytes: b})
 	if err != nil {
 		return err
 	}
@@ -474,17 +483,17 @@ func (s *Service) checkUnder(ctx context.Context, v *state.View, a api.Address, 
 		}
 	}
 
-	err = fits(ctx, c.Type, resolved, schema)
+	err = validateContent(ctx, c.Type, resolved, schema)
 	if err != nil && !errs.Has(err, errs.InvalidArgument) {
-		return err // it was not checked
+		return err // validation could not run
 	}
-	if err != nil && len(problems) > 0 && fits(ctx, c.Type, b, nil) == nil {
-		return nil // what is missing may yet make it fit
+	if err != nil && len(problems) > 0 && validateContent(ctx, c.Type, b, nil) == nil {
+		return nil // it may become valid once the missing items exist
 	}
-	if err != nil && d.refused != nil {
-		return badContent(c.Type, fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", d.refused.Path()))
+	if err != nil && res.denied != nil {
+		return badContent(c.Type, fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
 	}
-	if d.secrets {
+	if res.sawSecret {
 		return withoutDetails(err)
 	}
 	return err

@@ -15,13 +15,13 @@ import (
 // jsonSchema is the text of an item's JSON Schema, or nil for none.
 type jsonSchema []byte
 
-// newSchema rejects a text that is no JSON Schema.
+// newSchema rejects a text that is not a valid JSON Schema.
 func newSchema(ctx context.Context, text []byte) (jsonSchema, error) {
-	return text, schema.Check(forCaller(ctx), text)
+	return text, schema.Check(withSandboxOwner(ctx), text)
 }
 
-// forCaller lets users take turns in the sandbox, so that one user's schemas cannot block the others'.
-func forCaller(ctx context.Context) context.Context {
+// withSandboxOwner charges sandbox time to the caller, so that one user's schemas cannot starve other users.
+func withSandboxOwner(ctx context.Context) context.Context {
 	return sandbox.WithOwner(ctx, "user "+auth.FromContext(ctx).Name)
 }
 
@@ -30,7 +30,7 @@ func (s jsonSchema) checkJSON(ctx context.Context, scratch *memory.Scratch, b []
 	if err := scratch.Grow(len(s) + len(b)); err != nil { // the request to the sandbox is a copy
 		return err
 	}
-	return schema.Validate(forCaller(ctx), s, b)
+	return schema.Validate(withSandboxOwner(ctx), s, b)
 }
 
 // checkValue rejects a parsed content that does not match the schema.

@@ -12,15 +12,15 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Secret contents are sealed before they are proposed, so they lie sealed in the log, the state
-// file, snapshots and backups. They are opened only for those who may read them. That holds for
-// checks too: whether a secret fits a schema, or equals a guess, tells what it is.
+// Secret contents are encrypted before they are proposed, so they are encrypted in the log, the state
+// file, snapshots and backups. Their plaintext is used only for callers who may read them. That includes
+// checks, because learning whether a secret matches a schema or equals a guess reveals it.
 
-// purposeOf binds what is sealed to its item.
+// purposeOf returns the encryption purpose that binds a ciphertext to its item.
 func purposeOf(a api.Address) string { return "config/" + a.Path() }
 
-// openContent gives the bytes of a content as they were written.
-func openContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []byte) ([]byte, error) {
+// decryptContent returns the plaintext of a stored content, which need not be secret.
+func decryptContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []byte) ([]byte, error) {
 	if !c.Secret {
 		return stored, nil
 	}
@@ -32,70 +32,72 @@ func openContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []byt
 	return plain, nil
 }
 
-func (s *Service) open(a api.Address, c *api.Content, stored []byte) ([]byte, error) {
-	return openContent(s.keys, a, c, stored)
+func (s *Service) decrypt(a api.Address, c *api.Content, stored []byte) ([]byte, error) {
+	return decryptContent(s.keys, a, c, stored)
 }
 
-// seal gives a content as it is stored when it is secret. The same bytes look different each time
-// they are sealed. So those that the item has already are taken as they are: what is published
-// already is no new release. That is only for callers who may read the secret.
-func (s *Service) seal(ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
-	for have, key := range row.Present {
-		if !have.Secret || have.Type != c.Type || !s.callerMayRead(ctx)(a) {
+// encrypt returns the metadata and ciphertext of a secret content.
+//
+// Encryption is randomized, so publishing an unchanged secret would create a new release. To avoid that,
+// encrypt reuses the ciphertext of a current content with the same plaintext, but only if the caller may
+// read the secret.
+func (s *Service) encrypt(ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
+	for existing, key := range row.Present {
+		if !existing.Secret || existing.Type != c.Type || !s.callerSecretAccess(ctx)(a) {
 			continue
 		}
 		stored, _ := table.Content(v, key)
-		if plain, err := s.open(a, have, stored); err == nil && bytes.Equal(plain, b) {
-			return *have, bytes.Clone(stored), nil
+		if plain, err := s.decrypt(a, existing, stored); err == nil && bytes.Equal(plain, b) {
+			return *existing, bytes.Clone(stored), nil
 		}
 	}
 
-	sealed, err := s.keys.Seal(purposeOf(a), b)
+	encrypted, err := s.keys.Seal(purposeOf(a), b)
 	if err != nil {
 		return c, nil, err
 	}
-	c.Secret, c.Size, c.Hash = true, len(sealed), hashOf(c.Type, sealed)
-	return c, sealed, nil
+	c.Secret, c.Size, c.Hash = true, len(encrypted), hashOf(c.Type, encrypted)
+	return c, encrypted, nil
 }
 
-// sealAll seals every content that an op brings.
-func (s *Service) sealAll(ctx context.Context, v state.Reader, row *table.Row, exists bool, op *table.Op) error {
+// encryptOp encrypts all contents of an op.
+func (s *Service) encryptOp(ctx context.Context, v state.Reader, row *table.Row, exists bool, op *table.Op) error {
 	if !exists {
 		row = &table.Row{}
 	}
-	one := func(c **api.Content, b *[]byte) error {
+	encryptOne := func(c **api.Content, b *[]byte) error {
 		if *c == nil {
 			return nil
 		}
-		sealed, stored, err := s.seal(ctx, v, row, op.Address, **c, *b)
-		*c, *b = &sealed, stored
+		encrypted, stored, err := s.encrypt(ctx, v, row, op.Address, **c, *b)
+		*c, *b = &encrypted, stored
 		return err
 	}
 
-	err := one(&op.Content, &op.Bytes)
+	err := encryptOne(&op.Content, &op.Bytes)
 	for i := 0; err == nil && i < len(op.Parts); i++ {
-		err = one(&op.Parts[i].Content, &op.Parts[i].Bytes)
+		err = encryptOne(&op.Parts[i].Content, &op.Parts[i].Bytes)
 	}
 	return err
 }
 
-// mayRead tells whose secrets a caller may read.
-func (s *Service) mayRead(ctx context.Context, who auth.Principal) func(api.Address) bool {
-	return func(a api.Address) bool { return s.auth.Allow(ctx, who, auth.Read, api.SecretResource(a)) == nil }
+// secretAccess returns a function that reports whether principal may read an item's secret content.
+func (s *Service) secretAccess(ctx context.Context, principal auth.Principal) func(api.Address) bool {
+	return func(a api.Address) bool { return s.auth.Allow(ctx, principal, auth.Read, api.SecretResource(a)) == nil }
 }
 
-// callerMayRead is mayRead for the caller of a request.
-func (s *Service) callerMayRead(ctx context.Context) func(api.Address) bool {
-	return s.mayRead(ctx, auth.FromContext(ctx))
+// callerSecretAccess is secretAccess for the caller of a request.
+func (s *Service) callerSecretAccess(ctx context.Context) func(api.Address) bool {
+	return s.secretAccess(ctx, auth.FromContext(ctx))
 }
 
-// errSchemaOnSecret refuses to check a secret against a schema for a caller who may not read it.
+// errSchemaOnSecret is the error for validating a secret against a schema when the caller may not read it.
 func errSchemaOnSecret(a api.Address) error {
 	return errs.New(errs.Forbidden, "schema: %[1]s is secret; validating it against a schema requires permission to read it: allow read secret/%[1]s", a.Path()).
 		With(errs.Detail{Field: "schema", Value: a.Path()})
 }
 
-// withoutDetails leaves out of a refusal what it tells of a secret content.
+// withoutDetails replaces a validation error, which may quote secret content, with a generic one.
 func withoutDetails(err error) error {
 	if !errs.Has(err, errs.InvalidArgument) {
 		return err
@@ -104,47 +106,48 @@ func withoutDetails(err error) error {
 		With(errs.Detail{Field: "content"})
 }
 
-// unifiedSecrets takes the place of a difference between secrets.
-func unifiedSecrets(from, to string, equal bool) string {
+// secretDiff returns the placeholder for a diff that involves a secret.
+func secretDiff(from, to string, equal bool) string {
 	if equal {
 		return ""
 	}
 	return "--- " + from + "\n+++ " + to + "\nThe contents differ and are secret.\n"
 }
 
-// Reseal gives the contents that were sealed with an older key, sealed anew.
-func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
-	goOn := true
-	renew := func(a api.Address, c *api.Content, key []byte) {
+// Reseal supports key rotation. It re-encrypts each content that was encrypted with an older key and
+// passes it to yield, until yield returns false.
+func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, reencrypted []byte) bool) (err error) {
+	more := true
+	reencrypt := func(a api.Address, c *api.Content, key []byte) {
 		stored, ok := table.Content(v, key)
-		if !ok || !c.Secret || s.keys.IsNewest(stored) || err != nil || !goOn {
+		if !ok || !c.Secret || s.keys.IsNewest(stored) || err != nil || !more {
 			return
 		}
-		plain, e := s.open(a, c, stored)
+		plain, e := s.decrypt(a, c, stored)
 		if e != nil {
 			err = e
 			return
 		}
-		renewed, e := s.keys.Seal(purposeOf(a), plain)
+		reencrypted, e := s.keys.Seal(purposeOf(a), plain)
 		if err = e; err == nil {
-			goOn = yield(table.Contents, key, renewed)
+			more = yield(table.Contents, key, reencrypted)
 		}
 	}
 
 	indexOf(v).Ascend("", func(_ string, row *table.Row) bool {
 		for c, key := range row.Present {
-			renew(row.Address, c, key)
+			reencrypt(row.Address, c, key)
 		}
-		older := table.Releases(v, row.ID, 0, func(rel api.Release) bool {
+		historyErr := table.Releases(v, row.ID, 0, func(rel api.Release) bool {
 			if row.Release == nil || rel.Number != row.Release.Number {
-				renew(row.Address, &rel.Content, table.ReleaseKey(row.ID, rel.Number))
+				reencrypt(row.Address, &rel.Content, table.ReleaseKey(row.ID, rel.Number))
 			}
-			return err == nil && goOn
+			return err == nil && more
 		})
 		if err == nil {
-			err = older
+			err = historyErr
 		}
-		return err == nil && goOn
+		return err == nil && more
 	})
 	return err
 }

@@ -1,16 +1,15 @@
-// Package config is the configuration centre: items by area, group and key, drafted,
-// published, rolled back, given to some clients first, inherited from area to area,
-// and told to whoever listens.
+// Package config is the configuration centre. It stores items by area, group and key, with drafts,
+// releases, rollbacks and canary releases. Areas inherit items from their ancestors, and clients can
+// listen for changes.
 //
-// It owns what a content must look like, how an effective value comes about
-// (inheritance, quoted and global groups, gray releases, references), the listeners
-// of this node, and three loops on the leader: what is due is published, what is
-// too old is forgotten, and so are the reports of nodes that are gone. What is
-// replicated is in internal/table, the words on the wire are in api.
+// This package validates contents, computes effective values (inheritance, included and global groups,
+// canary releases, references) and tracks this node's listening clients. Three leader loops publish
+// scheduled releases, delete expired releases and delete stale listener reports. The replicated state is
+// in internal/table, and the request and response types are in api.
 //
-// A Service is safe for concurrent use; a Listening is read by one goroutine. Doors
-// ask the authorizer before they call; the service asks it about secret contents alone. Doors (rest, native) and the
-// composition import it.
+// A Service is safe for concurrent use; a Listening is not. The gate authorizes requests before they
+// reach the service. The service checks only the permissions that the gate cannot derive from a request:
+// for secrets, for areas selected by scopes, and for references in imported or cloned contents.
 package config
 
 import (
@@ -36,19 +35,18 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Register declares the tables and commands of the configuration centre. tree is
-// what areas.Register gave.
+// Register declares the tables and commands of the configuration centre. tree is the result of areas.Register.
 func Register(reg *state.Registry, tree *areas.Registered) { table.Register(reg, tree) }
 
-// Deps are what a Service is wired to.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
-	Keys    *seal.Keyring         // that seal secret contents; nil has none
-	Auth    auth.Authorizer       // who may read them, and areas that scopes choose; nil allows everybody
-	Clock   clock.Clock           // nil is the system's
+	Keys    *seal.Keyring         // encrypts secret contents; nil is an empty keyring
+	Auth    auth.Authorizer       // nil allows everything
+	Clock   clock.Clock           // nil selects the system clock
 	Logger  *slog.Logger          // nil discards
-	Metrics prometheus.Registerer // nil is none
+	Metrics prometheus.Registerer // nil registers no metrics
 }
 
 // Service is the configuration centre of one node.
@@ -62,17 +60,16 @@ type Service struct {
 	cfg     atomic.Pointer[Config]
 	metrics *metrics
 
-	bell      bell
-	cache     cache
-	listeners registry
-	given     given
+	notifier  notifier
+	cache     effectiveCache
+	listeners listenerRegistry
+	versions  versionCache
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// New makes the service and hangs its loops on the leadership. It is called before
-// the replica starts.
+// New returns a service and registers its leader loops. It must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)
@@ -93,7 +90,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 
-	s.bell.ch = make(chan struct{})
+	s.notifier.ch = make(chan struct{})
 	s.listeners.init()
 	s.metrics = newMetrics(d.Metrics, s)
 
@@ -103,27 +100,25 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// SetConfig takes other settings over while the service runs. Only those with the tag live
-// may differ from the present ones.
+// SetConfig replaces the settings at run time. Only fields with the tag live may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Config gives the settings.
+// Config returns the current settings.
 func (s *Service) Config() Config { return *s.cfg.Load() }
 
-// Start begins to follow changes and to report the listeners.
+// Start starts the goroutines that watch for changes and report this node's listening clients.
 func (s *Service) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	for _, topic := range []watch.Topic{watch.TopicConfig, areas.Topic} {
 		changes := watch.Follow(s.events, watch.Filter{Topic: topic}, 0)
-		s.wg.Go(func() { s.follow(ctx, changes) })
+		s.wg.Go(func() { s.notifyOnChange(ctx, changes) })
 	}
 	s.wg.Go(func() { s.reportLoop(ctx) })
 	return nil
 }
 
-// Stop ends what Start began and withdraws the node's report. The replica must
-// still run.
+// Stop stops the goroutines and deletes this node's listener report. The replica must still be running.
 func (s *Service) Stop(ctx context.Context) error {
 	if s.cancel == nil {
 		return nil
@@ -133,37 +128,36 @@ func (s *Service) Stop(ctx context.Context) error {
 	return s.withdrawReport(ctx)
 }
 
-// follow rings the bell at every change. After changes that were missed too: whoever looks
-// then sees all of them.
-func (s *Service) follow(ctx context.Context, changes *watch.Follower) {
+// notifyOnChange wakes all waiters after each change. Missed events need no special handling, because a
+// waiter reads the whole current state.
+func (s *Service) notifyOnChange(ctx context.Context, changes *watch.Follower) {
 	defer changes.Close()
 	for {
 		if _, _, err := changes.Next(ctx); err != nil {
 			return
 		}
-		s.bell.ring()
+		s.notifier.notify()
 	}
 }
 
-// bell wakes everybody who waits for a change.
-type bell struct {
+// notifier wakes all goroutines that wait for a change.
+type notifier struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// next gives a channel that is closed at the next ring. It comes before the look
-// at the state, so that no change falls between the two.
-func (b *bell) next() <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.ch
+// next returns a channel that the next notify closes. Call it before reading the state, so that no change is missed.
+func (n *notifier) next() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.ch
 }
 
-func (b *bell) ring() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	close(b.ch)
-	b.ch = make(chan struct{})
+func (n *notifier) notify() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	close(n.ch)
+	n.ch = make(chan struct{})
 }
 
 func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
@@ -173,7 +167,7 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 
 func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*table.Index) }
 
-// write proposes a batch.
+// write proposes ops as one atomic batch, and returns its result and store revision.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (table.Written, uint64, error) {
 	s.metrics.writes.Inc()
 	res, err := replica.Submit(ctx, s.replica, table.KindWrite, table.Batch(ops).Encode())
@@ -184,8 +178,8 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (table.Written, ui
 	return w, res.Revision, err
 }
 
-// one proposes one op and gives the item as it now is.
-func (s *Service) one(ctx context.Context, op table.Op) (*api.Item, error) {
+// writeOne proposes one op and returns the updated item.
+func (s *Service) writeOne(ctx context.Context, op table.Op) (*api.Item, error) {
 	w, _, err := s.write(ctx, op)
 	if err != nil {
 		return nil, err

@@ -10,38 +10,37 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// PublishDrafts publishes the drafts of several items in one step, now or at a time: all of
-// them, or none.
-func (s *Service) PublishDrafts(ctx context.Context, r api.PublishDraftsRequest) (*api.Outcome, error) {
-	if n := len(r.Items); n == 0 || n > api.MaxTogether {
+// PublishDrafts atomically publishes the drafts of several items, or schedules them if req.At is set.
+func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsRequest) (*api.Outcome, error) {
+	if n := len(req.Items); n == 0 || n > api.MaxTogether {
 		return nil, errs.Invalid("items", n, "1 to "+itoa(api.MaxTogether)+" items")
 	}
-	if err := checkText("comment", r.Comment); err != nil {
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	do := table.DoPublish
-	if r.At != nil {
-		if err := s.checkTime(*r.At); err != nil {
+	verb := table.DoPublish
+	if req.At != nil {
+		if err := s.checkScheduleTime(*req.At); err != nil {
 			return nil, err
 		}
-		do = table.DoSchedule
+		verb = table.DoSchedule
 	}
 
-	ops := make([]table.Op, len(r.Items))
-	for i := range r.Items {
-		item := &r.Items[i]
+	ops := make([]table.Op, len(req.Items))
+	for i := range req.Items {
+		item := &req.Items[i]
 		if err := item.Check(); err != nil {
 			return nil, err
 		}
-		ops[i] = table.Op{Do: do, Address: item.Address, At: r.At, If: &item.Revision, Comment: r.Comment}
+		ops[i] = table.Op{Do: verb, Address: item.Address, At: req.At, If: &item.Revision, Comment: req.Comment}
 	}
 
-	// What is missing may be gone because this very request was carried out before, and its
-	// answer was lost: then the first answer counts.
-	refusal := s.checkDrafts(ctx, ops)
-	missing := errs.Has(refusal, errs.NotFound) || errs.Has(refusal, errs.FailedPrecond)
-	if refusal != nil && (!missing || command.RequestIDFrom(ctx) == (command.RequestID{})) {
-		return nil, refusal
+	// A draft may be missing because this request is a retry, and its first attempt published the draft.
+	// Propose such a request anyway, so that its request ID returns the first result.
+	checkErr := s.checkDrafts(ctx, ops)
+	missing := errs.Has(checkErr, errs.NotFound) || errs.Has(checkErr, errs.FailedPrecond)
+	if checkErr != nil && (!missing || command.RequestIDFrom(ctx) == (command.RequestID{})) {
+		return nil, checkErr
 	}
 	written, revision, err := s.write(ctx, ops...)
 	if err != nil {
@@ -50,16 +49,16 @@ func (s *Service) PublishDrafts(ctx context.Context, r api.PublishDraftsRequest)
 
 	out := &api.Outcome{Revision: revision}
 	for i := range ops {
-		did := "same"
+		action := "same"
 		if i < len(written.Changed) && written.Changed[i] {
-			did = "change"
+			action = "change"
 		}
-		out.Steps = append(out.Steps, api.Step{Address: ops[i].Address, Did: did})
+		out.Steps = append(out.Steps, api.Step{Address: ops[i].Address, Did: action})
 	}
 	return out, nil
 }
 
-// checkDrafts checks each draft as it will stand beside the others.
+// checkDrafts validates each draft as if all the others were already published.
 func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 	v, err := s.view(ctx, false)
 	if err != nil {
@@ -67,32 +66,32 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 	}
 	defer v.Release()
 
-	together := candidates{}
+	drafts := candidates{}
 	for i := range ops {
-		at := ops[i].Address
-		row, ok, err := table.GetRow(v, at)
+		addr := ops[i].Address
+		row, ok, err := table.GetRow(v, addr)
 		if err != nil {
 			return err
 		}
 		if !ok {
-			return table.NotFound(at)
+			return table.NotFound(addr)
 		}
 		c, b, err := draftOf(v, &row)
 		if err == nil && c.Secret { // decrypting makes one copy
 			err = memory.Reserve(ctx, len(b)/memory.Copies)
 		}
 		if err == nil {
-			b, err = s.open(at, &c, b)
+			b, err = s.decrypt(addr, &c, b)
 		}
 		if err != nil {
 			return err
 		}
-		together[at] = &candidate{address: at, content: c, bytes: b}
+		drafts[addr] = &candidate{address: addr, content: c, bytes: b}
 	}
 
-	for at, draft := range together {
-		if err := s.check(ctx, v, at, draft.content, draft.bytes, together); err != nil {
-			return inItem(&api.Archived{Address: at}, err)
+	for addr, draft := range drafts {
+		if err := s.checkContent(ctx, v, addr, draft.content, draft.bytes, drafts); err != nil {
+			return itemError(&api.Archived{Address: addr}, err)
 		}
 	}
 	return nil

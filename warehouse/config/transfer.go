@@ -18,42 +18,42 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// intake is a set of contents that are taken in as a whole.
-type intake struct {
-	list     []api.Archived
+// importBatch holds the items and options of one import or clone.
+type importBatch struct {
+	items    []api.Archived
 	ifExists string
 	draft    bool
 	dryRun   bool
 	comment  string
 	by       string
-	with     candidates // what is published together
+	pending  candidates // the contents that the batch publishes
 }
 
-// takeIn writes all of it in one command, or nothing.
-func (s *Service) takeIn(ctx context.Context, in intake) (*api.Outcome, error) {
-	switch in.ifExists {
+// importItems validates a batch and writes it atomically, in one command.
+func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outcome, error) {
+	switch batch.ifExists {
 	case "":
-		in.ifExists = api.IfExistsFail
+		batch.ifExists = api.IfExistsFail
 	case api.IfExistsFail, api.IfExistsSkip, api.IfExistsOverwrite:
 	default:
-		return nil, errs.Invalid("if_exists", in.ifExists, "fail, skip or overwrite")
+		return nil, errs.Invalid("if_exists", batch.ifExists, "fail, skip or overwrite")
 	}
-	if err := checkText("comment", in.comment); err != nil {
+	if err := checkText("comment", batch.comment); err != nil {
 		return nil, err
 	}
-	if len(in.list) > api.MaxIntake {
-		return nil, errs.New(errs.TooLarge, "%d items exceeds the limit of %d per request; import them in batches, as nekoq config import does", len(in.list), api.MaxIntake).
-			With(errs.Detail{Field: "items", Value: itoa(len(in.list)), Limit: itoa(api.MaxIntake)})
+	if len(batch.items) > api.MaxIntake {
+		return nil, errs.New(errs.TooLarge, "%d items exceeds the limit of %d per request; import them in batches, as nekoq config import does", len(batch.items), api.MaxIntake).
+			With(errs.Detail{Field: "items", Value: itoa(len(batch.items)), Limit: itoa(api.MaxIntake)})
 	}
-	if err := memory.FromContext(ctx).Cover(memory.SizeOf(in.list)); err != nil { // it came compressed
+	if err := memory.FromContext(ctx).Cover(memory.SizeOf(batch.items)); err != nil { // the request was compressed
 		return nil, err
 	}
-	for i := range in.list {
-		if err := plainText(&in.list[i]); err != nil {
+	for i := range batch.items {
+		if err := normalizeText(&batch.items[i]); err != nil {
 			return nil, err
 		}
-		if err := s.mayRefer(ctx, &in.list[i]); err != nil {
-			return nil, inItem(&in.list[i], err)
+		if err := s.authorizeReferences(ctx, &batch.items[i]); err != nil {
+			return nil, itemError(&batch.items[i], err)
 		}
 	}
 
@@ -62,9 +62,9 @@ func (s *Service) takeIn(ctx context.Context, in intake) (*api.Outcome, error) {
 		return nil, err
 	}
 	out := &api.Outcome{Steps: []api.Step{}}
-	ops, err := s.plan(ctx, v, &in, out)
+	ops, err := s.planImport(ctx, v, &batch, out)
 	v.Release()
-	if err != nil || in.dryRun || len(ops) == 0 {
+	if err != nil || batch.dryRun || len(ops) == 0 {
 		return out, err
 	}
 	_, rev, err := s.write(ctx, ops...)
@@ -72,59 +72,59 @@ func (s *Service) takeIn(ctx context.Context, in intake) (*api.Outcome, error) {
 	return out, err
 }
 
-// mayRefer asks whether the caller may read what the contents of an item refer to.
-func (s *Service) mayRefer(ctx context.Context, x *api.Archived) error {
-	demands := api.NeedsOfReferences(x.Address, x.Bytes)
-	for i := range x.Parts {
-		demands = append(demands, api.NeedsOfReferences(x.Address, x.Parts[i].Bytes)...)
+// authorizeReferences checks that the caller may read everything that an item's contents reference.
+func (s *Service) authorizeReferences(ctx context.Context, item *api.Archived) error {
+	demands := api.NeedsOfReferences(item.Address, item.Bytes)
+	for i := range item.Parts {
+		demands = append(demands, api.NeedsOfReferences(item.Address, item.Parts[i].Bytes)...)
 	}
 	return auth.Ask(ctx, s.auth, demands)
 }
 
-// plainText brings everything that an archive holds of an item into the form in which it
-// is stored.
-func plainText(x *api.Archived) (err error) {
-	if x.Bytes, err = api.Bytes(x.Bytes).Plain(); err != nil {
-		return inItem(x, err)
+// normalizeText converts all contents of an item to plain UTF-8, the form in which they are stored.
+func normalizeText(item *api.Archived) (err error) {
+	if item.Bytes, err = api.Bytes(item.Bytes).Plain(); err != nil {
+		return itemError(item, err)
 	}
-	for i := range x.Parts {
-		if x.Parts[i].Bytes, err = api.Bytes(x.Parts[i].Bytes).Plain(); err != nil {
-			return inItem(x, err)
+	for i := range item.Parts {
+		if item.Parts[i].Bytes, err = api.Bytes(item.Parts[i].Bytes).Plain(); err != nil {
+			return itemError(item, err)
 		}
 	}
 	return nil
 }
 
-// inItem tells which item of an archive an error is about.
-func inItem(x *api.Archived, err error) error {
+// itemError prefixes an error with the item's path.
+func itemError(item *api.Archived, err error) error {
 	e := errs.From(err)
-	return errs.New(e.Code, "%s: %s", x.Path(), e.Message).With(errs.Detail{Field: x.Path(), Help: e.Message})
+	return errs.New(e.Code, "%s: %s", item.Path(), e.Message).With(errs.Detail{Field: item.Path(), Help: e.Message})
 }
 
-func (s *Service) plan(ctx context.Context, v *state.View, in *intake, out *api.Outcome) (ops []table.Op, err error) {
+// planImport returns the ops for a batch, and appends the action for each item to out.Steps.
+func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBatch, out *api.Outcome) (ops []table.Op, err error) {
 	total, created := int64(0), 0
 	seen := map[api.Address]bool{}
-	in.with = s.together(v, in)
-	for i := range in.list {
+	batch.pending = s.pendingContents(v, batch)
+	for i := range batch.items {
 		if err := ctx.Err(); err != nil {
 			return nil, errs.From(err)
 		}
-		console.Report(ctx, int64(i), int64(len(in.list)))
+		console.Report(ctx, int64(i), int64(len(batch.items)))
 
-		x := &in.list[i]
-		if seen[x.Address] {
-			return nil, errs.Invalid("key", x.Path(), "each item only once")
+		item := &batch.items[i]
+		if seen[item.Address] {
+			return nil, errs.Invalid("key", item.Path(), "each item only once")
 		}
-		seen[x.Address] = true
-		op, did, err := s.planOne(ctx, v, in, x)
+		seen[item.Address] = true
+		op, action, err := s.planItem(ctx, v, batch, item)
 		if err != nil {
-			return nil, inItem(x, err)
+			return nil, itemError(item, err)
 		}
-		out.Steps = append(out.Steps, api.Step{Address: x.Address, Did: did})
+		out.Steps = append(out.Steps, api.Step{Address: item.Address, Did: action})
 		if op == nil {
 			continue
 		}
-		if did == "create" {
+		if action == "create" {
 			created++
 		}
 		if total += int64(op.Size()); total > s.cfg.Load().MaxImportBytes {
@@ -133,84 +133,85 @@ func (s *Service) plan(ctx context.Context, v *state.View, in *intake, out *api.
 		}
 		ops = append(ops, *op)
 	}
-	return ops, s.roomFor(indexOf(v), created)
+	return ops, s.checkItemLimit(indexOf(v), created)
 }
 
-// together gives the contents that the intake publishes. They come at once, so each
-// is checked as it will stand beside the others.
-func (s *Service) together(v *state.View, in *intake) candidates {
+// pendingContents returns the contents that the batch publishes, so that references between its items
+// resolve during validation.
+func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates {
 	out := candidates{}
-	if in.draft {
+	if batch.draft {
 		return out
 	}
-	for i := range in.list {
-		x := &in.list[i]
-		row, exists := indexOf(v).Item(x.Address)
-		if x.Unpublished || exists && in.ifExists == api.IfExistsSkip {
+	for i := range batch.items {
+		item := &batch.items[i]
+		row, exists := indexOf(v).Item(item.Address)
+		if item.Unpublished || exists && batch.ifExists == api.IfExistsSkip {
 			continue
 		}
-		c, err := s.describe(typeAt(x.Address, row, exists && x.Schema == "", x.Type), x.Bytes)
-		if err == nil { // else it is refused when its turn comes
-			out[x.Address] = &candidate{address: x.Address, content: c, bytes: x.Bytes}
+		c, err := s.describeContent(contentTypeFor(item.Address, row, exists && item.Schema == "", item.Type), item.Bytes)
+		if err == nil { // otherwise planItem reports the error
+			out[item.Address] = &candidate{address: item.Address, content: c, bytes: item.Bytes}
 		}
 	}
 	return out
 }
 
-// planOne gives the op that takes one item in, nil when nothing is to be done.
-func (s *Service) planOne(ctx context.Context, v *state.View, in *intake, x *api.Archived) (*table.Op, string, error) {
-	if err := x.Check(); err != nil {
+// planItem returns the op that imports an item, and the action: "create", "change", "skip" or "same". The
+// op is nil for the last two.
+func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatch, item *api.Archived) (*table.Op, string, error) {
+	if err := item.Check(); err != nil {
 		return nil, "", err
 	}
 
-	op := table.Op{Do: table.DoPublish, Address: x.Address, By: in.by, Comment: in.comment, Bytes: x.Bytes, If: new(uint64)}
-	if in.draft {
+	op := table.Op{Do: table.DoPublish, Address: item.Address, By: batch.by, Comment: batch.comment, Bytes: item.Bytes, If: new(uint64)}
+	if batch.draft {
 		op.Do = table.DoDraft
 	}
 
-	row, exists := indexOf(v).Item(x.Address)
-	did := "create"
-	if exists && in.ifExists == api.IfExistsSkip {
+	row, exists := indexOf(v).Item(item.Address)
+	action := "create"
+	if exists && batch.ifExists == api.IfExistsSkip {
 		return nil, "skip", nil
 	}
 	if exists {
-		op.If, did = &row.Revision, "change"
-	} else if _, ok := s.newReading(ctx, v, &api.Client{}).tree.Get(x.Area); !ok {
-		return nil, "", errs.New(errs.NotFound, "area %q not found; create it first", x.Area)
+		op.If, action = &row.Revision, "change"
+	} else if _, ok := s.newResolver(ctx, v, &api.Client{}).tree.Get(item.Area); !ok {
+		return nil, "", errs.New(errs.NotFound, "area %q not found; create it first", item.Area)
 	}
 
-	secret := x.Secret || exists && row.IsSecret()
-	check, err := s.intakeContent(ctx, v, in, x, &op, secret)
+	secret := item.Secret || exists && row.IsSecret()
+	check, err := s.prepareImportContent(ctx, v, batch, item, &op, secret)
 	if err != nil {
 		return nil, "", err
 	}
-	if err := s.intakeParts(in, x, &op, check); err != nil {
+	if err := s.prepareParts(batch, item, &op, check); err != nil {
 		return nil, "", err
 	}
 	if secret {
-		if err := s.sealAll(ctx, v, row, exists, &op); err != nil {
+		if err := s.encryptOp(ctx, v, row, exists, &op); err != nil {
 			return nil, "", err
 		}
 	}
 
 	switch {
 	case !exists:
-		return &op, did, table.CheckImport(&op, &table.Row{})
-	case !in.draft && holdsAll(row, x, &op):
+		return &op, action, table.CheckImport(&op, &table.Row{})
+	case !batch.draft && isUpToDate(row, item, &op):
 		return nil, "same", nil
-	case in.ifExists == api.IfExistsFail:
+	case batch.ifExists == api.IfExistsFail:
 		return nil, "", errs.New(errs.AlreadyExists, "already exists with different content; set if_exists to skip or overwrite")
 	}
-	return &op, did, table.CheckImport(&op, row)
+	return &op, action, table.CheckImport(&op, row)
 }
 
-// holdsAll tells whether an item has all that would be taken in. Its history is its
-// own.
-func holdsAll(row *table.Row, x *api.Archived, op *table.Op) bool {
+// isUpToDate reports whether row already has everything that op would import. It ignores the history,
+// because an existing item keeps its own.
+func isUpToDate(row *table.Row, item *api.Archived, op *table.Op) bool {
 	switch {
 	case op.Content != nil && (row.Release == nil || row.Release.Content != *op.Content):
 		return false
-	case x.Description != "" && x.Description != row.Description, op.ReadOnly != nil && !row.ReadOnly:
+	case item.Description != "" && item.Description != row.Description, op.ReadOnly != nil && !row.ReadOnly:
 		return false
 	case op.Schema != nil && (row.Schema == nil || *row.Schema != *op.Schema):
 		return false
@@ -228,8 +229,8 @@ func holdsAll(row *table.Row, x *api.Archived, op *table.Op) bool {
 				return false
 			}
 		case api.PartGray:
-			at := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == p.Name })
-			if at < 0 || row.Gray[at].Content != *p.Content || row.Gray[at].Priority != p.Priority || !reflect.DeepEqual(row.Gray[at].Rule, *p.Rule) {
+			j := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == p.Name })
+			if j < 0 || row.Gray[j].Content != *p.Content || row.Gray[j].Priority != p.Priority || !reflect.DeepEqual(row.Gray[j].Rule, *p.Rule) {
 				return false
 			}
 		}
@@ -237,34 +238,34 @@ func holdsAll(row *table.Row, x *api.Archived, op *table.Op) bool {
 	return true
 }
 
-// checker checks one more content of the item that is being taken in.
-type checker func(typ string, b []byte) (api.Content, error)
+// contentChecker validates a content of the item being imported, and returns its metadata.
+type contentChecker func(typ string, b []byte) (api.Content, error)
 
-// withholdingDetails returns a checker whose errors quote nothing of the content.
-func withholdingDetails(check checker) checker {
+// withholdingDetails returns a contentChecker whose errors do not quote the content.
+func withholdingDetails(check contentChecker) contentChecker {
 	return func(typ string, b []byte) (api.Content, error) {
 		c, err := check(typ, b)
 		return c, withoutDetails(err)
 	}
 }
 
-// intakeContent checks what is to be published against the schema that comes with
-// it, else against that of the item, and gives how to check the rest.
-func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, x *api.Archived, op *table.Op, secret bool) (checker, error) {
-	if x.Description != "" {
-		if err := checkText("description", x.Description); err != nil {
+// prepareImportContent validates an item's description, schema and published content, and sets them in
+// op. It returns the checker for the item's other contents.
+func (s *Service) prepareImportContent(ctx context.Context, v *state.View, batch *importBatch, item *api.Archived, op *table.Op, secret bool) (contentChecker, error) {
+	if item.Description != "" {
+		if err := checkText("description", item.Description); err != nil {
 			return nil, err
 		}
-		op.Description = &x.Description
+		op.Description = &item.Description
 	}
 
 	check := func(typ string, b []byte) (api.Content, error) {
-		return s.prepareAt(ctx, v, x.Address, typ, b, in.with)
+		return s.describeAndCheck(ctx, v, item.Address, typ, b, batch.pending)
 	}
 
-	// A schema that comes along is the one that the contents must fit.
-	if x.Schema != "" {
-		op.SchemaBytes = []byte(x.Schema)
+	// An imported schema takes precedence over the stored one.
+	if item.Schema != "" {
+		op.SchemaBytes = []byte(item.Schema)
 		op.Schema = &api.Content{Type: api.JSON, Size: len(op.SchemaBytes), Hash: hashOf(api.JSON, op.SchemaBytes)}
 		if len(op.SchemaBytes) > api.MaxSchema {
 			return nil, errs.Invalid("schema", len(op.SchemaBytes), "at most "+itoa(api.MaxSchema)+" bytes")
@@ -275,88 +276,88 @@ func (s *Service) intakeContent(ctx context.Context, v *state.View, in *intake, 
 		}
 		check = func(typ string, b []byte) (api.Content, error) {
 			if typ == "" {
-				typ = format.TypeOf(x.Key)
+				typ = format.TypeOf(item.Key)
 			}
-			c, err := s.describe(typ, b)
+			c, err := s.describeContent(typ, b)
 			if err != nil {
 				return c, err
 			}
-			return c, s.checkUnder(ctx, v, x.Address, c, b, schema, in.with)
+			return c, s.checkWithSchema(ctx, v, item.Address, c, b, schema, batch.pending)
 		}
 	}
 
 	if secret {
 		check = withholdingDetails(check)
 	}
-	if x.Unpublished {
+	if item.Unpublished {
 		return check, nil
 	}
-	c, err := check(x.Type, x.Bytes)
+	c, err := check(item.Type, item.Bytes)
 	op.Content = &c
 	return check, err
 }
 
-// Clone copies what is released in one group to another group or area.
-func (s *Service) Clone(ctx context.Context, r api.CloneRequest) (*api.Outcome, error) {
-	if r.ToGroup == "" {
-		r.ToGroup = r.FromGroup
+// Clone copies the published items of a group to another group or area.
+func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome, error) {
+	if req.ToGroup == "" {
+		req.ToGroup = req.FromGroup
 	}
 
 	for _, c := range []struct {
 		field, name string
 		check       func(field, name string) error
 	}{
-		{"from_area", r.FromArea, areasapi.CheckName},
-		{"from_group", r.FromGroup, api.CheckGroup},
-		{"to_area", r.ToArea, areasapi.CheckName},
-		{"to_group", r.ToGroup, api.CheckGroup},
+		{"from_area", req.FromArea, areasapi.CheckName},
+		{"from_group", req.FromGroup, api.CheckGroup},
+		{"to_area", req.ToArea, areasapi.CheckName},
+		{"to_group", req.ToGroup, api.CheckGroup},
 	} {
 		if err := c.check(c.field, c.name); err != nil {
 			return nil, err
 		}
 	}
 
-	if r.FromArea == r.ToArea && r.FromGroup == r.ToGroup {
-		return nil, errs.Invalid("to_group", r.ToGroup, "a group or area that differs from the source")
+	if req.FromArea == req.ToArea && req.FromGroup == req.ToGroup {
+		return nil, errs.Invalid("to_group", req.ToGroup, "a group or area that differs from the source")
 	}
 
 	v, err := s.view(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	list, err := s.released(ctx, v, r.FromArea, r.FromGroup, s.callerMayRead(ctx))
+	list, err := s.publishedItems(ctx, v, req.FromArea, req.FromGroup, s.callerSecretAccess(ctx))
 	v.Release()
 	if err != nil {
 		return nil, err
 	}
 
-	if len(r.Keys) > 0 {
-		list = slices.DeleteFunc(list, func(x api.Archived) bool { return !slices.Contains(r.Keys, x.Key) })
-		for _, k := range r.Keys {
-			if !slices.ContainsFunc(list, func(x api.Archived) bool { return x.Key == k }) {
-				return nil, table.NotFound(api.Address{Area: r.FromArea, Group: r.FromGroup, Key: k})
+	if len(req.Keys) > 0 {
+		list = slices.DeleteFunc(list, func(item api.Archived) bool { return !slices.Contains(req.Keys, item.Key) })
+		for _, k := range req.Keys {
+			if !slices.ContainsFunc(list, func(item api.Archived) bool { return item.Key == k }) {
+				return nil, table.NotFound(api.Address{Area: req.FromArea, Group: req.FromGroup, Key: k})
 			}
 		}
 	}
 
 	if len(list) == 0 {
-		return nil, errs.New(errs.NotFound, "from_group: %s/%s has no published items", r.FromArea, r.FromGroup).
-			With(errs.Detail{Field: "from_group", Value: r.FromGroup})
+		return nil, errs.New(errs.NotFound, "from_group: %s/%s has no published items", req.FromArea, req.FromGroup).
+			With(errs.Detail{Field: "from_group", Value: req.FromGroup})
 	}
 	for i := range list {
 		if list[i].Secret && list[i].Bytes == nil {
 			return nil, errs.New(errs.Forbidden, "from_group: %s is secret; copying it requires read permission on secret/%s; list the other keys to copy only those", list[i].Path(), list[i].Path()).
 				With(errs.Detail{Field: "keys", Value: list[i].Key})
 		}
-		list[i].Area, list[i].Group = r.ToArea, r.ToGroup
+		list[i].Area, list[i].Group = req.ToArea, req.ToGroup
 	}
-	return s.takeIn(ctx, intake{list: list, ifExists: r.IfExists, draft: r.Draft, dryRun: r.DryRun, comment: r.Comment, by: api.ByClone})
+	return s.importItems(ctx, importBatch{items: list, ifExists: req.IfExists, draft: req.Draft, dryRun: req.DryRun, comment: req.Comment, by: api.ByClone})
 }
 
-// released gives what is published in exactly this area and group, with copies of
-// the bytes; of secrets those that the caller may have. Together they are no more than an import
-// takes.
-func (s *Service) released(ctx context.Context, v *state.View, area, group string, may func(api.Address) bool) (list []api.Archived, err error) {
+// publishedItems returns copies of the published items of one area and group, without inherited items.
+// Secrets are decrypted if mayReadSecret allows it, and have nil bytes otherwise. The total size is
+// limited by config.max_import_bytes.
+func (s *Service) publishedItems(ctx context.Context, v *state.View, area, group string, mayReadSecret func(api.Address) bool) (list []api.Archived, err error) {
 	prefix := string(table.ItemKey(api.Address{Area: area, Group: group}))
 	total := int64(0)
 	indexOf(v).Ascend(prefix, func(k string, row *table.Row) bool {
@@ -372,44 +373,44 @@ func (s *Service) released(ctx context.Context, v *state.View, area, group strin
 			return false
 		}
 
-		var x api.Archived
-		if x, err = archived(v, row); err != nil {
+		var item api.Archived
+		if item, err = toArchived(v, row); err != nil {
 			return false
 		}
-		if err = memory.Reserve(ctx, len(x.Bytes)+len(x.Schema)); err != nil {
+		if err = memory.Reserve(ctx, len(item.Bytes)+len(item.Schema)); err != nil {
 			return false
 		}
-		if x.Secret && may(x.Address) {
-			x.Bytes, err = s.open(x.Address, &row.Release.Content, x.Bytes)
-		} else if x.Secret {
-			x.Bytes = nil
+		if item.Secret && mayReadSecret(item.Address) {
+			item.Bytes, err = s.decrypt(item.Address, &row.Release.Content, item.Bytes)
+		} else if item.Secret {
+			item.Bytes = nil
 		}
 		if err != nil {
 			return false
 		}
 
-		list = append(list, x)
+		list = append(list, item)
 		return true
 	})
 	return list, err
 }
 
-// archived gives an item as an archive holds it, without its parts.
-func archived(v *state.View, row *table.Row) (x api.Archived, err error) {
-	x = api.Archived{Address: row.Address, Description: row.Description, Unpublished: row.Release == nil}
+// toArchived converts an item to its archive form, without parts.
+func toArchived(v *state.View, row *table.Row) (item api.Archived, err error) {
+	item = api.Archived{Address: row.Address, Description: row.Description, Unpublished: row.Release == nil}
 	if row.Release != nil {
 		b, err := contentAt(v, table.ReleaseKey(row.ID, row.Release.Number))
 		if err != nil {
-			return x, err
+			return item, err
 		}
-		x.Type, x.Bytes, x.Secret = row.Release.Type, bytes.Clone(b), row.Release.Secret
+		item.Type, item.Bytes, item.Secret = row.Release.Type, bytes.Clone(b), row.Release.Secret
 	}
 	if row.Schema != nil {
 		b, err := contentAt(v, table.SlotKey(row.ID, table.SlotSchema))
 		if err != nil {
-			return x, err
+			return item, err
 		}
-		x.Schema = string(b)
+		item.Schema = string(b)
 	}
-	return x, nil
+	return item, nil
 }

@@ -10,14 +10,13 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// Validate tells whether a content could be published: one that the request brings, or one
-// that the item has already.
-func (s *Service) Validate(ctx context.Context, r api.ValidateRequest) (*api.Validity, error) {
-	if r.Area == "" && r.Group == "" && r.Which == "" {
-		return s.validateAlone(ctx, &r)
+// Validate reports whether a content could be published. The content is either in the request or stored in the item.
+func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.Validity, error) {
+	if req.Area == "" && req.Group == "" && req.Which == "" {
+		return s.validateWithoutItem(ctx, &req)
 	}
-	at := api.Address{Area: r.Area, Group: r.Group, Key: r.Key}
-	if err := at.Check(); err != nil {
+	addr := api.Address{Area: req.Area, Group: req.Group, Key: req.Key}
+	if err := addr.Check(); err != nil {
 		return nil, err
 	}
 	v, err := s.view(ctx, false)
@@ -25,40 +24,40 @@ func (s *Service) Validate(ctx context.Context, r api.ValidateRequest) (*api.Val
 		return nil, err
 	}
 	defer v.Release()
-	if err := knownArea(v, r.Area); err != nil {
+	if err := checkAreaExists(v, req.Area); err != nil {
 		return nil, err
 	}
 
-	typ, content, secret, err := s.contentToValidate(v, at, &r)
+	typ, content, secret, err := s.contentToValidate(v, addr, &req)
 	if err != nil {
 		return nil, err
 	}
-	if secret && !s.callerMayRead(ctx)(at) {
-		if err := s.check(ctx, v, at, api.Content{Type: typ, Secret: true}, nil, nil); err != nil {
+	if secret && !s.callerSecretAccess(ctx)(addr) {
+		if err := s.checkContent(ctx, v, addr, api.Content{Type: typ, Secret: true}, nil, nil); err != nil {
 			return nil, err
 		}
 		return &api.Validity{Valid: true, Type: typ}, nil
 	}
 
 	if content, err = content.Plain(); err != nil {
-		return refusal(typ, err)
+		return invalidResponse(typ, err)
 	}
-	c, err := s.prepareAt(ctx, v, at, typ, content, nil)
+	c, err := s.describeAndCheck(ctx, v, addr, typ, content, nil)
 	if err != nil && secret {
 		err = withoutDetails(err)
 	}
 	if err != nil {
-		return refusal(c.Type, err)
+		return invalidResponse(c.Type, err)
 	}
 
 	out := &api.Validity{Valid: true, Type: c.Type}
 	if !c.Refs || secret {
 		return out, nil
 	}
-	d := s.newReading(ctx, v, &api.Client{})
-	d.may = s.callerMayRead(ctx)
-	d.own = &candidate{address: at, content: c, bytes: content}
-	resolved, problems, err := d.resolve(at.Area, &picked{address: at, content: c, bytes: content})
+	res := s.newResolver(ctx, v, &api.Client{})
+	res.mayReadSecret = s.callerSecretAccess(ctx)
+	res.pending = &candidate{address: addr, content: c, bytes: content}
+	resolved, problems, err := res.resolve(addr.Area, &selection{address: addr, content: c, bytes: content})
 	if err != nil {
 		return nil, err
 	}
@@ -69,50 +68,50 @@ func (s *Service) Validate(ctx context.Context, r api.ValidateRequest) (*api.Val
 	return out, nil
 }
 
-// contentToValidate gives what the request brings, or what the item has.
-func (s *Service) contentToValidate(v *state.View, at api.Address, r *api.ValidateRequest) (typ string, content api.Bytes, secret bool, err error) {
-	if r.Which == "" {
-		return r.Type, r.Bytes, false, nil
+// contentToValidate returns the request's content, or the decrypted stored content that req.Which selects.
+func (s *Service) contentToValidate(v *state.View, addr api.Address, req *api.ValidateRequest) (typ string, content api.Bytes, secret bool, err error) {
+	if req.Which == "" {
+		return req.Type, req.Bytes, false, nil
 	}
-	if r.Bytes != nil || r.Type != "" {
-		return "", nil, false, errs.Invalid("which", r.Which, "either content or which, not both")
+	if req.Bytes != nil || req.Type != "" {
+		return "", nil, false, errs.Invalid("which", req.Which, "either content or which, not both")
 	}
-	row, ok, err := table.GetRow(v, at)
+	row, ok, err := table.GetRow(v, addr)
 	if err != nil {
 		return "", nil, false, err
 	}
 	if !ok {
-		return "", nil, false, table.NotFound(at)
+		return "", nil, false, table.NotFound(addr)
 	}
-	c, b, err := contentOf(v, &row, "which", r.Which)
+	c, b, err := contentOf(v, &row, "which", req.Which)
 	if err == nil {
-		b, err = s.open(at, &c, b)
+		b, err = s.decrypt(addr, &c, b)
 	}
 	return c.Type, b, c.Secret, err
 }
 
-// validateAlone checks a content that belongs to no item.
-func (s *Service) validateAlone(ctx context.Context, r *api.ValidateRequest) (*api.Validity, error) {
-	typ := r.Type
+// validateWithoutItem checks only the size and syntax of a content.
+func (s *Service) validateWithoutItem(ctx context.Context, req *api.ValidateRequest) (*api.Validity, error) {
+	typ := req.Type
 	if typ == "" {
-		typ = format.TypeOf(r.Key)
+		typ = format.TypeOf(req.Key)
 	}
-	b, err := r.Bytes.Plain()
+	b, err := req.Bytes.Plain()
 	if err == nil {
-		_, err = s.describe(typ, b)
+		_, err = s.describeContent(typ, b)
 	}
 	if err == nil {
-		err = fits(ctx, typ, b, nil)
+		err = validateContent(ctx, typ, b, nil)
 	}
 	if err != nil {
-		return refusal(typ, err)
+		return invalidResponse(typ, err)
 	}
 	return &api.Validity{Valid: true, Type: typ}, nil
 }
 
-// refusal turns what a publication would answer into an answer; what is not the content's
-// fault stays an error.
-func refusal(typ string, err error) (*api.Validity, error) {
+// invalidResponse converts a validation error to a response. An error that the content did not cause
+// remains an error.
+func invalidResponse(typ string, err error) (*api.Validity, error) {
 	if !errs.Has(err, errs.InvalidArgument) && !errs.Has(err, errs.TooLarge) {
 		return nil, err
 	}

@@ -36,11 +36,10 @@ func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (jsonSchem
 	return b, nil
 }
 
-// bring writes an op with a content. Without a type it has that of the item, else
-// the one that the key's ending says. It is checked against the item's schema as
-// this node has it; where that is another when the op is carried out, it is checked
-// once more against the newest.
-func (s *Service) bring(ctx context.Context, op table.Op, typ string, b []byte, secret *bool) (*api.Item, error) {
+// writeContent validates a new content and proposes op with it. The first attempt uses the schema in this
+// node's possibly stale state. If the applier finds a different schema, writeContent validates against
+// the latest one and retries.
+func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b []byte, secret *bool) (*api.Item, error) {
 	if err := op.Address.Check(); err != nil {
 		return nil, err
 	}
@@ -49,31 +48,31 @@ func (s *Service) bring(ctx context.Context, op table.Op, typ string, b []byte, 
 		return nil, err
 	}
 
-	for try := 0; ; try++ {
-		c, stored, under, err := s.prepare(ctx, op.Address, typ, b, secret, try == 0)
+	for attempt := 0; ; attempt++ {
+		c, stored, schemaHash, err := s.prepareContent(ctx, op.Address, typ, b, secret, attempt == 0)
 		if err != nil {
 			return nil, err
 		}
-		op.Content, op.Bytes, op.Under = &c, stored, &under
-		item, err := s.one(ctx, op)
-		if try < 3 && errs.Has(err, errs.Conflict) {
-			ctx = onceMore(ctx)
+		op.Content, op.Bytes, op.Under = &c, stored, &schemaHash
+		item, err := s.writeOne(ctx, op)
+		if attempt < 3 && errs.Has(err, errs.Conflict) {
+			ctx = withoutRequestID(ctx)
 			continue
 		}
 		return item, err
 	}
 }
 
-// onceMore is for a change that was refused and is proposed anew: under its request id
-// it would get the first answer again. Such a change may be carried out twice when its
-// answer is lost, which leaves the same content.
-func onceMore(ctx context.Context) context.Context {
+// withoutRequestID returns a context for proposing a rejected change again, which under its request ID
+// would only return the first rejection. If the response is lost, the change may then be applied twice,
+// which leaves the same content.
+func withoutRequestID(ctx context.Context) context.Context {
 	return command.NewContext(ctx, command.RequestID{})
 }
 
-// prepare checks a content that is to be written, describes it, and seals it if it is secret. It
-// tells the hash of the schema that it was checked against.
-func (s *Service) prepare(ctx context.Context, a api.Address, typ string, b []byte, secret *bool, stale bool) (c api.Content, stored []byte, under string, err error) {
+// prepareContent validates a new content, and encrypts it if it is secret; a nil secret keeps the item's
+// status. It returns the metadata, the bytes to store, and the hash of the schema that it used.
+func (s *Service) prepareContent(ctx context.Context, a api.Address, typ string, b []byte, secret *bool, stale bool) (c api.Content, stored []byte, schemaHash string, err error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
 		return c, nil, "", err
@@ -88,34 +87,36 @@ func (s *Service) prepare(ctx context.Context, a api.Address, typ string, b []by
 		isSecret = *secret
 	}
 
-	if c, err = s.prepareAt(ctx, v, a, typ, b, nil); err != nil && isSecret {
+	if c, err = s.describeAndCheck(ctx, v, a, typ, b, nil); err != nil && isSecret {
 		err = withoutDetails(err)
 	}
 	if err != nil || !isSecret {
 		return c, b, row.Under(), err
 	}
-	c, stored, err = s.seal(ctx, v, row, a, c, b)
+	c, stored, err = s.encrypt(ctx, v, row, a, c, b)
 	return c, stored, row.Under(), err
 }
 
-func (s *Service) prepareAt(ctx context.Context, v *state.View, a api.Address, typ string, b []byte, with candidates) (api.Content, error) {
-	x := indexOf(v)
-	row, known := x.Item(a)
-	c, err := s.describe(typeAt(a, row, known, typ), b)
+// describeAndCheck validates a new content for an item and returns its metadata. For a new item it also
+// checks the item limit.
+func (s *Service) describeAndCheck(ctx context.Context, v *state.View, a api.Address, typ string, b []byte, pending candidates) (api.Content, error) {
+	index := indexOf(v)
+	row, known := index.Item(a)
+	c, err := s.describeContent(contentTypeFor(a, row, known, typ), b)
 	if err != nil {
 		return c, err
 	}
 	if !known {
-		if err := s.roomFor(x, 1); err != nil {
+		if err := s.checkItemLimit(index, 1); err != nil {
 			return c, err
 		}
 	}
-	return c, s.check(ctx, v, a, c, b, with)
+	return c, s.checkContent(ctx, v, a, c, b, pending)
 }
 
-// typeAt is the type of a content for an item: the one given, else that of the
-// item, else the one that the key's ending says.
-func typeAt(a api.Address, row *table.Row, known bool, typ string) string {
+// contentTypeFor returns typ if it is set, or else the type of the item's draft or release, or else the
+// type that the key's extension implies.
+func contentTypeFor(a api.Address, row *table.Row, known bool, typ string) string {
 	switch {
 	case typ != "":
 		return typ
@@ -127,132 +128,131 @@ func typeAt(a api.Address, row *table.Row, known bool, typ string) string {
 	return format.TypeOf(a.Key)
 }
 
-// roomFor refuses more items than there may be.
-func (s *Service) roomFor(x *table.Index, more int) error {
-	if x.Counters.Items+uint64(more) <= uint64(s.cfg.Load().MaxItems) {
+// checkItemLimit rejects new items that would exceed config.max_items.
+func (s *Service) checkItemLimit(index *table.Index, added int) error {
+	if index.Counters.Items+uint64(added) <= uint64(s.cfg.Load().MaxItems) {
 		return nil
 	}
-	return errs.New(errs.Exhausted, "too many items: %d exist, and the limit is config.max_items = %d", x.Counters.Items, s.cfg.Load().MaxItems).
+	return errs.New(errs.Exhausted, "too many items: %d exist, and the limit is config.max_items = %d", index.Counters.Items, s.cfg.Load().MaxItems).
 		With(errs.Detail{Field: "config.max_items", Limit: itoa(s.cfg.Load().MaxItems)})
 }
 
-// Draft writes the draft of an item, which nobody sees before it is published. The
-// item is created when it is not there.
-func (s *Service) Draft(ctx context.Context, r api.WriteRequest) (*api.Item, error) {
-	if err := checkText("comment", r.Comment); err != nil {
+// Draft saves an item's draft, which clients do not receive until it is published. It creates the item if necessary.
+func (s *Service) Draft(ctx context.Context, req api.WriteRequest) (*api.Item, error) {
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.bring(ctx, table.Op{Do: table.DoDraft, Address: r.Address, If: r.IfRevision, Comment: r.Comment}, r.Type, r.Bytes, r.Secret)
+	return s.writeContent(ctx, table.Op{Do: table.DoDraft, Address: req.Address, If: req.IfRevision, Comment: req.Comment}, req.Type, req.Bytes, req.Secret)
 }
 
-// Discard drops the draft.
-func (s *Service) Discard(ctx context.Context, r api.ChangeRequest) (*api.Item, error) {
-	return s.simple(ctx, table.DoDiscard, r)
+// Discard deletes an item's draft.
+func (s *Service) Discard(ctx context.Context, req api.ChangeRequest) (*api.Item, error) {
+	return s.changeItem(ctx, table.DoDiscard, req)
 }
 
-// Unschedule cancels a scheduled publication; its content becomes the draft again,
-// unless there is another.
-func (s *Service) Unschedule(ctx context.Context, r api.ChangeRequest) (*api.Item, error) {
-	return s.simple(ctx, table.DoUnschedule, r)
+// Unschedule cancels a scheduled release. Its content becomes the draft, unless the item already has a draft.
+func (s *Service) Unschedule(ctx context.Context, req api.ChangeRequest) (*api.Item, error) {
+	return s.changeItem(ctx, table.DoUnschedule, req)
 }
 
-// Delete deletes an item. Its history stays for as long as the retention says, and
-// a rollback brings it back.
-func (s *Service) Delete(ctx context.Context, r api.ChangeRequest) (*api.Item, error) {
-	return s.simple(ctx, table.DoDelete, r)
+// Delete deletes an item. A rollback can restore it for as long as its history is retained.
+func (s *Service) Delete(ctx context.Context, req api.ChangeRequest) (*api.Item, error) {
+	return s.changeItem(ctx, table.DoDelete, req)
 }
 
-func (s *Service) simple(ctx context.Context, do table.Verb, r api.ChangeRequest) (*api.Item, error) {
-	if err := r.Check(); err != nil {
+// changeItem proposes an op that needs no content.
+func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.ChangeRequest) (*api.Item, error) {
+	if err := req.Check(); err != nil {
 		return nil, err
 	}
-	if err := checkText("comment", r.Comment); err != nil {
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.one(ctx, table.Op{Do: do, Address: r.Address, If: r.IfRevision, Comment: r.Comment})
+	return s.writeOne(ctx, table.Op{Do: verb, Address: req.Address, If: req.IfRevision, Comment: req.Comment})
 }
 
-// maxAhead bounds how far ahead a publication is scheduled.
-const maxAhead = 10 * 365 * 24 * time.Hour
+// maxScheduleAhead limits how far in the future a release can be scheduled.
+const maxScheduleAhead = 10 * 365 * 24 * time.Hour
 
-func (s *Service) checkTime(at time.Time) error {
-	if now := s.clock.Now(); !at.After(now) || at.After(now.Add(maxAhead)) {
+func (s *Service) checkScheduleTime(at time.Time) error {
+	if now := s.clock.Now(); !at.After(now) || at.After(now.Add(maxScheduleAhead)) {
 		return errs.Invalid("at", at.Format(time.RFC3339), "a future time within ten years")
 	}
 	return nil
 }
 
-// Publish publishes the draft, or the content that r brings, now or at a time. A
-// content that is published already is no new release.
-func (s *Service) Publish(ctx context.Context, r api.PublishRequest) (*api.Item, error) {
-	op := table.Op{Do: table.DoPublish, Address: r.Address, If: r.IfRevision, Comment: r.Comment}
-	if err := checkText("comment", r.Comment); err != nil {
+// Publish publishes the request's content or, if it has none, the draft. With req.At it schedules the
+// release instead. Publishing the current content again creates no new release.
+func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Item, error) {
+	op := table.Op{Do: table.DoPublish, Address: req.Address, If: req.IfRevision, Comment: req.Comment}
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
 
-	if r.At != nil {
-		if err := s.checkTime(*r.At); err != nil {
+	if req.At != nil {
+		if err := s.checkScheduleTime(*req.At); err != nil {
 			return nil, err
 		}
-		op.Do, op.At = table.DoSchedule, r.At
+		op.Do, op.At = table.DoSchedule, req.At
 	}
 
-	if r.Bytes == nil {
-		if r.Type != "" {
-			return nil, errs.Invalid("content_type", r.Type, "no content_type without content; the draft keeps its type")
+	if req.Bytes == nil {
+		if req.Type != "" {
+			return nil, errs.Invalid("content_type", req.Type, "no content_type without content; the draft keeps its type")
 		}
-		if r.Secret != nil {
-			return nil, errs.Invalid("secret", *r.Secret, "no secret without content; the draft keeps its secret flag")
+		if req.Secret != nil {
+			return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the draft keeps its secret flag")
 		}
 		return s.publishDraft(ctx, op)
 	}
-	return s.bring(ctx, op, r.Type, r.Bytes, r.Secret)
+	return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 }
 
-// stored runs an op on a content that the item has already. The content is checked
-// once more, since the schema and what it refers to may have changed; the op then
-// demands that the item is as it was looked at.
-func (s *Service) stored(ctx context.Context, op table.Op, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (*api.Item, error) {
+// publishStored proposes an op that publishes or schedules a content that the item already has, which
+// find returns. The content is validated again, because the schema or referenced items may have changed.
+// Unless the caller has set a condition, the op is conditional on the revision that was validated.
+func (s *Service) publishStored(ctx context.Context, op table.Op, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (*api.Item, error) {
 	if err := op.Address.Check(); err != nil {
 		return nil, err
 	}
 
-	asked := op.If
-	for try := 0; ; try++ {
-		rev, err := s.look(ctx, op.Address, find)
-		if asked == nil {
+	ifRevision := op.If
+	for attempt := 0; ; attempt++ {
+		rev, err := s.checkStored(ctx, op.Address, find)
+		if ifRevision == nil {
 			op.If = &rev
 		}
 		if err != nil {
-			return s.settled(ctx, op, err)
+			return s.replayIfRetried(ctx, op, err)
 		}
 
-		item, err := s.one(ctx, op)
-		if asked == nil && try < 3 && errs.Has(err, errs.RevisionMismatch) {
-			ctx = onceMore(ctx) // changed since it was looked at
+		item, err := s.writeOne(ctx, op)
+		if ifRevision == nil && attempt < 3 && errs.Has(err, errs.RevisionMismatch) {
+			ctx = withoutRequestID(ctx) // the item changed after validation
 			continue
 		}
 		return item, err
 	}
 }
 
-// settled asks for the outcome of an op that is refused because what it is about is
-// not there. It may be gone because this very request was carried out before, and
-// its answer was lost: then the first answer counts. The op demands that the item is
-// as it was looked at, so that nothing is carried out that was not checked.
-func (s *Service) settled(ctx context.Context, op table.Op, refusal error) (*api.Item, error) {
-	missing := errs.Has(refusal, errs.NotFound) || errs.Has(refusal, errs.FailedPrecond)
+// replayIfRetried handles a failed check in publishStored. If the content is missing, an earlier attempt
+// of the same request may have consumed it, so the op is proposed anyway and its request ID returns the
+// first result. The op's revision condition keeps it from publishing unvalidated content.
+func (s *Service) replayIfRetried(ctx context.Context, op table.Op, checkErr error) (*api.Item, error) {
+	missing := errs.Has(checkErr, errs.NotFound) || errs.Has(checkErr, errs.FailedPrecond)
 	if !missing || command.RequestIDFrom(ctx) == (command.RequestID{}) {
-		return nil, refusal
+		return nil, checkErr
 	}
-	item, err := s.one(ctx, op)
+	item, err := s.writeOne(ctx, op)
 	if errs.Has(err, errs.NotFound) || errs.Has(err, errs.FailedPrecond) {
-		return nil, refusal // it says which field
+		return nil, checkErr // this error names the request field
 	}
 	return item, err
 }
 
-func (s *Service) look(ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (uint64, error) {
+// checkStored validates the content that find returns. It returns the item's revision, which is 0 for a
+// deleted item, even if validation fails.
+func (s *Service) checkStored(ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (uint64, error) {
 	v, err := s.view(ctx, false)
 	if err != nil {
 		return 0, err
@@ -274,16 +274,16 @@ func (s *Service) look(ctx context.Context, a api.Address, find func(v *state.Vi
 
 	c, b, err := find(v, &row)
 	if err == nil {
-		b, err = s.open(a, &c, b)
+		b, err = s.decrypt(a, &c, b)
 	}
 	if err != nil {
 		return rev, err
 	}
-	return rev, s.check(ctx, v, a, c, b, nil)
+	return rev, s.checkContent(ctx, v, a, c, b, nil)
 }
 
 func (s *Service) publishDraft(ctx context.Context, op table.Op) (*api.Item, error) {
-	return s.stored(ctx, op, draftOf)
+	return s.publishStored(ctx, op, draftOf)
 }
 
 // draftOf reads the draft of an item.
@@ -301,22 +301,21 @@ func draftOf(v *state.View, row *table.Row) (c api.Content, b []byte, err error)
 	return row.Draft.Content, b, nil
 }
 
-// Rollback publishes the content of an older release once more. It brings a deleted
-// item back.
-func (s *Service) Rollback(ctx context.Context, r api.RollbackRequest) (*api.Item, error) {
-	if r.Number == 0 {
-		return nil, errs.Invalid("number", r.Number, "a release number (1 or greater)")
+// Rollback publishes the content of an older release as a new release. It also restores a deleted item.
+func (s *Service) Rollback(ctx context.Context, req api.RollbackRequest) (*api.Item, error) {
+	if req.Number == 0 {
+		return nil, errs.Invalid("number", req.Number, "a release number (1 or greater)")
 	}
-	if err := checkText("comment", r.Comment); err != nil {
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	op := table.Op{Do: table.DoRollback, Address: r.Address, If: r.IfRevision, Number: r.Number, Comment: r.Comment}
-	return s.stored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
-		return releaseOf(v, row, "number", r.Number)
+	op := table.Op{Do: table.DoRollback, Address: req.Address, If: req.IfRevision, Number: req.Number, Comment: req.Comment}
+	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
+		return releaseOf(v, row, "number", req.Number)
 	})
 }
 
-// releaseOf reads a release, which field names, with its bytes.
+// releaseOf returns the content of a release. field is the request field to name in errors.
 func releaseOf(v *state.View, row *table.Row, field string, number uint64) (c api.Content, b []byte, err error) {
 	rel, ok, err := table.GetRelease(v, row.ID, number)
 	if err != nil {
@@ -332,61 +331,61 @@ func releaseOf(v *state.View, row *table.Row, field string, number uint64) (c ap
 	return rel.Content, b, nil
 }
 
-// Settings changes what an item says about its contents.
-func (s *Service) Settings(ctx context.Context, r api.SettingsRequest) (*api.Item, error) {
-	if err := r.Address.Check(); err != nil {
+// Settings changes an item's description, read-only flag or schema. An empty schema removes the schema.
+func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.Item, error) {
+	if err := req.Address.Check(); err != nil {
 		return nil, err
 	}
-	if r.Description == nil && r.ReadOnly == nil && r.Schema == nil {
+	if req.Description == nil && req.ReadOnly == nil && req.Schema == nil {
 		return nil, errs.New(errs.InvalidArgument, "description, read_only, schema: no change specified").
 			With(errs.Detail{Field: "description", Help: "specify description, read_only or schema"})
 	}
 
-	op := table.Op{Do: table.DoSettings, Address: r.Address, If: r.IfRevision, Description: r.Description, ReadOnly: r.ReadOnly}
-	if r.Description != nil {
-		if err := checkText("description", *r.Description); err != nil {
+	op := table.Op{Do: table.DoSettings, Address: req.Address, If: req.IfRevision, Description: req.Description, ReadOnly: req.ReadOnly}
+	if req.Description != nil {
+		if err := checkText("description", *req.Description); err != nil {
 			return nil, err
 		}
 	}
-	if r.Schema == nil {
-		return s.one(ctx, op)
+	if req.Schema == nil {
+		return s.writeOne(ctx, op)
 	}
 
-	op.SchemaBytes = []byte(strings.TrimPrefix(*r.Schema, "\ufeff"))
+	op.SchemaBytes = []byte(strings.TrimPrefix(*req.Schema, "\ufeff"))
 	op.Schema = &api.Content{Type: api.JSON, Size: len(op.SchemaBytes), Hash: hashOf(api.JSON, op.SchemaBytes)}
 	if len(op.SchemaBytes) == 0 {
-		return s.one(ctx, op)
+		return s.writeOne(ctx, op)
 	}
 	if len(op.SchemaBytes) > api.MaxSchema {
 		return nil, errs.New(errs.TooLarge, "schema: %d bytes exceeds the limit of %d", len(op.SchemaBytes), api.MaxSchema).
 			With(errs.Detail{Field: "schema", Limit: itoa(api.MaxSchema) + " bytes"})
 	}
 
-	// What stands under the item must fit the schema at the revision at which the schema comes.
+	// The item's contents must match the new schema at the revision at which it is stored.
 	schema, err := newSchema(ctx, op.SchemaBytes)
 	if err != nil {
 		return nil, err
 	}
 
-	for try := 0; ; try++ {
-		rev, err := s.checkSchema(ctx, r.Address, schema)
+	for attempt := 0; ; attempt++ {
+		rev, err := s.checkSchema(ctx, req.Address, schema)
 		if err != nil {
 			return nil, err
 		}
-		if r.IfRevision == nil {
-			op.If = &rev // what stands there now is what was asked
+		if req.IfRevision == nil {
+			op.If = &rev // the item must still be as it was validated
 		}
-		item, err := s.one(ctx, op)
-		if r.IfRevision == nil && try < 3 && errs.Has(err, errs.RevisionMismatch) {
-			ctx = onceMore(ctx)
+		item, err := s.writeOne(ctx, op)
+		if req.IfRevision == nil && attempt < 3 && errs.Has(err, errs.RevisionMismatch) {
+			ctx = withoutRequestID(ctx)
 			continue
 		}
 		return item, err
 	}
 }
 
-// checkSchema refuses a schema that what is published, or will be, does not fit. It
-// tells the revision of the item that it looked at.
+// checkSchema rejects a schema that the item's current, scheduled or canary releases do not match. It
+// returns the item revision that it checked.
 func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSchema) (uint64, error) {
 	v, err := s.view(ctx, false)
 	if err != nil {
@@ -398,29 +397,29 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSch
 	if !ok {
 		return 0, table.NotFound(a)
 	}
-	d := s.newReading(ctx, v, &api.Client{})
-	defer d.scratch.Release()
-	d.may = s.callerMayRead(ctx)
+	res := s.newResolver(ctx, v, &api.Client{})
+	defer res.scratch.Release()
+	res.mayReadSecret = s.callerSecretAccess(ctx)
 
-	fit := func(what string, c api.Content, key []byte) error {
-		p := &picked{address: a, content: c, key: key}
-		if !d.maySee(p) {
+	validate := func(what string, c api.Content, key []byte) error {
+		p := &selection{address: a, content: c, key: key}
+		if !res.allow(p) {
 			return errSchemaOnSecret(a)
 		}
-		b, _, err := d.resolve(a.Area, p)
+		b, _, err := res.resolve(a.Area, p)
 		if err != nil {
 			return err
 		}
-		if d.refused != nil {
-			return errSchemaOnSecret(*d.refused)
+		if res.denied != nil {
+			return errSchemaOnSecret(*res.denied)
 		}
 
-		if err := fits(ctx, c.Type, b, schema); err != nil {
+		if err := validateContent(ctx, c.Type, b, schema); err != nil {
 			if !errs.Has(err, errs.InvalidArgument) {
-				return err // it was not checked
+				return err // validation could not run
 			}
 			e := errs.From(err)
-			if c.Secret || d.secrets {
+			if c.Secret || res.sawSecret {
 				e = errs.From(withoutDetails(err))
 			}
 			return errs.New(errs.Conflict, "schema: %s does not match it: %s", what, e.Message).With(errs.Detail{Field: "schema", Help: e.Message})
@@ -429,86 +428,86 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSch
 	}
 
 	if row.Release != nil {
-		err = fit("the release", row.Release.Content, table.ReleaseKey(row.ID, row.Release.Number))
+		err = validate("the release", row.Release.Content, table.ReleaseKey(row.ID, row.Release.Number))
 	}
 	if err == nil && row.Scheduled != nil {
-		err = fit("the scheduled release", row.Scheduled.Content, table.SlotKey(row.ID, table.SlotScheduled))
+		err = validate("the scheduled release", row.Scheduled.Content, table.SlotKey(row.ID, table.SlotScheduled))
 	}
 	for i := 0; err == nil && i < len(row.Gray); i++ {
-		err = fit("the canary release "+row.Gray[i].Name, row.Gray[i].Content, table.GrayKey(row.ID, row.Gray[i].Name))
+		err = validate("the canary release "+row.Gray[i].Name, row.Gray[i].Content, table.GrayKey(row.ID, row.Gray[i].Name))
 	}
 	return row.Revision, err
 }
 
-// Gray makes a gray release, or changes the rule, priority or content of one.
-func (s *Service) Gray(ctx context.Context, r api.GrayRequest) (*api.Item, error) {
-	if err := r.Address.Check(); err != nil {
+// Gray creates a canary release, or changes its rule, priority or content.
+func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, error) {
+	if err := req.Address.Check(); err != nil {
 		return nil, err
 	}
-	if err := api.CheckGroup("gray", r.Name); err != nil {
+	if err := api.CheckGroup("gray", req.Name); err != nil {
 		return nil, err
 	}
-	if err := checkText("comment", r.Comment); err != nil {
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	if r.Rule != nil {
-		if err := r.Rule.Check("rule"); err != nil {
+	if req.Rule != nil {
+		if err := req.Rule.Check("rule"); err != nil {
 			return nil, err
 		}
 	}
 
-	op := table.Op{Do: table.DoGray, Address: r.Address, If: r.IfRevision, Gray: r.Name, Priority: r.Priority, Rule: r.Rule, Comment: r.Comment}
-	if r.Bytes != nil {
-		return s.bring(ctx, op, r.Type, r.Bytes, r.Secret)
+	op := table.Op{Do: table.DoGray, Address: req.Address, If: req.IfRevision, Gray: req.Name, Priority: req.Priority, Rule: req.Rule, Comment: req.Comment}
+	if req.Bytes != nil {
+		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 	}
 
-	if r.Secret != nil {
-		return nil, errs.Invalid("secret", *r.Secret, "no secret without content; the canary release keeps its secret flag")
+	if req.Secret != nil {
+		return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the canary release keeps its secret flag")
 	}
-	if r.Type != "" {
-		return nil, errs.Invalid("content_type", r.Type, "no content_type without content; the canary release keeps its type")
+	if req.Type != "" {
+		return nil, errs.Invalid("content_type", req.Type, "no content_type without content; the canary release keeps its type")
 	}
-	return s.one(ctx, op)
+	return s.writeOne(ctx, op)
 }
 
-// GrayDrop takes a gray release back.
-func (s *Service) GrayDrop(ctx context.Context, r api.GrayEndRequest) (*api.Item, error) {
-	op, err := endGray(table.DoGrayDrop, &r)
+// GrayDrop deletes a canary release.
+func (s *Service) GrayDrop(ctx context.Context, req api.GrayEndRequest) (*api.Item, error) {
+	op, err := newEndCanaryOp(table.DoGrayDrop, &req)
 	if err != nil {
 		return nil, err
 	}
-	return s.one(ctx, op)
+	return s.writeOne(ctx, op)
 }
 
-// GrayPromote gives the content of a gray release to everybody. Others refer to it
-// only from now on, so its references are asked about once more.
-func (s *Service) GrayPromote(ctx context.Context, r api.GrayEndRequest) (*api.Item, error) {
-	op, err := endGray(table.DoGrayPromote, &r)
+// GrayPromote publishes a canary release to all clients. References to the item then resolve to this
+// content for everybody, so its own references are checked again.
+func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api.Item, error) {
+	op, err := newEndCanaryOp(table.DoGrayPromote, &req)
 	if err != nil {
 		return nil, err
 	}
-	return s.stored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
+	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
 		if row.Deleted {
 			return api.Content{}, nil, table.NotFound(row.Address)
 		}
-		return contentOf(v, row, "gray", "gray:"+r.Name)
+		return contentOf(v, row, "gray", "gray:"+req.Name)
 	})
 }
 
-func endGray(do table.Verb, r *api.GrayEndRequest) (op table.Op, err error) {
-	if err := r.Address.Check(); err != nil {
+func newEndCanaryOp(verb table.Verb, req *api.GrayEndRequest) (op table.Op, err error) {
+	if err := req.Address.Check(); err != nil {
 		return op, err
 	}
-	if err := api.CheckGroup("gray", r.Name); err != nil {
+	if err := api.CheckGroup("gray", req.Name); err != nil {
 		return op, err
 	}
-	if err := checkText("comment", r.Comment); err != nil {
+	if err := checkText("comment", req.Comment); err != nil {
 		return op, err
 	}
-	return table.Op{Do: do, Address: r.Address, If: r.IfRevision, Gray: r.Name, Comment: r.Comment}, nil
+	return table.Op{Do: verb, Address: req.Address, If: req.IfRevision, Gray: req.Name, Comment: req.Comment}, nil
 }
 
-// GroupPut sets what belongs to a group in every area.
+// GroupPut sets a group's description and the groups that it includes. These settings apply in every area.
 func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error) {
 	if err := api.CheckGroup("name", g.Name); err != nil {
 		return nil, err
@@ -521,14 +520,14 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 		return nil, errs.Invalid("quotes", len(g.Quotes), "at most "+itoa(api.MaxQuotes)+" groups")
 	}
 	seen := map[string]bool{g.Name: true}
-	for _, q := range g.Quotes {
-		if err := api.CheckGroup("quotes", q); err != nil {
+	for _, included := range g.Quotes {
+		if err := api.CheckGroup("quotes", included); err != nil {
 			return nil, err
 		}
-		if seen[q] {
-			return nil, errs.Invalid("quotes", q, "other groups, without duplicates")
+		if seen[included] {
+			return nil, errs.Invalid("quotes", included, "other groups, without duplicates")
 		}
-		seen[q] = true
+		seen[included] = true
 	}
 
 	g.Stamp = api.Stamp{}
@@ -536,18 +535,18 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 	return (*api.Group)(&stored), err
 }
 
-// ScopePut sets a rule that puts clients into an area.
-func (s *Service) ScopePut(ctx context.Context, c api.Scope) (*api.Scope, error) {
-	if err := api.CheckGroup("name", c.Name); err != nil {
+// ScopePut creates or replaces a scope: a rule that selects the area for clients that name none.
+func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, error) {
+	if err := api.CheckGroup("name", scope.Name); err != nil {
 		return nil, err
 	}
-	if err := areasapi.CheckName("area", c.Area); err != nil {
+	if err := areasapi.CheckName("area", scope.Area); err != nil {
 		return nil, err
 	}
-	if err := c.Rule.Check("rule"); err != nil {
+	if err := scope.Rule.Check("rule"); err != nil {
 		return nil, err
 	}
-	c.Stamp = api.Stamp{}
-	stored, _, err := replica.SubmitFor[table.Scope](ctx, s.replica, table.KindScopePut, (*table.Scope)(&c))
+	scope.Stamp = api.Stamp{}
+	stored, _, err := replica.SubmitFor[table.Scope](ctx, s.replica, table.KindScopePut, (*table.Scope)(&scope))
 	return (*api.Scope)(&stored), err
 }

@@ -30,7 +30,7 @@ parent. The root area is "default".`,
   nekoq area list
   nekoq area levels eu.north`,
 	}
-	cmd.AddCommand(a.areaCreate(), a.areaTree(), a.areaGet(), a.areaMove(), a.areaDescribe(), a.areaDelete(), a.areaLevels(), a.areaWatch())
+	cmd.AddCommand(a.areaCreate(), a.areaList(), a.areaGet(), a.areaMove(), a.areaDescribe(), a.areaDelete(), a.areaLevels(), a.areaWatch())
 	a.CompleteSubcommands(cmd, areaNames, "create")
 	return cmd
 }
@@ -40,25 +40,25 @@ func areaNames(ctx context.Context, c *client.Client, prefix string) (names []st
 	if err != nil {
 		return nil
 	}
-	for _, x := range all {
-		if strings.HasPrefix(x.Name, prefix) {
-			names = append(names, x.Name)
+	for _, area := range all {
+		if strings.HasPrefix(area.Name, prefix) {
+			names = append(names, area.Name)
 		}
 	}
 	return names
 }
 
-// showArea prints the outcome of a call that answers with an area.
-func (a *app) showArea(cmd *cobra.Command, call func(ctx context.Context, at client.Areas) (client.Area, error)) error {
+// callAndPrintArea connects, runs call and prints the area that it returns.
+func (a *app) callAndPrintArea(cmd *cobra.Command, call func(ctx context.Context, areas client.Areas) (client.Area, error)) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		x, err := call(ctx, c.Areas())
-		return a.PrintResponse(err, x, func(t *output.Table) {
-			t.Row("name", x.Name)
-			t.Row("parent", x.Parent)
-			t.Row("description", x.Description)
-			t.Row("revision", x.Revision)
-			t.Row("changed", x.Updated)
-			t.Row("by", x.Actor)
+		area, err := call(ctx, c.Areas())
+		return a.PrintResponse(err, area, func(t *output.Table) {
+			t.Row("name", area.Name)
+			t.Row("parent", area.Parent)
+			t.Row("description", area.Description)
+			t.Row("revision", area.Revision)
+			t.Row("changed", area.Updated)
+			t.Row("by", area.Actor)
 		})
 	})
 }
@@ -68,8 +68,8 @@ func (a *app) areaCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an area", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.showArea(cmd, func(ctx context.Context, at client.Areas) (client.Area, error) {
-				return at.Create(ctx, args[0], parent, description)
+			return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
+				return areas.Create(ctx, args[0], parent, description)
 			})
 		},
 	}
@@ -82,7 +82,7 @@ func (a *app) areaGet() *cobra.Command {
 	return &cobra.Command{
 		Use: "get NAME", Short: "Show an area", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.showArea(cmd, func(ctx context.Context, at client.Areas) (client.Area, error) { return at.Get(ctx, args[0]) })
+			return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) { return areas.Get(ctx, args[0]) })
 		},
 	}
 }
@@ -106,8 +106,8 @@ func (a *app) areaMove() *cobra.Command {
 			return errs.New(errs.InvalidArgument, "missing the new parent: nekoq area move %s PARENT", args[0])
 		}
 
-		return a.showArea(cmd, func(ctx context.Context, at client.Areas) (client.Area, error) {
-			return at.Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.Get()})
+		return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
+			return areas.Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.Get()})
 		})
 	}
 
@@ -119,8 +119,8 @@ func (a *app) areaDescribe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe NAME TEXT", Short: "Set the description of an area", Args: cobra.ExactArgs(2)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.showArea(cmd, func(ctx context.Context, at client.Areas) (client.Area, error) {
-			return at.Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev.Get()})
+		return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
+			return areas.Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev.Get()})
 		})
 	}
 	return cmd
@@ -131,8 +131,8 @@ func (a *app) areaDelete() *cobra.Command {
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
-			if at := rev.Get(); at != nil {
-				err = c.Areas().DeleteAt(ctx, args[0], *at)
+			if revision := rev.Get(); revision != nil {
+				err = c.Areas().DeleteAt(ctx, args[0], *revision)
 			} else {
 				err = c.Areas().Delete(ctx, args[0])
 			}
@@ -159,23 +159,23 @@ func (a *app) areaLevels() *cobra.Command {
 	}
 }
 
-func (a *app) areaTree() *cobra.Command {
+func (a *app) areaList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"tree"}, Short: "List all areas as a tree", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Areas().List(ctx, "")
 			return a.PrintResponse(err, map[string]any{"areas": all}, func(t *output.Table) {
-				below := map[string][]client.Area{}
-				for _, x := range all {
-					below[x.Parent] = append(below[x.Parent], x)
+				children := map[string][]client.Area{}
+				for _, area := range all {
+					children[area.Parent] = append(children[area.Parent], area)
 				}
 
 				t.Row("AREA", "DESCRIPTION", "CHANGED", "BY")
 				var walk func(parent string, depth int)
 				walk = func(parent string, depth int) {
-					for _, x := range below[parent] {
-						t.Row(strings.Repeat("  ", depth)+x.Name, x.Description, x.Updated, x.Actor)
-						walk(x.Name, depth+1)
+					for _, area := range children[parent] {
+						t.Row(strings.Repeat("  ", depth)+area.Name, area.Description, area.Updated, area.Actor)
+						walk(area.Name, depth+1)
 					}
 				}
 				walk("", 0)
@@ -203,7 +203,7 @@ func (a *app) areaWatch() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					if err := a.areaUpdate(u); err != nil {
+					if err := a.printUpdate(u); err != nil {
 						return err
 					}
 				}
@@ -216,7 +216,7 @@ func (a *app) areaWatch() *cobra.Command {
 	return cmd
 }
 
-func (a *app) areaUpdate(u client.AreaUpdate) error {
+func (a *app) printUpdate(u client.AreaUpdate) error {
 	if a.Output == "json" {
 		return a.PrintJSONLine(u)
 	}
@@ -224,8 +224,8 @@ func (a *app) areaUpdate(u client.AreaUpdate) error {
 	if u.Full {
 		kind = "has"
 	}
-	for _, x := range u.Areas {
-		if _, err := fmt.Fprintf(a.Stdout, "%d %s %s below %q\n", u.Revision, kind, x.Name, x.Parent); err != nil {
+	for _, area := range u.Areas {
+		if _, err := fmt.Fprintf(a.Stdout, "%d %s %s below %q\n", u.Revision, kind, area.Name, area.Parent); err != nil {
 			return errs.From(err)
 		}
 	}

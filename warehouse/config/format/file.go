@@ -9,11 +9,11 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// MaxFileBytes limits a file that people write: settings, jobs, a content. The largest content fits
-// as UTF-16.
+// MaxFileBytes limits a user's file, such as settings, jobs or an item's content. The largest content
+// fits even as UTF-16.
 const MaxFileBytes = 32 << 20
 
-// ReadAll reads r to its end, unless it has more than limit bytes.
+// ReadAll reads r to its end. It fails if r has more than limit bytes.
 func ReadAll(r io.Reader, limit int) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err == nil && len(b) > limit {
@@ -35,7 +35,7 @@ func ReadFile(path string, limit int) ([]byte, error) {
 // FileText returns the text of a file as UTF-8 with line feeds, however it was saved. It is for
 // files that are parsed. Contents that are stored keep their line ends: see api.PlainText.
 func FileText(b []byte) ([]byte, error) {
-	// UTF-16 without a byte order mark shows in the first character, which is ASCII in all formats.
+	// UTF-16 without a byte order mark is detected by its first character, which is ASCII in all formats.
 	switch {
 	case len(b) < 4:
 	case b[0] != 0 && b[1] == 0 && b[3] == 0:
@@ -48,7 +48,7 @@ func FileText(b []byte) ([]byte, error) {
 		return nil, err
 	}
 
-	b = bytes.TrimLeft(b, "\ufeff")     // a second program added its own mark
+	b = bytes.TrimLeft(b, "\ufeff")     // a file may have several byte order marks
 	b = bytes.TrimSuffix(b, []byte{26}) // Ctrl-Z, which the copy command of Windows appends
 	if !bytes.Contains(b, []byte("\n")) {
 		return bytes.ReplaceAll(b, []byte("\r"), []byte("\n")), nil

@@ -1,9 +1,9 @@
-// Package format reads files as editors and other programs save them: contents of configuration
-// items (json, yaml, toml and properties), job files, settings and zip files.
+// Package format parses files as editors and other programs save them: contents of configuration items
+// (JSON, YAML, TOML and properties), job files, settings and zip files.
 //
-// It owns what their bytes mean, for the server that checks them and for the client that decodes
-// them. Each text is measured before it is parsed, and rejected if it would take too much memory. The
-// package holds no state. The domain, the client, the settings and the command line import it.
+// The server that validates a content and the client that decodes it share this package, so they agree on
+// its meaning. Each text is measured before it is parsed, and rejected if it would take too much memory.
+// The package holds no state.
 package format
 
 import (
@@ -20,7 +20,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// TypeOf is the content type that the ending of a key or file name says.
+// TypeOf returns the content type that the extension of a key or file name implies.
 func TypeOf(name string) string {
 	switch strings.ToLower(path.Ext(name)) {
 	case ".json":
@@ -35,7 +35,7 @@ func TypeOf(name string) string {
 	return api.Text
 }
 
-// Parse reads a content as its type says, into the shapes that JSON has. Text gives nil.
+// Parse parses a content into JSON-like maps, slices and scalars. It returns nil for the type text.
 func Parse(typ string, b []byte) (any, error) { return parse(typ, b, processBudget()) }
 
 // ParseWithin is Parse for a request. It reserves its memory in scratch, which the caller releases when
@@ -72,7 +72,7 @@ func parse(typ string, b []byte, mem budget) (any, error) {
 	return nil, nil
 }
 
-// parseJSON keeps numbers as they are written.
+// parseJSON parses exactly one value. Numbers become json.Number, so they keep their spelling.
 func parseJSON(b []byte) (v any, err error) {
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.UseNumber()
@@ -82,36 +82,36 @@ func parseJSON(b []byte) (v any, err error) {
 		}
 	}
 
-	// Where it breaks off is said only by what reads the whole.
+	// Parse again with Unmarshal, which reports the position of every syntax error.
 	var whole json.RawMessage
-	if at, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, &whole)); ok {
-		return nil, fmt.Errorf("%s: %w", api.PlaceOf(b, min(max(int(at.Offset)-1, 0), len(b))), at)
+	if syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, &whole)); ok {
+		return nil, fmt.Errorf("%s: %w", api.PlaceOf(b, min(max(int(syntaxErr.Offset)-1, 0), len(b))), syntaxErr)
 	}
 	return nil, err
 }
 
-// Decode reads a content into what to points to: by the tags json, yaml, toml or
-// properties into a struct.
-func Decode(typ string, b []byte, to any) error {
-	// A node has accepted the content, so an estimate from above must not fail it in a small process.
+// Decode decodes a content into the value that dst points to. Struct fields are matched by the tag of the
+// content type: json, yaml, toml or properties.
+func Decode(typ string, b []byte, dst any) error {
+	// A node has accepted the content, so a pessimistic estimate must not reject it in a client with little memory.
 	mem := &fixedBudget{limit: maxParseBytes}
 	switch typ {
 	case api.JSON:
-		return json.Unmarshal(b, to)
+		return json.Unmarshal(b, dst)
 	case api.YAML:
-		return decodeYAML(b, to, mem)
+		return decodeYAML(b, dst, mem)
 	case api.TOML:
-		return decodeTOML(b, to, mem)
+		return decodeTOML(b, dst, mem)
 	case api.Properties:
 		p, err := loadProperties(b, mem)
 		if err != nil {
 			return err
 		}
-		if m, ok := to.(*map[string]string); ok {
+		if m, ok := dst.(*map[string]string); ok {
 			*m = p.Map()
 			return nil
 		}
-		return p.Decode(to)
+		return p.Decode(dst)
 	}
 	return errs.Invalid("content_type", typ, "json, yaml, toml or properties")
 }

@@ -23,7 +23,7 @@ func asJSON(t *testing.T, v any) string {
 	return string(b)
 }
 
-// What real tools write is read, as what they mean.
+// Files written by real tools parse to the intended values.
 func TestFilesOfRealTools(t *testing.T) {
 	for _, x := range []struct{ typ, text, want string }{
 		{api.YAML, "%YAML 1.2\n---\na: 1\n", `{"a":1}`},
@@ -50,7 +50,7 @@ func TestFilesOfRealTools(t *testing.T) {
 	}
 }
 
-// What a client decodes is what the server has checked.
+// A client decodes the same values that the server validated.
 func TestDecode(t *testing.T) {
 	type settings struct {
 		Port  int    `json:"port" yaml:"port" toml:"port" properties:"port"`
@@ -71,7 +71,7 @@ func TestDecode(t *testing.T) {
 	require.Equal(t, map[string]string{"a": "1"}, all)
 }
 
-func TestRefusalsTellThePlace(t *testing.T) {
+func TestErrorsReportThePosition(t *testing.T) {
 	for _, x := range []struct{ typ, text, want string }{
 		{api.YAML, "a: 1\nb: 2\n'a': 3\n", `line 3: duplicate key "a", first defined in line 1`},
 		{api.YAML, "a: [{b: 1, b: 2}]", `duplicate key "b"`},
@@ -117,9 +117,8 @@ func TestTextIsPlainUTF8(t *testing.T) {
 	require.ErrorContains(t, err, "line 2, column 5 (byte 0xfc); save it as UTF-8")
 }
 
-// Reading costs processor time and memory in proportion to the content, whatever the
-// format: ten times the keys cost some ten times as much. What compares each key with
-// each other one takes a hundred times as long.
+// In every format, parsing takes linear time and memory: ten times the keys cost about ten times as much,
+// where a quadratic parser would need a hundred times.
 func TestCostIsLinear(t *testing.T) {
 	for name, x := range map[string]struct{ typ, line string }{
 		"yaml": {api.YAML, "key%06d: 1\n"}, "yaml, repeated": {api.YAML, "key: 1\n#%d\n"},

@@ -8,20 +8,20 @@ import (
 	"nekoq/services/memory"
 )
 
-// The libraries take memory that is out of proportion to some texts, and cannot be interrupted. So each
-// text is measured before a library sees it. TestHostileTexts compares the estimates with what is taken.
+// The parser libraries need disproportionate memory for some texts, and cannot be interrupted. So each
+// text is measured before a library sees it. TestHostileTexts compares the estimates with the actual use.
 
 const (
-	// maxContentValues limits the values of a content that a node parses.
+	// maxContentValues limits the number of values in a content that a node parses.
 	maxContentValues = 2_000_000
-	// maxParseBytes limits the memory for one text where there is no budget of requests.
+	// maxParseBytes limits the memory for parsing one text outside a request.
 	maxParseBytes = 2<<30 - 1
 	// maxDepth limits the nesting of YAML. Package json has its own limit, maxJSONDepth.
 	maxDepth, maxJSONDepth = 1000, 10_000
 
-	valueBytes = 192 // of a value in a list or a map
-	mapBytes   = 384 // of a small map
-	levelBytes = 512 // of the stack, for one level of JSON
+	valueBytes = 192 // memory per value in a list or a map
+	mapBytes   = 384 // memory per small map
+	levelBytes = 512 // stack memory per level of JSON nesting
 	textCopies = 2
 )
 

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// maxTOMLDepth limits tables and arrays within each other. The library recurses without a limit, and
-	// its time grows with the depth of each key.
+	// maxTOMLDepth limits the nesting of tables and arrays. The library recurses without a limit, and its
+	// time grows with the depth of each key.
 	maxTOMLDepth = 32
 
-	tomlKeyBytes  = 320 // of the library's records of a key, apart from its path
-	tomlItemBytes = 64  // of an item of an array
-	stringBytes   = 16  // of a string's header
+	tomlKeyBytes  = 320 // memory per key, without its path
+	tomlItemBytes = 64  // memory per array item
+	stringBytes   = 16  // size of a string header
 )
 
-// admitTOML rejects a text that is nested too deeply or that cannot be measured, and reserves the memory
-// for parsing any other.
+// admitTOML reserves the memory for parsing a text. It rejects a text that is nested too deeply or too
+// malformed to measure.
 func admitTOML(b []byte, mem budget) error {
 	m := measureTOML(b)
 	if m.path.depth > maxTOMLDepth {
@@ -27,24 +27,24 @@ func admitTOML(b []byte, mem budget) error {
 		return err
 	}
 
-	// The library explains a mistake better, but it gets only the part that was measured.
-	return cmp.Or(unmarshalTOML(b[:m.at], new(map[string]any)), m.errorAt("unexpected character"))
+	// Prefer the library's more precise error, but pass it only the part that was measured.
+	return cmp.Or(unmarshalTOML(b[:m.pos], new(map[string]any)), m.errorAt("unexpected character"))
 }
 
-// TOMLKeyBytes estimates the memory that parsing a TOML content takes. The library keeps the full path
-// of every key and table, which can be far more than the content has.
+// TOMLKeyBytes estimates the memory for parsing a TOML content. The library keeps the full path of every
+// key and table, which can far exceed the size of the content.
 func TOMLKeyBytes(b []byte) int { return measureTOML(b).bytes }
 
-// tomlMeter follows the keys and brackets of a text, in constant memory and without recursion.
+// tomlMeter scans the keys and brackets of a text, in constant memory and without recursion.
 type tomlMeter struct {
 	text []byte
-	at   int // the next byte
+	pos  int // offset of the next byte
 
-	inValue     bool // else in a key or a table header
+	inValue     bool // false in a key or a table header
 	table, path tomlPath
 	open        []tomlBracket
 
-	bytes     int // of memory, for parsing text[:at]
+	bytes     int // estimated memory for parsing text[:pos]
 	malformed bool
 }
 
@@ -57,23 +57,23 @@ type tomlBracket struct {
 	path    tomlPath
 }
 
-// measureTOML stops where the text is malformed or too deep.
+// measureTOML scans a text. It stops early where the text is malformed or nested too deeply.
 func measureTOML(b []byte) *tomlMeter {
 	m := &tomlMeter{text: b, bytes: textCopies*len(b) + countLines(b)*stringBytes}
-	for m.at < len(b) && !m.malformed && m.path.depth <= maxTOMLDepth {
-		start, c := m.at, b[m.at]
-		m.at++
+	for m.pos < len(b) && !m.malformed && m.path.depth <= maxTOMLDepth {
+		start, c := m.pos, b[m.pos]
+		m.pos++
 
 		switch {
 		case c == '#':
-			comment, _, _ := bytes.Cut(b[m.at:], []byte("\n"))
-			m.at += len(comment)
+			comment, _, _ := bytes.Cut(b[m.pos:], []byte("\n"))
+			m.pos += len(comment)
 		case c == '\n' && len(m.open) == 0:
 			m.inValue, m.path = false, m.table
 		case c == ' ' || c == '\t' || c == '\r' || c == '\n':
 		case c == '"' || c == '\'':
 			if m.skipString(c); !m.inValue {
-				m.path.bytes += m.at - start
+				m.path.bytes += m.pos - start
 			}
 		case m.inValue || c == '}':
 			m.valueByte(c)
@@ -96,8 +96,8 @@ func (m *tomlMeter) keyByte(c byte) {
 	case ']':
 		m.endPart(mapBytes)
 		m.table, m.inValue, m.malformed = m.path, true, len(m.open) > 0
-		if bytes.HasPrefix(m.text[m.at:], []byte("]")) {
-			m.at++
+		if bytes.HasPrefix(m.text[m.pos:], []byte("]")) {
+			m.pos++
 		}
 	case '{', ',':
 		m.malformed = true
@@ -140,26 +140,26 @@ func (m *tomlMeter) valueByte(c byte) {
 	}
 }
 
-// skipString moves from behind a string's first quote to behind its last.
+// skipString advances past a string whose first quote has just been read.
 func (m *tomlMeter) skipString(quote byte) {
-	multiline := bytes.HasPrefix(m.text[m.at:], []byte{quote, quote})
+	multiline := bytes.HasPrefix(m.text[m.pos:], []byte{quote, quote})
 	if multiline {
-		m.at += 2
+		m.pos += 2
 	}
 
-	for m.at < len(m.text) {
-		c := m.text[m.at]
-		m.at++
+	for m.pos < len(m.text) {
+		c := m.text[m.pos]
+		m.pos++
 
 		switch {
 		case c == '\\' && quote == '"':
-			m.at = min(m.at+1, len(m.text))
+			m.pos = min(m.pos+1, len(m.text))
 		case !multiline && (c == quote || c == '\n'):
 			m.malformed = c != quote
 			return
-		case c == quote && bytes.HasPrefix(m.text[m.at:], []byte{quote, quote}):
-			for m.at < len(m.text) && m.text[m.at] == quote { // the string itself may end with quotes
-				m.at++
+		case c == quote && bytes.HasPrefix(m.text[m.pos:], []byte{quote, quote}):
+			for m.pos < len(m.text) && m.text[m.pos] == quote { // the string itself may end with quotes
+				m.pos++
 			}
 			return
 		}
@@ -169,6 +169,6 @@ func (m *tomlMeter) skipString(quote byte) {
 
 // errorAt returns an error at the last byte that was read.
 func (m *tomlMeter) errorAt(message string) error {
-	before := m.text[:m.at-1]
+	before := m.text[:m.pos-1]
 	return &TOMLError{count(before, "\n") + 1, len(before) - bytes.LastIndexByte(before, '\n'), message}
 }

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// maxExpandedBytes limits a text with its aliases expanded. Each node counts as nodeBytes beside its text.
+	// maxExpandedBytes limits a text with its aliases expanded. Each node counts as its text plus nodeBytes.
 	maxExpandedBytes = 4 * MaxFileBytes
 	nodeBytes        = 32
 
 	// maxTagDirectives limits %TAG lines, which the library searches for each tag.
 	maxTagDirectives = 100
 
-	yamlValueBytes = 512 // of the tokens and nodes of a value, and of the value itself
-	yamlTokenBytes = 320 // in a slice that grows
-	yamlCopyBytes  = 128 // of a node that an alias or a merge key repeats
+	yamlValueBytes = 512 // memory per value, including its tokens and nodes
+	yamlTokenBytes = 320 // memory per token in a growing slice
+	yamlCopyBytes  = 128 // memory per node that an alias or a merge key repeats
 
 	// yamlBreaks are the characters that end a line for the library.
 	yamlBreaks = "\n\r\u0085\u2028\u2029"
@@ -84,7 +84,7 @@ type yamlMeter struct {
 // extent is the size of a node with its aliases expanded.
 type extent struct {
 	size
-	entries size // what a merge key copies of it
+	entries size // the part that a merge key copies
 	depth   int
 }
 

@@ -24,11 +24,11 @@ const (
 type Node struct {
 	Kind    Kind
 	Line    int
-	Text    string  // of a Scalar; of a Null, its spelling
-	Items   []*Node // of a List
-	Fields  []Field // of a Map, in the order of the file
-	Quoted  bool    // it is a string in JSON, or quotes, a block or a tag make it one in YAML
-	Aliased bool    // a YAML alias refers to it
+	Text    string  // a Scalar's text, or a Null's spelling
+	Items   []*Node // a List's items
+	Fields  []Field // a Map's entries, in file order
+	Quoted  bool    // explicitly a string: in JSON, or in YAML through quotes, a block or a tag
+	Aliased bool    // a YAML alias refers to this node
 }
 
 // Field is an entry of a map.
@@ -51,8 +51,8 @@ func (n *Node) Get(name string) *Node {
 	return nil
 }
 
-// Documents parses all documents of a text that FileText returned. For a type other than JSON, YAML
-// and TOML, the text decides.
+// Documents parses all documents of a text that FileText returned. If typ is not JSON, YAML or TOML, the
+// format is detected from the text.
 func Documents(typ string, b []byte) ([]*Node, error) {
 	if typ == api.TOML {
 		return tomlDocuments(b, processBudget())

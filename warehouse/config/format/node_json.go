@@ -14,7 +14,7 @@ func jsonDocuments(b []byte, mem budget) (docs []*Node, err error) {
 		return nil, err
 	}
 
-	// Tokens are neither checked for their depth nor are their errors placed, so this comes first.
+	// Validate first, because Decoder.Token neither limits the depth nor reports the position of an error.
 	total := 0
 	for values := json.NewDecoder(bytes.NewReader(b)); ; total++ {
 		err := values.Decode(new(json.RawMessage))
@@ -22,8 +22,8 @@ func jsonDocuments(b []byte, mem budget) (docs []*Node, err error) {
 			break
 		}
 		if err != nil {
-			_, placed := parseJSON(b)
-			return nil, placed
+			_, errWithPosition := parseJSON(b)
+			return nil, errWithPosition
 		}
 		if err := mem.Grow(valueBytes); err != nil {
 			return nil, err
@@ -89,7 +89,7 @@ func (r jsonReader) object(n *Node) error {
 		if err != nil {
 			return err
 		}
-		if first, twice := lines[key.Text]; twice {
+		if first, duplicate := lines[key.Text]; duplicate {
 			return duplicateKey(key.Text, key.Line, first)
 		}
 		lines[key.Text] = key.Line

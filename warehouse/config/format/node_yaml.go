@@ -32,7 +32,7 @@ type yamlReader struct {
 
 func (r *yamlReader) value(y *yaml.Node) (n *Node, err error) {
 	if y.Kind == yaml.AliasNode {
-		n = r.anchors[y.Alias] // yamlMeter has found it
+		n = r.anchors[y.Alias] // yamlMeter has checked that the anchor exists
 		n.Aliased = true
 		return n, nil
 	}
@@ -49,7 +49,7 @@ func (r *yamlReader) value(y *yaml.Node) (n *Node, err error) {
 		n.Text = y.Value
 	case y.ShortTag() == "!!binary":
 		n.Kind, n.Quoted = Scalar, true
-		if y.Load(&n.Text, linear) != nil || !utf8.ValidString(n.Text) {
+		if y.Load(&n.Text, yamlOptions) != nil || !utf8.ValidString(n.Text) {
 			err = fmt.Errorf("line %d: the !!binary value is not base64-encoded UTF-8 text", y.Line)
 		}
 	default:
@@ -90,14 +90,14 @@ func (r *yamlReader) mapping(n *Node, y *yaml.Node) error {
 		}
 
 		line, isMerge := y.Content[i].Line, y.Content[i].ShortTag() == "!!merge"
-		switch first, twice := lines[key.Text]; {
+		switch first, duplicate := lines[key.Text]; {
 		case key.Kind == Map || key.Kind == List:
 			return fmt.Errorf("line %d: a key must be a string; quote a value that begins with {{", line)
 		case isMerge && value.Kind == List:
 			merged = append(merged, value.Items...)
 		case isMerge:
 			merged = append(merged, value)
-		case twice:
+		case duplicate:
 			return duplicateKey(key.Text, line, first)
 		default:
 			lines[key.Text] = line

@@ -10,23 +10,23 @@ import (
 	"github.com/magiconair/properties"
 )
 
-// loadProperties reads them as java.util.Properties does.
+// loadProperties parses a text as java.util.Properties does.
 func loadProperties(b []byte, mem budget) (*properties.Properties, error) {
 	if err := mem.Grow(measureProperties(b)); err != nil {
 		return nil, err
 	}
 
 	l := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	// A line that goes on in the next one may end as those of Windows do.
+	// Convert CRLF, so that line continuations also work with Windows line ends.
 	return l.LoadBytes(joinSurrogates(bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))))
 }
 
-// escapes finds each backslash with what belongs to it, so that the second one of \\
-// begins nothing.
+// escapes matches a surrogate pair or any other escape sequence. It matches the others so that the second
+// backslash of \\ is not taken for the start of an escape.
 var escapes = regexp.MustCompile(`(?s)\\(?:u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|.)`)
 
-// joinSurrogates writes a character that stands there as two escapes, as \ud83d\ude00
-// does in what tools of Java and Python write, as the one that it is.
+// joinSurrogates replaces each escaped UTF-16 surrogate pair, such as \ud83d\ude00, with its character in
+// UTF-8. Java and Python tools write such pairs.
 func joinSurrogates(b []byte) []byte {
 	if !bytes.Contains(b, []byte(`\u`)) {
 		return b

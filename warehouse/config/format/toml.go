@@ -13,7 +13,7 @@ func parseTOML(b []byte, mem budget) (any, error) {
 	if err := decodeTOML(b, &v, mem); err != nil {
 		return nil, err
 	}
-	return plainDates(v), nil
+	return formatLocalTimes(v), nil
 }
 
 // TOMLError is a syntax error with its position.
@@ -26,37 +26,37 @@ func (e *TOMLError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Message)
 }
 
-func decodeTOML(b []byte, to any, mem budget) error {
+func decodeTOML(b []byte, dst any, mem budget) error {
 	if err := admitTOML(b, mem); err != nil {
 		return err
 	}
-	return unmarshalTOML(b, to)
+	return unmarshalTOML(b, dst)
 }
 
 // unmarshalTOML calls the library, which is safe only for a text that was measured.
-func unmarshalTOML(b []byte, to any) error {
-	err := toml.Unmarshal(b, to)
-	if at, ok := errors.AsType[toml.ParseError](err); ok {
-		return &TOMLError{at.Position.Line, at.Position.Col, at.Message}
+func unmarshalTOML(b []byte, dst any) error {
+	err := toml.Unmarshal(b, dst)
+	if parseErr, ok := errors.AsType[toml.ParseError](err); ok {
+		return &TOMLError{parseErr.Position.Line, parseErr.Position.Col, parseErr.Message}
 	}
 	return err
 }
 
-// plainDates writes dates and times without a zone as they stand in the file. The
-// library gives them in zones of these names.
-func plainDates(v any) any {
+// formatLocalTimes replaces the dates and times without a zone in v with their text. The library marks
+// them with special zone names.
+func formatLocalTimes(v any) any {
 	switch x := v.(type) {
 	case map[string]any:
 		for k := range x {
-			x[k] = plainDates(x[k])
+			x[k] = formatLocalTimes(x[k])
 		}
 	case []any:
 		for i := range x {
-			x[i] = plainDates(x[i])
+			x[i] = formatLocalTimes(x[i])
 		}
 	case []map[string]any:
 		for i := range x {
-			plainDates(x[i])
+			formatLocalTimes(x[i])
 		}
 	case time.Time:
 		switch x.Location().String() {

@@ -15,18 +15,18 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// linear leaves out the library's search for repeated keys, which compares each key with
-// each other one; checkKeys does it.
-var linear = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
+// yamlOptions limits the depth, and disables the library's quadratic check for duplicate keys. checkKeys
+// does that in linear time.
+var yamlOptions = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
 
-// parseYAML takes one document or several; the value is that of the first.
+// parseYAML validates all documents of a text and returns the value of the first.
 func parseYAML(b []byte, mem budget) (any, error) {
 	return readYAML(b, mem, func(b []byte) (any, error) { return parseDocuments(b, mem) })
 }
 
 // readYAML reserves the memory for a text and calls parse, and again with surrogate pairs joined if that fails.
 func readYAML[T any](b []byte, mem budget, parse func([]byte) (T, error)) (v T, err error) {
-	// The library reads UTF-16 too, in which admitYAML would find nothing.
+	// The library also accepts UTF-16, which admitYAML cannot measure.
 	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
 		if b, err = api.PlainText(b); err != nil {
 			return v, err
@@ -43,9 +43,9 @@ func readYAML[T any](b []byte, mem budget, parse func([]byte) (T, error)) (v T, 
 	return v, err
 }
 
-// mayHoldSurrogates: JSON is YAML too, and may write a character as two escapes, which
-// the library refuses. In quotes of the other kind they are the text that they look like,
-// so they are joined only where there is no other way.
+// mayHoldSurrogates reports whether b may contain an escaped surrogate pair. Such pairs are valid JSON,
+// and thus YAML, but the library rejects them. In single quotes they are literal text, so readYAML joins
+// them only after parsing has failed.
 func mayHoldSurrogates(b []byte) bool {
 	return bytes.Contains(b, []byte(`\ud`)) || bytes.Contains(b, []byte(`\uD`))
 }
@@ -57,7 +57,7 @@ func parseDocuments(b []byte, mem budget) (first any, err error) {
 			return err
 		}
 		var v any
-		err := doc.Load(&v, linear)
+		err := doc.Load(&v, yamlOptions)
 		if seen++; seen == 1 {
 			first = v
 		}
@@ -72,7 +72,7 @@ func parseDocuments(b []byte, mem budget) (first any, err error) {
 // eachDocument calls fn for the documents of a text, up to the first error.
 func eachDocument(b []byte, mem budget, fn func(doc *yaml.Node) error) error {
 	meter := yamlMeter{anchors: map[*yaml.Node]extent{}}
-	docs, err := yaml.NewLoader(bytes.NewReader(withoutDirectives(b)), linear)
+	docs, err := yaml.NewLoader(bytes.NewReader(withoutDirectives(b)), yamlOptions)
 	for err == nil {
 		var doc yaml.Node
 		if err = docs.Load(&doc); errors.Is(err, io.EOF) {
@@ -85,12 +85,12 @@ func eachDocument(b []byte, mem budget, fn func(doc *yaml.Node) error) error {
 			err = fn(&doc)
 		}
 	}
-	if _, ofBudget := errors.AsType[*errs.Error](err); ofBudget {
+	if _, isBudgetErr := errors.AsType[*errs.Error](err); isBudgetErr {
 		return err
 	}
 
-	text := strings.TrimPrefix(err.Error(), "yaml: ") // the reader knows the format
-	return errors.New(text + cmp.Or(invisible(b), quotingHint(text)))
+	text := strings.TrimPrefix(err.Error(), "yaml: ") // the user knows the format
+	return errors.New(text + cmp.Or(whitespaceHint(b), quotingHint(text)))
 }
 
 // quotingHint explains the parser's errors that usually come from a string without quotes.
@@ -106,9 +106,9 @@ func quotingHint(message string) string {
 	return ""
 }
 
-// invisible names what no editor shows and YAML does not take for spaces: tabs before a
-// key, and no-break spaces.
-func invisible(b []byte) string {
+// whitespaceHint returns a hint about the first line with whitespace that looks like spaces but is not
+// accepted by YAML: a tab in the indentation, or a no-break space.
+func whitespaceHint(b []byte) string {
 	number := 0
 	for line := range bytes.Lines(b) {
 		number++
@@ -122,8 +122,8 @@ func invisible(b []byte) string {
 	return ""
 }
 
-// checkKeys refuses a key that stands in a mapping twice. It makes texts of the other
-// keys and of dates, as they are written, since JSON and its schemas have no others.
+// checkKeys rejects duplicate keys in mappings. It also tags keys and timestamps as strings, because JSON
+// and JSON Schema have only string keys and no dates.
 func checkKeys(n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!timestamp" && n.Style&yaml.TaggedStyle == 0 {
 		n.Tag = "!!str"
@@ -135,7 +135,7 @@ func checkKeys(n *yaml.Node) error {
 			if key.Kind != yaml.ScalarNode || key.ShortTag() == "!!merge" {
 				continue
 			}
-			if line, twice := lines[key.Value]; twice {
+			if line, duplicate := lines[key.Value]; duplicate {
 				return duplicateKey(key.Value, key.Line, line)
 			}
 			lines[key.Value], key.Tag = key.Line, "!!str"
@@ -151,10 +151,10 @@ func checkKeys(n *yaml.Node) error {
 }
 
 // decodeYAML reads the first document.
-func decodeYAML(b []byte, to any, mem budget) error {
+func decodeYAML(b []byte, dst any, mem budget) error {
 	doc, err := readYAML(b, mem, func(b []byte) (*yaml.Node, error) {
 		var doc yaml.Node
-		return &doc, yaml.Load(withoutDirectives(b), &doc, linear, yaml.WithSingleDocument())
+		return &doc, yaml.Load(withoutDirectives(b), &doc, yamlOptions, yaml.WithSingleDocument())
 	})
 	if err != nil {
 		return err
@@ -164,16 +164,15 @@ func decodeYAML(b []byte, to any, mem budget) error {
 	if err := meter.admit(doc, mem); err != nil {
 		return err
 	}
-	return doc.Load(to, linear)
+	return doc.Load(dst, yamlOptions)
 }
 
-// withoutDirectives makes comments of the lines such as "%YAML 1.2" before a document:
-// the library refuses every version but 1.1, and directives that it does not know, where
-// a reader is to go on. %TAG stays, and so does a version from 2 on.
+// withoutDirectives comments out directives such as "%YAML 1.2". The library rejects unknown directives
+// and all versions but 1.1, although a parser should continue. %TAG and versions other than 1.x are kept.
 func withoutDirectives(b []byte) []byte {
 	out := b
-	for at := 0; at < len(b); {
-		line := b[at:]
+	for pos := 0; pos < len(b); {
+		line := b[pos:]
 		if end := bytes.IndexByte(line, '\n'); end >= 0 {
 			line = line[:end+1]
 		}
@@ -184,18 +183,18 @@ func withoutDirectives(b []byte) []byte {
 			if &out[0] == &b[0] {
 				out = bytes.Clone(b)
 			}
-			out[at] = '#'
+			out[pos] = '#'
 		default:
-			// A document has begun. Directives can follow only behind its end.
-			end := bytes.Index(b[at:], []byte("\n..."))
+			// Skip to the end marker of this document, since directives can only follow that.
+			end := bytes.Index(b[pos:], []byte("\n..."))
 			if end < 0 {
 				return out
 			}
-			at += end + 1
-			line = b[at:]
+			pos += end + 1
+			line = b[pos:]
 			line = line[:max(bytes.IndexByte(line, '\n')+1, len("..."))]
 		}
-		at += len(line)
+		pos += len(line)
 	}
 	return out
 }

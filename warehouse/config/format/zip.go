@@ -17,10 +17,10 @@ import (
 // ZipFiles returns the files of an archive of items, whichever program packed it. It changes their
 // names to relative UTF-8 paths with slashes.
 func ZipFiles(z *zip.Reader) (files []*zip.File, err error) {
-	const encrypted = 1 // bit of the flags
+	const encrypted = 1 // bit in zip.File.Flags
 	for _, f := range z.File {
 		name := strings.ReplaceAll(f.Name, `\`, "/")
-		if !utf8.ValidString(name) { // then it is in the original encoding of zip files
+		if !utf8.ValidString(name) { // fall back to the zip format's legacy encoding
 			name, _ = charmap.CodePage437.NewDecoder().String(name)
 		}
 		if f.Mode().IsDir() || strings.HasSuffix(name, "/") {
@@ -43,7 +43,8 @@ func ZipFiles(z *zip.Reader) (files []*zip.File, err error) {
 	return files, nil
 }
 
-// unwrapExport removes the directory around an export that was packed as a whole, as file managers do it.
+// unwrapExport strips the top directory from the names if it contains a whole export, as when a file
+// manager has zipped that directory.
 func unwrapExport(files []*zip.File) {
 	var top string
 	hasManifest, hasItem := false, false
@@ -62,8 +63,8 @@ func unwrapExport(files []*zip.File) {
 	}
 }
 
-// IsLitter reports whether a file manager or Git put a file beside the user's. Its name may be a valid
-// key, so it is an item if a manifest names it.
+// IsLitter reports whether a file is metadata of a file manager or Git. Its name may also be a valid key,
+// so callers treat it as an item if a manifest lists it.
 func IsLitter(name string) bool {
 	base := strings.ToLower(path.Base(name))
 	return slices.Contains([]string{"thumbs.db", "ehthumbs.db", "desktop.ini", ".gitkeep"}, base) || strings.HasPrefix(base, "._") ||

@@ -22,15 +22,15 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// What one request takes: an archive of maxArchiveBytes bytes, with contents of maxContentBytes
-// bytes. Where that is not enough, parts have partBytes of contents.
+// One request takes an archive of up to maxArchiveBytes that unpacks to at most maxContentBytes. A larger
+// import is split into parts with partBytes of contents each.
 const (
 	maxArchiveBytes = 12 << 20
 	maxContentBytes = 14 << 20
 	partBytes       = 8 << 20
 )
 
-// maxImportBytes limits all files of an import, which are held in memory.
+// maxImportBytes limits the total size of an import, whose files are all held in memory.
 var maxImportBytes = sync.OnceValue(func() int {
 	if usable := memory.Detect().Usable(); usable > 0 {
 		return int(min(usable/4, 1<<30))
@@ -38,7 +38,7 @@ var maxImportBytes = sync.OnceValue(func() int {
 	return 1 << 30
 })
 
-// Read reads a zip file or a folder, as the archives of one request or several.
+// Read reads a zip file or a directory, and returns one zip archive for each request that is needed to import it.
 func Read(path string) ([][]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -67,10 +67,10 @@ func Read(path string) ([][]byte, error) {
 	return Split(withoutLitter(files), api.MaxIntake, partBytes)
 }
 
-// readDirectory leaves out names that begin with a dot, such as .git and the ..data of a Kubernetes
-// volume, unless an export wrote them.
+// readDirectory reads all files below path. It skips file managers' metadata and names that begin with a
+// dot, such as .git and the ..data of a Kubernetes volume, unless the manifest lists them.
 func readDirectory(path string) (files []api.File, err error) {
-	manifest, _ := format.ReadFile(filepath.Join(path, api.ManifestName), maxImportBytes()) // if it is there, it is read again below
+	manifest, _ := format.ReadFile(filepath.Join(path, api.ManifestName), maxImportBytes()) // read again below, which reports errors
 	exported := map[string]bool{}
 	for item := range manifestItems(manifest) {
 		exported[item.Group], exported[item.Key] = true, true
@@ -82,21 +82,22 @@ func readDirectory(path string) (files []api.File, err error) {
 		return nil, err
 	}
 
-	left := maxImportBytes()
+	remaining := maxImportBytes()
 	for _, f := range found {
 		if !f.Regular {
 			return nil, fmt.Errorf("%s is not a regular file", f.Path)
 		}
-		b, err := format.ReadFile(f.Path, left)
+		b, err := format.ReadFile(f.Path, remaining)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Path, err)
 		}
-		files, left = append(files, api.File{Name: f.Name, Bytes: b}), left-len(b)
+		files, remaining = append(files, api.File{Name: f.Name, Bytes: b}), remaining-len(b)
 	}
 	return files, nil
 }
 
-// manifestItems returns what a manifest names. The server reports one that is invalid.
+// manifestItems returns the items that a manifest lists. It ignores errors, because the server rejects an
+// invalid manifest.
 func manifestItems(manifest []byte) map[api.Address]bool {
 	var m api.Manifest
 	_ = decodeManifest(manifest, &m)
@@ -117,15 +118,15 @@ func decodeManifest(b []byte, m *api.Manifest) error {
 	return dec.Decode(m)
 }
 
-// withoutLitter drops the files that the server would skip, so that no part consists of them.
+// withoutLitter drops the files that the server would skip, so that no part consists only of such files.
 func withoutLitter(files []api.File) []api.File {
-	named := map[string]bool{}
+	listed := map[string]bool{}
 	if i := slices.IndexFunc(files, func(f api.File) bool { return f.Name == api.ManifestName }); i >= 0 {
 		for item := range manifestItems(files[i].Bytes) {
-			named[item.Path()] = true
+			listed[item.Path()] = true
 		}
 	}
-	return slices.DeleteFunc(files, func(f api.File) bool { return format.IsLitter(f.Name) && !named[api.ItemOfFile(f.Name)] })
+	return slices.DeleteFunc(files, func(f api.File) bool { return format.IsLitter(f.Name) && !listed[api.ItemOfFile(f.Name)] })
 }
 
 func unzip(archive []byte) (files []api.File, err error) {
@@ -139,12 +140,12 @@ func unzip(archive []byte) (files []api.File, err error) {
 	}
 
 	// Package zip fails on a file that is longer than it declares.
-	left := uint64(maxImportBytes())
+	remaining := uint64(maxImportBytes())
 	for _, f := range entries {
-		if f.UncompressedSize64 > left {
+		if f.UncompressedSize64 > remaining {
 			return nil, fmt.Errorf("the unpacked size exceeds the limit of %d bytes; import it in parts", maxImportBytes())
 		}
-		left -= f.UncompressedSize64
+		remaining -= f.UncompressedSize64
 	}
 
 	for _, f := range entries {
@@ -165,12 +166,12 @@ func unzip(archive []byte) (files []api.File, err error) {
 func Zip(files []api.File) ([]byte, error) {
 	var buf bytes.Buffer
 	z := zip.NewWriter(&buf)
-	for _, x := range files {
-		f, err := z.Create(x.Name)
+	for _, entry := range files {
+		f, err := z.Create(entry.Name)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := f.Write(x.Bytes); err != nil {
+		if _, err := f.Write(entry.Bytes); err != nil {
 			return nil, err
 		}
 	}
@@ -178,19 +179,19 @@ func Zip(files []api.File) ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// itemFiles are the files of one item, and what the manifest says of it.
+// itemFiles holds the files and manifest entries of one item.
 type itemFiles struct {
-	files []api.File
-	about []api.Archived
-	size  int
+	files    []api.File
+	metadata []api.Archived
+	size     int
 }
 
-// Split makes archives of at most so many items and bytes of contents. What
-// belongs to an item stays together.
+// Split packs files into archives of at most maxItems items and maxBytes bytes of contents. The files of
+// an item stay together, even if they exceed maxBytes.
 func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 	items := map[string]*itemFiles{}
 	var order []*itemFiles
-	of := func(path string) *itemFiles {
+	itemFor := func(path string) *itemFiles {
 		if items[path] == nil {
 			items[path] = &itemFiles{}
 			order = append(order, items[path])
@@ -199,17 +200,17 @@ func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 	}
 	for _, f := range files {
 		if f.Name != api.ManifestName {
-			x := of(api.ItemOfFile(f.Name))
-			x.files, x.size = append(x.files, f), x.size+len(f.Bytes)
+			entry := itemFor(api.ItemOfFile(f.Name))
+			entry.files, entry.size = append(entry.files, f), entry.size+len(f.Bytes)
 			continue
 		}
 		var m api.Manifest
 		if err := decodeManifest(f.Bytes, &m); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
-		for _, about := range m.Items {
-			x := of(about.Path())
-			x.about = append(x.about, about)
+		for _, metadata := range m.Items {
+			entry := itemFor(metadata.Path())
+			entry.metadata = append(entry.metadata, metadata)
 		}
 	}
 
@@ -218,13 +219,13 @@ func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 		var part []api.File
 		m := api.Manifest{Items: []api.Archived{}}
 		for ; n < len(order) && n < maxItems && (n == 0 || size+order[n].size <= maxBytes); n++ {
-			part, m.Items, size = append(part, order[n].files...), append(m.Items, order[n].about...), size+order[n].size
+			part, m.Items, size = append(part, order[n].files...), append(m.Items, order[n].metadata...), size+order[n].size
 		}
-		about, err := json.Marshal(m)
+		metadata, err := json.Marshal(m)
 		if err != nil {
 			return nil, err
 		}
-		archive, err := Zip(append(part, api.File{Name: api.ManifestName, Bytes: about}))
+		archive, err := Zip(append(part, api.File{Name: api.ManifestName, Bytes: metadata}))
 		if err != nil {
 			return nil, err
 		}

@@ -39,7 +39,7 @@ the same users and roles. Authenticate with --user or --token, or set NEKOQ_USER
 	return cmd
 }
 
-func showSelf(t *output.Table, s *api.Self) {
+func printSelf(t *output.Table, s *api.Self) {
 	if !s.Enabled {
 		t.Row("authentication is disabled: all requests are allowed")
 		return
@@ -60,7 +60,7 @@ func (a *app) authStatus() *cobra.Command {
 		Use: "status", Short: "Show the current user and whether authentication is enabled", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := client.Call(ctx, c, &api.GetSelf, &operation.Empty{})
-			return a.PrintResponse(err, s, func(t *output.Table) { showSelf(t, s) })
+			return a.PrintResponse(err, s, func(t *output.Table) { printSelf(t, s) })
 		}),
 	}
 }
@@ -81,23 +81,23 @@ func (a *app) authEnable() *cobra.Command {
 			}
 		}
 
-		made := ""
+		generated := ""
 		s, err := client.Call(ctx, c, &api.Enable, &api.EnableRequest{Password: password})
-		if errs.Has(err, errs.InvalidArgument) && password == "" { // there is no root yet
-			made = rand.Text()
-			s, err = client.Call(ctx, c, &api.Enable, &api.EnableRequest{Password: made})
+		if errs.Has(err, errs.InvalidArgument) && password == "" { // the user root does not exist yet
+			generated = rand.Text()
+			s, err = client.Call(ctx, c, &api.Enable, &api.EnableRequest{Password: generated})
 		}
 
 		out := struct {
 			*api.Self
 			Password string `json:"password,omitempty"`
-		}{s, made}
+		}{s, generated}
 		return a.PrintResponse(err, out, func(t *output.Table) {
 			t.Row("authentication is enabled")
-			if made != "" {
+			if generated != "" {
 				t.Row("user", "root")
-				t.Row("password", made)
-				a.Notef("save the password: it is not shown again. Authenticate with: export NEKOQ_USER=root:%s", made)
+				t.Row("password", generated)
+				a.Notef("save the password: it is not shown again. Authenticate with: export NEKOQ_USER=root:%s", generated)
 			}
 		})
 	})
@@ -109,7 +109,7 @@ func (a *app) authDisable() *cobra.Command {
 		Use: "disable", Short: "Disable authentication, keeping users and roles", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := client.Call(ctx, c, &api.Disable, &operation.Empty{})
-			return a.PrintResponse(err, s, func(t *output.Table) { showSelf(t, s) })
+			return a.PrintResponse(err, s, func(t *output.Table) { printSelf(t, s) })
 		}),
 	}
 }

@@ -13,9 +13,10 @@ import (
 	"nekoq/services/pki"
 )
 
-// authCertificate makes a key here, and has the cluster sign it: the key never leaves this machine.
+// authCertificate returns "nekoq auth certificate". It sends only a signing request, so the private key
+// never leaves this machine.
 func (a *app) authCertificate() *cobra.Command {
-	r := api.CertificateRequest{}
+	req := api.CertificateRequest{}
 	cmd := &cobra.Command{
 		Use: "certificate USER", Short: "Issue a client certificate for a user", Args: cobra.ExactArgs(1),
 		Long: `Print a client certificate for a user, with its private key. The key is generated locally and never
@@ -27,29 +28,29 @@ sent. The certificate authenticates the user on every listener (nekoq --cert, cu
 			if err != nil {
 				return err
 			}
-			keyText, err := pki.EncodeKey(key)
+			keyPEM, err := pki.EncodeKey(key)
 			if err != nil {
 				return err
 			}
-			request, err := pki.NewRequest(key)
+			csr, err := pki.NewRequest(key)
 			if err != nil {
 				return err
 			}
 
-			r.User, r.Request = args[0], string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
-			made, err := client.Call(ctx, c, &api.CreateCertificate, &r)
+			req.User, req.Request = args[0], string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))
+			issued, err := client.Call(ctx, c, &api.CreateCertificate, &req)
 			if err != nil || a.Output != "json" {
 				if err == nil {
-					_, err = fmt.Fprint(a.Stdout, made.Certificate, string(keyText))
+					_, err = fmt.Fprint(a.Stdout, issued.Certificate, string(keyPEM))
 				}
 				return err
 			}
 			return a.PrintResponse(nil, struct {
 				*api.Certificate
 				Key string `json:"key"`
-			}{made, string(keyText)}, nil)
+			}{issued, string(keyPEM)}, nil)
 		}),
 	}
-	syntax.DurationFlag(cmd.Flags(), &r.TTL, "ttl", "lifetime of the certificate, at most one year (default 2160h)")
+	syntax.DurationFlag(cmd.Flags(), &req.TTL, "ttl", "lifetime of the certificate, at most one year (default 2160h)")
 	return cmd
 }

@@ -38,7 +38,7 @@ func (a *app) authGroup() *cobra.Command {
 
 func (a *app) authGroupSet() *cobra.Command {
 	var (
-		r              api.SetUserGroupRequest
+		req            api.SetUserGroupRequest
 		members, roles []string
 		description    string
 	)
@@ -49,24 +49,24 @@ func (a *app) authGroupSet() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&members, "member", nil, "replace the members: users, or service accounts as service/NAME")
-	f.StringSliceVar(&r.Add, "add", nil, "members to add")
-	f.StringSliceVar(&r.Remove, "remove", nil, "members to remove")
+	f.StringSliceVar(&req.Add, "add", nil, "members to add")
+	f.StringSliceVar(&req.Remove, "remove", nil, "members to remove")
 	f.StringSliceVar(&roles, "role", nil, "replace the roles of the group")
 	f.StringVar(&description, "description", "", "description of the group")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.Group = args[0]
+		req.Group = args[0]
 		if f.Changed("member") {
-			r.Members = &members
+			req.Members = &members
 		}
 		if f.Changed("role") {
-			r.Roles = &roles
+			req.Roles = &roles
 		}
 		if f.Changed("description") {
-			r.Description = &description
+			req.Description = &description
 		}
 
-		g, err := client.Call(ctx, c, &api.SetGroup, &r)
+		g, err := client.Call(ctx, c, &api.SetGroup, &req)
 		return a.PrintResponse(err, g, func(t *output.Table) {
 			t.Row("group", g.Name)
 			t.Row("roles", strings.Join(g.Roles, ", "))

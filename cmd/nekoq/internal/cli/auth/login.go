@@ -59,15 +59,15 @@ func (a *app) logIn(ctx context.Context, c *client.Client, args []string) (*api.
 
 // logInByDevice runs the OAuth device flow: the user confirms a code in a browser on any device.
 func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session, error) {
-	d, err := client.Call(ctx, c, &api.BeginDevice, &operation.Empty{})
+	device, err := client.Call(ctx, c, &api.BeginDevice, &operation.Empty{})
 	if err != nil {
 		return nil, err
 	}
-	a.Notef("open %s in a browser and enter the code %s", cmp.Or(d.Complete, d.URL), d.UserCode)
+	a.Notef("open %s in a browser and enter the code %s", cmp.Or(device.Complete, device.URL), device.UserCode)
 
-	for d.Until.IsZero() || time.Now().Before(d.Until) {
-		waiting, cancel := context.WithTimeout(ctx, api.DeviceWait+a.Timeout)
-		s, err := client.Call(waiting, c, &api.FinishDevice, &api.DeviceRequest{Code: d.Code, Interval: d.Interval})
+	for device.Until.IsZero() || time.Now().Before(device.Until) {
+		pollCtx, cancel := context.WithTimeout(ctx, api.DeviceWait+a.Timeout)
+		s, err := client.Call(pollCtx, c, &api.FinishDevice, &api.DeviceRequest{Code: device.Code, Interval: device.Interval})
 		cancel()
 		if err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session
 }
 
 func (a *app) authRecover() *cobra.Command {
-	folder := ""
+	dataDir := ""
 	cmd := &cobra.Command{
 		Use: "recover [LINE]", Short: "Regain root access from the data directories of the nodes", Args: cobra.MaximumNArgs(1),
 		Long: `Create a root token when the root credentials are lost. Run this on the machine of a running node;
@@ -89,25 +89,25 @@ it. The token is then valid for 24 hours. The nodes log the recovery.`,
 		Example: `  nekoq auth recover --data-dir /var/lib/nekoq
   NEKOQ_TOKEN=nqt_… nekoq auth user set root --password -`,
 		RunE: func(_ *cobra.Command, args []string) error {
-			token, wish := "", ""
+			token, recoveryLine := "", ""
 			if len(args) > 0 {
-				wish = args[0]
+				recoveryLine = args[0]
 			} else {
-				token, wish = access.NewRecovery()
+				token, recoveryLine = access.NewRecovery()
 			}
 
-			if err := access.WriteRecovery(folder, wish); err != nil {
+			if err := access.WriteRecovery(dataDir, recoveryLine); err != nil {
 				return err
 			}
-			return a.Print(map[string]string{"token": token, "line": wish}, func(t *output.Table) {
+			return a.Print(map[string]string{"token": token, "line": recoveryLine}, func(t *output.Table) {
 				if token != "" {
 					t.Row("token", token)
 				}
-				t.Row("on other nodes", "nekoq auth recover --data-dir DATA "+wish)
+				t.Row("on other nodes", "nekoq auth recover --data-dir DATA "+recoveryLine)
 			})
 		},
 	}
 
-	cmd.Flags().StringVar(&folder, "data-dir", "nekoq-data", "data directory of the node")
+	cmd.Flags().StringVar(&dataDir, "data-dir", "nekoq-data", "data directory of the node")
 	return cmd
 }

@@ -28,12 +28,12 @@ an access token that other applications can verify offline.`,
 			all, err := client.Call(ctx, c, &api.ListAccounts, &operation.Empty{})
 			return a.PrintResponse(err, all, func(t *output.Table) {
 				t.Row("SERVICE", "ROLES", "KEYS", "DISABLED", "DESCRIPTION")
-				for _, x := range all.Accounts {
+				for _, account := range all.Accounts {
 					var keys []string
-					for _, k := range x.Keys {
+					for _, k := range account.Keys {
 						keys = append(keys, k.ID)
 					}
-					t.Row(x.Service, strings.Join(x.Roles, ","), strings.Join(keys, ","), x.Disabled, x.Description)
+					t.Row(account.Service, strings.Join(account.Roles, ","), strings.Join(keys, ","), account.Disabled, account.Description)
 				}
 			})
 		}),
@@ -46,14 +46,14 @@ an access token that other applications can verify offline.`,
 	}, &cobra.Command{
 		Use: "register SERVICE", Short: "Self-register a service account, if the server allows it", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			made, err := client.Call(ctx, c, &api.RegisterAccount, &api.AccountRequest{Service: args[0]})
-			return a.PrintResponse(err, made, func(t *output.Table) { a.showKey(t, made) })
+			key, err := client.Call(ctx, c, &api.RegisterAccount, &api.AccountRequest{Service: args[0]})
+			return a.PrintResponse(err, key, func(t *output.Table) { a.printKey(t, key) })
 		}),
 	})
 	return cmd
 }
 
-func (a *app) showKey(t *output.Table, k *api.NewKey) {
+func (a *app) printKey(t *output.Table, k *api.NewKey) {
 	t.Row("service", k.Service)
 	t.Row("key", k.ID)
 	t.Row("secret", k.Secret)
@@ -72,25 +72,25 @@ func (a *app) authServiceSet() *cobra.Command {
 	f.BoolVar(&disabled, "disabled", false, "disable the account; --disabled=false enables it")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r := api.SetAccountRequest{Service: args[0]}
+		req := api.SetAccountRequest{Service: args[0]}
 		if f.Changed("role") {
-			r.Roles = &roles
+			req.Roles = &roles
 		}
 		if f.Changed("network") {
-			r.Networks = &networks
+			req.Networks = &networks
 		}
 		if f.Changed("description") {
-			r.Description = &description
+			req.Description = &description
 		}
 		if f.Changed("disabled") {
-			r.Disabled = &disabled
+			req.Disabled = &disabled
 		}
-		set, err := client.Call(ctx, c, &api.SetAccount, &r)
-		return a.PrintResponse(err, set, func(t *output.Table) {
-			t.Row("service", set.Service)
-			t.Row("roles", strings.Join(set.Roles, ", "))
-			t.Row("keys", len(set.Keys))
-			t.Row("disabled", set.Disabled)
+		account, err := client.Call(ctx, c, &api.SetAccount, &req)
+		return a.PrintResponse(err, account, func(t *output.Table) {
+			t.Row("service", account.Service)
+			t.Row("roles", strings.Join(account.Roles, ", "))
+			t.Row("keys", len(account.Keys))
+			t.Row("disabled", account.Disabled)
 		})
 	})
 	return cmd
@@ -102,16 +102,16 @@ func (a *app) authServiceKey() *cobra.Command {
 		Long: `Manage the keys of service accounts. An account has at most two keys. To rotate, create a new key,
 deploy it to all applications, then delete the old one.`,
 	}
-	r := api.CreateKeyRequest{}
+	req := api.CreateKeyRequest{}
 	create := &cobra.Command{
 		Use: "create SERVICE", Short: "Create a key and print its secret once", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			r.Service = args[0]
-			made, err := client.Call(ctx, c, &api.CreateKey, &r)
-			return a.PrintResponse(err, made, func(t *output.Table) { a.showKey(t, made) })
+			req.Service = args[0]
+			key, err := client.Call(ctx, c, &api.CreateKey, &req)
+			return a.PrintResponse(err, key, func(t *output.Table) { a.printKey(t, key) })
 		}),
 	}
-	syntax.DurationFlag(create.Flags(), &r.TTL, "ttl", "lifetime of the key (default: no expiry)")
+	syntax.DurationFlag(create.Flags(), &req.TTL, "ttl", "lifetime of the key (default: no expiry)")
 
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "delete SERVICE KEY", Short: "Delete a key and revoke the tokens issued for it", Args: cobra.ExactArgs(2),

@@ -15,18 +15,18 @@ import (
 
 func (a *app) authToken() *cobra.Command {
 	cmd := &cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Manage API tokens", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	r := api.CreateTokenRequest{}
+	req := api.CreateTokenRequest{}
 	create := &cobra.Command{
 		Use: "create", Short: "Create an API token and print it once", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			made, err := client.Call(ctx, c, &api.CreateToken, &r)
-			return a.PrintResponse(err, made, func(t *output.Table) { t.Row(made.Text) })
+			token, err := client.Call(ctx, c, &api.CreateToken, &req)
+			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
 		}),
 	}
-	create.Flags().StringVar(&r.User, "for", "", "user whose permissions the token has (default: the current user)")
-	create.Flags().StringVar(&r.Name, "name", "", "name that describes the purpose of the token")
-	create.Flags().StringArrayVar(&r.Rules, "rule", nil, "restrict the token to what this rule allows (repeatable)")
-	syntax.DurationFlag(create.Flags(), &r.TTL, "ttl", "lifetime of the token (default: no expiry)")
+	create.Flags().StringVar(&req.User, "for", "", "user whose permissions the token has (default: the current user)")
+	create.Flags().StringVar(&req.Name, "name", "", "name that describes the purpose of the token")
+	create.Flags().StringArrayVar(&req.Rules, "rule", nil, "restrict the token to what this rule allows (repeatable)")
+	syntax.DurationFlag(create.Flags(), &req.TTL, "ttl", "lifetime of the token (default: no expiry)")
 
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "list", Short: "List API tokens", Args: cobra.NoArgs,
@@ -34,12 +34,12 @@ func (a *app) authToken() *cobra.Command {
 			all, err := client.Call(ctx, c, &api.ListTokens, &operation.Empty{})
 			return a.PrintResponse(err, all, func(t *output.Table) {
 				t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
-				for _, x := range all.Tokens {
+				for _, token := range all.Tokens {
 					expires := "never"
-					if !x.Expires.IsZero() {
-						expires = output.Time(x.Expires)
+					if !token.Expires.IsZero() {
+						expires = output.Time(token.Expires)
 					}
-					t.Row(x.ID, x.User, x.Name, strings.Join(x.Rules, "; "), output.Time(x.Created), expires)
+					t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
 				}
 			})
 		}),
@@ -55,20 +55,20 @@ func (a *app) authToken() *cobra.Command {
 
 func (a *app) authSession() *cobra.Command {
 	cmd := &cobra.Command{Use: "session", Aliases: []string{"sessions"}, Short: "Manage login sessions", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	r := api.SessionsRequest{}
+	req := api.SessionsRequest{}
 	list := &cobra.Command{
 		Use: "list", Short: "List sessions", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListSessions, &r)
+			all, err := client.Call(ctx, c, &api.ListSessions, &req)
 			return a.PrintResponse(err, all, func(t *output.Table) {
 				t.Row("ID", "USER", "METHOD", "FROM", "SINCE", "UNTIL")
-				for _, x := range all.Sessions {
-					t.Row(x.ID, x.User, x.How, x.Address, x.Created, x.Until)
+				for _, session := range all.Sessions {
+					t.Row(session.ID, session.User, session.How, session.Address, session.Created, session.Until)
 				}
 			})
 		}),
 	}
-	list.Flags().StringVar(&r.User, "of", "", "filter by user")
+	list.Flags().StringVar(&req.User, "of", "", "filter by user")
 
 	all := false
 	end := &cobra.Command{
@@ -88,28 +88,28 @@ func (a *app) authSession() *cobra.Command {
 }
 
 func (a *app) authAccessToken() *cobra.Command {
-	r := api.AccessTokenRequest{}
+	req := api.AccessTokenRequest{}
 	cmd := &cobra.Command{
 		Use: "access-token", Short: "Print an access token to send to another application", Args: cobra.NoArgs,
 		Example: `  curl -H "Authorization: Bearer $(nekoq auth access-token --audience billing)" https://billing.example/`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			made, err := client.Call(ctx, c, &api.GetAccessToken, &r)
-			return a.PrintResponse(err, made, func(t *output.Table) { t.Row(made.Text) })
+			token, err := client.Call(ctx, c, &api.GetAccessToken, &req)
+			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
 		}),
 	}
-	cmd.Flags().StringVar(&r.Audience, "audience", "", "the only application that accepts the token (default: the NekoQ servers)")
+	cmd.Flags().StringVar(&req.Audience, "audience", "", "the only application that accepts the token (default: the NekoQ servers)")
 	return cmd
 }
 
 func (a *app) authRotate() *cobra.Command {
-	r := api.RotateRequest{}
+	req := api.RotateRequest{}
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Rotate the key that signs access tokens", Args: cobra.NoArgs,
 		Long: `Rotate the key that signs access tokens. The new key starts signing after one day, so that all
 verifiers have fetched it. Servers also rotate the key automatically. If the key was stolen, use
 --now.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			keys, err := client.Call(ctx, c, &api.RotateSigningKey, &r)
+			keys, err := client.Call(ctx, c, &api.RotateSigningKey, &req)
 			return a.PrintResponse(err, keys, func(t *output.Table) {
 				for _, k := range keys.Keys {
 					t.Row(k.ID)
@@ -117,6 +117,6 @@ verifiers have fetched it. Servers also rotate the key automatically. If the key
 			})
 		}),
 	}
-	cmd.Flags().BoolVar(&r.Now, "now", false, "rotate immediately, invalidating all access tokens, refresh tokens and sessions")
+	cmd.Flags().BoolVar(&req.Now, "now", false, "rotate immediately, invalidating all access tokens, refresh tokens and sessions")
 	return cmd
 }

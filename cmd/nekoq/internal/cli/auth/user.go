@@ -23,17 +23,17 @@ func (a *app) authPassword() *cobra.Command {
 		Use: "password", Short: "Change your password (reads the old and the new one from standard input)", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			lines := bufio.NewScanner(a.Stdin)
-			var both [2]string
-			for i, what := range []string{"old password", "new password"} {
+			var passwords [2]string
+			for i, prompt := range []string{"old password", "new password"} {
 				if a.Terminal {
-					fmt.Fprintf(a.Stderr, "%s: ", what)
+					fmt.Fprintf(a.Stderr, "%s: ", prompt)
 				}
 				if !lines.Scan() {
-					return errs.New(errs.InvalidArgument, "%s: missing on standard input", what)
+					return errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt)
 				}
-				both[i] = lines.Text()
+				passwords[i] = lines.Text()
 			}
-			_, err := client.Call(ctx, c, &api.ChangePassword, &api.PasswordRequest{Old: both[0], New: both[1]})
+			_, err := client.Call(ctx, c, &api.ChangePassword, &api.PasswordRequest{Old: passwords[0], New: passwords[1]})
 			return a.PrintResponse(err, struct{}{}, func(t *output.Table) { t.Row("password changed; all sessions were ended") })
 		}),
 	}
@@ -75,9 +75,9 @@ func (a *app) authUserSet() *cobra.Command {
 	f.StringSliceVar(&networks, "network", nil, "allowed client networks, such as 10.0.0.0/8; a leading ! excludes one; empty allows all")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		r := api.SetUserRequest{User: args[0]}
+		req := api.SetUserRequest{User: args[0]}
 		if f.Changed("network") {
-			r.Networks = &networks
+			req.Networks = &networks
 		}
 		if f.Changed("password") {
 			if password == "-" {
@@ -85,22 +85,22 @@ func (a *app) authUserSet() *cobra.Command {
 					return err
 				}
 			}
-			r.Password = &password
+			req.Password = &password
 		}
 		if f.Changed("role") {
-			r.Roles = &roles
+			req.Roles = &roles
 		}
 		if f.Changed("disabled") {
-			r.Disabled = &disabled
+			req.Disabled = &disabled
 		}
 		if f.Changed("description") {
-			r.Description = &description
+			req.Description = &description
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if disabled && r.Password == nil && r.Roles == nil && isUnknownUser(ctx, c, r.User) {
-				return errs.New(errs.NotFound, "user %q not found; to create a disabled user, also pass --role or --password", r.User)
+			if disabled && req.Password == nil && req.Roles == nil && isUnknownUser(ctx, c, req.User) {
+				return errs.New(errs.NotFound, "user %q not found; to create a disabled user, also pass --role or --password", req.User)
 			}
-			u, err := client.Call(ctx, c, &api.SetUser, &r)
+			u, err := client.Call(ctx, c, &api.SetUser, &req)
 			return a.PrintResponse(err, u, func(t *output.Table) {
 				t.Row("user", u.Name)
 				t.Row("roles", strings.Join(u.Roles, ", "))
@@ -112,24 +112,25 @@ func (a *app) authUserSet() *cobra.Command {
 	return cmd
 }
 
-// isUnknownUser is false also where the caller may not list users.
+// isUnknownUser reports whether the user is known not to exist. It returns false if the users cannot be
+// listed, for example for lack of permission.
 func isUnknownUser(ctx context.Context, c *client.Client, name string) bool {
 	all, err := client.Call(ctx, c, &api.ListUsers, &operation.Empty{})
 	return err == nil && !slices.ContainsFunc(all.Users, func(u api.User) bool { return u.Name == name })
 }
 
 func (a *app) authCan() *cobra.Command {
-	r := api.CanRequest{}
+	req := api.CanRequest{}
 	cmd := &cobra.Command{
 		Use: "can USER ACTION RESOURCE", Short: "Check a permission and show the rule that decides it", Args: cobra.ExactArgs(3),
 		Example: "  nekoq auth can alice write key/shop/prices",
 	}
-	cmd.Flags().StringVar(&r.Door, "via", "", "listener of the simulated request (default http)")
-	cmd.Flags().StringVar(&r.From, "from", "", "client address of the simulated request")
+	cmd.Flags().StringVar(&req.Door, "via", "", "listener of the simulated request (default http)")
+	cmd.Flags().StringVar(&req.From, "from", "", "client address of the simulated request")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		r.User, r.Action, r.Resource = args[0], args[1], args[2]
-		v, err := client.Call(ctx, c, &api.Can, &r)
-		if err = a.PrintResponse(err, v, func(t *output.Table) { t.Row(v.Reason) }); err == nil && !v.Allowed {
+		req.User, req.Action, req.Resource = args[0], args[1], args[2]
+		decision, err := client.Call(ctx, c, &api.Can, &req)
+		if err = a.PrintResponse(err, decision, func(t *output.Table) { t.Row(decision.Reason) }); err == nil && !decision.Allowed {
 			return exit.Status(exit.Denied)
 		}
 		return err
@@ -139,7 +140,7 @@ func (a *app) authCan() *cobra.Command {
 
 func (a *app) authRole() *cobra.Command {
 	cmd := &cobra.Command{Use: "role", Aliases: []string{"roles"}, Short: "Manage roles", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	r := api.SetRoleRequest{}
+	req := api.SetRoleRequest{}
 	set := &cobra.Command{
 		Use: "set ROLE", Short: "Create a role or replace its rules", Args: cobra.ExactArgs(1),
 		Long: `Create a role or replace its rules. A rule consists of allow or deny, actions (such as read, write
@@ -148,8 +149,8 @@ and anything that no rule allows is denied.`,
 		Example: `  nekoq auth role set shop --rule 'allow read,write key/eu/shop/*' --rule 'deny read,write key/eu/shop/secret/*'
   nekoq auth role set scraper --rule 'allow read service via http,dns from 10.0.0.0/8'`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			r.Role = args[0]
-			role, err := client.Call(ctx, c, &api.SetRole, &r)
+			req.Role = args[0]
+			role, err := client.Call(ctx, c, &api.SetRole, &req)
 			return a.PrintResponse(err, role, func(t *output.Table) {
 				for _, rule := range role.Rules {
 					t.Row(rule)
@@ -157,8 +158,8 @@ and anything that no rule allows is denied.`,
 			})
 		}),
 	}
-	set.Flags().StringArrayVar(&r.Rules, "rule", nil, "permission rule of the role (repeatable)")
-	set.Flags().StringVar(&r.Description, "description", "", "description of the role")
+	set.Flags().StringArrayVar(&req.Rules, "rule", nil, "permission rule of the role (repeatable)")
+	set.Flags().StringVar(&req.Description, "description", "", "description of the role")
 
 	cmd.AddCommand(set, &cobra.Command{
 		Use: "list", Short: "List roles with their rules", Args: cobra.NoArgs,

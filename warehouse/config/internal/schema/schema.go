@@ -23,7 +23,7 @@ const (
 
 var worker = sandbox.Register("schema", maxCPUTime, handle)
 
-// Check rejects a text that is no JSON Schema.
+// Check rejects a text that is not a valid JSON Schema.
 func Check(ctx context.Context, schema []byte) error { return Validate(ctx, schema, nil) }
 
 // Validate rejects a JSON text that does not match the schema. Any code other than invalid_argument means

@@ -25,7 +25,7 @@ func handle(request []byte) ([]byte, error) {
 	size, texts := binary.BigEndian.Uint32(request), request[4:]
 	compiled, err := compile(texts[:size])
 	if err != nil {
-		return nil, errors.New(describe(err))
+		return nil, errors.New(formatError(err))
 	}
 	content := texts[size:]
 	if len(content) == 0 {
@@ -37,7 +37,7 @@ func handle(request []byte) ([]byte, error) {
 		err = compiled.Validate(v)
 	}
 	if err != nil {
-		return []byte(cmp.Or(describe(err), "validation failed")), nil
+		return []byte(cmp.Or(formatError(err), "validation failed")), nil
 	}
 	return nil, nil
 }
@@ -63,8 +63,8 @@ func (noRemote) Load(url string) (any, error) {
 	return nil, fmt.Errorf("%q: a schema cannot reference external documents", url)
 }
 
-// describe reduces an error of the library to the places and the mistakes.
-func describe(err error) string {
+// formatError shortens an error of the library to the locations and reasons of its first findings.
+func formatError(err error) string {
 	if bad, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
 		err = bad.Err
 	}

@@ -29,10 +29,10 @@ type app struct{ *invocation.State }
 // Command returns "nekoq backup".
 func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
-	var q client.BackupRequest
+	var req client.BackupRequest
 	var force bool
 	cmd := &cobra.Command{
-		Use: "backup FILE", Short: "Take, list and verify backups", Args: oneFile, Annotations: syntax.TakesArguments,
+		Use: "backup FILE", Short: "Take, list and verify backups", Args: checkFileArg, Annotations: syntax.TakesArguments,
 		Long: `Take an online backup: one file with all services at a single revision, followed by the JetStream
 streams as of just after it. If FILE is -, the backup goes to standard output. FILE appears only
 once it is complete. Restore it with "nekoq restore".
@@ -44,13 +44,13 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
   nekoq backup - | ssh store 'cat > monday.nqb'
   nekoq backup verify monday.nqb`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithFailFastClient(func(c *client.Client) error { return a.takeBackup(cmd.Context(), c, q, args[0], force) })
+			return a.WithFailFastClient(func(c *client.Client) error { return a.takeBackup(cmd.Context(), c, req, args[0], force) })
 		},
 	}
-	cmd.Flags().StringVar(&q.Node, "node", "", "node that takes the backup (default: the connected node)")
-	cmd.Flags().BoolVar(&q.Stale, "stale", false, "back up the node's local state, which works without a quorum")
-	cmd.Flags().BoolVar(&q.NoStreams, "no-streams", false, "exclude JetStream streams")
-	cmd.Flags().BoolVar(&q.AllowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
+	cmd.Flags().StringVar(&req.Node, "node", "", "node that takes the backup (default: the connected node)")
+	cmd.Flags().BoolVar(&req.Stale, "stale", false, "back up the node's local state, which works without a quorum")
+	cmd.Flags().BoolVar(&req.NoStreams, "no-streams", false, "exclude JetStream streams")
+	cmd.Flags().BoolVar(&req.AllowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
 	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave())
 	return cmd
@@ -58,45 +58,47 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 
 const allowIncompleteUsage = "accept a backup that lacks streams or packages which cannot be reached"
 
-func oneFile(cmd *cobra.Command, args []string) error {
+func checkFileArg(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 && args[0] == "restore" {
 		return errs.New(errs.InvalidArgument, "to restore a backup, run `nekoq restore %s`", args[1])
 	}
 	return cobra.ExactArgs(1)(cmd, args)
 }
 
-func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupRequest, path string, force bool) error {
+// takeBackup writes a backup to path, or to standard output for "-". It writes a temporary file and
+// renames it, so that path never holds a partial download.
+func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.BackupRequest, path string, force bool) error {
 	if path != "-" && !force {
 		if _, err := os.Lstat(path); err == nil {
 			return errs.New(errs.AlreadyExists, "%s already exists; choose another name, or overwrite it with --force", path)
 		}
 	}
 	if path == "-" {
-		m, err := a.download(ctx, c, q, a.Stdout)
+		m, err := a.download(ctx, c, req, a.Stdout)
 		if err == nil && len(m.Omissions()) > 0 {
 			a.Notef("the backup is incomplete: it lacks %s", strings.Join(m.Omissions(), "; and "))
 		}
 		return err
 	}
 
-	part := path + ".part"
-	out, err := os.OpenFile(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	tempPath := path + ".part"
+	out, err := os.OpenFile(tempPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	m, err := a.download(ctx, c, q, out)
+	m, err := a.download(ctx, c, req, out)
 	if err == nil {
 		err = out.Sync()
 	}
 	err = errors.Join(err, out.Close())
 	if err == nil {
-		err = os.Rename(part, path)
+		err = os.Rename(tempPath, path)
 	}
 	if err == nil {
 		err = datafile.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
-		_ = os.Remove(part)
+		_ = os.Remove(tempPath)
 		if e, ok := errors.AsType[*errs.Error](err); ok {
 			return e
 		}
@@ -114,14 +116,14 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, q client.BackupR
 	})
 }
 
-func printLeftOut(t *output.Table, m *api.Manifest) {
+func printOmissions(t *output.Table, m *api.Manifest) {
 	for _, omission := range m.Omissions() {
 		t.Row("the backup is incomplete: it lacks " + omission)
 	}
 }
 
 func printCaveats(t *output.Table, m *api.Manifest) {
-	printLeftOut(t, m)
+	printOmissions(t, m)
 	if len(m.ClusterKeys) > 0 {
 		t.Row("secrets in the backup are encrypted with cluster key " + strings.Join(m.ClusterKeys, ", ") + "; store that key separately")
 	}
@@ -129,27 +131,27 @@ func printCaveats(t *output.Table, m *api.Manifest) {
 
 // download writes a backup to out. An older server does not know allow_incomplete and sends whatever
 // it has, so the manifest is checked here too.
-func (a *app) download(ctx context.Context, c *client.Client, q client.BackupRequest, out io.Writer) (*api.Manifest, error) {
-	m, err := a.receive(ctx, c, q, out)
+func (a *app) download(ctx context.Context, c *client.Client, req client.BackupRequest, out io.Writer) (*api.Manifest, error) {
+	m, err := a.receive(ctx, c, req, out)
 	switch {
-	case q.AllowIncomplete && errs.Has(err, errs.UnknownField):
-		q.AllowIncomplete = false
-		return a.receive(ctx, c, q, out)
-	case err != nil || q.AllowIncomplete:
+	case req.AllowIncomplete && errs.Has(err, errs.UnknownField):
+		req.AllowIncomplete = false
+		return a.receive(ctx, c, req, out)
+	case err != nil || req.AllowIncomplete:
 		return m, err
 	}
 	return m, m.CheckComplete()
 }
 
-// receive passes a backup on and checks it on the way.
-func (a *app) receive(ctx context.Context, c *client.Client, q client.BackupRequest, out io.Writer) (*api.Manifest, error) {
-	b, err := c.TakeBackup(ctx, q)
+// receive streams a backup to out, verifies it while it is copied, and returns its manifest.
+func (a *app) receive(ctx context.Context, c *client.Client, req client.BackupRequest, out io.Writer) (*api.Manifest, error) {
+	b, err := c.TakeBackup(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	defer b.Close()
 
-	r, err := archive.NewReader(io.TeeReader(&watched{b, a.percent("received")}, out))
+	r, err := archive.NewReader(io.TeeReader(&progressReader{b, a.progressPrinter("received")}, out))
 	if err != nil {
 		return nil, err
 	}
@@ -163,32 +165,33 @@ func (a *app) receive(ctx context.Context, c *client.Client, q client.BackupRequ
 	}
 }
 
-// watched tells how far a backup is.
-type watched struct {
+// progressReader reads a backup and calls progress after each read.
+type progressReader struct {
 	*client.Backup
-	tell func(done, total int64)
+	progress func(done, total int64)
 }
 
-func (w *watched) Read(p []byte) (int, error) {
-	n, err := w.Backup.Read(p)
-	w.tell(w.Done, w.Total)
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.Backup.Read(p)
+	r.progress(r.Done, r.Total)
 	return n, err
 }
 
-// percent gives a function that shows a person each tenth of long work.
-func (a *app) percent(done string) func(now, total int64) {
-	last := int64(0)
-	return func(now, total int64) {
-		if total <= 0 || 10*now/total <= last {
+// progressPrinter returns a progress callback that prints a line for every 10%. The line ends with verb,
+// such as "received".
+func (a *app) progressPrinter(verb string) func(current, total int64) {
+	lastTenth := int64(0)
+	return func(current, total int64) {
+		if total <= 0 || 10*current/total <= lastTenth {
 			return
 		}
-		last = 10 * now / total
-		a.Progressf("%d %% of %s %s", 10*last, output.Size(total), done)
+		lastTenth = 10 * current / total
+		a.Progressf("%d %% of %s %s", 10*lastTenth, output.Size(total), verb)
 	}
 }
 
 func (a *app) backupVerify() *cobra.Command {
-	var scratch string
+	var scratchDir string
 	cmd := &cobra.Command{
 		Use: "verify FILE", Short: "Verify a backup offline and summarise its contents", Args: cobra.ExactArgs(1),
 		Long: `Verify a backup without a server: check its checksums, open its state, and summarise each service.
@@ -202,19 +205,19 @@ table.`,
 			}
 			defer func() { _ = in.Close() }()
 
-			if scratch == "" {
-				scratch = filepath.Dir(args[0])
+			if scratchDir == "" {
+				scratchDir = filepath.Dir(args[0])
 			}
-			found, err := a.Verify(cmd.Context(), in, scratch, a.Stderr, a.percent("checked"))
-			return a.PrintResponse(err, found, func(t *output.Table) { checkedTable(t, args[0], found) })
+			result, err := a.Verify(cmd.Context(), in, scratchDir, a.Stderr, a.progressPrinter("checked"))
+			return a.PrintResponse(err, result, func(t *output.Table) { printVerification(t, args[0], result) })
 		},
 	}
 
-	cmd.Flags().StringVar(&scratch, "scratch", "", "directory for temporary files (default: the directory of FILE)")
+	cmd.Flags().StringVar(&scratchDir, "scratch", "", "directory for temporary files (default: the directory of FILE)")
 	return cmd
 }
 
-func checkedTable(t *output.Table, path string, c *api.Checked) {
+func printVerification(t *output.Table, path string, c *api.Checked) {
 	m := &c.Manifest
 	t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)", path, m.Revision, m.ClusterID, m.Taken.UTC().Format(time.RFC3339), m.NodeID, m.Software))
 	printCaveats(t, m)
@@ -242,27 +245,27 @@ func (a *app) backupList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list [ID]", Short: "List the backups in a node's backup directory", Args: cobra.MaximumNArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			found, err := client.Call(ctx, c, &api.List, &api.ListRequest{OnNode: syntax.OptionalNode(args)})
-			return a.PrintResponse(err, found, func(t *output.Table) {
-				if found.Dir == "" {
-					t.Row("node " + found.Node + " has no backup directory (backup.dir)")
+			resp, err := client.Call(ctx, c, &api.List, &api.ListRequest{OnNode: syntax.OptionalNode(args)})
+			return a.PrintResponse(err, resp, func(t *output.Table) {
+				if resp.Dir == "" {
+					t.Row("node " + resp.Node + " has no backup directory (backup.dir)")
 					return
 				}
 
-				if found.Error != "" {
-					t.Row("last backup failed: " + found.Error)
+				if resp.Error != "" {
+					t.Row("last backup failed: " + resp.Error)
 				}
-				if found.Next != nil {
-					t.Row("next backup at " + found.Next.UTC().Format(time.RFC3339))
+				if resp.Next != nil {
+					t.Row("next backup at " + resp.Next.UTC().Format(time.RFC3339))
 				}
 
 				t.Row("FILE", "TAKEN", "SIZE", "REVISION", "NOTE")
-				for _, f := range found.Files {
+				for _, f := range resp.Files {
 					note := f.Error
 					if len(f.Manifest.Omissions()) > 0 {
 						note = "incomplete"
 					}
-					t.Row(filepath.Join(found.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), output.Size(f.Bytes), f.Manifest.Revision, note)
+					t.Row(filepath.Join(resp.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), output.Size(f.Bytes), f.Manifest.Revision, note)
 				}
 			})
 		}),
@@ -278,7 +281,7 @@ func (a *app) backupSave() *cobra.Command {
 				f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 				return a.PrintResponse(err, f, func(t *output.Table) {
 					t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))
-					printLeftOut(t, &f.Manifest)
+					printOmissions(t, &f.Manifest)
 				})
 			})
 		},

@@ -39,12 +39,12 @@ runs missed since the backup are skipped.`,
 				defer func() { _ = file.Close() }()
 				in = file
 			}
-			done, err := a.Restore(cmd.Context(), in, dir, a.Stderr, a.percent("restored"))
-			return a.PrintResponse(err, done, func(t *output.Table) {
-				t.Row(fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d", dir, done.Manifest.Taken.UTC().Format(time.RFC3339), output.Count(len(done.Streams), "stream"), done.Revision))
-				printLeftOut(t, &done.Manifest)
-				if len(done.Manifest.ClusterKeys) > 0 {
-					t.Row("the secrets need cluster key " + strings.Join(done.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key") + "; copy it there now, before another command generates a new key")
+			restored, err := a.Restore(cmd.Context(), in, dir, a.Stderr, a.progressPrinter("restored"))
+			return a.PrintResponse(err, restored, func(t *output.Table) {
+				t.Row(fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d", dir, restored.Manifest.Taken.UTC().Format(time.RFC3339), output.Count(len(restored.Streams), "stream"), restored.Revision))
+				printOmissions(t, &restored.Manifest)
+				if len(restored.Manifest.ClusterKeys) > 0 {
+					t.Row("the secrets need cluster key " + strings.Join(restored.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key") + "; copy it there now, before another command generates a new key")
 				}
 				t.Row("start the server with: nekoq serve --data-dir " + dir)
 			})

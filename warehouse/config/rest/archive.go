@@ -26,18 +26,18 @@ func zipFile() map[string]*huma.MediaType {
 
 func documentImport(s *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = []*huma.Param{
-		query("area", "string", "Import all items into this area."), query("group", "string", "Import all items into this group."),
-		query("if_exists", "string", "Action for items that already exist: fail (default), skip or overwrite."),
-		query("draft", "boolean", "Save the items as drafts instead of publishing them."), query("dry_run", "boolean", "Report the changes without applying them."),
-		query("comment", "string", "Reason for the change. Maximum 256 bytes."),
+		queryParam("area", "string", "Import all items into this area."), queryParam("group", "string", "Import all items into this group."),
+		queryParam("if_exists", "string", "Action for items that already exist: fail (default), skip or overwrite."),
+		queryParam("draft", "boolean", "Save the items as drafts instead of publishing them."), queryParam("dry_run", "boolean", "Report the changes without applying them."),
+		queryParam("comment", "string", "Reason for the change. Maximum 256 bytes."),
 	}
 	doc.RequestBody = &huma.RequestBody{Required: true, Content: zipFile()}
 	doc.Responses["200"] = httpapi.JSON[api.Outcome](s, "Outcome for each item")
 }
 
 func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*api.Outcome, error)) {
-	r := &api.ImportRequest{Area: c.Query("area"), Group: c.Query("group"), IfExists: c.Query("if_exists"), Comment: c.Query("comment")}
-	for name, to := range map[string]*bool{"draft": &r.Draft, "dry_run": &r.DryRun} {
+	req := &api.ImportRequest{Area: c.Query("area"), Group: c.Query("group"), IfExists: c.Query("if_exists"), Comment: c.Query("comment")}
+	for name, to := range map[string]*bool{"draft": &req.Draft, "dry_run": &req.DryRun} {
 		v, ok := c.GetQuery(name)
 		if !ok {
 			continue
@@ -51,11 +51,11 @@ func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*
 	}
 
 	var err error
-	if r.Archive, err = io.ReadAll(c.Request.Body); err != nil {
+	if req.Archive, err = io.ReadAll(c.Request.Body); err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
-	out, err := do(c.Request.Context(), r)
+	out, err := do(c.Request.Context(), req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -65,52 +65,52 @@ func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*
 
 func documentExport(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = []*huma.Param{
-		query("area", "string", "Filter by area."), query("group", "string", "Filter by group. Without area, the group is matched in all areas."),
-		query("with", "string", "Comma-separated data to export in addition to published releases: drafts (including scheduled releases), gray, history."),
+		queryParam("area", "string", "Filter by area."), queryParam("group", "string", "Filter by group. Without area, the group is matched in all areas."),
+		queryParam("with", "string", "Comma-separated data to export in addition to published releases: drafts (including scheduled releases), gray, history."),
 	}
 	doc.Responses["200"] = &huma.Response{Description: "The archive", Content: zipFile()}
 }
 
-// serveExport begins the answer with the first bytes, so that what is refused before
-// them is still a problem. A reader that is too slow for one write is cut off: the
-// view that is read from must not stay open for it.
+// serveExport streams the archive. It delays the response header until the first write, so that an
+// earlier error still gets a regular error response. A slow client is disconnected, because it would keep
+// a view open.
 func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Archived], error)) {
-	r := &api.ExportRequest{Area: c.Query("area"), Group: c.Query("group")}
+	req := &api.ExportRequest{Area: c.Query("area"), Group: c.Query("group")}
 	if v := c.Query("with"); v != "" {
-		r.With = strings.Split(v, ",")
+		req.With = strings.Split(v, ",")
 	}
-	items, err := open(c.Request.Context(), r)
+	items, err := open(c.Request.Context(), req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	defer items.Close()
 
-	w := &late{c: c}
+	w := &exportWriter{c: c}
 	defer func() { _ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Time{}) }()
 	err = api.WriteArchive(w, func() (*api.Archived, error) { return items.Next(c.Request.Context()) })
 	switch {
 	case err == nil:
-	case !w.begun:
+	case !w.wroteHeader:
 		httpapi.Fail(c, err)
 	default:
 		_ = c.Error(err)
-		panic(http.ErrAbortHandler) // half an archive must not look whole
+		panic(http.ErrAbortHandler) // a truncated archive must not look complete
 	}
 }
 
-// exportWriteTimeout is the longest time that one write of an export may take.
+// exportWriteTimeout limits each write of an export.
 const exportWriteTimeout = 10 * time.Second
 
-// late begins the answer with its first bytes.
-type late struct {
-	c     *gin.Context
-	begun bool
+// exportWriter sends the response header with the first write, and sets a deadline for each write.
+type exportWriter struct {
+	c           *gin.Context
+	wroteHeader bool
 }
 
-func (w *late) Write(b []byte) (int, error) {
-	if !w.begun {
-		w.begun = true
+func (w *exportWriter) Write(b []byte) (int, error) {
+	if !w.wroteHeader {
+		w.wroteHeader = true
 		h := w.c.Writer.Header()
 		h.Set("Content-Type", zipType)
 		h.Set("Content-Disposition", `attachment; filename="nekoq-config.zip"`)

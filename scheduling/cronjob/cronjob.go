@@ -1,9 +1,9 @@
-// Package cronjob turns Kubernetes CronJob manifests into jobs, and names the fields that do not map.
+// Package cronjob converts Kubernetes CronJob manifests to jobs, and reports the fields that have no equivalent.
 //
-// NekoQ starts no pods. As with a crontab, a job's input is a script for a worker's shell, which runs
-// the command of the container.
+// NekoQ starts no pods. As with an imported crontab, a job's input is a script for a worker's shell,
+// which runs the container's command.
 //
-// The package holds no state. The command line imports it.
+// The package holds no state. The CLI imports it.
 package cronjob
 
 import (
@@ -22,23 +22,23 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// namespaceLabel marks a job that was a CronJob, and holds its namespace.
+// namespaceLabel marks a job that was imported from a CronJob. Its value is the Kubernetes namespace.
 const namespaceLabel = "cronjob-namespace"
 
-// Import is what manifests map to.
+// Import is the result of converting manifests.
 type Import struct {
 	Jobs      []api.NamedSpec
 	Suspended []int    // indexes of the jobs that must be paused
-	Notes     []string // what was left out
+	Notes     []string // what was skipped or behaves differently
 }
 
 var manifestStart = regexp.MustCompile(`(?m)^[ -]*["']?apiVersion["']?\s*:|\A\s*[{\[](?s:.*)"apiVersion"\s*:`)
 
-// IsManifest tells manifests, valid or not, from a crontab.
+// IsManifest reports whether text looks like Kubernetes manifests rather than a crontab. It does not validate them.
 func IsManifest(text []byte) bool { return manifestStart.Match(text) }
 
-// Parse reads manifests in YAML or JSON. Objects that are no valid CronJob are left out with a note.
-// If no job remains, the notes are the error.
+// Parse converts manifests in YAML or JSON. It skips objects that are not valid CronJobs, with a note for
+// each. If no job remains, it returns the notes as an error.
 func Parse(text []byte, o crontab.Options) (*Import, error) {
 	docs, err := format.Documents("", text)
 	if err != nil {
@@ -55,6 +55,7 @@ func Parse(text []byte, o crontab.Options) (*Import, error) {
 	return result, result.Reconcile(nil)
 }
 
+// add imports one object, or each item of a list.
 func (im *Import) add(doc *format.Node, o crontab.Options) {
 	m := &manifest{used: map[*format.Node]bool{}}
 	root := value{m, doc, ""}
@@ -93,6 +94,7 @@ func (im *Import) add(doc *format.Node, o crontab.Options) {
 	}
 }
 
+// convert maps a CronJob to a job. It records errors and notes in root's manifest.
 func convert(root value, o crontab.Options) api.NamedSpec {
 	meta, spec := root.get("metadata"), root.get("spec")
 	jobSpec := spec.get("jobTemplate").get("spec")
@@ -104,17 +106,17 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 
 	job := api.NamedSpec{Area: o.Area, Name: meta.get("name").text()}
 	if api.CheckName("name", job.Name) != nil {
-		meta.get("name").fail("the name of the CronJob")
+		meta.get("name").rejectValue("the name of the CronJob")
 	}
-	job.Labels = labels(meta, o.Labels)
-	job.Schedule = schedule(spec, o.Zone)
-	job.Target.Worker = &api.WorkerTarget{Queue: o.Queue, Input: crontab.Literal(script(pod))}
+	job.Labels = convertLabels(meta, o.Labels)
+	job.Schedule = convertSchedule(spec, o.Zone)
+	job.Target.Worker = &api.WorkerTarget{Queue: o.Queue, Input: crontab.Literal(buildScript(pod))}
 
 	policy := spec.get("concurrencyPolicy")
 	if job.Concurrency = strings.ToLower(cmp.Or(policy.text(), api.Allow)); !slices.Contains([]string{api.Allow, api.Forbid, api.Replace}, job.Concurrency) {
-		policy.fail("Allow, Forbid or Replace")
+		policy.rejectValue("Allow, Forbid or Replace")
 	}
-	if deadline := spec.get("startingDeadlineSeconds").seconds(); deadline > 0 { // the last missed time runs, unless it is older
+	if deadline := spec.get("startingDeadlineSeconds").seconds(); deadline > 0 { // run the last missed time, within the deadline
 		job.Misfire = api.Misfire{Policy: "all", Window: deadline, Most: 1}
 	}
 	job.KeepRuns = max(spec.get("successfulJobsHistoryLimit").number(0, 100_000), spec.get("failedJobsHistoryLimit").number(0, 100_000))
@@ -129,10 +131,11 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 	return job
 }
 
-// labels returns those of the manifest that a job can have, and the given ones.
-func labels(meta value, given map[string]string) map[string]string {
+// convertLabels returns the namespace label, the extra labels, and as many of the manifest's validly
+// named labels as fit.
+func convertLabels(meta value, extra map[string]string) map[string]string {
 	all := map[string]string{namespaceLabel: cmp.Or(meta.get("namespace").text(), "default")}
-	maps.Copy(all, given)
+	maps.Copy(all, extra)
 	if n := meta.get("labels").node; n != nil {
 		for _, f := range n.Fields {
 			if _, taken := all[f.Name]; !taken && len(all) < api.MaxLabels && api.CheckName("labels", f.Name) == nil {
@@ -145,14 +148,16 @@ func labels(meta value, given map[string]string) map[string]string {
 
 var zonePrefix = regexp.MustCompile(`^(?:CRON_)?TZ=(\S+)\s+`)
 
-func schedule(spec value, zone string) *api.Schedule {
+// convertSchedule returns the schedule of a CronJob. A TZ= prefix overrides spec.timeZone, which overrides zone.
+func convertSchedule(spec value, zone string) *api.Schedule {
 	cron := strings.TrimSpace(spec.get("schedule").text())
 	zone = cmp.Or(spec.get("timeZone").text(), zone)
 	if m := zonePrefix.FindStringSubmatch(cron); m != nil {
 		cron, zone = cron[len(m[0]):], m[1]
 	}
 
-	// Unlike cron, Kubernetes takes */2 for a restriction: with two restricted day fields, either one applies.
+	// If both day fields are restricted, matching either one is enough. Unlike cron, Kubernetes treats
+	// */2 as a restriction, so rewrite it as an explicit range.
 	if words := strings.Fields(strings.ReplaceAll(cron, "?", "*")); len(words) == 5 {
 		isAny := func(word string) bool { return word == "*" || word == "*/1" }
 		if !isAny(words[2]) && !isAny(words[4]) {
@@ -161,37 +166,37 @@ func schedule(spec value, zone string) *api.Schedule {
 		cron = strings.Join(words, " ")
 	}
 
-	when, err := crontab.Schedule(cron, zone)
+	sched, err := crontab.Schedule(cron, zone)
 	if err != nil {
 		spec.get("schedule").reject(errs.From(err).Message)
 	}
-	return when
+	return sched
 }
 
-// Reconcile renames a job to NAME.NAMESPACE if its name belongs to a job from another namespace, for
-// another queue or from no CronJob. existing are the jobs of the area.
+// Reconcile renames a job to NAME.NAMESPACE if its name is taken by a job that has another namespace or
+// queue, or was not imported from a CronJob. existing lists the jobs of the area.
 func (im *Import) Reconcile(existing []api.Job) error {
-	owner := func(spec *api.JobSpec) string {
+	originOf := func(spec *api.JobSpec) string {
 		if spec.Target.Worker == nil {
 			return "other"
 		}
 		return spec.Labels[namespaceLabel] + "/" + spec.Target.Worker.Queue
 	}
-	owners := map[string]string{}
+	origins := map[string]string{}
 	for i := range existing {
-		owners[existing[i].Name] = owner(&existing[i].JobSpec)
+		origins[existing[i].Name] = originOf(&existing[i].JobSpec)
 	}
 
 	for i := range im.Jobs {
 		job := &im.Jobs[i]
-		own, qualified := owner(&job.JobSpec), job.Name+"."+job.Labels[namespaceLabel]
-		if owners[qualified] == own || owners[job.Name] != "" && owners[job.Name] != own {
+		origin, qualified := originOf(&job.JobSpec), job.Name+"."+job.Labels[namespaceLabel]
+		if origins[qualified] == origin || origins[job.Name] != "" && origins[job.Name] != origin {
 			job.Name = qualified
 		}
-		if owners[job.Name] != "" && owners[job.Name] != own {
+		if origins[job.Name] != "" && origins[job.Name] != origin {
 			return errs.New(errs.AlreadyExists, "job %s already exists and was not imported from this CronJob; import into another area, or rename the CronJob", job.Name)
 		}
-		owners[job.Name] = own
+		origins[job.Name] = origin
 	}
 	return nil
 }

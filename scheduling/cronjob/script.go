@@ -10,9 +10,9 @@ import (
 	"nekoq/scheduling/crontab"
 )
 
-// script returns what makes sh run the first container of a pod: its command on the worker's
-// machine, or else its image, which alone knows the entry point.
-func script(pod value) string {
+// buildScript returns a shell script that runs the command of a pod's first container on the worker's
+// machine. Without a command the script uses docker run, because only the image knows its entry point.
+func buildScript(pod value) string {
 	containers := pod.get("containers").items()
 	if len(containers) == 0 {
 		pod.get("containers").reject("want a container")
@@ -40,7 +40,7 @@ func script(pod value) string {
 func dockerRun(c value, variables []string, dir string) []string {
 	image := c.get("image").text()
 	if image == "" || image[0] == '-' {
-		c.get("image").fail("an image or a command")
+		c.get("image").rejectValue("an image or a command")
 	}
 	c.note("the container has no command, so the worker starts its image " + image + " with docker run")
 
@@ -56,7 +56,7 @@ func dockerRun(c value, variables []string, dir string) []string {
 
 var shellName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// exportVariables writes the variables of a container and returns their names.
+// exportVariables writes shell statements that set a container's environment variables, and returns the names.
 func exportVariables(s *strings.Builder, container value) (names []string) {
 	for _, v := range container.get("env").items() {
 		name := v.get("name").text()
@@ -75,14 +75,14 @@ func exportVariables(s *strings.Builder, container value) (names []string) {
 	return names
 }
 
-var reference = regexp.MustCompile(`\$\$|\$\([^)]*\)`)
+var variableReference = regexp.MustCompile(`\$\$|\$\([^)]*\)`)
 
-// expand returns a text as one word of a shell. As in Kubernetes, $(NAME) is the value of a known
+// expand converts text to a single shell word. As in Kubernetes, $(NAME) is the value of a known
 // variable, and $$ is a dollar sign.
 func expand(text string, known []string) string {
 	var word, literal string
 	for {
-		at := reference.FindStringIndex(text)
+		at := variableReference.FindStringIndex(text)
 		if at == nil {
 			break
 		}
@@ -93,17 +93,16 @@ func expand(text string, known []string) string {
 		case found == "$$":
 			literal += "$"
 		case slices.Contains(known, found[2:len(found)-1]):
-			word += quoteAny(literal) + `"${` + found[2:len(found)-1] + `}"`
+			word += quoteNonEmpty(literal) + `"${` + found[2:len(found)-1] + `}"`
 			literal = ""
 		default:
 			literal += found
 		}
 	}
-	return cmp.Or(word+quoteAny(literal+text), "''")
+	return cmp.Or(word+quoteNonEmpty(literal+text), "''")
 }
 
-// quoteAny quotes a text unless it is empty.
-func quoteAny(text string) string {
+func quoteNonEmpty(text string) string {
 	if text == "" {
 		return ""
 	}

@@ -13,12 +13,13 @@ import (
 
 // manifest is the state of one object while it is converted.
 type manifest struct {
-	used  map[*format.Node]bool // true: with all below it; false: only looked into
+	used  map[*format.Node]bool // true: the whole subtree was consumed; false: only visited
 	notes []string
-	err   error // the first one
+	err   error // the first error
 }
 
-// value is a field of a manifest. Reading it marks it as used, so that the others can be named.
+// value is a field of a manifest. Reading it marks it as used, so that the remaining fields can be
+// reported as not imported. Its accessors record errors in the manifest instead of returning them.
 type value struct {
 	*manifest
 	node *format.Node // nil if the field is absent
@@ -27,14 +28,14 @@ type value struct {
 
 func (v value) isSet() bool { return v.node != nil && v.node.Kind != format.Null }
 
-func (v value) enter() {
+func (v value) markVisited() {
 	if _, seen := v.used[v.node]; !seen {
 		v.used[v.node] = false
 	}
 }
 
 func (v value) get(name string) value {
-	v.enter()
+	v.markVisited()
 	return value{v.manifest, v.node.Get(name), strings.TrimPrefix(v.path+"."+name, ".")}
 }
 
@@ -42,7 +43,7 @@ func (v value) items() (items []value) {
 	if !v.isSet() {
 		return nil
 	}
-	if v.enter(); v.node.Kind != format.List {
+	if v.markVisited(); v.node.Kind != format.List {
 		v.reject("want a list")
 	}
 	for i, item := range v.node.Items {
@@ -51,6 +52,7 @@ func (v value) items() (items []value) {
 	return items
 }
 
+// ignore marks the named fields as used without reading them.
 func (v value) ignore(names ...string) {
 	for _, name := range names {
 		v.used[v.node.Get(name)] = true
@@ -73,19 +75,20 @@ func (v value) boolean() bool {
 		return true
 	case "false", "no", "off", "":
 	default:
-		v.fail("true or false")
+		v.rejectValue("true or false")
 	}
 	return false
 }
 
-// number lowers a value to limit, with a note.
-func (v value) number(otherwise, limit int) int {
+// number returns the value as a non-negative integer, or fallback if it is not set. A value above limit
+// is capped, with a note.
+func (v value) number(fallback, limit int) int {
 	if !v.isSet() {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.Atoi(v.text())
 	if err != nil || n < 0 {
-		v.fail("a whole number from 0")
+		v.rejectValue("a whole number from 0")
 	}
 	if n > limit {
 		v.note(fmt.Sprintf("%s is lowered to the limit of %d", v.path, limit))
@@ -98,8 +101,11 @@ func (v value) seconds() operation.Duration {
 	return operation.Duration(time.Duration(v.number(0, tenYears)) * time.Second)
 }
 
-func (v value) fail(want string) { v.reject(fmt.Sprintf("%q is not valid: want %s", v.text(), want)) }
+func (v value) rejectValue(want string) {
+	v.reject(fmt.Sprintf("%q is not valid: want %s", v.text(), want))
+}
 
+// reject records an error for this field, unless the manifest already has one.
 func (v value) reject(problem string) {
 	if v.err != nil {
 		return
@@ -115,11 +121,11 @@ func (m *manifest) note(text string) { m.notes = append(m.notes, text) }
 
 // unused returns the paths of the fields that have a value and were not read.
 func (v value) unused() (paths []string) {
-	whole, entered := v.used[v.node]
+	consumed, visited := v.used[v.node]
 	switch {
-	case whole || !v.isSet():
+	case consumed || !v.isSet():
 		return nil
-	case v.node.Kind == format.Scalar, !entered && len(v.node.Fields)+len(v.node.Items) > 0:
+	case v.node.Kind == format.Scalar, !visited && len(v.node.Fields)+len(v.node.Items) > 0:
 		return []string{v.path}
 	case v.node.Kind == format.List:
 		for _, item := range v.items() {

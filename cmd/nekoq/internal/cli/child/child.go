@@ -15,20 +15,20 @@ import (
 	"nekoq/services/errs"
 )
 
-// Run runs a command that ends with this program at the latest, and gives its exit code if
-// it is not 0. When the command's context ends, it is told to end with all that it has started,
-// and killed after its WaitDelay.
+// Run runs c and returns a non-zero exit code as an exit.Status, with 128+N for signal N. When c's
+// context ends, its process group gets SIGTERM, and SIGKILL after c.WaitDelay (terminateGroupOnCancel has
+// the exceptions). On Linux, c also gets SIGTERM if this process dies.
 func Run(c *exec.Cmd) error {
-	// The system ends the command with the thread that has started it.
+	// Linux sends the parent-death signal when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	killWithParent(c)
-	endRest := terminateGroupOnCancel(c)
+	awaitGroup := terminateGroupOnCancel(c)
 
 	err := c.Run()
-	endRest()
+	awaitGroup()
 	if errors.Is(err, exec.ErrWaitDelay) {
-		return nil // it has ended well, and something that it left behind holds its output
+		return nil // the command succeeded, but a background process still holds its output open
 	}
 	if status, ok := errors.AsType[*exec.ExitError](err); ok {
 		if st, ok := status.Sys().(syscall.WaitStatus); ok && st.Signaled() {
@@ -42,8 +42,6 @@ func Run(c *exec.Cmd) error {
 	return nil
 }
 
-// Locks and elections that are held as long as a command of the shell runs.
-
-// CleanupTimeout bounds the giving back of a lock after an interrupt; its lease ends it
-// at the latest.
+// CleanupTimeout limits the cleanup after an interrupt, such as releasing a lock. A lock that is not
+// released expires with its lease.
 const CleanupTimeout = 5 * time.Second

@@ -4,5 +4,5 @@ package child
 
 import "os/exec"
 
-// killWithParent is a service of Linux; elsewhere a killed nekoq leaves its command running.
+// killWithParent does nothing outside Linux: if nekoq is killed, the command keeps running.
 func killWithParent(*exec.Cmd) {}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// terminateGroupOnCancel has a command end alone here: what it has started goes on.
-func terminateGroupOnCancel(c *exec.Cmd) (endRest func()) {
+// terminateGroupOnCancel signals only the command itself on this platform. Its child processes keep running.
+func terminateGroupOnCancel(c *exec.Cmd) (awaitGroup func()) {
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	return func() {}
 }

@@ -15,9 +15,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A command that is told to end ends with the programs that it has started, also with one that
-// does not listen; the run of a job would go on beside the next one.
-func TestCommandsEndTogether(t *testing.T) {
+// Cancelling a command also stops its children, even one that ignores SIGTERM. Otherwise a job's run
+// would overlap with the next.
+func TestCancelStopsTheProcessGroup(t *testing.T) {
 	held, alive, err := os.Pipe()
 	require.NoError(t, err)
 	defer held.Close()
@@ -33,15 +33,14 @@ func TestCommandsEndTogether(t *testing.T) {
 	end()
 	require.Error(t, <-ended)
 
-	// Whoever is left holds the other end of the pipe.
+	// Any surviving process holds the other end of the pipe.
 	require.NoError(t, alive.Close())
 	require.NoError(t, held.SetReadDeadline(time.Now().Add(wait.Timeout)))
 	_, err = held.Read(up)
 	require.ErrorIs(t, err, io.EOF)
 }
 
-// What a command leaves behind on purpose makes no failure of it.
-func TestCommandLeavesSomethingBehind(t *testing.T) {
+func TestBackgroundProcessDoesNotFailTheCommand(t *testing.T) {
 	c := exec.CommandContext(t.Context(), "sh", "-c", "sleep 1 & echo begun")
 	c.Stdout, c.WaitDelay = &writer{}, time.Millisecond
 	require.NoError(t, Run(c))

@@ -1,5 +1,5 @@
-// Package api declares the operations of the audit and what travels with them. Server and Go
-// client share it. It holds no state.
+// Package api declares the operations of the audit log with their requests and responses. The server and
+// the Go client share it. It holds no state.
 package api
 
 import (
@@ -11,30 +11,30 @@ import (
 
 const route = "/v1/audit"
 
-// The operations.
+// The operations of the audit log.
 var (
 	List = operation.Call[ListRequest, Lines]{
 		Name: "audit.list", Method: 0x0700, Route: "GET " + route, Summary: "List audit log entries",
 		Text:  "Newest first. A change is recorded atomically with the change itself. Rejected requests, exports and reads of users and tokens are batched for one second.",
-		Needs: func(*ListRequest) []auth.Demand { return onAudit(auth.Read) },
+		Needs: func(*ListRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}
 	Verify = operation.Call[VerifyRequest, Verdict]{
 		Name: "audit.verify", Method: 0x0701, Effect: operation.ReadMuch, Long: true, Route: "GET " + route + "/verify", Summary: "Verify the integrity of the audit log",
 		Text:  "Entries are chained with SHA-256. The response names the first broken link and gives the head hash, which covers all entries so far. Store it elsewhere and pass it as head next time.",
-		Needs: func(*VerifyRequest) []auth.Demand { return onAudit(auth.Read) },
+		Needs: func(*VerifyRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}
 	Export = operation.Stream[ExportRequest, Line]{
 		Name: "audit.export", Method: 0x0702, Long: true, Route: "GET " + route + "/export", Summary: "Export the audit log as JSON lines",
 		Text: "Oldest first. Set after to continue from the previous export.", Noted: "export",
-		Needs: func(*ExportRequest) []auth.Demand { return onAudit(auth.Read) },
+		Needs: func(*ExportRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}
 )
 
-func onAudit(a auth.Action) []auth.Demand {
+func auditPermission(a auth.Action) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "auth", Kind: "audit"}}}
 }
 
-// Filter chooses lines. What is empty fits everything.
+// Filter selects audit log entries. An empty field matches all entries.
 type Filter struct {
 	Who       string    `json:"who,omitempty" maxBytes:"1024" doc:"Filter by actor, such as alice."`
 	Door      string    `json:"door,omitempty" maxBytes:"128" doc:"Filter by listener, such as http or etcd."`
@@ -50,14 +50,14 @@ type Filter struct {
 	RequestID string    `json:"request_id,omitempty" maxBytes:"256" doc:"Return only the entries of this request."`
 }
 
-// ListRequest asks for lines.
+// ListRequest requests a page of audit log entries.
 type ListRequest struct {
 	Filter
 	Stale bool `json:"stale,omitempty" doc:"Serve the request from this node's local state (stale read)."`
 	operation.Page
 }
 
-// Lines are a part of the audit.
+// Lines is a page of audit log entries.
 type Lines struct {
 	Lines   []Line    `json:"lines" doc:"Audit log entries, newest first."`
 	Since   time.Time `json:"since,omitzero" doc:"How far back the audit log goes; older entries have been removed."`
@@ -66,7 +66,7 @@ type Lines struct {
 	operation.Next
 }
 
-// Line is one thing that somebody did.
+// Line is an audit log entry: one action by one actor.
 type Line struct {
 	Number    uint64    `json:"number" doc:"Sequence number of the entry."`
 	Time      time.Time `json:"time" doc:"Time of the action."`
@@ -87,13 +87,13 @@ type Line struct {
 	Count     uint64    `json:"count,omitempty" doc:"Number of identical requests within the same second."`
 }
 
-// VerifyRequest asks a node to check its own copy.
+// VerifyRequest asks a node to verify the hash chain of its copy of the audit log.
 type VerifyRequest struct {
 	operation.OnNode
 	Head string `json:"head,omitempty" maxBytes:"256" doc:"Head hash from an earlier verification; it must still be part of the chain."`
 }
 
-// Verdict is the answer.
+// Verdict is the result of a verification.
 type Verdict struct {
 	OK     bool      `json:"ok" doc:"Whether the whole chain is intact."`
 	Lines  uint64    `json:"lines" doc:"Number of entries checked."`
@@ -106,7 +106,7 @@ type Verdict struct {
 	Node   string    `json:"node" doc:"Node whose copy was verified."`
 }
 
-// ExportRequest asks for all lines that fit.
+// ExportRequest requests all entries that match a filter, oldest first.
 type ExportRequest struct {
 	Filter
 	After uint64 `json:"after,omitempty" doc:"Return only entries with a higher sequence number."`

@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// past are verbs whose past is not made with -ed.
-var past = map[string]string{
+// irregularPast holds the past tense of the actions for which appending -ed does not work.
+var irregularPast = map[string]string{
 	"run": "ran", "read": "read", "bind": "bound", "drop": "dropped", "rollback": "rolled back", "gray": "started a canary release of", "take": "took",
 	"gray_drop": "dropped the canary release of", "gray_promote": "promoted the canary release of", "log-in": "logged in as", "decide": "decided on", "undecide": "withdrew the decision on",
 	"backup": "backed up", "certify": "certified", "transfer": "transferred", "unbind": "unbound", "skip": "skipped", "end-sessions": "ended the sessions of",
 }
 
-// PastOf gives an action as sentences have it: "deleted" for "delete".
+// PastOf returns the past tense of an action, such as "deleted" for "delete".
 func PastOf(action string) string {
-	if verb, irregular := past[action]; irregular {
+	if verb, irregular := irregularPast[action]; irregular {
 		return verb
 	}
 	return strings.TrimSuffix(action, "e") + "ed"
 }
 
-// Say gives the line as a sentence, without its time:
+// Say returns the entry as a sentence, without its time:
 //
 //	alice deleted key app/db over etcd from 10.0.0.7
 func (l *Line) Say() string {
@@ -32,7 +32,7 @@ func (l *Line) Say() string {
 		verb = "was not allowed to " + strings.ReplaceAll(l.Action, "_", " ")
 	}
 	b.WriteString(" " + verb + " " + l.Kind)
-	if l.Name != "" && l.Action != "backup" { // its name is only that of the right
+	if l.Name != "" && l.Action != "backup" { // a backup's Name is only the name of its permission
 		b.WriteString(" " + l.Name)
 	}
 	if l.Detail != "" {
@@ -51,11 +51,12 @@ func (l *Line) Say() string {
 	return b.String()
 }
 
-// subject is who did it. Keys also go with the end of their lease, which is nobody.
+// subject returns the actor as the subject of a sentence. For a key that was deleted with its lease, that
+// is the lease's expiry or revocation.
 func (l *Line) subject() string {
-	for prefix, how := range map[string]string{"lease-expired:": "the expiry", "lease-revoked:": "the revocation"} {
+	for prefix, event := range map[string]string{"lease-expired:": "the expiry", "lease-revoked:": "the revocation"} {
 		if id, ok := strings.CutPrefix(l.Who, prefix); ok {
-			return how + " of lease " + id
+			return event + " of lease " + id
 		}
 	}
 	if l.Door == "internal" || l.Door == "peer" {

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestABackupIsToldInEnglish(t *testing.T) {
+func TestSentenceForBackup(t *testing.T) {
 	line := Line{Who: "root", Action: "backup", Kind: "system", Name: "backup*"}
 	require.Equal(t, "root backed up system", line.Say())
 }

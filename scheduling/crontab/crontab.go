@@ -1,11 +1,11 @@
-// Package crontab turns the lines of a crontab into jobs that run as cronie runs them.
+// Package crontab converts the lines of a crontab to jobs that behave as they do under cronie.
 //
-// The commands of a crontab are for a shell, and a server runs none. So each job has a script as
-// input for a worker, which gives it to a shell where the crontab was:
+// Crontab commands need a shell, and the server does not run one. Each job therefore has a script as its
+// input, which a worker on the crontab's machine passes to a shell:
 //
 //	nekoq job work cron -- sh
 //
-// The package keeps no state. Anybody above the services may import it.
+// The package holds no state. Any layer above the services may import it.
 package crontab
 
 import (
@@ -25,16 +25,16 @@ import (
 	"nekoq/services/operation"
 )
 
-// Options say how lines become jobs.
+// Options controls how lines are converted to jobs.
 type Options struct {
-	Area   string            // of the jobs
-	Queue  string            // that the worker serves; default cron
-	Zone   string            // of the machine that had the crontab; CRON_TZ in the text goes before
+	Area   string            // area in which the jobs are created
+	Queue  string            // the worker's queue; default "cron"
+	Zone   string            // time zone of the crontab's machine; CRON_TZ overrides it
 	User   bool              // lines name a user before the command, as in /etc/crontab
-	Labels map[string]string // of all jobs
+	Labels map[string]string // added to every job
 }
 
-// LeftOut is a line that has no job, and why.
+// LeftOut describes a line that was skipped, with the reason.
 type LeftOut struct {
 	Line int
 	Text string
@@ -46,75 +46,76 @@ type LeftOut struct {
 // maxScriptBytes keeps a job under api.MaxSpec even if JSON escapes every byte of it.
 const maxScriptBytes = api.MaxSpec/6 - 2048
 
-// reader is one crontab while it is read. Variables and comments apply to what follows.
-type reader struct {
-	o       Options
+// parser holds the state of Parse. Variables and comments apply to the lines that follow them.
+type parser struct {
+	opts    Options
 	env     environment
 	comment string
 	jobs    []api.NamedSpec
-	left    []LeftOut
+	skipped []LeftOut
 }
 
-// Parse reads a crontab. Lines that are invalid, or that a job can't stand for, such as @reboot, are
-// left out. If no job remains, the first invalid line is the error.
+// Parse converts a crontab to jobs. It skips and reports lines that are invalid or have no equivalent,
+// such as @reboot. If there are invalid lines and no jobs, it returns the error of the first invalid
+// line.
 func Parse(text string, o Options) ([]api.NamedSpec, []LeftOut, error) {
 	o.Queue = cmp.Or(o.Queue, "cron")
 	if _, err := schedule.Parse(schedule.Spec{Cron: "@daily", Zone: o.Zone}); err != nil {
 		return nil, nil, err
 	}
-	r := &reader{o: o, jobs: []api.NamedSpec{}}
+	p := &parser{opts: o, jobs: []api.NamedSpec{}}
 
-	var first error
-	number := 0
+	var firstErr error
+	lineNo := 0
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
-		number++
+		lineNo++
 		line = strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t")
-		err := r.read(line, number)
+		err := p.parseLine(line, lineNo)
 		if err == nil {
 			continue
 		}
 
 		e := errs.From(err)
-		r.left = append(r.left, LeftOut{Line: number, Text: line, Why: e.Message, Invalid: true})
-		if first == nil {
-			first = errs.New(e.Code, "line %d: %s", number, e.Message).With(errs.Detail{Field: fmt.Sprintf("line %d", number), Value: line}).Wrap(err)
+		p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: e.Message, Invalid: true})
+		if firstErr == nil {
+			firstErr = errs.New(e.Code, "line %d: %s", lineNo, e.Message).With(errs.Detail{Field: fmt.Sprintf("line %d", lineNo), Value: line}).Wrap(err)
 		}
 	}
-	if len(r.jobs) == 0 && first != nil {
-		return nil, nil, first
+	if len(p.jobs) == 0 && firstErr != nil {
+		return nil, nil, firstErr
 	}
 
-	numberTwins(r.jobs)
-	return r.jobs, r.left, nil
+	numberDuplicates(p.jobs)
+	return p.jobs, p.skipped, nil
 }
 
-func (r *reader) read(line string, number int) error {
+func (p *parser) parseLine(line string, lineNo int) error {
 	if comment, ok := strings.CutPrefix(line, "#"); ok || strings.TrimSpace(line) == "" {
-		r.comment = strings.TrimSpace(comment)
+		p.comment = strings.TrimSpace(comment)
 		return nil
 	}
 	if !utf8.ValidString(line) || strings.ContainsRune(line, 0) {
 		return errs.New(errs.InvalidArgument, "not valid UTF-8; save the file as UTF-8")
 	}
 	if v, ok := parseVariable(line); ok {
-		r.env = r.env.with(v)
+		p.env = p.env.with(v)
 		if (v.name == "MAILTO" || v.name == "MAILFROM") && v.value != "" {
-			r.left = append(r.left, LeftOut{Line: number, Text: line, Why: v.name + ": output goes to the run's log, not to mail; use an alert rule to report failures"})
+			p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: v.name + ": output goes to the run's log, not to mail; use an alert rule to report failures"})
 		}
 		return nil
 	}
 
-	comment := r.comment // it describes the first entry below it
-	r.comment = ""
-	e, err := parseEntry(line, r.o.User)
+	comment := p.comment // a comment describes only the next entry
+	p.comment = ""
+	e, err := parseEntry(line, p.opts.User)
 	if err != nil {
 		return err
 	}
 	if e.cron == "@reboot" {
-		r.left = append(r.left, LeftOut{Line: number, Text: line, Why: "@reboot: jobs run on a schedule, not at machine start"})
+		p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: "@reboot: jobs run on a schedule, not at machine start"})
 		return nil
 	}
-	return r.add(e, comment)
+	return p.addJob(e, comment)
 }
 
 // entry is a line with a schedule.
@@ -122,12 +123,12 @@ type entry struct{ cron, user, command string }
 
 var (
 	userName = regexp.MustCompile(`^\w[\w.@-]*\$?$`)
-	// systemUsers in the place of a program show that the crontab has a user column.
+	// If one of systemUsers appears in place of the command, the crontab has a user column.
 	systemUsers = []string{"root", "www-data", "nobody"}
 )
 
 func parseEntry(line string, hasUser bool) (e entry, err error) {
-	rest := strings.TrimPrefix(line, "-") // which keeps the command out of syslog
+	rest := strings.TrimPrefix(line, "-") // cronie's prefix that disables logging to syslog
 	words := make([]string, 5)
 	if strings.HasPrefix(rest, "@") {
 		words = words[:1]
@@ -143,7 +144,7 @@ func parseEntry(line string, hasUser bool) (e entry, err error) {
 		e.user, rest = cutWord(rest)
 	}
 	first, afterFirst := cutWord(rest)
-	if first == "-n" { // mail only after a failure
+	if first == "-n" { // cronie's option to mail only after a failure
 		rest = afterFirst
 	}
 	e.command = rest
@@ -169,34 +170,34 @@ func cutWord(text string) (word, rest string) {
 	return text, ""
 }
 
-func (r *reader) add(e entry, comment string) error {
-	when, err := Schedule(e.cron, cmp.Or(strings.TrimPrefix(r.env.get("CRON_TZ"), ":"), r.o.Zone))
+func (p *parser) addJob(e entry, comment string) error {
+	sched, err := Schedule(e.cron, cmp.Or(strings.TrimPrefix(p.env.get("CRON_TZ"), ":"), p.opts.Zone))
 	if err != nil {
 		return err
 	}
-	if minutes, err := strconv.Atoi(r.env.get("RANDOM_DELAY")); err == nil && minutes > 0 && minutes <= 24*60 {
-		when.Jitter = operation.Duration(time.Duration(minutes) * time.Minute)
+	if minutes, err := strconv.Atoi(p.env.get("RANDOM_DELAY")); err == nil && minutes > 0 && minutes <= 24*60 {
+		sched.Jitter = operation.Duration(time.Duration(minutes) * time.Minute)
 	}
 
 	input, size := "", len(e.command)
-	for _, v := range r.env {
+	for _, v := range p.env {
 		size += len(v.name) + len(v.value)
 	}
 	if size <= maxScriptBytes {
-		input = Literal(script(e, r.env))
+		input = Literal(buildScript(e, p.env))
 		size = len(input)
 	}
 	if size > maxScriptBytes {
 		return errs.New(errs.TooLarge, "the command and its variables have %d bytes, over the limit of %d; move them into a script", size, maxScriptBytes)
 	}
 
-	r.jobs = append(r.jobs, api.NamedSpec{Area: r.o.Area, Name: nameOf(e, r.o.Queue), JobSpec: api.JobSpec{
-		Description: shorten(cmp.Or(comment, e.command), api.MaxText),
-		Labels:      maps.Clone(r.o.Labels),
-		Schedule:    when,
-		Target:      api.Target{Worker: &api.WorkerTarget{Queue: r.o.Queue, Input: input}},
+	p.jobs = append(p.jobs, api.NamedSpec{Area: p.opts.Area, Name: jobName(e, p.opts.Queue), JobSpec: api.JobSpec{
+		Description: truncate(cmp.Or(comment, e.command), api.MaxText),
+		Labels:      maps.Clone(p.opts.Labels),
+		Schedule:    sched,
+		Target:      api.Target{Worker: &api.WorkerTarget{Queue: p.opts.Queue, Input: input}},
 
-		// As cron does it: runs may overlap and take any time, and none is repeated or caught up.
+		// As under cron, runs may overlap and have no timeout, and lost or missed runs are not repeated.
 		Concurrency: api.Allow,
 		Timeout:     api.NoTimeout,
 		OnLost:      "fail",
@@ -205,6 +206,6 @@ func (r *reader) add(e entry, comment string) error {
 	return nil
 }
 
-func shorten(text string, maxBytes int) string {
+func truncate(text string, maxBytes int) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
 }

@@ -75,7 +75,7 @@ func TestParse(t *testing.T) {
 	require.Equal(t, map[int]bool{3: false, 12: false, 14: true}, invalid)
 }
 
-// run gives the input of a job to a shell, as a worker does.
+// run passes the input of a job to a shell, as a worker does.
 func run(t *testing.T, job *api.NamedSpec, home string) (string, error) {
 	t.Helper()
 	var script strings.Builder
@@ -134,7 +134,7 @@ func TestCommandsRunAsTheirUser(t *testing.T) {
 	require.Empty(t, got)
 }
 
-func TestSchedulesAreThoseOfCron(t *testing.T) {
+func TestSchedulesMatchCron(t *testing.T) {
 	for cron, want := range map[string]string{
 		"*/90 */48 * * *":    "*/60 */24 * * *",
 		"5-50/100 0 * * */9": "5-50/60 0 * * */7",

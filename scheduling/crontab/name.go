@@ -12,8 +12,9 @@ import (
 	"nekoq/scheduling/api"
 )
 
-// nameOf names a job after its program and a hash of the line, so that no other line affects the name.
-func nameOf(e entry, queue string) string {
+// jobName derives a name from the entry's program and a hash of the entry, so that editing other lines
+// does not change it.
+func jobName(e entry, queue string) string {
 	program := "job"
 	command, _ := splitCommand(e.command)
 	for part := range strings.FieldsFuncSeq(command, func(c rune) bool { return strings.ContainsRune(";&|()", c) }) {
@@ -27,35 +28,38 @@ func nameOf(e entry, queue string) string {
 	return fmt.Sprintf("%s-%x", program, hash[:4])
 }
 
-// wrappers are programs that only run or precede the one that matters.
+// wrappers lists commands that only prepare or launch the real program, and so make poor job names.
 var wrappers = map[string]bool{
 	"cd": true, "test": true, "[": true, "sleep": true, "export": true, "command": true, ".": true, "exec": true,
 	"sudo": true, "nice": true, "ionice": true, "env": true, "sh": true, "bash": true, "true": true,
 }
 
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
+var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
 
+// programOf returns the program that a simple shell command runs, in a form that is valid in a job name.
+// It skips wrappers, options and assignments, and returns "" if it finds no program.
 func programOf(part string) string {
 	const maxProgramBytes = 64
-	before := ""
+	prev := ""
 	for word := range strings.FieldsSeq(part) {
-		ofOption := before == "-u" || before == "-n" // sudo -u web, nice -n 10
-		before = word
-		if ofOption || strings.HasPrefix(word, "-") || strings.Contains(word, "=") {
+		isOptionArg := prev == "-u" || prev == "-n" // sudo -u web, nice -n 10
+		prev = word
+		if isOptionArg || strings.HasPrefix(word, "-") || strings.Contains(word, "=") {
 			continue
 		}
 		switch {
 		case !wrappers[path.Base(word)]:
-			return shorten(strings.Trim(notInNames.ReplaceAllString(path.Base(word), "-"), "-_."), maxProgramBytes)
+			return truncate(strings.Trim(invalidNameChars.ReplaceAllString(path.Base(word), "-"), "-_."), maxProgramBytes)
 		case word == "cd" || word == "test" || word == "[" || word == "sleep" || word == "export" || word == ".":
-			return "" // what follows is no program
+			return "" // these take no program as an argument
 		}
 	}
 	return ""
 }
 
-// numberTwins tells equal lines apart, in an order that does not depend on their positions.
-func numberTwins(jobs []api.NamedSpec) {
+// numberDuplicates adds numeric suffixes to jobs with the same name, in an order that does not depend on
+// their positions in the file.
+func numberDuplicates(jobs []api.NamedSpec) {
 	sorted := make([]*api.NamedSpec, len(jobs))
 	for i := range jobs {
 		sorted[i] = &jobs[i]
@@ -66,16 +70,16 @@ func numberTwins(jobs []api.NamedSpec) {
 
 	taken := map[string]bool{}
 	for _, job := range sorted {
-		job.Name = takeName(taken, job.Name)
+		job.Name = reserveName(taken, job.Name)
 	}
 }
 
-// takeName adds a number to a name if it is taken, and marks the result as taken.
-func takeName(taken map[string]bool, name string) string {
-	free := name
-	for n := 2; taken[free]; n++ {
-		free = fmt.Sprintf("%s-%d", name, n)
+// reserveName returns name, with a numeric suffix if it is taken, and marks the result as taken.
+func reserveName(taken map[string]bool, name string) string {
+	candidate := name
+	for n := 2; taken[candidate]; n++ {
+		candidate = fmt.Sprintf("%s-%d", name, n)
 	}
-	taken[free] = true
-	return free
+	taken[candidate] = true
+	return candidate
 }

@@ -8,15 +8,15 @@ import (
 	"nekoq/scheduling/api"
 )
 
-// The labels that say where a job came from. Together they identify a crontab.
+// These labels together identify the crontab that a job was imported from.
 const (
 	SourceLabel = "crontab"
 	QueueLabel  = "crontab-queue"
 )
 
 // Reconcile renames the jobs that Parse returned, so that an edited line updates its job and no line
-// replaces a job from elsewhere. existing are the jobs of the area. It returns the names of those that
-// came from this crontab and have no line now.
+// overwrites an unrelated job. existing lists the jobs of the area. Reconcile returns the names of the
+// jobs that were imported from this crontab and no longer match a line.
 func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
 	if len(jobs) == 0 {
 		return nil
@@ -49,7 +49,7 @@ func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
 				}
 				jobs[i].Name, matched[i], unmatched[j] = old.Name, true, nil
 				if from, ok := old.Labels[SourceLabel]; ok && from != source {
-					jobs[i].JobSpec = old.JobSpec // it stays as the other crontab made it
+					jobs[i].JobSpec = old.JobSpec // another crontab owns the job, so leave it unchanged
 				}
 			}
 		}
@@ -57,7 +57,7 @@ func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
 
 	for i := range jobs {
 		if !matched[i] {
-			jobs[i].Name = takeName(taken, jobs[i].Name)
+			jobs[i].Name = reserveName(taken, jobs[i].Name)
 		}
 	}
 	for _, old := range unmatched {
@@ -68,8 +68,8 @@ func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
 	return stale
 }
 
-// matchers recognise the stored job of a line. The most certain one comes first. Only jobs with
-// the same key are compared.
+// matchers pair a line with its stored job, and are tried from most to least certain. Only jobs with the
+// same key are compared.
 var matchers = []struct {
 	key     func(name string, spec *api.JobSpec) [2]string
 	matches func(job *api.NamedSpec, old *api.Job) bool
@@ -77,8 +77,8 @@ var matchers = []struct {
 	{byScriptAndCron, func(job *api.NamedSpec, old *api.Job) bool { // unchanged
 		return sameSource(job, old) && reflect.DeepEqual(job.Schedule, old.Schedule)
 	}},
-	{byName, sameSource},   // other variables or another zone
-	{byScript, sameSource}, // other times
+	{byName, sameSource},   // the variables or the time zone changed
+	{byScript, sameSource}, // the schedule changed
 	{byName, func(job *api.NamedSpec, old *api.Job) bool { // a copy of the crontab under another name
 		return job.Target.Worker.Input == old.Target.Worker.Input && reflect.DeepEqual(job.Schedule, old.Schedule)
 	}},
@@ -97,8 +97,9 @@ func sameSource(job *api.NamedSpec, old *api.Job) bool {
 	return job.Labels[SourceLabel] == old.Labels[SourceLabel]
 }
 
-// importedWithoutLabels recognises the job that an earlier release made of a line. Its input ends
-// with the bare command, or with the command and a here-document.
+// importedWithoutLabels reports whether an earlier release, which set no labels, imported old from the
+// same line as job. The input of such a job ends with the bare command, optionally followed by a
+// here-document.
 func importedWithoutLabels(job *api.NamedSpec, old *api.Job) bool {
 	if _, labelled := old.Labels[SourceLabel]; labelled {
 		return false
@@ -108,8 +109,8 @@ func importedWithoutLabels(job *api.NamedSpec, old *api.Job) bool {
 	return strings.Contains(job.Target.Worker.Input, " -c "+Quote(command)+" <")
 }
 
-// SourceLabels returns labels with those that identify a crontab, for Options. source is the path of
-// the crontab or any other name.
+// SourceLabels returns a copy of labels with SourceLabel and QueueLabel added, for Options.Labels. source
+// is the crontab's path or any other name for it.
 func SourceLabels(labels map[string]string, source, queue string) map[string]string {
 	source = strings.NewReplacer(",", "_", "=", "_", "\n", "_").Replace(source)
 	all := map[string]string{}

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// Quote makes one word of a text for a shell.
+// Quote quotes text as a single shell word.
 func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// Literal returns the template that renders as text.
+// Literal escapes text so that it renders unchanged as a job template.
 func Literal(text string) string { return strings.ReplaceAll(text, "{{", `{{"{{"}}`) }
 
 var shellName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// script returns what makes sh run an entry as cron does: as its user, with the variables, in the
-// home directory, by SHELL -c, and with the text after % as the input.
-func script(e entry, env environment) string {
+// buildScript returns a shell script that runs an entry as cron does: as its user, with the crontab's
+// variables, in the home directory, through SHELL -c, and with the text after % as standard input.
+func buildScript(e entry, env environment) string {
 	var s strings.Builder
 	shell := Quote(cmp.Or(env.get("SHELL"), "/bin/sh"))
 	fmt.Fprintf(&s, "export SHELL=%s\n", shell)
 
-	var others string // whose names a shell cannot set
+	var envArgs string // variables whose names are not valid in a shell
 	for _, v := range env {
 		switch {
 		case v.name == "SHELL" || v.name == "LOGNAME" || v.name == "USER": // cron sets the last two itself
 		case shellName.MatchString(v.name):
 			fmt.Fprintf(&s, "export %s=%s\n", v.name, Quote(v.value))
 		default:
-			others += Quote(v.name+"="+v.value) + " "
+			envArgs += Quote(v.name+"="+v.value) + " "
 		}
 	}
-	if others != "" {
-		shell = "/usr/bin/env -- " + others + shell
+	if envArgs != "" {
+		shell = "/usr/bin/env -- " + envArgs + shell
 	}
 
 	if env.get("HOME") != "" {
@@ -42,23 +42,24 @@ func script(e entry, env environment) string {
 		s.WriteString("cd \"${HOME:-/}\" 2>/dev/null || cd /\n")
 	}
 	command, input := splitCommand(e.command)
-	fmt.Fprintf(&s, "exec %s -c %s %s", shell, Quote(command), redirect("END_OF_INPUT", input))
+	fmt.Fprintf(&s, "exec %s -c %s %s", shell, Quote(command), stdinRedirect("END_OF_INPUT", input))
 
 	if e.user == "" {
 		return s.String()
 	}
-	return fmt.Sprintf(asUser, Quote(e.user), redirect("END_OF_SCRIPT", s.String()))
+	return fmt.Sprintf(runAsUserScript, Quote(e.user), stdinRedirect("END_OF_SCRIPT", s.String()))
 }
 
-// asUser runs a script as a user, and fails rather than run it as another one.
-const asUser = `if [ "$(id -un)" = %[1]s ]; then set -- /bin/sh
+// runAsUserScript is the format of a wrapper that runs a script as a given user, and fails if it cannot
+// switch to that user.
+const runAsUserScript = `if [ "$(id -un)" = %[1]s ]; then set -- /bin/sh
 elif [ "$(id -u)" = 0 ]; then set -- su -s /bin/sh %[1]s
 else echo 'the worker must run as root or as' %[1]s >&2; exit 1
 fi
 exec "$@" %[2]s`
 
-// splitCommand cuts a command at its first unescaped per cent sign. Further ones are the line ends of
-// the input.
+// splitCommand splits text at the first unescaped % into the command and its standard input. Each further
+// unescaped % becomes a newline.
 func splitCommand(text string) (command, input string) {
 	var c strings.Builder
 	for i := 0; i < len(text); i++ {
@@ -73,15 +74,16 @@ func splitCommand(text string) (command, input string) {
 		c.WriteByte(text[i])
 	}
 
-	// Blanks at the end of a line mean nothing to a shell, unless a backslash escapes one.
+	// A shell ignores trailing whitespace unless it is escaped with a backslash.
 	if command = strings.TrimRight(c.String(), " \t"); strings.HasSuffix(command, `\`) {
 		return c.String(), ""
 	}
 	return command, ""
 }
 
-// redirect returns the end of a command line that makes text its standard input.
-func redirect(delimiter, text string) string {
+// stdinRedirect returns a redirection that supplies text as standard input. It extends the
+// here-document's delimiter until text does not contain it.
+func stdinRedirect(delimiter, text string) string {
 	if text == "" {
 		return "</dev/null\n"
 	}

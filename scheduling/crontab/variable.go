@@ -8,11 +8,11 @@ import (
 
 type variable struct{ name, value string }
 
-// assignment is a name, which may be quoted, and the rest of the line.
+// assignment matches NAME=VALUE. The name may be quoted.
 var assignment = regexp.MustCompile(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s"'=][^\s=]*))\s*=\s*(.*?)\s*$`)
 
-// parseVariable reads NAME=VALUE. Quotes around the whole value keep its blanks. Nothing in it is
-// expanded or escaped, and # begins no comment.
+// parseVariable parses NAME=VALUE. Quotes around the whole value preserve its leading and trailing
+// spaces. The value has no expansions or escapes, and # does not start a comment.
 func parseVariable(line string) (v variable, ok bool) {
 	m := assignment.FindStringSubmatch(line)
 	if m == nil {
@@ -27,7 +27,7 @@ func parseVariable(line string) (v variable, ok bool) {
 	return variable{v.name, value}, closed && rest == ""
 }
 
-// environment holds the variables of a crontab, each name once.
+// environment holds the variables of a crontab. Names are unique.
 type environment []variable
 
 func (env environment) with(v variable) environment {

@@ -33,70 +33,70 @@ func Command(state *invocation.State) *cobra.Command {
 	return cmd
 }
 
-func nodeFlag(cmd *cobra.Command, to *operation.OnNode) {
-	cmd.Flags().StringVar(&to.Node, "node", "", "apply to this node only (default: all nodes)")
+func addNodeFlag(cmd *cobra.Command, target *operation.OnNode) {
+	cmd.Flags().StringVar(&target.Node, "node", "", "apply to this node only (default: all nodes)")
 }
 
-func clientsTable(t *output.Table, list *api.ClientList) {
+func printClients(t *output.Table, list *api.ClientList) {
 	t.Row("NODE", "LISTENER", "NAME", "ADDRESS", "SINCE")
 	for _, c := range list.Clients {
 		t.Row(c.Node, c.Door, c.Name, c.Address, output.UTC(c.Since))
 	}
-	for _, r := range list.Refused {
-		t.Row(r.Node, "refused", cmp.Or(r.Name, "any"), cmp.Or(r.Address, "any"), "until "+output.UTC(r.Until))
+	for _, block := range list.Refused {
+		t.Row(block.Node, "refused", cmp.Or(block.Name, "any"), cmp.Or(block.Address, "any"), "until "+output.UTC(block.Until))
 	}
 }
 
 func (a *app) clientsList() *cobra.Command {
-	var r api.ClientsRequest
+	var req api.ClientsRequest
 	cmd := &cobra.Command{
 		Use: "list", Short: "List connected Go, etcd, gRPC and NATS clients, and active blocks", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.GetClients, &r)
-			return a.PrintResponse(err, list, func(t *output.Table) { clientsTable(t, list) })
+			list, err := client.Call(ctx, c, &api.GetClients, &req)
+			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })
 		}),
 	}
-	nodeFlag(cmd, &r.OnNode)
+	addNodeFlag(cmd, &req.OnNode)
 	return cmd
 }
 
 func (a *app) clientsRedirect() *cobra.Command {
-	var r api.RedirectRequest
+	var req api.RedirectRequest
 	cmd := &cobra.Command{
 		Use: "redirect", Short: "Make clients reconnect, to another node if they know one", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			out, err := client.Call(ctx, c, &api.RedirectClients, &r)
-			return a.PrintResponse(err, out, func(t *output.Table) { t.Row(output.Count(out.Clients, "client") + " asked to reconnect") })
+			resp, err := client.Call(ctx, c, &api.RedirectClients, &req)
+			return a.PrintResponse(err, resp, func(t *output.Table) { t.Row(output.Count(resp.Clients, "client") + " asked to reconnect") })
 		}),
 	}
-	nodeFlag(cmd, &r.OnNode)
-	cmd.Flags().StringVar(&r.Name, "name", "", "redirect only the clients of this user")
-	cmd.Flags().StringVar(&r.Address, "address", "", "redirect only clients from this address or network")
+	addNodeFlag(cmd, &req.OnNode)
+	cmd.Flags().StringVar(&req.Name, "name", "", "redirect only the clients of this user")
+	cmd.Flags().StringVar(&req.Address, "address", "", "redirect only clients from this address or network")
 	return cmd
 }
 
 func (a *app) clientsRefuse() *cobra.Command {
-	var r api.RefuseRequest
-	var long time.Duration
+	var req api.RefuseRequest
+	var duration time.Duration
 	cmd := &cobra.Command{
 		Use: "refuse", Short: "Temporarily block a user or an address", Args: cobra.NoArgs,
 		Long: `Reject all requests from a user or an address on every listener for a limited time. --for 0s lifts
 the block, and a node forgets it on restart. For a permanent block, disable the user or set
 limits.rules.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			if r.Name == "" && r.Address == "" {
+			if req.Name == "" && req.Address == "" {
 				return errs.New(errs.InvalidArgument, "specify the clients to block with --name or --address")
 			}
 
-			r.For = operation.Duration(long)
-			list, err := client.Call(ctx, c, &api.RefuseClients, &r)
-			return a.PrintResponse(err, list, func(t *output.Table) { clientsTable(t, list) })
+			req.For = operation.Duration(duration)
+			list, err := client.Call(ctx, c, &api.RefuseClients, &req)
+			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })
 		}),
 	}
 
-	nodeFlag(cmd, &r.OnNode)
-	cmd.Flags().StringVar(&r.Name, "name", "", "user to block")
-	cmd.Flags().StringVar(&r.Address, "address", "", "address or network to block")
-	cmd.Flags().DurationVar(&long, "for", 10*time.Minute, "duration of the block, at most 24h")
+	addNodeFlag(cmd, &req.OnNode)
+	cmd.Flags().StringVar(&req.Name, "name", "", "user to block")
+	cmd.Flags().StringVar(&req.Address, "address", "", "address or network to block")
+	cmd.Flags().DurationVar(&duration, "for", 10*time.Minute, "duration of the block, at most 24h")
 	return cmd
 }

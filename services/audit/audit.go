@@ -126,7 +126,7 @@ func (s *Service) findExcess(ctx context.Context) (keep uint64, err error) {
 	}
 	defer view.Release()
 	cfg := s.cfg.Load()
-	return table.Excess(view, uint64(cfg.MaxBytes), s.deps.Clock.Now().Add(-cfg.MaxAge).UnixMilli())
+	return table.FindTrimPoint(view, uint64(cfg.MaxBytes), s.deps.Clock.Now().Add(-cfg.MaxAge).UnixMilli())
 }
 
 // Subjects gives the audit to the stream of changes: readers are told how far it has come.

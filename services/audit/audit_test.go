@@ -89,7 +89,7 @@ func TestNoChangeWithoutItsLine(t *testing.T) {
 		count := map[string]int{}
 		changes := 0
 		view := c.Members[0].Machine.View()
-		require.NoError(t, table.Oldest(view, 0, func(l *table.Line) bool {
+		require.NoError(t, table.ScanOldestFirst(view, 0, func(l *table.Line) bool {
 			if l.Request != "" {
 				count[l.Request]++
 				require.Equal(t, "test:alice", l.Who)

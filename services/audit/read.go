@@ -46,7 +46,7 @@ func (s *Service) list(ctx context.Context, r *api.ListRequest) (*api.Lines, err
 	}
 
 	fits := newMatcher(&r.Filter)
-	err = table.Newest(view, below, func(l *table.Line) bool {
+	err = table.ScanNewestFirst(view, below, func(l *table.Line) bool {
 		if fits.isBefore(l) {
 			return false
 		}
@@ -93,7 +93,7 @@ func (s *Service) export(ctx context.Context, r *api.ExportRequest, send func(*a
 			return err
 		}
 		more = false
-		err = table.Oldest(view, after, func(l *table.Line) bool {
+		err = table.ScanOldestFirst(view, after, func(l *table.Line) bool {
 			if more = len(lines) == exportPart; more || fits.isAfter(l) {
 				return false
 			}

@@ -116,7 +116,7 @@ func (g *gathered) giveBack(lines map[sameKey]*table.SeenLine) {
 		switch same := g.lines[key]; {
 		case same != nil:
 			same.Count += line.Count
-		case len(g.lines) < table.MaxSeen:
+		case len(g.lines) < table.MaxSeenLines:
 			if g.lines == nil {
 				g.lines = map[sameKey]*table.SeenLine{}
 			}

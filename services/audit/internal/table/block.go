@@ -9,107 +9,107 @@ import (
 	"nekoq/services/record"
 )
 
-// Line is one thing that somebody did.
+// Line is an audit log entry.
 type Line struct {
-	Number   uint64 // counts all lines from 1
-	Revision uint64 // of the store
+	Number   uint64 // sequence number, starting at 1
+	Revision uint64 // store revision
 	Time     int64  // Unix milliseconds
-	Who      string // "door:principal"
-	From     string // address, "" for a process of the cluster
-	Request  string // as its door calls it
-	Kind     string // of the resource, as rules have it
+	Who      string // the actor, as "listener:principal"
+	From     string // client address; empty for the cluster's own actions
+	Request  string // request ID, in the listener's format
+	Kind     string // resource kind, as in permission rules
 	Name     string
 	Action   string
 	Detail   string
 
-	// Hashes of the value before and after, none where there is no value.
+	// Before and After are the fingerprints of the old and new value, or empty if there is no such value.
 	Before, After []byte
 
-	// Of what a node has seen beside the log: which one, why it was refused ("" when it was done),
-	// and how often it came within the same second.
+	// These fields are set only for requests that changed nothing (see Seen): the node that recorded the
+	// request, its error code (empty on success), and how often it occurred within the same second.
 	Node, Refused string
 	Count         uint64
 }
 
-// A block is the hash of the block before it (none in the first), the bytes of all blocks before it,
-// and lines. A line is
+// A block consists of the previous block's hash (zero in the first block), the total size of all earlier
+// blocks, and lines. A line is encoded as:
 //
-//	byte      flags
-//	revision  more than that of the line before
-//	time      more than that of the line before
-//	who, from, kind, action: words
-//	name      like a request: how much it has in common with that of the line before, and the rest
+//	flags                    one byte
+//	revision, time           deltas from the previous line
+//	who, from, kind, action  words
+//	name                     prefix-coded, as is request
 //	[request] [detail] [before] [after] [node refused count]
 //
-// A word is 0 and the text, or the place of the same text among the words of the block. So the
-// lines of a block can only be read in their order.
+// Words use a dictionary per block: a new word is 0 followed by its text, and a repeated word is its
+// 1-based index. The lines of a block can therefore only be decoded in order.
 const (
-	hashBytes = 32 // of a block
-	valueHash = 8  // of a value
+	hashBytes        = 32 // size of a block's hash
+	fingerprintBytes = 8  // size of a value's fingerprint
 
 	hasRequest = 1 << 0
 	hasDetail  = 1 << 1
 	hasBefore  = 1 << 2
 	hasAfter   = 1 << 3
-	isSeen     = 1 << 4 // node, refused and count
-	lineFlags  = hasRequest | hasDetail | hasBefore | hasAfter | isSeen
+	hasNode    = 1 << 4 // node, refused and count
+	lineFlags  = hasRequest | hasDetail | hasBefore | hasAfter | hasNode
 )
 
-// context is what lines refer to.
-type context struct {
+// blockCodec holds the compression state within a block: the previous values and the dictionary.
+type blockCodec struct {
 	revision      uint64
 	time          int64
 	name, request []byte
 	words         []string
 }
 
-// reset begins a block, in the same memory.
-func (c *context) reset() {
-	*c = context{words: c.words[:0], name: c.name[:0], request: c.request[:0]}
+// reset prepares for a new block, and reuses the buffers.
+func (c *blockCodec) reset() {
+	*c = blockCodec{words: c.words[:0], name: c.name[:0], request: c.request[:0]}
 }
 
-func (c *context) appendWord(b []byte, word string) []byte {
-	if at := slices.Index(c.words, word); at >= 0 {
-		return binary.AppendUvarint(b, uint64(at)+1)
+func (c *blockCodec) appendWord(b []byte, word string) []byte {
+	if i := slices.Index(c.words, word); i >= 0 {
+		return binary.AppendUvarint(b, uint64(i)+1)
 	}
 	c.words = append(c.words, strings.Clone(word))
 	return record.AppendBytes(append(b, 0), word)
 }
 
-func (c *context) readWord(r *record.Reader) string {
-	at := r.Uint()
-	if at == 0 {
+func (c *blockCodec) readWord(r *record.Reader) string {
+	i := r.Uint()
+	if i == 0 {
 		c.words = append(c.words, string(r.Bytes()))
-		at = uint64(len(c.words))
+		i = uint64(len(c.words))
 	}
-	if at > uint64(len(c.words)) {
+	if i > uint64(len(c.words)) {
 		r.Fail("reference to an undefined word")
 		return ""
 	}
-	return c.words[at-1]
+	return c.words[i-1]
 }
 
-// appendRest appends a text by what it has in common with the one before, whose place it takes.
-func appendRest(b []byte, before *[]byte, text string) []byte {
-	n, old := 0, *before
+// appendPrefixCoded appends the length of the prefix that text shares with *prev, and then the rest of
+// text. It sets *prev to text.
+func appendPrefixCoded(b []byte, prev *[]byte, text string) []byte {
+	n, old := 0, *prev
 	for n < len(old) && n < len(text) && old[n] == text[n] {
 		n++
 	}
-	*before = append(old[:n], text[n:]...)
+	*prev = append(old[:n], text[n:]...)
 	return record.AppendBytes(binary.AppendUvarint(b, uint64(n)), text[n:])
 }
 
-func readRest(r *record.Reader, before *[]byte) string {
+func readPrefixCoded(r *record.Reader, prev *[]byte) string {
 	n, rest := r.Uint(), r.Bytes()
-	if n > uint64(len(*before)) {
+	if n > uint64(len(*prev)) {
 		r.Fail("shared prefix is longer than the previous text")
 		return ""
 	}
-	*before = append((*before)[:n], rest...)
-	return string(*before)
+	*prev = append((*prev)[:n], rest...)
+	return string(*prev)
 }
 
-// flags tells which of the fields at the end are there.
+// flags returns the bits of the optional fields that are set.
 func (l *Line) flags() (flags byte) {
 	if l.Request != "" {
 		flags |= hasRequest
@@ -124,22 +124,22 @@ func (l *Line) flags() (flags byte) {
 		flags |= hasAfter
 	}
 	if l.Node != "" {
-		flags |= isSeen
+		flags |= hasNode
 	}
 	return flags
 }
 
-// append appends a line, and keeps nothing of it. Revisions and times never go back.
-func (c *context) append(b []byte, l *Line) []byte {
+// appendLine appends the encoding of l, and retains no reference to it. Revisions and times never decrease.
+func (c *blockCodec) appendLine(b []byte, l *Line) []byte {
 	b = record.AppendUints(append(b, l.flags()), l.Revision-c.revision, uint64(l.Time-c.time))
 	for _, word := range [...]string{l.Who, l.From, l.Kind, l.Action} {
 		b = c.appendWord(b, word)
 	}
-	b = appendRest(b, &c.name, l.Name)
+	b = appendPrefixCoded(b, &c.name, l.Name)
 	c.revision, c.time = l.Revision, l.Time
 
 	if l.Request != "" {
-		b = appendRest(b, &c.request, l.Request)
+		b = appendPrefixCoded(b, &c.request, l.Request)
 	}
 	if l.Detail != "" {
 		b = record.AppendBytes(b, l.Detail)
@@ -151,53 +151,53 @@ func (c *context) append(b []byte, l *Line) []byte {
 	return b
 }
 
-// read reads a line but for its number.
-func (c *context) read(r *record.Reader, l *Line) {
+// readLine decodes all fields of a line except Number.
+func (c *blockCodec) readLine(r *record.Reader, l *Line) {
 	flags := r.Flags(lineFlags)
 	c.revision += r.Uint()
 	c.time += int64(r.Uint())
 	*l = Line{Revision: c.revision, Time: c.time, Who: c.readWord(r), From: c.readWord(r), Kind: c.readWord(r), Action: c.readWord(r)}
-	l.Name = readRest(r, &c.name)
+	l.Name = readPrefixCoded(r, &c.name)
 
 	if flags&hasRequest != 0 {
-		l.Request = readRest(r, &c.request)
+		l.Request = readPrefixCoded(r, &c.request)
 	}
 	if flags&hasDetail != 0 {
 		l.Detail = string(r.Bytes())
 	}
 	if flags&hasBefore != 0 {
-		l.Before = r.Take(valueHash)
+		l.Before = r.Take(fingerprintBytes)
 	}
 	if flags&hasAfter != 0 {
-		l.After = r.Take(valueHash)
+		l.After = r.Take(fingerprintBytes)
 	}
-	if flags&isSeen != 0 {
+	if flags&hasNode != 0 {
 		l.Node, l.Refused, l.Count = c.readWord(r), c.readWord(r), r.Uint()
 	}
 }
 
-// Block is a block that is read.
+// Block is a decoded block.
 type Block struct {
 	First  uint64 // number of its first line
-	Link   []byte // hash of the block before it
-	Before uint64 // bytes of the blocks before it
+	Link   []byte // hash of the previous block
+	Before uint64 // total size of all earlier blocks in bytes
 	Lines  []Line
-	last   context
+	codec  blockCodec
 }
 
-// read reads a block into b, whose room it uses again. Hashes are slices of value.
-func (b *Block) read(key, value []byte) error {
+// decode decodes a row of Blocks into b, and reuses its buffers. The hash and fingerprints alias value.
+func (b *Block) decode(key, value []byte) error {
 	if len(key) != 8 {
 		return errs.Damaged("the audit log", "a key has %d bytes", len(key))
 	}
 	r := record.NewReader(value)
 	b.First, b.Link, b.Before, b.Lines = binary.BigEndian.Uint64(key), r.Take(hashBytes), r.Uint(), b.Lines[:0]
-	b.last.reset()
+	b.codec.reset()
 
 	for r.Len() > 0 {
 		b.Lines = append(b.Lines, Line{})
 		l := &b.Lines[len(b.Lines)-1]
-		b.last.read(&r, l)
+		b.codec.readLine(&r, l)
 		l.Number = b.First + uint64(len(b.Lines)) - 1
 	}
 

@@ -10,11 +10,11 @@ import (
 	"nekoq/services/state"
 )
 
-// Limits that decide outcomes, so they are the same on every node.
+// These limits affect the results of appliers, so they must be the same on every node.
 const (
-	MaxTrim   = 1_000 // blocks of one command
-	MaxSeen   = 200   // lines of one command
-	saltBytes = 16
+	MaxTrimBlocks = 1_000 // per command
+	MaxSeenLines  = 200   // per command
+	saltBytes     = 16
 )
 
 var (
@@ -22,19 +22,19 @@ var (
 	firstKey    = []byte("first")
 )
 
-// Settings are those of the whole cluster. Before the first ones lines are kept, without hashes.
+// Settings apply to the whole cluster. Until they are first stored, lines are recorded without fingerprints.
 type Settings struct {
 	Off  bool
-	Salt []byte // 16 random bytes, which make the hashes of values
+	Salt []byte // 16 random bytes that salt the fingerprints
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Settings) Fields(c *record.Codec) {
 	c.Bool(&s.Off)
 	c.Bytes(&s.Salt)
 }
 
-// ReadSettings gives the settings; not ok: there are none yet.
+// ReadSettings returns the settings. ok is false if none are stored yet.
 func ReadSettings(r state.Reader) (s Settings, ok bool, err error) {
 	row, ok := r.Get(Meta, settingsKey)
 	if ok {
@@ -72,19 +72,19 @@ func applySettings(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// First is where the chain begins now: what was before it has made room.
+// First records where the hash chain starts after older blocks were trimmed.
 type First struct {
-	Number uint64 // of the first line
-	Link   []byte // that its block must have
+	Number uint64 // number of the first remaining line
+	Link   []byte // the expected Block.Link of its block
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (f *First) Fields(c *record.Codec) {
 	c.Uint(&f.Number)
 	c.Bytes(&f.Link)
 }
 
-// ReadFirst gives where the chain begins.
+// ReadFirst returns the start of the hash chain.
 func ReadFirst(r state.Reader) (First, error) {
 	row, ok := r.Get(Meta, firstKey)
 	if !ok {
@@ -93,18 +93,18 @@ func ReadFirst(r state.Reader) (First, error) {
 	return record.Decode[First](row)
 }
 
-// Trim removes the oldest blocks.
+// Trim is the payload of KindTrim, which deletes the oldest blocks.
 type Trim struct {
-	Keep uint64 // number of the first line of the first block that stays
+	Keep uint64 // first line number of the oldest block to keep
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Trim) Fields(c *record.Codec) { c.Uint(&t.Keep) }
 
-// Trimmed is its result.
+// Trimmed is the result of KindTrim: the number of deleted blocks.
 type Trimmed struct{ Blocks uint64 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (t *Trimmed) Fields(c *record.Codec) { c.Uint(&t.Blocks) }
 
 func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -113,34 +113,35 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	// The newest block stays, since the next line goes on there.
+	// Never delete the newest block, because the next line continues from it.
 	newest := tx.Index(indexTail).(*tail).key
-	var gone [][]byte
+	var expired [][]byte
 	first := First{}
 	tx.Scan(Blocks, nil, nil, func(key, block []byte) bool {
-		if number := binary.BigEndian.Uint64(key); number >= p.Keep || len(gone) == MaxTrim || bytes.Equal(key, newest) {
+		if number := binary.BigEndian.Uint64(key); number >= p.Keep || len(expired) == MaxTrimBlocks || bytes.Equal(key, newest) {
 			first = First{Number: number, Link: bytes.Clone(block[:hashBytes])}
 			return false
 		}
-		gone = append(gone, key)
+		expired = append(expired, key)
 		return true
 	})
-	for _, key := range gone {
+	for _, key := range expired {
 		tx.DeleteFound(Blocks, key)
 	}
-	if len(gone) > 0 {
+	if len(expired) > 0 {
 		tx.Put(Meta, firstKey, record.Encode(&first))
 	}
-	return record.Encode(&Trimmed{uint64(len(gone))}), nil
+	return record.Encode(&Trimmed{uint64(len(expired))}), nil
 }
 
-// Seen is what a node has seen beside the log: refusals, and reads that are kept.
+// Seen is the payload of KindSeen: a node's batch of requests that have no command of their own, namely
+// rejected requests and audited reads.
 type Seen struct {
 	Node  string
 	Lines []SeenLine
 }
 
-// SeenLine is one of them, as Line has it.
+// SeenLine is one request in Seen. See Line for its fields.
 type SeenLine struct {
 	Who, From, Request         string
 	Kind, Name, Action, Detail string
@@ -148,7 +149,7 @@ type SeenLine struct {
 	Count                      uint64
 }
 
-// Fields is the stored form.
+// Fields defines the stored encoding.
 func (s *Seen) Fields(c *record.Codec) {
 	c.String(&s.Node)
 	record.List(c, &s.Lines, func(c *record.Codec, l *SeenLine) {
@@ -164,7 +165,7 @@ func applySeen(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(p.Lines) > MaxSeen || p.Node == "" {
+	if len(p.Lines) > MaxSeenLines || p.Node == "" {
 		return nil, errs.Invalid("lines", len(p.Lines), "up to 200 entries and a node ID")
 	}
 
@@ -176,10 +177,10 @@ func applySeen(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		s := &p.Lines[i]
 		t.add(tx, &Line{
 			Revision: tx.Revision(), Time: tx.Time() / 1e6, Who: s.Who, From: s.From, Request: s.Request,
-			Kind: s.Kind, Name: s.Name, Action: s.Action, Detail: cutText(s.Detail),
+			Kind: s.Kind, Name: s.Name, Action: s.Action, Detail: truncateDetail(s.Detail),
 			Node: p.Node, Refused: s.Refused, Count: s.Count,
 		})
 	}
-	t.write(tx)
+	t.flush(tx)
 	return nil, nil
 }

@@ -15,24 +15,25 @@ import (
 )
 
 const (
-	// fullBlock is from how many bytes on a block takes no more lines. It is small because
-	// LocalSwitch writes the newest block with each change.
-	fullBlock = 1 << 10
-	// maxDetail bounds what a line says in words, in bytes.
-	maxDetail = 256
+	// fullBlockBytes is the size from which a block accepts no more lines. It is small because
+	// LocalSwitch rewrites the newest block with each change.
+	fullBlockBytes = 1 << 10
+	// maxDetailBytes limits Line.Detail.
+	maxDetailBytes = 256
 )
 
 const indexTail = "audit_tail"
 
-// tail is the newest block, and what the auditor needs to go on. It follows from the tables.
+// tail is an in-memory index that holds the newest block and the state needed to append to it. It is
+// derived from the tables.
 type tail struct {
-	settings Settings
-	key      []byte // nil before the first line
-	block    []byte
-	written  bool   // the table has all of block
-	before   uint64 // bytes of the blocks before it
-	next     uint64 // number of the next line
-	context  context
+	settings     Settings
+	key          []byte // nil before the first line
+	block        []byte
+	flushed      bool   // block is completely stored in the table
+	earlierBytes uint64 // total size of all earlier blocks
+	next         uint64 // number of the next line
+	codec        blockCodec
 }
 
 // Rebuild implements state.Index.
@@ -42,18 +43,18 @@ func (t *tail) Rebuild(r state.Reader) {
 		t.Change(Meta, settingsKey, row)
 	}
 	r.ScanReverse(Blocks, nil, nil, func(key, value []byte) bool {
-		t.goOn(bytes.Clone(key), append(make([]byte, 0, fullBlock+fullBlock/4), value...))
+		t.resume(bytes.Clone(key), append(make([]byte, 0, fullBlockBytes+fullBlockBytes/4), value...))
 		return false
 	})
 }
 
-// goOn makes a block the newest one.
-func (t *tail) goOn(key, block []byte) {
+// resume makes a stored block the one that new lines are appended to.
+func (t *tail) resume(key, block []byte) {
 	var b Block
-	if err := b.read(key, block); err != nil {
-		panic(err) // which stops the node
+	if err := b.decode(key, block); err != nil {
+		panic(err) // stops the node
 	}
-	t.key, t.block, t.written, t.before, t.next, t.context = key, block, true, b.Before, b.First+uint64(len(b.Lines)), b.last
+	t.key, t.block, t.flushed, t.earlierBytes, t.next, t.codec = key, block, true, b.Before, b.First+uint64(len(b.Lines)), b.codec
 }
 
 // Change implements state.Index.
@@ -69,24 +70,24 @@ func (t *tail) Change(_ state.TableID, key, value []byte) {
 	t.settings = s
 }
 
-// Freeze implements state.Index. Readers take the tables.
+// Freeze implements state.Index. Views need no copy, because they read the tables.
 func (t *tail) Freeze() any { return nil }
 
-// Save implements state.Index. What comes after an undone line takes its place in the block's
-// memory, which nobody has seen yet.
+// Save implements state.Index. After a rollback, new lines overwrite the discarded ones in the block's
+// buffer. That is safe because no view has seen those bytes.
 func (t *tail) Save() func() {
 	settings, key, block := t.settings, t.key, t.block
 	return func() {
 		*t = tail{next: 1}
 		if key != nil {
-			t.goOn(key, block)
+			t.resume(key, block)
 		}
 		t.settings = settings
 	}
 }
 
-// keep is the auditor: it writes a line for each note.
-func keep(tx *state.Tx, cmd *command.Command, notes []state.Note) {
+// appendNotes is the state machine's audit hook. It appends a line for each note that the command's applier recorded.
+func appendNotes(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 	t := tx.Index(indexTail).(*tail)
 	l := Line{Revision: tx.Next(), Time: tx.Time() / 1e6, From: cmd.From, Request: cmd.Request}
 	if t.settings.Off && cmd.Kind != KindSettings {
@@ -98,12 +99,12 @@ func keep(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 
 	var session [2*20 + 1]byte
 	if l.Request == "" && cmd.Session != 0 {
-		// The whole id of a session is a secret; its end tells the clients of one caller apart.
+		// A full session ID is secret. Its last digits are enough to distinguish one user's clients.
 		id := append(strconv.AppendUint(session[:0], cmd.Session%1_000_000, 10), '.')
 		l.Request = string(strconv.AppendUint(id, cmd.Seq, 10))
 	}
 
-	var before, after [valueHash]byte
+	var before, after [fingerprintBytes]byte
 	for i := range notes {
 		n := &notes[i]
 		if n.Kind == "" {
@@ -114,16 +115,16 @@ func keep(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 		if l.Who = n.By; l.Who == "" {
 			l.Who = cmd.Actor
 		}
-		l.Kind, l.Name, l.Action, l.Detail = n.Kind, string(n.Name), n.Action, cutText(n.Detail)
-		l.Before, l.After = t.hash(&before, n.Before), t.hash(&after, n.After)
+		l.Kind, l.Name, l.Action, l.Detail = n.Kind, string(n.Name), n.Action, truncateDetail(n.Detail)
+		l.Before, l.After = t.fingerprint(&before, n.Before), t.fingerprint(&after, n.After)
 		t.add(tx, &l)
 	}
-	t.write(tx)
+	t.flush(tx)
 }
 
-// hash gives what stands for a value: nothing for none, and as long as there is no salt. Whoever
-// reads the audit can tell that two values are the same, and can't try out what they may be.
-func (t *tail) hash(room *[valueHash]byte, value []byte) []byte {
+// fingerprint returns a salted hash of value in buf, or nil if the value is empty or there is no salt
+// yet. A reader of the audit log can see that two values are equal, but cannot test guesses.
+func (t *tail) fingerprint(buf *[fingerprintBytes]byte, value []byte) []byte {
 	if len(value) == 0 || len(t.settings.Salt) != saltBytes {
 		return nil
 	}
@@ -133,50 +134,51 @@ func (t *tail) hash(room *[valueHash]byte, value []byte) []byte {
 	binary.BigEndian.PutUint64(b[saltBytes:], sum.Hi)
 	binary.BigEndian.PutUint64(b[saltBytes+8:], sum.Lo)
 	binary.BigEndian.PutUint64(b[saltBytes+16:], uint64(len(value)))
-	all := sha256.Sum256(b[:])
-	return room[:copy(room[:], all[:])]
+	digest := sha256.Sum256(b[:])
+	return buf[:copy(buf[:], digest[:])]
 }
 
-// add puts a line behind the others, and begins a new block when the last one is full.
+// add appends a line. It first starts a new block if the current one is full.
 func (t *tail) add(tx *state.Tx, l *Line) {
-	if t.key == nil || len(t.block) >= fullBlock {
+	if t.key == nil || len(t.block) >= fullBlockBytes {
 		link := [hashBytes]byte{}
 		if t.key != nil {
-			t.write(tx)
-			link = Link(t.key, t.block)
-			t.before += uint64(len(t.block))
+			t.flush(tx)
+			link = HashBlock(t.key, t.block)
+			t.earlierBytes += uint64(len(t.block))
 		}
 		t.key = blockKey(t.next)
-		t.block = binary.AppendUvarint(append(make([]byte, 0, fullBlock+fullBlock/4), link[:]...), t.before)
-		t.context.reset()
+		t.block = binary.AppendUvarint(append(make([]byte, 0, fullBlockBytes+fullBlockBytes/4), link[:]...), t.earlierBytes)
+		t.codec.reset()
 	}
-	t.block = t.context.append(t.block, l)
-	t.written = false
+	t.block = t.codec.appendLine(t.block, l)
+	t.flushed = false
 	t.next++
 }
 
-// write puts the newest block as it is. A later line is written behind it, in the same memory.
-func (t *tail) write(tx *state.Tx) {
-	if t.key != nil && !t.written {
+// flush stores the newest block without copying it. Later lines are appended to the same buffer, beyond
+// the stored length.
+func (t *tail) flush(tx *state.Tx) {
+	if t.key != nil && !t.flushed {
 		tx.Put(Blocks, t.key, t.block[:len(t.block):len(t.block)])
-		t.written = true
+		t.flushed = true
 	}
 }
 
-// Link is the hash of a block, which the next one begins with.
-func Link(key, block []byte) [hashBytes]byte {
+// HashBlock returns a block's hash, which is stored at the start of the next block.
+func HashBlock(key, block []byte) [hashBytes]byte {
 	h := sha256.New()
 	_, _ = h.Write(key)
 	_, _ = h.Write(block)
 	return [hashBytes]byte(h.Sum(nil))
 }
 
-// cutText bounds what is said in words.
-func cutText(text string) string {
-	if len(text) <= maxDetail {
+// truncateDetail shortens text to maxDetailBytes, at a character boundary.
+func truncateDetail(text string) string {
+	if len(text) <= maxDetailBytes {
 		return text
 	}
-	end := maxDetail - len("…")
+	end := maxDetailBytes - len("…")
 	for end > 0 && !utf8.RuneStart(text[end]) {
 		end--
 	}

@@ -9,9 +9,9 @@ import (
 	"nekoq/services/state"
 )
 
-// Newest calls fn with the lines below a number (0 is all), the newest first, until it returns false.
-// A line is valid until fn returns.
-func Newest(r state.Reader, below uint64, fn func(l *Line) bool) error {
+// ScanNewestFirst calls fn for each line, newest first, until fn returns false. Unless below is 0, it
+// visits only lower line numbers. fn must not retain the line.
+func ScanNewestFirst(r state.Reader, below uint64, fn func(l *Line) bool) error {
 	var end []byte
 	if below > 0 {
 		end = blockKey(below)
@@ -19,7 +19,7 @@ func Newest(r state.Reader, below uint64, fn func(l *Line) bool) error {
 	var b Block
 	var err error
 	r.ScanReverse(Blocks, nil, end, func(key, value []byte) bool {
-		if err = b.read(key, value); err != nil {
+		if err = b.decode(key, value); err != nil {
 			return false
 		}
 		for i := len(b.Lines) - 1; i >= 0; i-- {
@@ -32,13 +32,13 @@ func Newest(r state.Reader, below uint64, fn func(l *Line) bool) error {
 	return err
 }
 
-// Oldest calls fn with the lines after a number, the oldest first, until it returns false. A line
-// is valid until fn returns.
-func Oldest(r state.Reader, after uint64, fn func(l *Line) bool) error {
+// ScanOldestFirst calls fn for each line with a number greater than after, until fn returns false. fn
+// must not retain the line.
+func ScanOldestFirst(r state.Reader, after uint64, fn func(l *Line) bool) error {
 	var b Block
 	var err error
-	r.Scan(Blocks, startOf(r, after+1), nil, func(key, value []byte) bool {
-		if err = b.read(key, value); err != nil {
+	r.Scan(Blocks, findBlockKey(r, after+1), nil, func(key, value []byte) bool {
+		if err = b.decode(key, value); err != nil {
 			return false
 		}
 		for i := range b.Lines {
@@ -51,8 +51,8 @@ func Oldest(r state.Reader, after uint64, fn func(l *Line) bool) error {
 	return err
 }
 
-// startOf gives the key of the block that has a line.
-func startOf(r state.Reader, line uint64) (start []byte) {
+// findBlockKey returns the key of the block that contains a line, or nil if the line was trimmed.
+func findBlockKey(r state.Reader, line uint64) (start []byte) {
 	r.ScanReverse(Blocks, nil, blockKey(line+1), func(key, _ []byte) bool {
 		start = bytes.Clone(key)
 		return false
@@ -60,19 +60,19 @@ func startOf(r state.Reader, line uint64) (start []byte) {
 	return start
 }
 
-// Extent is how much there is.
+// Extent is the range and size of the retained audit log.
 type Extent struct {
-	First, Last uint64 // numbers of lines; 0 without any
+	First, Last uint64 // line numbers; 0 if the log is empty
 	Since       int64  // time of the first line, Unix milliseconds
 	Bytes       uint64
 }
 
-// Measure tells how much there is, at the cost of two rows.
+// Measure returns the extent of the log. It reads only the first and the last block.
 func Measure(r state.Reader) (e Extent, err error) {
 	var b Block
 	before := uint64(0)
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
-		if err = b.read(key, value); err == nil {
+		if err = b.decode(key, value); err == nil {
 			e.First, e.Since, before = b.First, b.Lines[0].Time, b.Before
 		}
 		return false
@@ -81,7 +81,7 @@ func Measure(r state.Reader) (e Extent, err error) {
 		return e, err
 	}
 	r.ScanReverse(Blocks, nil, nil, func(key, value []byte) bool {
-		if err = b.read(key, value); err == nil {
+		if err = b.decode(key, value); err == nil {
 			e.Last, e.Bytes = b.First+uint64(len(b.Lines))-1, b.Before+uint64(len(value))-before
 		}
 		return false
@@ -89,55 +89,56 @@ func Measure(r state.Reader) (e Extent, err error) {
 	return e, err
 }
 
-// Excess gives the first line that can stay so that no more than maxBytes are left, and nothing that
-// is older than a time (Unix milliseconds) but for the newest block. It looks at MaxTrim blocks at most; 0 is nothing
-// to remove.
-func Excess(r state.Reader, maxBytes uint64, oldest int64) (keep uint64, err error) {
-	all, err := Measure(r)
-	if err != nil || all.First == 0 {
+// FindTrimPoint returns the first line to keep so that at most maxBytes remain and no block is entirely
+// older than cutoff (Unix milliseconds). The newest block is always kept, and at most MaxTrimBlocks are
+// dropped at once. It returns 0 if there is nothing to trim.
+func FindTrimPoint(r state.Reader, maxBytes uint64, cutoff int64) (keep uint64, err error) {
+	extent, err := Measure(r)
+	if err != nil || extent.First == 0 {
 		return 0, err
 	}
 
 	var b Block
-	start, looked := uint64(0), 0
+	start, scanned := uint64(0), 0
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
-		if err = b.read(key, value); err != nil {
+		if err = b.decode(key, value); err != nil {
 			return false
 		}
-		if looked == 0 {
+		if scanned == 0 {
 			start = b.Before
 		}
 
 		keep = b.First
-		tooMuch := all.Bytes-(b.Before-start) > maxBytes
-		tooOld := b.Lines[len(b.Lines)-1].Time < oldest
-		looked++
-		return (tooMuch || tooOld) && looked <= MaxTrim
+		tooLarge := extent.Bytes-(b.Before-start) > maxBytes
+		tooOld := b.Lines[len(b.Lines)-1].Time < cutoff
+		scanned++
+		return (tooLarge || tooOld) && scanned <= MaxTrimBlocks
 	})
 
-	if keep == all.First {
+	if keep == extent.First {
 		keep = 0
 	}
 	return keep, err
 }
 
-// Head stands for a line and all before it.
+// Head is a hash that covers a line and all earlier lines.
 type Head struct {
 	Line uint64
 	Hash []byte
 }
 
-// Verdict is what the check of the chain has found.
+// Verdict is the result of Verify.
 type Verdict struct {
 	Extent
-	Head Head // of the last line
-	// Broken is the first line that can't be trusted, with all before it, and Why the reason; 0 for none.
+	Head Head // covers the last line
+	// Broken is the line at which the chain breaks, or 0 if it is intact. That line and all earlier ones
+	// cannot be trusted. Why is the reason.
 	Broken uint64
 	Why    string
 }
 
-// Verify computes the chain anew. known is a head of before, which must still be right; its line may
-// be 0 for none.
+// Verify recomputes the hash chain. Unless known.Line is 0, known is the head of an earlier verification,
+// which must still match if its line is retained.
 func Verify(r state.Reader, known Head) (v Verdict, err error) {
 	first, err := ReadFirst(r)
 	if err != nil {
@@ -150,25 +151,25 @@ func Verify(r state.Reader, known Head) (v Verdict, err error) {
 	number, link := first.Number, first.Link
 	var b Block
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
-		at := binary.BigEndian.Uint64(key)
-		damage := b.read(key, value)
-		next := at + uint64(len(b.Lines))
+		firstLine := binary.BigEndian.Uint64(key)
+		decodeErr := b.decode(key, value)
+		next := firstLine + uint64(len(b.Lines))
 		switch {
-		case at != number:
-			v.Broken, v.Why = number, fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", at, number-1)
-		case damage != nil:
-			v.Broken, v.Why = at, damage.Error()
+		case firstLine != number:
+			v.Broken, v.Why = number, fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
+		case decodeErr != nil:
+			v.Broken, v.Why = firstLine, decodeErr.Error()
 		case !bytes.Equal(b.Link, link):
-			v.Broken, v.Why = at, fmt.Sprintf("the entries before entry %d do not match its chain hash", at)
-		case known.Line >= at && known.Line < next:
-			if sum := Link(key, upTo(value, known.Line-at+1)); !bytes.Equal(sum[:], known.Hash) {
+			v.Broken, v.Why = firstLine, fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
+		case known.Line >= firstLine && known.Line < next:
+			if sum := HashBlock(key, blockPrefix(value, known.Line-firstLine+1)); !bytes.Equal(sum[:], known.Hash) {
 				v.Broken, v.Why = known.Line, fmt.Sprintf("entry %d or an earlier one does not match the given head hash", known.Line)
 			}
 		}
 		if v.Broken > 0 {
 			return false
 		}
-		sum := Link(key, value)
+		sum := HashBlock(key, value)
 		number, link = next, sum[:]
 		return true
 	})
@@ -184,15 +185,15 @@ func Verify(r state.Reader, known Head) (v Verdict, err error) {
 	return v, nil
 }
 
-// upTo gives a block as it was after so many lines.
-func upTo(block []byte, lines uint64) []byte {
+// blockPrefix returns a block as it was when it had the given number of lines.
+func blockPrefix(block []byte, lines uint64) []byte {
 	r := record.NewReader(block)
 	r.Take(hashBytes)
 	r.Uint()
-	var c context
+	var c blockCodec
 	var l Line
 	for range lines {
-		c.read(&r, &l)
+		c.readLine(&r, &l)
 	}
 	return block[:len(block)-r.Len()]
 }

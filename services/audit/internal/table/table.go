@@ -1,18 +1,17 @@
-// Package table is the replicated part of the audit: who has changed what.
+// Package table is the replicated part of the audit log.
 //
-// # How lines are kept
+// # Storage
 //
-// The auditor of the state machine calls keep within each command that has noted a change, so a
-// change and its line are one. Lines stand one after the other in blocks of about a KiB: what a
-// line has in common with those before it in its block is not said again, so most take 30 to 60
-// bytes. A block begins with the SHA-256 of the block before it, which makes them a chain: who
-// changes an old line must change all that follow.
+// The state machine calls appendNotes within each command that has noted a change, so a change and its
+// entry (a Line) are written atomically. Lines are stored in blocks of about 1 KiB. Each line is
+// compressed against the earlier lines of its block, so most take 30 to 60 bytes. A block begins with the
+// SHA-256 of the previous block, so an old line cannot be altered without rewriting all later blocks.
 //
-// The newest block grows in place. Its bytes up to now never change, so views that have an older
-// length of it still read what they saw.
+// The newest block grows in place. Its existing bytes never change, so a view that holds a shorter slice
+// of it stays consistent.
 //
-// Appliers are pure: they read the transaction, the command and constants, check first and write
-// last. Only package audit imports this one.
+// Appliers are pure: they depend only on the transaction, the command and constants, and they finish all
+// checks before they write. Only package audit imports this package.
 package table
 
 import (
@@ -26,19 +25,19 @@ const (
 	Meta   state.TableID = 0x39 // "settings" → Settings; "first" → First
 )
 
-// The commands. None of them moves the store revision.
+// The command kinds. None of them advances the store revision.
 const (
 	KindSettings command.Kind = 0x0600 // Settings
 	KindTrim     command.Kind = 0x0601 // Trim → Trimmed
 	KindSeen     command.Kind = 0x0602 // Seen
 )
 
-// Register declares tables and appliers, and makes this package the auditor.
+// Register declares the tables and appliers, and installs the state machine's audit hook.
 func Register(reg *state.Registry) {
 	reg.Table(Blocks, "audit_blocks")
 	reg.Table(Meta, "audit_meta")
 	reg.AddIndex(indexTail, []state.TableID{Meta}, func() state.Index { return &tail{} })
-	reg.Audit(keep)
+	reg.Audit(appendNotes)
 
 	reg.Handle(KindSettings, "audit_settings", 1, applySettings)
 	reg.Handle(KindTrim, "audit_trim", 1, applyTrim)

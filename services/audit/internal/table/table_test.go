@@ -61,7 +61,7 @@ func settings(off bool) command.Command {
 	return command.Command{Kind: KindSettings, Payload: record.Encode(&Settings{Off: off, Salt: []byte("0123456789abcdef")}), Actor: "internal:audit"}
 }
 
-// commands are changes by several people, with what nodes have seen and room that is made between them.
+// commands are changes by several users, interleaved with KindSeen and KindTrim commands.
 func commands(n int) []command.Command {
 	r := rand.New(rand.NewPCG(1, 2))
 	all := []command.Command{state.OpenSession(0), settings(false)}
@@ -137,7 +137,7 @@ func change(time int64, count byte, name string) command.Command {
 func (s *store) lines(below uint64) (all []Line) {
 	v := s.m.View()
 	defer v.Release()
-	require.NoError(s.t, Newest(v, below, func(l *Line) bool {
+	require.NoError(s.t, ScanNewestFirst(v, below, func(l *Line) bool {
 		x := *l
 		x.Before, x.After = bytes.Clone(l.Before), bytes.Clone(l.After)
 		all = append(all, x)
@@ -170,13 +170,13 @@ func TestLines(t *testing.T) {
 	require.Len(t, got[0].Before, 8)
 	require.Equal(t, got[1].After, got[0].Before, "equal values have equal hashes")
 
-	// A command that is refused, and one that is a step of others that are refused, leave nothing.
+	// Neither a rejected command nor a step of a rejected transaction leaves a line.
 	require.Error(t, s.apply(change(7e9, 255, "app/")).Err)
 	steps := state.Steps([]state.Step{{Kind: kindChange, Payload: []byte("\x03undone")}, {Kind: kindChange, Payload: []byte{255}}})
 	require.Error(t, s.apply(command.Command{Kind: state.KindSteps, Payload: steps}).Err)
 	require.Len(t, s.lines(0), 2)
 
-	// Switched off, nothing is kept but that somebody did so.
+	// Disabling the audit log is recorded, but later changes are not.
 	revision := s.apply(settings(true)).Revision
 	s.apply(change(8e9, 1, "off"))
 	require.Equal(t, "disable", s.lines(0)[0].Action)
@@ -203,9 +203,9 @@ func TestChain(t *testing.T) {
 	require.EqualValues(t, 300, s.verify(Head{Line: 300, Hash: make([]byte, 32)}).Broken)
 	require.EqualValues(t, 302, s.verify(Head{Line: 400, Hash: make([]byte, 32)}).Broken, "lines are missing at the end")
 
-	// Old blocks make room.
+	// Old blocks are trimmed.
 	v := s.m.View()
-	keep, err := Excess(v, 4<<10, 0)
+	keep, err := FindTrimPoint(v, 4<<10, 0)
 	v.Release()
 	require.NoError(t, err)
 	require.NotZero(t, keep)
@@ -215,7 +215,7 @@ func TestChain(t *testing.T) {
 	require.Equal(t, keep, trimmed.First)
 	require.LessOrEqual(t, trimmed.Bytes, uint64(4<<10))
 
-	// Who changes or deletes a block by hand is found.
+	// A modified or deleted block is detected.
 	tamper := func(block, at uint64) Verdict {
 		s.apply(command.Command{Kind: kindTamper, Payload: record.AppendUints(nil, block, at)})
 		return s.verify(Head{})
@@ -231,7 +231,7 @@ func (s *store) blocks() (numbers []uint64) {
 	defer v.Release()
 	v.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		var b Block
-		require.NoError(s.t, b.read(key, value))
+		require.NoError(s.t, b.decode(key, value))
 		numbers = append(numbers, b.First)
 		return true
 	})

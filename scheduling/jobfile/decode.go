@@ -11,8 +11,8 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// scalars decodes durations and times. zone is that of the job's schedule, or nil.
-func scalars(zone *format.Node) bind.ScalarFunc {
+// scalarDecoder returns the decoder for durations and times. zone is the job's schedule.zone field, or nil.
+func scalarDecoder(zone *format.Node) bind.ScalarFunc {
 	return func(to any, text, path string) (want string) {
 		switch p := to.(type) {
 		case *operation.Duration:
@@ -26,10 +26,11 @@ func scalars(zone *format.Node) bind.ScalarFunc {
 	}
 }
 
-// noTimeout is api.NoTimeout in a file.
+// noTimeout is the spelling of api.NoTimeout in a file.
 const noTimeout = "none"
 
-// parseDuration rejects 0 where a request would take it for the default.
+// parseDuration parses the duration of the field at path. If text is invalid, want describes the expected
+// value. Zero is rejected except for the jitter, because the server would replace it with the default.
 func parseDuration(text, path string) (d operation.Duration, want string) {
 	want = "a duration above 0, such as 30s, 15m or 24h"
 	if path == "timeout" {

@@ -14,18 +14,18 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// Input is everything that the paths of a command hold.
+// Input holds the jobs that Read found.
 type Input struct {
 	Jobs    []Job
-	Skipped []string // files in directories that are no job files
+	Skipped []string // files in directories that are not job files
 
-	read map[string]bool // by real path: links may lead to a file twice
+	visited map[string]bool // by real path, because symlinks may lead to a file twice
 }
 
-// Read reads files, directories and, for "-", stdin. It fails unless it could read all of them,
-// and each has a job.
+// Read reads jobs from files, directories and, for "-", stdin. It fails if any path cannot be read or
+// contains no job, or if a job is defined twice.
 func Read(paths []string, stdin io.Reader) (*Input, error) {
-	in := &Input{read: map[string]bool{}}
+	in := &Input{visited: map[string]bool{}}
 	for _, path := range paths {
 		var err error
 		if path == "-" {
@@ -39,10 +39,10 @@ func Read(paths []string, stdin io.Reader) (*Input, error) {
 			return nil, err
 		}
 	}
-	return in, in.checkNames()
+	return in, in.checkUniqueNames()
 }
 
-func unreadable(path string, err error) error {
+func readError(path string, err error) error {
 	return errs.New(errs.InvalidArgument, "cannot read %s: %v", path, err).Wrap(err)
 }
 
@@ -50,40 +50,43 @@ func (in *Input) readStdin(stdin io.Reader) error {
 	const name = "standard input"
 	b, err := format.ReadAll(stdin, format.MaxFileBytes)
 	if err != nil {
-		return unreadable(name, err)
+		return readError(name, err)
 	}
 	jobs, err := Parse(name, b)
 	in.Jobs = append(in.Jobs, jobs...)
 	return err
 }
 
-// readFile reports whether the file has jobs. If mayBeForeign, it may be the settings of another
-// tool, which are told from a faulty job file by the field that every job has.
-func (in *Input) readFile(path string, mayBeForeign bool) (hasJobs bool, err error) {
+// readFile adds the jobs of a file and reports whether it is a job file. With skipUnrelated, a non-empty
+// file that fails to parse is treated as another tool's settings, unless it mentions "target", a field
+// that every job has.
+func (in *Input) readFile(path string, skipUnrelated bool) (hasJobs bool, err error) {
 	resolved, err := dirtree.RealPath(path)
-	if err != nil { // such as a pipe of the shell
+	if err != nil { // for example a pipe from the shell
 		resolved = path
 	}
-	if in.read[resolved] {
+	if in.visited[resolved] {
 		return true, nil
 	}
 	b, err := format.ReadFile(path, format.MaxFileBytes)
 	if err != nil {
-		return false, unreadable(path, err)
+		return false, readError(path, err)
 	}
 
 	jobs, err := Parse(path, b)
-	if err != nil && mayBeForeign && len(b) > 0 && !bytes.Contains(b, []byte("target")) {
+	if err != nil && skipUnrelated && len(b) > 0 && !bytes.Contains(b, []byte("target")) {
 		return false, nil
 	}
-	in.Jobs, in.read[resolved] = append(in.Jobs, jobs...), true
+	in.Jobs, in.visited[resolved] = append(in.Jobs, jobs...), true
 	return true, err
 }
 
+// readDirectory reads the job files below dir. Every YAML, JSON or TOML file must be a job file, unless
+// it is hidden or in a hidden directory.
 func (in *Input) readDirectory(dir string) error {
-	files, err := dirtree.Files(dir, isLitter)
+	files, err := dirtree.Files(dir, isToolMetadata)
 	if err != nil {
-		return unreadable(dir, err)
+		return readError(dir, err)
 	}
 
 	found := false
@@ -108,14 +111,14 @@ func (in *Input) readDirectory(dir string) error {
 	return nil
 }
 
-// isLitter reports whether a name is that of a tool's own data: the versions behind a Kubernetes
-// volume (..data), lock files of editors, repositories.
-func isLitter(name string) bool {
+// isToolMetadata reports whether name is a tool's internal file or directory, such as the versions behind
+// a Kubernetes volume (..data), an editor's lock file or a repository's metadata.
+func isToolMetadata(name string) bool {
 	return strings.HasPrefix(name, "..") || strings.HasPrefix(name, ".#") || format.IsLitter(name) ||
 		slices.Contains([]string{".git", ".github", ".hg", ".svn", ".idea", ".vscode", ".DS_Store", "__MACOSX"}, name)
 }
 
-func (in *Input) checkNames() error {
+func (in *Input) checkUniqueNames() error {
 	seen := map[string]*Job{}
 	for i := range in.Jobs {
 		job := &in.Jobs[i]

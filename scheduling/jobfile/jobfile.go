@@ -1,7 +1,8 @@
-// Package jobfile reads and writes the files of job apply and job export. A file gives exactly the
-// jobs that it describes, or an error with file, line and field.
+// Package jobfile reads and writes the files of "nekoq job apply" and "nekoq job export". Parsing is
+// strict: it returns either exactly the jobs that a file describes, or an error with the file, line and
+// field.
 //
-// The package holds no state. The command line imports it.
+// The package holds no state. The CLI imports it.
 package jobfile
 
 import (
@@ -16,7 +17,7 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// Job is a job with its place in a file.
+// Job is a job definition with its position in a file.
 type Job struct {
 	api.NamedSpec
 	File string
@@ -25,7 +26,8 @@ type Job struct {
 	lines bind.Lines
 }
 
-// Parse reads the bytes of a file. Each document is a job, a list of jobs, or a map with the list jobs.
+// Parse parses b, the contents of the named file. Each document is a job, a list of jobs, or a map with a
+// list named "jobs".
 func Parse(file string, b []byte) (jobs []Job, err error) {
 	var docs []*format.Node
 	if b, err = format.FileText(b); err == nil {
@@ -48,6 +50,8 @@ func Parse(file string, b []byte) (jobs []Job, err error) {
 	return jobs, nil
 }
 
+// parseDocument returns the jobs of one document. The top-level fields other than "jobs" either define a
+// job themselves or set the default area of the list.
 func parseDocument(file string, doc *format.Node) ([]Job, error) {
 	switch {
 	case doc.Kind == format.Null:
@@ -84,7 +88,8 @@ func parseDocument(file string, doc *format.Node) ([]Job, error) {
 	return append(listed, jobs...), err
 }
 
-// isAuxiliary reports whether a top-level field is for editors, or only holds what aliases refer to.
+// isAuxiliary reports whether a top-level field can be ignored: $schema, an x- extension, or a field that
+// holds YAML anchors and is not a list of jobs.
 func isAuxiliary(f format.Field) bool {
 	if bind.HasField[api.NamedSpec](f.Name) {
 		return false
@@ -99,9 +104,9 @@ func hasJobs(n *format.Node) bool {
 	return slices.ContainsFunc(n.Items, func(item *format.Node) bool { return bind.Lookup(item, "name") != nil })
 }
 
-// listArea reads the fields beside a list of jobs.
-func listArea(file string, beside []format.Field) (area string, err error) {
-	for _, f := range beside {
+// listArea returns the default area from the fields next to the "jobs" list, and rejects any other field.
+func listArea(file string, siblings []format.Field) (area string, err error) {
+	for _, f := range siblings {
 		if !strings.EqualFold(f.Name, "area") {
 			return "", bind.ErrorAt(file, f.Line, f.Name, "only area is allowed next to the jobs list; if the field belongs to a job, indent it")
 		}
@@ -124,7 +129,7 @@ func parseList(file string, list *format.Node, area string) (jobs []Job, err err
 		}
 		job := Job{File: file, Line: item.Line}
 		zone := bind.Lookup(bind.Lookup(item, "schedule"), "zone")
-		if job.lines, err = bind.Decode(file, item, &job.NamedSpec, scalars(zone)); err != nil {
+		if job.lines, err = bind.Decode(file, item, &job.NamedSpec, scalarDecoder(zone)); err != nil {
 			return nil, err
 		}
 		if job.Name == "" {
@@ -139,7 +144,7 @@ func parseList(file string, list *format.Node, area string) (jobs []Job, err err
 	return jobs, nil
 }
 
-// Specs returns the jobs for a request.
+// Specs returns the definitions of the jobs without their positions, for use in a request.
 func Specs(jobs []Job) []api.NamedSpec {
 	specs := make([]api.NamedSpec, len(jobs))
 	for i := range jobs {
@@ -148,7 +153,8 @@ func Specs(jobs []Job) []api.NamedSpec {
 	return specs
 }
 
-// Locate adds the file and line to the error of a request with these jobs, if it is about one of them.
+// Locate adds the file and line to err if it refers to one of the jobs. err must come from a request with
+// Specs(jobs).
 func Locate(err error, jobs []Job) error {
 	e := *errs.From(err)
 	for _, d := range e.Details {

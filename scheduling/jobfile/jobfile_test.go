@@ -18,7 +18,7 @@ import (
 	"nekoq/services/errs"
 )
 
-func TestFilesGiveWhatTheySay(t *testing.T) {
+func TestParseReturnsTheDefinedJobs(t *testing.T) {
 	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String("name: a\r\ndescription: |\r\n  ä\r\n")
 	require.NoError(t, err)
 	for _, c := range []struct{ file, text, want string }{

@@ -9,11 +9,11 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// timestamp covers RFC 3339 and the forms of YAML and TOML: a date, a time, an offset.
+// timestamp matches RFC 3339 and the YAML and TOML forms: a date with an optional time and offset.
 var timestamp = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)(?:(?:T|\s+)(\d\d?:\d\d)(:\d\d(?:\.\d+)?)?\s*(Z|UTC|[+-]\d\d?(?::?\d\d)?)?)?$`)
 
-// parseTime reads a time without an offset in the zone of the job. Otherwise it returns what the
-// text should have been.
+// parseTime parses a timestamp. Without an offset, it is interpreted in the job's time zone, or in UTC if
+// zone is nil. If text is invalid, want describes the expected value.
 func parseTime(text string, zone *format.Node) (t time.Time, want string) {
 	const forms = "a time such as 2026-12-01, 2026-12-01 18:00 or 2026-12-01T18:00:00+01:00"
 	m := timestamp.FindStringSubmatch(strings.ToUpper(text))
@@ -37,7 +37,7 @@ func parseTime(text string, zone *format.Node) (t time.Time, want string) {
 		return inZone(wall, zone.Text, m[2] == "")
 	case offset == "" || offset == "Z" || offset == "UTC":
 		return wall, ""
-	case len(offset) == 2 || offset[2] == ':' || len(offset) == 4: // an hour of one digit
+	case len(offset) == 2 || offset[2] == ':' || len(offset) == 4: // single-digit hour
 		offset = offset[:1] + "0" + offset[1:]
 	}
 	for _, layout := range []string{"-07:00", "-0700", "-07"} {
@@ -48,9 +48,9 @@ func parseTime(text string, zone *format.Node) (t time.Time, want string) {
 	return t, forms
 }
 
-// inZone returns the first moment at which the clocks of a zone show wall. A whole day begins after
-// a clock change that skips its midnight.
-func inZone(wall time.Time, name string, wholeDay bool) (t time.Time, want string) {
+// inZone returns the first instant at which the local time in the named zone equals wall. A time that a
+// clock change skips is invalid, except with dateOnly: the day then begins at the change.
+func inZone(wall time.Time, name string, dateOnly bool) (t time.Time, want string) {
 	zone, err := time.LoadLocation(name)
 	if err != nil {
 		return t, fmt.Sprintf("a known time zone in schedule.zone, not %q", name)
@@ -65,7 +65,7 @@ func inZone(wall time.Time, name string, wholeDay bool) (t time.Time, want strin
 			return t, ""
 		}
 	}
-	if wholeDay {
+	if dateOnly {
 		t, _ = after.ZoneBounds()
 		return t, ""
 	}

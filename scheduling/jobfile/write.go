@@ -12,13 +12,13 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// YAML returns the file that Parse reads as these jobs.
+// YAML encodes jobs as a file that Parse can read back.
 func YAML(jobs []api.NamedSpec) (string, error) { return encode(map[string]any{"jobs": jobs}) }
 
-// Definition returns the fields of one job as a file has them.
+// Definition encodes the fields of one job as YAML.
 func Definition(spec *api.JobSpec) (string, error) { return encode(spec) }
 
-// encode writes a value with the names and the order of its JSON.
+// encode returns v as YAML, with the field names and order of its JSON encoding.
 func encode(v any) (string, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -49,7 +49,7 @@ func encode(v any) (string, error) {
 	return out.String(), err
 }
 
-// yamlNode converts a node of JSON to block style, with quotes only where YAML needs them.
+// yamlNode converts a parsed JSON node to block-style YAML, with quotes only where they are needed.
 func yamlNode(n *format.Node) *yaml.Node {
 	y := &yaml.Node{Kind: yaml.ScalarNode, Value: n.Text}
 	switch {
@@ -69,6 +69,7 @@ func yamlNode(n *format.Node) *yaml.Node {
 	return y
 }
 
+// yamlText returns a string node in a style that preserves text exactly.
 func yamlText(text string) *yaml.Node {
 	y := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
 	isInvisible := func(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) }

@@ -24,13 +24,13 @@ import (
 	"nekoq/services/pki"
 )
 
-// newNode is what the commands have in common that make the data folder of a node.
-type newNode struct {
+// newNodeFlags holds the flags shared by init and join, which both create a node's data directory.
+type newNodeFlags struct {
 	dir, advertise string
 	set            []string
 }
 
-func (n *newNode) flags(cmd *cobra.Command) {
+func (n *newNodeFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&n.dir, "data-dir", "", "data directory to create (default nekoq-data)")
 	f.StringVar(&n.advertise, "advertise", "", "host name or IP address at which others reach this node, without a port")
@@ -38,34 +38,37 @@ func (n *newNode) flags(cmd *cobra.Command) {
 	_ = cmd.MarkFlagDirname("data-dir")
 }
 
-// settings gives those of the node: what every node of a secure cluster has, then what was set here.
-func (n *newNode) settings(a *app, own ...string) (*configs.Loaded, error) {
-	src := configs.Source{Environ: a.Environ, Set: append(append([]string{"mode=cluster"}, own...), n.set...)}
+// loadSettings returns the new node's settings: cluster mode and the KEY=VALUE pairs in base, overridden
+// by the flags.
+func (n *newNodeFlags) loadSettings(a *app, base ...string) (*configs.Loaded, error) {
+	src := configs.Source{Environ: a.Environ, Set: append(append([]string{"mode=cluster"}, base...), n.set...)}
 	if n.dir != "" {
 		src.Flags = append(src.Flags, configs.Flag{Name: "--data-dir", Key: "node.data_dir", Value: n.dir})
 	}
 	return configs.Load(src)
 }
 
-// listens gives the settings by which the ports that are open by default can be reached at a host. One
-// that is a loopback address is listened on alone, since only this machine reaches it.
-func listens(host string) (out []string) {
-	on := ""
+// listenSettings returns KEY=VALUE settings that make the listeners that are enabled by default reachable
+// at host. They bind all interfaces, or only host if it is a loopback address, which no other machine can
+// reach anyway.
+func listenSettings(host string) (out []string) {
+	bindHost := ""
 	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
-		on = host
+		bindHost = host
 	}
 	for _, s := range (&configs.Loaded{Config: configs.Default()}).List() {
 		_, port, err := net.SplitHostPort(strings.Trim(s.Default, `"`))
 		if err == nil && strings.HasSuffix(s.Key, ".listen") {
-			out = append(out, s.Key+"="+net.JoinHostPort(on, port))
+			out = append(out, s.Key+"="+net.JoinHostPort(bindHost, port))
 		}
 	}
 	return out
 }
 
-// ownAddress is the address of this machine on the way to others. Nothing is sent.
-func ownAddress() string {
-	c, err := net.Dial("udp", "192.0.2.1:9") // of the documentation's network
+// outboundIP returns the local address of the default route, or 127.0.0.1 if there is none. Dialling UDP
+// sends no packet.
+func outboundIP() string {
+	c, err := net.Dial("udp", "192.0.2.1:9") // an address reserved for documentation (RFC 5737)
 	if err != nil {
 		return "127.0.0.1"
 	}
@@ -74,7 +77,7 @@ func ownAddress() string {
 	return host
 }
 
-// saveSettings writes the settings into the data folder, where `nekoq serve` finds them.
+// saveSettings writes the settings into the data directory, where `nekoq serve` finds them.
 func saveSettings(l *configs.Loaded, heading string) error {
 	if err := os.MkdirAll(l.Node.DataDir, 0o750); err != nil {
 		return errs.File("data directory "+l.Node.DataDir, err, "")
@@ -91,7 +94,7 @@ func saveSettings(l *configs.Loaded, heading string) error {
 	return nil
 }
 
-// nodeInfo is what init and join tell.
+// nodeInfo is the output of init and join.
 type nodeInfo struct {
 	ClusterID string          `json:"cluster_id"`
 	Node      string          `json:"node"`
@@ -103,14 +106,14 @@ type nodeInfo struct {
 	ByHand    bool            `json:"sign_by_hand,omitempty"`
 }
 
-// howToStart says what is left to do on the node's machine. Without its data directory, "nekoq serve"
-// would use defaultDir and start a LocalSwitch there.
-func (m *nodeInfo) howToStart(defaultDir string) string {
+// startInstructions returns the remaining steps for starting the node. They include --data-dir unless it
+// is defaultDir, because "nekoq serve" would otherwise start a LocalSwitch in defaultDir.
+func (info *nodeInfo) startInstructions(defaultDir string) string {
 	serve := "nekoq serve"
-	if m.DataDir != defaultDir {
-		serve += " --data-dir " + crontab.Quote(m.DataDir)
+	if info.DataDir != defaultDir {
+		serve += " --data-dir " + crontab.Quote(info.DataDir)
 	}
-	if m.ByHand {
+	if info.ByHand {
 		return "Install its certificates and start it:\n\n" + signSteps + "\n  " + serve + "\n"
 	}
 	return "Start it:\n\n  " + serve + "\n"
@@ -118,10 +121,10 @@ func (m *nodeInfo) howToStart(defaultDir string) string {
 
 func (a *app) clusterInit() *cobra.Command {
 	var (
-		n       newNode
-		id      string
-		nodes   int
-		company authorityFiles
+		n     newNodeFlags
+		id    string
+		nodes int
+		ca    caFlags
 	)
 	cmd := &cobra.Command{
 		Use: "init", Short: "Create a secure cluster with this machine as its first node", Args: cobra.NoArgs,
@@ -134,19 +137,19 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 			if nodes < 1 || nodes > 7 {
 				return errs.Invalid("--nodes", nodes, "1 to 7; 3 and 5 are common, and more nodes can join later")
 			}
-			authority, err := company.load()
+			authority, err := ca.load()
 			if err != nil {
 				return err
 			}
 
-			host := cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", ""), ownAddress())
-			own := append(listens(host), "node.id="+id, "node.advertise="+host)
-			l, err := n.settings(a, own...)
+			host := cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", ""), outboundIP())
+			base := append(listenSettings(host), "node.id="+id, "node.advertise="+host)
+			l, err := n.loadSettings(a, base...)
 			if err != nil {
 				return err
 			}
-			address := l.Cluster.Peer.Advertise // with its port
-			l, err = n.settings(a, append(own, "cluster.peers="+id+"="+address)...)
+			address := l.Cluster.Peer.Advertise // loading the settings has added the port
+			l, err = n.loadSettings(a, append(base, "cluster.peers="+id+"="+address)...)
 			if err != nil {
 				return err
 			}
@@ -162,53 +165,53 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 			if err := saveSettings(l, "The first node of a cluster, created by `nekoq cluster init`."); err != nil {
 				return err
 			}
-			cluster, invited, err := f.Found()
+			clusterID, invited, err := f.Found()
 			if err != nil {
 				return err
 			}
 
-			out := nodeInfo{ClusterID: cluster, Node: id, Address: address, DataDir: l.Node.DataDir, RootToken: token, Join: invited, ByHand: company.byHand}
+			out := nodeInfo{ClusterID: clusterID, Node: id, Address: address, DataDir: l.Node.DataDir, RootToken: token, Join: invited, ByHand: ca.byHand}
 			if _, err := os.Stat(filepath.Join(l.Node.DataDir, "state.db")); err == nil {
 				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first", l.Node.DataDir)
 			}
-			saved := a.SaveCluster(&l.Config, token)
-			out.Context = saved
-			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, saved) })
+			contextName := a.SaveCluster(&l.Config, token)
+			out.Context = contextName
+			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, contextName) })
 		},
 	}
-	n.flags(cmd)
-	company.flags(cmd)
+	n.register(cmd)
+	ca.register(cmd)
 	cmd.Flags().StringVar(&id, "node-id", "n1", "ID of this node")
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "initial number of nodes")
 	return cmd
 }
 
-func (a *app) printNewCluster(m *nodeInfo, saved string) {
+func (a *app) printNewCluster(info *nodeInfo, contextName string) {
 	out := a.Stdout
-	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n", m.Node, m.ClusterID, m.Address, m.howToStart(a.DataDir()))
-	if len(m.Join) > 0 {
-		then := "`nekoq serve`"
-		if m.ByHand {
-			then = "the same steps"
+	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n", info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
+	if len(info.Join) > 0 {
+		nextStep := "`nekoq serve`"
+		if info.ByHand {
+			nextStep = "the same steps"
 		}
-		fmt.Fprintf(out, "On each other machine, run one of these commands and then %s. The tokens are valid for one day:\n\n", then)
-		for _, i := range m.Join {
+		fmt.Fprintf(out, "On each other machine, run one of these commands and then %s. The tokens are valid for one day:\n\n", nextStep)
+		for _, i := range info.Join {
 			fmt.Fprintf(out, "  nekoq cluster join %s\n", i.Token)
 		}
 		fmt.Fprintln(out)
 	}
-	fmt.Fprintf(out, "API token of the superuser root (shown only once):\n\n  %s\n", m.RootToken)
-	if saved != "" {
-		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", saved)
+	fmt.Fprintf(out, "API token of the superuser root (shown only once):\n\n  %s\n", info.RootToken)
+	if contextName != "" {
+		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", contextName)
 	}
 	fmt.Fprintln(out, "It also works in the portal. Elsewhere, set NEKOQ_TOKEN and NEKOQ_ENDPOINTS, and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.")
 }
 
-// joinTime is how long a join may take: the cluster may have to find its leader first.
-const joinTime = 30 * time.Second
+// joinTimeout is the default timeout of a join. The cluster may have to elect a leader first.
+const joinTimeout = 30 * time.Second
 
 func (a *app) clusterJoin() *cobra.Command {
-	var n newNode
+	var n newNodeFlags
 	cmd := &cobra.Command{
 		Use: "join TOKEN", Short: "Join this machine to a cluster", Args: cobra.ExactArgs(1),
 		Long: `Join this machine to a cluster with a token from "nekoq cluster init" or "nekoq cluster invite"; -
@@ -221,28 +224,28 @@ interrupted, run it again with the same token.`,
 			if err != nil {
 				return err
 			}
-			first, err := n.settings(a, "node.id=new", "node.advertise=localhost")
+			provisional, err := n.loadSettings(a, "node.id=new", "node.advertise=localhost")
 			if err != nil {
 				return err
 			}
 
-			_, port, _ := net.SplitHostPort(first.Cluster.Peer.Listen)
+			_, port, _ := net.SplitHostPort(provisional.Cluster.Peer.Listen)
 			j := trust.Joiner{
-				DataDir: first.Node.DataDir, Token: token, Host: cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", "")), Port: port,
+				DataDir: provisional.Node.DataDir, Token: token, Host: cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", "")), Port: port,
 				Software: a.Version, Now: time.Now, Waits: func(why string) { a.Notef("waiting for the cluster: %s", why) },
 			}
-			wait := joinTime
+			timeout := joinTimeout
 			if cmd.Flags().Changed("timeout") {
-				wait = a.Timeout
+				timeout = a.Timeout
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), wait)
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
 			grant, host, err := j.Join(ctx)
 			if err != nil {
 				return err
 			}
 
-			l, err := n.settings(a, append(listens(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
+			l, err := n.loadSettings(a, append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
 			if err != nil {
 				return err
 			}
@@ -256,15 +259,15 @@ interrupted, run it again with the same token.`,
 
 			out := nodeInfo{ClusterID: grant.ClusterID, Node: grant.Node, Address: l.Cluster.Peer.Advertise, DataDir: l.Node.DataDir, ByHand: grant.SignsByHand()}
 			return a.Print(out, func(*output.Table) {
-				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s", out.Node, out.ClusterID, out.Address, out.howToStart(a.DataDir()))
+				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s", out.Node, out.ClusterID, out.Address, out.startInstructions(a.DataDir()))
 			})
 		},
 	}
-	n.flags(cmd)
+	n.register(cmd)
 	return cmd
 }
 
-// readToken reads a join token; "-" is the standard input, which no list of processes shows.
+// readToken parses a join token. For "-" it reads standard input, which keeps the token out of the process list.
 func (a *app) readToken(text string) (pki.JoinToken, error) {
 	if text == "-" {
 		b, err := io.ReadAll(io.LimitReader(a.Stdin, 64<<10))
@@ -273,7 +276,7 @@ func (a *app) readToken(text string) (pki.JoinToken, error) {
 		}
 		text = string(b)
 	}
-	// The whole line may have been pasted.
+	// The user may have pasted the whole join command.
 	if at := strings.LastIndex(text, pki.TokenPrefix); at > 0 {
 		text = text[at:]
 	}

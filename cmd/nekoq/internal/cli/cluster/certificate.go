@@ -24,12 +24,13 @@ import (
 	"nekoq/services/pki"
 )
 
-// signSteps is how a node gets certificates from an authority whose key stays outside.
+// signSteps shows how a node gets certificates from a CA whose key is kept offline.
 const signSteps = `  nekoq cluster csr > node.csr                                              # on the node
   nekoq cluster sign node.csr --ca-cert ca.crt --ca-key ca.key > node.crt   # where the CA key is
   nekoq cluster install node.crt                                            # on the node`
 
-// openApplicant finds the node that serve would start with the same flags.
+// openApplicant loads the settings that serve would use with the same flags, and opens that node's data
+// directory for requesting and installing certificates.
 func (a *app) openApplicant(cmd *cobra.Command, node *serve.Flags) (*trust.Applicant, *configs.Loaded, error) {
 	a.Offline = true
 	settings, err := node.Load(a.State, cmd)
@@ -62,15 +63,15 @@ tools, print one at a time with --only.`,
 				return errs.Invalid("--only", only, "node or doors")
 			}
 
-			var forNode, forDoors []byte
+			var nodeCSR, listenerCSR []byte
 			if only != "doors" {
-				forNode, err = applicant.RequestNode()
+				nodeCSR, err = applicant.RequestNode()
 			}
 			if err == nil && (only == "doors" || only == "" && settings.TLS.CertFile == "") {
-				forDoors, err = applicant.RequestDoors(chooseNames(names, applicant, settings))
+				listenerCSR, err = applicant.RequestDoors(listenerNames(names, applicant, settings))
 			}
 
-			requests := string(forNode) + string(forDoors)
+			requests := string(nodeCSR) + string(listenerCSR)
 			return a.PrintResponse(err, map[string]string{"requests": requests}, func(*output.Table) { fmt.Fprint(a.Stdout, requests) })
 		},
 	}
@@ -81,16 +82,17 @@ tools, print one at a time with --only.`,
 	return cmd
 }
 
-// chooseNames gives the names for the doors: those asked for, else those of the last certificate, else all
-// that the node knows of itself. Those of the settings are always among them.
-func chooseNames(asked []string, applicant *trust.Applicant, settings *configs.Loaded) []string {
-	if len(asked) == 0 {
-		asked = applicant.InstalledNames()
+// listenerNames returns the names for the listeners' certificate: the requested ones, or else those of
+// the installed certificate, or else all of the node's own names. It always adds tls.names and the
+// advertised host.
+func listenerNames(requested []string, applicant *trust.Applicant, settings *configs.Loaded) []string {
+	if len(requested) == 0 {
+		requested = applicant.InstalledNames()
 	}
-	if len(asked) == 0 {
-		asked = settings.TLS.AllNames(settings.OwnNames())
+	if len(requested) == 0 {
+		requested = settings.TLS.AllNames(settings.OwnNames())
 	}
-	return slices.Concat(asked, settings.TLS.Names, []string{advertisedHost(settings)})
+	return slices.Concat(requested, settings.TLS.Names, []string{advertisedHost(settings)})
 }
 
 func advertisedHost(settings *configs.Loaded) string {
@@ -100,8 +102,8 @@ func advertisedHost(settings *configs.Loaded) string {
 
 func (a *app) clusterSign() *cobra.Command {
 	var (
-		company authorityFiles
-		life    operation.Duration
+		ca  caFlags
+		ttl operation.Duration
 	)
 	cmd := &cobra.Command{
 		Use: "sign FILE...", Short: "Sign certificate signing requests with an offline CA key", Args: cobra.MinimumNArgs(1),
@@ -111,10 +113,10 @@ certificates.`,
 		Example: signSteps,
 		RunE: func(_ *cobra.Command, files []string) error {
 			a.Offline = true
-			if life < 0 {
-				return errs.Invalid("--ttl", time.Duration(life), "above 0s")
+			if ttl < 0 {
+				return errs.Invalid("--ttl", time.Duration(ttl), "above 0s")
 			}
-			authority, err := company.loadSigner()
+			authority, err := ca.loadSigner()
 			if err != nil {
 				return err
 			}
@@ -123,7 +125,7 @@ certificates.`,
 				return err
 			}
 
-			signed, err := authority.SignRequests(requests, cmp.Or(time.Duration(life), 365*24*time.Hour), time.Now())
+			signed, err := authority.SignRequests(requests, cmp.Or(time.Duration(ttl), 365*24*time.Hour), time.Now())
 			if err != nil {
 				return errs.New(errs.InvalidArgument, "nothing was signed: %v", err)
 			}
@@ -136,9 +138,9 @@ certificates.`,
 		},
 	}
 
-	cmd.Flags().StringVar(&company.certificate, "ca-cert", "", "PEM file with the cluster's CA certificate, followed by its chain")
-	cmd.Flags().StringVar(&company.key, "ca-key", "", "PEM file with the private key of the CA")
-	syntax.DurationFlag(cmd.Flags(), &life, "ttl", "lifetime of the certificates, capped at the expiry of the CA (default 8760h)")
+	cmd.Flags().StringVar(&ca.certificate, "ca-cert", "", "PEM file with the cluster's CA certificate, followed by its chain")
+	cmd.Flags().StringVar(&ca.key, "ca-key", "", "PEM file with the private key of the CA")
+	syntax.DurationFlag(cmd.Flags(), &ttl, "ttl", "lifetime of the certificates, capped at the expiry of the CA (default 8760h)")
 	return cmd
 }
 
@@ -161,11 +163,11 @@ nodes are ignored.`,
 				return err
 			}
 
-			doorHost := ""
+			listenerHost := ""
 			if settings.TLS.CertFile == "" {
-				doorHost = advertisedHost(settings)
+				listenerHost = advertisedHost(settings)
 			}
-			installed, err := applicant.Install(text, doorHost)
+			installed, err := applicant.Install(text, listenerHost)
 
 			var lines []string
 			for _, c := range installed {
@@ -182,28 +184,28 @@ nodes are ignored.`,
 }
 
 func describeCertificate(c *x509.Certificate) string {
-	until := c.NotAfter.UTC().Format(time.DateOnly)
-	if who, _ := pki.HolderOf(c); who.Role == pki.Node {
-		return fmt.Sprintf("node %q of cluster %s, until %s", who.Name, who.Cluster, until)
+	expiry := c.NotAfter.UTC().Format(time.DateOnly)
+	if holder, _ := pki.HolderOf(c); holder.Role == pki.Node {
+		return fmt.Sprintf("node %q of cluster %s, until %s", holder.Name, holder.Cluster, expiry)
 	}
-	return fmt.Sprintf("the listeners of %q as %s, until %s", c.Subject.CommonName, strings.Join(pki.NamesOf(c), ", "), until)
+	return fmt.Sprintf("the listeners of %q as %s, until %s", c.Subject.CommonName, strings.Join(pki.NamesOf(c), ", "), expiry)
 }
 
-// maxPEMBytes bounds a file of requests or certificates.
+// maxPEMBytes limits the size of a file of signing requests or certificates.
 const maxPEMBytes = 1 << 20
 
-// readPEM gives the texts of files, one after the other; "-" is the standard input.
+// readPEM returns the concatenated contents of files. "-" means standard input.
 func (a *app) readPEM(files []string) (all []byte, err error) {
 	for _, name := range files {
-		from := io.NopCloser(a.Stdin)
+		src := io.NopCloser(a.Stdin)
 		if name != "-" {
-			if from, err = os.Open(name); err != nil {
+			if src, err = os.Open(name); err != nil {
 				return nil, errs.New(errs.InvalidArgument, "%v", err)
 			}
 		}
 
-		text, err := io.ReadAll(io.LimitReader(from, maxPEMBytes+1))
-		_ = from.Close() // it was only read
+		text, err := io.ReadAll(io.LimitReader(src, maxPEMBytes+1))
+		_ = src.Close() // read-only, so no data can be lost
 		if err != nil {
 			return nil, errs.New(errs.InvalidArgument, "%v", err)
 		}

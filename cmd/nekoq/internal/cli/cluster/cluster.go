@@ -46,7 +46,7 @@ func (a *app) clusterStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.Print(s, func(t *output.Table) { clusterTable(t, s) }); err != nil || s.Quorum.State != api.QuorumLost {
+			if err := a.Print(s, func(t *output.Table) { printCluster(t, s) }); err != nil || s.Quorum.State != api.QuorumLost {
 				return err
 			}
 			return errs.New(errs.NoLeader, "%d of %d voters are alive and %d are needed: writes are rejected", s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed)
@@ -54,7 +54,7 @@ func (a *app) clusterStatus() *cobra.Command {
 	}
 }
 
-func clusterTable(t *output.Table, s api.Cluster) {
+func printCluster(t *output.Table, s api.Cluster) {
 	leader := s.LeaderID
 	if leader == "" {
 		leader = "unknown"
@@ -63,7 +63,7 @@ func clusterTable(t *output.Table, s api.Cluster) {
 	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail",
 		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail))
 	if h := s.Hashes; h != nil {
-		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashWord(h), h.Index, h.At.UTC().Format(time.RFC3339)))
+		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, h.At.UTC().Format(time.RFC3339)))
 	}
 	t.Row("ID", "ROLE", "STATE", "LAG", "HASH", "CLUSTER", "NATIVE", "HTTP", "NOTE")
 	for _, n := range s.Nodes {
@@ -71,8 +71,8 @@ func clusterTable(t *output.Table, s api.Cluster) {
 	}
 }
 
-// hashWord sums a comparison up.
-func hashWord(h *api.HashReport) string {
+// hashSummary describes a comparison of state hashes in one word.
+func hashSummary(h *api.HashReport) string {
 	if h.Equal {
 		return "equal"
 	}
@@ -111,13 +111,13 @@ func (a *app) clusterNode() *cobra.Command {
 	}
 }
 
-// done is a command whose answer only names the leader.
-func (a *app) done(cmd *cobra.Command, text string, do func(ctx context.Context, c *client.Client) (api.Done, error)) error {
+// runAndConfirm connects and calls do. On success it prints text, and the leader if the response names one.
+func (a *app) runAndConfirm(cmd *cobra.Command, text string, do func(ctx context.Context, c *client.Client) (api.Done, error)) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		d, err := do(ctx, c)
-		return a.PrintResponse(err, d, func(t *output.Table) {
-			if d.LeaderID != "" {
-				text += "; the leader is " + d.LeaderID
+		resp, err := do(ctx, c)
+		return a.PrintResponse(err, resp, func(t *output.Table) {
+			if resp.LeaderID != "" {
+				text += "; the leader is " + resp.LeaderID
 			}
 			t.Row(text)
 		})
@@ -130,7 +130,7 @@ func (a *app) clusterPromote() *cobra.Command {
 		Long: `Promote a joining node to voter without waiting for it to catch up. A node that has caught up is
 promoted automatically.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.done(cmd, args[0]+" is a voter", func(ctx context.Context, c *client.Client) (api.Done, error) {
+			return a.runAndConfirm(cmd, args[0]+" is a voter", func(ctx context.Context, c *client.Client) (api.Done, error) {
 				return c.PromoteMember(ctx, args[0])
 			})
 		},
@@ -146,7 +146,7 @@ func (a *app) clusterRemove() *cobra.Command {
 Anyone who has its data directory can issue cluster certificates. If it may be compromised, use
 --stolen. Clients then need the new CA certificate ("nekoq cluster ca show --pem").`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := a.done(cmd, args[0]+" was removed", func(ctx context.Context, c *client.Client) (api.Done, error) {
+			err := a.runAndConfirm(cmd, args[0]+" was removed", func(ctx context.Context, c *client.Client) (api.Done, error) {
 				return c.RemoveMember(ctx, args[0], force)
 			})
 			if err != nil || !stolen {
@@ -169,7 +169,7 @@ func (a *app) clusterTransfer() *cobra.Command {
 			if len(args) > 0 {
 				to = args[0]
 			}
-			return a.done(cmd, "leadership transferred", func(ctx context.Context, c *client.Client) (api.Done, error) {
+			return a.runAndConfirm(cmd, "leadership transferred", func(ctx context.Context, c *client.Client) (api.Done, error) {
 				return c.TransferLeadership(ctx, to)
 			})
 		},
@@ -188,13 +188,13 @@ node has diverged. A node that cannot be compared is listed as unknown and does 
 				return err
 			}
 			err = a.Print(h, func(t *output.Table) {
-				t.Row(fmt.Sprintf("state hashes %s at index %d", hashWord(&h), h.Index))
+				t.Row(fmt.Sprintf("state hashes %s at index %d", hashSummary(&h), h.Index))
 				t.Row("ID", "VERDICT", "INDEX", "CHAIN", "CONTENT", "NOTE")
 				for _, n := range h.Nodes {
 					t.Row(n.ID, n.Verdict, n.Index, n.Chain, n.Content, n.Reason)
 				}
 			})
-			if err == nil && hashWord(&h) == "DIVERGED" {
+			if err == nil && hashSummary(&h) == "DIVERGED" {
 				return errs.New(errs.Conflict, "a node's data differs from the leader's; stop it and join it again under a new ID")
 			}
 			return err

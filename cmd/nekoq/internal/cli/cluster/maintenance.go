@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) clusterMaintenance() *cobra.Command {
-	r := api.SetRequest{}
+	req := api.SetRequest{}
 	cmd := &cobra.Command{
 		Use: "maintenance on|off ID", Short: "Turn maintenance mode on or off for a node", Args: cobra.ExactArgs(2),
 		Long: `Turn maintenance mode on or off for a node. In maintenance, a node redirects new work to another
@@ -33,19 +33,19 @@ votes, so it counts towards the quorum. The mode persists across restarts.`,
 				return errs.Invalid("maintenance", args[0], "on or off, followed by the node ID")
 			}
 
-			r.On, r.ID = args[0] == "on", args[1]
-			_, err := client.Call(ctx, c, &api.Set, &r)
-			return a.PrintResponse(err, r, func(t *output.Table) {
-				if r.On {
-					t.Row(r.ID + " is in maintenance and accepts no new work")
+			req.On, req.ID = args[0] == "on", args[1]
+			_, err := client.Call(ctx, c, &api.Set, &req)
+			return a.PrintResponse(err, req, func(t *output.Table) {
+				if req.On {
+					t.Row(req.ID + " is in maintenance and accepts no new work")
 				} else {
-					t.Row(r.ID + " accepts work again")
+					t.Row(req.ID + " accepts work again")
 				}
 			})
 		}),
 	}
 
-	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the maintenance, shown to other operators")
-	cmd.Flags().BoolVar(&r.Force, "force", false, "proceed even if no serving node would remain")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason for the maintenance, shown to other operators")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "proceed even if no serving node would remain")
 	return cmd
 }

@@ -40,20 +40,20 @@ data directory.`,
 				return err
 			}
 			if !yes {
-				a.printDataLoss(s)
+				a.warnOfDataLoss(s)
 				if !a.confirm("Type the node ID to continue: ", s.NodeID) {
 					return errs.New(errs.FailedPrecond, "nothing was changed; --yes skips the confirmation")
 				}
 			}
 
-			before := trust.ClusterOf(loaded.Node.DataDir)
+			oldClusterID := trust.ClusterOf(loaded.Node.DataDir)
 			revision, err := a.Recover(cmd.Context(), loaded.Config, a.Stderr)
 			s.Revision = revision
-			a.MoveLogin(before, trust.ClusterOf(loaded.Node.DataDir))
+			a.MoveLogin(oldClusterID, trust.ClusterOf(loaded.Node.DataDir))
 			return a.PrintResponse(err, s, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s is the first node of a new cluster; revisions resume at %d", s.NodeID, revision))
 				t.Row("start it as usual, and join the other nodes with empty data directories")
-				if before != "" {
+				if oldClusterID != "" {
 					t.Row("the cluster has a new CA: clients need its secrets/ca.pem")
 				}
 			})
@@ -64,7 +64,7 @@ data directory.`,
 	return cmd
 }
 
-func (a *app) printDataLoss(s *invocation.Survivor) {
+func (a *app) warnOfDataLoss(s *invocation.Survivor) {
 	fmt.Fprintf(a.Stderr, `Node %s of cluster %s (nodes: %s) has the log up to index %d. Its last write was at %s.
 
 Later writes that the other nodes acknowledged are permanently lost. Unacknowledged writes in this
@@ -74,9 +74,9 @@ Never restart the other nodes with their old data directories.
 `, s.NodeID, s.ClusterID, strings.Join(s.Members, ", "), s.Index, s.Written.UTC().Format(time.RFC3339))
 }
 
-// confirm asks a question, to which only one answer is a yes.
-func (a *app) confirm(question, want string) bool {
-	fmt.Fprint(a.Stderr, question)
+// confirm prints prompt and reports whether the user enters want.
+func (a *app) confirm(prompt, want string) bool {
+	fmt.Fprint(a.Stderr, prompt)
 	line, err := bufio.NewReader(a.Stdin).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(a.Stderr)

@@ -26,45 +26,46 @@ import (
 )
 
 func (a *app) clusterInvite() *cobra.Command {
-	var r api.InviteRequest
+	var req api.InviteRequest
 	cmd := &cobra.Command{
 		Use: "invite [ID]", Short: "Invite a node and print its join command", Args: cobra.MaximumNArgs(1),
 		Long: `Invite a node and print its join command. ID defaults to the next free one of n1, n2 and so on. The
 join token is single-use and shown only once. It replaces any earlier invitation for the node.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) > 0 {
-				r.ID = args[0]
+				req.ID = args[0]
 			}
 
-			i, err := client.Call(ctx, c, &api.Invite, &r)
-			return a.PrintResponse(err, i, func(*output.Table) {
-				fmt.Fprintf(a.Stdout, "Run this on the machine of the new node %s", i.ID)
-				if i.Token != "" {
-					fmt.Fprintf(a.Stdout, " before %s, and then `nekoq serve`", i.Expires.UTC().Format(time.RFC3339))
-				} else if r.Host == "" {
+			invitation, err := client.Call(ctx, c, &api.Invite, &req)
+			return a.PrintResponse(err, invitation, func(*output.Table) {
+				fmt.Fprintf(a.Stdout, "Run this on the machine of the new node %s", invitation.ID)
+				if invitation.Token != "" {
+					fmt.Fprintf(a.Stdout, " before %s, and then `nekoq serve`", invitation.Expires.UTC().Format(time.RFC3339))
+				} else if req.Host == "" {
 					fmt.Fprint(a.Stdout, ", replacing HOST with its address")
 				}
-				fmt.Fprintf(a.Stdout, ":\n\n  %s\n", i.Line)
+				fmt.Fprintf(a.Stdout, ":\n\n  %s\n", invitation.Line)
 			})
 		}),
 	}
 
-	cmd.Flags().StringVar(&r.Host, "host", "", "host name or IP address of the new node, if it cannot detect its own")
-	syntax.DurationFlag(cmd.Flags(), &r.TTL, "ttl", "lifetime of the join token (default 24h)")
+	cmd.Flags().StringVar(&req.Host, "host", "", "host name or IP address of the new node, if it cannot detect its own")
+	syntax.DurationFlag(cmd.Flags(), &req.TTL, "ttl", "lifetime of the join token (default 24h)")
 	return cmd
 }
 
-// followSecurity prints each step of a change until it has ended.
-func (a *app) followSecurity(ctx context.Context, c *client.Client, r *api.SecurityRequest, done func(*api.Security) bool) error {
-	s, err := client.Call(ctx, c, &api.ChangeSecurity, r)
-	said := ""
+// changeSecurityAndWait starts a change and polls the security status until done returns true. Meanwhile
+// it prints what the change is waiting for.
+func (a *app) changeSecurityAndWait(ctx context.Context, c *client.Client, req *api.SecurityRequest, done func(*api.Security) bool) error {
+	s, err := client.Call(ctx, c, &api.ChangeSecurity, req)
+	lastStatus := ""
 	for ; err == nil; s, err = client.Call(ctx, c, &api.GetSecurity, &operation.Empty{}) {
 		if done(s) {
-			return a.Print(s, func(t *output.Table) { securityTable(t, s) })
+			return a.Print(s, func(t *output.Table) { printSecurity(t, s) })
 		}
-		if now := "waiting for " + s.WaitsFor; s.WaitsFor != "" && now != said {
-			said = now
-			fmt.Fprintln(a.Stderr, "nekoq: "+now)
+		if status := "waiting for " + s.WaitsFor; s.WaitsFor != "" && status != lastStatus {
+			lastStatus = status
+			fmt.Fprintln(a.Stderr, "nekoq: "+status)
 		}
 		if !sleep.For(ctx, 200*time.Millisecond) {
 			return ctx.Err()
@@ -73,13 +74,14 @@ func (a *app) followSecurity(ctx context.Context, c *client.Client, r *api.Secur
 	return err
 }
 
-// isSettled tells whether a change waits for nothing, or only for certificates that are signed by hand.
+// isSettled reports whether no node is behind, and the change is complete or waits only for manually
+// signed certificates.
 func isSettled(s *api.Security) bool {
 	isBehind := func(n api.NodeCertificate) bool { return n.Behind }
 	return (s.WaitsFor == "" || s.Authorities[len(s.Authorities)-1].ByHand) && !slices.ContainsFunc(s.Nodes, isBehind)
 }
 
-func securityTable(t *output.Table, s *api.Security) {
+func printSecurity(t *output.Table, s *api.Security) {
 	t.Row("phase", s.Phase)
 	if s.WaitsFor != "" {
 		t.Row("waiting for", s.WaitsFor)
@@ -88,29 +90,29 @@ func securityTable(t *output.Table, s *api.Security) {
 		t.Row("cluster key", s.Key)
 	}
 
-	for _, one := range s.Authorities {
-		note := "until " + one.Until.UTC().Format(time.DateOnly)
-		if one.Signs {
+	for _, authority := range s.Authorities {
+		note := "until " + authority.Until.UTC().Format(time.DateOnly)
+		if authority.Signs {
 			note += ", signing"
 		}
-		if one.ByHand {
+		if authority.ByHand {
 			note += ", offline key"
 		}
-		if !one.Leaves.IsZero() {
-			note += ", retires on " + one.Leaves.UTC().Format(time.DateOnly)
+		if !authority.Leaves.IsZero() {
+			note += ", retires on " + authority.Leaves.UTC().Format(time.DateOnly)
 		}
-		t.Row("ca", one.Pin, note, one.Subject)
+		t.Row("ca", authority.Pin, note, authority.Subject)
 	}
 	for _, n := range s.Nodes {
 		t.Row("node", n.ID, fmt.Sprintf("until %s, signed by %.8s", n.Until.UTC().Format(time.DateOnly), n.Authority))
 	}
 
-	for _, i := range s.Invitations {
-		note := "until " + i.Expires.UTC().Format(time.RFC3339)
-		if i.Used {
+	for _, invitation := range s.Invitations {
+		note := "until " + invitation.Expires.UTC().Format(time.RFC3339)
+		if invitation.Used {
 			note = "joined"
 		}
-		t.Row("invitation", i.ID, note)
+		t.Row("invitation", invitation.ID, note)
 	}
 }
 
@@ -121,7 +123,7 @@ func (a *app) clusterSecure() *cobra.Command {
 reject plaintext from each other. Each step waits for all nodes, so all must be up. Afterwards,
 remove "insecure" from the settings. Enable authentication separately with "nekoq auth enable".`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			err := a.followSecurity(ctx, c, &api.SecurityRequest{Change: "secure"}, func(s *api.Security) bool { return s.Phase == "secure" })
+			err := a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "secure"}, func(s *api.Security) bool { return s.Phase == "secure" })
 			if err == nil {
 				a.Notef("the client listeners are unchanged; `nekoq cluster attention` lists the remaining steps")
 			}
@@ -130,21 +132,21 @@ remove "insecure" from the settings. Enable authentication separately with "neko
 	}
 }
 
-// authorityFiles name an authority that a company has issued.
-type authorityFiles struct {
+// caFlags holds the flags that specify a CA issued by the user's organisation.
+type caFlags struct {
 	certificate, key string
 	byHand           bool
 }
 
-func (f *authorityFiles) flags(cmd *cobra.Command) {
+func (f *caFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.certificate, "ca-cert", "", "PEM file with a CA certificate that your organisation issued for this cluster, followed by its chain")
 	cmd.Flags().StringVar(&f.key, "ca-key", "", "PEM file with the private key of the CA; every node stores it, encrypted with the cluster key")
 	cmd.Flags().BoolVar(&f.byHand, "sign-by-hand", false, "keep the CA key offline, and sign and renew certificates with \"nekoq cluster sign\"")
 }
 
-// load gives the authority for a cluster, nil where none is named.
-func (f *authorityFiles) load() (*pki.Authority, error) {
-	if *f == (authorityFiles{}) {
+// load returns the CA for a cluster to use, or nil if no flag is set. With --sign-by-hand, the CA has no private key.
+func (f *caFlags) load() (*pki.Authority, error) {
+	if *f == (caFlags{}) {
 		return nil, nil
 	}
 	if f.certificate == "" || f.byHand == (f.key != "") {
@@ -161,8 +163,8 @@ func (f *authorityFiles) load() (*pki.Authority, error) {
 	return trust.ImportAuthority(string(certificates), string(key), time.Now())
 }
 
-// loadSigner gives the authority for signing by hand.
-func (f *authorityFiles) loadSigner() (*pki.Authority, error) {
+// loadSigner returns the CA with its private key, for "nekoq cluster sign".
+func (f *caFlags) loadSigner() (*pki.Authority, error) {
 	if f.certificate == "" || f.key == "" {
 		return nil, errs.New(errs.InvalidArgument, "both --ca-cert and --ca-key are required")
 	}
@@ -178,7 +180,7 @@ func (f *authorityFiles) loadSigner() (*pki.Authority, error) {
 	return authority, nil
 }
 
-func (f *authorityFiles) read() (certificates, key []byte, err error) {
+func (f *caFlags) read() (certificates, key []byte, err error) {
 	if certificates, err = os.ReadFile(f.certificate); err != nil {
 		return nil, nil, errs.New(errs.InvalidArgument, "--ca-cert: %v", err)
 	}
@@ -191,19 +193,19 @@ func (f *authorityFiles) read() (certificates, key []byte, err error) {
 	return certificates, key, nil
 }
 
-// addTo puts the authority into a request, if one is named.
-func (f *authorityFiles) addTo(r *api.SecurityRequest) error {
+// addTo adds the CA to req, if the flags specify one.
+func (f *caFlags) addTo(req *api.SecurityRequest) error {
 	authority, err := f.load()
 	if authority == nil {
 		return err
 	}
-	r.Certificate, r.ByHand = string(pki.EncodeCertificates(authority.Chain...)), f.byHand
+	req.Certificate, req.ByHand = string(pki.EncodeCertificates(authority.Chain...)), f.byHand
 	if f.byHand {
 		return nil
 	}
 
 	key, err := authority.Key()
-	r.Key = string(key)
+	req.Key = string(key)
 	return err
 }
 
@@ -216,44 +218,44 @@ func (a *app) clusterCA() *cobra.Command {
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := client.Call(ctx, c, &api.GetSecurity, &operation.Empty{})
 			if err != nil || !pem {
-				return a.PrintResponse(err, s, func(t *output.Table) { securityTable(t, s) })
+				return a.PrintResponse(err, s, func(t *output.Table) { printSecurity(t, s) })
 			}
 			if len(s.Authorities) == 0 {
 				return errs.New(errs.FailedPrecond, "this cluster has no certificates; secure it with `nekoq cluster secure`")
 			}
-			for _, one := range s.Authorities {
-				fmt.Fprint(a.Stdout, one.Certificate)
+			for _, authority := range s.Authorities {
+				fmt.Fprint(a.Stdout, authority.Certificate)
 			}
 			return nil
 		}),
 	}
 	show.Flags().BoolVar(&pem, "pem", false, "print the CA certificates in PEM format, for clients")
 
-	var company authorityFiles
-	r := api.SecurityRequest{Change: "authority"}
+	var ca caFlags
+	req := api.SecurityRequest{Change: "authority"}
 	rotate := &cobra.Command{
 		Use: "rotate", Short: "Rotate the CA without downtime", Args: cobra.NoArgs,
 		Long: `Rotate the CA without downtime: all nodes first trust both CAs, then the new one starts signing.
 Before the old CA is retired, clients need the new CA certificate ("nekoq cluster ca show --pem"),
 and client certificates must be reissued.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			if err := company.addTo(&r); err != nil {
+			if err := ca.addTo(&req); err != nil {
 				return err
 			}
 
-			err := a.followSecurity(ctx, c, &r, func(s *api.Security) bool {
+			err := a.changeSecurityAndWait(ctx, c, &req, func(s *api.Security) bool {
 				last := len(s.Authorities) - 1
 				return last >= 0 && s.Authorities[last].Signs && isSettled(s)
 			})
-			if err == nil && r.ByHand {
+			if err == nil && req.ByHand {
 				a.Notef("if clients trust only another organisation's root CA, give them the new root first. Then install the certificates of each node:\n\n%s", signSteps)
 			}
 			return err
 		}),
 	}
-	syntax.DurationFlag(rotate.Flags(), &r.KeepOld, "after", "how long the old CA stays trusted after the nodes have switched (default 720h)")
-	company.flags(rotate)
-	rotate.Flags().BoolVar(&r.SelfSigned, "self-signed", false, "generate a self-signed CA, even though your organisation issued the current one")
+	syntax.DurationFlag(rotate.Flags(), &req.KeepOld, "after", "how long the old CA stays trusted after the nodes have switched (default 720h)")
+	ca.register(rotate)
+	rotate.Flags().BoolVar(&req.SelfSigned, "self-signed", false, "generate a self-signed CA, even though your organisation issued the current one")
 	cmd.AddCommand(show, rotate)
 	return cmd
 }
@@ -291,9 +293,9 @@ Export them when you take the first backup, and store them separately.`,
 	return cmd
 }
 
-// keyDir returns the data directory of the cluster that other commands use here. The key of another
-// cluster would go unnoticed until a restore fails.
-func (a *app) keyDir(contextFlag bool) (string, error) {
+// keyDir returns the data directory to export keys from. It follows the context in use, because exporting
+// another cluster's key would go unnoticed until a restore fails.
+func (a *app) keyDir(hasContextFlag bool) (string, error) {
 	conn, err := a.Connection()
 	switch {
 	case err != nil:
@@ -302,7 +304,7 @@ func (a *app) keyDir(contextFlag bool) (string, error) {
 		return a.DataDir(), nil
 	case conn.DataDir != "":
 		return conn.DataDir, nil
-	case contextFlag:
+	case hasContextFlag:
 		return "", errs.New(errs.InvalidArgument, "context %q has no data directory on this machine; run this command on a node, with --data-dir", conn.Name)
 	}
 	a.Notef("these are the keys in %s, which may belong to another cluster than context %q; choose a node with --data-dir", a.DataDir(), conn.Name)
@@ -314,39 +316,41 @@ func (a *app) rotateKey(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && isSettled(s) })
+	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && isSettled(s) })
 }
 
-// replaceSecrets replaces what a stolen data folder can sign with. The cluster key is first, since it seals
-// the others. Log-ins end before the authority changes, after which this client can't connect again.
+// replaceSecrets rotates the keys that a stolen data directory exposes. The cluster key comes first,
+// because it encrypts the others. The token signing key is next, which ends all sessions. The CA comes
+// last, because this client cannot reconnect afterwards.
 func (a *app) replaceSecrets(ctx context.Context, c *client.Client) error {
 	if err := a.rotateKey(ctx, c); err != nil {
 		a.Notef("the stolen data directory can still sign. Run `nekoq cluster key rotate`, `nekoq auth rotate --now` and `nekoq cluster ca rotate --after 1s`")
 		return err
 	}
 
-	_, logins := client.Call(ctx, c, &access.RotateSigningKey, &access.RotateRequest{Now: true})
-	if logins != nil {
+	_, signingKeyErr := client.Call(ctx, c, &access.RotateSigningKey, &access.RotateRequest{Now: true})
+	if signingKeyErr != nil {
 		a.Notef("the stolen data directory can still sign sessions. As root, run `nekoq auth rotate --now`")
 	}
 	a.Notef("the data directory also contains service account keys and all secrets; replace those manually")
-	return cmp.Or(a.replaceAuthority(ctx, c), logins)
+	return cmp.Or(a.replaceCA(ctx, c), signingKeyErr)
 }
 
-// replaceAuthority makes a new authority. The old ones leave as soon as the nodes have.
-func (a *app) replaceAuthority(ctx context.Context, c *client.Client) error {
+// replaceCA rotates to a new self-signed CA, and retires the old ones as soon as the nodes have switched.
+// If all CA keys are offline, it only warns.
+func (a *app) replaceCA(ctx context.Context, c *client.Client) error {
 	s, err := client.Call(ctx, c, &api.GetSecurity, &operation.Empty{})
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(s.Authorities, func(one api.Authority) bool { return !one.ByHand }) {
+	if !slices.ContainsFunc(s.Authorities, func(authority api.Authority) bool { return !authority.ByHand }) {
 		a.Notef("the CA is unchanged, because no node has its key. Clients and new nodes accept the removed node's certificates until they expire; " +
 			"switch to another CA with `nekoq cluster ca rotate`, and have this one revoked")
 		return nil
 	}
 
-	now := operation.Duration(time.Nanosecond)
-	return a.followSecurity(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: now, SelfSigned: true}, func(s *api.Security) bool {
+	immediately := operation.Duration(time.Nanosecond)
+	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: immediately, SelfSigned: true}, func(s *api.Security) bool {
 		return len(s.Authorities) == 1 && s.Authorities[0].Signs && s.WaitsFor == ""
 	})
 }

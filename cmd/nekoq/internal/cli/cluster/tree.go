@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) clusterAttach() *cobra.Command {
-	var r api.AttachRequest
+	var req api.AttachRequest
 	cmd := &cobra.Command{
 		Use: "attach TOKEN", Short: "Attach this cluster to a parent cluster", Args: cobra.ExactArgs(1),
 		Long: `Attach this cluster to a parent cluster, with a token from the parent's "nekoq host invite"; - reads
@@ -22,19 +22,19 @@ the token from standard input. The parent sees this cluster as one host, and rea
 who has none at first. While authentication is disabled here, they are all allowed.`,
 		Example: "  nekoq cluster attach nqa1.… --name eu",
 	}
-	cmd.Flags().StringVar(&r.Name, "name", "", "name of this cluster among the parent's hosts (default: cluster- and the start of its ID)")
+	cmd.Flags().StringVar(&req.Name, "name", "", "name of this cluster among the parent's hosts (default: cluster- and the start of its ID)")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if r.Token = args[0]; r.Token == "-" {
+		if req.Token = args[0]; req.Token == "-" {
 			text, err := a.ReadTextFile("token", "-")
 			if err != nil {
 				return err
 			}
-			r.Token = strings.TrimSpace(string(text))
+			req.Token = strings.TrimSpace(string(text))
 		}
 
 		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-			link, err := client.Call(ctx, c, &api.Attach, &r)
+			link, err := client.Call(ctx, c, &api.Attach, &req)
 			if err != nil {
 				return err
 			}
@@ -52,11 +52,11 @@ func (a *app) clusterDetach() *cobra.Command {
 		Long: `Detach this cluster from its parent. Commands that have started run to the end. The parent lists
 this cluster as an offline host until "nekoq host remove" is run there.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			done, err := client.Call(ctx, c, &api.Detach, &operation.Empty{})
+			resp, err := client.Call(ctx, c, &api.Detach, &operation.Empty{})
 			if err != nil {
 				return err
 			}
-			return a.Print(done, func(t *output.Table) {
+			return a.Print(resp, func(t *output.Table) {
 				t.Row("Detached. Remove this cluster from the parent with `nekoq host remove`.")
 			})
 		}),
@@ -71,12 +71,12 @@ func (a *app) clusterUplink() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Print(link, func(t *output.Table) { uplinkTable(t, link) })
+			return a.Print(link, func(t *output.Table) { printUplink(t, link) })
 		}),
 	}
 }
 
-func uplinkTable(t *output.Table, link *api.Uplink) {
+func printUplink(t *output.Table, link *api.Uplink) {
 	t.Row("state", link.State)
 	if link.Error != "" {
 		t.Row("error", link.Error)

@@ -1,6 +1,6 @@
-// Package rest is the form over HTTP of the export of the audit: a file of JSON lines.
+// Package rest serves the export of the audit log over HTTP, as newline-delimited JSON.
 //
-// Only the composition and tests import it.
+// Only package server and tests import it.
 package rest
 
 import (
@@ -26,73 +26,75 @@ import (
 
 const linesType = "application/x-ndjson"
 
-// Forms gives the form.
+// Forms returns the custom HTTP handler of the export with its OpenAPI documentation.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{httpapi.FormOfStream(&api.Export, documentExport, serveExport)}
 }
 
-// member is a member of the request, which is a query parameter.
-type member struct {
+// queryParam describes the query parameter for a field of api.ExportRequest.
+type queryParam struct {
 	name, doc string
-	number    bool
+	isNumber  bool
 }
 
-var members = func() (all []member) {
+var queryParams = func() (all []queryParam) {
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.ExportRequest]()) {
 		if !f.Anonymous {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			all = append(all, member{name, f.Tag.Get("doc"), f.Type.Kind() == reflect.Uint64})
+			all = append(all, queryParam{name, f.Tag.Get("doc"), f.Type.Kind() == reflect.Uint64})
 		}
 	}
 	return all
 }()
 
 func documentExport(_ *httpapi.Server, doc *huma.Operation) {
-	for _, m := range members {
+	for _, p := range queryParams {
 		kind := "string"
-		if m.number {
+		if p.isNumber {
 			kind = "integer"
 		}
-		doc.Parameters = append(doc.Parameters, &huma.Param{Name: m.name, In: "query", Description: m.doc, Schema: &huma.Schema{Type: kind}})
+		doc.Parameters = append(doc.Parameters, &huma.Param{Name: p.name, In: "query", Description: p.doc, Schema: &huma.Schema{Type: kind}})
 	}
 	doc.Responses["200"] = &huma.Response{Description: "One JSON object per line, in the format of GET /v1/audit", Content: map[string]*huma.MediaType{linesType: {Schema: &huma.Schema{Type: "string"}}}}
 }
 
+// readRequest parses the query parameters by decoding each as the JSON field of the same name.
 func readRequest(c *gin.Context) (*api.ExportRequest, error) {
-	r := &api.ExportRequest{}
-	for _, m := range members {
-		text, given := c.GetQuery(m.name)
+	req := &api.ExportRequest{}
+	for _, p := range queryParams {
+		text, given := c.GetQuery(p.name)
 		if !given {
 			continue
 		}
 
 		value, err := json.Marshal(text)
 		want := "a time such as 2026-12-31T08:00:00Z"
-		if m.number {
+		if p.isNumber {
 			value, want = []byte(text), "a number"
 		}
 		if err == nil {
-			err = json.Unmarshal(slices.Concat([]byte(`{"`+m.name+`":`), value, []byte("}")), r)
+			err = json.Unmarshal(slices.Concat([]byte(`{"`+p.name+`":`), value, []byte("}")), req)
 		}
 		if err != nil {
-			return nil, errs.Invalid(m.name, text, want)
+			return nil, errs.Invalid(p.name, text, want)
 		}
 	}
-	return r, nil
+	return req, nil
 }
 
-// writeTime is the longest time that one write may take: who reads slower is cut off.
-const writeTime = 10 * time.Second
+// writeTimeout limits each write. A client that reads more slowly is disconnected.
+const writeTimeout = 10 * time.Second
 
-// serveExport begins the answer with the first line, so that what is refused before is a problem.
+// serveExport streams the entries. It reads the first one before it sends the header, so that an early
+// error still gets a regular error response.
 func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Line], error)) {
-	r, err := readRequest(c)
+	req, err := readRequest(c)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
 	}
 	ctx := c.Request.Context()
-	lines, err := open(ctx, r)
+	lines, err := open(ctx, req)
 	if err != nil {
 		httpapi.Fail(c, err)
 		return
@@ -106,9 +108,9 @@ func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) 
 
 	c.Header("Content-Type", linesType)
 	c.Writer.WriteHeader(http.StatusOK)
-	limits := http.NewResponseController(c.Writer)
-	defer func() { _ = limits.SetWriteDeadline(time.Time{}) }()
-	out := bufio.NewWriterSize(deadlined{c.Writer, limits}, 32<<10)
+	controller := http.NewResponseController(c.Writer)
+	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
+	out := bufio.NewWriterSize(deadlineWriter{c.Writer, controller}, 32<<10)
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
 	for ; err == nil; line, err = lines.Next(ctx) {
@@ -121,17 +123,17 @@ func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) 
 	}
 	if err != nil {
 		_ = c.Error(err)
-		panic(http.ErrAbortHandler) // half an export must not look whole
+		panic(http.ErrAbortHandler) // a truncated export must not look complete
 	}
 }
 
-// deadlined gives each write its time.
-type deadlined struct {
+// deadlineWriter applies writeTimeout to each write.
+type deadlineWriter struct {
 	io.Writer
-	limits *http.ResponseController
+	controller *http.ResponseController
 }
 
-func (w deadlined) Write(b []byte) (int, error) {
-	_ = w.limits.SetWriteDeadline(time.Now().Add(writeTime))
+func (w deadlineWriter) Write(b []byte) (int, error) {
+	_ = w.controller.SetWriteDeadline(time.Now().Add(writeTimeout))
 	return w.Writer.Write(b)
 }

@@ -1,16 +1,17 @@
-// Package escape keeps each value that a template inserted into a URL, a form or a JSON text one value.
+// Package escape escapes the values that a template inserted into a URL, a form or a JSON text, so that a
+// value cannot change the surrounding structure.
 //
-// It works on the rendered text, so the place of a value is known whatever branches and loops led there.
-// Only package scheduling imports it.
+// It works on the rendered text, so the context of each value is known regardless of the template's
+// branches and loops. Only package scheduling imports it.
 package escape
 
-// Kind says what is known about a value.
+// Kind describes how a value has already been formatted or encoded.
 type Kind uint8
 
 // The kinds of values.
 const (
 	Plain       Kind = iota
-	Time             // formatted by a layout of the template, whose slashes are part of a path
+	Time             // a formatted time, whose slashes are kept as path separators
 	URLEncoded       // a result of urlquery
 	JSONEncoded      // a result of json or js
 )
@@ -19,7 +20,7 @@ const (
 type Value struct {
 	From, To int // byte offsets
 	Kind     Kind
-	Stored   bool // it comes from the definition, not from the parameters of one run
+	Stored   bool // comes from the job's definition, not from a run's parameters
 }
 
 // Text is a rendered template whose values are not escaped yet.
@@ -27,12 +28,12 @@ type Text struct {
 	Rendered string
 	Values   []Value // in order
 
-	// Legacy marks a template from a release that escaped nothing. Its values stay as they are where that
-	// can have been intended.
+	// Legacy marks a template saved by a release that did not escape values. Its values stay unescaped
+	// where the author may have relied on that.
 	Legacy bool
 }
 
-// walk passes the template's own text to literal and each value to value, in order.
+// walk calls literal for each piece of the template's literal text and value for each inserted value, in order.
 func (t *Text) walk(literal func(string), value func(string, Value)) {
 	at := 0
 	for _, v := range t.Values {

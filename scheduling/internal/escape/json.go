@@ -7,11 +7,11 @@ import (
 )
 
 var (
-	objectStart = regexp.MustCompile(`^[\s\[]*\{\s*(?:"|1\s*:)`) // in an outline, 1 is a value
+	objectStart = regexp.MustCompile(`^[\s\[]*\{\s*(?:"|1\s*:)`) // IsJSON replaces inserted values with 1
 	jsonStart   = regexp.MustCompile(`^\s*[\[{"]`)
 )
 
-// jsonWriter builds a JSON text and tracks its strings.
+// jsonWriter builds a JSON text and tracks whether it is inside a string.
 type jsonWriter struct {
 	out                      strings.Builder
 	inString, afterBackslash bool
@@ -31,8 +31,9 @@ func (w *jsonWriter) write(s string) {
 	w.out.WriteString(s)
 }
 
-// IsJSON reports whether the template's own text is JSON, whatever its values are. A template that is a
-// single value is JSON only if a content type declares that.
+// IsJSON reports whether the template's literal text has the structure of JSON, regardless of the
+// inserted values. declared means that the content type is JSON; a template that consists of a single
+// value counts as JSON only then.
 func (t *Text) IsJSON(declared bool) bool {
 	var w jsonWriter
 	t.walk(w.write, func(string, Value) {
@@ -45,8 +46,8 @@ func (t *Text) IsJSON(declared bool) bool {
 	return objectStart.MatchString(outline) || (declared || jsonStart.MatchString(outline)) && json.Valid([]byte(outline))
 }
 
-// JSON escapes the values inside strings. Outside of strings, a value that is one JSON value stays as it is,
-// and any other becomes a string.
+// JSON returns the text with the values inside strings escaped. Outside strings, a value that is valid
+// JSON is kept, and any other is quoted.
 func (t *Text) JSON() string {
 	if t.Legacy {
 		if text := t.escapeJSON(true); json.Valid([]byte(text)) {
@@ -56,6 +57,8 @@ func (t *Text) JSON() string {
 	return t.escapeJSON(false)
 }
 
+// escapeJSON implements JSON. keepFragments is for legacy templates: it keeps all values outside strings,
+// and stored values inside strings if they are already validly escaped.
 func (t *Text) escapeJSON(keepFragments bool) string {
 	var w jsonWriter
 	t.walk(w.write, func(s string, v Value) {

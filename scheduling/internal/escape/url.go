@@ -13,7 +13,8 @@ var (
 	hostText   = regexp.MustCompile(`^[\pL\pN._~:\[\]-]*$`)
 	dotSegment = regexp.MustCompile(`^\.\.?(?:[/?#]|$)`)
 
-	// Text that is encoded already: a path, or a query value that further pairs may follow.
+	// These match text that is already encoded: a path, and a query value optionally followed by more
+	// name=value pairs.
 	encodedPath  = regexp.MustCompile(`^(?:[^#%]|%[[:xdigit:]]{2})*$`)
 	encodedQuery = regexp.MustCompile(`^(?:[^#%+&]|%[[:xdigit:]]{2}|&[\w.\[\]-]+=)*$`)
 )
@@ -24,7 +25,7 @@ var (
 	errDotSegment = errors.New(`a value makes the path segment "." or "..", which addresses another resource; insert it with raw if that is intended`)
 )
 
-// urlPart is where in a URL the next byte goes.
+// urlPart is the part of a URL that the next byte belongs to.
 type urlPart uint8
 
 const (
@@ -34,12 +35,12 @@ const (
 	inQueryValue
 )
 
-// urlWriter builds a URL and tracks its parts.
+// urlWriter builds a URL and tracks which part it is in.
 type urlWriter struct {
-	out     strings.Builder
-	part    urlPart
-	slashes int
-	segment int // offset of the current path segment
+	out          strings.Builder
+	part         urlPart
+	slashes      int
+	segmentStart int // offset of the current path segment
 }
 
 func (w *urlWriter) write(s string) {
@@ -51,14 +52,15 @@ func (w *urlWriter) write(s string) {
 			w.part = inQueryName
 		case w.part < inQueryName && c == '/':
 			if w.slashes++; w.slashes > 2 {
-				w.part, w.segment = inPath, w.out.Len()+i+1
+				w.part, w.segmentStart = inPath, w.out.Len()+i+1
 			}
 		}
 	}
 	w.out.WriteString(s)
 }
 
-// URL escapes each value for its part of a URL. It rejects values that no escaping keeps in their place.
+// URL returns the text with each value escaped for its part of the URL. It rejects values that escaping
+// cannot make safe: invalid characters in the host, and the path segments "." and "..".
 func (t *Text) URL() (string, error) {
 	if len(t.Values) == 0 {
 		return t.Rendered, nil
@@ -66,20 +68,20 @@ func (t *Text) URL() (string, error) {
 
 	var w urlWriter
 	var err error
-	var segments []int // those with a value
+	var segments []int // offsets of the path segments that contain a value
 	hostFrom := t.hostOffset()
 	t.walk(w.write, func(s string, v Value) {
 		switch {
 		case w.part >= inQueryName:
-			s = t.queryValue(s, v, w.part)
+			s = t.escapeQueryValue(s, v, w.part)
 		case w.part == inPath:
 			if !t.Legacy || !v.Stored {
-				segments = append(segments, w.segment)
+				segments = append(segments, w.segmentStart)
 			}
-			s = t.pathValue(s, v)
+			s = t.escapePathValue(s, v)
 		case v.Kind == URLEncoded, t.Legacy && v.Stored:
 		case v.To < hostFrom:
-			s = component(s)
+			s = escapeComponent(s)
 		case t.Legacy && (v.To == len(t.Rendered) || strings.IndexByte("/?#", t.Rendered[v.To]) >= 0): // a base URL
 		case !hostText.MatchString(s):
 			err = errHost
@@ -94,7 +96,8 @@ func (t *Text) URL() (string, error) {
 	return escaped, err
 }
 
-// hostOffset returns where the host follows a user and password, 0 if the template has none.
+// hostOffset returns the offset of the host after "user:password@", or 0 if the template's literal text
+// has no such part.
 func (t *Text) hostOffset() int {
 	var masked strings.Builder
 	t.walk(func(s string) { masked.WriteString(s) }, func(s string, _ Value) { masked.WriteString(strings.Repeat("x", len(s))) })
@@ -104,28 +107,28 @@ func (t *Text) hostOffset() int {
 // Form escapes each value for application/x-www-form-urlencoded.
 func (t *Text) Form() string {
 	w := urlWriter{part: inQueryName}
-	t.walk(w.write, func(s string, v Value) { w.write(t.queryValue(s, v, w.part)) })
+	t.walk(w.write, func(s string, v Value) { w.write(t.escapeQueryValue(s, v, w.part)) })
 	return w.out.String()
 }
 
-func (t *Text) pathValue(s string, v Value) string {
+func (t *Text) escapePathValue(s string, v Value) string {
 	switch {
 	case t.Legacy && v.Stored && encodedPath.MatchString(s):
 		return s
 	case v.Kind == URLEncoded:
-		return strings.ReplaceAll(s, "+", "%20") // in a path, + is no space
+		return strings.ReplaceAll(s, "+", "%20") // in a path, + does not mean a space
 	case v.Kind == Time:
 		return strings.ReplaceAll(url.PathEscape(s), "%2F", "/")
 	}
 	return url.PathEscape(s)
 }
 
-func (t *Text) queryValue(s string, v Value, part urlPart) string {
+func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
 	if v.Kind == URLEncoded || t.Legacy && (part == inQueryName || v.Stored && encodedQuery.MatchString(s)) {
 		return s
 	}
-	return component(s)
+	return escapeComponent(s)
 }
 
 // component escapes everything but unreserved characters.
-func component(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
+func escapeComponent(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }

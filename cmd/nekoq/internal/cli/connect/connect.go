@@ -68,14 +68,14 @@ func (a *app) run(cmd *cobra.Command, _ []string) error {
 	if err := a.prepareClient(); err != nil {
 		return err
 	}
-	defer tuneCollector()()
+	defer tuneGC()()
 
 	signals := make(chan os.Signal, 8)
-	// Without SIGPIPE, Go ends the program when the reader of its log goes away.
+	// Unless SIGPIPE is handled, Go terminates the program when the process that reads its log exits.
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
 	defer signal.Stop(signals)
 
-	return untilSignalled(cmd.Context(), signals, a.options.Logger, func(ctx context.Context) error {
+	return runUntilSignalled(cmd.Context(), signals, a.options.Logger, func(ctx context.Context) error {
 		return a.WithRetryingClient(func(c *client.Client) error {
 			a.options.Client = c
 			return connect.Run(ctx, a.options)
@@ -114,7 +114,8 @@ func (a *app) completeOptions(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// prepareClient adapts the command line's client to a process that runs for months.
+// prepareClient configures the client for a long-running process: it logs, and reloads its certificate. A
+// login session causes a warning, because it expires.
 func (a *app) prepareClient() error {
 	conn, err := a.Connection()
 	if err != nil {
@@ -146,8 +147,9 @@ func currentCertificate(c contextfile.Context) func(*tls.CertificateRequestInfo)
 	}
 }
 
-// untilSignalled calls run, cancels it at the first signal to stop, and abandons it at the second.
-func untilSignalled(ctx context.Context, signals <-chan os.Signal, logger *slog.Logger, run func(context.Context) error) error {
+// runUntilSignalled calls run and cancels its context at the first SIGTERM or SIGINT. At the second, it
+// returns without waiting for run.
+func runUntilSignalled(ctx context.Context, signals <-chan os.Signal, logger *slog.Logger, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)
@@ -177,7 +179,7 @@ func untilSignalled(ctx context.Context, signals <-chan os.Signal, logger *slog.
 // A runtime holds few batches but allocates fast, so Go would collect after every batch. The ballast
 // adds a fixed allowance to each cycle, and takes no memory because it is never touched. A higher GOGC
 // would multiply large heaps too, and a fixed memory limit would starve a runtime with many tasks.
-func tuneCollector() (restore func()) {
+func tuneGC() (restore func()) {
 	const ballastBytes = 16 << 20
 	ballast := make([]byte, ballastBytes)
 

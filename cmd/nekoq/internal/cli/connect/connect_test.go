@@ -23,7 +23,7 @@ func TestFirstSignalHandsOverAndSecondExits(t *testing.T) {
 	signals, result := make(chan os.Signal), make(chan error)
 	running := make(chan context.Context)
 	go func() {
-		result <- untilSignalled(t.Context(), signals, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
+		result <- runUntilSignalled(t.Context(), signals, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
 			running <- ctx
 			<-t.Context().Done() // a handover that hangs
 			return nil

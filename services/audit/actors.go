@@ -8,8 +8,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Actors returns who made the changes of a kind of resource at some store revisions, as "listener:name".
-// It leaves out the revisions that the audit log no longer has.
+// Actors returns the actor, as "listener:name", that changed a resource of the given kind at each of the
+// store revisions. It omits the revisions that the audit log no longer has.
 func Actors(r state.Reader, kind string, revisions []uint64) (map[uint64]string, error) {
 	wanted, actors := slices.Sorted(slices.Values(revisions)), map[uint64]string{}
 	err := table.ScanNewestFirst(r, 0, func(l *table.Line) bool {

@@ -1,12 +1,12 @@
-// Package audit answers who has done what: every change of keys, configuration, topics, jobs,
-// identities and the cluster, with who, from where, by which door and when.
+// Package audit is the audit log. It records every change of keys, configuration, topics, jobs, users and
+// the cluster, with the actor, client address, listener and time.
 //
-// Changes are noted by appliers (state.Tx.Note) and written by the state machine with the change
-// itself (internal/table). What changes nothing, refusals and reads that people ask about later,
-// comes here from the doors, is gathered for a second and proposed as one command, so that nobody
-// can fill the log with it. The leader makes room by age and size.
+// Appliers note changes with state.Tx.Note, and the state machine writes the entries atomically with the
+// change (see internal/table). Rejected requests and sensitive reads change nothing, so listeners report
+// them to Service.Note. They are batched for a second and proposed as one command, so that they cannot
+// flood the Raft log. The leader trims the audit log by age and size.
 //
-// A Service is safe for concurrent use. Only package server makes one.
+// A Service is safe for concurrent use. Only package server creates one.
 package audit
 
 import (
@@ -30,52 +30,52 @@ import (
 	"nekoq/services/state"
 )
 
-// Register declares the tables and makes the state machine keep what commands change.
+// Register declares the tables and makes the state machine record the changes of commands.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// Deps is what a Service is made of.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica
 	Clock   clock.Clock
 	Logger  *slog.Logger
 }
 
-// Service is the audit on one node.
+// Service serves the audit log on one node.
 type Service struct {
-	deps    Deps
-	cfg     atomic.Pointer[Config]
-	changed leader.Signal // the settings have changed
-	seen    gathered
+	deps          Deps
+	cfg           atomic.Pointer[Config]
+	configChanged leader.Signal
+	pending       batch
 }
 
-// New makes the service. Its work on the leader begins with the leadership.
+// New returns a service and registers its leader loop.
 func New(d Deps, cfg Config) *Service {
-	s := &Service{deps: d, changed: leader.NewSignal(), seen: gathered{wake: make(chan struct{}, 1)}}
+	s := &Service{deps: d, configChanged: leader.NewSignal(), pending: batch{wake: make(chan struct{}, 1)}}
 	s.cfg.Store(&cfg)
-	d.Replica.OnLeader("audit", s.lead)
+	d.Replica.OnLeader("audit", s.maintenanceLoop)
 	return s
 }
 
-// SetConfig takes over new settings.
+// SetConfig replaces the settings at run time.
 func (s *Service) SetConfig(cfg Config) {
 	s.cfg.Store(&cfg)
-	s.changed.Notify()
+	s.configChanged.Notify()
 }
 
-// Operations are what the service can do.
+// Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{api.List.Do(s.list), api.Verify.Do(s.verify), api.Export.Send(s.export)}
 }
 
-// upkeep is how often the leader looks whether old lines must make room.
-const upkeep = 30 * time.Second
+// maintenanceInterval is how often the leader checks for entries to trim.
+const maintenanceInterval = 30 * time.Second
 
-// lead has the whole cluster follow the leader's settings.
-func (s *Service) lead(ctx context.Context, _ uint64) {
-	loop := leader.Loop{Clock: s.deps.Clock, Interval: upkeep, Signal: s.changed}
+// maintenanceLoop runs on the leader. It applies the leader's settings to the whole cluster and trims old entries.
+func (s *Service) maintenanceLoop(ctx context.Context, _ uint64) {
+	loop := leader.Loop{Clock: s.deps.Clock, Interval: maintenanceInterval, Signal: s.configChanged}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := s.maintain(ctx); err != nil && ctx.Err() == nil {
-			s.deps.Logger.Warn("audit log maintenance failed; retrying", "error", err, "pause", upkeep)
+			s.deps.Logger.Warn("audit log maintenance failed; retrying", "error", err, "pause", maintenanceInterval)
 		}
 		return leader.Wait()
 	})
@@ -83,11 +83,11 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 
 func (s *Service) maintain(ctx context.Context) error {
 	ctx = replica.AsNode(ctx, "audit")
-	if err := s.spreadSettings(ctx); err != nil {
+	if err := s.replicateSettings(ctx); err != nil {
 		return err
 	}
 	for {
-		keep, err := s.findExcess(ctx)
+		keep, err := s.findTrimPoint(ctx)
 		if err != nil || keep == 0 {
 			return err
 		}
@@ -98,16 +98,17 @@ func (s *Service) maintain(ctx context.Context) error {
 	}
 }
 
-// spreadSettings tells the cluster whether lines are kept, and makes the salt of their hashes.
-func (s *Service) spreadSettings(ctx context.Context) error {
+// replicateSettings proposes this node's audit.enabled if the stored setting differs. The first time, it
+// also generates the salt for fingerprints.
+func (s *Service) replicateSettings(ctx context.Context) error {
 	view, _, err := s.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
 	}
 	defer view.Release()
-	have, ok, err := table.ReadSettings(view)
-	want := table.Settings{Off: !s.cfg.Load().Enabled, Salt: bytes.Clone(have.Salt)}
-	if err != nil || ok && have.Off == want.Off {
+	stored, ok, err := table.ReadSettings(view)
+	want := table.Settings{Off: !s.cfg.Load().Enabled, Salt: bytes.Clone(stored.Salt)}
+	if err != nil || ok && stored.Off == want.Off {
 		return err
 	}
 
@@ -119,7 +120,7 @@ func (s *Service) spreadSettings(ctx context.Context) error {
 	return err
 }
 
-func (s *Service) findExcess(ctx context.Context) (keep uint64, err error) {
+func (s *Service) findTrimPoint(ctx context.Context) (keep uint64, err error) {
 	view, _, err := s.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return 0, err
@@ -129,7 +130,7 @@ func (s *Service) findExcess(ctx context.Context) (keep uint64, err error) {
 	return table.FindTrimPoint(view, uint64(cfg.MaxBytes), s.deps.Clock.Now().Add(-cfg.MaxAge).UnixMilli())
 }
 
-// Subjects gives the audit to the stream of changes: readers are told how far it has come.
+// Subjects returns the change stream's subject "audit", whose state is the number of the last entry.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind:  "audit",
@@ -148,7 +149,7 @@ func (s *Service) Subjects() []console.Subject {
 	}}
 }
 
-// errHead is for a head that no answer gave.
-func errHead(text string) error {
+// errInvalidHead returns the error for a malformed head hash.
+func errInvalidHead(text string) error {
 	return errs.Invalid("head", text, "the head hash of an earlier verification, such as 4711-9f86d0…")
 }

@@ -28,9 +28,9 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// The leader is killed again and again while clients write. Each change that was acknowledged has one
-// line, no line is of a change that did not happen, and all nodes have the same chain.
-func TestNoChangeWithoutItsLine(t *testing.T) {
+// The leader is killed repeatedly while clients write. Each acknowledged change has one entry, no entry
+// records a change that did not happen, and all nodes have the same hash chain.
+func TestEveryChangeHasOneEntry(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		services := map[string]*Service{}
 		c := cluster.New(t, cluster.Options{
@@ -40,7 +40,7 @@ func TestNoChangeWithoutItsLine(t *testing.T) {
 			},
 		})
 
-		// A write is made once; what became of it is known afterwards, or not.
+		// A write is not retried, so its outcome may be unknown.
 		const writers, writes = 4, 60
 		acknowledged, refused := sync.Map{}, sync.Map{}
 		var wg sync.WaitGroup
@@ -139,7 +139,7 @@ func TestNoChangeWithoutItsLine(t *testing.T) {
 	})
 }
 
-// proposer keeps what is proposed, and fails when it is told to.
+// proposer records proposals, and fails on demand.
 type proposer struct {
 	replica.Replica
 	mu   sync.Mutex
@@ -150,8 +150,8 @@ type proposer struct {
 func (p *proposer) NodeID() string                                          { return "n1" }
 func (p *proposer) OnLeader(string, func(ctx context.Context, term uint64)) {}
 
-// Strangers who are refused a million times leave a few lines, whatever addresses they have.
-func TestRefusalsAreGathered(t *testing.T) {
+// A flood of rejected requests leaves few entries, regardless of their addresses.
+func TestRejectedRequestsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &proposer{}
 		s := New(Deps{Replica: p, Clock: clock.System(), Logger: slog.New(slog.DiscardHandler)}, DefaultConfig())
@@ -191,7 +191,7 @@ func TestRefusalsAreGathered(t *testing.T) {
 		n, count := lines()
 		require.Equal(t, []int{1, 1000}, []int{n, count})
 
-		// An hour of strangers, each from another address.
+		// An hour of rejected requests, each from a different address.
 		for i := range 3600 {
 			for j := range 150 {
 				knock(fmt.Sprintf("10.%d.%d.%d", i/250, i%250, j), 1)
@@ -201,9 +201,9 @@ func TestRefusalsAreGathered(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		n, count = lines()
 		require.Equal(t, 1000+3600*150, count, "all were counted")
-		require.Less(t, n, 2*3600+mostSaved+10)
+		require.Less(t, n, 2*3600+maxTokens+10)
 
-		// What could not be judged was not refused, and what comes last is written at the end.
+		// A failure to check a request is not recorded, and the last batch is written at shutdown.
 		s.Note(auth.Principal{Name: "a"}, "key", "x", "read", errs.New(errs.Unavailable, "the node is starting"))
 		s.Note(auth.Principal{Name: "root", Door: "http"}, "auth", "users", "read", nil)
 		stop()

@@ -13,12 +13,12 @@ type Config struct {
 	MaxBytes int64         `koanf:"max_bytes" live:"true" doc:"Maximum size of the audit log in the state file, in bytes; the oldest entries are removed first. An entry takes about 30 to 60 bytes."`
 }
 
-// DefaultConfig gives the values that are used where nothing is set.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Enabled: true, MaxAge: 90 * 24 * time.Hour, MaxBytes: 256 << 20}
 }
 
-// Validate gives every mistake, each with the path of the field relative to the section.
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Time("max_age", c.MaxAge, time.Hour, 100*365*24*time.Hour)

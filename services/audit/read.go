@@ -18,18 +18,18 @@ import (
 	"nekoq/services/state"
 )
 
-func (s *Service) list(ctx context.Context, r *api.ListRequest) (*api.Lines, error) {
-	if err := checkFilter(&r.Filter); err != nil {
+func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, error) {
+	if err := checkFilter(&req.Filter); err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, r.Stale)
+	view, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
 	below := uint64(0)
-	if c := r.Cursor(); len(c) == 8 {
+	if c := req.Cursor(); len(c) == 8 {
 		below = binary.BigEndian.Uint64(c)
 	}
 	out := &api.Lines{Lines: []api.Line{}}
@@ -45,19 +45,19 @@ func (s *Service) list(ctx context.Context, r *api.ListRequest) (*api.Lines, err
 		out.Since = time.UnixMilli(extent.Since).UTC()
 	}
 
-	fits := newMatcher(&r.Filter)
+	filter := newMatcher(&req.Filter)
 	err = table.ScanNewestFirst(view, below, func(l *table.Line) bool {
-		if fits.isBefore(l) {
+		if filter.isBefore(l) {
 			return false
 		}
-		if !fits.match(l) {
+		if !filter.match(l) {
 			return true
 		}
-		if operation.IsPageFull(&r.Page, out.Lines) {
+		if operation.IsPageFull(&req.Page, out.Lines) {
 			out.GoOnAt(binary.BigEndian.AppendUint64(nil, out.Lines[len(out.Lines)-1].Number))
 			return false
 		}
-		line := shown(l)
+		line := toAPILine(l)
 		line.Text = line.Say()
 		out.Lines = append(out.Lines, line)
 		return true
@@ -65,7 +65,7 @@ func (s *Service) list(ctx context.Context, r *api.ListRequest) (*api.Lines, err
 	if err == nil {
 		err = view.Cut()
 	}
-	out.Actions = fits.otherActions()
+	out.Actions = filter.otherActions()
 	return out, err
 }
 
@@ -77,29 +77,29 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 	return view, err
 }
 
-// exportPart is how many lines are read from one view: one that stays open for a slow reader keeps
-// pages of the state file from being used again.
-const exportPart = 1000
+// exportBatchSize limits the entries exported from one view. A view that stayed open for a slow client
+// would prevent the reuse of pages in the state file.
+const exportBatchSize = 1000
 
-func (s *Service) export(ctx context.Context, r *api.ExportRequest, send func(*api.Line) error) error {
-	if err := checkFilter(&r.Filter); err != nil {
+func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(*api.Line) error) error {
+	if err := checkFilter(&req.Filter); err != nil {
 		return err
 	}
-	fits := newMatcher(&r.Filter)
-	for after, more := r.After, true; more; {
-		lines := make([]api.Line, 0, exportPart)
+	filter := newMatcher(&req.Filter)
+	for after, more := req.After, true; more; {
+		lines := make([]api.Line, 0, exportBatchSize)
 		view, err := s.view(ctx, false)
 		if err != nil {
 			return err
 		}
 		more = false
 		err = table.ScanOldestFirst(view, after, func(l *table.Line) bool {
-			if more = len(lines) == exportPart; more || fits.isAfter(l) {
+			if more = len(lines) == exportBatchSize; more || filter.isAfter(l) {
 				return false
 			}
 			after = l.Number
-			if fits.match(l) {
-				lines = append(lines, shown(l))
+			if filter.match(l) {
+				lines = append(lines, toAPILine(l))
 			}
 			return true
 		})
@@ -120,8 +120,8 @@ func (s *Service) export(ctx context.Context, r *api.ExportRequest, send func(*a
 	return nil
 }
 
-func (s *Service) verify(ctx context.Context, r *api.VerifyRequest) (*api.Verdict, error) {
-	known, err := parseHead(r.Head)
+func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verdict, error) {
+	known, err := parseHead(req.Head)
 	if err != nil {
 		return nil, err
 	}
@@ -158,16 +158,16 @@ func parseHead(text string) (h table.Head, err error) {
 		h.Hash, err = hex.DecodeString(hash)
 	}
 	if err != nil || h.Line == 0 || len(h.Hash) != 32 {
-		return h, errHead(text)
+		return h, errInvalidHead(text)
 	}
 	return h, nil
 }
 
-// matcher is a filter as lines are asked.
+// matcher applies a filter to entries.
 type matcher struct {
 	*api.Filter
 	since, until int64           // Unix milliseconds; 0 for none
-	actions      map[string]bool // those that lines had, and whether each is the one asked for
+	actions      map[string]bool // for each action seen so far, whether it matches
 }
 
 func checkFilter(f *api.Filter) error {
@@ -192,36 +192,36 @@ func (m *matcher) isBefore(l *table.Line) bool { return l.Time < m.since }
 func (m *matcher) isAfter(l *table.Line) bool  { return m.until != 0 && l.Time >= m.until }
 
 func (m *matcher) match(l *table.Line) bool {
-	fits := func(want, have string) bool { return want == "" || want == have }
+	matches := func(want, have string) bool { return want == "" || want == have }
 	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || m.Revision != 0 && (m.Revision != l.Revision || l.Node != "") ||
-		!fits(m.Kind, l.Kind) || !m.matchName(l) || !fits(m.From, l.From) || !fits(m.RequestID, l.Request) ||
+		!matches(m.Kind, l.Kind) || !m.matchName(l) || !matches(m.From, l.From) || !matches(m.RequestID, l.Request) ||
 		!strings.HasPrefix(l.Name, m.Prefix) || m.Result != "" && (m.Result == "refused") != (l.Refused != "") {
 		return false
 	}
 	if m.Who == "" && m.Door == "" {
 		return true
 	}
-	door, who := cutActor(l.Who)
-	return fits(m.Who, who) && fits(m.Door, door)
+	listener, principal := splitActor(l.Who)
+	return matches(m.Who, principal) && matches(m.Door, listener)
 }
 
-// matchAction takes "delete" and "deleted".
+// matchAction reports whether the filter names action, in either tense: "delete" or "deleted".
 func (m *matcher) matchAction(action string) bool {
 	if m.Action == "" {
 		return true
 	}
-	fits, seen := m.actions[action]
+	matches, seen := m.actions[action]
 	if !seen {
-		fits = m.Action == action || m.Action == api.PastOf(action)
-		m.actions[strings.Clone(action)] = fits
+		matches = m.Action == action || m.Action == api.PastOf(action)
+		m.actions[strings.Clone(action)] = matches
 	}
-	return fits
+	return matches
 }
 
-// otherActions gives the actions that lines had, unless the one asked for was among them.
+// otherActions returns the actions of the scanned entries as suggestions, or nil if one of them matched the filter.
 func (m *matcher) otherActions() (all []string) {
-	for action, fits := range m.actions {
-		if fits {
+	for action, matches := range m.actions {
+		if matches {
 			return nil
 		}
 		all = append(all, action)
@@ -230,29 +230,30 @@ func (m *matcher) otherActions() (all []string) {
 	return all
 }
 
-// matchName takes "shop/a", and "key/shop/a" where the filter has no kind.
+// matchName reports whether the filter names the entry's resource: as "shop/a" or, if the filter has no
+// kind, also as "key/shop/a".
 func (m *matcher) matchName(l *table.Line) bool {
 	kind, name, _ := strings.Cut(m.Name, "/")
 	return m.Name == "" || m.Name == l.Name || m.Kind == "" && kind == l.Kind && name == l.Name
 }
 
-// cutActor parts "door:name". Keys that go with their lease are "lease-expired:ID", which is no door.
-func cutActor(actor string) (door, who string) {
-	door, who, ok := strings.Cut(actor, ":")
-	if !ok || strings.HasPrefix(door, "lease-") {
+// splitActor splits "listener:name". It leaves an actor such as "lease-expired:ID" whole, because that
+// names no listener.
+func splitActor(actor string) (listener, principal string) {
+	listener, principal, ok := strings.Cut(actor, ":")
+	if !ok || strings.HasPrefix(listener, "lease-") {
 		return "", actor
 	}
-	return door, who
+	return listener, principal
 }
 
-// shown is a line as the API has it.
-func shown(l *table.Line) api.Line {
+func toAPILine(l *table.Line) api.Line {
 	out := api.Line{
 		Number: l.Number, Time: time.UnixMilli(l.Time).UTC(), From: l.From, Action: l.Action, Kind: l.Kind, Name: l.Name, Detail: l.Detail,
 		Before: hex.EncodeToString(l.Before), After: hex.EncodeToString(l.After), Revision: l.Revision, RequestID: l.Request,
 		Refused: l.Refused, Node: l.Node, Count: l.Count,
 	}
-	out.Door, out.Who = cutActor(l.Who)
+	out.Door, out.Who = splitActor(l.Who)
 	if !utf8.ValidString(l.Name) {
 		out.Name = strconv.Quote(l.Name)
 	}

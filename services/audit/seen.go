@@ -16,146 +16,149 @@ import (
 )
 
 const (
-	// gatherTime is how long what doors have seen is gathered.
-	gatherTime = time.Second
-	// mostAtOnce bounds the lines of a second, and mostSaved how many may come at once after a quiet
-	// time. On the long run a node writes one line a second and one for all others, so that strangers
-	// push out no line that somebody may need.
-	mostAtOnce = 100
-	mostSaved  = 300
-	// submitTime bounds one try to write them.
-	submitTime = 3 * time.Second
+	// batchDelay is how long entries are collected before they are proposed.
+	batchDelay = time.Second
+	// maxBatchLines limits the individual entries in a batch. They are also rate-limited by a token
+	// bucket of size maxTokens that gains one token per second. Requests beyond either limit are only
+	// counted, so that unauthenticated clients cannot push useful entries out of the log.
+	maxBatchLines = 100
+	maxTokens     = 300
+	// submitTimeout limits one attempt to write a batch.
+	submitTimeout = 3 * time.Second
 )
 
-// gathered is what the doors have seen and the log does not have yet.
-type gathered struct {
+// batch holds the rejected requests and audited reads that are not yet written.
+type batch struct {
 	wake chan struct{} // capacity 1
 
-	mu    sync.Mutex
-	lines map[sameKey]*table.SeenLine
-	saved int       // lines that may still come
-	at    time.Time // when saved was counted
+	mu         sync.Mutex
+	lines      map[mergeKey]*table.SeenLine
+	tokens     int // individual entries that may still be added
+	refilledAt time.Time
 }
 
-// sameKey is what makes two things one line: who, from where, and why or what.
-type sameKey struct{ who, from, what string }
+// mergeKey identifies the requests that share one entry. event is the error code of a rejected request,
+// and otherwise the action and resource.
+type mergeKey struct{ actor, from, event string }
 
-// Note keeps that somebody asked for something: err says why it was refused, nil that it was done.
-// kind and name are those of rules.
+// Note records a request that has no command of its own. err is the reason for its rejection, or nil if
+// it succeeded. kind and name identify the resource as in permission rules.
 func (s *Service) Note(p auth.Principal, kind, name, action string, err error) {
 	if !s.cfg.Load().Enabled {
 		return
 	}
 	line := table.SeenLine{Who: p.Actor(), From: p.Host(), Request: p.Request, Kind: kind, Name: name, Action: action, Count: 1}
-	key := sameKey{line.Who, line.From, action + " " + kind + "/" + name}
+	key := mergeKey{line.Who, line.From, action + " " + kind + "/" + name}
 	if err != nil {
-		refusal := errs.From(err)
-		if refusal.Code != errs.Forbidden && refusal.Code != errs.Unauthenticated && refusal.Code != errs.TooManyRequests {
-			return // it was not refused, it could not be judged
+		rejection := errs.From(err)
+		if rejection.Code != errs.Forbidden && rejection.Code != errs.Unauthenticated && rejection.Code != errs.TooManyRequests {
+			return // a failure to check the request is not a rejection
 		}
-		line.Refused, line.Detail = string(refusal.Code), refusal.Message
-		key.what = line.Refused
+		line.Refused, line.Detail = string(rejection.Code), rejection.Message
+		key.event = line.Refused
 	}
-	s.seen.add(key, &line, s.deps.Clock.Now())
+	s.pending.add(key, &line, s.deps.Clock.Now())
 }
 
-func (g *gathered) add(key sameKey, line *table.SeenLine, now time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.lines == nil {
-		g.lines = map[sameKey]*table.SeenLine{}
+// add refills the token bucket and adds line to the batch, merging it with an entry that has the same key.
+func (b *batch) add(key mergeKey, line *table.SeenLine, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.lines == nil {
+		b.lines = map[mergeKey]*table.SeenLine{}
 	}
-	if g.at.IsZero() {
-		g.saved = mostSaved
-	} else if passed := int(now.Sub(g.at) / time.Second); passed > 0 {
-		g.saved = min(g.saved+passed, mostSaved)
+	if b.refilledAt.IsZero() {
+		b.tokens = maxTokens
+	} else if seconds := int(now.Sub(b.refilledAt) / time.Second); seconds > 0 {
+		b.tokens = min(b.tokens+seconds, maxTokens)
 	} else {
-		now = g.at
+		now = b.refilledAt
 	}
-	g.at = now
+	b.refilledAt = now
 
-	if same := g.lines[key]; same != nil {
-		same.Count += line.Count
+	if existing := b.lines[key]; existing != nil {
+		existing.Count += line.Count
 		return
 	}
-	if len(g.lines) >= mostAtOnce || g.saved <= 0 {
-		// All others of the same kind are one line.
-		key = sameKey{what: line.Refused}
-		if same := g.lines[key]; same != nil {
-			same.Count += line.Count
+	if len(b.lines) >= maxBatchLines || b.tokens <= 0 {
+		// Over the limit, all requests with the same error code share one summary entry.
+		key = mergeKey{event: line.Refused}
+		if existing := b.lines[key]; existing != nil {
+			existing.Count += line.Count
 			return
 		}
 		line = &table.SeenLine{Who: ":others", Kind: line.Kind, Action: line.Action, Refused: line.Refused, Count: line.Count, Detail: "more than can be kept one by one"}
 	} else {
-		g.saved--
+		b.tokens--
 	}
-	g.lines[key] = line
-	g.wakeUp()
+	b.lines[key] = line
+	b.wakeUp()
 }
 
-func (g *gathered) wakeUp() {
+func (b *batch) wakeUp() {
 	select {
-	case g.wake <- struct{}{}:
+	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (g *gathered) take() map[sameKey]*table.SeenLine {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	lines := g.lines
-	g.lines = nil
+func (b *batch) take() map[mergeKey]*table.SeenLine {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lines := b.lines
+	b.lines = nil
 	return lines
 }
 
-// giveBack adds lines that could not be written to those that have come since.
-func (g *gathered) giveBack(lines map[sameKey]*table.SeenLine) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// requeue merges entries that could not be written back into the batch. It drops those that do not fit
+// into one command.
+func (b *batch) requeue(lines map[mergeKey]*table.SeenLine) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for key, line := range lines {
-		switch same := g.lines[key]; {
-		case same != nil:
-			same.Count += line.Count
-		case len(g.lines) < table.MaxSeenLines:
-			if g.lines == nil {
-				g.lines = map[sameKey]*table.SeenLine{}
+		switch existing := b.lines[key]; {
+		case existing != nil:
+			existing.Count += line.Count
+		case len(b.lines) < table.MaxSeenLines:
+			if b.lines == nil {
+				b.lines = map[mergeKey]*table.SeenLine{}
 			}
-			g.lines[key] = line
+			b.lines[key] = line
 		}
 	}
-	g.wakeUp()
+	b.wakeUp()
 }
 
-// Run writes what the doors have seen, until ctx ends and all is written.
+// Run writes the entries from Note in batches. When ctx ends, it makes a last attempt and returns.
 func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
-		case <-s.seen.wake:
+		case <-s.pending.wake:
 		case <-ctx.Done():
 		}
-		sleep.On(ctx, s.deps.Clock, gatherTime)
-		s.writeSeen()
+		sleep.On(ctx, s.deps.Clock, batchDelay)
+		s.flush()
 	}
 }
 
-// writeSeen tries once. What comes without a leader waits for the next time. A try whose outcome
-// is not known is made again: better a line too many than one too few.
-func (s *Service) writeSeen() {
-	lines := s.seen.take()
+// flush makes one attempt to write the batch, and requeues it on failure, for example without a leader.
+// It also does so if the outcome is unknown, because a duplicate entry is better than a missing one.
+func (s *Service) flush() {
+	lines := s.pending.take()
 	if len(lines) == 0 {
 		return
 	}
 	payload := table.Seen{Node: s.deps.Replica.NodeID()}
-	for _, key := range slices.SortedFunc(maps.Keys(lines), func(a, b sameKey) int {
-		return slices.Compare([]string{a.who, a.from, a.what}, []string{b.who, b.from, b.what})
+	for _, key := range slices.SortedFunc(maps.Keys(lines), func(a, b mergeKey) int {
+		return slices.Compare([]string{a.actor, a.from, a.event}, []string{b.actor, b.from, b.event})
 	}) {
 		payload.Lines = append(payload.Lines, *lines[key])
 	}
 
-	ctx, cancel := context.WithTimeout(replica.AsNode(context.Background(), "audit"), submitTime)
+	ctx, cancel := context.WithTimeout(replica.AsNode(context.Background(), "audit"), submitTimeout)
 	defer cancel()
 	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSeen, record.Encode(&payload)); err != nil {
 		s.deps.Logger.Debug("cannot write reads and rejected requests to the audit log; retrying", "lines", len(lines), "error", err)
-		s.seen.giveBack(lines)
+		s.pending.requeue(lines)
 	}
 }

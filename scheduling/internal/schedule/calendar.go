@@ -12,30 +12,31 @@ import (
 
 // Calendar is a set of days, such as the holidays of a country.
 type Calendar struct {
-	Name string // for people; may be empty
-	// Days are dates (2027-05-17), days of each year (12-25) and weekdays (sat), each
-	// also as a span with both ends (2027-05-17/2027-05-21, 12-24/01-06, sat/sun).
+	Name string // used in descriptions; may be empty
+	// Days lists dates (2027-05-17), annual dates (12-25) and weekdays (sat). Each may also be an
+	// inclusive range (2027-05-17/2027-05-21, 12-24/01-06, sat/sun).
 	Days []string
 }
 
-// calendar is one or more Calendars to compute with.
+// calendar is the parsed union of one or more Calendars.
 type calendar struct {
 	weekdays uint8
 	yearly   [13]uint32 // by month: bits 1 to 31
 	spans    []daySpan  // in order, and disjoint
 }
 
-// daySpan is from the first to the last day, as days since 1970.
+// daySpan is an inclusive range of days, counted since 1970.
 type daySpan struct{ first, last int64 }
 
-func readCalendars(field string, given []Calendar) (*calendar, error) {
-	if len(given) == 0 {
+// parseCalendars returns the union of the calendars, or nil if there are none. field names the list in errors.
+func parseCalendars(field string, calendars []Calendar) (*calendar, error) {
+	if len(calendars) == 0 {
 		return nil, nil
 	}
 
 	c := &calendar{}
-	for i, one := range given {
-		for j, text := range one.Days {
+	for i, cal := range calendars {
+		for j, text := range cal.Days {
 			if !c.add(strings.ToLower(strings.TrimSpace(text))) {
 				return nil, errs.Invalid(fmt.Sprintf("%s[%d].days[%d]", field, i, j), text,
 					"a date (2027-05-17), an annual date (12-25), a weekday (sat), or a range of these (12-24/01-06)")
@@ -61,7 +62,7 @@ func mergeSpans(spans []daySpan) []daySpan {
 	return merged
 }
 
-// add takes one day or span. It tells whether the text was one.
+// add adds a day or a range of days, and reports whether text was valid.
 func (c *calendar) add(text string) bool {
 	from, to, isSpan := strings.Cut(text, "/")
 	if !isSpan {
@@ -77,13 +78,13 @@ func (c *calendar) add(text string) bool {
 		}
 	}
 
-	if first, last, ok := readDates(time.DateOnly, from, to); ok {
-		c.spans = append(c.spans, daySpan{first.Unix() / secondsOfDay, last.Unix() / secondsOfDay})
+	if first, last, ok := parseDates(time.DateOnly, from, to); ok {
+		c.spans = append(c.spans, daySpan{first.Unix() / secondsPerDay, last.Unix() / secondsPerDay})
 		return !last.Before(first)
 	}
 
-	// 2000 had a 29 February, so that day can be named.
-	first, last, ok := readDates(time.DateOnly, "2000-"+from, "2000-"+to)
+	// Parse annual dates in the leap year 2000, so that 29 February is valid.
+	first, last, ok := parseDates(time.DateOnly, "2000-"+from, "2000-"+to)
 	if !ok {
 		return false
 	}
@@ -96,7 +97,7 @@ func (c *calendar) add(text string) bool {
 	}
 }
 
-func readDates(layout, from, to string) (first, last time.Time, ok bool) {
+func parseDates(layout, from, to string) (first, last time.Time, ok bool) {
 	first, err := time.Parse(layout, from)
 	if err != nil {
 		return first, last, false
@@ -105,17 +106,17 @@ func readDates(layout, from, to string) (first, last time.Time, ok bool) {
 	return first, last, err == nil
 }
 
-// in is the set of days in a month, as bits 1 to 31.
-func (c *calendar) in(year int, month time.Month, m monthShape) uint32 {
+// inMonth returns the calendar's days in a month, as bits 1 to 31.
+func (c *calendar) inMonth(year int, month time.Month, m monthShape) uint32 {
 	set := c.yearly[month] & m.all
 	for weekday := range 7 {
 		if c.weekdays&(1<<weekday) != 0 {
-			set |= m.column(weekday)
+			set |= m.daysOnWeekday(weekday)
 		}
 	}
 
 	if len(c.spans) > 0 {
-		first := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Unix() / secondsOfDay
+		first := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).Unix() / secondsPerDay
 		last := first + int64(m.length) - 1
 		from, _ := slices.BinarySearchFunc(c.spans, first, func(span daySpan, day int64) int { return cmp.Compare(span.last, day) })
 		for _, span := range c.spans[from:] {

@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// A wall time is a reading of the clock on the wall as seconds, counted as if the zone
-// were UTC. The zone is looked up only when the reading is known.
+// In this file, a wall time is a local date and time, encoded as Unix seconds as if the zone were UTC.
+// Cron expressions are matched against wall times, and the zone's offset is applied afterwards.
 
 const (
-	secondsOfDay = 24 * 60 * 60
-	// A clock on the wall is at most this far from UTC, in seconds, in any zone and year.
+	secondsPerDay = 24 * 60 * 60
+	// maxOffset bounds the UTC offset of any zone in any year, in seconds.
 	maxOffset = 16 * 60 * 60
 )
 
-// cron is the cron text as sets of bits.
+// cron is a parsed cron expression. In each field, bit n is set if the value n matches.
 type cron struct {
 	second, minute, hour uint64
 	month                uint64
 	days                 days
 }
 
-var everyMinute = cron{second: 1, minute: 1<<60 - 1, hour: everyHour, month: 1<<13 - 2, days: days{date: everyDate, weekday: everyWeekday, both: true}}
+var everyMinute = cron{second: 1, minute: 1<<60 - 1, hour: everyHour, month: 1<<13 - 2, days: days{date: everyDate, weekday: everyWeekday, matchBoth: true}}
 
 const (
 	everyHour    = 1<<24 - 1
@@ -29,22 +29,23 @@ const (
 	everyWeekday = 1<<7 - 1
 )
 
-// nextByCron is the first due time after a time, by the rules of the package comment.
+// nextByCron returns the first due time after the given time. It handles clock changes as the package
+// comment describes.
 func (s *Schedule) nextByCron(after time.Time) (Due, bool) {
 	if s.cron.hour == everyHour {
 		return s.nextInRealTime(after.Unix() + 1)
 	}
 
-	// What the clock on the wall has already shown is not due again when it is put back.
-	wall, ok := s.cron.nextWall(s.shown(after.Unix()) + 1)
+	// Start after the latest wall time so far, so that no time is due again when the clock is set back.
+	wall, ok := s.cron.nextWall(s.maxWallUntil(after.Unix()) + 1)
 	if !ok {
 		return Due{}, false
 	}
-	sec, moved := s.reach(after.Unix(), wall)
+	sec, moved := s.resolveWall(after.Unix(), wall)
 	return Due{At: time.Unix(sec, 0), Moved: moved}, true
 }
 
-// nextInRealTime is the first second from sec on at which the wall clock shows a due time.
+// nextInRealTime returns the first instant at or after the Unix time sec whose wall time matches.
 func (s *Schedule) nextInRealTime(sec int64) (Due, bool) {
 	for {
 		offset, end := s.offsetAt(sec)
@@ -59,11 +60,12 @@ func (s *Schedule) nextInRealTime(sec int64) (Due, bool) {
 	}
 }
 
-// shown is the latest reading that the wall clock has had up to a second.
-func (s *Schedule) shown(sec int64) int64 {
+// maxWallUntil returns the latest wall time that has occurred up to the Unix time sec. It is ahead of the
+// current wall time just after the clock was set back.
+func (s *Schedule) maxWallUntil(sec int64) int64 {
 	latest := int64(-1 << 62)
 
-	// Changes more than two offsets ago can't have shown anything later.
+	// An instant more than 2*maxOffset ago cannot have had a later wall time.
 	for from := sec; from > sec-2*maxOffset; {
 		at := time.Unix(from, 0).In(s.zone)
 		_, offset := at.Zone()
@@ -78,10 +80,10 @@ func (s *Schedule) shown(sec int64) int64 {
 	return latest
 }
 
-// reach is the first second after sec at which the wall clock shows wall or, if it jumps
-// over that, something later.
-func (s *Schedule) reach(sec, wall int64) (at int64, moved bool) {
-	sec = max(sec, wall-maxOffset) // no clock shows wall before that
+// resolveWall returns the first Unix time from sec on that has the given wall time. If a clock change
+// skips that wall time, it returns the time of the change and sets moved.
+func (s *Schedule) resolveWall(sec, wall int64) (at int64, moved bool) {
+	sec = max(sec, wall-maxOffset) // wall cannot occur earlier in any zone
 	for {
 		offset, end := s.offsetAt(sec)
 		if wall-offset < end {
@@ -91,7 +93,8 @@ func (s *Schedule) reach(sec, wall int64) (at int64, moved bool) {
 	}
 }
 
-// offsetAt is how far the wall clock is ahead of UTC at a second, and until when that holds.
+// offsetAt returns the zone's UTC offset at the Unix time sec, and the time until which that offset is
+// known to apply.
 func (s *Schedule) offsetAt(sec int64) (offset, end int64) {
 	at := time.Unix(sec, 0).In(s.zone)
 	_, ahead := at.Zone()
@@ -101,34 +104,34 @@ func (s *Schedule) offsetAt(sec int64) (offset, end int64) {
 	case until.IsZero():
 		end = 1 << 62
 	case until.Unix() <= sec:
-		end = sec + 3600 // in years to come the bound may be a day early: on 31 December of a leap year
+		end = sec + 3600 // ZoneBounds may end a day early in future leap years, on 31 December
 	default:
 		end = until.Unix()
 	}
 	return int64(ahead), end
 }
 
-// nextWall is the first due wall time from a wall time on.
+// nextWall returns the first matching wall time at or after from.
 func (c *cron) nextWall(from int64) (int64, bool) {
 	at := time.Unix(from, 0).UTC()
 	year, month, day := at.Date()
 	midnight := time.Date(year, month, day, 0, 0, 0, 0, time.UTC).Unix()
 
-	if c.month&(1<<month) != 0 && c.days.in(year, month)&(1<<day) != 0 {
-		if clock, ok := c.nextClock(int(from - midnight)); ok {
-			return midnight + int64(clock), true
+	if c.month&(1<<month) != 0 && c.days.inMonth(year, month)&(1<<day) != 0 {
+		if timeOfDay, ok := c.nextTimeOfDay(int(from - midnight)); ok {
+			return midnight + int64(timeOfDay), true
 		}
 	}
 	midnight, ok := c.nextDay(year, month, day)
 	if !ok {
 		return 0, false
 	}
-	clock, _ := c.nextClock(0)
-	return midnight + int64(clock), true
+	timeOfDay, _ := c.nextTimeOfDay(0)
+	return midnight + int64(timeOfDay), true
 }
 
-// nextClock is the first due second of a day from a second on.
-func (c *cron) nextClock(from int) (int, bool) {
+// nextTimeOfDay returns the first matching time of day at or after from, in seconds since midnight.
+func (c *cron) nextTimeOfDay(from int) (int, bool) {
 	hour, minute, second := from/3600, from/60%60, from%60
 
 	if c.hour&(1<<hour) != 0 {
@@ -146,12 +149,12 @@ func (c *cron) nextClock(from int) (int, bool) {
 	return h*3600 + firstBit(c.minute)*60 + firstBit(c.second), ok
 }
 
-// nextDay is the midnight of the first due day after a date. The calendar repeats after
-// 400 years: what has no day until then never has one.
+// nextDay returns the wall time of midnight on the first matching day after the given date. It searches
+// 400 years, after which the Gregorian calendar repeats.
 func (c *cron) nextDay(year int, month time.Month, day int) (int64, bool) {
 	for limit := min(year+400, maxYear); year <= limit; day = 0 {
 		if c.month&(1<<month) != 0 {
-			if d, ok := nextBit(uint64(c.days.in(year, month)), day+1); ok {
+			if d, ok := nextBit(uint64(c.days.inMonth(year, month)), day+1); ok {
 				return time.Date(year, month, d, 0, 0, 0, 0, time.UTC).Unix(), true
 			}
 		}
@@ -164,43 +167,44 @@ func (c *cron) nextDay(year int, month time.Month, day int) (int64, bool) {
 
 func firstBit(set uint64) int { return bits.TrailingZeros64(set) }
 
-// nextBit is the first member of a set from a number on.
+// nextBit returns the index of the lowest set bit at or above from.
 func nextBit(set uint64, from int) (int, bool) {
 	set &= ^uint64(0) << from
 	return bits.TrailingZeros64(set), set != 0
 }
 
-// days says which days of a month are due.
+// days selects the matching days of a month, from the two day fields of a cron expression and the calendars.
 type days struct {
-	date     uint32   // bit 1 to 31: that day
-	fromLast uint32   // bit n: n days before the last one
-	workday  uint32   // bit 1 to 31: the working day nearest to that day; bit 0: the last one of the month
-	weekday  uint8    // bit 0 is Sunday
-	nth      [7]uint8 // by weekday: bit 1 to 5 for the first to the fifth of the month, bit 0 for the last
-	both     bool     // date and weekday must fit, and not only one of them
+	date      uint32   // bit 1 to 31: that day
+	fromLast  uint32   // bit n: n days before the last one
+	workday   uint32   // bit 1 to 31: the working day nearest to that day; bit 0: the last one of the month
+	weekday   uint8    // bit 0 is Sunday
+	nth       [7]uint8 // by weekday: bit 1 to 5 for the first to the fifth of the month, bit 0 for the last
+	matchBoth bool     // date and weekday must both match; otherwise either is enough
 
 	exclude, include *calendar // nil for none
 }
 
-// in is the set of due days in a month, as bits 1 to 31.
-func (d *days) in(year int, month time.Month) uint32 {
+// inMonth returns the matching days of a month, as bits 1 to 31.
+func (d *days) inMonth(year int, month time.Month) uint32 {
 	m := monthOf(year, month)
 
 	dates, weekdays := d.datesIn(m), d.weekdaysIn(m)
 	due := dates | weekdays
-	if d.both {
+	if d.matchBoth {
 		due = dates & weekdays
 	}
 
 	if d.include != nil {
-		due &= d.include.in(year, month, m)
+		due &= d.include.inMonth(year, month, m)
 	}
 	if d.exclude != nil {
-		due &^= d.exclude.in(year, month, m)
+		due &^= d.exclude.inMonth(year, month, m)
 	}
 	return due
 }
 
+// datesIn returns the days that match the day-of-month field.
 func (d *days) datesIn(m monthShape) uint32 {
 	dates := d.date & m.all
 	for set := d.fromLast; set != 0; set &= set - 1 {
@@ -216,6 +220,7 @@ func (d *days) datesIn(m monthShape) uint32 {
 	return dates
 }
 
+// weekdaysIn returns the days that match the day-of-week field.
 func (d *days) weekdaysIn(m monthShape) uint32 {
 	if d.weekday == everyWeekday {
 		return m.all
@@ -223,26 +228,26 @@ func (d *days) weekdaysIn(m monthShape) uint32 {
 
 	var due uint32
 	for weekday := range 7 {
-		column := m.column(weekday)
+		occurrences := m.daysOnWeekday(weekday)
 		if d.weekday&(1<<weekday) != 0 {
-			due |= column
+			due |= occurrences
 		}
 		for set := d.nth[weekday]; set != 0; set &= set - 1 {
 			if n := bits.TrailingZeros8(set); n == 0 {
-				due |= 1 << (31 - bits.LeadingZeros32(column))
+				due |= 1 << (31 - bits.LeadingZeros32(occurrences))
 			} else {
-				due |= column & (1 << (bits.TrailingZeros32(column) + 7*(n-1)))
+				due |= occurrences & (1 << (bits.TrailingZeros32(occurrences) + 7*(n-1)))
 			}
 		}
 	}
 	return due
 }
 
-// monthShape is all that the days of a month depend on.
+// monthShape holds the properties of a month that the day fields depend on.
 type monthShape struct {
-	length int
-	first  int    // weekday of day 1, 0 for Sunday
-	all    uint32 // bits 1 to length
+	length       int
+	firstWeekday int    // weekday of day 1, 0 for Sunday
+	all          uint32 // bits 1 to length
 }
 
 func monthOf(year int, month time.Month) monthShape {
@@ -251,23 +256,23 @@ func monthOf(year int, month time.Month) monthShape {
 	return monthShape{length, first, uint32(1<<(length+1) - 2)}
 }
 
-// column is all days of one weekday.
-func (m monthShape) column(weekday int) uint32 {
+// daysOnWeekday returns the days of the month that fall on a weekday, as bits 1 to 31.
+func (m monthShape) daysOnWeekday(weekday int) uint32 {
 	const everySeventh = 1 | 1<<7 | 1<<14 | 1<<21 | 1<<28
-	return everySeventh << (1 + (weekday-m.first+7)%7) & m.all
+	return everySeventh << (1 + (weekday-m.firstWeekday+7)%7) & m.all
 }
 
-// workdayNear is the day from Monday to Friday nearest to a day, in the same month; 0 asks
-// for the last one of the month.
+// workdayNear returns the working day (Monday to Friday) nearest to day within the same month. For day 0,
+// it returns the month's last working day.
 func (m monthShape) workdayNear(day int) int {
 	if day == 0 {
 		day = m.length
-		if weekday := (m.first + day - 1) % 7; weekday == 0 {
+		if weekday := (m.firstWeekday + day - 1) % 7; weekday == 0 {
 			return day - 2
 		}
 	}
 
-	switch (m.first + day - 1) % 7 {
+	switch (m.firstWeekday + day - 1) % 7 {
 	case 6:
 		if day == 1 {
 			return 3

@@ -12,11 +12,11 @@ import (
 	"nekoq/services/errs"
 )
 
-// field is one of the six of a cron text.
+// field describes one of the six fields of a cron expression. want describes its syntax in errors.
 type field struct {
 	name     string
 	min, max int
-	names    []string // of min and what follows
+	names    []string // names of the values, starting at min
 	want     string
 }
 
@@ -45,68 +45,69 @@ var macros = map[string]string{
 	"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
 }
 
-// part is one member of the list in a field, and where it stands in the text.
-type part struct {
-	field int
-	text  string
-	at    int
+// listItem is one item of a field's comma-separated list, with its byte offset in the expression.
+type listItem struct {
+	field  int
+	text   string
+	offset int
 }
 
-// cronReader collects what the library's parser doesn't know; the rest goes there.
-type cronReader struct {
-	text  string
-	seed  string
-	plain [6][]string // members for the library's parser
-	own   [6]uint64   // members that were read here
-	days  days
+// cronParser parses the syntax that robfig/cron lacks (L, W, #, ~, wrapping ranges and 7 for Sunday), and
+// delegates the rest to it.
+type cronParser struct {
+	text       string
+	seed       string
+	delegated  [6][]string // by field: the items left for robfigParser
+	parsedBits [6]uint64   // by field: the values parsed here
+	days       days
 }
 
-// library reads numbers, names, ranges, steps and lists.
-var library = robfig.NewParser(robfig.Second | robfig.Minute | robfig.Hour | robfig.Dom | robfig.Month | robfig.Dow)
+// robfigParser parses numbers, names, ranges, steps and lists.
+var robfigParser = robfig.NewParser(robfig.Second | robfig.Minute | robfig.Hour | robfig.Dom | robfig.Month | robfig.Dow)
 
-func readCron(text, seed string) (cron, error) {
-	r := &cronReader{text: text, seed: seed}
-	parts, err := r.split()
+func parseCron(text, seed string) (cron, error) {
+	cp := &cronParser{text: text, seed: seed}
+	items, err := cp.split()
 	if err != nil {
 		return cron{}, err
 	}
 
-	for _, p := range parts {
-		if err := r.read(p); err != nil {
+	for _, item := range items {
+		if err := cp.parseItem(item); err != nil {
 			return cron{}, err
 		}
 	}
 
-	// A field whose members were all read here still needs something for the parser.
-	plain := make([]string, len(fields))
-	for i, members := range r.plain {
-		if plain[i] = strings.Join(members, ","); plain[i] == "" {
-			plain[i] = "*"
+	// robfigParser needs all six fields. Pass * for a field without delegated items, and discard its result below.
+	delegated := make([]string, len(fields))
+	for i, texts := range cp.delegated {
+		if delegated[i] = strings.Join(texts, ","); delegated[i] == "" {
+			delegated[i] = "*"
 		}
 	}
-	parsed, err := library.Parse(strings.Join(plain, " "))
+	parsed, err := robfigParser.Parse(strings.Join(delegated, " "))
 	if err != nil {
-		return cron{}, r.findCulprit(parts, err)
+		return cron{}, cp.locateError(items, err)
 	}
 
 	set := parsed.(*robfig.SpecSchedule)
 	sets := [6]uint64{set.Second, set.Minute, set.Hour, set.Dom, set.Month, set.Dow}
 	for i := range sets {
-		if len(r.plain[i]) == 0 {
+		if len(cp.delegated[i]) == 0 {
 			sets[i] = 0
 		}
-		sets[i] = sets[i]&(1<<60-1) | r.own[i] // the parser keeps a mark for * in the highest bit
+		sets[i] = sets[i]&(1<<60-1) | cp.parsedBits[i] // drop the highest bit, robfig's marker for *
 	}
 
-	r.days.date, r.days.weekday = uint32(sets[dateField]), uint8(sets[weekdayField])
-	return cron{second: sets[secondField], minute: sets[minuteField], hour: sets[hourField], month: sets[monthField], days: r.days}, nil
+	cp.days.date, cp.days.weekday = uint32(sets[dateField]), uint8(sets[weekdayField])
+	return cron{second: sets[secondField], minute: sets[minuteField], hour: sets[hourField], month: sets[monthField], days: cp.days}, nil
 }
 
-// split cuts the text into fields and their members.
-func (r *cronReader) split() ([]part, error) {
-	text := strings.TrimSpace(r.text)
-	if len(text) > maxCron {
-		return nil, errs.Invalid("cron", text, fmt.Sprintf("at most %d bytes", maxCron))
+// split expands a macro and splits the expression into its list items. With five fields, the second is 0.
+func (cp *cronParser) split() ([]listItem, error) {
+	text := strings.TrimSpace(cp.text)
+	if len(text) > maxCronBytes {
+		return nil, errs.Invalid("cron", text, fmt.Sprintf("at most %d bytes", maxCronBytes))
 	}
 	if strings.HasPrefix(text, "TZ=") || strings.HasPrefix(text, "CRON_TZ=") {
 		zone, _, _ := strings.Cut(text, " ")
@@ -117,94 +118,95 @@ func (r *cronReader) split() ([]part, error) {
 		if !ok {
 			return nil, errs.Invalid("cron", text, "@yearly, @monthly, @weekly, @daily, @hourly, or @every with a duration")
 		}
-		text, r.text = full, full
+		text, cp.text = full, full
 	}
 
 	words := strings.Fields(text)
 	if len(words) != 5 && len(words) != 6 {
-		return nil, errs.Invalid("cron", r.text, fmt.Sprintf(
+		return nil, errs.Invalid("cron", cp.text, fmt.Sprintf(
 			"5 fields (minute, hour, day of the month, month, day of the week) or 6 with seconds first; got %d", len(words)))
 	}
 
-	var parts []part
-	number, at := 6-len(words), 0
-	if number == 1 {
-		r.own[secondField] = 1
+	var items []listItem
+	fieldIndex, offset := 6-len(words), 0
+	if fieldIndex == 1 {
+		cp.parsedBits[secondField] = 1
 	}
 	for _, word := range words {
-		at += strings.Index(r.text[at:], word)
-		if (number == dateField || number == weekdayField) && (word[0] == '*' || word[0] == '?') {
-			r.days.both = true // as cron has it since 1987: two given days are "or", with a star it is "and"
+		offset += strings.Index(cp.text[offset:], word)
+		if (fieldIndex == dateField || fieldIndex == weekdayField) && (word[0] == '*' || word[0] == '?') {
+			cp.days.matchBoth = true // as in classic cron: day fields are ORed, unless one starts with a star
 		}
-		for member := range strings.SplitSeq(word, ",") {
-			parts = append(parts, part{number, member, at})
-			at += len(member) + 1
+		for itemText := range strings.SplitSeq(word, ",") {
+			items = append(items, listItem{fieldIndex, itemText, offset})
+			offset += len(itemText) + 1
 		}
-		at-- // there is no comma after the last one
-		number++
+		offset-- // the last item has no comma
+		fieldIndex++
 	}
-	return parts, nil
+	return items, nil
 }
 
-// read takes one member of a list: what the library reads rightly goes there.
-func (r *cronReader) read(p part) error {
-	f := &fields[p.field]
-	body, stepText, hasStep := strings.Cut(p.text, "/")
+// parseItem parses one list item, or delegates it if robfigParser handles it correctly.
+func (cp *cronParser) parseItem(item listItem) error {
+	f := &fields[item.field]
+	body, stepText, hasStep := strings.Cut(item.text, "/")
 	size := f.max - f.min + 1
 
 	step := 1
 	if hasStep {
 		n, err := strconv.ParseUint(stepText, 10, 16)
 		if err != nil || n == 0 || int(n) > size {
-			return r.refuse(p, fmt.Sprintf("a step from 1 to %d after the slash; for longer intervals, use every", size))
+			return cp.itemError(item, fmt.Sprintf("a step from 1 to %d after the slash; for longer intervals, use every", size))
 		}
 		step = int(n)
 	}
 
 	low, high, isRange := strings.Cut(body, "-")
-	from, fromOK := f.number(low)
-	to, toOK := f.number(high)
+	from, fromOK := f.parseValue(low)
+	to, toOK := f.parseValue(high)
 	switch {
 	case body == "":
-		return r.refuse(p, f.want)
+		return cp.itemError(item, f.want)
 	case strings.Contains(body, "~"):
-		return r.readSpread(p, body, step, hasStep)
-	case p.field == dateField && strings.ContainsAny(body, "LWlw") && !hasStep:
-		return r.readDate(p)
-	case p.field == weekdayField && !hasStep && (strings.Contains(body, "#") || !fromOK && strings.HasSuffix(strings.ToUpper(body), "L")):
-		return r.readWeekday(p)
+		return cp.parseSpread(item, body, step, hasStep)
+	case item.field == dateField && strings.ContainsAny(body, "LWlw") && !hasStep:
+		return cp.parseDate(item)
+	case item.field == weekdayField && !hasStep && (strings.Contains(body, "#") || !fromOK && strings.HasSuffix(strings.ToUpper(body), "L")):
+		return cp.parseWeekday(item)
 	case isRange && (!fromOK || !toOK), !isRange && !fromOK && body != "*" && body != "?":
-		return r.refuse(p, f.want)
+		return cp.itemError(item, f.want)
 
-	case !isRange && p.field == weekdayField && from == sunday:
-		r.own[p.field] |= 1
+	case !isRange && item.field == weekdayField && from == altSunday:
+		cp.parsedBits[item.field] |= 1
 	case isRange && f.wraps(from, to):
 		for i := from; i <= to || from > to && i <= to+size; i += step {
-			r.own[p.field] |= 1 << (f.min + (i-f.min)%size)
+			cp.parsedBits[item.field] |= 1 << (f.min + (i-f.min)%size)
 		}
 	default:
-		r.plain[p.field] = append(r.plain[p.field], p.text)
+		cp.delegated[item.field] = append(cp.delegated[item.field], item.text)
 	}
 	return nil
 }
 
-// sunday is the second number that it has.
-const sunday = 7
+// altSunday is the alternative to 0 for Sunday.
+const altSunday = 7
 
-// wraps tells whether a range goes over midnight, or the end of the week, month or year.
+// wraps reports whether a range wraps around the end of the field, such as the hours 22-4. So does a
+// weekday range that ends with 7.
 func (f *field) wraps(from, to int) bool {
-	if f.max == 6 && to == sunday && from <= sunday {
+	if f.max == 6 && to == altSunday && from <= altSunday {
 		return true
 	}
 	last := f.max
 	if f.max == 6 {
-		last = sunday
+		last = altSunday
 	}
 	return from > to && from <= last && to >= f.min
 }
 
-// number reads a number or a name. It doesn't check the bounds.
-func (f *field) number(text string) (int, bool) {
+// parseValue parses a number or a name. It does not check the bounds.
+func (f *field) parseValue(text string) (int, bool) {
 	if i := slices.Index(f.names, strings.ToLower(text)); i >= 0 {
 		return f.min + i, true
 	}
@@ -212,33 +214,33 @@ func (f *field) number(text string) (int, bool) {
 	return int(n), err == nil
 }
 
-// readSpread reads ~, a~b and ~/n: a value picked by the job's name, so that jobs don't all
-// run at once. Days go up to 28, so that every month has them.
-func (r *cronReader) readSpread(p part, body string, step int, hasStep bool) error {
-	f := &fields[p.field]
+// parseSpread parses ~, a~b and ~/n. They select a value by hashing the job's name, so that jobs do not
+// all run at once. By default days go only up to 28, so that every month has them.
+func (cp *cronParser) parseSpread(item listItem, body string, step int, hasStep bool) error {
+	f := &fields[item.field]
 	from, to := f.min, f.max
-	if p.field == dateField {
+	if item.field == dateField {
 		to = 28
 	}
 
 	low, high, _ := strings.Cut(body, "~")
 	fromOK, toOK := true, true
 	if low != "" {
-		from, fromOK = f.number(low)
+		from, fromOK = f.parseValue(low)
 	}
 	if high != "" {
-		to, toOK = f.number(high)
+		to, toOK = f.parseValue(high)
 	}
 	if !fromOK || !toOK || from < f.min || to > f.max || from > to {
-		return r.refuse(p, fmt.Sprintf("~ or a range such as %d~%d", f.min, f.max))
+		return cp.itemError(item, fmt.Sprintf("~ or a range such as %d~%d", f.min, f.max))
 	}
 
 	width := to - from + 1
 	if hasStep {
 		width = min(width, step)
 	}
-	for i := from + int(spread(r.seed, f.name)%uint64(width)); i <= to; i += step {
-		r.own[p.field] |= 1 << i
+	for i := from + int(spreadHash(cp.seed, f.name)%uint64(width)); i <= to; i += step {
+		cp.parsedBits[item.field] |= 1 << i
 		if !hasStep {
 			break
 		}
@@ -246,99 +248,99 @@ func (r *cronReader) readSpread(p part, body string, step int, hasStep bool) err
 	return nil
 }
 
-// readDate reads L, L-3, 15W and LW.
-func (r *cronReader) readDate(p part) error {
-	text := strings.ToUpper(p.text)
+// parseDate parses L, L-3, 15W and LW.
+func (cp *cronParser) parseDate(item listItem) error {
+	text := strings.ToUpper(item.text)
 	if text == "L" || text == "LW" {
 		if text == "L" {
-			r.days.fromLast |= 1
+			cp.days.fromLast |= 1
 		} else {
-			r.days.workday |= 1
+			cp.days.workday |= 1
 		}
 		return nil
 	}
 
 	if before, ok := strings.CutPrefix(text, "L-"); ok {
 		if n, err := strconv.ParseUint(before, 10, 8); err == nil && n <= 30 {
-			r.days.fromLast |= 1 << n
+			cp.days.fromLast |= 1 << n
 			return nil
 		}
 	}
 	if day, ok := strings.CutSuffix(text, "W"); ok {
 		if n, err := strconv.ParseUint(day, 10, 8); err == nil && n >= 1 && n <= 31 {
-			r.days.workday |= 1 << n
+			cp.days.workday |= 1 << n
 			return nil
 		}
 	}
-	return r.refuse(p, "L for the last day, L-1 to L-30 for days before it, 15W for the working day nearest to the 15th, LW for the last one")
+	return cp.itemError(item, "L for the last day, L-1 to L-30 for days before it, 15W for the working day nearest to the 15th, LW for the last one")
 }
 
-// readWeekday reads MON#1 and FRIL.
-func (r *cronReader) readWeekday(p part) error {
-	f := &fields[p.field]
-	name, nth, hasNth := strings.Cut(p.text, "#")
+// parseWeekday parses MON#1 and FRIL.
+func (cp *cronParser) parseWeekday(item listItem) error {
+	f := &fields[item.field]
+	name, nth, hasNth := strings.Cut(item.text, "#")
 	bit := uint64(0)
 	if hasNth {
 		n, err := strconv.ParseUint(nth, 10, 8)
 		if err != nil || n < 1 || n > 5 {
-			return r.refuse(p, "a number from 1 to 5 after #")
+			return cp.itemError(item, "a number from 1 to 5 after #")
 		}
 		bit = n
 	} else {
 		name = name[:len(name)-1]
 	}
 
-	weekday, ok := f.number(name)
+	weekday, ok := f.parseValue(name)
 	if !ok || weekday > 7 {
-		return r.refuse(p, f.want)
+		return cp.itemError(item, f.want)
 	}
-	r.days.nth[weekday%7] |= 1 << bit
+	cp.days.nth[weekday%7] |= 1 << bit
 	return nil
 }
 
-// findCulprit names the member that the library refused.
-func (r *cronReader) findCulprit(parts []part, cause error) error {
-	for _, p := range parts {
-		if !slices.Contains(r.plain[p.field], p.text) {
+// locateError finds the item that robfigParser rejected by parsing each one alone, and returns an error for it.
+func (cp *cronParser) locateError(items []listItem, cause error) error {
+	for _, item := range items {
+		if !slices.Contains(cp.delegated[item.field], item.text) {
 			continue
 		}
-		one := []string{"*", "*", "*", "*", "*", "*"}
-		one[p.field] = p.text
-		if _, err := library.Parse(strings.Join(one, " ")); err != nil {
-			return r.refuse(p, fields[p.field].want)
+		probe := []string{"*", "*", "*", "*", "*", "*"}
+		probe[item.field] = item.text
+		if _, err := robfigParser.Parse(strings.Join(probe, " ")); err != nil {
+			return cp.itemError(item, fields[item.field].want)
 		}
 	}
-	return errs.Invalid("cron", r.text, "a cron expression").Wrap(cause)
+	return errs.Invalid("cron", cp.text, "a cron expression").Wrap(cause)
 }
 
-// refuse says what is wrong, where it stands and what would be right.
-func (r *cronReader) refuse(p part, want string) error {
-	shown := p.text
-	if shown == "" {
-		shown = "nothing"
+// itemError returns an error with the invalid item, its position and the expected syntax.
+func (cp *cronParser) itemError(item listItem, want string) error {
+	quoted := item.text
+	if quoted == "" {
+		quoted = "nothing"
 	} else {
-		shown = strconv.Quote(shown)
+		quoted = strconv.Quote(quoted)
 	}
-	place := fmt.Sprintf("character %d", p.at+1)
-	if p.field > 0 || len(strings.Fields(r.text)) == 6 {
-		place += ", the " + fields[p.field].name
+	position := fmt.Sprintf("character %d", item.offset+1)
+	if item.field > 0 || len(strings.Fields(cp.text)) == 6 {
+		position += ", the " + fields[item.field].name
 	}
 
-	return errs.New(errs.InvalidArgument, "cron: %s at %s is not valid: want %s", shown, place, want).
-		With(errs.Detail{Field: "cron", Value: r.text, Limit: want, Help: "see " + place}).
-		Wrap(&PositionError{Offset: p.at, Length: len(p.text)})
+	return errs.New(errs.InvalidArgument, "cron: %s at %s is not valid: want %s", quoted, position, want).
+		With(errs.Detail{Field: "cron", Value: cp.text, Limit: want, Help: "see " + position}).
+		Wrap(&PositionError{Offset: item.offset, Length: len(item.text)})
 }
 
-// PositionError is the cause of an error about a part of the cron text: where that part stands, in bytes.
+// PositionError locates the invalid part of a cron expression, in bytes. Errors of Parse wrap it.
 type PositionError struct{ Offset, Length int }
 
-func (p *PositionError) Error() string { return fmt.Sprintf("at byte %d", p.Offset) }
+func (e *PositionError) Error() string { return fmt.Sprintf("at byte %d", e.Offset) }
 
-// PositionOf tells which part of the cron text an error is about.
+// PositionOf returns the byte range of the cron expression that err refers to, if any.
 func PositionOf(err error) (offset, length int, ok bool) {
-	var p *PositionError
-	if errors.As(err, &p) {
-		return p.Offset, p.Length, true
+	var posErr *PositionError
+	if errors.As(err, &posErr) {
+		return posErr.Offset, posErr.Length, true
 	}
 	return 0, 0, false
 }

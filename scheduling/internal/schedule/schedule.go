@@ -1,20 +1,20 @@
-// Package schedule computes when jobs are due: cron texts, intervals, single times
-// and delays after the end of a run, each in a time zone, with days that are left out.
+// Package schedule computes when jobs are due. A schedule is a cron expression, an interval, a single
+// time or a delay after the previous run. Each has a time zone and may exclude days.
 //
-// A due time is decided on the wall clock and then looked up in real time:
+// Cron expressions are matched against local time. Clock changes, such as daylight saving time, are
+// handled as follows:
 //
-//   - Cron with every hour (`*`) follows real time. When the clock is put back, the
-//     repeated hour has its runs twice.
-//   - Any other cron has each wall time once a day. What the clock jumps over is due
-//     at once after the jump, several such times together once. Of a repeated time the
-//     first copy counts.
+//   - An expression that matches every hour follows real time. When the clock is set back, it runs in
+//     both occurrences of the repeated hour.
+//   - Any other expression matches each local time once a day. Times that the clock skips result in a
+//     single run immediately after the change. A repeated time is due only at its first occurrence.
 //
-// Times are whole milliseconds. A Schedule never changes and is safe for concurrent
-// use. Two nodes with other time zone data may differ, so the leader computes and
-// carries the result in its commands: no applier imports this package.
+// Times are whole milliseconds. A Schedule is immutable and safe for concurrent use. Nodes with different
+// time zone data may disagree, so the leader computes due times and puts them into its commands: no
+// applier imports this package.
 //
-// Only this package imports robfig/cron, and only its parser: its clock loses and
-// doubles runs where clocks change, and never returns for some texts.
+// Only this package imports robfig/cron, and it uses only the parser. The library's own scheduling skips
+// or duplicates runs at clock changes, and never returns for some expressions.
 package schedule
 
 import (
@@ -28,35 +28,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// Spec is a schedule as people give it. Exactly one of Cron, Every, At and AfterEnd is set.
+// Spec is an unparsed schedule. Exactly one of Cron, Every, At and AfterEnd must be set.
 type Spec struct {
 	Cron     string        // 5 fields, or 6 with seconds first; a macro such as @daily; or "@every 90m"
-	Every    time.Duration // from Anchor on, at least MinEvery
-	Anchor   time.Time     // where Every counts from: the job's creation or a given start; zero for Monday, 0:00 UTC
+	Every    time.Duration // interval counted from Anchor; at least MinEvery
+	Anchor   time.Time     // the job's creation or start time; zero aligns Every to Monday, 0:00 UTC
 	At       time.Time     // one time only
-	AfterEnd time.Duration // after the end of the run before, at least MinEvery
+	AfterEnd time.Duration // delay after the previous run ends; at least MinEvery
 
 	Zone       string        // IANA name; "" is UTC
 	Start, End time.Time     // nothing is due before Start or after End; zero for no bound
-	Jitter     time.Duration // each job is late by a part of this, always the same one, picked by Seed
+	Jitter     time.Duration // upper bound of a constant delay that is derived from Seed
 	Seed       string        // area and name of the job, for ~ and Jitter
 
 	Exclude []Calendar // never due on these days
 	Include []Calendar // if there are any, due only on these days
 }
 
-// Bounds of what a Spec may hold.
+// Limits of a Spec.
 const (
-	MinEvery  = time.Second
-	MaxEvery  = 100 * 366 * 24 * time.Hour
-	MaxJitter = 24 * time.Hour
-	maxCron   = 1024 // bytes
+	MinEvery     = time.Second
+	MaxEvery     = 100 * 366 * 24 * time.Hour
+	MaxJitter    = 24 * time.Hour
+	maxCronBytes = 1024
 )
 
 // Due is one due time.
 type Due struct {
 	At    time.Time // in UTC
-	Moved bool      // the clock jumped over the time, so it is due right after the jump
+	Moved bool      // a clock change skipped the scheduled time; At is the time of the change
 }
 
 type kind uint8
@@ -68,22 +68,22 @@ const (
 	byDelay
 )
 
-// Schedule is a Spec that was checked and can be computed with.
+// Schedule is a parsed and validated Spec.
 type Schedule struct {
-	kind       kind
-	zone       *time.Location
-	cron       cron          // its days also hold the calendars of the other kinds
-	step       time.Duration // Every or AfterEnd
-	first      time.Time     // Anchor or At
-	start, end time.Time
-	shift      time.Duration // this job's part of the jitter
-	exclude    []Calendar
-	include    []Calendar
+	kind         kind
+	zone         *time.Location
+	cron         cron          // for the other kinds, holds only the calendars
+	step         time.Duration // Every or AfterEnd
+	first        time.Time     // Anchor or At
+	start, end   time.Time
+	jitterOffset time.Duration // this job's delay, less than Spec.Jitter
+	exclude      []Calendar
+	include      []Calendar
 }
 
-// Parse checks a spec. What it refuses is an *errs.Error that names the field, the
-// place in it and the reason. A schedule that never comes due, such as 30 February,
-// is refused; one whose times have all passed is not.
+// Parse validates a spec. Errors are of type *errs.Error and give the field, the position in it and the
+// reason. A schedule that is never due, such as 30 February, is rejected; a schedule whose times have all
+// passed is accepted.
 func Parse(spec Spec) (*Schedule, error) {
 	if err := checkBounds(&spec); err != nil {
 		return nil, err
@@ -98,21 +98,21 @@ func Parse(spec Spec) (*Schedule, error) {
 	if s.zone, err = LoadZone(spec.Zone); err != nil {
 		return nil, err
 	}
-	if err := s.readTimes(&spec); err != nil {
+	if err := s.parseTiming(&spec); err != nil {
 		return nil, err
 	}
-	if s.cron.days.exclude, err = readCalendars("exclude", spec.Exclude); err != nil {
+	if s.cron.days.exclude, err = parseCalendars("exclude", spec.Exclude); err != nil {
 		return nil, err
 	}
-	if s.cron.days.include, err = readCalendars("include", spec.Include); err != nil {
+	if s.cron.days.include, err = parseCalendars("include", spec.Include); err != nil {
 		return nil, err
 	}
 
 	if ms := spec.Jitter.Milliseconds(); ms > 0 {
-		s.shift = time.Duration(spread(spec.Seed, "jitter")%uint64(ms)) * time.Millisecond
+		s.jitterOffset = time.Duration(spreadHash(spec.Seed, "jitter")%uint64(ms)) * time.Millisecond
 	}
-	if !s.everDue() {
-		return nil, neverDue(&spec)
+	if !s.isEverDue() {
+		return nil, neverDueError(&spec)
 	}
 	return s, nil
 }
@@ -137,7 +137,8 @@ func checkBounds(spec *Spec) error {
 	return nil
 }
 
-func (s *Schedule) readTimes(spec *Spec) error {
+// parseTiming sets the schedule's kind and the fields that belong to it.
+func (s *Schedule) parseTiming(spec *Spec) error {
 	every, field := spec.Every, "every"
 	if text, ok := strings.CutPrefix(strings.TrimSpace(spec.Cron), "@every "); ok {
 		d, err := time.ParseDuration(strings.TrimSpace(text))
@@ -159,7 +160,7 @@ func (s *Schedule) readTimes(spec *Spec) error {
 	case !spec.At.IsZero():
 		s.kind, s.first = byDate, floorMilli(spec.At)
 	default:
-		s.cron, err = readCron(spec.Cron, spec.Seed)
+		s.cron, err = parseCron(spec.Cron, spec.Seed)
 	}
 	return err
 }
@@ -171,11 +172,11 @@ func checkStep(field string, d time.Duration) error {
 	return nil
 }
 
-// Next is the first due time after a time. False means that there is none, ever.
-// After the end of a run, ask with that end: it counts for AfterEnd.
+// Next returns the first due time after the given time, or false if there is none. For an AfterEnd
+// schedule, pass the end of the previous run.
 func (s *Schedule) Next(after time.Time) (Due, bool) {
-	// The jitter is the same for all due times of a job, so all else computes without it.
-	from := after.Add(-s.shift)
+	// The jitter offset is constant, so subtract it here and add it to the result.
+	from := after.Add(-s.jitterOffset)
 	if !s.start.IsZero() && from.Before(s.start) {
 		from = s.start.Add(-1)
 	}
@@ -188,7 +189,7 @@ func (s *Schedule) Next(after time.Time) (Due, bool) {
 	case byInterval:
 		due, ok = s.nextByInterval(from)
 	case byDate:
-		due, ok = Due{At: s.first}, s.first.After(from) && s.allows(s.first)
+		due, ok = Due{At: s.first}, s.first.After(from) && s.isDayAllowed(s.first)
 	case byDelay:
 		due, ok = s.nextByDelay(after)
 	}
@@ -196,27 +197,27 @@ func (s *Schedule) Next(after time.Time) (Due, bool) {
 	if !ok || !s.end.IsZero() && due.At.After(s.end) || due.At.Year() > maxYear {
 		return Due{}, false
 	}
-	due.At = due.At.Add(s.shift).UTC()
+	due.At = due.At.Add(s.jitterOffset).UTC()
 	return due, true
 }
 
-// maxYear is the last that RFC 3339 can write.
+// maxYear is the last year that RFC 3339 can represent.
 const maxYear = 9999
 
 func (s *Schedule) nextByInterval(from time.Time) (Due, bool) {
-	limit := from.Year() + 100 // an interval of a week may fall on an excluded weekday each time
+	limit := from.Year() + 100 // a weekly interval may always fall on an excluded weekday
 
 	for {
 		at := s.first
 		if !from.Before(at) {
-			n := seconds(from, at) / s.step.Seconds()
+			n := secondsLowerBound(from, at) / s.step.Seconds()
 			at = addSteps(at, s.step, int64(n))
 			for !at.After(from) {
 				at = at.Add(s.step)
 			}
 		}
 
-		if s.allows(at) {
+		if s.isDayAllowed(at) {
 			return Due{At: at}, true
 		}
 		day, ok := s.nextAllowedDay(at)
@@ -227,8 +228,9 @@ func (s *Schedule) nextByInterval(from time.Time) (Due, bool) {
 	}
 }
 
-// seconds is how long from is after at, less one step's rounding: a Duration ends at 292 years.
-func seconds(from, at time.Time) float64 {
+// secondsLowerBound returns the seconds from at to from, less one so that rounding never overestimates.
+// It avoids time.Duration, which is limited to 292 years.
+func secondsLowerBound(from, at time.Time) float64 {
 	return math.Max(0, float64(from.Unix()-at.Unix())-1)
 }
 
@@ -247,7 +249,7 @@ func (s *Schedule) nextByDelay(after time.Time) (Due, bool) {
 	if at.Before(s.start) {
 		at = s.start
 	}
-	if s.allows(at) {
+	if s.isDayAllowed(at) {
 		return Due{At: at}, true
 	}
 
@@ -255,28 +257,28 @@ func (s *Schedule) nextByDelay(after time.Time) (Due, bool) {
 	return Due{At: day}, ok
 }
 
-// allows tells whether the calendars have nothing against the day of a time.
-func (s *Schedule) allows(at time.Time) bool {
+// isDayAllowed reports whether the calendars allow the local day that contains at.
+func (s *Schedule) isDayAllowed(at time.Time) bool {
 	if s.cron.days.exclude == nil && s.cron.days.include == nil {
 		return true
 	}
 	year, month, day := at.In(s.zone).Date()
-	return s.cron.days.in(year, month)&(1<<day) != 0
+	return s.cron.days.inMonth(year, month)&(1<<day) != 0
 }
 
-// nextAllowedDay is the beginning of the first allowed day after that of a time.
+// nextAllowedDay returns the start of the first allowed day after the day that contains at.
 func (s *Schedule) nextAllowedDay(at time.Time) (time.Time, bool) {
 	year, month, day := at.In(s.zone).Date()
 	wall, ok := s.cron.nextDay(year, month, day)
 	if !ok {
 		return time.Time{}, false
 	}
-	sec, _ := s.reach(at.Unix(), wall)
+	sec, _ := s.resolveWall(at.Unix(), wall)
 	return time.Unix(sec, 0), true
 }
 
-// everDue tells whether the schedule has a due time at all, passed or not.
-func (s *Schedule) everDue() bool {
+// isEverDue reports whether the schedule has any due time, past or future.
+func (s *Schedule) isEverDue() bool {
 	from := time.Unix(0, 0)
 	switch {
 	case !s.start.IsZero():
@@ -286,11 +288,11 @@ func (s *Schedule) everDue() bool {
 	case !s.end.IsZero():
 		from = s.end.AddDate(-100, 0, 0)
 	}
-	_, ok := s.Next(from.Add(s.shift))
+	_, ok := s.Next(from.Add(s.jitterOffset))
 	return ok
 }
 
-func neverDue(spec *Spec) error {
+func neverDueError(spec *Spec) error {
 	field, value := "cron", spec.Cron
 	switch {
 	case spec.Every != 0:
@@ -301,49 +303,49 @@ func neverDue(spec *Spec) error {
 		field, value = "at", spec.At.Format(time.RFC3339)
 	}
 
-	why := "that day does not exist in any year"
+	reason := "that day does not exist in any year"
 	if len(spec.Exclude)+len(spec.Include) > 0 || !spec.Start.IsZero() || !spec.End.IsZero() {
-		why = "start, end, include and exclude leave no valid day"
+		reason = "start, end, include and exclude leave no valid day"
 	}
-	return errs.New(errs.InvalidArgument, "%s: %q never matches: %s", field, value, why).
-		With(errs.Detail{Field: field, Value: value, Limit: "a schedule that matches at least once", Help: why})
+	return errs.New(errs.InvalidArgument, "%s: %q never matches: %s", field, value, reason).
+		With(errs.Detail{Field: field, Value: value, Limit: "a schedule that matches at least once", Help: reason})
 }
 
-// zones keeps what was loaded: loading reads a file. Only names that exist are kept.
-var zones sync.Map
+// zoneCache maps valid names to their *time.Location, because loading a zone reads a file.
+var zoneCache sync.Map
 
 // LoadZone returns the time zone of an IANA name; "" is UTC.
 func LoadZone(name string) (*time.Location, error) {
 	if name == "" || name == "UTC" {
 		return time.UTC, nil
 	}
-	if zone, ok := zones.Load(name); ok {
+	if zone, ok := zoneCache.Load(name); ok {
 		return zone.(*time.Location), nil
 	}
 
 	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" { // that one differs between nodes
+	if err != nil || name == "Local" { // Local differs between nodes
 		return nil, errs.Invalid("zone", name, `a time zone name such as "Europe/Berlin" or "UTC"`)
 	}
-	zones.Store(name, zone)
+	zoneCache.Store(name, zone)
 	return zone, nil
 }
 
-// spread is a number that is always the same for a job and a purpose, and differs between jobs.
-func spread(seed, purpose string) uint64 {
+// spreadHash returns a stable hash of a job's seed and a purpose, for spreading jobs over time.
+func spreadHash(seed, purpose string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(purpose))
 	h.Write([]byte{0})
 	h.Write([]byte(seed))
 
-	// The low bits of FNV differ little between names that differ in their last letter.
+	// Mix the bits: FNV's low bits vary little between names that differ only in their last letter.
 	n := h.Sum64()
 	n ^= n >> 32
 	n *= 0x9e3779b97f4a7c15
 	return n ^ n>>29
 }
 
-// floorMilli drops what is finer than a millisecond, and the zone.
+// floorMilli truncates t to milliseconds and converts it to UTC.
 func floorMilli(t time.Time) time.Time {
 	if t.IsZero() {
 		return time.Time{}

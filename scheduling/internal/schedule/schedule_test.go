@@ -31,7 +31,7 @@ func parse(t testing.TB, spec Spec) *Schedule {
 	return s
 }
 
-// What others got wrong on the days when clocks change, and beside them.
+// The cases cover mistakes that other schedulers made on and around clock changes.
 func TestDueTimes(t *testing.T) {
 	cases := []struct {
 		name, cron, zone, after string
@@ -90,8 +90,8 @@ func TestDueTimes(t *testing.T) {
 	}
 }
 
-// The other kinds, with bounds and calendars.
-func TestOtherKinds(t *testing.T) {
+// Intervals, single times and delays respect bounds and calendars.
+func TestNonCronSchedules(t *testing.T) {
 	made := at(t, "2027-03-01T10:00:00.5Z")
 	cases := []struct {
 		name  string
@@ -150,9 +150,9 @@ func TestOtherKinds(t *testing.T) {
 	}
 }
 
-// Refused texts say what is wrong and where. Some of these make other libraries panic,
-// run every second or never return.
-func TestRefused(t *testing.T) {
+// Errors say what is wrong and where. Some of these expressions make other libraries panic, run every
+// second or never return.
+func TestInvalidSchedulesAreRejected(t *testing.T) {
 	cases := []struct {
 		spec   Spec
 		says   string
@@ -203,7 +203,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// A job picks its own place within ~ and jitter, and keeps it; a thousand jobs fill the room.
+// Each job gets a stable value for ~ and jitter, and a thousand jobs cover the whole range.
 func TestSpread(t *testing.T) {
 	start := at(t, "2027-01-01T00:00:00Z")
 	var minutes uint64
@@ -227,9 +227,8 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// Around clock changes, Next gives what one gets by looking at the clock on the wall
-// minute by minute.
-func TestNextAgainstTheClockOnTheWall(t *testing.T) {
+// Around clock changes, Next agrees with checking the local time minute by minute.
+func TestNextMatchesMinuteByMinuteScan(t *testing.T) {
 	changes := []struct{ zone, day string }{
 		{"Europe/Berlin", "2027-03-28"},
 		{"Europe/Berlin", "2027-10-31"},
@@ -291,7 +290,7 @@ func TestNextAgainstTheClockOnTheWall(t *testing.T) {
 func watchTheClock(s *Schedule, from, until time.Time) []time.Time {
 	fits := func(wall time.Time) bool {
 		_, month, date := wall.Date()
-		return s.cron.month&(1<<month) != 0 && s.cron.days.in(wall.Year(), month)&(1<<date) != 0 &&
+		return s.cron.month&(1<<month) != 0 && s.cron.days.inMonth(wall.Year(), month)&(1<<date) != 0 &&
 			s.cron.hour&(1<<wall.Hour()) != 0 && s.cron.minute&(1<<wall.Minute()) != 0
 	}
 
@@ -351,7 +350,7 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// Whatever text is given: it is refused, or its next time is later and has words in both languages.
+// Any input is either rejected, or has a later next time and a description in both languages.
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"* * * * *", "*/5 9-17 * * MON-FRI", "0 0 L-3,15W * 5#3", "~ ~/3 ~ * *", "@every 5m", "TZ=UTC", ", * * * *", "0 0 30 2 *", "59 59 23 31 12 7", "0 0 29 2 MON",

@@ -76,7 +76,7 @@ func TestSkipAgreesWithNext(t *testing.T) {
 }
 
 func TestSkipStepsPerYear(t *testing.T) {
-	const year = 365 * secondsOfDay
+	const year = 365 * secondsPerDay
 	weekends := []Calendar{{Days: []string{"sat/sun"}}}
 	for _, c := range []struct {
 		spec     Spec
@@ -86,8 +86,8 @@ func TestSkipStepsPerYear(t *testing.T) {
 		{Spec{Every: time.Second, Zone: "Europe/Berlin"}, year, 1},
 		{Spec{Cron: "* * * * * *"}, year, 12},
 		{Spec{Cron: "* * * * * *", Zone: "Europe/Berlin"}, year, 16},
-		{Spec{Cron: "* * * * * *", Exclude: weekends}, 261 * secondsOfDay, 12},
-		{Spec{Every: time.Second, Exclude: weekends}, 261 * secondsOfDay, 53 + 12},
+		{Spec{Cron: "* * * * * *", Exclude: weekends}, 261 * secondsPerDay, 12},
+		{Spec{Every: time.Second, Exclude: weekends}, 261 * secondsPerDay, 53 + 12},
 	} {
 		s, after, until := parse(t, c.spec), at(t, "2026-12-31T23:59:59Z"), at(t, "2027-12-31T23:59:59Z")
 		steps := 0

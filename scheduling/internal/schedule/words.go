@@ -9,51 +9,53 @@ import (
 	"time"
 )
 
-// Describe says in words when the schedule is due. Languages are "en" and "zh"; what is
-// neither is English.
+// Describe returns a human-readable description of the schedule: in Chinese if lang starts with "zh", and
+// otherwise in English.
 func (s *Schedule) Describe(lang string) string {
-	w := &words{zh: strings.HasPrefix(strings.ToLower(lang), "zh")}
+	desc := &describer{zh: strings.HasPrefix(strings.ToLower(lang), "zh")}
 
 	var text string
 	switch s.kind {
 	case byInterval:
-		text = w.say("every %s", w.duration(s.step))
+		text = desc.sprintf("every %s", desc.duration(s.step))
 		if strings.Count(text, " ") == 2 {
 			text = strings.Replace(text, "every 1 ", "every ", 1)
 		}
 	case byDelay:
-		text = w.say("%s after the previous run ends", w.duration(s.step))
+		text = desc.sprintf("%s after the previous run ends", desc.duration(s.step))
 	case byDate:
-		text = w.say("once, on %s", s.moment(s.first))
+		text = desc.sprintf("once, on %s", s.formatTime(s.first))
 	default:
-		text = w.cron(&s.cron)
+		text = desc.cron(&s.cron)
 	}
 
-	text += w.calendars("except on %s", s.exclude) + w.calendars("only on %s", s.include)
+	text += desc.calendars("except on %s", s.exclude) + desc.calendars("only on %s", s.include)
 	if !s.start.IsZero() {
-		text += w.say(", from %s", s.moment(s.start))
+		text += desc.sprintf(", from %s", s.formatTime(s.start))
 	}
 	if !s.end.IsZero() {
-		text += w.say(", until %s", s.moment(s.end))
+		text += desc.sprintf(", until %s", s.formatTime(s.end))
 	}
-	if s.shift > 0 {
-		text += w.say(", delayed by %s to spread the load", w.duration(s.shift))
+	if s.jitterOffset > 0 {
+		text += desc.sprintf(", delayed by %s to spread the load", desc.duration(s.jitterOffset))
 	}
 	if s.kind == byCron {
-		text += w.say(" (%s time)", s.zone.String())
+		text += desc.sprintf(" (%s time)", s.zone.String())
 	}
-	if w.zh {
+	if desc.zh {
 		return text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-func (s *Schedule) moment(t time.Time) string { return t.In(s.zone).Format("2006-01-02 15:04:05 MST") }
+func (s *Schedule) formatTime(t time.Time) string {
+	return t.In(s.zone).Format("2006-01-02 15:04:05 MST")
+}
 
-// words speaks one language. Texts are written in English; chinese has the others.
-type words struct{ zh bool }
+// describer builds the phrases of a description in English or Chinese.
+type describer struct{ zh bool }
 
-var chinese = map[string]string{
+var chineseFormats = map[string]string{
 	"every %s":                           "每 %s",
 	"%s after the previous run ends":     "上次运行结束后 %s",
 	"once, on %s":                        "一次，%s",
@@ -96,199 +98,202 @@ var chinese = map[string]string{
 	"%s if it is %s":                      "%[2]s，且为%[1]s",
 }
 
-func (w *words) say(format string, args ...any) string {
-	if w.zh {
-		format = chinese[format]
+// sprintf translates an English format and applies it. Every format must have an entry in chineseFormats.
+func (desc *describer) sprintf(format string, args ...any) string {
+	if desc.zh {
+		format = chineseFormats[format]
 	}
 	return fmt.Sprintf(format, args...)
 }
 
-// pick takes one of two words, for what is no format.
-func (w *words) pick(en, zh string) string {
-	if w.zh {
+// pick returns en or zh, depending on the language.
+func (desc *describer) pick(en, zh string) string {
+	if desc.zh {
 		return zh
 	}
 	return en
 }
 
-// join writes a list as people do: "a, b and c".
-func (w *words) join(list []string) string {
+// join formats a list as "a, b and c".
+func (desc *describer) join(list []string) string {
 	if len(list) < 2 {
 		return strings.Join(list, "")
 	}
-	if w.zh {
+	if desc.zh {
 		return strings.Join(list, "、")
 	}
 	last := len(list) - 1
 	return strings.Join(list[:last], ", ") + " and " + list[last]
 }
 
-// cron puts time, days and months together.
-func (w *words) cron(c *cron) string {
-	text, isClock := w.time(c)
+// cron describes the times, days and months of a cron expression.
+func (desc *describer) cron(c *cron) string {
+	text, isTimeList := desc.timeOfDay(c)
 
-	days := w.days(&c.days)
+	days := desc.days(&c.days)
 	switch {
 	case days != "":
-		text = w.say("%s on %s", text, days)
-	case isClock:
-		text = w.say("%s every day", text)
+		text = desc.sprintf("%s on %s", text, days)
+	case isTimeList:
+		text = desc.sprintf("%s every day", text)
 	}
 	if c.month != everyMinute.month {
-		text = w.say("%s in %s", text, w.runs(c.month, 12, w.month))
+		text = desc.sprintf("%s in %s", text, desc.ranges(c.month, 12, desc.month))
 	}
 	return text
 }
 
-// time says when within a day. isClock tells that these are a few times such as "at 09:30".
-func (w *words) time(c *cron) (text string, isClock bool) {
+// timeOfDay describes the second, minute and hour fields. isTimeList reports whether the result lists
+// individual times, such as "at 09:30".
+func (desc *describer) timeOfDay(c *cron) (text string, isTimeList bool) {
 	const allMinutes = 1<<60 - 1
 	minutes, hours := bits.OnesCount64(c.minute), bits.OnesCount64(c.hour)
 	minute := firstBit(c.minute)
 
 	if bits.OnesCount64(c.second) > 1 {
-		return w.seconds(c, allMinutes), false
+		return desc.seconds(c, allMinutes), false
 	}
 	if hours*minutes <= 6 {
-		return w.say("at %s", w.join(clockTimes(c))), true
+		return desc.sprintf("at %s", desc.join(clockTimes(c))), true
 	}
 
-	// One minute of many hours is told by the hours.
+	// With one run per matching hour, describe the pattern of the hours.
 	if minutes == 1 && firstBit(c.second) == 0 {
 		step, even := evenStep(c.hour, 24)
-		switch first, last, ok := oneRun(c.hour, 24); {
+		switch first, last, ok := singleRange(c.hour, 24); {
 		case hours == 24 && minute == 0:
-			return w.say("every hour"), false
+			return desc.sprintf("every hour"), false
 		case hours == 24:
-			return w.say("every hour at minute %d", minute), false
+			return desc.sprintf("every hour at minute %d", minute), false
 		case even && minute == 0:
-			return w.say("every %d hours", step), false
+			return desc.sprintf("every %d hours", step), false
 		case even:
-			return w.say("every %d hours at minute %d", step, minute), false
+			return desc.sprintf("every %d hours at minute %d", step, minute), false
 		case ok:
-			return w.say("every hour from %s to %s", clock(first, minute), clock(last, minute)), false
+			return desc.sprintf("every hour from %s to %s", formatClock(first, minute), formatClock(last, minute)), false
 		}
 	}
 
-	text = w.every(c.minute, "every minute", "every %d minutes", "minute %s")
+	text = desc.every(c.minute, "every minute", "every %d minutes", "minute %s")
 	if c.minute != allMinutes && c.hour == everyHour {
 		if _, even := evenStep(c.minute, 60); !even {
-			text = w.say("%s of every hour", text)
+			text = desc.sprintf("%s of every hour", text)
 		}
 	}
 	if second := firstBit(c.second); second != 0 {
-		text = w.say("%s of %s", w.say("second %s", strconv.Itoa(second)), text)
+		text = desc.sprintf("%s of %s", desc.sprintf("second %s", strconv.Itoa(second)), text)
 	}
-	return w.within(w.begin(text), c.hour), false
+	return desc.withHours(desc.prefixAt(text), c.hour), false
 }
 
-// seconds says it for a text with several seconds.
-func (w *words) seconds(c *cron, allMinutes uint64) string {
-	text := w.every(c.second, "every second", "every %d seconds", "second %s")
+// seconds is timeOfDay for an expression that matches several seconds of a minute.
+func (desc *describer) seconds(c *cron, allMinutes uint64) string {
+	text := desc.every(c.second, "every second", "every %d seconds", "second %s")
 	_, even := evenStep(c.second, 60)
 
 	switch {
 	case c.minute != allMinutes:
-		text = w.say("%s of %s", text, w.every(c.minute, "every minute", "every %d minutes", "minute %s"))
+		text = desc.sprintf("%s of %s", text, desc.every(c.minute, "every minute", "every %d minutes", "minute %s"))
 	case !even:
-		text = w.say("%s of every minute", text)
+		text = desc.sprintf("%s of every minute", text)
 	}
-	return w.within(w.begin(text), c.hour)
+	return desc.withHours(desc.prefixAt(text), c.hour)
 }
 
-// begin makes "minute 5" the beginning of a sentence.
-func (w *words) begin(text string) string {
-	if w.zh || strings.HasPrefix(text, "every ") {
+// prefixAt turns an English phrase such as "minute 5" into "at minute 5".
+func (desc *describer) prefixAt(text string) string {
+	if desc.zh || strings.HasPrefix(text, "every ") {
 		return text
 	}
-	return w.say("at %s", text)
+	return desc.sprintf("at %s", text)
 }
 
-// every says a set of minutes or seconds.
-func (w *words) every(set uint64, all, steps, list string) string {
+// every describes a set of minutes or seconds. all, steps and list are the formats for the full set, for
+// evenly spaced values and for any other set.
+func (desc *describer) every(set uint64, all, steps, list string) string {
 	if set == 1<<60-1 {
-		return w.say(all)
+		return desc.sprintf(all)
 	}
 	if step, even := evenStep(set, 60); even {
-		return w.say(steps, step)
+		return desc.sprintf(steps, step)
 	}
-	return w.say(list, w.runs(set, 60, strconv.Itoa))
+	return desc.sprintf(list, desc.ranges(set, 60, strconv.Itoa))
 }
 
-// within adds the hours to what happens within each.
-func (w *words) within(text string, hours uint64) string {
+// withHours adds the matching hours to text, unless every hour matches.
+func (desc *describer) withHours(text string, hours uint64) string {
 	if hours == everyHour {
 		return text
 	}
-	if first, last, ok := oneRun(hours, 24); ok {
-		return w.say("%s from %s", text, w.say("%s to %s", clock(first, 0), clock(last, 59)))
+	if first, last, ok := singleRange(hours, 24); ok {
+		return desc.sprintf("%s from %s", text, desc.sprintf("%s to %s", formatClock(first, 0), formatClock(last, 59)))
 	}
-	return w.say("%s during hours %s", text, w.runs(hours, 24, strconv.Itoa))
+	return desc.sprintf("%s during hours %s", text, desc.ranges(hours, 24, strconv.Itoa))
 }
 
-// days says which days, "" for all.
-func (w *words) days(d *days) string {
+// days describes the two day fields. It returns "" if they are unrestricted.
+func (desc *describer) days(d *days) string {
 	allDates := d.date == everyDate
-	dates, weekdays := w.dates(d), w.weekdays(d)
+	dates, weekdays := desc.dates(d), desc.weekdays(d)
 
 	switch {
-	case d.both && allDates && d.weekday == everyWeekday:
+	case d.matchBoth && allDates && d.weekday == everyWeekday:
 		return ""
-	case d.both && allDates:
+	case d.matchBoth && allDates:
 		return weekdays
-	case d.both && d.weekday == everyWeekday:
+	case d.matchBoth && d.weekday == everyWeekday:
 		return dates
-	case d.both:
-		return w.say("%s if it is %s", weekdays, dates)
+	case d.matchBoth:
+		return desc.sprintf("%s if it is %s", weekdays, dates)
 	}
-	return w.say("%s, and also on %s", dates, weekdays)
+	return desc.sprintf("%s, and also on %s", dates, weekdays)
 }
 
-func (w *words) dates(d *days) string {
+func (desc *describer) dates(d *days) string {
 	var list []string
 	if d.date != 0 {
-		list = append(list, w.say("day %s of the month", w.runs(uint64(d.date), 31, strconv.Itoa)))
+		list = append(list, desc.sprintf("day %s of the month", desc.ranges(uint64(d.date), 31, strconv.Itoa)))
 	}
 	for set := uint64(d.workday &^ 1); set != 0; set &= set - 1 {
-		list = append(list, w.say("the working day nearest to day %d", firstBit(set)))
+		list = append(list, desc.sprintf("the working day nearest to day %d", firstBit(set)))
 	}
 	for set := uint64(d.fromLast &^ 1); set != 0; set &= set - 1 {
-		list = append(list, w.say("%d days before the end of the month", firstBit(set)))
+		list = append(list, desc.sprintf("%d days before the end of the month", firstBit(set)))
 	}
 	if d.workday&1 != 0 {
-		list = append(list, w.say("the last working day of the month"))
+		list = append(list, desc.sprintf("the last working day of the month"))
 	}
 	if d.fromLast&1 != 0 {
-		list = append(list, w.say("the last day of the month"))
+		list = append(list, desc.sprintf("the last day of the month"))
 	}
-	return w.join(list)
+	return desc.join(list)
 }
 
-func (w *words) weekdays(d *days) string {
+func (desc *describer) weekdays(d *days) string {
 	var list []string
 	if d.weekday != 0 {
-		list = append(list, w.pick("", "每")+w.runs(uint64(d.weekday), 7, w.weekday))
+		list = append(list, desc.pick("", "每")+desc.ranges(uint64(d.weekday), 7, desc.weekday))
 	}
 	for weekday, set := range d.nth {
 		for ; set != 0; set &= set - 1 {
 			n := bits.TrailingZeros8(set)
-			nth := w.pick([]string{"last", "first", "second", "third", "fourth", "fifth"}[n], []string{"最后一个", "第一个", "第二个", "第三个", "第四个", "第五个"}[n])
-			list = append(list, w.say("the %s %s of the month", nth, w.weekday(weekday)))
+			nth := desc.pick([]string{"last", "first", "second", "third", "fourth", "fifth"}[n], []string{"最后一个", "第一个", "第二个", "第三个", "第四个", "第五个"}[n])
+			list = append(list, desc.sprintf("the %s %s of the month", nth, desc.weekday(weekday)))
 		}
 	}
-	return w.join(list)
+	return desc.join(list)
 }
 
-func (w *words) weekday(n int) string {
-	return w.pick(time.Weekday(n%7).String(), []string{"周日", "周一", "周二", "周三", "周四", "周五", "周六"}[n%7])
+func (desc *describer) weekday(n int) string {
+	return desc.pick(time.Weekday(n%7).String(), []string{"周日", "周一", "周二", "周三", "周四", "周五", "周六"}[n%7])
 }
 
-func (w *words) month(n int) string {
-	return w.pick(time.Month(n).String(), strconv.Itoa(n)+" 月")
+func (desc *describer) month(n int) string {
+	return desc.pick(time.Month(n).String(), strconv.Itoa(n)+" 月")
 }
 
-func (w *words) calendars(format string, list []Calendar) string {
-	const shown = 4
+func (desc *describer) calendars(format string, list []Calendar) string {
+	const maxListed = 4
 	var names []string
 	more := 0
 	for _, c := range list {
@@ -297,7 +302,7 @@ func (w *words) calendars(format string, list []Calendar) string {
 			days = []string{c.Name}
 		}
 		for _, day := range days {
-			if len(names) == shown {
+			if len(names) == maxListed {
 				more++
 				continue
 			}
@@ -309,13 +314,13 @@ func (w *words) calendars(format string, list []Calendar) string {
 		return ""
 	}
 	if more > 0 {
-		names = append(names, w.say("%d more", more))
+		names = append(names, desc.sprintf("%d more", more))
 	}
-	return w.pick(", ", "，") + w.say(format, w.join(names))
+	return desc.pick(", ", "，") + desc.sprintf(format, desc.join(names))
 }
 
-// duration says 90 minutes as "1 hour 30 minutes".
-func (w *words) duration(d time.Duration) string {
+// duration formats d in words, such as "1 hour 30 minutes".
+func (desc *describer) duration(d time.Duration) string {
 	units := []struct {
 		size   time.Duration
 		en, zh string
@@ -331,7 +336,7 @@ func (w *words) duration(d time.Duration) string {
 		d %= unit.size
 		switch {
 		case n == 0:
-		case w.zh:
+		case desc.zh:
 			list = append(list, fmt.Sprintf("%d %s", n, unit.zh))
 		case n == 1:
 			list = append(list, "1 "+unit.en)
@@ -342,16 +347,17 @@ func (w *words) duration(d time.Duration) string {
 	if d > 0 {
 		n := strconv.FormatFloat(d.Seconds(), 'f', -1, 64)
 		if n == "1" {
-			list = append(list, w.pick("1 second", "1 秒"))
+			list = append(list, desc.pick("1 second", "1 秒"))
 		} else {
-			list = append(list, n+w.pick(" seconds", " 秒"))
+			list = append(list, n+desc.pick(" seconds", " 秒"))
 		}
 	}
 	return strings.Join(list, " ")
 }
 
-// runs writes a set with its runs of three and more as ranges. A week begins on Monday.
-func (w *words) runs(set uint64, size int, name func(int) string) string {
+// ranges lists the values of a field that has size possible values, and collapses three or more
+// consecutive ones into a range. Weeks begin on Monday.
+func (desc *describer) ranges(set uint64, size int, name func(int) string) string {
 	from := 0
 	if size == 7 {
 		set |= set & 1 << 7
@@ -373,18 +379,18 @@ func (w *words) runs(set uint64, size int, name func(int) string) string {
 			list = append(list, name(i))
 			continue
 		}
-		list = append(list, w.say("%s to %s", name(i), name(last)))
+		list = append(list, desc.sprintf("%s to %s", name(i), name(last)))
 		i = last
 	}
-	return w.join(list)
+	return desc.join(list)
 }
 
-// clockTimes lists a few times of the day.
+// clockTimes returns the matching times of day in order. c must match only one second per minute.
 func clockTimes(c *cron) []string {
 	var list []string
 	for hours := c.hour; hours != 0; hours &= hours - 1 {
 		for minutes := c.minute; minutes != 0; minutes &= minutes - 1 {
-			text := clock(firstBit(hours), firstBit(minutes))
+			text := formatClock(firstBit(hours), firstBit(minutes))
 			if second := firstBit(c.second); second != 0 {
 				text += fmt.Sprintf(":%02d", second)
 			}
@@ -395,9 +401,10 @@ func clockTimes(c *cron) []string {
 	return list
 }
 
-func clock(hour, minute int) string { return fmt.Sprintf("%02d:%02d", hour, minute) }
+func formatClock(hour, minute int) string { return fmt.Sprintf("%02d:%02d", hour, minute) }
 
-// evenStep tells whether a set is 0 and each n-th after it, the same over the end of the hour or day.
+// evenStep reports whether set consists of all multiples of a step that divides size, so that the spacing
+// stays even across the end of the minute, hour or day.
 func evenStep(set uint64, size int) (step int, even bool) {
 	rest := set &^ 1
 	if set&1 == 0 || rest == 0 {
@@ -412,8 +419,8 @@ func evenStep(set uint64, size int) (step int, even bool) {
 	return step, size%step == 0 && set == want
 }
 
-// oneRun tells whether a set is one range, which may wrap.
-func oneRun(set uint64, size int) (first, last int, ok bool) {
+// singleRange reports whether set is one contiguous range, which may wrap around, and returns its ends.
+func singleRange(set uint64, size int) (first, last int, ok bool) {
 	for i := range size {
 		before := (i + size - 1) % size
 		if set&(1<<i) != 0 && set&(1<<before) == 0 {

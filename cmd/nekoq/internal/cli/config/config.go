@@ -46,9 +46,9 @@ or a release number.`,
 	cmd.AddCommand(a.confOverview(), a.confList(), a.confGet(), a.confValidate(), a.confDraft(), a.confPublish(), a.confPublishDrafts(), a.confDiscard(), a.confUnschedule(), a.confHistory(), a.confDiff(),
 		a.confRollback(), a.confDelete(), a.confSet(), a.confGray(), a.confGrayEnd("gray-promote"), a.confGrayEnd("gray-drop"),
 		a.confEffective(), a.confWatch(), a.confListeners(), a.confClone(), a.confCompare(), a.confImport(), a.confExport(), a.confGroup(), a.confScope())
-	for _, old := range serve.SettingsCommand(a.State).Commands() { // where print and check were before
-		old.Hidden = true
-		cmd.AddCommand(old)
+	for _, alias := range serve.SettingsCommand(a.State).Commands() { // "config print" and "config check" remain as hidden aliases
+		alias.Hidden = true
+		cmd.AddCommand(alias)
 	}
 	a.CompleteSubcommands(cmd, itemNames, "effective", "watch", "import", "export", "list", "listeners")
 	return cmd
@@ -67,18 +67,18 @@ func itemNames(ctx context.Context, c *client.Client, prefix string) (names []st
 	return names
 }
 
-// itemAddress reads AREA/GROUP/KEY.
-func itemAddress(s string) (client.ConfAddress, error) {
+// parseItemAddress parses and validates AREA/GROUP/KEY.
+func parseItemAddress(s string) (client.ConfAddress, error) {
 	p := strings.Split(s, "/")
 	if len(p) != 3 {
 		return client.ConfAddress{}, errs.Invalid("ITEM", s, "AREA/GROUP/KEY")
 	}
-	at := client.ConfAddress{Area: p[0], Group: p[1], Key: p[2]}
-	return at, at.Check()
+	addr := client.ConfAddress{Area: p[0], Group: p[1], Key: p[2]}
+	return addr, addr.Check()
 }
 
-// groupAddress reads AREA/GROUP.
-func groupAddress(s string) (area, group string, err error) {
+// parseGroupAddress parses AREA/GROUP.
+func parseGroupAddress(s string) (area, group string, err error) {
 	area, group, ok := strings.Cut(s, "/")
 	if !ok || group == "" || strings.Contains(group, "/") {
 		return "", "", errs.Invalid("GROUP", s, "AREA/GROUP")
@@ -86,14 +86,14 @@ func groupAddress(s string) (area, group string, err error) {
 	return area, group, nil
 }
 
-// contentFlags add --file, and give the content that a command line brings: an
-// argument, - for standard input, or a file; nil is none.
+// contentFlags adds --file to cmd. The returned function reads the content from the argument, from
+// standard input for "-", or from the file. It returns nil if no content was given.
 func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, error) {
 	file := cmd.Flags().String("file", "", "read the content from this file; - is standard input")
 	read := func(field, name string) ([]byte, error) {
 		b, err := a.ReadFile(field, name)
 		if err == nil && b == nil {
-			b = []byte{} // an empty content is one
+			b = []byte{} // nil would mean that no content was given
 		}
 		return b, err
 	}
@@ -104,7 +104,7 @@ func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, erro
 			return nil, errs.Invalid("--file", *file, "either CONTENT or --file")
 		case len(args) > 0 && args[0] == "-":
 			return read("", "-")
-		case len(args) > 0 && namesFile(args[0]):
+		case len(args) > 0 && looksLikeFileName(args[0]):
 			return nil, errs.New(errs.InvalidArgument, "CONTENT: %q looks like a file name, and clients would receive that name; use --file %s, or pass the literal text on standard input with -", args[0], args[0]).
 				With(errs.Detail{Field: "CONTENT", Value: args[0], Help: "--file " + args[0]})
 		case len(args) > 0:
@@ -116,13 +116,13 @@ func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, erro
 	}
 }
 
-// namesFile tells whether a content is surely the name of a file before which --file was
-// forgotten: the file is there, or the text is one word that ends as such files do.
-func namesFile(content string) bool {
+// looksLikeFileName reports whether the user probably forgot --file: content names an existing file, or
+// is a single word with the extension of a configuration format.
+func looksLikeFileName(content string) bool {
 	return invocation.IsFile(content) || format.TypeOf(content) != api.Text && !strings.ContainsAny(content, " \t\n=:{}[]\"'")
 }
 
-// secretFlag gives what --secret says, nil for nothing.
+// secretFlag adds --secret to cmd. The returned function returns the flag's value, or nil if it was not given.
 func secretFlag(cmd *cobra.Command) func() *bool {
 	secret := cmd.Flags().Bool("secret", false, "encrypt this and later content; reading it requires permission on secret/ITEM")
 	return func() *bool {
@@ -133,60 +133,60 @@ func secretFlag(cmd *cobra.Command) func() *bool {
 	}
 }
 
-func ifItemRevision(cmd *cobra.Command) *syntax.RevisionFlag {
+func itemRevisionFlag(cmd *cobra.Command) *syntax.RevisionFlag {
 	return syntax.IfRevisionFlag(cmd, "fail unless the item is at this revision (0: must not exist)")
 }
 
 const typeHelp = "content type: text, json, yaml, toml or properties (default: the item's, or by extension)"
 
-// onItem runs a change of an item and shows the item as it then is.
-func (a *app) onItem(cmd *cobra.Command, name string, call func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error)) error {
-	at, err := itemAddress(name)
+// updateItem parses an item's address, changes the item with call, and prints the result.
+func (a *app) updateItem(cmd *cobra.Command, name string, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error)) error {
+	addr, err := parseItemAddress(name)
 	if err != nil {
 		return err
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		it, err := call(ctx, c.Conf(), at)
-		return a.PrintResponse(err, it, func(t *output.Table) { itemTable(t, &it) })
+		item, err := call(ctx, c.Conf(), addr)
+		return a.PrintResponse(err, item, func(t *output.Table) { printItem(t, &item) })
 	})
 }
 
-func itemTable(t *output.Table, it *client.ConfItem) {
-	t.Row("item", it.Path())
-	t.Row("revision", it.Revision)
-	if it.Description != "" {
-		t.Row("description", it.Description)
+func printItem(t *output.Table, item *client.ConfItem) {
+	t.Row("item", item.Path())
+	t.Row("revision", item.Revision)
+	if item.Description != "" {
+		t.Row("description", item.Description)
 	}
-	if it.ReadOnly {
+	if item.ReadOnly {
 		t.Row("read-only", "yes")
 	}
-	if it.Deleted {
+	if item.Deleted {
 		t.Row("deleted", "yes")
 	}
 
-	if s := it.Schema; s != nil {
+	if s := item.Schema; s != nil {
 		t.Row("schema", output.Count(s.Size, "byte"))
 	}
-	if r := it.Release; r != nil {
-		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type, output.Count(plainSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
+	if r := item.Release; r != nil {
+		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type, output.Count(plaintextSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
 	}
-	if it.Release != nil && it.Release.Secret || it.Draft != nil && it.Draft.Secret {
+	if item.Release != nil && item.Release.Secret || item.Draft != nil && item.Draft.Secret {
 		t.Row("secret", "yes")
 	}
-	if d := it.Draft; d != nil {
-		t.Row("draft", fmt.Sprintf("%s, %s, based on release %d, by %s at %s", d.Type, output.Count(plainSize(d.Content), "byte"), d.Base, d.Actor, output.UTC(d.Time)))
+	if d := item.Draft; d != nil {
+		t.Row("draft", fmt.Sprintf("%s, %s, based on release %d, by %s at %s", d.Type, output.Count(plaintextSize(d.Content), "byte"), d.Base, d.Actor, output.UTC(d.Time)))
 	}
-	if s := it.Scheduled; s != nil {
-		t.Row("scheduled", fmt.Sprintf("for %s: %s, %s, by %s", output.UTC(s.At), s.Type, output.Count(plainSize(s.Content), "byte"), s.Actor))
+	if s := item.Scheduled; s != nil {
+		t.Row("scheduled", fmt.Sprintf("for %s: %s, %s, by %s", output.UTC(s.At), s.Type, output.Count(plaintextSize(s.Content), "byte"), s.Actor))
 	}
 
-	for i := range it.Gray {
-		g := &it.Gray[i]
-		t.Row("gray "+g.Name, fmt.Sprintf("%s: %s, %s, priority %d", ruleText(&g.Rule), g.Type, output.Count(plainSize(g.Content), "byte"), g.Priority))
+	for i := range item.Gray {
+		g := &item.Gray[i]
+		t.Row("gray "+g.Name, fmt.Sprintf("%s: %s, %s, priority %d", formatRule(&g.Rule), g.Type, output.Count(plaintextSize(g.Content), "byte"), g.Priority))
 	}
 }
 
-func ruleText(r *client.ConfRule) string {
+func formatRule(r *client.ConfRule) string {
 	var out []string
 	if len(r.IPs) > 0 {
 		out = append(out, "ip in "+strings.Join(r.IPs, ","))
@@ -218,21 +218,21 @@ area.`,
 				return a.PrintResponse(err, map[string]any{"items": all}, func(t *output.Table) {
 					t.Row("ITEM", "TYPE", "BYTES", "RELEASE", "DRAFT", "GRAY", "REVISION", "DESCRIPTION")
 					for i := range all {
-						it := &all[i]
+						item := &all[i]
 						typ, size, number, draft := "", "", "", ""
-						if r := it.Release; r != nil {
-							typ, size, number = r.Type, fmt.Sprint(plainSize(r.Content)), fmt.Sprint(r.Number)
+						if r := item.Release; r != nil {
+							typ, size, number = r.Type, fmt.Sprint(plaintextSize(r.Content)), fmt.Sprint(r.Number)
 						}
-						if it.Deleted {
+						if item.Deleted {
 							number = "deleted"
 						}
-						if it.Draft != nil {
+						if item.Draft != nil {
 							draft = "yes"
 						}
-						if it.Scheduled != nil {
-							draft = output.UTC(it.Scheduled.At)
+						if item.Scheduled != nil {
+							draft = output.UTC(item.Scheduled.At)
 						}
-						t.Row(it.Path(), typ, size, number, draft, len(it.Gray), it.Revision, it.Description)
+						t.Row(item.Path(), typ, size, number, draft, len(item.Gray), item.Revision, item.Description)
 					}
 				})
 			})
@@ -244,7 +244,7 @@ area.`,
 	return cmd
 }
 
-// contentJSON is a content for programs; all contents are UTF-8.
+// contentJSON is the JSON output of "config get". Content can be a string because all content is UTF-8.
 type contentJSON struct {
 	client.ConfItem
 	Which   string `json:"which"`
@@ -260,7 +260,7 @@ func (a *app) confGet() *cobra.Command {
 		Long: `Print the stored content of an item, without inheritance or resolved references. "nekoq config
 effective" shows what clients receive.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := itemAddress(args[0])
+			addr, err := parseItemAddress(args[0])
 			if err != nil {
 				return err
 			}
@@ -270,24 +270,24 @@ effective" shows what clients receive.`,
 				if reveal {
 					get = c.Conf().Reveal
 				}
-				x, err := get(ctx, at, which)
+				resp, err := get(ctx, addr, which)
 				if err != nil {
 					return err
 				}
 				if a.Output != "json" && info {
-					return a.Print(nil, func(t *output.Table) { itemTable(t, &x.Item) })
+					return a.Print(nil, func(t *output.Table) { printItem(t, &resp.Item) })
 				}
-				if a.Output != "json" && x.Type == "" {
-					return errs.New(errs.NotFound, "item %s has no release yet; use --info or --which draft", at.Path())
+				if a.Output != "json" && resp.Type == "" {
+					return errs.New(errs.NotFound, "item %s has no release yet; use --info or --which draft", addr.Path())
 				}
-				if a.Output != "json" && x.Secret && !reveal {
-					return errs.New(errs.FailedPrecond, "%s is secret; --reveal shows it", at.Path())
+				if a.Output != "json" && resp.Secret && !reveal {
+					return errs.New(errs.FailedPrecond, "%s is secret; --reveal shows it", addr.Path())
 				}
 				if a.Output != "json" {
-					_, err := a.Stdout.Write(x.Bytes)
+					_, err := a.Stdout.Write(resp.Bytes)
 					return err
 				}
-				return a.Print(contentJSON{x.Item, x.Which, x.Type, string(x.Bytes)}, nil)
+				return a.Print(contentJSON{resp.Item, resp.Which, resp.Type, string(resp.Bytes)}, nil)
 			})
 		},
 	}
@@ -301,18 +301,19 @@ effective" shows what clients receive.`,
 func (a *app) confDelete() *cobra.Command {
 	var comment string
 	cmd := &cobra.Command{Use: "delete ITEM", Short: "Delete an item, retaining its history for a time", Args: cobra.ExactArgs(1)}
-	rev := ifItemRevision(cmd)
+	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Delete(ctx, at, comment)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			return rev.Apply(c).Delete(ctx, addr, comment)
 		})
 	}
 	cmd.Flags().StringVar(&comment, "comment", "", "comment for the history")
 	return cmd
 }
 
-// plainSize is the size of a content as it was written. The server tells that of a secret as it is sealed.
-func plainSize(c api.Content) int {
+// plaintextSize returns the size of the content as the user wrote it. For a secret, the server reports
+// the encrypted size.
+func plaintextSize(c api.Content) int {
 	if c.Secret {
 		return c.Size - seal.Overhead
 	}

@@ -16,14 +16,14 @@ import (
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// clientFlags say which client is asked for.
-func (a *app) clientFlags(cmd *cobra.Command, q *client.ConfQuery) {
+// addQueryFlags adds --reveal, and the flags that describe the client whose configuration is shown.
+func (a *app) addQueryFlags(cmd *cobra.Command, query *client.ConfQuery) {
 	cmd.Flags().BoolVar(&a.reveal, "reveal", false, "print secret content")
-	cmd.Flags().StringVar(&q.Area, "area", "", "area of the client (default: assigned by its scope)")
-	cmd.Flags().StringVar(&q.Key, "key", "", "show only this key")
-	cmd.Flags().StringVar(&q.Client, "client", "", "client name, which percentage rules of canary releases use")
-	cmd.Flags().StringVar(&q.IP, "ip", "", "client address (default: that of this connection)")
-	cmd.Flags().StringToStringVar(&q.Labels, "label", nil, "client labels, as NAME=VALUE")
+	cmd.Flags().StringVar(&query.Area, "area", "", "area of the client (default: assigned by its scope)")
+	cmd.Flags().StringVar(&query.Key, "key", "", "show only this key")
+	cmd.Flags().StringVar(&query.Client, "client", "", "client name, which percentage rules of canary releases use")
+	cmd.Flags().StringVar(&query.IP, "ip", "", "client address (default: that of this connection)")
+	cmd.Flags().StringToStringVar(&query.Labels, "label", nil, "client labels, as NAME=VALUE")
 }
 
 type effectiveJSON struct {
@@ -41,15 +41,15 @@ type valueJSON struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-func (a *app) showEffective(e *client.ConfEffective) error {
+func (a *app) printEffective(e *client.ConfEffective) error {
 	out := effectiveJSON{Area: e.Area, Group: e.Group, Hash: e.Hash, Values: []valueJSON{}}
 	for i := range e.Values {
 		v := &e.Values[i]
-		from := fmt.Sprintf("%s release %d", v.Origin.Path(), v.Origin.Release)
+		origin := fmt.Sprintf("%s release %d", v.Origin.Path(), v.Origin.Release)
 		if v.Origin.Gray != "" {
-			from = fmt.Sprintf("%s gray %s", v.Origin.Path(), v.Origin.Gray)
+			origin = fmt.Sprintf("%s gray %s", v.Origin.Path(), v.Origin.Gray)
 		}
-		out.Values = append(out.Values, valueJSON{v.Key, v.Type, a.hideSecret(*v), from, v.Problems})
+		out.Values = append(out.Values, valueJSON{v.Key, v.Type, a.displayContent(*v), origin, v.Problems})
 	}
 
 	return a.Print(out, func(t *output.Table) {
@@ -74,48 +74,48 @@ func (a *app) showEffective(e *client.ConfEffective) error {
 }
 
 func (a *app) confEffective() *cobra.Command {
-	var q client.ConfQuery
+	var query client.ConfQuery
 	cmd := &cobra.Command{
 		Use: "effective GROUP", Short: "Show the configuration that a client receives, and its origin", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q.Group = args[0]
+			query.Group = args[0]
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				e, err := c.Conf().GetAll(ctx, q)
+				e, err := c.Conf().GetAll(ctx, query)
 				if err != nil {
 					return err
 				}
 
-				if q.Explain {
-					return a.showExplained(&e)
+				if query.Explain {
+					return a.printExplanation(&e)
 				}
-				return a.showEffective(&e)
+				return a.printEffective(&e)
 			})
 		},
 	}
 
-	a.clientFlags(cmd, &q)
-	cmd.Flags().BoolVar(&q.Explain, "explain", false, "show every candidate item, which one applies, and keys that the client does not receive")
+	a.addQueryFlags(cmd, &query)
+	cmd.Flags().BoolVar(&query.Explain, "explain", false, "show every candidate item, which one applies, and keys that the client does not receive")
 	return cmd
 }
 
 func (a *app) confWatch() *cobra.Command {
-	var q client.ConfQuery
+	var query client.ConfQuery
 	var count int
 	cmd := &cobra.Command{
 		Use: "watch GROUP", Short: "Watch the configuration that a client receives", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if q.IP != "" {
-				return errs.Invalid("--ip", q.IP, "no value: a watch uses the address of this connection")
+			if query.IP != "" {
+				return errs.Invalid("--ip", query.IP, "no value: a watch uses the address of this connection")
 			}
 			return a.WithFailFastClient(func(c *client.Client) error {
 				changes := make(chan *client.ConfSet)
 				ctx, cancel := context.WithCancel(cmd.Context())
 				defer cancel()
 				l, err := c.Conf().Subscribe(ctx, client.ConfSubscription{
-					Group: args[0], Key: q.Key, Area: q.Area, Client: q.Client, Labels: q.Labels, Wait: a.Timeout,
-					OnChange: func(_, now *client.ConfSet) {
+					Group: args[0], Key: query.Key, Area: query.Area, Client: query.Client, Labels: query.Labels, Wait: a.Timeout,
+					OnChange: func(_, current *client.ConfSet) {
 						select {
-						case changes <- now:
+						case changes <- current:
 						case <-ctx.Done():
 						}
 					},
@@ -125,13 +125,13 @@ func (a *app) confWatch() *cobra.Command {
 				}
 				defer func() { cancel(); l.Close() }()
 
-				now := l.Current()
+				current := l.Current()
 				for seen := 1; ; seen++ {
-					if err := a.printVersion(now); err != nil || seen == count {
+					if err := a.printVersion(current); err != nil || seen == count {
 						return err
 					}
 					select {
-					case now = <-changes:
+					case current = <-changes:
 					case <-cmd.Context().Done():
 						return nil
 					}
@@ -139,19 +139,19 @@ func (a *app) confWatch() *cobra.Command {
 			})
 		},
 	}
-	a.clientFlags(cmd, &q)
+	a.addQueryFlags(cmd, &query)
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "exit after this many versions, counting the current one (0 is unlimited)")
 	return cmd
 }
 
-// printVersion prints one version of a watch.
+// printVersion prints one version of a watched group.
 func (a *app) printVersion(s *client.ConfSet) error {
 	e := client.ConfEffective{Area: s.Area, Group: s.Group, Hash: s.Hash}
 	out := effectiveJSON{Area: s.Area, Group: s.Group, Hash: s.Hash, Values: []valueJSON{}}
 	if a.Output == "json" {
 		for _, k := range s.Keys() {
 			v, _ := s.Get(k)
-			out.Values = append(out.Values, valueJSON{Key: k, Type: v.Type, Content: a.hideSecret(valueOf(v)), Origin: v.Origin.Path(), Problems: v.Problems})
+			out.Values = append(out.Values, valueJSON{Key: k, Type: v.Type, Content: a.displayContent(valueOf(v)), Origin: v.Origin.Path(), Problems: v.Problems})
 		}
 		return a.PrintJSONLine(out)
 	}
@@ -159,41 +159,41 @@ func (a *app) printVersion(s *client.ConfSet) error {
 		v, _ := s.Get(k)
 		e.Values = append(e.Values, valueOf(v))
 	}
-	return a.showEffective(&e)
+	return a.printEffective(&e)
 }
 
 func (a *app) confListeners() *cobra.Command {
-	var r client.ConfListeners
+	var req client.ConfListeners
 	cmd := &cobra.Command{
 		Use: "listeners", Short: "List watching clients and the version each has", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := c.Conf().ListenersOf(ctx, r)
-			return a.PrintResponse(err, map[string]any{"listeners": all}, func(t *output.Table) { listenerRows(t, all, r.Explain) })
+			all, err := c.Conf().ListenersOf(ctx, req)
+			return a.PrintResponse(err, map[string]any{"listeners": all}, func(t *output.Table) { printListeners(t, all, req.Explain) })
 		}),
 	}
-	cmd.Flags().StringVar(&r.Area, "area", "", "filter by area")
-	cmd.Flags().StringVar(&r.Group, "group", "", "filter by group")
-	cmd.Flags().StringVar(&r.Key, "key", "", "filter by key")
-	cmd.Flags().BoolVar(&r.Explain, "explain", false, "show whether each client is up to date, and its canary releases")
+	cmd.Flags().StringVar(&req.Area, "area", "", "filter by area")
+	cmd.Flags().StringVar(&req.Group, "group", "", "filter by group")
+	cmd.Flags().StringVar(&req.Key, "key", "", "filter by key")
+	cmd.Flags().BoolVar(&req.Explain, "explain", false, "show whether each client is up to date, and its canary releases")
 	return cmd
 }
 
-func listenerRows(t *output.Table, all []client.ConfListenerOf, explained bool) {
-	head := []any{"CLIENT", "ADDRESS", "NODE", "LISTENER", "AREA", "GROUP", "KEY", "VERSION", "SINCE"}
+func printListeners(t *output.Table, all []client.ConfListenerOf, explained bool) {
+	header := []any{"CLIENT", "ADDRESS", "NODE", "LISTENER", "AREA", "GROUP", "KEY", "VERSION", "SINCE"}
 	if explained {
-		head = append(head, "CURRENT", "GRAY")
+		header = append(header, "CURRENT", "GRAY")
 	}
-	t.Row(head...)
+	t.Row(header...)
 
 	for i := range all {
 		l := &all[i]
 		row := []any{l.Client, l.Addr, l.Node, l.Door, l.Area, l.Group, l.Key, l.Hash, output.UTC(l.Since)}
 		if explained {
-			newest := "yes"
+			upToDate := "yes"
 			if l.Behind {
-				newest = "no"
+				upToDate = "no"
 			}
-			row = append(row, newest, strings.Join(l.Gray, ","))
+			row = append(row, upToDate, strings.Join(l.Gray, ","))
 		}
 		t.Row(row...)
 	}

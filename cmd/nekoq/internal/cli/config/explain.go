@@ -12,9 +12,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// showExplained prints every item that has a say in what a client gets, and marks those that
-// count.
-func (a *app) showExplained(e *client.ConfEffective) error {
+// printExplanation prints every candidate item for each key, and marks those that apply to the client.
+func (a *app) printExplanation(e *client.ConfEffective) error {
 	return a.Print(e, func(t *output.Table) {
 		t.Row(fmt.Sprintf("group %s in area %s, version %s", e.Group, e.Area, e.Hash))
 		t.Row("KEY", "ITEM", "APPLIES", "SERVES", "TYPE", "CONTENT", "PENDING")
@@ -30,34 +29,34 @@ func (a *app) showExplained(e *client.ConfEffective) error {
 func explainKey(t *output.Table, key string, levels []client.ConfLevel) {
 	for i := range levels {
 		l := &levels[i]
-		gives, counts := l.Which, ""
+		version, applies := l.Which, ""
 		if l.Which == "release" {
-			gives = fmt.Sprintf("release %d", l.Release.Number)
+			version = fmt.Sprintf("release %d", l.Release.Number)
 		}
 		if l.Counts {
-			counts = "yes"
+			applies = "yes"
 		}
-		t.Row(key, l.Path(), counts, gives, l.Type, output.Printable(l.Bytes, output.MaxValueWidth), waitingOf(&l.Item))
+		t.Row(key, l.Path(), applies, version, l.Type, output.Printable(l.Bytes, output.MaxValueWidth), describePending(&l.Item))
 	}
 }
 
-// waitingOf tells what an item has beside its release.
-func waitingOf(i *client.ConfItem) string {
+// describePending lists an item's draft, scheduled release and canary releases.
+func describePending(item *client.ConfItem) string {
 	var out []string
-	if i.Draft != nil {
+	if item.Draft != nil {
 		out = append(out, "draft")
 	}
-	if i.Scheduled != nil {
-		out = append(out, "scheduled for "+output.UTC(i.Scheduled.At))
+	if item.Scheduled != nil {
+		out = append(out, "scheduled for "+output.UTC(item.Scheduled.At))
 	}
-	for _, g := range i.Gray {
+	for _, g := range item.Gray {
 		out = append(out, "gray "+g.Name)
 	}
 	return strings.Join(out, ", ")
 }
 
 func (a *app) confValidate() *cobra.Command {
-	var r client.ConfValidate
+	var req client.ConfValidate
 	cmd := &cobra.Command{
 		Use: "validate ITEM [CONTENT|-]", Short: "Validate content without publishing it", Args: cobra.RangeArgs(1, 2),
 		Long: `Check the type, schema and references of content as publishing would, and fail if it is invalid.
@@ -67,20 +66,20 @@ want to roll back to.`,
 
 	content := a.contentFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		at, err := itemAddress(args[0])
+		addr, err := parseItemAddress(args[0])
 		if err != nil {
 			return err
 		}
-		if r.Bytes, err = content(args[1:]); err != nil {
+		if req.Bytes, err = content(args[1:]); err != nil {
 			return err
 		}
 
-		r.Area, r.Group, r.Key = at.Area, at.Group, at.Key
-		if r.Bytes == nil && r.Which == "" {
-			r.Which = "draft"
+		req.Area, req.Group, req.Key = addr.Area, addr.Group, addr.Key
+		if req.Bytes == nil && req.Which == "" {
+			req.Which = "draft"
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			v, err := c.Conf().Validate(ctx, r)
+			v, err := c.Conf().Validate(ctx, req)
 			if err != nil {
 				return err
 			}
@@ -96,8 +95,8 @@ want to roll back to.`,
 		})
 	}
 
-	cmd.Flags().StringVar(&r.Type, "type", "", typeHelp)
-	cmd.Flags().StringVar(&r.Which, "which", "", "stored version to validate: draft, scheduled, gray:NAME or a release number")
+	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
+	cmd.Flags().StringVar(&req.Which, "which", "", "stored version to validate: draft, scheduled, gray:NAME or a release number")
 	return cmd
 }
 

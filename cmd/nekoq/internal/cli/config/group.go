@@ -24,15 +24,15 @@ func (a *app) confGroup() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			g.Name = args[0]
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				out, err := c.Conf().PutGroup(ctx, g)
-				return a.PrintResponse(err, out, func(t *output.Table) { t.Row("group " + out.Name + " includes " + strings.Join(out.Quotes, ", ")) })
+				resp, err := c.Conf().PutGroup(ctx, g)
+				return a.PrintResponse(err, resp, func(t *output.Table) { t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", ")) })
 			})
 		},
 	}
 	put.Flags().StringSliceVar(&g.Quotes, "quote", nil, "groups to include; the group's own keys take precedence")
 	put.Flags().StringVar(&g.Description, "description", "", "description of the group")
 
-	cmd.AddCommand(put, a.confForget("group", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteGroup(ctx, name) }), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("group", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteGroup(ctx, name) }), &cobra.Command{
 		Use: "list", Short: "List groups that have settings", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Groups(ctx)
@@ -48,9 +48,9 @@ func (a *app) confGroup() *cobra.Command {
 	return cmd
 }
 
-func (a *app) confForget(what string, call func(ctx context.Context, c client.Conf, name string) error) *cobra.Command {
+func (a *app) deleteSettingsCommand(kind string, call func(ctx context.Context, c client.Conf, name string) error) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Delete the settings of a " + what, Args: cobra.ExactArgs(1),
+		Use: "delete NAME", Short: "Delete the settings of a " + kind, Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := call(ctx, c.Conf(), args[0]); err != nil {
 				return err
@@ -79,9 +79,9 @@ func (a *app) confScope() *cobra.Command {
 		}
 		s.Name, s.Rule = args[0], *r
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			out, err := c.Conf().PutScope(ctx, s)
-			return a.PrintResponse(err, out, func(t *output.Table) {
-				t.Row(fmt.Sprintf("scope %s: clients with %s use area %s", out.Name, ruleText(&out.Rule), out.Area))
+			resp, err := c.Conf().PutScope(ctx, s)
+			return a.PrintResponse(err, resp, func(t *output.Table) {
+				t.Row(fmt.Sprintf("scope %s: clients with %s use area %s", resp.Name, formatRule(&resp.Rule), resp.Area))
 			})
 		})
 	}
@@ -89,14 +89,14 @@ func (a *app) confScope() *cobra.Command {
 	put.Flags().IntVar(&s.Priority, "priority", 0, "priority of the scope; higher is matched first")
 	_ = put.MarkFlagRequired("area")
 
-	cmd.AddCommand(put, a.confForget("scope", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteScope(ctx, name) }), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("scope", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteScope(ctx, name) }), &cobra.Command{
 		Use: "list", Short: "List scopes in matching order", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Scopes(ctx)
 			return a.PrintResponse(err, map[string]any{"scopes": all}, func(t *output.Table) {
 				t.Row("SCOPE", "PRIORITY", "RULE", "AREA", "CHANGED", "BY")
 				for i := range all {
-					t.Row(all[i].Name, all[i].Priority, ruleText(&all[i].Rule), all[i].Area, output.UTC(all[i].Stamp.Time), all[i].Stamp.Actor)
+					t.Row(all[i].Name, all[i].Priority, formatRule(&all[i].Rule), all[i].Area, output.UTC(all[i].Stamp.Time), all[i].Stamp.Actor)
 				}
 			})
 		}),
@@ -104,8 +104,8 @@ func (a *app) confScope() *cobra.Command {
 	return cmd
 }
 
-// hideSecret gives the content of a value as it may stand on a screen.
-func (a *app) hideSecret(v confapi.Value) string {
+// displayContent returns the content of v, or a placeholder if v is secret and --reveal is not set.
+func (a *app) displayContent(v confapi.Value) string {
 	if v.Secret && !a.reveal {
 		return "(secret; --reveal shows it)"
 	}

@@ -17,7 +17,7 @@ func (a *app) confHistory() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "history ITEM", Short: "List the releases of an item, newest first", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := itemAddress(args[0])
+			addr, err := parseItemAddress(args[0])
 			if err != nil {
 				return err
 			}
@@ -26,19 +26,19 @@ func (a *app) confHistory() *cobra.Command {
 			}
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				all, err := c.Conf().History(ctx, at, limit)
+				all, err := c.Conf().History(ctx, addr, limit)
 				return a.PrintResponse(err, map[string]any{"releases": all}, func(t *output.Table) {
 					t.Row("NUMBER", "ACTION", "TYPE", "BYTES", "TIME", "BY", "COMMENT")
 					for i := range all {
 						r := &all[i]
-						by := r.By
+						action := r.By
 						if r.From != 0 {
-							by += fmt.Sprintf(" to %d", r.From)
+							action += fmt.Sprintf(" to %d", r.From)
 						}
 						if r.Gray != "" {
-							by += " of " + r.Gray
+							action += " of " + r.Gray
 						}
-						t.Row(r.Number, by, r.Type, plainSize(r.Content), output.UTC(r.Time), r.Actor, r.Comment)
+						t.Row(r.Number, action, r.Type, plaintextSize(r.Content), output.UTC(r.Time), r.Actor, r.Comment)
 					}
 				})
 			})
@@ -54,13 +54,13 @@ func (a *app) confDiff() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff ITEM", Short: "Compare two versions of an item", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := itemAddress(args[0])
+			addr, err := parseItemAddress(args[0])
 			if err != nil {
 				return err
 			}
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				d, err := c.Conf().Diff(ctx, at, from, to)
+				d, err := c.Conf().Diff(ctx, addr, from, to)
 				if err != nil {
 					return err
 				}
@@ -80,17 +80,17 @@ func (a *app) confDiff() *cobra.Command {
 }
 
 func (a *app) confRollback() *cobra.Command {
-	var r client.ConfRollback
+	var req client.ConfRollback
 	cmd := &cobra.Command{Use: "rollback ITEM", Short: "Republish an earlier release, also of a deleted item", Args: cobra.ExactArgs(1)}
-	rev := ifItemRevision(cmd)
+	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			r.Address, r.IfRevision = at, rev.Get()
-			return c.Rollback(ctx, r)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.IfRevision = addr, rev.Get()
+			return c.Rollback(ctx, req)
 		})
 	}
-	cmd.Flags().Uint64Var(&r.Number, "to", 0, "number of the release to republish")
-	cmd.Flags().StringVar(&r.Comment, "comment", "", "comment for the history")
+	cmd.Flags().Uint64Var(&req.Number, "to", 0, "number of the release to republish")
+	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func (a *app) confImport() *cobra.Command {
-	var r client.ConfImport
+	var req client.ConfImport
 	cmd := &cobra.Command{
 		Use: "import DIR|FILE.zip", Short: "Import items from a directory or zip file", Args: cobra.ExactArgs(1),
 		Long: `Import AREA/GROUP/KEY files from a directory or zip file atomically. More than 10,000 items or 14
@@ -26,16 +26,16 @@ followed. Names that begin with a dot are skipped unless the manifest lists them
 				return errs.New(errs.InvalidArgument, "cannot read the archive: %s", err)
 			}
 			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
-				out, err := importer.Import(ctx, c.Conf(), r, parts, a.Progressf)
+				out, err := importer.Import(ctx, c.Conf(), req, parts, a.Progressf)
 				if err != nil {
 					return err
 				}
-				return a.outcome(out)
+				return a.printOutcome(out)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&r.Area, "area", "", "import all items into this area")
-	cmd.Flags().StringVar(&r.Group, "group", "", "import all items into this group")
-	takeFlags(cmd, &r.IfExists, &r.Draft, &r.DryRun, &r.Comment)
+	cmd.Flags().StringVar(&req.Area, "area", "", "import all items into this area")
+	cmd.Flags().StringVar(&req.Group, "group", "", "import all items into this group")
+	addImportFlags(cmd, &req.IfExists, &req.Draft, &req.DryRun, &req.Comment)
 	return cmd
 }

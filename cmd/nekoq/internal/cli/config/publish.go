@@ -12,9 +12,9 @@ import (
 )
 
 func (a *app) confDraft() *cobra.Command {
-	var r client.ConfWrite
+	var req client.ConfWrite
 	cmd := &cobra.Command{Use: "draft ITEM [CONTENT|-]", Short: "Save a draft, which clients do not see until it is published", Args: cobra.RangeArgs(1, 2)}
-	content, rev, secret := a.contentFlags(cmd), ifItemRevision(cmd), secretFlag(cmd)
+	content, rev, secret := a.contentFlags(cmd), itemRevisionFlag(cmd), secretFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		b, err := content(args[1:])
@@ -25,50 +25,50 @@ func (a *app) confDraft() *cobra.Command {
 			return errs.New(errs.InvalidArgument, "missing content: pass it as an argument, with --file, or on standard input with -")
 		}
 
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			r.Address, r.Bytes, r.Secret, r.IfRevision = at, b, secret(), rev.Get()
-			return c.Draft(ctx, r)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.Bytes, req.Secret, req.IfRevision = addr, b, secret(), rev.Get()
+			return c.Draft(ctx, req)
 		})
 	}
 
-	cmd.Flags().StringVar(&r.Type, "type", "", typeHelp)
-	cmd.Flags().StringVar(&r.Comment, "comment", "", "comment for the history")
+	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
+	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
 
 func (a *app) confPublish() *cobra.Command {
-	var r client.ConfPublish
+	var req client.ConfPublish
 	var when string
 	cmd := &cobra.Command{
 		Use: "publish ITEM [CONTENT|-]", Short: "Publish an item's draft or new content", Args: cobra.RangeArgs(1, 2),
 		Long: `Publish an item's draft, or the given content, now or at a scheduled time. Publishing unchanged
 content creates no new release.`,
 	}
-	content, rev, secret := a.contentFlags(cmd), ifItemRevision(cmd), secretFlag(cmd)
+	content, rev, secret := a.contentFlags(cmd), itemRevisionFlag(cmd), secretFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
-		if r.Bytes, err = content(args[1:]); err != nil {
+		if req.Bytes, err = content(args[1:]); err != nil {
 			return err
 		}
-		if r.At, err = readTime("--at", when); err != nil {
+		if req.At, err = parseTimeFlag("--at", when); err != nil {
 			return err
 		}
 
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			r.Address, r.Secret, r.IfRevision = at, secret(), rev.Get()
-			return c.Publish(ctx, r)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.Secret, req.IfRevision = addr, secret(), rev.Get()
+			return c.Publish(ctx, req)
 		})
 	}
 
 	cmd.Flags().StringVar(&when, "at", "", "schedule the release for this time (RFC 3339)")
-	cmd.Flags().StringVar(&r.Type, "type", "", typeHelp)
-	cmd.Flags().StringVar(&r.Comment, "comment", "", "comment for the history")
+	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
+	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
 
-// readTime reads a time that a flag gives; nil without one.
-func readTime(flag, text string) (*time.Time, error) {
+// parseTimeFlag parses a flag's value as an RFC 3339 time. It returns nil for an empty value.
+func parseTimeFlag(flag, text string) (*time.Time, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -80,18 +80,18 @@ func readTime(flag, text string) (*time.Time, error) {
 }
 
 func (a *app) confPublishDrafts() *cobra.Command {
-	var r client.ConfPublishDrafts
+	var req client.ConfPublishDrafts
 	var when string
 	cmd := &cobra.Command{
 		Use: "publish-drafts AREA/GROUP", Short: "Publish all drafts of a group atomically", Args: cobra.ExactArgs(1),
 		Long: `Publish all drafts of a group in an area atomically. Review them first with "nekoq config list
 AREA/GROUP --has draft" and "nekoq config diff".`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			area, group, err := groupAddress(args[0])
+			area, group, err := parseGroupAddress(args[0])
 			if err != nil {
 				return err
 			}
-			if r.At, err = readTime("--at", when); err != nil {
+			if req.At, err = parseTimeFlag("--at", when); err != nil {
 				return err
 			}
 
@@ -104,28 +104,28 @@ AREA/GROUP --has draft" and "nekoq config diff".`,
 					return errs.New(errs.FailedPrecond, "%s has no drafts", args[0])
 				}
 				for i := range drafts {
-					r.Items = append(r.Items, client.ConfDraftOf{Address: drafts[i].Address, Revision: drafts[i].Revision})
+					req.Items = append(req.Items, client.ConfDraftOf{Address: drafts[i].Address, Revision: drafts[i].Revision})
 				}
-				o, err := c.Conf().PublishDrafts(ctx, r)
+				o, err := c.Conf().PublishDrafts(ctx, req)
 				if err != nil {
 					return err
 				}
-				return a.outcome(&o)
+				return a.printOutcome(&o)
 			})
 		},
 	}
 
 	cmd.Flags().StringVar(&when, "at", "", "schedule the releases for this time (RFC 3339)")
-	cmd.Flags().StringVar(&r.Comment, "comment", "", "comment for the history (default: that of each draft)")
+	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history (default: that of each draft)")
 	return cmd
 }
 
 func (a *app) confDiscard() *cobra.Command {
 	cmd := &cobra.Command{Use: "discard ITEM", Short: "Discard the draft of an item", Args: cobra.ExactArgs(1)}
-	rev := ifItemRevision(cmd)
+	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Discard(ctx, at)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			return rev.Apply(c).Discard(ctx, addr)
 		})
 	}
 	return cmd
@@ -133,10 +133,10 @@ func (a *app) confDiscard() *cobra.Command {
 
 func (a *app) confUnschedule() *cobra.Command {
 	cmd := &cobra.Command{Use: "unschedule ITEM", Short: "Cancel a scheduled release, turning it back into the draft", Args: cobra.ExactArgs(1)}
-	rev := ifItemRevision(cmd)
+	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Unschedule(ctx, at)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			return rev.Apply(c).Unschedule(ctx, addr)
 		})
 	}
 	return cmd
@@ -146,14 +146,14 @@ func (a *app) confSet() *cobra.Command {
 	var description, schema string
 	var readOnly bool
 	cmd := &cobra.Command{Use: "set ITEM", Short: "Set the description, schema or read-only flag of an item", Args: cobra.ExactArgs(1)}
-	rev := ifItemRevision(cmd)
+	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var r client.ConfSettings
+		var req client.ConfSettings
 		if cmd.Flags().Changed("description") {
-			r.Description = &description
+			req.Description = &description
 		}
 		if cmd.Flags().Changed("read-only") {
-			r.ReadOnly = &readOnly
+			req.ReadOnly = &readOnly
 		}
 		if cmd.Flags().Changed("schema") {
 			text := ""
@@ -164,12 +164,12 @@ func (a *app) confSet() *cobra.Command {
 				}
 				text = string(b)
 			}
-			r.Schema = &text
+			req.Schema = &text
 		}
 
-		return a.onItem(cmd, args[0], func(ctx context.Context, c client.Conf, at client.ConfAddress) (client.ConfItem, error) {
-			r.Address = at
-			return rev.Apply(c).Settings(ctx, r)
+		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address = addr
+			return rev.Apply(c).Settings(ctx, req)
 		})
 	}
 

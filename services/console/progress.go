@@ -5,24 +5,24 @@ import (
 	"sync/atomic"
 )
 
-// Progress is how far long work has come. It may be read and written by any goroutine.
+// Progress tracks the progress of a long operation. It is safe for concurrent use.
 type Progress struct{ done, total atomic.Int64 }
 
-// Get gives what is done and how much there is; a total of 0 is not known.
+// Get returns the completed and total units of work. A total of 0 means unknown.
 func (p *Progress) Get() (done, total int64) { return p.done.Load(), p.total.Load() }
 
-// finish notes that all is done.
+// finish marks all work as completed.
 func (p *Progress) finish() { p.done.Store(max(p.done.Load(), p.total.Load())) }
 
 type progressKey struct{}
 
-// WithProgress gives the context of work that reports to p.
+// WithProgress returns a context in which Report and ReportSize update p.
 func WithProgress(ctx context.Context, p *Progress) context.Context {
 	return context.WithValue(ctx, progressKey{}, p)
 }
 
-// Report tells how far the work of ctx has come: done of total parts, such as keys; a
-// total of 0 is not known. Where nobody asks for the progress it does nothing.
+// Report records that done of total units of work, such as keys, are completed. A total of 0 means
+// unknown. It does nothing if ctx has no Progress.
 func Report(ctx context.Context, done, total int64) {
 	if p, ok := ctx.Value(progressKey{}).(*Progress); ok {
 		p.done.Store(done)
@@ -30,8 +30,8 @@ func Report(ctx context.Context, done, total int64) {
 	}
 }
 
-// ReportSize tells how much there is to do in one step, such as the keys of a folder that is
-// deleted. count runs only if somebody asks for the progress.
+// ReportSize records the total for work that completes in one step, such as deleting a range of keys. It
+// calls count only if ctx has a Progress.
 func ReportSize(ctx context.Context, count func() int64) {
 	if p, ok := ctx.Value(progressKey{}).(*Progress); ok {
 		p.total.Store(count())

@@ -12,31 +12,31 @@ import (
 	"nekoq/services/errs"
 )
 
-// Query is one search as a finder sees it, from one goroutine.
+// Query is the state of a search for one Finder. It is not safe for concurrent use.
 type Query struct {
-	// Text is what was typed: a finder that can jump to names which begin with it does so
-	// before it looks at all.
+	// Text is the query as the user typed it. A finder that can seek to names with this prefix should do
+	// so before it scans all names.
 	Text string
 
-	words  []string // in lower case
-	search *Search
-	ctx    context.Context
-	finder *Finder
-	into   *collector
-	until  time.Time // when its time is over
-	turn   time.Time // when its turn is over
-	works  bool      // it has a turn
-	steps  int
-	ended  bool // before it had seen all
-	lower  []byte
+	words    []string // in lower case
+	search   *Search
+	ctx      context.Context
+	finder   *Finder
+	results  *collector
+	deadline time.Time
+	sliceEnd time.Time // end of the current time slice
+	hasSlot  bool
+	steps    int
+	stopped  bool // the finder had to stop early
+	lowerBuf []byte
 }
 
-// run lets the finder look.
+// run calls the finder while it holds a slot.
 func (q *Query) run() error {
 	var err error
-	if q.takeTurn() {
+	if q.acquireSlot() {
 		err = q.finder.Find(q.ctx, q)
-		q.endTurn()
+		q.releaseSlot()
 	} else {
 		q.stop(nil)
 	}
@@ -47,13 +47,14 @@ func (q *Query) run() error {
 	return err
 }
 
-// takeTurn waits until this search may work. It fails when its time is over before.
-func (q *Query) takeTurn() bool {
-	timer := time.NewTimer(time.Until(q.until))
+// acquireSlot waits for a search slot and starts a time slice. It reports false if the deadline passes or
+// the context ends first.
+func (q *Query) acquireSlot() bool {
+	timer := time.NewTimer(time.Until(q.deadline))
 	defer timer.Stop()
 	select {
-	case q.search.turns <- struct{}{}:
-		q.works, q.turn = true, time.Now().Add(turnTime)
+	case q.search.slots <- struct{}{}:
+		q.hasSlot, q.sliceEnd = true, time.Now().Add(timeSlice)
 		return true
 	case <-timer.C:
 	case <-q.ctx.Done():
@@ -61,18 +62,17 @@ func (q *Query) takeTurn() bool {
 	return false
 }
 
-func (q *Query) endTurn() {
-	if q.works {
-		q.works = false
-		<-q.search.turns
+func (q *Query) releaseSlot() {
+	if q.hasSlot {
+		q.hasSlot = false
+		<-q.search.slots
 	}
 }
 
-// Go tells whether the search goes on. at is the name of the thing that is looked at next:
-// it says how far the search came when its time is over. It may wait, so that others have
-// their turn.
-func (q *Query) Go(at []byte) bool {
-	if q.ended {
+// Go reports whether the finder should continue. next is the name of the next resource, which a partial
+// result reports as the stopping point. Go may block to let other searches run.
+func (q *Query) Go(next []byte) bool {
+	if q.stopped {
 		return false
 	}
 	if q.steps++; q.steps%16 != 1 && !q.finder.Contents {
@@ -80,47 +80,47 @@ func (q *Query) Go(at []byte) bool {
 	}
 
 	now := time.Now()
-	if q.ctx.Err() != nil || now.After(q.until) || q.finder.Contents && q.into.isFull(q.finder.Kind) {
-		q.stop(at)
+	if q.ctx.Err() != nil || now.After(q.deadline) || q.finder.Contents && q.results.isFull(q.finder.Kind) {
+		q.stop(next)
 		return false
 	}
-	if now.Before(q.turn) {
+	if now.Before(q.sliceEnd) {
 		return true
 	}
 
-	// Whoever waits longest is next.
-	q.endTurn()
-	if !q.takeTurn() {
-		q.stop(at)
+	// Yield the slot to the search that has waited longest.
+	q.releaseSlot()
+	if !q.acquireSlot() {
+		q.stop(next)
 		return false
 	}
 	return true
 }
 
-// stop notes how far the finder came.
-func (q *Query) stop(at []byte) {
-	q.ended = true
-	how := "no " + q.finder.Kind
-	if len(at) > 0 {
-		how = q.finder.Kind + " up to " + cleanText(at)
+// stop ends the query early and records how far the finder got.
+func (q *Query) stop(next []byte) {
+	q.stopped = true
+	position := "no " + q.finder.Kind
+	if len(next) > 0 {
+		position = q.finder.Kind + " up to " + cleanText(next)
 	}
-	q.into.looked = append(q.into.looked, how)
+	q.results.stoppedAt = append(q.results.stoppedAt, position)
 }
 
-// Found takes a result, if the caller may know of it.
+// Found adds a result, if the caller has the permissions in f.Needs.
 func (q *Query) Found(f Found) {
 	if !auth.May(q.ctx, q.search.auth, f.Needs) {
 		return
 	}
 	f.Kind = q.finder.Kind
-	q.into.add(&f)
+	q.results.add(&f)
 }
 
-// Match tells how well a name fits: every word of the query must be in it, whatever its
-// case. The worst of the words counts.
+// Match ranks a name, which must contain every word of the query, ignoring case. The rank is that of the
+// worst-matching word.
 func (q *Query) Match(name string) Rank { return q.MatchBytes([]byte(name)) }
 
-// MatchBytes is Match for a name in bytes, which it does not keep.
+// MatchBytes is Match for a byte slice, which it does not retain.
 func (q *Query) MatchBytes(name []byte) Rank {
 	name = q.toLower(name)
 	worst := Exact
@@ -141,7 +141,7 @@ func matchWord(name []byte, word string) Rank {
 		return Prefix
 	}
 
-	// A word begins where no letter or digit stands before it.
+	// Look for an occurrence that does not follow a letter or digit.
 	for from := 0; at >= 0; at = indexOf(name[from:], word) {
 		from += at
 		if before, _ := utf8.DecodeLastRune(name[:from]); !unicode.IsLetter(before) && !unicode.IsDigit(before) {
@@ -154,40 +154,39 @@ func matchWord(name []byte, word string) Rank {
 
 func indexOf(text []byte, word string) int { return bytes.Index(text, []byte(word)) }
 
-// toLower is bytes.ToLower without an allocation for what is ASCII. The result is valid until
-// the next call.
+// toLower is bytes.ToLower without an allocation for ASCII text. The result is valid until the next call.
 func (q *Query) toLower(text []byte) []byte {
-	q.lower = append(q.lower[:0], text...)
-	for i, c := range q.lower {
+	q.lowerBuf = append(q.lowerBuf[:0], text...)
+	for i, c := range q.lowerBuf {
 		if c >= utf8.RuneSelf {
 			return bytes.ToLower(text)
 		}
 		if 'A' <= c && c <= 'Z' {
-			q.lower[i] = c + 'a' - 'A'
+			q.lowerBuf[i] = c + 'a' - 'A'
 		}
 	}
-	return q.lower
+	return q.lowerBuf
 }
 
 const (
-	// contentPart is how much of a content is looked at at once.
-	contentPart = 64 << 10
-	// snippetBefore and snippetAfter are how much of a content is shown around a word.
+	// chunkBytes is how much of a content is lowercased and searched at a time.
+	chunkBytes = 64 << 10
+	// snippetBefore and snippetAfter are the bytes that a snippet shows around the start of a match.
 	snippetBefore, snippetAfter = 40, 120
 )
 
-// MatchContent tells whether all words are in a content, and gives the part that has the
-// first of them.
+// MatchContent reports whether a content contains all words of the query, and returns a snippet around
+// the first word.
 func (q *Query) MatchContent(content []byte) (snippet string, ok bool) {
 	missing, first := 1<<len(q.words)-1, 0 // one bit for each word
-	for start := 0; start == 0 || start < len(content); start += contentPart {
-		// Parts overlap, so that a word on the border is found.
-		part := q.toLower(content[start:min(len(content), start+contentPart+maxQuery)])
+	for start := 0; start == 0 || start < len(content); start += chunkBytes {
+		// Chunks overlap, so that a word on a boundary is found.
+		chunk := q.toLower(content[start:min(len(content), start+chunkBytes+maxQueryBytes)])
 		for i, w := range q.words {
 			if missing&(1<<i) == 0 {
 				continue
 			}
-			if at := indexOf(part, w); at >= 0 {
+			if at := indexOf(chunk, w); at >= 0 {
 				missing &^= 1 << i
 				if i == 0 {
 					first = min(start+at, len(content))
@@ -221,7 +220,7 @@ func cutSnippet(content []byte, at int) string {
 	return text
 }
 
-// cleanText makes one line of text of any bytes.
+// cleanText converts arbitrary bytes to a single line of valid UTF-8.
 func cleanText(b []byte) string {
 	text := strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) || unicode.IsControl(r) {

@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	// searchTime is how long a search takes at most, nameTime the part of it for names.
-	searchTime = time.Second
-	nameTime   = 500 * time.Millisecond
-	// turnTime is how long a search works before it lets the others go on.
-	turnTime = 5 * time.Millisecond
+	// searchTimeout limits a whole search, and nameSearchTimeout its first phase, which searches names.
+	searchTimeout     = time.Second
+	nameSearchTimeout = 500 * time.Millisecond
+	// timeSlice is how long a search runs before it yields to other searches.
+	timeSlice = 5 * time.Millisecond
 
-	maxQuery       = 256 // bytes
+	maxQueryBytes  = 256
 	maxWords       = 8
 	maxResults     = 100
 	defaultResults = 20
 )
 
-// Finder looks for one kind of things in the search GET /v1/search.
+// Finder searches one kind of resource for GET /v1/search.
 type Finder struct {
-	// Kind names the things, such as "keys". A kind may have a finder for names and one for contents.
+	// Kind is the kind of resource, such as "keys". A kind may have one finder for names and one for contents.
 	Kind string
-	// Contents is for a finder that reads contents: it runs after those that read names.
+	// Contents marks a finder that searches contents. It runs after the finders for names.
 	Contents bool
-	// Find looks for the words of a query and gives each thing that has them to q.Found. It
-	// asks q.Go before each thing, and ends when that says no.
+	// Find passes each matching resource to q.Found. It must call q.Go before each resource, and return
+	// when that reports false.
 	Find func(ctx context.Context, q *Query) error
 }
 
-// SearchRequest says what to look for.
+// SearchRequest is the request of a search.
 type SearchRequest struct {
 	Words string `json:"q" required:"true" maxBytes:"256" doc:"Search terms: up to 8 words, 256 bytes in total. A result contains all of them, in any order and any case."`
 	Kinds string `json:"kinds,omitempty" maxBytes:"1024" doc:"Kinds of resources to search, separated by commas, such as keys,values."`
@@ -46,12 +46,11 @@ type SearchRequest struct {
 	Limit int    `json:"limit,omitempty" minimum:"0" maximum:"100" doc:"Maximum number of results. Defaults to 20."`
 }
 
-// SearchResults are what a search found, the best first.
+// SearchResults is the response of a search.
 type SearchResults struct {
-	Results []Found `json:"results" doc:"Results, best match first."`
-	Partial bool    `json:"partial,omitempty" doc:"True if there may be more results, because the time or result limit was reached."`
-	// LookedAt says how far a partial search came.
-	LookedAt string `json:"looked_at,omitempty" doc:"How far a partial search got, such as values up to app/x."`
+	Results  []Found `json:"results" doc:"Results, best match first."`
+	Partial  bool    `json:"partial,omitempty" doc:"True if there may be more results, because the time or result limit was reached."`
+	LookedAt string  `json:"looked_at,omitempty" doc:"How far a partial search got, such as values up to app/x."`
 }
 
 // Found is a result of a search.
@@ -63,14 +62,15 @@ type Found struct {
 	Link    string `json:"link" doc:"Link to the resource's page."`
 
 	Rank Rank `json:"-"`
-	// Needs is what a caller must be allowed to do to learn of it.
+	// Needs lists the permissions that a caller requires to see the result.
 	Needs []auth.Demand `json:"-"`
 }
 
-// Rank says how well a thing fits. Greater is better.
+// Rank is the quality of a match. Higher is better.
 type Rank int
 
-// The ranks. None is no match.
+// The ranks: no match, a match in the contents, anywhere in the name, at the start of a word in the name,
+// at the start of the name, and of the whole name.
 const (
 	None Rank = iota
 	InContents
@@ -80,38 +80,38 @@ const (
 	Exact
 )
 
-// Search looks for things of all services. It is safe for concurrent use.
+// Search searches the resources of all services. It is safe for concurrent use.
 //
-// However many people search, they keep one of four processors busy at most: searches take
-// turns, and each ends with its caller, or when its time is over.
+// Searches share one slot per four processors (at least one) in time slices, which bounds their total CPU
+// use. A search ends when its context ends or it times out.
 type Search struct {
 	finders func() []Finder
 	auth    auth.Authorizer
-	turns   chan struct{}
+	slots   chan struct{}
 }
 
-// NewSearch makes a Search over what finders gives.
-func NewSearch(finders func() []Finder, who auth.Authorizer) *Search {
-	return &Search{finders: finders, auth: who, turns: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))}
+// NewSearch returns a Search that calls finders for each request.
+func NewSearch(finders func() []Finder, authz auth.Authorizer) *Search {
+	return &Search{finders: finders, auth: authz, slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))}
 }
 
-// Find looks for what has all words of a request.
-func (s *Search) Find(ctx context.Context, r *SearchRequest) (*SearchResults, error) {
-	words := strings.Fields(strings.ToLower(r.Words))
-	if len(words) == 0 || len(words) > maxWords || len(r.Words) > maxQuery {
-		return nil, errs.Invalid("q", r.Words[:min(len(r.Words), maxQuery)], "1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQuery)+" bytes in total")
+// Find returns the resources that contain all words of the request.
+func (s *Search) Find(ctx context.Context, req *SearchRequest) (*SearchResults, error) {
+	words := strings.Fields(strings.ToLower(req.Words))
+	if len(words) == 0 || len(words) > maxWords || len(req.Words) > maxQueryBytes {
+		return nil, errs.Invalid("q", req.Words[:min(len(req.Words), maxQueryBytes)], "1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQueryBytes)+" bytes in total")
 	}
-	finders, err := s.choose(r)
+	finders, err := s.selectFinders(req)
 	if err != nil {
 		return nil, err
 	}
 
 	start := time.Now()
-	found := collector{limit: cmp.Or(r.Limit, defaultResults)}
+	found := collector{limit: cmp.Or(req.Limit, defaultResults)}
 	for _, f := range finders {
-		q := &Query{Text: strings.TrimSpace(r.Words), words: words, search: s, ctx: ctx, finder: &f, into: &found, until: start.Add(nameTime)}
+		q := &Query{Text: strings.TrimSpace(req.Words), words: words, search: s, ctx: ctx, finder: &f, results: &found, deadline: start.Add(nameSearchTimeout)}
 		if f.Contents {
-			q.until = start.Add(searchTime)
+			q.deadline = start.Add(searchTimeout)
 		}
 		if err := q.run(); err != nil {
 			return nil, err
@@ -120,8 +120,8 @@ func (s *Search) Find(ctx context.Context, r *SearchRequest) (*SearchResults, er
 	return found.results(), nil
 }
 
-// choose gives the finders that a request wants, those that read names first.
-func (s *Search) choose(r *SearchRequest) ([]Finder, error) {
+// selectFinders returns the requested finders, with the finders for names first.
+func (s *Search) selectFinders(req *SearchRequest) ([]Finder, error) {
 	all := s.finders()
 	slices.SortStableFunc(all, func(a, b Finder) int {
 		if a.Contents == b.Contents {
@@ -131,14 +131,14 @@ func (s *Search) choose(r *SearchRequest) ([]Finder, error) {
 		}
 		return 1
 	})
-	kinds := strings.FieldsFunc(r.Kinds, func(c rune) bool { return c == ',' })
+	kinds := strings.FieldsFunc(req.Kinds, func(c rune) bool { return c == ',' })
 	for _, kind := range kinds {
 		if !slices.ContainsFunc(all, func(f Finder) bool { return f.Kind == kind }) {
 			return nil, errs.Invalid("kinds", kind, "one or more of "+strings.Join(kindsOf(all), ", ")+", separated by commas")
 		}
 	}
 	return slices.DeleteFunc(all, func(f Finder) bool {
-		return f.Contents && r.Names || len(kinds) > 0 && !slices.Contains(kinds, f.Kind)
+		return f.Contents && req.Names || len(kinds) > 0 && !slices.Contains(kinds, f.Kind)
 	}), nil
 }
 
@@ -152,12 +152,12 @@ func kindsOf(finders []Finder) (kinds []string) {
 
 // collector keeps the best results.
 type collector struct {
-	limit  int
-	best   []Found  // of each kind at most limit, in the order of kinds
-	looked []string // how far finders came that did not end
+	limit     int
+	best      []Found  // at most limit per kind
+	stoppedAt []string // how far each unfinished finder got
 }
 
-// isFull tells whether a kind has as many results as can be shown.
+// isFull reports whether a kind has reached the result limit.
 func (c *collector) isFull(kind string) bool {
 	n := 0
 	for i := range c.best {
@@ -168,27 +168,27 @@ func (c *collector) isFull(kind string) bool {
 	return n >= c.limit
 }
 
-// add takes a result, unless its kind has enough better ones.
+// add keeps a result, unless its kind already has limit better results.
 func (c *collector) add(f *Found) {
 	worst, same, n := -1, -1, 0
 	for i := range c.best {
-		have := &c.best[i]
-		if have.Kind != f.Kind {
+		existing := &c.best[i]
+		if existing.Kind != f.Kind {
 			continue
 		}
 		n++
-		if have.Name == f.Name && have.Where == f.Where {
+		if existing.Name == f.Name && existing.Where == f.Where {
 			same = i
 		}
-		if worst < 0 || compareFound(have, &c.best[worst]) > 0 {
+		if worst < 0 || compareFound(existing, &c.best[worst]) > 0 {
 			worst = i
 		}
 	}
 
 	switch {
-	case same >= 0: // by its name before, by its contents now
-		have := &c.best[same]
-		have.Rank, have.Snippet = max(have.Rank, f.Rank), cmp.Or(have.Snippet, f.Snippet)
+	case same >= 0: // found both by name and by contents
+		existing := &c.best[same]
+		existing.Rank, existing.Snippet = max(existing.Rank, f.Rank), cmp.Or(existing.Snippet, f.Snippet)
 	case n < c.limit:
 		c.best = append(c.best, *f)
 	case compareFound(f, &c.best[worst]) < 0:
@@ -201,19 +201,19 @@ func compareFound(a, b *Found) int {
 	return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Where, b.Where))
 }
 
-// results picks the best ones. Each kind has some places of its own, so that a hundred names
-// don't hide the one value that was looked for.
+// results returns the best results. Half of the limit is reserved in equal shares for the kinds, so that
+// many matching names cannot hide a single matching value.
 func (c *collector) results() *SearchResults {
 	slices.SortStableFunc(c.best, func(a, b Found) int { return compareFound(&a, &b) })
 	kinds := map[string]int{}
 	for i := range c.best {
 		kinds[c.best[i].Kind] = 0
 	}
-	own := c.limit / (2 * max(1, len(kinds)))
+	reserved := c.limit / (2 * max(1, len(kinds)))
 
 	var first, rest []Found
 	for _, f := range c.best {
-		if kinds[f.Kind]++; kinds[f.Kind] <= own {
+		if kinds[f.Kind]++; kinds[f.Kind] <= reserved {
 			first = append(first, f)
 		} else {
 			rest = append(rest, f)
@@ -222,15 +222,15 @@ func (c *collector) results() *SearchResults {
 	picked := append(first, rest[:min(len(rest), max(0, c.limit-len(first)))]...)
 	slices.SortStableFunc(picked, func(a, b Found) int { return compareFound(&a, &b) })
 
-	out := &SearchResults{Results: picked, Partial: len(c.looked) > 0 || len(picked) < len(c.best), LookedAt: strings.Join(c.looked, ", ")}
+	out := &SearchResults{Results: picked, Partial: len(c.stoppedAt) > 0 || len(picked) < len(c.best), LookedAt: strings.Join(c.stoppedAt, ", ")}
 	if out.Results == nil {
 		out.Results = []Found{}
 	}
 	return out
 }
 
-// Link gives the address of a page of the portal, such as that of a key; "" names none.
-// Slashes in the name stay.
+// Link returns the path of a portal page, optionally for a named resource such as a key. It escapes the
+// name, except for slashes.
 func Link(page, name string) string {
 	if name == "" {
 		return "/portal/" + page

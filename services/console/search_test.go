@@ -40,7 +40,7 @@ func TestMatch(t *testing.T) {
 
 func TestMatchContent(t *testing.T) {
 	q := Query{words: []string{"port", "8080"}}
-	long := strings.Repeat("x", contentPart-2)
+	long := strings.Repeat("x", chunkBytes-2)
 	for content, want := range map[string]string{
 		"Port: 8080":                         "Port: 8080",
 		"8080 is the\n\t PORT":               "8080 is the PORT",
@@ -91,29 +91,29 @@ func search(who auth.Authorizer, finders ...Finder) *Search {
 	return NewSearch(func() []Finder { return append([]Finder(nil), finders...) }, who)
 }
 
-func shownResults(r *SearchResults) (out []string) {
+func formatResults(r *SearchResults) (out []string) {
 	for _, f := range r.Results {
 		out = append(out, f.Kind+" "+f.Name)
 	}
 	return out
 }
 
-func TestTheBestComeFirst(t *testing.T) {
+func TestBestResultsComeFirst(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := search(auth.AllowAll{}, valuesOf(0, "port"), namesOf("keys", 0, "reports", "a/port", "port/a", "port", "mail"), namesOf("areas", 0, "port"))
 		got, err := s.Find(t.Context(), &SearchRequest{Words: " Port "})
 		require.NoError(t, err)
-		require.Equal(t, []string{"keys port", "areas port", "keys port/a", "keys a/port", "keys reports", "values port"}, shownResults(got))
+		require.Equal(t, []string{"keys port", "areas port", "keys port/a", "keys a/port", "keys reports", "values port"}, formatResults(got))
 		require.False(t, got.Partial)
 
 		got, err = s.Find(t.Context(), &SearchRequest{Words: "port", Kinds: "values,areas", Names: true})
 		require.NoError(t, err)
-		require.Equal(t, []string{"areas port"}, shownResults(got))
+		require.Equal(t, []string{"areas port"}, formatResults(got))
 	})
 }
 
-// What has the words in its name and in its contents comes once, with both.
-func TestFoundTwice(t *testing.T) {
+// A resource that matches by name and by contents is returned once.
+func TestDuplicateResultsAreMerged(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		both := valuesOf(0, "port")
 		both.Kind = "keys"
@@ -126,8 +126,8 @@ func TestFoundTwice(t *testing.T) {
 	})
 }
 
-// A hundred names don't hide the one value.
-func TestEachKindHasPlaces(t *testing.T) {
+// Many matching names do not hide a single matching value.
+func TestEachKindHasReservedResults(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var many []string
 		for i := range 200 {
@@ -137,12 +137,12 @@ func TestEachKindHasPlaces(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, got.Results, 10)
 		require.True(t, got.Partial)
-		require.Equal(t, "values port", shownResults(got)[9])
-		require.Equal(t, "keys port000", shownResults(got)[0])
+		require.Equal(t, "values port", formatResults(got)[9])
+		require.Equal(t, "keys port000", formatResults(got)[0])
 	})
 }
 
-func TestOnlyWhatTheCallerMayRead(t *testing.T) {
+func TestResultsAreFilteredByPermission(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		who := &authtest.Recorder{Answer: func(a authtest.Ask) error {
 			if a.Resource.Name == "port/secret" {
@@ -152,11 +152,11 @@ func TestOnlyWhatTheCallerMayRead(t *testing.T) {
 		}}
 		got, err := search(who, namesOf("keys", 0, "port/secret", "port/a")).Find(t.Context(), &SearchRequest{Words: "port"})
 		require.NoError(t, err)
-		require.Equal(t, []string{"keys port/a"}, shownResults(got))
+		require.Equal(t, []string{"keys port/a"}, formatResults(got))
 	})
 }
 
-func TestWhatCannotBeSearched(t *testing.T) {
+func TestInvalidSearchIsRejected(t *testing.T) {
 	s := search(auth.AllowAll{}, namesOf("keys", 0, "a"))
 	for _, r := range []SearchRequest{{}, {Words: "  "}, {Words: strings.Repeat("a ", 9)}, {Words: strings.Repeat("a", 257)}, {Words: "a", Kinds: "keys,stars"}} {
 		_, err := s.Find(t.Context(), &r)
@@ -164,8 +164,8 @@ func TestWhatCannotBeSearched(t *testing.T) {
 	}
 }
 
-// When its time is over a search says how far it came, and it ends with its caller.
-func TestSearchEnds(t *testing.T) {
+// A search that times out reports how far it got. A search also ends with its context.
+func TestSearchEndsOnTimeoutOrCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var many []string
 		for i := range 1000 {
@@ -177,7 +177,7 @@ func TestSearchEnds(t *testing.T) {
 		start := time.Now()
 		got, err := s.Find(t.Context(), &SearchRequest{Words: "port", Limit: 100})
 		require.NoError(t, err)
-		require.Less(t, time.Since(start), searchTime+time.Second+time.Millisecond, "one step of the slowest finder more than its time")
+		require.Less(t, time.Since(start), searchTimeout+time.Second+time.Millisecond, "one step of the slowest finder more than its time")
 		require.True(t, got.Partial)
 		require.Regexp(t, `^keys up to port00[456]\d, values up to port0001$`, got.LookedAt)
 
@@ -190,11 +190,11 @@ func TestSearchEnds(t *testing.T) {
 	})
 }
 
-func TestSearchWithoutATurnIsPartial(t *testing.T) {
+func TestSearchWithoutASlotIsPartial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := search(auth.AllowAll{}, namesOf("keys", 0, "port"))
-		for range cap(s.turns) {
-			s.turns <- struct{}{}
+		for range cap(s.slots) {
+			s.slots <- struct{}{}
 		}
 
 		got, err := s.Find(t.Context(), &SearchRequest{Words: "port"})
@@ -204,8 +204,7 @@ func TestSearchWithoutATurnIsPartial(t *testing.T) {
 	})
 }
 
-// Fifty who search at once take turns: all are answered in time, and no more work at a time
-// than have a turn.
+// Fifty concurrent searches all respond in time, and no more of them run at once than there are slots.
 func TestSearchesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -236,8 +235,8 @@ func TestSearchesTakeTurns(t *testing.T) {
 			})
 		}
 		all.Wait()
-		require.Less(t, time.Since(start), searchTime+100*time.Millisecond)
-		require.Equal(t, cap(s.turns), most)
-		require.Empty(t, s.turns)
+		require.Less(t, time.Since(start), searchTimeout+100*time.Millisecond)
+		require.Equal(t, cap(s.slots), most)
+		require.Empty(t, s.slots)
 	})
 }

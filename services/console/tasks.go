@@ -15,10 +15,9 @@ import (
 )
 
 const (
-	// maxRunning bounds the tasks that run at once on a node.
+	// maxRunning limits the concurrent tasks on a node.
 	maxRunning = 32
-	// maxEnded and maxResultBytes bound the ended tasks that a node remembers, and what their
-	// results take together.
+	// maxEnded limits the finished tasks that a node keeps, and maxResultBytes the total size of their results.
 	maxEnded       = 100
 	maxResultBytes = 16 << 20
 )
@@ -31,7 +30,7 @@ const (
 	Cancelled = "cancelled"
 )
 
-// Task is long work for which nobody waits.
+// Task describes a long operation that runs in the background.
 type Task struct {
 	ID        string     `json:"id" doc:"Task ID, which begins with the ID of its node."`
 	Operation string     `json:"operation" doc:"Name of the operation, such as warehouse.delete_range."`
@@ -46,14 +45,14 @@ type Task struct {
 	Result    any        `json:"result,omitempty" doc:"Response of the operation. Omitted in task lists."`
 	Error     *TaskError `json:"error,omitempty" doc:"Error, if the task failed."`
 
-	needs []auth.Demand // of its request
+	needs []auth.Demand // the permissions that the task's request required
 }
 
-// GuardResult wraps Tasks.Get or Tasks.Cancel. It leaves the result out for a caller who may not make
+// GuardResult wraps Tasks.Get or Tasks.Cancel. It omits the result if the caller lacks the permissions of
 // the task's request.
 func GuardResult(authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error)) func(context.Context, *TaskRequest) (*Task, error) {
-	return func(ctx context.Context, r *TaskRequest) (*Task, error) {
-		found, err := find(ctx, r)
+	return func(ctx context.Context, req *TaskRequest) (*Task, error) {
+		found, err := find(ctx, req)
 		if err == nil && found.Result != nil && !auth.May(ctx, authz, found.needs) {
 			found.Result = nil
 		}
@@ -61,13 +60,13 @@ func GuardResult(authz auth.Authorizer, find func(context.Context, *TaskRequest)
 	}
 }
 
-// TaskError says why a task failed, as a problem document does.
+// TaskError is the error of a failed task, with the fields of an HTTP problem document.
 type TaskError struct {
 	Code   errs.Code `json:"code" doc:"Error code."`
 	Detail string    `json:"detail" doc:"Error message."`
 }
 
-// TaskList is a page of tasks.
+// TaskList lists the tasks of a node.
 type TaskList struct {
 	Tasks []Task `json:"tasks" doc:"Tasks of one node, newest first. A node keeps its last 100 finished tasks until it restarts."`
 }
@@ -80,72 +79,73 @@ type TaskRequest struct {
 	ID string `json:"id" maxBytes:"256" doc:"Task ID."`
 }
 
-// AnsweringNode is the node that runs the task: any other passes the request on.
-func (r *TaskRequest) AnsweringNode() string {
-	return r.ID[:max(0, strings.LastIndexByte(r.ID, '-'))]
+// AnsweringNode returns the node that runs the task. Other nodes forward the request to it.
+func (req *TaskRequest) AnsweringNode() string {
+	return req.ID[:max(0, strings.LastIndexByte(req.ID, '-'))]
 }
 
-// Tasks runs long work and remembers how it ended. It is safe for concurrent use.
+// Tasks runs a node's background tasks and keeps their results. It is safe for concurrent use.
 type Tasks struct {
 	node   string
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu   sync.Mutex
-	last int64   // number of the last task
-	all  []*task // in the order of their starts
+	mu         sync.Mutex
+	lastNumber int64   // the number in the newest task ID
+	all        []*task // oldest first
 }
 
 type task struct {
-	shown    Task // but for the progress
-	progress Progress
-	cancel   context.CancelFunc
-	begun    chan struct{}
-	stopped  bool // somebody cancelled it
-	result   json.RawMessage
+	info      Task // without progress and result
+	progress  Progress
+	cancel    context.CancelFunc
+	begun     chan struct{}
+	cancelled bool // Cancel was called
+	result    json.RawMessage
 }
 
-// NewTasks makes the tasks of a node.
+// NewTasks returns a task runner for the node with the given ID.
 func NewTasks(node string) *Tasks {
 	t := &Tasks{node: node}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
 
-// Start runs work for a caller. Once it calls begin it is a task, whose id is given; the id is
-// "" when it ends before that. subject says in the caller's words what it is about.
-func (t *Tasks) Start(by auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (json.RawMessage, error)) (id string, err error) {
-	if err := t.enter(); err != nil {
+// Start runs work in a goroutine on behalf of caller. When work calls begin, it becomes a task and Start
+// returns its ID. If work ends before that, Start returns "" and work's error. subject describes the
+// request.
+func (t *Tasks) Start(caller auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (json.RawMessage, error)) (id string, err error) {
+	if err := t.addWork(); err != nil {
 		return "", err
 	}
-	x := &task{shown: Task{Subject: subject, Actor: by.Actor()}, begun: make(chan struct{})}
-	ctx, cancel := context.WithCancel(WithProgress(auth.NewContext(t.ctx, by), &x.progress))
-	x.cancel = cancel
+	entry := &task{info: Task{Subject: subject, Actor: caller.Actor()}, begun: make(chan struct{})}
+	ctx, cancel := context.WithCancel(WithProgress(auth.NewContext(t.ctx, caller), &entry.progress))
+	entry.cancel = cancel
 
 	ended := make(chan error, 1)
 	go func() {
 		defer t.wg.Done()
 		defer cancel()
-		result, err := work(ctx, func(o *operation.Operation, needs []auth.Demand) error { return t.begin(x, o, needs) })
-		t.end(x, result, err)
+		result, err := work(ctx, func(op *operation.Operation, needs []auth.Demand) error { return t.begin(entry, op, needs) })
+		t.end(entry, result, err)
 		ended <- err
 	}()
 
 	select {
-	case <-x.begun:
+	case <-entry.begun:
 	case err = <-ended:
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if x.shown.ID != "" {
-		return x.shown.ID, nil // it may have ended meanwhile
+	if entry.info.ID != "" {
+		return entry.info.ID, nil // even if the task has already finished
 	}
 	return "", err
 }
 
-// enter counts work in, which Close waits for.
-func (t *Tasks) enter() error {
+// addWork registers a goroutine that Close waits for. It fails after Close.
+func (t *Tasks) addWork() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ctx.Err() != nil {
@@ -155,119 +155,119 @@ func (t *Tasks) enter() error {
 	return nil
 }
 
-// begin makes work a task.
-func (t *Tasks) begin(x *task, o *operation.Operation, needs []auth.Demand) error {
+// begin assigns the task its ID, lists it and unblocks Start. Repeated calls do nothing.
+func (t *Tasks) begin(entry *task, op *operation.Operation, needs []auth.Demand) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if x.shown.ID != "" {
+	if entry.info.ID != "" {
 		return nil
 	}
 	if n := t.countRunning(); n >= maxRunning {
 		return errs.New(errs.TooManyRequests, "the maximum of %d tasks is running on node %s; wait for one to finish, or cancel one", n, t.node)
 	}
 
-	// The number is a time, so that a node that was started anew gives no id again.
-	t.last = max(t.last+1, time.Now().UnixMicro())
-	x.shown.ID = t.node + "-" + strconv.FormatInt(t.last, 36)
-	x.shown.Operation, x.shown.Summary, x.shown.State, x.shown.Started = o.Name, o.Summary, Running, time.Now().UTC()
-	x.shown.needs = needs
-	t.all = append(t.all, x)
-	close(x.begun)
+	// The number is a timestamp, so that a restarted node does not reuse IDs.
+	t.lastNumber = max(t.lastNumber+1, time.Now().UnixMicro())
+	entry.info.ID = t.node + "-" + strconv.FormatInt(t.lastNumber, 36)
+	entry.info.Operation, entry.info.Summary, entry.info.State, entry.info.Started = op.Name, op.Summary, Running, time.Now().UTC()
+	entry.info.needs = needs
+	t.all = append(t.all, entry)
+	close(entry.begun)
 	return nil
 }
 
 func (t *Tasks) countRunning() (n int) {
-	for _, x := range t.all {
-		if x.shown.State == Running {
+	for _, entry := range t.all {
+		if entry.info.State == Running {
 			n++
 		}
 	}
 	return n
 }
 
-// end notes how a task ended, and forgets old ones.
-func (t *Tasks) end(x *task, result json.RawMessage, err error) {
+// end records a task's outcome, and evicts the oldest finished tasks beyond the limits.
+func (t *Tasks) end(entry *task, result json.RawMessage, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if x.shown.ID == "" {
-		return // it was none
+	if entry.info.ID == "" {
+		return // the work never became a task
 	}
 	if err == nil {
-		x.progress.finish()
+		entry.progress.finish()
 	}
 	now := time.Now().UTC()
-	x.shown.Ended, x.shown.State, x.result = &now, Done, result
+	entry.info.Ended, entry.info.State, entry.result = &now, Done, result
 	if err != nil {
 		e := errs.From(err)
-		x.shown.State, x.shown.Error = Failed, &TaskError{Code: e.Code, Detail: e.Message}
-		if x.stopped {
-			x.shown.State = Cancelled
+		entry.info.State, entry.info.Error = Failed, &TaskError{Code: e.Code, Detail: e.Message}
+		if entry.cancelled {
+			entry.info.State = Cancelled
 		}
 	}
 
 	ended, bytes := 0, 0
 	for i, old := range slices.Backward(t.all) {
-		if old.shown.State == Running {
+		if old.info.State == Running {
 			continue
 		}
 		ended++
 		bytes += len(old.result)
-		if old != x && (ended > maxEnded || bytes > maxResultBytes) {
+		if old != entry && (ended > maxEnded || bytes > maxResultBytes) {
 			t.all = slices.Delete(t.all, i, i+1)
 		}
 	}
 }
 
-// show gives a task as it is now. The caller holds mu.
-func (x *task) show() Task {
-	out := x.shown
-	out.Done, out.Total = x.progress.Get()
+// snapshot returns the task with its current progress. The caller holds Tasks.mu.
+func (entry *task) snapshot() Task {
+	out := entry.info
+	out.Done, out.Total = entry.progress.Get()
 	return out
 }
 
-// List gives all tasks of this node, the newest first.
+// List returns this node's tasks, newest first, without their results.
 func (t *Tasks) List(context.Context, *TasksRequest) (*TaskList, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := &TaskList{Tasks: []Task{}}
-	for _, x := range slices.Backward(t.all) {
-		out.Tasks = append(out.Tasks, x.show())
+	for _, entry := range slices.Backward(t.all) {
+		out.Tasks = append(out.Tasks, entry.snapshot())
 	}
 	return out, nil
 }
 
-// Get gives one task with its result.
-func (t *Tasks) Get(_ context.Context, r *TaskRequest) (*Task, error) {
-	return t.find(r.ID, func(*task) {})
+// Get returns a task with its result.
+func (t *Tasks) Get(_ context.Context, req *TaskRequest) (*Task, error) {
+	return t.find(req.ID, func(*task) {})
 }
 
-// Cancel ends a task, and gives it as it is: it may need a moment to end, and be done before
-// it does. What it has done already stays.
-func (t *Tasks) Cancel(_ context.Context, r *TaskRequest) (*Task, error) {
-	return t.find(r.ID, func(x *task) {
-		x.stopped = true
-		x.cancel()
+// Cancel cancels a task and returns its current state without waiting. The task may still succeed.
+// Completed work is not undone.
+func (t *Tasks) Cancel(_ context.Context, req *TaskRequest) (*Task, error) {
+	return t.find(req.ID, func(entry *task) {
+		entry.cancelled = true
+		entry.cancel()
 	})
 }
 
-func (t *Tasks) find(id string, do func(x *task)) (*Task, error) {
+func (t *Tasks) find(id string, fn func(entry *task)) (*Task, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.all, func(x *task) bool { return x.shown.ID == id })
+	i := slices.IndexFunc(t.all, func(entry *task) bool { return entry.info.ID == id })
 	if i < 0 {
 		return nil, errs.New(errs.NotFound, "id: node %s has no task %q; tasks are discarded on restart and when there are many newer ones", t.node, id).
 			With(errs.Detail{Field: "id", Value: id})
 	}
 
-	do(t.all[i])
-	out := t.all[i].show()
+	fn(t.all[i])
+	out := t.all[i].snapshot()
 	if len(t.all[i].result) > 0 {
 		out.Result = t.all[i].result
 	}
 	return &out, nil
 }
 
-// Close cancels what runs, and waits for its end or that of ctx.
+// Close cancels all running tasks, and waits until they finish or ctx ends.
 func (t *Tasks) Close(ctx context.Context) error {
 	t.mu.Lock()
 	t.cancel()

@@ -35,7 +35,7 @@ func start(tasks *Tasks, work func(ctx context.Context) (any, error)) (id string
 	})
 }
 
-func TestTaskTellsItsProgressAndResult(t *testing.T) {
+func TestTaskReportsProgressAndResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tasks := NewTasks("node-1")
 		defer func() { require.NoError(t, tasks.Close(t.Context())) }()
@@ -104,8 +104,8 @@ func TestTaskFailsOrIsCancelled(t *testing.T) {
 	})
 }
 
-// What ends before it begins is no task: its caller gets the answer.
-func TestRefusedWorkIsNoTask(t *testing.T) {
+// Work that ends before it calls begin creates no task, and its caller gets the outcome directly.
+func TestRejectedWorkCreatesNoTask(t *testing.T) {
 	tasks := NewTasks("n1")
 	defer func() { require.NoError(t, tasks.Close(t.Context())) }()
 	id, err := tasks.Start(auth.Principal{}, "", func(context.Context, operation.Begin) (json.RawMessage, error) {

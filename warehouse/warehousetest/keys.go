@@ -39,7 +39,7 @@ func get(t *testing.T, n *Node, key string, rev uint64) api.GetResult {
 	return r
 }
 
-// What one node acknowledged, every node reads.
+// testWrites checks that a write acknowledged by one node is visible on every node.
 func testWrites(t *testing.T, nodes []*Node) {
 	last := uint64(1)
 	for i, n := range nodes {
@@ -79,8 +79,8 @@ func testWrites(t *testing.T, nodes []*Node) {
 	}
 }
 
-// Users cannot write below /_sys/.
-func testRefusals(t *testing.T, nodes []*Node) {
+// testRejectedRequests checks the errors for invalid arguments, size limits, failed conditions and keys below /_sys/.
+func testRejectedRequests(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	put(t, n, "there", "v")
 	lim := n.KV.Limits()
@@ -128,7 +128,7 @@ func testRefusals(t *testing.T, nodes []*Node) {
 	}
 }
 
-// Counters that many writers raise by compare-and-set lose nothing.
+// testCompareAndSet checks that concurrent compare-and-set increments lose no update.
 func testCompareAndSet(t *testing.T, nodes []*Node) {
 	const writers, rounds = 6, 15
 	ctx := wait.Context(t)
@@ -167,6 +167,7 @@ func testCompareAndSet(t *testing.T, nodes []*Node) {
 	}
 }
 
+// testLists checks that all pages of a range come from one revision, even when different nodes serve them.
 func testLists(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[0]
 	for i := range 25 {
@@ -186,13 +187,13 @@ func testLists(t *testing.T, nodes []*Node) {
 	var keys []string
 	for i, r := 0, app; ; i++ {
 		res := page(nodes[i%len(nodes)], r)
-		if left := 25 - len(keys); res.Count != uint64(left) || res.More != (left > 10) || i == 0 && res.Revision != rev {
-			t.Fatalf("page %d: revision %d, count %d, more %v; want %d and %d", i, res.Revision, res.Count, res.More, rev, left)
+		if remaining := 25 - len(keys); res.Count != uint64(remaining) || res.More != (remaining > 10) || i == 0 && res.Revision != rev {
+			t.Fatalf("page %d: revision %d, count %d, more %v; want %d and %d", i, res.Revision, res.Count, res.More, rev, remaining)
 		}
 		for _, kv := range res.Items {
 			keys = append(keys, string(kv.Key)+"="+string(kv.Value))
 		}
-		// Writes between the pages do not show.
+		// Writes between pages must not appear in later pages.
 		put(t, n, fmt.Sprintf("app/0%d.new", i), "x")
 		put(t, n, "app/20", "changed")
 		del(t, n, "app/24")
@@ -205,7 +206,7 @@ func testLists(t *testing.T, nodes []*Node) {
 		t.Fatalf("pages gave %d keys: %v", len(keys), keys)
 	}
 
-	// A page ends with the key that brings it to its bytes.
+	// A page ends with the key that reaches MaxBytes.
 	if res := page(n, api.RangeRequest{Span: app.Span, Revision: rev, MaxBytes: 15, SkipCount: true}); len(res.Items) != 3 || !res.More {
 		t.Fatalf("15 bytes: %d keys of 7 or 8, more %v", len(res.Items), res.More)
 	}
@@ -220,6 +221,7 @@ func testLists(t *testing.T, nodes []*Node) {
 	}
 }
 
+// testHistory checks reads at past revisions and the paginated history of a key.
 func testHistory(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[0]
 	var revs []uint64
@@ -227,7 +229,7 @@ func testHistory(t *testing.T, nodes []*Node) {
 		revs = append(revs, put(t, n, "h", fmt.Sprint(i)).Revision)
 		put(t, n, "other", "x")
 	}
-	gone := del(t, n, "h").Revision
+	deleteRev := del(t, n, "h").Revision
 	put(t, n, "h", "again")
 
 	for i, rev := range revs {
@@ -238,7 +240,7 @@ func testHistory(t *testing.T, nodes []*Node) {
 			}
 		}
 	}
-	if r := get(t, n, "h", gone); r.Found {
+	if r := get(t, n, "h", deleteRev); r.Found {
 		t.Fatalf("at its deletion: %+v", r)
 	}
 	if r := get(t, n, "h", 1); r.Found {
@@ -246,7 +248,7 @@ func testHistory(t *testing.T, nodes []*Node) {
 	}
 
 	h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("h"), Limit: 3})
-	if err != nil || len(h.Items) != 3 || !h.More || !h.Items[1].Deleted || h.Items[1].ModRevision != gone || h.Items[1].Actor == "" || string(h.Items[0].Value) != "again" {
+	if err != nil || len(h.Items) != 3 || !h.More || !h.Items[1].Deleted || h.Items[1].ModRevision != deleteRev || h.Items[1].Actor == "" || string(h.Items[0].Value) != "again" {
 		t.Fatalf("history: %+v %v", h, err)
 	}
 	h, err = n.kv().History(ctx, &api.HistoryRequest{Key: []byte("h"), Before: h.Items[2].ModRevision})

@@ -16,7 +16,7 @@ import (
 
 func putOp(k, v string) api.Op { return api.Op{Put: &api.PutOp{Key: []byte(k), Value: []byte(v)}} }
 
-// Transactions, deletes of ranges, counts, rollback and diff.
+// testTransactions checks transactions, range deletes, counts, rollback and diff.
 func testTransactions(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	n := nodes[len(nodes)-1].KV
@@ -43,7 +43,7 @@ func testTransactions(t *testing.T, nodes []*Node) {
 		}
 	}
 
-	// A read-only transaction, one that deletes nothing: neither takes a revision.
+	// Neither a read-only transaction nor a delete that matches nothing advances the revision.
 	for _, tx := range []*api.Txn{
 		{Then: []api.Op{{Range: &api.RangeRequest{Span: all, CountOnly: true}}}},
 		{Then: []api.Op{{Delete: &api.DeleteOp{Span: api.Prefix([]byte("none/"))}}}},
@@ -83,11 +83,11 @@ func testTransactions(t *testing.T, nodes []*Node) {
 	if _, err := n.Range(ctx, &api.RangeRequest{Span: all, Revision: r.Revision + 9}); !errs.Has(err, errs.FutureRevision) {
 		t.Fatalf("future: %v", err)
 	}
-	sameHash(ctx, t, nodes)
+	checkSameHash(ctx, t, nodes)
 }
 
-// sameHash: all nodes hash the keys alike at one revision.
-func sameHash(ctx context.Context, t *testing.T, nodes []*Node) {
+// checkSameHash checks that all nodes compute the same hash of the keys at one revision.
+func checkSameHash(ctx context.Context, t *testing.T, nodes []*Node) {
 	t.Helper()
 	h, err := nodes[0].KV.HashKV(ctx, 0)
 	if err != nil {
@@ -101,14 +101,15 @@ func sameHash(ctx context.Context, t *testing.T, nodes []*Node) {
 	}
 }
 
-// Locks: one holder at a time, in line, tokens grow, a lost token is refused.
+// testLocks checks that a lock has one holder at a time and passes to a waiter, that fencing tokens
+// increase, and that stale tokens are rejected.
 func testLocks(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
-	lock := func(n *Node, who string, lease uint64, wait time.Duration) api.Claim {
+	lock := func(n *Node, holder string, lease uint64, wait time.Duration) api.Claim {
 		t.Helper()
-		c, err := n.KV.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "jobs", Holder: who, Lease: lease, Wait: operation.Duration(wait), Stay: wait > 0})
+		c, err := n.KV.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "jobs", Holder: holder, Lease: lease, Wait: operation.Duration(wait), Stay: wait > 0})
 		if err != nil {
-			t.Fatalf("%s: %v", who, err)
+			t.Fatalf("%s: %v", holder, err)
 		}
 		return c
 	}
@@ -134,8 +135,8 @@ func testLocks(t *testing.T, nodes []*Node) {
 		t.Fatalf("a taken lock: %+v", c)
 	}
 
-	proof := api.Token{Kind: api.TokenLock, Name: "jobs", Token: first.Token}
-	if _, err := b.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("a"), Holding: []api.Token{proof}}); err != nil {
+	fencingToken := api.Token{Kind: api.TokenLock, Name: "jobs", Token: first.Token}
+	if _, err := b.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("a"), Holding: []api.Token{fencingToken}}); err != nil {
 		t.Fatalf("a write under a token that holds: %v", err)
 	}
 
@@ -154,10 +155,10 @@ func testLocks(t *testing.T, nodes []*Node) {
 		t.Fatalf("the next holder: %+v after %+v", second, first)
 	}
 
-	if _, err := a.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("stale"), Holding: []api.Token{proof}}); !errs.Has(err, errs.StaleToken) {
+	if _, err := a.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("stale"), Holding: []api.Token{fencingToken}}); !errs.Has(err, errs.StaleToken) {
 		t.Fatalf("a write under a lost token: %v", err)
 	}
-	work := api.DeleteOp{Span: api.One([]byte("work")), Holding: []api.Token{proof}}
+	work := api.DeleteOp{Span: api.One([]byte("work")), Holding: []api.Token{fencingToken}}
 	if _, err := a.KV.Delete(ctx, &work); !errs.Has(err, errs.StaleToken) {
 		t.Fatalf("a delete under a lost token: %v", err)
 	}
@@ -165,8 +166,8 @@ func testLocks(t *testing.T, nodes []*Node) {
 		t.Fatalf("a delete of many under a lost token: %v", err)
 	}
 
-	proof.Token = second.Token
-	work.If, work.Holding = api.If(1), []api.Token{proof}
+	fencingToken.Token = second.Token
+	work.If, work.Holding = api.If(1), []api.Token{fencingToken}
 	if _, err := a.KV.Delete(ctx, &work); !errs.Has(err, errs.RevisionMismatch) {
 		t.Fatalf("a delete at another revision: %v", err)
 	}
@@ -174,7 +175,7 @@ func testLocks(t *testing.T, nodes []*Node) {
 	if w, err := a.KV.Delete(ctx, &work); err != nil || w.PrevRevision == 0 || w.Revision <= w.PrevRevision {
 		t.Fatalf("a delete under a token that holds: %+v %v", w, err)
 	}
-	if _, err := a.KV.Put(ctx, &api.PutOp{Key: work.Key, Holding: []api.Token{proof}}); err != nil {
+	if _, err := a.KV.Put(ctx, &api.PutOp{Key: work.Key, Holding: []api.Token{fencingToken}}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -196,15 +197,16 @@ func testLocks(t *testing.T, nodes []*Node) {
 	}
 }
 
-// The second node gets the first's name; after the holder dies another wins, and both learn it.
-func testAcquire(t *testing.T, nodes []*Node) {
+// testElectionFailover checks that a second candidate learns the leader's name and takes over when the
+// leader's lease expires, and that observers on both nodes see the change.
+func testElectionFailover(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
 
-	acquire := func(s *warehouse.Service, who string) api.Claim {
+	acquire := func(s *warehouse.Service, holder string) api.Claim {
 		t.Helper()
 		ttl := operation.Duration(3 * time.Second)
-		c, err := s.Claim(ctx, &api.ClaimRequest{Kind: api.TokenElection, Name: "master", Holder: who, TTL: &ttl, Stay: true})
+		c, err := s.Claim(ctx, &api.ClaimRequest{Kind: api.TokenElection, Name: "master", Holder: holder, TTL: &ttl, Stay: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -231,7 +233,7 @@ func testAcquire(t *testing.T, nodes []*Node) {
 	began := time.Now()
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { // node2 lives, node1 is dead
+	wg.Go(func() { // renew only node2's lease, so that node1's expires
 		for {
 			select {
 			case <-stop:
@@ -264,7 +266,8 @@ func testAcquire(t *testing.T, nodes []*Node) {
 	}
 }
 
-func testFolder(t *testing.T, nodes []*Node) {
+// testDirectoryWatch checks that WatchFolder reports the existing keys and then each change.
+func testDirectoryWatch(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	a, b := nodes[0].KV, nodes[len(nodes)-1].KV
 	if _, err := a.WatchFolder(ctx, &api.WatchFolderRequest{Path: "/cfg"}); !errs.Has(err, errs.InvalidArgument) {
@@ -311,7 +314,8 @@ func testFolder(t *testing.T, nodes []*Node) {
 	}
 }
 
-// Many watches on one reader: from the past, from the future, filtered, with progress.
+// testManyWatches multiplexes many watches on one reader. It covers past and future start revisions,
+// filters, progress requests and compaction.
 func testManyWatches(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	kv := nodes[len(nodes)-1].KV
@@ -335,7 +339,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	for id := range int64(20) {
 		add(id, api.WatchRequest{Now: true, Prev: id == 0})
 	}
-	add(100, api.WatchRequest{From: start + writes}) // ahead of the store
+	add(100, api.WatchRequest{From: start + writes}) // a future revision
 	add(101, api.WatchRequest{Now: true, NoPut: true})
 	if _, err := ws.Add(ctx, 101, &api.WatchRequest{Start: []byte("m/")}); !errs.Has(err, errs.AlreadyExists) {
 		t.Fatalf("an id twice: %v", err)
@@ -360,7 +364,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 
 	seen := map[int64]uint64{}
 	counts := map[int64]int{}
-	late := false
+	replayAdded := false
 	for {
 		step, err := ws.Next(ctx)
 		if err != nil || step.Err != nil {
@@ -383,21 +387,21 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 			counts[step.ID]++
 		}
 
-		if len(seen) == 22 && !late {
-			late = true
-			add(200, api.WatchRequest{From: start + 1}) // all of it again
+		if len(seen) == 22 && !replayAdded {
+			replayAdded = true
+			add(200, api.WatchRequest{From: start + 1}) // replays all writes
 		}
 
-		whole := counts[200] == writes && counts[100] == 1
+		complete := counts[200] == writes && counts[100] == 1
 		for id := range int64(20) {
-			whole = whole && counts[id] == writes
+			complete = complete && counts[id] == writes
 		}
-		if whole {
+		if complete {
 			break
 		}
 	}
 
-	progressFrom(ctx, t, ws, 101, start+writes)
+	checkProgress(ctx, t, ws, 101, start+writes)
 	if !ws.Remove(100) || ws.Remove(100) || ws.Len() != 22 {
 		t.Fatalf("after a removal there are %d watches", ws.Len())
 	}
@@ -426,9 +430,9 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	}
 }
 
-// progressFrom asks a watch without news for its progress, which must be at least that
-// of a write that this node has answered.
-func progressFrom(ctx context.Context, t *testing.T, ws *warehouse.Watches, id int64, written uint64) {
+// checkProgress requests the progress of an idle watch. The revision must be at least written, the
+// revision of a write that this node has acknowledged.
+func checkProgress(ctx context.Context, t *testing.T, ws *warehouse.Watches, id int64, written uint64) {
 	t.Helper()
 	ws.Progress(id)
 	for {
@@ -446,8 +450,8 @@ func progressFrom(ctx context.Context, t *testing.T, ws *warehouse.Watches, id i
 	}
 }
 
-// Whoever writes and asks for progress at the same node gets a revision that has the
-// write, also when it has left nothing behind.
+// testProgressHasOwnWrites checks that a node's watch progress includes the writes that it acknowledged,
+// even after compaction has removed all trace of them.
 func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	for _, n := range nodes {
@@ -462,7 +466,7 @@ func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			progressFrom(ctx, t, ws, 1, res.Revision)
+			checkProgress(ctx, t, ws, 1, res.Revision)
 		}
 
 		res, err := n.KV.Delete(ctx, &api.DeleteOp{Span: api.One([]byte("busy"))})
@@ -472,11 +476,12 @@ func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
 		if _, err := n.KV.CompactTo(ctx, res.Revision, true); err != nil {
 			t.Fatal(err)
 		}
-		progressFrom(ctx, t, ws, 1, res.Revision)
+		checkProgress(ctx, t, ws, 1, res.Revision)
 	}
 }
 
-// A prefix at its quota is refused and the others go on; watches count on their server.
+// testQuotas checks that a prefix at its key quota rejects writes without affecting other prefixes. It
+// also checks the per-node watch quota and the store's size limit.
 func testQuotas(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	kv := nodes[len(nodes)-1].KV

@@ -1,8 +1,8 @@
-// Package warehousetest is the conformance suite of warehouse over any set of
-// replicas: LocalSwitch, Raft with one node, Raft with three.
+// Package warehousetest is the conformance suite of the key-value store. It runs against any set of
+// replicas: LocalSwitch, or Raft with one or three nodes.
 //
-// Only tests import it. A caller registers Registry's services in its machines,
-// makes a Node of every replica before it starts, and runs Run.
+// Only tests import it. Call [Register] for each state machine's registry and [NewNode] for each replica
+// before it starts, and return the nodes from the function passed to [Run].
 package warehousetest
 
 import (
@@ -18,24 +18,23 @@ import (
 	"nekoq/warehouse"
 )
 
-// Register adds what the suite needs to a registry.
+// Register declares the tables and commands of the key-value store and of leases.
 func Register(reg *state.Registry) { warehouse.Register(reg, lease.Register(reg)) }
 
-// Node is warehouse on one node.
+// Node holds the replica and the services of one node.
 type Node struct {
 	Replica replica.Replica
 	KV      *warehouse.Service
 	Leases  *lease.Service
 
-	sess sessions
+	sessions sessionPool
 }
 
-// NewNode makes the services of one node. It is called before the replica starts.
-// clk nil is the system's.
+// NewNode creates the services of one node. Call it before the replica starts. A nil clk selects the system clock.
 func NewNode(tb testing.TB, r replica.Replica, events watch.Source, clk clock.Clock) *Node {
 	tb.Helper()
 	cfg := warehouse.DefaultConfig()
-	cfg.WatchBuffer = 64 // so that slow watchers and catching up are part of every run
+	cfg.WatchBuffer = 64 // small, so that every run exercises slow watchers and catch-up
 	cfg.WatchProgress = 50 * time.Millisecond
 	cfg.SweepPollInterval = 20 * time.Millisecond
 	cfg.SweepRows = 50
@@ -51,8 +50,7 @@ func NewNode(tb testing.TB, r replica.Replica, events watch.Source, clk clock.Cl
 	return &Node{Replica: r, KV: kv, Leases: leases}
 }
 
-// Start gives the nodes of a started cluster with a leader, and ends it with the
-// test.
+// Start starts a cluster, waits for a leader and returns the nodes. The cluster must stop when the test ends.
 type Start func(tb testing.TB) []*Node
 
 // Run runs the suite in virtual time. Each test starts a cluster of its own.
@@ -62,13 +60,13 @@ func Run(t *testing.T, start Start) {
 		run  func(t *testing.T, nodes []*Node)
 	}{
 		{"Writes", testWrites},
-		{"Refusals", testRefusals},
+		{"Refusals", testRejectedRequests},
 		{"CompareAndSet", testCompareAndSet},
 		{"Lists", testLists},
 		{"History", testHistory},
 		{"Watches", testWatches},
 		{"WatchLargeValues", testWatchLargeValues},
-		{"WatchRefusals", testWatchRefusals},
+		{"WatchRefusals", testRejectedWatches},
 		{"WaitForKey", testWaitForKey},
 		{"TTL", testTTL},
 		{"Leases", testLeases},
@@ -77,8 +75,8 @@ func Run(t *testing.T, start Start) {
 		{"Compaction", testCompaction},
 		{"Transactions", testTransactions},
 		{"Locks", testLocks},
-		{"Acquire", testAcquire},
-		{"Folder", testFolder},
+		{"Acquire", testElectionFailover},
+		{"Folder", testDirectoryWatch},
 		{"ManyWatches", testManyWatches},
 		{"ProgressHasOwnWrites", testProgressHasOwnWrites},
 		{"Quotas", testQuotas},

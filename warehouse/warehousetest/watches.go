@@ -15,7 +15,7 @@ import (
 	"nekoq/warehouse/api"
 )
 
-func watchOn(t *testing.T, n *Node, r api.WatchRequest) *warehouse.Watcher {
+func openWatch(t *testing.T, n *Node, r api.WatchRequest) *warehouse.Watcher {
 	t.Helper()
 	w, err := n.kv().Watch(wait.Context(t), &r)
 	if err != nil {
@@ -24,13 +24,14 @@ func watchOn(t *testing.T, n *Node, r api.WatchRequest) *warehouse.Watcher {
 	return w
 }
 
-// show makes one event comparable.
-func show(e *api.Event) string {
+// formatEvent returns a string form of an event, for comparisons and messages.
+func formatEvent(e *api.Event) string {
 	return fmt.Sprintf("%d %s=%.20s@%d.%d v%d prev %d", e.Kind, e.KV.Key, e.KV.Value, e.KV.ModRevision, e.Sub, e.KV.Version, e.PrevRevision)
 }
 
-// collect reads until an event of the key stop, and checks the order on the way.
-func collect(ctx context.Context, w *warehouse.Watcher, stop string) (out []string, err error) {
+// collectUntil returns the events of w up to and including the first for stopKey, and checks their order.
+// It closes w.
+func collectUntil(ctx context.Context, w *warehouse.Watcher, stopKey string) (out []string, err error) {
 	defer w.Close()
 	last := w.From()
 	for {
@@ -47,11 +48,11 @@ func collect(ctx context.Context, w *warehouse.Watcher, stop string) (out []stri
 			e := &b.Events[i]
 			rev := e.KV.ModRevision
 			if rev <= last || rev > b.Revision || rev < prev || (rev == prev && e.Sub <= sub) {
-				return out, fmt.Errorf("event %s after revision %d.%d in a batch up to %d", show(e), prev, sub, b.Revision)
+				return out, fmt.Errorf("event %s after revision %d.%d in a batch up to %d", formatEvent(e), prev, sub, b.Revision)
 			}
 			prev, sub = rev, e.Sub
-			out = append(out, show(e))
-			if string(e.KV.Key) == stop {
+			out = append(out, formatEvent(e))
+			if string(e.KV.Key) == stopKey {
 				return out, nil
 			}
 		}
@@ -59,8 +60,8 @@ func collect(ctx context.Context, w *warehouse.Watcher, stop string) (out []stri
 	}
 }
 
-// Watches on all nodes, begun before, during and after the writes, live or from
-// the past, see the same events: all of them, once, in order.
+// testWatches checks that watches on all nodes see every event once and in order, whether they start
+// before, during or after the writes.
 func testWatches(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	const writers, rounds = 4, 120
@@ -72,10 +73,10 @@ func testWatches(t *testing.T, nodes []*Node) {
 	var results []result
 	var watchers, writing sync.WaitGroup
 
-	begin := func(n *Node, name string, r api.WatchRequest) {
-		w := watchOn(t, n, r)
+	startWatch := func(n *Node, name string, r api.WatchRequest) {
+		w := openWatch(t, n, r)
 		watchers.Go(func() {
-			evs, err := collect(ctx, w, "w/zz-stop")
+			evs, err := collectUntil(ctx, w, "w/zz-stop")
 			if err != nil {
 				t.Errorf("%s: %v", name, err)
 				return
@@ -92,8 +93,8 @@ func testWatches(t *testing.T, nodes []*Node) {
 	withPrev := prefix
 	withPrev.Prev = true
 	for i, n := range nodes {
-		begin(n, fmt.Sprintf("live on %d", i), live)
-		begin(n, fmt.Sprintf("with prev on %d", i), withPrev)
+		startWatch(n, fmt.Sprintf("live on %d", i), live)
+		startWatch(n, fmt.Sprintf("with prev on %d", i), withPrev)
 	}
 
 	for w := range writers {
@@ -119,12 +120,12 @@ func testWatches(t *testing.T, nodes []*Node) {
 	}
 
 	for i, n := range nodes {
-		begin(n, fmt.Sprintf("from the start, during the writes, on %d", i), prefix)
+		startWatch(n, fmt.Sprintf("from the start, during the writes, on %d", i), prefix)
 	}
 	writing.Wait()
 	put(t, nodes[0], "w/zz-stop", "")
 	for i, n := range nodes {
-		begin(n, fmt.Sprintf("from the start, after the writes, on %d", i), prefix)
+		startWatch(n, fmt.Sprintf("from the start, after the writes, on %d", i), prefix)
 	}
 	watchers.Wait()
 
@@ -137,24 +138,24 @@ func testWatches(t *testing.T, nodes []*Node) {
 		t.Errorf("only %d events", len(results[0].events))
 	}
 
-	resume(t, nodes, prefix, results[0].events)
+	checkResume(t, nodes, prefix, results[0].events)
 }
 
-// resume watches in many short steps, each from the revision that the one before
-// had reached.
-func resume(t *testing.T, nodes []*Node, r api.WatchRequest, want []string) {
+// checkResume opens a new watch for each batch, resuming at the revision that the previous one reached,
+// and compares the events with want.
+func checkResume(t *testing.T, nodes []*Node, r api.WatchRequest, want []string) {
 	t.Helper()
 	ctx := wait.Context(t)
 	var got []string
 	for i := 0; len(got) < len(want); i++ {
-		w := watchOn(t, nodes[i%len(nodes)], r)
+		w := openWatch(t, nodes[i%len(nodes)], r)
 		b, err := w.NextEvents(ctx)
 		w.Close()
 		if err != nil {
 			t.Fatalf("resuming after %d: %v", r.After, err)
 		}
 		for j := range b.Events {
-			got = append(got, show(&b.Events[j]))
+			got = append(got, formatEvent(&b.Events[j]))
 		}
 		r.After = b.Revision
 	}
@@ -163,13 +164,13 @@ func resume(t *testing.T, nodes []*Node, r api.WatchRequest, want []string) {
 	}
 }
 
-// Values too large for the event ring come from the history.
+// testWatchLargeValues checks values that are too large for the event ring, which watches must read from the history.
 func testWatchLargeValues(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[len(nodes)-1]
-	w := watchOn(t, n, api.WatchRequest{Start: []byte("big"), Exact: true, Now: true, Prev: true})
+	w := openWatch(t, n, api.WatchRequest{Start: []byte("big"), Exact: true, Now: true, Prev: true})
 	defer w.Close()
 
-	before := ""
+	prevValue := ""
 	for i := range 6 {
 		value := strings.Repeat(fmt.Sprint(i), (i+1)*20_000)
 		if i == 4 {
@@ -181,14 +182,14 @@ func testWatchLargeValues(t *testing.T, nodes []*Node) {
 		if err != nil || len(b.Events) != 1 || string(b.Events[0].KV.Value) != value {
 			t.Fatalf("event %d: %d events, %v", i, len(b.Events), err)
 		}
-		if p := b.Events[0].Prev; (p == nil) != (i == 0) || (p != nil && string(p.Value) != before) {
+		if p := b.Events[0].Prev; (p == nil) != (i == 0) || (p != nil && string(p.Value) != prevValue) {
 			t.Fatalf("event %d: the version before is wrong", i)
 		}
-		before = value
+		prevValue = value
 	}
 }
 
-func testWatchRefusals(t *testing.T, nodes []*Node) {
+func testRejectedWatches(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[0]
 	rev := put(t, n, "a", "1").Revision
 	for name, c := range map[string]struct {
@@ -209,7 +210,7 @@ func testWatchRefusals(t *testing.T, nodes []*Node) {
 		}
 	}
 
-	w := watchOn(t, n, api.WatchRequest{After: rev})
+	w := openWatch(t, n, api.WatchRequest{After: rev})
 	defer w.Close()
 	put(t, n, "b", "1")
 	if b, err := w.NextEvents(ctx); err != nil || len(b.Events) != 1 || b.Revision != rev+1 {
@@ -217,6 +218,7 @@ func testWatchRefusals(t *testing.T, nodes []*Node) {
 	}
 }
 
+// testWaitForKey checks that WatchKey detects a change after a given revision, or waits for the next change.
 func testWaitForKey(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[0]
 	rev := put(t, n, "k", "1").Revision
@@ -236,14 +238,14 @@ func testWaitForKey(t *testing.T, nodes []*Node) {
 	check("k", rev, false)
 	check("never", rev, false)
 
-	gone := del(t, n, "k").Revision
+	deleteRev := del(t, n, "k").Revision
 	check("k", rev, true)
-	check("k", gone, false)
-	if _, err := n.kv().WatchKey(ctx, "k", gone+1); !errs.Has(err, errs.FutureRevision) {
+	check("k", deleteRev, false)
+	if _, err := n.kv().WatchKey(ctx, "k", deleteRev+1); !errs.Has(err, errs.FutureRevision) {
 		t.Fatalf("a future revision: %v", err)
 	}
 
-	k, err := n.kv().WatchKey(ctx, "k", gone)
+	k, err := n.kv().WatchKey(ctx, "k", deleteRev)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,11 +256,10 @@ func testWaitForKey(t *testing.T, nodes []*Node) {
 	}
 }
 
-// A key with a TTL is there for all of its time, and then goes, with a deletion
-// that watchers see.
+// testTTL checks that a key lives for its whole TTL, and that watchers then see its deletion.
 func testTTL(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[0]
-	w := watchOn(t, n, api.WatchRequest{Start: []byte("ttl"), Exact: true, Now: true})
+	w := openWatch(t, n, api.WatchRequest{Start: []byte("ttl"), Exact: true, Now: true})
 	defer w.Close()
 
 	began := time.Now()
@@ -292,6 +293,7 @@ func testTTL(t *testing.T, nodes []*Node) {
 	}
 }
 
+// testLeases checks a lease from grant to revocation, which must delete the attached keys.
 func testLeases(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	l, err := n.kv().Grant(ctx, 0, time.Hour, []byte("meta"))
@@ -334,9 +336,9 @@ func testLeases(t *testing.T, nodes []*Node) {
 	}
 
 	for what, err := range map[string]error{
-		"keep alive": second(n.kv().KeepAlive(ctx, l.ID)),
-		"revoke":     second(n.kv().Revoke(ctx, l.ID)),
-		"ttl":        second(n.Leases.TimeToLive(ctx, l.ID, replica.Linearizable, false)),
+		"keep alive": errOnly(n.kv().KeepAlive(ctx, l.ID)),
+		"revoke":     errOnly(n.kv().Revoke(ctx, l.ID)),
+		"ttl":        errOnly(n.Leases.TimeToLive(ctx, l.ID, replica.Linearizable, false)),
 	} {
 		if !errs.Has(err, errs.LeaseNotFound) {
 			t.Errorf("%s of an ended lease: %v", what, err)
@@ -344,8 +346,9 @@ func testLeases(t *testing.T, nodes []*Node) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errOnly[T any](_ T, err error) error { return err }
 
+// testCompaction checks that reads and watches work at the compact revision and fail below it.
 func testCompaction(t *testing.T, nodes []*Node) {
 	ctx, n := wait.Context(t), nodes[len(nodes)-1]
 	for i := range 300 {
@@ -353,7 +356,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 	}
 	del(t, n, "c9")
 	rev := put(t, n, "c0", "kept").Revision
-	idle := watchOn(t, n, api.WatchRequest{Start: []byte("elsewhere"), Exact: true, Now: true})
+	idle := openWatch(t, n, api.WatchRequest{Start: []byte("elsewhere"), Exact: true, Now: true})
 	defer idle.Close()
 	put(t, n, "c0", "newest")
 
@@ -372,16 +375,16 @@ func testCompaction(t *testing.T, nodes []*Node) {
 			t.Fatalf("at the compact revision: %+v", r)
 		}
 		for what, err := range map[string]error{
-			"get":   second(n.kv().Get(ctx, &api.GetRequest{Key: []byte("c0"), Revision: rev - 1})),
-			"list":  second(n.kv().Range(ctx, &api.RangeRequest{Span: api.FromKey(nil), Revision: rev - 1})),
-			"watch": second(n.kv().Watch(ctx, &api.WatchRequest{After: rev - 2})),
+			"get":   errOnly(n.kv().Get(ctx, &api.GetRequest{Key: []byte("c0"), Revision: rev - 1})),
+			"list":  errOnly(n.kv().Range(ctx, &api.RangeRequest{Span: api.FromKey(nil), Revision: rev - 1})),
+			"watch": errOnly(n.kv().Watch(ctx, &api.WatchRequest{After: rev - 2})),
 		} {
 			if c, ok := api.CompactRevision(err); !ok || c != rev {
 				t.Errorf("%s below the compact revision: %v", what, err)
 			}
 		}
 
-		w := watchOn(t, n, api.WatchRequest{After: rev - 1})
+		w := openWatch(t, n, api.WatchRequest{After: rev - 1})
 		b, err := w.NextEvents(ctx)
 		w.Close()
 		if err != nil || len(b.Events) != 2 {
@@ -389,7 +392,7 @@ func testCompaction(t *testing.T, nodes []*Node) {
 		}
 	}
 
-	// The history is swept in the background; the idle watch is not disturbed by it.
+	// The background sweep of the history must not disturb the idle watch.
 	wait.For(t, "the sweep is through", func() bool {
 		h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("c1")})
 		return err == nil && len(h.Items) == 1

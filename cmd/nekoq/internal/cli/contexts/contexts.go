@@ -42,7 +42,7 @@ the context. Stored credentials are sent only to the endpoints of their context.
 	return cmd
 }
 
-// view is a context without its secrets.
+// view is a context as it is printed, without its secrets.
 type view struct {
 	Name      string   `json:"name"`
 	Current   bool     `json:"current"`
@@ -71,8 +71,8 @@ func viewOf(name string, c contextfile.Context, current bool) view {
 	return v
 }
 
-// inUse is the name of the context that commands use here, or "" if it is broken.
-func (a *app) inUse() string {
+// activeName returns the name of the context that commands use in this directory, or "" if it cannot be resolved.
+func (a *app) activeName() string {
 	conn, err := a.Connection()
 	if err != nil {
 		return ""
@@ -91,10 +91,10 @@ func (a *app) list() *cobra.Command {
 			}
 			views := []view{}
 			for _, name := range f.Names() {
-				views = append(views, viewOf(name, f.Contexts[name], name == a.inUse()))
+				views = append(views, viewOf(name, f.Contexts[name], name == a.activeName()))
 			}
 
-			return a.Print(map[string]any{"current": a.inUse(), "contexts": views}, func(t *output.Table) {
+			return a.Print(map[string]any{"current": a.activeName(), "contexts": views}, func(t *output.Table) {
 				t.Row("CURRENT", "NAME", "ENDPOINTS", "AUTH", "USER")
 				for _, v := range views {
 					mark := ""
@@ -136,24 +136,25 @@ environment variables. Secrets are never shown.`,
 	}
 }
 
+// lookUp returns the context that args names, or the effective connection if args is empty.
 func (a *app) lookUp(args []string) (view, error) {
 	if len(args) == 0 {
 		conn, err := a.Connection()
-		v := viewOf(a.inUse(), conn.Context, true)
+		v := viewOf(a.activeName(), conn.Context, true)
 		v.Source = conn.Source
 		return v, err
 	}
 
 	name := args[0]
 	if name == contextfile.Default {
-		return viewOf(name, a.DefaultContext(), name == a.inUse()), nil
+		return viewOf(name, a.DefaultContext(), name == a.activeName()), nil
 	}
 	f, err := a.Contexts().Load()
 	if err != nil {
 		return view{}, err
 	}
 	c, err := f.Get(name)
-	return viewOf(name, c, name == a.inUse()), err
+	return viewOf(name, c, name == a.activeName()), err
 }
 
 func (a *app) current() *cobra.Command {
@@ -166,7 +167,7 @@ func (a *app) current() *cobra.Command {
 	}
 }
 
-// completeName completes the first argument.
+// completeName returns a shell completion function that offers context names for the first argument.
 func (a *app) completeName(withDefault bool) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {

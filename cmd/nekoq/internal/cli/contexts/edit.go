@@ -49,7 +49,7 @@ endpoints or removing the CA removes them, because they could otherwise reach an
 				}
 
 				err := f.Put(name, c)
-				saved = viewOf(name, f.Contexts[name], name == a.inUse())
+				saved = viewOf(name, f.Contexts[name], name == a.activeName())
 				return err
 			})
 			return a.PrintResponse(err, saved, func(t *output.Table) {
@@ -62,7 +62,8 @@ endpoints or removing the CA removes them, because they could otherwise reach an
 	}
 }
 
-// merge applies the flags that were given to a stored context.
+// merge applies the flags that were given to the stored context c. It drops the stored credentials if the
+// CA is removed or all endpoints change, because they could then reach another server.
 func (a *app) merge(c, flags contextfile.Context, changed func(flag string) bool) contextfile.Context {
 	if changed("ca") && flags.CA == "" && c.CA != "" && c.HasCredentials() {
 		if !flags.HasCredentials() {

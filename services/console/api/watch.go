@@ -1,5 +1,5 @@
-// Package api declares the operations that span services: the one stream of changes, the
-// search, and tasks. Server and client share it. It holds no state.
+// Package api declares the operations that span services: the change stream, search and background tasks.
+// The server and the client share it. It holds no state.
 package api
 
 import (
@@ -8,40 +8,40 @@ import (
 	"nekoq/services/operation"
 )
 
-// Watch follows changes of any kind in one stream.
+// Watch reports the changes of several subjects in one stream.
 var Watch = operation.Stream[WatchRequest, Message]{
 	Name: "system.watch", Method: 0x0040, Route: "GET /v1/watch", Summary: "Watch changes of any kind in one stream",
 	Text: "Reports the names of changed resources, not their contents. Changes within 100 ms are combined into one event. " +
 		"An event's ID is the store revision up to which all changes have been reported. After a disconnect, the stream resumes from Last-Event-ID or revision.",
-	Needs: demand[WatchRequest](auth.Watch, "changes"),
+	Needs: systemPermission[WatchRequest](auth.Watch, "changes"),
 }
 
-func demand[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
+func systemPermission[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
 	return func(*Q) []auth.Demand {
 		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: kind}}}
 	}
 }
 
-// WatchRequest says what to follow.
+// WatchRequest lists the subjects to watch.
 type WatchRequest struct {
 	Of []string `json:"of" required:"true" maxCount:"32" maxBytes:"16384" doc:"Subject to watch: keys:PREFIX (such as keys:app/), config:GROUP@AREA (a group in an area and its ancestors; either part is optional), areas, generators, locks, elections, cluster, attention or tasks. Can be repeated up to 32 times."`
-	// Revision is nil for what happens from now on.
+	// A nil Revision watches from now on.
 	Revision *uint64 `json:"revision,omitempty" doc:"Report changes after this store revision. By default, only new changes are reported."`
 }
 
 // The kinds of messages.
 const (
-	// Changed names what changed.
+	// Changed lists the names of changed resources.
 	Changed = "change"
-	// Reset: more changed than is told, so that a reader should read anew.
+	// Reset means that changes were omitted, so the client should read the subject again.
 	Reset = "reset"
-	// State gives the whole of what has no revisions.
+	// State carries the complete value of a subject that has no revisions.
 	State = "state"
-	// Alive comes at the beginning, and every 10 seconds.
+	// Alive is a keep-alive. It is sent every 10 seconds, and at the start of a stream that is not resumed.
 	Alive = "alive"
 )
 
-// Message is one step of the stream.
+// Message is an event of the change stream.
 type Message struct {
 	Kind     string                `json:"event" enum:"change,reset,state,alive" doc:"Event type. change: names of changed resources. reset: changes were missed, so read again. state: a complete value. alive: a keep-alive, sent first and then every 10 s."`
 	Of       string                `json:"of,omitempty" doc:"Watched subject that the event belongs to."`
@@ -50,5 +50,5 @@ type Message struct {
 	Value    any                   `json:"value,omitempty" doc:"Complete current value, in a state event."`
 }
 
-// Event gives the id and the type of the message in an event stream.
+// Event returns the message's ID and type as a server-sent event.
 func (m *Message) Event() (revision uint64, kind string) { return m.Revision, m.Kind }

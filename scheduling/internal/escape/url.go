@@ -130,5 +130,5 @@ func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
 	return escapeComponent(s)
 }
 
-// component escapes everything but unreserved characters.
+// escapeComponent escapes everything but unreserved characters.
 func escapeComponent(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }

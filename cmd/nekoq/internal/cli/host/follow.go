@@ -16,7 +16,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// report prints the results of one command and sums them up.
+// report prints the results of one command, and collects the counts for a summary.
 type report struct {
 	*app
 	hosts   client.Hosts
@@ -25,11 +25,11 @@ type report struct {
 	printed   int
 	succeeded int
 	matched   bool                // the selector matched a machine, not only attached clusters
-	failures  map[string][]string // hosts by outcome, with their paths in the tree
+	failures  map[string][]string // host paths, such as "eu/web1", by outcome
 }
 
 func (a *app) newReport(c *client.Client, command *api.Command) *report {
-	a.Notef("command %d: %s on %s", command.ID, describe(command), output.Count(command.Total, "host"))
+	a.Notef("command %d: %s on %s", command.ID, describeCommand(command), output.Count(command.Total, "host"))
 	return &report{app: a, hosts: c.Hosts(), command: command, failures: map[string][]string{}}
 }
 
@@ -81,6 +81,7 @@ func (r *report) add(ctx context.Context, result *api.Result) error {
 	return r.print("", result)
 }
 
+// hasMachine reports whether a result includes a real host, and not only attached clusters in which no host matched.
 func hasMachine(result api.Result) bool {
 	if len(result.Children) > 0 {
 		return slices.ContainsFunc(result.Children, hasMachine)
@@ -88,7 +89,8 @@ func hasMachine(result api.Result) bool {
 	return result.Code != api.CodeNoHosts
 }
 
-// collectFailures names a cluster only if none of its hosts explains its outcome.
+// collectFailures records the hosts in a result tree that are not ok, and reports whether it found any.
+// It records an attached cluster itself only if it recorded none of that cluster's hosts.
 func (r *report) collectFailures(parent string, result *api.Result) (found bool) {
 	path := parent + result.Host
 	for i := range result.Children {
@@ -112,18 +114,18 @@ func (r *report) fetchOutput(ctx context.Context, result *api.Result) {
 		r.Notef("%s: %s", result.Host, truncatedNote)
 	}
 	result.Stdout, result.Stderr = string(out.Stdout), string(out.Stderr)
-	result.More = !utf8.Valid(out.Stdout) || !utf8.Valid(out.Stderr) // JSON cannot hold it exactly
+	result.More = !utf8.Valid(out.Stdout) || !utf8.Valid(out.Stderr) // JSON cannot represent invalid UTF-8 exactly
 }
 
 const truncatedNote = "the output exceeded 1 MiB, and only its end was kept"
 
-// print writes a result and those below it. parent is the path of its cluster, such as "eu/".
+// print writes a result and its children. parent is the path of the result's cluster, such as "eu/".
 func (r *report) print(parent string, result *api.Result) error {
 	path := output.Printable([]byte(parent+result.Host), 0)
 	if parent == "" {
-		r.Notef("[%d/%d] %s: %s", r.printed, r.command.Total, path, outcome(result))
+		r.Notef("[%d/%d] %s: %s", r.printed, r.command.Total, path, describeResult(result))
 	} else {
-		r.Notef("%s%s: %s", strings.Repeat("  ", strings.Count(parent, "/")), path, outcome(result))
+		r.Notef("%s%s: %s", strings.Repeat("  ", strings.Count(parent, "/")), path, describeResult(result))
 	}
 	if parent != "" && result.More {
 		r.Notef(`%s: only the end of the output follows; "nekoq host output" in its own cluster has all of it`, path)
@@ -144,7 +146,7 @@ func (r *report) print(parent string, result *api.Result) error {
 }
 
 // outcome describes a result in one line that is safe for a terminal.
-func outcome(r *api.Result) string {
+func describeResult(r *api.Result) string {
 	text := output.Words(r.State)
 	if r.ExitStatus != nil && *r.ExitStatus != 0 {
 		text += fmt.Sprintf(" with exit status %d", *r.ExitStatus)

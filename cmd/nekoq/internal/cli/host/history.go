@@ -32,13 +32,13 @@ func commandIDs(ctx context.Context, c *client.Client, _ string) (ids []string) 
 		return nil
 	}
 	for i := range page.Commands {
-		ids = append(ids, fmt.Sprintf("%d\t%s", page.Commands[i].ID, describe(&page.Commands[i])))
+		ids = append(ids, fmt.Sprintf("%d\t%s", page.Commands[i].ID, describeCommand(&page.Commands[i])))
 	}
 	return ids
 }
 
 // describe returns what a command runs, in one short line.
-func describe(c *api.Command) string {
+func describeCommand(c *api.Command) string {
 	text := "call " + c.Type
 	if c.IsCommand() {
 		text = strings.Join(append([]string{c.Command}, c.Args...), " ")
@@ -46,8 +46,8 @@ func describe(c *api.Command) string {
 	return output.Printable([]byte(text), output.MaxValueWidth)
 }
 
-// progress counts the hosts of a command by outcome.
-func progress(c *api.Command) string {
+// describeProgress lists the number of hosts with each outcome, such as "3 ok, 1 unfinished".
+func describeProgress(c *api.Command) string {
 	var counts []string
 	unfinished := c.Total
 	for _, state := range slices.Sorted(maps.Keys(c.Outcomes)) {
@@ -61,24 +61,24 @@ func progress(c *api.Command) string {
 }
 
 func (a *app) history() *cobra.Command {
-	var r api.ListCommandsRequest
+	var req api.ListCommandsRequest
 	cmd := &cobra.Command{
 		Use: "history [HOST]", Short: "List the commands of the last 7 days, newest first", Args: cobra.MaximumNArgs(1),
 		Example: "  nekoq host history\n  nekoq host history web1 -n 100",
 	}
-	cmd.Flags().IntVarP(&r.Limit, "number", "n", 20, "maximum number of commands")
+	cmd.Flags().IntVarP(&req.Limit, "number", "n", 20, "maximum number of commands")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if len(args) > 0 {
-			r.Host = args[0]
+			req.Host = args[0]
 		}
 
-		page, err := client.Call(ctx, c, &api.ListCommands, &r)
+		page, err := client.Call(ctx, c, &api.ListCommands, &req)
 		return a.PrintResponse(err, page, func(t *output.Table) {
 			t.Row("ID", "STARTED", "BY", "COMMAND", "HOSTS")
 			for i := range page.Commands {
 				command := &page.Commands[i]
-				t.Row(command.ID, output.Time(command.Created), command.Actor, describe(command), progress(command))
+				t.Row(command.ID, output.Time(command.Created), command.Actor, describeCommand(command), describeProgress(command))
 			}
 			if page.NextPageToken != "" {
 				t.Text("...\n")
@@ -165,7 +165,7 @@ func (a *app) cancel() *cobra.Command {
 				return err
 			}
 			command, err := c.Hosts().Cancel(ctx, id)
-			return a.PrintResponse(err, command, func(t *output.Table) { t.Row(fmt.Sprintf("command %d: %s", id, progress(&command))) })
+			return a.PrintResponse(err, command, func(t *output.Table) { t.Row(fmt.Sprintf("command %d: %s", id, describeProgress(&command))) })
 		}),
 	}
 }

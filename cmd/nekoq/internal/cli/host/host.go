@@ -107,12 +107,12 @@ func (a *app) get() *cobra.Command {
 		Use: "get HOST", Aliases: []string{"show"}, Short: "Show the labels, facts and history of a host", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			h, err := c.Hosts().Get(ctx, args[0])
-			return a.PrintResponse(err, h, func(t *output.Table) { showHost(t, &h) })
+			return a.PrintResponse(err, h, func(t *output.Table) { printHost(t, &h) })
 		}),
 	}
 }
 
-func showHost(t *output.Table, h *api.Host) {
+func printHost(t *output.Table, h *api.Host) {
 	t.Row("host", h.Name)
 	t.Row("area", h.Area)
 	t.Row("labels", output.Labels(h.Labels))
@@ -139,24 +139,24 @@ func showHost(t *output.Table, h *api.Host) {
 }
 
 func (a *app) update() *cobra.Command {
-	var r api.UpdateHostRequest
+	var req api.UpdateHostRequest
 	cmd := &cobra.Command{
 		Use: "update HOST", Aliases: []string{"label"}, Short: "Change the labels or the area of a host", Args: cobra.ExactArgs(1),
 		Long:    "Change the labels or the area of a host. The host then starts the apps that select it, and stops the others.",
 		Example: "  nekoq host update web1 -l role=db --remove-label canary\n  nekoq host update web1 --area prod",
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Area, "area", "", "move the host to this area")
-	f.VarP((*syntax.Labels)(&r.Labels), "label", "l", "add or change this label (repeatable)")
-	f.StringSliceVar(&r.RemoveLabels, "remove-label", nil, "remove the label with this `NAME` (repeatable)")
+	f.StringVar(&req.Area, "area", "", "move the host to this area")
+	f.VarP((*syntax.Labels)(&req.Labels), "label", "l", "add or change this label (repeatable)")
+	f.StringSliceVar(&req.RemoveLabels, "remove-label", nil, "remove the label with this `NAME` (repeatable)")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if r.Area == "" && len(r.Labels)+len(r.RemoveLabels) == 0 {
+		if req.Area == "" && len(req.Labels)+len(req.RemoveLabels) == 0 {
 			return errs.New(errs.InvalidArgument, "nothing to change: specify --label, --remove-label or --area")
 		}
 
-		r.Host = args[0]
-		h, err := client.Call(ctx, c, &api.UpdateHost, &r)
+		req.Host = args[0]
+		h, err := client.Call(ctx, c, &api.UpdateHost, &req)
 		return a.PrintResponse(err, h, func(t *output.Table) {
 			t.Row(fmt.Sprintf("%s: area %s, labels %s", h.Name, h.Area, output.OrDash(output.Labels(h.Labels))))
 		})
@@ -186,12 +186,12 @@ running ones, takes its apps out of discovery and gets no releases.`,
 	return cmd
 }
 
-func (a *app) setMaintenance(word, short string) *cobra.Command {
+func (a *app) setMaintenance(mode, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: word + " HOST", Short: short, Args: cobra.ExactArgs(1),
+		Use: mode + " HOST", Short: short, Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			h, err := c.Hosts().SetMaintenance(ctx, args[0], word == "on")
-			return a.PrintResponse(err, h, func(t *output.Table) { t.Row(h.Name + ": maintenance " + word) })
+			h, err := c.Hosts().SetMaintenance(ctx, args[0], mode == "on")
+			return a.PrintResponse(err, h, func(t *output.Table) { t.Row(h.Name + ": maintenance " + mode) })
 		}),
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) invite() *cobra.Command {
-	r := api.InviteRequest{TTL: operation.Duration(time.Hour)}
+	req := api.InviteRequest{TTL: operation.Duration(time.Hour)}
 	cmd := &cobra.Command{
 		Use: "invite", Short: "Create an enrolment token", Args: cobra.NoArgs,
 		Long: `Create an enrolment token for "nekoq agent join" or "nekoq cluster attach". Standard output gets only
@@ -23,21 +23,21 @@ the token, which cannot be shown again.`,
 		Example: "  nekoq host invite\n  nekoq host invite --area prod --label role=web --uses 20 --ttl 24h",
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Area, "area", api.DefaultArea, "area of the hosts that enrol")
-	f.VarP((*syntax.Labels)(&r.Labels), "label", "l", "label of the hosts that enrol (repeatable)")
-	f.IntVar(&r.Uses, "uses", 1, "number of hosts that may enrol with the token")
-	syntax.DurationFlag(f, &r.TTL, "ttl", "lifetime of the token")
-	f.StringSliceVar(&r.Addresses, "address", nil, "client port `ADDRESS` (host:port) that agents dial; defaults to those of up to three nodes (repeatable)")
+	f.StringVar(&req.Area, "area", api.DefaultArea, "area of the hosts that enrol")
+	f.VarP((*syntax.Labels)(&req.Labels), "label", "l", "label of the hosts that enrol (repeatable)")
+	f.IntVar(&req.Uses, "uses", 1, "number of hosts that may enrol with the token")
+	syntax.DurationFlag(f, &req.TTL, "ttl", "lifetime of the token")
+	f.StringSliceVar(&req.Addresses, "address", nil, "client port `ADDRESS` (host:port) that agents dial; defaults to those of up to three nodes (repeatable)")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		switch { // a request would take 0 for the default
-		case r.Uses <= 0:
-			return errs.Invalid("--uses", r.Uses, "1 or more")
-		case r.TTL <= 0:
-			return errs.Invalid("--ttl", r.TTL, "a duration above 0, such as 24h")
+		switch { // the server would replace 0 with its default
+		case req.Uses <= 0:
+			return errs.Invalid("--uses", req.Uses, "1 or more")
+		case req.TTL <= 0:
+			return errs.Invalid("--ttl", req.TTL, "a duration above 0, such as 24h")
 		}
 
-		invite, err := c.Hosts().Invite(ctx, r)
+		invite, err := c.Hosts().Invite(ctx, req)
 		return a.PrintResponse(err, invite, func(t *output.Table) {
 			a.Notef(`token %s enrols %s in area %s until %s; pass it to "nekoq agent join"`,
 				invite.ID, output.Count(invite.UsesLeft, "host"), invite.Area, output.Time(invite.Expires))

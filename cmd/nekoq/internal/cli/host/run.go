@@ -31,26 +31,26 @@ type dispatchFlags struct {
 	noWait    bool
 }
 
-// requestFlags are those that --retry takes from the earlier command.
+// requestFlags cannot be combined with --retry, which reuses their values from the earlier command.
 var requestFlags = []string{"all", "hosts", "label", "area", "deep", "timeout", "expire", "batch", "max-failed", "key"}
 
 func (a *app) addDispatchFlags(cmd *cobra.Command) *dispatchFlags {
 	d := &dispatchFlags{cmd: cmd}
-	r, f := &d.request, cmd.Flags()
-	r.Timeout = operation.Duration(api.DefaultTimeout)
+	req, f := &d.request, cmd.Flags()
+	req.Timeout = operation.Duration(api.DefaultTimeout)
 
-	f.BoolVar(&r.All, "all", false, "select all hosts")
-	f.StringSliceVar(&r.Hosts, "hosts", nil, "select the hosts with these comma-separated `NAMES`")
-	f.VarP((*syntax.Labels)(&r.Labels), "label", "l", "select the hosts with this label (repeatable)")
-	f.StringVar(&r.Area, "area", "", "select only hosts in this area or below it")
-	f.BoolVar(&r.Deep, "deep", false, "also run on the hosts of attached clusters")
+	f.BoolVar(&req.All, "all", false, "select all hosts")
+	f.StringSliceVar(&req.Hosts, "hosts", nil, "select the hosts with these comma-separated `NAMES`")
+	f.VarP((*syntax.Labels)(&req.Labels), "label", "l", "select the hosts with this label (repeatable)")
+	f.StringVar(&req.Area, "area", "", "select only hosts in this area or below it")
+	f.BoolVar(&req.Deep, "deep", false, "also run on the hosts of attached clusters")
 
-	// This shadows the connection flag, which users would take for the command's time limit.
-	syntax.DurationFlag(f, &r.Timeout, "timeout", "time limit on each host, up to 24h")
-	syntax.DurationFlag(f, &r.Expire, "expire", "how long to wait for offline hosts, up to 72h; by default they fail at once")
-	f.StringVar(&r.Batch, "batch", "", "run on this many hosts at a time, such as 3 or 10%; by default on all at once")
+	// This shadows the connection flag --timeout, which users would mistake for the command's time limit.
+	syntax.DurationFlag(f, &req.Timeout, "timeout", "time limit on each host, up to 24h")
+	syntax.DurationFlag(f, &req.Expire, "expire", "how long to wait for offline hosts, up to 72h; by default they fail at once")
+	f.StringVar(&req.Batch, "batch", "", "run on this many hosts at a time, such as 3 or 10%; by default on all at once")
 	f.IntVar(&d.maxFailed, "max-failed", 0, "with --batch, skip the remaining hosts when more than this many have failed; by default all run")
-	f.StringVar(&r.Key, "key", "", "deduplication key: if your command with this key exists, show it and run nothing")
+	f.StringVar(&req.Key, "key", "", "deduplication key: if your command with this key exists, show it and run nothing")
 	f.BoolVar(&d.noWait, "no-wait", false, "print the ID of the command and do not wait for results")
 
 	_ = cmd.RegisterFlagCompletionFunc("hosts", func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -59,11 +59,12 @@ func (a *app) addDispatchFlags(cmd *cobra.Command) *dispatchFlags {
 	return d
 }
 
-// check completes the request, and rejects what the server could not tell from an omitted field.
+// check completes and validates the request. It rejects empty values, which the server could not
+// distinguish from omitted fields.
 func (d *dispatchFlags) check() error {
-	r, changed := &d.request, d.cmd.Flags().Changed
+	req, changed := &d.request, d.cmd.Flags().Changed
 	if changed("max-failed") {
-		r.MaxFailed = &d.maxFailed
+		req.MaxFailed = &d.maxFailed
 	}
 
 	// An empty value is usually an unset shell variable, and must not widen the selection.
@@ -73,17 +74,17 @@ func (d *dispatchFlags) check() error {
 		}
 	}
 	switch {
-	case !r.All && len(r.Hosts)+len(r.Labels) == 0:
+	case !req.All && len(req.Hosts)+len(req.Labels) == 0:
 		return errs.New(errs.InvalidArgument, "no host selected: specify --hosts, --label or --all")
-	case r.Timeout <= 0:
-		return errs.Invalid("--timeout", r.Timeout, "a duration from 1s to 24h")
-	case r.MaxFailed != nil && r.Batch == "":
+	case req.Timeout <= 0:
+		return errs.Invalid("--timeout", req.Timeout, "a duration from 1s to 24h")
+	case req.MaxFailed != nil && req.Batch == "":
 		return errs.New(errs.InvalidArgument, "--max-failed needs --batch")
 	}
 	return d.checkEncoding()
 }
 
-// checkEncoding names the argument or flag that is not UTF-8, which JSON cannot carry.
+// checkEncoding rejects an argument or flag that is not valid UTF-8, which JSON cannot carry.
 func (d *dispatchFlags) checkEncoding() error {
 	texts := map[string]string{"COMMAND": d.request.Command, "TYPE": d.request.Type}
 	for i, arg := range d.request.Args {
@@ -183,10 +184,10 @@ func (a *app) dispatch(ctx context.Context, c *client.Client, d *dispatchFlags) 
 	if d.request.Key != "" && hasExecuted(&command) {
 		a.Notef("nothing runs again: this key belongs to the earlier command %d of %s", command.ID, output.Time(command.Created))
 	}
-	return a.started(ctx, c, &command, d.noWait)
+	return a.followOrPrintID(ctx, c, &command, d.noWait)
 }
 
-// hasExecuted reports whether a command has an outcome that a new one cannot have yet.
+// hasExecuted reports whether c has already run on a host, which means that it was not just created.
 func hasExecuted(c *api.Command) bool {
 	return c.Outcomes[api.OK]+c.Outcomes[api.Failed]+c.Outcomes[api.TimedOut]+c.Outcomes[api.Lost] > 0
 }
@@ -200,11 +201,11 @@ func (a *app) retry(ctx context.Context, c *client.Client, text string, noWait b
 	if err != nil {
 		return err
 	}
-	return a.started(ctx, c, &command, noWait)
+	return a.followOrPrintID(ctx, c, &command, noWait)
 }
 
-// started follows a new command, or only prints its ID.
-func (a *app) started(ctx context.Context, c *client.Client, command *api.Command, noWait bool) error {
+// followOrPrintID follows a dispatched command, or only prints its ID if noWait is set.
+func (a *app) followOrPrintID(ctx context.Context, c *client.Client, command *api.Command, noWait bool) error {
 	if noWait {
 		return a.Print(command, func(t *output.Table) { t.Row(command.ID) })
 	}

@@ -13,108 +13,107 @@ import (
 )
 
 const (
-	// maxNames and maxNameBytes bound what one message names. Where more changes, readers
-	// are told to read anew, and the feed pauses for pauseTime: what changes so fast costs
-	// its writers nothing meanwhile.
+	// maxNames and maxNameBytes limit the names in one message. Beyond them, readers get a Reset and the
+	// feed pauses for pauseTime, during which a busy subject costs its writers nothing.
 	maxNames     = 100
 	maxNameBytes = 64 << 10
 	pauseTime    = time.Second
-	// stateTime is how often a state is asked for if its subject doesn't say, stateTimeout
-	// how long an answer may take.
-	stateTime    = time.Second
-	stateTimeout = 5 * time.Second
+	// defaultStateInterval is the polling interval for a subject that sets none. stateTimeout limits one poll.
+	defaultStateInterval = time.Second
+	stateTimeout         = 5 * time.Second
 )
 
-// feed is one thing that readers follow, such as keys:app/. Its members belong to the
-// stream's mutex.
+// feed is a watched subject, such as keys:app/, and is shared by all its readers. Stream.mu guards its fields.
 type feed struct {
 	stream  *Stream
-	of      string
+	name    string
 	subject *console.Subject
 	readers map[*Reader]struct{}
 
-	// Of a subject with events. live is nil while the feed pauses; from is then the revision
-	// up to which its readers know everything.
-	events console.Events
-	live   *watch.Follower
-	from   uint64
+	// These fields are for a subject with events. While the feed is paused, follower is nil, and
+	// pausedRevision is the revision up to which all changes were reported.
+	events         console.Events
+	follower       *watch.Follower
+	pausedRevision uint64
 
-	// Of a subject with a state: the newest, nil before the first, and what ends the asking.
+	// These fields are for a subject with a state. state is the latest value, or nil before the first
+	// poll. stop ends the polling.
 	state json.RawMessage
 	stop  context.CancelFunc
 }
 
-// start begins to follow.
+// start subscribes to the subject's events, or starts to poll its state.
 func (f *feed) start() {
 	if f.subject.State == nil {
-		f.live = watch.FollowNotify(f.stream.Events, f.events.Filter, 0, f.stream.noteEvent)
+		f.follower = watch.FollowNotify(f.stream.Events, f.events.Filter, 0, f.stream.scheduleFlush)
 		return
 	}
 	ctx, stop := context.WithCancel(f.stream.ctx)
 	f.stop = stop
-	f.stream.wg.Go(func() { f.askState(ctx) })
+	f.stream.wg.Go(func() { f.pollState(ctx) })
 }
 
-// leave takes a reader away, and ends the feed with its last one.
-func (f *feed) leave(r *Reader) {
+// removeReader removes a reader, and stops the feed if it was the last.
+func (f *feed) removeReader(r *Reader) {
 	delete(f.readers, r)
 	if len(f.readers) > 0 {
 		return
 	}
-	delete(f.stream.feeds, f.of)
-	if f.live != nil {
-		f.live.Close()
-		f.live = nil
+	delete(f.stream.feeds, f.name)
+	if f.follower != nil {
+		f.follower.Close()
+		f.follower = nil
 	}
 	if f.stop != nil {
 		f.stop()
 	}
 }
 
-func (f *feed) tell(m api.Message) {
+func (f *feed) broadcast(m api.Message) {
 	for r := range f.readers {
-		r.add(m)
+		r.enqueue(m)
 	}
 }
 
-// collectChanges gives what came in since the last time, each name once. any is false
-// when nothing did.
-func (f *feed) collectChanges() (m api.Message, any bool) {
-	m = api.Message{Kind: api.Changed, Of: f.of}
-	at, size := map[string]int(nil), 0
+// collectChanges drains the pending events into a message that lists each name once. If there are too
+// many or some were missed, it pauses the feed and returns a Reset. hasMessage is false if nothing
+// changed.
+func (f *feed) collectChanges() (m api.Message, hasMessage bool) {
+	m = api.Message{Kind: api.Changed, Of: f.name}
+	indexByName, size := map[string]int(nil), 0
 	for {
-		events, missed, err := f.live.Poll()
+		events, missed, err := f.follower.Poll()
 		if missed || len(m.Changes) > maxNames || size > maxNameBytes {
 			f.pause()
-			return api.Message{Kind: api.Reset, Of: f.of}, true
+			return api.Message{Kind: api.Reset, Of: f.name}, true
 		}
 		if err != nil || len(events) == 0 {
 			return m, len(m.Changes) > 0
 		}
 
-		if at == nil {
-			at = map[string]int{}
+		if indexByName == nil {
+			indexByName = map[string]int{}
 		}
 		for i := range events {
 			c, ok := f.events.Change(&events[i])
 			if !ok || len(m.Changes) > maxNames {
 				continue
 			}
-			if n, known := at[c.Name]; known {
+			if n, known := indexByName[c.Name]; known {
 				m.Changes[n] = c
 				continue
 			}
-			at[c.Name] = len(m.Changes)
+			indexByName[c.Name] = len(m.Changes)
 			m.Changes = append(m.Changes, c)
 			size += len(c.Name)
 		}
 	}
 }
 
-// pause stops following for a while.
+// pause unsubscribes for pauseTime. Afterwards it sends a Reset for the changes that were missed.
 func (f *feed) pause() {
-	f.live.Close()
-	f.live, f.from = nil, f.stream.revision
+	f.follower.Close()
+	f.follower, f.pausedRevision = nil, f.stream.revision
 	time.AfterFunc(pauseTime, func() {
 		f.stream.mu.Lock()
 		defer f.stream.mu.Unlock()
@@ -122,26 +121,26 @@ func (f *feed) pause() {
 			return
 		}
 
-		// Following begins before the readers read anew.
+		// Subscribe before the readers read again, so that no change is missed.
 		f.start()
-		f.tell(api.Message{Kind: api.Reset, Of: f.of})
-		f.stream.tellChanges()
+		f.broadcast(api.Message{Kind: api.Reset, Of: f.name})
+		f.stream.flush()
 	})
 }
 
-// askState asks for the state as long as somebody follows it.
-func (f *feed) askState(ctx context.Context) {
-	ticker := time.NewTicker(cmp.Or(f.subject.Interval, stateTime))
+// pollState polls the subject's state until ctx ends.
+func (f *feed) pollState(ctx context.Context) {
+	ticker := time.NewTicker(cmp.Or(f.subject.Interval, defaultStateInterval))
 	defer ticker.Stop()
 	for {
-		ask, cancel := context.WithTimeout(ctx, stateTimeout)
-		state, err := marshalState(f.subject.State(ask))
+		pollCtx, cancel := context.WithTimeout(ctx, stateTimeout)
+		state, err := marshalState(f.subject.State(pollCtx))
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			f.stream.Logger.Debug("failed to read a state for the change stream; watchers keep the previous one", "of", f.of, "error", err)
+			f.stream.Logger.Debug("failed to read a state for the change stream; watchers keep the previous one", "of", f.name, "error", err)
 		default:
 			f.setState(state)
 		}
@@ -161,13 +160,13 @@ func (f *feed) setState(state json.RawMessage) {
 		return
 	}
 	f.state = state
-	f.tell(f.present())
+	f.broadcast(f.resyncMessage())
 }
 
-// present is the message that gives the whole of a feed.
-func (f *feed) present() api.Message {
+// resyncMessage returns a message that supersedes all earlier ones of the feed: its current state, or a Reset.
+func (f *feed) resyncMessage() api.Message {
 	if f.subject.State == nil {
-		return api.Message{Kind: api.Reset, Of: f.of}
+		return api.Message{Kind: api.Reset, Of: f.name}
 	}
-	return api.Message{Kind: api.State, Of: f.of, Value: f.state}
+	return api.Message{Kind: api.State, Of: f.name, Value: f.state}
 }

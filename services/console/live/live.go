@@ -1,13 +1,11 @@
-// Package live is the one stream of changes, GET /v1/watch: names of what changed in any
-// service, and states that have no revisions.
+// Package live implements the change stream, GET /v1/watch. It reports the names of changed resources of
+// any service, and the values of states that have no revisions.
 //
-// Readers that follow the same thing share one feed. It has one subscription to the event
-// hub, or asks for one state, so that fifty open portals cost little more than one. Names
-// are gathered for a moment and told together. A reader that is too slow, and a feed in
-// which too much changes, lose names and never memory: they are told to read anew.
+// Readers of the same subject share a feed, which has a single event subscription or poller, so fifty
+// open portals cost little more than one. Changes are batched briefly. Memory is bounded: if a reader is
+// too slow or a feed too busy, names are dropped and a Reset message asks the client to read again.
 //
-// A Stream is safe for concurrent use, a Reader is read by one goroutine. Only
-// package server makes a Stream.
+// A Stream is safe for concurrent use; a Reader is read by one goroutine. Only package server creates a Stream.
 package live
 
 import (
@@ -30,55 +28,54 @@ import (
 )
 
 const (
-	// gatherTime is how long names are gathered before they are told, and busyTime what it is
-	// while changes go on and on, which costs many readers a message each time.
-	gatherTime = 100 * time.Millisecond
-	busyTime   = 400 * time.Millisecond
-	// aliveTime is the time between two signs of life.
-	aliveTime = 10 * time.Second
-	// maxSubjects bounds what one reader follows.
+	// batchDelay is how long changes are collected before they are sent. busyBatchDelay applies while
+	// changes keep arriving, because each batch costs a message for every reader.
+	batchDelay        = 100 * time.Millisecond
+	busyBatchDelay    = 400 * time.Millisecond
+	keepAliveInterval = 10 * time.Second
+	// maxSubjects limits the subjects of one reader.
 	maxSubjects = 32
-	// freshTime bounds the wait for the leader when a reader knows more than this node.
-	freshTime = 2 * time.Second
+	// leaderTimeout limits the wait for the leader when a reader is ahead of this node.
+	leaderTimeout = 2 * time.Second
 )
 
-// Deps is what a Stream is made of.
+// Deps holds the dependencies of a Stream.
 type Deps struct {
 	Events   watch.Source
 	Subjects func() []console.Subject
-	// Revision gives the store revision of this node's state, or with fresh one that is not
-	// older than anything that was acknowledged in the cluster.
+	// Revision returns this node's store revision. With fresh the read is linearizable, so the revision
+	// covers every acknowledged write in the cluster.
 	Revision func(ctx context.Context, fresh bool) (uint64, error)
 	Auth     auth.Authorizer
 	Logger   *slog.Logger
 }
 
-// Stream tells any number of readers what changes.
+// Stream delivers changes to any number of readers.
 type Stream struct {
 	Deps
-	scheduled atomic.Bool  // tellChanges is about to run
-	told      atomic.Int64 // when it last ran for an event, in Unix milliseconds
+	flushScheduled atomic.Bool
+	lastFlush      atomic.Int64 // time of the last scheduled flush, in Unix milliseconds
 
-	// The context of the goroutines that ask for states.
+	// These fields control the goroutines that poll states.
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu       sync.Mutex // of all below, and of all feeds and readers
+	mu       sync.Mutex // guards the fields below, and all feeds and readers
 	feeds    map[string]*feed
 	readers  map[*Reader]struct{}
-	revision uint64 // up to which all feeds have told everything, but for those that pause
+	revision uint64 // all feeds that are not paused have reported their changes up to here
 	closed   bool
 }
 
-// New makes a Stream.
+// New returns a Stream.
 func New(d Deps) *Stream {
 	s := &Stream{Deps: d, feeds: map[string]*feed{}, readers: map[*Reader]struct{}{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Close ends all readers and what runs for them.
+// Close ends all readers, and waits for the polling goroutines to stop.
 func (s *Stream) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -91,84 +88,84 @@ func (s *Stream) Close() {
 	s.wg.Wait()
 }
 
-// Open begins a reader. Its first message says from where on it is told everything, if the
-// request does not say so.
-func (s *Stream) Open(ctx context.Context, q *api.WatchRequest) (*Reader, error) {
-	if len(q.Of) == 0 || len(q.Of) > maxSubjects {
-		return nil, errs.Invalid("of", len(q.Of), "1 to "+strconv.Itoa(maxSubjects)+" subjects")
+// Open returns a reader. If the request has a revision, the reader first gets the changes since then.
+// Otherwise it starts at the current revision, with a keep-alive.
+func (s *Stream) Open(ctx context.Context, req *api.WatchRequest) (*Reader, error) {
+	if len(req.Of) == 0 || len(req.Of) > maxSubjects {
+		return nil, errs.Invalid("of", len(req.Of), "1 to "+strconv.Itoa(maxSubjects)+" subjects")
 	}
-	feeds, err := s.findFeeds(ctx, q.Of)
+	feeds, err := s.newFeeds(ctx, req.Of)
 	if err != nil {
 		return nil, err
 	}
 
-	// The reader is there before the revision is asked, so that no change falls between the two.
+	// Add the reader before reading the revision, so that no change between the two is missed.
 	r, err := s.addReader(feeds)
 	if err != nil {
 		return nil, err
 	}
-	now, err := s.Revision(ctx, false)
-	if err == nil && q.Revision != nil && *q.Revision > now {
-		now = s.freshRevision(ctx, now)
+	current, err := s.Revision(ctx, false)
+	if err == nil && req.Revision != nil && *req.Revision > current {
+		current = s.freshRevision(ctx, current)
 	}
 	if err != nil {
 		r.Close()
 		return nil, err
 	}
 
-	if q.Revision == nil {
-		r.begin(now, []api.Message{{Kind: api.Alive}})
+	if req.Revision == nil {
+		r.start(current, []api.Message{{Kind: api.Alive}})
 		return r, nil
 	}
-	r.begin(now, s.tellPast(ctx, r.feeds, *q.Revision, now))
+	r.start(current, s.catchUpMessages(ctx, r.feeds, *req.Revision, current))
 	return r, nil
 }
 
-// freshRevision asks the leader: a reader that comes from another node may know more than
-// this one has applied. Without a leader it stays at this node's own.
-func (s *Stream) freshRevision(ctx context.Context, own uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, freshTime)
+// freshRevision returns the revision of a linearizable read, because a client that comes from another
+// node may be ahead of this one. Without a leader it returns local.
+func (s *Stream) freshRevision(ctx context.Context, local uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	now, err := s.Revision(ctx, true)
+	current, err := s.Revision(ctx, true)
 	if err != nil {
-		return own
+		return local
 	}
-	return now
+	return current
 }
 
-// tellPast makes the messages for what happened between two revisions. A reader that is
-// ahead has seen a state that was replaced by an older one.
-func (s *Stream) tellPast(ctx context.Context, feeds []*feed, from, now uint64) (out []api.Message) {
-	if from == now {
+// catchUpMessages returns the changes between two revisions, or a Reset for each feed that cannot list
+// them. A client that is ahead of current also gets Resets, because the state that it saw was replaced by
+// an older one.
+func (s *Stream) catchUpMessages(ctx context.Context, feeds []*feed, from, current uint64) (out []api.Message) {
+	if from == current {
 		return nil
 	}
 
 	for _, f := range feeds {
 		if f.subject.State != nil {
-			continue // comes whole anyway
+			continue // states are always sent in full
 		}
 
-		if from < now && f.events.Since != nil {
+		if from < current && f.events.Since != nil {
 			changes, ok, err := f.events.Since(ctx, from, maxNames)
 			if err == nil && ok {
 				if len(changes) > 0 {
-					out = append(out, api.Message{Kind: api.Changed, Of: f.of, Changes: changes})
+					out = append(out, api.Message{Kind: api.Changed, Of: f.name, Changes: changes})
 				}
 				continue
 			}
 		}
-		out = append(out, api.Message{Kind: api.Reset, Of: f.of})
+		out = append(out, api.Message{Kind: api.Reset, Of: f.name})
 	}
 	return out
 }
 
-// findFeeds makes a feed, not yet in use, for each thing that is asked for, and asks
-// whether the caller may follow it.
-func (s *Stream) findFeeds(ctx context.Context, of []string) ([]*feed, error) {
+// newFeeds validates and authorizes the requested subjects, and returns a feed for each. The feeds are not started.
+func (s *Stream) newFeeds(ctx context.Context, names []string) ([]*feed, error) {
 	subjects := s.Subjects()
 	var out []*feed
-	for _, text := range of {
-		if slices.ContainsFunc(out, func(f *feed) bool { return f.of == text }) {
+	for _, text := range names {
+		if slices.ContainsFunc(out, func(f *feed) bool { return f.name == text }) {
 			continue
 		}
 		kind, name, _ := strings.Cut(text, ":")
@@ -177,7 +174,7 @@ func (s *Stream) findFeeds(ctx context.Context, of []string) ([]*feed, error) {
 			return nil, errs.Invalid("of", text, "one of "+strings.Join(kindsOf(subjects), ", ")+", followed by :NAME if the subject has names")
 		}
 
-		f := &feed{stream: s, of: text, subject: &subjects[i], readers: map[*Reader]struct{}{}}
+		f := &feed{stream: s, name: text, subject: &subjects[i], readers: map[*Reader]struct{}{}}
 		if err := auth.Ask(ctx, s.Auth, f.subject.Needs(name)); err != nil {
 			return nil, err
 		}
@@ -200,7 +197,8 @@ func kindsOf(subjects []console.Subject) (kinds []string) {
 	return kinds
 }
 
-// addReader makes a reader of feeds: of those that others read already, else of these.
+// addReader creates a reader of feeds. It shares a running feed with the same name if there is one, and
+// starts the others.
 func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -208,12 +206,12 @@ func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 		return nil, watch.ErrClosed
 	}
 
-	r := &Reader{stream: s, wake: make(chan struct{}, 1), alive: time.Now().Add(aliveTime)}
+	r := &Reader{stream: s, wake: make(chan struct{}, 1), nextKeepAlive: time.Now().Add(keepAliveInterval)}
 	for _, f := range feeds {
-		if shared := s.feeds[f.of]; shared != nil {
+		if shared := s.feeds[f.name]; shared != nil {
 			f = shared
 		} else {
-			s.feeds[f.of] = f
+			s.feeds[f.name] = f
 			f.start()
 		}
 		f.readers[r] = struct{}{}
@@ -223,43 +221,43 @@ func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 	return r, nil
 }
 
-// noteEvent is called by the hub when a feed may have events. It must not wait.
-func (s *Stream) noteEvent() {
-	if !s.scheduled.CompareAndSwap(false, true) {
+// scheduleFlush is called by the event hub when a feed may have events. It must not block.
+func (s *Stream) scheduleFlush() {
+	if !s.flushScheduled.CompareAndSwap(false, true) {
 		return
 	}
-	wait := gatherTime
-	if time.Now().UnixMilli()-s.told.Load() < busyTime.Milliseconds() {
-		wait = busyTime
+	wait := batchDelay
+	if time.Now().UnixMilli()-s.lastFlush.Load() < busyBatchDelay.Milliseconds() {
+		wait = busyBatchDelay
 	}
 	time.AfterFunc(wait, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.told.Store(time.Now().UnixMilli())
-		s.tellChanges()
+		s.lastFlush.Store(time.Now().UnixMilli())
+		s.flush()
 	})
 }
 
-// tellChanges gives the readers what has come in. The caller holds mu.
-func (s *Stream) tellChanges() {
-	s.scheduled.Store(false) // before the look, so that a later event schedules the next
+// flush queues the pending changes of all feeds for their readers. The caller holds mu.
+func (s *Stream) flush() {
+	s.flushScheduled.Store(false) // before polling, so that a later event schedules another flush
 	revision := s.Events.Dispatched()
 	for _, f := range s.feeds {
-		if f.live == nil {
+		if f.follower == nil {
 			continue
 		}
-		if m, any := f.collectChanges(); any {
-			f.tell(m)
+		if m, ok := f.collectChanges(); ok {
+			f.broadcast(m)
 		}
 	}
 
 	s.revision = max(s.revision, revision)
 	for r := range s.readers {
-		r.seal()
+		r.stampRevision()
 	}
 }
 
-// marshalState gives the JSON of a state.
+// marshalState encodes the result of Subject.State as JSON, or passes on its error.
 func marshalState(v any, err error) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err

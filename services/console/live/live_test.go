@@ -88,7 +88,7 @@ func (w *world) open(revision *uint64, of ...string) *Reader {
 	return r
 }
 
-// next gives a message as text, with its revision.
+// next returns the next message as text, with its revision.
 func (w *world) next(r *Reader) string {
 	m, err := r.Next(w.t.Context())
 	require.NoError(w.t, err)
@@ -113,7 +113,7 @@ func inBubble(t *testing.T, who auth.Authorizer, test func(w *world)) {
 	})
 }
 
-func TestChangesAreGatheredAndNamedOnce(t *testing.T) {
+func TestChangesAreBatchedAndDeduplicated(t *testing.T) {
 	inBubble(t, auth.AllowAll{}, func(w *world) {
 		w.change("a/0")
 		all, below := w.open(nil, "things"), w.open(nil, "things:b")
@@ -123,20 +123,20 @@ func TestChangesAreGatheredAndNamedOnce(t *testing.T) {
 		start := time.Now()
 		w.change("a/1", "b/1", "a/1")
 		require.Equal(w.t, "change things a/1 b/1 @4", w.next(all))
-		require.Equal(w.t, gatherTime, time.Since(start))
+		require.Equal(w.t, batchDelay, time.Since(start))
 		require.Equal(w.t, "change things:b b/1 @4", w.next(below))
 
-		// While changes go on they are told less often.
+		// Continuous changes are sent less often.
 		start = time.Now()
 		w.change("a/2")
 		require.Equal(w.t, "change things a/2 @5", w.next(all))
-		require.Equal(w.t, busyTime, time.Since(start))
+		require.Equal(w.t, busyBatchDelay, time.Since(start))
 	})
 }
 
-// Of several messages that tell of the same moment only the last one may have its revision:
-// who resumes after the first still lacks the others.
-func TestARevisionStandsForAllBeforeIt(t *testing.T) {
+// Only the last message of a batch may carry its revision, because a client that resumed after the first
+// would miss the others.
+func TestRevisionCoversAllEarlierChanges(t *testing.T) {
 	inBubble(t, auth.AllowAll{}, func(w *world) {
 		r := w.open(nil, "things:a", "things:b", "things:a")
 		w.next(r)
@@ -150,14 +150,14 @@ func TestARevisionStandsForAllBeforeIt(t *testing.T) {
 	})
 }
 
-func TestASignOfLifeTellsHowFar(t *testing.T) {
+func TestKeepAliveCarriesTheRevision(t *testing.T) {
 	inBubble(t, auth.AllowAll{}, func(w *world) {
 		r := w.open(nil, "things:a")
 		w.next(r)
 		w.change("b", "c")
 		start := time.Now()
 		require.Equal(w.t, "alive @2", w.next(r))
-		require.Equal(w.t, aliveTime, time.Since(start))
+		require.Equal(w.t, keepAliveInterval, time.Since(start))
 	})
 }
 
@@ -183,7 +183,7 @@ func TestResume(t *testing.T) {
 	})
 }
 
-func TestWhereMuchChangesTheFeedPauses(t *testing.T) {
+func TestBusyFeedPauses(t *testing.T) {
 	inBubble(t, auth.AllowAll{}, func(w *world) {
 		r := w.open(nil, "things")
 		w.next(r)
@@ -202,12 +202,12 @@ func TestWhereMuchChangesTheFeedPauses(t *testing.T) {
 	})
 }
 
-func TestASlowReaderLosesNamesNotMemory(t *testing.T) {
+func TestSlowReaderHasABoundedQueue(t *testing.T) {
 	inBubble(t, auth.AllowAll{}, func(w *world) {
 		r := w.open(nil, "things", "health")
 		for i := range 3 * maxQueue {
 			w.change(fmt.Sprint(i))
-			time.Sleep(2 * gatherTime)
+			time.Sleep(2 * batchDelay)
 		}
 		synctest.Wait()
 		require.LessOrEqual(w.t, len(r.queue), maxQueue)
@@ -227,18 +227,18 @@ func TestOneStateForAllReaders(t *testing.T) {
 		}
 		require.EqualValues(w.t, 1, w.asked.Load())
 
-		time.Sleep(5*stateTime + stateTime/2) // nothing changes, nothing is told
+		time.Sleep(5*defaultStateInterval + defaultStateInterval/2) // no change, so no message
 		w.health.Store(7)
 		for _, r := range readers {
 			require.Equal(w.t, "state health 7 @0", w.next(r))
 		}
 		require.EqualValues(w.t, 7, w.asked.Load())
 
-		// Without readers nobody asks.
+		// Without readers the state is not polled.
 		for _, r := range readers {
 			r.Close()
 		}
-		time.Sleep(5 * stateTime)
+		time.Sleep(5 * defaultStateInterval)
 		require.EqualValues(w.t, 7, w.asked.Load())
 		require.Empty(w.t, w.feeds)
 	})
@@ -249,7 +249,7 @@ func TestAStateThatChangesDuringOpenIsSentOnce(t *testing.T) {
 		w.Revision = func(context.Context, bool) (uint64, error) {
 			synctest.Wait()
 			w.health.Store(7)
-			time.Sleep(stateTime + stateTime/2)
+			time.Sleep(defaultStateInterval + defaultStateInterval/2)
 			return 0, nil
 		}
 		r := w.open(nil, "health")
@@ -259,7 +259,7 @@ func TestAStateThatChangesDuringOpenIsSentOnce(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeFollowed(t *testing.T) {
+func TestInvalidSubjectsAreRejected(t *testing.T) {
 	deny := &authtest.Recorder{Answer: func(a authtest.Ask) error {
 		if a.Resource.Name == "secret" {
 			return errs.New(errs.Forbidden, "no")

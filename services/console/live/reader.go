@@ -13,74 +13,75 @@ import (
 	"nekoq/services/watch"
 )
 
-// maxQueue bounds the messages that wait for a reader. It is more than maxSubjects.
+// maxQueue limits a reader's queued messages. It must exceed maxSubjects, so that one message per feed fits.
 const maxQueue = 64
 
-// Reader is one reader of the stream. Its members belong to the stream's mutex.
+// Reader is one client's subscription to the stream. Stream.mu guards its fields.
 type Reader struct {
-	stream *Stream
-	feeds  []*feed
-	queue  []api.Message
-	fresh  bool      // the last message in the queue has yet to get its revision
-	begun  bool      // it is known from where on the reader is told everything
-	told   uint64    // up to which revision it knows everything after the queue
-	alive  time.Time // of the next sign of life
-	closed bool
-	wake   chan struct{}
+	stream        *Stream
+	feeds         []*feed
+	queue         []api.Message
+	unstamped     bool   // the last queued message has no revision yet
+	started       bool   // the starting revision is known
+	revision      uint64 // all changes up to here are delivered or queued
+	nextKeepAlive time.Time
+	closed        bool
+	wake          chan struct{}
 }
 
-// begin puts what happened before now in front of what was told since.
-func (r *Reader) begin(now uint64, past []api.Message) {
+// start sets the starting revision, and puts the catch-up messages in past before those queued since the
+// reader was added.
+func (r *Reader) start(current uint64, past []api.Message) {
 	r.stream.mu.Lock()
 	defer r.stream.mu.Unlock()
 
-	// States that are known already come at once, the others when they have been asked for.
-	// A state that was queued meanwhile is the same or an older one.
+	// Send the known states now; the others follow after their first poll. Drop queued states, which are
+	// the same or older.
 	r.queue = slices.DeleteFunc(r.queue, func(m api.Message) bool { return m.Kind == api.State })
 	for _, f := range r.feeds {
 		if f.state != nil {
-			past = append(past, f.present())
+			past = append(past, f.resyncMessage())
 		}
 	}
-	r.begun, r.told = true, now
+	r.started, r.revision = true, current
 	r.queue = append(past, r.queue...)
-	r.fresh = len(r.queue) > 0
-	r.seal()
+	r.unstamped = len(r.queue) > 0
+	r.stampRevision()
 	r.wakeUp()
 }
 
-// add queues a message. A reader that is too slow gets the whole of each feed in place of
-// what waits.
-func (r *Reader) add(m api.Message) {
+// enqueue queues a message. If the queue is full, it replaces the whole queue with each feed's resyncMessage instead.
+func (r *Reader) enqueue(m api.Message) {
 	if len(r.queue) >= maxQueue {
 		r.queue = nil
 		for _, f := range r.feeds {
 			if f.subject.State == nil || f.state != nil {
-				r.queue = append(r.queue, f.present())
+				r.queue = append(r.queue, f.resyncMessage())
 			}
 		}
 	} else {
 		r.queue = append(r.queue, m)
 	}
-	r.fresh = true
+	r.unstamped = true
 	r.wakeUp()
 }
 
-// seal gives the last message the revision up to which the reader knows everything when it
-// has read it. Those before it have none: who resumes after one of them still lacks the others.
-func (r *Reader) seal() {
-	if !r.fresh || !r.begun {
+// stampRevision sets the last queued message's revision, up to which the client has all changes once it
+// has read that message. Earlier messages of the batch get none, because a client that resumed after one
+// of them would miss the rest.
+func (r *Reader) stampRevision() {
+	if !r.unstamped || !r.started {
 		return
 	}
-	known := r.stream.revision
+	complete := r.stream.revision
 	for _, f := range r.feeds {
-		if f.subject.State == nil && f.live == nil {
-			known = min(known, f.from)
+		if f.subject.State == nil && f.follower == nil {
+			complete = min(complete, f.pausedRevision)
 		}
 	}
-	r.told = max(r.told, known)
-	r.queue[len(r.queue)-1].Revision = r.told
-	r.fresh = false
+	r.revision = max(r.revision, complete)
+	r.queue[len(r.queue)-1].Revision = r.revision
+	r.unstamped = false
 }
 
 func (r *Reader) wakeUp() {
@@ -90,7 +91,7 @@ func (r *Reader) wakeUp() {
 	}
 }
 
-// Next blocks for the next message. It may be called again when its context ended.
+// Next blocks until the next message. After a context error it may be called again.
 func (r *Reader) Next(ctx context.Context) (*api.Message, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.Message, longpoll.Wait, error) {
 		m, untilKeepAlive, err := r.poll()
@@ -101,7 +102,7 @@ func (r *Reader) Next(ctx context.Context) (*api.Message, error) {
 	})
 }
 
-// poll gives the next message, or the time until the next sign of life.
+// poll returns the next message, or else the time until the next keep-alive.
 func (r *Reader) poll() (m *api.Message, wait time.Duration, err error) {
 	r.stream.mu.Lock()
 	defer r.stream.mu.Unlock()
@@ -109,27 +110,28 @@ func (r *Reader) poll() (m *api.Message, wait time.Duration, err error) {
 		return nil, 0, watch.ErrClosed
 	}
 
-	// A sign of life comes after all that happened before it.
-	if now := time.Now(); !now.Before(r.alive) {
-		r.alive = now.Add(aliveTime)
-		r.stream.tellChanges()
-		r.add(api.Message{Kind: api.Alive})
-		r.seal()
+	// Flush first, so that a keep-alive follows all earlier changes.
+	if now := time.Now(); !now.Before(r.nextKeepAlive) {
+		r.nextKeepAlive = now.Add(keepAliveInterval)
+		r.stream.flush()
+		r.enqueue(api.Message{Kind: api.Alive})
+		r.stampRevision()
 	}
 
-	if len(r.queue) == 0 || !r.begun {
-		return nil, time.Until(r.alive), nil
+	if len(r.queue) == 0 || !r.started {
+		return nil, time.Until(r.nextKeepAlive), nil
 	}
 	next := r.queue[0]
 	r.queue = r.queue[1:]
-	r.fresh = r.fresh && len(r.queue) > 0
+	r.unstamped = r.unstamped && len(r.queue) > 0
 	return &next, 0, nil
 }
 
-// Demands are the rights to what the reader follows. The gate ends the stream when one is lost.
+// Demands returns the permissions that the reader's subjects require. The gate ends the stream when the
+// caller loses one.
 func (r *Reader) Demands() (all []auth.Demand) {
 	for _, f := range r.feeds {
-		_, name, _ := strings.Cut(f.of, ":")
+		_, name, _ := strings.Cut(f.name, ":")
 		all = append(all, f.subject.Needs(name)...)
 	}
 	return all
@@ -145,6 +147,6 @@ func (r *Reader) Close() {
 	r.closed = true
 	delete(r.stream.readers, r)
 	for _, f := range r.feeds {
-		f.leave(r)
+		f.removeReader(r)
 	}
 }

@@ -330,7 +330,7 @@ func TestLockAndElectErrors(t *testing.T) {
 	require.Equal(t, exit.NotFound, s.run("", "kv", "lease", "keepalive", "77", "--hold").code)
 }
 
-func TestLeasesAndDirectoryListing(t *testing.T) {
+func TestLeaseAndFolderCommands(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newTerminal(t)
 		var lease struct{ ID string }

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// longTurn is the time from which holding a slot delays others noticeably.
+	// longTurn is the duration from which holding a slot delays other owners noticeably.
 	longTurn = 500 * time.Millisecond
-	// halfLife is the sum of turns after which earlier usage counts half. A gate compares no points in
-	// time, because its callers may be in different synctest bubbles.
+	// halfLife is the total slot time after which all recorded usage is halved. A gate does not compare
+	// timestamps, because its callers may be in different synctest bubbles.
 	halfLife = 10 * time.Second
 )
 
@@ -33,8 +33,8 @@ type Gate struct {
 	mu          sync.Mutex
 	running     int
 	runningSlow int
-	owners      map[string]*owner // those that run, wait or have recent usage
-	queue       []*owner          // those that wait; the most recently served is last
+	owners      map[string]*owner // owners that are running, waiting or have recent usage
+	queue       []*owner          // waiting owners; the most recently served is last
 	sinceDecay  time.Duration
 }
 
@@ -53,7 +53,7 @@ type turn struct {
 	owner   *owner
 	blocked sync.Mutex
 	granted bool
-	slow    bool // it counts in runningSlow
+	slow    bool // counted in Gate.runningSlow
 }
 
 // NewGate returns a gate with at least two slots.
@@ -123,7 +123,7 @@ func (g *Gate) finish(t *turn, took time.Duration) {
 	g.dispatch()
 }
 
-// decay halves all usage, and forgets the idle owners that have next to none.
+// decay halves all usage, and removes idle owners whose usage is negligible.
 func (g *Gate) decay() {
 	g.sinceDecay = 0
 	for name, o := range g.owners {

@@ -14,8 +14,8 @@ import (
 
 const (
 	minWorkerBytes, maxWorkerBytes = 64 << 20, 512 << 20
-	// idleTime is how long an unused worker stays at least. It ends within twice that time.
-	idleTime = 15 * time.Second
+	// idleTimeout is the minimum time for which an unused worker is kept. It is stopped within twice that time.
+	idleTimeout = 15 * time.Second
 )
 
 var sharedPool = sync.OnceValue(func() *pool {
@@ -34,11 +34,11 @@ type pool struct {
 // newPool gives the running workers a third of the memory limit, since they share the process's cgroup.
 func newPool(limit int64, processors int) *pool {
 	share := limit / 3
-	each := min(max(share/2>>20<<20, minWorkerBytes), maxWorkerBytes)
-	return &pool{workerBytes: each, gate: NewGate(min(int(share/each), processors+1))}
+	workerBytes := min(max(share/2>>20<<20, minWorkerBytes), maxWorkerBytes)
+	return &pool{workerBytes: workerBytes, gate: NewGate(min(int(share/workerBytes), processors+1))}
 }
 
-// call requires a slot of the gate.
+// call runs f in an idle or new worker. The caller must hold a slot of the gate.
 func (p *pool) call(ctx context.Context, f *Func, request []byte) (response []byte, err error) {
 	for {
 		w := p.take(f)
@@ -47,7 +47,7 @@ func (p *pool) call(ctx context.Context, f *Func, request []byte) (response []by
 			if w, err = startWorker(f, p.workerBytes); err != nil {
 				return nil, err
 			}
-			p.expire(w)
+			p.scheduleExpiry(w)
 		}
 
 		response, err = w.call(ctx, request)
@@ -55,7 +55,7 @@ func (p *pool) call(ctx context.Context, f *Func, request []byte) (response []by
 			p.put(w)
 		}
 
-		// An idle worker may have retired or been killed.
+		// An idle worker may have exited or been killed, so retry with another.
 		if !reused || !errors.Is(err, errWorkerLost) || ctx.Err() != nil {
 			return response, err
 		}
@@ -83,12 +83,12 @@ func (p *pool) put(w *worker) {
 
 // expire stops a worker once it has been idle from one check to the next. Calls do not reset the timer,
 // because it may belong to another synctest bubble.
-func (p *pool) expire(w *worker) {
-	time.AfterFunc(idleTime, func() {
+func (p *pool) scheduleExpiry(w *worker) {
+	time.AfterFunc(idleTimeout, func() {
 		if p.removeUnused(w) {
 			w.stop()
 		} else if !w.stopped.Load() {
-			p.expire(w)
+			p.scheduleExpiry(w)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Importers compile on these systems, but every call fails, because os/exec cannot pass the pipes.
+// The package compiles on these systems, but every call fails, because os/exec cannot pass the pipes.
 
 func ownProcessGroup() *syscall.SysProcAttr { return nil }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ownProcessGroup keeps a terminal's signals from a worker.
+// ownProcessGroup puts a worker into its own process group, so that it gets no signals from the terminal.
 func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func usedCPUTime() time.Duration {

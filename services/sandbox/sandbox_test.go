@@ -99,7 +99,7 @@ func TestOnlyCPUTimeCounts(t *testing.T) {
 	require.EqualError(t, err, "the program ran for more than 100ms")
 }
 
-func TestOutsideCausesAreNoFailures(t *testing.T) {
+func TestExternalErrorsAreNotFailures(t *testing.T) {
 	_, err := testFunc.Call(t.Context(), []byte("killed"))
 	require.True(t, errs.Has(err, errs.Unavailable), err)
 
@@ -128,7 +128,7 @@ func TestWorkersAreReusedReplacedAndEnded(t *testing.T) {
 		third := workerID(t, p, "")
 		require.NotEqual(t, second, third, "a worker that keeps much memory retires")
 
-		time.Sleep(3 * idleTime)
+		time.Sleep(3 * idleTimeout)
 		require.ErrorIs(t, syscall.Kill(third, 0), syscall.ESRCH)
 	})
 }

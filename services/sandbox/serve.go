@@ -16,7 +16,7 @@ import (
 
 const (
 	checkInterval = 5 * time.Millisecond
-	// maxIdleBytes is what a worker may keep between calls, beyond what it started with.
+	// maxIdleBytes limits the memory that a worker keeps between calls, beyond its initial use.
 	maxIdleBytes = 24 << 20
 	// raceSlowdown extends the CPU time under the race detector.
 	raceSlowdown = 5
@@ -28,7 +28,7 @@ var timerRestarted atomic.Bool
 // there must be a bounded number.
 func RestartTimer() { timerRestarted.Store(true) }
 
-// server is the worker's side.
+// server handles calls inside a worker process.
 type server struct {
 	handler             Handler
 	requests, responses *os.File
@@ -44,7 +44,7 @@ func serve(handler Handler, cpuTime time.Duration) {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 
 	s := server{
-		handler: handler, cpuTime: cpuTime, baseBytes: heldBytes(),
+		handler: handler, cpuTime: cpuTime, baseBytes: usedMemory(),
 		requests: os.NewFile(requestsFD, "requests"), responses: os.NewFile(responsesFD, "responses"),
 	}
 	if err := s.setLimits(); err != nil {
@@ -98,7 +98,8 @@ func (s *server) respond() error {
 	return writeFrame(s.responses, frameData, response)
 }
 
-// watch exits if a call exceeds a limit. It counts CPU time, which a busy or paused machine does not use up.
+// watch is the watchdog: it exits the process if a call exceeds a limit. It counts CPU time, which a busy
+// or paused machine does not use up.
 func (s *server) watch(done <-chan struct{}, deadline time.Duration) {
 	for ticks := time.Tick(checkInterval); ; {
 		select {
@@ -107,7 +108,7 @@ func (s *server) watch(done <-chan struct{}, deadline time.Duration) {
 		case <-ticks:
 		}
 
-		if heldBytes()-s.baseBytes > s.maxBytes {
+		if usedMemory()-s.baseBytes > s.maxBytes {
 			os.Exit(exitMemory)
 		}
 		if used := usedCPUTime(); timerRestarted.Swap(false) {
@@ -118,18 +119,18 @@ func (s *server) watch(done <-chan struct{}, deadline time.Duration) {
 	}
 }
 
-// shrink returns memory after a large call. If that fails, the worker retires, so that the next caller does
-// not pay for what the handler has cached.
+// shrink releases memory after a large call, and reports whether the worker is within maxIdleBytes. If
+// not, the worker exits, so that the next caller does not pay for the handler's caches.
 func (s *server) shrink() bool {
-	if heldBytes()-s.baseBytes <= maxIdleBytes {
+	if usedMemory()-s.baseBytes <= maxIdleBytes {
 		return true
 	}
 	debug.FreeOSMemory()
-	return heldBytes()-s.baseBytes <= maxIdleBytes
+	return usedMemory()-s.baseBytes <= maxIdleBytes
 }
 
-// heldBytes returns the memory that the Go runtime has taken and not given back.
-func heldBytes() int64 {
+// usedMemory returns the bytes that the Go runtime has obtained from the OS and not released.
+func usedMemory() int64 {
 	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(samples)
 	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())

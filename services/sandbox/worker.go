@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// hangTime frees the slot of a worker that neither responds nor uses up its CPU time.
-const hangTime = 2 * time.Minute
+// hangTimeout frees the slot of a worker that neither responds nor uses up its CPU time.
+const hangTimeout = 2 * time.Minute
 
 var errWorkerLost = errors.New("the worker has ended")
 
@@ -40,14 +40,14 @@ func startWorker(f *Func, maxBytes int64) (*worker, error) {
 		return nil, err
 	}
 
-	theirRequests, requests, requestsErr := os.Pipe()
-	responses, theirResponses, responsesErr := os.Pipe()
-	stderr, theirStderr, stderrErr := os.Pipe()
-	defer closeAll(theirRequests, theirResponses, theirStderr)
+	childRequests, requests, requestsErr := os.Pipe()
+	responses, childResponses, responsesErr := os.Pipe()
+	stderr, childStderr, stderrErr := os.Pipe()
+	defer closeAll(childRequests, childResponses, childStderr)
 
 	cmd := &exec.Cmd{
 		Path: path, Args: []string{"nekoq-sandbox", f.name}, Env: environment(f, maxBytes),
-		Stderr: theirStderr, ExtraFiles: []*os.File{theirRequests, theirResponses}, SysProcAttr: ownProcessGroup(),
+		Stderr: childStderr, ExtraFiles: []*os.File{childRequests, childResponses}, SysProcAttr: ownProcessGroup(),
 	}
 	if err = errors.Join(requestsErr, responsesErr, stderrErr); err == nil {
 		err = cmd.Start()
@@ -74,18 +74,18 @@ func environment(f *Func, maxBytes int64) []string {
 	return env
 }
 
-// call stops the worker unless it can take another call.
+// call sends a request and waits for the response. It stops the worker if ctx ends or the exchange fails.
 func (w *worker) call(ctx context.Context, request []byte) ([]byte, error) {
-	keep := context.AfterFunc(ctx, func() { _ = w.cmd.Process.Kill() })
+	cancelKill := context.AfterFunc(ctx, func() { _ = w.cmd.Process.Kill() })
 	kind, response, err := w.exchange(request)
 
 	switch {
-	case !keep():
+	case !cancelKill():
 		w.stop()
 		return nil, ctx.Err()
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		w.stop()
-		return nil, fmt.Errorf("the worker has not responded for %v", hangTime)
+		return nil, fmt.Errorf("the worker has not responded for %v", hangTimeout)
 	case err != nil:
 		return nil, w.explainExit(w.stop())
 	case kind == frameError:
@@ -95,7 +95,7 @@ func (w *worker) call(ctx context.Context, request []byte) ([]byte, error) {
 }
 
 func (w *worker) exchange(request []byte) (kind byte, response []byte, err error) {
-	deadline := time.Now().Add(hangTime)
+	deadline := time.Now().Add(hangTimeout)
 	if err := errors.Join(w.requests.SetDeadline(deadline), w.responses.SetDeadline(deadline)); err != nil {
 		return 0, nil, err
 	}
@@ -121,13 +121,14 @@ func (w *worker) stop() string {
 	_ = w.cmd.Process.Kill() // a process that is exiting keeps its own status
 	_ = w.cmd.Wait()
 
-	_ = w.stderr.SetDeadline(time.Now().Add(hangTime))
+	_ = w.stderr.SetDeadline(time.Now().Add(hangTimeout))
 	text, _ := io.ReadAll(io.LimitReader(w.stderr, 16<<10))
 	return string(text)
 }
 
-// explainExit blames the request only if the worker has ended itself over it. A signal may come from an
-// operator, or from the kernel when other processes have taken the memory.
+// explainExit returns the error for a worker that has exited. It is a *Failure only if the request made
+// the worker exit by itself. A signal may come from an operator, or from the kernel when other processes
+// have taken the memory.
 func (w *worker) explainExit(stderr string) error {
 	firstLine, _, _ := strings.Cut(stderr, "\n")
 
@@ -138,7 +139,7 @@ func (w *worker) explainExit(stderr string) error {
 		return &Failure{Aborted: true, Reason: fmt.Sprintf("ran for more than %v", w.f.cpuTime)}
 	case code == exitMemory, code == exitCrashed && isOutOfMemory(stderr):
 		return &Failure{Aborted: true, Reason: fmt.Sprintf("needed more than %d MiB of memory", w.maxBytes>>20)}
-	case code == exitCrashed && !strings.Contains(firstLine, "thread"): // not a limit on processes
+	case code == exitCrashed && !strings.Contains(firstLine, "thread"): // hitting a thread limit is not the request's fault
 		return &Failure{Aborted: true, Reason: fmt.Sprintf("crashed: %.200s", firstLine)}
 	}
 	return fmt.Errorf("%w (%v)", errWorkerLost, w.cmd.ProcessState)

@@ -174,7 +174,7 @@ func runUntilSignalled(ctx context.Context, signals <-chan os.Signal, logger *sl
 	}
 }
 
-// tuneCollector sets the memory policy of the process, until restore is called.
+// tuneGC sets the memory policy of the process, until restore is called.
 //
 // A runtime holds few batches but allocates fast, so Go would collect after every batch. The ballast
 // adds a fixed allowance to each cycle, and takes no memory because it is never touched. A higher GOGC

@@ -145,7 +145,7 @@ func (r *report) print(parent string, result *api.Result) error {
 	return nil
 }
 
-// outcome describes a result in one line that is safe for a terminal.
+// describeResult describes a result in one line that is safe for a terminal.
 func describeResult(r *api.Result) string {
 	text := output.Words(r.State)
 	if r.ExitStatus != nil && *r.ExitStatus != 0 {

@@ -37,7 +37,7 @@ func commandIDs(ctx context.Context, c *client.Client, _ string) (ids []string) 
 	return ids
 }
 
-// describe returns what a command runs, in one short line.
+// describeCommand returns what a command runs, in one short line.
 func describeCommand(c *api.Command) string {
 	text := "call " + c.Type
 	if c.IsCommand() {

@@ -81,7 +81,7 @@ func (p *pool) put(w *worker) {
 	p.idle, w.used = append(p.idle, w), true
 }
 
-// expire stops a worker once it has been idle from one check to the next. Calls do not reset the timer,
+// scheduleExpiry stops a worker once it has been idle from one check to the next. Calls do not reset the timer,
 // because it may belong to another synctest bubble.
 func (p *pool) scheduleExpiry(w *worker) {
 	time.AfterFunc(idleTimeout, func() {

@@ -69,6 +69,7 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 	return out, err
 }
 
+// view returns a view whose scans stop when ctx ends. After a scan, the caller must check View.Cut.
 func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 	view, _, err := s.deps.Replica.View(ctx, replica.ConsistencyOf(stale))
 	if err == nil {

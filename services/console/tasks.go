@@ -250,6 +250,7 @@ func (t *Tasks) Cancel(_ context.Context, req *TaskRequest) (*Task, error) {
 	})
 }
 
+// find calls fn for a task while it holds the mutex, and returns the task with its result.
 func (t *Tasks) find(id string, fn func(entry *task)) (*Task, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -150,7 +150,7 @@ var notAudited = map[string]string{
 	"auth.account_register": identities, "auth.account_set": identities, "auth.account_delete": identities,
 	"auth.logout": "only a browser forgets", "auth.password": "it is auth.user_set for oneself", "auth.token_delete": "its id is random: see services/access/accesstable",
 	"backup.save": "it writes a file", "alerts.rule_test": "it sends a notification",
-	"auth.enable": "TestTheAuditKeepsNoSecrets has it", "auth.disable": "as auth.enable",
+	"auth.enable": "TestAuditLogContainsNoSecrets has it", "auth.disable": "as auth.enable",
 	"auth.certificate_create": "a LocalSwitch refuses it; the gate notes it",
 	"config.gray_promote":     "as config.gray", "config.publish_drafts": "as config.publish", "config.import": "its body is an archive; the applier is that of config.clone",
 	"hosts.invite_create": enrolled, "hosts.invite_delete": enrolled, "hosts.agent_enrol": enrolled, "hosts.host_update": enrolled, "hosts.host_maintenance": enrolled, "hosts.host_remove": enrolled,

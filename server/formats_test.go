@@ -37,7 +37,7 @@ func TestEveryFormatHasAGoldenFile(t *testing.T) {
 	}
 
 	reg := newRegistry(services)
-	const todo = "add a sample to TestFormats of its table package and run that with -update (docs/architecture.md, \"Formats\")"
+	const todo = "add a sample to TestFormats of its table package and run that with -update (services/state/DESIGN.md, \"Formats\")"
 	for _, k := range reg.Kinds() {
 		if !strings.Contains(golden.String(), "kind "+k.Name+" ") {
 			t.Errorf("the kind %s (%#x) has no golden bytes: %s", k.Name, uint16(k.ID), todo)

@@ -23,7 +23,7 @@ import (
 const (
 	permissionsPage = "../docs/permissions.md"
 	// denialsBegin starts the end of the page, which TestDenyRulesApplyOnEveryListener writes.
-	denialsBegin = "<!-- denials: written by TestRefusalsOnEachDoor -->\n"
+	denialsBegin = "<!-- denials: written by TestDenyRulesApplyOnEveryListener -->\n"
 )
 
 // permissionSection is a table of the page. Its notes have ~ in place of backquotes.

@@ -105,7 +105,7 @@ func TestAppliersAreDeterministic(t *testing.T) {
 		} else if pkg == "services/access/accesstable" {
 			// These two compute and cache data that the listeners read.
 			files = slices.DeleteFunc(slices.Clone(files), func(f *ast.File) bool {
-				return slices.Contains([]string{"index.go", "rights.go"}, filepath.Base(p.Fset.Position(f.Pos()).Filename))
+				return slices.Contains([]string{"index.go", "permissions.go"}, filepath.Base(p.Fset.Position(f.Pos()).Filename))
 			})
 		}
 		checked++

@@ -20,7 +20,7 @@ var belowRequests = under(
 )
 
 // localCaches are the functions that copy what has been read into a file.
-var localCaches = []string{"client.replaceFile", "services/peer.Service.keepIdentity"}
+var localCaches = []string{"client.replaceFile", "services/peer.Service.syncIdentity"}
 
 // A rejected request leaves nothing behind, so no function writes twice without a stated reason. This
 // holds for every listener, the Go client and the CLI.

@@ -2,7 +2,7 @@
 // whether authentication is enabled. services/access and the etcd listener share it.
 //
 // It defines the stored rows, the commands and their appliers (see "Rules for appliers" in
-// docs/architecture.md). Each state view includes a [Directory], which serves permission checks from
+// services/state/DESIGN.md). Each state view includes a [Directory], which serves permission checks from
 // memory.
 package accesstable
 

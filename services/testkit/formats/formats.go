@@ -25,7 +25,7 @@ const File = "testdata/formats.golden"
 var update = flag.Bool("update", false, "append what is new to the golden file of formats")
 
 const compatibilityRule = `Logs and state files hold the old bytes, and nodes of two versions apply one log.
-So a new field goes at the end, under Codec.Since with a new cluster version, or into a new kind (docs/architecture.md, "Formats").
+So a new field goes at the end, under Codec.Since with a new cluster version, or into a new kind (services/state/DESIGN.md, "Formats").
 Only if no commit that others run has the old bytes: delete the file and run the test with -update.`
 
 // Command is a sample command. The fields of its payload should all be set, to distinct values.

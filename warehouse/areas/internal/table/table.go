@@ -1,7 +1,7 @@
 // Package table is the replicated state of areas: the tables, their appliers, and the in-memory index of the tree.
 //
 // It defines the encoding of rows, payloads and results. A new field requires a new command kind with a
-// newer cluster version (see docs/architecture.md). Appliers read only the transaction, the command and
+// newer cluster version (see services/state/DESIGN.md). Appliers read only the transaction, the command and
 // constants, and validate before they write. Only package areas imports this package.
 package table
 

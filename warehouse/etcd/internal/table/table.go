@@ -3,7 +3,7 @@
 // services/access.
 //
 // The package defines the encoding of rows and payloads. A new field needs a new command kind with a
-// higher cluster version (see docs/architecture.md). Appliers are pure: they read only the transaction,
+// higher cluster version (see services/state/DESIGN.md). Appliers are pure: they read only the transaction,
 // the command and constants, and make all checks before they write. Reads use an in-memory index, which
 // is part of each view.
 package table

@@ -38,7 +38,7 @@ func (s *settings) agents(ctx context.Context) error {
 
 func (f *fleet) printIdleCosts(ctx context.Context, running *errgroup.Group) error {
 	fmt.Printf("\n## Idle agents on three nodes, %v each\n\n", idleWindow)
-	w := table()
+	w := newTable()
 	defer w.Flush()
 	fmt.Fprintln(w, "agents\tlog entries\tCPU of all nodes, % of a core\tmore than without agents\tµs a second for each agent")
 

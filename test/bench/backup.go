@@ -22,7 +22,7 @@ const valueBytes = 64 << 10
 // backups measures what a backup costs the puts beside it, and how long it takes to take, check and
 // restore one.
 func (s *settings) backups(ctx context.Context) error {
-	neko, err := s.cluster(ctx, "backup", 1)
+	neko, err := s.startCluster(ctx, "backup", 1)
 	if err != nil {
 		return err
 	}
@@ -45,21 +45,21 @@ func (s *settings) backups(ctx context.Context) error {
 	}
 	defer operator.Close()
 
-	head(fmt.Sprintf("puts of 256 B beside a backup of %d MiB, one node; ratio: with a backup to without", s.backupMiB))
+	printHeader(fmt.Sprintf("puts of 256 B beside a backup of %d MiB, one node; ratio: with a backup to without", s.backupMiB))
 	put := func(ctx context.Context, worker, n int) error {
 		return neko.put(ctx, key(worker, n), make([]byte, 256))
 	}
 	for _, clients := range s.clients {
-		var alone, beside []run
+		var alone, beside []measurement
 		for range s.rounds {
-			r, err := load(ctx, clients, s.duration, put, neko.cpu)
+			r, err := runLoad(ctx, clients, s.duration, put, neko.cpu)
 			if err != nil {
 				return err
 			}
 			alone = append(alone, r)
 
 			end := keepBackingUp(ctx, operator)
-			r, err = load(ctx, clients, s.duration, put, neko.cpu)
+			r, err = runLoad(ctx, clients, s.duration, put, neko.cpu)
 			if failed := end(); failed != nil {
 				return failed
 			}
@@ -68,13 +68,13 @@ func (s *settings) backups(ctx context.Context) error {
 			}
 			beside = append(beside, r)
 		}
-		for i, m := range []run{median(alone), median(beside)} {
+		for i, m := range []measurement{medianByRate(alone), medianByRate(beside)} {
 			ratio := ""
 			if i == 1 {
-				ratio = fmt.Sprintf("%.2f", m.rate()/median(alone).rate())
+				ratio = fmt.Sprintf("%.2f", m.rate()/medianByRate(alone).rate())
 			}
 			fmt.Printf(rowFormat, "put, Go client", strconv.Itoa(clients), []string{"alone", "beside"}[i], fmt.Sprintf("%.0f", m.rate()),
-				m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond), fmt.Sprintf("%.1f", m.each(m.server)), fmt.Sprintf("%.1f", m.each(m.client)), ratio)
+				m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond), fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio)
 		}
 	}
 	return s.putBack(ctx, neko)

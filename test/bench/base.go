@@ -22,24 +22,23 @@ var (
 	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows"}
 )
 
-// basePipelinePart always runs beside jq, so it needs a run of its own without -only.
+// basePipelinePart always compares with jq, so it needs a separate run without -only.
 const basePipelinePart = "pipeline-file"
 
-// cost is what one operation took in one run, in microseconds of processor time of server
-// and client together. Where a part prints rates alone, it is the time between two
-// operations, which is the same on a machine that has nothing else to do.
+// cost is the CPU time of server and client for one operation, in microseconds. For a part that prints
+// only rates it is the inverse of the rate, which is equivalent on an otherwise idle machine.
 type cost struct {
-	what  string // part, operation and number of clients
-	micro float64
+	label  string // part, operation and number of clients
+	micros float64
 }
 
-// build is a server with the load generator of the same commit.
+// build holds the paths of the load generator and the server that were built from one commit.
 type build struct{ name, bench, nekoq string }
 
-// againstBase compares this tree with an older commit. Each side's own load generator runs
-// against its own server, in turn, so that what the client costs counts too.
-func (s *settings) againstBase(ctx context.Context) error {
-	if err := s.findEtcd(ctx); err != nil { // older load generators want one for every part
+// compareWithBase compares the working tree with the commit given by -base. The two alternate, each with
+// its own load generator and server, so that changes in the client's cost are measured too.
+func (s *settings) compareWithBase(ctx context.Context) error {
+	if err := s.findEtcd(ctx); err != nil { // older load generators require etcd for every part
 		return err
 	}
 
@@ -60,7 +59,7 @@ func (s *settings) againstBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now, err := buildTree(ctx, "now", ".", s.dir)
+	current, err := buildTree(ctx, "now", ".", s.dir)
 	if err != nil {
 		return err
 	}
@@ -68,35 +67,35 @@ func (s *settings) againstBase(ctx context.Context) error {
 	costs := map[string]map[string][]float64{} // operation → side → microseconds
 	var order []string
 	for round := range s.rounds {
-		for _, b := range []build{now, old} {
+		for _, b := range []build{current, old} {
 			fmt.Fprintf(os.Stderr, "round %d of %d: %s\n", round+1, s.rounds, b.name)
 			found, err := s.runBuild(ctx, b)
 			if err != nil {
 				return err
 			}
 			for _, c := range found {
-				if costs[c.what] == nil {
-					costs[c.what] = map[string][]float64{}
-					order = append(order, c.what)
+				if costs[c.label] == nil {
+					costs[c.label] = map[string][]float64{}
+					order = append(order, c.label)
 				}
-				costs[c.what][b.name] = append(costs[c.what][b.name], c.micro)
+				costs[c.label][b.name] = append(costs[c.label][b.name], c.micros)
 			}
 		}
 	}
 
 	fmt.Printf("\nProcessor time of server and client for each operation, µs, medians of %d runs; base is %s\n\n", s.rounds, s.base)
 	fmt.Printf("| %-78s | %8s | %8s | %8s |\n|---|---|---|---|\n", "operation", "now", "base", "now/base")
-	for _, what := range order {
-		a, b := middle(costs[what]["now"]), middle(costs[what]["base"])
+	for _, label := range order {
+		a, b := medianOf(costs[label]["now"]), medianOf(costs[label]["base"])
 		if a > 0 && b > 0 {
-			fmt.Printf("| %-78s | %8.1f | %8.1f | %8.2f |\n", what, a, b, a/b)
+			fmt.Printf("| %-78s | %8.1f | %8.1f | %8.2f |\n", label, a, b, a/b)
 		}
 	}
 	return nil
 }
 
-func buildTree(ctx context.Context, name, tree, to string) (build, error) {
-	b := build{name: name, bench: filepath.Join(to, name+"-bench"), nekoq: filepath.Join(to, name+"-nekoq")}
+func buildTree(ctx context.Context, name, tree, outDir string) (build, error) {
+	b := build{name: name, bench: filepath.Join(outDir, name+"-bench"), nekoq: filepath.Join(outDir, name+"-nekoq")}
 	benchPackage := "./test/bench"
 	if _, err := os.Stat(filepath.Join(tree, benchPackage)); err != nil {
 		benchPackage = "./services/testkit/bench" // in release 8969f98 and before
@@ -112,7 +111,7 @@ func buildTree(ctx context.Context, name, tree, to string) (build, error) {
 	return b, nil
 }
 
-// runBuild lets a side measure itself once.
+// runBuild runs one round of b's load generator against b's server.
 func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
 	args := []string{"-nekoq", b.nekoq, "-rounds", "1", "-duration", s.duration.String(), "-etcd", s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes)}
 	if s.match != nil {
@@ -135,7 +134,7 @@ func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
 			return nil, fmt.Errorf("the benchmark of %s: %w: %s", b.name, err, out.Bytes())
 		}
 	}
-	return readCosts(out.String()), nil
+	return parseCosts(out.String()), nil
 }
 
 func joinNumbers(list []int) string {
@@ -146,8 +145,9 @@ func joinNumbers(list []int) string {
 	return strings.Join(text, ",")
 }
 
-// readCosts finds the rows of head, of the table of ids and of the file pipeline in what a benchmark printed.
-func readCosts(out string) (all []cost) {
+// parseCosts extracts NekoQ's costs from a load generator's output. It reads the comparison tables (see
+// printHeader), the table of IDs and the table of the file pipeline.
+func parseCosts(out string) (all []cost) {
 	part := ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
@@ -187,7 +187,7 @@ func readCosts(out string) (all []cost) {
 	return all
 }
 
-func middle(list []float64) float64 {
+func medianOf(list []float64) float64 {
 	if len(list) == 0 {
 		return 0
 	}

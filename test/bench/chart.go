@@ -31,7 +31,7 @@ func (r clientResult) ratio() float64 {
 	return ratio
 }
 
-// writeChart draws NekoQ's rate over the peer's as one bar for each row, in SVG.
+// writeChart writes an SVG chart with one bar per row, which shows NekoQ's rate divided by the peer's.
 func writeChart(path string, results []clientResult) error {
 	largest := 1.0
 	for _, r := range results {

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// clientRow is one row of the part clients: work that users bring with a standard client.
+// clientRow is one row of the "clients" part: a typical workload, run through a standard client library.
 type clientRow struct {
 	work           string
 	clients, nodes int
-	// start starts a new cluster of the side with that name and connects the row's clients.
+	// start starts a new cluster of the named side and connects the row's clients.
 	start func(ctx context.Context, row clientRow, side string) (*workload, error)
 	peer  clientPeer
 }
@@ -25,7 +25,7 @@ type clientPeer struct {
 	method      string // how the clients connect, and what each side syncs
 }
 
-// name is what -match searches.
+// name returns the row's label, which -match is applied to.
 func (r clientRow) name() string {
 	return fmt.Sprintf("%s, %s, %s", r.work, plural(r.clients, "client"), plural(r.nodes, "node"))
 }
@@ -39,7 +39,7 @@ func plural(n int, noun string) string {
 
 // workload is one side of a row, ready to be measured.
 type workload struct {
-	measure func(context.Context, observer) (run, error)
+	measure func(context.Context, observer) (measurement, error)
 	nekoq   *nekoqSide // nil for a peer
 	close   func()
 }
@@ -47,28 +47,28 @@ type workload struct {
 // clientResult holds the runs of a row. A side that -only excludes has none.
 type clientResult struct {
 	clientRow
-	ours, theirs []run
+	ours, theirs []measurement
 }
 
 func (s *settings) clientRows() []clientRow {
 	return []clientRow{
-		{"nats.go publish", 1, 1, s.natsPublishes, jetStreamPeer},
-		{"nats.go publish", 1, 3, s.natsPublishes, jetStreamPeer},
-		{"nats.go publish", 64, 3, s.natsPublishes, jetStreamPeer},
-		{"nats.go publish", 256, 3, s.natsPublishes, jetStreamPeer},
-		{"nats.go consume", batchClients, 3, s.natsConsumes, jetStreamPeer},
-		{takeHundred, batchClients, 3, s.takes, rabbitMQPeer},
-		{"etcd put", 64, 1, s.etcdCalls(etcdPut), etcdPeer},
-		{"etcd put", 1000, 1, s.etcdCalls(etcdPut), etcdPeer},
-		{"etcd get", 64, 1, s.etcdCalls(etcdGet()), etcdPeer},
-		{"etcd transaction", 64, 1, s.etcdCalls(etcdTxn), etcdPeer},
+		{"nats.go publish", 1, 1, s.startNATSPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 1, 3, s.startNATSPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 64, 3, s.startNATSPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 256, 3, s.startNATSPublishWorkload, jetStreamPeer},
+		{"nats.go consume", batchClients, 3, s.startNATSConsumeWorkload, jetStreamPeer},
+		{takeHundred, batchClients, 3, s.startDrainWorkload, rabbitMQPeer},
+		{"etcd put", 64, 1, s.etcdWorkload(etcdPut), etcdPeer},
+		{"etcd put", 1000, 1, s.etcdWorkload(etcdPut), etcdPeer},
+		{"etcd get", 64, 1, s.etcdWorkload(etcdGet()), etcdPeer},
+		{"etcd transaction", 64, 1, s.etcdWorkload(etcdTxn), etcdPeer},
 	}
 }
 
 // selectedRows returns the rows that pass -match, -nodes and -only.
 func (s *settings) selectedRows() []clientRow {
 	return slices.DeleteFunc(s.clientRows(), func(r clientRow) bool {
-		return !s.wants(r.name()) || !slices.Contains(s.nodes, r.nodes) || !s.runs("nekoq") && !s.runs(r.peer.side)
+		return !s.opSelected(r.name()) || !slices.Contains(s.nodes, r.nodes) || !s.sideSelected("nekoq") && !s.sideSelected(r.peer.side)
 	})
 }
 
@@ -76,7 +76,7 @@ const clientRowFormat = "| %-40s | %7s | %-9s | %7s | %9s | %9s | %9s | %9s | %5
 
 // standardClients measures NekoQ through the clients that users already have. Each row gets new
 // clusters, so it gives the same result alone as after other rows.
-func (s *settings) standardClients(ctx context.Context) error {
+func (s *settings) measureStandardClients(ctx context.Context) error {
 	rows := s.selectedRows()
 	if len(rows) == 0 {
 		fmt.Println("\nNo row of the part clients passes -match, -nodes and -only.")
@@ -110,7 +110,7 @@ func (s *settings) measureRow(ctx context.Context, row clientRow) (clientResult,
 	names := [2]string{"nekoq", row.peer.side}
 	var sides [2]*workload
 	for i, name := range names {
-		if !s.runs(name) {
+		if !s.sideSelected(name) {
 			continue
 		}
 		w, err := row.start(ctx, row, name)
@@ -121,7 +121,7 @@ func (s *settings) measureRow(ctx context.Context, row clientRow) (clientResult,
 		sides[i] = w
 	}
 
-	var runs [2][]run
+	var runs [2][]measurement
 	for range s.rounds {
 		for i, w := range sides {
 			if w == nil {
@@ -137,27 +137,27 @@ func (s *settings) measureRow(ctx context.Context, row clientRow) (clientResult,
 	return clientResult{row, runs[0], runs[1]}, nil
 }
 
-// ceiling is the rate at which the clients alone would use all cores.
-func (r run) ceiling() float64 {
-	return float64(runtime.NumCPU()) * float64(r.ops) / r.client.Seconds()
+// ceiling returns the rate at which the clients alone would use all cores.
+func (m measurement) ceiling() float64 {
+	return float64(runtime.NumCPU()) * float64(m.ops) / m.client.Seconds()
 }
 
 func (r clientResult) print() {
-	line := func(side string, m run, ratio, ceilingRatio string) {
+	line := func(side string, m measurement, ratio, ceilingRatio string) {
 		fmt.Printf(clientRowFormat, r.name(), strconv.Itoa(r.clients), side, fmt.Sprintf("%.0f", m.rate()), formatLatency(m.p50), formatLatency(m.p99),
-			fmt.Sprintf("%.1f", m.each(m.server)), fmt.Sprintf("%.1f", m.each(m.client)), ratio, fmt.Sprintf("%.0f", m.ceiling()), ceilingRatio)
+			fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio, fmt.Sprintf("%.0f", m.ceiling()), ceilingRatio)
 	}
 
 	if len(r.ours) > 0 {
 		var ratio, ceilingRatio string
 		if len(r.theirs) > 0 {
 			ratio = formatRatio(r.ours, r.theirs)
-			ceilingRatio = fmt.Sprintf("%.1f", median(r.ours).ceiling()/median(r.theirs).rate())
+			ceilingRatio = fmt.Sprintf("%.1f", medianByRate(r.ours).ceiling()/medianByRate(r.theirs).rate())
 		}
-		line("nekoq", median(r.ours), ratio, ceilingRatio)
+		line("nekoq", medianByRate(r.ours), ratio, ceilingRatio)
 	}
 	if len(r.theirs) > 0 {
-		line(r.peer.side, median(r.theirs), "", "")
+		line(r.peer.side, medianByRate(r.theirs), "", "")
 	}
 }
 
@@ -192,8 +192,8 @@ var rabbitMQPeer = clientPeer{
 		"RabbitMQ pushes from a quorum queue, with a prefetch of 200, and does not confirm acks.",
 }
 
-// takes drains a queue in hundreds.
-func (s *settings) takes(ctx context.Context, row clientRow, side string) (*workload, error) {
+// startDrainWorkload sets up a workload that drains a queue in batches of 100 messages.
+func (s *settings) startDrainWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
 	start := s.startRabbitMQ
 	if side == "nekoq" {
 		start = s.startQueue
@@ -203,7 +203,7 @@ func (s *settings) takes(ctx context.Context, row clientRow, side string) (*work
 		return nil, err
 	}
 
-	w := &workload{close: q.close, measure: func(ctx context.Context, observe observer) (run, error) {
+	w := &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		return fillAndDrain(ctx, q, s.backlogSize/100, observe)
 	}}
 	if ours, ok := q.(nekoqQueue); ok {

@@ -10,8 +10,8 @@ var etcdPeer = clientPeer{
 		"Gets are linearizable. A transaction compares a key's version and puts it.",
 }
 
-// etcdCalls repeats a call of etcd's client on keys that exist.
-func (s *settings) etcdCalls(call etcdCall) func(context.Context, clientRow, string) (*workload, error) {
+// etcdWorkload returns the start function of a workload that repeats call on existing keys.
+func (s *settings) etcdWorkload(call etcdCall) func(context.Context, clientRow, string) (*workload, error) {
 	return func(ctx context.Context, row clientRow, side string) (*workload, error) {
 		w, server, err := s.startEtcdAPI(ctx, side, row.nodes)
 		if err != nil {
@@ -22,8 +22,8 @@ func (s *settings) etcdCalls(call etcdCall) func(context.Context, clientRow, str
 			return nil, err
 		}
 
-		w.measure = func(ctx context.Context, observe observer) (run, error) {
-			return loadObserved(ctx, row.clients, s.duration, server.op(call).op, server.cpu, observe)
+		w.measure = func(ctx context.Context, observe observer) (measurement, error) {
+			return runObservedLoad(ctx, row.clients, s.duration, server.op(call).op, server.cpu, observe)
 		}
 		return w, nil
 	}
@@ -38,11 +38,11 @@ func (s *settings) startEtcdAPI(ctx context.Context, side string, nodes int) (*w
 		return &workload{close: etcd.close}, &doorSide{name: side, clients: etcd.clients, cpu: etcd.cpu}, nil
 	}
 
-	neko, err := s.cluster(ctx, "clients", nodes)
+	neko, err := s.startCluster(ctx, "clients", nodes)
 	if err != nil {
 		return nil, nil, err
 	}
-	server, err := dialDoor(side, neko.etcdAddrs(), s.etcdConn, neko.cpu)
+	server, err := dialDoor(side, neko.etcdAddrs(), s.etcdConnections, neko.cpu)
 	if err != nil {
 		neko.close()
 		return nil, nil, err

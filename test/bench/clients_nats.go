@@ -24,20 +24,21 @@ const (
 	workConsumer = "work"
 )
 
-// workQueue is a stream with one durable consumer, at NekoQ or at JetStream.
+// workQueue is a stream with one durable consumer, served by NekoQ or by JetStream.
 type workQueue struct {
 	nekoq       *nekoqSide // nil for JetStream
 	serverCPU   func() time.Duration
 	stopServers func()
 
-	// One of each for every connection.
+	// Both slices have one element per connection.
 	publishers []jetstream.JetStream
 	consumers  []jetstream.Consumer
 
 	acked uint64 // over all rounds
 }
 
-// startWorkQueue starts a side's servers. Apart from the addresses, its clients differ only in the JetStream domain.
+// startWorkQueue starts a side's servers and connects its clients. The clients of the two sides differ
+// only in the addresses and the JetStream domain.
 func (s *settings) startWorkQueue(ctx context.Context, side string, nodes, connections int) (*workQueue, error) {
 	var (
 		q      workQueue
@@ -45,7 +46,7 @@ func (s *settings) startWorkQueue(ctx context.Context, side string, nodes, conne
 		prefix = jetstream.DefaultAPIPrefix
 	)
 	if side == "nekoq" {
-		neko, err := s.cluster(ctx, "clients", nodes)
+		neko, err := s.startCluster(ctx, "clients", nodes)
 		if err != nil {
 			return nil, err
 		}
@@ -126,8 +127,8 @@ func (q *workQueue) close() {
 	q.stopServers()
 }
 
-// natsPublishes has each producer wait for the PubAck of one message at a time.
-func (s *settings) natsPublishes(ctx context.Context, row clientRow, side string) (*workload, error) {
+// startNATSPublishWorkload sets up producers that each wait for a message's PubAck before they send the next.
+func (s *settings) startNATSPublishWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
 	q, err := s.startWorkQueue(ctx, side, row.nodes, max(row.clients, row.nodes))
 	if err != nil {
 		return nil, err
@@ -135,24 +136,24 @@ func (s *settings) natsPublishes(ctx context.Context, row clientRow, side string
 
 	publish := func(ctx context.Context, worker, n int) error {
 		if row.clients == 1 {
-			worker = n % row.nodes // otherwise the election decides whether it talks to the leader
+			worker = n % row.nodes // rotate, so that the result does not depend on which node leads
 		}
 		_, err := q.publishers[worker].Publish(ctx, jetStreamSubject, messageBody)
 		return err
 	}
-	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (run, error) {
-		return loadObserved(ctx, row.clients, s.duration, publish, q.cpu, observe)
+	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+		return runObservedLoad(ctx, row.clients, s.duration, publish, q.cpu, observe)
 	}}, nil
 }
 
-// natsConsumes drains a backlog with Consume. An operation is one message.
-func (s *settings) natsConsumes(ctx context.Context, row clientRow, side string) (*workload, error) {
+// startNATSConsumeWorkload sets up a workload that drains a backlog with Consume. An operation is one message.
+func (s *settings) startNATSConsumeWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
 	q, err := s.startWorkQueue(ctx, side, row.nodes, row.clients)
 	if err != nil {
 		return nil, err
 	}
 
-	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (run, error) {
+	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		r, err := fillAndDrain(ctx, q, s.backlogSize/100, observe)
 		r.ops *= 100
 		return r, err

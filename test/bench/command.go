@@ -52,7 +52,7 @@ func (s *settings) command(ctx context.Context) error {
 		}
 	}
 
-	ours, theirs := middle(times[0]), middle(times[1])
+	ours, theirs := medianOf(times[0]), medianOf(times[1])
 	fmt.Printf("\n## /bin/true on %d hosts, three nodes\n\n", commandHosts)
 	fmt.Printf("nekoq host run %.0f ms, Ansible with local connections %.0f ms: ratio %.3f\n", ours, theirs, ours/theirs)
 	return nil

@@ -23,7 +23,7 @@ const dnsInstances = 10
 
 // dns compares SRV questions with a bare server of the same library, which has its records ready.
 func (s *settings) dns(ctx context.Context) error {
-	neko, err := s.cluster(ctx, "dns", 0)
+	neko, err := s.startCluster(ctx, "dns", 0)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (s *settings) dns(ctx context.Context) error {
 	}
 	defer bare.Kill()
 
-	head(fmt.Sprintf("DNS beside a bare server of the same library, miekg/dns (SRV with %d answers and their addresses, over UDP)", dnsInstances))
+	printHeader(fmt.Sprintf("DNS beside a bare server of the same library, miekg/dns (SRV with %d answers and their addresses, over UDP)", dnsInstances))
 	for _, clients := range s.clients {
 		a, err := newDNSConns(ctx, neko.nodes[0].DNS, clients)
 		if err != nil {

@@ -18,19 +18,19 @@ import (
 // etcdSide is etcd with its default durability: every entry of its
 // write-ahead log is fdatasynced before it is acknowledged.
 type etcdSide struct {
-	dir     string
-	procs   []*process.Process
-	args    [][]string
-	bin     string
-	clients []*clientv3.Client
-	use     int // how many of clients share the load
+	dir           string
+	procs         []*process.Process
+	args          [][]string
+	bin           string
+	clients       []*clientv3.Client
+	activeClients int // how many of the clients share the load
 }
 
 func (s *settings) startEtcd(ctx context.Context, nodes int) (*etcdSide, error) {
 	if err := s.findEtcd(ctx); err != nil {
 		return nil, err
 	}
-	return startEtcd(ctx, s.etcd, s.etcdConn, nodes)
+	return startEtcd(ctx, s.etcd, s.etcdConnections, nodes)
 }
 
 func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, error) {
@@ -59,7 +59,7 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 			"--quota-backend-bytes", "8589934592", "--log-level", "error",
 		})
 	}
-	if err := s.up(); err != nil {
+	if err := s.startNodes(); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -72,16 +72,16 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 		}
 		s.clients = append(s.clients, c)
 	}
-	s.use = len(s.clients)
+	s.activeClients = len(s.clients)
 
-	if err := s.ready(ctx); err != nil {
+	if err := s.awaitReady(ctx); err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *etcdSide) up() error {
+func (s *etcdSide) startNodes() error {
 	for i, a := range s.args {
 		p, err := process.Start(s.dir, fmt.Sprintf("etcd%d", i+1), []string{"ETCD_UNSUPPORTED_ARCH="}, s.bin, a...)
 		if err != nil {
@@ -92,7 +92,7 @@ func (s *etcdSide) up() error {
 	return nil
 }
 
-func (s *etcdSide) ready(ctx context.Context) error {
+func (s *etcdSide) awaitReady(ctx context.Context) error {
 	return process.Until(ctx, 60*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -107,41 +107,40 @@ func (s *etcdSide) restart(ctx context.Context) (time.Duration, error) {
 	}
 	s.procs = nil
 	began := time.Now()
-	if err := s.up(); err != nil {
+	if err := s.startNodes(); err != nil {
 		return 0, err
 	}
-	err := s.ready(ctx)
+	err := s.awaitReady(ctx)
 	return time.Since(began), err
 }
 
 func (s *etcdSide) put(ctx context.Context, worker int, key string, value []byte) error {
-	_, err := s.clients[worker%s.use].Put(ctx, key, string(value))
+	_, err := s.clients[worker%s.activeClients].Put(ctx, key, string(value))
 	return err
 }
 
 func (s *etcdSide) get(ctx context.Context, worker int, key string) error {
-	r, err := s.clients[worker%s.use].Get(ctx, key)
+	r, err := s.clients[worker%s.activeClients].Get(ctx, key)
 	if err == nil && len(r.Kvs) != 1 {
 		return fmt.Errorf("key %q: %d values", key, len(r.Kvs))
 	}
 	return err
 }
 
-// tune chooses how many connections etcd's client uses for a load: the number of
-// 1, 4 and 16 that is fastest in a short trial.
-func (s *etcdSide) tune(ctx context.Context, clients int, d time.Duration, f op) error {
-	best, rate := s.use, 0.0
+// tuneConnections tries f with 1, 4, 16, … connections for d each, and selects the fastest number.
+func (s *etcdSide) tuneConnections(ctx context.Context, clients int, d time.Duration, f op) error {
+	best, rate := s.activeClients, 0.0
 	for n := 1; n <= len(s.clients); n *= 4 {
-		s.use = n
-		r, err := load(ctx, clients, d, f, nil)
-		if err != nil && !errors.Is(err, errNothing) {
+		s.activeClients = n
+		r, err := runLoad(ctx, clients, d, f, nil)
+		if err != nil && !errors.Is(err, errNoOperations) {
 			return err
 		}
 		if err == nil && r.rate() > rate {
 			best, rate = n, r.rate()
 		}
 	}
-	s.use = best
+	s.activeClients = best
 	return nil
 }
 

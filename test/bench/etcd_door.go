@@ -58,7 +58,7 @@ func (s *settings) etcdDoor(ctx context.Context) error {
 }
 
 func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
-	neko, err := s.cluster(ctx, fmt.Sprintf("door%d", nodes), nodes)
+	neko, err := s.startCluster(ctx, fmt.Sprintf("door%d", nodes), nodes)
 	if err != nil {
 		return err
 	}
@@ -70,14 +70,14 @@ func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
 	}
 	defer etcd.close()
 
-	a, err := dialDoor("nekoq", neko.etcdAddrs(), s.etcdConn, neko.cpu)
+	a, err := dialDoor("nekoq", neko.etcdAddrs(), s.etcdConnections, neko.cpu)
 	if err != nil {
 		return err
 	}
 	defer a.close()
 	b := &doorSide{name: "etcd", clients: etcd.clients, cpu: etcd.cpu, addr: etcd.clients[0].Endpoints()[0]}
 
-	head(fmt.Sprintf("etcd API, %d node(s), 256 B values, etcd's Go client on both sides; writes synced on a majority before the response", nodes))
+	printHeader(fmt.Sprintf("etcd API, %d node(s), 256 B values, etcd's Go client on both sides; writes synced on a majority before the response", nodes))
 	if err := s.doorOps(ctx, a, b); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ const manyKeys = 100_000
 
 func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
 	const what = "range, 100 of 100,000 keys"
-	if !s.wants(what) {
+	if !s.opSelected(what) {
 		return nil
 	}
 
@@ -237,7 +237,7 @@ func trimScheme(addr string) string {
 func (s *settings) doorWatches(ctx context.Context, a, b *doorSide) error {
 	for _, watchers := range []int{1, 100, 10_000} {
 		what := fmt.Sprintf("put seen by %d watchers", watchers)
-		if !s.wants(what) {
+		if !s.opSelected(what) {
 			continue
 		}
 

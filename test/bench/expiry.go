@@ -51,7 +51,7 @@ func (s *settings) expiry(ctx context.Context) error {
 func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
 	var door *doorSide
 	if name == "nekoq" {
-		neko, err := s.cluster(ctx, fmt.Sprintf("expiry%d", nodes), nodes)
+		neko, err := s.startCluster(ctx, fmt.Sprintf("expiry%d", nodes), nodes)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
 		for _, n := range neko.nodes {
 			doors = append(doors, n.Etcd)
 		}
-		if door, err = dialDoor(name, doors, s.etcdConn, neko.cpu); err != nil {
+		if door, err = dialDoor(name, doors, s.etcdConnections, neko.cpu); err != nil {
 			return err
 		}
 		defer door.close()
@@ -246,10 +246,10 @@ func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
 func (m *massExpiry) print(server, client time.Duration) {
 	slices.Sort(m.late)
 	n := len(m.late)
-	r := run{ops: n}
+	r := measurement{ops: n}
 	late := func(i int) string { return fmt.Sprintf("%.2f s", m.late[i].Seconds()) }
 	fmt.Printf(expiryFormat, m.x.name, late(0), late(n/2), late(n*99/100), late(n-1), spreadOf(m.before), spreadOf(m.after),
-		fmt.Sprintf("%.1f", r.each(server)), fmt.Sprintf("%.1f", r.each(client)))
+		fmt.Sprintf("%.1f", r.microsPerOp(server)), fmt.Sprintf("%.1f", r.microsPerOp(client)))
 }
 
 // spreadOf gives the median, the 99th percentile and the greatest.

@@ -15,7 +15,7 @@ import (
 // failover prints what a follower costs and what the death of a leader costs, on
 // three nodes.
 func (s *settings) failover(ctx context.Context) error {
-	neko, err := s.cluster(ctx, "failover", 3)
+	neko, err := s.startCluster(ctx, "failover", 3)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (s *settings) failover(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r, err := load(ctx, 1, s.duration, func(ctx context.Context, _, i int) error {
+		r, err := runLoad(ctx, 1, s.duration, func(ctx context.Context, _, i int) error {
 			_, err := one.KV().Put(ctx, key(0, i), []byte("value"))
 			return err
 		}, neko.cpu)

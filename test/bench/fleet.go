@@ -48,7 +48,7 @@ type fleet struct {
 func (s *settings) fleet(ctx context.Context, name string, nodes int, set ...string) (*fleet, error) {
 	own := *s
 	own.set = slices.Concat([]string{"naming.ready_after=1s"}, set, s.set) // a new cluster has no registry to wait for
-	neko, err := own.cluster(ctx, name, nodes)
+	neko, err := own.startCluster(ctx, name, nodes)
 	if err != nil {
 		return nil, err
 	}

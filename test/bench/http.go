@@ -15,9 +15,9 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// httpConns is a load generator for HTTP that costs next to nothing itself: one
-// keep-alive connection a client, the request prepared, the answer parsed just
-// far enough. With net/http on this side the client would hide the server.
+// httpConns is a minimal HTTP load generator. Each client has one keep-alive connection, sends
+// preformatted requests, and parses only enough of a response to skip it. The cost of net/http's client
+// would mask that of the server.
 type httpConns struct {
 	addrs []string
 	conns []*rawConn
@@ -47,6 +47,7 @@ func (h *httpConns) close() {
 	}
 }
 
+// do sends request on the worker's connection and discards the response, which must have a 2xx status.
 func (h *httpConns) do(worker int, request []byte) error {
 	c := h.conns[worker]
 	_ = c.c.SetDeadline(time.Now().Add(20 * time.Second))
@@ -85,7 +86,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 	}
 
 	if chunked {
-		return c.chunks()
+		return c.discardChunks()
 	}
 	if length < 0 {
 		return fmt.Errorf("answer without a length")
@@ -94,7 +95,7 @@ func (h *httpConns) do(worker int, request []byte) error {
 	return err
 }
 
-func (c *rawConn) chunks() error {
+func (c *rawConn) discardChunks() error {
 	for {
 		line, err := c.r.ReadSlice('\n')
 		if err != nil {
@@ -121,9 +122,8 @@ func putRequest(path string, body []byte) []byte {
 	return append(fmt.Appendf(nil, "PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", path, len(body)), body...)
 }
 
-// serveGin is the other side of the REST figures: a gin engine without
-// middleware whose one handler writes a value of the given size from memory.
-// The process runs it when asked by the environment.
+// serveGin runs the baseline of the REST benchmarks: a gin engine without middleware whose handlers write
+// fixed bytes from memory. See ginEnv.
 func serveGin(addr string) error {
 	gin.SetMode(gin.ReleaseMode)
 	e := gin.New()
@@ -133,10 +133,10 @@ func serveGin(addr string) error {
 	id := []byte("01a2b3c4d5e6f708090a0b0c0d0e0f10")
 	e.GET("/id/:name/:n", func(c *gin.Context) { c.Data(http.StatusOK, "text/plain; charset=utf-8", id) })
 	e.GET("/bytes/:size", func() gin.HandlerFunc {
-		many := bytes.Repeat([]byte("v"), 64<<10)
+		payload := bytes.Repeat([]byte("v"), 64<<10)
 		return func(c *gin.Context) {
 			size, _ := strconv.Atoi(c.Param("size"))
-			c.Data(http.StatusOK, "application/json", many[:min(max(size, 0), len(many))])
+			c.Data(http.StatusOK, "application/json", payload[:min(max(size, 0), len(payload))])
 		}
 	}())
 
@@ -144,13 +144,13 @@ func serveGin(addr string) error {
 	if err != nil {
 		return err
 	}
-	go func() { // end with the parent
+	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 	}()
 	return http.Serve(ln, e)
 }
 
-// ready waits until GET path answers 200.
+// httpReady sends one GET to url, and returns an error unless the status is 200.
 func httpReady(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

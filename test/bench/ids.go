@@ -27,7 +27,7 @@ func (s *settings) ids(ctx context.Context) error {
 }
 
 func (s *settings) idsNodes(ctx context.Context, nodes int) error {
-	neko, err := s.cluster(ctx, fmt.Sprintf("ids%d", nodes), nodes)
+	neko, err := s.startCluster(ctx, fmt.Sprintf("ids%d", nodes), nodes)
 	if err != nil {
 		return err
 	}
@@ -45,15 +45,15 @@ func (s *settings) idsNodes(ctx context.Context, nodes int) error {
 	}
 
 	fmt.Printf("\n## ids, %d node(s), Go client, 64 clients; sequence and format: one synced log entry batch a request; the others: leased ahead through the log\n", nodes)
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "kind\tone at a time, ids/s\tp99\tby 1,000, ids/s\tin process, by 10,000, one core, ids/s")
 	for _, k := range idKinds {
 		name := "bench-" + k.String()
-		one, err := load(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, err := g.Next(ctx, name); return err }, neko.cpu)
+		one, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, err := g.Next(ctx, name); return err }, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s: %w", k, err)
 		}
-		thousand, err := load(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, _, err := g.Packed(ctx, name, 1000); return err }, neko.cpu)
+		thousand, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, _, err := g.Packed(ctx, name, 1000); return err }, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s by 1,000: %w", k, err)
 		}
@@ -106,7 +106,7 @@ func (s *settings) printEntrySize(ctx context.Context, neko *nekoqSide) error {
 	if err != nil {
 		return err
 	}
-	_, err = load(ctx, 256, s.duration, func(ctx context.Context, worker, n int) error {
+	_, err = runLoad(ctx, 256, s.duration, func(ctx context.Context, worker, n int) error {
 		return neko.put(ctx, key(worker, n), []byte("entry"))
 	}, nil)
 	if err != nil {

@@ -139,7 +139,7 @@ func (s *settings) startJetStream(ctx context.Context, nodes int) (queueServer, 
 	}
 
 	q := &jetStreamQueue{natsCluster: cluster}
-	if err = q.createQueue(ctx); err == nil && s.wants(publishHundred) {
+	if err = q.createQueue(ctx); err == nil && s.opSelected(publishHundred) {
 		err = q.chooseBatching(ctx, s.duration)
 	}
 	if err != nil {
@@ -199,12 +199,12 @@ func leaderName(group *jetstream.ClusterInfo) string {
 
 // chooseBatching tries both ways to publish hundreds, keeps the faster, and empties the stream.
 func (q *jetStreamQueue) chooseBatching(ctx context.Context, d time.Duration) error {
-	atomic, err := load(ctx, batchClients, d, q.publishAtomic, nil)
-	if err != nil && !errors.Is(err, errNothing) {
+	atomic, err := runLoad(ctx, batchClients, d, q.publishAtomic, nil)
+	if err != nil && !errors.Is(err, errNoOperations) {
 		return fmt.Errorf("atomic batches: %w", err)
 	}
-	async, err := load(ctx, batchClients, d, q.publishAsync, nil)
-	if err != nil && !errors.Is(err, errNothing) {
+	async, err := runLoad(ctx, batchClients, d, q.publishAsync, nil)
+	if err != nil && !errors.Is(err, errNoOperations) {
 		return fmt.Errorf("asynchronous publishes: %w", err)
 	}
 

@@ -33,7 +33,7 @@ func (s *settings) measureJobs(ctx context.Context) error {
 			{"pace, HTTP", byHTTP, s.pace},
 			{"idle", byHTTP, s.idle},
 		} {
-			if !s.wants(part.name) {
+			if !s.opSelected(part.name) {
 				continue
 			}
 			if err := s.withJobCluster(ctx, nodes, part.kind, part.measure); err != nil {
@@ -67,7 +67,7 @@ type jobCluster struct {
 }
 
 func (s *settings) withJobCluster(ctx context.Context, nodes int, kind string, measure func(context.Context, *jobCluster) error) error {
-	side, err := s.cluster(ctx, "jobs", nodes)
+	side, err := s.startCluster(ctx, "jobs", nodes)
 	if err != nil {
 		return err
 	}
@@ -196,9 +196,9 @@ func (s *settings) pace(ctx context.Context, c *jobCluster) error {
 	pause(ctx, 3*time.Second)
 	c.seen.clear()
 
-	for passed := time.Duration(0); passed < s.paceFor && ctx.Err() == nil; {
+	for passed := time.Duration(0); passed < s.steadyDuration && ctx.Err() == nil; {
 		began, server, own := time.Now(), c.cpu(), ownCPU()
-		step := min(time.Minute, s.paceFor-passed)
+		step := min(time.Minute, s.steadyDuration-passed)
 		pause(ctx, step)
 		passed += step
 
@@ -278,7 +278,7 @@ func (c *jobCluster) restartOverDueTime(ctx context.Context) error {
 	}
 
 	began := time.Now()
-	if err := c.up(ctx); err != nil {
+	if err := c.startNodes(ctx); err != nil {
 		return err
 	}
 	ready := time.Since(began)
@@ -351,7 +351,7 @@ func (a *arrivals) print(what string, took, server, target time.Duration) {
 }
 
 func printLateness(what string, late []time.Duration, took, server, target time.Duration) {
-	r := run{ops: len(late), took: took}
+	r := measurement{ops: len(late), took: took}
 	if r.ops == 0 {
 		fmt.Printf("| %s | 0 |\n", what)
 		return
@@ -361,5 +361,5 @@ func printLateness(what string, late []time.Duration, took, server, target time.
 	at := func(share float64) time.Duration {
 		return late[min(int(share*float64(r.ops)), r.ops-1)].Round(time.Millisecond)
 	}
-	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f | %.0f |\n", what, r.ops, r.rate(), at(0.5), at(0.99), at(1), r.each(server), r.each(target))
+	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f | %.0f |\n", what, r.ops, r.rate(), at(0.5), at(0.99), at(1), r.microsPerOp(server), r.microsPerOp(target))
 }

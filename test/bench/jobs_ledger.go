@@ -21,7 +21,7 @@ const (
 func (s *settings) ledgerOverKills(ctx context.Context) error {
 	fmt.Printf("\n## Leader killed every %s under %d runs a second, 3 nodes; a due time is synced on a majority before its run is sent\n\n", killEvery, ledgerJobs)
 	for _, kind := range []string{byWorker, byHTTP} {
-		if !s.wants(kind) {
+		if !s.opSelected(kind) {
 			continue
 		}
 		if err := s.withJobCluster(ctx, 3, kind, s.killLeadersUnderRuns); err != nil {

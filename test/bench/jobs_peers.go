@@ -40,14 +40,14 @@ func (s *settings) besideJobPeers(ctx context.Context) error {
 	}
 
 	jobsHead("Jobs that are due in one second beside River and asynq, one node; NekoQ has synced a due time before its run is sent")
-	if s.wants("nekoq") {
+	if s.opSelected("nekoq") {
 		if err := s.withJobCluster(ctx, 1, byWorker, s.burst); err != nil {
 			return err
 		}
 	}
 
 	for _, peer := range jobPeers {
-		for round := 0; round < s.rounds && s.wants(peer.name); round++ {
+		for round := 0; round < s.rounds && s.opSelected(peer.name); round++ {
 			if err := s.burstOfPeer(ctx, bin, peer); err != nil {
 				return fmt.Errorf("%s: %w", peer.name, err)
 			}

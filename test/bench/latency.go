@@ -21,7 +21,7 @@ func measureSync(ctx context.Context, dir string) (time.Duration, error) {
 	}
 	defer f.Close()
 
-	r, err := load(ctx, 1, probeTime, func(context.Context, int, int) error {
+	r, err := runLoad(ctx, 1, probeTime, func(context.Context, int, int) error {
 		if _, err := f.WriteAt(messageBody, 0); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func measureRoundTrip(ctx context.Context) (time.Duration, error) {
 	defer conn.Close()
 
 	echo := make([]byte, len(messageBody))
-	r, err := load(ctx, 1, probeTime, func(context.Context, int, int) error {
+	r, err := runLoad(ctx, 1, probeTime, func(context.Context, int, int) error {
 		if _, err := conn.Write(messageBody); err != nil {
 			return err
 		}

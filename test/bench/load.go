@@ -12,24 +12,26 @@ import (
 	"time"
 )
 
-// op is one operation of client number worker; n counts that client's operations.
+// op performs one operation. worker is the index of the client, and n counts that client's operations.
 type op func(ctx context.Context, worker, n int) error
 
-// run is what one load gave.
-type run struct {
+// measurement is the result of one run of a load.
+type measurement struct {
 	ops      int
 	took     time.Duration
 	p50, p99 time.Duration
-	// Processor time of the servers and of this process, which is all clients.
+	// CPU time of the servers, and of this process, which runs all clients.
 	server, client time.Duration
 }
 
-func (r run) rate() float64 { return float64(r.ops) / r.took.Seconds() }
+func (m measurement) rate() float64 { return float64(m.ops) / m.took.Seconds() }
 
-// each is processor time per operation in microseconds.
-func (r run) each(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e3 / float64(r.ops) }
+// microsPerOp returns d divided by the number of operations, in microseconds.
+func (m measurement) microsPerOp(d time.Duration) float64 {
+	return float64(d.Nanoseconds()) / 1e3 / float64(m.ops)
+}
 
-// ownCPU is the processor time that this process has used.
+// ownCPU returns the CPU time that this process has used.
 func ownCPU() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -38,17 +40,17 @@ func ownCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-var errNothing = errors.New("no operation finished")
+var errNoOperations = errors.New("no operation finished")
 
-// load drives clients goroutines for d, after a warm-up of d/4 that is not
-// counted. Any error ends it: a benchmark with failures is no benchmark. serverCPU
-// gives the processor time of the servers so far; nil for none.
-func load(ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration) (run, error) {
-	return loadObserved(ctx, clients, d, f, serverCPU, unobserved)
+// runLoad calls f in a loop from one goroutine per client. It measures for d, after a warm-up of d/4. The
+// first error ends the run, because failures would distort the result. serverCPU returns the cumulative
+// CPU time of the servers, and may be nil.
+func runLoad(ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration) (measurement, error) {
+	return runObservedLoad(ctx, clients, d, f, serverCPU, unobserved)
 }
 
-// loadObserved is load with an observer of the counted time.
-func loadObserved(ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration, observe observer) (run, error) {
+// runObservedLoad is like runLoad, and runs observe during the measured interval.
+func runObservedLoad(ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration, observe observer) (measurement, error) {
 	if serverCPU == nil {
 		serverCPU = func() time.Duration { return 0 }
 	}
@@ -56,12 +58,12 @@ func loadObserved(ctx context.Context, clients int, d time.Duration, f op, serve
 	defer cancel()
 
 	var (
-		wg       sync.WaitGroup
-		stop     atomic.Bool
-		counting atomic.Bool
-		failed   atomic.Pointer[error]
-		lat      = make([][]time.Duration, clients)
-		ops      = make([]int, clients)
+		wg        sync.WaitGroup
+		stop      atomic.Bool
+		counting  atomic.Bool
+		firstErr  atomic.Pointer[error]
+		latencies = make([][]time.Duration, clients)
+		ops       = make([]int, clients)
 	)
 	for w := range clients {
 		wg.Go(func() {
@@ -69,14 +71,14 @@ func loadObserved(ctx context.Context, clients int, d time.Duration, f op, serve
 				start := time.Now()
 				if err := f(ctx, w, n); err != nil {
 					err = fmt.Errorf("client %d, operation %d: %w", w, n, err)
-					failed.CompareAndSwap(nil, &err)
+					firstErr.CompareAndSwap(nil, &err)
 					stop.Store(true)
 					return
 				}
 				if counting.Load() {
 					ops[w]++
-					if len(lat[w]) < 1<<17 {
-						lat[w] = append(lat[w], time.Since(start))
+					if len(latencies[w]) < 1<<17 {
+						latencies[w] = append(latencies[w], time.Since(start))
 					}
 				}
 			}
@@ -96,21 +98,21 @@ func loadObserved(ctx context.Context, clients int, d time.Duration, f op, serve
 	stop.Store(true)
 	observeErr := stopObserving()
 	wg.Wait()
-	if err := failed.Load(); err != nil {
-		return run{}, *err
+	if err := firstErr.Load(); err != nil {
+		return measurement{}, *err
 	}
 	if observeErr != nil {
-		return run{}, observeErr
+		return measurement{}, observeErr
 	}
 
-	r := run{took: took, server: server, client: client}
+	r := measurement{took: took, server: server, client: client}
 	var all []time.Duration
 	for w := range clients {
 		r.ops += ops[w]
-		all = append(all, lat[w]...)
+		all = append(all, latencies[w]...)
 	}
 	if len(all) == 0 {
-		return r, fmt.Errorf("%w in %v", errNothing, took)
+		return r, fmt.Errorf("%w in %v", errNoOperations, took)
 	}
 
 	slices.Sort(all)
@@ -127,15 +129,15 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// median of the runs by rate.
-func median(rs []run) run {
+// medianByRate returns the measurement with the median rate.
+func medianByRate(rs []measurement) measurement {
 	s := slices.Clone(rs)
-	slices.SortFunc(s, func(a, b run) int { return int(a.rate() - b.rate()) })
+	slices.SortFunc(s, func(a, b measurement) int { return int(a.rate() - b.rate()) })
 	return s[len(s)/2]
 }
 
-// formatRatio prints compareRates, with the margin if there is one.
-func formatRatio(a, b []run) string {
+// formatRatio formats the result of compareRates, with the margin of error if there is one.
+func formatRatio(a, b []measurement) string {
 	ratio, margin := compareRates(a, b)
 	if margin == 0 {
 		return fmt.Sprintf("%.2f", ratio)
@@ -143,12 +145,13 @@ func formatRatio(a, b []run) string {
 	return fmt.Sprintf("%.3f ± %.3f", ratio, margin)
 }
 
-// compareRates compares the rates of two sides that ran in turns. Few rounds give the ratio of the
-// medians. Ten or more give the geometric mean of the ratios of the rounds, with two standard errors:
-// a machine whose speed drifts is the same for both sides of a short round.
-func compareRates(a, b []run) (ratio, margin float64) {
+// compareRates returns the ratio of the rates of two sides that ran alternately. With fewer than ten
+// rounds it is the ratio of the medians. Otherwise it is the geometric mean of the per-round ratios, and
+// margin is two standard errors. Pairing by round cancels drift in the machine's speed, which affects
+// both sides of a short round alike.
+func compareRates(a, b []measurement) (ratio, margin float64) {
 	if len(a) < 10 || len(a) != len(b) {
-		return median(a).rate() / median(b).rate(), 0
+		return medianByRate(a).rate() / medianByRate(b).rate(), 0
 	}
 
 	var sum, squares float64

@@ -1,10 +1,10 @@
-// Command bench prints NekoQ's speed and memory beside its peers on the same
-// machine in the same run: etcd for durable puts and linearizable gets, a bare
-// gin handler for REST. Runs alternate between the sides; what is printed are
-// ratios of medians, with what each side had synced when it answered.
+// Command bench compares NekoQ's speed and memory with other products ("peers") on the same machine: for
+// example etcd for durable puts and linearizable gets, and a bare gin handler for REST. Runs alternate
+// between the sides of a comparison. The output gives ratios of medians, and states what each side syncs
+// to disk before it responds.
 //
-// It starts every server itself on loopback, in temporary folders, and bounds
-// every load in clients and time. `make bench` runs it.
+// The command starts every server itself, on loopback and in temporary directories, and limits the
+// clients and duration of every load. `make bench` runs it.
 package main
 
 import (
@@ -25,9 +25,10 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// ginEnv makes this program serve as the bare gin side.
+// ginEnv is the environment variable that makes this program run serveGin at the given address.
 const ginEnv = "NEKOQ_BENCH_GIN"
 
+// settings holds the command-line flags, which parseFlags describes, and the state shared by all benchmarks.
 type settings struct {
 	duration time.Duration
 	rounds   int
@@ -40,22 +41,22 @@ type settings struct {
 	messageCount, backlogSize, queueCount, backupMiB int
 
 	burstJobs, idleJobs, kills int
-	paceFor                    time.Duration
+	steadyDuration             time.Duration
 
 	rows, transactionRows int
 	spanCount             int
 
-	etcd     string
-	nats     string
-	rabbitmq string
-	nekoq    string
-	base     string
-	only     string
-	set      []string
-	scatter  bool
-	etcdConn int
-	match    *regexp.Regexp // nil is every operation
-	dir      string
+	etcd            string
+	nats            string
+	rabbitmq        string
+	nekoq           string
+	base            string
+	only            string
+	set             []string
+	scatter         bool
+	etcdConnections int
+	match           *regexp.Regexp // nil selects every operation
+	dir             string
 
 	peers []string // products and versions of the peers that have run
 
@@ -64,32 +65,32 @@ type settings struct {
 
 func main() {
 	if addr := os.Getenv(dnsEnv); addr != "" {
-		fail(serveDNS(addr))
+		exitOnError(serveDNS(addr))
 	}
 	if addr := os.Getenv(ginEnv); addr != "" {
-		fail(serveGin(addr))
+		exitOnError(serveGin(addr))
 	}
 	if version := os.Getenv(appEnv); version != "" {
-		fail(serveApp(version))
+		exitOnError(serveApp(version))
 		return
 	}
-	s, err := parse()
+	s, err := parseFlags()
 	if err != nil {
-		fail(err)
+		exitOnError(err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	fail(s.all(ctx))
+	exitOnError(s.runParts(ctx))
 }
 
-func fail(err error) {
+func exitOnError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func parse() (*settings, error) {
+func parseFlags() (*settings, error) {
 	var s settings
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the part clients have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
@@ -105,7 +106,7 @@ func parse() (*settings, error) {
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
 	flag.IntVar(&s.burstJobs, "burst-jobs", 10_000, "jobs that are due in the same second (1 to 100000)")
 	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
-	flag.DurationVar(&s.paceFor, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")
+	flag.DurationVar(&s.steadyDuration, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
 	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
@@ -121,7 +122,7 @@ func parse() (*settings, error) {
 		s.match, err = regexp.Compile(v)
 		return err
 	})
-	flag.IntVar(&s.etcdConn, "etcd-connections", 16, "most connections of etcd's client (1 to 256): the part kv uses the best of 1, 4, 16 and so on up to it, other parts all")
+	flag.IntVar(&s.etcdConnections, "etcd-connections", 16, "most connections of etcd's client (1 to 256): the part kv uses the best of 1, 4, 16 and so on up to it, other parts all")
 	flag.BoolVar(&s.scatter, "scatter", false, "put the keys of the part million in no order")
 	flag.Func("set", "key=value for every NekoQ node, such as cluster.log_store=bolt; may be repeated", func(v string) error {
 		s.set = append(s.set, v)
@@ -156,7 +157,7 @@ func parse() (*settings, error) {
 	if s.burstJobs < 1 || s.burstJobs > 100_000 || s.idleJobs < 1 || s.idleJobs > 10_000_000 {
 		return nil, fmt.Errorf("-burst-jobs must be 1 to 100000 and -idle-jobs 1 to 10000000")
 	}
-	if s.paceFor < time.Second || s.paceFor > time.Hour || s.kills < 1 || s.kills > 120 {
+	if s.steadyDuration < time.Second || s.steadyDuration > time.Hour || s.kills < 1 || s.kills > 120 {
 		return nil, fmt.Errorf("-pace must be 1s to 1h and -kills 1 to 120")
 	}
 	if s.rows < 1000 || s.rows > 10_000_000 || s.rows%1000 != 0 || s.transactionRows < 1 || s.transactionRows > 50_000_000 {
@@ -165,7 +166,7 @@ func parse() (*settings, error) {
 	if s.spanCount < 10_000 || s.spanCount > 5_000_000 {
 		return nil, fmt.Errorf("-spans must be 10000 to 5000000")
 	}
-	if s.etcdConn < 1 || s.etcdConn > 256 {
+	if s.etcdConnections < 1 || s.etcdConnections > 256 {
 		return nil, fmt.Errorf("-etcd-connections must be 1 to 256")
 	}
 	for _, list := range []struct {
@@ -189,7 +190,8 @@ func parse() (*settings, error) {
 	return &s, nil
 }
 
-func (s *settings) all(ctx context.Context) error {
+// runParts runs the parts that -parts selects, or the comparison that -base requests.
+func (s *settings) runParts(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "nekoq-bench-")
 	if err != nil {
 		return err
@@ -203,7 +205,7 @@ func (s *settings) all(ctx context.Context) error {
 		}
 	}
 	if s.base != "" {
-		return s.againstBase(ctx)
+		return s.compareWithBase(ctx)
 	}
 
 	fmt.Printf("%s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n", s.duration, s.rounds, legend, loadAverage())
@@ -241,17 +243,17 @@ func (s *settings) all(ctx context.Context) error {
 	return nil
 }
 
-// loadAverage tells how busy the machine is with other work.
+// loadAverage returns the system's load average, which shows whether other work may disturb the results.
 func loadAverage() string {
 	b, _ := os.ReadFile("/proc/loadavg")
 	return strings.TrimSpace(string(b))
 }
 
-// side is one of two things compared.
+// side is one of the two products or configurations in a comparison.
 type side struct {
 	name string
 	op   op
-	cpu  func() time.Duration // of its servers
+	cpu  func() time.Duration // cumulative CPU time of the side's servers
 }
 
 const (
@@ -259,8 +261,8 @@ const (
 	legend    = "µs/op: processor time of all servers and of the load generator for each operation, which other work on the machine does not change."
 )
 
-// head prints the head of a comparison, in Markdown.
-func head(title string) {
+// printHeader prints the title and the Markdown table header of a comparison.
+func printHeader(title string) {
 	fmt.Printf("\n## %s\n\n", title)
 	fmt.Printf(rowFormat, "operation", "clients", "side", "ops/s", "p50", "p99", "server µs", "client µs", "ratio")
 	fmt.Println("|---|---|---|---|---|---|---|---|---|")
@@ -268,55 +270,55 @@ func head(title string) {
 
 // compare runs the sides in turn and prints their medians and the ratio of the
 // first to the second.
-func (s *settings) compare(ctx context.Context, what string, clients int, a, b side) error {
-	return s.compareBeside(ctx, what, clients, a, b, func(context.Context) func() { return func() {} })
+func (s *settings) compare(ctx context.Context, opName string, clients int, a, b side) error {
+	return s.compareWithBackground(ctx, opName, clients, a, b, func(context.Context) func() { return func() {} })
 }
 
-// compareBeside is compare of a first side beside which something else runs: begin starts it and gives
-// how to end it.
-func (s *settings) compareBeside(ctx context.Context, what string, clients int, a, b side, begin func(context.Context) (end func())) error {
-	if !s.wants(what) {
+// compareWithBackground is like compare, but runs a background load while side a is measured.
+// startBackground starts that load and returns a function that stops it.
+func (s *settings) compareWithBackground(ctx context.Context, opName string, clients int, a, b side, startBackground func(context.Context) (stop func())) error {
+	if !s.opSelected(opName) {
 		return nil
 	}
 
-	var ra, rb []run
+	var runsA, runsB []measurement
 	for range s.rounds {
 		for _, x := range []struct {
 			side side
-			to   *[]run
-		}{{a, &ra}, {b, &rb}} {
+			to   *[]measurement
+		}{{a, &runsA}, {b, &runsB}} {
 			if s.only != "" && s.only != x.side.name {
 				continue
 			}
-			end := func() {}
-			if x.to == &ra {
-				end = begin(ctx)
+			stop := func() {}
+			if x.to == &runsA {
+				stop = startBackground(ctx)
 			}
-			r, err := load(ctx, clients, s.duration, x.side.op, x.side.cpu)
-			end()
+			r, err := runLoad(ctx, clients, s.duration, x.side.op, x.side.cpu)
+			stop()
 			if err != nil {
-				return fmt.Errorf("%s, %d clients, %s: %w", what, clients, x.side.name, err)
+				return fmt.Errorf("%s, %d clients, %s: %w", opName, clients, x.side.name, err)
 			}
 			*x.to = append(*x.to, r)
 		}
 	}
 
-	printMedians(what, clients, [2]string{a.name, b.name}, [2][]run{ra, rb})
+	printMedians(opName, clients, [2]string{a.name, b.name}, [2][]measurement{runsA, runsB})
 	return nil
 }
 
 // printMedians prints a row for each side that has run, and the ratio of the first to the second.
-func printMedians(what string, clients int, names [2]string, runs [2][]run) {
+func printMedians(opName string, clients int, names [2]string, runs [2][]measurement) {
 	for i, rs := range runs {
 		if len(rs) == 0 {
 			continue
 		}
-		m, ratio := median(rs), ""
+		m, ratio := medianByRate(rs), ""
 		if i == 1 && len(runs[0]) > 0 {
 			ratio = formatRatio(runs[0], rs)
 		}
-		fmt.Printf(rowFormat, what, strconv.Itoa(clients), names[i], fmt.Sprintf("%.0f", m.rate()), formatLatency(m.p50), formatLatency(m.p99),
-			fmt.Sprintf("%.1f", m.each(m.server)), fmt.Sprintf("%.1f", m.each(m.client)), ratio)
+		fmt.Printf(rowFormat, opName, strconv.Itoa(clients), names[i], fmt.Sprintf("%.0f", m.rate()), formatLatency(m.p50), formatLatency(m.p99),
+			fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio)
 	}
 }
 
@@ -327,16 +329,18 @@ func formatLatency(d time.Duration) string {
 	return d.Round(time.Microsecond).String()
 }
 
-// runs says whether -only leaves the side of that name.
-func (s *settings) runs(side string) bool { return s.only == "" || s.only == side }
+// sideSelected reports whether -only allows the named side.
+func (s *settings) sideSelected(side string) bool { return s.only == "" || s.only == side }
 
-// wants says whether the operation is to be measured.
-func (s *settings) wants(what string) bool { return s.match == nil || s.match.MatchString(what) }
+// opSelected reports whether -match allows the named operation.
+func (s *settings) opSelected(opName string) bool {
+	return s.match == nil || s.match.MatchString(opName)
+}
 
-func table() *tabwriter.Writer { return tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0) }
+func newTable() *tabwriter.Writer { return tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0) }
 
-// self starts this program again as the bare gin side.
-func (s *settings) bareGin(addr string) (*process.Process, error) {
+// startBareGin runs serveGin in a child process.
+func (s *settings) startBareGin(addr string) (*process.Process, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -344,7 +348,8 @@ func (s *settings) bareGin(addr string) (*process.Process, error) {
 	return process.Start(s.dir, "gin", []string{ginEnv + "=" + addr}, exe)
 }
 
-func (s *settings) cluster(ctx context.Context, name string, nodes int) (*nekoqSide, error) {
+// startCluster starts NekoQ in the subdirectory name. With zero nodes it starts a LocalSwitch.
+func (s *settings) startCluster(ctx context.Context, name string, nodes int) (*nekoqSide, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err

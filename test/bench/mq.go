@@ -71,9 +71,9 @@ func (s *settings) compareQueues(ctx context.Context, peer queueProduct) error {
 	products := []queueProduct{{"nekoq", "messages, takes and acks synced on a majority before the response", s.startQueue}, peer}
 	for _, nodes := range s.nodes {
 		title := fmt.Sprintf("Messages of 256 B, %d node(s); nekoq: %s; %s: %s", nodes, products[0].durability, peer.name, peer.durability)
-		if s.wants(takeHundred) || s.wants(publishOne) || s.wants(publishApart) || s.wants(publishHundred) {
+		if s.opSelected(takeHundred) || s.opSelected(publishOne) || s.opSelected(publishApart) || s.opSelected(publishHundred) {
 			err := s.withQueues(ctx, products, nodes, func(sides []queueSide) error {
-				head(title)
+				printHeader(title)
 				if err := s.compareTakes(ctx, sides); err != nil { // first, while the queues are empty
 					return err
 				}
@@ -84,7 +84,7 @@ func (s *settings) compareQueues(ctx context.Context, peer queueProduct) error {
 			}
 		}
 
-		if nodes >= 3 && s.wants(leaderKilled) {
+		if nodes >= 3 && s.opSelected(leaderKilled) {
 			fmt.Printf("\n## %s\n\n", title)
 			if err := s.withQueues(ctx, products, nodes, func(sides []queueSide) error { return s.compareFailovers(ctx, sides) }); err != nil {
 				return err
@@ -131,7 +131,7 @@ func (s *settings) comparePublishes(ctx context.Context, sides []queueSide) erro
 // compareProducers gives each producer its own client. Concurrent publishes of one NekoQ client share
 // requests, which those of separate processes cannot.
 func (s *settings) compareProducers(ctx context.Context, sides []queueSide, count int) error {
-	if !s.wants(publishApart) {
+	if !s.opSelected(publishApart) {
 		return nil
 	}
 
@@ -157,12 +157,12 @@ func (s *settings) compareProducers(ctx context.Context, sides []queueSide, coun
 // compareTakes fills each queue, which is not counted, and takes the time until it is empty. An
 // operation is a hundred messages.
 func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
-	if !s.wants(takeHundred) {
+	if !s.opSelected(takeHundred) {
 		return nil
 	}
 
 	var names [2]string
-	var runs [2][]run
+	var runs [2][]measurement
 	for range s.rounds {
 		for i, q := range sides {
 			r, err := fillAndDrain(ctx, q, s.messageCount/100, unobserved)
@@ -176,19 +176,19 @@ func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
 	return nil
 }
 
-func fillAndDrain(ctx context.Context, q drainable, batches int, observe observer) (run, error) {
+func fillAndDrain(ctx context.Context, q drainable, batches int, observe observer) (measurement, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	err := fillWith(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error { return q.publishHundred(ctx, i%batchClients, i) })
 	if err != nil {
-		return run{}, err
+		return measurement{}, err
 	}
 	pause(ctx, time.Second) // for what the servers write in the background
 
 	stopObserving := observe()
 	began, server, own := time.Now(), q.cpu(), ownCPU()
 	err = q.drainQueue(ctx, 100*batches)
-	r := run{ops: batches, took: time.Since(began), server: q.cpu() - server, client: ownCPU() - own}
+	r := measurement{ops: batches, took: time.Since(began), server: q.cpu() - server, client: ownCPU() - own}
 	return r, errors.Join(err, stopObserving())
 }
 
@@ -238,7 +238,7 @@ func medianAndWorst(times []time.Duration) string {
 type nekoqQueue struct{ *nekoqSide }
 
 func (s *settings) startQueue(ctx context.Context, nodes int) (queueServer, error) {
-	neko, err := s.cluster(ctx, "mq", nodes)
+	neko, err := s.startCluster(ctx, "mq", nodes)
 	if err != nil {
 		return nil, err
 	}

@@ -24,11 +24,11 @@ func (s *settings) scale(ctx context.Context) error {
 			name string
 			run  func(context.Context, *nekoqSide) error
 		}{{"due", s.dueAtOnce}, {"idle", s.idleQueues}, {"backlog", s.backlog}} {
-			if !s.wants(part.name) {
+			if !s.opSelected(part.name) {
 				continue
 			}
 
-			neko, err := s.cluster(ctx, fmt.Sprintf("%s%d", part.name, nodes), nodes)
+			neko, err := s.startCluster(ctx, fmt.Sprintf("%s%d", part.name, nodes), nodes)
 			if err != nil {
 				return err
 			}

@@ -22,16 +22,16 @@ import (
 // naming measures discovery on three nodes: registrations, memory, a node that starts empty,
 // changes on their way to many followers, and a query beside a bare gin handler.
 func (s *settings) naming(ctx context.Context) error {
-	if s.wants("query") {
+	if s.opSelected("query") {
 		if err := s.namingQuery(ctx); err != nil {
 			return fmt.Errorf("query: %w", err)
 		}
 	}
-	if !slices.ContainsFunc([]string{"followers", "puts", "register", "million"}, s.wants) {
+	if !slices.ContainsFunc([]string{"followers", "puts", "register", "million"}, s.opSelected) {
 		return nil
 	}
 
-	ours, err := s.cluster(ctx, "naming", 3)
+	ours, err := s.startCluster(ctx, "naming", 3)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (s *settings) naming(ctx context.Context) error {
 	}{
 		{"followers", s.namingFollowers}, {"puts", s.namingPuts}, {"register", s.namingRegister}, {"million", s.namingMillion},
 	} {
-		if !s.wants(part.name) {
+		if !s.opSelected(part.name) {
 			continue
 		}
 		if err := part.run(ctx, ours); err != nil {
@@ -199,7 +199,7 @@ func (s *settings) namingMillion(ctx context.Context, ours *nekoqSide) error {
 }
 
 func (s *settings) namingQuery(ctx context.Context) error {
-	ours, err := s.cluster(ctx, "query", 0) // what is measured is the door and the registry
+	ours, err := s.startCluster(ctx, "query", 0) // what is measured is the door and the registry
 	if err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func (s *settings) namingQuery(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	gin, err := s.bareGin(addrs[0])
+	gin, err := s.startBareGin(addrs[0])
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (s *settings) namingQuery(ctx context.Context) error {
 	}
 
 	size := len(answer.JSON())
-	head(fmt.Sprintf("Query of a service with 10 instances (%d bytes) over HTTP beside a bare gin handler with the same bytes", size))
+	printHeader(fmt.Sprintf("Query of a service with 10 instances (%d bytes) over HTTP beside a bare gin handler with the same bytes", size))
 	path := fmt.Sprintf("/bytes/%d", size)
 	for _, clients := range s.clients {
 		a, err := newHTTPConns(ours.httpAddrs()[:1], clients)
@@ -346,16 +346,16 @@ func (s *settings) namingPuts(ctx context.Context, ours *nekoqSide) error {
 	value := []byte(strings.Repeat("v", 256))
 	put := func(ctx context.Context, w, n int) error { return ours.put(ctx, key(w, n), value) }
 	measure := func(name string) error {
-		var runs []run
+		var runs []measurement
 		for range s.rounds {
-			r, err := load(ctx, 64, s.duration, put, ours.cpu)
+			r, err := runLoad(ctx, 64, s.duration, put, ours.cpu)
 			if err != nil {
 				return err
 			}
 			runs = append(runs, r)
 		}
-		m := median(runs)
-		fmt.Printf("| %s | %.0f | %v | %.1f |\n", name, m.rate(), m.p99.Round(time.Microsecond), m.each(m.server))
+		m := medianByRate(runs)
+		fmt.Printf("| %s | %.0f | %v | %.1f |\n", name, m.rate(), m.p99.Round(time.Microsecond), m.microsPerOp(m.server))
 		return nil
 	}
 	fmt.Printf("\n## Puts beside discovery, three nodes, 64 clients\n\n| beside | puts/s | p99 | server µs |\n|---|---|---|---|\n")

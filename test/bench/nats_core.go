@@ -22,7 +22,7 @@ func (s *settings) coreNATS(ctx context.Context) error {
 }
 
 func (s *settings) coreNATSOn(ctx context.Context, nodes int) error {
-	neko, err := s.cluster(ctx, "nats", nodes)
+	neko, err := s.startCluster(ctx, "nats", nodes)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (s *settings) coreNATSOn(ctx context.Context, nodes int) error {
 		return err
 	}
 
-	head(fmt.Sprintf("Core NATS, 256 B, %d node(s), senders on the first and subscribers on the last; neither side stores anything", nodes))
+	printHeader(fmt.Sprintf("Core NATS, 256 B, %d node(s), senders on the first and subscribers on the last; neither side stores anything", nodes))
 	for _, clients := range s.clients {
 		if err := s.compare(ctx, "request-reply", clients, side{"nekoq", ours.request, neko.cpu}, side{"nats", theirs.request, alone.cpu}); err != nil {
 			return err

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// nekoqSide is the built binary in Cluster mode with its defaults: every entry
-// of its log is synced on a majority before it is acknowledged.
+// nekoqSide is a set of NekoQ processes with a client. In Cluster mode with the default settings, every
+// log entry is synced on a majority before it is acknowledged.
 type nekoqSide struct {
 	dir   string
 	nodes []*process.Nekoq
@@ -24,7 +24,7 @@ func startNekoq(ctx context.Context, o process.Options) (*nekoqSide, error) {
 		return nil, err
 	}
 	s := &nekoqSide{dir: o.Dir, nodes: nodes}
-	if err := s.up(ctx); err != nil {
+	if err := s.startNodes(ctx); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func startNekoq(ctx context.Context, o process.Options) (*nekoqSide, error) {
 	return s, nil
 }
 
-func (s *nekoqSide) up(ctx context.Context) error {
+func (s *nekoqSide) startNodes(ctx context.Context) error {
 	for _, n := range s.nodes {
 		if err := n.Start("--set", "telemetry.log_level=warn"); err != nil {
 			return err
@@ -50,14 +50,13 @@ func (s *nekoqSide) up(ctx context.Context) error {
 	return nil
 }
 
-// restart stops all nodes and gives the time from the start of the processes
-// until they are ready.
+// restart stops and starts all nodes, and returns the time from their start until they are ready.
 func (s *nekoqSide) restart(ctx context.Context) (time.Duration, error) {
 	for _, n := range s.nodes {
 		n.Stop()
 	}
 	began := time.Now()
-	err := s.up(ctx)
+	err := s.startNodes(ctx)
 	return time.Since(began), err
 }
 
@@ -109,7 +108,7 @@ func (s *nekoqSide) close() {
 	_ = os.RemoveAll(s.dir)
 }
 
-// nekoqStore is the side as the million part sees it.
+// nekoqStore adapts nekoqSide to the store interface.
 type nekoqStore struct{ *nekoqSide }
 
 func (s nekoqStore) put(ctx context.Context, _ int, key string, value []byte) error {

@@ -23,7 +23,7 @@ const (
 // noisy measures what a client loses beside one that asks without pause. With a rate limit for
 // that one, others should lose a fifth of their throughput at most.
 func (s *settings) noisy(ctx context.Context) error {
-	head(fmt.Sprintf("%d callers alone and beside %d that have %d requests a second", politeOnes, noisyCallers, noisyRate))
+	printHeader(fmt.Sprintf("%d callers alone and beside %d that have %d requests a second", politeOnes, noisyCallers, noisyRate))
 	for _, limited := range []bool{true, false} {
 		set, word := append([]string{}, s.set...), "no limit"
 		if limited {
@@ -84,8 +84,8 @@ func (s *settings) besideNoise(ctx context.Context, word string, set []string) e
 		_, err := loud.KV().Put(ctx, fmt.Sprint("noisy/", w), value)
 		return err
 	})
-	if err := s.compareBeside(ctx, "get, "+word, politeOnes, side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, loudGet); err != nil {
+	if err := s.compareWithBackground(ctx, "get, "+word, politeOnes, side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, loudGet); err != nil {
 		return err
 	}
-	return s.compareBeside(ctx, "put, "+word, politeOnes, side{"beside", put, node.cpu}, side{"alone", put, node.cpu}, loudPut)
+	return s.compareWithBackground(ctx, "put, "+word, politeOnes, side{"beside", put, node.cpu}, side{"alone", put, node.cpu}, loudPut)
 }

@@ -22,7 +22,7 @@ const (
 
 // packages compares the upload of a package to three nodes with three hashed, synced copies of the file.
 func (s *settings) packages(ctx context.Context) error {
-	neko, err := s.cluster(ctx, "package", packageNodes)
+	neko, err := s.startCluster(ctx, "package", packageNodes)
 	if err != nil {
 		return err
 	}
@@ -63,8 +63,8 @@ func (s *settings) packages(ctx context.Context) error {
 		growth = max(growth, n.Peak()-peaks[i])
 	}
 	fmt.Printf("\na package of %d MiB to %d nodes, no TLS; processor time, medians of %d\n", packageBytes>>20, packageNodes, s.rounds)
-	fmt.Printf("three hashed, synced file copies: %.2f s\n", middle(copies))
-	fmt.Printf("all nodes: %.2f s, ratio %.2f (target: at most 2); client: %.2f s\n", middle(servers), middle(servers)/middle(copies), middle(clients))
+	fmt.Printf("three hashed, synced file copies: %.2f s\n", medianOf(copies))
+	fmt.Printf("all nodes: %.2f s, ratio %.2f (target: at most 2); client: %.2f s\n", medianOf(servers), medianOf(servers)/medianOf(copies), medianOf(clients))
 	fmt.Printf("largest growth of a node's peak memory: %d MiB (target: under 32)\n", growth>>20)
 	return nil
 }

@@ -26,7 +26,7 @@ func (s *settings) kv(ctx context.Context) error {
 }
 
 func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
-	neko, err := s.cluster(ctx, fmt.Sprintf("kv%d", nodes), nodes)
+	neko, err := s.startCluster(ctx, fmt.Sprintf("kv%d", nodes), nodes)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 	}
 	defer etcd.close()
 
-	head(fmt.Sprintf("keys, %d node(s), 256 B values; NekoQ: Raft log synced on a majority before the response; etcd: write-ahead log synced on a majority before the response", nodes))
+	printHeader(fmt.Sprintf("keys, %d node(s), 256 B values; NekoQ: Raft log synced on a majority before the response; etcd: write-ahead log synced on a majority before the response", nodes))
 	for _, clients := range s.clients {
 		err := s.againstEtcd(ctx, "put, Go client", clients,
 			side{"nekoq", func(ctx context.Context, worker, n int) error { return neko.put(ctx, key(worker, n), value) }, neko.cpu},
@@ -103,7 +103,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 // it best.
 func (s *settings) againstEtcd(ctx context.Context, what string, clients int, a side, etcd *etcdSide, f op) error {
 	if s.only == "" || s.only == "etcd" {
-		if err := etcd.tune(ctx, clients, max(s.duration/4, 100*time.Millisecond), f); err != nil {
+		if err := etcd.tuneConnections(ctx, clients, max(s.duration/4, 100*time.Millisecond), f); err != nil {
 			return fmt.Errorf("%s, %d clients, etcd: %w", what, clients, err)
 		}
 	}
@@ -113,7 +113,7 @@ func (s *settings) againstEtcd(ctx context.Context, what string, clients int, a 
 // rest compares a cheap REST read with a bare gin handler: LocalSwitch, so that
 // what is measured is the door and the state.
 func (s *settings) rest(ctx context.Context) error {
-	neko, err := s.cluster(ctx, "rest", 0)
+	neko, err := s.startCluster(ctx, "rest", 0)
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (s *settings) rest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	gin, err := s.bareGin(addrs[0])
+	gin, err := s.startBareGin(addrs[0])
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *settings) rest(ctx context.Context) error {
 		return err
 	}
 
-	head("REST beside a bare gin handler (one node; reads, nothing synced)")
+	printHeader("REST beside a bare gin handler (one node; reads, nothing synced)")
 	for _, clients := range s.clients {
 		a, err := newHTTPConns(neko.httpAddrs(), clients)
 		if err != nil {
@@ -170,22 +170,22 @@ func (s *settings) rest(ctx context.Context) error {
 // the memory of an idle LocalSwitch.
 func (s *settings) startUp(ctx context.Context) error {
 	fmt.Println("\n## start and idle memory of LocalSwitch (built binary, empty data folder)")
-	neko, err := s.cluster(ctx, "start", 0)
+	neko, err := s.startCluster(ctx, "start", 0)
 	if err != nil {
 		return err
 	}
 	defer neko.close()
-	var times []run
+	var times []measurement
 	for range max(s.rounds, 3) {
 		d, err := neko.restart(ctx)
 		if err != nil {
 			return err
 		}
-		times = append(times, run{ops: 1, took: d})
+		times = append(times, measurement{ops: 1, took: d})
 	}
 	pause(ctx, time.Second)
 	rss, anon := neko.nodes[0].Memory()
-	fmt.Printf("ready after %v; idle memory %d MiB resident, %d MiB of it not backed by files\n", median(times).took.Round(time.Millisecond), rss>>20, anon>>20)
+	fmt.Printf("ready after %v; idle memory %d MiB resident, %d MiB of it not backed by files\n", medianByRate(times).took.Round(time.Millisecond), rss>>20, anon>>20)
 	return nil
 }
 
@@ -218,7 +218,7 @@ type store interface {
 func (s *settings) millionOf(ctx context.Context, name, format string) error {
 	var x store
 	if name == "nekoq" {
-		neko, err := s.cluster(ctx, "million", 1)
+		neko, err := s.startCluster(ctx, "million", 1)
 		if err != nil {
 			return err
 		}

@@ -12,10 +12,11 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// etcdVersion is the default peer. Debian and conda-forge only have 3.4.
+// etcdVersion is the default version to compare with. Debian and conda-forge only have 3.4.
 const etcdVersion = "v3.7.1"
 
-// findEtcd sets s.etcd to a program. Without -etcd that is etcdVersion, which is built on first use.
+// findEtcd sets s.etcd to the path of the etcd binary. Without -etcd it uses etcdVersion, which is built
+// on first use.
 func (s *settings) findEtcd(ctx context.Context) error {
 	if s.etcd == "" {
 		cache, err := os.UserCacheDir()
@@ -31,31 +32,31 @@ func (s *settings) findEtcd(ctx context.Context) error {
 			}
 		}
 	}
-	return s.notePeerProgram(ctx, s.etcd)
+	return s.recordPeerProgram(ctx, s.etcd)
 }
 
-// findNATS sets s.nats to a program. Without -nats that is the version that NekoQ embeds.
+// findNATS sets s.nats to the path of the nats-server binary. Without -nats it builds the version that NekoQ embeds.
 func (s *settings) findNATS(ctx context.Context) (err error) {
 	if s.nats == "" {
 		if s.nats, err = process.Build(ctx, s.dir, "github.com/nats-io/nats-server/v2"); err != nil {
 			return err
 		}
 	}
-	return s.notePeerProgram(ctx, s.nats)
+	return s.recordPeerProgram(ctx, s.nats)
 }
 
-func (s *settings) notePeerProgram(ctx context.Context, program string) error {
+func (s *settings) recordPeerProgram(ctx context.Context, program string) error {
 	out, err := exec.CommandContext(ctx, program, "--version").Output()
 	if err != nil {
 		return fmt.Errorf("%s --version: %w", program, err)
 	}
 	version, _, _ := strings.Cut(string(out), "\n")
-	s.notePeer(version)
+	s.recordPeer(version)
 	return nil
 }
 
 // notePeer adds a product and its version to the last line of the output.
-func (s *settings) notePeer(version string) {
+func (s *settings) recordPeer(version string) {
 	if !slices.Contains(s.peers, version) {
 		s.peers = append(s.peers, version)
 	}

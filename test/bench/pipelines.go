@@ -34,7 +34,7 @@ type pipelineRig struct {
 
 // startPipelineRig starts a node and one runtime, which is named first.
 func (s *settings) startPipelineRig(ctx context.Context) (*pipelineRig, error) {
-	node, err := s.cluster(ctx, "pipelines", 1)
+	node, err := s.startCluster(ctx, "pipelines", 1)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (s *settings) compareUsage(title, peer string, goal float64, round func(nam
 	}
 
 	fmt.Printf("\n## %s: CPU time in µs for each of %d records\n\n", title, s.rows)
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "\tsource database\ttarget database\tnode\truntime or peer\tall")
 	var totals [2]float64
 	for i, name := range []string{"nekoq", peer} {
@@ -151,7 +151,7 @@ func (s *settings) compareUsage(title, peer string, goal float64, round func(nam
 			for _, u := range runs[i] {
 				values = append(values, part(u).Seconds()*1e6/float64(s.rows))
 			}
-			return middle(values)
+			return medianOf(values)
 		}
 		totals[i] = each(usage.total)
 		fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\n", name,

@@ -48,7 +48,7 @@ func (s *settings) pipelineMemory(ctx context.Context) error {
 	sink := api.Sink{HTTP: &api.HTTPSink{URL: api.Credential{Value: server.URL}, Batch: true, Timeout: operation.Duration(time.Minute)}}
 
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
-		w := table()
+		w := newTable()
 		fmt.Fprintln(w, "MiB (goal: under 100)\tpeak RSS so far\tRssAnon")
 		note := func(when string) error {
 			_, anon := r.runtimes["first"].Memory()
@@ -88,7 +88,7 @@ func (s *settings) pipelineMove(ctx context.Context) error {
 			return err
 		}
 
-		w := table()
+		w := newTable()
 		fmt.Fprintln(w, "seconds\tmedian\tworst\tgoal")
 		id := 0
 		for _, end := range []struct {
@@ -104,7 +104,7 @@ func (s *settings) pipelineMove(ctx context.Context) error {
 				}
 				times = append(times, took.Seconds())
 			}
-			fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%s\n", end.name, middle(times), slices.Max(times), end.goal)
+			fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%s\n", end.name, medianOf(times), slices.Max(times), end.goal)
 		}
 		fmt.Print("\n## From a signal until another runtime has delivered a change from PostgreSQL\n\n")
 		return w.Flush()
@@ -163,10 +163,10 @@ func (r *postgresRig) takeOrders(ctx context.Context, count int, arrived func(id
 func (s *settings) pipelineLatency(ctx context.Context) error {
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
 		count := int(s.duration.Seconds() * commitsPerSecond)
-		var runs [2][]run
+		var runs [2][]measurement
 		for i := range s.rounds {
 			name := fmt.Sprintf("round%d", i)
-			var ours, theirs run
+			var ours, theirs measurement
 			err := inOrder(
 				func() error { return r.follow(ctx, name, api.Sink{Topic: "orders"}) },
 				func() (err error) { ours, err = r.timeCommits(ctx, count); return err },
@@ -181,11 +181,11 @@ func (s *settings) pipelineLatency(ctx context.Context) error {
 		}
 
 		fmt.Printf("\n## From the start of a commit in PostgreSQL to a worker, %d commits\n\n", count)
-		w := table()
+		w := newTable()
 		fmt.Fprintln(w, "\tcommits/s\tp50\tp99")
-		var medians [2]run
+		var medians [2]measurement
 		for i, name := range []string{"nekoq", "pg_recvlogical, publish and take"} {
-			slices.SortFunc(runs[i], func(a, b run) int { return int(a.p99 - b.p99) })
+			slices.SortFunc(runs[i], func(a, b measurement) int { return int(a.p99 - b.p99) })
 			m := runs[i][len(runs[i])/2]
 			fmt.Fprintf(w, "%s\t%.0f\t%s\t%s\n", name, m.rate(), m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond))
 			medians[i] = m
@@ -196,7 +196,7 @@ func (s *settings) pipelineLatency(ctx context.Context) error {
 }
 
 // timeCommits commits single orders at a steady rate while a worker takes them.
-func (r *postgresRig) timeCommits(ctx context.Context, count int) (run, error) {
+func (r *postgresRig) timeCommits(ctx context.Context, count int) (measurement, error) {
 	sent, arrived := make([]time.Time, count), make([]time.Time, count)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.takeOrders(ctx, count, func(id int) { arrived[id] = time.Now() }) })
@@ -218,22 +218,22 @@ func (r *postgresRig) timeCommits(ctx context.Context, count int) (run, error) {
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return run{}, err
+		return measurement{}, err
 	}
 
 	var latencies []time.Duration
 	for id := range count {
 		if arrived[id].IsZero() {
-			return run{}, fmt.Errorf("order %d has not arrived", id)
+			return measurement{}, fmt.Errorf("order %d has not arrived", id)
 		}
 		latencies = append(latencies, arrived[id].Sub(sent[id]))
 	}
 	slices.Sort(latencies)
-	return run{ops: count, took: time.Since(start), p50: latencies[count/2], p99: latencies[count*99/100]}, nil
+	return measurement{ops: count, took: time.Since(start), p50: latencies[count/2], p99: latencies[count*99/100]}, nil
 }
 
 // timeCommitsOfPeer publishes each change that pg_recvlogical prints, without waiting for earlier ones.
-func (r *postgresRig) timeCommitsOfPeer(ctx context.Context, count int) (result run, err error) {
+func (r *postgresRig) timeCommitsOfPeer(ctx context.Context, count int) (result measurement, err error) {
 	if err := r.source.exec(ctx, "SELECT pg_create_logical_replication_slot('peer', 'test_decoding')"); err != nil {
 		return result, err
 	}

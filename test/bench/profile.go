@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// observer is called when the counted time of a run begins, and its result when that time ends.
+// An observer is called when the measured interval of a run begins, and stop is called when it ends.
 type observer func() (stop func() error)
 
 func unobserved() func() error { return func() error { return nil } }
 
-// serverProfiler writes a CPU profile of each node into the directory of -server-profile. A later
-// round of a row replaces the files of an earlier one.
+// serverProfiler returns an observer that writes a CPU profile of each node into the directory of
+// -server-profile. A later round of a row replaces the files of an earlier one.
 func (s *settings) serverProfiler(ctx context.Context, neko *nekoqSide, row string) observer {
 	if s.serverProfile == "" || neko == nil {
 		return unobserved
@@ -28,14 +28,14 @@ func (s *settings) serverProfiler(ctx context.Context, neko *nekoqSide, row stri
 
 	prefix := filepath.Join(s.serverProfile, strings.NewReplacer(", ", "-", " ", "-").Replace(row))
 	return func() func() error {
-		counted, end := context.WithCancel(ctx)
+		profileCtx, cancel := context.WithCancel(ctx)
 		results := make(chan error, len(neko.nodes))
 		for _, n := range neko.nodes {
-			go func() { results <- saveProfile(counted, n.HTTP, prefix+"."+n.ID+".pprof") }()
+			go func() { results <- saveProfile(profileCtx, n.HTTP, prefix+"."+n.ID+".pprof") }()
 		}
 
 		return func() (err error) {
-			end()
+			cancel()
 			for range neko.nodes {
 				err = errors.Join(err, <-results)
 			}

@@ -59,7 +59,7 @@ func (s *settings) startRabbitMQ(ctx context.Context, nodes int) (queueServer, e
 		q.close()
 		return nil, err
 	}
-	s.notePeer(fmt.Sprintf("RabbitMQ %s", q.conns[0].Properties["version"]))
+	s.recordPeer(fmt.Sprintf("RabbitMQ %s", q.conns[0].Properties["version"]))
 	return q, nil
 }
 

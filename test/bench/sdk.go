@@ -22,7 +22,7 @@ func (s *settings) typeScriptSDK(ctx context.Context) error {
 
 // sdk runs an SDK's own benchmark against a LocalSwitch, whose URL is the script's argument.
 func (s *settings) sdk(ctx context.Context, language, dir, script string) error {
-	neko, err := s.cluster(ctx, "sdk-"+language, 0)
+	neko, err := s.startCluster(ctx, "sdk-"+language, 0)
 	if err != nil {
 		return err
 	}

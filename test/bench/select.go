@@ -15,13 +15,13 @@ import (
 type part struct {
 	name  string
 	run   func(context.Context) error
-	sides []string // what -only accepts; nil if the part cannot leave out a side
+	sides []string // values that -only accepts; nil if the part always runs all sides
 }
 
 // allParts returns the parts in the order in which they run.
 func (s *settings) allParts() []part {
 	return []part{
-		{"clients", s.standardClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
+		{"clients", s.measureStandardClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"kv", s.kv, []string{"nekoq", "etcd"}},
 		{"tls", s.overTLS, []string{"plain", "TLS"}},
 		{"peers", s.betweenNodes, []string{"plain", "TLS"}},
@@ -123,7 +123,7 @@ func (s *settings) checkBase() (err error) {
 	return err
 }
 
-// checkClients rejects, before anything is measured, what the part clients could not deliver.
+// checkClients validates the flags of the "clients" part, so that a mistake is reported before anything is measured.
 func (s *settings) checkClients() error {
 	writesFiles := s.chart != "" || s.serverProfile != ""
 	switch {
@@ -131,7 +131,7 @@ func (s *settings) checkClients() error {
 		return errors.New("-chart and -server-profile need the part clients: add it to -parts")
 	case s.chart != "" && s.only != "":
 		return fmt.Errorf("-chart needs both sides: leave out -only %s", s.only)
-	case s.serverProfile != "" && !s.runs("nekoq"):
+	case s.serverProfile != "" && !s.sideSelected("nekoq"):
 		return fmt.Errorf("-server-profile needs the side nekoq: leave out -only %s", s.only)
 	}
 

@@ -36,7 +36,7 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		os.Args = strings.Fields("bench " + line)
 		flag.CommandLine = flag.NewFlagSet("bench", flag.ContinueOnError)
 
-		_, err := parse()
+		_, err := parseFlags()
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("bench %s: got error %v, want %q", line, err, want)
 		}

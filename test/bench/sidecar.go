@@ -89,7 +89,7 @@ func (s *settings) sidecar(ctx context.Context) error {
 		proxies = append(proxies, p)
 	}
 
-	runs := make([][]run, len(proxies))
+	runs := make([][]measurement, len(proxies))
 	for range s.rounds {
 		for i, p := range proxies {
 			r, err := p.measure(ctx, s.duration)
@@ -157,31 +157,31 @@ func startProxy(ctx context.Context, dir, name, config string, providerPort int,
 	return proxy{name, addrs[0], p}, nil
 }
 
-func (p proxy) measure(ctx context.Context, d time.Duration) (run, error) {
+func (p proxy) measure(ctx context.Context, d time.Duration) (measurement, error) {
 	conns, err := newHTTPConns([]string{p.addr}, sidecarConnections)
 	if err != nil {
-		return run{}, err
+		return measurement{}, err
 	}
 	defer conns.close()
 
 	request := []byte("GET / HTTP/1.1\r\nHost: " + p.addr + "\r\n\r\n")
-	return load(ctx, sidecarConnections, d, func(_ context.Context, worker, _ int) error { return conns.do(worker, request) }, p.CPU)
+	return runLoad(ctx, sidecarConnections, d, func(_ context.Context, worker, _ int) error { return conns.do(worker, request) }, p.CPU)
 }
 
-func printProxies(proxies []proxy, runs [][]run) {
-	cpu := func(runs []run) float64 {
+func printProxies(proxies []proxy, runs [][]measurement) {
+	cpu := func(runs []measurement) float64 {
 		var each []float64
 		for _, r := range runs {
-			each = append(each, r.each(r.server))
+			each = append(each, r.microsPerOp(r.server))
 		}
-		return middle(each)
+		return medianOf(each)
 	}
 
 	fmt.Printf("\n## Sidecar: a GET of 1 KiB, %d connections, CPU time of the proxy alone\n\n", sidecarConnections)
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "side\trequests/s\tp50\tp99\tµs a request\tnekoq / side")
 	for i, p := range proxies {
-		m := median(runs[i])
+		m := medianByRate(runs[i])
 		fmt.Fprintf(w, "%s\t%.0f\t%v\t%v\t%.1f\t%.2f\n", p.name, m.rate(), m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond),
 			cpu(runs[i]), cpu(runs[0])/cpu(runs[i]))
 	}

@@ -77,10 +77,10 @@ func (s *settings) supervise(ctx context.Context) error {
 	}
 
 	fmt.Printf("\n## Supervision of %d idle apps\n\n", idleApps)
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "\tnekoq\tsupervisord\tratio")
 	fmt.Fprintf(w, "RssAnon, MiB\t%.1f\t%.1f\t%.2f\n", memory[0], memory[1], memory[0]/memory[1])
-	ours, theirs := middle(restarts[0]), middle(restarts[1])
+	ours, theirs := medianOf(restarts[0]), medianOf(restarts[1])
 	fmt.Fprintf(w, "from kill -9 until the app runs again, ms\t%.0f\t%.0f\t%.2f\n", ours, theirs, ours/theirs)
 	return w.Flush()
 }

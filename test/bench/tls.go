@@ -27,7 +27,7 @@ func (s *settings) overTLS(ctx context.Context) error {
 	}
 	with := *s
 	with.set = append(slices.Clone(s.set), "tls.native=optional", "tls.cert_file="+files[0], "tls.key_file="+files[1])
-	neko, err := with.cluster(ctx, "tls", 1)
+	neko, err := with.startCluster(ctx, "tls", 1)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (s *settings) overTLS(ctx context.Context) error {
 		return err
 	}
 
-	head("client port without and with TLS 1.3, 1 node, 256 B values; Raft log synced before the response; the ratio is how much slower TLS is")
+	printHeader("client port without and with TLS 1.3, 1 node, 256 B values; Raft log synced before the response; the ratio is how much slower TLS is")
 	for _, clients := range s.clients {
 		for _, each := range []bool{false, true} {
 			if each && clients == 1 {

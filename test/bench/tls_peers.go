@@ -14,12 +14,12 @@ import (
 
 // betweenNodes compares three nodes without TLS between them and three with. The doors for clients have none.
 func (s *settings) betweenNodes(ctx context.Context) error {
-	plain, err := s.cluster(ctx, "peers-plain", 3)
+	plain, err := s.startCluster(ctx, "peers-plain", 3)
 	if err != nil {
 		return err
 	}
 	defer plain.close()
-	secured, err := s.cluster(ctx, "peers-tls", 3)
+	secured, err := s.startCluster(ctx, "peers-tls", 3)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *settings) betweenNodes(ctx context.Context) error {
 		return err
 	}
 
-	head(fmt.Sprintf("three nodes without and with mutual TLS between them, 256 B values; Raft log synced on a majority before the response; the second cluster was secured in %s",
+	printHeader(fmt.Sprintf("three nodes without and with mutual TLS between them, 256 B values; Raft log synced on a majority before the response; the second cluster was secured in %s",
 		time.Since(began).Round(100*time.Millisecond)))
 	value := bytes.Repeat([]byte("v"), 256)
 	put := func(n *nekoqSide) op {

@@ -41,7 +41,7 @@ type traceRig struct {
 func (s *settings) startTraceRig(ctx context.Context, name string) (*traceRig, error) {
 	unlimited := *s
 	unlimited.set = append([]string{"traces.max_records_per_second=100000000"}, s.set...)
-	node, err := unlimited.cluster(ctx, name, 1)
+	node, err := unlimited.startCluster(ctx, name, 1)
 	return &traceRig{nekoqSide: node, shop: shoptraces.New(1)}, err
 }
 
@@ -134,9 +134,9 @@ func (s *settings) spans(ctx context.Context) error {
 
 	count := float64(r.batches * batchSpans)
 	fmt.Printf("\n## %.0f spans over OTLP/HTTP in batches of %d; the node then has %d MiB\n\n", count, batchSpans, memory>>20)
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "\tnekoq\tbeside\tresult\tgoal")
-	fmt.Fprintf(w, "CPU time of a span\t%.2f µs\tproto.Unmarshal %.2f µs\t%.2f\tat most 1.5\n", middle(ours), middle(theirs), middle(ours)/middle(theirs))
+	fmt.Fprintf(w, "CPU time of a span\t%.2f µs\tproto.Unmarshal %.2f µs\t%.2f\tat most 1.5\n", medianOf(ours), medianOf(theirs), medianOf(ours)/medianOf(theirs))
 	fmt.Fprintf(w, "disk for a span\t%.0f bytes\tprotobuf %.0f bytes\t%.2f\tat most 0.25\n", float64(diskBytes)/count, float64(protoBytes)/count, float64(diskBytes)/float64(protoBytes))
 	fmt.Fprintf(w, "worst error of p50, p95 and p99\t%d operations\texact values\t%.2f %%\tat most 2 %%\n", len(durations), 100*worst)
 	return w.Flush()
@@ -217,25 +217,25 @@ func (s *settings) traceByID(ctx context.Context) error {
 	var p50, cpu [2][]float64
 	for range s.rounds {
 		for i, r := range rigs {
-			result, err := load(ctx, 1, s.duration, func(ctx context.Context, _, n int) error {
+			result, err := runLoad(ctx, 1, s.duration, func(ctx context.Context, _, n int) error {
 				const stride = 7919 // a prime, so that old and new traces alternate
 				return r.getTrace(ctx, ids[i][n*stride%len(ids[i])])
 			}, r.cpu)
 			if err != nil {
 				return err
 			}
-			p50[i], cpu[i] = append(p50[i], result.p50.Seconds()*1e6), append(cpu[i], result.each(result.server))
+			p50[i], cpu[i] = append(p50[i], result.p50.Seconds()*1e6), append(cpu[i], result.microsPerOp(result.server))
 		}
 	}
 
 	fmt.Print("\n## A trace by ID\n\n")
-	w := table()
+	w := newTable()
 	fmt.Fprintln(w, "spans stored\tp50 µs\tserver µs\tmemory MiB")
 	for i, r := range rigs {
 		_, memory := r.nodes[0].Memory()
-		fmt.Fprintf(w, "%d\t%.0f\t%.0f\t%d\n", r.batches*batchSpans, middle(p50[i]), middle(cpu[i]), memory>>20)
+		fmt.Fprintf(w, "%d\t%.0f\t%.0f\t%d\n", r.batches*batchSpans, medianOf(p50[i]), medianOf(cpu[i]), memory>>20)
 	}
-	fmt.Fprintf(w, "ratio (goal: at most 2)\t%.2f\t%.2f\n", middle(p50[1])/middle(p50[0]), middle(cpu[1])/middle(cpu[0]))
+	fmt.Fprintf(w, "ratio (goal: at most 2)\t%.2f\t%.2f\n", medianOf(p50[1])/medianOf(p50[0]), medianOf(cpu[1])/medianOf(cpu[0]))
 	return w.Flush()
 }
 
@@ -266,14 +266,14 @@ func (s *settings) putsBesideSpans(ctx context.Context) error {
 
 	var alone, beside, rates []float64
 	for range s.rounds {
-		result, err := load(ctx, politeOnes, s.duration, put, nil)
+		result, err := runLoad(ctx, politeOnes, s.duration, put, nil)
 		if err != nil {
 			return err
 		}
 		alone = append(alone, result.p99.Seconds()*1e6)
 
 		stop := r.flow(ctx, requests)
-		result, err = load(ctx, politeOnes, s.duration, put, nil)
+		result, err = runLoad(ctx, politeOnes, s.duration, put, nil)
 		rate, flowErr := stop()
 		if err := errors.Join(err, flowErr); err != nil {
 			return err
@@ -282,9 +282,9 @@ func (s *settings) putsBesideSpans(ctx context.Context) error {
 	}
 
 	fmt.Printf("\n## p99 of the puts of %d callers\n\n", politeOnes)
-	w := table()
-	fmt.Fprintf(w, "alone\t%.0f µs\nbeside %.0f spans a second\t%.0f µs\n", middle(alone), middle(rates), middle(beside))
-	fmt.Fprintf(w, "ratio (goal: at most 1.5)\t%.2f\n", middle(beside)/middle(alone))
+	w := newTable()
+	fmt.Fprintf(w, "alone\t%.0f µs\nbeside %.0f spans a second\t%.0f µs\n", medianOf(alone), medianOf(rates), medianOf(beside))
+	fmt.Fprintf(w, "ratio (goal: at most 1.5)\t%.2f\n", medianOf(beside)/medianOf(alone))
 	return w.Flush()
 }
 

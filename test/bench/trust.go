@@ -50,7 +50,7 @@ type securedSide struct {
 func (s *settings) securedCluster(ctx context.Context, name string, nodes int, set ...string) (*securedSide, error) {
 	with := *s
 	with.set = slices.Concat(s.set, set)
-	neko, err := with.cluster(ctx, name, nodes)
+	neko, err := with.startCluster(ctx, name, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (s *securedSide) close() {
 
 func (s *settings) compareIdentities(ctx context.Context, nodes int) error {
 	const gets, puts = "identities, get", "identities, put"
-	if !s.wants(gets) && !s.wants(puts) {
+	if !s.opSelected(gets) && !s.opSelected(puts) {
 		return nil
 	}
 
@@ -123,7 +123,7 @@ func (s *settings) compareIdentities(ctx context.Context, nodes int) error {
 		return err
 	}
 	defer on.close()
-	off, err := s.cluster(ctx, "identities-off", nodes)
+	off, err := s.startCluster(ctx, "identities-off", nodes)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *settings) compareIdentities(ctx context.Context, nodes int) error {
 		return err
 	}
 
-	head(fmt.Sprintf("Authentication on (a user with %d rules) and off, %d node(s), 256 B values, no TLS; both sync a put on a majority before the response", len(benchRules), nodes))
+	printHeader(fmt.Sprintf("Authentication on (a user with %d rules) and off, %d node(s), 256 B values, no TLS; both sync a put on a majority before the response", len(benchRules), nodes))
 	for _, clients := range s.clients {
 		if err := s.compare(ctx, gets, clients, side{"on", on.getKey, on.cpu}, side{"off", off.getKey, off.cpu}); err != nil {
 			return err
@@ -160,7 +160,7 @@ func (s *nekoqSide) getKey(ctx context.Context, worker, n int) error {
 
 func (s *settings) compareAudit(ctx context.Context, nodes int) error {
 	const puts = "audit, put"
-	if !s.wants(puts) {
+	if !s.opSelected(puts) {
 		return nil
 	}
 
@@ -175,7 +175,7 @@ func (s *settings) compareAudit(ctx context.Context, nodes int) error {
 	}
 	defer off.close()
 
-	head(fmt.Sprintf("Audit on and off, %d node(s), 256 B values, authentication on; both sync a put on a majority before the response", nodes))
+	printHeader(fmt.Sprintf("Audit on and off, %d node(s), 256 B values, authentication on; both sync a put on a majority before the response", nodes))
 	for _, clients := range s.clients {
 		if err := s.compare(ctx, puts, clients, side{"on", on.putKey, on.cpu}, side{"off", off.putKey, off.cpu}); err != nil {
 			return err
@@ -188,7 +188,7 @@ const openWatches = 10_000
 
 // judgeWatchesAnew tells what it costs the server to change the role of a user who has many watches.
 func (s *settings) judgeWatchesAnew(ctx context.Context) error {
-	if !s.wants("watches") {
+	if !s.opSelected("watches") {
 		return nil
 	}
 	neko, err := s.securedCluster(ctx, "watches", 1, fmt.Sprint("native.max_streams=", openWatches+100))
@@ -254,7 +254,7 @@ func (s *securedSide) costOfRoleChange(ctx context.Context) (time.Duration, erro
 }
 
 func (s *settings) timeReadme(ctx context.Context) error {
-	if !s.wants("readme") {
+	if !s.opSelected("readme") {
 		return nil
 	}
 	root, err := moduleRoot(ctx)

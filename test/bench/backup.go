@@ -16,74 +16,74 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// valueBytes is the size of the values that make the state large. They don't compress.
+// valueBytes is the size of the incompressible values that fill the state.
 const valueBytes = 64 << 10
 
-// backups measures what a backup costs the puts beside it, and how long it takes to take, check and
-// restore one.
-func (s *settings) backups(ctx context.Context) error {
+// measureBackups measures how much a backup slows concurrent puts, and how long it takes to create,
+// verify and restore a backup.
+func (s *settings) measureBackups(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "backup", 1)
 	if err != nil {
 		return err
 	}
 	defer neko.close()
 	count := s.backupMiB << 20 / valueBytes
-	err = fillWith(ctx, 16, 0, count, func(ctx context.Context, i int) error {
+	err = parallelForN(ctx, 16, 0, count, func(ctx context.Context, i int) error {
 		var seed [32]byte
 		binary.BigEndian.PutUint64(seed[:], uint64(i))
 		value := make([]byte, valueBytes)
-		_, _ = rand.NewChaCha8(seed).Read(value) // it never fails
+		_, _ = rand.NewChaCha8(seed).Read(value) // never fails
 		return neko.put(ctx, fmt.Sprintf("large/%08d", i), value)
 	})
 	if err != nil {
 		return err
 	}
 
-	operator, err := client.New(client.Config{Endpoints: process.Endpoints(neko.nodes)}) // a backup is another program's
+	backupClient, err := client.New(client.Config{Endpoints: process.Endpoints(neko.nodes)}) // not shared with the puts, as in real use
 	if err != nil {
 		return err
 	}
-	defer operator.Close()
+	defer backupClient.Close()
 
 	printHeader(fmt.Sprintf("puts of 256 B beside a backup of %d MiB, one node; ratio: with a backup to without", s.backupMiB))
 	put := func(ctx context.Context, worker, n int) error {
 		return neko.put(ctx, key(worker, n), make([]byte, 256))
 	}
 	for _, clients := range s.clients {
-		var alone, beside []measurement
+		var baseline, duringBackup []measurement
 		for range s.rounds {
 			r, err := runLoad(ctx, clients, s.duration, put, neko.cpu)
 			if err != nil {
 				return err
 			}
-			alone = append(alone, r)
+			baseline = append(baseline, r)
 
-			end := keepBackingUp(ctx, operator)
+			stopBackups := startBackupLoop(ctx, backupClient)
 			r, err = runLoad(ctx, clients, s.duration, put, neko.cpu)
-			if failed := end(); failed != nil {
-				return failed
+			if backupErr := stopBackups(); backupErr != nil {
+				return backupErr
 			}
 			if err != nil {
 				return err
 			}
-			beside = append(beside, r)
+			duringBackup = append(duringBackup, r)
 		}
-		for i, m := range []measurement{medianByRate(alone), medianByRate(beside)} {
+		for i, m := range []measurement{medianByRate(baseline), medianByRate(duringBackup)} {
 			ratio := ""
 			if i == 1 {
-				ratio = fmt.Sprintf("%.2f", m.rate()/medianByRate(alone).rate())
+				ratio = fmt.Sprintf("%.2f", m.rate()/medianByRate(baseline).rate())
 			}
 			fmt.Printf(rowFormat, "put, Go client", strconv.Itoa(clients), []string{"alone", "beside"}[i], fmt.Sprintf("%.0f", m.rate()),
 				m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond), fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio)
 		}
 	}
-	return s.putBack(ctx, neko)
+	return s.timeBackupCommands(ctx, neko)
 }
 
-// keepBackingUp takes one backup after the other until end is called.
-func keepBackingUp(ctx context.Context, c *client.Client) (end func() error) {
+// startBackupLoop takes backups back to back until stopBackups is called.
+func startBackupLoop(ctx context.Context, c *client.Client) (stopBackups func() error) {
 	ctx, stop := context.WithCancel(ctx)
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		for ctx.Err() == nil {
 			b, err := c.TakeBackup(ctx, client.BackupRequest{})
@@ -92,17 +92,17 @@ func keepBackingUp(ctx context.Context, c *client.Client) (end func() error) {
 				b.Close()
 			}
 			if err != nil && ctx.Err() == nil {
-				ended <- err
+				done <- err
 				return
 			}
 		}
-		ended <- nil
+		done <- nil
 	}()
-	return func() error { stop(); return <-ended }
+	return func() error { stop(); return <-done }
 }
 
-// putBack takes a backup with the commands for it, and times each step.
-func (s *settings) putBack(ctx context.Context, neko *nekoqSide) error {
+// timeBackupCommands creates, verifies and restores a backup with the CLI, and prints the time of each step.
+func (s *settings) timeBackupCommands(ctx context.Context, neko *nekoqSide) error {
 	file, dir := filepath.Join(s.dir, "backup.nqb"), filepath.Join(s.dir, "restored")
 	fmt.Println()
 	for _, step := range []struct {

@@ -23,26 +23,26 @@ func (s *settings) etcdWorkload(call etcdCall) func(context.Context, clientRow, 
 		}
 
 		w.measure = func(ctx context.Context, observe observer) (measurement, error) {
-			return runObservedLoad(ctx, row.clients, s.duration, server.op(call).op, server.cpu, observe)
+			return runObservedLoad(ctx, row.clients, s.duration, server.sideFor(call).op, server.cpu, observe)
 		}
 		return w, nil
 	}
 }
 
-func (s *settings) startEtcdAPI(ctx context.Context, side string, nodes int) (*workload, *doorSide, error) {
+func (s *settings) startEtcdAPI(ctx context.Context, side string, nodes int) (*workload, *etcdAPISide, error) {
 	if side != "nekoq" {
 		etcd, err := s.startEtcd(ctx, nodes)
 		if err != nil {
 			return nil, nil, err
 		}
-		return &workload{close: etcd.close}, &doorSide{name: side, clients: etcd.clients, cpu: etcd.cpu}, nil
+		return &workload{close: etcd.close}, &etcdAPISide{name: side, clients: etcd.clients, cpu: etcd.cpu}, nil
 	}
 
 	neko, err := s.startCluster(ctx, "clients", nodes)
 	if err != nil {
 		return nil, nil, err
 	}
-	server, err := dialDoor(side, neko.etcdAddrs(), s.etcdConnections, neko.cpu)
+	server, err := dialEtcdAPI(side, neko.etcdAddrs(), s.etcdConnections, neko.cpu)
 	if err != nil {
 		neko.close()
 		return nil, nil, err

@@ -15,14 +15,14 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// dnsEnv makes this program serve as the bare DNS side.
+// dnsEnv is the environment variable that makes this program run serveDNS at the given address.
 const dnsEnv = "NEKOQ_BENCH_DNS"
 
-// dnsInstances is how many records an answer has.
+// dnsInstances is the number of SRV records in a response.
 const dnsInstances = 10
 
-// dns compares SRV questions with a bare server of the same library, which has its records ready.
-func (s *settings) dns(ctx context.Context) error {
+// measureDNS compares SRV queries with a bare server that uses the same DNS library and prebuilt records.
+func (s *settings) measureDNS(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "dns", 0)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *settings) dns(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = s.compare(ctx, "SRV", clients, side{"nekoq", a.ask, neko.cpu}, side{"miekg", b.ask, bare.CPU})
+		err = s.compare(ctx, "SRV", clients, side{"nekoq", a.query, neko.cpu}, side{"miekg", b.query, bare.CPU})
 		a.close()
 		b.close()
 		if err != nil {
@@ -86,7 +86,7 @@ func registerForDNS(ctx context.Context, addr string) error {
 	return nil
 }
 
-// dnsConns are one socket a client, with the question packed.
+// dnsConns is a DNS load generator with one UDP socket per client and a pre-encoded query.
 type dnsConns struct {
 	conns    []net.Conn
 	question []byte
@@ -109,7 +109,7 @@ func newDNSConns(ctx context.Context, addr string, clients int) (*dnsConns, erro
 		}
 		d.conns = append(d.conns, c)
 	}
-	return d, process.Until(ctx, 10*time.Second, func(ctx context.Context) error { return d.ask(ctx, 0, 0) })
+	return d, process.Until(ctx, 10*time.Second, func(ctx context.Context) error { return d.query(ctx, 0, 0) })
 }
 
 func (d *dnsConns) close() {
@@ -118,24 +118,24 @@ func (d *dnsConns) close() {
 	}
 }
 
-func (d *dnsConns) ask(_ context.Context, worker, _ int) error {
+func (d *dnsConns) query(_ context.Context, worker, _ int) error {
 	c := d.conns[worker]
 	_ = c.SetDeadline(time.Now().Add(5 * time.Second))
 	if _, err := c.Write(d.question); err != nil {
 		return err
 	}
-	var answer [4096]byte
-	n, err := c.Read(answer[:])
+	var resp [4096]byte
+	n, err := c.Read(resp[:])
 	if err != nil {
 		return err
 	}
-	if n < 12 || answer[3]&0xf != 0 || binary.BigEndian.Uint16(answer[6:]) != dnsInstances {
-		return fmt.Errorf("an answer of %d bytes: % x", n, answer[:min(n, 12)])
+	if n < 12 || resp[3]&0xf != 0 || binary.BigEndian.Uint16(resp[6:]) != dnsInstances {
+		return fmt.Errorf("an answer of %d bytes: % x", n, resp[:min(n, 12)])
 	}
 	return nil
 }
 
-// serveDNS is the other side: the records are made once, and packed for each question.
+// serveDNS runs the baseline server. It builds its records once, and encodes them for each query.
 func serveDNS(addr string) error {
 	var answers, extras []dns.RR
 	for i := range dnsInstances {

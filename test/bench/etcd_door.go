@@ -14,16 +14,16 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// doorSide is one server seen through etcd's own Go client.
-type doorSide struct {
+// etcdAPISide is a cluster of NekoQ or etcd, accessed through etcd's Go client.
+type etcdAPISide struct {
 	name    string
 	clients []*clientv3.Client
-	addr    string // of the first node
+	addr    string // address of the first node
 	cpu     func() time.Duration
 }
 
-func dialDoor(name string, addrs []string, conns int, cpu func() time.Duration) (*doorSide, error) {
-	s := &doorSide{name: name, cpu: cpu, addr: addrs[0]}
+func dialEtcdAPI(name string, addrs []string, conns int, cpu func() time.Duration) (*etcdAPISide, error) {
+	s := &etcdAPISide{name: name, cpu: cpu, addr: addrs[0]}
 	for range conns {
 		c, err := clientv3.New(clientv3.Config{Endpoints: addrs, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 		if err != nil {
@@ -35,29 +35,29 @@ func dialDoor(name string, addrs []string, conns int, cpu func() time.Duration) 
 	return s, nil
 }
 
-func (s *doorSide) close() {
+func (s *etcdAPISide) close() {
 	for _, c := range s.clients {
 		_ = c.Close()
 	}
 }
 
-func (s *doorSide) of(worker int) *clientv3.Client { return s.clients[worker%len(s.clients)] }
+func (s *etcdAPISide) clientFor(worker int) *clientv3.Client { return s.clients[worker%len(s.clients)] }
 
-func (s *doorSide) op(f etcdCall) side {
-	return side{s.name, func(ctx context.Context, worker, n int) error { return f(ctx, s.of(worker), worker, n) }, s.cpu}
+func (s *etcdAPISide) sideFor(f etcdCall) side {
+	return side{s.name, func(ctx context.Context, worker, n int) error { return f(ctx, s.clientFor(worker), worker, n) }, s.cpu}
 }
 
-// etcdDoor compares the etcd door with etcd, both driven by etcd's own Go client.
-func (s *settings) etcdDoor(ctx context.Context) error {
+// measureEtcdAPI compares NekoQ's etcd listener with etcd, both driven by etcd's Go client.
+func (s *settings) measureEtcdAPI(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		if err := s.etcdDoorNodes(ctx, nodes); err != nil {
+		if err := s.measureEtcdAPIOnCluster(ctx, nodes); err != nil {
 			return fmt.Errorf("%d nodes: %w", nodes, err)
 		}
 	}
 	return nil
 }
 
-func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
+func (s *settings) measureEtcdAPIOnCluster(ctx context.Context, nodes int) error {
 	neko, err := s.startCluster(ctx, fmt.Sprintf("door%d", nodes), nodes)
 	if err != nil {
 		return err
@@ -70,27 +70,27 @@ func (s *settings) etcdDoorNodes(ctx context.Context, nodes int) error {
 	}
 	defer etcd.close()
 
-	a, err := dialDoor("nekoq", neko.etcdAddrs(), s.etcdConnections, neko.cpu)
+	a, err := dialEtcdAPI("nekoq", neko.etcdAddrs(), s.etcdConnections, neko.cpu)
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	b := &doorSide{name: "etcd", clients: etcd.clients, cpu: etcd.cpu, addr: etcd.clients[0].Endpoints()[0]}
+	b := &etcdAPISide{name: "etcd", clients: etcd.clients, cpu: etcd.cpu, addr: etcd.clients[0].Endpoints()[0]}
 
 	printHeader(fmt.Sprintf("etcd API, %d node(s), 256 B values, etcd's Go client on both sides; writes synced on a majority before the response", nodes))
-	if err := s.doorOps(ctx, a, b); err != nil {
+	if err := s.compareEtcdOps(ctx, a, b); err != nil {
 		return err
 	}
-	if err := s.doorLimited(ctx, a, b); err != nil {
+	if err := s.compareLimitedRanges(ctx, a, b); err != nil {
 		return err
 	}
-	if err := s.doorBeats(ctx, a, b); err != nil {
+	if err := s.compareKeepAlives(ctx, a, b); err != nil {
 		return err
 	}
-	return s.doorWatches(ctx, a, b)
+	return s.compareWatches(ctx, a, b)
 }
 
-// etcdCall is an op that is made with etcd's client.
+// etcdCall is an op that uses etcd's client.
 type etcdCall func(ctx context.Context, c *clientv3.Client, worker, n int) error
 
 var etcdValue = string(bytes.Repeat([]byte("v"), 256))
@@ -116,20 +116,20 @@ func etcdTxn(ctx context.Context, c *clientv3.Client, worker, n int) error {
 	return err
 }
 
-func (s *doorSide) fillKeySpace(ctx context.Context) error {
-	return fill(ctx, 0, keySpace, func(ctx context.Context, i int) error { return etcdPut(ctx, s.of(i), 0, i) })
+func (s *etcdAPISide) fillKeySpace(ctx context.Context) error {
+	return parallelFor(ctx, 0, keySpace, func(ctx context.Context, i int) error { return etcdPut(ctx, s.clientFor(i), 0, i) })
 }
 
-func (s *settings) doorOps(ctx context.Context, a, b *doorSide) error {
-	for _, x := range []*doorSide{a, b} {
+func (s *settings) compareEtcdOps(ctx context.Context, a, b *etcdAPISide) error {
+	for _, x := range []*etcdAPISide{a, b} {
 		if err := x.fillKeySpace(ctx); err != nil {
 			return err
 		}
 	}
 
 	for _, x := range []struct {
-		what string
-		op   etcdCall
+		opName string
+		op     etcdCall
 	}{
 		{"put", etcdPut},
 		{"linearizable range", etcdGet()},
@@ -137,7 +137,7 @@ func (s *settings) doorOps(ctx context.Context, a, b *doorSide) error {
 		{"txn with compare", etcdTxn},
 	} {
 		for _, clients := range s.clients {
-			if err := s.compare(ctx, x.what, clients, a.op(x.op), b.op(x.op)); err != nil {
+			if err := s.compare(ctx, x.opName, clients, a.sideFor(x.op), b.sideFor(x.op)); err != nil {
 				return err
 			}
 		}
@@ -145,18 +145,18 @@ func (s *settings) doorOps(ctx context.Context, a, b *doorSide) error {
 	return nil
 }
 
-// manyKeys is the size of the range that limited reads look into.
-const manyKeys = 100_000
+// largeRangeKeys is the size of the range from which compareLimitedRanges reads the first 100 keys.
+const largeRangeKeys = 100_000
 
-func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
-	const what = "range, 100 of 100,000 keys"
-	if !s.opSelected(what) {
+func (s *settings) compareLimitedRanges(ctx context.Context, a, b *etcdAPISide) error {
+	const opName = "range, 100 of 100,000 keys"
+	if !s.opSelected(opName) {
 		return nil
 	}
 
-	for _, x := range []*doorSide{a, b} {
-		err := fill(ctx, 0, manyKeys, func(ctx context.Context, i int) error {
-			_, err := x.of(i).Put(ctx, fmt.Sprintf("many/%08d", i), etcdValue)
+	for _, x := range []*etcdAPISide{a, b} {
+		err := parallelFor(ctx, 0, largeRangeKeys, func(ctx context.Context, i int) error {
+			_, err := x.clientFor(i).Put(ctx, fmt.Sprintf("many/%08d", i), etcdValue)
 			return err
 		})
 		if err != nil {
@@ -166,13 +166,13 @@ func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
 
 	read := func(ctx context.Context, c *clientv3.Client, _, _ int) error {
 		r, err := c.Get(ctx, "many/", clientv3.WithPrefix(), clientv3.WithLimit(100))
-		if err == nil && (len(r.Kvs) != 100 || r.Count != manyKeys) {
+		if err == nil && (len(r.Kvs) != 100 || r.Count != largeRangeKeys) {
 			return fmt.Errorf("%d keys of %d", len(r.Kvs), r.Count)
 		}
 		return err
 	}
 	for _, clients := range s.clients {
-		if err := s.compare(ctx, what, min(clients, 64), a.op(read), b.op(read)); err != nil {
+		if err := s.compare(ctx, opName, min(clients, 64), a.sideFor(read), b.sideFor(read)); err != nil {
 			return err
 		}
 		if clients >= 64 {
@@ -182,12 +182,12 @@ func (s *settings) doorLimited(ctx context.Context, a, b *doorSide) error {
 	return nil
 }
 
-// doorBeats keeps leases alive, each client on a stream of its own.
-func (s *settings) doorBeats(ctx context.Context, a, b *doorSide) error {
+// compareKeepAlives measures lease keep-alives, with one lease and one stream per client.
+func (s *settings) compareKeepAlives(ctx context.Context, a, b *etcdAPISide) error {
 	for _, clients := range s.clients {
 		clients = min(clients, 256)
 		var sides []side
-		for _, x := range []*doorSide{a, b} {
+		for _, x := range []*etcdAPISide{a, b} {
 			conn, err := grpc.NewClient("passthrough:///"+trimScheme(x.addr), grpc.WithTransportCredentials(insecure.NewCredentials()))
 			if err != nil {
 				return err
@@ -232,61 +232,62 @@ func trimScheme(addr string) string {
 	return addr
 }
 
-// doorWatches has many watchers of one key on one connection, and measures from a
-// put until all of them have it.
-func (s *settings) doorWatches(ctx context.Context, a, b *doorSide) error {
+// compareWatches opens many watches of one key on one connection, and measures the time from a put until
+// all have received its event.
+func (s *settings) compareWatches(ctx context.Context, a, b *etcdAPISide) error {
 	for _, watchers := range []int{1, 100, 10_000} {
-		what := fmt.Sprintf("put seen by %d watchers", watchers)
-		if !s.opSelected(what) {
+		opName := fmt.Sprintf("put seen by %d watchers", watchers)
+		if !s.opSelected(opName) {
 			continue
 		}
 
 		var sides []side
-		for _, x := range []*doorSide{a, b} {
+		for _, x := range []*etcdAPISide{a, b} {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			f, err := newFanOut(ctx, x, watchers)
 			if err != nil {
 				return err
 			}
-			sides = append(sides, side{x.name, f.round, x.cpu})
+			sides = append(sides, side{x.name, f.putAndWait, x.cpu})
 		}
 
-		if err := s.compare(ctx, what, 1, sides[0], sides[1]); err != nil {
+		if err := s.compare(ctx, opName, 1, sides[0], sides[1]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// fanOut is a set of watches of one key that share a gRPC stream.
 type fanOut struct {
-	c    *clientv3.Client
-	s    pb.Watch_WatchClient
-	n    int
-	seen chan struct{}
-	mu   sync.Mutex
-	err  error
+	c         *clientv3.Client
+	stream    pb.Watch_WatchClient
+	watchers  int
+	delivered chan struct{}
+	mu        sync.Mutex
+	err       error
 }
 
-func newFanOut(ctx context.Context, x *doorSide, n int) (*fanOut, error) {
+func newFanOut(ctx context.Context, x *etcdAPISide, n int) (*fanOut, error) {
 	conn, err := grpc.NewClient("passthrough:///"+trimScheme(x.addr), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 
-	f := &fanOut{c: x.clients[0], n: n, seen: make(chan struct{}, 1)}
-	if f.s, err = pb.NewWatchClient(conn).Watch(ctx); err != nil {
+	f := &fanOut{c: x.clients[0], watchers: n, delivered: make(chan struct{}, 1)}
+	if f.stream, err = pb.NewWatchClient(conn).Watch(ctx); err != nil {
 		return nil, err
 	}
 
 	go func() {
 		for range n {
-			_ = f.s.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("fan")}}})
+			_ = f.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("fan")}}})
 		}
 	}()
 	for range n {
-		if _, err := f.s.Recv(); err != nil {
+		if _, err := f.stream.Recv(); err != nil {
 			return nil, err
 		}
 	}
@@ -297,27 +298,27 @@ func newFanOut(ctx context.Context, x *doorSide, n int) (*fanOut, error) {
 
 func (f *fanOut) read() {
 	for got := 0; ; {
-		r, err := f.s.Recv()
+		r, err := f.stream.Recv()
 		if err != nil {
 			f.mu.Lock()
 			f.err = err
 			f.mu.Unlock()
-			close(f.seen)
+			close(f.delivered)
 			return
 		}
-		if got += len(r.Events); got >= f.n {
-			got -= f.n
-			f.seen <- struct{}{}
+		if got += len(r.Events); got >= f.watchers {
+			got -= f.watchers
+			f.delivered <- struct{}{}
 		}
 	}
 }
 
-func (f *fanOut) round(ctx context.Context, _, _ int) error {
+func (f *fanOut) putAndWait(ctx context.Context, _, _ int) error {
 	if _, err := f.c.Put(ctx, "fan", "v"); err != nil {
 		return err
 	}
 	select {
-	case _, ok := <-f.seen:
+	case _, ok := <-f.delivered:
 		if !ok {
 			f.mu.Lock()
 			defer f.mu.Unlock()

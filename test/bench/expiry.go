@@ -14,23 +14,22 @@ import (
 )
 
 const (
-	expiryWorkers = 256
-	expiryTrial   = 100 // of so many leases one is granted before, to see how long all will take
-	expiryFormat  = "| %-5s | %8s | %8s | %8s | %8s | %-27s | %-27s | %9s | %9s |\n"
+	expiryWorkers      = 256
+	expiryTrialDivisor = 100 // a trial with 1/100 of the leases estimates the time to grant all
+	expiryFormat       = "| %-5s | %8s | %8s | %8s | %8s | %-27s | %-27s | %9s | %9s |\n"
 
-	// putsEvery is how often a put begins beside the expiry, whatever those before
-	// it wait for.
-	putsEvery = 5 * time.Millisecond
-	// putsBefore is how long puts go on before the first lease ends.
-	putsBefore = 3 * time.Second
-	// expiryPatience is how late the last key may be gone. etcd ends 1,000 leases a
-	// second at most.
-	expiryPatience = 10 * time.Minute
+	// putInterval is the time between the starts of background puts. During an expiry, a put does not
+	// wait for earlier ones.
+	putInterval = 5 * time.Millisecond
+	// baselineDuration is how long puts run before the first lease expires.
+	baselineDuration = 3 * time.Second
+	// expiryTimeout limits the wait for the last key's deletion. etcd expires at most 1,000 leases per second.
+	expiryTimeout = 10 * time.Minute
 )
 
-// expiry measures how late leases end that all end in the same second, and what other
-// writes notice of it.
-func (s *settings) expiry(ctx context.Context) error {
+// measureExpiry lets many leases expire in the same second. It measures how late their keys are deleted,
+// and the latency of concurrent puts.
+func (s *settings) measureExpiry(ctx context.Context) error {
 	for _, nodes := range s.nodes {
 		fmt.Printf("\n## %d leases with a key each that end in the same second, %d node(s); etcd's Go client on both sides; grants, puts and the ends of leases synced on a majority before they are answered or seen\n\n", s.leases, nodes)
 		fmt.Printf(expiryFormat, "side", "earliest", "p50", "p99", "last", "puts before p50/p99/max", "puts beside p50/p99/max", "server µs", "client µs")
@@ -39,7 +38,7 @@ func (s *settings) expiry(ctx context.Context) error {
 			if s.only != "" && s.only != name {
 				continue
 			}
-			if err := s.expiryOf(ctx, name, nodes); err != nil {
+			if err := s.measureExpiryOfSide(ctx, name, nodes); err != nil {
 				return fmt.Errorf("%d nodes, %s: %w", nodes, name, err)
 			}
 		}
@@ -48,8 +47,8 @@ func (s *settings) expiry(ctx context.Context) error {
 	return nil
 }
 
-func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
-	var door *doorSide
+func (s *settings) measureExpiryOfSide(ctx context.Context, name string, nodes int) error {
+	var server *etcdAPISide
 	if name == "nekoq" {
 		neko, err := s.startCluster(ctx, fmt.Sprintf("expiry%d", nodes), nodes)
 		if err != nil {
@@ -57,37 +56,37 @@ func (s *settings) expiryOf(ctx context.Context, name string, nodes int) error {
 		}
 		defer neko.close()
 
-		var doors []string
+		var addrs []string
 		for _, n := range neko.nodes {
-			doors = append(doors, n.Etcd)
+			addrs = append(addrs, n.Etcd)
 		}
-		if door, err = dialDoor(name, doors, s.etcdConnections, neko.cpu); err != nil {
+		if server, err = dialEtcdAPI(name, addrs, s.etcdConnections, neko.cpu); err != nil {
 			return err
 		}
-		defer door.close()
+		defer server.close()
 	} else {
 		etcd, err := s.startEtcd(ctx, nodes)
 		if err != nil {
 			return err
 		}
 		defer etcd.close()
-		door = &doorSide{name: name, clients: etcd.clients, cpu: etcd.cpu}
+		server = &etcdAPISide{name: name, clients: etcd.clients, cpu: etcd.cpu}
 	}
 
-	m := &massExpiry{x: door, ends: make([]time.Time, s.leases), late: make([]time.Duration, s.leases)}
+	m := &massExpiry{server: server, deadlines: make([]time.Time, s.leases), delays: make([]time.Duration, s.leases)}
 	return m.run(ctx)
 }
 
-// massExpiry is one run of one side.
+// massExpiry is the state of the expiry benchmark for one side.
 type massExpiry struct {
-	x    *doorSide
-	due  time.Time // the first lease ends then, and the last a second later
-	ends []time.Time
-	late []time.Duration // by lease
-	seen int
+	server       *etcdAPISide
+	due          time.Time // all leases expire within a second after this time
+	deadlines    []time.Time
+	delays       []time.Duration // from each lease's deadline to its delete event
+	deletedCount int
 
 	mu            sync.Mutex
-	before, after []time.Duration // latencies of the puts that began before due, and of the others
+	before, after []time.Duration // latencies of the puts that began before and after due
 	putErr        error
 }
 
@@ -100,37 +99,37 @@ func (m *massExpiry) run(ctx context.Context) error {
 		return err
 	}
 
-	watched := m.x.of(1).Watch(clientv3.WithRequireLeader(ctx), massPrefix, clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
-	if r, ok := <-watched; !ok || r.Err() != nil || !r.Created {
+	events := m.server.clientFor(1).Watch(clientv3.WithRequireLeader(ctx), massPrefix, clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
+	if r, ok := <-events; !ok || r.Err() != nil || !r.Created {
 		return fmt.Errorf("no watch: %w", r.Err())
 	}
 
-	there, err := m.x.of(2).Get(ctx, massPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+	remaining, err := m.server.clientFor(2).Get(ctx, massPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		return err
 	}
-	if lost := len(m.ends) - int(there.Count); lost != 0 {
-		return fmt.Errorf("%d of %d keys were gone %v before the first lease ended", lost, len(m.ends), time.Until(m.due))
+	if lost := len(m.deadlines) - int(remaining.Count); lost != 0 {
+		return fmt.Errorf("%d of %d keys were gone %v before the first lease ended", lost, len(m.deadlines), time.Until(m.due))
 	}
 
-	stop, ended := make(chan struct{}), make(chan struct{})
-	pause(ctx, time.Until(m.due)-putsBefore)
-	go func() { defer close(ended); m.putBeside(ctx, stop) }()
+	stop, done := make(chan struct{}), make(chan struct{})
+	pause(ctx, time.Until(m.due)-baselineDuration)
+	go func() { defer close(done); m.runBackgroundPuts(ctx, stop) }()
 	cpu := make(chan [2]time.Duration, 1)
 	go func() {
 		pause(ctx, time.Until(m.due))
-		cpu <- [2]time.Duration{m.x.cpu(), ownCPU()}
+		cpu <- [2]time.Duration{m.server.cpu(), ownCPU()}
 	}()
 
-	err = m.watch(ctx, watched)
+	err = m.awaitDeletes(ctx, events)
 	if err != nil {
 		cancel()
 	}
 
 	began := <-cpu
-	server, client := m.x.cpu()-began[0], ownCPU()-began[1]
+	server, client := m.server.cpu()-began[0], ownCPU()-began[1]
 	close(stop)
-	<-ended
+	<-done
 	if err = errors.Join(err, m.putErr); err != nil {
 		return err
 	}
@@ -139,81 +138,79 @@ func (m *massExpiry) run(ctx context.Context) error {
 	return nil
 }
 
-// grantAll grants the leases so that all of them end within the second after m.due, and
-// puts a key on each. What a few take before tells how much time there is to be.
+// grantAll grants leases that all expire within a second after m.due, and attaches a key to each. It
+// first times a small trial, to set m.due far enough ahead.
 func (m *massExpiry) grantAll(ctx context.Context) error {
-	began, trial := time.Now(), max(len(m.ends)/expiryTrial, 1)
-	err := fillWith(ctx, expiryWorkers, 0, trial, func(ctx context.Context, i int) error {
+	began, trial := time.Now(), max(len(m.deadlines)/expiryTrialDivisor, 1)
+	err := parallelForN(ctx, expiryWorkers, 0, trial, func(ctx context.Context, i int) error {
 		_, err := m.grant(ctx, i, "trial/", time.Hour)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	n := len(m.ends)
+	n := len(m.deadlines)
 	m.due = time.Now().Add(5*time.Second + 2*time.Since(began)*time.Duration(n)/time.Duration(trial))
-	return fillWith(ctx, expiryWorkers, 0, n, func(ctx context.Context, i int) (err error) {
-		m.ends[i], err = m.grant(ctx, i, massPrefix, time.Until(m.due))
+	return parallelForN(ctx, expiryWorkers, 0, n, func(ctx context.Context, i int) (err error) {
+		m.deadlines[i], err = m.grant(ctx, i, massPrefix, time.Until(m.due))
 		return err
 	})
 }
 
-// grant makes a lease of at least ttl with a key on it, and gives the earliest moment
-// at which it may end.
+// grant creates a lease of at least ttl with one key attached, and returns the earliest time at which it may expire.
 func (m *massExpiry) grant(ctx context.Context, i int, prefix string, ttl time.Duration) (end time.Time, err error) {
 	if ttl < 3*time.Second {
 		return end, errors.New("granting took longer than a trial before promised; nothing else may use the machine")
 	}
 	sent := time.Now()
-	l, err := m.x.of(i).Grant(ctx, int64((ttl+time.Second-1)/time.Second))
+	l, err := m.server.clientFor(i).Grant(ctx, int64((ttl+time.Second-1)/time.Second))
 	if err != nil {
 		return end, err
 	}
-	_, err = m.x.of(i).Put(ctx, fmt.Sprintf("%s%08d", prefix, i), "value", clientv3.WithLease(l.ID))
+	_, err = m.server.clientFor(i).Put(ctx, fmt.Sprintf("%s%08d", prefix, i), "value", clientv3.WithLease(l.ID))
 	return sent.Add(time.Duration(l.TTL) * time.Second), err
 }
 
-// watch notes when each key goes, until all are gone.
-func (m *massExpiry) watch(ctx context.Context, watched clientv3.WatchChan) error {
-	patience := time.NewTimer(time.Until(m.due) + expiryPatience)
-	defer patience.Stop()
+// awaitDeletes waits until all keys are deleted, and records the delay of each. An early deletion is an error.
+func (m *massExpiry) awaitDeletes(ctx context.Context, events clientv3.WatchChan) error {
+	timeout := time.NewTimer(time.Until(m.due) + expiryTimeout)
+	defer timeout.Stop()
 
-	gone := make([]bool, len(m.ends))
-	for m.seen < len(m.ends) {
+	deleted := make([]bool, len(m.deadlines))
+	for m.deletedCount < len(m.deadlines) {
 		var r clientv3.WatchResponse
 		select {
-		case r = <-watched:
-		case <-patience.C:
-			return fmt.Errorf("%d of %d keys are still there %v after the first lease was due", len(m.ends)-m.seen, len(m.ends), expiryPatience)
+		case r = <-events:
+		case <-timeout.C:
+			return fmt.Errorf("%d of %d keys are still there %v after the first lease was due", len(m.deadlines)-m.deletedCount, len(m.deadlines), expiryTimeout)
 		}
 
 		now := time.Now()
 		if ctx.Err() != nil || r.Err() != nil || len(r.Events) == 0 && !r.IsProgressNotify() {
-			return fmt.Errorf("the watch ended after %d of %d deletes: %w", m.seen, len(m.ends), errors.Join(ctx.Err(), r.Err()))
+			return fmt.Errorf("the watch ended after %d of %d deletes: %w", m.deletedCount, len(m.deadlines), errors.Join(ctx.Err(), r.Err()))
 		}
 
 		for _, e := range r.Events {
 			i, err := strconv.Atoi(strings.TrimPrefix(string(e.Kv.Key), massPrefix))
-			if err != nil || i >= len(gone) || gone[i] {
+			if err != nil || i >= len(deleted) || deleted[i] {
 				return fmt.Errorf("delete of %q, which was not there", e.Kv.Key)
 			}
-			if now.Before(m.ends[i]) {
-				return fmt.Errorf("key %q was gone %v before its lease ended", e.Kv.Key, m.ends[i].Sub(now))
+			if now.Before(m.deadlines[i]) {
+				return fmt.Errorf("key %q was gone %v before its lease ended", e.Kv.Key, m.deadlines[i].Sub(now))
 			}
-			gone[i], m.late[i] = true, now.Sub(m.ends[i])
-			m.seen++
+			deleted[i], m.delays[i] = true, now.Sub(m.deadlines[i])
+			m.deletedCount++
 		}
 	}
 	return nil
 }
 
-// putBeside begins a put every putsEvery until stop is closed, and returns when all
-// are answered.
-func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
+// runBackgroundPuts starts a put every putInterval until stop is closed, and then waits for all to complete.
+func (m *massExpiry) runBackgroundPuts(ctx context.Context, stop <-chan struct{}) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	pace := time.NewTicker(putsEvery)
-	defer pace.Stop()
+	ticker := time.NewTicker(putInterval)
+	defer ticker.Stop()
 
 	for i := 0; ; i++ {
 		select {
@@ -221,12 +218,12 @@ func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
 			return
 		case <-ctx.Done():
 			return
-		case <-pace.C:
+		case <-ticker.C:
 		}
 
 		wg.Go(func() {
 			began := time.Now()
-			_, err := m.x.of(i).Put(ctx, key(0, i), "value")
+			_, err := m.server.clientFor(i).Put(ctx, key(0, i), "value")
 			took := time.Since(began)
 
 			m.mu.Lock()
@@ -244,16 +241,16 @@ func (m *massExpiry) putBeside(ctx context.Context, stop <-chan struct{}) {
 }
 
 func (m *massExpiry) print(server, client time.Duration) {
-	slices.Sort(m.late)
-	n := len(m.late)
+	slices.Sort(m.delays)
+	n := len(m.delays)
 	r := measurement{ops: n}
-	late := func(i int) string { return fmt.Sprintf("%.2f s", m.late[i].Seconds()) }
-	fmt.Printf(expiryFormat, m.x.name, late(0), late(n/2), late(n*99/100), late(n-1), spreadOf(m.before), spreadOf(m.after),
+	delays := func(i int) string { return fmt.Sprintf("%.2f s", m.delays[i].Seconds()) }
+	fmt.Printf(expiryFormat, m.server.name, delays(0), delays(n/2), delays(n*99/100), delays(n-1), formatPercentiles(m.before), formatPercentiles(m.after),
 		fmt.Sprintf("%.1f", r.microsPerOp(server)), fmt.Sprintf("%.1f", r.microsPerOp(client)))
 }
 
-// spreadOf gives the median, the 99th percentile and the greatest.
-func spreadOf(d []time.Duration) string {
+// formatPercentiles sorts d and formats its median, 99th percentile and maximum.
+func formatPercentiles(d []time.Duration) string {
 	if len(d) == 0 {
 		return "none"
 	}

@@ -12,9 +12,9 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// failover prints what a follower costs and what the death of a leader costs, on
-// three nodes.
-func (s *settings) failover(ctx context.Context) error {
+// measureFailover prints the latency of a put through each of three nodes, and how long writes stall when
+// the leader is killed.
+func (s *settings) measureFailover(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "failover", 3)
 	if err != nil {
 		return err
@@ -27,15 +27,15 @@ func (s *settings) failover(ctx context.Context) error {
 		return err
 	}
 	for _, n := range neko.nodes {
-		one, err := client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, Timeout: 10 * time.Second})
+		nodeClient, err := client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, Timeout: 10 * time.Second})
 		if err != nil {
 			return err
 		}
 		r, err := runLoad(ctx, 1, s.duration, func(ctx context.Context, _, i int) error {
-			_, err := one.KV().Put(ctx, key(0, i), []byte("value"))
+			_, err := nodeClient.KV().Put(ctx, key(0, i), []byte("value"))
 			return err
 		}, neko.cpu)
-		_ = one.Close()
+		_ = nodeClient.Close()
 		if err != nil {
 			return err
 		}
@@ -62,14 +62,13 @@ func (s *settings) failover(ctx context.Context) error {
 	return nil
 }
 
-// killLeader gives the time from the kill until a put is acknowledged again, and
-// starts the node anew.
+// killLeader is timeFailover with a put as the write.
 func (s *nekoqSide) killLeader(ctx context.Context) (time.Duration, error) {
-	return s.killLeaderUntil(ctx, func() error { return s.put(ctx, "failover", []byte("value")) })
+	return s.timeFailover(ctx, func() error { return s.put(ctx, "failover", []byte("value")) })
 }
 
-// killLeaderUntil is killLeader for any write.
-func (s *nekoqSide) killLeaderUntil(ctx context.Context, write func() error) (time.Duration, error) {
+// timeFailover kills the leader and returns the time until write succeeds. It restarts the node before it returns.
+func (s *nekoqSide) timeFailover(ctx context.Context, write func() error) (time.Duration, error) {
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return 0, err

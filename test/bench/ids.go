@@ -15,18 +15,18 @@ import (
 
 var idKinds = []idgen.Kind{idgen.ID128, idgen.Snowflake, idgen.UUIDv7, idgen.ULID, idgen.Segment, idgen.Sequence, idgen.Format}
 
-// ids prints the rates of every kind of id: over the native door one at a time
-// and a thousand at a time, and generated in this process under a leased worker.
-func (s *settings) ids(ctx context.Context) error {
+// measureIDs prints three rates for each kind of ID: single IDs and batches of 1,000 over the client
+// port, and IDs generated in this process under a lease.
+func (s *settings) measureIDs(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		if err := s.idsNodes(ctx, nodes); err != nil {
+		if err := s.measureIDsOnCluster(ctx, nodes); err != nil {
 			return fmt.Errorf("%d nodes: %w", nodes, err)
 		}
 	}
 	return nil
 }
 
-func (s *settings) idsNodes(ctx context.Context, nodes int) error {
+func (s *settings) measureIDsOnCluster(ctx context.Context, nodes int) error {
 	neko, err := s.startCluster(ctx, fmt.Sprintf("ids%d", nodes), nodes)
 	if err != nil {
 		return err
@@ -49,29 +49,29 @@ func (s *settings) idsNodes(ctx context.Context, nodes int) error {
 	fmt.Fprintln(w, "kind\tone at a time, ids/s\tp99\tby 1,000, ids/s\tin process, by 10,000, one core, ids/s")
 	for _, k := range idKinds {
 		name := "bench-" + k.String()
-		one, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, err := g.Next(ctx, name); return err }, neko.cpu)
+		single, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, err := g.Next(ctx, name); return err }, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s: %w", k, err)
 		}
-		thousand, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, _, err := g.Packed(ctx, name, 1000); return err }, neko.cpu)
+		batched, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, _, err := g.Packed(ctx, name, 1000); return err }, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s by 1,000: %w", k, err)
 		}
 
 		local := "-"
-		if rate, ok, err := s.localIDs(ctx, g, k); err != nil {
+		if rate, ok, err := s.measureLocalIDs(ctx, g, k); err != nil {
 			return fmt.Errorf("%s in process: %w", k, err)
 		} else if ok {
 			local = fmt.Sprintf("%.0f", rate)
 		}
 
-		fmt.Fprintf(w, "%s\t%.0f\t%v\t%.0f\t%s\n", k, one.rate(), one.p99.Round(time.Microsecond), thousand.rate()*1000, local)
+		fmt.Fprintf(w, "%s\t%.0f\t%v\t%.0f\t%s\n", k, single.rate(), single.p99.Round(time.Microsecond), batched.rate()*1000, local)
 	}
 	return w.Flush()
 }
 
-// localIDs generates in this process; not every kind can.
-func (s *settings) localIDs(ctx context.Context, g client.Numgen, k idgen.Kind) (rate float64, ok bool, err error) {
+// measureLocalIDs returns the rate of generating IDs in this process. ok is false if the kind does not support that.
+func (s *settings) measureLocalIDs(ctx context.Context, g client.Numgen, k idgen.Kind) (rate float64, ok bool, err error) {
 	var gen *client.LocalGenerator
 	switch k {
 	case idgen.ID128, idgen.Snowflake, idgen.UUIDv7, idgen.ULID:
@@ -101,7 +101,7 @@ func (s *settings) localIDs(ctx context.Context, g client.Numgen, k idgen.Kind) 
 
 // printEntrySize drives 256 concurrent writers and prints how many commands
 // shared a log entry, from the leader's own metrics.
-func (s *settings) printEntrySize(ctx context.Context, neko *nekoqSide) error {
+func (s *settings) printCommandsPerEntry(ctx context.Context, neko *nekoqSide) error {
 	before, err := entryStats(ctx, neko)
 	if err != nil {
 		return err
@@ -120,7 +120,8 @@ func (s *settings) printEntrySize(ctx context.Context, neko *nekoqSide) error {
 	return nil
 }
 
-// entryStats sums commands and entries over the nodes: followers propose none.
+// entryStats returns the numbers of proposed commands and of log entries. It sums over all nodes, because
+// followers propose none.
 func entryStats(ctx context.Context, neko *nekoqSide) (out [2]float64, err error) {
 	for _, node := range neko.nodes {
 		b, err := node.Get(ctx, "/metrics")

@@ -70,7 +70,7 @@ func (s *settings) killLeadersUnderRuns(ctx context.Context, c *jobCluster) erro
 
 	late := c.seen.clear()
 	fmt.Printf("%s, %d kill(s), %d due times: %d missing, %d doubled, %d not of the schedule, %d not succeeded; the target got %d runs, late p50/p99/max %s\n",
-		c.kind, s.kills, scheduled, faults.missing, faults.doubled, faults.unscheduled, faults.unsuccessful, len(late), spreadOf(late))
+		c.kind, s.kills, scheduled, faults.missing, faults.doubled, faults.unscheduled, faults.unsuccessful, len(late), formatPercentiles(late))
 	if faults != (ledgerFaults{}) {
 		return errors.Join(errors.New("the ledger differs from the schedule"), unfinished)
 	}

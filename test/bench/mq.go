@@ -179,7 +179,7 @@ func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
 func fillAndDrain(ctx context.Context, q drainable, batches int, observe observer) (measurement, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	err := fillWith(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error { return q.publishHundred(ctx, i%batchClients, i) })
+	err := parallelForN(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error { return q.publishHundred(ctx, i%batchClients, i) })
 	if err != nil {
 		return measurement{}, err
 	}
@@ -198,7 +198,7 @@ func takeUntilEmpty(ctx context.Context, count int, takeBatch func(ctx context.C
 	defer cancel(nil)
 
 	var taken atomic.Int64
-	_ = fillWith(ctx, batchClients, 0, batchClients, func(ctx context.Context, worker int) error {
+	_ = parallelForN(ctx, batchClients, 0, batchClients, func(ctx context.Context, worker int) error {
 		for ctx.Err() == nil {
 			n, err := takeBatch(ctx, worker)
 			if err != nil || taken.Add(int64(n)) >= int64(count) {
@@ -279,5 +279,5 @@ func (q nekoqQueue) drainQueue(ctx context.Context, count int) error {
 }
 
 func (q nekoqQueue) killQueueLeader(ctx context.Context) (time.Duration, error) {
-	return q.killLeaderUntil(ctx, func() error { return q.publish(ctx, 1) })
+	return q.timeFailover(ctx, func() error { return q.publish(ctx, 1) })
 }

@@ -136,14 +136,14 @@ func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
 		} else {
 			beside = append(beside, time.Since(at))
 		}
-		pause(ctx, time.Until(at.Add(putsEvery)))
+		pause(ctx, time.Until(at.Add(putInterval)))
 	}
 	stop()
 	wg.Wait()
 	slices.Sort(late)
 	n := len(late)
 	fmt.Printf("%d messages due at once: first %.2f s late, half %.2f s, last %.2f s; puts before p50/p99/max %s, beside %s\n",
-		n, late[0].Seconds(), late[n/2].Seconds(), late[n-1].Seconds(), spreadOf(before), spreadOf(beside))
+		n, late[0].Seconds(), late[n/2].Seconds(), late[n-1].Seconds(), formatPercentiles(before), formatPercentiles(beside))
 	return nil
 }
 
@@ -261,6 +261,6 @@ func (s *settings) backlog(ctx context.Context, neko *nekoqSide) error {
 	}
 	rss, anon := neko.nodes[0].Memory()
 	fmt.Printf("%d messages of 1 KiB in a queue: %.0f a second at first, %.0f at the end; state file %.1f GB; puts p50/p99/max before %s, with the backlog %s; ready %.2f s after a restart, the first %d taken after %.2f s; memory %d MiB, of it %d not of files\n",
-		s.messageCount, first, last, float64(size)/1e9, spreadOf(quiet), spreadOf(full), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
+		s.messageCount, first, last, float64(size)/1e9, formatPercentiles(quiet), formatPercentiles(full), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
 	return nil
 }

@@ -19,11 +19,12 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// naming measures discovery on three nodes: registrations, memory, a node that starts empty,
-// changes on their way to many followers, and a query beside a bare gin handler.
-func (s *settings) naming(ctx context.Context) error {
+// measureDiscovery compares a query with a bare gin handler. On three nodes it then measures notification
+// of many watchers, the effect of heartbeats on puts, the registration rate, memory, and the catch-up of
+// a restarted node.
+func (s *settings) measureDiscovery(ctx context.Context) error {
 	if s.opSelected("query") {
-		if err := s.namingQuery(ctx); err != nil {
+		if err := s.measureDiscoveryQuery(ctx); err != nil {
 			return fmt.Errorf("query: %w", err)
 		}
 	}
@@ -31,44 +32,44 @@ func (s *settings) naming(ctx context.Context) error {
 		return nil
 	}
 
-	ours, err := s.startCluster(ctx, "naming", 3)
+	neko, err := s.startCluster(ctx, "naming", 3)
 	if err != nil {
 		return err
 	}
-	defer ours.close()
-	for _, n := range ours.nodes {
-		if err := namingReady(ctx, n); err != nil {
+	defer neko.close()
+	for _, n := range neko.nodes {
+		if err := awaitDiscoveryReady(ctx, n); err != nil {
 			return err
 		}
 	}
 	for _, part := range []struct {
 		name string
-		run  func(ctx context.Context, ours *nekoqSide) error
+		run  func(ctx context.Context, neko *nekoqSide) error
 	}{
-		{"followers", s.namingFollowers}, {"puts", s.namingPuts}, {"register", s.namingRegister}, {"million", s.namingMillion},
+		{"followers", s.measureDiscoveryWatchers}, {"puts", s.measurePutsWithHeartbeats}, {"register", s.measureRegistrations}, {"million", s.measureManyInstances},
 	} {
 		if !s.opSelected(part.name) {
 			continue
 		}
-		if err := part.run(ctx, ours); err != nil {
+		if err := part.run(ctx, neko); err != nil {
 			return fmt.Errorf("%s: %w", part.name, err)
 		}
 	}
 	return nil
 }
 
-func namingReady(ctx context.Context, n *process.Nekoq) error {
+func awaitDiscoveryReady(ctx context.Context, n *process.Nekoq) error {
 	return process.Until(ctx, time.Minute, func(ctx context.Context) error {
 		return httpReady(ctx, "http://"+n.HTTP+"/readyz?service=naming")
 	})
 }
 
-// pod is an instance as Kubernetes would register it: the name of a pod, one address and port, two
-// tags, and five pairs of metadata of which two are its own.
-// It is made without package fmt, which would cost a fifth of what the servers do with it.
-func pod(service, i int) api.Registration {
+// podRegistration returns an instance as Kubernetes would register it: a pod name, one address and port,
+// two tags, and five metadata entries, two of them unique. It avoids package fmt, which would cost a
+// fifth of the servers' CPU time per instance.
+func podRegistration(service, i int) api.Registration {
 	name := "service-" + strconv.Itoa(100_000 + service)[1:]
-	random := strconv.FormatUint(uint64(uint32(i)*2654435761), 16) // another one for each i, in no order
+	random := strconv.FormatUint(uint64(uint32(i)*2654435761), 16) // unique for each i, but unordered
 	address := netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
 	return api.Registration{Service: name, InstanceSpec: api.InstanceSpec{
 		ID: name + "-7d4b9c6f5-" + random, Addresses: []string{address.String()}, Port: 8080, Tags: podTags, Version: "2.4.1",
@@ -78,22 +79,21 @@ func pod(service, i int) api.Registration {
 
 var podTags = []string{"main", "v2"}
 
-// registerPods registers instances from one number up to another in batches, each of a process of
-// its own.
+// registerPods registers the instances numbered [from, to). Each batch has its own client ID.
 func (s *nekoqSide) registerPods(ctx context.Context, from, to, batch, services int) error {
-	return fillWith(ctx, 64, from/batch, to/batch, func(ctx context.Context, b int) error {
+	return parallelForN(ctx, 64, from/batch, to/batch, func(ctx context.Context, b int) error {
 		r := &api.RegisterRequest{Client: fmt.Sprint("process-", b), Times: api.Times{UnhealthyAfter: operation.Duration(24 * time.Hour), RemoveAfter: operation.Duration(48 * time.Hour)}}
 		r.Instances = make([]api.Registration, 0, batch)
 		for i := b * batch; i < (b+1)*batch; i++ {
-			r.Instances = append(r.Instances, pod(i%services, i))
+			r.Instances = append(r.Instances, podRegistration(i%services, i))
 		}
 		_, err := client.Call(ctx, s.c, &api.Register, r)
 		return err
 	})
 }
 
-// known gives how many instances a node knows.
-func known(ctx context.Context, n *process.Nekoq) (int, error) {
+// instanceCount returns the number of instances in a node's registry, according to its metrics.
+func instanceCount(ctx context.Context, n *process.Nekoq) (int, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/metrics", nil)
 	if err != nil {
 		return 0, err
@@ -113,13 +113,13 @@ func known(ctx context.Context, n *process.Nekoq) (int, error) {
 	return int(v), err
 }
 
-func awaitKnown(ctx context.Context, nodes []*process.Nekoq, count int) error {
+func awaitInstanceCount(ctx context.Context, nodes []*process.Nekoq, count int) error {
 	for _, n := range nodes {
 		err := process.Until(ctx, 5*time.Minute, func(ctx context.Context) error {
-			have, err := known(ctx, n)
-			if err == nil && have < count {
-				pause(ctx, 20*time.Millisecond) // asking costs the node too
-				err = fmt.Errorf("node %s knows %d of %d instances", n.ID, have, count)
+			got, err := instanceCount(ctx, n)
+			if err == nil && got < count {
+				pause(ctx, 20*time.Millisecond) // polling adds to the node's CPU time
+				err = fmt.Errorf("node %s knows %d of %d instances", n.ID, got, count)
 			}
 			return err
 		})
@@ -130,52 +130,53 @@ func awaitKnown(ctx context.Context, nodes []*process.Nekoq, count int) error {
 	return nil
 }
 
-func (s *settings) namingRegister(ctx context.Context, ours *nekoqSide) error {
+func (s *settings) measureRegistrations(ctx context.Context, neko *nekoqSide) error {
 	fmt.Printf("\n## Registrations, acknowledged by one of three nodes, until all three list them (memory only)\n\n| batch | instances | acknowledged/s | listed by all/s | server µs each |\n|---|---|---|---|---|\n")
-	at := 10_000_000 // numbers that no other part uses
+	next := 10_000_000 // instance numbers that no other benchmark uses
 	for _, x := range []struct{ batch, count int }{{50, 200_000}, {1, 50_000}} {
-		before, err := known(ctx, ours.nodes[0])
+		before, err := instanceCount(ctx, neko.nodes[0])
 		if err != nil {
 			return err
 		}
 
-		began, cpu := time.Now(), ours.cpu()
-		if err := ours.registerPods(ctx, at, at+x.count, x.batch, 1000); err != nil {
+		began, cpu := time.Now(), neko.cpu()
+		if err := neko.registerPods(ctx, next, next+x.count, x.batch, 1000); err != nil {
 			return err
 		}
 		acknowledged := time.Since(began)
-		if err := awaitKnown(ctx, ours.nodes, before+x.count); err != nil {
+		if err := awaitInstanceCount(ctx, neko.nodes, before+x.count); err != nil {
 			return err
 		}
 		listed := time.Since(began)
 
 		fmt.Printf("| %d | %d | %.0f | %.0f | %.1f |\n", x.batch, x.count, float64(x.count)/acknowledged.Seconds(), float64(x.count)/listed.Seconds(),
-			float64((ours.cpu()-cpu).Microseconds())/float64(x.count))
-		at += x.count
+			float64((neko.cpu()-cpu).Microseconds())/float64(x.count))
+		next += x.count
 	}
 	return nil
 }
 
-// namingMillion fills the cluster up, looks at the memory, and starts one node anew.
-func (s *settings) namingMillion(ctx context.Context, ours *nekoqSide) error {
+// measureManyInstances registers s.keys instances, prints the nodes' memory, and times the catch-up of a
+// restarted node.
+func (s *settings) measureManyInstances(ctx context.Context, neko *nekoqSide) error {
 	count := s.keys
-	began, cpu := time.Now(), ours.cpu()
-	if err := ours.registerPods(ctx, 0, count, 50, 10_000); err != nil {
+	began, cpu := time.Now(), neko.cpu()
+	if err := neko.registerPods(ctx, 0, count, 50, 10_000); err != nil {
 		return err
 	}
-	if err := awaitKnown(ctx, ours.nodes, count); err != nil {
+	if err := awaitInstanceCount(ctx, neko.nodes, count); err != nil {
 		return err
 	}
 	fmt.Printf("\n## %d instances on each of three nodes\n\nListed by all after %v, with %.1f µs of the servers' processor time each\n",
-		count, time.Since(began).Round(time.Millisecond), float64((ours.cpu()-cpu).Microseconds())/float64(count))
+		count, time.Since(began).Round(time.Millisecond), float64((neko.cpu()-cpu).Microseconds())/float64(count))
 	pause(ctx, time.Minute)
 	fmt.Print("Memory a minute after the last registration, not backed by files:")
-	for _, n := range ours.nodes {
+	for _, n := range neko.nodes {
 		_, anon := n.Memory()
 		fmt.Printf(" %d MiB", anon>>20)
 	}
 
-	last := ours.nodes[2]
+	last := neko.nodes[2]
 	last.Stop()
 	began = time.Now()
 	if err := last.Start("--set", "telemetry.log_level=warn"); err != nil {
@@ -185,35 +186,35 @@ func (s *settings) namingMillion(ctx context.Context, ours *nekoqSide) error {
 		return err
 	}
 	up := time.Since(began)
-	if err := namingReady(ctx, last); err != nil {
+	if err := awaitDiscoveryReady(ctx, last); err != nil {
 		return err
 	}
 	ready := time.Since(began)
-	have, err := known(ctx, last)
+	got, err := instanceCount(ctx, last)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("\nA node that starts empty: process up after %v, ready with %d instances after %v, with %v of its own processor time\n",
-		up.Round(time.Millisecond), have, ready.Round(time.Millisecond), last.CPU())
+		up.Round(time.Millisecond), got, ready.Round(time.Millisecond), last.CPU())
 	return nil
 }
 
-func (s *settings) namingQuery(ctx context.Context) error {
-	ours, err := s.startCluster(ctx, "query", 0) // what is measured is the door and the registry
+func (s *settings) measureDiscoveryQuery(ctx context.Context) error {
+	neko, err := s.startCluster(ctx, "query", 0) // a LocalSwitch, to measure only the listener and the registry
 	if err != nil {
 		return err
 	}
-	defer ours.close()
+	defer neko.close()
 	r := &api.RegisterRequest{Client: "ten", Times: api.Times{Forever: true}}
 	for i := range 10 {
-		x := pod(0, i)
-		x.Service, x.Metadata = "ten", nil // net/http writes what is above 4 KiB in two pieces
+		x := podRegistration(0, i)
+		x.Service, x.Metadata = "ten", nil // net/http needs two writes for a response above 4 KiB
 		r.Instances = append(r.Instances, x)
 	}
-	if _, err := client.Call(ctx, ours.c, &api.Register, r); err != nil {
+	if _, err := client.Call(ctx, neko.c, &api.Register, r); err != nil {
 		return err
 	}
-	answer, err := client.Call(ctx, ours.c, &api.Query, &api.QueryRequest{Service: "ten"})
+	resp, err := client.Call(ctx, neko.c, &api.Query, &api.QueryRequest{Service: "ten"})
 	if err != nil {
 		return err
 	}
@@ -229,15 +230,15 @@ func (s *settings) namingQuery(ctx context.Context) error {
 	if err := process.Until(ctx, 20*time.Second, func(ctx context.Context) error { return httpReady(ctx, "http://"+addrs[0]+"/kv/x") }); err != nil {
 		return err
 	}
-	if err := awaitKnown(ctx, ours.nodes, 10); err != nil {
+	if err := awaitInstanceCount(ctx, neko.nodes, 10); err != nil {
 		return err
 	}
 
-	size := len(answer.JSON())
+	size := len(resp.JSON())
 	printHeader(fmt.Sprintf("Query of a service with 10 instances (%d bytes) over HTTP beside a bare gin handler with the same bytes", size))
 	path := fmt.Sprintf("/bytes/%d", size)
 	for _, clients := range s.clients {
-		a, err := newHTTPConns(ours.httpAddrs()[:1], clients)
+		a, err := newHTTPConns(neko.httpAddrs()[:1], clients)
 		if err != nil {
 			return err
 		}
@@ -247,7 +248,7 @@ func (s *settings) namingQuery(ctx context.Context) error {
 		}
 		query, bare := getRequest("/v1/naming/services/ten/instances"), getRequest(path)
 		err = s.compare(ctx, "query", clients,
-			side{"nekoq", func(_ context.Context, w, _ int) error { return a.do(w, query) }, ours.nodes[0].CPU},
+			side{"nekoq", func(_ context.Context, w, _ int) error { return a.do(w, query) }, neko.nodes[0].CPU},
 			side{"gin", func(_ context.Context, w, _ int) error { return b.do(w, bare) }, gin.CPU})
 		a.close()
 		b.close()
@@ -258,29 +259,29 @@ func (s *settings) namingQuery(ctx context.Context) error {
 	return nil
 }
 
-// namingFollowers counts the time from a registration at the first node until followers of the
-// others have the list.
-func (s *settings) namingFollowers(ctx context.Context, ours *nekoqSide) error {
-	const followers, changes = 10_000, 10
+// measureDiscoveryWatchers measures the time from a registration on the first node until watchers on the
+// other nodes receive the new list.
+func (s *settings) measureDiscoveryWatchers(ctx context.Context, neko *nekoqSide) error {
+	const watchers, changes = 10_000, 10
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var running sync.WaitGroup
-	defer running.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
 
 	var mu sync.Mutex
-	var took []time.Duration
-	var sent atomic.Int64 // Unix nanoseconds of the present change
-	var port atomic.Int64 // that it set
-	arrived, opened := make(chan struct{}, followers), make(chan error, followers)
-	for i, n := range []*process.Nekoq{ours.nodes[1], ours.nodes[2]} {
+	var latencies []time.Duration
+	var sent atomic.Int64 // time of the current change, in Unix nanoseconds
+	var port atomic.Int64 // port set by the current change
+	arrived, opened := make(chan struct{}, watchers), make(chan error, watchers)
+	for i, n := range []*process.Nekoq{neko.nodes[1], neko.nodes[2]} {
 		c, err := client.New(client.Config{Endpoints: []string{n.Native}, Timeout: time.Minute})
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		for range followers / 2 {
-			running.Go(func() {
+		for range watchers / 2 {
+			wg.Go(func() {
 				m, err := client.Watch(ctx, c, &api.Watch, func() *api.WatchRequest {
 					return &api.WatchRequest{QueryRequest: api.QueryRequest{Service: "followed", Subscriber: fmt.Sprint("node ", i)}}
 				})
@@ -298,57 +299,56 @@ func (s *settings) namingFollowers(ctx context.Context, ours *nekoqSide) error {
 					}
 					d := time.Duration(time.Now().UnixNano() - sent.Load())
 					mu.Lock()
-					took = append(took, d)
+					latencies = append(latencies, d)
 					mu.Unlock()
 					arrived <- struct{}{}
 				}
 			})
 		}
 	}
-	for range followers {
+	for range watchers {
 		if err := <-opened; err != nil {
 			return err
 		}
 	}
 
-	first, err := client.New(client.Config{Endpoints: []string{ours.nodes[0].Native}})
+	first, err := client.New(client.Config{Endpoints: []string{neko.nodes[0].Native}})
 	if err != nil {
 		return err
 	}
 	defer first.Close()
 	for i := range changes {
-		x := pod(0, 0)
+		x := podRegistration(0, 0)
 		x.Service, x.Port = "followed", i+1
 		port.Store(int64(i + 1))
 		sent.Store(time.Now().UnixNano())
 		if _, err := client.Call(ctx, first, &api.Register, &api.RegisterRequest{Client: "one", Instances: []api.Registration{x}}); err != nil {
 			return err
 		}
-		for range followers {
+		for range watchers {
 			select {
 			case <-arrived:
 			case <-time.After(time.Minute):
 				return fmt.Errorf("a change did not reach all followers within a minute")
 			}
 		}
-		pause(ctx, 3*time.Second) // the next one is told at once again
+		pause(ctx, 3*time.Second) // so that the next notification is not delayed for coalescing
 	}
-	slices.Sort(took)
+	slices.Sort(latencies)
 	fmt.Printf("\n## A change on one node on its way to %d followers of the two others\n\nUntil a follower has the list: p50 %v, p99 %v, longest %v (%d changes)\n",
-		followers, took[len(took)/2].Round(time.Millisecond), took[len(took)*99/100].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond), changes)
+		watchers, latencies[len(latencies)/2].Round(time.Millisecond), latencies[len(latencies)*99/100].Round(time.Millisecond), latencies[len(latencies)-1].Round(time.Millisecond), changes)
 	return nil
 }
 
-// namingPuts compares puts of the warehouse without and beside 200,000 instances that are kept
-// alive by 4,000 clients.
-func (s *settings) namingPuts(ctx context.Context, ours *nekoqSide) error {
-	const clients, each = 4000, 50
+// measurePutsWithHeartbeats compares key-value puts with and without 4,000 clients that keep 200,000 instances alive.
+func (s *settings) measurePutsWithHeartbeats(ctx context.Context, neko *nekoqSide) error {
+	const clients, instancesPerClient = 4000, 50
 	value := []byte(strings.Repeat("v", 256))
-	put := func(ctx context.Context, w, n int) error { return ours.put(ctx, key(w, n), value) }
+	put := func(ctx context.Context, w, n int) error { return neko.put(ctx, key(w, n), value) }
 	measure := func(name string) error {
 		var runs []measurement
 		for range s.rounds {
-			r, err := runLoad(ctx, 64, s.duration, put, ours.cpu)
+			r, err := runLoad(ctx, 64, s.duration, put, neko.cpu)
 			if err != nil {
 				return err
 			}
@@ -364,39 +364,39 @@ func (s *settings) namingPuts(ctx context.Context, ours *nekoqSide) error {
 	}
 	for c := range clients {
 		r := &api.RegisterRequest{Client: fmt.Sprint("beside-", c)}
-		for i := range each {
-			r.Instances = append(r.Instances, pod((c*each+i)%1000, 5_000_000+c*each+i))
+		for i := range instancesPerClient {
+			r.Instances = append(r.Instances, podRegistration((c*instancesPerClient+i)%1000, 5_000_000+c*instancesPerClient+i))
 		}
-		if _, err := client.Call(ctx, ours.c, &api.Register, r); err != nil {
+		if _, err := client.Call(ctx, neko.c, &api.Register, r); err != nil {
 			return err
 		}
 	}
 
-	beating, stop := context.WithCancel(ctx)
+	heartbeatCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	var running sync.WaitGroup
-	var late atomic.Int64
-	running.Go(func() {
+	var wg sync.WaitGroup
+	var failedHeartbeats atomic.Int64
+	wg.Go(func() {
 		ticker := time.NewTicker(5 * time.Second / clients)
 		defer ticker.Stop()
-		for c := 0; beating.Err() == nil; c = (c + 1) % clients {
+		for c := 0; heartbeatCtx.Err() == nil; c = (c + 1) % clients {
 			<-ticker.C
-			running.Go(func() { // one after the other they would come too late on a busy machine
-				_, err := client.Call(beating, ours.c, &api.Heartbeat, &api.HeartbeatRequest{Client: fmt.Sprint("beside-", c)})
-				if err != nil && beating.Err() == nil {
-					late.Add(1)
+			wg.Go(func() { // sequential heartbeats would fall behind on a busy machine
+				_, err := client.Call(heartbeatCtx, neko.c, &api.Heartbeat, &api.HeartbeatRequest{Client: fmt.Sprint("beside-", c)})
+				if err != nil && heartbeatCtx.Err() == nil {
+					failedHeartbeats.Add(1)
 				}
 			})
 		}
 	})
 	err := measure("200,000 instances of 4,000 clients")
 	stop()
-	running.Wait()
-	if n := late.Load(); n > 0 {
+	wg.Wait()
+	if n := failedHeartbeats.Load(); n > 0 {
 		fmt.Printf("\n%d heartbeats failed: the machine is too busy for this comparison\n", n)
 	}
 	for c := range clients {
-		if _, e := client.Call(ctx, ours.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: fmt.Sprint("beside-", c)}); err == nil {
+		if _, e := client.Call(ctx, neko.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: fmt.Sprint("beside-", c)}); err == nil {
 			err = e
 		}
 	}

@@ -12,31 +12,33 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// The noisy neighbour: so many callers ask as fast as they can, and may make noisyRate requests a second.
+// The noisy neighbour is a client at noisyAddr whose noisyCallers goroutines send requests without pause.
+// Its rate limit, if set, is noisyRate requests per second. The measured client has regularCallers
+// goroutines.
 const (
-	noisyAddr    = "127.0.0.5"
-	noisyCallers = 800
-	noisyRate    = 500
-	politeOnes   = 8
+	noisyAddr      = "127.0.0.5"
+	noisyCallers   = 800
+	noisyRate      = 500
+	regularCallers = 8
 )
 
-// noisy measures what a client loses beside one that asks without pause. With a rate limit for
-// that one, others should lose a fifth of their throughput at most.
-func (s *settings) noisy(ctx context.Context) error {
-	printHeader(fmt.Sprintf("%d callers alone and beside %d that have %d requests a second", politeOnes, noisyCallers, noisyRate))
+// measureNoisyNeighbour measures how much throughput a client loses to a noisy neighbour. If the
+// neighbour is rate-limited, the loss should be at most a fifth.
+func (s *settings) measureNoisyNeighbour(ctx context.Context) error {
+	printHeader(fmt.Sprintf("%d callers alone and beside %d that have %d requests a second", regularCallers, noisyCallers, noisyRate))
 	for _, limited := range []bool{true, false} {
-		set, word := append([]string{}, s.set...), "no limit"
+		set, label := append([]string{}, s.set...), "no limit"
 		if limited {
-			set, word = append(set, fmt.Sprintf(`limits.rules=["%d/s from %s"]`, noisyRate, noisyAddr)), "limit"
+			set, label = append(set, fmt.Sprintf(`limits.rules=["%d/s from %s"]`, noisyRate, noisyAddr)), "limit"
 		}
-		if err := s.besideNoise(ctx, word, set); err != nil {
+		if err := s.compareWithNoise(ctx, label, set); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *settings) besideNoise(ctx context.Context, word string, set []string) error {
+func (s *settings) compareWithNoise(ctx context.Context, label string, set []string) error {
 	dir := filepath.Join(s.dir, "noisy")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -50,7 +52,7 @@ func (s *settings) besideNoise(ctx context.Context, word string, set []string) e
 	if err := node.put(ctx, "polite", value); err != nil {
 		return err
 	}
-	loud, err := client.New(client.Config{
+	noisyClient, err := client.New(client.Config{
 		Endpoints: process.Endpoints(node.nodes),
 		Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(noisyAddr)}}
@@ -60,7 +62,7 @@ func (s *settings) besideNoise(ctx context.Context, word string, set []string) e
 	if err != nil {
 		return err
 	}
-	defer loud.Close()
+	defer noisyClient.Close()
 
 	get := func(ctx context.Context, _, _ int) error { return node.get(ctx, "polite") }
 	put := func(ctx context.Context, w, _ int) error { return node.put(ctx, fmt.Sprint("polite/", w), value) }
@@ -71,7 +73,7 @@ func (s *settings) besideNoise(ctx context.Context, word string, set []string) e
 			for w := range noisyCallers {
 				callers.Go(func() {
 					for ctx.Err() == nil {
-						_ = do(ctx, w) // it is refused now and then
+						_ = do(ctx, w) // rejections are expected
 					}
 				})
 			}
@@ -79,13 +81,13 @@ func (s *settings) besideNoise(ctx context.Context, word string, set []string) e
 		}
 	}
 
-	loudGet := noise(func(ctx context.Context, _ int) error { _, err := loud.KV().Get(ctx, "polite"); return err })
-	loudPut := noise(func(ctx context.Context, w int) error {
-		_, err := loud.KV().Put(ctx, fmt.Sprint("noisy/", w), value)
+	noisyGets := noise(func(ctx context.Context, _ int) error { _, err := noisyClient.KV().Get(ctx, "polite"); return err })
+	noisyPuts := noise(func(ctx context.Context, w int) error {
+		_, err := noisyClient.KV().Put(ctx, fmt.Sprint("noisy/", w), value)
 		return err
 	})
-	if err := s.compareWithBackground(ctx, "get, "+word, politeOnes, side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, loudGet); err != nil {
+	if err := s.compareWithBackground(ctx, "get, "+label, regularCallers, side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, noisyGets); err != nil {
 		return err
 	}
-	return s.compareWithBackground(ctx, "put, "+word, politeOnes, side{"beside", put, node.cpu}, side{"alone", put, node.cpu}, loudPut)
+	return s.compareWithBackground(ctx, "put, "+label, regularCallers, side{"beside", put, node.cpu}, side{"alone", put, node.cpu}, noisyPuts)
 }

@@ -15,17 +15,17 @@ const keySpace = 10_000
 func key(worker, n int) string { return fmt.Sprintf("bench/%08d", (worker*7919+n)%keySpace) }
 
 // kv compares durable puts and linearizable gets of 256 B with etcd.
-func (s *settings) kv(ctx context.Context) error {
+func (s *settings) measureKV(ctx context.Context) error {
 	value := bytes.Repeat([]byte("v"), 256)
 	for _, nodes := range s.nodes {
-		if err := s.kvNodes(ctx, nodes, value); err != nil {
+		if err := s.measureKVOnCluster(ctx, nodes, value); err != nil {
 			return fmt.Errorf("%d nodes: %w", nodes, err)
 		}
 	}
 	return nil
 }
 
-func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
+func (s *settings) measureKVOnCluster(ctx context.Context, nodes int, value []byte) error {
 	neko, err := s.startCluster(ctx, fmt.Sprintf("kv%d", nodes), nodes)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 
 	printHeader(fmt.Sprintf("keys, %d node(s), 256 B values; NekoQ: Raft log synced on a majority before the response; etcd: write-ahead log synced on a majority before the response", nodes))
 	for _, clients := range s.clients {
-		err := s.againstEtcd(ctx, "put, Go client", clients,
+		err := s.compareWithEtcd(ctx, "put, Go client", clients,
 			side{"nekoq", func(ctx context.Context, worker, n int) error { return neko.put(ctx, key(worker, n), value) }, neko.cpu},
 			etcd, func(ctx context.Context, worker, n int) error { return etcd.put(ctx, worker, key(worker, n), value) })
 		if err != nil {
@@ -50,7 +50,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 
 	for i := range keySpace { // gets must find every key
 		if i%64 == 0 {
-			err = fill(ctx, i, min(i+64, keySpace), func(ctx context.Context, i int) error {
+			err = parallelFor(ctx, i, min(i+64, keySpace), func(ctx context.Context, i int) error {
 				k := key(0, i)
 				if err := neko.put(ctx, k, value); err != nil {
 					return err
@@ -64,7 +64,7 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 	}
 
 	for _, clients := range s.clients {
-		err := s.againstEtcd(ctx, "linearizable get, Go client", clients,
+		err := s.compareWithEtcd(ctx, "linearizable get, Go client", clients,
 			side{"nekoq", func(ctx context.Context, worker, n int) error { return neko.get(ctx, key(worker, n)) }, neko.cpu},
 			etcd, func(ctx context.Context, worker, n int) error { return etcd.get(ctx, worker, key(worker, n)) })
 		if err != nil {
@@ -78,13 +78,13 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 			return err
 		}
 
-		err = s.againstEtcd(ctx, "put, REST", clients,
+		err = s.compareWithEtcd(ctx, "put, REST", clients,
 			side{"nekoq", func(_ context.Context, worker, n int) error {
 				return conns.do(worker, putRequest("/v1/warehouse/kv/"+key(worker, n), value))
 			}, neko.cpu},
 			etcd, func(ctx context.Context, worker, n int) error { return etcd.put(ctx, worker, key(worker, n), value) })
 		if err == nil {
-			err = s.againstEtcd(ctx, "linearizable get, REST", clients,
+			err = s.compareWithEtcd(ctx, "linearizable get, REST", clients,
 				side{"nekoq", func(_ context.Context, worker, n int) error {
 					return conns.do(worker, getRequest("/v1/warehouse/kv/"+key(worker, n)+"?raw=true"))
 				}, neko.cpu},
@@ -96,23 +96,22 @@ func (s *settings) kvNodes(ctx context.Context, nodes int, value []byte) error {
 		}
 	}
 
-	return s.printEntrySize(ctx, neko)
+	return s.printCommandsPerEntry(ctx, neko)
 }
 
-// againstEtcd compares a with etcd, whose client uses as many connections as suit
-// it best.
-func (s *settings) againstEtcd(ctx context.Context, what string, clients int, a side, etcd *etcdSide, f op) error {
+// compareWithEtcd compares side a with f on etcd, after choosing the number of connections at which etcd is fastest.
+func (s *settings) compareWithEtcd(ctx context.Context, opName string, clients int, a side, etcd *etcdSide, f op) error {
 	if s.only == "" || s.only == "etcd" {
 		if err := etcd.tuneConnections(ctx, clients, max(s.duration/4, 100*time.Millisecond), f); err != nil {
-			return fmt.Errorf("%s, %d clients, etcd: %w", what, clients, err)
+			return fmt.Errorf("%s, %d clients, etcd: %w", opName, clients, err)
 		}
 	}
-	return s.compare(ctx, what, clients, a, side{"etcd", f, etcd.cpu})
+	return s.compare(ctx, opName, clients, a, side{"etcd", f, etcd.cpu})
 }
 
-// rest compares a cheap REST read with a bare gin handler: LocalSwitch, so that
-// what is measured is the door and the state.
-func (s *settings) rest(ctx context.Context) error {
+// measureREST compares cheap REST reads with a bare gin handler. It uses a LocalSwitch, so that only the
+// listener and the state machine are measured.
+func (s *settings) measureREST(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "rest", 0)
 	if err != nil {
 		return err
@@ -168,7 +167,7 @@ func (s *settings) rest(ctx context.Context) error {
 
 // startUp prints the time from the start of the process until it is ready, and
 // the memory of an idle LocalSwitch.
-func (s *settings) startUp(ctx context.Context) error {
+func (s *settings) measureStartup(ctx context.Context) error {
 	fmt.Println("\n## start and idle memory of LocalSwitch (built binary, empty data folder)")
 	neko, err := s.startCluster(ctx, "start", 0)
 	if err != nil {
@@ -189,8 +188,8 @@ func (s *settings) startUp(ctx context.Context) error {
 	return nil
 }
 
-// million compares memory and restart with many keys.
-func (s *settings) million(ctx context.Context) error {
+// measureManyKeys loads s.keys keys into NekoQ and etcd, and compares their memory use and restart time.
+func (s *settings) measureManyKeys(ctx context.Context) error {
 	fmt.Printf("\n## %d keys of 256 B, one node, synced as above; memory in MiB resident (of it not backed by files)\n\n", s.keys)
 	format := "| %-5s | %8s | %9s | %6s | %-12s | %-12s | %8s | %-13s |\n"
 	fmt.Printf(format, "side", "puts/s", "server µs", "peak", "after load", "10 s later", "restart", "after restart")
@@ -199,14 +198,14 @@ func (s *settings) million(ctx context.Context) error {
 		if s.only != "" && s.only != name {
 			continue
 		}
-		if err := s.millionOf(ctx, name, format); err != nil {
+		if err := s.measureManyKeysOfSide(ctx, name, format); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// store is what the million part needs of a side.
+// store is the view of a side that measureManyKeys needs.
 type store interface {
 	put(ctx context.Context, worker int, key string, value []byte) error
 	server() *process.Process
@@ -215,65 +214,65 @@ type store interface {
 	close()
 }
 
-func (s *settings) millionOf(ctx context.Context, name, format string) error {
-	var x store
+func (s *settings) measureManyKeysOfSide(ctx context.Context, name, format string) error {
+	var db store
 	if name == "nekoq" {
 		neko, err := s.startCluster(ctx, "million", 1)
 		if err != nil {
 			return err
 		}
-		x = nekoqStore{neko}
+		db = nekoqStore{neko}
 	} else {
 		etcd, err := s.startEtcd(ctx, 1)
 		if err != nil {
 			return err
 		}
-		x = etcd
+		db = etcd
 	}
-	defer x.close()
+	defer db.close()
 
 	memory := func() string {
-		rss, anon := x.server().Memory()
+		rss, anon := db.server().Memory()
 		return fmt.Sprintf("%d (%d)", rss>>20, anon>>20)
 	}
 
 	value := bytes.Repeat([]byte("v"), 256)
-	began, cpu := time.Now(), x.cpu()
-	err := fill(ctx, 0, s.keys, func(ctx context.Context, i int) error {
+	began, cpu := time.Now(), db.cpu()
+	err := parallelFor(ctx, 0, s.keys, func(ctx context.Context, i int) error {
 		n := i
-		if s.scatter { // a bijection of the numbers below 2^32, so keys come in no order
+		if s.scatter { // a bijection on uint32, so keys are unique but unordered
 			n = int(uint32(i) * 2654435761)
 		}
-		return x.put(ctx, i, fmt.Sprintf("m/%010d", n), value)
+		return db.put(ctx, i, fmt.Sprintf("m/%010d", n), value)
 	})
 	if err != nil {
 		return err
 	}
-	filled := time.Since(began)
-	cpu = x.cpu() - cpu
+	loadTime := time.Since(began)
+	cpu = db.cpu() - cpu
 
-	peak, loaded := x.server().Peak()>>20, memory()
+	peak, loaded := db.server().Peak()>>20, memory()
 	pause(ctx, 10*time.Second)
 	later := memory()
 
-	d, err := x.restart(ctx)
+	d, err := db.restart(ctx)
 	if err != nil {
 		return err
 	}
 
-	fmt.Printf(format, name, fmt.Sprintf("%.0f", float64(s.keys)/filled.Seconds()),
+	fmt.Printf(format, name, fmt.Sprintf("%.0f", float64(s.keys)/loadTime.Seconds()),
 		fmt.Sprintf("%.1f", float64(cpu.Microseconds())/float64(s.keys)), fmt.Sprint(peak), loaded, later,
 		d.Round(time.Millisecond), memory())
 	return nil
 }
 
-// fill calls f for every number of [from, to) from 512 goroutines.
-func fill(ctx context.Context, from, to int, f func(ctx context.Context, i int) error) error {
-	return fillWith(ctx, 512, from, to, f)
+// parallelFor calls f for every number in [from, to) from 512 goroutines, and returns the first error.
+func parallelFor(ctx context.Context, from, to int, f func(ctx context.Context, i int) error) error {
+	return parallelForN(ctx, 512, from, to, f)
 }
 
-// fillWith is fill from so many goroutines.
-func fillWith(ctx context.Context, workers, from, to int, f func(ctx context.Context, i int) error) error {
+// parallelForN is parallelFor with the given number of goroutines.
+func parallelForN(ctx context.Context, workers, from, to int, f func(ctx context.Context, i int) error) error {
 	workers = min(workers, to-from)
 	errs := make(chan error, workers)
 	for w := range workers {

@@ -229,7 +229,7 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 		return err
 	}
 
-	return fill(ctx, 0, batchClients, func(_ context.Context, worker int) (err error) {
+	return parallelFor(ctx, 0, batchClients, func(_ context.Context, worker int) (err error) {
 		if unacked[worker] > 0 {
 			err = q.channels[worker].Ack(last[worker], true)
 		}

@@ -8,20 +8,20 @@ import (
 	"os/exec"
 )
 
-func (s *settings) pythonSDK(ctx context.Context) error {
+func (s *settings) measurePythonSDK(ctx context.Context) error {
 	const dir, script = "client/python", `PYTHONPATH=src python3 -B bench.py "$1"`
-	if err := s.sdk(ctx, "Python", dir, script); err != nil {
+	if err := s.runSDKBenchmark(ctx, "Python", dir, script); err != nil {
 		return err
 	}
-	return s.sdk(ctx, "Python with asyncio", dir, script+" --asyncio")
+	return s.runSDKBenchmark(ctx, "Python with asyncio", dir, script+" --asyncio")
 }
 
-func (s *settings) typeScriptSDK(ctx context.Context) error {
-	return s.sdk(ctx, "TypeScript", "client/typescript", `{ npm ci --ignore-scripts --silent && npm run --silent build; } >&2 && node bench.mjs "$1"`)
+func (s *settings) measureTypeScriptSDK(ctx context.Context) error {
+	return s.runSDKBenchmark(ctx, "TypeScript", "client/typescript", `{ npm ci --ignore-scripts --silent && npm run --silent build; } >&2 && node bench.mjs "$1"`)
 }
 
-// sdk runs an SDK's own benchmark against a LocalSwitch, whose URL is the script's argument.
-func (s *settings) sdk(ctx context.Context, language, dir, script string) error {
+// runSDKBenchmark runs an SDK's own benchmark against a LocalSwitch, whose URL is the script's argument.
+func (s *settings) runSDKBenchmark(ctx context.Context, language, dir, script string) error {
 	neko, err := s.startCluster(ctx, "sdk-"+language, 0)
 	if err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// betweenNodes compares three nodes without TLS between them and three with. The doors for clients have none.
-func (s *settings) betweenNodes(ctx context.Context) error {
+// measurePeerTLS compares three-node clusters with and without TLS between the nodes. Clients do not use TLS.
+func (s *settings) measurePeerTLS(ctx context.Context) error {
 	plain, err := s.startCluster(ctx, "peers-plain", 3)
 	if err != nil {
 		return err
@@ -25,15 +25,15 @@ func (s *settings) betweenNodes(ctx context.Context) error {
 	}
 	defer secured.close()
 
-	// An insecure cluster is secured while it runs.
+	// Both clusters start without TLS. Enable it on the second while it runs.
 	began := time.Now()
 	if _, err := client.Call(ctx, secured.c, &peerapi.ChangeSecurity, &peerapi.SecurityRequest{Change: "secure"}); err != nil {
 		return err
 	}
 	err = process.Until(ctx, time.Minute, func(ctx context.Context) error {
-		now, err := client.Call(ctx, secured.c, &peerapi.GetSecurity, &operation.Empty{})
-		if err == nil && now.Phase != "secure" {
-			err = fmt.Errorf("the cluster waits for %s", now.WaitsFor)
+		status, err := client.Call(ctx, secured.c, &peerapi.GetSecurity, &operation.Empty{})
+		if err == nil && status.Phase != "secure" {
+			err = fmt.Errorf("the cluster waits for %s", status.WaitsFor)
 		}
 		return err
 	})

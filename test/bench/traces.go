@@ -266,14 +266,14 @@ func (s *settings) putsBesideSpans(ctx context.Context) error {
 
 	var alone, beside, rates []float64
 	for range s.rounds {
-		result, err := runLoad(ctx, politeOnes, s.duration, put, nil)
+		result, err := runLoad(ctx, regularCallers, s.duration, put, nil)
 		if err != nil {
 			return err
 		}
 		alone = append(alone, result.p99.Seconds()*1e6)
 
 		stop := r.flow(ctx, requests)
-		result, err = runLoad(ctx, politeOnes, s.duration, put, nil)
+		result, err = runLoad(ctx, regularCallers, s.duration, put, nil)
 		rate, flowErr := stop()
 		if err := errors.Join(err, flowErr); err != nil {
 			return err
@@ -281,7 +281,7 @@ func (s *settings) putsBesideSpans(ctx context.Context) error {
 		beside, rates = append(beside, result.p99.Seconds()*1e6), append(rates, rate)
 	}
 
-	fmt.Printf("\n## p99 of the puts of %d callers\n\n", politeOnes)
+	fmt.Printf("\n## p99 of the puts of %d callers\n\n", regularCallers)
 	w := newTable()
 	fmt.Fprintf(w, "alone\t%.0f µs\nbeside %.0f spans a second\t%.0f µs\n", medianOf(alone), medianOf(rates), medianOf(beside))
 	fmt.Fprintf(w, "ratio (goal: at most 1.5)\t%.2f\n", medianOf(beside)/medianOf(alone))

@@ -17,10 +17,10 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// measureTrust measures what identities and the audit cost, and how soon a secure cluster is there.
-func (s *settings) measureTrust(ctx context.Context) error {
+// measureSecurity measures the cost of authentication and of the audit log, and the time to set up a secure cluster.
+func (s *settings) measureSecurity(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		if err := s.compareIdentities(ctx, nodes); err != nil {
+		if err := s.compareAuthentication(ctx, nodes); err != nil {
 			return err
 		}
 		if err := s.compareAudit(ctx, nodes); err != nil {
@@ -28,42 +28,42 @@ func (s *settings) measureTrust(ctx context.Context) error {
 		}
 	}
 
-	if err := s.judgeWatchesAnew(ctx); err != nil {
+	if err := s.measureWatchReauthorization(ctx); err != nil {
 		return err
 	}
-	return s.timeReadme(ctx)
+	return s.timeReadmeSetup(ctx)
 }
 
-// benchRules are those of the user who makes the load. Only the last allows its keys.
+// benchRules are the permissions of the user who generates the load. Only the last rule allows the benchmark's keys.
 var benchRules = []string{
 	"allow read,write key/shop/*", "deny read,write key/shop/secret/*", "allow read key/billing/*", "allow read,write key/teams/a/*",
 	"allow read key/teams/b/*", "deny write key/bench/frozen/*", "deny read,write key/bench/secret/*", "allow write topic/orders",
 	"allow read service", "allow read config/eu/shop/*", "allow read secret/shop/*", "allow read,write key/bench/*",
 }
 
-// securedSide has identities on. Its client c is a user with benchRules.
+// securedSide is a cluster with authentication enabled. Its client c acts as a user with benchRules.
 type securedSide struct {
 	*nekoqSide
 	root *client.Client
 }
 
-func (s *settings) securedCluster(ctx context.Context, name string, nodes int, set ...string) (*securedSide, error) {
-	with := *s
-	with.set = slices.Concat(s.set, set)
-	neko, err := with.startCluster(ctx, name, nodes)
+func (s *settings) startSecuredCluster(ctx context.Context, name string, nodes int, set ...string) (*securedSide, error) {
+	extended := *s
+	extended.set = slices.Concat(s.set, set)
+	neko, err := extended.startCluster(ctx, name, nodes)
 	if err != nil {
 		return nil, err
 	}
 
 	secured := &securedSide{nekoqSide: neko}
-	if err := secured.enableIdentities(ctx); err != nil {
+	if err := secured.enableAuthentication(ctx); err != nil {
 		secured.close()
 		return nil, err
 	}
 	return secured, nil
 }
 
-func (s *securedSide) enableIdentities(ctx context.Context) (err error) {
+func (s *securedSide) enableAuthentication(ctx context.Context) (err error) {
 	if s.root, err = s.createUser(ctx, "root"); err != nil {
 		return err
 	}
@@ -75,10 +75,10 @@ func (s *securedSide) enableIdentities(ctx context.Context) (err error) {
 		return err
 	}
 
-	nobody := s.c
-	defer nobody.Close()
+	anonymous := s.c
+	defer anonymous.Close()
 	s.c = user
-	if _, err := client.Call(ctx, nobody, &api.Enable, &api.EnableRequest{}); err != nil {
+	if _, err := client.Call(ctx, anonymous, &api.Enable, &api.EnableRequest{}); err != nil {
 		return err
 	}
 
@@ -88,7 +88,7 @@ func (s *securedSide) enableIdentities(ctx context.Context) (err error) {
 	return nil
 }
 
-// createUser makes a user with the role of the same name, and a client that shows its token.
+// createUser creates a user with the role of the same name, and returns a client that sends the user's token.
 func (s *securedSide) createUser(ctx context.Context, name string) (*client.Client, error) {
 	if _, err := client.Call(ctx, s.c, &api.SetUser, &api.SetUserRequest{User: name, Password: new(rand.Text()), Roles: &[]string{name}}); err != nil {
 		return nil, err
@@ -112,13 +112,13 @@ func (s *securedSide) close() {
 	s.nekoqSide.close()
 }
 
-func (s *settings) compareIdentities(ctx context.Context, nodes int) error {
+func (s *settings) compareAuthentication(ctx context.Context, nodes int) error {
 	const gets, puts = "identities, get", "identities, put"
 	if !s.opSelected(gets) && !s.opSelected(puts) {
 		return nil
 	}
 
-	on, err := s.securedCluster(ctx, "identities-on", nodes)
+	on, err := s.startSecuredCluster(ctx, "identities-on", nodes)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (s *settings) compareIdentities(ctx context.Context, nodes int) error {
 	}
 	defer off.close()
 
-	err = fill(ctx, 0, keySpace, func(ctx context.Context, i int) error {
+	err = parallelFor(ctx, 0, keySpace, func(ctx context.Context, i int) error {
 		return errors.Join(on.putKey(ctx, 0, i), off.putKey(ctx, 0, i))
 	})
 	if err != nil {
@@ -164,12 +164,12 @@ func (s *settings) compareAudit(ctx context.Context, nodes int) error {
 		return nil
 	}
 
-	on, err := s.securedCluster(ctx, "audit-on", nodes, "audit.enabled=true")
+	on, err := s.startSecuredCluster(ctx, "audit-on", nodes, "audit.enabled=true")
 	if err != nil {
 		return err
 	}
 	defer on.close()
-	off, err := s.securedCluster(ctx, "audit-off", nodes, "audit.enabled=false")
+	off, err := s.startSecuredCluster(ctx, "audit-off", nodes, "audit.enabled=false")
 	if err != nil {
 		return err
 	}
@@ -186,35 +186,35 @@ func (s *settings) compareAudit(ctx context.Context, nodes int) error {
 
 const openWatches = 10_000
 
-// judgeWatchesAnew tells what it costs the server to change the role of a user who has many watches.
-func (s *settings) judgeWatchesAnew(ctx context.Context) error {
+// measureWatchReauthorization prints the server's CPU time for changing the role of a user who has many open watches.
+func (s *settings) measureWatchReauthorization(ctx context.Context) error {
 	if !s.opSelected("watches") {
 		return nil
 	}
-	neko, err := s.securedCluster(ctx, "watches", 1, fmt.Sprint("native.max_streams=", openWatches+100))
+	neko, err := s.startSecuredCluster(ctx, "watches", 1, fmt.Sprint("native.max_streams=", openWatches+100))
 	if err != nil {
 		return err
 	}
 	defer neko.close()
-	without, err := neko.costOfRoleChange(ctx)
+	withoutWatches, err := neko.costOfRoleChange(ctx)
 	if err != nil {
 		return err
 	}
 
-	watches := make([]*client.KeyWatch, openWatches) // they end with their client
-	err = fill(ctx, 0, openWatches, func(ctx context.Context, i int) (err error) {
+	watches := make([]*client.KeyWatch, openWatches) // closed with their client
+	err = parallelFor(ctx, 0, openWatches, func(ctx context.Context, i int) (err error) {
 		watches[i], err = neko.c.KV().Watch(ctx, key(0, i))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	with, err := neko.costOfRoleChange(ctx)
+	withWatches, err := neko.costOfRoleChange(ctx)
 	if err != nil {
 		return err
 	}
 
-	// That they end with their right shows that they were open and judged.
+	// Revoking the permission must end all watches, which proves that they were open and being reauthorized.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	began := time.Now()
@@ -229,12 +229,12 @@ func (s *settings) judgeWatchesAnew(ctx context.Context) error {
 
 	fmt.Printf("\n## Watches authorised again, 1 node; the change of the role is synced\n\n")
 	fmt.Printf("a change of a role takes %v of the server's processor with %d open watches of its user, %v without; all had ended %v after their permission was revoked\n",
-		with, openWatches, without, time.Since(began).Round(time.Millisecond))
+		withWatches, openWatches, withoutWatches, time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// costOfRoleChange is the mean of many, since the kernel counts in steps of 10 ms. What the server
-// uses in an equally long time without a change is taken off.
+// costOfRoleChange returns the server's CPU time per role change. It averages many changes, because the
+// kernel counts in steps of 10 ms, and subtracts the CPU time of an equally long idle period.
 func (s *securedSide) costOfRoleChange(ctx context.Context) (time.Duration, error) {
 	const changes = 25
 	pause(ctx, time.Second)
@@ -244,7 +244,7 @@ func (s *securedSide) costOfRoleChange(ctx context.Context) (time.Duration, erro
 		if err := s.setRules(ctx, append(slices.Clone(benchRules), fmt.Sprintf("deny read key/bench/other%d/*", i))); err != nil {
 			return 0, err
 		}
-		pause(ctx, 200*time.Millisecond) // or several would be judged at once
+		pause(ctx, 200*time.Millisecond) // so that one reauthorization does not cover several changes
 	}
 	after := s.cpu()
 
@@ -253,7 +253,8 @@ func (s *securedSide) costOfRoleChange(ctx context.Context) (time.Duration, erro
 	return max(after-before-idle, 0) / changes, nil
 }
 
-func (s *settings) timeReadme(ctx context.Context) error {
+// timeReadmeSetup times the README's commands for setting up a secure cluster.
+func (s *settings) timeReadmeSetup(ctx context.Context) error {
 	if !s.opSelected("readme") {
 		return nil
 	}

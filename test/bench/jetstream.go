@@ -19,13 +19,13 @@ import (
 )
 
 // messages compares queues with JetStream.
-func (s *settings) messages(ctx context.Context) error {
+func (s *settings) compareWithJetStream(ctx context.Context) error {
 	return s.compareQueues(ctx, queueProduct{
 		"jetstream", "sync_interval always, messages synced on a majority before the response, workers don't wait for their acks", s.startJetStream,
 	})
 }
 
-// natsCluster is nats-server by itself, in the version that NekoQ embeds.
+// natsCluster is a cluster of standalone nats-server processes, by default in the version that NekoQ embeds.
 type natsCluster struct {
 	bin, dir    string
 	names, urls []string
@@ -75,7 +75,7 @@ func (c *natsCluster) startNode(i int) (err error) {
 	return err
 }
 
-// dialNATS waits until the server takes a connection.
+// dialNATS retries until the server accepts a connection.
 func dialNATS(ctx context.Context, url string) (conn *nats.Conn, err error) {
 	err = process.Until(ctx, 30*time.Second, func(context.Context) (err error) {
 		conn, err = nats.Connect(url)
@@ -84,7 +84,7 @@ func dialNATS(ctx context.Context, url string) (conn *nats.Conn, err error) {
 	return conn, err
 }
 
-// dialJetStream connects to the node of that name, or to the first if there is none such.
+// dialJetStream connects to the named node, or to the first node if the name is unknown.
 func (c *natsCluster) dialJetStream(ctx context.Context, name string) (jetstream.JetStream, error) {
 	conn, err := dialNATS(ctx, c.urls[max(slices.Index(c.names, name), 0)])
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *natsCluster) dialJetStream(ctx context.Context, name string) (jetstream
 	return jetstream.New(conn)
 }
 
-func (c *natsCluster) cpu() time.Duration { return cpuOfAll(c.procs) }
+func (c *natsCluster) cpu() time.Duration { return totalCPU(c.procs) }
 
 func (c *natsCluster) close() {
 	for _, conn := range c.conns {
@@ -104,14 +104,14 @@ func (c *natsCluster) close() {
 	_ = os.RemoveAll(c.dir)
 }
 
-func cpuOfAll(procs []*process.Process) (sum time.Duration) {
+func totalCPU(procs []*process.Process) (sum time.Duration) {
 	for _, p := range procs {
 		sum += p.CPU()
 	}
 	return sum
 }
 
-// killAll passes over those that were never started.
+// killAll kills the processes. It skips nil entries, which were never started.
 func killAll(procs []*process.Process) {
 	for _, p := range procs {
 		if p != nil {
@@ -120,14 +120,14 @@ func killAll(procs []*process.Process) {
 	}
 }
 
-// jetStreamQueue is a work queue that is stored as surely as ours. Its clients are connected to
-// the leaders of the stream and of the consumer, since our client follows the leader too.
+// jetStreamQueue is a work queue that is as durable as NekoQ's. Its clients connect to the leaders of the
+// stream and of the consumer, because NekoQ's client follows the leader too.
 type jetStreamQueue struct {
 	*natsCluster
 	stream     jetstream.Stream
 	publishers []jetstream.JetStream
 	consumers  []jetstream.Consumer
-	async      bool // hundreds are faster as single asynchronous publishes than as atomic batches
+	async      bool // use asynchronous publishes instead of atomic batches; see chooseBatching
 }
 
 const jetStreamSubject = "orders.created"
@@ -197,7 +197,7 @@ func leaderName(group *jetstream.ClusterInfo) string {
 	return group.Leader
 }
 
-// chooseBatching tries both ways to publish hundreds, keeps the faster, and empties the stream.
+// chooseBatching tries both ways to publish 100 messages, selects the faster, and empties the stream.
 func (q *jetStreamQueue) chooseBatching(ctx context.Context, d time.Duration) error {
 	atomic, err := runLoad(ctx, batchClients, d, q.publishAtomic, nil)
 	if err != nil && !errors.Is(err, errNoOperations) {
@@ -234,7 +234,7 @@ func (q *jetStreamQueue) publishHundred(ctx context.Context, worker, n int) erro
 	return q.publishAtomic(ctx, worker, n)
 }
 
-// publishAtomic sends a batch of which only the last message is answered (NATS ADR-50).
+// publishAtomic sends an atomic batch, in which only the last message is acknowledged (NATS ADR-50).
 func (q *jetStreamQueue) publishAtomic(ctx context.Context, worker, _ int) error {
 	js := q.publishers[worker%natsConnections]
 	m := &nats.Msg{Subject: jetStreamSubject, Data: messageBody, Header: nats.Header{"Nats-Batch-Id": {rand.Text()}}}
@@ -256,17 +256,17 @@ func (q *jetStreamQueue) publishAsync(ctx context.Context, worker, _ int) error 
 }
 
 func publishHundredAsync(ctx context.Context, js jetstream.JetStream) (err error) {
-	var answers [100]jetstream.PubAckFuture
-	for i := range answers {
-		if answers[i], err = js.PublishAsync(jetStreamSubject, messageBody); err != nil {
+	var acks [100]jetstream.PubAckFuture
+	for i := range acks {
+		if acks[i], err = js.PublishAsync(jetStreamSubject, messageBody); err != nil {
 			return err
 		}
 	}
 
-	for _, answer := range answers {
+	for _, ack := range acks {
 		select {
-		case <-answer.Ok():
-		case err := <-answer.Err():
+		case <-ack.Ok():
+		case err := <-ack.Err():
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
@@ -280,7 +280,7 @@ func (q *jetStreamQueue) drainQueue(ctx context.Context, count int) error {
 		return err
 	}
 
-	// No worker has waited for its acknowledgements. The work is done when the server has them all.
+	// The consumers sent their acks without waiting, so wait until the server has received them all.
 	return process.Until(ctx, 10*time.Minute, func(ctx context.Context) error {
 		info, err := q.consumers[0].Info(ctx)
 		if err == nil && info.NumAckPending > 0 {
@@ -329,7 +329,7 @@ func (q *jetStreamQueue) killQueueLeader(ctx context.Context) (time.Duration, er
 	return took, q.startNode(leader)
 }
 
-// awaitReplicas gives the place of the stream's leader once all others have caught up with it.
+// awaitReplicas waits until all replicas of the stream have caught up, and returns the index of its leader.
 func (q *jetStreamQueue) awaitReplicas(ctx context.Context) (leader int, err error) {
 	err = process.Until(ctx, time.Minute, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

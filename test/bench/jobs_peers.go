@@ -16,10 +16,10 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// jobPeer is a library that test/jobpeers runs.
+// jobPeer is a job library to compare with. The program in test/jobpeers runs it.
 type jobPeer struct {
 	name, durability string
-	sync             string // the setting of its store
+	sync             string // value of the store's fsync setting
 }
 
 var jobPeers = []jobPeer{
@@ -28,8 +28,9 @@ var jobPeers = []jobPeer{
 	{"asynq", "redis, may lose a second (appendfsync everysec)", "everysec"},
 }
 
-// besideJobPeers has many jobs due in the same second on one node of NekoQ, River and asynq.
-func (s *settings) besideJobPeers(ctx context.Context) error {
+// compareWithJobPeers measures a burst of jobs that are due in the same second, on one node each of
+// NekoQ, River and asynq.
+func (s *settings) compareWithJobPeers(ctx context.Context) error {
 	root, err := moduleRoot(ctx)
 	if err != nil {
 		return err
@@ -39,16 +40,16 @@ func (s *settings) besideJobPeers(ctx context.Context) error {
 		return fmt.Errorf("building the peers: %w\n%s", err, out)
 	}
 
-	jobsHead("Jobs that are due in one second beside River and asynq, one node; NekoQ has synced a due time before its run is sent")
+	printJobsHeader("Jobs that are due in one second beside River and asynq, one node; NekoQ has synced a due time before its run is sent")
 	if s.opSelected("nekoq") {
-		if err := s.withJobCluster(ctx, 1, byWorker, s.burst); err != nil {
+		if err := s.withJobCluster(ctx, 1, workerTarget, s.measureJobBurst); err != nil {
 			return err
 		}
 	}
 
 	for _, peer := range jobPeers {
 		for round := 0; round < s.rounds && s.opSelected(peer.name); round++ {
-			if err := s.burstOfPeer(ctx, bin, peer); err != nil {
+			if err := s.measurePeerBurst(ctx, bin, peer); err != nil {
 				return fmt.Errorf("%s: %w", peer.name, err)
 			}
 		}
@@ -64,7 +65,7 @@ func moduleRoot(ctx context.Context) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-func (s *settings) burstOfPeer(ctx context.Context, bin string, peer jobPeer) error {
+func (s *settings) measurePeerBurst(ctx context.Context, bin string, peer jobPeer) error {
 	dir, err := os.MkdirTemp(s.dir, peer.name)
 	if err != nil {
 		return err
@@ -88,7 +89,7 @@ func (s *settings) burstOfPeer(ctx context.Context, bin string, peer jobPeer) er
 		servers = append(servers, redis)
 	}
 
-	// River finds what will be due every five seconds, and needs that long to be on time.
+	// River polls for upcoming jobs every five seconds, so it needs that much lead time.
 	due := time.Now().Add(10*time.Second + time.Duration(s.burstJobs)*300*time.Microsecond).Truncate(time.Second)
 	report := filepath.Join(dir, "late.json")
 	worker, err := process.Start(dir, peer.name, nil, bin,
@@ -99,16 +100,16 @@ func (s *settings) burstOfPeer(ctx context.Context, bin string, peer jobPeer) er
 	defer worker.Kill()
 
 	pause(ctx, time.Until(due)-10*time.Millisecond)
-	serverCPU, workerCPU := cpuOfAll(servers), worker.CPU()
-	late, err := awaitReport(ctx, worker, report)
+	serverCPU, workerCPU := totalCPU(servers), worker.CPU()
+	delays, err := awaitReport(ctx, worker, report)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, worker.Logs())
 	}
-	printLateness(peer.name+", "+peer.durability, late, slices.Max(late), cpuOfAll(servers)-serverCPU, worker.CPU()-workerCPU)
+	printDelays(peer.name+", "+peer.durability, delays, slices.Max(delays), totalCPU(servers)-serverCPU, worker.CPU()-workerCPU)
 	return nil
 }
 
-func awaitReport(ctx context.Context, worker *process.Process, path string) (late []time.Duration, err error) {
+func awaitReport(ctx context.Context, worker *process.Process, path string) (delays []time.Duration, err error) {
 	for {
 		select {
 		case <-worker.Done():
@@ -118,8 +119,8 @@ func awaitReport(ctx context.Context, worker *process.Process, path string) (lat
 		case <-time.After(10 * time.Millisecond):
 		}
 
-		if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &late) == nil {
-			return late, nil
+		if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &delays) == nil {
+			return delays, nil
 		}
 	}
 }

@@ -15,16 +15,16 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// What is measured of queues, by the names that -match finds.
+// Names of the queue benchmarks, which -match is applied to.
 const (
-	publishOne     = "publish one"
-	publishApart   = "publish, separate producers"
-	publishHundred = "publish 100"
-	takeHundred    = "take 100 and ack"
-	leaderKilled   = "leader killed"
+	publishOne        = "publish one"
+	publishSeparately = "publish, separate producers"
+	publishHundred    = "publish 100"
+	takeHundred       = "take 100 and ack"
+	leaderKilled      = "leader killed"
 )
 
-// batchClients is how many clients publish or take hundreds at the same time.
+// batchClients is the number of concurrent clients that publish or receive batches of 100 messages.
 const batchClients = 16
 
 var messageBody = bytes.Repeat([]byte("m"), 256)
@@ -32,7 +32,7 @@ var messageBody = bytes.Repeat([]byte("m"), 256)
 // drainable is a queue that can be filled and emptied.
 type drainable interface {
 	publishHundred(ctx context.Context, worker, n int) error
-	// drainQueue takes and acknowledges the count messages that the queue holds.
+	// drainQueue receives and acknowledges the count messages that the queue holds.
 	drainQueue(ctx context.Context, count int) error
 	cpu() time.Duration
 }
@@ -41,9 +41,10 @@ type drainable interface {
 type queueServer interface {
 	drainable
 	publishOne(ctx context.Context, worker, n int) error
-	// dialProducer opens a connection that one producer has for itself, as a separate process would.
+	// dialProducer returns a producer with its own connection, as a separate process would have.
 	dialProducer(ctx context.Context) (producer, error)
-	// killQueueLeader gives the time from kill -9 until a message is stored again, and starts the node anew.
+	// killQueueLeader kills the queue's leader and returns the time until a publish succeeds again. It
+	// restarts the node before it returns.
 	killQueueLeader(ctx context.Context) (time.Duration, error)
 	close()
 }
@@ -60,18 +61,18 @@ type queueProduct struct {
 	start            func(ctx context.Context, nodes int) (queueServer, error)
 }
 
-// queueSide is a product that runs.
+// queueSide is a running cluster of a queueProduct.
 type queueSide struct {
 	name string
 	queueServer
 }
 
-// compareQueues measures NekoQ's queues beside those of a peer.
+// compareQueues compares NekoQ's queues with those of a peer.
 func (s *settings) compareQueues(ctx context.Context, peer queueProduct) error {
 	products := []queueProduct{{"nekoq", "messages, takes and acks synced on a majority before the response", s.startQueue}, peer}
 	for _, nodes := range s.nodes {
 		title := fmt.Sprintf("Messages of 256 B, %d node(s); nekoq: %s; %s: %s", nodes, products[0].durability, peer.name, peer.durability)
-		if s.opSelected(takeHundred) || s.opSelected(publishOne) || s.opSelected(publishApart) || s.opSelected(publishHundred) {
+		if s.opSelected(takeHundred) || s.opSelected(publishOne) || s.opSelected(publishSeparately) || s.opSelected(publishHundred) {
 			err := s.withQueues(ctx, products, nodes, func(sides []queueSide) error {
 				printHeader(title)
 				if err := s.compareTakes(ctx, sides); err != nil { // first, while the queues are empty
@@ -94,7 +95,7 @@ func (s *settings) compareQueues(ctx context.Context, peer queueProduct) error {
 	return nil
 }
 
-// withQueues has new clusters run during measure, of the products that -only leaves.
+// withQueues starts a new cluster of each product that -only allows, calls measure, and stops the clusters.
 func (s *settings) withQueues(ctx context.Context, products []queueProduct, nodes int, measure func([]queueSide) error) error {
 	var sides []queueSide
 	for _, product := range products {
@@ -131,31 +132,30 @@ func (s *settings) comparePublishes(ctx context.Context, sides []queueSide) erro
 // compareProducers gives each producer its own client. Concurrent publishes of one NekoQ client share
 // requests, which those of separate processes cannot.
 func (s *settings) compareProducers(ctx context.Context, sides []queueSide, count int) error {
-	if !s.opSelected(publishApart) {
+	if !s.opSelected(publishSeparately) {
 		return nil
 	}
 
-	var apart [2]side
+	var separate [2]side
 	for i, q := range sides {
 		producers := make([]producer, count)
 		for n := range producers {
 			p, err := q.dialProducer(ctx)
 			if err != nil {
-				return fmt.Errorf("%s, %s: %w", publishApart, q.name, err)
+				return fmt.Errorf("%s, %s: %w", publishSeparately, q.name, err)
 			}
 			defer p.close()
 			if err := p.publish(ctx); err != nil { // connecting is not measured
-				return fmt.Errorf("%s, %s: %w", publishApart, q.name, err)
+				return fmt.Errorf("%s, %s: %w", publishSeparately, q.name, err)
 			}
 			producers[n] = p
 		}
-		apart[i] = side{q.name, func(ctx context.Context, worker, _ int) error { return producers[worker].publish(ctx) }, q.cpu}
+		separate[i] = side{q.name, func(ctx context.Context, worker, _ int) error { return producers[worker].publish(ctx) }, q.cpu}
 	}
-	return s.compare(ctx, publishApart, count, apart[0], apart[1])
+	return s.compare(ctx, publishSeparately, count, separate[0], separate[1])
 }
 
-// compareTakes fills each queue, which is not counted, and takes the time until it is empty. An
-// operation is a hundred messages.
+// compareTakes fills each queue and measures only the time to drain it. An operation is 100 messages.
 func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
 	if !s.opSelected(takeHundred) {
 		return nil
@@ -183,7 +183,7 @@ func fillAndDrain(ctx context.Context, q drainable, batches int, observe observe
 	if err != nil {
 		return measurement{}, err
 	}
-	pause(ctx, time.Second) // for what the servers write in the background
+	pause(ctx, time.Second) // let the servers finish their background writes
 
 	stopObserving := observe()
 	began, server, own := time.Now(), q.cpu(), ownCPU()
@@ -192,7 +192,7 @@ func fillAndDrain(ctx context.Context, q drainable, batches int, observe observe
 	return r, errors.Join(err, stopObserving())
 }
 
-// takeUntilEmpty has batchClients workers call takeBatch until they have count messages together.
+// takeUntilEmpty calls takeBatch from batchClients goroutines until they have received count messages in total.
 func takeUntilEmpty(ctx context.Context, count int, takeBatch func(ctx context.Context, worker int) (int, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -217,7 +217,7 @@ func (s *settings) compareFailovers(ctx context.Context, sides []queueSide) erro
 	for _, q := range sides {
 		var times []time.Duration
 		for range s.rounds {
-			pause(ctx, 2*time.Second) // the node that started last catches up
+			pause(ctx, 2*time.Second) // let the most recently started node catch up
 			took, err := q.killQueueLeader(ctx)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", leaderKilled, q.name, err)
@@ -242,7 +242,7 @@ func (s *settings) startQueue(ctx context.Context, nodes int) (queueServer, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := neko.route(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
+	if err := neko.createTopicAndQueue(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
 		neko.close()
 		return nil, err
 	}

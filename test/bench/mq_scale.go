@@ -15,15 +15,15 @@ import (
 	"nekoq/services/operation"
 )
 
-// scale measures what many messages and queues cost on nodes of one cluster: a backlog, messages
-// that are due at the same moment, and queues that nobody uses.
-func (s *settings) scale(ctx context.Context) error {
+// measureQueueScale measures a burst of delayed messages, many idle queues and a large backlog, each on a
+// new cluster.
+func (s *settings) measureQueueScale(ctx context.Context) error {
 	for _, nodes := range s.nodes {
 		fmt.Printf("\n## Many messages, %d node(s); synced on a majority before they are answered\n\n", nodes)
 		for _, part := range []struct {
 			name string
 			run  func(context.Context, *nekoqSide) error
-		}{{"due", s.dueAtOnce}, {"idle", s.idleQueues}, {"backlog", s.backlog}} {
+		}{{"due", s.measureDelayedBurst}, {"idle", s.measureIdleQueues}, {"backlog", s.measureBacklog}} {
 			if !s.opSelected(part.name) {
 				continue
 			}
@@ -44,7 +44,8 @@ func (s *settings) scale(ctx context.Context) error {
 
 const batchSize = 1000
 
-func (s *nekoqSide) route(ctx context.Context, name string, spec client.QueueSpec) error {
+// createTopicAndQueue creates a topic and a queue with the same name, and binds them.
+func (s *nekoqSide) createTopicAndQueue(ctx context.Context, name string, spec client.QueueSpec) error {
 	mq := s.c.MQ()
 	if _, err := mq.CreateTopic(ctx, name, client.TopicSpec{}); err != nil {
 		return err
@@ -64,10 +65,10 @@ func batchOf(content []byte) []client.NewMessage {
 	return messages
 }
 
-// dueAtOnce has s.messageCount delayed messages come up in the same moment, with a put each 5 ms
-// beside, and workers that take them.
-func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
-	if err := neko.route(ctx, "due", client.QueueSpec{}); err != nil {
+// measureDelayedBurst publishes s.messageCount delayed messages with the same due time. It measures how
+// late consumers receive them, and the latency of a concurrent put every putInterval.
+func (s *settings) measureDelayedBurst(ctx context.Context, neko *nekoqSide) error {
+	if err := neko.createTopicAndQueue(ctx, "due", client.QueueSpec{}); err != nil {
 		return err
 	}
 	publish := func(due time.Time) error {
@@ -75,7 +76,7 @@ func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
 		return err
 	}
 
-	// What a few take before tells how much time there is to be.
+	// Time a few publishes first, to set the due time far enough ahead.
 	const trials = 3
 	began := time.Now()
 	for range trials {
@@ -95,25 +96,25 @@ func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
 		return fmt.Errorf("publishing took %v, longer than was planned; nothing else may use the machine", time.Since(began))
 	}
 
-	// Lateness is that of each take, for all that it brought.
+	// All messages of a batch are recorded with the batch's delay.
 	var mu sync.Mutex
-	late := []time.Duration{}
+	delays := []time.Duration{}
 	var wg sync.WaitGroup
-	taking, stop := context.WithCancel(ctx)
+	consumeCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	for range 8 {
 		wg.Go(func() {
-			for taking.Err() == nil {
-				messages, err := neko.c.MQ().Take(taking, client.TakeMessages{Queue: "due", Max: batchSize, Wait: operation.Duration(20 * time.Second)})
-				now := time.Since(due)
-				if err != nil || neko.c.MQ().Ack(taking, "due", messages...) != nil {
+			for consumeCtx.Err() == nil {
+				messages, err := neko.c.MQ().Take(consumeCtx, client.TakeMessages{Queue: "due", Max: batchSize, Wait: operation.Duration(20 * time.Second)})
+				delay := time.Since(due)
+				if err != nil || neko.c.MQ().Ack(consumeCtx, "due", messages...) != nil {
 					continue
 				}
 				mu.Lock()
 				for range messages {
-					late = append(late, now)
+					delays = append(delays, delay)
 				}
-				if len(late) == s.messageCount {
+				if len(delays) == s.messageCount {
 					stop()
 				}
 				mu.Unlock()
@@ -121,8 +122,8 @@ func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
 		})
 	}
 
-	var before, beside []time.Duration
-	for i := 0; taking.Err() == nil; i++ {
+	var before, during []time.Duration
+	for i := 0; consumeCtx.Err() == nil; i++ {
 		at := time.Now()
 		if at.Before(due.Add(-2 * time.Second)) {
 			pause(ctx, time.Until(due.Add(-2*time.Second)))
@@ -134,42 +135,41 @@ func (s *settings) dueAtOnce(ctx context.Context, neko *nekoqSide) error {
 		if at.Before(due) {
 			before = append(before, time.Since(at))
 		} else {
-			beside = append(beside, time.Since(at))
+			during = append(during, time.Since(at))
 		}
 		pause(ctx, time.Until(at.Add(putInterval)))
 	}
 	stop()
 	wg.Wait()
-	slices.Sort(late)
-	n := len(late)
+	slices.Sort(delays)
+	n := len(delays)
 	fmt.Printf("%d messages due at once: first %.2f s late, half %.2f s, last %.2f s; puts before p50/p99/max %s, beside %s\n",
-		n, late[0].Seconds(), late[n/2].Seconds(), late[n-1].Seconds(), formatPercentiles(before), formatPercentiles(beside))
+		n, delays[0].Seconds(), delays[n/2].Seconds(), delays[n-1].Seconds(), formatPercentiles(before), formatPercentiles(during))
 	return nil
 }
 
-// idleQueues makes s.queueCount queues and tells what they cost when nobody uses them, and a
-// restart.
-func (s *settings) idleQueues(ctx context.Context, neko *nekoqSide) error {
-	const makers = 64
+// measureIdleQueues creates s.queueCount queues, and prints the nodes' idle CPU use and the restart time.
+func (s *settings) measureIdleQueues(ctx context.Context, neko *nekoqSide) error {
+	const workers = 64
 	began := time.Now()
-	errs := make(chan error, makers)
-	for w := range makers {
+	errs := make(chan error, workers)
+	for w := range workers {
 		go func() {
 			var err error
-			for i := w; i < s.queueCount && err == nil; i += makers {
-				err = neko.route(ctx, "q"+strconv.Itoa(i), client.QueueSpec{})
+			for i := w; i < s.queueCount && err == nil; i += workers {
+				err = neko.createTopicAndQueue(ctx, "q"+strconv.Itoa(i), client.QueueSpec{})
 			}
 			errs <- err
 		}()
 	}
-	for range makers {
+	for range workers {
 		if err := <-errs; err != nil {
 			return err
 		}
 	}
-	made := time.Since(began)
+	createTime := time.Since(began)
 
-	pause(ctx, 10*time.Second) // what came with them is written, and its memory given back
+	pause(ctx, 10*time.Second) // let the nodes flush the new rows and release memory
 	const idle = 20 * time.Second
 	before := make([]time.Duration, len(neko.nodes))
 	for i, n := range neko.nodes {
@@ -183,19 +183,19 @@ func (s *settings) idleQueues(ctx context.Context, neko *nekoqSide) error {
 
 	took, err := neko.restart(ctx)
 	fmt.Printf("%d topics with a queue each: made in %.1f s; idle %.1f %% of a core on each node; ready %.2f s after a restart\n",
-		s.queueCount, made.Seconds(), percent, took.Seconds())
+		s.queueCount, createTime.Seconds(), percent, took.Seconds())
 	return err
 }
 
-// backlog fills a queue with s.messageCount messages of 1 KiB that nobody takes, and tells what
-// publishes, keys and a restart cost then.
-func (s *settings) backlog(ctx context.Context, neko *nekoqSide) error {
-	if err := neko.route(ctx, "backlog", client.QueueSpec{MaxBytes: 1 << 40}); err != nil {
+// measureBacklog fills a queue without consumers with s.messageCount messages of 1 KiB, and prints the
+// effect on publishes, puts and a restart.
+func (s *settings) measureBacklog(ctx context.Context, neko *nekoqSide) error {
+	if err := neko.createTopicAndQueue(ctx, "backlog", client.QueueSpec{MaxBytes: 1 << 40}); err != nil {
 		return err
 	}
 	messages := batchOf(make([]byte, 1024))
 	const publishers = 4
-	rate := func(n int) (float64, error) {
+	measurePublishRate := func(n int) (float64, error) {
 		began := time.Now()
 		failed := make(chan error, publishers)
 		for range publishers {
@@ -214,7 +214,7 @@ func (s *settings) backlog(ctx context.Context, neko *nekoqSide) error {
 		}
 		return float64(n) / time.Since(began).Seconds(), nil
 	}
-	puts := func() (all []time.Duration, err error) {
+	timePuts := func() (all []time.Duration, err error) {
 		for i := range 200 {
 			began := time.Now()
 			if err := neko.put(ctx, key(1, i), []byte("value")); err != nil {
@@ -225,23 +225,23 @@ func (s *settings) backlog(ctx context.Context, neko *nekoqSide) error {
 		return all, nil
 	}
 
-	quiet, err := puts()
+	emptyLatencies, err := timePuts()
 	if err != nil {
 		return err
 	}
 	tenth := s.messageCount / 10
-	first, err := rate(tenth)
+	first, err := measurePublishRate(tenth)
 	if err != nil {
 		return err
 	}
-	if _, err := rate(s.messageCount - 2*tenth); err != nil {
+	if _, err := measurePublishRate(s.messageCount - 2*tenth); err != nil {
 		return err
 	}
-	last, err := rate(tenth)
+	last, err := measurePublishRate(tenth)
 	if err != nil {
 		return err
 	}
-	full, err := puts()
+	backlogLatencies, err := timePuts()
 	if err != nil {
 		return err
 	}
@@ -261,6 +261,6 @@ func (s *settings) backlog(ctx context.Context, neko *nekoqSide) error {
 	}
 	rss, anon := neko.nodes[0].Memory()
 	fmt.Printf("%d messages of 1 KiB in a queue: %.0f a second at first, %.0f at the end; state file %.1f GB; puts p50/p99/max before %s, with the backlog %s; ready %.2f s after a restart, the first %d taken after %.2f s; memory %d MiB, of it %d not of files\n",
-		s.messageCount, first, last, float64(size)/1e9, formatPercentiles(quiet), formatPercentiles(full), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
+		s.messageCount, first, last, float64(size)/1e9, formatPercentiles(emptyLatencies), formatPercentiles(backlogLatencies), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
 	return nil
 }

@@ -11,27 +11,27 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// coreNATS compares our NATS door with the same nats-server by itself, on subjects of no topic.
-func (s *settings) coreNATS(ctx context.Context) error {
+// measureCoreNATS compares NekoQ's NATS listener with a standalone nats-server, on subjects that belong to no topic.
+func (s *settings) measureCoreNATS(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		if err := s.coreNATSOn(ctx, nodes); err != nil {
+		if err := s.measureCoreNATSOnCluster(ctx, nodes); err != nil {
 			return fmt.Errorf("%d nodes: %w", nodes, err)
 		}
 	}
 	return nil
 }
 
-func (s *settings) coreNATSOn(ctx context.Context, nodes int) error {
+func (s *settings) measureCoreNATSOnCluster(ctx context.Context, nodes int) error {
 	neko, err := s.startCluster(ctx, "nats", nodes)
 	if err != nil {
 		return err
 	}
 	defer neko.close()
-	alone, err := s.startNATS(ctx, nodes)
+	standalone, err := s.startNATS(ctx, nodes)
 	if err != nil {
 		return err
 	}
-	defer alone.close()
+	defer standalone.close()
 
 	var ours, theirs natsPairs
 	defer ours.close()
@@ -39,20 +39,20 @@ func (s *settings) coreNATSOn(ctx context.Context, nodes int) error {
 	if err := ours.connect(ctx, neko.nodes[0].NATS, neko.nodes[nodes-1].NATS); err != nil {
 		return err
 	}
-	if err := theirs.connect(ctx, alone.urls[0], alone.urls[nodes-1]); err != nil {
+	if err := theirs.connect(ctx, standalone.urls[0], standalone.urls[nodes-1]); err != nil {
 		return err
 	}
 
 	printHeader(fmt.Sprintf("Core NATS, 256 B, %d node(s), senders on the first and subscribers on the last; neither side stores anything", nodes))
 	for _, clients := range s.clients {
-		if err := s.compare(ctx, "request-reply", clients, side{"nekoq", ours.request, neko.cpu}, side{"nats", theirs.request, alone.cpu}); err != nil {
+		if err := s.compare(ctx, "request-reply", clients, side{"nekoq", ours.request, neko.cpu}, side{"nats", theirs.request, standalone.cpu}); err != nil {
 			return err
 		}
 	}
-	return s.compare(ctx, "publish 100, delivered", batchClients, side{"nekoq", ours.publishHundred, neko.cpu}, side{"nats", theirs.publishHundred, alone.cpu})
+	return s.compare(ctx, "publish 100, delivered", batchClients, side{"nekoq", ours.publishHundred, neko.cpu}, side{"nats", theirs.publishHundred, standalone.cpu})
 }
 
-// natsPairs are senders, each with a subject and a subscriber that answers requests.
+// natsPairs is a set of senders, each with its own subject and a subscriber that echoes requests.
 type natsPairs struct {
 	senders, subscribers [natsConnections]*nats.Conn
 	subjects             [natsConnections]string
@@ -61,7 +61,7 @@ type natsPairs struct {
 func (p *natsPairs) connect(ctx context.Context, senderURL, subscriberURL string) (err error) {
 	echo := func(m *nats.Msg) {
 		if m.Reply != "" {
-			_ = m.Respond(m.Data) // the sender fails without it
+			_ = m.Respond(m.Data) // an error shows up as a failed request
 		}
 	}
 
@@ -77,7 +77,7 @@ func (p *natsPairs) connect(ctx context.Context, senderURL, subscriberURL string
 			return err
 		}
 
-		// The subscription has to reach the sender's node.
+		// Wait until the subscription has propagated to the sender's node.
 		err = process.Until(ctx, 30*time.Second, func(context.Context) error {
 			_, err := p.senders[i].Request(p.subjects[i], nil, time.Second)
 			return err
@@ -95,7 +95,7 @@ func (p *natsPairs) request(ctx context.Context, worker, _ int) error {
 	return err
 }
 
-// publishHundred has the last message answered, so that no sender runs ahead of its subscriber.
+// publishHundred sends the last of 100 messages as a request, so that no sender runs ahead of its subscriber.
 func (p *natsPairs) publishHundred(ctx context.Context, worker, n int) error {
 	i := worker % natsConnections
 	for range 99 {

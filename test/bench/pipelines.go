@@ -245,7 +245,7 @@ func (s *settings) pipelineQueue(ctx context.Context) error {
 	}
 	defer r.close()
 	for _, name := range []string{"orders", "large"} {
-		if err := r.route(ctx, name, client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
+		if err := r.createTopicAndQueue(ctx, name, client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
 			return err
 		}
 	}

@@ -143,7 +143,7 @@ func (s *settings) withPostgres(ctx context.Context, withTarget bool, measure fu
 		return err
 	}
 	defer r.close()
-	if err := r.route(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
+	if err := r.createTopicAndQueue(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
 		return err
 	}
 	return measure(r)

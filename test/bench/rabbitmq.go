@@ -18,7 +18,7 @@ import (
 )
 
 // besideRabbitMQ compares queues with RabbitMQ's quorum queues.
-func (s *settings) besideRabbitMQ(ctx context.Context) error {
+func (s *settings) compareWithRabbitMQ(ctx context.Context) error {
 	return s.compareQueues(ctx, queueProduct{
 		"rabbitmq", "a quorum queue, messages synced on a majority before the publisher confirm, acks are not confirmed", s.startRabbitMQ,
 	})
@@ -29,7 +29,7 @@ func (s *settings) besideRabbitMQ(ctx context.Context) error {
 type rabbitQueue struct {
 	script, dir, cookie string
 
-	epmd     *process.Process // Erlang's name server, one for this cluster alone
+	epmd     *process.Process // Erlang's name server, private to this cluster
 	epmdPort string
 
 	addrs, erlangAddrs []string
@@ -92,7 +92,7 @@ func (q *rabbitQueue) startCluster(ctx context.Context) (err error) {
 		return err
 	}
 
-	// A node that could not join runs alone without a complaint, and would not know the queue.
+	// Check that every node knows the queue, because a node that fails to join silently runs alone.
 	for i := range q.procs {
 		channel, err := q.openChannel(i)
 		if err != nil {
@@ -105,7 +105,7 @@ func (q *rabbitQueue) startCluster(ctx context.Context) (err error) {
 	return nil
 }
 
-// startNode returns when the node takes connections. All but the first join the first.
+// startNode starts node i and waits until it accepts connections. Later nodes join the first.
 func (q *rabbitQueue) startNode(ctx context.Context, i int) (err error) {
 	name := fmt.Sprintf("rabbit%d", i+1)
 	base := filepath.Join(q.dir, name)
@@ -123,7 +123,7 @@ func (q *rabbitQueue) startNode(ctx context.Context, i int) (err error) {
 		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + portOf(q.erlangAddrs[i]),
 		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
 		"RABBITMQ_MNESIA_BASE=" + base, "RABBITMQ_LOG_BASE=" + base, "RABBITMQ_LOGS=-",
-		// With this the script becomes the server instead of its parent, so it can be measured and killed.
+		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
 		"RABBITMQ_ALLOW_INPUT=1",
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {127,0,0,1}",
 	}, q.script)
@@ -141,7 +141,7 @@ func (q *rabbitQueue) startNode(ctx context.Context, i int) (err error) {
 	return nil
 }
 
-// openChannel gives a channel with publisher confirms, on a connection of its own.
+// openChannel opens a new connection and returns a channel with publisher confirms.
 func (q *rabbitQueue) openChannel(node int) (*amqp.Channel, error) {
 	conn, err := amqp.Dial("amqp://" + q.addrs[node])
 	if err != nil {
@@ -194,8 +194,8 @@ func publishConfirmed(ctx context.Context, channel *amqp.Channel, queue string, 
 	return nil
 }
 
-// drainQueue has messages pushed, which is RabbitMQ's fast way, and acknowledges a hundred with one
-// frame. The next hundred are on their way meanwhile.
+// drainQueue uses push consumers, which are RabbitMQ's fast path, and acknowledges 100 messages with one
+// frame. The prefetch keeps the next 100 in flight.
 func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 	const consumer = "bench"
 	var deliveries [batchClients]<-chan amqp.Delivery
@@ -237,7 +237,8 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 	})
 }
 
-// killQueueLeader declares a new queue at the first node, since AMQP does not tell who leads an old one.
+// killQueueLeader declares a new queue on the first node and kills that node, because AMQP does not
+// report the leader of an existing queue.
 func (q *rabbitQueue) killQueueLeader(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -273,7 +274,7 @@ func (q *rabbitQueue) killQueueLeader(ctx context.Context) (time.Duration, error
 	return took, q.startNode(ctx, 0)
 }
 
-func (q *rabbitQueue) cpu() time.Duration { return cpuOfAll(q.procs) }
+func (q *rabbitQueue) cpu() time.Duration { return totalCPU(q.procs) }
 
 func (q *rabbitQueue) close() {
 	killAll(append(q.procs, q.epmd))

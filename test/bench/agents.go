@@ -16,10 +16,11 @@ import (
 // idleWindow is a whole number of heartbeat intervals.
 const idleWindow = 12 * time.Second
 
-// agents prints what idle agents cost a cluster. They are the real agent, but all in this process.
-func (s *settings) agents(ctx context.Context) error {
-	// The comparison of state hashes writes to the log once a minute, with or without agents.
-	f, err := s.fleet(ctx, "agents", 3, "cluster.hash_interval=0s")
+// measureIdleAgents prints the log entries and CPU time that idle agents cost a cluster. The agents are
+// real, but all run in this process.
+func (s *settings) measureIdleAgents(ctx context.Context) error {
+	// Disable the comparison of state hashes, which writes to the log once a minute even without agents.
+	f, err := s.startFleet(ctx, "agents", 3, "cluster.hash_interval=0s")
 	if err != nil {
 		return err
 	}
@@ -27,16 +28,16 @@ func (s *settings) agents(ctx context.Context) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	running, ctx := errgroup.WithContext(ctx)
-	err = f.printIdleCosts(ctx, running)
+	agentGroup, ctx := errgroup.WithContext(ctx)
+	err = f.printIdleCosts(ctx, agentGroup)
 	cancel()
-	if failed := running.Wait(); failed != nil {
-		return failed
+	if agentErr := agentGroup.Wait(); agentErr != nil {
+		return agentErr
 	}
 	return err
 }
 
-func (f *fleet) printIdleCosts(ctx context.Context, running *errgroup.Group) error {
+func (f *fleet) printIdleCosts(ctx context.Context, agentGroup *errgroup.Group) error {
 	fmt.Printf("\n## Idle agents on three nodes, %v each\n\n", idleWindow)
 	w := newTable()
 	defer w.Flush()
@@ -45,7 +46,7 @@ func (f *fleet) printIdleCosts(ctx context.Context, running *errgroup.Group) err
 	var started int
 	var baseline float64
 	for _, count := range []int{0, 50, 500} {
-		if err := f.embedAgents(ctx, running, started, count); err != nil {
+		if err := f.startInProcessAgents(ctx, agentGroup, started, count); err != nil {
 			return err
 		}
 		started = count
@@ -64,8 +65,8 @@ func (f *fleet) printIdleCosts(ctx context.Context, running *errgroup.Group) err
 	return nil
 }
 
-// embedAgents increases the number of agents, and waits until all are online.
-func (f *fleet) embedAgents(ctx context.Context, running *errgroup.Group, from, to int) error {
+// startInProcessAgents starts the agents numbered [from, to), and waits until all are online.
+func (f *fleet) startInProcessAgents(ctx context.Context, agentGroup *errgroup.Group, from, to int) error {
 	if from == to {
 		return nil
 	}
@@ -83,7 +84,7 @@ func (f *fleet) embedAgents(ctx context.Context, running *errgroup.Group, from, 
 			if _, err := agent.Join(ctx, agent.JoinOptions{Options: o, Token: invite.Token, Name: name}); err != nil {
 				return err
 			}
-			running.Go(func() error { return agent.Run(ctx, o) })
+			agentGroup.Go(func() error { return agent.Run(ctx, o) })
 			return nil
 		})
 	}
@@ -93,9 +94,9 @@ func (f *fleet) embedAgents(ctx context.Context, running *errgroup.Group, from, 
 	return f.awaitOnline(ctx, to)
 }
 
-// idleCost returns the log entries of one window, and the CPU time of the nodes as a share of a core.
+// idleCost returns the number of log entries written during idleWindow, and the nodes' CPU time as a share of a core.
 func (f *fleet) idleCost(ctx context.Context) (entries uint64, share float64, err error) {
-	pause(ctx, 3*time.Second) // for the first reports
+	pause(ctx, 3*time.Second) // let the agents send their first reports
 	first, err := f.appliedIndex(ctx)
 	if err != nil {
 		return 0, 0, err

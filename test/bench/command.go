@@ -11,13 +11,14 @@ import (
 
 const commandHosts = 20
 
-// command prints how long /bin/true takes on all hosts, from the start of the command-line tool to its end.
-func (s *settings) command(ctx context.Context) error {
-	ansible, err := peerProgram("ansible")
+// measureHostCommand compares the time to run /bin/true on all hosts with Ansible, from the start of the
+// CLI to its exit.
+func (s *settings) measureHostCommand(ctx context.Context) error {
+	ansible, err := findPeerProgram("ansible")
 	if err != nil {
 		return err
 	}
-	f, err := s.fleet(ctx, "command", 3)
+	f, err := s.startFleet(ctx, "command", 3)
 	if err != nil {
 		return err
 	}

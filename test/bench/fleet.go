@@ -20,13 +20,15 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// appEnv makes this program serve as an app, which responds with 1 KiB that begins with the value.
+// appEnv is the environment variable that makes this program run serveApp. The app responds with the
+// variable's value, padded to 1 KiB.
 const appEnv = "NEKOQ_BENCH_APP"
 
-// appLifetime ends the apps of a benchmark that was killed, because apps outlive their agents.
+// appLifetime limits how long an app runs. Apps outlive their agents, so a killed benchmark would
+// otherwise leave them behind.
 const appLifetime = 30 * time.Minute
 
-// agentConfig takes the name of the current user.
+// agentConfig is the format of agent.toml. Its argument is the name of the current user.
 const agentConfig = `address = "127.0.0.1"
 
 [apps]
@@ -44,11 +46,11 @@ type fleet struct {
 	agents []*process.Process
 }
 
-// fleet starts a cluster without hosts. set has further settings of its nodes.
-func (s *settings) fleet(ctx context.Context, name string, nodes int, set ...string) (*fleet, error) {
-	own := *s
-	own.set = slices.Concat([]string{"naming.ready_after=1s"}, set, s.set) // a new cluster has no registry to wait for
-	neko, err := own.startCluster(ctx, name, nodes)
+// startFleet starts a cluster without hosts. set lists additional key=value settings for the nodes.
+func (s *settings) startFleet(ctx context.Context, name string, nodes int, set ...string) (*fleet, error) {
+	extended := *s
+	extended.set = slices.Concat([]string{"naming.ready_after=1s"}, set, s.set) // a new cluster has no registry to wait for
+	neko, err := extended.startCluster(ctx, name, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (f *fleet) awaitOnline(ctx context.Context, want int) error {
 }
 
 // apply starts a release on the hosts of a role.
-func (f *fleet) apply(ctx context.Context, name, role string, spec api.AppSpec) (release uint64, err error) {
+func (f *fleet) startRelease(ctx context.Context, name, role string, spec api.AppSpec) (release uint64, err error) {
 	spec.Hosts = map[string]string{"role": role}
 	spec.Update.HealthyFor = operation.Duration(time.Second)
 	applied, err := f.c.Apps().Apply(ctx, api.AppRef{Name: name}, spec)
@@ -109,7 +111,7 @@ func (f *fleet) apply(ctx context.Context, name, role string, spec api.AppSpec) 
 }
 
 // await waits until a release has completed, and calls progress, if it is not nil, after each change.
-func (f *fleet) await(ctx context.Context, name string, release uint64, progress func(api.App)) error {
+func (f *fleet) awaitRelease(ctx context.Context, name string, release uint64, progress func(api.App)) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	r, err := f.c.Apps().Wait(ctx, api.AppRef{Name: name}, release, progress)
@@ -120,14 +122,15 @@ func (f *fleet) await(ctx context.Context, name string, release uint64, progress
 }
 
 func (f *fleet) deploy(ctx context.Context, name, role string, spec api.AppSpec) error {
-	release, err := f.apply(ctx, name, role, spec)
+	release, err := f.startRelease(ctx, name, role, spec)
 	if err != nil {
 		return err
 	}
-	return f.await(ctx, name, release, nil)
+	return f.awaitRelease(ctx, name, release, nil)
 }
 
-// deployCaller runs an app that uses orders on the hosts of a role, and returns its sidecar's address.
+// deployCaller deploys an app that depends on the service "orders" to the hosts of a role, and returns
+// its sidecar's address.
 func (f *fleet) deployCaller(ctx context.Context, role string) (string, error) {
 	file := filepath.Join(f.dir, "orders.url")
 	if err := f.deploy(ctx, "shop", role, api.AppSpec{Command: idleCommand("$ORDERS_URL", file), Uses: []string{"orders"}}); err != nil {
@@ -157,7 +160,7 @@ func (f *fleet) close() {
 	f.nekoqSide.close()
 }
 
-// stopApps returns nil when no app has a process.
+// stopApps stops all apps, and returns an error while any still has a process.
 func (f *fleet) stopApps(ctx context.Context) error {
 	apps, err := f.c.Apps().List(ctx, "")
 	if err != nil {
@@ -183,12 +186,12 @@ func (f *fleet) stopApps(ctx context.Context) error {
 	return running
 }
 
-// idleCommand writes the value of a shell variable to a file, and then does nothing.
+// idleCommand returns a command that writes the value of a shell variable to a file and then sleeps.
 func idleCommand(variable, file string) []string {
 	return []string{"/bin/sh", "-c", fmt.Sprintf("echo %s >%s; exec sleep %.0f", variable, file, appLifetime.Seconds())}
 }
 
-// ordersSpec runs this program as a service.
+// ordersSpec returns the spec of a service that runs serveApp.
 func ordersSpec(version string) (api.AppSpec, error) {
 	exe, err := os.Executable()
 	return api.AppSpec{
@@ -197,7 +200,7 @@ func ordersSpec(version string) (api.AppSpec, error) {
 	}, err
 }
 
-// serveApp finishes its requests after SIGTERM, as a well-behaved app does.
+// serveApp runs the HTTP app described at appEnv. It shuts down gracefully on SIGTERM.
 func serveApp(version string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -219,8 +222,8 @@ func serveApp(version string) error {
 	return server.Shutdown(context.Background())
 }
 
-// peerProgram finds a peer that Debian installs.
-func peerProgram(name string) (string, error) {
+// findPeerProgram returns the path of a program that was installed from a Debian package.
+func findPeerProgram(name string) (string, error) {
 	for _, file := range []string{name, "/usr/sbin/" + name} {
 		if path, err := exec.LookPath(file); err == nil {
 			return path, nil

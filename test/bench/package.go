@@ -21,14 +21,14 @@ const (
 )
 
 // packages compares the upload of a package to three nodes with three hashed, synced copies of the file.
-func (s *settings) packages(ctx context.Context) error {
+func (s *settings) measurePackageUpload(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "package", packageNodes)
 	if err != nil {
 		return err
 	}
 	defer neko.close()
 
-	// The peaks before the first upload. The mapped program is part of them.
+	// Record each node's peak memory before the first upload. It includes the mapped binary.
 	peaks := make([]int64, packageNodes)
 	for i, n := range neko.nodes {
 		peaks[i] = n.Peak()
@@ -42,7 +42,7 @@ func (s *settings) packages(ctx context.Context) error {
 			return err
 		}
 
-		// The copies stay, as those of the nodes do: the page cache of a deleted file is cheaper to fill again.
+		// Keep the copies, as the nodes do. Reusing the page cache of a deleted file would be cheaper.
 		before := ownCPU()
 		for i := range packageNodes {
 			if err := copyHashed(path, fmt.Sprintf("%s.%d.%d", path, round, i)); err != nil {
@@ -69,7 +69,7 @@ func (s *settings) packages(ctx context.Context) error {
 	return nil
 }
 
-// uploadToAll also waits for the node that the majority did not need.
+// uploadToAll uploads a package and waits until every node has it, not only a majority.
 func uploadToAll(ctx context.Context, neko *nekoqSide, path string) error {
 	p, err := neko.c.Packages().Upload(ctx, api.AppRef{Name: "bench"}, path)
 	if err != nil {

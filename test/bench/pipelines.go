@@ -25,14 +25,14 @@ const (
 	pollInterval = 50 * time.Millisecond
 )
 
-// pipelineRig is one node with runtimes, which share its directory for files.
+// pipelineRig is one node and its pipeline runtimes. The runtimes read and write files in the rig's directory.
 type pipelineRig struct {
 	*nekoqSide
 	bin      string
 	runtimes map[string]*process.Process // by name
 }
 
-// startPipelineRig starts a node and one runtime, which is named first.
+// startPipelineRig starts a node and one runtime named "first".
 func (s *settings) startPipelineRig(ctx context.Context) (*pipelineRig, error) {
 	node, err := s.startCluster(ctx, "pipelines", 1)
 	if err != nil {
@@ -84,7 +84,7 @@ func (r *pipelineRig) apply(ctx context.Context, name string, spec api.Spec) err
 	return err
 }
 
-// await waits until a pipeline satisfies a condition, and fails if the pipeline does.
+// await waits until done returns true for a pipeline. It returns an error if the pipeline fails.
 func (r *pipelineRig) await(ctx context.Context, name string, done func(api.Pipeline) bool) error {
 	return pollUntil(ctx, func() (bool, error) {
 		p, err := r.c.Pipelines().Get(ctx, name)
@@ -121,7 +121,8 @@ func pollUntil(ctx context.Context, done func() (bool, error)) error {
 	return ctx.Err()
 }
 
-// usage is the CPU time of one side. The mover is the runtime, or the program that takes its place.
+// usage is the CPU time of one side, by process. source and target are databases, and mover is the
+// pipeline runtime or the peer program that replaces it.
 type usage struct{ source, target, node, mover time.Duration }
 
 func (u usage) since(start usage) usage {
@@ -146,23 +147,23 @@ func (s *settings) compareUsage(title, peer string, goal float64, round func(nam
 	fmt.Fprintln(w, "\tsource database\ttarget database\tnode\truntime or peer\tall")
 	var totals [2]float64
 	for i, name := range []string{"nekoq", peer} {
-		each := func(part func(usage) time.Duration) float64 {
+		medianPerRecord := func(part func(usage) time.Duration) float64 {
 			var values []float64
 			for _, u := range runs[i] {
 				values = append(values, part(u).Seconds()*1e6/float64(s.rows))
 			}
 			return medianOf(values)
 		}
-		totals[i] = each(usage.total)
+		totals[i] = medianPerRecord(usage.total)
 		fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\n", name,
-			each(func(u usage) time.Duration { return u.source }), each(func(u usage) time.Duration { return u.target }),
-			each(func(u usage) time.Duration { return u.node }), each(func(u usage) time.Duration { return u.mover }), totals[i])
+			medianPerRecord(func(u usage) time.Duration { return u.source }), medianPerRecord(func(u usage) time.Duration { return u.target }),
+			medianPerRecord(func(u usage) time.Duration { return u.node }), medianPerRecord(func(u usage) time.Duration { return u.mover }), totals[i])
 	}
 	fmt.Fprintf(w, "ratio (goal: at most %g)\t\t\t\t\t%.2f\n", goal, totals[0]/totals[1])
 	return w.Flush()
 }
 
-// runForCPU runs a program to its end, and returns the CPU time of it and its children.
+// runForCPU runs cmd and returns its CPU time, including that of its children.
 func runForCPU(cmd *exec.Cmd) (time.Duration, error) {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -181,8 +182,8 @@ func appendOrder(b []byte, id int) []byte {
 var largeOrders = api.Step{Filter: json.RawMessage(`{"data":{"amount":[{"numeric":[">=",900]}]}}`)}
 
 // pipelineFile compares a pipeline from file to file with jq.
-func (s *settings) pipelineFile(ctx context.Context) error {
-	jq, err := peerProgram("jq")
+func (s *settings) measureFilePipeline(ctx context.Context) error {
+	jq, err := findPeerProgram("jq")
 	if err != nil {
 		return err
 	}
@@ -238,7 +239,7 @@ func writeOrders(path string, count int) error {
 }
 
 // pipelineQueue compares a pipeline from queue to topic with a handler in Go.
-func (s *settings) pipelineQueue(ctx context.Context) error {
+func (s *settings) measureQueuePipeline(ctx context.Context) error {
 	r, err := s.startPipelineRig(ctx)
 	if err != nil {
 		return err

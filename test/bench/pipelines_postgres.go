@@ -104,7 +104,7 @@ func (d *database) cpu() time.Duration {
 				own += ticks
 			}
 		}
-		if _, _, now := processTicks(strconv.Itoa(d.PID)); now == ended { // or a process has ended meanwhile
+		if _, _, now := processTicks(strconv.Itoa(d.PID)); now == ended { // otherwise a child exited during the scan, so retry
 			return time.Duration(own+ended) * 10 * time.Millisecond
 		}
 	}
@@ -121,7 +121,7 @@ func processTicks(pid string) (parent, own, children int) {
 	return field(1), field(11) + field(12), field(13) + field(14)
 }
 
-// postgresRig adds a source server, and a target server if a part needs one.
+// postgresRig is a pipelineRig with a source database server and an optional target server.
 type postgresRig struct {
 	*pipelineRig
 	source, target *database
@@ -167,7 +167,7 @@ func (r *postgresRig) measure(steps ...func() error) (usage, error) {
 	return now().since(start), err
 }
 
-// measurePeer is measure for a side that does without NekoQ. run returns the CPU time of its programs.
+// measurePeer is like measure, for the side without NekoQ. run returns the CPU time of the programs that it starts.
 func (r *postgresRig) measurePeer(run func() (time.Duration, error)) (usage, error) {
 	var programs time.Duration
 	u, err := r.measure(func() (err error) { programs, err = run(); return err })
@@ -198,7 +198,8 @@ func (r *postgresRig) follow(ctx context.Context, name string, sink api.Sink) er
 }
 
 // measureFollowing fills the source while the pipeline is stopped, and measures how the pipeline catches
-// up. The slot and the publication named peer then have the same changes.
+// up. It leaves a replication slot and a publication named "peer", from which the other side reads the
+// same changes.
 func (r *postgresRig) measureFollowing(ctx context.Context, name string, sink api.Sink, rows int) (usage, error) {
 	err := inOrder(
 		func() error { return r.follow(ctx, name, sink) },
@@ -223,8 +224,8 @@ func (r *postgresRig) measureFollowing(ctx context.Context, name string, sink ap
 	return u, r.remove(ctx, name)
 }
 
-// pipelineChanges compares PostgreSQL to a queue with pg_recvlogical.
-func (s *settings) pipelineChanges(ctx context.Context) error {
+// measureChangeCapture compares a pipeline from PostgreSQL to a queue with pg_recvlogical.
+func (s *settings) measureChangeCapture(ctx context.Context) error {
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
 		return s.compareUsage("PostgreSQL to queue", "pg_recvlogical to nowhere", 3, func(name string) (ours, theirs usage, err error) {
 			if ours, err = r.measureFollowing(ctx, name, api.Sink{Topic: "orders"}, s.rows); err != nil {
@@ -250,8 +251,8 @@ func (s *settings) pipelineChanges(ctx context.Context) error {
 	})
 }
 
-// pipelineReplica compares PostgreSQL to PostgreSQL with a subscription.
-func (s *settings) pipelineReplica(ctx context.Context) error {
+// measureTableReplication compares a pipeline between two PostgreSQL servers with a logical replication subscription.
+func (s *settings) measureTableReplication(ctx context.Context) error {
 	return s.withPostgres(ctx, true, func(r *postgresRig) error {
 		return s.compareUsage("PostgreSQL to PostgreSQL", "CREATE SUBSCRIPTION", 1.5, func(name string) (ours, theirs usage, err error) {
 			err = inOrder(
@@ -279,7 +280,7 @@ func (s *settings) pipelineReplica(ctx context.Context) error {
 }
 
 // pipelineCopy compares an initial copy with COPY.
-func (s *settings) pipelineCopy(ctx context.Context) error {
+func (s *settings) measureInitialCopy(ctx context.Context) error {
 	return s.withPostgres(ctx, true, func(r *postgresRig) error {
 		err := inOrder(
 			func() error { return r.source.use(ctx, "source") },

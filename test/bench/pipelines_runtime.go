@@ -29,13 +29,13 @@ const (
 	commitsPerSecond = 1000
 	// committers is enough connections to keep that rate while each commit waits for the disk.
 	committers = 8
-	// blockedFor is how long the sink of the memory part does not respond.
+	// blockedFor is how long the sink of measurePipelineMemory does not respond.
 	blockedFor = 15 * time.Second
 )
 
-// pipelineMemory prints a runtime's peak memory while one large transaction meets a blocked sink, and
-// after the sink has taken all of it.
-func (s *settings) pipelineMemory(ctx context.Context) error {
+// measurePipelineMemory prints a runtime's peak memory while a blocked sink holds up one large
+// transaction, and after the transaction has been delivered.
+func (s *settings) measurePipelineMemory(ctx context.Context) error {
 	called, unblocked := make(chan struct{}), make(chan struct{})
 	markCalled, unblock := sync.OnceFunc(func() { close(called) }), sync.OnceFunc(func() { close(unblocked) })
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,7 @@ func (s *settings) pipelineMemory(ctx context.Context) error {
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
 		w := newTable()
 		fmt.Fprintln(w, "MiB (goal: under 100)\tpeak RSS so far\tRssAnon")
-		note := func(when string) error {
+		printMemory := func(when string) error {
 			_, anon := r.runtimes["first"].Memory()
 			_, err := fmt.Fprintf(w, "%s\t%.1f\t%.1f\n", when, float64(r.runtimes["first"].Peak())/(1<<20), float64(anon)/(1<<20))
 			return err
@@ -66,12 +66,15 @@ func (s *settings) pipelineMemory(ctx context.Context) error {
 
 		err := inOrder(
 			func() error { return r.follow(ctx, "memory", sink) },
-			func() error { return note("idle") },
+			func() error { return printMemory("idle") },
 			func() error { return r.source.exec(ctx, fmt.Sprintf(insertOrders, 1, s.transactionRows)) },
 			func() error { return r.await(ctx, "memory", isCalled) },
-			func() error { pause(ctx, blockedFor); return note(fmt.Sprintf("sink blocked for %s", blockedFor)) },
+			func() error {
+				pause(ctx, blockedFor)
+				return printMemory(fmt.Sprintf("sink blocked for %s", blockedFor))
+			},
 			func() error { unblock(); return r.awaitWritten(ctx, "memory", s.transactionRows, s.transactionRows) },
-			func() error { return note("transaction delivered") },
+			func() error { return printMemory("transaction delivered") },
 		)
 		if err != nil {
 			return err
@@ -81,8 +84,9 @@ func (s *settings) pipelineMemory(ctx context.Context) error {
 	})
 }
 
-// pipelineMove prints the time from a signal to a task's runtime until a change arrives through another.
-func (s *settings) pipelineMove(ctx context.Context) error {
+// measureTaskFailover terminates the runtime that holds a task, and prints the time until another runtime
+// delivers a change.
+func (s *settings) measureTaskFailover(ctx context.Context) error {
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
 		if err := r.follow(ctx, "move", api.Sink{Topic: "orders"}); err != nil {
 			return err
@@ -91,20 +95,20 @@ func (s *settings) pipelineMove(ctx context.Context) error {
 		w := newTable()
 		fmt.Fprintln(w, "seconds\tmedian\tworst\tgoal")
 		id := 0
-		for _, end := range []struct {
+		for _, termination := range []struct {
 			name, goal string
 			signal     syscall.Signal
 		}{{"SIGTERM", "1", syscall.SIGTERM}, {"kill -9", "the lease (15 by default) plus 3", syscall.SIGKILL}} {
 			var times []float64
 			for range s.rounds {
 				id++
-				took, err := r.moveTask(ctx, end.signal, id)
+				took, err := r.moveTask(ctx, termination.signal, id)
 				if err != nil {
-					return fmt.Errorf("%s: %w", end.name, err)
+					return fmt.Errorf("%s: %w", termination.name, err)
 				}
 				times = append(times, took.Seconds())
 			}
-			fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%s\n", end.name, medianOf(times), slices.Max(times), end.goal)
+			fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%s\n", termination.name, medianOf(times), slices.Max(times), termination.goal)
 		}
 		fmt.Print("\n## From a signal until another runtime has delivered a change from PostgreSQL\n\n")
 		return w.Flush()
@@ -141,7 +145,7 @@ func (r *postgresRig) moveTask(ctx context.Context, signal syscall.Signal, id in
 	return time.Since(began), err
 }
 
-// takeOrders is a worker that reports the ID of each order as soon as it has it.
+// takeOrders consumes count orders, and calls arrived with each ID as soon as it is received.
 func (r *postgresRig) takeOrders(ctx context.Context, count int, arrived func(id int)) error {
 	var acks errgroup.Group
 	for count > 0 {
@@ -159,8 +163,9 @@ func (r *postgresRig) takeOrders(ctx context.Context, count int, arrived func(id
 	return acks.Wait()
 }
 
-// pipelineLatency compares the time from a commit to a worker with that through pg_recvlogical and a publish.
-func (s *settings) pipelineLatency(ctx context.Context) error {
+// measurePipelineLatency measures the time from a PostgreSQL commit to a consumer. It compares a pipeline
+// with pg_recvlogical followed by a publish.
+func (s *settings) measurePipelineLatency(ctx context.Context) error {
 	return s.withPostgres(ctx, false, func(r *postgresRig) error {
 		count := int(s.duration.Seconds() * commitsPerSecond)
 		var runs [2][]measurement
@@ -195,13 +200,13 @@ func (s *settings) pipelineLatency(ctx context.Context) error {
 	})
 }
 
-// timeCommits commits single orders at a steady rate while a worker takes them.
+// timeCommits commits single orders at a steady rate, and measures their latency to a consumer.
 func (r *postgresRig) timeCommits(ctx context.Context, count int) (measurement, error) {
 	sent, arrived := make([]time.Time, count), make([]time.Time, count)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.takeOrders(ctx, count, func(id int) { arrived[id] = time.Now() }) })
 
-	start := time.Now().Add(500 * time.Millisecond) // after all have connected
+	start := time.Now().Add(500 * time.Millisecond) // leave time for all committers to connect
 	for first := range committers {
 		g.Go(func() error {
 			conn, err := pgconn.Connect(ctx, r.source.url)

@@ -18,8 +18,8 @@ const rolloutHosts, rolloutCallers = 5, 8
 
 // rollout counts the requests through a sidecar that fail during a rolling update, in the middle of
 // which the leader is killed.
-func (s *settings) rollout(ctx context.Context) error {
-	f, err := s.fleet(ctx, "rollout", 3)
+func (s *settings) measureRollout(ctx context.Context) error {
+	f, err := s.startFleet(ctx, "rollout", 3)
 	if err != nil {
 		return err
 	}
@@ -60,13 +60,13 @@ func (s *settings) rollout(ctx context.Context) error {
 
 // updateAndKillLeader returns the number of hosts that had the release when the leader was killed.
 func (f *fleet) updateAndKillLeader(ctx context.Context, spec api.AppSpec) (updated int, err error) {
-	release, err := f.apply(ctx, "orders", "provider", spec)
+	release, err := f.startRelease(ctx, "orders", "provider", spec)
 	if err != nil {
 		return 0, err
 	}
 
 	killErr := errors.New("the rollout ended before the leader was killed")
-	err = f.await(ctx, "orders", release, func(app api.App) {
+	err = f.awaitRelease(ctx, "orders", release, func(app api.App) {
 		if updated > 0 || app.Rollout == nil || app.Rollout.Updated < rolloutHosts/2 {
 			return
 		}
@@ -82,7 +82,7 @@ func (f *fleet) updateAndKillLeader(ctx context.Context, spec api.AppSpec) (upda
 	return updated, killErr
 }
 
-// traffic is a steady load that goes on after a failure. Read its results after stop.
+// traffic is a steady HTTP load that continues after failed requests. Read its results only after stop.
 type traffic struct {
 	stop func()
 

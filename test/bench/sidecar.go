@@ -14,7 +14,7 @@ import (
 
 const sidecarConnections = 32
 
-// The configurations of the peers take a port to listen on and that of the provider.
+// Formats of the peers' configuration files. The arguments are the port to listen on and the provider's port.
 const (
 	caddyConfig = `{
 	admin off
@@ -25,7 +25,7 @@ http://:%s {
 	reverse_proxy 127.0.0.1:%d
 }
 `
-	// One process, so that its CPU time is all of nginx's.
+	// nginx runs as a single process, so that all its CPU time is measured.
 	nginxConfig = `daemon off;
 master_process off;
 pid nginx.pid;
@@ -62,8 +62,8 @@ type proxy struct {
 }
 
 // sidecar prints the CPU time of a request through the sidecar, Caddy and nginx to the same provider.
-func (s *settings) sidecar(ctx context.Context) error {
-	f, err := s.fleet(ctx, "sidecar", 1)
+func (s *settings) measureSidecar(ctx context.Context) error {
+	f, err := s.startFleet(ctx, "sidecar", 1)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (s *settings) sidecar(ctx context.Context) error {
 	proxies := []proxy{{"nekoq", addr, f.agents[0]}}
 	for _, peer := range []struct {
 		name, config string
-		args         []string // the configuration file follows
+		args         []string // the path of the configuration file is appended
 	}{
 		{"caddy", caddyConfig, []string{"run", "--adapter", "caddyfile", "--config"}},
 		{"nginx", nginxConfig, []string{"-e", "stderr", "-p", f.dir, "-c"}},
@@ -125,7 +125,7 @@ func (f *fleet) deployPair(ctx context.Context) (sidecarAddr string, providerPor
 }
 
 func startProxy(ctx context.Context, dir, name, config string, providerPort int, args []string) (proxy, error) {
-	bin, err := peerProgram(name)
+	bin, err := findPeerProgram(name)
 	if err != nil {
 		return proxy{}, err
 	}
@@ -170,11 +170,11 @@ func (p proxy) measure(ctx context.Context, d time.Duration) (measurement, error
 
 func printProxies(proxies []proxy, runs [][]measurement) {
 	cpu := func(runs []measurement) float64 {
-		var each []float64
+		var perOp []float64
 		for _, r := range runs {
-			each = append(each, r.microsPerOp(r.server))
+			perOp = append(perOp, r.microsPerOp(r.server))
 		}
-		return medianOf(each)
+		return medianOf(perOp)
 	}
 
 	fmt.Printf("\n## Sidecar: a GET of 1 KiB, %d connections, CPU time of the proxy alone\n\n", sidecarConnections)

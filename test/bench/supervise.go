@@ -32,8 +32,8 @@ func (s supervisor) pidFile(app int) string {
 }
 
 // supervise prints the memory of the agent and of supervisord, and how soon each restarts a killed app.
-func (s *settings) supervise(ctx context.Context) error {
-	f, err := s.fleet(ctx, "supervise", 1)
+func (s *settings) measureSupervision(ctx context.Context) error {
+	f, err := s.startFleet(ctx, "supervise", 1)
 	if err != nil {
 		return err
 	}
@@ -92,21 +92,21 @@ func (f *fleet) superviseIdleApps(ctx context.Context) (supervisor, error) {
 
 	s := supervisor{"nekoq", f.dir, f.agents[0]}
 	for app := range idleApps {
-		if _, err := f.apply(ctx, fmt.Sprintf("idle%d", app), "web", api.AppSpec{Command: idleCommand("$$", s.pidFile(app))}); err != nil {
+		if _, err := f.startRelease(ctx, fmt.Sprintf("idle%d", app), "web", api.AppSpec{Command: idleCommand("$$", s.pidFile(app))}); err != nil {
 			return supervisor{}, err
 		}
 	}
 	for app := range idleApps {
-		if err := f.await(ctx, fmt.Sprintf("idle%d", app), 1, nil); err != nil {
+		if err := f.awaitRelease(ctx, fmt.Sprintf("idle%d", app), 1, nil); err != nil {
 			return supervisor{}, err
 		}
 	}
 	return s, nil
 }
 
-// startSupervisord runs it with its defaults, but without a control socket.
+// startSupervisord runs the idle apps under supervisord, with its defaults but without a control socket.
 func startSupervisord(dir string) (supervisor, error) {
-	bin, err := peerProgram("supervisord")
+	bin, err := findPeerProgram("supervisord")
 	if err != nil {
 		return supervisor{}, err
 	}

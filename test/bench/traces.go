@@ -28,7 +28,7 @@ import (
 const (
 	batchSpans     = 512
 	shopServices   = 10
-	spansPerSecond = 20_000 // beside the puts
+	spansPerSecond = 20_000 // background load of measurePutsWithSpans
 )
 
 // traceRig is one node that receives the spans of a shop over OTLP/HTTP.
@@ -53,7 +53,8 @@ func (r *traceRig) nextBatch() (ptrace.SpanSlice, []byte) {
 	return td.ResourceSpans().At(0).ScopeSpans().At(0).Spans(), request
 }
 
-// export fails unless every span is accepted, for which the response is empty or an empty partial_success.
+// export sends an OTLP request, and fails unless every span is accepted. On success the response is empty
+// or has an empty partial_success.
 func (r *traceRig) export(ctx context.Context, request []byte) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.nodes[0].URL("/v1/traces"), bytes.NewReader(request))
 	if err != nil {
@@ -81,8 +82,8 @@ func (r *traceRig) getJSON(ctx context.Context, path string, response any) error
 	return json.Unmarshal(body, response)
 }
 
-// spans measures the CPU time and the disk space of a span, and the error of the percentiles.
-func (s *settings) spans(ctx context.Context) error {
+// measureSpanIngestion measures the CPU time and disk space per span, and the error of the percentiles.
+func (s *settings) measureSpanIngestion(ctx context.Context) error {
 	r, err := s.startTraceRig(ctx, "spans")
 	if err != nil {
 		return err
@@ -92,7 +93,7 @@ func (s *settings) spans(ctx context.Context) error {
 	var (
 		ours, theirs []float64
 		protoBytes   int
-		durations    = map[string][]time.Duration{} // of the first service, by operation
+		durations    = map[string][]time.Duration{} // the first service's span durations, by operation
 		batches      = s.spanCount / batchSpans
 	)
 	for range s.rounds {
@@ -126,7 +127,7 @@ func (s *settings) spans(ctx context.Context) error {
 		return err
 	}
 	_, memory := r.nodes[0].Memory()
-	r.nodes[0].Stop() // which writes the last index
+	r.nodes[0].Stop() // stopping writes the last index
 	diskBytes, err := dirBytes(filepath.Join(r.nodes[0].Dir, "traces"))
 	if err != nil {
 		return err
@@ -142,8 +143,8 @@ func (s *settings) spans(ctx context.Context) error {
 	return w.Flush()
 }
 
-// unmarshalCPU returns the CPU time of decoding so many requests with the generated OTLP types.
-// TracesData has the wire format of a request, and needs no gRPC.
+// unmarshalCPU returns the CPU time of decoding count requests with the generated OTLP types. TracesData
+// has the wire format of a request, and needs no gRPC.
 func unmarshalCPU(requests [][]byte, count int) (time.Duration, error) {
 	runtime.GC()
 	start := ownCPU()
@@ -192,10 +193,10 @@ func dirBytes(dir string) (sum int64, err error) {
 }
 
 // traceByID compares the time of getting a trace on two nodes, one of which has ten times the spans.
-func (s *settings) traceByID(ctx context.Context) error {
+func (s *settings) measureTraceLookup(ctx context.Context) error {
 	var (
 		rigs [2]*traceRig
-		ids  [2][]pcommon.TraceID // one of each batch
+		ids  [2][]pcommon.TraceID // one trace ID per batch
 	)
 	for i, count := range []int{s.spanCount, 10 * s.spanCount} {
 		r, err := s.startTraceRig(ctx, fmt.Sprint("trace-", count))
@@ -249,7 +250,7 @@ func (r *traceRig) getTrace(ctx context.Context, id pcommon.TraceID) error {
 }
 
 // putsBesideSpans compares the p99 of puts with and without a steady flow of spans.
-func (s *settings) putsBesideSpans(ctx context.Context) error {
+func (s *settings) measurePutsWithSpans(ctx context.Context) error {
 	r, err := s.startTraceRig(ctx, "puts-beside-spans")
 	if err != nil {
 		return err
@@ -264,39 +265,39 @@ func (s *settings) putsBesideSpans(ctx context.Context) error {
 	value := make([]byte, 256)
 	put := func(ctx context.Context, w, _ int) error { return r.put(ctx, fmt.Sprint("put/", w), value) }
 
-	var alone, beside, rates []float64
+	var baseline, withSpans, rates []float64
 	for range s.rounds {
 		result, err := runLoad(ctx, regularCallers, s.duration, put, nil)
 		if err != nil {
 			return err
 		}
-		alone = append(alone, result.p99.Seconds()*1e6)
+		baseline = append(baseline, result.p99.Seconds()*1e6)
 
-		stop := r.flow(ctx, requests)
+		stop := r.startExporting(ctx, requests)
 		result, err = runLoad(ctx, regularCallers, s.duration, put, nil)
-		rate, flowErr := stop()
-		if err := errors.Join(err, flowErr); err != nil {
+		rate, exportErr := stop()
+		if err := errors.Join(err, exportErr); err != nil {
 			return err
 		}
-		beside, rates = append(beside, result.p99.Seconds()*1e6), append(rates, rate)
+		withSpans, rates = append(withSpans, result.p99.Seconds()*1e6), append(rates, rate)
 	}
 
 	fmt.Printf("\n## p99 of the puts of %d callers\n\n", regularCallers)
 	w := newTable()
-	fmt.Fprintf(w, "alone\t%.0f µs\nbeside %.0f spans a second\t%.0f µs\n", medianOf(alone), medianOf(rates), medianOf(beside))
-	fmt.Fprintf(w, "ratio (goal: at most 1.5)\t%.2f\n", medianOf(beside)/medianOf(alone))
+	fmt.Fprintf(w, "alone\t%.0f µs\nbeside %.0f spans a second\t%.0f µs\n", medianOf(baseline), medianOf(rates), medianOf(withSpans))
+	fmt.Fprintf(w, "ratio (goal: at most 1.5)\t%.2f\n", medianOf(withSpans)/medianOf(baseline))
 	return w.Flush()
 }
 
-// flow exports spansPerSecond until stop, which returns the rate that it has reached.
-func (r *traceRig) flow(ctx context.Context, requests [][]byte) (stop func() (float64, error)) {
-	running, cancel := context.WithCancel(ctx)
+// startExporting exports spansPerSecond in the background. stop ends the export and returns the achieved rate.
+func (r *traceRig) startExporting(ctx context.Context, requests [][]byte) (stop func() (float64, error)) {
+	loopCtx, cancel := context.WithCancel(ctx)
 	start, sent, done := time.Now(), 0, make(chan error, 1)
 	go func() {
 		var err error
-		for ; err == nil && running.Err() == nil; sent++ {
+		for ; err == nil && loopCtx.Err() == nil; sent++ {
 			err = r.export(ctx, requests[sent%len(requests)])
-			pause(running, time.Until(start.Add(time.Duration(sent+1)*batchSpans*time.Second/spansPerSecond)))
+			pause(loopCtx, time.Until(start.Add(time.Duration(sent+1)*batchSpans*time.Second/spansPerSecond)))
 		}
 		done <- err
 	}()

@@ -74,7 +74,7 @@ func (s *settings) selectedRows() []clientRow {
 
 const clientRowFormat = "| %-40s | %7s | %-9s | %7s | %9s | %9s | %9s | %9s | %5s | %9s | %13s |\n"
 
-// standardClients measures NekoQ through the clients that users already have. Each row gets new
+// measureStandardClients measures NekoQ through the clients that users already have. Each row gets new
 // clusters, so it gives the same result alone as after other rows.
 func (s *settings) measureStandardClients(ctx context.Context) error {
 	rows := s.selectedRows()

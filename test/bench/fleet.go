@@ -102,7 +102,7 @@ func (f *fleet) awaitOnline(ctx context.Context, want int) error {
 	})
 }
 
-// apply starts a release on the hosts of a role.
+// startRelease starts a release on the hosts of a role.
 func (f *fleet) startRelease(ctx context.Context, name, role string, spec api.AppSpec) (release uint64, err error) {
 	spec.Hosts = map[string]string{"role": role}
 	spec.Update.HealthyFor = operation.Duration(time.Second)
@@ -110,7 +110,7 @@ func (f *fleet) startRelease(ctx context.Context, name, role string, spec api.Ap
 	return applied.Latest.Number, err
 }
 
-// await waits until a release has completed, and calls progress, if it is not nil, after each change.
+// awaitRelease waits until a release has completed, and calls progress, if it is not nil, after each change.
 func (f *fleet) awaitRelease(ctx context.Context, name string, release uint64, progress func(api.App)) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

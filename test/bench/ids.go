@@ -99,7 +99,7 @@ func (s *settings) measureLocalIDs(ctx context.Context, g client.Numgen, k idgen
 	return float64(n) / time.Since(began).Seconds(), true, nil
 }
 
-// printEntrySize drives 256 concurrent writers and prints how many commands
+// printCommandsPerEntry drives 256 concurrent writers and prints how many commands
 // shared a log entry, from the leader's own metrics.
 func (s *settings) printCommandsPerEntry(ctx context.Context, neko *nekoqSide) error {
 	before, err := entryStats(ctx, neko)

@@ -18,7 +18,7 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// messages compares queues with JetStream.
+// compareWithJetStream compares queues with JetStream.
 func (s *settings) compareWithJetStream(ctx context.Context) error {
 	return s.compareQueues(ctx, queueProduct{
 		"jetstream", "sync_interval always, messages synced on a majority before the response, workers don't wait for their acks", s.startJetStream,

@@ -14,7 +14,7 @@ const keySpace = 10_000
 
 func key(worker, n int) string { return fmt.Sprintf("bench/%08d", (worker*7919+n)%keySpace) }
 
-// kv compares durable puts and linearizable gets of 256 B with etcd.
+// measureKV compares durable puts and linearizable gets of 256 B with etcd.
 func (s *settings) measureKV(ctx context.Context) error {
 	value := bytes.Repeat([]byte("v"), 256)
 	for _, nodes := range s.nodes {
@@ -165,7 +165,7 @@ func (s *settings) measureREST(ctx context.Context) error {
 	return nil
 }
 
-// startUp prints the time from the start of the process until it is ready, and
+// measureStartup prints the time from the start of the process until it is ready, and
 // the memory of an idle LocalSwitch.
 func (s *settings) measureStartup(ctx context.Context) error {
 	fmt.Println("\n## start and idle memory of LocalSwitch (built binary, empty data folder)")

@@ -20,7 +20,7 @@ const (
 	packageNodes = 3
 )
 
-// packages compares the upload of a package to three nodes with three hashed, synced copies of the file.
+// measurePackageUpload compares the upload of a package to three nodes with three hashed, synced copies of the file.
 func (s *settings) measurePackageUpload(ctx context.Context) error {
 	neko, err := s.startCluster(ctx, "package", packageNodes)
 	if err != nil {

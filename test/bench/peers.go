@@ -55,7 +55,7 @@ func (s *settings) recordPeerProgram(ctx context.Context, program string) error 
 	return nil
 }
 
-// notePeer adds a product and its version to the last line of the output.
+// recordPeer adds a product and its version to the last line of the output.
 func (s *settings) recordPeer(version string) {
 	if !slices.Contains(s.peers, version) {
 		s.peers = append(s.peers, version)

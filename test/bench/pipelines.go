@@ -181,7 +181,7 @@ func appendOrder(b []byte, id int) []byte {
 
 var largeOrders = api.Step{Filter: json.RawMessage(`{"data":{"amount":[{"numeric":[">=",900]}]}}`)}
 
-// pipelineFile compares a pipeline from file to file with jq.
+// measureFilePipeline compares a pipeline from file to file with jq.
 func (s *settings) measureFilePipeline(ctx context.Context) error {
 	jq, err := findPeerProgram("jq")
 	if err != nil {
@@ -238,7 +238,7 @@ func writeOrders(path string, count int) error {
 	return w.Flush()
 }
 
-// pipelineQueue compares a pipeline from queue to topic with a handler in Go.
+// measureQueuePipeline compares a pipeline from queue to topic with a handler in Go.
 func (s *settings) measureQueuePipeline(ctx context.Context) error {
 	r, err := s.startPipelineRig(ctx)
 	if err != nil {

@@ -279,7 +279,7 @@ func (s *settings) measureTableReplication(ctx context.Context) error {
 	})
 }
 
-// pipelineCopy compares an initial copy with COPY.
+// measureInitialCopy compares an initial copy with COPY.
 func (s *settings) measureInitialCopy(ctx context.Context) error {
 	return s.withPostgres(ctx, true, func(r *postgresRig) error {
 		err := inOrder(

@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// besideRabbitMQ compares queues with RabbitMQ's quorum queues.
+// compareWithRabbitMQ compares queues with RabbitMQ's quorum queues.
 func (s *settings) compareWithRabbitMQ(ctx context.Context) error {
 	return s.compareQueues(ctx, queueProduct{
 		"rabbitmq", "a quorum queue, messages synced on a majority before the publisher confirm, acks are not confirmed", s.startRabbitMQ,

@@ -16,7 +16,7 @@ import (
 
 const rolloutHosts, rolloutCallers = 5, 8
 
-// rollout counts the requests through a sidecar that fail during a rolling update, in the middle of
+// measureRollout counts the requests through a sidecar that fail during a rolling update, in the middle of
 // which the leader is killed.
 func (s *settings) measureRollout(ctx context.Context) error {
 	f, err := s.startFleet(ctx, "rollout", 3)

@@ -61,7 +61,7 @@ type proxy struct {
 	*process.Process
 }
 
-// sidecar prints the CPU time of a request through the sidecar, Caddy and nginx to the same provider.
+// measureSidecar prints the CPU time of a request through the sidecar, Caddy and nginx to the same provider.
 func (s *settings) measureSidecar(ctx context.Context) error {
 	f, err := s.startFleet(ctx, "sidecar", 1)
 	if err != nil {

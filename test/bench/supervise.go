@@ -31,7 +31,7 @@ func (s supervisor) pidFile(app int) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s-%d.pid", s.name, app))
 }
 
-// supervise prints the memory of the agent and of supervisord, and how soon each restarts a killed app.
+// measureSupervision prints the memory of the agent and of supervisord, and how soon each restarts a killed app.
 func (s *settings) measureSupervision(ctx context.Context) error {
 	f, err := s.startFleet(ctx, "supervise", 1)
 	if err != nil {

@@ -192,7 +192,7 @@ func dirBytes(dir string) (sum int64, err error) {
 	return sum, err
 }
 
-// traceByID compares the time of getting a trace on two nodes, one of which has ten times the spans.
+// measureTraceLookup compares the time of getting a trace on two nodes, one of which has ten times the spans.
 func (s *settings) measureTraceLookup(ctx context.Context) error {
 	var (
 		rigs [2]*traceRig
@@ -249,7 +249,7 @@ func (r *traceRig) getTrace(ctx context.Context, id pcommon.TraceID) error {
 	return err
 }
 
-// putsBesideSpans compares the p99 of puts with and without a steady flow of spans.
+// measurePutsWithSpans compares the p99 of puts with and without a steady flow of spans.
 func (s *settings) measurePutsWithSpans(ctx context.Context) error {
 	r, err := s.startTraceRig(ctx, "puts-beside-spans")
 	if err != nil {

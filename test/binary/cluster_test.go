@@ -1,13 +1,13 @@
-// Package binary_test runs the built nekoq binary: processes that are killed,
-// frozen, starved of disk and started again. What was acknowledged is counted
-// afterwards, on every node, and histories are checked for linearizability.
+// Package binary_test tests the built nekoq binary. Its processes are killed, frozen, run out of disk
+// space and restarted. Afterwards every node must have all acknowledged writes, and histories are checked
+// for linearizability.
 //
-// Clusters have everything on: TLS between the nodes and on the doors, identities and the audit.
+// Clusters enable TLS between nodes and on the listeners, authentication and the audit log.
 //
 // Tests run in parallel, except for the floods that need much CPU time or memory.
 //
-// Steps of the clock are not among the faults: all processes of a machine share its
-// clock, so they are tested with fake clocks, in the packages that read the time.
+// Clock jumps are not among the faults, because all processes of a machine share its clock. The packages
+// that read the time test them with fake clocks.
 package binary_test
 
 import (
@@ -56,8 +56,7 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// soak is NEKOQ_SOAK, the time that the soak tests run; else the time that fits
-// into an ordinary test run.
+// soak returns the duration of a soak test: NEKOQ_SOAK if it is set, and otherwise the given short default.
 func soak(t *testing.T, ordinary time.Duration) time.Duration {
 	text := os.Getenv("NEKOQ_SOAK")
 	if text == "" {
@@ -83,16 +82,16 @@ func writeScript(t *testing.T, path, text string) {
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o700))
 }
 
-// cluster is processes of the binary and a client of all of them.
+// cluster is a set of nekoq processes and a client connected to all of them.
 type cluster struct {
 	t     *testing.T
 	dir   string
 	nodes []*process.Nekoq
 	c     *client.Client
 
-	secure  bool               // start makes it by init and join
-	company *tlstest.Authority // gives a secure cluster its authority; with nil it makes its own
-	outside *outsideAuthority  // of the company, where the nodes are not to have its key
+	secure    bool               // start forms the cluster with init and join
+	company   *tlstest.Authority // issues a secure cluster's CA; nil for a self-signed CA
+	offlineCA *offlineCA         // set if the nodes must not hold the CA's key
 }
 
 // startCluster starts a secure cluster of n nodes, or with 0 a LocalSwitch.
@@ -112,7 +111,7 @@ func startInsecureCluster(t *testing.T, n int, set ...string) *cluster {
 	return c
 }
 
-// prepareCluster makes the folder of a cluster and starts nothing.
+// prepareCluster creates a cluster's directory without starting its nodes.
 func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 	t.Helper()
 	dir := t.TempDir()
@@ -168,7 +167,7 @@ func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
 	return cl
 }
 
-// connectNATS gives a client of one of a node's NATS ports, as soon as that serves.
+// connectNATS connects to one of a node's NATS ports, retrying until the port is ready.
 func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 	t.Helper()
 	options := []nats.Option{nats.Timeout(wait.Timeout), nats.Token(n.Token)}
@@ -247,7 +246,7 @@ func (c *cluster) allReady() {
 	}
 }
 
-// call sends one HTTP request and gives status and body.
+// call sends one HTTP request and returns the status and body.
 func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
@@ -262,9 +261,8 @@ func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, strin
 	return res.StatusCode, string(b)
 }
 
-// equalHashes asks for a comparison of the content hashes of all members. Nodes
-// that are still catching up are unknown, so it asks again for a while.
-func (c *cluster) equalHashes() {
+// requireEqualHashes compares the state hashes of all members. It retries while nodes are still catching up.
+func (c *cluster) requireEqualHashes() {
 	c.t.Helper()
 	wait.NoError(c.t, "the hashes are equal", func() error {
 		code, body := call(c.t, c.nodes[len(c.nodes)-1], "POST", "/v1/system/cluster/hashes", `{"content":true}`)
@@ -301,7 +299,7 @@ func (a *acked) add(key, value string) {
 }
 
 // everywhere checks that every node has every acknowledged value in its own state.
-func (a *acked) everywhere(c *cluster) {
+func (a *acked) requireOnAllNodes(c *cluster) {
 	c.t.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()

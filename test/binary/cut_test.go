@@ -23,9 +23,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Packets between the nodes of a secure cluster vanish, while clients still reach all of them. The
-// majority goes on, the node that is alone still serves discovery, and afterwards nothing is lost.
-func TestSoakNetworkCut(t *testing.T) {
+// Packets between the nodes of a secure cluster are dropped, while clients still reach all nodes. The
+// majority keeps working, the isolated node still serves discovery, and no data is lost.
+func TestSoakNetworkPartition(t *testing.T) {
 	parallelUnlessSoaking(t)
 	if !inNamespaces(t, syscall.CLONE_NEWNS|syscall.CLONE_NEWNET) {
 		return
@@ -61,13 +61,13 @@ func TestSoakNetworkCut(t *testing.T) {
 	}
 
 	written := stopWriters()
-	history.linearizable(t)
+	history.requireLinearizable(t)
 	checkMessages()
-	written.everywhere(c)
-	c.equalHashes()
+	written.requireOnAllNodes(c)
+	c.requireEqualHashes()
 }
 
-// spreadOverHosts gives each node a network namespace. That of the test is the router between them.
+// spreadOverHosts puts each node in its own network namespace. The test's namespace routes between them.
 func (c *cluster) spreadOverHosts() {
 	mountDisk(c.t, "/run", 1<<20) // ip keeps the names of namespaces there
 	require.NoError(c.t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600))
@@ -89,7 +89,7 @@ func (c *cluster) spreadOverHosts() {
 	}
 }
 
-// cutOff has the router drop what a node sends to the others and, with bothWays, what they send to it.
+// cutOff drops the packets from a node to the others and, with bothWays, those in the opposite direction.
 func (c *cluster) cutOff(alone *process.Nekoq, bothWays bool) (heal func()) {
 	changeRules := func(verb string) {
 		for _, n := range c.nodes {
@@ -111,7 +111,7 @@ func runIP(t *testing.T, format string, args ...any) {
 	require.NoError(t, err, "ip %s: %s", line, out)
 }
 
-// register makes an instance that lives without heartbeats.
+// register registers an instance that needs no heartbeats.
 func (c *cluster) register(n *process.Nekoq, service, id string) {
 	c.t.Helper()
 	_, err := client.Call(c.t.Context(), c.client(n.Native), &naming.Register, &naming.RegisterRequest{
@@ -140,7 +140,7 @@ func (c *cluster) awaitInstances(n *process.Nekoq, service string, want ...strin
 	})
 }
 
-// awaitRoute waits until a NATS client of one node gets an answer from a client of another.
+// awaitRoute waits until a NATS client of one node gets a reply from a client of another.
 func awaitRoute(t *testing.T, from, to *process.Nekoq) {
 	t.Helper()
 	subject := "echo." + nats.NewInbox()
@@ -154,7 +154,8 @@ func awaitRoute(t *testing.T, from, to *process.Nekoq) {
 	})
 }
 
-// publishNumbers fills a queue until check, which wants each acknowledged number in it, and none twice.
+// publishNumbers publishes to a queue until check is called. check requires each acknowledged number to
+// be in the queue, without duplicates.
 func (c *cluster) publishNumbers() (check func()) {
 	t, mq := c.t, c.c.MQ()
 	_, err := mq.CreateTopic(t.Context(), "numbers", client.TopicSpec{})

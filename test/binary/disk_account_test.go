@@ -109,7 +109,7 @@ func TestWritersKeepTheDiskReserve(t *testing.T) {
 			return strings.Contains(mustCall(t, n, "GET", "/v1/system/attention", ""), "disk_data_dropped")
 		})
 
-		// The logs give way when another program takes the rest.
+		// Stored logs are deleted when another program fills the disk.
 		free := fillDisk(t, n.Dir, 0)
 		c.write(n, "PUT", "/v1/warehouse/kv/large", randomText(1<<20))
 		free()

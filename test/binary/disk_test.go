@@ -26,8 +26,8 @@ import (
 // namespacesVar is set in the process that inNamespaces starts.
 const namespacesVar = "TEST_IN_NAMESPACES"
 
-// inNamespaces runs the calling test again, in a process whose mounts or network nobody else sees,
-// and which go away with it. It is true in that process. Who is not root gets a user namespace too.
+// inNamespaces reruns the calling test in a child process with private mount or network namespaces, and
+// returns true only in the child. A non-root user also gets a user namespace.
 func inNamespaces(t *testing.T, kinds uintptr) bool {
 	t.Helper()
 	if os.Getenv(namespacesVar) != "" {
@@ -54,7 +54,7 @@ func inNamespaces(t *testing.T, kinds uintptr) bool {
 	return false
 }
 
-// mountDisk puts a file system of its own, of so many bytes, at dir.
+// mountDisk mounts a new file system of the given size at dir.
 func mountDisk(t *testing.T, dir string, size int) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(dir, 0o700))
@@ -62,7 +62,7 @@ func mountDisk(t *testing.T, dir string, size int) {
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 }
 
-// fillDisk takes every free block of the file system at dir, but for spare bytes.
+// fillDisk fills the file system at dir, leaving spare bytes free.
 func fillDisk(t *testing.T, dir string, spare int64) (free func()) {
 	t.Helper()
 	name := filepath.Join(dir, "filler")
@@ -82,7 +82,7 @@ func fillDisk(t *testing.T, dir string, spare int64) (free func()) {
 	return func() { require.NoError(t, os.Remove(name)) }
 }
 
-// load is writers that go on until stop, with what they were told.
+// load is a set of writers that run until stop, and the results of their writes.
 type load struct {
 	acked
 	errors map[errs.Code]int
@@ -90,16 +90,16 @@ type load struct {
 	stop   func()
 }
 
-// seen says how many writes were acknowledged, and refused with a code.
-func (l *load) seen(code errs.Code) (acknowledged, refused int) {
+// counts returns the number of acknowledged writes, and of those rejected with the given code.
+func (l *load) counts(code errs.Code) (acknowledged, refused int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.count, l.errors[code]
 }
 
-// loadOn starts writers of values of so many bytes under keys of their own, a
-// few hundred a second, so that only the disk that the test fills is full.
-func (c *cluster) loadOn(prefix string, size int, endpoints ...string) *load {
+// startLoad starts writers of values of the given size under unique keys. They write only a few hundred
+// per second, so that they do not fill the other disks.
+func (c *cluster) startLoad(prefix string, size int, endpoints ...string) *load {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	l := &load{acked: acked{values: map[string]string{}}, errors: map[errs.Code]int{}}
 	cl := c.client(endpoints...)
@@ -147,8 +147,8 @@ func (l *load) until(t *testing.T, what string, f func(acknowledged int) bool) {
 	})
 }
 
-// readable checks that a node answers reads of all kinds over both doors.
-func (c *cluster) readable(n *process.Nekoq, key, value string) {
+// requireReadable checks that a node serves all kinds of reads over REST and the client port.
+func (c *cluster) requireReadable(n *process.Nekoq, key, value string) {
 	c.t.Helper()
 	require.True(c.t, running(n), n.Logs())
 	cl := c.client(n.Native)
@@ -162,10 +162,10 @@ func (c *cluster) readable(n *process.Nekoq, key, value string) {
 	require.Equal(c.t, value, body)
 }
 
-// readableWhileBehind checks a node that has no space for its log: it answers
-// stale reads, says for the others that another node must be asked, and does so
-// instead of timing out; a client that knows the others does that by itself.
-func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
+// requireStaleReadsOnly checks a node that has no space for its log. It must serve stale reads, and
+// reject other reads with advice to use another node instead of timing out. A client that knows the other
+// nodes fails over automatically.
+func (c *cluster) requireStaleReadsOnly(n *process.Nekoq, key, value string) {
 	c.t.Helper()
 	code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
 	require.Equal(c.t, http.StatusOK, code, body)
@@ -195,9 +195,9 @@ func (c *cluster) readableWhileBehind(n *process.Nekoq, key, value string) {
 	require.Equal(c.t, value, string(got.Value))
 }
 
-// The disk of LocalSwitch fills up under writes. They are refused with words
-// that name the file, reads go on, and when space returns writes go on in the
-// same process. A server started on the full disk does the same.
+// The disk of a LocalSwitch fills up under load. Writes fail with an error that names the file, reads
+// continue, and writes resume without a restart when space is freed. The same holds for a server started
+// on the full disk.
 func TestDiskFullLocalSwitch(t *testing.T) {
 	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
@@ -209,25 +209,25 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 	c.start()
 	_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
 	require.NoError(t, err)
-	l := c.loadOn("local", 20_000, n.Native)
+	l := c.startLoad("local", 20_000, n.Native)
 	for round := range 2 {
 		l.until(t, "writes", func(count int) bool { return count >= 50*(round+1) })
 		free := fillDisk(t, n.Dir, 0)
-		_, had := l.seen(errs.StorageFull)
+		_, had := l.counts(errs.StorageFull)
 		l.until(t, "storage_full", func(int) bool { return l.errors[errs.StorageFull] > had+20 })
 		code, body := call(t, n, "PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 1<<20))
 		require.Equal(t, http.StatusInsufficientStorage, code, body)
 		require.Contains(t, body, `"code":"storage_full"`)
 		require.Contains(t, body, filepath.Join(n.Dir, "state.db"))
-		c.readable(n, "before", "here")
-		if round == 1 { // and once more from a start on the full disk
+		c.requireReadable(n, "before", "here")
+		if round == 1 { // repeat with a server started on the full disk
 			n.Kill()
-			require.NoError(t, n.Start()) // the first write that fails takes its readiness away
+			require.NoError(t, n.Start()) // the first failed write makes it unready
 			require.NoError(t, n.Alive(t.Context(), wait.Timeout))
-			c.readable(n, "before", "here")
+			c.requireReadable(n, "before", "here")
 		}
 		free()
-		count, _ := l.seen("")
+		count, _ := l.counts("")
 		l.until(t, "writes after space returned", func(now int) bool { return now > count+20 })
 		n.WaitReady(t)
 		require.True(t, running(n))
@@ -236,14 +236,12 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 	t.Logf("%d acknowledged, errors %v", l.count, l.errors)
 	n.Kill()
 	c.restart(n)
-	l.everywhere(c)
+	l.requireOnAllNodes(c)
 }
 
-// One disk of a cluster fills up: that of the log or that of the state file, on
-// the leader or on a follower, to the last block or below the reserve. Every
-// node goes on answering reads, writes are either acknowledged or refused with a
-// code that says why, and when space returns everything goes on in the same
-// processes, with nothing acknowledged missing.
+// One disk of a cluster fills up: the log's or the state file's, on the leader or a follower, completely
+// or below the reserve. Every node keeps serving reads, and writes either succeed or fail with a specific
+// code. When space is freed, the cluster recovers without a restart and has all acknowledged writes.
 func TestDiskFullCluster(t *testing.T) {
 	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
@@ -280,7 +278,7 @@ func TestDiskFullCluster(t *testing.T) {
 	}
 }
 
-// oneDiskFull takes one disk of one node through full and back, but for spare bytes.
+// oneDiskFull fills one disk of one node except for spare bytes, and then frees it.
 func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	t, folder := c.t, ""
 	if disk == "raft" {
@@ -288,9 +286,9 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	}
 	size := 4000
 	if spare > 0 && disk == "raft" {
-		size = 50 // a follower writes on below its reserve, and must not use the rest up
+		size = 50 // a follower keeps writing below its reserve, and must not exhaust it
 	}
-	l := c.loadOn(fmt.Sprint(role, disk, spare), size, process.Endpoints(c.nodes)...)
+	l := c.startLoad(fmt.Sprint(role, disk, spare), size, process.Endpoints(c.nodes)...)
 	l.until(t, "writes", func(count int) bool { return count > 50 })
 
 	n := c.leader() // as late as possible, because the start of the load may cause an election
@@ -298,7 +296,7 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 		n = c.otherThan(n)
 	}
 	free := fillDisk(t, filepath.Join(n.Dir, folder), spare)
-	began, _ := l.seen("")
+	began, _ := l.counts("")
 	if role == "leader" && (disk == "state" || spare > 0) {
 		l.until(t, "writes refused while "+n.ID+" is full", func(int) bool { return l.errors[errs.StorageFull] > 20 })
 	} else {
@@ -306,31 +304,30 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	}
 	for _, other := range c.nodes {
 		if other != n || spare > 0 || disk == "state" {
-			c.readable(other, "before", "here")
+			c.requireReadable(other, "before", "here")
 		} else {
-			c.readableWhileBehind(n, "before", "here")
+			c.requireStaleReadsOnly(n, "before", "here")
 		}
 	}
 	if role == "leader" && (disk == "state" || spare > 0) {
-		// It hands leadership over by itself, and says what is the matter with it.
+		// The node transfers leadership automatically and reports its full disk.
 		l.until(t, "writes under another leader", func(now int) bool { return now > began+100 })
-		c.otherLeads(n)
+		c.awaitOtherLeader(n)
 	}
 	free()
-	count, _ := l.seen("")
+	count, _ := l.counts("")
 	l.until(t, "writes after space returned", func(now int) bool { return now > count+50 })
 	l.stop()
 	t.Logf("%s %s: %d acknowledged, errors %v", n.ID, role, l.count, l.errors)
 	for _, n := range c.nodes {
 		n.WaitReady(t)
 	}
-	l.everywhere(c)
-	c.equalHashes()
+	l.requireOnAllNodes(c)
+	c.requireEqualHashes()
 }
 
-// otherLeads waits until a node other than n leads, and reads of n in the cluster's
-// status that its disk is full.
-func (c *cluster) otherLeads(n *process.Nekoq) {
+// awaitOtherLeader waits until a node other than n leads, and the cluster status reports that n's disk is full.
+func (c *cluster) awaitOtherLeader(n *process.Nekoq) {
 	c.t.Helper()
 	cl := c.client(process.Endpoints(c.nodes)...)
 	wait.NoError(c.t, "another node leads", func() error {
@@ -350,10 +347,9 @@ func (c *cluster) otherLeads(n *process.Nekoq) {
 	})
 }
 
-// Every disk of a cluster is below its reserve. Writes are refused, the status says
-// that nobody has room, and the membership can still be changed: that may be the
-// way out.
-func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
+// Every disk of a cluster is below its reserve. Writes are rejected and the status reports the cause.
+// Membership changes must still work, because they may be the only way to recover.
+func TestMembershipChangeWithAllDisksLow(t *testing.T) {
 	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return
@@ -401,9 +397,9 @@ func TestMembersAreChangedWhileEveryDiskIsLow(t *testing.T) {
 	require.NoError(t, err, "it votes already")
 }
 
-// nats-server gives its streams up when their disk is full. They come back with the room, and have
-// what was acknowledged.
-func TestStreamsComeBackAfterAFullDisk(t *testing.T) {
+// nats-server disables its streams when their disk is full. They must return with all acknowledged
+// messages when space is freed.
+func TestStreamsRecoverFromAFullDisk(t *testing.T) {
 	t.Parallel()
 	if !inNamespaces(t, syscall.CLONE_NEWNS) {
 		return

@@ -18,24 +18,23 @@ import (
 	"nekoq/test/etcdload"
 )
 
-func etcdDoors(nodes []*process.Nekoq) (out []string) {
+func etcdEndpoints(nodes []*process.Nekoq) (out []string) {
 	for _, n := range nodes {
 		out = append(out, n.Etcd)
 	}
 	return out
 }
 
-// Programs that use the etcd door through etcd's client, while processes are killed
-// with -9 and frozen, and all of them killed at once: what they are told is what etcd
-// promises.
-func TestSoakEtcdDoor(t *testing.T) {
+// Users of etcd's client get etcd's guarantees while nodes are killed or frozen, and when all nodes are
+// killed at once.
+func TestSoakEtcdAPI(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	password := "sesame"
 	_, err := client.Call(t.Context(), c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
 	require.NoError(t, err)
 
-	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdDoors(c.nodes), Late: wait.Timeout, TLS: c.nodes[0].TLS, User: "alice", Password: password})
+	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdEndpoints(c.nodes), Late: wait.Timeout, TLS: c.nodes[0].TLS, User: "alice", Password: password})
 	l.Progress()
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 3))
 	end := time.Now().Add(soak(t, 0))
@@ -67,11 +66,10 @@ func TestSoakEtcdDoor(t *testing.T) {
 		l.Progress()
 	}
 	l.Finish()
-	c.equalHashes()
+	c.requireEqualHashes()
 }
 
-// memberIDs wants every node to list the same members, with these names and only the
-// learners named, and gives their numbers.
+// memberIDs requires every node to list exactly these members and learners, and returns their IDs.
 func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[string]uint64 {
 	t.Helper()
 	var ids map[string]uint64
@@ -100,11 +98,10 @@ func memberIDs(t *testing.T, nodes []*process.Nekoq, learners ...string) map[str
 	return ids
 }
 
-// Members are promoted and removed and leadership is moved through the etcd door; all
-// nodes list the members as they are.
-func TestMembersThroughTheEtcdDoor(t *testing.T) {
+// The etcd API promotes and removes members and transfers leadership, and all nodes list the resulting membership.
+func TestMembershipThroughEtcdAPI(t *testing.T) {
 	t.Parallel()
-	// A node that joins stays a learner until somebody promotes it.
+	// Keep a joining node a learner until it is promoted explicitly.
 	settings := process.StableLeader("cluster.catch_up_hold=10m")
 	c := startInsecureCluster(t, 3, settings...)
 	memberIDs(t, c.nodes)
@@ -165,7 +162,7 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 	require.ErrorIs(t, err, rpctypes.ErrMemberNotFound)
 	gone.Kill()
 
-	// A member that is asked to remove itself answers before it parts.
+	// A member that is asked to remove itself responds before it leaves.
 	gone = c.follower()
 	c.nodes = slices.DeleteFunc(c.nodes, func(n *process.Nekoq) bool { return n == gone })
 	removed, err = etcdload.Client(t, gone.Etcd).MemberRemove(ctx, ids[gone.ID])
@@ -180,5 +177,5 @@ func TestMembersThroughTheEtcdDoor(t *testing.T) {
 		_, err := etcdload.Client(t, n.Etcd).Put(ctx, "after", n.ID)
 		require.NoError(t, err)
 	}
-	c.equalHashes()
+	c.requireEqualHashes()
 }

@@ -22,8 +22,7 @@ func etcdctlEnv() []string {
 	return append(os.Environ(), "ETCDCTL_API=3", "ETCDCTL_DIAL_TIMEOUT=2m", "ETCDCTL_COMMAND_TIMEOUT=2m")
 }
 
-// etcdctl runs Debian's etcdctl (.ci/deps installs it) against some doors and gives
-// what it prints.
+// etcdctl runs Debian's etcdctl (.ci/deps installs it) against the given endpoints and returns its output.
 func etcdctl(t *testing.T, doors []string, input string, args ...string) (string, error) {
 	t.Helper()
 	bin, err := exec.LookPath("etcdctl")
@@ -37,8 +36,8 @@ func etcdctl(t *testing.T, doors []string, input string, args ...string) (string
 	return out.String(), err
 }
 
-// says wants words in what a command prints.
-func says(t *testing.T, doors []string, input, line string, words ...string) string {
+// requireOutput requires a command's output to contain the given text.
+func requireOutput(t *testing.T, doors []string, input, line string, words ...string) string {
 	t.Helper()
 	out, err := etcdctl(t, doors, input, strings.Fields(line)...)
 	for _, w := range words {
@@ -48,7 +47,7 @@ func says(t *testing.T, doors []string, input, line string, words ...string) str
 }
 
 // goesOn runs a command until the test ends, with its output in a file.
-func goesOn(t *testing.T, door, line string) (out func() string) {
+func runInBackground(t *testing.T, door, line string) (out func() string) {
 	t.Helper()
 	bin, err := exec.LookPath("etcdctl")
 	require.NoError(t, err, "etcdctl is missing: run make deps")
@@ -66,44 +65,43 @@ func goesOn(t *testing.T, door, line string) (out func() string) {
 	}
 }
 
-// Debian's etcdctl against every node of a cluster.
-func TestEtcdctlOfACluster(t *testing.T) {
+func TestEtcdctlOnEveryNode(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startInsecureCluster(t, 3, process.StableLeader()...)
-	all := etcdDoors(c.nodes)
+	all := etcdEndpoints(c.nodes)
 	for i, n := range c.nodes {
 		here, next := []string{n.Etcd}, c.nodes[(i+1)%3].Etcd
 		k := n.ID
-		says(t, here, "", "put "+k+"/a 1", "OK")
-		says(t, here, "", "put "+k+"/a 2 --prev-kv", "OK", "1")
-		says(t, []string{next}, "", "get "+k+"/a", k+"/a\n2\n")
-		says(t, here, "", "get --prefix --keys-only "+k, k+"/a")
-		says(t, here, "value(\""+k+"/a\") = \"2\"\n\nput "+k+"/b 3\n\n\n", "txn", "SUCCESS", "OK")
-		watched := goesOn(t, next, "watch --prefix "+k+"/ --rev 1")
+		requireOutput(t, here, "", "put "+k+"/a 1", "OK")
+		requireOutput(t, here, "", "put "+k+"/a 2 --prev-kv", "OK", "1")
+		requireOutput(t, []string{next}, "", "get "+k+"/a", k+"/a\n2\n")
+		requireOutput(t, here, "", "get --prefix --keys-only "+k, k+"/a")
+		requireOutput(t, here, "value(\""+k+"/a\") = \"2\"\n\nput "+k+"/b 3\n\n\n", "txn", "SUCCESS", "OK")
+		watched := runInBackground(t, next, "watch --prefix "+k+"/ --rev 1")
 		wait.For(t, "the history is watched", func() bool { return strings.Contains(watched(), k+"/b\n3") })
-		says(t, here, "", "del "+k+"/b --prev-kv", "1\n"+k+"/b\n3")
+		requireOutput(t, here, "", "del "+k+"/b --prev-kv", "1\n"+k+"/b\n3")
 		wait.For(t, "the delete is watched", func() bool { return strings.Contains(watched(), "DELETE\n"+k+"/b") })
-		lease := strings.Fields(says(t, here, "", "lease grant 600", "granted with TTL(600s)"))[1]
-		says(t, []string{next}, "", "put "+k+"/l v --lease "+lease, "OK")
-		says(t, here, "", "lease keep-alive --once "+lease, "keepalived with TTL(600)")
-		says(t, []string{next}, "", "lease timetolive --keys "+lease, "attached keys(["+k+"/l])")
-		says(t, []string{next}, "", "lease revoke "+lease, "revoked")
-		require.Empty(t, says(t, here, "", "get "+k+"/l"))
-		says(t, here, "", "lock "+k+"-lock -- echo inside", "inside")
-		elected := goesOn(t, n.Etcd, "elect "+k+"-election "+k)
+		lease := strings.Fields(requireOutput(t, here, "", "lease grant 600", "granted with TTL(600s)"))[1]
+		requireOutput(t, []string{next}, "", "put "+k+"/l v --lease "+lease, "OK")
+		requireOutput(t, here, "", "lease keep-alive --once "+lease, "keepalived with TTL(600)")
+		requireOutput(t, []string{next}, "", "lease timetolive --keys "+lease, "attached keys(["+k+"/l])")
+		requireOutput(t, []string{next}, "", "lease revoke "+lease, "revoked")
+		require.Empty(t, requireOutput(t, here, "", "get "+k+"/l"))
+		requireOutput(t, here, "", "lock "+k+"-lock -- echo inside", "inside")
+		elected := runInBackground(t, n.Etcd, "elect "+k+"-election "+k)
 		wait.For(t, "somebody is elected", func() bool { return strings.Contains(elected(), k) })
-		says(t, here, "", "user add "+k+"-user:pw", "created")
-		says(t, here, "", "role add "+k+"-role", "created")
-		says(t, []string{next}, "", "user grant-role "+k+"-user "+k+"-role", "is granted")
-		says(t, []string{next}, "", "user get "+k+"-user", k+"-role")
-		says(t, here, "", "member list", c.nodes[0].Etcd, c.nodes[1].Etcd, c.nodes[2].Etcd, "started")
-		says(t, here, "", "endpoint health --cluster", all[0]+" is healthy", all[1]+" is healthy", all[2]+" is healthy")
-		says(t, here, "", "endpoint status --cluster", all...)
-		require.Empty(t, says(t, here, "", "alarm list"))
+		requireOutput(t, here, "", "user add "+k+"-user:pw", "created")
+		requireOutput(t, here, "", "role add "+k+"-role", "created")
+		requireOutput(t, []string{next}, "", "user grant-role "+k+"-user "+k+"-role", "is granted")
+		requireOutput(t, []string{next}, "", "user get "+k+"-user", k+"-role")
+		requireOutput(t, here, "", "member list", c.nodes[0].Etcd, c.nodes[1].Etcd, c.nodes[2].Etcd, "started")
+		requireOutput(t, here, "", "endpoint health --cluster", all[0]+" is healthy", all[1]+" is healthy", all[2]+" is healthy")
+		requireOutput(t, here, "", "endpoint status --cluster", all...)
+		require.Empty(t, requireOutput(t, here, "", "alarm list"))
 	}
-	says(t, all, "", "compaction 5", "compacted revision 5")
+	requireOutput(t, all, "", "compaction 5", "compacted revision 5")
 	for _, d := range all {
-		says(t, []string{d}, "", "get n1/a --rev 2", "required revision has been compacted")
+		requireOutput(t, []string{d}, "", "get n1/a --rev 2", "required revision has been compacted")
 	}
 	equalHashKV(t, all)
 	if soak(t, 0) > 0 { // takes a minute
@@ -117,14 +115,14 @@ func TestEtcdctlOfACluster(t *testing.T) {
 // equalHashKV compares the hashes that the nodes give at one revision.
 func equalHashKV(t *testing.T, doors []string) {
 	t.Helper()
-	rev := regexp.MustCompile(`"revision":(\d+)`).FindStringSubmatch(says(t, doors[:1], "", "get x -w json"))
+	rev := regexp.MustCompile(`"revision":(\d+)`).FindStringSubmatch(requireOutput(t, doors[:1], "", "get x -w json"))
 	require.NotNil(t, rev)
 	var out string
 	hash := regexp.MustCompile(`(?m), (\d+)$`)
 	wait.For(t, "every node gives the same hash", func() bool {
 		var err error
 		if out, err = etcdctl(t, doors[:1], "", "endpoint", "hashkv", "--cluster", "--rev", rev[1]); err != nil {
-			return false // a node that has not come so far
+			return false // the node has not reached the revision yet
 		}
 		found := hash.FindAllStringSubmatch(out, -1)
 		require.Len(t, found, len(doors), out)
@@ -134,15 +132,14 @@ func equalHashKV(t *testing.T, doors []string) {
 	})
 }
 
-// Snapshots are saved from every node while clients write, and a mirror elsewhere
-// becomes what the cluster is.
+// Snapshots are saved from every node while clients write, and a mirror converges to the cluster's contents.
 func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
 	t.Parallel()
 	c, to := startInsecureCluster(t, 3, process.StableLeader()...), startCluster(t, 0)
-	all, target := etcdDoors(c.nodes), []string{to.nodes[0].Etcd}
-	says(t, all, "", "put w/base 0", "OK")
-	mirrored := goesOn(t, c.nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])
-	wait.For(t, "the base is mirrored", func() bool { return strings.Contains(says(t, target, "", "get w/base"), "0") })
+	all, target := etcdEndpoints(c.nodes), []string{to.nodes[0].Etcd}
+	requireOutput(t, all, "", "put w/base 0", "OK")
+	mirrored := runInBackground(t, c.nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])
+	wait.For(t, "the base is mirrored", func() bool { return strings.Contains(requireOutput(t, target, "", "get w/base"), "0") })
 	stop := c.writers(4)
 	for i, d := range all {
 		file := filepath.Join(t.TempDir(), fmt.Sprintf("snapshot%d", i))
@@ -156,10 +153,10 @@ func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
 	}
 	equalHashKV(t, all)
 	a := stop()
-	a.everywhere(c)
-	says(t, all, "", "put w/last z", "OK")
-	wait.For(t, "the last change is mirrored: "+mirrored(), func() bool { return strings.Contains(says(t, target, "", "get w/last"), "z") })
-	want := says(t, all, "", "get --prefix w/")
-	require.Equal(t, want, says(t, target, "", "get --prefix w/"), "the mirror is not what it mirrors: %s", mirrored())
+	a.requireOnAllNodes(c)
+	requireOutput(t, all, "", "put w/last z", "OK")
+	wait.For(t, "the last change is mirrored: "+mirrored(), func() bool { return strings.Contains(requireOutput(t, target, "", "get w/last"), "z") })
+	want := requireOutput(t, all, "", "get --prefix w/")
+	require.Equal(t, want, requireOutput(t, target, "", "get --prefix w/"), "the mirror is not what it mirrors: %s", mirrored())
 	require.NotContains(t, mirrored(), "Error")
 }

@@ -16,12 +16,11 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// Writers with unique values while the leader is killed with -9, again and again. Rights change
-// all the time.
+// The leader is killed repeatedly while clients write unique values and permissions keep changing.
 func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
-	stopChanges := c.changeRights()
+	stopChanges := c.alternatePermissions()
 	stop, h := c.writers(64), c.record("hot", 6)
 	end := time.Now().Add(soak(t, 25*time.Second))
 	kills := 0
@@ -38,14 +37,14 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 	pause(t.Context(), 2*time.Second)
 	stopChanges()
 	a := stop()
-	h.linearizable(t)
+	h.requireLinearizable(t)
 	c.allReady()
-	a.everywhere(c)
-	c.equalHashes()
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 	require.GreaterOrEqual(t, kills, 5)
 }
 
-// A leader frozen for 3 s under reads and writes never gives an old value.
+// A leader that is frozen for 3 s under load never returns a stale value.
 func TestSoakFrozenLeader(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
@@ -63,11 +62,11 @@ func TestSoakFrozenLeader(t *testing.T) {
 		c.allReady()
 	}
 	pause(t.Context(), time.Second)
-	h.linearizable(t)
-	c.equalHashes()
+	h.requireLinearizable(t)
+	c.requireEqualHashes()
 }
 
-// All three are killed at once, again and again; nothing acknowledged is lost.
+// All three nodes are repeatedly killed at once, and no acknowledged write is lost.
 func TestSoakAllKilledAtOnce(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
@@ -84,16 +83,16 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
-	a.everywhere(c)
-	c.equalHashes()
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 }
 
-// All nodes die right after they have got their votes, and the first one stays away.
+// All nodes are killed right after they become voters, and the first node is not restarted.
 func TestNewClusterKilledAtOnce(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	for _, n := range c.nodes {
-		c.write(n, "PUT", "/v1/warehouse/kv/before", "x") // so its log has all votes
+		c.write(n, "PUT", "/v1/warehouse/kv/before", "x") // so that its log lists all voters
 	}
 	for _, n := range c.nodes {
 		n.Kill()
@@ -107,7 +106,7 @@ func TestNewClusterKilledAtOnce(t *testing.T) {
 	c.write(c.nodes[0], "PUT", "/v1/warehouse/kv/after", "x")
 }
 
-// A node is stopped in order and started again, each in turn, under load.
+// Each node in turn is stopped gracefully and restarted under load.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -120,9 +119,9 @@ func TestRollingRestart(t *testing.T) {
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
-	h.linearizable(t)
-	a.everywhere(c)
-	c.equalHashes()
+	h.requireLinearizable(t)
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 }
 
 // reportsNoLeader repeats a request until it fails with no_leader. The server's deadline is only 100 ms before
@@ -139,8 +138,8 @@ func reportsNoLeader(t *testing.T, request func() error) {
 	})
 }
 
-// With two of three nodes gone, stale reads are answered and say their lag, and
-// writes and linearizable reads fail. test/simulation checks that they do so by their deadline.
+// With two of three nodes down, stale reads succeed and report their lag, while writes and linearizable
+// reads fail. test/simulation checks that they fail by their deadline.
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -172,8 +171,8 @@ func TestNoQuorum(t *testing.T) {
 		require.Error(t, err, name)
 		require.Contains(t, []errs.Code{errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable}, errs.CodeOf(err), "%s: %v", name, err)
 	}
-	// The server ends first, so that the caller learns why, and a watch that can
-	// not begin says so.
+	// The server's deadline expires first, so the caller learns the reason. A watch that cannot start
+	// reports an error too.
 	short, err := client.New(client.Config{Endpoints: []string{keep.Native}, TLS: keep.TLS, Token: keep.Token, Timeout: 2 * time.Second, NoDiscovery: true})
 	require.NoError(t, err)
 	defer short.Close()
@@ -197,7 +196,7 @@ func TestNoQuorum(t *testing.T) {
 	c.allReady()
 	_, err = cl.KV().Put(t.Context(), "after", []byte("x"))
 	require.NoError(t, err)
-	c.equalHashes()
+	c.requireEqualHashes()
 }
 
 // A fourth node joins, catches up and is promoted; the first is removed.
@@ -226,8 +225,8 @@ func TestJoinAndRemove(t *testing.T) {
 	n1.Kill()
 	pause(t.Context(), time.Second)
 	a := stop()
-	a.everywhere(c)
-	c.equalHashes()
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 	// The removed node does not come back under its old identity.
 	require.NoError(t, n1.Start())
 	wait.NoError(t, "the removed node does not serve", func() error {
@@ -257,7 +256,7 @@ func (c *cluster) awaitRole(id, role string) {
 	})
 }
 
-// SIGTERM drains: what was acknowledged is there after the start.
+// SIGTERM drains requests, and acknowledged writes survive the restart.
 func TestGracefulStopOfLocalSwitch(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
@@ -268,10 +267,10 @@ func TestGracefulStopOfLocalSwitch(t *testing.T) {
 	require.Zero(t, c.nodes[0].ExitCode(), c.nodes[0].Logs())
 	c.restart(c.nodes[0])
 	pause(t.Context(), 300*time.Millisecond)
-	stop().everywhere(c)
+	stop().requireOnAllNodes(c)
 }
 
-// The data folder of a LocalSwitch survives kill -9.
+// The data directory of a LocalSwitch survives kill -9.
 func TestKillLocalSwitch(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
@@ -281,5 +280,5 @@ func TestKillLocalSwitch(t *testing.T) {
 		c.nodes[0].Kill()
 		c.restart(c.nodes[0])
 	}
-	stop().everywhere(c)
+	stop().requireOnAllNodes(c)
 }

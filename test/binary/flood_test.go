@@ -18,8 +18,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// flood connects to addr from a stranger's host again and again, says the greetings in turn and nothing
-// more, and keeps the newest connections open. It returns when it has that many, and goes on until stop.
+// flood keeps connecting to addr from a host outside the cluster. Each connection sends only one of the
+// greetings, and the newest connections stay open. flood returns once enough are open, and continues
+// until stop is called.
 func flood(t *testing.T, addr string, open int, greetings ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
@@ -52,9 +53,10 @@ func flood(t *testing.T, addr string, open int, greetings ...string) (stop func(
 	return func() { cancel(); wg.Wait() }
 }
 
-// Strangers open more connections at the ports for routes and WebSocket than the nodes may have files.
-// The nodes go on, and one that starts meanwhile gets its routes.
-func TestFloodAtThePortsOfNATS(t *testing.T) {
+// Unauthenticated clients open more connections to the route and WebSocket ports than the nodes'
+// open-file limit allows. The nodes keep serving, and a node that starts meanwhile establishes its
+// routes.
+func TestConnectionFloodOnNATSPorts(t *testing.T) {
 	const files = 512
 	c := prepareCluster(t, 3)
 	limited := filepath.Join(c.dir, "limited")
@@ -88,7 +90,7 @@ func TestFloodAtThePortsOfNATS(t *testing.T) {
 	connectNATS(t, second, "wss://"+web[0])
 }
 
-// awaitRoute waits until a client of one node gets an answer from a client of another.
+// awaitRoute waits until a client of one node gets a reply from a client of another.
 func (c *cluster) awaitRoute(from, to *process.Nekoq) {
 	c.t.Helper()
 	asker, answerer := connectNATS(c.t, from, from.NATS), connectNATS(c.t, to, to.NATS)

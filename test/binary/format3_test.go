@@ -113,7 +113,7 @@ func TestFormat3Cluster(t *testing.T) {
 
 			leader.UseBinary(bin)
 			require.NoError(t, leader.Start())
-			refuses(t, leader, "files are unchanged", "start the old binary", "SIGTERM")
+			requireExitWith(t, leader, "files are unchanged", "start the old binary", "SIGTERM")
 
 			startAll(t, old, c.nodes...)
 			c.stopFollowersFirst(d, (*process.Process).Terminate)
@@ -212,7 +212,7 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 	require.NoError(d.t, err)
 	c.nodes = append(c.nodes, n)
 	require.NoError(d.t, n.Start())
-	refuses(d.t, n, "cluster.join_token")
+	requireExitWith(d.t, n, "cluster.join_token")
 
 	require.NoError(d.t, n.Start("--set", "cluster.join_token=sesame"))
 	n.WaitReady(d.t)
@@ -222,7 +222,7 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 	})
 }
 
-// The old command line either works or is told to upgrade, and changes nothing by a request that is misread.
+// The old CLI either works or gets an error that asks for an upgrade. No misread request changes data.
 func TestFormat3Clients(t *testing.T) {
 	t.Parallel()
 	old := format3Binary(t)
@@ -246,7 +246,7 @@ func TestFormat3Clients(t *testing.T) {
 	assert.Equal(t, "value", strings.TrimSpace(run("kv get a")))
 }
 
-// Every setting of the old version, as it prints them, still loads.
+// All settings that the old version prints still load.
 func TestFormat3Settings(t *testing.T) {
 	t.Parallel()
 	printed, err := exec.CommandContext(t.Context(), format3Binary(t), "config", "print").Output()

@@ -43,7 +43,7 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 			mustCall(t, n, "PUT", "/v1/warehouse/kv/alive", "yes")
 			mustCall(t, n, "POST", "/v1/mq/topics/plain/messages", message)
 
-			// Stopping saves the instances, and there is no room for a copy of them.
+			// Shutdown saves the instances, and must do so without the memory for a copy of them.
 			require.NoError(t, n.Signal(syscall.SIGTERM))
 			wait.Receive(t, "the process exits", n.Done())
 			require.Zero(t, n.ExitCode())
@@ -53,7 +53,7 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 	t.Fatal("a node with 512 MiB accepted 600 MB of metadata, or ordered messages at a full heap")
 }
 
-func TestIncompleteNATSMessagesDoNotEndANode(t *testing.T) {
+func TestIncompleteNATSMessagesDoNotCrashANode(t *testing.T) {
 	n := startWithMemory(t, 0, 512).nodes[0]
 	message := []byte("PUB a 1000000\r\n" + strings.Repeat("x", 990_000))
 

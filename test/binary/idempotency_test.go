@@ -147,5 +147,5 @@ func TestIdempotencyKey(t *testing.T) {
 			require.Equal(t, responses[i], w.send(t, n), "%s: %v", n.ID, w)
 		}
 	}
-	c.equalHashes()
+	c.requireEqualHashes()
 }

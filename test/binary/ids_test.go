@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// ids is what was given out, of one generator.
+// ids records the IDs that one generator issued.
 type ids struct {
 	name    string
 	mu      sync.Mutex
@@ -25,9 +25,8 @@ type ids struct {
 	unknown int               // numbers of requests whose outcome is not known
 }
 
-// Ids are taken from all nodes while leaders and others are killed: none comes
-// twice, each node's increase, and a sequence has no more gaps than requests that
-// ended without an answer.
+// Clients request IDs from all nodes while leaders and followers are killed. IDs are unique and increase
+// on each node, and gaps in a sequence come only from requests that got no response.
 func TestSoakIDsUnderFaults(t *testing.T) {
 	parallelUnlessSoaking(t)
 	const batch = 7
@@ -53,7 +52,7 @@ func TestSoakIDsUnderFaults(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	for faults, end := 0, time.Now().Add(soak(t, 8*time.Second)); faults < minFaults || time.Now().Before(end); faults++ {
 		pause(t.Context(), random(r, time.Second))
-		c.oneFault(r)
+		c.injectFault(r)
 		c.allReady()
 	}
 	pause(t.Context(), time.Second)

@@ -17,9 +17,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A job of each kind of target is due every second. The leader is killed in such a second, and
-// then all nodes at once. Each due time has one row in the ledger afterwards, and none failed.
-func TestJobsOverKilledNodes(t *testing.T) {
+// A job for each kind of target is due every second. The leader is killed at a due time, and then all
+// nodes at once. Afterwards the run history has one run for each due time, and none has failed.
+func TestJobsSurviveKilledNodes(t *testing.T) {
 	t.Parallel()
 	// A program that a killed node was about to start holds the lock of the state file until it runs.
 	c := startCluster(t, 3, `scheduling.commands=["/bin/echo"]`, "scheduling.node_lease=2s", "state.lock_timeout=30s")
@@ -61,7 +61,7 @@ func TestJobsOverKilledNodes(t *testing.T) {
 	c.count(apply.Jobs)
 }
 
-// count waits until nothing runs, and compares the ledger with the schedule: each second.
+// count waits until no run is active, and requires a run for each second in the history.
 func (c *cluster) count(jobs []api.NamedSpec) {
 	c.t.Helper()
 	ctx := c.t.Context()

@@ -33,8 +33,8 @@ import (
 	"nekoq/services/wire"
 )
 
-// Each string, list and nesting of each operation is sent at its limit and at ten times that, over
-// REST and the native listener, to a node with 1 GiB. The limits of REST are those in OpenAPI.
+// Each string, list and nesting of each operation is sent at its limit and at ten times that, over REST
+// and the client port, to a node with 1 GiB. The limits of REST are those in OpenAPI.
 func TestEveryLimitOfEveryOperation(t *testing.T) {
 	x := startInflating(t)
 
@@ -192,7 +192,7 @@ func (x *inflater) run(p probe, factor int) {
 		return // the protocol cannot carry it
 	}
 	if !over && p.kind != shapes.List && size >= 16<<10 {
-		size -= 1 << 10 // room for what the service stores with it
+		size -= 1 << 10 // leave space for the service's own metadata
 	}
 
 	x.sent++

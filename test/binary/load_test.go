@@ -19,9 +19,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// writers put unique values under unique keys until stop is called, which gives
-// what was acknowledged. An error that leaves the outcome open is fine here: the
-// key is not counted. It returns after the first acknowledgement.
+// writers starts clients that put unique values under unique keys, and returns after the first
+// acknowledgement. stop ends them and returns the acknowledged writes. Writes with an unknown outcome are
+// tolerated and not counted.
 func (c *cluster) writers(n int) (stop func() *acked) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	a := &acked{values: map[string]string{}}
@@ -159,7 +159,7 @@ func (h *history) count() (reads, writes int) {
 }
 
 // linearizable stops the clients and checks what they saw.
-func (h *history) linearizable(t *testing.T) {
+func (h *history) requireLinearizable(t *testing.T) {
 	t.Helper()
 	wait.For(t, "more than 20 reads and 20 writes", func() bool {
 		reads, writes := h.count()
@@ -172,14 +172,15 @@ func (h *history) linearizable(t *testing.T) {
 	for _, ops := range register.Partition(h.ops) {
 		ops = withoutUnseenWrites(ops)
 		if res := porcupine.CheckOperationsTimeout(register, ops, wait.Timeout); res != porcupine.Ok {
-			t.Fatalf("the history of %d operations is %v; it turns so here:\n%s", len(ops), res, turningPoint(ops))
+			t.Fatalf("the history of %d operations is %v; it turns so here:\n%s", len(ops), res, describeViolation(ops))
 		}
 	}
 	t.Logf("%d reads and %d writes are linearizable", reads, writes)
 }
 
-// withoutUnseenWrites drops the writes with an unknown outcome whose value nobody read. They can always take effect
-// last, so the verdict stays the same, but each one can double the time that the search takes.
+// withoutUnseenWrites drops the writes with an unknown outcome whose value was never read. They can
+// always be ordered last, so the result stays the same, but each can double the time of the
+// linearizability check.
 func withoutUnseenWrites(ops []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{}
 	for _, o := range ops {
@@ -189,7 +190,7 @@ func withoutUnseenWrites(ops []porcupine.Operation) []porcupine.Operation {
 }
 
 // turningPoint prints the operations around the first one that cannot be explained.
-func turningPoint(ops []porcupine.Operation) string {
+func describeViolation(ops []porcupine.Operation) string {
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	n := sort.Search(len(ops), func(n int) bool {
 		return porcupine.CheckOperationsTimeout(register, ops[:n+1], time.Minute) != porcupine.Ok

@@ -16,9 +16,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A client of the JSON gateway that goes away in the middle of an answer is no news:
-// the log has lines of its own form only.
-func TestLogHasOneForm(t *testing.T) {
+// A client of the JSON gateway that disconnects during a response must not cause log lines in a library's own format.
+func TestAllLogLinesAreStructured(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
 	client := &http.Client{Timeout: wait.Timeout}

@@ -31,7 +31,7 @@ func (c *cluster) restartAll() {
 	c.allReady()
 }
 
-func TestMessagesOverRestarts(t *testing.T) {
+func TestMessagesSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	mq := c.c.MQ()
@@ -40,8 +40,8 @@ func TestMessagesOverRestarts(t *testing.T) {
 	t.Run("subscription", func(t *testing.T) { testSubscription(t, c, mq) })
 }
 
-// Creating is idempotent, another level is refused, and all nodes have the same, after a restart too. What is
-// unbound and deleted is gone.
+// Creation is idempotent, and is rejected with a different delivery level. All nodes agree on the
+// topology, also after a restart. Unbinding and deletion take effect.
 func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 	ctx := t.Context()
 	for range 2 {
@@ -86,8 +86,8 @@ func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 	}
 }
 
-// at_least_once delivers again until the acknowledgement, also after a second loss. exactly_once is invisible
-// until the commit, and then comes once, over restarts of all nodes.
+// at_least_once redelivers until the acknowledgement, also after a second loss. An exactly_once message
+// is invisible until the commit and is then delivered once, across restarts of all nodes.
 func testLevels(t *testing.T, c *cluster, mq client.MQ) {
 	ctx := t.Context()
 	take := func(queue string, timeout time.Duration) []client.Message {
@@ -135,8 +135,8 @@ func testLevels(t *testing.T, c *cluster, mq client.MQ) {
 	require.Empty(t, take("once", time.Second))
 }
 
-// A subscription and a webhook go on over the death of the leader, and every message that was
-// acknowledged to its producer is handled.
+// A subscription and a webhook survive the leader's death, and handle every message that was acknowledged
+// to its producer.
 func testSubscription(t *testing.T, c *cluster, mq client.MQ) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

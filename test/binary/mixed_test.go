@@ -19,9 +19,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// tiny settings make snapshots, cuts of the log and whole copies of the state
-// happen all the time, so that kills fall into them.
-func tiny(store string) []string {
+// tinyLogSettings makes snapshots, log truncations and snapshot transfers so frequent that kills interrupt them.
+func tinyLogSettings(store string) []string {
 	return []string{
 		"cluster.log_store=" + store,
 		"cluster.wal_segment_bytes=65536",
@@ -31,8 +30,8 @@ func tiny(store string) []string {
 	}
 }
 
-// Nodes are killed, frozen and stopped at random moments, also while they start,
-// with logs so short that a node that comes back needs a copy of the state.
+// Nodes are killed, frozen and stopped at random moments, also during startup. The logs are so short that
+// a returning node needs a snapshot.
 func TestSoakMixedFaults(t *testing.T) {
 	parallelUnlessSoaking(t)
 	for _, store := range []string{"wal", "bolt"} {
@@ -47,7 +46,7 @@ func TestSoakMixedFaults(t *testing.T) {
 const minFaults = 3
 
 func mixedFaults(t *testing.T, store string, d time.Duration) {
-	c := startCluster(t, 3, tiny(store)...)
+	c := startCluster(t, 3, tinyLogSettings(store)...)
 	stop, h := c.writers(32), c.record("mixed", 6)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -55,7 +54,7 @@ func mixedFaults(t *testing.T, store string, d time.Duration) {
 	faults := 0
 	for end := time.Now().Add(d); faults < minFaults || time.Now().Before(end); faults++ {
 		pause(t.Context(), random(r, 1500*time.Millisecond))
-		c.oneFault(r)
+		c.injectFault(r)
 		if r.IntN(3) > 0 {
 			c.allReady()
 		}
@@ -63,9 +62,9 @@ func mixedFaults(t *testing.T, store string, d time.Duration) {
 	c.allReady()
 	pause(t.Context(), time.Second)
 	a := stop()
-	h.linearizable(t)
-	a.everywhere(c)
-	c.equalHashes()
+	h.requireLinearizable(t)
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 	t.Logf("%d faults, %d states taken over from another node", faults, c.logged("Installed remote snapshot"))
 }
 
@@ -73,8 +72,8 @@ func random(r *rand.Rand, most time.Duration) time.Duration {
 	return time.Duration(r.Int64N(int64(most)))
 }
 
-// oneFault does something bad to a node, the leader two times in three.
-func (c *cluster) oneFault(r *rand.Rand) {
+// injectFault applies a random fault to a node, which is the leader two times in three.
+func (c *cluster) injectFault(r *rand.Rand) {
 	t := c.t
 	t.Helper()
 	n := c.leader()
@@ -127,11 +126,11 @@ func (c *cluster) logged(words string) (lines int) {
 	return lines
 }
 
-// A follower is away until the others have dropped what it needs of the log, gets
-// a copy of the state, and is killed in the middle of it.
-func TestKilledWhileItTakesTheStateOver(t *testing.T) {
+// A follower is down until the log entries that it needs are truncated, and is then killed while it
+// receives a snapshot.
+func TestKillDuringSnapshotTransfer(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, tiny("wal")...)
+	c := startCluster(t, 3, tinyLogSettings("wal")...)
 	r := rand.New(rand.NewPCG(1, 2))
 	stop := c.writers(16)
 	for range 3 {
@@ -152,8 +151,8 @@ func TestKilledWhileItTakesTheStateOver(t *testing.T) {
 		c.restart(f)
 	}
 	a := stop()
-	a.everywhere(c)
-	c.equalHashes()
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 	require.Positive(t, c.logged("Installed remote snapshot"), "no state was sent, so nothing was tested")
 }
 
@@ -174,8 +173,8 @@ func (c *cluster) metric(n *process.Nekoq, name string) float64 {
 	return v
 }
 
-// The leader is asked to stop under load: it answers what it has taken, hands
-// leadership over, and nothing that was acknowledged is gone.
+// A leader that is stopped under load completes the accepted requests, transfers leadership, and loses no
+// acknowledged write.
 func TestStoppedLeaderLosesNothing(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -190,12 +189,12 @@ func TestStoppedLeaderLosesNothing(t *testing.T) {
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
-	h.linearizable(t)
-	a.everywhere(c)
-	c.equalHashes()
+	h.requireLinearizable(t)
+	a.requireOnAllNodes(c)
+	c.requireEqualHashes()
 }
 
-// A write through a follower goes to the leader and nowhere else: one hop.
+// A follower forwards a write directly to the leader, in one hop.
 func TestFollowersForwardToTheLeader(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, process.StableLeader()...)

@@ -20,8 +20,8 @@ import (
 	"nekoq/test/release"
 )
 
-// Every operation goes to an upgraded node of a cluster that also has nodes of a release, and a write
-// goes once more for each of its fields. So new operations and fields are covered as they are declared.
+// Every operation is sent to an upgraded node of a cluster whose other nodes run a release. Each write is
+// repeated once per field, so new operations and fields are covered automatically.
 func TestEveryOperationInAMixedCluster(t *testing.T) {
 	t.Parallel()
 	operations := declaredOperations(t)
@@ -35,7 +35,7 @@ func TestEveryOperationInAMixedCluster(t *testing.T) {
 					m.send(o)
 				}
 
-				m.equalHashes()
+				m.requireEqualHashes()
 				require.Equal(t, strconv.Itoa(version), m.clusterVersion())
 				t.Logf("%d operations, %d writes", len(operations), m.x.sent)
 			})

@@ -22,8 +22,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// What queues promise, each through every door that it is about, on one cluster. Rates and times
-// of the same things are in make bench.
+// TestQueues checks each guarantee of queues over every protocol that it applies to, on one cluster.
+// `make bench` measures rates and latencies.
 func TestQueues(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, process.StableLeader()...)
@@ -70,7 +70,7 @@ func (q *queues) publish(topic, key string, n int) {
 	require.NoError(q.t, err)
 }
 
-// drain takes and acknowledges what is there, and gives the contents in their order.
+// drain receives and acknowledges all waiting messages, and returns their contents in order.
 func (q *queues) drain(queue string, atLeast int) (contents []string) {
 	q.t.Helper()
 	for {
@@ -97,8 +97,8 @@ func numbers(n int) (all []string) {
 	return all
 }
 
-// Two bindings match, and one goes while the messages wait: each comes once, in order, and a
-// binding brings nothing of what was before it.
+// Two bindings match, and one is removed while the messages wait. Each message is delivered once and in
+// order, and a binding does not route messages published before it existed.
 func (q *queues) testRebinding() {
 	q.route("rebound", client.TopicSpec{}, client.QueueSpec{})
 	q.publish("rebound", "order.created", 5)
@@ -111,7 +111,7 @@ func (q *queues) testRebinding() {
 	require.Equal(q.t, numbers(1000), q.drain("rebound", 1000))
 }
 
-// jetStream gives a client for queues on a node.
+// jetStream returns a JetStream client for the queues, connected to the given node.
 func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream {
 	q.t.Helper()
 	nc := connectNATS(q.t, n, n.NATS)
@@ -123,7 +123,7 @@ func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream 
 
 	// The port opens a moment before the queues are served behind it.
 	wait.NoError(q.t, "JetStream responds", func() error {
-		ctx, cancel := context.WithTimeout(q.t.Context(), 2*time.Second) // without a leader JetStream does not answer
+		ctx, cancel := context.WithTimeout(q.t.Context(), 2*time.Second) // without a leader JetStream does not respond
 		defer cancel()
 		_, err := js.AccountInfo(ctx)
 		return err
@@ -131,7 +131,7 @@ func (q *queues) jetStream(n *process.Nekoq, domain string) jetstream.JetStream 
 	return js
 }
 
-// worker takes one message through a door, and tells how it acknowledges it.
+// worker receives one message over some protocol, and returns the function that acknowledges it.
 type worker func(queue string) (ack func() error)
 
 func (q *queues) workers() map[string]worker {
@@ -168,8 +168,8 @@ func (q *queues) workers() map[string]worker {
 	}
 }
 
-// A worker holds a message for too long, and another one gets it: the ack of the first is refused
-// on every door, that of the second counts.
+// A message is redelivered after its ack timeout. On every protocol the first consumer's ack is rejected
+// and the second's is accepted.
 func (q *queues) testLateAcks() {
 	workers := q.workers()
 	for first, second := range map[string]string{"go": "rest", "rest": "nats", "nats": "go"} {
@@ -186,7 +186,7 @@ func (q *queues) testLateAcks() {
 	}
 }
 
-// A full queue refuses publishes on every door and says at which limit, and keys are written on.
+// A full queue rejects publishes on every protocol and names the limit, while key writes continue.
 func (q *queues) testFullQueue() {
 	ctx := q.t.Context()
 	q.route("full", client.TopicSpec{}, client.QueueSpec{MaxMessages: 10}, "")
@@ -207,8 +207,8 @@ func (q *queues) testFullQueue() {
 	require.Len(q.t, q.drain("full", 10), 10)
 }
 
-// Thousands of messages that are due at once: none comes early or twice, all come, and one that
-// was cancelled a moment before does not.
+// Thousands of messages are due at once. Each is delivered once and not early, except for one that was
+// cancelled just before.
 func (q *queues) testDelays() {
 	const all = 2000
 	ctx := q.t.Context()
@@ -252,7 +252,7 @@ func compareNumbers(a, b string) int {
 	return x - y
 }
 
-// Every member of a group answers, on whatever node it is.
+// Every member of a group replies, regardless of its node.
 func (q *queues) testAsk() {
 	ctx, stop := context.WithCancel(q.t.Context())
 	q.route("asked", client.TopicSpec{}, client.QueueSpec{}, "")
@@ -285,8 +285,8 @@ func (q *queues) testAsk() {
 	}
 }
 
-// All nodes are killed at once right after the last answer: no message whose ack was confirmed
-// comes again, and none whose publish was is missing.
+// All nodes are killed right after the last response. No message with a confirmed ack is redelivered, and
+// no confirmed publish is lost.
 func (q *queues) testConfirmed() {
 	q.route("sure", client.TopicSpec{}, client.QueueSpec{AckWait: operation.Duration(time.Hour)}, "")
 	q.publish("sure", "", 1000)
@@ -301,7 +301,7 @@ func (q *queues) testConfirmed() {
 	require.Equal(q.t, numbers(1000), q.drain("sure", 1000))
 }
 
-// prepare leaves messages prepared, for testPrepared, which comes when their producer is asked.
+// prepare creates the prepared messages for testPrepared, which runs later, when their producer is asked about them.
 func (q *queues) prepare() client.Published {
 	q.route("prepared", client.TopicSpec{Level: api.ExactlyOnce}, client.QueueSpec{}, "")
 	p, err := q.mq.Prepare(q.t.Context(), client.Publication{Topic: "prepared", Producer: "shop", Messages: []client.NewMessage{client.NewMessageOf("", []byte("x"))}})
@@ -309,8 +309,8 @@ func (q *queues) prepare() client.Published {
 	return p
 }
 
-// A prepared message is invisible on every door, its producer is asked, and a rollback ends it,
-// also under another leader.
+// A prepared message is invisible on every protocol, its producer is asked for the outcome, and a
+// rollback discards it, also after a leader change.
 func (q *queues) testPrepared(p client.Published) {
 	ctx := q.t.Context()
 	ask := func() {
@@ -340,9 +340,9 @@ func (q *queues) testPrepared(p client.Published) {
 	q.restart(leader)
 }
 
-// A configuration change and its event in one transaction, while leaders are killed: both or
-// neither, once, and in order. With NEKOQ_SOAK up to 200 leaders are killed.
-func TestSoakTransactionsOverServices(t *testing.T) {
+// Transactions combine a configuration change with its event while leaders are killed. Each takes effect
+// atomically, once and in order. With NEKOQ_SOAK up to 200 leaders are killed.
+func TestSoakCrossServiceTransactions(t *testing.T) {
 	parallelUnlessSoaking(t)
 	most, until := 3, time.Now().Add(soak(t, time.Hour))
 	if soak(t, 0) > 0 {
@@ -395,8 +395,8 @@ func TestSoakTransactionsOverServices(t *testing.T) {
 	t.Logf("%d leaders killed, %d transactions, %d without an answer", kills, o.done, o.unknown)
 }
 
-// The folder of a LocalSwitch becomes the first node of a cluster, and others join: keys, waiting
-// messages and the streams that clients have made are there, on all nodes, whoever has died.
+// The data directory of a LocalSwitch becomes the first node of a cluster, and others join. Keys, queued
+// messages and clients' streams are then available on all nodes, whichever node fails.
 func TestLocalSwitchGrowsToThree(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -457,7 +457,7 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 
 	js = q.jetStream(c.nodes[2], "")
 	wait.NoError(t, "the grown cluster has the stream", func() (err error) {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // what comes too early is not answered
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a request that is too early gets no response
 		defer cancel()
 		moved, err := js.Stream(ctx, "OWN")
 		if err != nil {
@@ -481,7 +481,7 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		c.awaitRole(n.ID, "voter")
 	}
 	for _, n := range c.nodes[1:] {
-		c.write(n, "PUT", "/v1/warehouse/kv/voting", n.ID) // so its log has all votes
+		c.write(n, "PUT", "/v1/warehouse/kv/voting", n.ID) // so that its log lists all voters
 	}
 	c.nodes[0].Kill()
 	kv, err := c.c.KV().Get(ctx, "k")

@@ -17,9 +17,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// The README's commands make a secure cluster of three as they stand there. Only the addresses are others,
-// and the tokens are those that the commands print.
-func TestReadmeMakesACluster(t *testing.T) {
+// The README's commands create a secure three-node cluster. The test substitutes only the addresses, and
+// the tokens that the commands print.
+func TestReadmeCommandsCreateACluster(t *testing.T) {
 	t.Parallel()
 	m := process.NewMachines(bin, t.TempDir())
 	t.Cleanup(func() {
@@ -32,7 +32,7 @@ func TestReadmeMakesACluster(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, commands, 7)
 
-	// All three vote, and the last one has what was put.
+	// All three nodes are voters, and the last one has the written key.
 	var status peerapi.Cluster
 	wait.NoError(t, "three voters are alive", func() error {
 		out, err := m.Run(t.Context(), "host1", "nekoq cluster status -o json 2>/dev/null")
@@ -51,15 +51,15 @@ func TestReadmeMakesACluster(t *testing.T) {
 	require.NoError(t, err, out)
 	require.Equal(t, put[4], strings.TrimSpace(out))
 
-	// The routes between the NATS doors have TLS too, and want a node's certificate.
+	// The NATS routes between nodes use TLS too, and require a node certificate.
 	route, err := tls.Dial("tcp", m.Network+"1:9312", &tls.Config{InsecureSkipVerify: true})
 	if err == nil {
-		_, err = route.Read(make([]byte, 1)) // with TLS 1.3 the refusal comes now
+		_, err = route.Read(make([]byte, 1)) // TLS 1.3 reports the rejection on the first read
 		require.NoError(t, route.Close())
 	}
 	require.ErrorContains(t, err, "certificate required")
 
-	// Who shows nothing gets nothing.
+	// A client without credentials is rejected.
 	out, err = m.Run(t.Context(), "host3", "nekoq kv get "+put[3])
 	require.Error(t, err)
 	require.Contains(t, out, "unauthenticated")

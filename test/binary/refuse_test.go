@@ -28,8 +28,8 @@ func hasRole(cluster, id, role string) bool {
 	return false
 }
 
-// refuses waits for the process to end by itself and wants words in what it said.
-func refuses(t *testing.T, n *process.Nekoq, words ...string) {
+// requireExitWith waits for the process to exit, and requires its output to contain the given words.
+func requireExitWith(t *testing.T, n *process.Nekoq, words ...string) {
 	t.Helper()
 	wait.Receive(t, n.ID+" exits", n.Done())
 	require.NotZero(t, n.ExitCode())
@@ -45,7 +45,7 @@ func TestPortInUseNamesTheSetting(t *testing.T) {
 		other, err := process.NewNekoq(process.Options{Bin: bin, Dir: t.TempDir()})
 		require.NoError(t, err)
 		require.NoError(t, other[0].Start("--set", setting+"="+addr))
-		refuses(t, other[0], setting, addr)
+		requireExitWith(t, other[0], setting, addr)
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -53,16 +53,16 @@ func TestPortInUseNamesTheSetting(t *testing.T) {
 	node, err := process.NewNekoq(process.Options{Bin: bin, Dir: t.TempDir(), Nodes: 1, Set: []string{"cluster.listen=" + ln.Addr().String(), `cluster.peers=["n1=` + ln.Addr().String() + `"]`}})
 	require.NoError(t, err)
 	require.NoError(t, node[0].Start())
-	refuses(t, node[0], "cluster.listen", ln.Addr().String())
+	requireExitWith(t, node[0], "cluster.listen", ln.Addr().String())
 }
 
-func TestDataFolderInUse(t *testing.T) {
+func TestDataDirInUse(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
 	other, err := process.NewNekoq(process.Options{Bin: bin, Dir: c.dir})
 	require.NoError(t, err)
 	require.NoError(t, other[0].Start())
-	refuses(t, other[0], "state.db")
+	requireExitWith(t, other[0], "state.db")
 }
 
 // damage overwrites the middle of a file.
@@ -80,16 +80,16 @@ func damage(t *testing.T, path string) {
 	}
 }
 
-func TestCorruptStateFileIsRefused(t *testing.T) {
+func TestCorruptStateFileIsRejected(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
 	c.nodes[0].Kill()
 	damage(t, filepath.Join(c.nodes[0].Dir, "state.db"))
 	require.NoError(t, c.nodes[0].Start())
-	refuses(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "state.db"))
+	requireExitWith(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "state.db"))
 }
 
-func TestCorruptLogIsRefused(t *testing.T) {
+func TestCorruptLogIsRejected(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"wal", "bolt"} {
 		t.Run(store, func(t *testing.T) {
@@ -110,27 +110,26 @@ func TestCorruptLogIsRefused(t *testing.T) {
 			require.NotEmpty(t, biggest)
 			damage(t, biggest)
 			require.NoError(t, c.nodes[0].Start())
-			refuses(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "raft"))
+			requireExitWith(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "raft"))
 		})
 	}
 }
 
-// A node that comes back with an empty disk under its old id is refused, and
-// told what to do.
-func TestEmptyDiskUnderAnOldID(t *testing.T) {
+// A node that returns with an empty disk under its old ID is rejected, with instructions for the operator.
+func TestWipedNodeCannotReuseItsID(t *testing.T) {
 	t.Parallel()
 	c := startInsecureCluster(t, 3) // a secure node would lose its settings and its certificate too
 	n := c.follower()
 	n.Kill()
 	require.NoError(t, os.RemoveAll(n.Dir))
 	require.NoError(t, n.Start())
-	refuses(t, n, "cluster remove "+n.ID, "cluster invite "+n.ID)
+	requireExitWith(t, n, "cluster remove "+n.ID, "cluster invite "+n.ID)
 	_, err := c.c.KV().Put(t.Context(), "still", []byte("works"))
 	require.NoError(t, err)
 }
 
-// Services are switched off one by one; what needs one that is off says so.
-func TestServicesOff(t *testing.T) {
+// Services can be disabled individually, and a dependency on a disabled service is reported.
+func TestDisabledServices(t *testing.T) {
 	t.Parallel()
 	for _, service := range []string{"numgen", "warehouse"} {
 		c := startCluster(t, 0, "services."+service+"=false")
@@ -144,18 +143,18 @@ func TestServicesOff(t *testing.T) {
 	}
 }
 
-func TestEmptiedStateFileIsRefused(t *testing.T) {
+func TestEmptiedStateFileIsRejected(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
 	n.Kill()
 	require.NoError(t, os.Truncate(filepath.Join(n.Dir, "state.db"), 0))
 	require.NoError(t, n.Start())
-	refuses(t, n, "state.db", "truncated to 0 bytes")
+	requireExitWith(t, n, "state.db", "truncated to 0 bytes")
 }
 
-func TestMovedDataFolderStopsTheServer(t *testing.T) {
+func TestMovedDataDirStopsTheServer(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 0).nodes[0]
 	require.NoError(t, os.Rename(n.Dir, n.Dir+".moved"))
-	refuses(t, n, "moved or removed")
+	requireExitWith(t, n, "moved or removed")
 }

@@ -39,58 +39,58 @@ func (s *scripts) requireSameData(t *testing.T, n *process.Nekoq, before []respo
 
 // lostFields lists where two JSON values differ. Added fields are no difference. A path such as
 // locks.ttl, which leaves out positions in lists, is skipped if it is in ignore.
-func lostFields(path string, was, is any, ignore []string) (lost []string) {
+func lostFields(path string, before, after any, ignore []string) (lost []string) {
 	if slices.Contains(ignore, path) {
 		return nil
 	}
 
-	switch was := was.(type) {
+	switch before := before.(type) {
 	case map[string]any:
-		is, _ := is.(map[string]any)
-		if name, _ := was["name"].(string); strings.HasPrefix(name, loadPrefix) && is["name"] == name {
+		after, _ := after.(map[string]any)
+		if name, _ := before["name"].(string); strings.HasPrefix(name, loadPrefix) && after["name"] == name {
 			return nil // The load keeps changing its counters.
 		}
-		for name, value := range was {
+		for name, value := range before {
 			// This built-in role is not stored. It lists the kinds, to leave out running code on hosts.
-			if was["name"] == "system:operator" && name == "rules" {
+			if before["name"] == "system:operator" && name == "rules" {
 				continue
 			}
-			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, is[name], ignore)...)
+			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, after[name], ignore)...)
 		}
 	case []any:
-		is, _ := is.([]any)
+		after, _ := after.([]any)
 		if path == "roles" { // cluster version 1 lacks this built-in role
 			isAdded := func(item any) bool {
 				role, _ := item.(map[string]any)
 				return role["name"] == "system:runtime"
 			}
-			if !slices.ContainsFunc(was, isAdded) {
-				is = slices.DeleteFunc(slices.Clone(is), isAdded)
+			if !slices.ContainsFunc(before, isAdded) {
+				after = slices.DeleteFunc(slices.Clone(after), isAdded)
 			}
 		}
-		if len(is) != len(was) {
-			return []string{fmt.Sprintf("%s had %d items, has %d", path, len(was), len(is))}
+		if len(after) != len(before) {
+			return []string{fmt.Sprintf("%s had %d items, has %d", path, len(before), len(after))}
 		}
-		for i := range was {
-			lost = append(lost, lostFields(path, was[i], is[i], ignore)...)
+		for i := range before {
+			lost = append(lost, lostFields(path, before[i], after[i], ignore)...)
 		}
 	default:
-		if was != is {
-			return []string{fmt.Sprintf("%s was %v, is %v", path, was, is)}
+		if before != after {
+			return []string{fmt.Sprintf("%s was %v, is %v", path, before, after)}
 		}
 	}
 	return lost
 }
 
-func TestDataCheckFails(t *testing.T) {
-	was := decodeJSON(t, `{"keys":[{"id":9007199254740993,"ttl":"1s"}]}`)
-	for is, want := range map[string][]string{
+func TestLostFieldsReportsDifferences(t *testing.T) {
+	before := decodeJSON(t, `{"keys":[{"id":9007199254740993,"ttl":"1s"}]}`)
+	for after, want := range map[string][]string{
 		`{"keys":[{"id":9007199254740993,"ttl":"2s","added":1}]}`: nil,
 		`{"keys":[{"id":9007199254740992}]}`:                      {"keys.id was 9007199254740993, is 9007199254740992"},
 		`{"keys":[{}]}`:                                           {"keys.id was 9007199254740993, is <nil>"},
 		`{"keys":[{},{}]}`:                                        {"keys had 1 items, has 2"},
 		`{}`:                                                      {"keys had 1 items, has 0"},
 	} {
-		require.Equal(t, want, lostFields("", was, decodeJSON(t, is), []string{"keys.ttl"}), is)
+		require.Equal(t, want, lostFields("", before, decodeJSON(t, after), []string{"keys.ttl"}), after)
 	}
 }

@@ -65,7 +65,7 @@ func (c *cluster) startPipelineLoad(dir string) (finish func()) {
 	return func() {
 		stop()
 		require.NoError(c.t, wait.Receive(c.t, "the load ends", ended))
-		keys.everywhere(c)
+		keys.requireOnAllNodes(c)
 		for name := range sources {
 			c.requireEachNumberOnce(name, len(keys.values))
 		}

@@ -64,7 +64,7 @@ func TestClusterOfTheRelease(t *testing.T) {
 	s.use(t, c.follower())
 	s.runBothCLIs(t, c.follower())
 	s.run(t, c.leader(), "owner.txt")
-	c.equalHashes()
+	c.requireEqualHashes()
 }
 
 func TestLocalSwitchOfVersion1(t *testing.T) {
@@ -97,7 +97,7 @@ func TestClusterOfVersion1(t *testing.T) {
 
 	s.use(t, c.follower())
 	s.runBothCLIs(t, c.follower())
-	c.equalHashes()
+	c.requireEqualHashes()
 }
 
 // storeError returns a client whose session stores an error that cluster version 1 words differently.
@@ -190,7 +190,7 @@ func (s *scripts) upgradeCluster(c *cluster, whileMixed func(leader *process.Nek
 			s.vars["id"] = "to-" + leader.ID + "-through-" + through.ID
 			s.run(c.t, through, "mixed.txt")
 		}
-		c.equalHashes()
+		c.requireEqualHashes()
 		require.Equal(c.t, strconv.Itoa(s.version), c.clusterVersion(), "while a node of the release is a member")
 		whileMixed(leader)
 	}

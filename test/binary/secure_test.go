@@ -29,21 +29,22 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// initAndJoin makes the cluster as people do, and waits until all nodes vote. Its clients are root.
+// initAndJoin forms the cluster with init and join, as an operator does, and waits until all nodes are
+// voters. Its clients act as root.
 func (c *cluster) initAndJoin() {
 	t, first := c.t, c.nodes[0]
 	t.Helper()
 	command := []string{"init", "--nodes", strconv.Itoa(len(c.nodes))}
-	if c.outside != nil {
-		command = append(command, "--ca-cert", c.outside.cert, "--sign-by-hand")
+	if c.offlineCA != nil {
+		command = append(command, "--ca-cert", c.offlineCA.cert, "--sign-by-hand")
 	} else if c.company != nil {
 		cert, key := c.company.Intermediate()
 		command = append(command, "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
 	}
 	out, err := first.Enter(t.Context(), command...)
 	require.NoError(t, err)
-	if c.outside != nil {
-		c.outside.certify(first, signWithNekoq)
+	if c.offlineCA != nil {
+		c.offlineCA.certify(first, signWithNekoq)
 	}
 
 	var made struct {
@@ -64,7 +65,7 @@ func (c *cluster) initAndJoin() {
 	}
 }
 
-// roots is what clients trust: nothing but the company's root, or else the cluster's own authority.
+// roots returns the only CA that clients trust: the company's root if there is one, and otherwise the cluster's CA.
 func (c *cluster) roots() *x509.CertPool {
 	if c.company != nil {
 		return c.company.Pool()
@@ -77,21 +78,21 @@ func (c *cluster) roots() *x509.CertPool {
 	return pool
 }
 
-// join has a new node join by a token, and starts it.
+// join adds a new node with a join token, and starts it.
 func (c *cluster) join(n *process.Nekoq, token string) {
 	c.t.Helper()
 	_, err := n.Enter(c.t.Context(), "join", token)
 	require.NoError(c.t, err)
-	if c.outside != nil {
-		c.outside.certify(n, signWithNekoq)
+	if c.offlineCA != nil {
+		c.offlineCA.certify(n, signWithNekoq)
 	}
 
 	n.TLS, n.Token = c.nodes[0].TLS, c.nodes[0].Token
 	require.NoError(c.t, n.Start())
 }
 
-// Clients that know the company's root need nothing new when the cluster gets its next authority.
-func TestAuthorityOfACompany(t *testing.T) {
+// Clients that trust the company's root CA need no change when the cluster's CA is rotated.
+func TestCompanyCARotation(t *testing.T) {
 	t.Parallel()
 	company := tlstest.New(t, time.Now())
 	c := prepareCluster(t, 3, process.StableLeader()...)
@@ -108,20 +109,20 @@ func TestAuthorityOfACompany(t *testing.T) {
 
 	next, err := pki.DecodeCertificates(cert)
 	require.NoError(t, err)
-	c.awaitDoorsSignedBy(next[0])
+	c.awaitServerCertsSignedBy(next[0])
 
-	// It ends soon, and its key can't be that of the next one.
+	// The CA expires soon, and the next CA must not reuse its key.
 	c.awaitOutput(follower, "server certificate expires on", "cluster", "attention")
 	c.awaitOutput(follower, "needs a new key", rotate...)
 
-	// An authority that clients don't know yet is not shown to them, after a restart either.
+	// Nodes do not present a CA that clients don't trust yet, even after a restart.
 	require.Contains(t, run("cluster", "ca", "rotate", "--self-signed"), ", signing")
 	follower.Kill()
 	c.restart(follower)
 	c.awaitOutput(follower, "revision", "kv", "put", "a", "b")
 }
 
-func TestAStolenFolderSignsNothing(t *testing.T) {
+func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 2, process.StableLeader()...)
 	c.company = tlstest.New(t, time.Now())
@@ -134,7 +135,8 @@ func TestAStolenFolderSignsNothing(t *testing.T) {
 	signed, err := client.Call(ctx, c.c, &access.GetAccessToken, &access.AccessTokenRequest{})
 	require.NoError(t, err)
 
-	// The log-in counts on the other node too. It can't bring an authority, which could sign for root.
+	// The login is valid on the other node too. An operator may not install a CA, which could issue a
+	// certificate for root.
 	_, err = client.Call(ctx, c.clientAs(session.Token, c.nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(c.company.PEM())})
 	require.ErrorContains(t, err, "deny write,admin auth")
 
@@ -148,7 +150,7 @@ func TestAStolenFolderSignsNothing(t *testing.T) {
 	}
 }
 
-func TestSecuredLaterKeepsIdentities(t *testing.T) {
+func TestSecuringAClusterKeepsAuthentication(t *testing.T) {
 	t.Parallel()
 	c, ctx := startInsecureCluster(t, 1), t.Context()
 	_, err := client.Call(ctx, c.c, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})
@@ -166,7 +168,7 @@ func TestSecuredLaterKeepsIdentities(t *testing.T) {
 	require.Equal(t, errs.Conflict, errs.CodeOf(err), "%v", err)
 }
 
-// Without a majority a node still checks passwords, before its client takes it for dead.
+// Without a majority a node still checks passwords, and responds before its client considers it dead.
 func TestLogInWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -184,9 +186,9 @@ func TestLogInWithoutAMajority(t *testing.T) {
 	require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
 }
 
-// changeRights has a role go back and forth between two lists of rules until stop is called. Both allow
-// the key open and refuse the key closed, and a part of one or a mix of them would not.
-func (c *cluster) changeRights() (stop func()) {
+// alternatePermissions switches a role between two lists of rules until stop is called. Both lists allow
+// the key "open" and deny the key "closed", which a partial or mixed list would not.
+func (c *cluster) alternatePermissions() (stop func()) {
 	t := c.t
 	ctx, cancel := context.WithCancel(t.Context())
 	rules := [][]string{{"allow write key/*", "deny write key/closed"}, {"allow write key/open"}}

@@ -16,9 +16,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// SIGHUP reads the settings again and cuts nobody off. Settings that are not valid are told
-// and change nothing.
-func TestHangupReadsTheSettingsAgain(t *testing.T) {
+// SIGHUP reloads the settings without closing connections. Invalid settings are reported and not applied.
+func TestSIGHUPReloadsSettings(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0)
 	n, file := c.nodes[0], filepath.Join(c.dir, "nekoq.toml")
@@ -53,8 +52,7 @@ func TestHangupReadsTheSettingsAgain(t *testing.T) {
 	require.Equal(t, http.StatusOK, wait.Receive(t, "the long poll returns", polled))
 }
 
-// The server goes on when the reader of its log ends.
-func TestReaderOfTheLogEnds(t *testing.T) {
+func TestServerSurvivesClosedLogPipe(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0, "http.access_log=all")
 	n := c.nodes[0]
@@ -78,8 +76,8 @@ func TestReaderOfTheLogEnds(t *testing.T) {
 	require.NoError(t, cmd.Wait())
 }
 
-// A command that runs under a lock ends when the nekoq that holds the lock is killed: a
-// second one would soon run beside it.
+// A command that runs under a lock must exit when the nekoq process that holds the lock is killed.
+// Otherwise it would overlap with the next holder's command.
 func TestCommandUnderALockEndsWithItsHolder(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0)

@@ -11,7 +11,8 @@ import (
 	"nekoq/test/release"
 )
 
-// The release of cluster version 1 commits a binding whose row key is too long, and then stops at it at every start.
+// The release of cluster version 1 commits a binding whose row key is too long, and then fails on that
+// entry at every start.
 func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 3)
@@ -30,7 +31,7 @@ func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	if res, err := leader.Do(req); err == nil {
 		require.NoError(t, res.Body.Close())
 	}
-	refuses(t, leader, "panic: state: a row of")
+	requireExitWith(t, leader, "panic: state: a row of")
 
 	for _, n := range c.nodes {
 		n.Kill()
@@ -47,5 +48,5 @@ func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 		require.Equal(t, http.StatusOK, status, bindings)
 		require.NotContains(t, bindings, "region")
 	}
-	c.equalHashes()
+	c.requireEqualHashes()
 }

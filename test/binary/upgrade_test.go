@@ -13,17 +13,16 @@ import (
 )
 
 // oldestKept is the first commit whose logs and state files every later version reads.
-const oldestKept = "09eb363df34934406848a36d859ab3b860263a00"
+const oldestSupportedCommit = "09eb363df34934406848a36d859ab3b860263a00"
 
-// TestRollingUpgrade replaces the nodes of a cluster of the oldest program that is kept
-// by this one, one after the other. Every service is written to on the way, through nodes
-// of both, and the states are equal at each step.
+// TestRollingUpgrade upgrades a cluster node by node from oldestSupportedCommit to the current build. At
+// each step it writes to every service through old and new nodes, and requires equal states.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	old := binaryOf(t, oldestKept)
+	old := binaryOf(t, oldestSupportedCommit)
 
 	c := prepareCluster(t, 3)
-	c.secure = false // the old program knows no other way
+	c.secure = false // the old binary has no secure mode
 	for _, n := range c.nodes {
 		n.UseBinary(old)
 	}
@@ -35,7 +34,7 @@ func TestRollingUpgrade(t *testing.T) {
 		n.UseBinary(bin)
 		c.restart(n)
 		c.writeEverywhere(fmt.Sprintf("step%d", i+1))
-		c.equalHashes()
+		c.requireEqualHashes()
 	}
 }
 
@@ -47,8 +46,7 @@ func binaryOf(t *testing.T, commit string) string {
 	return old
 }
 
-// writeEverywhere writes to every service, through each node in turn. name makes the
-// writes those of one step.
+// writeEverywhere writes to every service, through each node in turn. name keeps the writes of different steps apart.
 func (c *cluster) writeEverywhere(name string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
@@ -84,8 +82,8 @@ func (c *cluster) writeEverywhere(name string) {
 	}
 }
 
-// write sends a request until it is carried out: the leader may be the node that was
-// stopped just now. What a repeated one finds done already is a conflict.
+// write retries a request until it succeeds, because the leader may just have been stopped. A conflict on
+// a retry means that an earlier attempt succeeded.
 func (c *cluster) write(n *process.Nekoq, method, path, body string) {
 	c.t.Helper()
 	repeated := false

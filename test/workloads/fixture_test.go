@@ -118,15 +118,15 @@ type fixture interface{ base() *site }
 
 func (s *site) base() *site { return s }
 
-// call is succeed for the superuser of a fixture.
+// call runs succeed as the fixture's superuser.
 func call[Q, A any](f fixture, c *operation.Call[Q, A], q *Q) *A {
 	s := f.base()
 	s.t.Helper()
 	return succeed(s.t, s.root, c, q)
 }
 
-// refused is fail for the superuser of a fixture.
-func refused[Q, A any](f fixture, c *operation.Call[Q, A], q *Q, code errs.Code) {
+// requireRejected runs fail as the fixture's superuser.
+func requireRejected[Q, A any](f fixture, c *operation.Call[Q, A], q *Q, code errs.Code) {
 	s := f.base()
 	s.t.Helper()
 	_ = fail(s.t, code, s.root, c, q)

@@ -93,7 +93,7 @@ func TestDeepCommandReachesGrandchildren(t *testing.T) {
 }
 
 // salt#30528
-func TestSilentGrandchildIsNamedAtTheRoot(t *testing.T) {
+func TestRootReportsUnresponsiveGrandchild(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		root := startHosts(t)
 		startHosts(t).attach(startHosts(t).attach(root, "eu"), "paris").host("silent", "web")
@@ -116,7 +116,7 @@ func TestParentActsAsAUserOfTheChild(t *testing.T) {
 		eu.enableAuthentication()
 		web := eu.host("web1", "web")
 
-		// Choosing the parent takes the right to administer its user.
+		// Choosing the parent requires permission to administer its user.
 		fail(t, errs.Forbidden, eu.grant("operator", "allow * *", "deny write,admin auth"), &api.Attach, &api.AttachRequest{Token: root.invite(nil)})
 		eu.attach(root, "eu")
 
@@ -174,7 +174,7 @@ func TestLoopsAndDepthAreLimited(t *testing.T) {
 }
 
 // A cluster that has not heard of its ancestors yet cannot reject a loop at enrolment.
-func TestCommandDoesNotGoRoundALoop(t *testing.T) {
+func TestCommandIsNotForwardedInACycle(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		root := startHosts(t)
 		eu := startHosts(t).attach(root, "eu")

@@ -22,7 +22,7 @@ func TestConsumersAreListed(t *testing.T) {
 			return call(w, &api.ListConsumers, &api.ListConsumersRequest{Queue: "work"}).Consumers
 		}
 		require.Empty(t, list())
-		refused(w, &api.ListConsumers, &api.ListConsumersRequest{Queue: "nope"}, errs.NotFound)
+		requireRejected(w, &api.ListConsumers, &api.ListConsumersRequest{Queue: "nope"}, errs.NotFound)
 
 		// A consumer that polls is listed for as long as it has unacknowledged messages.
 		w.publish("a", "b", "c")
@@ -47,7 +47,7 @@ func TestConsumersAreListed(t *testing.T) {
 func TestRatesCoverTenMinutes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
-		refused(w, &api.GetRates, &api.GetRatesRequest{Queue: "work", Group: "nope"}, errs.NotFound)
+		requireRejected(w, &api.GetRates, &api.GetRatesRequest{Queue: "work", Group: "nope"}, errs.NotFound)
 
 		due := virtual.Start
 		sample := func() []api.RateSample {

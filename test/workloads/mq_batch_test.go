@@ -21,7 +21,7 @@ type outcome struct {
 	err error
 }
 
-// publishTogether has 200 goroutines of one client publish 10 times each.
+// publishTogether publishes 10 times from each of 200 goroutines that share a client.
 func publishTogether(publish func(n int) (client.Published, error)) []outcome {
 	all := make([]outcome, 2000)
 	var callers sync.WaitGroup
@@ -36,7 +36,7 @@ func publishTogether(publish func(n int) (client.Published, error)) []outcome {
 	return all
 }
 
-// takeAll gives the ids of the queue's messages by their keys, none of which may come twice.
+// takeAll returns the IDs of the queue's messages by key, and requires the keys to be unique.
 func (w *queueSite) takeAll() map[string]string {
 	ids := map[string]string{}
 	for {
@@ -52,7 +52,7 @@ func (w *queueSite) takeAll() map[string]string {
 	}
 }
 
-func TestPublishesThatShareARequestGetTheirOwnAnswers(t *testing.T) {
+func TestBatchedPublishesGetTheirOwnResponses(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		require.NoError(t, w.root.MQ().Unbind(t.Context(), api.Binding{Topic: "orders", Queue: "work"}))
@@ -90,7 +90,7 @@ func TestPublishesThatShareARequestGetTheirOwnAnswers(t *testing.T) {
 	})
 }
 
-func TestSharedPublishesFillAQueueToItsLimit(t *testing.T) {
+func TestBatchedPublishesFillAQueueToItsLimit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{MaxMessages: 777})
 		all := publishTogether(func(n int) (client.Published, error) {
@@ -109,8 +109,9 @@ func TestSharedPublishesFillAQueueToItsLimit(t *testing.T) {
 	})
 }
 
-// Who leaves a shared request takes nobody with it, learns the truth, and may use its memory again.
-func TestCallersLeaveSharedPublishes(t *testing.T) {
+// A caller that cancels a batched publish does not affect the other callers, gets an accurate outcome,
+// and may reuse its buffers.
+func TestCancellingABatchedPublish(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		all := publishTogether(func(n int) (client.Published, error) {

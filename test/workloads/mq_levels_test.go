@@ -63,7 +63,7 @@ func TestExactlyOnceDeliversNoDuplicates(t *testing.T) {
 			interrupt(w)
 			require.Empty(t, call(w, &api.Take, &api.TakeRequest{Queue: "work"}).Messages, "after the delivery")
 			release := &api.SettleRequest{Queue: "work", Action: api.Release, Receipts: []string{messages[0].Receipt}}
-			refused(w, &api.Settle, release, errs.NotFound) // The acknowledgement must come first.
+			requireRejected(w, &api.Settle, release, errs.NotFound) // The acknowledgement must come first.
 
 			w.settle(api.Ack, messages...)
 			interrupt(w)
@@ -72,7 +72,7 @@ func TestExactlyOnceDeliversNoDuplicates(t *testing.T) {
 
 			call(w, &api.Settle, release)
 			interrupt(w)
-			refused(w, &api.Settle, release, errs.NotFound)
+			requireRejected(w, &api.Settle, release, errs.NotFound)
 			require.Empty(t, w.take(5), "after the release")
 			require.Equal(t, api.Counts{Published: 1, Delivered: 1, Acked: 1}, w.group().Counts)
 		})

@@ -29,7 +29,7 @@ func TestLimitsOfDeadLettersCanBeSet(t *testing.T) {
 		call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "work", QueueSpec: queue.QueueSpec, IfRevision: &queue.Revision})
 		w.until("the retention is over", func(g api.Group) bool { return g.Dead == 0 && g.DeadBytes == 0 && g.Dropped == 3 })
 
-		refused(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other", QueueSpec: api.QueueSpec{DeadMaxBytes: -1}}, errs.InvalidArgument)
+		requireRejected(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other", QueueSpec: api.QueueSpec{DeadMaxBytes: -1}}, errs.InvalidArgument)
 		defaults := api.DeadLimits{MaxMessages: api.DefaultDeadMessages, MaxBytes: 1 << 30, Retention: api.DefaultDeadRetention}
 		require.Equal(t, defaults, call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other"}).DeadLimits())
 	})

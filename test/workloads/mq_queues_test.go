@@ -20,7 +20,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// queueSite is a LocalSwitch with a topic, orders, and a queue, work, that gets all of it.
+// queueSite is a LocalSwitch with the topic "orders" and the queue "work", which receives all its messages.
 type queueSite struct{ *site }
 
 func startQueue(t testing.TB, topic api.TopicSpec, queue api.QueueSpec) *queueSite {
@@ -70,7 +70,7 @@ func (w *queueSite) group() api.Group {
 	return call(w, &api.GetQueue, &api.GetQueueRequest{Queue: "work"}).Groups[0]
 }
 
-// The first messages wake the consumer faster than it can look, and none of them is for it.
+// The first messages wake the consumer faster than it can check the queue, and none of them can be delivered to it.
 func TestWaitingTakeOutlastsABurstOfBlockedMessages(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{OrderBy: "key"}, api.QueueSpec{AckWait: operation.Duration(time.Hour)})
@@ -124,7 +124,7 @@ func TestDeletingAQueueEndsAWaitingTake(t *testing.T) {
 	})
 }
 
-func TestMessagesComeInOrderAndOnce(t *testing.T) {
+func TestMessagesAreDeliveredOnceInOrder(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		ids := w.publish("a", "b", "c")
@@ -139,12 +139,12 @@ func TestMessagesComeInOrderAndOnce(t *testing.T) {
 		group := w.group()
 		require.Zero(t, group.Waiting+group.Held+group.Bytes)
 		require.EqualValues(t, 3, group.Acked)
-		refused(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{first[0].Receipt}}, errs.NotFound)
+		requireRejected(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{first[0].Receipt}}, errs.NotFound)
 	})
 }
 
-// Who holds a message for too long loses it, and its late acknowledgement does not count.
-func TestLateAckIsRefused(t *testing.T) {
+// A consumer that exceeds the ack timeout loses the message, and its late acknowledgement is rejected.
+func TestLateAckIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
 		w.publish("a")
@@ -152,7 +152,7 @@ func TestLateAckIsRefused(t *testing.T) {
 		second := w.take(1)
 		require.Equal(t, late[0].ID, second[0].ID)
 		require.EqualValues(t, 2, second[0].Attempt)
-		refused(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{late[0].Receipt}}, errs.StaleToken)
+		requireRejected(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{late[0].Receipt}}, errs.StaleToken)
 		w.settle(api.Ack, second...)
 	})
 }
@@ -180,7 +180,7 @@ func TestDeadLetters(t *testing.T) {
 	})
 }
 
-// Messages with the same ordering key are held by one worker at a time.
+// Messages with the same ordering key are delivered to one consumer at a time.
 func TestOrderByKey(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{OrderBy: "key"}, api.QueueSpec{})
@@ -206,7 +206,7 @@ func TestDelayAndCancel(t *testing.T) {
 		soon := later(100*time.Millisecond, "soon")
 		require.Equal(t, soon, w.take(5)[0].ID)
 		call(w, &api.Cancel, &api.CancelRequest{Topic: "orders", ID: never})
-		refused(w, &api.Cancel, &api.CancelRequest{Topic: "orders", ID: never}, errs.NotFound)
+		requireRejected(w, &api.Cancel, &api.CancelRequest{Topic: "orders", ID: never}, errs.NotFound)
 		require.Zero(t, w.group().Delayed)
 	})
 }
@@ -221,19 +221,19 @@ func TestPrepareAndCommit(t *testing.T) {
 		require.Zero(t, w.group().Waiting)
 		call(w, &api.Finish, &api.FinishRequest{Topic: "orders", Outcome: "rollback", IDs: dropped})
 		call(w, &api.Finish, &api.FinishRequest{Topic: "orders", Outcome: "commit", IDs: kept})
-		refused(w, &api.Finish, &api.FinishRequest{Topic: "orders", Outcome: "commit", IDs: kept}, errs.NotFound)
+		requireRejected(w, &api.Finish, &api.FinishRequest{Topic: "orders", Outcome: "commit", IDs: kept}, errs.NotFound)
 
-		// An acknowledgement whose answer was lost can be repeated until the message is released.
+		// An acknowledgement whose response was lost can be retried until the message is released.
 		messages := w.take(5)
 		require.Equal(t, []string{"kept"}, keysOf(messages))
 		w.settle(api.Ack, messages...)
 		w.settle(api.Ack, messages...)
 		w.settle(api.Release, messages...)
-		refused(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{messages[0].Receipt}}, errs.NotFound)
+		requireRejected(w, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{messages[0].Receipt}}, errs.NotFound)
 	})
 }
 
-func TestDuplicatesCountOnce(t *testing.T) {
+func TestPublishesAreDeduplicated(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		send := func() *api.Published {
@@ -247,17 +247,17 @@ func TestDuplicatesCountOnce(t *testing.T) {
 	})
 }
 
-func TestFullQueueRefuses(t *testing.T) {
+func TestFullQueueRejectsPublishes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{MaxMessages: 2})
 		w.publish("a")
-		refused(w, &api.Publish, &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, 2)}, errs.QuotaExceeded)
+		requireRejected(w, &api.Publish, &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, 2)}, errs.QuotaExceeded)
 		require.EqualValues(t, 1, w.group().Waiting, "all or none")
 	})
 }
 
-// What goes from a full queue is the oldest message, not the most urgent one. Delayed messages count
-// when they come.
+// A full queue drops its oldest message, not the one with the highest priority. Delayed messages count
+// once they are due.
 func TestFullQueueDropsTheOldest(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{MaxMessages: 3, WhenFull: "drop_oldest"})
@@ -277,8 +277,8 @@ func TestFullQueueDropsTheOldest(t *testing.T) {
 	})
 }
 
-// A message whose worker is gone waits again, though nobody has taken it yet.
-func TestWhatNobodyHoldsWaits(t *testing.T) {
+// A message whose consumer has disappeared counts as waiting again, even before it is redelivered.
+func TestAbandonedMessageCountsAsWaiting(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
 		w.publish("a", "b")
@@ -291,17 +291,17 @@ func TestWhatNobodyHoldsWaits(t *testing.T) {
 	})
 }
 
-func TestTheWildcardOfRabbitMQIsRefused(t *testing.T) {
+func TestRabbitMQWildcardIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
-		refused(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work", Key: "eu.#"}, errs.InvalidArgument)
+		requireRejected(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work", Key: "eu.#"}, errs.InvalidArgument)
 		call(w, &api.Bind, &api.Binding{Topic: "orders", Queue: "work", Key: "room.#7"})
 	})
 }
 
-// Workers that wait get their messages though one command gives out no more than a thousand, and
-// though a thousand expired ones stand before them.
-func TestTakesGoOnBeyondTheirBounds(t *testing.T) {
+// Waiting consumers get their messages although one command delivers at most 1,000, and although more
+// expired messages than that precede them.
+func TestTakesContinuePastThePerCommandLimit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		batch := &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, 1000)}
@@ -367,14 +367,14 @@ func TestTakeThatEndsAtDeliveryReturnsItsMessages(t *testing.T) {
 	})
 }
 
-// Each group gets all messages; a worker that leaves while it waits loses none.
-func TestGroupsAndLeavingWorkers(t *testing.T) {
+// Each group gets all messages, and a consumer that disconnects while waiting loses none.
+func TestConsumerGroupsAndDisconnects(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		for _, name := range []string{"one", "two"} {
 			call(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: name})
 		}
-		refused(w, &api.Take, &api.TakeRequest{Queue: "work"}, errs.InvalidArgument)
+		requireRejected(w, &api.Take, &api.TakeRequest{Queue: "work"}, errs.InvalidArgument)
 
 		ctx, leave := context.WithCancel(t.Context())
 		left := make(chan error, 1)
@@ -392,8 +392,8 @@ func TestGroupsAndLeavingWorkers(t *testing.T) {
 	})
 }
 
-// What no queue gets leaves a trace: at the topic, and in /metrics with the figures of the queues.
-func TestWhatNoQueueGotIsCounted(t *testing.T) {
+// Messages that reach no queue are counted on the topic, and in /metrics with the queue metrics.
+func TestUnroutedMessagesAreCounted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		w.publish("one", "two")

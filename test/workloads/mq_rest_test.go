@@ -67,7 +67,7 @@ func TestRawMessage(t *testing.T) {
 	})
 }
 
-// An event keeps its attributes and its data, in whatever mode it comes and goes.
+// An event keeps its attributes and data, whichever content modes it is published and received in.
 func TestCloudEvents(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const structured, batch = "application/cloudevents+json", "application/cloudevents-batch+json"
@@ -106,14 +106,14 @@ func TestCloudEvents(t *testing.T) {
 			require.JSONEq(t, want, got)
 		}
 
-		// What is no event becomes one.
+		// A plain message is converted to an event.
 		d.post(201, "topics/orders/publish?key=order.paid", "hello", "Content-Type: text/plain")
 		_, made := d.post(200, "queues/work/next", "", "Accept: "+structured)
 		require.Regexp(t, `"data":"hello","datacontenttype":"text/plain","id":"\d+-0","source":"/v1/mq/topics/orders","specversion":"1.0","time":".*","type":"order.paid"`, made)
 	})
 }
 
-func TestCloudEventsRefused(t *testing.T) {
+func TestInvalidCloudEventsAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := startQueueREST(t)
 		for _, c := range []struct{ event, says string }{
@@ -165,8 +165,8 @@ func TestUnusualCloudEvents(t *testing.T) {
 	})
 }
 
-// curl -N can read a queue: each event has the messages that came, which are acknowledged when
-// they were sent.
+// curl -N can consume a queue. Each server-sent event carries the new messages, which are acknowledged
+// once they are sent.
 func TestEventStream(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := startQueueREST(t)

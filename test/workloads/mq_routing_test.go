@@ -9,8 +9,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// Keys with * route; a queue gets one copy however many bindings match; the members of a group share, and each
-// group gets all.
+// Bindings with * match keys, and a queue gets one copy however many bindings match. Each consumer group
+// gets all messages, which its members share.
 func TestRoutingAndSharing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})

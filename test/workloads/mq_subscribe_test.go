@@ -45,7 +45,7 @@ func (w *queueSite) until(what string, done func(g api.Group) bool) {
 	wait.For(w.t, what, func() bool { return done(w.group()) })
 }
 
-// Connections that break under a subscription cost it no message.
+// A subscription loses no message when its connections break.
 func TestSubscribeSurvivesLostConnections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
@@ -85,8 +85,8 @@ func TestSubscribeSurvivesLostConnections(t *testing.T) {
 	})
 }
 
-// A handler may take longer than the queue lets workers hold a message.
-func TestSubscribeHoldsWhatIsHandled(t *testing.T) {
+// A handler may take longer than the queue's ack timeout.
+func TestSubscribeExtendsTheAckTimeout(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(3 * time.Second)})
 		w.publish("long")
@@ -104,8 +104,8 @@ func TestSubscribeHoldsWhatIsHandled(t *testing.T) {
 	})
 }
 
-// The error of a handler says what becomes of the message.
-func TestSubscribeErrors(t *testing.T) {
+// A handler's error determines what happens to the message.
+func TestSubscribeHandlerErrors(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{BackOff: []operation.Duration{operation.Duration(time.Millisecond), operation.Duration(time.Hour)}})
 		w.publish("bad", "later", "soon", "good")
@@ -126,8 +126,7 @@ func TestSubscribeErrors(t *testing.T) {
 	})
 }
 
-// With an ordering key, the messages of each key are handled in their order, also when one of
-// them has to come again.
+// Messages with the same ordering key are handled in order, even if one is redelivered.
 func TestSubscribeKeepsOrder(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{OrderBy: "header:of"}, api.QueueSpec{MaxDeliveries: 2})
@@ -157,9 +156,9 @@ func TestSubscribeKeepsOrder(t *testing.T) {
 	})
 }
 
-// Who stops gives back what it has not begun, and others get it at once, as if for the first
-// time.
-func TestSubscribeReturnsWhatItLeaves(t *testing.T) {
+// A subscription that stops returns the messages that it has not started. Other consumers get them at
+// once, as first deliveries.
+func TestStoppedSubscriptionReturnsUnhandledMessages(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(time.Hour), MaxDeliveries: 1})
 		w.publish("a", "b", "c")
@@ -181,7 +180,7 @@ func TestSubscribeReturnsWhatItLeaves(t *testing.T) {
 	})
 }
 
-func TestSubscribeRefusals(t *testing.T) {
+func TestInvalidSubscriptionsAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		handle := func(context.Context, *client.Message) error { return nil }

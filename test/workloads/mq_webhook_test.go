@@ -22,8 +22,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// A webhook gets each message once, signed; what it refuses comes again, and is a dead letter in
-// the end.
+// A webhook gets each message once, with a signature. A rejected message is retried and finally becomes a
+// dead letter.
 func TestWebhook(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{MaxDeliveries: 2, BackOff: []operation.Duration{operation.Duration(time.Millisecond)}})
@@ -47,7 +47,7 @@ func TestWebhook(t *testing.T) {
 		w.publish("a", "bad", "b")
 		hook := call(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: far.URL, Secret: "whsec_" + base64.StdEncoding.EncodeToString([]byte("secret"))})
 		require.True(t, call(w, &api.SetWebhook, hook).Signed, "writing it back keeps the key")
-		refused(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: far.URL + "/other", Signed: true}, errs.InvalidArgument)
+		requireRejected(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: far.URL + "/other", Signed: true}, errs.InvalidArgument)
 		require.True(t, hook.Signed)
 		require.Empty(t, hook.Secret)
 		w.publish("c")
@@ -58,12 +58,12 @@ func TestWebhook(t *testing.T) {
 		dead := call(w, &api.ListDead, &api.DeadRequest{Queue: "work"}).Messages
 		require.Equal(t, "webhook: 422 Unprocessable Entity", dead[0].Death.Reason)
 
-		// Without the webhook, messages are for those who take them.
+		// After the webhook is deleted, ordinary consumers get the messages.
 		call(w, &api.DeleteWebhook, &api.DeleteWebhookRequest{Queue: "work"})
 		require.Empty(t, call(w, &api.ListWebhooks, &api.ListWebhooksRequest{}).Webhooks)
-		refused(w, &api.DeleteWebhook, &api.DeleteWebhookRequest{Queue: "work"}, errs.NotFound)
-		refused(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: "ftp://x"}, errs.InvalidArgument)
-		refused(w, &api.SetWebhook, &api.Webhook{Queue: "none", URL: far.URL}, errs.NotFound)
+		requireRejected(w, &api.DeleteWebhook, &api.DeleteWebhookRequest{Queue: "work"}, errs.NotFound)
+		requireRejected(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: "ftp://x"}, errs.InvalidArgument)
+		requireRejected(w, &api.SetWebhook, &api.Webhook{Queue: "none", URL: far.URL}, errs.NotFound)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestChangedWebhookFinishesItsRequest(t *testing.T) {
 	})
 }
 
-// Messages wait for an end that does not answer, and lose no delivery by it.
+// Messages wait for an unreachable endpoint without using up delivery attempts.
 func TestWebhookThatIsDown(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{OrderBy: "key"}, api.QueueSpec{MaxDeliveries: 1})
@@ -248,7 +248,7 @@ func TestWebhookHeaders(t *testing.T) {
 			{url, api.WebhookHeaders{"X-Shop": "a\r\nb"}},
 			{url, api.WebhookHeaders{"X-Shop": "1", "x-shop": "2"}},
 		} {
-			refused(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: c.url, Headers: &c.headers}, errs.InvalidArgument)
+			requireRejected(w, &api.SetWebhook, &api.Webhook{Queue: "work", URL: c.url, Headers: &c.headers}, errs.InvalidArgument)
 		}
 	})
 }

@@ -64,7 +64,7 @@ func TestApplyCreatesAndUpdates(t *testing.T) {
 	})
 }
 
-func TestApplyRejectsWhatCannotWork(t *testing.T) {
+func TestApplyRejectsInvalidPipelines(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		succeed(t, s.root, &mq.SetTopic, &mq.SetTopicRequest{Topic: "lossy", TopicSpec: mq.TopicSpec{Level: mq.AtMostOnce}})

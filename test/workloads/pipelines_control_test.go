@@ -105,7 +105,7 @@ func TestStoppedPipelineShowsItsLogAndDeleteDropsTheSlot(t *testing.T) {
 	})
 }
 
-func TestWithoutARuntime(t *testing.T) {
+func TestPipelinesWithoutARuntime(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t, func(c *configs.Config) { c.Pipelines.RuntimeWait, c.Pipelines.PendingAlertAfter = 0, 0 })
 		s.apply("never", database)
@@ -128,7 +128,7 @@ func TestWithoutARuntime(t *testing.T) {
 	})
 }
 
-func TestDemand(t *testing.T) {
+func TestDemandForRuntimes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		demand := func(labels ...string) api.Demand {

@@ -109,7 +109,7 @@ func TestTasksFollowTheirSecrets(t *testing.T) {
 	})
 }
 
-func TestPermissions(t *testing.T) {
+func TestPipelinePermissions(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		s.declare("in")
@@ -126,7 +126,7 @@ func TestPermissions(t *testing.T) {
 			{`"source":{"queue":"in"},"sink":{"topic":"out"}`, []string{"allow read queue/in", "allow write queue/in", "allow write topic/out"}},
 			{`"source":{"topic":"in"},"sink":{"topic":"out"},"on_error":{"topic":"bad"}`, []string{"allow read topic/in", "allow write topic/out", "allow write topic/bad"}},
 		} {
-			// Root has applied it before, which gives the next user nothing.
+			// An earlier apply by root grants the next user no permissions.
 			s.apply("p", c.members, `"reset":true`)
 			for _, missing := range c.rules {
 				deny := strings.Replace(missing, "allow", "deny", 1)

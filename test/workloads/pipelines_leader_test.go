@@ -144,7 +144,7 @@ func TestSilentRuntimeLosesItsTaskAndIsFenced(t *testing.T) {
 	})
 }
 
-func TestBatchesCommitInTurn(t *testing.T) {
+func TestBatchesMustCommitInOrder(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		s.apply("p", fileCopy)

@@ -268,15 +268,15 @@ func unknownParameters(w *jobSite) {
 	spec := httpJob(api.HTTPTarget{URL: target.URL + `/c/{{.Params.id}}{{with index .Params "dry-run"}}?dry{{end}}`, Method: "DELETE"})
 	w.set("remove", spec)
 	require.Contains(w.t, w.run("remove").Reason, `parameter "id" is not defined`)
-	refused(w, &api.RunJob, &api.RunJobRequest{Job: "remove", Params: map[string]string{"id": "7", "dryrun": "1"}}, errs.InvalidArgument)
+	requireRejected(w, &api.RunJob, &api.RunJobRequest{Job: "remove", Params: map[string]string{"id": "7", "dryrun": "1"}}, errs.InvalidArgument)
 	require.Empty(w.t, target.take())
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "remove", Params: map[string]string{"id": "7", "dry-run": "1"}})
 	require.Equal(w.t, api.Succeeded, w.ended(run.ID).State)
 
 	// Scheduled runs have only the job's parameters, and no run has other labels.
 	spec.Schedule = &api.Schedule{Cron: "@yearly"}
-	refused(w, &api.SetJob, &api.SetJobRequest{Job: "remove", JobSpec: spec}, errs.InvalidArgument)
-	refused(w, &api.SetJob, &api.SetJobRequest{Job: "remove", JobSpec: shell("{{.Labels.team}}")}, errs.InvalidArgument)
+	requireRejected(w, &api.SetJob, &api.SetJobRequest{Job: "remove", JobSpec: spec}, errs.InvalidArgument)
+	requireRejected(w, &api.SetJob, &api.SetJobRequest{Job: "remove", JobSpec: shell("{{.Labels.team}}")}, errs.InvalidArgument)
 
 	// A job that passes all parameters on takes any.
 	w.set("forward", httpJob(api.HTTPTarget{URL: target.URL}))

@@ -29,13 +29,13 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// jobSite is a node with a client, and a target that answers requests.
+// jobSite is a node with a client and an HTTP target.
 type jobSite struct {
 	*site
 	target *target
 }
 
-// target answers requests and keeps them.
+// target responds to HTTP requests and records them.
 type target struct {
 	*httptest.Server
 	mu     sync.Mutex
@@ -99,7 +99,7 @@ func TestJobs(t *testing.T) {
 	w := startJobs(t, longLeases, func(c *configs.Config) { c.Scheduling.KillGrace = time.Hour })
 	for name, part := range map[string]func(w *jobSite){
 		"retries": jobRetries, "timeout": jobTimeout, "command": jobCommand, "order": jobDependencies, "concurrency": jobConcurrency, "kill": jobKill,
-		"versions": jobVersions, "backfill": jobBackfill, "alarm": jobAlarm, "limits": jobLimits, "transaction": jobTransaction,
+		"versions": jobVersions, "backfill": jobBackfill, "alarm": jobAlert, "limits": jobLimits, "transaction": jobTransaction,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -186,18 +186,17 @@ func jobMessage(w *jobSite) {
 	require.Equal(w.t, "due "+time.Now().UTC().Format("2006"), string(taken[0].Bytes()))
 }
 
-// A job runs when all that it runs after have ended as it says. A graph can be stopped and
-// resumed, and goes on where it was.
+// A job runs when all its dependencies have ended with the required outcome. A paused graph resumes where it stopped.
 func jobDependencies(w *jobSite) {
 	after := func(script string, jobs ...api.Dependency) api.JobSpec {
 		spec := shell(script)
 		spec.After, spec.Labels = jobs, map[string]string{"graph": "order"}
 		return spec
 	}
-	refused(w, &api.Apply, &api.ApplyRequest{Jobs: []api.NamedSpec{
+	requireRejected(w, &api.Apply, &api.ApplyRequest{Jobs: []api.NamedSpec{
 		{Name: "a", JobSpec: after("true", api.Dependency{Job: "c"})}, {Name: "b", JobSpec: after("true", api.Dependency{Job: "a"})}, {Name: "c", JobSpec: after("true", api.Dependency{Job: "b"})},
 	}}, errs.InvalidArgument)
-	refused(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: after("true", api.Dependency{Job: "unknown"})}, errs.NotFound)
+	requireRejected(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: after("true", api.Dependency{Job: "unknown"})}, errs.NotFound)
 
 	file := w.t.TempDir() + "/ready"
 	all := &api.ApplyRequest{Prune: &api.Choice{Labels: []string{"graph=order"}}, Jobs: []api.NamedSpec{
@@ -234,7 +233,7 @@ func jobDependencies(w *jobSite) {
 	require.Equal(w.t, "first", graph.Jobs[0].Name)
 	require.Len(w.t, graph.Edges, 5)
 
-	// Stopped, the rest waits until the graph goes on.
+	// The remaining jobs wait while the graph is paused.
 	require.Len(w.t, call(w, &api.Pause, &api.PauseRequest{Job: "right", Below: true, Paused: true}).Jobs, 3)
 	require.NoError(w.t, os.WriteFile(file, nil, 0o600))
 	w.run("right")
@@ -242,7 +241,7 @@ func jobDependencies(w *jobSite) {
 	call(w, &api.Pause, &api.PauseRequest{Choice: api.Choice{Labels: []string{"graph=order"}}})
 	lastOf("join", api.Succeeded)
 
-	refused(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "first"}, errs.Conflict)
+	requireRejected(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "first"}, errs.Conflict)
 }
 
 func jobConcurrency(w *jobSite) {
@@ -251,7 +250,7 @@ func jobConcurrency(w *jobSite) {
 	w.set("one", spec)
 	first := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"}).ID
 	w.awaits(first, func(r *api.Run) bool { return r.State == api.Running })
-	refused(w, &api.RunJob, &api.RunJobRequest{Job: "one"}, errs.Conflict)
+	requireRejected(w, &api.RunJob, &api.RunJobRequest{Job: "one"}, errs.Conflict)
 
 	spec.Concurrency = api.Queue
 	w.set("one", spec)
@@ -268,7 +267,7 @@ func jobConcurrency(w *jobSite) {
 	require.Equal(w.t, api.Killed, w.ended(second.ID).State)
 	w.awaits(last.ID, func(r *api.Run) bool { return r.State == api.Running })
 	call(w, &api.DeleteJob, &api.DeleteJobRequest{Job: "one"})
-	refused(w, &api.GetRun, &api.RunRequest{Run: last.ID}, errs.NotFound)
+	requireRejected(w, &api.GetRun, &api.RunRequest{Run: last.ID}, errs.NotFound)
 }
 
 func jobKill(w *jobSite) {
@@ -298,7 +297,7 @@ func jobVersions(w *jobSite) {
 	require.Equal(w.t, `removed        "false"added        "true"`, changed)
 }
 
-// A service is found through naming. All of its instances are asked, or one after the other.
+// A service target is resolved through discovery. Runs call either all its instances, or each in turn.
 func callService(w *jobSite) {
 	host, portText, err := net.SplitHostPort(w.target.Listener.Addr().String())
 	require.NoError(w.t, err)
@@ -323,8 +322,7 @@ func callService(w *jobSite) {
 	require.Contains(w.t, w.run("close-shop").Reason, "service nobody has no healthy instance")
 }
 
-// A target that redirects to itself, never ends or answers garbage ends its run and nothing
-// else.
+// A target that redirects to itself, never finishes or sends garbage affects only its own run.
 func badTargets(w *jobSite) {
 	var server *httptest.Server
 	server = loopback.Server(w.t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
@@ -376,7 +374,7 @@ func jobBackfill(w *jobSite) {
 	require.Equal(w.t, time.Date(2026, 10, 31, 23, 0, 0, 0, time.UTC), last.Due)
 }
 
-func jobAlarm(w *jobSite) {
+func jobAlert(w *jobSite) {
 	notices := make(chan api.Notice, 10)
 	receiver := loopback.Server(w.t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var n api.Notice
@@ -393,12 +391,12 @@ func jobAlarm(w *jobSite) {
 	}
 	call(w, &api.RunJob, &api.RunJobRequest{Job: "shaky", Params: map[string]string{"ok": "yes"}})
 	codes := []string{wait.Receive(w.t, "a notice", notices).Code, wait.Receive(w.t, "a notice", notices).Code}
-	slices.Sort(codes) // they are sent side by side
+	slices.Sort(codes) // they are sent concurrently
 	require.Equal(w.t, []string{"failed", "well"}, codes)
 	call(w, &api.DeleteAlarm, &api.AlarmRequest{Alarm: "ops"})
 }
 
-// A key, a job and a run of it come together, or none of them.
+// A transaction creates a key, a job and a run of the job atomically.
 func jobTransaction(w *jobSite) {
 	steps := []client.Step{
 		client.NewStep(&api.SetJob, &api.SetJobRequest{Job: "together", JobSpec: shell("true")}),
@@ -407,7 +405,7 @@ func jobTransaction(w *jobSite) {
 	}
 	_, err := w.root.Transact(w.t.Context(), steps...)
 	require.Equal(w.t, errs.FailedPrecond, errs.CodeOf(err))
-	refused(w, &api.GetJob, &api.JobRequest{Job: "together"}, errs.NotFound)
+	requireRejected(w, &api.GetJob, &api.JobRequest{Job: "together"}, errs.NotFound)
 
 	_, err = w.root.KV().Put(w.t.Context(), "together", []byte("1"))
 	require.NoError(w.t, err)
@@ -439,7 +437,7 @@ func jobCalendar(w *jobSite) {
 	spec := shell("true")
 	spec.Schedule = preview.Schedule
 	w.set("daily", spec)
-	refused(w, &api.DeleteCalendar, &api.CalendarRequest{Calendar: "feasts"}, errs.Conflict)
+	requireRejected(w, &api.DeleteCalendar, &api.CalendarRequest{Calendar: "feasts"}, errs.Conflict)
 }
 
 func afterEnd(w *jobSite) {
@@ -470,7 +468,7 @@ func badInput(w *jobSite) {
 		require.Equal(w.t, errs.InvalidArgument, errs.CodeOf(err), want)
 		require.Contains(w.t, strings.ToLower(err.Error()), strings.ToLower(want))
 	}
-	refused(w, &api.SetJob, &api.SetJobRequest{Area: "nowhere", Job: "bad", JobSpec: shell("true")}, errs.NotFound)
+	requireRejected(w, &api.SetJob, &api.SetJobRequest{Area: "nowhere", Job: "bad", JobSpec: shell("true")}, errs.NotFound)
 }
 
 func runOverHTTP(w *jobSite) {

@@ -22,7 +22,7 @@ func grow(times int) string {
 // whenRun hides a template from the check of the definition.
 func whenRun(source string) string { return `{{if .Params.go}}` + source + `{{end}}` }
 
-func TestBudgetsOfJobs(t *testing.T) {
+func TestJobMemoryBudgets(t *testing.T) {
 	params := map[string]string{"go": "yes"}
 	withHeaders := func(w *jobSite, source string) api.JobSpec {
 		spec := w.withTarget(api.JobSpec{Params: params})
@@ -55,7 +55,7 @@ func TestBudgetsOfJobs(t *testing.T) {
 		for i := range 100 {
 			apply.Jobs = append(apply.Jobs, api.NamedSpec{Name: fmt.Sprint("job", i), JobSpec: spec})
 		}
-		refused(w, &api.Apply, apply, errs.TooLarge)
+		requireRejected(w, &api.Apply, apply, errs.TooLarge)
 	})
 
 	// The shards need more memory together than large runs have, and their definition is large too.
@@ -77,7 +77,7 @@ func TestBudgetsOfJobs(t *testing.T) {
 		w.set("fits", spec)
 		spec.Target.Worker.Input = whenRun(grow(9))
 		w.set("exceeds", spec)
-		h := &hand{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"large"}, Name: "large", Slots: 100}).Worker}
+		h := &manualWorker{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"large"}, Name: "large", Slots: 100}).Worker}
 		failing := call(w, &api.RunJob, &api.RunJobRequest{Job: "exceeds"}).ID
 		call(w, &api.RunJob, &api.RunJobRequest{Job: "fits"})
 

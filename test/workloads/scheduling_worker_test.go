@@ -19,25 +19,25 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// hand is a worker that a test plays with single polls, as a script with curl would.
-type hand struct {
+// manualWorker is a worker that a test drives with single polls, as a script with curl would.
+type manualWorker struct {
 	*jobSite
 	id string
 }
 
-func (w *jobSite) register(queue string, slots int) *hand {
+func (w *jobSite) register(queue string, slots int) *manualWorker {
 	w.t.Helper()
 	r := call(w, &api.Register, &api.RegisterRequest{Queues: []string{queue}, Name: "hand of " + queue, Slots: slots})
 	require.Equal(w.t, 2*time.Second, time.Duration(r.Lease))
-	return &hand{w, r.Worker}
+	return &manualWorker{w, r.Worker}
 }
 
-func (h *hand) poll(wait time.Duration, running []api.RunningRun, done ...api.DoneRun) *api.Polled {
+func (h *manualWorker) poll(wait time.Duration, running []api.RunningRun, done ...api.DoneRun) *api.Polled {
 	h.t.Helper()
 	return call(h.jobSite, &api.Poll, &api.PollRequest{Worker: h.id, Wait: operation.Duration(wait), Running: running, Done: done})
 }
 
-func (h *hand) take() api.Assignment {
+func (h *manualWorker) take() api.Assignment {
 	h.t.Helper()
 	for range 20 {
 		if p := h.poll(time.Second, nil); len(p.Runs) > 0 {
@@ -64,8 +64,7 @@ func TestWorkers(t *testing.T) {
 	}
 }
 
-// A worker that was silent for too long loses its run, and what it says of it later does not
-// count.
+// A worker that is silent for too long loses its run, and its later reports have no effect.
 func lostWorker(w *jobSite) {
 	w.set("lost", worker("lost"))
 	frozen := w.register("lost", 1)
@@ -77,12 +76,12 @@ func lostWorker(w *jobSite) {
 	require.Greater(w.t, again.Token, late.Token)
 	require.EqualValues(w.t, 2, again.Attempt)
 
-	refused(w, &api.Poll, &api.PollRequest{Worker: frozen.id, Done: []api.DoneRun{doneWith(late)}}, errs.LeaseNotFound)
-	refused(w, &api.CompleteRun, &api.CompleteRequest{Run: late.Run, Token: late.Token, Outcome: api.Failed}, errs.StaleToken)
+	requireRejected(w, &api.Poll, &api.PollRequest{Worker: frozen.id, Done: []api.DoneRun{doneWith(late)}}, errs.LeaseNotFound)
+	requireRejected(w, &api.CompleteRun, &api.CompleteRequest{Run: late.Run, Token: late.Token, Outcome: api.Failed}, errs.StaleToken)
 	require.Empty(w.t, second.poll(0, nil, doneWith(again)).Refused)
 	require.Equal(w.t, api.Succeeded, w.ended(run).State)
 	require.Equal(w.t, api.Succeeded, call(w, &api.CompleteRun, &api.CompleteRequest{Run: again.Run, Token: again.Token}).State, "a second time gives the first answer")
-	refused(w, &api.CompleteRun, &api.CompleteRequest{Run: late.Run, Token: late.Token}, errs.StaleToken)
+	requireRejected(w, &api.CompleteRun, &api.CompleteRequest{Run: late.Run, Token: late.Token}, errs.StaleToken)
 }
 
 func failWhenLost(w *jobSite) {
@@ -92,7 +91,7 @@ func failWhenLost(w *jobSite) {
 	w.register("half", 1).poll(0, nil)
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "half"}).ID
 	require.Equal(w.t, api.Lost, w.ended(run).State)
-	call(w, &api.RunJob, &api.RunJobRequest{Job: "half"}) // no ghost forbids it
+	call(w, &api.RunJob, &api.RunJobRequest{Job: "half"}) // the lost run does not block a new one
 }
 
 func pollOfWorker(w *jobSite) {
@@ -111,7 +110,7 @@ func pollOfWorker(w *jobSite) {
 	require.Empty(w.t, h.poll(50*time.Millisecond, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Runs, "it has two slots")
 	require.Equal(w.t, first, h.poll(0, []api.RunningRun{{Run: second.Run, Token: second.Token}}).Runs[0], "an answer was lost")
 
-	// A killed run is told to its worker, and one that does not answer ends without it.
+	// A worker is notified when its run is killed. If the worker does not respond, the run ends anyway.
 	call(w, &api.KillRun, &api.KillRequest{Run: first.Run})
 	require.Equal(w.t, []string{first.Run}, h.poll(time.Second, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Cancel)
 	ended := w.awaits(first.Run, func(r *api.Run) bool {
@@ -158,12 +157,12 @@ func goWorkers(w *jobSite) {
 	}
 }
 
-// A run for all workers has a part for each, and gathers what they say.
+// A broadcast run has a part for each worker, and collects their results.
 func broadcast(w *jobSite) {
 	spec := worker("all")
 	spec.Routing.Mode = "all"
 	w.set("all", spec)
-	workers := []*hand{w.register("all", 1), w.register("all", 1), w.register("all", 1)}
+	workers := []*manualWorker{w.register("all", 1), w.register("all", 1), w.register("all", 1)}
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "all"}).ID
 	for i, h := range workers {
 		a := h.take()
@@ -181,13 +180,12 @@ func broadcast(w *jobSite) {
 	require.Equal(w.t, 1, len(slices.DeleteFunc(ended.Parts, func(p api.Run) bool { return p.State == api.Succeeded })))
 }
 
-// The shards of a run stay the same when one worker comes and another dies: the dead one's goes
-// to somebody else.
+// The shards of a run stay the same when one worker joins and another dies. The dead worker's shard is reassigned.
 func shards(w *jobSite) {
 	spec := worker("shards")
 	spec.Routing = api.Routing{Mode: "shard", Shards: 3}
 	w.set("shards", spec)
-	workers := []*hand{w.register("shards", 1), w.register("shards", 1), w.register("shards", 1)}
+	workers := []*manualWorker{w.register("shards", 1), w.register("shards", 1), w.register("shards", 1)}
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "shards"}).ID
 	var got []string
 	for i, h := range workers {
@@ -226,7 +224,7 @@ func TestRedeliveryIsBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startJobs(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Minute })
 		call(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: worker("q")})
-		h := &hand{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
+		h := &manualWorker{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
 		run := call(w, &api.RunJob, &api.RunJobRequest{Job: "a"}).ID
 
 		for delivery := range 30 {

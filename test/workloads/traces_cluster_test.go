@@ -31,7 +31,7 @@ import (
 type member struct{ *site }
 
 // untilAnswered repeats a call until it succeeds with exactly these nodes missing.
-func untilAnswered[Q, A any](m *member, token string, call *operation.Call[Q, A], q *Q, missing ...string) (a *A) {
+func awaitResponse[Q, A any](m *member, token string, call *operation.Call[Q, A], q *Q, missing ...string) (a *A) {
 	m.t.Helper()
 	c := m.connect(token)
 	defer c.Close()
@@ -95,17 +95,17 @@ func joined[T any](items []T, text func(T) string) string {
 	return strings.Join(texts, " ")
 }
 
-func TestAnyNodeAnswersForTheCluster(t *testing.T) {
+func TestAnyNodeServesClusterWideTraceQueries(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var members []*member
 		for _, n := range nodes.NewCluster(t, nodes.Options{}).Nodes {
 			members = append(members, &member{siteOf(t, n)})
 		}
 		call(members[0], &access.Enable, &access.EnableRequest{Password: "long secret"})
-		root := untilAnswered(members[0], "", &access.LogIn, &access.LogInRequest{User: "root", Password: "long secret"}).Token
-		untilAnswered(members[0], root, &access.SetRole, &access.SetRoleRequest{Role: "ann", Rules: []string{"allow read telemetry/web", "allow read telemetry/shop"}})
-		untilAnswered(members[0], root, &access.SetUser, &access.SetUserRequest{User: "ann", Roles: &[]string{"ann"}})
-		ann := untilAnswered(members[0], root, &access.CreateToken, &access.CreateTokenRequest{User: "ann"}).Text
+		root := awaitResponse(members[0], "", &access.LogIn, &access.LogInRequest{User: "root", Password: "long secret"}).Token
+		awaitResponse(members[0], root, &access.SetRole, &access.SetRoleRequest{Role: "ann", Rules: []string{"allow read telemetry/web", "allow read telemetry/shop"}})
+		awaitResponse(members[0], root, &access.SetUser, &access.SetUserRequest{User: "ann", Roles: &[]string{"ann"}})
+		ann := awaitResponse(members[0], root, &access.CreateToken, &access.CreateTokenRequest{User: "ann"}).Text
 		for _, n := range members {
 			wait.For(t, "the node knows the token", func() bool { code, _ := n.get(ann, "/v1/traces/metrics?service=bank"); return code == 403 })
 		}
@@ -124,20 +124,20 @@ func TestAnyNodeAnswersForTheCluster(t *testing.T) {
 		}
 		view := func(n *member, token string) []string {
 			return []string{
-				spansOf(untilAnswered(n, token, &api.GetTrace, trace)),
-				joined(untilAnswered(n, token, &api.ListServices, &api.ServicesRequest{}).Services, func(s api.NamedFigures) string { return fmt.Sprint(s.Name, s.Count, "/", s.Errors) }),
-				joined(untilAnswered(n, token, &api.GetMap, &api.MapRequest{}).Calls, func(c api.Call) string { return fmt.Sprint(c.From, ">", c.To, c.Count, "/", c.Errors) }),
-				bodiesOf(untilAnswered(n, token, &api.FindLogs, &api.LogsRequest{TraceID: trace.TraceID})),
+				spansOf(awaitResponse(n, token, &api.GetTrace, trace)),
+				joined(awaitResponse(n, token, &api.ListServices, &api.ServicesRequest{}).Services, func(s api.NamedFigures) string { return fmt.Sprint(s.Name, s.Count, "/", s.Errors) }),
+				joined(awaitResponse(n, token, &api.GetMap, &api.MapRequest{}).Calls, func(c api.Call) string { return fmt.Sprint(c.From, ">", c.To, c.Count, "/", c.Errors) }),
+				bodiesOf(awaitResponse(n, token, &api.FindLogs, &api.LogsRequest{TraceID: trace.TraceID})),
 			}
 		}
 
 		for _, n := range members {
 			require.Equal(t, []string{"web shop bank", "bank2/2 shop4/0 web2/0", "shop>bank1/1 web>shop1/0", "one two again secret"}, view(n, root))
 			require.Equal(t, []string{"web shop", "shop4/0 web2/0", "web>shop1/0", "one two again"}, view(n, ann))
-			require.True(t, untilAnswered(n, ann, &api.GetTrace, trace).Filtered)
-			require.Len(t, untilAnswered(n, ann, &api.FindTraces, &api.FindRequest{Service: "shop"}).Traces, 1)
+			require.True(t, awaitResponse(n, ann, &api.GetTrace, trace).Filtered)
+			require.Len(t, awaitResponse(n, ann, &api.FindTraces, &api.FindRequest{Service: "shop"}).Traces, 1)
 
-			metrics := untilAnswered(n, ann, &api.GetMetrics, &api.MetricsRequest{Service: "shop"})
+			metrics := awaitResponse(n, ann, &api.GetMetrics, &api.MetricsRequest{Service: "shop"})
 			require.Equal(t, []api.NamedFigures{{Name: "order", Figures: metrics.Total}}, metrics.Operations)
 			require.EqualValues(t, 4, metrics.Total.Count)
 			require.InEpsilon(t, int64(time.Second), int64(metrics.Total.P99), 0.02)
@@ -157,20 +157,21 @@ func TestAnyNodeAnswersForTheCluster(t *testing.T) {
 			return err == nil && len(reading.Targets) == 1 && reading.Targets[0].Holds
 		})
 
-		// A stopped node is named. What it had received reaches a follower when it is back.
-		follow := &api.LogsRequest{After: untilAnswered(members[0], ann, &api.FindLogs, &api.LogsRequest{}).Cursor}
+		// A stopped node is reported as missing. When it returns, a client that follows the logs gets the
+		// node's records.
+		follow := &api.LogsRequest{After: awaitResponse(members[0], ann, &api.FindLogs, &api.LogsRequest{}).Cursor}
 		members[2].export("bank", 3, "secret")
 		members[2].export("shop", 2, "delayed")
 		members[2].node.Stop()
 		members[1].export("shop", 2, "prompt")
-		require.Equal(t, "web shop", spansOf(untilAnswered(members[0], root, &api.GetTrace, trace, "n3")))
+		require.Equal(t, "web shop", spansOf(awaitResponse(members[0], root, &api.GetTrace, trace, "n3")))
 		failWith(t, errs.NotFound, "n3", members[0].connect(root), &api.GetTrace, &api.TraceRequest{TraceID: strings.Repeat("1", 32)})
 
-		list := untilAnswered(members[0], ann, &api.FindLogs, follow, "n3")
+		list := awaitResponse(members[0], ann, &api.FindLogs, follow, "n3")
 		require.Equal(t, "prompt", bodiesOf(list))
 		members[2].node.Start()
 		follow.After = list.Cursor
-		require.Equal(t, "delayed", bodiesOf(untilAnswered(members[1], ann, &api.FindLogs, follow)))
-		require.EqualValues(t, 4, untilAnswered(members[0], root, &api.GetMetrics, &api.MetricsRequest{Service: "bank"}).Total.Errors)
+		require.Equal(t, "delayed", bodiesOf(awaitResponse(members[1], ann, &api.FindLogs, follow)))
+		require.EqualValues(t, 4, awaitResponse(members[0], root, &api.GetMetrics, &api.MetricsRequest{Service: "bank"}).Total.Errors)
 	})
 }

@@ -99,7 +99,7 @@ func TestAreasWatch(t *testing.T) {
 }
 
 // A reader that is slower than the node's buffer gets the whole tree.
-func TestWatchBeyondTheBuffer(t *testing.T) {
+func TestSlowAreaWatcherGetsTheWholeTree(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		sw := startSwitch(t)
 		ctx := wait.Context(t)
@@ -135,7 +135,7 @@ func TestWatchBeyondTheBuffer(t *testing.T) {
 	})
 }
 
-func TestLimitOfAreas(t *testing.T) {
+func TestAreaLimit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		sw := startSwitch(t, func(c *configs.Config) { c.Areas = areas.Config{MaxAreas: 2, MaxWatchers: 1} })
 		a := sw.Client().Areas()
@@ -215,8 +215,8 @@ func TestAreasREST(t *testing.T) {
 	})
 }
 
-// The ETag of an area is its revision: If-Match says with it what if_revision does.
-func TestETags(t *testing.T) {
+// The ETag of an area is its revision, so If-Match is equivalent to if_revision.
+func TestAreaETags(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).HTTPClient()
 		const north, match, none = "/v1/warehouse/areas/north", "If-Match", "If-None-Match"

@@ -53,9 +53,9 @@ func dialService(t *testing.T, c *client.Client, target string) (*grpc.ClientCon
 		grpc.WithContextDialer(loopback.For(t).Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 }
 
-// A gRPC client over three backends loses one that stays registered, and its calls go on. One that
-// is deregistered gets no more calls, and a new one gets some.
-func TestLosesABackend(t *testing.T) {
+// A gRPC client keeps working when one of its three backends fails but stays registered. A deregistered
+// backend gets no more calls, and a new one gets some.
+func TestGRPCBalancerFollowsBackendChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).Client()
 		var backends []*backend
@@ -115,7 +115,7 @@ func TestLosesABackend(t *testing.T) {
 	})
 }
 
-func TestBadTargets(t *testing.T) {
+func TestGRPCResolverRejectsInvalidTargets(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).Client()
 		conn, err := dialService(t, c, "nekoq:///greeter?prot=grpc")

@@ -17,9 +17,9 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// Requests go to the instances that work: around one that is gone at once, and around one that
-// can't serve if they change nothing.
-func TestTransport(t *testing.T) {
+// A request to an unreachable instance moves to another at once. A request that an instance cannot serve
+// moves only if it is read-only.
+func TestHTTPTransportAvoidsFailedInstances(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).Client()
 		var busy atomic.Bool

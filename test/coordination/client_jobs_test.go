@@ -19,9 +19,9 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A program that writes more than waits for the server, and in pieces that begin and end anywhere,
-// has all of it in its log, in whole lines, by the time at which its run has ended.
-func TestLongLogOfAJob(t *testing.T) {
+// A job writes more output than the client buffers, in chunks that split lines. When the run has ended,
+// its log has all the output in whole lines.
+func TestLongJobLogIsComplete(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).Client()
 		_, err := c.Jobs().Set(t.Context(), "", "long", client.JobSpec{Target: client.JobTarget{Worker: &api.WorkerTarget{Queue: "long"}}})
@@ -58,8 +58,8 @@ func TestLongLogOfAJob(t *testing.T) {
 	})
 }
 
-// A worker is told to end a run when its time is over, however long it may then take to do so.
-func TestWorkerEndsInTime(t *testing.T) {
+// A worker is told to cancel a run at its timeout, regardless of the grace period that follows.
+func TestWorkerIsCancelledAtRunTimeout(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t, func(c *configs.Config) { c.Scheduling.KillGrace = time.Hour }).Client()
 		_, err := c.Jobs().Set(t.Context(), "", "slow", client.JobSpec{Timeout: operation.Duration(100 * time.Millisecond), Target: client.JobTarget{Worker: &api.WorkerTarget{Queue: "slow"}}})
@@ -80,9 +80,9 @@ func TestWorkerEndsInTime(t *testing.T) {
 	})
 }
 
-// A worker does runs side by side, tells how they do, ends one that somebody kills, and leaves
-// without losing what it has begun.
-func TestWorkerOfJobs(t *testing.T) {
+// A worker executes runs concurrently, reports their progress, cancels a killed run, and shuts down
+// without losing the runs that it has started.
+func TestJobWorkerLifecycle(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startSwitch(t).Client()
 		jobs := c.Jobs()
@@ -137,7 +137,7 @@ func TestWorkerOfJobs(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, api.Killed, awaits(killed, ended).State)
 
-		// It is told to leave while it does one.
+		// Shut the worker down during a run.
 		leave()
 		close(finish)
 		require.NoError(t, <-left)

@@ -19,22 +19,22 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// place is where clients look for a server, which comes and goes.
-type place struct {
+// restartableServer is a server that a test stops and starts while its clients keep dialling it.
+type restartableServer struct {
 	here atomic.Pointer[localswitch.Switch]
 }
 
-func (p *place) open(t *testing.T) {
+func (p *restartableServer) open(t *testing.T) {
 	p.here.Store(startSwitch(t, func(c *configs.Config) { c.Naming.HeartbeatInterval = 100 * time.Millisecond }))
 }
 
-func (p *place) close(t *testing.T) {
+func (p *restartableServer) close(t *testing.T) {
 	if sw := p.here.Swap(nil); sw != nil {
 		require.NoError(t, sw.Stop(context.Background()))
 	}
 }
 
-func (p *place) client(t *testing.T, name, cache string) *client.Client {
+func (p *restartableServer) client(t *testing.T, name, cache string) *client.Client {
 	c, err := client.New(client.Config{
 		Endpoints: []string{"place"}, Name: name, BackoffMax: 50 * time.Millisecond, Naming: client.NamingConfig{CacheDir: cache},
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
@@ -61,11 +61,11 @@ func awaitInstances(t *testing.T, w *client.InstanceWatch, instances int) *clien
 	}
 }
 
-// Those who use a service keep its list while the server is away, and over their own restart too.
-// Those who offer it register again with a server that has forgotten them.
-func TestServicesOutliveTheServer(t *testing.T) {
+// Consumers keep a service's instance list while the server is down, even across their own restart.
+// Providers register again with a server that has lost their instances.
+func TestDiscoveryClientsSurviveAServerOutage(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var p place
+		var p restartableServer
 		p.open(t)
 		defer p.close(t)
 		shop, user, cache := p.client(t, "shop", ""), p.client(t, "user", t.TempDir()), t.TempDir()
@@ -95,7 +95,7 @@ func TestServicesOutliveTheServer(t *testing.T) {
 		awaitInstances(t, w, 1)
 		wait.For(t, "both clients recover", func() bool { return w.Err() == nil && offered.Err() == nil })
 
-		// What others take away comes back, what its own program takes away does not.
+		// The provider restores an instance that another client deregisters, but not one that it deregisters itself.
 		before := w.Current().Instances[0].Token
 		_, err = client.Call(t.Context(), user, &api.Deregister, &api.DeregisterRequest{Service: "shop", ID: offered.ID()})
 		require.NoError(t, err)
@@ -108,7 +108,7 @@ func TestServicesOutliveTheServer(t *testing.T) {
 		awaitInstances(t, w, 0)
 		require.Error(t, offered.Update(t.Context(), func(*client.InstanceSpec) {}))
 
-		// A client that closes takes all of its instances along.
+		// Closing a client deregisters all its instances.
 		other := p.client(t, "other", "")
 		for _, id := range []string{"a", "b"} {
 			_, err := other.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{ID: id, Tags: []string{"v1"}}})
@@ -127,9 +127,9 @@ func shortly(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestBadServices(t *testing.T) {
+func TestInvalidDiscoveryArgumentsAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var p place
+		var p restartableServer
 		p.open(t)
 		defer p.close(t)
 		c := p.client(t, "c", "")

@@ -17,23 +17,23 @@ import (
 	"nekoq/test/nodes"
 )
 
-// Both doors ask before they act: about the item, for more where a hidden content
-// shows, and about what a content refers to.
-func TestDoorsAskTheAuthorizer(t *testing.T) {
+// REST and the client port check permissions before they act: for the item, for revealing hidden content,
+// and for the items that the content refers to.
+func TestConfigOperationsAreAuthorized(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		rec := authtest.DenyAll()
-		refuse := rec.Answer
+		deny := rec.Answer
 		a := nodes.New(t, nodes.Config(t), server.Deps{Log: t.Output(), Auth: rec}).Start().App
-		// from questions are answered with yes, and the next with no.
-		asked := ""
-		from := 0
+		// The authorizer allows the next remainingAllowed checks, and denies the rest.
+		checked := ""
+		remainingAllowed := 0
 		rec.Answer = func(x authtest.Ask) error {
 			if x.Resource.Service == "system" { // the client's session
 				return nil
 			}
-			asked += fmt.Sprintf("%s %s; ", x.Action, x.Resource)
-			if from--; from < 0 {
-				return refuse(x)
+			checked += fmt.Sprintf("%s %s; ", x.Action, x.Resource)
+			if remainingAllowed--; remainingAllowed < 0 {
+				return deny(x)
 			}
 			return nil
 		}
@@ -81,15 +81,15 @@ func TestDoorsAskTheAuthorizer(t *testing.T) {
 			"area":  {"admin warehouse/area/eu; ", func() error { _, err := c.Areas().Create(ctx, "eu", "", ""); return err }},
 			"tree":  {"read warehouse/area; ", func() error { _, err := c.Areas().List(ctx, ""); return err }},
 		} {
-			asked, from = "", 0
-			if err := x.call(); !errs.Has(err, errs.Forbidden) || asked != x.want {
-				t.Errorf("native %s: %v, asked %q, want %q", name, err, asked, x.want)
+			checked, remainingAllowed = "", 0
+			if err := x.call(); !errs.Has(err, errs.Forbidden) || checked != x.want {
+				t.Errorf("native %s: %v, asked %q, want %q", name, err, checked, x.want)
 			}
 		}
-		asked, from = "", 1
+		checked, remainingAllowed = "", 1
 		if _, err := conf.Draft(ctx, client.ConfWrite{Address: item, Bytes: []byte("${other/_secret@us}")}); !errs.Has(err, errs.Forbidden) ||
-			asked != writes+"read warehouse/config/us/other/_secret; " {
-			t.Errorf("a reference: %v, asked %q", err, asked)
+			checked != writes+"read warehouse/config/us/other/_secret; " {
+			t.Errorf("a reference: %v, asked %q", err, checked)
 		}
 		const base, k = "/v1/warehouse/config", "/v1/warehouse/config/items/eu/app/k"
 		for _, x := range []struct {
@@ -113,15 +113,15 @@ func TestDoorsAskTheAuthorizer(t *testing.T) {
 			{"PUT", "/v1/warehouse/areas/eu", "", 0, "admin warehouse/area/eu; "},
 			{"GET", "/v1/warehouse/areas", "", 0, "read warehouse/area; "},
 		} {
-			asked, from = "", x.pass
+			checked, remainingAllowed = "", x.pass
 			req := httptest.NewRequestWithContext(ctx, x.method, x.path, strings.NewReader(x.body))
 			if x.body != "" {
 				req.Header.Set("Content-Type", "application/json")
 			}
 			w := httptest.NewRecorder()
 			a.Handler().ServeHTTP(w, req)
-			if w.Code != http.StatusForbidden || asked != x.want {
-				t.Errorf("%s %s: %d %s, asked %q, want %q", x.method, x.path, w.Code, w.Body, asked, x.want)
+			if w.Code != http.StatusForbidden || checked != x.want {
+				t.Errorf("%s %s: %d %s, asked %q, want %q", x.method, x.path, w.Code, w.Body, checked, x.want)
 			}
 		}
 	})

@@ -20,8 +20,8 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// furnish makes items with everything that an item can have.
-func furnish(t *testing.T) (*configFixture, time.Time) {
+// populateItems creates items that use every feature of an item.
+func populateItems(t *testing.T) (*configFixture, time.Time) {
 	f := startConfig(t)
 	for _, c := range []string{"one", "two", "three"} {
 		f.publish("default/app/k", c)
@@ -66,9 +66,9 @@ func (f *configFixture) archive(with ...string) []byte {
 	return b.Bytes()
 }
 
-// opened gives the files of an archive, and the manifest without what belongs to
-// the place where it was made.
-func opened(t *testing.T, archive []byte) (map[string]string, client.ConfManifest) {
+// unpackArchive returns the files of an archive, and its manifest without the fields that depend on the
+// exporting server.
+func unpackArchive(t *testing.T, archive []byte) (map[string]string, client.ConfManifest) {
 	t.Helper()
 	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	if err != nil {
@@ -93,7 +93,7 @@ func opened(t *testing.T, archive []byte) (map[string]string, client.ConfManifes
 	return files, m
 }
 
-func packed(t *testing.T, files map[string]string, m client.ConfManifest) []byte {
+func packArchive(t *testing.T, files map[string]string, m client.ConfManifest) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
@@ -115,13 +115,13 @@ func packed(t *testing.T, files map[string]string, m client.ConfManifest) []byte
 	return b.Bytes()
 }
 
-// What an archive with everything was taken from and where it was taken in are
-// alike: contents, numbers, who, when and why of the history.
-func TestArchiveWithEverything(t *testing.T) {
+// A full export and import preserves contents, and the number, author, time and reason of each release in
+// the history.
+func TestFullArchiveRoundTrip(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		f, due := furnish(t)
+		f, due := populateItems(t)
 		archive := f.archive(everything...)
-		files, m := opened(t, archive)
+		files, m := unpackArchive(t, archive)
 		if len(m.Items) != 5 || m.Revision == 0 || files["_more/default/app/k/history/2"] != "two" || files["_more/default/app/k/gray/canary"] != "gray" {
 			t.Fatalf("%+v %+v", m, files)
 		}
@@ -131,7 +131,7 @@ func TestArchiveWithEverything(t *testing.T) {
 		if len(o.Steps) != 5 || slices.ContainsFunc(o.Steps, func(s api.Step) bool { return s.Did != "create" }) {
 			t.Fatalf("%+v", o)
 		}
-		there, n := opened(t, other.archive(everything...))
+		there, n := unpackArchive(t, other.archive(everything...))
 		delete(files, api.ManifestName)
 		delete(there, api.ManifestName)
 		if fmt.Sprint(files) != fmt.Sprint(there) {
@@ -161,7 +161,7 @@ func TestArchiveWithEverything(t *testing.T) {
 		if !it.Scheduled.At.Equal(due) || string(it.Bytes) != "tomorrow" {
 			t.Fatalf("%+v", it)
 		}
-		// Once more it is the same, and the next release counts on.
+		// A second import changes nothing, and the next release continues the numbering.
 		if o, err = other.conf.Import(other.ctx, client.ConfImport{Archive: archive}); err != nil || o.Revision != 0 || o.Steps[0].Did != "same" {
 			t.Fatal(o, err)
 		}
@@ -169,8 +169,8 @@ func TestArchiveWithEverything(t *testing.T) {
 			t.Fatalf("%+v", next.Release)
 		}
 		_, err = other.conf.Import(other.ctx, client.ConfImport{Archive: archive})
-		other.refused(err, errs.AlreadyExists, "default/app/k")
-		// Onto an item that is there its own history goes on.
+		other.requireRejected(err, errs.AlreadyExists, "default/app/k")
+		// An import into an existing item continues that item's own history.
 		yes, no := true, false
 		_, err = other.conf.Import(other.ctx, client.ConfImport{Archive: archive, IfExists: api.IfExistsOverwrite})
 		other.ok(err)
@@ -186,8 +186,8 @@ func TestArchiveWithEverything(t *testing.T) {
 	})
 }
 
-// An export shows one revision, whatever is changed while it is read.
-func TestExportIsOfOneRevision(t *testing.T) {
+// An export shows one revision despite concurrent changes.
+func TestExportIsAConsistentSnapshot(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		for _, k := range []string{"a", "b", "c"} {
@@ -216,9 +216,9 @@ func (f *configFixture) revision(key string) uint64 {
 	return it.Revision
 }
 
-func TestArchivesThatAreRefused(t *testing.T) {
+func TestInvalidArchivesAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		f, _ := furnish(t)
+		f, _ := populateItems(t)
 		archive := f.archive(everything...)
 		for _, c := range []struct {
 			change func(files map[string]string, m *client.ConfManifest)
@@ -233,29 +233,28 @@ func TestArchivesThatAreRefused(t *testing.T) {
 			{func(files map[string]string, _ *client.ConfManifest) { files["nowhere/app/x"] = "x" }, errs.NotFound, "nowhere"},
 		} {
 			other := startConfig(t)
-			files, m := opened(t, archive)
+			files, m := unpackArchive(t, archive)
 			c.change(files, &m)
-			_, err := other.conf.Import(other.ctx, client.ConfImport{Archive: packed(t, files, m)})
-			other.refused(err, c.code, c.text)
+			_, err := other.conf.Import(other.ctx, client.ConfImport{Archive: packArchive(t, files, m)})
+			other.requireRejected(err, c.code, c.text)
 			if l, err := other.conf.Items(other.ctx, "", "", "", true); err != nil || len(l) != 0 {
 				t.Fatal("a part of it was taken in", l, err)
 			}
 		}
 		other := startConfig(t)
 		_, err := other.conf.Import(other.ctx, client.ConfImport{Archive: archive, Draft: true})
-		other.refused(err, errs.InvalidArgument, "draft")
+		other.requireRejected(err, errs.InvalidArgument, "draft")
 		err = f.conf.Export(f.ctx, client.ConfExport{With: []string{"all"}}, nil)
-		f.refused(err, errs.InvalidArgument, "history")
+		f.requireRejected(err, errs.InvalidArgument, "history")
 	})
 }
 
-// What names nothing that is there is refused, not answered with an empty archive;
-// so is an archive from which something is missing.
-func TestArchivesOfNothing(t *testing.T) {
+// An export that matches nothing fails instead of returning an empty archive. An incomplete archive is rejected too.
+func TestEmptyExportsAndIncompleteArchivesAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		none := func(client.ConfArchived) error { return nil }
-		f.refused(f.conf.Export(f.ctx, client.ConfExport{Area: "nowhere"}, none), errs.NotFound, "nowhere")
+		f.requireRejected(f.conf.Export(f.ctx, client.ConfExport{Area: "nowhere"}, none), errs.NotFound, "nowhere")
 		f.ok(f.conf.Export(f.ctx, client.ConfExport{Area: "eu"}, none))
 		dry := false
 		take := func(files ...string) error {
@@ -272,12 +271,12 @@ func TestArchivesOfNothing(t *testing.T) {
 			return err
 		}
 		const about = `{"items":[{"area":"default","group":"app","key":"a"}]}`
-		f.refused(take(), errs.InvalidArgument, "no item")
-		f.refused(take("nekoq.json", `{"items":[]}`), errs.InvalidArgument, "no item")
-		f.refused(take("nekoq.json", about, "default/app/b", "x"), errs.InvalidArgument, `lists "default/app/a", which is missing`)
+		f.requireRejected(take(), errs.InvalidArgument, "no item")
+		f.requireRejected(take("nekoq.json", `{"items":[]}`), errs.InvalidArgument, "no item")
+		f.requireRejected(take("nekoq.json", about, "default/app/b", "x"), errs.InvalidArgument, `lists "default/app/a", which is missing`)
 		f.ok(take("nekoq.json", about, "default/app/a", "x"))
-		for _, dry = range []bool{true, false} { // a trial tells what the import would
-			f.refused(take("nowhere/app/a", "x"), errs.NotFound, "nowhere/app/a: area")
+		for _, dry = range []bool{true, false} { // a dry run reports the same as the import
+			f.requireRejected(take("nowhere/app/a", "x"), errs.NotFound, "nowhere/app/a: area")
 		}
 	})
 }

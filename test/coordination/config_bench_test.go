@@ -28,12 +28,12 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// crowd is how many listen.
-const crowd = 10_000
+// listenerCount is the number of clients that wait for changes.
+const listenerCount = 10_000
 
-// publishing publishes once per iteration and waits until everybody has it: got gets
-// one value for each notification.
-func publishing(b *testing.B, sw *localswitch.Switch, listeners int, got <-chan struct{}) {
+// benchmarkPublishes publishes once per iteration and waits until all listeners are notified. got
+// receives one value per notification.
+func benchmarkPublishes(b *testing.B, sw *localswitch.Switch, listeners int, got <-chan struct{}) {
 	ctx := b.Context()
 	c := sw.Client().Conf()
 	n := 0
@@ -67,8 +67,8 @@ func crowded(b *testing.B) (*localswitch.Switch, string) {
 	return sw, e.Hash
 }
 
-// polls is how many long-poll over TCP: server and clients are one process here, and
-// 20,000 open files are what a process commonly may have.
+// polls is the number of clients that long-poll over TCP. Server and clients share one process, which is
+// commonly limited to 20,000 open files.
 const polls = 9_900
 
 // One publish to 10,000 listeners: inside the server, through one Go client, and by
@@ -76,10 +76,10 @@ const polls = 9_900
 func BenchmarkListeners(b *testing.B) {
 	b.Run("service", func(b *testing.B) {
 		sw, hash := crowded(b)
-		got := make(chan struct{}, crowd)
+		got := make(chan struct{}, listenerCount)
 		ctx, cancel := context.WithCancel(b.Context())
 		var wg sync.WaitGroup
-		for i := range crowd {
+		for i := range listenerCount {
 			l, err := server.Find[*config.Service](sw.App()).Listen(ctx, api.EffectiveRequest{Group: "app", Client: fmt.Sprint("c", i), Hash: hash})
 			if err != nil {
 				b.Fatal(err)
@@ -94,13 +94,13 @@ func BenchmarkListeners(b *testing.B) {
 				}
 			})
 		}
-		publishing(b, sw, crowd, got)
+		benchmarkPublishes(b, sw, listenerCount, got)
 		cancel()
 		wg.Wait()
 	})
 	b.Run("client", func(b *testing.B) {
 		sw, _ := crowded(b)
-		got := make(chan struct{}, crowd)
+		got := make(chan struct{}, listenerCount)
 		ctx, cancel := context.WithCancel(b.Context())
 		var clients []*client.Client // a connection has at most 8,192 streams
 		for range 4 {
@@ -114,7 +114,7 @@ func BenchmarkListeners(b *testing.B) {
 			clients = append(clients, c)
 		}
 		var all []*client.ConfListener
-		for i := range crowd {
+		for i := range listenerCount {
 			l, err := clients[i%len(clients)].Conf().Subscribe(ctx, client.ConfSubscription{
 				Group: "app", Client: fmt.Sprint("c", i), Wait: time.Minute, OnChange: func(_, _ *client.ConfSet) { got <- struct{}{} },
 			})
@@ -123,7 +123,7 @@ func BenchmarkListeners(b *testing.B) {
 			}
 			all = append(all, l)
 		}
-		publishing(b, sw, crowd, got)
+		benchmarkPublishes(b, sw, listenerCount, got)
 		cancel()
 		for _, l := range all {
 			l.Close()
@@ -151,7 +151,7 @@ func BenchmarkListeners(b *testing.B) {
 			}
 			return len(l.Listeners) == polls
 		})
-		publishing(b, sw, polls, got)
+		benchmarkPublishes(b, sw, polls, got)
 		cancel()
 		wg.Wait()
 		web.CloseIdleConnections()
@@ -183,7 +183,7 @@ func poll(ctx context.Context, web *http.Client, url, hash string, started func(
 	}
 }
 
-// Reads of what a client gets of a group of 20 keys, in an area three deep.
+// BenchmarkEffective reads the effective configuration of a group of 20 keys, in an area three levels deep.
 func BenchmarkEffective(b *testing.B) {
 	sw := localswitch.ForTest(b)
 	f := &configFixture{sw: sw, conf: sw.Client().Conf(), ctx: b.Context()}

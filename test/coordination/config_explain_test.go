@@ -16,7 +16,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// levelText shows levels as area/group:gives=content, with * at the one that counts.
+// levelText formats levels as area/group:gives=content, and marks the effective level with *.
 func levelText(levels []api.Level) string {
 	var out []string
 	for i := range levels {
@@ -30,9 +30,8 @@ func levelText(levels []api.Level) string {
 	return strings.Join(out, " ")
 }
 
-// Every item that has a say is told in the order in which they are asked, and the one that
-// counts is marked, whoever asks.
-func TestExplainTellsEveryLevel(t *testing.T) {
+// For any client, an explanation lists the candidate items in lookup order and marks the effective one.
+func TestExplainListsEveryLevel(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		_, err := f.conf.PutGroup(f.ctx, client.ConfGroup{Name: "app", Quotes: []string{"lib"}})
@@ -68,15 +67,15 @@ func TestExplainTellsEveryLevel(t *testing.T) {
 			t.Fatalf("%+v", e)
 		}
 
-		// What is explained to one is not told to others, who ask without.
+		// An explanation does not leak into the response to a request without explain.
 		if e, err = f.conf.GetAll(f.ctx, client.ConfQuery{Group: "app"}); err != nil || e.Values[0].Levels != nil || e.Unseen != nil {
 			t.Fatalf("%+v %v", e, err)
 		}
 	})
 }
 
-// A long content is cut between two characters.
-func TestExplainCutsContents(t *testing.T) {
+// Long content is truncated at a character boundary.
+func TestExplainTruncatesContents(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/app/k", "x"+strings.Repeat("é", 4000))
@@ -89,8 +88,7 @@ func TestExplainCutsContents(t *testing.T) {
 	})
 }
 
-// An explanation shows drafts, which do not move the version: a browser's cache must not
-// answer for it.
+// An explanation includes drafts, which do not change the version, so browsers must not cache it.
 func TestExplanationIsNotCached(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -156,7 +154,7 @@ func TestItemsOfAGroupInEveryArea(t *testing.T) {
 	})
 }
 
-// Validation says what a publication would say, and writes nothing.
+// Validation reports the same result as a publish, and writes nothing.
 func TestValidate(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -174,7 +172,7 @@ func TestValidate(t *testing.T) {
 			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{}`)}, "name"},
 			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{"name":"${app/t}"}`)}, ""},
 			{client.ConfValidate{Key: "k.json", Which: "release"}, ""},
-			{client.ConfValidate{Key: "k.json", Which: "1"}, "name"}, // a rollback to it would be refused
+			{client.ConfValidate{Key: "k.json", Which: "1"}, "name"}, // a rollback to it would be rejected
 			{client.ConfValidate{Key: "new", Bytes: []byte("${app/new}")}, "reference cycle"},
 		} {
 			c.r.Area, c.r.Group = "default", "app"
@@ -194,13 +192,13 @@ func TestValidate(t *testing.T) {
 			t.Fatalf("%+v %v", v, err)
 		}
 		_, err = f.conf.Validate(f.ctx, client.ConfValidate{Area: "nowhere", Group: "app", Key: "k", Bytes: []byte("x")})
-		f.refused(err, errs.NotFound, "nowhere")
+		f.requireRejected(err, errs.NotFound, "nowhere")
 		_, err = f.conf.Item(f.ctx, at("default/app/new"), "")
-		f.refused(err, errs.NotFound, "new")
+		f.requireRejected(err, errs.NotFound, "new")
 	})
 }
 
-// What was never published differs from nothing, so a first draft can be looked at.
+// The draft of an unpublished item is compared with empty content.
 func TestDiffOfAFirstDraft(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -214,8 +212,8 @@ func TestDiffOfAFirstDraft(t *testing.T) {
 	})
 }
 
-// Whoever listens is told with whether it has the newest, and by which gray release.
-func TestListenersExplained(t *testing.T) {
+// The list of listeners shows whether each is up to date, and which canary release it gets.
+func TestExplainListeners(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/app/k", "all")
@@ -257,7 +255,8 @@ func TestListenersExplained(t *testing.T) {
 	})
 }
 
-// Drafts that need each other are published in one step, and only as they were looked at.
+// Drafts that depend on each other are published atomically, and only if they have not changed since they
+// were reviewed.
 func TestDraftsArePublishedTogether(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -274,22 +273,22 @@ func TestDraftsArePublishedTogether(t *testing.T) {
 		stale := host
 		stale.Revision--
 		_, err := publish(nil, url, stale)
-		f.refused(err, errs.RevisionMismatch, "default/app/host")
-		f.gets(client.ConfQuery{Group: "app"}, "")
+		f.requireRejected(err, errs.RevisionMismatch, "default/app/host")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "")
 
 		o, err := publish(nil, url, host)
 		f.ok(err)
-		e := f.gets(client.ConfQuery{Group: "app"}, `host=db1 url.json={"host":"db1"}`)
+		e := f.requireEffective(client.ConfQuery{Group: "app"}, `host=db1 url.json={"host":"db1"}`)
 		if len(o.Steps) != 2 || e.Values[0].Revision != e.Values[1].Revision || e.Values[0].Revision != o.Revision {
 			t.Fatalf("%+v %+v", o, e)
 		}
 		_, err = publish(nil, host)
-		f.refused(err, errs.RevisionMismatch, "default/app/host")
+		f.requireRejected(err, errs.RevisionMismatch, "default/app/host")
 
-		// A loop that only both together make is refused.
+		// A cycle that only the two drafts together create is rejected.
 		draft("default/app/a", "x")
 		_, err = publish(nil, draft("default/app/b", "${app/a}"), draft("default/app/a", "${app/b}"))
-		f.refused(err, errs.InvalidArgument, "reference cycle")
+		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 
 		later := time.Now().Add(time.Hour)
 		_, err = publish(&later, draft("default/app/host", "db2"))
@@ -302,8 +301,8 @@ func TestDraftsArePublishedTogether(t *testing.T) {
 	})
 }
 
-// Whoever has a gray release is told anew after a change, not from memory.
-func TestListenersAreExplainedAsOfNow(t *testing.T) {
+// A change of a canary release invalidates the cached explanations of listeners.
+func TestListenerExplanationsFollowChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/app/k", "all")
@@ -317,7 +316,7 @@ func TestListenersAreExplainedAsOfNow(t *testing.T) {
 		defer l.Close()
 
 		for _, want := range []int{0, 1, 0} {
-			for range 2 { // the second answer comes from memory
+			for range 2 { // the second response comes from the cache
 				all, err := f.conf.ListenersOf(f.ctx, client.ConfListeners{Group: "app", Explain: true})
 				f.ok(err)
 				if len(all) != 1 || len(all[0].Gray) != want {

@@ -66,15 +66,15 @@ func (f *configFixture) ok(err error) {
 	}
 }
 
-func (f *configFixture) refused(err error, code errs.Code, text string) {
+func (f *configFixture) requireRejected(err error, code errs.Code, text string) {
 	f.t.Helper()
 	if !errs.Has(err, code) || !strings.Contains(err.Error(), text) {
 		f.t.Fatalf("%v, want %s with %q", err, code, text)
 	}
 }
 
-// gets checks what a client gets, as key=content pairs in order.
-func (f *configFixture) gets(q client.ConfQuery, want string) client.ConfEffective {
+// requireEffective checks a client's effective configuration, given as ordered key=content pairs.
+func (f *configFixture) requireEffective(q client.ConfQuery, want string) client.ConfEffective {
 	f.t.Helper()
 	e, err := f.conf.GetAll(f.ctx, q)
 	f.ok(err)
@@ -95,46 +95,47 @@ func TestInheritanceShowsItsOrigin(t *testing.T) {
 		f.publish("default/app/b", "top")
 		f.publish("eu/app/b", "eu")
 		f.publish("north/app/c", "north")
-		e := f.gets(client.ConfQuery{Area: "north", Group: "app"}, "a=top b=eu c=north")
+		e := f.requireEffective(client.ConfQuery{Area: "north", Group: "app"}, "a=top b=eu c=north")
 		if o := e.Values[1].Origin; o.Area != "eu" || o.Via != "own" || o.Release != 1 || e.Values[1].Revision == 0 {
 			t.Fatalf("%+v", o)
 		}
-		f.gets(client.ConfQuery{Area: "eu", Group: "app"}, "a=top b=eu")
-		f.gets(client.ConfQuery{Group: "app"}, "a=top b=top")
+		f.requireEffective(client.ConfQuery{Area: "eu", Group: "app"}, "a=top b=eu")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "a=top b=top")
 		if v, err := f.conf.Get(f.ctx, "north", "app", "b"); err != nil || v.Text() != "eu" {
 			t.Fatal(v, err)
 		}
 		_, err := f.conf.Get(f.ctx, "north", "app", "zz")
-		f.refused(err, errs.NotFound, "zz")
+		f.requireRejected(err, errs.NotFound, "zz")
 		_, err = f.conf.GetAll(f.ctx, client.ConfQuery{Area: "nowhere", Group: "app"})
-		f.refused(err, errs.NotFound, "nowhere")
+		f.requireRejected(err, errs.NotFound, "nowhere")
 		// A move of the area changes what is inherited.
 		to := "default"
 		_, err = f.sw.Client().Areas().Update(f.ctx, client.AreaChanges{Name: "north", Parent: &to})
 		f.ok(err)
-		f.gets(client.ConfQuery{Area: "north", Group: "app"}, "a=top b=top c=north")
-		f.refused(f.sw.Client().Areas().Delete(f.ctx, "north"), errs.Conflict, "config items")
+		f.requireEffective(client.ConfQuery{Area: "north", Group: "app"}, "a=top b=top c=north")
+		f.requireRejected(f.sw.Client().Areas().Delete(f.ctx, "north"), errs.Conflict, "config items")
 		_, err = f.conf.Delete(f.ctx, at("north/app/c"), "")
 		f.ok(err)
 		f.ok(f.sw.Client().Areas().Delete(f.ctx, "north"))
 	})
 }
 
-// Asking with the current version returns no values; drafts are invisible until published; history and rollback.
+// A request with the current version returns no values, and drafts are invisible until published.
+// Releases appear in the history and can be rolled back.
 func TestDraftPublishHistoryRollback(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		a := at("default/app/k")
 		_, err := f.conf.Draft(f.ctx, client.ConfWrite{Address: a, Bytes: []byte("one"), Comment: "first"})
 		f.ok(err)
-		e := f.gets(client.ConfQuery{Group: "app"}, "")
+		e := f.requireEffective(client.ConfQuery{Group: "app"}, "")
 		it, err := f.conf.Publish(f.ctx, client.ConfPublish{Address: a})
 		f.ok(err)
 		if it.Draft != nil || it.Release.Number != 1 || it.Release.Comment != "first" {
 			t.Fatalf("%+v", it)
 		}
-		now := f.gets(client.ConfQuery{Group: "app", Hash: e.Hash}, "k=one")
-		same := f.gets(client.ConfQuery{Group: "app", Hash: now.Hash}, "")
+		now := f.requireEffective(client.ConfQuery{Group: "app", Hash: e.Hash}, "k=one")
+		same := f.requireEffective(client.ConfQuery{Group: "app", Hash: now.Hash}, "")
 		if !now.Changed || same.Changed || same.Hash != now.Hash {
 			t.Fatalf("%+v then %+v", now, same)
 		}
@@ -146,10 +147,10 @@ func TestDraftPublishHistoryRollback(t *testing.T) {
 		}
 		_, err = f.conf.Rollback(f.ctx, client.ConfRollback{Address: a, Number: 1, Comment: "two was bad"})
 		f.ok(err)
-		f.gets(client.ConfQuery{Group: "app"}, "k=one")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "k=one")
 		_, err = f.conf.Delete(f.ctx, a, "no use")
 		f.ok(err)
-		f.gets(client.ConfQuery{Group: "app"}, "")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "")
 		h, err := f.conf.History(f.ctx, a, 0)
 		f.ok(err)
 		var got []string
@@ -164,20 +165,20 @@ func TestDraftPublishHistoryRollback(t *testing.T) {
 		}
 		_, err = f.conf.Rollback(f.ctx, client.ConfRollback{Address: a, Number: 2})
 		f.ok(err)
-		f.gets(client.ConfQuery{Group: "app"}, "k=two\nlines")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "k=two\nlines")
 		c, err := f.conf.Item(f.ctx, a, "1")
 		f.ok(err)
 		if string(c.Bytes) != "one" {
 			t.Fatalf("%+v", c)
 		}
 		_, err = f.conf.Item(f.ctx, a, "draft")
-		f.refused(err, errs.NotFound, "draft")
+		f.requireRejected(err, errs.NotFound, "draft")
 		_, err = f.conf.Item(f.ctx, a, "nonsense")
-		f.refused(err, errs.InvalidArgument, "which:")
+		f.requireRejected(err, errs.InvalidArgument, "which:")
 		_, err = f.conf.Diff(f.ctx, a, "1", "nonsense")
-		f.refused(err, errs.InvalidArgument, "to:")
+		f.requireRejected(err, errs.InvalidArgument, "to:")
 		_, err = f.conf.Diff(f.ctx, a, "draft", "1")
-		f.refused(err, errs.NotFound, "from:")
+		f.requireRejected(err, errs.NotFound, "from:")
 	})
 }
 
@@ -189,7 +190,7 @@ func TestContentsAreValidated(t *testing.T) {
 			"default/app/b.json": `{"a":1} x`, "default/app/text": "\xff",
 		} {
 			_, err := f.tryPublish(path, content)
-			f.refused(err, errs.InvalidArgument, "content")
+			f.requireRejected(err, errs.InvalidArgument, "content")
 		}
 		for path, content := range map[string]string{
 			"default/app/a.json": `{"a":1}`, "default/app/a.yml": "a: 1\n---\nb: 2\n", "default/app/a.toml": "a = 1", "default/app/a.properties": "a=${b}\nb=1", "default/app/text": "{",
@@ -197,15 +198,15 @@ func TestContentsAreValidated(t *testing.T) {
 			f.publish(path, content)
 		}
 		_, err := f.conf.Draft(f.ctx, client.ConfWrite{Address: at("default/app/x"), Type: "xml", Bytes: []byte("x")})
-		f.refused(err, errs.InvalidArgument, "properties")
+		f.requireRejected(err, errs.InvalidArgument, "properties")
 		for _, bad := range []client.ConfAddress{{Area: "a b", Group: "g", Key: "k"}, {Area: "eu", Group: "g/h", Key: "k"}, {Area: "eu", Group: "g", Key: ".."}, {Area: "eu", Group: "g"}} {
 			_, err := f.conf.Draft(f.ctx, client.ConfWrite{Address: bad, Bytes: []byte("x")})
-			f.refused(err, errs.InvalidArgument, "want")
+			f.requireRejected(err, errs.InvalidArgument, "want")
 		}
 		_, err = f.tryPublish("nowhere/app/k", "x")
-		f.refused(err, errs.NotFound, "nowhere")
+		f.requireRejected(err, errs.NotFound, "nowhere")
 		_, err = f.tryPublish("default/app/big", strings.Repeat("x", 10<<20+1))
-		f.refused(err, errs.TooLarge, "10485760")
+		f.requireRejected(err, errs.TooLarge, "10485760")
 		f.publish("default/big/big", strings.Repeat("x", 10<<20))
 		if v, err := f.conf.Get(f.ctx, "", "big", "big"); err != nil || len(v.Bytes) != 10<<20 {
 			t.Fatal(len(v.Bytes), err)
@@ -222,27 +223,27 @@ func TestSchema(t *testing.T) {
 			_, err := f.conf.Settings(f.ctx, client.ConfSettings{Address: a, Schema: &schema})
 			return err
 		}
-		f.refused(set(`{`), errs.InvalidArgument, "schema")
-		f.refused(set(`{"type":"nothing"}`), errs.InvalidArgument, "schema")
+		f.requireRejected(set(`{`), errs.InvalidArgument, "schema")
+		f.requireRejected(set(`{"type":"nothing"}`), errs.InvalidArgument, "schema")
 		external := filepath.Join(t.TempDir(), "schema.json")
 		f.ok(os.WriteFile(external, []byte("{}"), 0o600))
-		f.refused(set(`{"$ref":"file://`+external+`"}`), errs.InvalidArgument, "external documents")
-		f.refused(set(`{"properties":{"port":{"type":"string"}}}`), errs.Conflict, "release")
+		f.requireRejected(set(`{"$ref":"file://`+external+`"}`), errs.InvalidArgument, "external documents")
+		f.requireRejected(set(`{"properties":{"port":{"type":"string"}}}`), errs.Conflict, "release")
 		f.ok(set(`{"properties":{"port":{"type":"integer"}},"required":["port"]}`))
 		_, err := f.tryPublish("default/app/a.yaml", "port: high")
-		f.refused(err, errs.InvalidArgument, "port")
+		f.requireRejected(err, errs.InvalidArgument, "port")
 		_, err = f.tryPublish("default/app/a.yaml", "host: x")
-		f.refused(err, errs.InvalidArgument, "port")
+		f.requireRejected(err, errs.InvalidArgument, "port")
 		f.publish("default/app/port", "8080")
 		f.publish("default/app/a.yaml", "port: ${app/port}")
-		f.gets(client.ConfQuery{Group: "app", Key: "a.yaml"}, "a.yaml=port: 8080")
+		f.requireEffective(client.ConfQuery{Group: "app", Key: "a.yaml"}, "a.yaml=port: 8080")
 		f.ok(set(""))
 		f.publish("default/app/a.yaml", "port: high")
 	})
 }
 
-// Own keys override quoted ones, which override global ones. ${key@app:scope} is resolved, keys that begin with _
-// are hidden, read-only is enforced, and an IP rule selects the scope.
+// A group's own keys override included ones, which override global ones. ${key@app:scope} is resolved,
+// keys that begin with _ are hidden, read-only is enforced, and an IP rule selects the scope.
 func TestConfigLayersReferencesAndScopes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -257,45 +258,45 @@ func TestConfigLayersReferencesAndScopes(t *testing.T) {
 		f.publish("default/app/url", "x:${app/_secret} ${_secret@app:eu} ${HOME} $${app/c} ${app/nope}")
 		_, err := f.conf.PutGroup(f.ctx, client.ConfGroup{Name: "app", Quotes: []string{"lib"}})
 		f.ok(err)
-		e := f.gets(client.ConfQuery{Group: "app"}, "a=global b=lib c=own url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
+		e := f.requireEffective(client.ConfQuery{Group: "app"}, "a=global b=lib c=own url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
 		if e.Values[0].Origin.Via != "global" || e.Values[1].Origin.Via != "quoted" || e.Values[2].Origin.Via != "own" {
 			t.Fatalf("%+v", e.Values)
 		}
 		if p := e.Values[3].Problems; len(p) != 1 || !strings.Contains(p[0], "app/nope") {
 			t.Fatal(p)
 		}
-		f.gets(client.ConfQuery{Area: "north", Group: "app", Key: "url"}, "url=x:geheim geheim ${HOME} ${app/c} ${app/nope}")
+		f.requireEffective(client.ConfQuery{Area: "north", Group: "app", Key: "url"}, "url=x:geheim geheim ${HOME} ${app/c} ${app/nope}")
 		_, err = f.conf.Get(f.ctx, "", "app", "_secret")
-		f.refused(err, errs.NotFound, "_secret")
+		f.requireRejected(err, errs.NotFound, "_secret")
 
 		_, err = f.conf.PutScope(f.ctx, client.ConfScope{Name: "eu-net", Rule: client.ConfRule{IPs: []string{"10.0.0.0/8"}}, Area: "eu"})
 		f.ok(err)
-		e = f.gets(client.ConfQuery{Group: "app", Key: "url", IP: "10.1.2.3"}, "url=x:geheim geheim ${HOME} ${app/c} ${app/nope}")
+		e = f.requireEffective(client.ConfQuery{Group: "app", Key: "url", IP: "10.1.2.3"}, "url=x:geheim geheim ${HOME} ${app/c} ${app/nope}")
 		if e.Area != "eu" {
 			t.Fatal(e.Area)
 		}
-		f.gets(client.ConfQuery{Group: "app", Key: "url", IP: "11.1.2.3"}, "url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
-		f.refused(f.sw.Client().Areas().Delete(f.ctx, "eu"), errs.Conflict, "child areas")
+		f.requireEffective(client.ConfQuery{Group: "app", Key: "url", IP: "11.1.2.3"}, "url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
+		f.requireRejected(f.sw.Client().Areas().Delete(f.ctx, "eu"), errs.Conflict, "child areas")
 
 		yes := true
 		_, err = f.conf.Settings(f.ctx, client.ConfSettings{Address: at("default/app/c"), ReadOnly: &yes})
 		f.ok(err)
 		_, err = f.tryPublish("default/app/c", "other")
-		f.refused(err, errs.FailedPrecond, "read-only")
+		f.requireRejected(err, errs.FailedPrecond, "read-only")
 	})
 }
 
-func TestReferencesThatCannotWork(t *testing.T) {
+func TestInvalidReferences(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		_, err := f.tryPublish("default/app/a", "${app/a}")
-		f.refused(err, errs.InvalidArgument, "reference cycle")
+		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		f.publish("default/app/a", "${app/b}") // b may come yet
 		_, err = f.tryPublish("default/app/b", "${a@app}")
-		f.refused(err, errs.InvalidArgument, "reference cycle")
+		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		f.publish("default/app/b", "end")
-		f.gets(client.ConfQuery{Group: "app"}, "a=end b=end")
-		// A loop that a move of an area closes shows when it is read.
+		f.requireEffective(client.ConfQuery{Group: "app"}, "a=end b=end")
+		// A cycle created by moving an area is reported on read.
 		_, err = f.sw.Client().Areas().Create(f.ctx, "south", "", "")
 		f.ok(err)
 		f.publish("default/other/x", "end")
@@ -317,22 +318,22 @@ func TestReferencesThatCannotWork(t *testing.T) {
 		}
 		f.publish("default/deep/ok", prev)
 		_, err = f.tryPublish("default/deep/more", "${deep/ok}")
-		f.refused(err, errs.InvalidArgument, "deeper")
-		// References that double each time end at the limit of a content.
+		f.requireRejected(err, errs.InvalidArgument, "deeper")
+		// References that double at each level hit the content size limit.
 		f.publish("default/laugh/l0", strings.Repeat("ha", 1<<18))
 		f.publish("default/laugh/l1", strings.Repeat("${laugh/l0}", 10))
 		_, err = f.tryPublish("default/laugh/l2", strings.Repeat("${laugh/l1}", 10))
-		f.refused(err, errs.InvalidArgument, "larger")
-		// And many of them, of 5 MiB each, at that of an answer.
+		f.requireRejected(err, errs.InvalidArgument, "larger")
+		// Many contents of 5 MiB each hit the response size limit.
 		for i := range 12 {
 			f.publish("default/laugh/m"+strconv.Itoa(i), "${laugh/l1}")
 		}
 		_, err = f.conf.GetAll(f.ctx, client.ConfQuery{Group: "laugh"})
-		f.refused(err, errs.TooLarge, "request individual keys")
+		f.requireRejected(err, errs.TooLarge, "request individual keys")
 	})
 }
 
-// What an editor of Windows puts around a content is not part of it, however it comes in.
+// The encoding artefacts of Windows editors are stripped from content on every write path.
 func TestContentsAreStoredAsPlainText(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -344,13 +345,13 @@ func TestContentsAreStoredAsPlainText(t *testing.T) {
 		if out.Steps[0].Did != "same" {
 			t.Errorf("the same content without its mark is another: %+v", out.Steps)
 		}
-		f.gets(client.ConfQuery{Group: "app"}, "a.yaml=port: 1 b.yaml=port: 1 c.yaml=port: 1 d.toml=port = 1")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "a.yaml=port: 1 b.yaml=port: 1 c.yaml=port: 1 d.toml=port = 1")
 		_, err = f.tryPublish("default/app/a.yaml", "name: Gr\xfc\xdfe")
-		f.refused(err, errs.InvalidArgument, "line 1, column 9 (byte 0xfc)")
+		f.requireRejected(err, errs.InvalidArgument, "line 1, column 9 (byte 0xfc)")
 	})
 }
 
-// JSON, and so a schema, knows only texts as keys.
+// JSON, and therefore a schema, allows only strings as keys.
 func TestNumberKeysUnderASchema(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -359,6 +360,6 @@ func TestNumberKeysUnderASchema(t *testing.T) {
 		_, err := f.conf.Settings(f.ctx, client.ConfSettings{Address: at("default/web/a.yaml"), Schema: &schema})
 		f.ok(err)
 		_, err = f.tryPublish("default/web/a.yaml", "pages:\n  4: lost.html\n")
-		f.refused(err, errs.InvalidArgument, "4")
+		f.requireRejected(err, errs.InvalidArgument, "4")
 	})
 }

@@ -95,10 +95,10 @@ func TestGrayReleases(t *testing.T) {
 			_, err = f.conf.GrayDrop(f.ctx, a, name)
 			f.ok(err)
 		}
-		f.gets(client.ConfQuery{Group: "app", IP: "10.0.0.1"}, "k=vip")
-		f.refused(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{}}, "x"), errs.InvalidArgument, "at least one")
-		f.refused(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{IPs: []string{"10.0.0.0/99"}}}, "x"), errs.InvalidArgument, "10.0.0.0/99")
-		f.refused(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{Percent: 101}}, "x"), errs.InvalidArgument, "0.01 to 100")
+		f.requireEffective(client.ConfQuery{Group: "app", IP: "10.0.0.1"}, "k=vip")
+		f.requireRejected(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{}}, "x"), errs.InvalidArgument, "at least one")
+		f.requireRejected(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{IPs: []string{"10.0.0.0/99"}}}, "x"), errs.InvalidArgument, "10.0.0.0/99")
+		f.requireRejected(gray(client.ConfGray{Name: "x", Rule: &client.ConfRule{Percent: 101}}, "x"), errs.InvalidArgument, "0.01 to 100")
 	})
 }
 
@@ -115,7 +115,7 @@ func TestScheduledPublishNotifiesClients(t *testing.T) {
 		}
 		past := clk.Now().Add(-time.Second)
 		_, err = f.conf.Publish(f.ctx, client.ConfPublish{At: &past, Address: a, Bytes: []byte("x")})
-		f.refused(err, errs.InvalidArgument, "a future time")
+		f.requireRejected(err, errs.InvalidArgument, "a future time")
 		l, err := server.Find[*config.Service](f.sw.App()).Listen(f.ctx, api.EffectiveRequest{Group: "app"})
 		f.ok(err)
 		defer l.Close()
@@ -178,12 +178,12 @@ func TestRetention(t *testing.T) {
 			_, err := f.conf.History(f.ctx, at("default/app/gone"), 0)
 			return errs.Has(err, errs.NotFound)
 		})
-		f.gets(client.ConfQuery{Group: "app"}, "k=v5")
+		f.requireEffective(client.ConfQuery{Group: "app"}, "k=v5")
 	})
 }
 
-// What does not change what a client gets wakes nobody.
-func TestListenersWakeOnlyForWhatTheyGet(t *testing.T) {
+// A change that leaves a client's effective configuration the same does not notify it.
+func TestListenersWakeOnlyOnEffectiveChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		svc := server.Find[*config.Service](f.sw.App())
@@ -261,7 +261,7 @@ func TestCloneCompareImportExport(t *testing.T) {
 		f.publish("eu/app2/a.json", `{"a":2}`)
 		f.publish("eu/app2/only", "x")
 		_, err = f.conf.Clone(f.ctx, clone)
-		f.refused(err, errs.AlreadyExists, "eu/app2/a.json")
+		f.requireRejected(err, errs.AlreadyExists, "eu/app2/a.json")
 		cmp, err := f.conf.Compare(f.ctx, client.ConfCompare{LeftArea: "default", LeftGroup: "app", RightArea: "eu", RightGroup: "app2", Diff: true})
 		f.ok(err)
 		got := ""
@@ -275,7 +275,7 @@ func TestCloneCompareImportExport(t *testing.T) {
 		if o, err = f.conf.Clone(f.ctx, clone); err != nil || o.Steps[0].Did != "change" {
 			t.Fatal(o, err)
 		}
-		f.gets(client.ConfQuery{Area: "eu", Group: "app2", Key: "a.json"}, `a.json={"a":2}`)
+		f.requireEffective(client.ConfQuery{Area: "eu", Group: "app2", Key: "a.json"}, `a.json={"a":2}`)
 
 		other := startConfig(t)
 		if o, err = other.conf.Import(f.ctx, client.ConfImport{Archive: f.archive()}); err != nil || len(o.Steps) != 5 {
@@ -285,13 +285,13 @@ func TestCloneCompareImportExport(t *testing.T) {
 			t.Fatal(c, err)
 		}
 		_, err = other.conf.Import(f.ctx, client.ConfImport{Archive: []byte("no zip")})
-		f.refused(err, errs.InvalidArgument, "zip")
+		f.requireRejected(err, errs.InvalidArgument, "zip")
 		_, err = other.conf.Import(f.ctx, client.ConfImport{Archive: f.archive(), IfExists: "perhaps"})
-		f.refused(err, errs.InvalidArgument, "overwrite")
+		f.requireRejected(err, errs.InvalidArgument, "overwrite")
 	})
 }
 
-// http asks, with headers as name and value in turn.
+// http sends a request. Headers are given as alternating names and values.
 func (f *configFixture) http(method, path, body string, header ...string) reply {
 	f.t.Helper()
 	return sendHTTP(f.t, f.sw.HTTPClient(), method, "/v1/warehouse/config"+path, body, header...)
@@ -427,7 +427,7 @@ func TestConfigLongPollAndStream(t *testing.T) {
 		f.publish("default/app/k", "three")
 		id := s.expect(`"content":"three"`)
 		s.close()
-		// What changed meanwhile comes at once, and only that.
+		// A resumed stream immediately delivers the missed changes, and nothing else.
 		s = f.events(srv.URL, id)
 		f.publish("default/app/k", "four")
 		s.expect(`"content":"four"`)
@@ -471,7 +471,7 @@ func (f *configFixture) events(url, lastID string) *events {
 	return &events{t: f.t, res: res, cancel: cancel}
 }
 
-// expect reads on until the text has come, and gives the id of that event.
+// expect reads until an event contains the text, and returns that event's ID.
 func (s *events) expect(text string) string {
 	s.t.Helper()
 	buf := make([]byte, 4096)

@@ -10,8 +10,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// What clients get agrees with a plain model after any sequence of changes, and the
-// version differs exactly when what they get does.
+// After any sequence of changes, the effective configuration matches a simple model, and its version
+// differs exactly when its content does.
 func TestEffectiveAgreesWithModel(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
@@ -64,7 +64,7 @@ func TestEffectiveAgreesWithModel(t *testing.T) {
 					}
 				}
 				text := strings.Join(want, " ")
-				e := f.gets(client.ConfQuery{Area: area, Group: "app"}, text)
+				e := f.requireEffective(client.ConfQuery{Area: area, Group: "app"}, text)
 				if h, known := hashes[text]; known && h != e.Hash {
 					t.Fatalf("%q has the versions %s and %s", text, h, e.Hash)
 				}

@@ -16,8 +16,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A client keeps working with the server stopped: it keeps what it has, starts from
-// its cache file, and goes on when a server is back.
+// While the server is down, a client keeps its configuration and can start from its cache file. Updates
+// resume when the server returns.
 func TestClientOffline(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -86,7 +86,7 @@ func TestClientOffline(t *testing.T) {
 		other := sub
 		other.Group = "other"
 		_, err = newClient().Conf().Subscribe(f.ctx, other)
-		f.refused(err, errs.Corrupt, "another group")
+		f.requireRejected(err, errs.Corrupt, "another group")
 		other.CacheFile = ""
 		if _, err = newClient().Conf().Subscribe(f.ctx, other); err == nil {
 			t.Fatal("no server, no cache, and no error")
@@ -94,7 +94,7 @@ func TestClientOffline(t *testing.T) {
 		f.ok(os.WriteFile(filepath.Join(dir, "bad"), []byte("{"), 0o600))
 		sub.CacheFile = filepath.Join(dir, "bad")
 		_, err = newClient().Conf().Subscribe(f.ctx, sub)
-		f.refused(err, errs.Corrupt, "damaged")
+		f.requireRejected(err, errs.Corrupt, "damaged")
 
 		sw = up()
 		<-cur

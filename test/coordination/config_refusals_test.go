@@ -19,51 +19,50 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// A filter by something that is not there is refused, not answered with nothing.
-func TestFiltersNameWhatIsThere(t *testing.T) {
+// A filter on a name that does not exist is an error, not an empty result.
+func TestFiltersRejectUnknownNames(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		_, err := f.conf.Items(f.ctx, "nowhere", "", "", false)
-		f.refused(err, errs.NotFound, `area "nowhere" not found`)
+		f.requireRejected(err, errs.NotFound, `area "nowhere" not found`)
 		_, err = f.conf.Items(f.ctx, "eu", "app", "a/b", false)
-		f.refused(err, errs.InvalidArgument, "prefix")
+		f.requireRejected(err, errs.InvalidArgument, "prefix")
 		for _, prefix := range []string{"", ".", "..", "a"} {
 			_, err = f.conf.Items(f.ctx, "eu", "app", prefix, false)
 			f.ok(err)
 		}
 		_, err = f.conf.Listeners(f.ctx, "nowhere", "", "")
-		f.refused(err, errs.NotFound, "nowhere")
+		f.requireRejected(err, errs.NotFound, "nowhere")
 		for _, c := range [][3]string{{"a b", "", ""}, {"", "a b", ""}, {"", "", "a b"}} {
 			_, err = f.conf.Listeners(f.ctx, c[0], c[1], c[2])
-			f.refused(err, errs.InvalidArgument, "a b")
+			f.requireRejected(err, errs.InvalidArgument, "a b")
 		}
 		none := func(client.ConfArchived) error { return nil }
-		f.refused(f.conf.Export(f.ctx, client.ConfExport{Area: "eu", Group: "app"}, none), errs.NotFound, "eu/app has nothing")
+		f.requireRejected(f.conf.Export(f.ctx, client.ConfExport{Area: "eu", Group: "app"}, none), errs.NotFound, "eu/app has nothing")
 		f.publish("default/app/k", "x")
 		_, err = f.conf.Diff(f.ctx, at("default/app/k"), "1", "7")
-		f.refused(err, errs.NotFound, "to: item default/app/k has no release 7")
+		f.requireRejected(err, errs.NotFound, "to: item default/app/k has no release 7")
 		_, err = f.conf.Item(f.ctx, at("default/app/k"), "gray:g")
-		f.refused(err, errs.NotFound, `which: item default/app/k has no canary release "g"`)
+		f.requireRejected(err, errs.NotFound, `which: item default/app/k has no canary release "g"`)
 	})
 }
 
-// A type says something of a content only.
-func TestTypeWithoutContent(t *testing.T) {
+func TestTypeWithoutContentIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/app/k", "{}")
 		_, err := f.conf.Draft(f.ctx, client.ConfWrite{Address: at("default/app/k"), Bytes: []byte("[]")})
 		f.ok(err)
 		_, err = f.conf.Publish(f.ctx, client.ConfPublish{Address: at("default/app/k"), Type: api.JSON})
-		f.refused(err, errs.InvalidArgument, "content_type")
+		f.requireRejected(err, errs.InvalidArgument, "content_type")
 		g := client.ConfGray{Address: at("default/app/k"), Name: "g", Rule: &client.ConfRule{Percent: 5}, Bytes: []byte("[]")}
 		_, err = f.conf.Gray(f.ctx, g)
 		f.ok(err)
 		_, err = f.conf.Gray(f.ctx, client.ConfGray{Address: g.Address, Name: "g", Type: api.JSON})
-		f.refused(err, errs.InvalidArgument, "content_type")
+		f.requireRejected(err, errs.InvalidArgument, "content_type")
 		long := client.ConfQuery{Group: "app", Client: "\xff"}
 		_, err = server.Find[*config.Service](f.sw.App()).Effective(f.ctx, long)
-		f.refused(err, errs.InvalidArgument, "UTF-8")
+		f.requireRejected(err, errs.InvalidArgument, "UTF-8")
 	})
 }
 
@@ -86,38 +85,38 @@ func zipped(t *testing.T, files ...string) []byte {
 	return buf.Bytes()
 }
 
-// Contents that are taken in together are asked about together: whether they close
-// a loop, and whether they fit once what they refer to is there.
-func TestReferencesOfWhatIsTakenInTogether(t *testing.T) {
+// The items of an import are validated together: their references must not form a cycle, and their
+// contents must be valid once references are resolved.
+func TestImportValidatesReferencesAcrossItems(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		take := func(files ...string) error {
 			_, err := f.conf.Import(f.ctx, client.ConfImport{Archive: zipped(t, files...), IfExists: api.IfExistsOverwrite})
 			return err
 		}
-		f.refused(take("default/h/a", "${h/b}", "default/h/b", "${h/a}"), errs.InvalidArgument, "reference cycle")
+		f.requireRejected(take("default/h/a", "${h/b}", "default/h/b", "${h/a}"), errs.InvalidArgument, "reference cycle")
 		if l, err := f.conf.Items(f.ctx, "default", "h", "", true); err != nil || len(l) != 0 {
 			t.Fatal(l, err)
 		}
-		f.refused(take("default/h/a.json", "${h/n}", "default/h/n", "{"), errs.InvalidArgument, "json")
-		// What points the other way afterwards closes none.
+		f.requireRejected(take("default/h/a.json", "${h/n}", "default/h/n", "{"), errs.InvalidArgument, "json")
+		// Reversing a reference within one import does not create a cycle.
 		f.ok(take("default/h/a", "end", "default/h/b", "${h/a}"))
 		f.ok(take("default/h/a", "${h/b}", "default/h/b", "end"))
-		f.gets(client.ConfQuery{Group: "h"}, "a=end b=end")
+		f.requireEffective(client.ConfQuery{Group: "h"}, "a=end b=end")
 		// Items that are skipped stay as they are.
 		_, err := f.conf.Import(f.ctx, client.ConfImport{Archive: zipped(t, "default/h/b", "${h/c}", "default/h/c", "${h/a}"), IfExists: api.IfExistsSkip})
 		f.ok(err)
-		f.gets(client.ConfQuery{Group: "h"}, "a=end b=end c=end")
-		// Nor does a clone close one.
+		f.requireEffective(client.ConfQuery{Group: "h"}, "a=end b=end c=end")
+		// A clone cannot create a cycle either.
 		f.publish("default/one/a", "${two/b}")
 		f.publish("default/one/b", "${two/a}")
 		_, err = f.conf.Clone(f.ctx, client.ConfClone{FromArea: "default", FromGroup: "one", ToArea: "default", ToGroup: "two"})
-		f.refused(err, errs.InvalidArgument, "reference cycle")
+		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 	})
 }
 
-// A gray release that refers back to what refers to its item is none to promote.
-func TestPromotedGrayReleaseClosesNoLoop(t *testing.T) {
+// A canary release cannot be promoted if it refers to an item that refers back to it.
+func TestPromotionCannotCreateACycle(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		a := at("default/app/a")
@@ -126,9 +125,9 @@ func TestPromotedGrayReleaseClosesNoLoop(t *testing.T) {
 		f.ok(err)
 		f.publish("default/app/b", "${app/a}")
 		_, err = f.conf.GrayPromote(f.ctx, a, "g", "")
-		f.refused(err, errs.InvalidArgument, "reference cycle")
+		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		_, err = f.conf.GrayPromote(f.ctx, a, "none", "")
-		f.refused(err, errs.NotFound, `no canary release "none"`)
+		f.requireRejected(err, errs.NotFound, `no canary release "none"`)
 		f.publish("default/app/b", "b")
 		it, err := f.conf.GrayPromote(f.ctx, a, "g", "")
 		f.ok(err)
@@ -138,8 +137,7 @@ func TestPromotedGrayReleaseClosesNoLoop(t *testing.T) {
 	})
 }
 
-// A trial refuses what the import would.
-func TestTrialImportRefusesWhatTheImportDoes(t *testing.T) {
+func TestDryRunReportsImportErrors(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfigWith(t, nil, func(c *config.Config) { c.MaxItems = 3 })
 		yes := true
@@ -172,7 +170,7 @@ func TestTrialImportRefusesWhatTheImportDoes(t *testing.T) {
 		} {
 			for _, dry := range []bool{true, false} {
 				_, err := f.conf.Import(f.ctx, client.ConfImport{Archive: zipped(t, c.files...), DryRun: dry, IfExists: api.IfExistsOverwrite})
-				f.refused(err, c.code, c.text)
+				f.requireRejected(err, c.code, c.text)
 			}
 		}
 		_, err = f.conf.Import(f.ctx, client.ConfImport{Archive: zipped(t, append(ten, "default/app/k", "x", "nekoq.json", about(`"parts":[`+tenParts+`]`))...)})
@@ -180,8 +178,8 @@ func TestTrialImportRefusesWhatTheImportDoes(t *testing.T) {
 	})
 }
 
-// What a manifest says and nothing reads would be lost.
-func TestManifestsThatAreRefused(t *testing.T) {
+// Manifest data that the import would ignore is an error, because it would be lost silently.
+func TestInvalidManifestsAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		const item = `"area":"default","group":"app","key":"k","type":"text"`
@@ -199,21 +197,20 @@ func TestManifestsThatAreRefused(t *testing.T) {
 			{"history 1: name", []string{"nekoq.json", `{"items":[{` + item + `,"parts":[{"kind":"history","number":1,"by":"promote","name":"a b","type":"text"}]}]}`, "default/app/k", "x", "_more/default/app/k/history/1", "y"}},
 		} {
 			_, err := f.conf.Import(f.ctx, client.ConfImport{Archive: zipped(t, c.files...)})
-			f.refused(err, errs.InvalidArgument, c.text)
+			f.requireRejected(err, errs.InvalidArgument, c.text)
 		}
 		_, err := f.conf.Import(f.ctx, client.ConfImport{Archive: make([]byte, 13<<20)})
-		f.refused(err, errs.TooLarge, "in parts, or over REST")
+		f.requireRejected(err, errs.TooLarge, "in parts, or over REST")
 	})
 }
 
-// lossy is a connection whose next answer is lost, with the connection, when it is
-// armed.
-type lossy struct {
+// lossyConn is a connection that, once armed, drops the next response and closes.
+type lossyConn struct {
 	net.Conn
 	armed *atomic.Bool
 }
 
-func (l lossy) Read(b []byte) (int, error) {
+func (l lossyConn) Read(b []byte) (int, error) {
 	n, err := l.Conn.Read(b)
 	if n > 0 && l.armed.CompareAndSwap(true, false) {
 		_ = l.Conn.Close()
@@ -222,9 +219,9 @@ func (l lossy) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// What uses up a draft or a gray release is carried out once, and told so, when the
-// answer is lost and the client asks again.
-func TestPublishedOnceWhenTheAnswerIsLost(t *testing.T) {
+// An operation that consumes a draft or a canary release takes effect once, and reports success, when the
+// client retries after a lost response.
+func TestPublishedOnceWhenTheResponseIsLost(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		var armed atomic.Bool
@@ -232,7 +229,7 @@ func TestPublishedOnceWhenTheAnswerIsLost(t *testing.T) {
 			Endpoints: []string{"test:1"}, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
 			Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
 				nc, err := f.sw.App().Dial(ctx)
-				return lossy{nc, &armed}, err
+				return lossyConn{nc, &armed}, err
 			},
 		})
 		f.ok(err)
@@ -265,16 +262,16 @@ func TestPublishedOnceWhenTheAnswerIsLost(t *testing.T) {
 			t.Fatalf("%+v", o)
 		}
 		_, err = cc.Publish(f.ctx, client.ConfPublish{Address: a})
-		f.refused(err, errs.FailedPrecond, "has no draft")
+		f.requireRejected(err, errs.FailedPrecond, "has no draft")
 		_, err = cc.Rollback(f.ctx, client.ConfRollback{Address: a, Number: 9})
-		f.refused(err, errs.NotFound, "no release 9")
+		f.requireRejected(err, errs.NotFound, "no release 9")
 		h, err := cc.History(f.ctx, a, 0)
 		f.ok(err)
 		if len(h) != 4 {
 			t.Fatalf("%+v", h)
 		}
 		_, err = cc.Rollback(f.ctx, client.ConfRollback{Address: at("default/app/none"), Number: 1})
-		f.refused(err, errs.NotFound, `item "default/app/none" not found`)
+		f.requireRejected(err, errs.NotFound, `item "default/app/none" not found`)
 		if !strings.Contains(err.Error(), "default/app/none") {
 			t.Fatal(err)
 		}

@@ -9,9 +9,9 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// A change that is checked once more, because its item was changed since it was looked
-// at, is carried out: what was refused the first time is not taken for its answer.
-func TestChangesThatAreCheckedOnceMore(t *testing.T) {
+// The server validates and submits a change again if its item was modified concurrently. The first
+// attempt's rejection must not be returned as the result of the second.
+func TestConcurrentChangesOfAnItemAllSucceed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		schema := portSchema

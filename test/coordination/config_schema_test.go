@@ -13,9 +13,8 @@ import (
 
 const portSchema = `{"type":"object","properties":{"port":{"type":"integer","maximum":100}}}`
 
-// Of a schema and a content that it does not allow, written at the same time, one is
-// refused.
-func TestSchemaAgainstContentAtOnce(t *testing.T) {
+// If a schema and content that violates it are written concurrently, one of the writes is rejected.
+func TestConcurrentSchemaAndContentConflict(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		schema := portSchema
@@ -39,9 +38,9 @@ func TestSchemaAgainstContentAtOnce(t *testing.T) {
 			case set == nil && put == nil:
 				t.Fatalf("%s: both were taken", path)
 			case set == nil:
-				f.refused(put, errs.InvalidArgument, "/port")
+				f.requireRejected(put, errs.InvalidArgument, "/port")
 			case put == nil:
-				f.refused(set, errs.Conflict, "does not match")
+				f.requireRejected(set, errs.Conflict, "does not match")
 			default:
 				t.Fatal(set, put)
 			}
@@ -49,7 +48,7 @@ func TestSchemaAgainstContentAtOnce(t *testing.T) {
 	})
 }
 
-func TestSchemaErrorsTellThePlace(t *testing.T) {
+func TestSchemaErrorsIncludeTheLocation(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)
 		f.publish("default/app/k.json", `{"port":1}`)
@@ -59,12 +58,12 @@ func TestSchemaErrorsTellThePlace(t *testing.T) {
 		}
 		f.ok(set(portSchema))
 		_, err := f.tryPublish("default/app/k.json", `{"port":1000}`)
-		f.refused(err, errs.InvalidArgument, "content: does not match the item's schema: at '/port': maximum: got 1,000, want 100")
+		f.requireRejected(err, errs.InvalidArgument, "content: does not match the item's schema: at '/port': maximum: got 1,000, want 100")
 		err = set(`{"type":"nonsense"}`)
-		f.refused(err, errs.InvalidArgument, "not a valid JSON Schema: at")
+		f.requireRejected(err, errs.InvalidArgument, "not a valid JSON Schema: at")
 		if text := err.Error(); strings.Contains(text, "metaschema") || !strings.Contains(text, "'/type'") {
 			t.Fatal(text)
 		}
-		f.refused(set(`{"required":["host"]}`), errs.Conflict, "missing property 'host'")
+		f.requireRejected(set(`{"required":["host"]}`), errs.Conflict, "missing property 'host'")
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// startWithSecret gives a service with the secret "pw" in an item. Callers may read it if readable.
+// startWithSecret returns a service with the secret "pw" in an item. Callers may read it if readable is true.
 func startWithSecret(t *testing.T, readable bool) (*config.Service, api.Address) {
 	t.Helper()
 	rules := authtest.DenyAll()
@@ -33,16 +33,16 @@ func startWithSecret(t *testing.T, readable bool) (*config.Service, api.Address)
 	return s, item
 }
 
-// Each guess here is right, and no answer may confirm it.
+// Each guess here is correct, and no response may confirm it.
 func TestSecretsCannotBeGuessed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s, secret := startWithSecret(t, false)
 		ctx, probe, guess := t.Context(), at("default/g/probe.json"), new(`{"pattern":"^p"}`)
 		done := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
-		refused := func(_ any, err error) { t.Helper(); require.True(t, errs.Has(err, errs.Forbidden), "%v", err) }
+		requireRejected := func(_ any, err error) { t.Helper(); require.True(t, errs.Has(err, errs.Forbidden), "%v", err) }
 
 		// By a schema, and by publishing the same again.
-		refused(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
+		requireRejected(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
 		again, err := s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"pw"`)})
 		require.NoError(t, err)
 		require.EqualValues(t, 2, again.Release.Number)
@@ -51,16 +51,16 @@ func TestSecretsCannotBeGuessed(t *testing.T) {
 		_, err = s.Publish(ctx, api.PublishRequest{Address: probe, Bytes: []byte(`${g/s.json}`)})
 		require.ErrorContains(t, err, "you may not read secret/default/g/s.json")
 		done(s.Publish(ctx, api.PublishRequest{Address: probe, Type: api.YAML, Bytes: []byte(`${g/s.json}`)}))
-		refused(s.Settings(ctx, api.SettingsRequest{Address: probe, Schema: guess}))
+		requireRejected(s.Settings(ctx, api.SettingsRequest{Address: probe, Schema: guess}))
 
 		// By a schema that comes while the secret is a draft or an older release.
 		done(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
 		done(s.Publish(ctx, api.PublishRequest{Address: secret, Bytes: []byte(`"p"`), Secret: new(false)}))
 		done(s.Draft(ctx, api.WriteRequest{Address: secret, Bytes: []byte(`"pw"`), Secret: new(true)}))
 		done(s.Settings(ctx, api.SettingsRequest{Address: secret, Schema: guess}))
-		refused(s.Validate(ctx, api.ValidateRequest{Area: "default", Group: "g", Key: secret.Key, Which: "1"}))
-		refused(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
-		refused(s.Publish(ctx, api.PublishRequest{Address: secret}))
+		requireRejected(s.Validate(ctx, api.ValidateRequest{Area: "default", Group: "g", Key: secret.Key, Which: "1"}))
+		requireRejected(s.Rollback(ctx, api.RollbackRequest{Address: secret, Number: 1}))
+		requireRejected(s.Publish(ctx, api.PublishRequest{Address: secret}))
 	})
 }
 

@@ -33,7 +33,7 @@ func startGateway(t *testing.T, changes ...func(*configs.Config)) (n *nodes.Node
 	})...), addr
 }
 
-// consulClient gives a client as it runs on a machine of its own.
+// consulClient returns a client that appears to run on its own machine.
 func consulClient(t *testing.T, addr, machine string) *consul.Client {
 	t.Helper()
 	c, err := consul.NewClient(&consul.Config{Address: addr, HttpClient: loopback.Client(t)})
@@ -45,12 +45,12 @@ func consulClient(t *testing.T, addr, machine string) *consul.Client {
 }
 
 // This test uses the real clock, because DNS needs a socket.
-func TestServices(t *testing.T) {
+func TestConsulServices(t *testing.T) {
 	n, addr := startGateway(t, func(cfg *configs.Config) { cfg.DNS.Listen = "127.0.0.1:0" })
 	resolver := n.App.DNSAddr().String()
 	one, two := consulClient(t, addr, "m1"), consulClient(t, addr, "m2")
 
-	// Both machines call theirs web, as Consul's users do.
+	// Both machines use the instance ID "web", as is usual with Consul.
 	for i, c := range []*consul.Client{one, two} {
 		require.NoError(t, c.Agent().ServiceRegister(&consul.AgentServiceRegistration{
 			ID: "web", Name: "web", Tags: []string{"http", fmt.Sprint("m", i+1)}, Address: fmt.Sprintf("10.0.0.%d", i+1), Port: 8080,
@@ -76,7 +76,7 @@ func TestServices(t *testing.T) {
 	require.Equal(t, 3, list[0].Service.Weights.Passing)
 	require.Equal(t, consul.HealthCritical, list[0].Checks.AggregatedStatus(), "nobody has said yet that it is well")
 
-	// A heartbeat counts for the machine that sends it, and wakes who waits.
+	// A heartbeat applies to the machine that sends it, and wakes blocking queries.
 	seen := make(chan int, 1)
 	go func() {
 		got, _, err := two.Health().Service("web", "", true, &consul.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: wait.Timeout})
@@ -103,7 +103,7 @@ func TestServices(t *testing.T) {
 	require.NoError(t, two.Agent().UpdateTTL("service:web", "well", consul.HealthPassing))
 	require.Equal(t, 2, resolve())
 
-	// What is not there is told in the way that has clients register again.
+	// An unknown check returns the error that makes Consul's clients register again.
 	err := consulClient(t, addr, "m3").Agent().UpdateTTL("service:web", "", consul.HealthPassing)
 	require.ErrorContains(t, err, "404")
 	require.ErrorContains(t, err, `Unknown check ID "service:web"`)
@@ -195,7 +195,7 @@ func TestServices(t *testing.T) {
 		require.NoError(t, one.Agent().CheckDeregister("alive"))
 	})
 
-	// Watches of Consul's own package see the last one go.
+	// Consul's own watch package sees the last instance disappear.
 	plan, err := watch.Parse(map[string]any{"type": "service", "service": "web"})
 	require.NoError(t, err)
 	counts := make(chan int, 10)
@@ -212,7 +212,7 @@ func TestServices(t *testing.T) {
 	require.Contains(t, services, "web", "the other machine's is untouched")
 }
 
-func TestKeys(t *testing.T) {
+func TestConsulKeys(t *testing.T) {
 	run := func(name string, f func(t *testing.T, c *consul.Client, kv *consul.KV)) {
 		virtual.Run(t, name, func(t *testing.T) {
 			_, addr := startGateway(t)
@@ -296,7 +296,7 @@ func TestKeys(t *testing.T) {
 
 		second, err := c.LockOpts(&consul.LockOptions{Key: "leader", Value: []byte("two"), SessionTTL: "10s"})
 		require.NoError(t, err)
-		// One that is held is waited for, and taken as soon as it is free.
+		// A client waits for a held lock, and acquires it as soon as it is released.
 		_, meta, err := kv.Get("leader", nil)
 		require.NoError(t, err)
 		freed := make(chan error, 1)

@@ -91,7 +91,7 @@ func TestNoRouteIgnoresAParameter(t *testing.T) {
 	})
 }
 
-func TestDatacentersAreApart(t *testing.T) {
+func TestDatacentersAreIsolated(t *testing.T) {
 	n, addr := startGateway(t)
 	admin := n.Client()
 	_, err := admin.Areas().Create(t.Context(), "eu", "", "")
@@ -134,7 +134,7 @@ func TestDatacentersAreApart(t *testing.T) {
 	})
 }
 
-func TestChecks(t *testing.T) {
+func TestConsulChecks(t *testing.T) {
 	t.Parallel()
 	_, addr := startGateway(t)
 	s := newConsulServer(t, addr)

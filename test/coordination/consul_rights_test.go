@@ -13,7 +13,7 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-func TestRightsOnAPrefixAreEnough(t *testing.T) {
+func TestConsulWorksWithPrefixPermissions(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n, addr := startGateway(t)
 		c := consulClient(t, addr, "")
@@ -74,12 +74,12 @@ func TestRightsOnAPrefixAreEnough(t *testing.T) {
 	})
 }
 
-func TestEveryRouteNeedsALogin(t *testing.T) {
+func TestEveryConsulRouteRequiresAuthentication(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n, addr := startGateway(t)
 		admin := n.Client()
 
-		// What anonymous may do at another listener opens nothing here.
+		// Anonymous permissions on another listener do not apply here.
 		password := "sesame"
 		_, err := client.Call(t.Context(), admin, &access.SetRole, &access.SetRoleRequest{Role: "dns", Rules: []string{"allow read service via dns"}})
 		require.NoError(t, err)

@@ -97,8 +97,8 @@ func (c *namingCluster) count(i int, service string) int {
 	return len(a.Instances)
 }
 
-// Any node takes a registration and all show it; with two of three gone the last one goes on; back again, all
-// agree.
+// Any node accepts a registration, and all nodes list it. One node keeps serving while the other two are
+// down, and all converge when they return.
 func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t)
@@ -138,8 +138,8 @@ func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 		require.NoError(t, err)
 		c.stop(2)
 
-		// What lives without heartbeats comes from the disks, and of what ended it is enough that one
-		// node knows it.
+		// Instances without heartbeats are restored from disk. A deregistration holds even if only one
+		// node knows of it.
 		for i := range c.nodes {
 			c.start(i)
 		}
@@ -149,8 +149,8 @@ func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 	})
 }
 
-// Every node is restarted in turn while a thousand instances come and go: nobody who follows the
-// service ever sees an empty list.
+// rollingRestart restarts each node in turn while 1,000 instances register and deregister. No watcher of
+// the service may see an empty list.
 func rollingRestart(t *testing.T, c *namingCluster) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -174,7 +174,8 @@ func rollingRestart(t *testing.T, c *namingCluster) {
 		wait.For(t, "the service is known", func() bool { return c.count(i, "shop") == steady })
 	}
 
-	// The steady client beats at another node each time, and registers again when it is told to.
+	// The long-lived client sends each heartbeat to a different node, and registers again when the node
+	// asks for that.
 	running.Go(func() {
 		for turn := 0; ctx.Err() == nil; turn++ {
 			if s := live(turn); s != nil {

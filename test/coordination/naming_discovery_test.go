@@ -45,7 +45,7 @@ func call[Q, A any](w namingFixture, c *operation.Call[Q, A], q *Q) *A {
 	return a
 }
 
-func refused[Q, A any](w namingFixture, c *operation.Call[Q, A], q *Q, code errs.Code, field string) {
+func requireRejected[Q, A any](w namingFixture, c *operation.Call[Q, A], q *Q, code errs.Code, field string) {
 	w.Helper()
 	_, err := client.Call(w.Context(), w.client, c, q)
 	require.Equal(w, code, errs.CodeOf(err), "%v", err)
@@ -84,8 +84,7 @@ func TestDiscovery(t *testing.T) {
 		})
 	}
 
-	// An instance with all that it can say is listed at once, and comes back as it was given. Registered twice it is
-	// there once.
+	// An instance with all fields set is listed at once and unchanged. Registering it twice creates no duplicate.
 	in("register", func(w namingFixture) {
 		weight := 2.5
 		full := api.Registration{Service: "Shop.Cart", InstanceSpec: api.InstanceSpec{
@@ -108,11 +107,11 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, operation.Duration(5*time.Second), beat.Interval)
 		require.Equal(w, 1, call(w, &api.Deregister, &api.DeregisterRequest{Service: "shop.cart", ID: "cart-1"}).Instances)
 		require.Equal(w, 0, call(w, &api.Deregister, &api.DeregisterRequest{Service: "shop.cart", ID: "cart-1"}).Instances)
-		refused(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "p1", Tokens: []string{first.Token}}, errs.RegisterAgain, "client")
+		requireRejected(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "p1", Tokens: []string{first.Token}}, errs.RegisterAgain, "client")
 		require.Empty(w, w.ids("shop.cart", api.Filter{}))
 	})
 
-	// The nearest level that has instances answers, and areas do not see each other otherwise.
+	// A query returns the instances of the nearest level that has any. Areas are otherwise isolated.
 	in("areas", func(w namingFixture) {
 		w.register("web", "", "root", nil)
 		require.Equal(w, "root", w.ids("web", api.Filter{Area: "eu.north"}))
@@ -122,7 +121,7 @@ func TestDiscovery(t *testing.T) {
 		require.Empty(w, w.ids("web", api.Filter{Area: "eu.north", Exact: true}))
 		call(w, &api.Deregister, &api.DeregisterRequest{Service: "web", Area: "eu", ID: "europe"})
 		require.Equal(w, "root", w.ids("web", api.Filter{Area: "eu.north"}))
-		refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "web", Area: "nowhere"}}}, errs.NotFound, "area")
+		requireRejected(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "web", Area: "nowhere"}}}, errs.NotFound, "area")
 	})
 
 	// Queries filter on tags, versions, health, zones and expressions.
@@ -144,14 +143,14 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "a", w.ids("db", api.Filter{Versions: ">=1,<2"}))
 		require.Equal(w, "b", w.ids("db", api.Filter{Zone: "two", ZoneOnly: true}))
 		require.Equal(w, "a", w.ids("db", api.Filter{Where: `metadata.shard == "7"`}))
-		refused(w, &api.Query, &api.QueryRequest{Service: "db", Filter: api.Filter{Where: "x"}}, errs.InvalidArgument, "where")
+		requireRejected(w, &api.Query, &api.QueryRequest{Service: "db", Filter: api.Filter{Where: "x"}}, errs.InvalidArgument, "where")
 		many := call(w, &api.QueryMany, &api.ManyRequest{Services: []string{"db", "none"}})
 		require.Len(w, many.Services[0].Instances, 2)
 		require.Empty(w, many.Services[1].Instances)
 	})
 
-	// What an operator decides goes before what the instance says, outlives its registration and
-	// can be taken back.
+	// An operator's override takes precedence over the instance's own values, outlives its registration,
+	// and can be removed.
 	in("edits", func(w namingFixture) {
 		w.register("api", "", "one", nil)
 		w.register("api", "", "two", func(r *api.Registration) { r.Port = 81 })
@@ -176,7 +175,7 @@ func TestDiscovery(t *testing.T) {
 		w.register("legacy", "", "old", persist)
 		w.register("legacy", "", "new", nil)
 		require.Equal(w, "new old", w.ids("legacy", api.Filter{}))
-		refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "legacy", InstanceSpec: api.InstanceSpec{ID: "old"}}}}, errs.Conflict, "id")
+		requireRejected(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "legacy", InstanceSpec: api.InstanceSpec{ID: "old"}}}}, errs.Conflict, "id")
 		require.Equal(w, 1, call(w, &api.Deregister, &api.DeregisterRequest{Service: "legacy", ID: "old"}).Instances)
 		require.Equal(w, "new", w.ids("legacy", api.Filter{}))
 	})
@@ -201,7 +200,7 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "legacy listed ", names)
 		require.Equal(w, "listed", call(w, &api.List, &api.ListRequest{Tag: "t"}).Services[0].Name)
 		call(w, &api.DeleteService, &api.DeleteServiceRequest{Service: "billing"})
-		refused(w, &api.DeleteService, &api.DeleteServiceRequest{Service: "billing"}, errs.NotFound, "service")
+		requireRejected(w, &api.DeleteService, &api.DeleteServiceRequest{Service: "billing"}, errs.NotFound, "service")
 	})
 
 	in("bad input", func(w namingFixture) {
@@ -210,10 +209,10 @@ func TestDiscovery(t *testing.T) {
 			"ports.name": {Ports: []api.Port{{Name: "a", Port: 1}, {Name: "A", Port: 2}}}, "weight": {Weight: &below}, "checks.type": {Checks: []api.Check{{Type: "ftp"}}},
 			"addresses": {Addresses: []string{"a b"}}, "port": {Port: 70000}, "id": {ID: "a\n"},
 		} {
-			refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x", InstanceSpec: spec}}}, errs.InvalidArgument, field)
+			requireRejected(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x", InstanceSpec: spec}}}, errs.InvalidArgument, field)
 		}
-		refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x", InstanceSpec: api.InstanceSpec{Metadata: many}}}}, errs.TooLarge, "metadata")
-		refused(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x"}, {Service: "-"}}}, errs.InvalidArgument, "instances[1].service")
+		requireRejected(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x", InstanceSpec: api.InstanceSpec{Metadata: many}}}}, errs.TooLarge, "metadata")
+		requireRejected(w, &api.Register, &api.RegisterRequest{Instances: []api.Registration{{Service: "x"}, {Service: "-"}}}, errs.InvalidArgument, "instances[1].service")
 		require.Empty(w, w.ids("x", api.Filter{}), "one that is refused refuses all")
 	})
 
@@ -233,10 +232,10 @@ func TestDiscovery(t *testing.T) {
 		changes := call(w, &api.GetHistory, &api.HistoryRequest{Service: "batch"}).Changes
 		require.Equal(w, "check ttl: disk full", changes[1].Reason)
 		require.Equal(w, "registered", changes[2].Status)
-		refused(w, &api.Report, &api.ReportRequest{Service: "batch", ID: "none", Status: api.Passing}, errs.RegisterAgain, "")
+		requireRejected(w, &api.Report, &api.ReportRequest{Service: "batch", ID: "none", Status: api.Passing}, errs.RegisterAgain, "")
 	})
 
-	// Servers ask the instances, and the status follows with its reason.
+	// Servers probe the instances, and update the status and its reason.
 	in("active checks", func(w namingFixture) {
 		var broken atomic.Bool
 		server := loopback.Server(w, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
@@ -265,7 +264,7 @@ func TestDiscovery(t *testing.T) {
 		require.Equal(w, "check http: HTTP 500", call(w, &api.GetHistory, &api.HistoryRequest{Service: "asked"}).Changes[0].Reason)
 	})
 
-	// Too few healthy instances: callers get the last good list, but for what was deregistered.
+	// With too few healthy instances, callers get the last good list without the deregistered ones.
 	in("protection", func(w namingFixture) {
 		call(w, &api.SetService, &api.SetServiceRequest{Service: "vital", ServiceSpec: api.ServiceSpec{Protect: 0.6}})
 		report := func(id, status string) {
@@ -311,7 +310,8 @@ func TestDiscovery(t *testing.T) {
 	})
 }
 
-// A thousand rapid changes end in the right list, with few notices, and a follower that has the list gets none.
+// A thousand rapid changes cause few notifications and end in the correct list. A watcher that is up to
+// date is not notified.
 func TestDiscoveryWatchCoalescesRapidChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startNaming(t)

@@ -11,8 +11,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// Instances that live without heartbeats are there after a restart as they were, with what their
-// checks said last, as a Consul agent keeps its services. Those that were deregistered are not.
+// Instances without heartbeats survive a restart with their last check results, as the services of a
+// Consul agent do. Deregistered instances do not return.
 func TestInstancesWithoutHeartbeatsOutliveARestart(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startNaming(t)

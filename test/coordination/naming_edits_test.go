@@ -17,8 +17,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// A decision that has matched no instance for 7 days goes, and one that matches stays.
-func TestDecisionsWithoutInstancesGo(t *testing.T) {
+// An override that has matched no instance for 7 days is deleted, and one that matches is kept.
+func TestUnusedOverridesExpire(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		clk := fakeclock.New(time.Time{})
 		sw := startSwitchWith(t, localswitch.Options{Clock: clk})

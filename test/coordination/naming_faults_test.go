@@ -39,15 +39,16 @@ func newCable(t *testing.T, to string) *cable {
 	return &cable{link, ln.Addr().String()}
 }
 
-// disturbSent does something to all that the first node sends, whoever has opened the connection.
-func (c *namingCluster) disturbSent(fault func(*cable, faultproxy.Direction)) {
+// injectOutboundFault applies a fault to everything that the first node sends, regardless of which side
+// opened the connection.
+func (c *namingCluster) injectOutboundFault(fault func(*cable, faultproxy.Direction)) {
 	for other := 1; other < len(c.nodes); other++ {
 		fault(c.cables[0][other], faultproxy.Out)
 		fault(c.cables[other][0], faultproxy.Back)
 	}
 }
 
-func (c *namingCluster) cutBetween(a int, others ...int) {
+func (c *namingCluster) partition(a int, others ...int) {
 	for _, b := range others {
 		c.cables[a][b].Cut()
 		c.cables[b][a].Cut()
@@ -68,7 +69,7 @@ func (c *namingCluster) deregister(i int, service, id string) {
 	require.NoError(c.t, err)
 }
 
-// listIDs gives the healthy instances that a node lists, in order.
+// listIDs returns the IDs of the healthy instances that a node lists, in order.
 func (c *namingCluster) listIDs(i int, service string) (ids []string) {
 	list, err := c.service(i).Query(c.t.Context(), &api.QueryRequest{Service: service, Filter: api.Filter{Healthy: true}})
 	if err != nil {
@@ -117,7 +118,7 @@ func (c *namingCluster) forbidReturn(i int, service, id string) {
 	}()
 }
 
-// withoutExpiry keeps instances without heartbeats, so that none goes but by a deregistration.
+// withoutExpiry keeps instances that miss their heartbeats, so that only a deregistration removes them.
 func withoutExpiry(cfg *configs.Config) {
 	cfg.Naming.UnhealthyAfter, cfg.Naming.RemoveAfter, cfg.Naming.LostAfter = time.Hour, time.Hour, time.Hour
 }
@@ -130,14 +131,14 @@ func TestNodesAgreeAfterNetworkFaults(t *testing.T) {
 		begin    func(*namingCluster)
 		together []int // the nodes that still get each other's changes
 	}{
-		{"split in two", func(c *namingCluster) { c.cutBetween(0, 1, 2) }, []int{1, 2}},
-		{"split in three", func(c *namingCluster) { c.cutBetween(0, 1, 2); c.cutBetween(1, 2) }, nil},
-		{"two meet only over the third", func(c *namingCluster) { c.cutBetween(0, 1) }, []int{0, 1, 2}},
-		{"bytes pass one way", func(c *namingCluster) { c.disturbSent((*cable).Stall) }, []int{1, 2}},
+		{"split in two", func(c *namingCluster) { c.partition(0, 1, 2) }, []int{1, 2}},
+		{"split in three", func(c *namingCluster) { c.partition(0, 1, 2); c.partition(1, 2) }, nil},
+		{"two meet only over the third", func(c *namingCluster) { c.partition(0, 1) }, []int{0, 1, 2}},
+		{"bytes pass one way", func(c *namingCluster) { c.injectOutboundFault((*cable).Stall) }, []int{1, 2}},
 		{"connections open one way", func(c *namingCluster) { c.cables[1][0].Cut(); c.cables[2][0].Cut() }, []int{1, 2}},
-		{"garbage", func(c *namingCluster) { c.disturbSent((*cable).Garble) }, []int{1, 2}},
+		{"garbage", func(c *namingCluster) { c.injectOutboundFault((*cable).Garble) }, []int{1, 2}},
 		{"slow peer", func(c *namingCluster) {
-			c.disturbSent(func(link *cable, d faultproxy.Direction) { link.Delay(d, 500*time.Millisecond) })
+			c.injectOutboundFault(func(link *cable, d faultproxy.Direction) { link.Delay(d, 500*time.Millisecond) })
 		}, []int{0, 1, 2}},
 	} {
 		virtual.Run(t, fault.name, func(t *testing.T) {
@@ -176,16 +177,16 @@ func TestNodesAgreeAfterNetworkFaults(t *testing.T) {
 	}
 }
 
-// The instances of a node that is cut off for long are hidden. They return with it, but for those that
-// it has deregistered meanwhile.
-func TestLostNodeReturns(t *testing.T) {
+// The instances of a node that is partitioned for long are hidden. They return with the node, except for
+// those that it has deregistered meanwhile.
+func TestPartitionedNodeReturnsWithItsInstances(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t, withoutExpiry, func(cfg *configs.Config) { cfg.Naming.LostAfter = 3 * time.Second })
 		c.register(0, "far", "web", "ends", "returns")
 		c.register(1, "near", "web", "stays")
 		c.awaitEverywhere("web", "ends", "returns", "stays")
 
-		c.cutBetween(0, 1, 2)
+		c.partition(0, 1, 2)
 		c.deregister(0, "web", "ends")
 		c.forbidReturn(0, "web", "ends")
 		wait.For(t, "the lost node's instances are hidden", func() bool { return slices.Equal(c.listIDs(1, "web"), []string{"stays"}) })
@@ -196,9 +197,10 @@ func TestLostNodeReturns(t *testing.T) {
 	})
 }
 
-// A pulled cable closes no connection. The client's instances end by their silence, and it keeps the list
-// that it has. With the cable back it registers again, but not what it has withdrawn meanwhile.
-func TestClientWithPulledCable(t *testing.T) {
+// The network drops a client's packets without closing its connection. The client's instances expire, and
+// it keeps its cached list. After the partition it registers again all instances that it has not
+// withdrawn.
+func TestClientRecoversFromSilentPartition(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t, func(cfg *configs.Config) {
 			cfg.Naming.HeartbeatInterval, cfg.Naming.UnhealthyAfter, cfg.Naming.RemoveAfter = 100*time.Millisecond, time.Second, 2*time.Second
@@ -238,8 +240,9 @@ func TestClientWithPulledCable(t *testing.T) {
 	})
 }
 
-// An instance without heartbeats is deregistered on one side of a cut, and then registered as before on the other.
-func TestRegistrationBeatsAnEndBeyondACut(t *testing.T) {
+// An instance without heartbeats is deregistered on one side of a partition, and then registered
+// unchanged on the other.
+func TestLaterRegistrationWinsAfterAPartition(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t, withoutExpiry)
 		register := func() string {
@@ -252,7 +255,7 @@ func TestRegistrationBeatsAnEndBeyondACut(t *testing.T) {
 		first := register()
 		c.awaitEverywhere("web", "p")
 
-		c.cutBetween(0, 1, 2)
+		c.partition(0, 1, 2)
 		c.deregister(1, "web", "p")
 		wait.For(t, "the node notices the cut", func() bool { return register() != first })
 

@@ -12,8 +12,8 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-// Prometheus takes status 200, this type, and a list without null. Its targets go when the list is
-// empty, and stay when the answer is an error.
+// Prometheus requires status 200, this content type, and a list without null. It drops its targets if the
+// list is empty, and keeps them if the response is an error.
 func TestTargetsForPrometheus(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		sw := startSwitch(t)

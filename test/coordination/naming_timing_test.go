@@ -40,8 +40,8 @@ func TestInstanceLivesOnlyWhileItSendsHeartbeats(t *testing.T) {
 		require.Equal(t, "alive", w.ids("web", api.Filter{}), "after 32 s")
 		beat(12)
 
-		refused(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "unknown"}, errs.RegisterAgain, "client")
-		refused(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "silent"}, errs.RegisterAgain, "client")
+		requireRejected(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "unknown"}, errs.RegisterAgain, "client")
+		requireRejected(w, &api.Heartbeat, &api.HeartbeatRequest{Client: "silent"}, errs.RegisterAgain, "client")
 		call(w, &api.Register, registration("silent", "web", "silent"))
 		require.Contains(t, w.ids("web", api.Filter{Healthy: true}), "silent")
 	})
@@ -115,7 +115,7 @@ func TestNodeCopiesTheRegistryAfterMissedChangesAndAfterARestart(t *testing.T) {
 		c.awaitEverywhere("web", "removed")
 
 		// The changes of another service push those of web out of the peers' change logs.
-		c.cutBetween(0, 1, 2)
+		c.partition(0, 1, 2)
 		c.register(1, "provider", "web", "added")
 		c.deregister(1, "web", "removed")
 		for i := range 2 * changesKept {

@@ -47,8 +47,8 @@ func TestStoredChecksRejectOptionsThatTheyCannotKeep(t *testing.T) {
 		persistent := withChecks("web", check)
 		persistent.Instances[0].Persistent = true
 
-		refused(w, &api.Register, persistent, errs.InvalidArgument, "checks")
-		refused(w, &api.SetService, &api.SetServiceRequest{Service: "web", ServiceSpec: api.ServiceSpec{Check: &check}}, errs.InvalidArgument, "check")
+		requireRejected(w, &api.Register, persistent, errs.InvalidArgument, "checks")
+		requireRejected(w, &api.SetService, &api.SetServiceRequest{Service: "web", ServiceSpec: api.ServiceSpec{Check: &check}}, errs.InvalidArgument, "check")
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startWrites checks that acknowledged writes are durable, and that a retry takes effect once. Every write
-// has its own key, so the key's version tells how often it was applied.
+// startWrites checks that acknowledged writes are durable, and that a retry takes effect once. Every
+// write has its own key, so the key's version is the number of times it was applied.
 func startWrites(w *workload) (check func()) {
 	var acknowledged table[int64] // for a write of the SDK, the time at which it last dialled
 	for member := range anyNode + 1 {

@@ -298,7 +298,7 @@ func (a *acked) add(key, value string) {
 	a.mu.Unlock()
 }
 
-// everywhere checks that every node has every acknowledged value in its own state.
+// requireOnAllNodes checks that every node has every acknowledged value in its own state.
 func (a *acked) requireOnAllNodes(c *cluster) {
 	c.t.Helper()
 	a.mu.Lock()

@@ -46,7 +46,7 @@ func requireOutput(t *testing.T, doors []string, input, line string, words ...st
 	return out
 }
 
-// goesOn runs a command until the test ends, with its output in a file.
+// runInBackground runs a command until the test ends, with its output in a file.
 func runInBackground(t *testing.T, door, line string) (out func() string) {
 	t.Helper()
 	bin, err := exec.LookPath("etcdctl")

@@ -158,7 +158,7 @@ func (h *history) count() (reads, writes int) {
 	return len(h.ops) - writes, writes
 }
 
-// linearizable stops the clients and checks what they saw.
+// requireLinearizable stops the clients and checks what they saw.
 func (h *history) requireLinearizable(t *testing.T) {
 	t.Helper()
 	wait.For(t, "more than 20 reads and 20 writes", func() bool {
@@ -189,7 +189,7 @@ func withoutUnseenWrites(ops []porcupine.Operation) []porcupine.Operation {
 	return slices.DeleteFunc(ops, func(o porcupine.Operation) bool { return o.Return == never && !seen[o.Input.(registerIn).value] })
 }
 
-// turningPoint prints the operations around the first one that cannot be explained.
+// describeViolation prints the operations around the first one that cannot be explained.
 func describeViolation(ops []porcupine.Operation) string {
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	n := sort.Search(len(ops), func(n int) bool {

@@ -12,7 +12,7 @@ import (
 	"nekoq/test/release"
 )
 
-// oldestKept is the first commit whose logs and state files every later version reads.
+// oldestSupportedCommit is the first commit whose logs and state files every later version reads.
 const oldestSupportedCommit = "09eb363df34934406848a36d859ab3b860263a00"
 
 // TestRollingUpgrade upgrades a cluster node by node from oldestSupportedCommit to the current build. At

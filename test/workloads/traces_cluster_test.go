@@ -30,7 +30,7 @@ import (
 // member is a node of a cluster.
 type member struct{ *site }
 
-// untilAnswered repeats a call until it succeeds with exactly these nodes missing.
+// awaitResponse repeats a call until it succeeds with exactly these nodes missing.
 func awaitResponse[Q, A any](m *member, token string, call *operation.Call[Q, A], q *Q, missing ...string) (a *A) {
 	m.t.Helper()
 	c := m.connect(token)

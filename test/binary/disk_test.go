@@ -91,7 +91,7 @@ type load struct {
 }
 
 // counts returns the number of acknowledged writes, and of those rejected with the given code.
-func (l *load) counts(code errs.Code) (acknowledged, refused int) {
+func (l *load) counts(code errs.Code) (acknowledged, rejected int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.count, l.errors[code]

@@ -150,7 +150,7 @@ func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 	}
 }
 
-func TestSecuringAClusterKeepsAuthentication(t *testing.T) {
+func TestSecuredClusterCannotDisableAuthentication(t *testing.T) {
 	t.Parallel()
 	c, ctx := startInsecureCluster(t, 1), t.Context()
 	_, err := client.Call(ctx, c.c, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})

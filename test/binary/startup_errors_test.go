@@ -128,7 +128,7 @@ func TestWipedNodeCannotReuseItsID(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Services can be disabled individually, and a dependency on a disabled service is reported.
+// Services can be disabled individually. /readyz and requests to a disabled service name the setting.
 func TestDisabledServices(t *testing.T) {
 	t.Parallel()
 	for _, service := range []string{"numgen", "warehouse"} {

@@ -24,21 +24,21 @@ type restartableServer struct {
 	here atomic.Pointer[localswitch.Switch]
 }
 
-func (p *restartableServer) open(t *testing.T) {
-	p.here.Store(startSwitch(t, func(c *configs.Config) { c.Naming.HeartbeatInterval = 100 * time.Millisecond }))
+func (srv *restartableServer) open(t *testing.T) {
+	srv.here.Store(startSwitch(t, func(c *configs.Config) { c.Naming.HeartbeatInterval = 100 * time.Millisecond }))
 }
 
-func (p *restartableServer) close(t *testing.T) {
-	if sw := p.here.Swap(nil); sw != nil {
+func (srv *restartableServer) close(t *testing.T) {
+	if sw := srv.here.Swap(nil); sw != nil {
 		require.NoError(t, sw.Stop(context.Background()))
 	}
 }
 
-func (p *restartableServer) client(t *testing.T, name, cache string) *client.Client {
+func (srv *restartableServer) client(t *testing.T, name, cache string) *client.Client {
 	c, err := client.New(client.Config{
 		Endpoints: []string{"place"}, Name: name, BackoffMax: 50 * time.Millisecond, Naming: client.NamingConfig{CacheDir: cache},
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
-			if sw := p.here.Load(); sw != nil {
+			if sw := srv.here.Load(); sw != nil {
 				return sw.App().Dial(ctx)
 			}
 			return nil, errors.New("nobody is there")
@@ -65,10 +65,10 @@ func awaitInstances(t *testing.T, w *client.InstanceWatch, instances int) *clien
 // Providers register again with a server that has lost their instances.
 func TestDiscoveryClientsSurviveAServerOutage(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var p restartableServer
-		p.open(t)
-		defer p.close(t)
-		shop, user, cache := p.client(t, "shop", ""), p.client(t, "user", t.TempDir()), t.TempDir()
+		var srv restartableServer
+		srv.open(t)
+		defer srv.close(t)
+		shop, user, cache := srv.client(t, "shop", ""), srv.client(t, "user", t.TempDir()), t.TempDir()
 
 		offered, err := shop.Naming().Register(t.Context(), client.Registration{Service: "Shop", InstanceSpec: client.InstanceSpec{Port: 8080, Tags: []string{"v1"}}})
 		require.NoError(t, err)
@@ -76,22 +76,22 @@ func TestDiscoveryClientsSurviveAServerOutage(t *testing.T) {
 		w, err := user.Naming().Watch("shop", client.InstanceFilter{Tags: []string{"v1"}})
 		require.NoError(t, err)
 		awaitInstances(t, w, 1)
-		saver := p.client(t, "saver", cache)
+		saver := srv.client(t, "saver", cache)
 		_, err = saver.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
 		require.NoError(t, err)
 
-		p.close(t)
+		srv.close(t)
 		wait.For(t, "both clients report the outage", func() bool { return w.Err() != nil && offered.Err() != nil })
 		now, err := user.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Tags: []string{"v1"}})
 		require.NoError(t, err)
 		require.Len(t, now.Instances, 1)
-		now, err = p.client(t, "later", cache).Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
+		now, err = srv.client(t, "later", cache).Naming().Resolve(t.Context(), "shop", client.InstanceFilter{})
 		require.NoError(t, err)
 		require.Equal(t, "127.0.0.1:8080", now.Instances[0].ID)
-		_, err = p.client(t, "stranger", "").Naming().Resolve(shortly(t), "shop", client.InstanceFilter{})
+		_, err = srv.client(t, "stranger", "").Naming().Resolve(shortly(t), "shop", client.InstanceFilter{})
 		require.ErrorContains(t, err, "nobody is there")
 
-		p.open(t)
+		srv.open(t)
 		awaitInstances(t, w, 1)
 		wait.For(t, "both clients recover", func() bool { return w.Err() == nil && offered.Err() == nil })
 
@@ -109,7 +109,7 @@ func TestDiscoveryClientsSurviveAServerOutage(t *testing.T) {
 		require.Error(t, offered.Update(t.Context(), func(*client.InstanceSpec) {}))
 
 		// Closing a client deregisters all its instances.
-		other := p.client(t, "other", "")
+		other := srv.client(t, "other", "")
 		for _, id := range []string{"a", "b"} {
 			_, err := other.Naming().Register(t.Context(), client.Registration{Service: "shop", InstanceSpec: client.InstanceSpec{ID: id, Tags: []string{"v1"}}})
 			require.NoError(t, err)
@@ -129,10 +129,10 @@ func shortly(t *testing.T) context.Context {
 
 func TestInvalidDiscoveryArgumentsAreRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		var p restartableServer
-		p.open(t)
-		defer p.close(t)
-		c := p.client(t, "c", "")
+		var srv restartableServer
+		srv.open(t)
+		defer srv.close(t)
+		c := srv.client(t, "c", "")
 		_, err := c.Naming().Watch("a service", client.InstanceFilter{})
 		require.ErrorContains(t, err, `"a service" is not valid`)
 		_, err = c.Naming().Resolve(t.Context(), "shop", client.InstanceFilter{Versions: "<>1"})

@@ -333,7 +333,7 @@ func TestInvalidReferences(t *testing.T) {
 	})
 }
 
-// The encoding artefacts of Windows editors are stripped from content on every write path.
+// Both publish and import strip a byte order mark and convert UTF-16 to UTF-8.
 func TestContentsAreStoredAsPlainText(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := startConfig(t)

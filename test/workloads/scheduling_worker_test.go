@@ -32,19 +32,19 @@ func (w *jobSite) register(queue string, slots int) *manualWorker {
 	return &manualWorker{w, r.Worker}
 }
 
-func (h *manualWorker) poll(wait time.Duration, running []api.RunningRun, done ...api.DoneRun) *api.Polled {
-	h.t.Helper()
-	return call(h.jobSite, &api.Poll, &api.PollRequest{Worker: h.id, Wait: operation.Duration(wait), Running: running, Done: done})
+func (mw *manualWorker) poll(wait time.Duration, running []api.RunningRun, done ...api.DoneRun) *api.Polled {
+	mw.t.Helper()
+	return call(mw.jobSite, &api.Poll, &api.PollRequest{Worker: mw.id, Wait: operation.Duration(wait), Running: running, Done: done})
 }
 
-func (h *manualWorker) take() api.Assignment {
-	h.t.Helper()
+func (mw *manualWorker) take() api.Assignment {
+	mw.t.Helper()
 	for range 20 {
-		if p := h.poll(time.Second, nil); len(p.Runs) > 0 {
+		if p := mw.poll(time.Second, nil); len(p.Runs) > 0 {
 			return p.Runs[0]
 		}
 	}
-	h.t.Fatal("no run comes")
+	mw.t.Fatal("no run comes")
 	return api.Assignment{}
 }
 
@@ -98,28 +98,28 @@ func pollOfWorker(w *jobSite) {
 	spec := worker("poll")
 	spec.Target.Worker.Input, spec.Params = "{{.Params.a}}!", map[string]string{"a": "b"}
 	w.set("poll", spec)
-	h := w.register("poll", 2)
+	mw := w.register("poll", 2)
 	for range 3 {
 		call(w, &api.RunJob, &api.RunJobRequest{Job: "poll"})
 	}
-	first := h.take()
+	first := mw.take()
 	require.Equal(w.t, "b!", first.Input)
 	running := []api.RunningRun{{Run: first.Run, Token: first.Token, Progress: 40}}
-	second := h.poll(time.Second, running).Runs[0]
+	second := mw.poll(time.Second, running).Runs[0]
 	require.Equal(w.t, 40, call(w, &api.GetRun, &api.RunRequest{Run: first.Run}).Percent)
-	require.Empty(w.t, h.poll(50*time.Millisecond, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Runs, "it has two slots")
-	require.Equal(w.t, first, h.poll(0, []api.RunningRun{{Run: second.Run, Token: second.Token}}).Runs[0], "an answer was lost")
+	require.Empty(w.t, mw.poll(50*time.Millisecond, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Runs, "it has two slots")
+	require.Equal(w.t, first, mw.poll(0, []api.RunningRun{{Run: second.Run, Token: second.Token}}).Runs[0], "an answer was lost")
 
 	// A worker is notified when its run is killed. If the worker does not respond, the run ends anyway.
 	call(w, &api.KillRun, &api.KillRequest{Run: first.Run})
-	require.Equal(w.t, []string{first.Run}, h.poll(time.Second, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Cancel)
+	require.Equal(w.t, []string{first.Run}, mw.poll(time.Second, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Cancel)
 	ended := w.awaits(first.Run, func(r *api.Run) bool {
-		h.poll(0, append(running, api.RunningRun{Run: second.Run, Token: second.Token})) // keeps the lease
+		mw.poll(0, append(running, api.RunningRun{Run: second.Run, Token: second.Token})) // keeps the lease
 		return !r.Ended.IsZero()
 	})
 	require.Equal(w.t, api.Killed, ended.State)
 	require.Contains(w.t, ended.Reason, "did not answer")
-	require.Equal(w.t, "stale_token", h.poll(0, nil, doneWith(first)).Refused[0].Code)
+	require.Equal(w.t, "stale_token", mw.poll(0, nil, doneWith(first)).Refused[0].Code)
 }
 
 func goWorkers(w *jobSite) {
@@ -164,14 +164,14 @@ func broadcast(w *jobSite) {
 	w.set("all", spec)
 	workers := []*manualWorker{w.register("all", 1), w.register("all", 1), w.register("all", 1)}
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "all"}).ID
-	for i, h := range workers {
-		a := h.take()
+	for i, mw := range workers {
+		a := mw.take()
 		require.Equal(w.t, 3, a.Shards)
 		done := doneWith(a)
 		if i == 1 {
 			done.Outcome = api.Failed
 		}
-		h.poll(0, nil, done)
+		mw.poll(0, nil, done)
 	}
 	ended := w.ended(run)
 	require.Equal(w.t, api.Failed, ended.State)
@@ -188,11 +188,11 @@ func shards(w *jobSite) {
 	workers := []*manualWorker{w.register("shards", 1), w.register("shards", 1), w.register("shards", 1)}
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "shards"}).ID
 	var got []string
-	for i, h := range workers {
-		a := h.take()
+	for i, mw := range workers {
+		a := mw.take()
 		got = append(got, fmt.Sprint(a.Shard, " of ", a.Shards))
 		if i > 0 {
-			h.poll(0, nil, doneWith(a))
+			mw.poll(0, nil, doneWith(a))
 		}
 	}
 	slices.Sort(got)
@@ -207,15 +207,15 @@ func shards(w *jobSite) {
 
 func leavingWorker(w *jobSite) {
 	w.set("leave", worker("leave"))
-	h := w.register("leave", 5)
+	mw := w.register("leave", 5)
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "leave"}).ID
-	a := h.take()
-	call(w, &api.Poll, &api.PollRequest{Worker: h.id, Leaving: true, Running: []api.RunningRun{{Run: a.Run, Token: a.Token}}})
+	a := mw.take()
+	call(w, &api.Poll, &api.PollRequest{Worker: mw.id, Leaving: true, Running: []api.RunningRun{{Run: a.Run, Token: a.Token}}})
 	next := call(w, &api.RunJob, &api.RunJobRequest{Job: "leave"}).ID
-	h.poll(0, nil, doneWith(a))
+	mw.poll(0, nil, doneWith(a))
 	require.Equal(w.t, api.Succeeded, w.ended(run).State)
 	require.Equal(w.t, api.Waiting, call(w, &api.GetRun, &api.RunRequest{Run: next}).State)
-	call(w, &api.Leave, &api.WorkerRequest{Worker: h.id})
+	call(w, &api.Leave, &api.WorkerRequest{Worker: mw.id})
 	require.Equal(w.t, next, w.register("leave", 1).take().Run)
 }
 
@@ -224,13 +224,13 @@ func TestRedeliveryIsBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startJobs(t, func(c *configs.Config) { c.Scheduling.WorkerLease = time.Minute })
 		call(w, &api.SetJob, &api.SetJobRequest{Job: "a", JobSpec: worker("q")})
-		h := &manualWorker{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
+		mw := &manualWorker{w, call(w, &api.Register, &api.RegisterRequest{Queues: []string{"q"}}).Worker}
 		run := call(w, &api.RunJob, &api.RunJobRequest{Job: "a"}).ID
 
 		for delivery := range 30 {
-			require.EqualValues(t, 1+delivery/3, h.take().Attempt)
+			require.EqualValues(t, 1+delivery/3, mw.take().Attempt)
 		}
-		require.Empty(t, h.poll(0, nil).Runs)
+		require.Empty(t, mw.poll(0, nil).Runs)
 
 		lost := w.ended(run)
 		require.Equal(t, api.Lost, lost.State)

@@ -79,7 +79,7 @@ func (a *app) resolve(ctx context.Context, apps client.Apps, text string) (api.A
 		return ref, err
 	}
 
-	a.PrintsNoList = true
+	a.SuppressPartialListWarning = true
 	all, err := apps.List(ctx, "")
 	if err != nil && !errs.Has(err, errs.Forbidden) {
 		return ref, err

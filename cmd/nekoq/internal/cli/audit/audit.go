@@ -130,7 +130,7 @@ tampering even by an attacker who can write to every node's files.`,
 	cmd.Flags().StringVar(&req.Node, "node", "", "node whose copy to verify (default: the connected node)")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			result, err := client.Call(ctx, c, &api.Verify, &req)
 			err = a.PrintResponse(err, result, func(t *output.Table) {
 				if !result.OK {
@@ -167,7 +167,7 @@ func (a *app) auditExport() *cobra.Command {
 		if err := filter.parse(cmd.Flags()); err != nil {
 			return err
 		}
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			// After a reconnect, the export resumes after the last entry received.
 			lines, err := client.Watch(ctx, c, &api.Export, func() *api.ExportRequest { return &api.ExportRequest{Filter: filter.Filter, After: after} })
 			if err != nil {

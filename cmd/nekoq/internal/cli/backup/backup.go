@@ -277,7 +277,7 @@ func (a *app) backupSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "save [ID]", Short: "Write a backup to a node's backup directory now", Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 				return a.PrintResponse(err, f, func(t *output.Table) {
 					t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))

@@ -33,7 +33,7 @@ who has none at first. While authentication is disabled here, they are all allow
 			req.Token = strings.TrimSpace(string(text))
 		}
 
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			link, err := client.Call(ctx, c, &api.Attach, &req)
 			if err != nil {
 				return err

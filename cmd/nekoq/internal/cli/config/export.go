@@ -45,7 +45,7 @@ func (a *app) confClone() *cobra.Command {
 				return err
 			}
 
-			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				o, err := c.Conf().Clone(ctx, req)
 				if err != nil {
 					return err
@@ -72,7 +72,7 @@ func (a *app) confCompare() *cobra.Command {
 				return err
 			}
 
-			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Conf().Compare(ctx, req)
 				return a.PrintResponse(err, resp, func(t *output.Table) {
 					t.Row("KEY", "STATUS")

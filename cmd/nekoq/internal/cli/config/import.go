@@ -25,7 +25,7 @@ followed. Names that begin with a dot are skipped unless the manifest lists them
 			if err != nil {
 				return errs.New(errs.InvalidArgument, "cannot read the archive: %s", err)
 			}
-			return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				out, err := importer.Import(ctx, c.Conf(), req, parts, a.Progressf)
 				if err != nil {
 					return err

@@ -159,7 +159,7 @@ func (a *app) delete() *cobra.Command {
 				return err
 			})
 			if err == nil {
-				err = a.ForgetLogin(deleted.Token)
+				err = a.DeleteLogin(deleted.Token)
 			}
 			return a.PrintDeleted(args[0], err)
 		},

@@ -71,8 +71,8 @@ func (s *State) RunWithRetryingClient(fn func(ctx context.Context, c *client.Cli
 // slowTimeout is the request timeout for work that grows with the data, such as an import. --timeout overrides it.
 const slowTimeout = 10 * time.Minute
 
-// WithSlowClient is WithClient with the timeout raised to slowTimeout, unless --timeout was given.
-func (s *State) WithSlowClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
+// WithLongTimeout is WithClient with the timeout raised to slowTimeout, unless --timeout was given.
+func (s *State) WithLongTimeout(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
 	s.extendTimeout(cmd)
 	return s.WithClient(cmd, fn)
 }
@@ -164,7 +164,7 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	}
 
 	warnPartialList := sync.OnceFunc(func() {
-		if !s.PrintsNoList {
+		if !s.SuppressPartialListWarning {
 			s.Notef("the result is incomplete: items that you have no permission to read are omitted")
 		}
 	})

@@ -50,8 +50,8 @@ type State struct {
 	Timeout time.Duration
 	Offline bool // the command does not contact a server
 
-	// PrintsNoList omits the warning about filtered lists, for a command that lists only to look up a name.
-	PrintsNoList bool
+	// SuppressPartialListWarning omits the warning about filtered lists, for a command that lists only to look up a name.
+	SuppressPartialListWarning bool
 
 	context string              // --context
 	flags   contextfile.Context // the other connection flags

@@ -247,8 +247,8 @@ func (s *State) saveLogin(cluster, token string) error {
 	return datafile.SaveJSON(s.loginsFile(), logins)
 }
 
-// ForgetLogin removes a root token from the logins file.
-func (s *State) ForgetLogin(token string) error {
+// DeleteLogin removes a root token from the logins file.
+func (s *State) DeleteLogin(token string) error {
 	logins := s.readLogins()
 	before := len(logins)
 	maps.DeleteFunc(logins, func(_, stored string) bool { return stored == token })

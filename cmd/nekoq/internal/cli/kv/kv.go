@@ -260,7 +260,7 @@ func (a *app) kvDel() *cobra.Command {
 }
 
 func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dryRun bool, opts []client.KVOption) error {
-	return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+	return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 		d, err := c.KV().DeletePrefix(ctx, prefix, opts...)
 		if err != nil {
 			return err

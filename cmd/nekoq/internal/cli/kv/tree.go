@@ -83,7 +83,7 @@ func (a *app) kvCopy(move bool) *cobra.Command {
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.From, req.To = []byte(args[0]), []byte(args[1])
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			res, err := c.KV().Copy(ctx, req)
 			if err != nil {
 				return err

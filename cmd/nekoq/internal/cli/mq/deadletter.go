@@ -43,7 +43,7 @@ func (a *app) deadLetterRedrive() *cobra.Command {
 	group := addGroupFlag(cmd)
 	cmd.Flags().Float64Var(&req.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
 			count, err := c.MQ().Redrive(ctx, req)
 			return a.printMessageCount(err, count, "will be redelivered")
@@ -56,7 +56,7 @@ func (a *app) deadLetterDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete QUEUE [ID...]", Short: "Delete the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			resp, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
 			if err != nil {
 				return err

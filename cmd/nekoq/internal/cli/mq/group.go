@@ -126,7 +126,7 @@ func (a *app) mqPurge() *cobra.Command {
 	}
 	group := addGroupFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			count, err := c.MQ().Purge(ctx, args[0], *group)
 			return a.printMessageCount(err, count, "deleted")
 		})
@@ -157,7 +157,7 @@ topics create".`,
 			}
 		}
 
-		return a.WithSlowClient(cmd, func(ctx context.Context, c *client.Client) error {
+		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			req.Queue, req.Group, req.Topic = args[0], *group, args[1]
 			count, err := c.MQ().Seek(ctx, req)
 			return a.printMessageCount(err, count, "replayed or dropped")

@@ -38,7 +38,7 @@ Results cover all nodes; a warning on standard error names the nodes that did no
 }
 
 func (a *app) serviceNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	a.PrintsNoList = true
+	a.SuppressPartialListWarning = true
 	list, _ := c.Traces().Services(ctx, api.Period{Since: operation.Duration(24 * time.Hour)}) // completion has no way to report an error
 	for _, s := range list.Services {
 		if strings.HasPrefix(s.Name, prefix) && printable(s.Name) == s.Name && len(names) < invocation.MaxCompletions {

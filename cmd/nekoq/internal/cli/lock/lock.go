@@ -212,8 +212,8 @@ func (a *app) acquire(ctx context.Context, c *client.Client, kind *lockKind, f *
 	return nil, conflictErr(fmt.Sprintf(" and was not released within %s", f.wait))
 }
 
-// HeldJSON is the JSON output for an acquired lock or leadership.
-type HeldJSON struct {
+// AcquiredJSON is the JSON output for an acquired lock or leadership.
+type AcquiredJSON struct {
 	Name   string `json:"name"`
 	Holder string `json:"holder"`
 	Token  uint64 `json:"token"`
@@ -228,7 +228,7 @@ func (a *app) printAcquired(kind *lockKind, name, holder string, l *client.Lock,
 		w = a.Stderr
 	}
 	if a.Output == "json" {
-		return a.WriteJSONLine(w, HeldJSON{Name: name, Holder: holder, Token: l.Token, Lease: form.LeaseText(session.ID())})
+		return a.WriteJSONLine(w, AcquiredJSON{Name: name, Holder: holder, Token: l.Token, Lease: form.LeaseText(session.ID())})
 	}
 	if hasCommand {
 		_, err := fmt.Fprintf(w, "nekoq: acquired %s %s with token %d\n", kind.noun, name, l.Token)

@@ -24,7 +24,7 @@ func (s *Service) submitInBatches(ctx context.Context, kind command.Kind, verb s
 			return moved, nil
 		}
 
-		part, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, kind, next)
+		part, _, err := replica.SubmitFor[table.BatchResult](ctx, s.replica, kind, next)
 		if err != nil {
 			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
 		}
@@ -77,7 +77,7 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 	}
 	moved := &api.Moved{}
 	for {
-		part, _, err := replica.SubmitFor[table.Sought](ctx, s.replica, table.KindSeek, &seek)
+		part, _, err := replica.SubmitFor[table.SeekResult](ctx, s.replica, table.KindSeek, &seek)
 		if err != nil && moved.Messages == 0 {
 			return nil, withProgress(err, skipped, "skipped", "repeat the request for the replay")
 		}
@@ -116,7 +116,7 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 
 // Redrive delivers dead letters again.
 func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Moved, error) {
-	redrive := table.Redrive{Queue: req.Queue, Group: req.Group, Most: table.MaxPublish}
+	redrive := table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish}
 	if req.Message != nil {
 		if len(req.IDs) != 1 {
 			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").With(errs.Detail{Field: "message"})
@@ -133,15 +133,15 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 
 	var pause time.Duration
 	if req.Rate > 0 { // ten batches per second, or single messages at lower rates
-		redrive.Most = uint64(max(req.Rate/10, 1))
-		pause = time.Duration(float64(redrive.Most) / req.Rate * float64(time.Second))
+		redrive.Limit = uint64(max(req.Rate/10, 1))
+		pause = time.Duration(float64(redrive.Limit) / req.Rate * float64(time.Second))
 	}
 	return s.moveDead(ctx, &redrive, req.IDs, pause)
 }
 
 // DropDead deletes dead letters.
 func (s *Service) DropDead(ctx context.Context, req *api.DropDeadRequest) (*api.Moved, error) {
-	return s.moveDead(ctx, &table.Redrive{Queue: req.Queue, Group: req.Group, Most: table.MaxPublish, Drop: true}, req.IDs, 0)
+	return s.moveDead(ctx, &table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish, Drop: true}, req.IDs, 0)
 }
 
 // moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all that exist now.
@@ -176,12 +176,12 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs [
 			total = g.Dead
 		}
 	}
-	batchSize := redrive.Most
+	batchSize := redrive.Limit
 	return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
 		if done >= total {
 			return nil
 		}
-		redrive.Most = min(batchSize, total-done)
+		redrive.Limit = min(batchSize, total-done)
 		return redrive
 	}, pause)
 }

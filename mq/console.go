@@ -91,7 +91,7 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 
 	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
 		more := true
-		err = table.ScanMessages(view, g.Number, nil, func(_ []byte, w table.Waiter) bool {
+		err = table.ScanMessages(view, g.Number, nil, func(_ []byte, w table.QueuedMessage) bool {
 			if more = q.Go([]byte(g.Queue)); !more {
 				return false
 			}

@@ -91,7 +91,7 @@ func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Field
 func (s *Service) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_, _, err := replica.SubmitFor[table.Moved](replica.AsNode(ctx, "mq"), s.replica, kind, payload)
+	_, _, err := replica.SubmitFor[table.BatchResult](replica.AsNode(ctx, "mq"), s.replica, kind, payload)
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("mq: failed to process delayed and expired messages; will retry", "error", err)
 	}

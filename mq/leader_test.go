@@ -40,7 +40,7 @@ func TestLeaderLoopBecomesIdle(t *testing.T) {
 	publish := table.Publish{Topic: "orders", Messages: [][]byte{table.EncodeMessage(&table.Message{Key: "a"})}}
 	apply(table.KindPublish, publish.Encode())
 	for _, name := range []string{"deleted", "kept"} {
-		apply(table.KindTake, record.Encode(&table.Take{Queue: name, Workers: []table.Worker{{Most: 1, MostBytes: 1}}}))
+		apply(table.KindTake, record.Encode(&table.Take{Queue: name, Workers: []table.Worker{{MaxMessages: 1, MaxBytes: 1}}}))
 	}
 	apply(table.KindDeleteQueue, record.Encode(&table.Named{Name: "deleted"}))
 	// The lease clock goes on until all holds are over, and stands still then.

@@ -84,7 +84,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 	}
 
 	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
-	err = table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.Waiter) bool {
+	err = table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.QueuedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt(bytes.Clone(key))
 			return false
@@ -109,16 +109,16 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 }
 
 // toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.
-func toAPIQueuedMessage(w *table.Waiter) (*api.Message, error) {
+func toAPIQueuedMessage(w *table.QueuedMessage) (*api.Message, error) {
 	message, err := toAPIMessage(w.ID, &w.Entry, w.Message)
 	if err != nil || w.Hold == nil {
 		return message, err
 	}
-	message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.Past)
+	message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.History)
 	if !w.Held {
 		return message, nil
 	}
-	message.Holder = &api.Holder{Member: w.Hold.Member, Since: fromUnixMillis(w.Hold.Since), Left: operation.Duration(duration(w.Left)), Resting: w.Hold.Resting}
+	message.Holder = &api.Holder{Member: w.Hold.Member, Since: fromUnixMillis(w.Hold.Since), Left: operation.Duration(duration(w.Left)), Resting: w.Hold.Requeued}
 	return message, nil
 }
 
@@ -183,7 +183,7 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
 			return false
 		}
-		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.Past), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
+		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.History), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
 		if matchesQuery(req.Query, message) {
 			list.Messages = append(list.Messages, *message)
 		}
@@ -217,7 +217,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 	}
 
 	list, visible := &api.MessageList{Messages: []api.Message{}}, auth.SightOf(ctx, "mq", "topic")
-	scanErr := table.ScanDelayed(view, from, func(id table.ID, d table.Delay) bool {
+	scanErr := table.ScanDelayed(view, from, func(id table.ID, d table.DelayedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) {
 			list.GoOnAt([]byte(formatID(id)))
 			return false

@@ -38,8 +38,8 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 
 	list = &api.MessageList{Messages: []api.Message{}}
 	page := operation.Page{Limit: table.MaxPublish}
-	scanErr := table.ScanPrepared(view, from, func(id table.ID, p table.Preparation) bool {
-		if p.Topic != req.Topic || req.Producer != "" && p.Producer != req.Producer || req.Asked && p.Asked == 0 {
+	scanErr := table.ScanPrepared(view, from, func(id table.ID, p table.PreparedMessage) bool {
+		if p.Topic != req.Topic || req.Producer != "" && p.Producer != req.Producer || req.Asked && p.CheckBacks == 0 {
 			return true
 		}
 		if operation.IsPageFull(&page, list.Messages) {
@@ -50,7 +50,7 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 		if message, err = toAPIMessage(id, &table.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
 			return false
 		}
-		message.Asked, message.Producer = p.Asked, p.Producer
+		message.Asked, message.Producer = p.CheckBacks, p.Producer
 		list.Messages = append(list.Messages, *message)
 		return true
 	})

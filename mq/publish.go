@@ -228,13 +228,13 @@ func decodePublishResult(data []byte, messages int) (*api.Published, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &api.Published{IDs: make([]string, messages), Unrouted: uint64(len(stored.Unrouted)), Duplicates: len(stored.Twice), Revision: stored.Revision}
+	p := &api.Published{IDs: make([]string, messages), Unrouted: uint64(len(stored.Unrouted)), Duplicates: len(stored.Duplicates), Revision: stored.Revision}
 	for i := range p.IDs {
 		p.IDs[i] = formatID(table.ID{Revision: stored.Revision, Place: uint32(i)})
 	}
-	for _, duplicate := range stored.Twice {
-		p.IDs[duplicate.Place] = formatID(duplicate.As)
-		p.DuplicatesAt = append(p.DuplicatesAt, int(duplicate.Place))
+	for _, duplicate := range stored.Duplicates {
+		p.IDs[duplicate.Index] = formatID(duplicate.Original)
+		p.DuplicatesAt = append(p.DuplicatesAt, int(duplicate.Index))
 	}
 	for _, index := range stored.Unrouted {
 		p.UnroutedAt = append(p.UnroutedAt, int(index))
@@ -248,7 +248,7 @@ func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Move
 	if err != nil {
 		return nil, err
 	}
-	moved, _, err := replica.SubmitFor[table.Moved](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: req.Topic, IDs: ids})
+	moved, _, err := replica.SubmitFor[table.BatchResult](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: req.Topic, IDs: ids})
 	if err == nil && moved.Count == 0 {
 		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).With(errs.Detail{Field: "id", Value: req.ID})
 	}

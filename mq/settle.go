@@ -54,12 +54,12 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	s.settled.notify()
 
 	resp := &api.Settled{}
-	for _, rejected := range stored.Refused {
+	for _, rejected := range stored.Rejected {
 		code := errs.NotFound
-		if rejected.Why == table.Passed {
+		if rejected.Reason == table.Passed {
 			code = errs.StaleToken
 		}
-		resp.Refused = append(resp.Refused, api.Refused{Receipt: receipts[rejected.Place], Code: string(code)})
+		resp.Refused = append(resp.Refused, api.Refused{Receipt: receipts[rejected.Index], Code: string(code)})
 	}
 	if len(receipts) == 1 && len(resp.Refused) == 1 {
 		return nil, receiptError(errs.Code(resp.Refused[0].Code), receipts[0])

@@ -36,7 +36,7 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, e
 	}
 
 	w := &waiter{ctx: ctx, result: make(chan delivery, 1), worker: table.Worker{
-		Name: req.Member, Most: uint64(cmp.Or(req.Max, 1)), MostBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
+		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
 	if req.Wait > 0 {
 		w.deadline = s.clock.Now().Add(time.Duration(req.Wait))
@@ -106,7 +106,7 @@ type waiter struct {
 // delivery is the result of a waiter, which gets at most one.
 type delivery struct {
 	taken *table.Taken
-	slots []table.Slot
+	slots []table.Delivery
 	err   error
 }
 
@@ -405,7 +405,7 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 	defer view.Release()
 
 	reserved := false
-	err = table.ScanTaken(view, d.taken.Group, d.slots, func(slot table.Slot, entry *table.Entry, stored []byte) error {
+	err = table.ScanTaken(view, d.taken.Group, d.slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
 		// Reserve an estimate for the whole response in one step, so that the request can wait for the memory.
 		if len(stored)*len(d.slots) > memory.Small && !reserved {
 			if err := memory.Reserve(ctx, min(len(stored)*len(d.slots), max(len(stored), maxTakeBytes))); err != nil {

@@ -29,7 +29,7 @@ func ScanHolds(r state.Reader, group uint64, fn func(consumer string, unacknowle
 		if hold, err = record.Decode[Hold](row); err != nil {
 			return false
 		}
-		return fn(hold.Member, !hold.Acked && !hold.Resting && hold.timeLeft(now) > 0)
+		return fn(hold.Member, !hold.Acked && !hold.Requeued && hold.timeLeft(now) > 0)
 	})
 	return err
 }

@@ -96,7 +96,7 @@ func (b *broker) repeat(kind command.Kind, payload record.Fields) (count uint64,
 	b.t.Helper()
 	for more := true; more; commands++ {
 		data, written := b.do(kind, payload)
-		moved, err := record.Decode[Moved](data)
+		moved, err := record.Decode[BatchResult](data)
 		require.NoError(b.t, err)
 		count, more, largest = count+moved.Count, moved.More, max(largest, written)
 	}
@@ -105,7 +105,7 @@ func (b *broker) repeat(kind command.Kind, payload record.Fields) (count uint64,
 
 func (b *broker) take(group string) (receipts []Receipt) {
 	b.t.Helper()
-	data, _ := b.do(KindTake, &Take{Queue: "q", Group: group, Workers: []Worker{{Most: MaxTake, MostBytes: 1 << 30}}})
+	data, _ := b.do(KindTake, &Take{Queue: "q", Group: group, Workers: []Worker{{MaxMessages: MaxTake, MaxBytes: 1 << 30}}})
 	taken, err := record.Decode[Taken](data)
 	require.NoError(b.t, err)
 	for _, s := range taken.Slots {
@@ -155,7 +155,7 @@ func TestDeadLettersShareBodies(t *testing.T) {
 		},
 		"skipped by a take": func(b *broker, group string) int {
 			b.Now += 10_000
-			_, written := b.do(KindTake, &Take{Queue: "q", Group: group, Workers: []Worker{{Most: 1}}})
+			_, written := b.do(KindTake, &Take{Queue: "q", Group: group, Workers: []Worker{{MaxMessages: 1}}})
 			return written
 		},
 	} {
@@ -170,7 +170,7 @@ func TestDeadLettersShareBodies(t *testing.T) {
 			require.Equal(t, 2*groups, b.Rows(Dead))
 			require.Equal(t, [][]byte{body(large), body(large)}, b.deadLetters("7"))
 
-			count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "7", Most: maxRowsPerCommand})
+			count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "7", Limit: maxRowsPerCommand})
 			require.EqualValues(t, 2, count)
 			require.Less(t, written, large)
 			require.Equal(t, 2, b.Rows(Bodies))
@@ -251,7 +251,7 @@ func TestRowsOfVersion1StayWithinBudgets(t *testing.T) {
 	require.Less(t, b.drain(), state.CommandBudget+overshoot)
 	require.Equal(t, 72, b.Rows(Dead))
 
-	count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "0", Most: maxRowsPerCommand})
+	count, _, written := b.repeat(KindRedrive, &Redrive{Queue: "q", Group: "0", Limit: maxRowsPerCommand})
 	require.EqualValues(t, 72, count)
 	require.Less(t, written, state.CommandBudget+overshoot)
 	b.deleteAll()

@@ -11,7 +11,7 @@ type DeadLetter struct {
 	Reason   string
 	Time     uint64 // Unix milliseconds
 	Attempts uint64
-	Past     []Attempt
+	History  []Attempt
 	Priority uint64
 	Topic    string
 	Message  []byte // encoded by EncodeMessage; not stored here if Body is set
@@ -24,7 +24,7 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	c.String(&d.Reason)
 	c.Uint(&d.Time)
 	c.Uint(&d.Attempts)
-	record.List(c, &d.Past, record.Struct[Attempt])
+	record.List(c, &d.History, record.Struct[Attempt])
 	c.Uint(&d.Priority)
 	c.String(&d.Topic)
 	c.Bytes(&d.Message)
@@ -85,11 +85,11 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 		count.Dropped++
 	} else {
 		letter := DeadLetter{
-			Reason: reason, Time: wall, Attempts: hold.Attempts, Past: hold.Past, Priority: uint64(255 - at.rank), Topic: entry.Topic,
+			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: uint64(255 - at.rank), Topic: entry.Topic,
 			Sent: entry.Time,
 		}
-		if held && !hold.Resting && (len(hold.Past) == 0 || hold.Past[len(hold.Past)-1].Time != hold.Since) {
-			letter.Past = append(letter.Past, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
+		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
+			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
 		}
 		if err := putDead(tx, group, count, at.ID, &letter, entry); err != nil {
 			return err
@@ -160,7 +160,7 @@ func dropDead(tx *state.Tx, group uint64) (done bool, err error) {
 type Redrive struct {
 	Queue, Group string
 	IDs          []ID   // if empty, the dead letters with the lowest IDs are selected
-	Most         uint64 // maximum number of dead letters if IDs is empty
+	Limit        uint64 // maximum number of dead letters if IDs is empty
 	Message      []byte // replaces the message of a single dead letter; nil keeps it
 	Drop         bool   // delete the dead letters instead
 }
@@ -170,19 +170,19 @@ func (p *Redrive) Fields(c *record.Codec) {
 	c.String(&p.Queue)
 	c.String(&p.Group)
 	record.List(c, &p.IDs, record.Struct[ID])
-	c.Uint(&p.Most)
+	c.Uint(&p.Limit)
 	c.Bytes(&p.Message)
 	c.Bool(&p.Drop)
 }
 
-// Moved is the result of commands that move or delete many messages.
-type Moved struct {
+// BatchResult is the result of commands that move or delete many messages.
+type BatchResult struct {
 	Count uint64
 	More  bool // work remains; repeat the command
 }
 
 // Fields defines the stored encoding.
-func (m *Moved) Fields(c *record.Codec) {
+func (m *BatchResult) Fields(c *record.Codec) {
 	c.Uint(&m.Count)
 	c.Bool(&m.More)
 }
@@ -199,13 +199,13 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	ids, more := p.IDs, false
 	if len(ids) == 0 {
-		ids, more, err = oldestDead(tx, group.Number, min(p.Most, maxRowsPerCommand))
+		ids, more, err = oldestDead(tx, group.Number, min(p.Limit, maxRowsPerCommand))
 		if err != nil {
 			return nil, err
 		}
 	}
 	count := readCount(tx, group.Number)
-	moved := Moved{More: more}
+	moved := BatchResult{More: more}
 	for _, id := range ids {
 		if tx.OverBudget() {
 			moved.More = true

@@ -42,21 +42,21 @@ func remaining(deadline, now uint64) uint64 { return deadline - min(deadline, no
 
 // endAfter sets the deadline of a hold or a retry delay to duration milliseconds after now.
 func (h *Hold) endAfter(tx *state.Tx, now instant, duration uint64) {
-	h.Until = now.lease + leasetable.Slack + duration
+	h.LeaseDeadline = now.lease + leasetable.Slack + duration
 	if tx.Budgeted() {
-		h.Ends = now.wall + duration + responseGrace
+		h.WallDeadline = now.wall + duration + responseGrace
 	}
 }
 
 // timeLeft returns the milliseconds until the hold expires, or 0 if it has expired.
 func (h *Hold) timeLeft(now instant) uint64 {
-	return timer{leaseDeadline: h.Until, wallDeadline: h.Ends}.timeLeft(now)
+	return timer{leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline}.timeLeft(now)
 }
 
 // guaranteedTimeLeft is timeLeft without the safety margins: the time on which a consumer can rely.
 func (h *Hold) guaranteedTimeLeft(now instant) uint64 {
-	if h.Ends == 0 {
-		return remaining(h.Until, now.lease+leasetable.Slack)
+	if h.WallDeadline == 0 {
+		return remaining(h.LeaseDeadline, now.lease+leasetable.Slack)
 	}
 	return remaining(h.timeLeft(now), responseGrace)
 }

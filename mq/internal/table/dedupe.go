@@ -86,14 +86,14 @@ func preparedIDKey(topic uint64, id string) []byte {
 // producer then commits that ID like any other. The alias lets this commit succeed when the original has
 // already been published.
 type Alias struct {
-	As       ID // the published message; zero while the original is prepared, and after its rollback
+	Target   ID // the published message; zero while the original is prepared, and after its rollback
 	Producer string
 	Expires  uint64 // Unix milliseconds
 }
 
 // Fields defines the stored encoding.
 func (a *Alias) Fields(c *record.Codec) {
-	a.As.Fields(c)
+	a.Target.Fields(c)
 	c.String(&a.Producer)
 	c.Uint(&a.Expires)
 }
@@ -111,7 +111,7 @@ func putAlias(tx *state.Tx, topic uint64, id ID, producer string) error {
 
 	alias := Alias{Producer: producer, Expires: wallOf(tx) + PreparedFor}
 	if _, prepared := tx.Get(Prepared, id.append(nil)); !prepared {
-		alias.As = id
+		alias.Target = id
 	}
 	tx.Put(Aliases, key, record.Encode(&alias))
 	tx.Put(Due, dueKey(alias.Expires, dueAlias, key), nil)
@@ -120,19 +120,19 @@ func putAlias(tx *state.Tx, topic uint64, id ID, producer string) error {
 
 // resolveAliases points the aliases of committed messages to the IDs under which they were published.
 func resolveAliases(tx *state.Tx, topic uint64, committed []ID, result *Published) error {
-	duplicates := result.Twice
+	duplicates := result.Duplicates
 	for i, id := range committed {
 		publishedID := ID{result.Revision, uint32(i)}
-		if len(duplicates) > 0 && duplicates[0].Place == uint64(i) {
-			publishedID, duplicates = duplicates[0].As, duplicates[1:]
+		if len(duplicates) > 0 && duplicates[0].Index == uint64(i) {
+			publishedID, duplicates = duplicates[0].Original, duplicates[1:]
 		}
 
 		alias, present, err := readRow[Alias](tx, Aliases, bodyKey(topic, id))
 		if err != nil {
 			return err
 		}
-		if present && alias.As != publishedID {
-			alias.As = publishedID
+		if present && alias.Target != publishedID {
+			alias.Target = publishedID
 			tx.Put(Aliases, bodyKey(topic, id), record.Encode(&alias))
 		}
 	}

@@ -23,7 +23,7 @@ func isDelayedFor(tx *state.Tx, owner uint64, id ID) bool {
 	return listed
 }
 
-func (d *Delay) subtractFrom(count *Count) {
+func (d *DelayedMessage) subtractFrom(count *Count) {
 	count.Delayed--
 	count.Bytes -= uint64(len(d.Message))
 	if d.Listed {
@@ -33,7 +33,7 @@ func (d *Delay) subtractFrom(count *Count) {
 
 // release removes a due or cancelled message from DelayedFor and from its owners' counters. It returns
 // the groups that were still waiting for it.
-func (d *Delay) release(tx *state.Tx, changed *countCache, id ID) (groups []uint64) {
+func (d *DelayedMessage) release(tx *state.Tx, changed *countCache, id ID) (groups []uint64) {
 	owners := d.Groups
 	if d.Listed {
 		owners = append(slices.Clip(owners), d.Number)
@@ -61,7 +61,7 @@ func (d *Delay) release(tx *state.Tx, changed *countCache, id ID) (groups []uint
 // dropDelayed drops a delayed message from one group. If no other group waits for it, the message is
 // deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id ID) error {
-	d, present, err := readRow[Delay](tx, Delayed, id.append(nil))
+	d, present, err := readRow[DelayedMessage](tx, Delayed, id.append(nil))
 	if err != nil {
 		return err
 	}

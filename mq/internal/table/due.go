@@ -49,22 +49,22 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 	return at, ok
 }
 
-// Come is the payload of KindCome, which fires the timers that are due at Now, the leader's time in Unix
+// FireTimers is the payload of KindCome, which fires the timers that are due at Now, the leader's time in Unix
 // milliseconds.
-type Come struct{ Now uint64 }
+type FireTimers struct{ Now uint64 }
 
 // Fields defines the stored encoding.
-func (c *Come) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
+func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 
 func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Come](cmd.Payload)
+	p, err := record.Decode[FireTimers](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
 	due := dueRunner{tx: tx, cmd: cmd, now: p.Now}
 	var rows [][]byte
-	var moved Moved
+	var moved BatchResult
 	tx.Scan(Due, nil, dueKey(p.Now+1, 0, nil), func(k, _ []byte) bool {
 		if moved.More = len(rows) == maxRowsPerCommand; !moved.More {
 			rows = append(rows, k)
@@ -173,8 +173,8 @@ func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
 	return done
 }
 
-// Delay is a row of Delayed: a message that was routed and is not due yet.
-type Delay struct {
+// DelayedMessage is a row of Delayed: a message that was routed and is not due yet.
+type DelayedMessage struct {
 	At       uint64 // Unix milliseconds
 	Topic    string
 	Number   uint64 // topic number
@@ -187,7 +187,7 @@ type Delay struct {
 }
 
 // Fields defines the stored encoding.
-func (d *Delay) Fields(c *record.Codec) {
+func (d *DelayedMessage) Fields(c *record.Codec) {
 	c.Uint(&d.At)
 	c.String(&d.Topic)
 	c.Uint(&d.Number)
@@ -202,10 +202,10 @@ func (d *Delay) Fields(c *record.Codec) {
 }
 
 // ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
-func ScanDelayed(r state.Reader, from ID, fn func(id ID, d Delay) bool) (err error) {
+func ScanDelayed(r state.Reader, from ID, fn func(id ID, d DelayedMessage) bool) (err error) {
 	r.Scan(Delayed, from.append(nil), nil, func(k, v []byte) bool {
-		var delay Delay
-		delay, err = record.Decode[Delay](v)
+		var delay DelayedMessage
+		delay, err = record.Decode[DelayedMessage](v)
 		return err == nil && fn(readID(k), delay)
 	})
 	return err
@@ -218,7 +218,7 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 		return
 	}
 
-	d := Delay{
+	d := DelayedMessage{
 		At: p.due, Topic: m.topic, Number: p.topic.Number, Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy),
 		Priority: uint64(m.message.Priority), Message: m.bytes, Listed: listed,
 	}
@@ -239,7 +239,7 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 // deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
 // retained messages if its topic retains any.
 func (r *dueRunner) deliverDelayed(id ID) error {
-	d, present, err := readRow[Delay](r.tx, Delayed, id.append(nil))
+	d, present, err := readRow[DelayedMessage](r.tx, Delayed, id.append(nil))
 	if err != nil || !present {
 		return err
 	}
@@ -306,7 +306,7 @@ func (p *Cancel) Fields(c *record.Codec) {
 
 // checkCancelStep fails a cross-service transaction whose cancel step found no delayed message.
 func checkCancelStep(cmd *command.Command, result []byte) error {
-	moved, err := record.Decode[Moved](result)
+	moved, err := record.Decode[BatchResult](result)
 	if err == nil && moved.Count == 0 {
 		err = errs.New(errs.NotFound, "id: no such delayed message; it was already delivered or cancelled").With(errs.Detail{Field: "id"})
 	}
@@ -323,9 +323,9 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, notFound("topic", p.Topic)
 	}
 
-	var moved Moved
+	var moved BatchResult
 	for _, id := range p.IDs {
-		d, present, err := readRow[Delay](tx, Delayed, id.append(nil))
+		d, present, err := readRow[DelayedMessage](tx, Delayed, id.append(nil))
 		if err != nil {
 			return nil, err
 		}
@@ -363,7 +363,7 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	done, err := sweep(tx, cmd, p.Group)
-	return record.Encode(&Moved{More: !done}), err
+	return record.Encode(&BatchResult{More: !done}), err
 }
 
 // sweep dead-letters the messages of a group whose last delivery has timed out, and the expired messages

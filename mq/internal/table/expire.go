@@ -27,7 +27,7 @@ func (r *dueRunner) expire(key []byte) error {
 		return err
 	}
 	if held {
-		if left := hold.timeLeft(instantOf(r.tx)); left > 0 && !hold.Resting {
+		if left := hold.timeLeft(instantOf(r.tx)); left > 0 && !hold.Requeued {
 			r.tx.Put(Due, expiryKey(r.now+left, key), nil)
 			return nil
 		}

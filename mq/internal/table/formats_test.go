@@ -35,18 +35,18 @@ func TestFormats(t *testing.T) {
 		{Kind: KindBind, Payload: record.Encode(&Binding{Topic: "orders", Queue: "mail", Pattern: "order.*", Headers: map[string]string{"kind": "new"}, AnyHeader: yes})},
 		{Kind: KindSetGroup, Payload: record.Encode(&SetGroup{Queue: "mail", Name: "senders", Paused: new(bool)})},
 		{Kind: KindPublish, Payload: publish.Encode()},
-		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "mail", Group: "senders", Workers: []Worker{{Name: "one", Most: 2, MostBytes: 3000, HeldFor: 700}}})},
+		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "mail", Group: "senders", Workers: []Worker{{Name: "one", MaxMessages: 2, MaxBytes: 3000, HeldFor: 700}}})},
 		{Kind: KindSettle, Payload: record.Encode(&Settle{
 			Queue: "mail", Action: Reject, Delay: 5, Reason: "no address", Receipts: []Receipt{{Group: 5, Priority: 3, ID: first, Token: 9}},
 		})},
-		{Kind: KindRedrive, Payload: record.Encode(&Redrive{Queue: "mail", Group: "senders", IDs: []ID{first}, Most: 1, Message: message})},
+		{Kind: KindRedrive, Payload: record.Encode(&Redrive{Queue: "mail", Group: "senders", IDs: []ID{first}, Limit: 1, Message: message})},
 		{Kind: KindSeek, Payload: record.Encode(&Seek{Queue: "mail", Group: "senders", Topic: "orders", From: ID{1, 2}, Time: 3, Until: 100})},
 		{Kind: KindPurge, Payload: record.Encode(&Purge{Queue: "mail", Group: "senders", Topic: "orders", Before: ID{100, 1}, Time: 1 << 50})},
 		{Kind: KindPublish, Payload: late.Encode()},
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Topic: "orders", IDs: []ID{{14, 0}}})},
 		{Kind: KindPrepare, Payload: publish.Encode()},
 		{Kind: KindFinish, Payload: record.Encode(&Finish{Topic: "orders", Commit: true, IDs: []ID{{16, 0}}})},
-		{Kind: KindCome, Payload: record.Encode(&Come{Now: 1 << 50})},
+		{Kind: KindFireTimers, Payload: record.Encode(&FireTimers{Now: 1 << 50})},
 		{Kind: KindSweep, Payload: record.Encode(&Sweep{Group: 5})},
 		{Kind: KindUnbind, Payload: record.Encode(&Binding{Topic: "orders", Queue: "mail", Pattern: "order.*", Headers: map[string]string{"kind": "new"}, AnyHeader: yes})},
 		{Kind: KindDeleteGroup, Payload: record.Encode(&Named{Name: "mail", Group: "senders"})},
@@ -64,15 +64,15 @@ func TestFormats(t *testing.T) {
 		{Kind: KindSetQueue, Payload: record.Encode(&SetQueue{Name: "short", Spec: QueueSpec{TTL: 1}})},
 		{Kind: KindBind, Payload: record.Encode(&Binding{Topic: "orders", Queue: "short"})},
 		{Kind: KindPublish, Payload: publish.Encode()},
-		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "short", Workers: []Worker{{Most: 1}}})}, // a dead letter that refers to its body
-		{Kind: KindRedrive, Payload: record.Encode(&Redrive{Queue: "short", Most: 1})},
+		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "short", Workers: []Worker{{MaxMessages: 1}}})}, // a dead letter that refers to its body
+		{Kind: KindRedrive, Payload: record.Encode(&Redrive{Queue: "short", Limit: 1})},
 		{Kind: KindSetQueueV2, Payload: record.Encode(&SetQueueV2{SetQueue{Name: "short", Change: true, Spec: QueueSpec{
 			QueueOptions: QueueOptions{DeadMaxMessages: 1, DeadMaxBytes: 2000, DeadRetention: 3000},
 		}}})},
 		{Kind: KindPrepare, Payload: twice.Encode()}, // the second message is an alias
 		{Kind: KindPublish, Payload: late.Encode()},
-		{Kind: KindCome, Payload: record.Encode(&Come{Now: 1_800_000_042_000})},
-		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "short", Workers: []Worker{{Most: 1}}})},
+		{Kind: KindFireTimers, Payload: record.Encode(&FireTimers{Now: 1_800_000_042_000})},
+		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "short", Workers: []Worker{{MaxMessages: 1}}})},
 		{Kind: KindSetStream, Payload: record.Encode(&SetStream{Spec: TopicSpec{KeepAge: 90_000, KeepMessages: 5}, Stream: Stream{
 			Name: "BILLS", Subjects: []string{"bills.>"}, Retention: RetainWorkQueue, DiscardNew: true, MaxMessageSize: 1000, MaxConsumers: 2, Config: "{}",
 		}})},
@@ -81,7 +81,7 @@ func TestFormats(t *testing.T) {
 			Stream: "BILLS", Topic: 9, Name: "books:paid", Filters: []string{"bills.*"}, Start: ID{1, 2}, MaxAckPending: 3,
 			HeldFor: 400, BackOff: []uint64{400, 500}, MaxDeliveries: 6, OwnsQueue: true, Config: "{}",
 		}})},
-		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "books", Group: "paid", Workers: []Worker{{Most: 1}}})},
+		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "books", Group: "paid", Workers: []Worker{{MaxMessages: 1}}})},
 		{Kind: KindPurgeStream, Payload: record.Encode(&PurgeStream{Name: "BILLS", Filter: "bills.*", From: ID{1, 2}, Before: ID{100, 1}})},
 		{Kind: KindSetWebhookWithOptions, Payload: record.Encode(&SetWebhook{Queue: "calls", Webhook: Webhook{
 			URL: "http://shop", Secret: "s", PreviousSecret: "p", Headers: map[string]string{"Authorization": "a"}, Origin: "o", Rate: 120,

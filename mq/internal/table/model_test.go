@@ -212,14 +212,14 @@ func (q *modelQueue) catchUp() {
 }
 
 // take delivers the ready messages of the highest priority.
-func (q *modelQueue) take(limit int, token uint64) (slots []Slot) {
+func (q *modelQueue) take(limit int, token uint64) (slots []Delivery) {
 	ready := q.where(q.ready)
 	slices.SortStableFunc(ready, func(a, b *modelMessage) int { return cmp.Compare(b.priority, a.priority) })
 	for _, m := range ready[:min(limit, len(ready))] {
 		m.attempts++
 		m.token, m.until = token, *q.now+q.HeldFor+responseGrace
 		q.totals.Taken++
-		slots = append(slots, Slot{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
+		slots = append(slots, Delivery{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
 	}
 	return slots
 }

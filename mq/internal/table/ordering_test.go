@@ -68,7 +68,7 @@ func (q *orderedQueue) fill(messages, keys, batch int, delay uint64) {
 func (q *orderedQueue) take(limits ...uint64) Taken {
 	take := Take{Queue: "q"}
 	for _, limit := range limits {
-		take.Workers = append(take.Workers, Worker{Most: limit, MostBytes: 1 << 20})
+		take.Workers = append(take.Workers, Worker{MaxMessages: limit, MaxBytes: 1 << 20})
 	}
 	taken, err := record.Decode[Taken](q.do(KindTake, &take))
 	require.NoError(q.tb, err)
@@ -84,7 +84,7 @@ func receiptsOf(taken Taken) (receipts []Receipt) {
 
 func (q *orderedQueue) repeat(kind command.Kind, payload record.Fields) {
 	for more := true; more; {
-		moved, err := record.Decode[Moved](q.do(kind, payload))
+		moved, err := record.Decode[BatchResult](q.do(kind, payload))
 		require.NoError(q.tb, err)
 		more = moved.More
 	}
@@ -105,15 +105,15 @@ func TestTakeSkipsBlockedMessages(t *testing.T) {
 			q.fill(1, 1, 1, 0)
 			q.do(KindSettle, &Settle{Receipts: receiptsOf(q.take(1))})
 			q.Now++
-			q.repeat(KindCome, &Come{Now: q.Now})
+			q.repeat(KindFireTimers, &FireTimers{Now: q.Now})
 		},
 		"replayed": func(q *orderedQueue, n int) {
 			q.keep()
 			q.fill(n, keys, 100, 0)
 			q.repeat(KindPurge, &Purge{Queue: "q"})
-			for at := (Sought{More: true}); at.More; {
+			for at := (SeekResult{More: true}); at.More; {
 				var err error
-				at, err = record.Decode[Sought](q.do(KindSeek, &Seek{Queue: "q", Topic: "t", From: at.From, Until: at.Until}))
+				at, err = record.Decode[SeekResult](q.do(KindSeek, &Seek{Queue: "q", Topic: "t", From: at.From, Until: at.Until}))
 				require.NoError(q.tb, err)
 			}
 		},
@@ -169,24 +169,24 @@ func TestIndexKeepsOnlyLongBacklogs(t *testing.T) {
 }
 
 // expectTake returns what a take must deliver, from the rows alone.
-func (q *orderedQueue) expectTake(limits []uint64) (slots []Slot) {
+func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
 	view := q.View()
 	defer view.Release()
 	group, _ := ReadTopology(view).GetGroup("q", DefaultGroup)
 
-	var ready []Slot
+	var ready []Delivery
 	hashes, owners := map[ID]uint64{}, map[uint64]int{}
-	require.NoError(q.tb, ScanMessages(view, group.Number, nil, func(key []byte, w Waiter) bool {
+	require.NoError(q.tb, ScanMessages(view, group.Number, nil, func(key []byte, w QueuedMessage) bool {
 		if hashes[w.ID] = w.Order; w.Held {
 			owners[w.Order] = -1
 		} else if w.Expires == 0 || w.Expires > q.Now {
-			ready = append(ready, Slot{Priority: uint64(255 - readSlot(key).rank), ID: w.ID})
+			ready = append(ready, Delivery{Priority: uint64(255 - readSlot(key).rank), ID: w.ID})
 		}
 		return true
 	}))
 
 	for worker, limit := range limits {
-		ready = slices.DeleteFunc(ready, func(s Slot) bool {
+		ready = slices.DeleteFunc(ready, func(s Delivery) bool {
 			hash := hashes[s.ID]
 			if owner, busy := owners[hash]; limit == 0 || hash != 0 && busy && owner != worker {
 				return false
@@ -234,10 +234,10 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 				q.Now += 500
 				q.Apply(leasetable.KindStep, leasetable.EncodeStep(step, 500))
 				step++
-				q.do(KindCome, &Come{Now: q.Now})
+				q.do(KindFireTimers, &FireTimers{Now: q.Now})
 				q.do(KindSweep, &Sweep{Group: 2})
 			case n == 95:
-				q.Try(KindRedrive, record.Encode(&Redrive{Queue: "q", Most: 20}))
+				q.Try(KindRedrive, record.Encode(&Redrive{Queue: "q", Limit: 20}))
 			case n == 96:
 				q.do(KindSeek, &Seek{Queue: "q", Topic: "t", Time: q.Now - 2000})
 			case n == 97:

@@ -7,23 +7,23 @@ import (
 	"nekoq/services/state"
 )
 
-// Preparation is a row of Prepared: a message that is invisible to consumers until its producer commits it.
-type Preparation struct {
-	Topic    string
-	Producer string // the producer group, which is asked whether to commit or roll back
-	Time     uint64 // Unix milliseconds
-	Asked    uint64 // number of check-backs so far
-	Message  []byte
-	Number   uint64   // topic number; 0 before cluster version 2
-	Owners   []uint64 // the groups in which capacity is reserved, or else the topic
+// PreparedMessage is a row of Prepared: a message that is invisible to consumers until its producer commits it.
+type PreparedMessage struct {
+	Topic      string
+	Producer   string // the producer group, which is asked whether to commit or roll back
+	Time       uint64 // Unix milliseconds
+	CheckBacks uint64 // number of check-backs so far
+	Message    []byte
+	Number     uint64   // topic number; 0 before cluster version 2
+	Owners     []uint64 // the groups in which capacity is reserved, or else the topic
 }
 
 // Fields defines the stored encoding.
-func (p *Preparation) Fields(c *record.Codec) {
+func (p *PreparedMessage) Fields(c *record.Codec) {
 	c.String(&p.Topic)
 	c.String(&p.Producer)
 	c.Uint(&p.Time)
-	c.Uint(&p.Asked)
+	c.Uint(&p.CheckBacks)
 	c.Bytes(&p.Message)
 	if c.More(p.Number != 0) {
 		c.Uint(&p.Number)
@@ -32,7 +32,7 @@ func (p *Preparation) Fields(c *record.Codec) {
 }
 
 // unreserve releases the capacity that the message has reserved.
-func (p *Preparation) unreserve(tx *state.Tx, changed *countCache) {
+func (p *PreparedMessage) unreserve(tx *state.Tx, changed *countCache) {
 	for _, owner := range p.Owners {
 		if ownerExists(tx, owner) {
 			count := changed.get(tx, owner)
@@ -43,7 +43,7 @@ func (p *Preparation) unreserve(tx *state.Tx, changed *countCache) {
 }
 
 // remove deletes the rows of a prepared message.
-func (p *Preparation) remove(tx *state.Tx, id ID) error {
+func (p *PreparedMessage) remove(tx *state.Tx, id ID) error {
 	tx.DeleteFound(Prepared, id.append(nil))
 	if p.Number == 0 {
 		return nil
@@ -70,7 +70,7 @@ type phase struct {
 
 // finishItem is the prepared message or alias that one ID of a commit or rollback refers to.
 type finishItem struct {
-	Preparation
+	PreparedMessage
 	aliasOf ID // for an alias, the published message; otherwise zero
 }
 
@@ -91,10 +91,10 @@ func (p *phase) reserved(index int) []uint64 {
 }
 
 // ScanPrepared calls fn for each prepared message, starting at from, until fn returns false.
-func ScanPrepared(r state.Reader, from ID, fn func(id ID, p Preparation) bool) (err error) {
+func ScanPrepared(r state.Reader, from ID, fn func(id ID, p PreparedMessage) bool) (err error) {
 	r.Scan(Prepared, from.append(nil), nil, func(k, v []byte) bool {
-		var prepared Preparation
-		prepared, err = record.Decode[Preparation](v)
+		var prepared PreparedMessage
+		prepared, err = record.Decode[PreparedMessage](v)
 		return err == nil && fn(readID(k), prepared)
 	})
 	return err
@@ -115,7 +115,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	for i := range plan.messages {
 		m := &plan.messages[i]
 		key := m.id.append(nil)
-		row := Preparation{Topic: p.Topic, Producer: p.Producer, Time: plan.wall, Message: m.bytes}
+		row := PreparedMessage{Topic: p.Topic, Producer: p.Producer, Time: plan.wall, Message: m.bytes}
 		if tx.Budgeted() {
 			row.Number, row.Owners = plan.topic.Number, plan.owners(m)
 			if m.message.UniqueID != "" && plan.topic.DedupeWindow > 0 {
@@ -128,8 +128,8 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	if tx.Budgeted() {
 		plan.counts.write(tx, false)
-		for _, duplicate := range plan.result.Twice {
-			if err := putAlias(tx, plan.topic.Number, duplicate.As, p.Producer); err != nil {
+		for _, duplicate := range plan.result.Duplicates {
+			if err := putAlias(tx, plan.topic.Number, duplicate.Original, p.Producer); err != nil {
 				return nil, err
 			}
 		}
@@ -142,7 +142,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // the message.
 func (r *dueRunner) checkBack(id ID) error {
 	key := id.append(nil)
-	p, present, err := readRow[Preparation](r.tx, Prepared, key)
+	p, present, err := readRow[PreparedMessage](r.tx, Prepared, key)
 	if err != nil || !present {
 		return err
 	}
@@ -152,8 +152,8 @@ func (r *dueRunner) checkBack(id ID) error {
 	}
 
 	next := p.Time + PreparedFor
-	if p.Asked < MaxAsked {
-		p.Asked++
+	if p.CheckBacks < MaxAsked {
+		p.CheckBacks++
 		next = r.now + AskAfter
 		r.tx.Put(Prepared, key, record.Encode(&p))
 		r.tx.Emit(TopicAsked, []byte(p.Producer), nil)
@@ -206,17 +206,17 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]ID) {
 // readFinishItem resolves an ID of a commit or rollback to a prepared message or an alias. number is the
 // topic's number.
 func readFinishItem(r state.Reader, number uint64, topic string, id ID) (finishItem, error) {
-	p, present, err := readRow[Preparation](r, Prepared, id.append(nil))
+	p, present, err := readRow[PreparedMessage](r, Prepared, id.append(nil))
 	if err != nil || present && p.Topic == topic {
-		return finishItem{Preparation: p}, err
+		return finishItem{PreparedMessage: p}, err
 	}
 
 	alias, _, err := readRow[Alias](r, Aliases, bodyKey(number, id))
-	if err == nil && alias.As == (ID{}) {
+	if err == nil && alias.Target == (ID{}) {
 		err = errs.New(errs.NotFound, "ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days", id.Revision, id.Place, topic).
 			With(errs.Detail{Field: "ids"})
 	}
-	return finishItem{Preparation: Preparation{Producer: alias.Producer}, aliasOf: alias.As}, err
+	return finishItem{PreparedMessage: PreparedMessage{Producer: alias.Producer}, aliasOf: alias.Target}, err
 }
 
 // applyFinish commits or rolls back prepared messages of a topic. It rejects the whole command if a

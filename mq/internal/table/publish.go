@@ -52,23 +52,23 @@ func decodePublish(b []byte) (p Publish, err error) {
 type Published struct {
 	Revision uint64
 	Unrouted []uint64 // indexes of the messages that reached no queue
-	// Twice lists the duplicates: messages whose unique ID was published before.
-	Twice []Repeat
+	// Duplicates lists the duplicates: messages whose unique ID was published before.
+	Duplicates []Duplicate
 }
 
-// Repeat records that the message at index Place is a duplicate of the message As.
-type Repeat struct {
-	Place uint64
-	As    ID
+// Duplicate records that the message at index Place is a duplicate of the message As.
+type Duplicate struct {
+	Index    uint64
+	Original ID
 }
 
 // Fields defines the stored encoding.
 func (p *Published) Fields(c *record.Codec) {
 	c.Uint(&p.Revision)
 	record.List(c, &p.Unrouted, (*record.Codec).Uint)
-	record.List(c, &p.Twice, func(c *record.Codec, r *Repeat) {
-		c.Uint(&r.Place)
-		r.As.Fields(c)
+	record.List(c, &p.Duplicates, func(c *record.Codec, r *Duplicate) {
+		c.Uint(&r.Index)
+		r.Original.Fields(c)
 	})
 }
 
@@ -149,7 +149,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	targetCount := 0
 	for i, bytes := range p.Messages {
 		if original, aliased := phase.aliased(i); aliased {
-			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), original})
+			plan.result.Duplicates = append(plan.result.Duplicates, Duplicate{uint64(i), original})
 			continue
 		}
 
@@ -159,7 +159,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 			return nil, err
 		}
 		if original, duplicate := plan.findDuplicate(&m.message); duplicate {
-			plan.result.Twice = append(plan.result.Twice, Repeat{uint64(i), original})
+			plan.result.Duplicates = append(plan.result.Duplicates, Duplicate{uint64(i), original})
 			continue
 		}
 

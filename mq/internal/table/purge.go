@@ -52,7 +52,7 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		count.write(tx, group.Number)
 		auditBulkAction(tx, p.Queue, p.Group, "purge", before.Messages-count.Messages)
 	}
-	return record.Encode(&Moved{Count: before.Messages - count.Messages, More: more}), nil
+	return record.Encode(&BatchResult{Count: before.Messages - count.Messages, More: more}), nil
 }
 
 // dropFirst deletes messages from the head of each priority of a group while drop returns true, and skips
@@ -105,7 +105,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
-	return !hold.Resting && hold.timeLeft(instantOf(tx)) > 0
+	return !hold.Requeued && hold.timeLeft(instantOf(tx)) > 0
 }
 
 // dropMessage deletes a message and its hold, and counts the message as dropped. It returns the hold.
@@ -190,7 +190,7 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	}
 	hold, err := dropMessage(e.tx, count, v.key, &entry)
 	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
-		hold.Acked, hold.Past = true, nil
+		hold.Acked, hold.History = true, nil
 		e.tx.Put(Held, v.key, record.Encode(&hold))
 		e.tx.Put(Due, dueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckWindow, dueAckedHold, v.key), nil)
 	}
@@ -224,7 +224,7 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return false
 	})
 	if prefix == nil {
-		return record.Encode(&Moved{}), nil
+		return record.Encode(&BatchResult{}), nil
 	}
 
 	// Groups and topics are numbered from one sequence, so the same steps serve both: the ranges that do
@@ -246,14 +246,14 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	if !done || !deleteBatch(tx, Seen, prefix, end) || !deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
 		count.write(tx, number)
-		return record.Encode(&Moved{More: true}), nil
+		return record.Encode(&BatchResult{More: true}), nil
 	}
 
 	count.unscheduleDead(tx, number)
 	tx.Delete(Counts, prefix)
 	tx.DeleteFound(Leaving, prefix)
 	workIndexOf(tx).dropGroup(number)
-	return record.Encode(&Moved{More: true}), nil // Leaving may have more rows
+	return record.Encode(&BatchResult{More: true}), nil // Leaving may have more rows
 }
 
 // dropDeletedGroupMessages deletes a batch of a deleted group's messages, including held ones, and

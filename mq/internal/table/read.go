@@ -9,8 +9,8 @@ import (
 // GroupPrefix returns the key prefix of a group's rows, which is also the key of its TopicReady events.
 func GroupPrefix(group uint64) []byte { return groupPrefix(group) }
 
-// Waiter is a queued message with its delivery state, as ScanMessages returns it.
-type Waiter struct {
+// QueuedMessage is a queued message with its delivery state, as ScanMessages returns it.
+type QueuedMessage struct {
 	ID
 	Entry
 	Message []byte
@@ -21,7 +21,7 @@ type Waiter struct {
 
 // ScanMessages calls fn for each message of a group in delivery order, until fn returns false. It starts
 // at the key from, or at the first message if from is nil.
-func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte, msg Waiter) bool) (err error) {
+func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte, msg QueuedMessage) bool) (err error) {
 	prefix := groupPrefix(group)
 	if from == nil {
 		from = prefix
@@ -29,7 +29,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 
 	now := instantOf(r)
 	r.Scan(Messages, from, prefixEnd(prefix), func(k, v []byte) bool {
-		msg := Waiter{ID: readSlot(k).ID}
+		msg := QueuedMessage{ID: readSlot(k).ID}
 		if msg.Entry, err = decodeEntry(v); err != nil {
 			return false
 		}
@@ -65,7 +65,7 @@ func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 func IsHeld(r state.Reader, receipt Receipt) bool {
 	at := slot{rankOfPriority(receipt.Priority), receipt.ID}
 	hold, held, err := readRow[Hold](r, Held, at.key(receipt.Group))
-	return err == nil && held && hold.Token == receipt.Token && !hold.Resting && !hold.Acked
+	return err == nil && held && hold.Token == receipt.Token && !hold.Requeued && !hold.Acked
 }
 
 // HasPendingCleanup reports whether rows of deleted groups or topics remain for KindTrim to delete.
@@ -79,7 +79,7 @@ func HasPendingCleanup(r state.Reader) (pending bool) {
 
 // ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The
 // entry is valid until fn returns.
-func ScanTaken(r state.Reader, group uint64, slots []Slot, fn func(s Slot, e *Entry, message []byte) error) (err error) {
+func ScanTaken(r state.Reader, group uint64, slots []Delivery, fn func(s Delivery, e *Entry, message []byte) error) (err error) {
 	messages, bodies := sequentialReader{r: r, table: Messages}, sequentialReader{r: r, table: Bodies}
 	defer messages.close()
 	defer bodies.close()

@@ -38,7 +38,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		}
 		return true
 	})
-	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, d Delay) bool {
+	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, d DelayedMessage) bool {
 		for _, owner := range append(d.Groups, d.Number) {
 			_, listed := view.Get(DelayedFor, delayedKey(owner, id))
 			if listed || !d.Listed && owner != d.Number {
@@ -52,7 +52,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		of(readGroup(k)).DelayedListed++
 		return true
 	})
-	require.NoError(t, ScanPrepared(view, ID{}, func(_ ID, p Preparation) bool {
+	require.NoError(t, ScanPrepared(view, ID{}, func(_ ID, p PreparedMessage) bool {
 		for _, owner := range p.Owners {
 			of(owner).Prepared++
 			of(owner).PreparedBytes += uint64(len(p.Message))

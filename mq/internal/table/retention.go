@@ -159,8 +159,8 @@ func (s *Seek) Fields(c *record.Codec) {
 	c.Uint(&s.Until)
 }
 
-// Sought is the result of KindSeek. If More is set, the caller repeats the command with this From and Until.
-type Sought struct {
+// SeekResult is the result of KindSeek. If More is set, the caller repeats the command with this From and Until.
+type SeekResult struct {
 	Count uint64
 	From  ID
 	Until uint64
@@ -168,7 +168,7 @@ type Sought struct {
 }
 
 // Fields defines the stored encoding.
-func (s *Sought) Fields(c *record.Codec) {
+func (s *SeekResult) Fields(c *record.Codec) {
 	c.Uint(&s.Count)
 	s.From.Fields(c)
 	c.Uint(&s.Until)
@@ -235,7 +235,7 @@ type seekOp struct {
 	to     target
 	wall   uint64
 	count  Count
-	result Sought
+	result SeekResult
 }
 
 func (s *seekOp) run() error {

@@ -63,27 +63,27 @@ func (s *Settle) Fields(c *record.Codec) {
 }
 
 // Settled is the result of KindSettle. It lists the receipts that were rejected.
-type Settled struct{ Refused []Refusal }
+type Settled struct{ Rejected []Rejection }
 
-// Refusal is a rejected receipt. Place is its index in the request.
-type Refusal struct {
-	Place uint64
-	Why   Why
+// Rejection is a rejected receipt. Place is its index in the request.
+type Rejection struct {
+	Index  uint64
+	Reason RejectReason
 }
 
-// Why is the reason for rejecting a receipt.
-type Why uint8
+// RejectReason is the reason for rejecting a receipt.
+type RejectReason uint8
 
 const (
-	Gone   Why = iota // the message was acknowledged, expired or purged
-	Passed            // the message has since been requeued or redelivered
+	Gone   RejectReason = iota // the message was acknowledged, expired or purged
+	Passed                     // the message has since been requeued or redelivered
 )
 
 // Fields defines the stored encoding.
 func (s *Settled) Fields(c *record.Codec) {
-	record.List(c, &s.Refused, func(c *record.Codec, r *Refusal) {
-		c.Uint(&r.Place)
-		record.Uint(c, &r.Why)
+	record.List(c, &s.Rejected, func(c *record.Codec, r *Rejection) {
+		c.Uint(&r.Index)
+		record.Uint(c, &r.Reason)
 	})
 }
 
@@ -91,14 +91,14 @@ func (s *Settled) Fields(c *record.Codec) {
 // other data together with its acknowledgement must still hold the message.
 func checkSettleStep(_ *command.Command, result []byte) error {
 	settled, err := record.Decode[Settled](result)
-	if err != nil || len(settled.Refused) == 0 {
+	if err != nil || len(settled.Rejected) == 0 {
 		return err
 	}
-	first := settled.Refused[0]
-	if first.Why == Passed {
-		return errs.New(errs.StaleToken, "receipts: the message of receipt %d was redelivered to another consumer", first.Place+1).With(errs.Detail{Field: "receipts"})
+	first := settled.Rejected[0]
+	if first.Reason == Passed {
+		return errs.New(errs.StaleToken, "receipts: the message of receipt %d was redelivered to another consumer", first.Index+1).With(errs.Detail{Field: "receipts"})
 	}
-	return errs.New(errs.NotFound, "receipts: the message of receipt %d was already acknowledged, expired or purged", first.Place+1).With(errs.Detail{Field: "receipts"})
+	return errs.New(errs.NotFound, "receipts: the message of receipt %d was already acknowledged, expired or purged", first.Index+1).With(errs.Detail{Field: "receipts"})
 }
 
 func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -180,7 +180,7 @@ func (s *settleOp) run() (result Settled, _ error) {
 			return result, err
 		}
 		if !accepted {
-			result.Refused = append(result.Refused, Refusal{uint64(i), reason})
+			result.Rejected = append(result.Rejected, Rejection{uint64(i), reason})
 		}
 	}
 	s.stream.finish()
@@ -188,7 +188,7 @@ func (s *settleOp) run() (result Settled, _ error) {
 }
 
 // settle applies the command's action to one receipt. reason is meaningful only if accepted is false.
-func (s *settleOp) settle(r Receipt) (reason Why, accepted bool, err error) {
+func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err error) {
 	g := &s.group
 	if g.Number != r.Group {
 		*g, _ = topology(s.tx).GetGroupByNumber(r.Group)
@@ -202,7 +202,7 @@ func (s *settleOp) settle(r Receipt) (reason Why, accepted bool, err error) {
 	if hold == nil {
 		return Gone, false, err
 	}
-	if hold.Token != r.Token || hold.Resting {
+	if hold.Token != r.Token || hold.Requeued {
 		return Passed, false, nil
 	}
 	if hold.Acked {
@@ -300,7 +300,7 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	// After a broken connection, a consumer cannot know whether its acknowledgement arrived. Keep the
 	// hold until the consumer releases it, so that a repeated acknowledgement succeeds.
 	if topic != nil && topic.Level == ExactlyOnce {
-		hold.Acked, hold.Past = true, nil
+		hold.Acked, hold.History = true, nil
 		s.tx.Put(Held, key, record.Encode(hold))
 		s.tx.Put(Due, dueKey(s.wall+PreparedFor, dueAckedHold, key), nil)
 	}
@@ -329,9 +329,9 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold, wasHeld bool) {
 	}
 
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
-	prevUntil := hold.Until
-	hold.Until, hold.Ends = s.now.lease+leasetable.Slack+timeout, 0
-	if hold.Until < prevUntil && s.tx.Budgeted() { // waiting consumers would sleep until the old deadline
+	prevUntil := hold.LeaseDeadline
+	hold.LeaseDeadline, hold.WallDeadline = s.now.lease+leasetable.Slack+timeout, 0
+	if hold.LeaseDeadline < prevUntil && s.tx.Budgeted() { // waiting consumers would sleep until the old deadline
 		emitReady(s.tx, at.group)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
@@ -365,7 +365,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 
 // requeueAfter makes a held message deliverable again after delay milliseconds.
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
-	hold.Resting, hold.Until, hold.Ends = true, s.now.lease, 0
+	hold.Requeued, hold.LeaseDeadline, hold.WallDeadline = true, s.now.lease, 0
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}

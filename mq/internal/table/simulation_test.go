@@ -157,11 +157,11 @@ func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want Pu
 
 		switch first := slices.IndexFunc(earlier, same); {
 		case m.bytes == nil:
-			want.Twice = append(want.Twice, Repeat{uint64(i), m.id})
+			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), m.id})
 		case seen >= 0:
-			want.Twice = append(want.Twice, Repeat{uint64(i), s.seen[seen].id})
+			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), s.seen[seen].id})
 		case first >= 0:
-			want.Twice = append(want.Twice, Repeat{uint64(i), earlier[first].id})
+			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), earlier[first].id})
 		default:
 			m.id = ID{want.Revision, uint32(i)}
 			fresh = append(fresh, m)
@@ -219,7 +219,7 @@ func (s *simulation) publish(t *rapid.T) {
 
 func (s *simulation) cancel(t *rapid.T) {
 	id := recent(t, "message", s.returned)
-	moved := expect[Moved](t, s, KindCancel, record.Encode(&Cancel{Topic: "t", IDs: []ID{id}}), "")
+	moved := expect[BatchResult](t, s, KindCancel, record.Encode(&Cancel{Topic: "t", IDs: []ID{id}}), "")
 	require.Equal(t, s.delayed[id] != nil, moved.Count == 1)
 	if moved.Count == 0 {
 		return
@@ -240,8 +240,8 @@ func (s *simulation) prepare(t *rapid.T) {
 	for _, m := range fresh {
 		s.prepared[m.id], s.offered = m, append(s.offered, m.id)
 	}
-	for _, repeat := range result.Twice {
-		s.aliases[repeat.As], s.offered = repeat.As, append(s.offered, repeat.As)
+	for _, repeat := range result.Duplicates {
+		s.aliases[repeat.Original], s.offered = repeat.Original, append(s.offered, repeat.Original)
 	}
 }
 
@@ -269,8 +269,8 @@ func (s *simulation) finish(t *rapid.T) {
 		_, aliased := s.aliases[id]
 		if _, prepared := s.prepared[id]; prepared && aliased {
 			s.aliases[id] = ID{want.Revision, uint32(i)}
-			if at := slices.IndexFunc(want.Twice, func(r Repeat) bool { return r.Place == uint64(i) }); at >= 0 {
-				s.aliases[id] = want.Twice[at].As
+			if at := slices.IndexFunc(want.Duplicates, func(r Duplicate) bool { return r.Index == uint64(i) }); at >= 0 {
+				s.aliases[id] = want.Duplicates[at].Original
 			}
 			if !commit {
 				delete(s.aliases, id)
@@ -286,7 +286,7 @@ func (s *simulation) finish(t *rapid.T) {
 
 func (s *simulation) take(t *rapid.T) {
 	q, limit := s.queue(t), rapid.IntRange(1, 4).Draw(t, "limit")
-	taken := expect[Taken](t, s, KindTake, record.Encode(&Take{Queue: q.name, Workers: []Worker{{Most: uint64(limit), MostBytes: 1 << 20}}}), "")
+	taken := expect[Taken](t, s, KindTake, record.Encode(&Take{Queue: q.name, Workers: []Worker{{MaxMessages: uint64(limit), MaxBytes: 1 << 20}}}), "")
 	require.Equal(t, q.take(limit, taken.Token), taken.Slots)
 	for _, slot := range taken.Slots {
 		s.receipts[q.name] = append(s.receipts[q.name], Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token})
@@ -302,7 +302,7 @@ func (s *simulation) settle(t *rapid.T) {
 	}
 
 	settled := expect[Settled](t, s, KindSettle, record.Encode(&Settle{Action: action, Delay: delay, Receipts: []Receipt{receipt}}), "")
-	require.Equal(t, q.settle(receipt, action, delay), len(settled.Refused) == 0)
+	require.Equal(t, q.settle(receipt, action, delay), len(settled.Rejected) == 0)
 }
 
 func (s *simulation) purge(t *rapid.T) {
@@ -311,7 +311,7 @@ func (s *simulation) purge(t *rapid.T) {
 	for _, m := range purged {
 		q.drop(m)
 	}
-	require.Equal(t, Moved{Count: uint64(len(purged))}, expect[Moved](t, s, KindPurge, record.Encode(&Purge{Queue: q.name}), ""))
+	require.Equal(t, BatchResult{Count: uint64(len(purged))}, expect[BatchResult](t, s, KindPurge, record.Encode(&Purge{Queue: q.name}), ""))
 }
 
 func (s *simulation) seek(t *rapid.T) {
@@ -320,15 +320,15 @@ func (s *simulation) seek(t *rapid.T) {
 	}
 	q := s.queue(t)
 	moved, full := q.replay(s.kept)
-	got := expect[Sought](t, s, KindSeek, record.Encode(&Seek{Queue: q.name, Topic: "t"}), rejection(moved, full))
-	require.Equal(t, Moved{moved, full && moved > 0}, Moved{got.Count, got.More})
+	got := expect[SeekResult](t, s, KindSeek, record.Encode(&Seek{Queue: q.name, Topic: "t"}), rejection(moved, full))
+	require.Equal(t, BatchResult{moved, full && moved > 0}, BatchResult{got.Count, got.More})
 }
 
 func (s *simulation) redrive(t *rapid.T) {
 	q, drop := s.queue(t), oneOf(t, "delete", false, false, true)
 	moved, full := q.redrive(drop)
-	got := expect[Moved](t, s, KindRedrive, record.Encode(&Redrive{Queue: q.name, Most: maxRowsPerCommand, Drop: drop}), rejection(moved, full))
-	require.Equal(t, Moved{moved, full && moved > 0}, got)
+	got := expect[BatchResult](t, s, KindRedrive, record.Encode(&Redrive{Queue: q.name, Limit: maxRowsPerCommand, Drop: drop}), rejection(moved, full))
+	require.Equal(t, BatchResult{moved, full && moved > 0}, got)
 }
 
 // rejection is the code of a command that meets a full queue. After some progress the next one has it.
@@ -374,7 +374,7 @@ func (s *simulation) lead(t *rapid.T) {
 
 		switch {
 		case anyDue && due <= s.Now:
-			s.Apply(KindCome, record.Encode(&Come{Now: s.Now}))
+			s.Apply(KindFireTimers, record.Encode(&FireTimers{Now: s.Now}))
 		case leaving:
 			s.Apply(KindTrim, record.Encode(&Named{}))
 		case anyFinal && left == 0:
@@ -438,18 +438,18 @@ func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]ID {
 		return true
 	}
 
-	require.NoError(t, ScanMessages(view, group, nil, func(_ []byte, w Waiter) bool {
+	require.NoError(t, ScanMessages(view, group, nil, func(_ []byte, w QueuedMessage) bool {
 		switch {
 		case !w.Held:
 			return add("ready", w.ID)
-		case w.Hold.Resting:
+		case w.Hold.Requeued:
 			return add("resting", w.ID)
 		}
 		return add("in flight", w.ID)
 	}))
 	require.NoError(t, ScanDead(view, group, ID{}, func(id ID, _ DeadLetter) bool { return add("dead", id) }))
-	require.NoError(t, ScanPrepared(view, ID{}, func(id ID, _ Preparation) bool { return add("prepared", id) }))
-	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, _ Delay) bool {
+	require.NoError(t, ScanPrepared(view, ID{}, func(id ID, _ PreparedMessage) bool { return add("prepared", id) }))
+	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, _ DelayedMessage) bool {
 		_, waits := view.Get(DelayedFor, delayedKey(group, id))
 		return !waits || add("delayed", id)
 	}))

@@ -30,7 +30,7 @@ func filledStream(t *testing.T, retention Retention) *meter.Machine {
 }
 
 func takeFrom(t *testing.T, m *meter.Machine, queue string, limit uint64) (receipts []Receipt, written int) {
-	data, written := m.Apply(KindTake, record.Encode(&Take{Queue: queue, Workers: []Worker{{Most: limit, MostBytes: 1 << 20}}}))
+	data, written := m.Apply(KindTake, record.Encode(&Take{Queue: queue, Workers: []Worker{{MaxMessages: limit, MaxBytes: 1 << 20}}}))
 	taken, err := record.Decode[Taken](data)
 	require.NoError(t, err)
 	require.Len(t, taken.Slots, int(limit))

@@ -425,7 +425,7 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, notFound("stream", p.Name)
 	}
 
-	result := Sought{From: p.From}
+	result := SeekResult{From: p.From}
 	for scanned := 0; ; scanned++ {
 		id, found := s.next(result.From)
 		if !found || !id.less(p.Before) {

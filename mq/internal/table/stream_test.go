@@ -51,7 +51,7 @@ func TestReplayOfStreams(t *testing.T) {
 				s.add(KindSettle, randomSettle(r, uint64(len(s.cmds))))
 			case 8, 9:
 				s.pass(r.Uint64N(2000))
-				s.add(KindCome, &Come{Now: s.wall})
+				s.add(KindFireTimers, &FireTimers{Now: s.wall})
 			case 10:
 				s.add(KindPurgeStream, &PurgeStream{Name: "orders", Filter: "orders.eu.2", Before: ID{Revision: 1 << 40}})
 			}
@@ -75,14 +75,14 @@ func TestALongBacklogReachesANewConsumerInOrder(t *testing.T) {
 	}
 	s.addConsumer("work", ">", 0)
 	s.publish("orders", "new")
-	take := &Take{Queue: "work", Workers: []Worker{{Most: MaxTake, MostBytes: 1 << 20}}}
+	take := &Take{Queue: "work", Workers: []Worker{{MaxMessages: MaxTake, MaxBytes: 1 << 20}}}
 	s.add(KindTake, take)
-	s.add(KindCome, &Come{Now: s.wall})
+	s.add(KindFireTimers, &FireTimers{Now: s.wall})
 	s.add(KindTake, take)
 	s.add(KindTake, take)
 	results := replay.Check(t, register, s.cmds).Results
 
-	slots := func(fromEnd int) []Slot {
+	slots := func(fromEnd int) []Delivery {
 		taken, err := record.Decode[Taken](results[len(results)-fromEnd].Data)
 		require.NoError(t, err)
 		return taken.Slots

@@ -119,7 +119,7 @@ const (
 	KindRedrive       command.Kind = 0x5016
 	KindPurge         command.Kind = 0x5017
 	KindSeek          command.Kind = 0x5018
-	KindCome          command.Kind = 0x5020 // fires the timers that are due
+	KindFireTimers    command.Kind = 0x5020 // fires the timers that are due
 	KindSweep         command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
 	KindTrim          command.Kind = 0x5022 // deletes the rows of deleted groups and topics
 
@@ -218,7 +218,7 @@ func Register(reg *state.Registry) {
 		{KindRedrive, "mq_redrive", applyRedrive},
 		{KindPurge, "mq_purge", applyPurge},
 		{KindSeek, "mq_seek", applySeek},
-		{KindCome, "mq_come", applyDue},
+		{KindFireTimers, "mq_come", applyDue},
 		{KindSweep, "mq_sweep", applySweep},
 		{KindTrim, "mq_trim", applyTrim},
 	} {
@@ -228,7 +228,7 @@ func Register(reg *state.Registry) {
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", KindSetQueueV2)
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup, KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("single messages", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
-	reg.Unaudited("the leader's loop moves what is due", KindCome, KindSweep, KindTrim)
+	reg.Unaudited("the leader's loop moves what is due", KindFireTimers, KindSweep, KindTrim)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 

@@ -89,12 +89,12 @@ func live(seed uint64) []command.Command {
 			s.add(KindSettle, randomSettle(r, uint64(len(s.cmds))))
 		case 10:
 			s.pass(r.Uint64N(3000))
-			s.add(KindCome, &Come{Now: s.wall})
+			s.add(KindFireTimers, &FireTimers{Now: s.wall})
 		case 11:
 			s.addBytes(KindPrepare, randomPublish(r).Encode())
 			s.add(KindFinish, &Finish{Topic: "once", Commit: r.IntN(2) == 0, IDs: []ID{{Revision: uint64(len(s.cmds)) - 20 + r.Uint64N(20)}}})
 		case 12:
-			s.add(KindRedrive, &Redrive{Queue: queue, Group: group, Most: 2, Drop: r.IntN(3) == 0})
+			s.add(KindRedrive, &Redrive{Queue: queue, Group: group, Limit: 2, Drop: r.IntN(3) == 0})
 			s.add(KindSweep, &Sweep{Group: r.Uint64N(9)})
 		case 13:
 			if r.IntN(4) == 0 {
@@ -132,7 +132,7 @@ func randomPublish(r *rand.Rand) *Publish {
 func randomTake(r *rand.Rand, queue, group string) *Take {
 	t := &Take{Queue: queue, Group: group}
 	for range 1 + r.IntN(3) {
-		t.Workers = append(t.Workers, Worker{Name: "w", Most: r.Uint64N(6), MostBytes: 1 << 10, HeldFor: r.Uint64N(2) * 900})
+		t.Workers = append(t.Workers, Worker{Name: "w", MaxMessages: r.Uint64N(6), MaxBytes: 1 << 10, HeldFor: r.Uint64N(2) * 900})
 	}
 	return t
 }
@@ -158,7 +158,7 @@ func TestMessageLifecycle(t *testing.T) {
 	s.add(KindBind, &Binding{Topic: "orders", Queue: "mail", Pattern: "order.created"})
 	s.publish("orders", "order.created") // revision 5
 	s.publish("orders", "other")
-	take := &Take{Queue: "mail", Workers: []Worker{{Name: "one", Most: 10, MostBytes: 1 << 20}}}
+	take := &Take{Queue: "mail", Workers: []Worker{{Name: "one", MaxMessages: 10, MaxBytes: 1 << 20}}}
 	s.add(KindTake, take)
 	s.add(KindTake, take)
 	s.pass(5000)
@@ -179,6 +179,6 @@ func TestMessageLifecycle(t *testing.T) {
 	first, second, again := taken(6), taken(7), taken(len(results)-1)
 	require.Len(t, first.Slots, 1, "one copy, though two bindings match")
 	require.Empty(t, second.Slots)
-	require.Equal(t, []Slot{{ID: first.Slots[0].ID, Attempt: 2, HeldFor: 1000}}, again.Slots, "it comes again when its time is over")
+	require.Equal(t, []Delivery{{ID: first.Slots[0].ID, Attempt: 2, HeldFor: 1000}}, again.Slots, "it comes again when its time is over")
 	require.Greater(t, again.Token, first.Token)
 }

@@ -12,17 +12,17 @@ import (
 
 // Hold is a row of Held: the delivery state of a message that was delivered and is not yet finished.
 type Hold struct {
-	Token    uint64 // fencing token: the store revision of the take
-	Until    uint64 // deadline in lease-clock milliseconds
-	Attempts uint64
-	Member   string // name of the consumer
-	Resting  bool   // requeued by the consumer; deliverable again at the deadline
-	Final    bool   // this is the last allowed delivery
-	Order    uint64 // hash of the ordering key
-	Since    uint64 // delivery time in Unix milliseconds
-	Acked    bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
-	Past     []Attempt
-	Ends     uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only Until applies
+	Token         uint64 // fencing token: the store revision of the take
+	LeaseDeadline uint64 // deadline in lease-clock milliseconds
+	Attempts      uint64
+	Member        string // name of the consumer
+	Requeued      bool   // requeued by the consumer; deliverable again at the deadline
+	Final         bool   // this is the last allowed delivery
+	Order         uint64 // hash of the ordering key
+	Since         uint64 // delivery time in Unix milliseconds
+	Acked         bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
+	History       []Attempt
+	WallDeadline  uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only Until applies
 
 	// In a group with a Consumer, these are the group-wide sequence numbers of the message's latest and
 	// first delivery.
@@ -46,17 +46,17 @@ func (a *Attempt) Fields(c *record.Codec) {
 // Fields defines the stored encoding.
 func (h *Hold) Fields(c *record.Codec) {
 	c.Uint(&h.Token)
-	c.Uint(&h.Until)
+	c.Uint(&h.LeaseDeadline)
 	c.Uint(&h.Attempts)
 	c.String(&h.Member)
-	c.Bool(&h.Resting)
+	c.Bool(&h.Requeued)
 	c.Bool(&h.Final)
 	c.Uint(&h.Order)
 	c.Uint(&h.Since)
 	c.Bool(&h.Acked)
-	record.List(c, &h.Past, record.Struct[Attempt])
-	if c.More(h.Ends != 0 || h.Delivery != 0) {
-		c.Uint(&h.Ends)
+	record.List(c, &h.History, record.Struct[Attempt])
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0) {
+		c.Uint(&h.WallDeadline)
 	}
 	if c.More(h.Delivery != 0) {
 		c.Uint(&h.Delivery)
@@ -66,8 +66,8 @@ func (h *Hold) Fields(c *record.Codec) {
 
 // recordFailure adds the latest delivery to the history, which keeps the last MaxHistory attempts.
 func (h *Hold) recordFailure(reason string) {
-	h.Past = append(slices.Clone(h.Past), Attempt{Time: h.Since, Member: h.Member, Reason: reason})
-	h.Past = h.Past[max(0, len(h.Past)-MaxHistory):]
+	h.History = append(slices.Clone(h.History), Attempt{Time: h.Since, Member: h.Member, Reason: reason})
+	h.History = h.History[max(0, len(h.History)-MaxHistory):]
 }
 
 func readGroup(key []byte) uint64 { return uint64(binary.BigEndian.Uint32(key)) }
@@ -80,10 +80,10 @@ type Take struct {
 
 // Worker is one consumer's request within a Take.
 type Worker struct {
-	Name      string
-	Most      uint64 // maximum number of messages
-	MostBytes uint64 // maximum total size; the first message may exceed it
-	HeldFor   uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
+	Name        string
+	MaxMessages uint64 // maximum number of messages
+	MaxBytes    uint64 // maximum total size; the first message may exceed it
+	HeldFor     uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
 }
 
 // Fields defines the stored encoding.
@@ -92,8 +92,8 @@ func (t *Take) Fields(c *record.Codec) {
 	c.String(&t.Group)
 	record.List(c, &t.Workers, func(c *record.Codec, w *Worker) {
 		c.String(&w.Name)
-		c.Uint(&w.Most)
-		c.Uint(&w.MostBytes)
+		c.Uint(&w.MaxMessages)
+		c.Uint(&w.MaxBytes)
 		c.Uint(&w.HeldFor)
 	})
 }
@@ -104,11 +104,11 @@ type Taken struct {
 	Token  uint64
 	Paused bool
 	More   bool // the command hit a limit, so messages may remain for workers that got none
-	Slots  []Slot
+	Slots  []Delivery
 }
 
-// Slot describes one delivery of a take.
-type Slot struct {
+// Delivery describes one delivery of a take.
+type Delivery struct {
 	Priority uint64
 	ID       ID
 	Attempt  uint64 // 1 for the first delivery
@@ -122,7 +122,7 @@ func (t *Taken) Fields(c *record.Codec) {
 	c.Uint(&t.Token)
 	c.Bool(&t.Paused)
 	c.Bool(&t.More)
-	record.List(c, &t.Slots, func(c *record.Codec, s *Slot) {
+	record.List(c, &t.Slots, func(c *record.Codec, s *Delivery) {
 		c.Uint(&s.Priority)
 		s.ID.Fields(c)
 		c.Uint(&s.Attempt)
@@ -259,7 +259,7 @@ func (t *takeOp) run(workers []Worker) error {
 	}
 	for i := range workers {
 		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
-		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.Most, t.count.Messages-t.count.Held, MaxTake)))
+		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
 		if t.consumer != nil {
 			t.consumer.resume = nil
 		}
@@ -286,7 +286,7 @@ func (t *takeOp) overBudget() bool { return t.deadLettered >= maxRowsPerCommand 
 // serve delivers messages to the current worker, and reports whether any may remain for the next worker.
 func (t *takeOp) serve(worker uint64) (more bool, err error) {
 	for delivered := uint64(0); !t.overBudget(); {
-		if t.worker != nil && (delivered == t.worker.Most || len(t.taken.Slots) == MaxTake) {
+		if t.worker != nil && (delivered == t.worker.MaxMessages || len(t.taken.Slots) == MaxTake) {
 			return len(t.taken.Slots) < MaxTake, nil
 		}
 		at, row, ok := t.pick()
@@ -310,7 +310,7 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 		}
 
 		t.bytes += entry.Bytes
-		if t.worker == nil || delivered > 0 && t.bytes > t.worker.MostBytes {
+		if t.worker == nil || delivered > 0 && t.bytes > t.worker.MaxBytes {
 			t.work.free.Set(location{t.group, at}) // the cursor has moved past it, so the index must track it
 			return t.worker != nil, nil
 		}
@@ -347,13 +347,13 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 			return err
 		}
 	}
-	if redelivery && !hold.Resting {
+	if redelivery && !hold.Requeued {
 		hold.recordFailure("not acknowledged in time")
 	}
 
 	hold.Attempts++
 	t.recordDelivery(at, hold)
-	hold.Token, hold.Member, hold.Since, hold.Resting, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
+	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
 	timeout := t.ackTimeout(hold.Attempts)
 	hold.endAfter(t.tx, t.now, timeout)
 	hold.Final = hold.Attempts >= t.maxDeliveries()
@@ -369,7 +369,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 		t.count.Held++
 	}
 	t.count.Taken++
-	t.taken.Slots = append(t.taken.Slots, Slot{Priority: uint64(255 - at.rank), ID: at.ID, Attempt: hold.Attempts, Worker: worker, HeldFor: timeout})
+	t.taken.Slots = append(t.taken.Slots, Delivery{Priority: uint64(255 - at.rank), ID: at.ID, Attempt: hold.Attempts, Worker: worker, HeldFor: timeout})
 	return nil
 }
 

@@ -5,24 +5,24 @@ import (
 	"nekoq/services/state"
 )
 
-// Missed is a row of Unrouted. It counts a topic's messages that reached no queue, and has the time and
+// UnroutedStats is a row of Unrouted. It counts a topic's messages that reached no queue, and has the time and
 // key of the latest one.
-type Missed struct {
+type UnroutedStats struct {
 	Messages uint64
 	Time     uint64 // Unix milliseconds
 	Key      string
 }
 
 // Fields defines the stored encoding.
-func (m *Missed) Fields(c *record.Codec) {
+func (m *UnroutedStats) Fields(c *record.Codec) {
 	c.Uint(&m.Messages)
 	c.Uint(&m.Time)
 	c.String(&m.Key)
 }
 
 // ReadUnrouted returns the statistics of a topic's unrouted messages.
-func ReadUnrouted(r state.Reader, topic uint64) (Missed, error) {
-	m, _, err := readRow[Missed](r, Unrouted, topicKey(topic))
+func ReadUnrouted(r state.Reader, topic uint64) (UnroutedStats, error) {
+	m, _, err := readRow[UnroutedStats](r, Unrouted, topicKey(topic))
 	return m, err
 }
 

@@ -20,7 +20,7 @@ const expiryMargin = 1_000
 // payload is nil if even the first timers have to wait for cluster version 2.
 func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 	if v.ClusterVersion() >= 2 {
-		return KindCome, &Come{Now: now}
+		return KindFireTimers, &FireTimers{Now: now}
 	}
 
 	first, _ := NextDue(v)
@@ -57,9 +57,9 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 
 	switch {
 	case overAt == 0:
-		return KindCome, &Come{Now: now}
+		return KindFireTimers, &FireTimers{Now: now}
 	case overAt > first:
-		return KindCome, &Come{Now: overAt - 1}
+		return KindFireTimers, &FireTimers{Now: overAt - 1}
 	case sweepGroup != 0:
 		return KindSweep, &Sweep{Group: sweepGroup}
 	}
@@ -91,7 +91,7 @@ func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
 		entry, _ := decodeEntry(row) // the applier reports a damaged row
 		hold, held, _ := readRow[Hold](v, Held, k)
 		switch {
-		case held && hold.Until > clock:
+		case held && hold.LeaseDeadline > clock:
 			busy[entry.Order] = entry.Order != 0
 			return true
 		case held && hold.Final:

@@ -69,7 +69,7 @@ type timer struct {
 }
 
 func timerOf(at location, h *Hold) timer {
-	return timer{location: at, leaseDeadline: h.Until, wallDeadline: h.Ends, hash: h.Order, final: h.Final}
+	return timer{location: at, leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline, hash: h.Order, final: h.Final}
 }
 
 // merge extends t to cover next, if next belongs to the following message and has the same deadlines, and
@@ -199,7 +199,7 @@ func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
 	var t timer
 	w.timers.AscendHint(timerOf(at, h), func(found timer) bool {
 		t = found
-		wasHeld = t.group == at.group && t.leaseDeadline == h.Until && t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
+		wasHeld = t.group == at.group && t.leaseDeadline == h.LeaseDeadline && t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
 		return false
 	}, &w.timersHint)
 	if !wasHeld {

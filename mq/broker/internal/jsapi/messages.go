@@ -224,7 +224,7 @@ func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func
 	// Ignore the call's cancellation, so that a long purge does not stop halfway.
 	err = a.write(context.WithoutCancel(ctx), &change{needs, func(ctx context.Context) error {
 		for {
-			part, _, err := replica.SubmitFor[table.Sought](ctx, a.store, table.KindPurgeStream, purge)
+			part, _, err := replica.SubmitFor[table.SeekResult](ctx, a.store, table.KindPurgeStream, purge)
 			if removed += part.Count; err != nil || !part.More {
 				return err
 			}

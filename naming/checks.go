@@ -35,7 +35,7 @@ type checkTask struct {
 
 	// running prevents overlapping runs. The current run owns the fields below.
 	running       atomic.Bool
-	debouncer     check.Judge
+	debouncer     check.Debouncer
 	criticalSince time.Time // zero unless the check is critical
 }
 

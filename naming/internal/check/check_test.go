@@ -99,7 +99,7 @@ func TestRun(t *testing.T) {
 // flaps, the more passes it needs.
 func TestDebounceAndFlapDamping(t *testing.T) {
 	c := &api.Check{Passes: 1, Failures: 2}
-	j, now := Judge{Status: api.Passing}, time.Unix(0, 0)
+	j, now := Debouncer{Status: api.Passing}, time.Unix(0, 0)
 	add := func(status string) string {
 		now = now.Add(time.Second)
 		got, _, _ := j.Add(c, now, status, "")
@@ -126,7 +126,7 @@ func TestDebounceAndFlapDamping(t *testing.T) {
 
 func TestWarningPrecedesCritical(t *testing.T) {
 	c := &api.Check{Passes: 2, Failures: 3, CheckOptions: api.CheckOptions{WarnAfter: 2, Undamped: true}}
-	j := Judge{Status: api.Passing}
+	j := Debouncer{Status: api.Passing}
 	for range 5 { // flapping changes nothing
 		var got []string
 		for _, result := range []string{api.Critical, api.Critical, api.Passing, api.Critical, api.Critical, api.Critical, api.Passing, api.Passing} {

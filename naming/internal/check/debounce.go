@@ -7,9 +7,9 @@ import (
 	"nekoq/naming/api"
 )
 
-// Judge debounces the results of a check into a status. A flapping check needs extra consecutive passes
+// Debouncer debounces the results of a check into a status. A flapping check needs extra consecutive passes
 // before it is healthy again. A Judge is not safe for concurrent use.
-type Judge struct {
+type Debouncer struct {
 	Status   string
 	passes   int
 	failures int
@@ -27,7 +27,7 @@ const (
 
 // Add records the result of a probe, and returns the check's status and output. decided is false after a
 // failure that has reached no threshold yet; the previous result then still applies.
-func (j *Judge) Add(c *api.Check, now time.Time, status, output string) (result, message string, decided bool) {
+func (j *Debouncer) Add(c *api.Check, now time.Time, status, output string) (result, message string, decided bool) {
 	if status == api.Critical {
 		j.passes = 0
 		j.failures++
@@ -58,7 +58,7 @@ func (j *Judge) Add(c *api.Check, now time.Time, status, output string) (result,
 	return j.Status, output, true
 }
 
-func (j *Judge) setStatus(status string, now time.Time) {
+func (j *Debouncer) setStatus(status string, now time.Time) {
 	if j.Status != "" && j.Status != status {
 		j.changes = append(j.changes, now)
 	}
@@ -66,7 +66,7 @@ func (j *Judge) setStatus(status string, now time.Time) {
 }
 
 // recentChanges returns the number of status changes within flapWindow.
-func (j *Judge) recentChanges(now time.Time) int {
+func (j *Debouncer) recentChanges(now time.Time) int {
 	for len(j.changes) > 0 && now.Sub(j.changes[0]) > flapWindow {
 		j.changes = j.changes[1:]
 	}

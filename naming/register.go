@@ -120,7 +120,7 @@ func (s *Service) startTTLs(x *registry.Registering, kept []string) {
 // need this, because their next heartbeat asks the client to register again.
 func (s *Service) forceNewVersionsIfPartitioned(list []registry.Registering) {
 	neverExpires := func(x registry.Registering) bool { return x.Times.Remove == 0 }
-	if s.mesh == nil || !slices.ContainsFunc(list, neverExpires) || s.mesh.HearsAll() {
+	if s.mesh == nil || !slices.ContainsFunc(list, neverExpires) || s.mesh.FollowsAllPeers() {
 		return
 	}
 	for i, x := range list {
@@ -310,7 +310,7 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 // pushTombstones sends a deregistration to the peers, and waits briefly for one of them to acknowledge it.
 func (s *Service) pushTombstones(ctx context.Context, chunk []byte) {
 	if s.mesh != nil {
-		s.mesh.Tell(ctx, chunk)
+		s.mesh.Push(ctx, chunk)
 	}
 }
 

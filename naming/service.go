@@ -122,7 +122,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	})
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
-			Registry: s.registry, Peers: d.Peers, Clock: d.Clock, Logger: s.log, ReadyAfter: cfg.ReadyAfter, LostAfter: cfg.LostAfter, EndsKept: cfg.EndsKept,
+			Registry: s.registry, Peers: d.Peers, Clock: d.Clock, Logger: s.log, ReadyAfter: cfg.ReadyAfter, LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
 		})
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)

@@ -43,7 +43,7 @@ type Options struct {
 	ReadyAfter time.Duration
 	// LostAfter is the time without contact after which a node's instances are hidden. EndsKept is how
 	// long tombstones are kept.
-	LostAfter, EndsKept time.Duration
+	LostAfter, TombstoneRetention time.Duration
 }
 
 // The methods of the replication protocol, in the range reserved for peer calls.
@@ -150,7 +150,7 @@ func (m *Mesh) updateState(others []string, onNoCopy func()) {
 		m.markComplete("no other node has a copy")
 	}
 	// A node that is isolated for longer than tombstones are kept can miss removals for good.
-	if len(others) > 0 && m.isolatedSince.IsZero() && now.Sub(m.lastContact) > m.opts.EndsKept {
+	if len(others) > 0 && m.isolatedSince.IsZero() && now.Sub(m.lastContact) > m.opts.TombstoneRetention {
 		m.isolatedSince = m.lastContact
 		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return", "since", m.lastContact)
 	}
@@ -201,9 +201,9 @@ func (m *Mesh) followedPeers() []string {
 	return out
 }
 
-// Tell pushes a chunk to all peers, and waits up to ackTimeout for the first acknowledgement. Failures
+// Push pushes a chunk to all peers, and waits up to ackTimeout for the first acknowledgement. Failures
 // are ignored, because the change streams deliver the same entries.
-func (m *Mesh) Tell(ctx context.Context, chunk []byte) {
+func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 	others := m.opts.Peers.Others()
 	if len(chunk) == 0 || len(others) == 0 {
 		return
@@ -296,8 +296,8 @@ func (m *Mesh) keyOwnership(silence map[string]time.Duration) (owns func(key uin
 	}, liveHash
 }
 
-// HearsAll reports whether this node receives the changes of every peer. Silent packet loss takes 2 s to detect.
-func (m *Mesh) HearsAll() bool {
+// FollowsAllPeers reports whether this node receives the changes of every peer. Silent packet loss takes 2 s to detect.
+func (m *Mesh) FollowsAllPeers() bool {
 	followed := m.followedPeers()
 	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool {
 		return !slices.Contains(followed, id) || m.opts.Peers.Silence(id) > digestInterval

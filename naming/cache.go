@@ -42,7 +42,7 @@ type cachedResponse struct {
 	used          atomic.Bool
 }
 
-func cacheOf(n *registry.Name) *responseCache { return n.Kept.(*responseCache) }
+func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
 	return entry != nil && entry.resp != nil && entry.change == n.Change() && entry.epoch == s.registry.Epoch() && entry.directory == s.directory() &&
@@ -128,7 +128,7 @@ func areaOrRoot(area string) string {
 func (s *Service) nearestArea(n *registry.Name, lower string, areas []string, d *table.Directory) string {
 	i := -1
 	if n != nil {
-		i = s.registry.Level(n, areas)
+		i = s.registry.NearestArea(n, areas)
 	}
 	for j, area := range areas {
 		if i >= 0 && j >= i {

@@ -90,7 +90,7 @@ func routingHeaders(c *api.Check) map[string][]string {
 
 // restoreChecks applies restoreCheck to a registration. Its secrets come from the instance that it
 // replaces, or from the check of its service.
-func (s *Service) restoreChecks(x *registry.Registering) error {
+func (s *Service) restoreChecks(x *registry.Registration) error {
 	if !slices.ContainsFunc(x.Spec.Checks, hasRedactedSecrets) {
 		return nil
 	}

@@ -107,7 +107,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
 	s.eachCheckedService(d, func(area, lower string) {
 		name := s.registry.Find(lower)
-		next := checkPlan{epoch: s.registry.Epoch(), live: others.Live, directory: d}
+		next := checkPlan{epoch: s.registry.Epoch(), live: others.LiveHash, directory: d}
 		if name != nil {
 			next.change = name.Change()
 		}
@@ -152,7 +152,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 // ownsCheck reports whether this node runs a check. A loopback target can be reached only from
 // originNode, which received the registration. While that node is lost, ownsCheck sets spec.lostNode, and
 // another node fails the check.
-func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, others registry.Others) bool {
+func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, others registry.ClusterView) bool {
 	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.addr) {
 		if originNode == s.deps.NodeID {
 			return true
@@ -162,7 +162,7 @@ func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, ot
 		}
 		spec.lostNode = originNode
 	}
-	return others.Takes(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
+	return others.Owns(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
 }
 
 // eachCheckedService calls f once for each area and service that has checks.

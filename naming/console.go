@@ -61,7 +61,7 @@ func (s *Service) findServices(_ context.Context, q *console.Query) error {
 func (s *Service) findInstances(_ context.Context, q *console.Query) error {
 	d := s.directory()
 	for _, x := range s.registry.Summaries() {
-		lower := strings.ToLower(x.Title)
+		lower := strings.ToLower(x.DisplayName)
 		displayName, list := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
 		for i := range list {
 			if !q.Go([]byte(displayName)) {

@@ -84,7 +84,7 @@ func readChunks(path string) (chunks [][]byte, err error) {
 // that the file has not been merged, so it must not be overwritten before the node is ready.
 func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 	path := filepath.Join(s.deps.Folder, instancesFile)
-	written, failed := s.registry.ToSave(), false
+	written, failed := s.registry.SavedChanges(), false
 	var next, touched time.Time
 	ticker := s.clock.NewTicker(saveInterval)
 	defer ticker.Stop()
@@ -102,7 +102,7 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 			lastComplete = now
 		}
 
-		if changes := s.registry.ToSave(); changes != written {
+		if changes := s.registry.SavedChanges(); changes != written {
 			err := datafile.ReplaceFunc(path, s.writeChunks)
 			if err != nil && !failed {
 				s.log.Warn("cannot save the instances that need no heartbeats; they will be lost if all nodes restart", "file", path, "error", err)

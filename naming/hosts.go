@@ -89,7 +89,7 @@ var withheldToken = registry.Version{Clock: 1, Run: 1}.String()
 // registerForHost registers the instances of a host, and fills in their tokens. An agent repeats the
 // registrations of all its apps in one request, so a forbidden app is left out, and fails the request
 // only if no other remains.
-func (s *Service) registerForHost(ctx context.Context, host hostName, times api.Times, list []registry.Registering, out *api.Registered) error {
+func (s *Service) registerForHost(ctx context.Context, host hostName, times api.Times, list []registry.Registration, out *api.Registered) error {
 	for _, x := range list {
 		if err := s.checkOwnInstance(host, x.Area, strings.ToLower(x.Service), x.Spec.ID); err != nil {
 			return err

@@ -27,7 +27,7 @@ func (s *Service) collectInstances(name *registry.Name, lower, area string, d *t
 	if name != nil {
 		entries := s.registry.List(name, area)
 		if entries.Len() > 0 {
-			displayName = entries.Title
+			displayName = entries.DisplayName
 		}
 		list = make([]candidate, entries.Len())
 		for i := range list {
@@ -88,7 +88,7 @@ func (s *Service) findInstance(area, lower, id string) (api.Instance, bool) {
 	if x := s.directory().Instance(area, lower, id); x != nil {
 		return s.readPersistent(area, lower, x).Instance, true
 	}
-	entries := s.registry.One(area, lower, id)
+	entries := s.registry.ListOne(area, lower, id)
 	if entries.Len() == 0 {
 		return api.Instance{}, false
 	}

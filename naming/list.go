@@ -38,7 +38,7 @@ func (s *Service) allServices(area string) ([]api.Service, uint64) {
 	var list []api.Service
 	for _, x := range s.registry.Summaries() {
 		if area == "" || x.Area == area {
-			list = append(list, api.Service{Name: x.Title, Area: x.Area, Instances: x.Instances, Healthy: x.Healthy, Tags: x.Tags})
+			list = append(list, api.Service{Name: x.DisplayName, Area: x.Area, Instances: x.Instances, Healthy: x.Healthy, Tags: x.Tags})
 		}
 	}
 

@@ -25,7 +25,7 @@ func (s *Service) HasArea(area string) bool {
 // set, the ID must equal client, which is faster. It checks no permissions.
 func (s *Service) ClientInstances(client string, exact bool) []api.RegisteredInstance {
 	var out []api.RegisteredInstance
-	s.registry.EachOf(client, exact, func(area, service, id, client string) {
+	s.registry.EachClientInstance(client, exact, func(area, service, id, client string) {
 		out = append(out, api.RegisteredInstance{Service: service, Area: area, ID: id, Client: client})
 	})
 	return out

@@ -38,7 +38,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	}
 
 	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
-	list := make([]registry.Registering, len(req.Instances))
+	list := make([]registry.Registration, len(req.Instances))
 	persistent := 0
 	for i := range req.Instances {
 		var err error
@@ -90,7 +90,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 
 // dropStaleResults deletes the results of the checks that a registration adds or removes, so that a
 // re-added check starts with its initial status.
-func (s *Service) dropStaleResults(x *registry.Registering) {
+func (s *Service) dropStaleResults(x *registry.Registration) {
 	if len(x.Spec.Checks) == 0 {
 		return
 	}
@@ -107,7 +107,7 @@ func (s *Service) dropStaleResults(x *registry.Registering) {
 }
 
 // startTTLs restarts the timers of a registration's ttl checks, except those named in kept.
-func (s *Service) startTTLs(x *registry.Registering, kept []string) {
+func (s *Service) startTTLs(x *registry.Registration, kept []string) {
 	for i := range x.Spec.Checks {
 		if c := &x.Spec.Checks[i]; isTTL(*c) && !slices.Contains(kept, c.Name) {
 			s.ttls.renew(checkKey{x.Area, strings.ToLower(x.Service), x.Spec.ID, c.Name}, c, s.clock.Now())
@@ -118,18 +118,18 @@ func (s *Service) startTTLs(x *registry.Registering, kept []string) {
 // forceNewVersionsIfPartitioned gives instances that never expire a new version while a peer is
 // unreachable, so that they win against an earlier deregistration on that peer. Other instances do not
 // need this, because their next heartbeat asks the client to register again.
-func (s *Service) forceNewVersionsIfPartitioned(list []registry.Registering) {
-	neverExpires := func(x registry.Registering) bool { return x.Times.Remove == 0 }
+func (s *Service) forceNewVersionsIfPartitioned(list []registry.Registration) {
+	neverExpires := func(x registry.Registration) bool { return x.Times.Remove == 0 }
 	if s.mesh == nil || !slices.ContainsFunc(list, neverExpires) || s.mesh.FollowsAllPeers() {
 		return
 	}
 	for i, x := range list {
-		list[i].Anew = neverExpires(x)
+		list[i].ForceNewVersion = neverExpires(x)
 	}
 }
 
 // registryClient returns the client ID to store in the registry, which is "" for an instance that is its own client.
-func (s *Service) registryClient(client string, list []registry.Registering) string {
+func (s *Service) registryClient(client string, list []registry.Registration) string {
 	if len(list) == 1 && client == registry.OwnClient(list[0].Area, list[0].Service, list[0].Spec.ID) {
 		return ""
 	}
@@ -137,7 +137,7 @@ func (s *Service) registryClient(client string, list []registry.Registering) str
 }
 
 // rejectShadowed rejects an ephemeral instance that a persistent instance with the same ID would shadow.
-func (s *Service) rejectShadowed(list []registry.Registering) error {
+func (s *Service) rejectShadowed(list []registry.Registration) error {
 	d := s.directory()
 	for _, x := range list {
 		if d.Instance(x.Area, strings.ToLower(x.Service), x.Spec.ID) != nil {
@@ -149,7 +149,7 @@ func (s *Service) rejectShadowed(list []registry.Registering) error {
 }
 
 // heartbeatInterval returns a third of the first heartbeat timeout, but no more than the configured interval.
-func (s *Service) heartbeatInterval(t registry.Times) time.Duration {
+func (s *Service) heartbeatInterval(t registry.Timeouts) time.Duration {
 	maxInterval := s.cfg.Load().HeartbeatInterval
 	if timeout := cmp.Or(t.Unhealthy, t.Remove); timeout > 0 {
 		return min(maxInterval, time.Duration(timeout)*100*time.Millisecond/3)
@@ -180,15 +180,15 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 
 	beat := s.registry.Heartbeat(client, versions)
 	switch {
-	case beat.Ousted != "":
-		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.Ousted, req.Client).
+	case beat.ReplacedBy != "":
+		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:
 		return nil, errRegisterAgain(req.Client)
 	}
 	interval := s.cfg.Load().HeartbeatInterval
-	if beat.Silence > 0 {
-		interval = min(interval, beat.Silence/3)
+	if beat.Timeout > 0 {
+		interval = min(interval, beat.Timeout/3)
 	}
 	return &api.HeartbeatAnswer{Instances: beat.Instances, Interval: operation.Duration(interval)}, nil
 }

@@ -121,7 +121,7 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 }
 
 // registerPersistent stores instances in the replicated state, and sets their tokens in out.
-func (s *Service) registerPersistent(ctx context.Context, list []registry.Registering, out *api.Registered) error {
+func (s *Service) registerPersistent(ctx context.Context, list []registry.Registration, out *api.Registered) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
 	for i, x := range list {
 		p.Instances[i] = table.RegisterOne{Area: x.Area, Instance: storedInstance(x.Service, x.Spec)}

@@ -117,8 +117,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.registry = registry.New(registry.Options{
-		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, Ring: cfg.ChangesKept, Past: cfg.History, EndsKept: cfg.EndsKept,
-		Kept: func() any { return &responseCache{} }, Changed: s.onRegistryChange,
+		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, ChangeLogSize: cfg.ChangesKept, HistorySize: cfg.History, TombstoneRetention: cfg.EndsKept,
+		NewCache: func() any { return &responseCache{} }, Changed: s.onRegistryChange,
 	})
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
@@ -223,7 +223,7 @@ func (s *Service) followState(changes *watch.Follower) {
 		for i := range events {
 			area, lower, _ := strings.Cut(string(events[i].Key), "\x00")
 			if moved, ok := events[i].Data.(table.Moved); ok {
-				s.registry.Remember(area, lower, moved.ID, moved.Status, "by "+moved.Actor)
+				s.registry.AddHistoryEvent(area, lower, moved.ID, moved.Status, "by "+moved.Actor)
 			}
 			s.registry.Touch(lower)
 		}
@@ -280,14 +280,14 @@ func (s *Service) sweepLoop() {
 }
 
 // clusterView returns the liveness of the peers and a lookup of persistent instances, as the registry needs them.
-func (s *Service) clusterView() registry.Others {
-	o := registry.Others{
-		Silent: func(string) time.Duration { return 0 }, LostAfter: s.cfg.Load().LostAfter, Takes: func(uint64) bool { return true },
+func (s *Service) clusterView() registry.ClusterView {
+	o := registry.ClusterView{
+		Silent: func(string) time.Duration { return 0 }, LostAfter: s.cfg.Load().LostAfter, Owns: func(uint64) bool { return true },
 	}
 	if s.mesh != nil {
 		o = s.mesh.Others()
 	}
-	o.Logged = func(area, lower, id string) bool { return s.directory().Instance(area, lower, id) != nil }
+	o.IsPersistent = func(area, lower, id string) bool { return s.directory().Instance(area, lower, id) != nil }
 	return o
 }
 

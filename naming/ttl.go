@@ -178,9 +178,9 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 
 // isRenewedByHeartbeats reports whether an instance has heartbeat timeouts and only one ttl check. Such a
 // check needs no timer: it follows the heartbeat timeout, which both reports and heartbeats restart.
-func isRenewedByHeartbeats(in *api.Instance, times registry.Times) bool {
+func isRenewedByHeartbeats(in *api.Instance, times registry.Timeouts) bool {
 	first := slices.IndexFunc(in.Checks, isTTL)
-	return times != (registry.Times{}) && !slices.ContainsFunc(in.Checks[first+1:], isTTL)
+	return times != (registry.Timeouts{}) && !slices.ContainsFunc(in.Checks[first+1:], isTTL)
 }
 
 func earlier(a, b time.Time) time.Time {

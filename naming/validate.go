@@ -68,7 +68,7 @@ type normalizer struct {
 	times  api.Times
 }
 
-func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry.Registering, err error) {
+func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry.Registration, err error) {
 	if err := api.CheckService(prefix+"service", r.Service); err != nil {
 		return out, err
 	}
@@ -311,7 +311,7 @@ func normalizeCheck(prefix string, x *api.Check) error {
 
 // heartbeatTimeouts returns the timeouts of an instance. If the request sets none and the instance has a
 // ttl check, the timeouts come from that check, whose reports act as heartbeats.
-func (n *normalizer) heartbeatTimeouts(in *api.InstanceSpec) (out registry.Times, err error) {
+func (n *normalizer) heartbeatTimeouts(in *api.InstanceSpec) (out registry.Timeouts, err error) {
 	t := n.times
 	if t.Forever {
 		if t.UnhealthyAfter != 0 || t.RemoveAfter != 0 {
@@ -320,7 +320,7 @@ func (n *normalizer) heartbeatTimeouts(in *api.InstanceSpec) (out registry.Times
 		return out, nil
 	}
 	if i := slices.IndexFunc(in.Checks, isTTL); i >= 0 && t == (api.Times{}) {
-		return registry.Times{Unhealthy: tenths(in.Checks[i].Interval), Remove: tenths(in.Checks[i].RemoveAfter)}, nil
+		return registry.Timeouts{Unhealthy: tenths(in.Checks[i].Interval), Remove: tenths(in.Checks[i].RemoveAfter)}, nil
 	}
 
 	remove := cmp.Or(t.RemoveAfter, operation.Duration(n.cfg.RemoveAfter))
@@ -334,7 +334,7 @@ func (n *normalizer) heartbeatTimeouts(in *api.InstanceSpec) (out registry.Times
 	if remove < unhealthy || time.Duration(remove) > 30*24*time.Hour {
 		return out, errs.Invalid("remove_after", remove, "unhealthy_after = "+unhealthy.String()+" to 720h")
 	}
-	return registry.Times{Unhealthy: tenths(unhealthy), Remove: tenths(remove)}, nil
+	return registry.Timeouts{Unhealthy: tenths(unhealthy), Remove: tenths(remove)}, nil
 }
 
 func isTTL(c api.Check) bool { return c.Type == "ttl" }

@@ -229,7 +229,7 @@ func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 }
 
 // Others returns the current liveness of the peers, in the form that the registry needs.
-func (m *Mesh) Others() registry.Others {
+func (m *Mesh) Others() registry.ClusterView {
 	// Cap silence at the uptime, so that a node that has just started considers no peer lost.
 	uptime := m.opts.Clock.Now().Sub(m.started)
 	silence := map[string]time.Duration{}
@@ -239,7 +239,7 @@ func (m *Mesh) Others() registry.Others {
 	owns, live := m.keyOwnership(silence)
 	m.keepLostUntilCaughtUp(silence)
 
-	return registry.Others{
+	return registry.ClusterView{
 		Silent: func(node string) time.Duration {
 			if d, member := silence[node]; member {
 				return d
@@ -247,8 +247,8 @@ func (m *Mesh) Others() registry.Others {
 			return min(m.opts.Peers.Silence(node), uptime) // the node was removed from the cluster
 		},
 		LostAfter: m.opts.LostAfter,
-		Takes:     owns,
-		Live:      live,
+		Owns:      owns,
+		LiveHash:  live,
 	}
 }
 

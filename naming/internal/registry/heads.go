@@ -20,7 +20,7 @@ type headPool struct {
 type pooledHead struct {
 	text      string
 	refs      uint32
-	times     Times
+	times     Timeouts
 	hasChecks bool
 }
 

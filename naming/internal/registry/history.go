@@ -17,8 +17,8 @@ type historyEvent struct {
 	reason string
 }
 
-// Moment is an event in the history of an instance.
-type Moment struct {
+// HistoryEvent is an event in the history of an instance.
+type HistoryEvent struct {
 	ID, Status, Reason string
 	Time               time.Time
 }
@@ -27,11 +27,11 @@ func (h *history) init(size int) { h.list = make([]historyEvent, 0, min(size, 10
 
 func (r *Registry) addHistory(s *set, id, status, reason string) {
 	h := &r.history
-	if r.opts.Past == 0 {
+	if r.opts.HistorySize == 0 {
 		return
 	}
 	m := historyEvent{set: s.number, hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
-	if len(h.list) < r.opts.Past {
+	if len(h.list) < r.opts.HistorySize {
 		h.list = append(h.list, m)
 	} else {
 		h.list[h.next%len(h.list)] = m
@@ -39,8 +39,8 @@ func (r *Registry) addHistory(s *set, id, status, reason string) {
 	h.next++
 }
 
-// Remember adds an event to the history, for a change that happened outside the registry.
-func (r *Registry) Remember(area, lower, id, status, reason string) {
+// AddHistoryEvent adds an event to the history, for a change that happened outside the registry.
+func (r *Registry) AddHistoryEvent(area, lower, id, status, reason string) {
 	r.lock()
 	defer r.mu.Unlock()
 	r.addHistory(&set{hash: setHash(area, lower)}, id, status, reason)
@@ -70,17 +70,17 @@ func formatTenths(tenths uint32) string {
 	return (time.Duration(tenths) * 100 * time.Millisecond).String()
 }
 
-// Past returns up to limit history events of a service in an area, newest first. An empty id selects all instances.
-func (r *Registry) Past(area, lower, id string, limit int) []Moment {
+// History returns up to limit history events of a service in an area, newest first. An empty id selects all instances.
+func (r *Registry) History(area, lower, id string, limit int) []HistoryEvent {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	hash := setHash(area, lower)
-	var out []Moment
+	var out []HistoryEvent
 	h := &r.history
 	for i := 1; i <= len(h.list) && len(out) < limit; i++ {
 		m := &h.list[(h.next-i)%len(h.list)]
 		if m.hash == hash && (id == "" || id == m.id) {
-			out = append(out, Moment{ID: m.id, Status: m.status, Reason: m.reason, Time: time.UnixMilli(m.at).UTC()})
+			out = append(out, HistoryEvent{ID: m.id, Status: m.status, Reason: m.reason, Time: time.UnixMilli(m.at).UTC()})
 		}
 	}
 	return out

@@ -14,13 +14,13 @@ import (
 // at makes a registry whose clock the test moves.
 func at(node int, now *time.Duration) *Registry {
 	return New(Options{
-		Node: fmt.Sprint("n", node), Run: uint64(node + 1), Ring: 1024, Past: 10, EndsKept: time.Hour,
+		Node: fmt.Sprint("n", node), Run: uint64(node + 1), ChangeLogSize: 1024, HistorySize: 10, TombstoneRetention: time.Hour,
 		Now: func() time.Time { return time.Unix(1_800_000_000, 0).Add(*now) },
 	})
 }
 
 func put(r *Registry, client, id string, port int) Version {
-	return r.Register(client, []Registering{{Area: "default", Service: "web", Times: Times{150, 300}, Spec: &api.InstanceSpec{ID: id, Port: port}}})[0]
+	return r.Register(client, []Registration{{Area: "default", Service: "web", Times: Timeouts{150, 300}, Spec: &api.InstanceSpec{ID: id, Port: port}}})[0]
 }
 
 // listAll returns the instances that a node lists, with their status and contents.
@@ -39,7 +39,7 @@ func listAll(r *Registry) (out []string) {
 }
 
 // alone sweeps a node that hears all others.
-var alone = Others{Silent: func(string) time.Duration { return 0 }, LostAfter: time.Minute, Takes: func(uint64) bool { return true }}
+var alone = ClusterView{Silent: func(string) time.Duration { return 0 }, LostAfter: time.Minute, Owns: func(uint64) bool { return true }}
 
 // Three nodes converge to the same tables and digests, whatever the order, duplication and route of their
 // changes. Equal digests imply equal tables.
@@ -195,7 +195,7 @@ func TestTwoProcessesUnderOneID(t *testing.T) {
 	now = time.Second
 	second := put(b, "p2", "x", 2)
 	pass(t, b, a)
-	require.Equal(t, "p2", a.Heartbeat("p1", []Version{first}).Ousted)
+	require.Equal(t, "p2", a.Heartbeat("p1", []Version{first}).ReplacedBy)
 	require.False(t, a.Heartbeat("p2", []Version{second}).Missing)
 }
 
@@ -231,7 +231,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	a, byCopy, byChanges := at(0, &now), at(1, &now), at(2, &now)
 	for i := range 300 {
 		id := fmt.Sprintf("%03d", i*7%300)
-		a.Register("p", []Registering{{Area: "default", Service: "web", Spec: &api.InstanceSpec{ID: id}}})
+		a.Register("p", []Registration{{Area: "default", Service: "web", Spec: &api.InstanceSpec{ID: id}}})
 		if i%3 == 0 {
 			a.Deregister("default", "web", id)
 		}
@@ -249,7 +249,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	for range sweepsPerCycle {
 		a.Sweep(alone)
 	}
-	require.Zero(t, a.Counts().Ends)
+	require.Zero(t, a.Counts().Tombstones)
 
 	merge(byCopy, a.Copy(&cursor, 1<<20, nil))
 	changes, _, _ := a.Changes(0, "n2", nil, 1<<20)
@@ -267,8 +267,8 @@ func TestResultsBeforeTheirInstance(t *testing.T) {
 	r := at(0, &now)
 	r.SetResult("default", "web", "x", Result{Check: "tcp", Status: Warning}, Passing)
 	spec := &api.InstanceSpec{ID: "x", Checks: []api.Check{{Name: "tcp", Type: "tcp"}}}
-	r.Register("p", []Registering{{Area: "default", Service: "web", Times: Times{150, 300}, Spec: spec}})
+	r.Register("p", []Registration{{Area: "default", Service: "web", Times: Timeouts{150, 300}, Spec: spec}})
 
-	require.Len(t, r.One("default", "web", "x").Results(0), 1)
+	require.Len(t, r.ListOne("default", "web", "x").Results(0), 1)
 	require.Nil(t, r.CopySaved(&Cursor{}, 1<<20))
 }

@@ -90,10 +90,10 @@ func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive, found bool)
 		r.counts.Instances--
 	}
 	if !isAlive && (wasAlive || !found) {
-		r.counts.Ends++
+		r.counts.Tombstones++
 	}
 	if isAlive && !wasAlive && found {
-		r.counts.Ends--
+		r.counts.Tombstones--
 	}
 }
 
@@ -146,7 +146,7 @@ func (r *Registry) removeWhere(s *set, shouldRemove func(e *entry) bool) {
 func (r *Registry) releaseEntry(s *set, old *entry) {
 	if old.dead {
 		if old.kind == kindInstance {
-			r.counts.Ends--
+			r.counts.Tombstones--
 		}
 		return
 	}

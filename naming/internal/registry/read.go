@@ -11,8 +11,8 @@ import (
 // Listing is a snapshot of the instances of a service in one area. Reading it does not lock the registry.
 // Title is the service name as it was first spelled.
 type Listing struct {
-	Area, Title string
-	items       []item
+	Area, DisplayName string
+	items             []item
 
 	head     head // caches the decoded form of headText
 	headText string
@@ -24,8 +24,8 @@ type item struct {
 	status                     Status
 }
 
-// Level returns the index of the first area in which the service has visible instances, or -1.
-func (r *Registry) Level(n *Name, areas []string) int {
+// NearestArea returns the index of the first area in which the service has visible instances, or -1.
+func (r *Registry) NearestArea(n *Name, areas []string) int {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.IndexFunc(areas, func(area string) bool {
@@ -45,11 +45,11 @@ func (r *Registry) isVisible(e *entry) bool { return !e.dead && !r.isHidden(e) }
 
 // List returns the visible instances of a service in an area, sorted by ID.
 func (r *Registry) List(n *Name, area string) *Listing {
-	l := &Listing{Area: area, Title: n.lower}
+	l := &Listing{Area: area, DisplayName: n.lower}
 
 	r.mu.RLock()
 	if s := n.find(area); s != nil {
-		l.Title, l.items = s.displayName, make([]item, 0, s.live)
+		l.DisplayName, l.items = s.displayName, make([]item, 0, s.live)
 		for i := range s.entries {
 			r.listEntry(l, s, &s.entries[i])
 		}
@@ -60,25 +60,25 @@ func (r *Registry) List(n *Name, area string) *Listing {
 	return l
 }
 
-// One returns a listing with the given instance, or an empty listing if it is absent or hidden.
-func (r *Registry) One(area, lower, id string) *Listing {
+// ListOne returns a listing with the given instance, or an empty listing if it is absent or hidden.
+func (r *Registry) ListOne(area, lower, id string) *Listing {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	l := &Listing{Area: area}
 	if s, i := r.seekAlive(area, lower, id); s != nil {
-		l.Title = s.displayName
+		l.DisplayName = s.displayName
 		r.listEntry(l, s, &s.entries[i])
 	}
 	return l
 }
 
 // Liveness returns the heartbeat timeouts of an instance, and whether this node is its home.
-func (r *Registry) Liveness(area, lower, id string) (times Times, isHome, exists bool) {
+func (r *Registry) Liveness(area, lower, id string) (times Timeouts, isHome, exists bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s, i := r.seekAlive(area, lower, id)
 	if s == nil {
-		return Times{}, false, false
+		return Timeouts{}, false, false
 	}
 	e := &s.entries[i]
 	return r.heads.list[e.head].times, e.home == self, true
@@ -126,20 +126,20 @@ func (l *Listing) Read(i int, out *api.Instance) {
 		l.headText = x.head
 	}
 	l.head.decodeInstance(x.rec, &out.InstanceSpec)
-	out.Service, out.Area, out.Node, out.Client = l.Title, l.Area, l.head.node, x.client
+	out.Service, out.Area, out.Node, out.Client = l.DisplayName, l.Area, l.head.node, x.client
 	out.Registered, out.Token = TimeOf(x.version.Clock), x.version.String()
 	if out.Client == "" {
-		out.Client = OwnClient(l.Area, l.Title, out.ID)
+		out.Client = OwnClient(l.Area, l.DisplayName, out.ID)
 	}
 }
 
 // Summary describes a service in one area, for lists of services.
 type Summary struct {
-	Area, Title string
-	Instances   int
-	Healthy     int // according to heartbeats, ignoring checks
-	Tags        []string
-	Checked     bool // at least one instance has checks
+	Area, DisplayName string
+	Instances         int
+	Healthy           int // according to heartbeats, ignoring checks
+	Tags              []string
+	Checked           bool // at least one instance has checks
 }
 
 // Summaries returns all services with visible instances, sorted by name and area. The summaries are
@@ -158,13 +158,13 @@ func (r *Registry) Summaries() []*Summary {
 		out = append(out, s.summary)
 	}
 	slices.SortFunc(out, func(a, b *Summary) int {
-		return cmp.Or(strings.Compare(lower(a.Title), lower(b.Title)), strings.Compare(a.Area, b.Area))
+		return cmp.Or(strings.Compare(lower(a.DisplayName), lower(b.DisplayName)), strings.Compare(a.Area, b.Area))
 	})
 	return out
 }
 
 func (r *Registry) summarize(s *set) *Summary {
-	sum := &Summary{Area: s.area, Title: s.displayName}
+	sum := &Summary{Area: s.area, DisplayName: s.displayName}
 	seenHeads := map[uint32]bool{}
 	for i := range s.entries {
 		e := &s.entries[i]
@@ -192,9 +192,9 @@ func (r *Registry) summarize(s *set) *Summary {
 	return sum
 }
 
-// EachOf calls f, with the read lock held, for the visible instances of all clients whose ID starts with
+// EachClientInstance calls f, with the read lock held, for the visible instances of all clients whose ID starts with
 // client. If exact is set, the ID must equal client.
-func (r *Registry) EachOf(client string, exact bool, f func(area, service, id, client string)) {
+func (r *Registry) EachClientInstance(client string, exact bool, f func(area, service, id, client string)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 

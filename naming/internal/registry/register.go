@@ -6,19 +6,19 @@ import (
 	"nekoq/naming/api"
 )
 
-// Registering is one instance to register, with its defaults applied.
-type Registering struct {
+// Registration is one instance to register, with its defaults applied.
+type Registration struct {
 	Area, Service string
 	Spec          *api.InstanceSpec
-	Times         Times
-	// Anew forces a new version even if nothing has changed, so that the registration wins against a
+	Times         Timeouts
+	// ForceNewVersion forces a new version even if nothing has changed, so that the registration wins against a
 	// tombstone that has not reached this node yet.
-	Anew bool
+	ForceNewVersion bool
 }
 
 // Register stores a client's instances and returns their versions. If client is empty, each instance is
 // its own client (see OwnClient). An unchanged instance keeps its version.
-func (r *Registry) Register(client string, list []Registering) []Version {
+func (r *Registry) Register(client string, list []Registration) []Version {
 	// Encode before taking the lock.
 	enc := make([]encoded, len(list))
 	for i := range list {
@@ -35,11 +35,11 @@ func (r *Registry) Register(client string, list []Registering) []Version {
 	return out
 }
 
-func (r *Registry) register(client string, x *Registering, enc *encoded) Version {
+func (r *Registry) register(client string, x *Registration, enc *encoded) Version {
 	s := r.getOrCreateSet(x.Area, x.Service)
 	i, found := s.seek(x.Spec.ID, kindInstance)
 	alive := found && !s.entries[i].dead
-	if alive && !x.Anew && r.isUnchanged(&s.entries[i], client, x) {
+	if alive && !x.ForceNewVersion && r.isUnchanged(&s.entries[i], client, x) {
 		e := s.entries[i]
 		r.recordHeartbeat(e.slot)
 		if e.home != self {
@@ -64,7 +64,7 @@ func (r *Registry) register(client string, x *Registering, enc *encoded) Version
 }
 
 // isUnchanged reports whether e has the same client and contents as the registration x.
-func (r *Registry) isUnchanged(e *entry, client string, x *Registering) bool {
+func (r *Registry) isUnchanged(e *entry, client string, x *Registration) bool {
 	if r.sessions.list[e.slot].client != client {
 		return false
 	}
@@ -113,20 +113,20 @@ func (r *Registry) claim(s *set, i int) {
 	r.put(s, i, true, e, source{})
 }
 
-// Beat is the result of a heartbeat.
-type Beat struct {
+// HeartbeatResult is the result of a heartbeat.
+type HeartbeatResult struct {
 	Instances int // 0 if the client is unknown and must register again
 	// Missing means that the client or one of its versions is unknown, so the client must register again.
 	Missing bool
-	// Ousted names another client that has since registered one of the instances.
-	Ousted string
-	// Silence is the time without a heartbeat after which an instance turns critical or expires. Zero means never.
-	Silence time.Duration
+	// ReplacedBy names another client that has since registered one of the instances.
+	ReplacedBy string
+	// Timeout is the time without a heartbeat after which an instance turns critical or expires. Zero means never.
+	Timeout time.Duration
 }
 
 // Heartbeat records that a client is alive, and makes this node the home of all its instances. versions
 // optionally lists the versions that the client's registrations returned.
-func (r *Registry) Heartbeat(client string, versions []Version) Beat {
+func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult {
 	r.lock()
 	defer r.mu.Unlock()
 	slot := r.sessions.byClient[client]
@@ -134,7 +134,7 @@ func (r *Registry) Heartbeat(client string, versions []Version) Beat {
 		slot = r.ownClientSlot(client)
 	}
 	if slot == 0 {
-		return Beat{Missing: true, Ousted: r.replacedBy(versions)}
+		return HeartbeatResult{Missing: true, ReplacedBy: r.replacedBy(versions)}
 	}
 
 	r.recordHeartbeat(slot)
@@ -147,12 +147,12 @@ func (r *Registry) Heartbeat(client string, versions []Version) Beat {
 		})
 	}
 
-	beat := Beat{Instances: int(x.live)}
+	beat := HeartbeatResult{Instances: int(x.live)}
 	if due := r.sessions.timeout[slot]; due != never {
-		beat.Silence = time.Duration(due) * 100 * time.Millisecond
+		beat.Timeout = time.Duration(due) * 100 * time.Millisecond
 	}
 	if missing := r.missingVersions(slot, versions); len(missing) > 0 {
-		beat.Missing, beat.Ousted = true, r.replacedBy(missing)
+		beat.Missing, beat.ReplacedBy = true, r.replacedBy(missing)
 	}
 	return beat
 }

@@ -34,14 +34,14 @@ type Options struct {
 	Run  uint64
 	Now  func() time.Time
 
-	// Ring is the capacity of the change log, from which peers catch up. Past is the capacity of the
+	// ChangeLogSize is the capacity of the change log, from which peers catch up. Past is the capacity of the
 	// history that users see.
-	Ring, Past int
-	// EndsKept is how long tombstones are kept. They stop a stale peer from reviving a removed instance.
-	EndsKept time.Duration
+	ChangeLogSize, HistorySize int
+	// TombstoneRetention is how long tombstones are kept. They stop a stale peer from reviving a removed instance.
+	TombstoneRetention time.Duration
 
-	// Kept creates the value of Name.Kept, the caller's own state for a service.
-	Kept func() any
+	// NewCache creates the value of Name.Kept, the caller's own state for a service.
+	NewCache func() any
 	// Changed is called, with the registry's lock held, for each change that queries can see. It must not
 	// block or call the registry.
 	Changed func(n *Name)
@@ -76,16 +76,16 @@ type Registry struct {
 
 // Counts holds statistics of the whole table.
 type Counts struct {
-	Instances int // live instances, including hidden ones
-	Ends      int // tombstones of instances
-	Clients   int
-	Names     int
-	Changes   uint64 // since the start
+	Instances  int // live instances, including hidden ones
+	Tombstones int // tombstones of instances
+	Clients    int
+	Names      int
+	Changes    uint64 // since the start
 }
 
 // Name represents a service in all areas.
 type Name struct {
-	Kept any
+	Cache any
 
 	lower  string
 	sets   []*set // sorted by area
@@ -143,8 +143,8 @@ func New(o Options) *Registry {
 	r.lost = make([]bool, 1)
 	r.heads.init()
 	r.sessions.init()
-	r.changeLog.init(o.Ring)
-	r.history.init(o.Past)
+	r.changeLog.init(o.ChangeLogSize)
+	r.history.init(o.HistorySize)
 	return r
 }
 
@@ -237,8 +237,8 @@ func (r *Registry) getOrCreateName(lower string) *Name {
 		n = &Name{lower: strings.Clone(lower)}
 		r.changeBase += 1 << 32 // a recreated service must not repeat earlier values of Change
 		n.change.Store(r.changeBase)
-		if r.opts.Kept != nil {
-			n.Kept = r.opts.Kept()
+		if r.opts.NewCache != nil {
+			n.Cache = r.opts.NewCache()
 		}
 		r.names[n.lower] = n
 	}

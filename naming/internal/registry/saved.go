@@ -25,8 +25,8 @@ func (s *set) syncResultsSaved(owner *entry) {
 	}
 }
 
-// ToSave returns a counter that increases when the saved entries need to be written again.
-func (r *Registry) ToSave() uint64 { return r.savedChanges.Load() }
+// SavedChanges returns a counter that increases when the saved entries need to be written again.
+func (r *Registry) SavedChanges() uint64 { return r.savedChanges.Load() }
 
 // CopySaved is Copy for the entries that are written to disk. Merge restores them.
 func (r *Registry) CopySaved(c *Cursor, limit int) []byte {

@@ -76,7 +76,7 @@ func (n *node) start() {
 	count := len(n.w.nodes)
 	count = max(count, 8)
 	n.reg = New(Options{
-		Node: fmt.Sprint("n", n.i), Run: n.w.rand.Uint64(), Ring: n.w.ring, Past: 100, EndsKept: time.Hour,
+		Node: fmt.Sprint("n", n.i), Run: n.w.rand.Uint64(), ChangeLogSize: n.w.ring, HistorySize: 100, TombstoneRetention: time.Hour,
 		Now: func() time.Time { return time.Unix(1_800_000_000, 0).Add(n.w.now + n.skew) },
 	})
 	n.down, n.whole, n.since = false, false, n.w.now
@@ -102,11 +102,11 @@ func (n *node) silence(of int) time.Duration {
 	return least
 }
 
-func (n *node) others() Others {
+func (n *node) others() ClusterView {
 	number := func(name string) int { return int(name[1] - '0') }
-	return Others{
+	return ClusterView{
 		Silent: func(name string) time.Duration { return n.silence(number(name)) }, LostAfter: 80 * time.Second,
-		Takes: func(key uint64) bool {
+		Owns: func(key uint64) bool {
 			best, at := uint64(0), n.i
 			for i := range n.w.nodes {
 				if i == n.i || n.silence(i) < 10*time.Second {
@@ -227,9 +227,9 @@ func (c *client) beat() {
 }
 
 func (c *client) register(n *node) {
-	list := make([]Registering, 2)
+	list := make([]Registration, 2)
 	for i, service := range []string{"web", "db"} {
-		list[i] = Registering{Area: "default", Service: service, Times: Times{150, 300}, Spec: &api.InstanceSpec{ID: c.ids()[i], Port: 80}}
+		list[i] = Registration{Area: "default", Service: service, Times: Timeouts{150, 300}, Spec: &api.InstanceSpec{ID: c.ids()[i], Port: 80}}
 	}
 	c.versions = n.reg.Register(c.name, list)
 	c.known = true

@@ -22,15 +22,15 @@ import (
 //
 // Each node decides on its own which values to put in the head. Either choice decodes to the same instance.
 
-// Times holds the heartbeat timeouts after which an instance turns critical and is removed, in tenths of
+// Timeouts holds the heartbeat timeouts after which an instance turns critical and is removed, in tenths of
 // a second. Zero means never.
-type Times struct{ Unhealthy, Remove uint32 }
+type Timeouts struct{ Unhealthy, Remove uint32 }
 
 // never is a timeout that does not expire.
 const never = math.MaxUint32
 
 // nextTimeout returns the shortest timeout that would change an instance with status s.
-func (t Times) nextTimeout(s Status) uint32 {
+func (t Timeouts) nextTimeout(s Status) uint32 {
 	timeout := uint32(never)
 	if t.Unhealthy > 0 && s != Critical {
 		timeout = t.Unhealthy
@@ -58,7 +58,7 @@ type encoded struct{ head, rec string }
 
 // encode encodes an instance. isShared reports whether a metadata value belongs in the head; the name is
 // "" for the service data. If the head equals likelyHead, that string is reused to save an allocation.
-func encode(in *api.InstanceSpec, node string, times Times, likelyHead string, isShared func(name, value string) bool) (out encoded) {
+func encode(in *api.InstanceSpec, node string, times Timeouts, likelyHead string, isShared func(name, value string) bool) (out encoded) {
 	h := make([]byte, 0, 512)
 	rec := append(append(make([]byte, 0, 256), byte(len(in.ID))), in.ID...)
 	rec = binary.AppendUvarint(rec, uint64(in.Port))
@@ -143,7 +143,7 @@ func appendAddress(b []byte, text string) []byte {
 // head is the decoded form of the fields that instances share.
 type head struct {
 	disabled, checked   bool
-	times               Times
+	times               Timeouts
 	metadata            []attribute
 	data                attribute
 	weight              float64
@@ -163,7 +163,7 @@ func readHead(text string) (h head, ok bool) {
 	t := scanner{s: text}
 	flags := t.byte()
 	h.disabled, h.checked = flags&flagDisabled != 0, flags&flagChecked != 0
-	h.times = Times{uint32(t.uint()), uint32(t.uint())}
+	h.times = Timeouts{uint32(t.uint()), uint32(t.uint())}
 	if n := t.count(); n > 0 {
 		h.metadata = make([]attribute, n)
 		for i := range h.metadata {

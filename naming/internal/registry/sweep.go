@@ -2,18 +2,18 @@ package registry
 
 import "time"
 
-// Others describes the rest of the cluster to Sweep.
-type Others struct {
+// ClusterView describes the rest of the cluster to Sweep.
+type ClusterView struct {
 	// Silent returns the time since any node last had contact with the given node.
 	Silent func(node string) time.Duration
 	// LostAfter is the time without contact after which a node is lost, and its instances are hidden.
 	LostAfter time.Duration
-	// Takes reports whether this node is responsible for a key; all live nodes choose the same node. Live
+	// Owns reports whether this node is responsible for a key; all live nodes choose the same node. Live
 	// is a hash of the set of live peers.
-	Takes func(key uint64) bool
-	Live  uint64
-	// Logged reports whether an instance is persistent, and so is in the replicated state instead of the registry.
-	Logged func(area, lower, id string) bool
+	Owns     func(key uint64) bool
+	LiveHash uint64
+	// IsPersistent reports whether an instance is persistent, and so is in the replicated state instead of the registry.
+	IsPersistent func(area, lower, id string) bool
 }
 
 const (
@@ -26,7 +26,7 @@ const (
 )
 
 // Sweep applies heartbeat timeouts, detects lost nodes and drops old tombstones. Call it once a second.
-func (r *Registry) Sweep(peers Others) {
+func (r *Registry) Sweep(peers ClusterView) {
 	r.lock()
 	defer r.mu.Unlock()
 	now := r.now.tenths
@@ -78,7 +78,7 @@ func (r *Registry) applyTimeouts(slot, silence uint32) {
 
 // updateLostNodes records which nodes are lost, which hides their instances. Instances that need no
 // heartbeats are taken over instead, because no client would move them to a new home.
-func (r *Registry) updateLostNodes(peers Others) {
+func (r *Registry) updateLostNodes(peers ClusterView) {
 	changed, anyLost := false, false
 	for i, node := range r.nodes.list {
 		if i == self {
@@ -109,13 +109,13 @@ func (r *Registry) updateLostNodes(peers Others) {
 }
 
 // takeOver claims this node's share of the instances that never expire and whose home is lost.
-func (r *Registry) takeOver(s *set, peers Others) {
+func (r *Registry) takeOver(s *set, peers ClusterView) {
 	if s == nil {
 		return
 	}
 	for i := range s.entries {
 		e := &s.entries[i]
-		if e.dead || e.kind != kindInstance || !r.lost[e.home] || r.isHidden(e) || !peers.Takes(s.keyHash(e.id(), kindInstance)) {
+		if e.dead || e.kind != kindInstance || !r.lost[e.home] || r.isHidden(e) || !peers.Owns(s.keyHash(e.id(), kindInstance)) {
 			continue
 		}
 		// Restart the heartbeat timeout, as a registration does.
@@ -130,7 +130,7 @@ func (r *Registry) isHidden(e *entry) bool {
 }
 
 // sweepSets cleans up a fraction of the sets, so that each is visited once a minute.
-func (r *Registry) sweepSets(peers Others) {
+func (r *Registry) sweepSets(peers ClusterView) {
 	r.sweeps++
 	count := len(r.sets)
 	for i := r.sweeps % sweepsPerCycle; i < count; i += sweepsPerCycle {
@@ -142,7 +142,7 @@ func (r *Registry) sweepSets(peers Others) {
 
 // sweepSet removes orphaned check results, old tombstones, and the hidden instances of nodes lost for
 // longer than EndsKept.
-func (r *Registry) sweepSet(s *set, peers Others) {
+func (r *Registry) sweepSet(s *set, peers ClusterView) {
 	for i, e := range s.entries {
 		if !e.dead && e.kind == kindResults && !s.hasInstance(e.id(), peers) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {
 			e.dead = true
@@ -150,12 +150,12 @@ func (r *Registry) sweepSet(s *set, peers Others) {
 		}
 	}
 
-	retention := tenthsOf(r.opts.EndsKept)
+	retention := tenthsOf(r.opts.TombstoneRetention)
 	r.removeWhere(s, func(e *entry) bool {
 		if e.dead {
 			return r.sweptAt-min(e.slot, r.sweptAt) > retention
 		}
-		return e.kind == kindInstance && r.isHidden(e) && peers.Silent(r.nodes.list[e.home]) > r.opts.EndsKept
+		return e.kind == kindInstance && r.isHidden(e) && peers.Silent(r.nodes.list[e.home]) > r.opts.TombstoneRetention
 	})
 	if len(s.entries) == 0 {
 		r.dropSet(s)
@@ -163,9 +163,9 @@ func (r *Registry) sweepSet(s *set, peers Others) {
 }
 
 // hasInstance reports whether a live ephemeral or a persistent instance has the given ID.
-func (s *set) hasInstance(id string, peers Others) bool {
+func (s *set) hasInstance(id string, peers ClusterView) bool {
 	if e := s.findEntry(id, kindInstance); e != nil && !e.dead {
 		return true
 	}
-	return peers.Logged != nil && peers.Logged(s.area, s.name.lower, id)
+	return peers.IsPersistent != nil && peers.IsPersistent(s.area, s.name.lower, id)
 }

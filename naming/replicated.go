@@ -97,7 +97,7 @@ func (s *Service) SetEdit(ctx context.Context, req *api.EditRequest) (*api.Edit,
 		return nil, err
 	}
 
-	p := &table.SetEdit{Name: table.Name{Area: area, Service: req.Service, ID: req.ID}, Decision: table.Decision{
+	p := &table.SetEdit{Name: table.Name{Area: area, Service: req.Service, ID: req.ID}, OverrideSpec: table.OverrideSpec{
 		Weight: req.Weight, Offline: req.Offline, Drain: req.Drain, Metadata: req.Metadata, Reason: req.Reason,
 	}}
 	if req.Priority != nil {
@@ -251,8 +251,8 @@ func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 
 // classifyOverrides returns the overrides that have stopped matching an instance (Lost), that match again
 // (Found), and that have expired (Drop).
-func (s *Service) classifyOverrides() *table.NoteEdits {
-	p := &table.NoteEdits{}
+func (s *Service) classifyOverrides() *table.SweepEdits {
+	p := &table.SweepEdits{}
 	d := s.directory()
 	cutoff := s.clock.Now().Add(-s.cfg.Load().EditsKept).UnixNano()
 	d.AllEdits(func(name table.Name, e *table.Edit) {

@@ -222,7 +222,7 @@ func (s *Service) followState(changes *watch.Follower) {
 		s.pinPersistent()
 		for i := range events {
 			area, lower, _ := strings.Cut(string(events[i].Key), "\x00")
-			if moved, ok := events[i].Data.(table.Moved); ok {
+			if moved, ok := events[i].Data.(table.InstanceEvent); ok {
 				s.registry.AddHistoryEvent(area, lower, moved.ID, moved.Status, "by "+moved.Actor)
 			}
 			s.registry.Touch(lower)

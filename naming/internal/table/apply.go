@@ -48,7 +48,7 @@ func applySetEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	row := record.Encode(&Edit{Decision: p.Decision, Change: changeOf(tx, cmd)})
+	row := record.Encode(&Edit{OverrideSpec: p.OverrideSpec, Change: changeOf(tx, cmd)})
 	p.audit(tx, "decide", p.Reason)
 	tx.Put(Edits, p.instanceKey(), row)
 	tx.Emit(Topic, p.serviceKey(), nil)
@@ -74,7 +74,7 @@ func applyDeleteEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // applyNoteEdits records which overrides match an instance, and deletes the expired ones. It deletes no
 // override that was replaced or matched again after the leader's scan.
 func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[NoteEdits](cmd.Payload)
+	p, err := record.Decode[SweepEdits](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +127,8 @@ func (n *Name) audit(tx *state.Tx, action, detail string) {
 	tx.Note(state.Note{Kind: "service", Name: []byte(name), Action: action, Detail: detail})
 }
 
-// Moved is the event data for a persistent instance that was registered or deregistered.
-type Moved struct{ ID, Status, Actor string }
+// InstanceEvent is the event data for a persistent instance that was registered or deregistered.
+type InstanceEvent struct{ ID, Status, Actor string }
 
 // applyRegister stores persistent instances. An unchanged instance keeps its revision and emits no event.
 func applyRegister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -156,7 +156,7 @@ func applyRegister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		name.audit(tx, state.SetAction(existed), "persistent instance")
 		item.Instance.Change = changeOf(tx, cmd)
 		tx.Put(Instances, name.instanceKey(), record.Encode(&item.Instance))
-		tx.Emit(Topic, name.serviceKey(), Moved{ID: name.ID, Status: "registered", Actor: cmd.Actor})
+		tx.Emit(Topic, name.serviceKey(), InstanceEvent{ID: name.ID, Status: "registered", Actor: cmd.Actor})
 		result.Count++
 		result.Revisions = append(result.Revisions, item.Instance.Revision)
 	}
@@ -173,6 +173,6 @@ func applyDeregister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	name.audit(tx, state.Deleted, "persistent instance")
 	tx.Delete(Instances, name.instanceKey())
-	tx.Emit(Topic, name.serviceKey(), Moved{ID: name.ID, Status: "deregistered", Actor: cmd.Actor})
+	tx.Emit(Topic, name.serviceKey(), InstanceEvent{ID: name.ID, Status: "deregistered", Actor: cmd.Actor})
 	return record.Encode(&Changed{Count: 1}), nil
 }

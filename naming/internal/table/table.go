@@ -145,8 +145,8 @@ func (x *SetService) Fields(c *record.Codec) {
 	x.Spec.fields(c)
 }
 
-// Decision holds the values with which an operator overrides a registration. A nil field overrides nothing.
-type Decision struct {
+// OverrideSpec holds the values with which an operator overrides a registration. A nil field overrides nothing.
+type OverrideSpec struct {
 	Weight         *float64
 	Offline, Drain *bool
 	Priority       *int64
@@ -154,7 +154,7 @@ type Decision struct {
 	Reason         string
 }
 
-func (x *Decision) fields(c *record.Codec) {
+func (x *OverrideSpec) fields(c *record.Codec) {
 	record.Optional(c, &x.Weight, (*record.Codec).Float)
 	record.Optional(c, &x.Offline, (*record.Codec).Bool)
 	record.Optional(c, &x.Drain, (*record.Codec).Bool)
@@ -165,7 +165,7 @@ func (x *Decision) fields(c *record.Codec) {
 
 // Edit is a row of Edits: an override.
 type Edit struct {
-	Decision
+	OverrideSpec
 	Change
 	// Unmatched is the time since which the override has matched no instance, in Unix nanoseconds. It is
 	// 0 while an instance matches.
@@ -174,7 +174,7 @@ type Edit struct {
 
 // Fields defines the binary encoding.
 func (x *Edit) Fields(c *record.Codec) {
-	x.Decision.fields(c)
+	x.OverrideSpec.fields(c)
 	x.Change.fields(c)
 	c.Int(&x.Unmatched)
 }
@@ -182,21 +182,21 @@ func (x *Edit) Fields(c *record.Codec) {
 // SetEdit is the payload that creates or replaces an override.
 type SetEdit struct {
 	Name
-	Decision
+	OverrideSpec
 }
 
 // Fields defines the binary encoding.
 func (x *SetEdit) Fields(c *record.Codec) {
 	x.Name.Fields(c)
-	x.Decision.fields(c)
+	x.OverrideSpec.fields(c)
 }
 
-// NoteEdits is the payload with which the leader lists the overrides that have stopped matching an
+// SweepEdits is the payload with which the leader lists the overrides that have stopped matching an
 // instance (Lost), that match again (Found), and that have expired (Drop).
-type NoteEdits struct{ Lost, Found, Drop []Name }
+type SweepEdits struct{ Lost, Found, Drop []Name }
 
 // Fields defines the binary encoding.
-func (x *NoteEdits) Fields(c *record.Codec) {
+func (x *SweepEdits) Fields(c *record.Codec) {
 	record.List(c, &x.Lost, record.Struct)
 	record.List(c, &x.Found, record.Struct)
 	record.List(c, &x.Drop, record.Struct)

@@ -27,10 +27,10 @@ func TestFormats(t *testing.T) {
 	name := Name{"default", "db", "one"}
 	formats.Check(t, Register, []formats.Command{
 		{Kind: KindSetService, Payload: record.Encode(&SetService{Area: "default", Service: "DB", Spec: Spec{Protect: 0.5, Balance: "hash", Owner: "o", Description: "d", Check: check("c")}})},
-		{Kind: KindSetEdit, Payload: record.Encode(&SetEdit{Name: name, Decision: Decision{
+		{Kind: KindSetEdit, Payload: record.Encode(&SetEdit{Name: name, OverrideSpec: OverrideSpec{
 			Weight: &weight, Offline: &yes, Drain: &yes, Priority: &priority, Metadata: map[string]string{"a": ""}, Reason: "r",
 		}})},
-		{Kind: KindNoteEdits, Payload: record.Encode(&NoteEdits{Lost: []Name{name}, Found: []Name{{"a", "b", "c"}}, Drop: []Name{{"d", "e", "f"}}})},
+		{Kind: KindNoteEdits, Payload: record.Encode(&SweepEdits{Lost: []Name{name}, Found: []Name{{"a", "b", "c"}}, Drop: []Name{{"d", "e", "f"}}})},
 		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"default", db}}})},
 		{Kind: KindDeregister, Payload: record.Encode(&name)},
 		{Kind: KindDeleteEdit, Payload: record.Encode(&name)},
@@ -51,11 +51,11 @@ func TestReplay(t *testing.T) {
 		case 1:
 			c.Kind, c.Payload = KindDeleteService, record.Encode(&Name{Area: name.Area, Service: name.Service})
 		case 2, 3:
-			c.Kind, c.Payload = KindSetEdit, record.Encode(&SetEdit{Name: name, Decision: Decision{Reason: fmt.Sprint(i)}})
+			c.Kind, c.Payload = KindSetEdit, record.Encode(&SetEdit{Name: name, OverrideSpec: OverrideSpec{Reason: fmt.Sprint(i)}})
 		case 4:
 			c.Kind, c.Payload = KindDeleteEdit, record.Encode(&name)
 		case 5:
-			c.Kind, c.Payload = KindNoteEdits, record.Encode(&NoteEdits{Lost: []Name{name}, Drop: []Name{{name.Area, name.Service, "0"}}})
+			c.Kind, c.Payload = KindNoteEdits, record.Encode(&SweepEdits{Lost: []Name{name}, Drop: []Name{{name.Area, name.Service, "0"}}})
 		case 6:
 			c.Kind, c.Payload = KindRegister, record.Encode(&RegisterAll{Instances: []RegisterOne{{name.Area, Instance{Service: name.Service, ID: name.ID, Port: uint64(r.IntN(2))}}}})
 		case 7:

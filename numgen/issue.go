@@ -99,10 +99,10 @@ func (s *Service) issue(ctx context.Context, h *handle, dst []byte, n int) ([]by
 
 // allocate allocates n numbers of a sequence. It submits one command with the caller's request ID, so
 // that a retry gets the same numbers.
-func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocated, error) {
+func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.AllocationResult, error) {
 	if replica.IsStep(ctx) {
 		if err := s.declareResponseSize(ctx, h, n); err != nil {
-			return table.Allocated{}, err
+			return table.AllocationResult{}, err
 		}
 	}
 
@@ -116,7 +116,7 @@ func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocat
 	}
 	res, err := replica.Submit(ctx, s.replica, table.KindAllocate, a.Encode())
 	if err != nil {
-		return table.Allocated{}, err
+		return table.AllocationResult{}, err
 	}
 	return table.DecodeAllocated(res.Data)
 }

@@ -71,15 +71,15 @@ func decodeAllocation(b []byte) (a Allocation, err error) {
 	return a, f.Err("an ID allocation")
 }
 
-// Allocated is the result of an Allocation: the numbers First to First+N-1 in Period.
-type Allocated struct {
+// AllocationResult is the result of an Allocation: the numbers First to First+N-1 in Period.
+type AllocationResult struct {
 	First  uint64
 	Period uint64
 	AtMS   uint64
 }
 
 // DecodeAllocated decodes the result of an allocation.
-func DecodeAllocated(b []byte) (a Allocated, err error) {
+func DecodeAllocated(b []byte) (a AllocationResult, err error) {
 	return a, record.DecodeUints("the result of an ID allocation", b, &a.First, &a.Period, &a.AtMS)
 }
 

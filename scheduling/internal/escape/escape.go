@@ -18,9 +18,9 @@ const (
 
 // Value is a part of a text that a template action inserted.
 type Value struct {
-	From, To int // byte offsets
-	Kind     Kind
-	Stored   bool // comes from the job's definition, not from a run's parameters
+	From, To       int // byte offsets
+	Kind           Kind
+	FromDefinition bool // comes from the job's definition, not from a run's parameters
 }
 
 // Text is a rendered template whose values are not escaped yet.

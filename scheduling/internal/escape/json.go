@@ -67,7 +67,7 @@ func (t *Text) escapeJSON(keepFragments bool) string {
 		case !w.inString && (encoded || keepFragments || json.Valid([]byte(s))):
 		case !w.inString:
 			s = quote(s)
-		case (encoded || keepFragments && v.Stored) && json.Valid([]byte(`"`+s+`"`)):
+		case (encoded || keepFragments && v.FromDefinition) && json.Valid([]byte(`"`+s+`"`)):
 		default:
 			s = quote(s)
 			s = s[1 : len(s)-1]

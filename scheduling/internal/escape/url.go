@@ -75,11 +75,11 @@ func (t *Text) URL() (string, error) {
 		case w.part >= inQueryName:
 			s = t.escapeQueryValue(s, v, w.part)
 		case w.part == inPath:
-			if !t.Legacy || !v.Stored {
+			if !t.Legacy || !v.FromDefinition {
 				segments = append(segments, w.segmentStart)
 			}
 			s = t.escapePathValue(s, v)
-		case v.Kind == URLEncoded, t.Legacy && v.Stored:
+		case v.Kind == URLEncoded, t.Legacy && v.FromDefinition:
 		case v.To < hostFrom:
 			s = escapeComponent(s)
 		case t.Legacy && (v.To == len(t.Rendered) || strings.IndexByte("/?#", t.Rendered[v.To]) >= 0): // a base URL
@@ -113,7 +113,7 @@ func (t *Text) Form() string {
 
 func (t *Text) escapePathValue(s string, v Value) string {
 	switch {
-	case t.Legacy && v.Stored && encodedPath.MatchString(s):
+	case t.Legacy && v.FromDefinition && encodedPath.MatchString(s):
 		return s
 	case v.Kind == URLEncoded:
 		return strings.ReplaceAll(s, "+", "%20") // in a path, + does not mean a space
@@ -124,7 +124,7 @@ func (t *Text) escapePathValue(s string, v Value) string {
 }
 
 func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
-	if v.Kind == URLEncoded || t.Legacy && (part == inQueryName || v.Stored && encodedQuery.MatchString(s)) {
+	if v.Kind == URLEncoded || t.Legacy && (part == inQueryName || v.FromDefinition && encodedQuery.MatchString(s)) {
 		return s
 	}
 	return escapeComponent(s)

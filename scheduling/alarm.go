@@ -101,7 +101,7 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 	}
 
 	for _, t := range troubleCodes {
-		if !n.Well && n.Trouble == t.bit {
+		if !n.Recovered && n.Trouble == t.bit {
 			notice.Code = t.code
 		}
 	}

@@ -23,7 +23,7 @@ func watchesAny(a *table.Alarm, conditions uint8) bool {
 // reach its threshold, and a recovery only from a condition that it has reported.
 func matchesNotice(a *table.Alarm, n *table.Notice) bool {
 	conditions := n.Trouble
-	belowThreshold, alreadyReported := n.Failures < a.Failures, !n.Well && n.Failures > a.Failures
+	belowThreshold, alreadyReported := n.Failures < a.Failures, !n.Recovered && n.Failures > a.Failures
 	if belowThreshold || alreadyReported {
 		conditions &^= table.TroubleFailed
 	}

@@ -94,7 +94,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		return applied, nil
 	}
 
-	outcome, res, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set)
+	outcome, res, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set)
 	if err != nil {
 		return nil, err
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // runCommand executes the program of a command target, and copies its output to the run's log line by line.
-func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendered) table.Ending {
-	failed := func(reason string) table.Ending {
-		return table.Ending{Outcome: table.Failed, Status: -1, Reason: reason}
+func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendered) table.AttemptResult {
+	failed := func(reason string) table.AttemptResult {
+		return table.AttemptResult{Outcome: table.Failed, Status: -1, Reason: reason}
 	}
 	target := a.spec.Target.Command
 	if !slices.Contains(n.cfg.Load().Commands, target.Program) {
@@ -43,7 +43,7 @@ func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendere
 		err = nil // the program succeeded, but a child process still holds its output pipe
 	}
 	out.flush()
-	end := table.Ending{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
+	end := table.AttemptResult{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
 	if err != nil {
 		end.Outcome, end.Status, end.Reason = table.Failed, -1, outputTail(err.Error())
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {

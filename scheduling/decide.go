@@ -26,7 +26,7 @@ func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(vers
 	for _, span := range plan.Past { // the state's time is monotonic, but the leader's clock may be behind it
 		now = max(now, span.Until)
 	}
-	f = table.Firing{Cursor: plan.Cursor, Edit: plan.Edit, To: max(now, plan.Cursor)}
+	f = table.Firing{Cursor: plan.Cursor, Edit: plan.Generation, To: max(now, plan.Cursor)}
 	if head.Rules.AfterEnd {
 		decideAfterEnd(now, head, plan, scheduleOf(head.Version), &f)
 		return f, true
@@ -122,7 +122,7 @@ func countMisfires(now uint64, rules *table.Rules, countTo func(until uint64) ui
 	case rules.Missed == table.MissedOnce && late == total:
 		skipped--
 	case rules.Missed == table.MissedAll:
-		skipped = max(min(olderThan(rules.MissedWindow), late), late-min(late, rules.MissedMost))
+		skipped = max(min(olderThan(rules.MissedWindow), late), late-min(late, rules.MaxMissed))
 	}
 	return max(skipped, total-min(total, maxRunsPerDecision))
 }

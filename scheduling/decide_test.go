@@ -47,11 +47,11 @@ func TestLongGapTakesOneDecision(t *testing.T) {
 			paused bool
 			runs   uint64
 		}{
-			"pause":         {table.Rules{Missed: table.MissedAll, MissedMost: 100, MissedWindow: dayMillis}, true, 0},
+			"pause":         {table.Rules{Missed: table.MissedAll, MaxMissed: 100, MissedWindow: dayMillis}, true, 0},
 			"within grace":  {table.Rules{Missed: table.MissedOnce, Grace: 10_000}, false, 11},
 			"long grace":    {table.Rules{Missed: table.MissedOnce, Grace: 3_600_000}, false, 1000},
-			"all, by count": {table.Rules{Missed: table.MissedAll, MissedMost: 100, MissedWindow: dayMillis}, false, 101},
-			"all, by age":   {table.Rules{Missed: table.MissedAll, MissedMost: 100, MissedWindow: 30_000}, false, 31},
+			"all, by count": {table.Rules{Missed: table.MissedAll, MaxMissed: 100, MissedWindow: dayMillis}, false, 101},
+			"all, by age":   {table.Rules{Missed: table.MissedAll, MaxMissed: 100, MissedWindow: 30_000}, false, 31},
 		} {
 			f := decideGap(s, c.rules, seconds*1000, c.paused)
 			skipped := table.Missed{From: gapStart + 1000, Until: now - c.runs*1000, Count: seconds - c.runs, Paused: c.paused, Version: 1}

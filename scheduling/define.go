@@ -147,7 +147,7 @@ func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) e
 	rules.Labels = spec.Labels
 	rules.Concurrency, err = parseEnum("concurrency", spec.Concurrency, api.Forbid, api.Allow, api.Replace, api.Queue)
 	collect(err)
-	rules.QueueMost, err = boundedCount("queue_most", spec.QueueMost, 1, table.MaxOpen)
+	rules.MaxQueued, err = boundedCount("queue_most", spec.QueueMost, 1, table.MaxOpen)
 	collect(err)
 	rules.Timeout, err = boundedMillis("timeout", spec.Timeout, time.Hour, 100*time.Millisecond, time.Duration(api.NoTimeout))
 	collect(err)
@@ -170,7 +170,7 @@ func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) e
 	collect(err)
 	rules.MissedWindow, err = boundedMillis("misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
 	collect(err)
-	rules.MissedMost, err = boundedCount("misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
+	rules.MaxMissed, err = boundedCount("misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
 	collect(err)
 
 	for _, err := range results {
@@ -191,8 +191,8 @@ func setDependencies(rules *table.Rules, area string, spec *api.JobSpec) error {
 		if err != nil {
 			return err
 		}
-		need := table.Need{Area: cmp.Or(d.Area, area), Name: d.Job, On: on}
-		if slices.ContainsFunc(rules.After, func(n table.Need) bool { return n.Area == need.Area && n.Name == need.Name }) {
+		need := table.Dependency{Area: cmp.Or(d.Area, area), Name: d.Job, On: on}
+		if slices.ContainsFunc(rules.After, func(n table.Dependency) bool { return n.Area == need.Area && n.Name == need.Name }) {
 			return errs.New(errs.InvalidArgument, "after: %s/%s is listed twice", need.Area, need.Name).With(errs.Detail{Field: "after", Value: d.Job})
 		}
 		rules.After = append(rules.After, need)

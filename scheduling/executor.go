@@ -30,7 +30,7 @@ type executor struct {
 	mu       sync.Mutex
 	active   map[table.RunKey]*activeRun
 	runners  runnerPool
-	outcomes chan table.Ending // results that reportOutcomes has yet to submit
+	outcomes chan table.AttemptResult // results that reportOutcomes has yet to submit
 }
 
 // activeRun is an attempt whose result has not been committed yet.
@@ -91,7 +91,7 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	}
 
 	leaseCtx, stop := context.WithCancel(ctx)
-	ex := &executor{Service: s, id: joined.Holder, ctx: leaseCtx, ttl: cfg.NodeLease, active: map[table.RunKey]*activeRun{}, outcomes: make(chan table.Ending, table.MaxEnd)}
+	ex := &executor{Service: s, id: joined.Holder, ctx: leaseCtx, ttl: cfg.NodeLease, active: map[table.RunKey]*activeRun{}, outcomes: make(chan table.AttemptResult, table.MaxEnd)}
 	ex.renewed.Store(&requestedAt)
 
 	var background sync.WaitGroup
@@ -201,12 +201,12 @@ func (ex *executor) watchAssignments() {
 			return
 		}
 		for _, e := range events {
-			ex.handleAssignments(e.Data.(*table.Given))
+			ex.handleAssignments(e.Data.(*table.HolderEvent))
 		}
 	}
 }
 
-func (ex *executor) handleAssignments(g *table.Given) {
+func (ex *executor) handleAssignments(g *table.HolderEvent) {
 	err := ex.withView(ex.ctx, func(v *state.View) error {
 		for _, k := range g.Runs {
 			run, ok, err := table.ReadRun(v, k)
@@ -261,7 +261,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	ex.active[k] = &activeRun{run.Token, stop}
 	ex.runners.start(func() {
 		defer stop(nil)
-		end := table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
+		end := table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
 		if err == nil {
 			end = ex.execute(ctx, a, timeout)
 		}
@@ -271,7 +271,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 }
 
 // execute renders a run's templates and calls its target, within the timeout.
-func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Duration) (end table.Ending) {
+func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Duration) (end table.AttemptResult) {
 	timeoutCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 
@@ -280,7 +280,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 
 	switch {
 	case err != nil:
-		end = table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
+		end = table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
 	case a.spec.Target.HTTP != nil:
 		end = ex.runHTTP(timeoutCtx, a, texts)
 	case a.spec.Target.Message != nil:
@@ -312,7 +312,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 // reportOutcomes submits the results of this node's runs in batches, and removes the runs from active.
 func (ex *executor) reportOutcomes() {
 	for first := range ex.outcomes {
-		ends := []table.Ending{first}
+		ends := []table.AttemptResult{first}
 		for range min(len(ex.outcomes), table.MaxEnd-1) {
 			ends = append(ends, <-ex.outcomes)
 		}
@@ -333,7 +333,7 @@ func (ex *executor) reportOutcomes() {
 }
 
 // storeOutcomes submits results, and retries until they are committed or the executor stops.
-func (ex *executor) storeOutcomes(ends []table.Ending) {
+func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 	for ex.ctx.Err() == nil {
 		ctx, stop := context.WithTimeout(ex.ctx, 15*time.Second)
 		statuses, err := ex.submitResults(ctx, ends)
@@ -376,15 +376,15 @@ func reasonOf(err error) string {
 }
 
 // publish executes a run whose target is a message.
-func (ex *executor) publish(ctx context.Context, a *assignment, texts *rendered) table.Ending {
+func (ex *executor) publish(ctx context.Context, a *assignment, texts *rendered) table.AttemptResult {
 	target := a.spec.Target.Message
 	if ex.outside.Publish == nil {
-		return table.Ending{Outcome: table.Failed, Reason: "messaging is disabled on this node (services.mq)"}
+		return table.AttemptResult{Outcome: table.Failed, Reason: "messaging is disabled on this node (services.mq)"}
 	}
 
 	m := Message{Topic: target.Topic, ID: "job-" + a.vars.Run, Key: texts.messageKey, Headers: texts.headers, Content: []byte(texts.body)}
 	if err := ex.retryRejected(ctx, func() error { return ex.outside.Publish(ctx, &m) }); err != nil {
 		return endingFromError(err)
 	}
-	return table.Ending{Outcome: table.Succeeded}
+	return table.AttemptResult{Outcome: table.Succeeded}
 }

@@ -174,7 +174,7 @@ func TestEveryDueTimeHasOneRow(t *testing.T) {
 			case 5:
 				old = b.decide(t, 1)
 			case 6:
-				b.apply(t, table.KindCancel, &table.Cancel{Items: []table.Cancelling{{Key: table.RunKey{Job: 1, Run: uint64(rapid.IntRange(1, 30).Draw(t, "run"))}, Whole: true, Why: table.Killed}}})
+				b.apply(t, table.KindCancel, &table.Cancel{Items: []table.CancelItem{{Key: table.RunKey{Job: 1, Run: uint64(rapid.IntRange(1, 30).Draw(t, "run"))}, Whole: true, Outcome: table.Killed}}})
 			default:
 				b.now += uint64(rapid.IntRange(1, 90_000).Draw(t, "wait"))
 				b.fire(t, 1)

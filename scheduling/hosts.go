@@ -104,7 +104,7 @@ func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job
 }
 
 // runOnHosts dispatches the command of a run and waits for its results.
-func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, timeout time.Duration) table.Ending {
+func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, timeout time.Duration) table.AttemptResult {
 	hosts := ex.outside.Hosts
 	if hosts == nil {
 		return endingFromError(errHostsDisabled)
@@ -136,7 +136,7 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	})
 	switch {
 	case err != nil && (isTransient(err) || ex.ctx.Err() != nil):
-		return table.Ending{Outcome: table.Lost, Reason: reasonOf(err)}
+		return table.AttemptResult{Outcome: table.Lost, Reason: reasonOf(err)}
 	case err != nil:
 		return endingFromError(err)
 	}
@@ -203,8 +203,8 @@ func (h *hostResults) add(r HostResult) {
 
 // ending summarises the results. Its reason names as many failed hosts as fit. Attached clusters may
 // succeed without any matching host, which fails the run.
-func (h *hostResults) ending(command uint64) table.Ending {
-	end := table.Ending{Outcome: table.Succeeded, Output: fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.seen)-len(h.failed), len(h.seen))}
+func (h *hostResults) ending(command uint64) table.AttemptResult {
+	end := table.AttemptResult{Outcome: table.Succeeded, Output: fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.seen)-len(h.failed), len(h.seen))}
 	if len(h.seen) == 0 {
 		end.Outcome, end.Reason = table.Failed, fmt.Sprintf("no host matched command %d", command)
 	}

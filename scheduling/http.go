@@ -15,12 +15,12 @@ import (
 )
 
 // runHTTP executes a run with an HTTP target. It sends the request to the URL, or to one or all of several addresses.
-func (ex *executor) runHTTP(ctx context.Context, a *assignment, texts *rendered) table.Ending {
+func (ex *executor) runHTTP(ctx context.Context, a *assignment, texts *rendered) table.AttemptResult {
 	target := a.spec.Target.HTTP
 	addresses := target.Addresses
 	if target.Service != "" {
 		if ex.outside.Resolve == nil {
-			return table.Ending{Outcome: table.Failed, Reason: "discovery is disabled on this node (services.naming)"}
+			return table.AttemptResult{Outcome: table.Failed, Reason: "discovery is disabled on this node (services.naming)"}
 		}
 		err := ex.retryRejected(ctx, func() (err error) {
 			addresses, err = ex.outside.Resolve(ctx, a.vars.Area, target.Service)
@@ -30,7 +30,7 @@ func (ex *executor) runHTTP(ctx context.Context, a *assignment, texts *rendered)
 			return endingFromError(err)
 		}
 		if len(addresses) == 0 {
-			return table.Ending{Outcome: table.Failed, Reason: fmt.Sprintf("service %s has no healthy instance", target.Service)}
+			return table.AttemptResult{Outcome: table.Failed, Reason: fmt.Sprintf("service %s has no healthy instance", target.Service)}
 		}
 	}
 
@@ -45,7 +45,7 @@ func (ex *executor) runHTTP(ctx context.Context, a *assignment, texts *rendered)
 
 // sendToOne tries addresses until one responds. If an address may have received the request without
 // responding, it continues only if on_lost allows a retry.
-func (ex *executor) sendToOne(ctx context.Context, a *assignment, texts *rendered, hosts []string) (last table.Ending) {
+func (ex *executor) sendToOne(ctx context.Context, a *assignment, texts *rendered, hosts []string) (last table.AttemptResult) {
 	for _, host := range hosts {
 		end, reached := ex.send(ctx, a, texts, host)
 		if reached || last.Outcome != table.Lost {
@@ -90,14 +90,14 @@ const (
 )
 
 // sendToAll sends the request to all addresses in parallel and gathers the responses.
-func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendered, hosts []string) table.Ending {
+func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendered, hosts []string) table.AttemptResult {
 	// The requests share the body. Each has its own headers.
 	size := itemCost + len(texts.url)
 	for name, value := range texts.headers {
 		size += itemCost + len(name) + len(value)
 	}
 
-	ends := make([]table.Ending, len(hosts))
+	ends := make([]table.AttemptResult, len(hosts))
 	var sending errgroup.Group
 	sending.SetLimit(max(min(maxBroadcast, maxBroadcastBytes/size), 1))
 	for i, host := range hosts {
@@ -108,13 +108,13 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 				ex.backOffAfterLoss(ctx, losses)
 				end, _ = ex.send(ctx, a, texts, host)
 			}
-			ends[i] = table.Ending{Outcome: end.Outcome, Status: end.Status, Reason: outputTail(end.Reason)}
+			ends[i] = table.AttemptResult{Outcome: end.Outcome, Status: end.Status, Reason: outputTail(end.Reason)}
 			return nil
 		})
 	}
 	_ = sending.Wait() // failures are in ends
 
-	all := table.Ending{Outcome: table.Succeeded}
+	all := table.AttemptResult{Outcome: table.Succeeded}
 	var failures []string
 	for i, end := range ends {
 		all.Status = end.Status
@@ -125,7 +125,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 	if len(failures) > 0 {
 		all.Outcome, all.Reason = table.Failed, outputTail(fmt.Sprintf("%d of %d: %s", len(failures), len(hosts), strings.Join(failures, "; ")))
 	}
-	if a.failsWhenLost() && slices.ContainsFunc(ends, func(e table.Ending) bool { return e.Outcome == table.Lost }) {
+	if a.failsWhenLost() && slices.ContainsFunc(ends, func(e table.AttemptResult) bool { return e.Outcome == table.Lost }) {
 		all.Outcome = table.Lost
 	}
 	return all
@@ -134,7 +134,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 // send sends one request. A non-empty host replaces the URL's host. The outcome is Lost if the target may
 // have received the request and did not respond. reached is false if the request certainly reached no
 // server.
-func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, host string) (end table.Ending, reached bool) {
+func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, host string) (end table.AttemptResult, reached bool) {
 	sending, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r, err := ex.newRequest(sending, a, texts, host)
@@ -153,7 +153,7 @@ func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, ho
 		return ex.readResponse(ctx, a, response, secrets), true
 	}
 
-	end = table.Ending{Outcome: table.Failed, Reason: outputTail(secrets.Text(outgoing.RedactError(err).Error()))}
+	end = table.AttemptResult{Outcome: table.Failed, Reason: outputTail(secrets.Text(outgoing.RedactError(err).Error()))}
 	if x.sent.Load() && !x.responded.Load() {
 		end.Outcome, end.Reason = table.Lost, outputTail("the request was sent, but no response arrived: "+end.Reason)
 	}

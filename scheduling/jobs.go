@@ -120,7 +120,7 @@ func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 	if set.Owner, err = s.owners.Caller(ctx); err != nil {
 		return nil, err
 	}
-	if _, _, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set); err != nil {
+	if _, _, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set); err != nil {
 		return nil, err
 	}
 	return s.GetJob(ctx, &api.JobRequest{Area: area, Job: req.Job, Stale: true})
@@ -136,7 +136,7 @@ func expectJSON(ctx context.Context, n int) error {
 // DeleteJob deletes a job with its history.
 func (s *Service) DeleteJob(ctx context.Context, req *api.DeleteJobRequest) (*api.Deleted, error) {
 	set := table.Set{Delete: []table.Deletion{{Area: api.AreaOf(req.Area), Name: req.Job, IfRevision: req.IfRevision}}}
-	_, res, err := replica.SubmitFor[table.Outcome](ctx, s.replica, table.KindSet, &set)
+	_, res, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set)
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
@@ -381,7 +381,7 @@ func (s *Service) Pause(ctx context.Context, req *api.PauseRequest) (*api.Paused
 		ctx = replica.Continued(ctx)
 	}
 	for batch := range slices.Chunk(jobs, table.MaxSet) {
-		changed, res, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindPause, &table.Pause{Jobs: batch, Paused: req.Paused})
+		changed, res, err := replica.SubmitFor[table.Indexes](ctx, s.replica, table.KindPause, &table.Pause{Jobs: batch, Paused: req.Paused})
 		if err != nil && len(resp.Jobs) > 0 {
 			return nil, replica.Partial(err, "%d of %d jobs were changed", len(resp.Jobs), len(jobs))
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func limitToAPI(l *table.Limit) *api.Limit {
-	return &api.Limit{Limit: l.Name, Most: int(l.Most), Running: int(l.Running), Description: l.Description, Changed: stampToAPI(&l.Stamp)}
+	return &api.Limit{Limit: l.Name, Most: int(l.Max), Running: int(l.Running), Description: l.Description, Changed: stampToAPI(&l.Stamp)}
 }
 
 // SetLimit creates or updates a limit on concurrent runs.
@@ -28,7 +28,7 @@ func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, err
 	if len(req.Description) > api.MaxText {
 		return nil, errs.Invalid("description", req.Description, "at most 256 bytes")
 	}
-	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{Name: req.Limit, Most: uint64(req.Most), Description: req.Description})
+	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{Name: req.Limit, Max: uint64(req.Most), Description: req.Description})
 	return limitToAPI(&stored), err
 }
 

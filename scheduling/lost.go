@@ -28,11 +28,11 @@ func (ex *executor) backOffAfterLoss(ctx context.Context, losses uint64) {
 }
 
 // endingFromError returns the result of an attempt that returned an error.
-func endingFromError(err error) table.Ending {
+func endingFromError(err error) table.AttemptResult {
 	if errs.Has(err, errs.OutcomeUnknown) {
-		return table.Ending{Outcome: table.Lost, Reason: reasonOf(err)}
+		return table.AttemptResult{Outcome: table.Lost, Reason: reasonOf(err)}
 	}
-	return table.Ending{Outcome: table.Failed, Reason: reasonOf(err)}
+	return table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
 }
 
 // retryRejected retries a call to another service while it is rejected without effect, as during an

@@ -80,7 +80,7 @@ func (s *Service) observeDispatchDelay(run *table.Run) {
 }
 
 // countResults counts accepted results by outcome.
-func (m *metrics) countResults(items []table.Ending, statuses []byte) {
+func (m *metrics) countResults(items []table.AttemptResult, statuses []byte) {
 	for i, status := range statuses {
 		if status == table.Accepted && items[i].Outcome != table.Running {
 			m.results.WithLabelValues(stateNames[items[i].Outcome]).Inc()

@@ -54,7 +54,7 @@ func (d *deliveryCounter) count(worker uint64, runs []api.Assignment) map[attemp
 func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api.Assignment) (deliver []api.Assignment, err error) {
 	counts := s.deliveries.count(worker, runs)
 
-	var lost []table.Ending
+	var lost []table.AttemptResult
 	for _, run := range runs {
 		k, _, err := parseRunID(run.Run)
 		if err != nil {
@@ -64,7 +64,7 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 		n := counts[attemptKey{run.Run, run.Token}]
 		if n > maxDeliveries {
 			reason := fmt.Sprintf("the worker received the run %d times but never reported it as running or done", maxDeliveries)
-			lost = append(lost, table.Ending{Key: k, Token: run.Token, Outcome: table.Lost, Reason: reason})
+			lost = append(lost, table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Lost, Reason: reason})
 			continue
 		}
 		if n > 1 {

@@ -23,7 +23,7 @@ type resultBatcher struct {
 
 // pendingResults holds the results of one caller. done is closed once statuses or err is set.
 type pendingResults struct {
-	items    []table.Ending
+	items    []table.AttemptResult
 	statuses []byte // such as table.Accepted
 	err      error
 	done     chan struct{}
@@ -40,7 +40,7 @@ func (b *resultBatcher) init(s *Service) {
 }
 
 // submitResults commits the results of attempts, and returns a status such as table.Accepted for each.
-func (s *Service) submitResults(ctx context.Context, items []table.Ending) ([]byte, error) {
+func (s *Service) submitResults(ctx context.Context, items []table.AttemptResult) ([]byte, error) {
 	var statuses []byte
 	for len(items) > 0 {
 		chunk := items[:min(len(items), table.MaxEnd)]
@@ -103,7 +103,7 @@ func (b *resultBatcher) nextBatch() (batch []*pendingResults) {
 }
 
 func (b *resultBatcher) propose(batch []*pendingResults) {
-	var items []table.Ending
+	var items []table.AttemptResult
 	for _, r := range batch {
 		items = append(items, r.items...)
 	}
@@ -118,7 +118,7 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 }
 
 // submit commits results. If a command runs out of budget, the remaining results go into another one.
-func (b *resultBatcher) submit(items []table.Ending) (statuses []byte, err error) {
+func (b *resultBatcher) submit(items []table.AttemptResult) (statuses []byte, err error) {
 	for len(items) > 0 {
 		ctx, stop := context.WithTimeout(replica.AsNode(context.Background(), "jobs"), 10*time.Second)
 		res, err := replica.Submit(ctx, b.s.replica, table.KindEnd, record.Encode(&table.End{Items: items}))

@@ -64,7 +64,7 @@ func newRouter(v *state.View) (*router, error) {
 		}
 		return true
 	})
-	err := table.EachNamed(v, table.Limits, func(l *table.Limit) { r.limits[l.Name] = int64(l.Most) - int64(l.Running) })
+	err := table.EachNamed(v, table.Limits, func(l *table.Limit) { r.limits[l.Name] = int64(l.Max) - int64(l.Running) })
 	return r, err
 }
 

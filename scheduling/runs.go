@@ -59,8 +59,8 @@ func openRunToAPI(head *table.Head, k table.RunKey, run *table.Run, isPart bool)
 		ID: formatRunID(k, isPart), Area: head.Area, Job: head.Name, Version: run.Version, State: stateNames[run.State], Cause: causeNames[run.Cause], Reason: table.DisplayReason(run.Reason),
 		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker, Params: decodeParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
 	}
-	if run.Given > run.Due {
-		out.Late = durationOf(run.Given - run.Due)
+	if run.FirstDispatched > run.Due {
+		out.Late = durationOf(run.FirstDispatched - run.Due)
 	}
 
 	switch {
@@ -102,7 +102,7 @@ func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
 	}
 	if e.Outcome != table.Skipped {
 		out.Started = timeOf(e.Due + e.Late)
-		out.Ended = timeOf(e.Due + e.Late + e.Took)
+		out.Ended = timeOf(e.Due + e.Late + e.Duration)
 	}
 	return out
 }
@@ -325,8 +325,8 @@ func (s *Service) KillRun(ctx context.Context, req *api.KillRequest) (*api.Run, 
 	if _, err := s.GetRun(ctx, &api.RunRequest{Run: req.Run}); err != nil {
 		return nil, err
 	}
-	kill := table.Cancel{Items: []table.Cancelling{{Key: k, Whole: !isPart, Why: table.Killed, Reason: "cancelled on request"}}}
-	if _, _, err := replica.SubmitFor[table.Places](ctx, s.replica, table.KindCancel, &kill); err != nil {
+	kill := table.Cancel{Items: []table.CancelItem{{Key: k, Whole: !isPart, Outcome: table.Killed, Reason: "cancelled on request"}}}
+	if _, _, err := replica.SubmitFor[table.Indexes](ctx, s.replica, table.KindCancel, &kill); err != nil {
 		return nil, err
 	}
 	return s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
@@ -343,7 +343,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 
-	statuses, err := s.submitResults(ctx, []table.Ending{end})
+	statuses, err := s.submitResults(ctx, []table.AttemptResult{end})
 	if err != nil {
 		return nil, err
 	}
@@ -556,13 +556,13 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 }
 
 // endingFromReport validates the result that a worker reported, and converts it to its stored form.
-func endingFromReport(d *api.DoneRun) (table.Ending, error) {
+func endingFromReport(d *api.DoneRun) (table.AttemptResult, error) {
 	k, _, err := parseRunID(d.Run)
 	if err != nil {
-		return table.Ending{}, err
+		return table.AttemptResult{}, err
 	}
 
-	end := table.Ending{Key: k, Token: d.Token, Status: int64(d.Status), Output: outputTail(d.Output)}
+	end := table.AttemptResult{Key: k, Token: d.Token, Status: int64(d.Status), Output: outputTail(d.Output)}
 	switch d.Outcome {
 	case "", api.Succeeded:
 		end.Outcome = table.Succeeded

@@ -180,9 +180,9 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 		return false
 	}
 
-	var unapplied table.Places
+	var unapplied table.Indexes
 	if err == nil {
-		unapplied, err = propose[table.Places](ctx, sc.Service, table.KindFire, &payload)
+		unapplied, err = propose[table.Indexes](ctx, sc.Service, table.KindFire, &payload)
 	}
 	if err != nil { // the command may have been applied, so reload the agenda
 		sc.agendaStale = true
@@ -272,7 +272,7 @@ func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 // dispatchWaiting assigns waiting runs to holders in one command. It also ends orphans, for which it
 // searches even lanes without a free slot once a second.
 func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool) {
-	var payload table.Give
+	var payload table.Dispatch
 	var orphans table.Cancel // parts that are pinned to a dead holder
 	scanOrphans := sc.lastOrphanScan+1000 < now
 	if scanOrphans {
@@ -301,10 +301,10 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 					return false
 				}
 				if orphan {
-					orphans.Items = append(orphans.Items, table.Cancelling{Key: k, Why: table.Lost, Reason: "the worker was lost"})
+					orphans.Items = append(orphans.Items, table.CancelItem{Key: k, Outcome: table.Lost, Reason: "the worker was lost"})
 				}
 				if len(picks) > 0 {
-					payload.Items = append(payload.Items, table.Giving{Key: k, Picks: picks})
+					payload.Items = append(payload.Items, table.DispatchItem{Key: k, Picks: picks})
 				}
 				if scanBudget--; len(picks) == 0 && !route.hasFreeSlot(lane) {
 					scanBudget = min(scanBudget, 100)
@@ -324,7 +324,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 		return false
 	}
 	if err == nil {
-		err = sc.submit(ctx, table.KindGive, &payload)
+		err = sc.submit(ctx, table.KindDispatch, &payload)
 	}
 	if err != nil {
 		sc.waiting = true
@@ -379,18 +379,18 @@ func (sc *scheduler) enforceTimeouts(ctx context.Context) {
 		return table.EachHeld(v, 0, func(k table.RunKey, run *table.Run) bool {
 			if run.Cancelled > 0 {
 				if run.Cancelled+grace <= now {
-					outcome := run.Why
+					outcome := run.CancelOutcome
 					if head, ok, _ := table.ReadHead(v, k.Job); ok && outcome == table.TimedOut {
 						outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
 					}
-					payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: outcome, Reason: run.Reason, Force: true})
+					payload.Items = append(payload.Items, table.CancelItem{Key: k, Outcome: outcome, Reason: run.Reason, Force: true})
 				}
 			} else if head, ok, err := table.ReadHead(v, k.Job); err == nil && ok && run.Started+head.Rules.Timeout+nodeGrace(run.Holder) <= now {
 				outcome := uint8(table.TimedOut)
 				if nodeGrace(run.Holder) > 0 { // the target of an aborted request may still be working
 					outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
 				}
-				payload.Items = append(payload.Items, table.Cancelling{Key: k, Why: outcome, Reason: "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
+				payload.Items = append(payload.Items, table.CancelItem{Key: k, Outcome: outcome, Reason: "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
 			}
 			return len(payload.Items) < table.MaxGive
 		})

@@ -221,7 +221,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		return err
 	}
 
-	var ends []table.Ending
+	var ends []table.AttemptResult
 	for i := range req.Done {
 		end, err := endingFromReport(&req.Done[i])
 		if err != nil {
@@ -241,7 +241,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 			return errs.Invalid("running.progress", run.Progress, "0 to 100")
 		}
 		if s.isNewProgress(ctx, k, run.Token, run.Progress) {
-			ends = append(ends, table.Ending{Key: k, Token: run.Token, Outcome: table.Running, Percent: uint8(run.Progress)})
+			ends = append(ends, table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Running, Percent: uint8(run.Progress)})
 		}
 	}
 
@@ -375,7 +375,7 @@ func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
 	for {
 		resp := &workerResponse{Polled: &api.Polled{}, traced: ws.traced}
 		if len(ws.deferred) > 0 {
-			if err := ws.applyEvents([]watch.Event{{Data: &table.Given{Runs: ws.deferred}}}, resp); err != nil {
+			if err := ws.applyEvents([]watch.Event{{Data: &table.HolderEvent{Runs: ws.deferred}}}, resp); err != nil {
 				return nil, err
 			}
 		} else if ws.resync {
@@ -414,7 +414,7 @@ func (ws *workerStream) applyEvents(events []watch.Event, resp *workerResponse) 
 		}
 
 		for _, e := range events {
-			given := e.Data.(*table.Given)
+			given := e.Data.(*table.HolderEvent)
 			for _, k := range given.Cancel {
 				resp.Cancel = append(resp.Cancel, formatRunID(k.RunKey, k.IsPart))
 			}

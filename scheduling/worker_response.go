@@ -16,9 +16,9 @@ const maxWorkerResponseBytes = 4 << 20
 type workerResponse struct {
 	*api.Polled
 	bytes    int
-	traced   bool           // the worker can decode the traces of runs
-	deferred []table.RunKey // runs that did not fit
-	failed   []table.Ending // runs whose input cannot be rendered, or whose owner may not run them
+	traced   bool                  // the worker can decode the traces of runs
+	deferred []table.RunKey        // runs that did not fit
+	failed   []table.AttemptResult // runs whose input cannot be rendered, or whose owner may not run them
 }
 
 // addAssignment renders a run and adds it to resp.Runs, or else to resp.deferred or resp.failed.
@@ -38,7 +38,7 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 		err = s.checkRunOwner(v, a)
 	}
 	if err != nil {
-		resp.failed = append(resp.failed, table.Ending{Key: k, Token: run.Token, Outcome: table.Failed, Reason: reasonOf(err)})
+		resp.failed = append(resp.failed, table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Failed, Reason: reasonOf(err)})
 		return nil
 	}
 

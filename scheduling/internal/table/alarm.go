@@ -69,23 +69,23 @@ func applyDeleteAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // Notice is a row of Notices: a problem of a job, or its recovery if Well is set. The leader sends it to
 // the matching alarms and then deletes it.
 type Notice struct {
-	Trouble  uint8 // the condition; for a recovery, all conditions that have cleared
-	Well     bool
-	Area     string
-	Name     string
-	Labels   map[string]string
-	Job      uint32
-	Run      uint64
-	Due      uint64
-	Time     uint64
-	Failures uint64 // consecutive failed runs
-	Text     string
+	Trouble   uint8 // the condition; for a recovery, all conditions that have cleared
+	Recovered bool
+	Area      string
+	Name      string
+	Labels    map[string]string
+	Job       uint32
+	Run       uint64
+	Due       uint64
+	Time      uint64
+	Failures  uint64 // consecutive failed runs
+	Text      string
 }
 
 // Fields defines the stored encoding.
 func (n *Notice) Fields(c *record.Codec) {
 	record.Uint(c, &n.Trouble)
-	c.Bool(&n.Well)
+	c.Bool(&n.Recovered)
 	c.String(&n.Area)
 	c.String(&n.Name)
 	c.StringMap(&n.Labels)
@@ -110,7 +110,7 @@ func (rt *runTx) reportTrouble(head *Head, plan *Plan, trouble uint8, job uint32
 // reportRecovery queues a recovery notice if the job had a problem.
 func (rt *runTx) reportRecovery(head *Head, plan *Plan, job uint32, run, due uint64) {
 	if plan.Trouble != 0 {
-		rt.putNotice(head, &Notice{Trouble: plan.Trouble, Well: true, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: "a run has succeeded"})
+		rt.putNotice(head, &Notice{Trouble: plan.Trouble, Recovered: true, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: "a run has succeeded"})
 	}
 }
 

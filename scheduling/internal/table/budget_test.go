@@ -21,11 +21,11 @@ func TestShardsShareParametersAndStayWithinTheBudget(t *testing.T) {
 	params := bytes.Repeat([]byte("p"), 16<<10)
 	m.Apply(KindStart, record.Encode(&Start{Area: "default", Name: "job", Cause: ByBackfill, Params: params, Runs: make([]DueRun, runs)}))
 
-	var give Give
+	var give Dispatch
 	for run := range uint64(runs) {
-		give.Items = append(give.Items, Giving{Key: RunKey{Job: 1, Run: run + 1}, Picks: make([]uint64, MaxShards)})
+		give.Items = append(give.Items, DispatchItem{Key: RunKey{Job: 1, Run: run + 1}, Picks: make([]uint64, MaxShards)})
 	}
-	_, written := m.Apply(KindGive, record.Encode(&give))
+	_, written := m.Apply(KindDispatch, record.Encode(&give))
 	require.Less(t, written, state.CommandBudget)
 	require.Greater(t, m.Rows(Runs), 10*MaxShards)
 	require.Less(t, m.Rows(Runs), runs*MaxShards)
@@ -45,7 +45,7 @@ func TestResultsContinueInTheNextCommand(t *testing.T) {
 	m.Upgrade()
 	set := Set{Jobs: []Definition{{Area: "default", Name: "first", Definition: []byte{1}, Rules: rulesOf(func(r *Rules) { r.Concurrency = Allow })}}}
 	for i := range followers {
-		rules := rulesOf(func(r *Rules) { r.Concurrency, r.After = Allow, []Need{{Area: "default", Name: "first"}} })
+		rules := rulesOf(func(r *Rules) { r.Concurrency, r.After = Allow, []Dependency{{Area: "default", Name: "first"}} })
 		set.Jobs = append(set.Jobs, Definition{Area: "default", Name: fmt.Sprint(i), Definition: []byte{1}, Rules: rules})
 	}
 	m.Apply(KindSet, record.Encode(&set))
@@ -57,8 +57,8 @@ func TestResultsContinueInTheNextCommand(t *testing.T) {
 	var end End
 	for run := range uint64(runs) {
 		key := RunKey{Job: 1, Run: run + 1}
-		given, _ := m.Try(KindGive, record.Encode(&Give{Holders: []uint64{joined.Holder}, Items: []Giving{{Key: key, Picks: []uint64{1}}}}))
-		end.Items = append(end.Items, Ending{Key: key, Token: given.Revision, Outcome: Succeeded})
+		given, _ := m.Try(KindDispatch, record.Encode(&Dispatch{Holders: []uint64{joined.Holder}, Items: []DispatchItem{{Key: key, Picks: []uint64{1}}}}))
+		end.Items = append(end.Items, AttemptResult{Key: key, Token: given.Revision, Outcome: Succeeded})
 	}
 
 	commands := 0

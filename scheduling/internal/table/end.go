@@ -13,13 +13,13 @@ import (
 // End is the payload of KindEnd, which records the results of attempts. The command's result has one
 // status byte per item, such as Accepted. It is shorter if the budget was used up; the remaining items
 // must then be submitted again.
-type End struct{ Items []Ending }
+type End struct{ Items []AttemptResult }
 
 // Fields defines the stored encoding.
 func (e *End) Fields(c *record.Codec) { record.List(c, &e.Items, record.Struct) }
 
-// Ending is the result of an attempt. With the outcome Running it is a progress report.
-type Ending struct {
+// AttemptResult is the result of an attempt. With the outcome Running it is a progress report.
+type AttemptResult struct {
 	Key     RunKey
 	Token   uint64
 	Outcome uint8
@@ -30,7 +30,7 @@ type Ending struct {
 }
 
 // Fields defines the stored encoding.
-func (e *Ending) Fields(c *record.Codec) {
+func (e *AttemptResult) Fields(c *record.Codec) {
 	e.Key.Fields(c)
 	c.Uint(&e.Token)
 	record.Uint(c, &e.Outcome)
@@ -69,7 +69,7 @@ func applyEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // recordResult checks the fencing token of a result, applies the result and returns its status.
-func (rt *runTx) recordResult(e *Ending) (byte, error) {
+func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 	run, ok, err := readRow[Run](rt.tx, Runs, e.Key.bytes())
 	if err != nil {
 		return 0, err
@@ -104,7 +104,7 @@ func (rt *runTx) recordResult(e *Ending) (byte, error) {
 	}
 	result := Result{Outcome: e.Outcome, Status: e.Status, Output: e.Output, Reason: e.Reason}
 	if e.Outcome == Killed && run.Cancelled > 0 {
-		result.Outcome, result.Reason = run.Why, run.Reason
+		result.Outcome, result.Reason = run.CancelOutcome, run.Reason
 	}
 	if err := rt.endAttempt(head, plan, e.Key, &run, result, false); err != nil {
 		return 0, err
@@ -114,7 +114,7 @@ func (rt *runTx) recordResult(e *Ending) (byte, error) {
 }
 
 // partHadToken reports whether e carries the last token of its part in a finished run.
-func (rt *runTx) partHadToken(e *Ending) bool {
+func (rt *runTx) partHadToken(e *AttemptResult) bool {
 	list, ok, err := readRow[PartList](rt.tx, Parts, partsKey(e.Key.Job, e.Key.Run))
 	return err == nil && ok && int(e.Key.Part) < len(list.Parts) && list.Parts[e.Key.Part].Token == e.Token
 }
@@ -164,12 +164,12 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || run.Cancelled > 0 && run.Why == Killed {
+		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || run.Cancelled > 0 && run.CancelOutcome == Killed {
 			return false
 		}
 	case Failed, TimedOut:
 		failures := run.Attempt - run.Losses
-		if failures > rules.Retries || run.Cancelled > 0 && run.Why == Killed {
+		if failures > rules.Retries || run.Cancelled > 0 && run.CancelOutcome == Killed {
 			return false
 		}
 		delay = min(rules.Wait<<min(failures-1, 20), max(rules.MaxWait, rules.Wait))
@@ -180,7 +180,7 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 
 	run.NotBefore = rt.now + delay
 	run.Reason = fmt.Sprintf("try %d: %s", run.Attempt, result.Reason)
-	run.Cancelled, run.Why = 0, 0
+	run.Cancelled, run.CancelOutcome = 0, 0
 	return true
 }
 
@@ -192,7 +192,7 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if whole.Left--; whole.Left > 0 {
+	if whole.PartsLeft--; whole.PartsLeft > 0 {
 		rt.tx.Put(Runs, first.bytes(), record.Encode(&whole))
 		return nil, nil
 	}
@@ -227,12 +227,12 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 
 // moveToHistory writes the history entry of a finished run, records its outcome in plan and queues alert notices.
 func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, result *Result) {
-	dispatched := run.Given
+	dispatched := run.FirstDispatched
 	if dispatched == 0 {
 		dispatched = rt.now
 	}
 	e := Entry{
-		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due, Late: dispatched - min(run.Due, dispatched), Took: rt.now - min(dispatched, rt.now),
+		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due, Late: dispatched - min(run.Due, dispatched), Duration: rt.now - min(dispatched, rt.now),
 		Attempt: run.Attempt, Token: run.Token, Version: run.Version, Worker: run.Worker, Status: result.Status, Output: result.Output, Reason: result.Reason, Shards: run.Shards,
 	}
 	if len(run.Params) <= MaxOutput {
@@ -302,7 +302,7 @@ func (rt *runTx) satisfyDependency(job, upstream uint32, outcome uint8, trace tr
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(head.Rules.After, func(n Need) bool { return n.Job == upstream })
+	i := slices.IndexFunc(head.Rules.After, func(n Dependency) bool { return n.Job == upstream })
 	if i < 0 || slices.Contains(plan.Met, upstream) || !outcomeMatches(head.Rules.After[i].On, outcome) {
 		return nil
 	}

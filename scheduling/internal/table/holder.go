@@ -161,7 +161,7 @@ func markGone(tx *state.Tx, id uint64) {
 	gone.Gone = true
 	tx.Put(Holders, key64(id), record.Encode(&gone))
 	tx.Emit(TopicWork, []byte{0}, nil)
-	tx.Emit(TopicHeld, key64(id), &Given{}) // wakes the holder's pending polls
+	tx.Emit(TopicHeld, key64(id), &HolderEvent{}) // wakes the holder's pending polls
 }
 
 // onLeasesEnded marks the holders of expired or revoked leases as gone.

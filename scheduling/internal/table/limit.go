@@ -10,7 +10,7 @@ import (
 // Running the current number.
 type Limit struct {
 	Name        string
-	Most        uint64
+	Max         uint64
 	Running     uint64
 	Description string
 	Stamp       Stamp
@@ -21,7 +21,7 @@ type Limit struct {
 // Fields defines the stored encoding.
 func (l *Limit) Fields(c *record.Codec) {
 	c.String(&l.Name)
-	c.Uint(&l.Most)
+	c.Uint(&l.Max)
 	c.Uint(&l.Running)
 	c.String(&l.Description)
 	l.Stamp.Fields(c)

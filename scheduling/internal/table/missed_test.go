@@ -24,7 +24,7 @@ func TestMissedRunsWaitForEachOther(t *testing.T) {
 	const now = start + 200_000
 	commands := []command.Command{
 		{Kind: KindSet, Time: start * int64(time.Millisecond), Payload: record.Encode(&Set{Jobs: []Definition{{
-			Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.Missed, r.MissedMost = MissedAll, 9 }),
+			Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.Missed, r.MaxMissed = MissedAll, 9 }),
 		}}})},
 		{Kind: KindFire, Time: now * int64(time.Millisecond), Payload: record.Encode(&Fire{Now: now, Items: []Firing{{
 			Job: 1, Cursor: start, Edit: 1, To: now, Next: now + 60_000,

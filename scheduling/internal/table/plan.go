@@ -48,7 +48,7 @@ func setNextDue(tx *state.Tx, job uint32, plan *Plan, next uint64) {
 // replan asks the leader to recompute the job's next due time and to decide the earlier ones. It
 // invalidates any Firing that is in flight.
 func replan(tx *state.Tx, job uint32, plan *Plan) {
-	plan.Edit++
+	plan.Generation++
 	plan.Replan = true
 	now := nowMillis(tx)
 	setNextDue(tx, job, plan, now)
@@ -153,11 +153,11 @@ func (f *Firing) fields(c *record.Codec, now uint64) {
 	})
 }
 
-// Places is a command result that lists indexes of items in the payload.
-type Places struct{ At []uint64 }
+// Indexes is a command result that lists indexes of items in the payload.
+type Indexes struct{ At []uint64 }
 
 // Fields defines the stored encoding.
-func (p *Places) Fields(c *record.Codec) { record.List(c, &p.At, record.Uint) }
+func (p *Indexes) Fields(c *record.Codec) { record.List(c, &p.At, record.Uint) }
 
 func applyFire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Fire](cmd.Payload)
@@ -165,7 +165,7 @@ func applyFire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	rt := newRunTx(tx)
-	var skipped Places
+	var skipped Indexes
 	for i := range p.Items {
 		applied, err := rt.fire(&p.Items[i], p.Holders)
 		if err != nil {
@@ -186,7 +186,7 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 		return false, nil
 	}
 	plan, err := record.Decode[Plan](stored)
-	if err != nil || plan.Cursor != f.Cursor || plan.Edit != f.Edit {
+	if err != nil || plan.Cursor != f.Cursor || plan.Generation != f.Edit {
 		return false, err
 	}
 	head, _, err := readRow[Head](rt.tx, Heads, key32(f.Job))
@@ -370,7 +370,7 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	rt := newRunTx(tx)
-	var changed Places
+	var changed Indexes
 	for i, job := range p.Jobs {
 		if _, exists := tx.Get(Plans, key32(job)); !exists {
 			continue
@@ -401,29 +401,29 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&changed), nil
 }
 
-// Give is the payload of KindGive, which dispatches waiting runs to holders.
-type Give struct {
+// Dispatch is the payload of KindGive, which dispatches waiting runs to holders.
+type Dispatch struct {
 	Holders []uint64
-	Items   []Giving
+	Items   []DispatchItem
 }
 
-// Giving assigns one run to the holders that the leader picked.
-type Giving struct {
+// DispatchItem assigns one run to the holders that the leader picked.
+type DispatchItem struct {
 	Key   RunKey
 	Picks []uint64 // as in DueRun
 }
 
 // Fields defines the stored encoding.
-func (g *Give) Fields(c *record.Codec) {
+func (g *Dispatch) Fields(c *record.Codec) {
 	record.List(c, &g.Holders, record.Uint)
-	record.List(c, &g.Items, func(c *record.Codec, i *Giving) {
+	record.List(c, &g.Items, func(c *record.Codec, i *DispatchItem) {
 		i.Key.Fields(c)
 		record.List(c, &i.Picks, record.Uint)
 	})
 }
 
 func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Give](cmd.Payload)
+	p, err := record.Decode[Dispatch](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
@@ -455,23 +455,23 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // Cancel is the payload of KindCancel. The result is a Places that has an item's index once for each open
 // run or part that the item matched.
-type Cancel struct{ Items []Cancelling }
+type Cancel struct{ Items []CancelItem }
 
-// Cancelling identifies a run or part to cancel. Why is the outcome to record.
-type Cancelling struct {
-	Key    RunKey
-	Whole  bool // cancel all parts of the run
-	Why    uint8
-	Reason string
-	Force  bool // end it now: the holder did not confirm an earlier cancellation
+// CancelItem identifies a run or part to cancel. Why is the outcome to record.
+type CancelItem struct {
+	Key     RunKey
+	Whole   bool // cancel all parts of the run
+	Outcome uint8
+	Reason  string
+	Force   bool // end it now: the holder did not confirm an earlier cancellation
 }
 
 // Fields defines the stored encoding.
 func (p *Cancel) Fields(c *record.Codec) {
-	record.List(c, &p.Items, func(c *record.Codec, i *Cancelling) {
+	record.List(c, &p.Items, func(c *record.Codec, i *CancelItem) {
 		i.Key.Fields(c)
 		c.Bool(&i.Whole)
-		record.Uint(c, &i.Why)
+		record.Uint(c, &i.Outcome)
 		c.String(&i.Reason)
 		c.Bool(&i.Force)
 	})
@@ -484,7 +484,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	rt := newRunTx(tx)
-	var found Places
+	var found Indexes
 	for i := range p.Items {
 		if tx.OverBudget() {
 			break // only the leader sends several items, and it finds the others again
@@ -505,11 +505,11 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			if err := rt.cancel(head, plan, k, item.Why, item.Reason, item.Force); err != nil {
+			if err := rt.cancel(head, plan, k, item.Outcome, item.Reason, item.Force); err != nil {
 				return nil, err
 			}
 			putPlan(tx, k.Job, plan)
-			if item.Why == Killed {
+			if item.Outcome == Killed {
 				head.audit(tx, "kill", fmt.Sprintf("run %d", k.Run))
 			} else {
 				tx.Note(state.Note{}) // a cancellation by the leader is not audited

@@ -42,14 +42,14 @@ func TestReplay(t *testing.T) {
 	require.NoError(t, err)
 	w := &writer{t: t, r: rand.New(rand.NewPCG(1, 2)), m: m, now: start}
 
-	w.do(KindSetLimit, record.Encode(&Limit{Name: "all", Most: 8}))
+	w.do(KindSetLimit, record.Encode(&Limit{Name: "all", Max: 8}))
 	w.do(KindSetAlarm, record.Encode(&Alarm{Name: "ops"}))
 	var set Set
 	for i := range 12 {
 		rules := rulesOf(func(r *Rules) {
 			r.Concurrency, r.Retries, r.FailLost, r.AfterEnd, r.Split, r.Pinned = uint8(i%4), uint64(i%3), i%5 == 0, i == 3, i%4 == 1, i == 5
 			if i > 6 {
-				r.After = []Need{{Area: "default", Name: fmt.Sprint("job", i-6), On: uint8(i % 3)}, {Area: "default", Name: fmt.Sprint("job", i-5), On: OnEnd}}
+				r.After = []Dependency{{Area: "default", Name: fmt.Sprint("job", i-6), On: uint8(i % 3)}, {Area: "default", Name: fmt.Sprint("job", i-5), On: OnEnd}}
 			}
 		})
 		set.Jobs = append(set.Jobs, Definition{Area: "default", Name: fmt.Sprint("job", i), Definition: []byte{byte(i)}, Rules: rules})
@@ -118,19 +118,19 @@ func (w *writer) step() {
 		plan, _, err := ReadPlan(view, job)
 		require.NoError(w.t, err)
 		w.do(KindFire, record.Encode(&Fire{Now: w.now, Holders: holders, Items: []Firing{{
-			Job: job, Cursor: plan.Cursor, Edit: plan.Edit, To: w.now, Next: w.now + uint64(w.r.IntN(8_000_000)),
+			Job: job, Cursor: plan.Cursor, Edit: plan.Generation, To: w.now, Next: w.now + uint64(w.r.IntN(8_000_000)),
 			Missed: []Missed{{From: w.now - 2, Until: w.now - 1, Count: 2, Version: 1}}, Runs: []DueRun{{Due: w.now, Version: 1, Picks: picks()}},
 		}}}))
 	case n < 7 && len(waiting) > 0:
-		w.do(KindGive, record.Encode(&Give{Holders: holders, Items: []Giving{{Key: waiting[0].Key, Picks: picks()}}}))
+		w.do(KindDispatch, record.Encode(&Dispatch{Holders: holders, Items: []DispatchItem{{Key: waiting[0].Key, Picks: picks()}}}))
 	case n == 7 && len(running) > 0:
 		one := running[w.r.IntN(len(running))]
-		w.do(KindCancel, record.Encode(&Cancel{Items: []Cancelling{{Key: one.Key, Whole: w.r.IntN(2) == 0, Why: Killed, Force: w.r.IntN(2) == 0}}}))
+		w.do(KindCancel, record.Encode(&Cancel{Items: []CancelItem{{Key: one.Key, Whole: w.r.IntN(2) == 0, Outcome: Killed, Force: w.r.IntN(2) == 0}}}))
 	case n == 8:
 		w.do(KindPause, record.Encode(&Pause{Jobs: []uint32{uint32(1 + w.r.IntN(12))}, Paused: w.r.IntN(2) == 0}))
 	case len(running) > 0:
 		one := running[w.r.IntN(len(running))]
-		w.do(KindEnd, record.Encode(&End{Items: []Ending{{Key: one.Key, Token: one.Run.Token, Outcome: []uint8{Succeeded, Failed, TimedOut}[w.r.IntN(3)], Output: "out"}}}))
+		w.do(KindEnd, record.Encode(&End{Items: []AttemptResult{{Key: one.Key, Token: one.Run.Token, Outcome: []uint8{Succeeded, Failed, TimedOut}[w.r.IntN(3)], Output: "out"}}}))
 	}
 }
 

@@ -48,15 +48,15 @@ const (
 	MissedAll  uint8 = 2
 )
 
-// Need is a dependency on another job. On is a condition such as OnSuccess.
-type Need struct {
+// Dependency is a dependency on another job. On is a condition such as OnSuccess.
+type Dependency struct {
 	Area, Name string
 	Job        uint32 // the upstream job's ID, set by the applier
 	On         uint8
 }
 
 // Fields defines the stored encoding.
-func (n *Need) Fields(c *record.Codec) {
+func (n *Dependency) Fields(c *record.Codec) {
 	c.String(&n.Area)
 	c.String(&n.Name)
 	record.Uint(c, &n.Job)
@@ -68,7 +68,7 @@ type Rules struct {
 	Schedule  []byte // JSON from package scheduling; empty if the job has no schedule
 	AfterEnd  bool   // the job is due a fixed delay after each run ends
 	Calendars []string
-	After     []Need
+	After     []Dependency
 	Labels    map[string]string
 
 	Lane    string // the group of holders that can execute the job
@@ -79,7 +79,7 @@ type Rules struct {
 	Pinned  bool   // a part cannot move to another holder (broadcast)
 
 	Concurrency uint8
-	QueueMost   uint64
+	MaxQueued   uint64
 	Timeout     uint64
 	Retries     uint64
 	Wait        uint64
@@ -92,7 +92,7 @@ type Rules struct {
 	Missed       uint8
 	Grace        uint64
 	MissedWindow uint64
-	MissedMost   uint64
+	MaxMissed    uint64
 }
 
 // Fields defines the stored encoding.
@@ -111,7 +111,7 @@ func (r *Rules) Fields(c *record.Codec) {
 	c.Bool(&r.Pinned)
 
 	record.Uint(c, &r.Concurrency)
-	for _, n := range []*uint64{&r.QueueMost, &r.Timeout, &r.Retries, &r.Wait, &r.MaxWait} {
+	for _, n := range []*uint64{&r.MaxQueued, &r.Timeout, &r.Retries, &r.Wait, &r.MaxWait} {
 		c.Uint(n)
 	}
 	c.Bool(&r.FailLost)
@@ -122,7 +122,7 @@ func (r *Rules) Fields(c *record.Codec) {
 	record.Uint(c, &r.Missed)
 	c.Uint(&r.Grace)
 	c.Uint(&r.MissedWindow)
-	c.Uint(&r.MissedMost)
+	c.Uint(&r.MaxMissed)
 }
 
 // Head is a row of Heads: a job's identity and current rules. The full definition is in Versions.
@@ -190,13 +190,13 @@ const (
 
 // Plan is a row of Plans: the scheduling state of a job. Times are Unix milliseconds.
 type Plan struct {
-	Cursor uint64 // all due times up to and including Cursor are decided
-	Next   uint64 // the next due time, 0 for none
-	Moved  bool   // Next was shifted by a daylight saving change
-	Replan bool   // Next is not a due time; the leader must recompute it
-	Paused bool
-	Edit   uint64 // incremented by each change that invalidates a Firing in flight
-	Past   []Span // earlier versions and pauses, for undecided due times
+	Cursor     uint64 // all due times up to and including Cursor are decided
+	Next       uint64 // the next due time, 0 for none
+	Moved      bool   // Next was shifted by a daylight saving change
+	Replan     bool   // Next is not a due time; the leader must recompute it
+	Paused     bool
+	Generation uint64 // incremented by each change that invalidates a Firing in flight
+	Past       []Span // earlier versions and pauses, for undecided due times
 
 	Seq      uint64 // the last run number assigned
 	Active   uint64 // open runs that are not blocked
@@ -218,7 +218,7 @@ func (p *Plan) Fields(c *record.Codec) {
 	flags := packBits(p.Moved, p.Replan, p.Paused)
 	record.Uint(c, &flags)
 	p.Moved, p.Replan, p.Paused = flags&1 != 0, flags&2 != 0, flags&4 != 0
-	c.Uint(&p.Edit)
+	c.Uint(&p.Generation)
 	record.List(c, &p.Past, record.Struct)
 	for _, n := range []*uint64{&p.Seq, &p.Active, &p.Blocked, &p.Failures} {
 		c.Uint(n)
@@ -272,24 +272,24 @@ type Run struct {
 	Version uint64 // the job's version
 	Params  []byte // JSON from package scheduling
 
-	Attempt   uint64 // attempts so far
-	Losses    uint64 // lost attempts so far
-	NotBefore uint64
-	Token     uint64
-	Holder    uint64
-	Worker    string // the holder's name
-	Given     uint64 // when the first attempt was dispatched
-	Started   uint64 // when the latest attempt was dispatched
-	Counted   []string
-	Percent   uint8
-	Cancelled uint64 // when the holder was asked to stop; 0 if it was not
-	Why       uint8  // the outcome to record after the cancellation, such as TimedOut or Killed
-	Reason    string
+	Attempt         uint64 // attempts so far
+	Losses          uint64 // lost attempts so far
+	NotBefore       uint64
+	Token           uint64
+	Holder          uint64
+	Worker          string // the holder's name
+	FirstDispatched uint64 // when the first attempt was dispatched
+	Started         uint64 // when the latest attempt was dispatched
+	HeldLimits      []string
+	Percent         uint8
+	Cancelled       uint64 // when the holder was asked to stop; 0 if it was not
+	CancelOutcome   uint8  // the outcome to record after the cancellation, such as TimedOut or Killed
+	Reason          string
 
-	Shards uint64 // the number of parts; 0 if the run is not split
-	Left   uint64 // the number of unfinished parts; set only in part 0
-	Pin    uint64 // the only holder that may execute this part; 0 for any
-	Result *Result
+	Shards    uint64 // the number of parts; 0 if the run is not split
+	PartsLeft uint64 // the number of unfinished parts; set only in part 0
+	Pin       uint64 // the only holder that may execute this part; 0 for any
+	Result    *Result
 
 	Trace tracecontext.Trace // set by KindStartTraced, and inherited by dependent runs
 }
@@ -307,17 +307,17 @@ func (r *Run) Fields(c *record.Codec) {
 		c.Uint(n)
 	}
 	c.String(&r.Worker)
-	c.Uint(&r.Given)
+	c.Uint(&r.FirstDispatched)
 	c.Uint(&r.Started)
-	record.List(c, &r.Counted, (*record.Codec).String)
+	record.List(c, &r.HeldLimits, (*record.Codec).String)
 
 	record.Uint(c, &r.Percent)
 	c.Uint(&r.Cancelled)
-	record.Uint(c, &r.Why)
+	record.Uint(c, &r.CancelOutcome)
 	c.String(&r.Reason)
 
 	c.Uint(&r.Shards)
-	c.Uint(&r.Left)
+	c.Uint(&r.PartsLeft)
 	c.Uint(&r.Pin)
 	record.Optional(c, &r.Result, record.Struct)
 
@@ -347,24 +347,24 @@ func (r *Result) Fields(c *record.Codec) {
 
 // Entry records a finished run, or skipped due times, in a block of History. Times are in milliseconds.
 type Entry struct {
-	Run     uint64
-	Outcome uint8
-	Cause   uint8
-	Moved   bool
-	Due     uint64
-	Until   uint64 // the last due time, if the entry covers several
-	Count   uint64 // the number of due times, if there are several
-	Late    uint64 // delay from the due time until the first dispatch or the skip
-	Took    uint64 // time from the first dispatch until the end
-	Attempt uint64
-	Token   uint64
-	Version uint64
-	Worker  string
-	Status  int64
-	Output  string
-	Reason  string
-	Params  []byte
-	Shards  uint64
+	Run      uint64
+	Outcome  uint8
+	Cause    uint8
+	Moved    bool
+	Due      uint64
+	Until    uint64 // the last due time, if the entry covers several
+	Count    uint64 // the number of due times, if there are several
+	Late     uint64 // delay from the due time until the first dispatch or the skip
+	Duration uint64 // time from the first dispatch until the end
+	Attempt  uint64
+	Token    uint64
+	Version  uint64
+	Worker   string
+	Status   int64
+	Output   string
+	Reason   string
+	Params   []byte
+	Shards   uint64
 }
 
 // Fields defines the stored encoding. There may be thousands of entries a second, so the common case has
@@ -375,7 +375,7 @@ func (e *Entry) Fields(c *record.Codec) {
 	kind := e.Outcome<<1 | packBits(!compact)
 	record.Uint(c, &kind)
 	e.Outcome = kind >> 1
-	for _, n := range []*uint64{&e.Due, &e.Late, &e.Took, &e.Token, &e.Version} {
+	for _, n := range []*uint64{&e.Due, &e.Late, &e.Duration, &e.Token, &e.Version} {
 		c.Uint(n)
 	}
 	c.String(&e.Worker)

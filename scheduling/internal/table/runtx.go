@@ -10,15 +10,15 @@ import (
 	"nekoq/services/state"
 )
 
-// Given is the data of TopicHeld: the runs that a command assigned to a holder, and those that the holder
+// HolderEvent is the data of TopicHeld: the runs that a command assigned to a holder, and those that the holder
 // must stop. The holder reads their details from the state.
-type Given struct {
+type HolderEvent struct {
 	Runs   []RunKey
-	Cancel []Withdrawn
+	Cancel []CancelledRun
 }
 
-// Withdrawn identifies a run that its holder must stop.
-type Withdrawn struct {
+// CancelledRun identifies a run that its holder must stop.
+type CancelledRun struct {
 	RunKey
 	IsPart bool // the run is split into parts
 }
@@ -31,13 +31,13 @@ type runTx struct {
 	now        uint64
 	busyDelta  map[uint64]int64
 	limits     map[string]*Limit // cached rows; nil for an undefined limit
-	events     map[uint64]*Given
+	events     map[uint64]*HolderEvent
 	wakeLeader bool // flush must emit TopicWork
 	hasAlarms  *bool
 }
 
 func newRunTx(tx *state.Tx) *runTx {
-	return &runTx{tx: tx, now: nowMillis(tx), busyDelta: map[uint64]int64{}, limits: map[string]*Limit{}, events: map[uint64]*Given{}}
+	return &runTx{tx: tx, now: nowMillis(tx), busyDelta: map[uint64]int64{}, limits: map[string]*Limit{}, events: map[uint64]*HolderEvent{}}
 }
 
 func nowMillis(tx *state.Tx) uint64 { return uint64(tx.Time() / 1_000_000) }
@@ -65,10 +65,10 @@ func (rt *runTx) flush() {
 }
 
 // eventFor returns the pending event for a holder, creating it if necessary.
-func (rt *runTx) eventFor(holder uint64) *Given {
+func (rt *runTx) eventFor(holder uint64) *HolderEvent {
 	g := rt.events[holder]
 	if g == nil {
-		g = &Given{}
+		g = &HolderEvent{}
 		rt.events[holder] = g
 	}
 	return g
@@ -92,7 +92,7 @@ func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
 		part := *run
 		part.Shards = uint64(len(parts))
 		if i == 0 {
-			part.Left = part.Shards
+			part.PartsLeft = part.Shards
 		} else if len(run.Params) > MaxOutput && rt.tx.Budgeted() {
 			part.Params = nil // ReadRun takes them from the first part
 		}
@@ -127,8 +127,8 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 	run.State, run.Token, run.Holder, run.Worker = Running, rt.tx.Next(), holder, h.Name
 	run.Attempt++
 	run.Started, run.NotBefore, run.Percent = rt.now, 0, 0
-	if run.Given == 0 {
-		run.Given = rt.now
+	if run.FirstDispatched == 0 {
+		run.FirstDispatched = rt.now
 	}
 	rt.busyDelta[holder]++
 	rt.tx.Put(Held, heldKey(holder, k), nil)
@@ -140,19 +140,19 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 // acquireLimits counts a run toward each of the named limits that exists. If one is full, it takes none
 // and returns false.
 func (rt *runTx) acquireLimits(names []string, run *Run) bool {
-	run.Counted = nil
+	run.HeldLimits = nil
 	for _, name := range names {
 		l := rt.loadLimit(name)
 		if l == nil {
 			continue
 		}
-		if l.Running >= l.Most {
-			run.Counted = nil
+		if l.Running >= l.Max {
+			run.HeldLimits = nil
 			return false
 		}
-		run.Counted = append(run.Counted, name)
+		run.HeldLimits = append(run.HeldLimits, name)
 	}
-	for _, name := range run.Counted {
+	for _, name := range run.HeldLimits {
 		rt.limits[name].Running++
 		rt.limits[name].dirty = true
 	}
@@ -181,13 +181,13 @@ func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 		if !unresponsive {
 			rt.busyDelta[run.Holder]--
 		}
-		for _, name := range run.Counted {
+		for _, name := range run.HeldLimits {
 			if l := rt.loadLimit(name); l != nil && l.Running > 0 {
 				l.Running--
 				l.dirty = true
 			}
 		}
-		run.Counted, run.Holder = nil, 0
+		run.HeldLimits, run.Holder = nil, 0
 		rt.wakeLeader = true
 	}
 }
@@ -223,7 +223,7 @@ func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []u
 		case head.Rules.Concurrency == Forbid:
 			skip(rt.describeActive(job))
 			return nil
-		case head.Rules.Concurrency == Queue && plan.Blocked >= head.Rules.QueueMost:
+		case head.Rules.Concurrency == Queue && plan.Blocked >= head.Rules.MaxQueued:
 			skip(fmt.Sprintf("as many wait already as queue_most lets: %d", plan.Blocked))
 			return nil
 		}
@@ -302,10 +302,10 @@ func (rt *runTx) cancel(head *Head, plan *Plan, k RunKey, outcome uint8, reason 
 	}
 	if run.State == Running && !force {
 		if run.Cancelled == 0 {
-			run.Cancelled, run.Why, run.Reason = rt.now, outcome, reason
+			run.Cancelled, run.CancelOutcome, run.Reason = rt.now, outcome, reason
 			rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
 			event := rt.eventFor(run.Holder)
-			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
+			event.Cancel = append(event.Cancel, CancelledRun{k, run.Shards > 0})
 		}
 		return nil
 	}
@@ -314,7 +314,7 @@ func (rt *runTx) cancel(head *Head, plan *Plan, k RunKey, outcome uint8, reason 
 	if force {
 		result.Reason = reason + "; " + run.Worker + " did not answer"
 		event := rt.eventFor(run.Holder)
-		event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
+		event.Cancel = append(event.Cancel, CancelledRun{k, run.Shards > 0})
 	}
 	return rt.endAttempt(head, plan, k, &run, result, force)
 }

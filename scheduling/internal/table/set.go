@@ -59,18 +59,18 @@ const (
 	Changed
 )
 
-// Outcome is the result of KindSet, with one item for each of Set.Jobs.
-type Outcome struct{ Jobs []Became }
+// SetResult is the result of KindSet, with one item for each of Set.Jobs.
+type SetResult struct{ Jobs []SetJobResult }
 
-// Became reports what a Set did to one job, and the job's resulting version.
-type Became struct {
+// SetJobResult reports what a Set did to one job, and the job's resulting version.
+type SetJobResult struct {
 	Action  uint8
 	Version uint64
 }
 
 // Fields defines the stored encoding.
-func (o *Outcome) Fields(c *record.Codec) {
-	record.List(c, &o.Jobs, func(c *record.Codec, b *Became) {
+func (o *SetResult) Fields(c *record.Codec) {
+	record.List(c, &o.Jobs, func(c *record.Codec, b *SetJobResult) {
 		record.Uint(c, &b.Action)
 		c.Uint(&b.Version)
 	})
@@ -111,7 +111,7 @@ func (t *appliers) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) 
 		}
 	}
 	rt := newRunTx(tx)
-	var out Outcome
+	var out SetResult
 	for i := range p.Jobs {
 		result, err := rt.setJob(cmd, &p.Jobs[i], p.Owner)
 		if err != nil {
@@ -308,7 +308,7 @@ func formatCycle(parent map[jobName]jobName, start, last jobName) string {
 }
 
 // dependenciesOf returns the dependencies that a job will have once the Set is applied.
-func (c *setChecker) dependenciesOf(name jobName) ([]Need, error) {
+func (c *setChecker) dependenciesOf(name jobName) ([]Dependency, error) {
 	if d := c.defined[name]; d != nil {
 		return d.Rules.After, nil
 	}
@@ -321,26 +321,26 @@ func (c *setChecker) dependenciesOf(name jobName) ([]Need, error) {
 }
 
 // setJob creates a job or stores a new version of it. An identical definition can change only the owner.
-func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner) (Became, error) {
+func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner) (SetJobResult, error) {
 	tx := rt.tx
 	job, _ := FindJob(tx, d.Area, d.Name)
 	old, exists, err := readRow[Head](tx, Heads, key32(job))
 	if err != nil {
-		return Became{}, err
+		return SetJobResult{}, err
 	}
 	plan, _, err := readRow[Plan](tx, Plans, key32(job))
 	if err != nil {
-		return Became{}, err
+		return SetJobResult{}, err
 	}
 	var before Version
 	if exists {
 		before, _, err = readRow[Version](tx, Versions, pairKey(job, uint32(old.Version)))
 		if err != nil {
-			return Became{}, err
+			return SetJobResult{}, err
 		}
 		if bytes.Equal(before.Definition, d.Definition) {
 			rt.takeOwnership(job, &old, &before, caller)
-			return Became{Unchanged, old.Version}, nil
+			return SetJobResult{Unchanged, old.Version}, nil
 		}
 	}
 
@@ -352,12 +352,12 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	met := plan.Met
 	plan.Met = nil
 	for _, before := range met {
-		if slices.ContainsFunc(head.Rules.After, func(n Need) bool { return n.Job == before }) {
+		if slices.ContainsFunc(head.Rules.After, func(n Dependency) bool { return n.Job == before }) {
 			plan.Met = append(plan.Met, before)
 		}
 	}
 	if err := rt.moveLane(job, old.Rules.Lane, head.Rules.Lane); err != nil {
-		return Became{}, err
+		return SetJobResult{}, err
 	}
 
 	tx.Put(Heads, key32(job), record.Encode(&head))
@@ -376,9 +376,9 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	tx.Emit(TopicJobs, []byte(d.Area+"/"+d.Name), JobEvent{})
 	tx.Note(state.Note{Kind: "job", Name: []byte(d.Area + "/" + d.Name), Action: state.SetAction(exists), Before: before.Definition, After: d.Definition})
 	if exists {
-		return Became{Changed, head.Version}, nil
+		return SetJobResult{Changed, head.Version}, nil
 	}
-	return Became{Created, head.Version}, nil
+	return SetJobResult{Created, head.Version}, nil
 }
 
 // takeOwnership makes the caller the owner of a job's current version.
@@ -458,7 +458,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 		}
 		if run.State == Running {
 			event := rt.eventFor(run.Holder)
-			event.Cancel = append(event.Cancel, Withdrawn{k, run.Shards > 0})
+			event.Cancel = append(event.Cancel, CancelledRun{k, run.Shards > 0})
 		}
 		rt.release(head.Rules.Lane, k, &run, false)
 		tx.DeleteFound(Runs, k.bytes())

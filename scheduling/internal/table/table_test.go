@@ -25,7 +25,7 @@ const start = 1_800_000_000_000
 func rulesOf(change func(r *Rules)) Rules {
 	r := Rules{
 		Schedule: []byte(`{"every":"1m0s"}`), Labels: map[string]string{"team": "shop"}, Lane: "node", Timeout: 3_600_000, Wait: 10, MaxWait: 20,
-		Limits: []string{"all"}, LateAfter: 60_000, KeepRuns: 64, Grace: 1000, QueueMost: 2,
+		Limits: []string{"all"}, LateAfter: 60_000, KeepRuns: 64, Grace: 1000, MaxQueued: 2,
 	}
 	if change != nil {
 		change(&r)
@@ -42,12 +42,12 @@ func TestFormats(t *testing.T) {
 	ann := owner.Owner{User: "ann", Created: 7, Listener: "http", Address: "10.0.0.1", Rules: []string{"allow * *"}}
 	split := rulesOf(func(r *Rules) {
 		r.Split, r.Shards, r.Lane, r.Mode, r.HashKey, r.Pinned, r.AfterEnd, r.FailLost = true, 2, "worker/default/q", 9, "k", true, true, true
-		r.After, r.Concurrency, r.Retries, r.Missed, r.MissedWindow, r.MissedMost = []Need{{Area: "default", Name: "a", On: OnEnd}}, Queue, 1, MissedAll, 5, 6
+		r.After, r.Concurrency, r.Retries, r.Missed, r.MissedWindow, r.MaxMissed = []Dependency{{Area: "default", Name: "a", On: OnEnd}}, Queue, 1, MissedAll, 5, 6
 		r.Calendars = []string{"feasts"}
 	})
 	formats.Check(t, register, []formats.Command{
 		{Kind: KindSetCalendar, Payload: record.Encode(&Calendar{Name: "feasts", Days: []string{"12-25"}, Description: "d"})},
-		{Kind: KindSetLimit, Payload: record.Encode(&Limit{Name: "all", Most: 5, Description: "d"})},
+		{Kind: KindSetLimit, Payload: record.Encode(&Limit{Name: "all", Max: 5, Description: "d"})},
 		{Kind: KindSetAlarm, Payload: record.Encode(&Alarm{Name: "ops", Area: "default", Labels: map[string]string{"team": "shop"}, On: 15, Failures: 1, Silence: 2, URL: "http://a", Secret: "s", Topic: "t"})},
 		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{
 			{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil), IfRevision: new(uint64)},
@@ -59,13 +59,13 @@ func TestFormats(t *testing.T) {
 			Job: 1, Cursor: start + 4000, Edit: 1, To: start + 7000, Next: start + 60_000, Moved: true, Missed: []Missed{{From: start - 9, Until: start - 7, Count: 3, Paused: true, Version: 1}},
 			Runs: []DueRun{{Due: start - 5, Moved: true, Version: 1, Picks: []uint64{1}}},
 		}}})},
-		{Kind: KindEnd, Payload: record.Encode(&End{Items: []Ending{
+		{Kind: KindEnd, Payload: record.Encode(&End{Items: []AttemptResult{
 			{Key: RunKey{1, 2, 0}, Token: 7, Outcome: Running, Percent: 50},
 			{Key: RunKey{1, 2, 0}, Token: 7, Outcome: Failed, Status: -1, Output: "out", Reason: "no"},
 		}})},
-		{Kind: KindGive, Payload: record.Encode(&Give{Holders: []uint64{1<<62 | 6<<10}, Items: []Giving{{Key: RunKey{2, 1, 0}, Picks: []uint64{1, 0}}}})},
+		{Kind: KindDispatch, Payload: record.Encode(&Dispatch{Holders: []uint64{1<<62 | 6<<10}, Items: []DispatchItem{{Key: RunKey{2, 1, 0}, Picks: []uint64{1, 0}}}})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "a", Cause: ByHand, Params: []byte(`{"a":"b"}`), Runs: []DueRun{{Due: 5, Moved: true}}})},
-		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []Cancelling{{Key: RunKey{2, 1, 0}, Whole: true, Why: Killed, Reason: "enough", Force: true}}})},
+		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{2, 1, 0}, Whole: true, Outcome: Killed, Reason: "enough", Force: true}}})},
 		{Kind: KindPause, Payload: record.Encode(&Pause{Jobs: []uint32{1, 9}, Paused: true})},
 		{Kind: KindMissing, Payload: record.Encode(&Missing{Jobs: []uint32{1}})},
 		{Kind: KindSent, Payload: record.Encode(&Sent{Numbers: []uint64{1, 2}})},

@@ -15,7 +15,7 @@ func Actors(r state.Reader, kind string, revisions []uint64) (map[uint64]string,
 	err := table.ScanNewestFirst(r, 0, func(l *table.Line) bool {
 		// Entries with a node are rejected or unreplicated requests, which have no revision of their own.
 		if _, found := slices.BinarySearch(wanted, l.Revision); found && l.Kind == kind && l.Node == "" {
-			actors[l.Revision] = strings.Clone(l.Who)
+			actors[l.Revision] = strings.Clone(l.Actor)
 		}
 		return len(actors) < len(wanted)
 	})

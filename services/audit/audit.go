@@ -107,8 +107,8 @@ func (s *Service) replicateSettings(ctx context.Context) error {
 	}
 	defer view.Release()
 	stored, ok, err := table.ReadSettings(view)
-	want := table.Settings{Off: !s.cfg.Load().Enabled, Salt: bytes.Clone(stored.Salt)}
-	if err != nil || ok && stored.Off == want.Off {
+	want := table.Settings{Disabled: !s.cfg.Load().Enabled, Salt: bytes.Clone(stored.Salt)}
+	if err != nil || ok && stored.Disabled == want.Disabled {
 		return err
 	}
 

@@ -92,7 +92,7 @@ func TestEveryChangeHasOneEntry(t *testing.T) {
 		require.NoError(t, table.ScanOldestFirst(view, 0, func(l *table.Line) bool {
 			if l.Request != "" {
 				count[l.Request]++
-				require.Equal(t, "test:alice", l.Who)
+				require.Equal(t, "test:alice", l.Actor)
 				require.Equal(t, "10.0.0.1", l.From)
 			}
 			return true
@@ -144,7 +144,7 @@ type proposer struct {
 	replica.Replica
 	mu   sync.Mutex
 	err  error
-	seen []table.Seen
+	seen []table.RequestBatch
 }
 
 func (p *proposer) NodeID() string                                          { return "n1" }
@@ -210,7 +210,7 @@ func TestRejectedRequestsAreBatched(t *testing.T) {
 		<-done
 		last := p.seen[len(p.seen)-1].Lines
 		require.Len(t, last, 1)
-		require.Equal(t, table.SeenLine{Who: "http:root", Kind: "auth", Name: "users", Action: "read", Count: 1}, last[0])
+		require.Equal(t, table.RequestLine{Actor: "http:root", Kind: "auth", Name: "users", Action: "read", Count: 1}, last[0])
 	})
 }
 
@@ -220,7 +220,7 @@ func (p *proposer) Propose(_ context.Context, cmd command.Command) (replica.Resu
 	if p.err != nil {
 		return replica.Result{}, p.err
 	}
-	seen, err := record.Decode[table.Seen](cmd.Payload)
+	seen, err := record.Decode[table.RequestBatch](cmd.Payload)
 	p.seen = append(p.seen, seen)
 	return replica.Result{}, err
 }

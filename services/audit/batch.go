@@ -32,7 +32,7 @@ type batch struct {
 	wake chan struct{} // capacity 1
 
 	mu         sync.Mutex
-	lines      map[mergeKey]*table.SeenLine
+	lines      map[mergeKey]*table.RequestLine
 	tokens     int // individual entries that may still be added
 	refilledAt time.Time
 }
@@ -47,25 +47,25 @@ func (s *Service) Note(p auth.Principal, kind, name, action string, err error) {
 	if !s.cfg.Load().Enabled {
 		return
 	}
-	line := table.SeenLine{Who: p.Actor(), From: p.Host(), Request: p.Request, Kind: kind, Name: name, Action: action, Count: 1}
-	key := mergeKey{line.Who, line.From, action + " " + kind + "/" + name}
+	line := table.RequestLine{Actor: p.Actor(), From: p.Host(), Request: p.Request, Kind: kind, Name: name, Action: action, Count: 1}
+	key := mergeKey{line.Actor, line.From, action + " " + kind + "/" + name}
 	if err != nil {
 		rejection := errs.From(err)
 		if rejection.Code != errs.Forbidden && rejection.Code != errs.Unauthenticated && rejection.Code != errs.TooManyRequests {
 			return // a failure to check the request is not a rejection
 		}
-		line.Refused, line.Detail = string(rejection.Code), rejection.Message
-		key.event = line.Refused
+		line.ErrorCode, line.Detail = string(rejection.Code), rejection.Message
+		key.event = line.ErrorCode
 	}
 	s.pending.add(key, &line, s.deps.Clock.Now())
 }
 
 // add refills the token bucket and adds line to the batch, merging it with an entry that has the same key.
-func (b *batch) add(key mergeKey, line *table.SeenLine, now time.Time) {
+func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lines == nil {
-		b.lines = map[mergeKey]*table.SeenLine{}
+		b.lines = map[mergeKey]*table.RequestLine{}
 	}
 	if b.refilledAt.IsZero() {
 		b.tokens = maxTokens
@@ -82,12 +82,12 @@ func (b *batch) add(key mergeKey, line *table.SeenLine, now time.Time) {
 	}
 	if len(b.lines) >= maxBatchLines || b.tokens <= 0 {
 		// Over the limit, all requests with the same error code share one summary entry.
-		key = mergeKey{event: line.Refused}
+		key = mergeKey{event: line.ErrorCode}
 		if existing := b.lines[key]; existing != nil {
 			existing.Count += line.Count
 			return
 		}
-		line = &table.SeenLine{Who: ":others", Kind: line.Kind, Action: line.Action, Refused: line.Refused, Count: line.Count, Detail: "more than can be kept one by one"}
+		line = &table.RequestLine{Actor: ":others", Kind: line.Kind, Action: line.Action, ErrorCode: line.ErrorCode, Count: line.Count, Detail: "more than can be kept one by one"}
 	} else {
 		b.tokens--
 	}
@@ -102,7 +102,7 @@ func (b *batch) wakeUp() {
 	}
 }
 
-func (b *batch) take() map[mergeKey]*table.SeenLine {
+func (b *batch) take() map[mergeKey]*table.RequestLine {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	lines := b.lines
@@ -112,7 +112,7 @@ func (b *batch) take() map[mergeKey]*table.SeenLine {
 
 // requeue merges entries that could not be written back into the batch. It drops those that do not fit
 // into one command.
-func (b *batch) requeue(lines map[mergeKey]*table.SeenLine) {
+func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for key, line := range lines {
@@ -121,7 +121,7 @@ func (b *batch) requeue(lines map[mergeKey]*table.SeenLine) {
 			existing.Count += line.Count
 		case len(b.lines) < table.MaxSeenLines:
 			if b.lines == nil {
-				b.lines = map[mergeKey]*table.SeenLine{}
+				b.lines = map[mergeKey]*table.RequestLine{}
 			}
 			b.lines[key] = line
 		}
@@ -148,7 +148,7 @@ func (s *Service) flush() {
 	if len(lines) == 0 {
 		return
 	}
-	payload := table.Seen{Node: s.deps.Replica.NodeID()}
+	payload := table.RequestBatch{Node: s.deps.Replica.NodeID()}
 	for _, key := range slices.SortedFunc(maps.Keys(lines), func(a, b mergeKey) int {
 		return slices.Compare([]string{a.actor, a.from, a.event}, []string{b.actor, b.from, b.event})
 	}) {

@@ -41,7 +41,7 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 	if err != nil {
 		return nil, err
 	}
-	if out.Off = settings.Off; extent.First > 0 {
+	if out.Off = settings.Disabled; extent.First > 0 {
 		out.Since = time.UnixMilli(extent.Since).UTC()
 	}
 
@@ -139,7 +139,7 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	if err != nil {
 		return nil, err
 	}
-	out := &api.Verdict{OK: v.Broken == 0, First: v.First, Bytes: v.Bytes, Broken: v.Broken, Reason: v.Why, Node: s.deps.Replica.NodeID()}
+	out := &api.Verdict{OK: v.Broken == 0, First: v.First, Bytes: v.Bytes, Broken: v.Broken, Reason: v.Reason, Node: s.deps.Replica.NodeID()}
 	if v.First > 0 {
 		out.Lines, out.Since = v.Last-v.First+1, time.UnixMilli(v.Since).UTC()
 	}
@@ -196,13 +196,13 @@ func (m *matcher) match(l *table.Line) bool {
 	matches := func(want, have string) bool { return want == "" || want == have }
 	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || m.Revision != 0 && (m.Revision != l.Revision || l.Node != "") ||
 		!matches(m.Kind, l.Kind) || !m.matchName(l) || !matches(m.From, l.From) || !matches(m.RequestID, l.Request) ||
-		!strings.HasPrefix(l.Name, m.Prefix) || m.Result != "" && (m.Result == "refused") != (l.Refused != "") {
+		!strings.HasPrefix(l.Name, m.Prefix) || m.Result != "" && (m.Result == "refused") != (l.ErrorCode != "") {
 		return false
 	}
 	if m.Who == "" && m.Door == "" {
 		return true
 	}
-	listener, principal := splitActor(l.Who)
+	listener, principal := splitActor(l.Actor)
 	return matches(m.Who, principal) && matches(m.Door, listener)
 }
 
@@ -252,9 +252,9 @@ func toAPILine(l *table.Line) api.Line {
 	out := api.Line{
 		Number: l.Number, Time: time.UnixMilli(l.Time).UTC(), From: l.From, Action: l.Action, Kind: l.Kind, Name: l.Name, Detail: l.Detail,
 		Before: hex.EncodeToString(l.Before), After: hex.EncodeToString(l.After), Revision: l.Revision, RequestID: l.Request,
-		Refused: l.Refused, Node: l.Node, Count: l.Count,
+		Refused: l.ErrorCode, Node: l.Node, Count: l.Count,
 	}
-	out.Door, out.Who = splitActor(l.Who)
+	out.Door, out.Who = splitActor(l.Actor)
 	if !utf8.ValidString(l.Name) {
 		out.Name = strconv.Quote(l.Name)
 	}

@@ -14,7 +14,7 @@ type Line struct {
 	Number   uint64 // sequence number, starting at 1
 	Revision uint64 // store revision
 	Time     int64  // Unix milliseconds
-	Who      string // the actor, as "listener:principal"
+	Actor    string // the actor, as "listener:principal"
 	From     string // client address; empty for the cluster's own actions
 	Request  string // request ID, in the listener's format
 	Kind     string // resource kind, as in permission rules
@@ -27,8 +27,8 @@ type Line struct {
 
 	// These fields are set only for requests that changed nothing (see Seen): the node that recorded the
 	// request, its error code (empty on success), and how often it occurred within the same second.
-	Node, Refused string
-	Count         uint64
+	Node, ErrorCode string
+	Count           uint64
 }
 
 // A block consists of the previous block's hash (zero in the first block), the total size of all earlier
@@ -132,7 +132,7 @@ func (l *Line) flags() (flags byte) {
 // appendLine appends the encoding of l, and retains no reference to it. Revisions and times never decrease.
 func (c *blockCodec) appendLine(b []byte, l *Line) []byte {
 	b = record.AppendUints(append(b, l.flags()), l.Revision-c.revision, uint64(l.Time-c.time))
-	for _, word := range [...]string{l.Who, l.From, l.Kind, l.Action} {
+	for _, word := range [...]string{l.Actor, l.From, l.Kind, l.Action} {
 		b = c.appendWord(b, word)
 	}
 	b = appendPrefixCoded(b, &c.name, l.Name)
@@ -146,7 +146,7 @@ func (c *blockCodec) appendLine(b []byte, l *Line) []byte {
 	}
 	b = append(append(b, l.Before...), l.After...)
 	if l.Node != "" {
-		b = binary.AppendUvarint(c.appendWord(c.appendWord(b, l.Node), l.Refused), l.Count)
+		b = binary.AppendUvarint(c.appendWord(c.appendWord(b, l.Node), l.ErrorCode), l.Count)
 	}
 	return b
 }
@@ -156,7 +156,7 @@ func (c *blockCodec) readLine(r *record.Reader, l *Line) {
 	flags := r.Flags(lineFlags)
 	c.revision += r.Uint()
 	c.time += int64(r.Uint())
-	*l = Line{Revision: c.revision, Time: c.time, Who: c.readWord(r), From: c.readWord(r), Kind: c.readWord(r), Action: c.readWord(r)}
+	*l = Line{Revision: c.revision, Time: c.time, Actor: c.readWord(r), From: c.readWord(r), Kind: c.readWord(r), Action: c.readWord(r)}
 	l.Name = readPrefixCoded(r, &c.name)
 
 	if flags&hasRequest != 0 {
@@ -172,17 +172,17 @@ func (c *blockCodec) readLine(r *record.Reader, l *Line) {
 		l.After = r.Take(fingerprintBytes)
 	}
 	if flags&hasNode != 0 {
-		l.Node, l.Refused, l.Count = c.readWord(r), c.readWord(r), r.Uint()
+		l.Node, l.ErrorCode, l.Count = c.readWord(r), c.readWord(r), r.Uint()
 	}
 }
 
 // Block is a decoded block.
 type Block struct {
-	First  uint64 // number of its first line
-	Link   []byte // hash of the previous block
-	Before uint64 // total size of all earlier blocks in bytes
-	Lines  []Line
-	codec  blockCodec
+	First        uint64 // number of its first line
+	PrevHash     []byte // hash of the previous block
+	EarlierBytes uint64 // total size of all earlier blocks in bytes
+	Lines        []Line
+	codec        blockCodec
 }
 
 // decode decodes a row of Blocks into b, and reuses its buffers. The hash and fingerprints alias value.
@@ -191,7 +191,7 @@ func (b *Block) decode(key, value []byte) error {
 		return errs.Damaged("the audit log", "a key has %d bytes", len(key))
 	}
 	r := record.NewReader(value)
-	b.First, b.Link, b.Before, b.Lines = binary.BigEndian.Uint64(key), r.Take(hashBytes), r.Uint(), b.Lines[:0]
+	b.First, b.PrevHash, b.EarlierBytes, b.Lines = binary.BigEndian.Uint64(key), r.Take(hashBytes), r.Uint(), b.Lines[:0]
 	b.codec.reset()
 
 	for r.Len() > 0 {

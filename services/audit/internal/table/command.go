@@ -24,13 +24,13 @@ var (
 
 // Settings apply to the whole cluster. Until they are first stored, lines are recorded without fingerprints.
 type Settings struct {
-	Off  bool
-	Salt []byte // 16 random bytes that salt the fingerprints
+	Disabled bool
+	Salt     []byte // 16 random bytes that salt the fingerprints
 }
 
 // Fields defines the stored encoding.
 func (s *Settings) Fields(c *record.Codec) {
-	c.Bool(&s.Off)
+	c.Bool(&s.Disabled)
 	c.Bytes(&s.Salt)
 }
 
@@ -56,12 +56,12 @@ func applySettings(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	if old.Off == s.Off && bytes.Equal(old.Salt, s.Salt) {
+	if old.Disabled == s.Disabled && bytes.Equal(old.Salt, s.Salt) {
 		return nil, nil
 	}
-	if old.Off != s.Off {
+	if old.Disabled != s.Disabled {
 		action := "enable"
-		if s.Off {
+		if s.Disabled {
 			action = "disable"
 		}
 		tx.Note(state.Note{Kind: "system", Name: []byte("audit"), Action: action})
@@ -72,25 +72,25 @@ func applySettings(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// First records where the hash chain starts after older blocks were trimmed.
-type First struct {
-	Number uint64 // number of the first remaining line
-	Link   []byte // the expected Block.Link of its block
+// ChainStart records where the hash chain starts after older blocks were trimmed.
+type ChainStart struct {
+	Number   uint64 // number of the first remaining line
+	PrevHash []byte // the expected Block.Link of its block
 }
 
 // Fields defines the stored encoding.
-func (f *First) Fields(c *record.Codec) {
+func (f *ChainStart) Fields(c *record.Codec) {
 	c.Uint(&f.Number)
-	c.Bytes(&f.Link)
+	c.Bytes(&f.PrevHash)
 }
 
 // ReadFirst returns the start of the hash chain.
-func ReadFirst(r state.Reader) (First, error) {
+func ReadFirst(r state.Reader) (ChainStart, error) {
 	row, ok := r.Get(Meta, firstKey)
 	if !ok {
-		return First{Number: 1, Link: make([]byte, hashBytes)}, nil
+		return ChainStart{Number: 1, PrevHash: make([]byte, hashBytes)}, nil
 	}
-	return record.Decode[First](row)
+	return record.Decode[ChainStart](row)
 }
 
 // Trim is the payload of KindTrim, which deletes the oldest blocks.
@@ -116,10 +116,10 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	// Never delete the newest block, because the next line continues from it.
 	newest := tx.Index(indexTail).(*tail).key
 	var expired [][]byte
-	first := First{}
+	first := ChainStart{}
 	tx.Scan(Blocks, nil, nil, func(key, block []byte) bool {
 		if number := binary.BigEndian.Uint64(key); number >= p.Keep || len(expired) == MaxTrimBlocks || bytes.Equal(key, newest) {
-			first = First{Number: number, Link: bytes.Clone(block[:hashBytes])}
+			first = ChainStart{Number: number, PrevHash: bytes.Clone(block[:hashBytes])}
 			return false
 		}
 		expired = append(expired, key)
@@ -134,26 +134,26 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&Trimmed{uint64(len(expired))}), nil
 }
 
-// Seen is the payload of KindSeen: a node's batch of requests that have no command of their own, namely
+// RequestBatch is the payload of KindSeen: a node's batch of requests that have no command of their own, namely
 // rejected requests and audited reads.
-type Seen struct {
+type RequestBatch struct {
 	Node  string
-	Lines []SeenLine
+	Lines []RequestLine
 }
 
-// SeenLine is one request in Seen. See Line for its fields.
-type SeenLine struct {
-	Who, From, Request         string
+// RequestLine is one request in Seen. See Line for its fields.
+type RequestLine struct {
+	Actor, From, Request       string
 	Kind, Name, Action, Detail string
-	Refused                    string
+	ErrorCode                  string
 	Count                      uint64
 }
 
 // Fields defines the stored encoding.
-func (s *Seen) Fields(c *record.Codec) {
+func (s *RequestBatch) Fields(c *record.Codec) {
 	c.String(&s.Node)
-	record.List(c, &s.Lines, func(c *record.Codec, l *SeenLine) {
-		for _, text := range []*string{&l.Who, &l.From, &l.Request, &l.Kind, &l.Name, &l.Action, &l.Detail, &l.Refused} {
+	record.List(c, &s.Lines, func(c *record.Codec, l *RequestLine) {
+		for _, text := range []*string{&l.Actor, &l.From, &l.Request, &l.Kind, &l.Name, &l.Action, &l.Detail, &l.ErrorCode} {
 			c.String(text)
 		}
 		c.Uint(&l.Count)
@@ -161,7 +161,7 @@ func (s *Seen) Fields(c *record.Codec) {
 }
 
 func applySeen(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Seen](cmd.Payload)
+	p, err := record.Decode[RequestBatch](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
@@ -170,15 +170,15 @@ func applySeen(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	t := tx.Index(indexTail).(*tail)
-	if t.settings.Off {
+	if t.settings.Disabled {
 		return nil, nil
 	}
 	for i := range p.Lines {
 		s := &p.Lines[i]
 		t.add(tx, &Line{
-			Revision: tx.Revision(), Time: tx.Time() / 1e6, Who: s.Who, From: s.From, Request: s.Request,
+			Revision: tx.Revision(), Time: tx.Time() / 1e6, Actor: s.Actor, From: s.From, Request: s.Request,
 			Kind: s.Kind, Name: s.Name, Action: s.Action, Detail: truncateDetail(s.Detail),
-			Node: p.Node, Refused: s.Refused, Count: s.Count,
+			Node: p.Node, ErrorCode: s.ErrorCode, Count: s.Count,
 		})
 	}
 	t.flush(tx)

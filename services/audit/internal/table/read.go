@@ -73,7 +73,7 @@ func Measure(r state.Reader) (e Extent, err error) {
 	before := uint64(0)
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		if err = b.decode(key, value); err == nil {
-			e.First, e.Since, before = b.First, b.Lines[0].Time, b.Before
+			e.First, e.Since, before = b.First, b.Lines[0].Time, b.EarlierBytes
 		}
 		return false
 	})
@@ -82,7 +82,7 @@ func Measure(r state.Reader) (e Extent, err error) {
 	}
 	r.ScanReverse(Blocks, nil, nil, func(key, value []byte) bool {
 		if err = b.decode(key, value); err == nil {
-			e.Last, e.Bytes = b.First+uint64(len(b.Lines))-1, b.Before+uint64(len(value))-before
+			e.Last, e.Bytes = b.First+uint64(len(b.Lines))-1, b.EarlierBytes+uint64(len(value))-before
 		}
 		return false
 	})
@@ -105,11 +105,11 @@ func FindTrimPoint(r state.Reader, maxBytes uint64, cutoff int64) (keep uint64, 
 			return false
 		}
 		if scanned == 0 {
-			start = b.Before
+			start = b.EarlierBytes
 		}
 
 		keep = b.First
-		tooLarge := extent.Bytes-(b.Before-start) > maxBytes
+		tooLarge := extent.Bytes-(b.EarlierBytes-start) > maxBytes
 		tooOld := b.Lines[len(b.Lines)-1].Time < cutoff
 		scanned++
 		return (tooLarge || tooOld) && scanned <= MaxTrimBlocks
@@ -127,19 +127,19 @@ type Head struct {
 	Hash []byte
 }
 
-// Verdict is the result of Verify.
-type Verdict struct {
+// VerifyResult is the result of Verify.
+type VerifyResult struct {
 	Extent
 	Head Head // covers the last line
 	// Broken is the line at which the chain breaks, or 0 if it is intact. That line and all earlier ones
 	// cannot be trusted. Why is the reason.
 	Broken uint64
-	Why    string
+	Reason string
 }
 
 // Verify recomputes the hash chain. Unless known.Line is 0, known is the head of an earlier verification,
 // which must still match if its line is retained.
-func Verify(r state.Reader, known Head) (v Verdict, err error) {
+func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 	first, err := ReadFirst(r)
 	if err != nil {
 		return v, err
@@ -148,7 +148,7 @@ func Verify(r state.Reader, known Head) (v Verdict, err error) {
 		return v, err
 	}
 
-	number, link := first.Number, first.Link
+	number, link := first.Number, first.PrevHash
 	var b Block
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		firstLine := binary.BigEndian.Uint64(key)
@@ -156,14 +156,14 @@ func Verify(r state.Reader, known Head) (v Verdict, err error) {
 		next := firstLine + uint64(len(b.Lines))
 		switch {
 		case firstLine != number:
-			v.Broken, v.Why = number, fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
+			v.Broken, v.Reason = number, fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
 		case decodeErr != nil:
-			v.Broken, v.Why = firstLine, decodeErr.Error()
-		case !bytes.Equal(b.Link, link):
-			v.Broken, v.Why = firstLine, fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
+			v.Broken, v.Reason = firstLine, decodeErr.Error()
+		case !bytes.Equal(b.PrevHash, link):
+			v.Broken, v.Reason = firstLine, fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
 		case known.Line >= firstLine && known.Line < next:
 			if sum := HashBlock(key, blockPrefix(value, known.Line-firstLine+1)); !bytes.Equal(sum[:], known.Hash) {
-				v.Broken, v.Why = known.Line, fmt.Sprintf("entry %d or an earlier one does not match the given head hash", known.Line)
+				v.Broken, v.Reason = known.Line, fmt.Sprintf("entry %d or an earlier one does not match the given head hash", known.Line)
 			}
 		}
 		if v.Broken > 0 {
@@ -177,9 +177,9 @@ func Verify(r state.Reader, known Head) (v Verdict, err error) {
 	switch {
 	case v.Broken > 0:
 	case v.First == 0 && first.Number > 1:
-		v.Broken, v.Why = first.Number, fmt.Sprintf("all entries from entry %d on are missing", first.Number)
+		v.Broken, v.Reason = first.Number, fmt.Sprintf("all entries from entry %d on are missing", first.Number)
 	case known.Line >= number:
-		v.Broken, v.Why = number, fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d", number, known.Line)
+		v.Broken, v.Reason = number, fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d", number, known.Line)
 	}
 	v.Head = Head{number - 1, link}
 	return v, nil

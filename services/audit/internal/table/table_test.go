@@ -58,7 +58,7 @@ func register(reg *state.Registry) {
 }
 
 func settings(off bool) command.Command {
-	return command.Command{Kind: KindSettings, Payload: record.Encode(&Settings{Off: off, Salt: []byte("0123456789abcdef")}), Actor: "internal:audit"}
+	return command.Command{Kind: KindSettings, Payload: record.Encode(&Settings{Disabled: off, Salt: []byte("0123456789abcdef")}), Actor: "internal:audit"}
 }
 
 // commands are changes by several users, interleaved with KindSeen and KindTrim commands.
@@ -80,7 +80,7 @@ func commands(n int) []command.Command {
 		case 3:
 			c.Request = fmt.Sprintf("abcdef-%d", i)
 		case 4:
-			c.Kind, c.Payload = KindSeen, record.Encode(&Seen{Node: "n1", Lines: []SeenLine{{Who: "http:anonymous", From: "10.9.9.9", Kind: "key", Name: "a", Action: "read", Refused: "forbidden", Detail: "no rule", Count: uint64(i)}}})
+			c.Kind, c.Payload = KindSeen, record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{{Actor: "http:anonymous", From: "10.9.9.9", Kind: "key", Name: "a", Action: "read", ErrorCode: "forbidden", Detail: "no rule", Count: uint64(i)}}})
 		case 5:
 			c.Kind, c.Payload = KindTrim, record.Encode(&Trim{Keep: uint64(r.IntN(i + 1))})
 		case 6:
@@ -99,9 +99,9 @@ func TestFormats(t *testing.T) {
 	formats.Check(t, Register, []formats.Command{
 		{Kind: KindSettings, Payload: settings(true).Payload},
 		{Kind: KindSettings, Payload: settings(false).Payload},
-		{Kind: KindSeen, Payload: record.Encode(&Seen{Node: "n1", Lines: []SeenLine{
-			{Who: "http:a", From: "::1", Request: "r1", Kind: "key", Name: "app/a", Action: "read", Detail: "d", Refused: "forbidden", Count: 3},
-			{Who: "http:a", From: "::1", Request: "r2", Kind: "key", Name: "app/b", Action: "export", Count: 1},
+		{Kind: KindSeen, Payload: record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{
+			{Actor: "http:a", From: "::1", Request: "r1", Kind: "key", Name: "app/a", Action: "read", Detail: "d", ErrorCode: "forbidden", Count: 3},
+			{Actor: "http:a", From: "::1", Request: "r2", Kind: "key", Name: "app/b", Action: "export", Count: 1},
 		}})},
 		{Kind: KindTrim, Payload: record.Encode(&Trim{Keep: 9})},
 	})
@@ -146,7 +146,7 @@ func (s *store) lines(below uint64) (all []Line) {
 	return all
 }
 
-func (s *store) verify(known Head) Verdict {
+func (s *store) verify(known Head) VerifyResult {
 	v := s.m.View()
 	defer v.Release()
 	verdict, err := Verify(v, known)
@@ -163,7 +163,7 @@ func TestLines(t *testing.T) {
 	got := s.lines(0)
 	require.Len(t, got, 2, "a salt alone is nothing that somebody did")
 	require.Equal(t, Line{
-		Number: 1, Revision: first.Revision, Time: 5000, Who: "etcd:alice", From: "10.0.0.7", Request: "r1",
+		Number: 1, Revision: first.Revision, Time: 5000, Actor: "etcd:alice", From: "10.0.0.7", Request: "r1",
 		Kind: "key", Name: "app/0", Action: "create", After: got[1].After,
 	}, got[1])
 	require.Equal(t, "change", got[0].Action)
@@ -193,7 +193,7 @@ func TestChain(t *testing.T) {
 		s.apply(change(int64(i)*1e9, 1, fmt.Sprintf("app/%d/", i)))
 	}
 	whole := s.verify(Head{})
-	require.Zero(t, whole.Broken, whole.Why)
+	require.Zero(t, whole.Broken, whole.Reason)
 	require.EqualValues(t, 300, whole.Last)
 	require.Less(t, whole.Bytes/300, uint64(60), "a line is small")
 
@@ -211,12 +211,12 @@ func TestChain(t *testing.T) {
 	require.NotZero(t, keep)
 	s.apply(command.Command{Kind: KindTrim, Payload: record.Encode(&Trim{Keep: keep})})
 	trimmed := s.verify(whole.Head)
-	require.Zero(t, trimmed.Broken, trimmed.Why)
+	require.Zero(t, trimmed.Broken, trimmed.Reason)
 	require.Equal(t, keep, trimmed.First)
 	require.LessOrEqual(t, trimmed.Bytes, uint64(4<<10))
 
 	// A modified or deleted block is detected.
-	tamper := func(block, at uint64) Verdict {
+	tamper := func(block, at uint64) VerifyResult {
 		s.apply(command.Command{Kind: kindTamper, Payload: record.AppendUints(nil, block, at)})
 		return s.verify(Head{})
 	}

@@ -54,7 +54,7 @@ func (t *tail) resume(key, block []byte) {
 	if err := b.decode(key, block); err != nil {
 		panic(err) // stops the node
 	}
-	t.key, t.block, t.flushed, t.earlierBytes, t.next, t.codec = key, block, true, b.Before, b.First+uint64(len(b.Lines)), b.codec
+	t.key, t.block, t.flushed, t.earlierBytes, t.next, t.codec = key, block, true, b.EarlierBytes, b.First+uint64(len(b.Lines)), b.codec
 }
 
 // Change implements state.Index.
@@ -90,7 +90,7 @@ func (t *tail) Save() func() {
 func appendNotes(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 	t := tx.Index(indexTail).(*tail)
 	l := Line{Revision: tx.Next(), Time: tx.Time() / 1e6, From: cmd.From, Request: cmd.Request}
-	if t.settings.Off && cmd.Kind != KindSettings {
+	if t.settings.Disabled && cmd.Kind != KindSettings {
 		return
 	}
 	if cmd.Kind == KindSettings || cmd.Kind == state.KindClusterVersion {
@@ -112,8 +112,8 @@ func appendNotes(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 		}
 
 		l := l // so that the name stays on the stack
-		if l.Who = n.By; l.Who == "" {
-			l.Who = cmd.Actor
+		if l.Actor = n.By; l.Actor == "" {
+			l.Actor = cmd.Actor
 		}
 		l.Kind, l.Name, l.Action, l.Detail = n.Kind, string(n.Name), n.Action, truncateDetail(n.Detail)
 		l.Before, l.After = t.fingerprint(&before, n.Before), t.fingerprint(&after, n.After)

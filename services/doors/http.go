@@ -176,7 +176,7 @@ type httpConn struct {
 	streamed      bool  // see StreamBody
 	rejected      bool  // the request exceeded the memory share; the connection ends with it
 	hijacked      bool  // upgraded to another protocol, such as WebSocket
-	memory        link.Loan
+	memory        link.Reservation
 	writeDeadline time.Time // set by the handler
 
 	// Read deadlines are applied lazily: net/http sets seven per request, but reads under only two.

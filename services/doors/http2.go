@@ -44,7 +44,7 @@ type stream struct {
 	door          *Door
 	received      int64 // bytes of the body
 	streamed      bool  // see StreamBody
-	memory        link.Loan
+	memory        link.Reservation
 	writeDeadline time.Time // set by the handler
 }
 

@@ -64,7 +64,7 @@ type conn struct {
 	headerEndsStream bool    // that block ends the stream
 	headerBytes      int
 	block            []byte // fragments of that block, if it spans several frames
-	blockMemory      link.Loan
+	blockMemory      link.Reservation
 	recvWindow       int64 // bytes that the client may still send
 	gotSettings      bool  // the client's first SETTINGS frame has arrived
 	lastPing         int64 // link.Nano()
@@ -84,11 +84,11 @@ type conn struct {
 
 	mu                sync.Mutex
 	streams           map[uint32]*stream
-	lastStreamID      uint32    // highest stream ID that the client has opened
-	pendingBytes      int       // buffered request bytes of all streams
-	memory            link.Loan // reserves pendingBytes
-	sendWindow        int64     // bytes that the server may still send
-	initialSendWindow int64     // send window of a new stream
+	lastStreamID      uint32           // highest stream ID that the client has opened
+	pendingBytes      int              // buffered request bytes of all streams
+	memory            link.Reservation // reserves pendingBytes
+	sendWindow        int64            // bytes that the server may still send
+	initialSendWindow int64            // send window of a new stream
 	windowChanged     chan struct{}
 	deadlines         link.Sweeper
 	pool              link.Pool[*stream]
@@ -106,7 +106,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 		goingAway: make(chan struct{}),
 	}
 	c.w = link.NewWriter(nc, c.fail)
-	c.w.Room.Share, c.memory.Share, c.blockMemory.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	c.w.Memory.Share, c.memory.Share, c.blockMemory.Share = s.opts.Room, s.opts.Room, s.opts.Room
 	c.in = newReader(nc, c.markRead)
 	c.fr = http2.NewFramer(io.Discard, c.in) // only for reading; see frames.go for writing
 	c.fr.SetReuseFrames()
@@ -121,7 +121,7 @@ func (c *conn) markRead() {
 	if !c.readSinceTick.Load() {
 		c.readSinceTick.Store(true)
 	}
-	c.w.Heard()
+	c.w.NoteRead()
 }
 
 func (c *conn) serve() {

@@ -55,7 +55,7 @@ func (c *conn) ackWithNextWrite(data [8]byte) {
 		return
 	}
 	c.w.Buf = appendPing(c.w.Buf, true, data)
-	c.w.Hold()
+	c.w.EndBuffered()
 
 	if c.ackTimer == nil {
 		c.ackTimer = time.AfterFunc(maxAckDelay, func() { c.w.Flush(false) })
@@ -123,7 +123,7 @@ func (c *conn) expireStreams() {
 	}
 	c.mu.Unlock()
 	for _, s := range expired {
-		s.End(context.DeadlineExceeded, nil)
+		s.Cancel(context.DeadlineExceeded, nil)
 		c.expireIncomplete(s)
 	}
 }

@@ -235,7 +235,7 @@ func (c *conn) addStream(s *stream) bool {
 
 	c.lastStreamID = s.id
 	if c.sentFinalGoAway.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) || c.orphans >= maxOrphans || c.pendingBytes+c.headerBytes > maxPendingBytes ||
-		c.w.Crowded() || !c.memory.Set(int64(c.pendingBytes+c.headerBytes)) {
+		c.w.OverBudget() || !c.memory.Set(int64(c.pendingBytes+c.headerBytes)) {
 		// REFUSED_STREAM lets the client retry on another server. Unlock first: the writer may close the
 		// connection, which locks c.mu.
 		c.mu.Unlock()
@@ -249,7 +249,7 @@ func (c *conn) addStream(s *stream) bool {
 	c.pendingBytes += s.pendingBytes
 	c.streams[s.id] = s
 	if s.DeadlineAt != 0 {
-		c.deadlines.Note(s.DeadlineAt)
+		c.deadlines.Schedule(s.DeadlineAt)
 	}
 	return true
 }
@@ -287,7 +287,7 @@ func (c *conn) abortStream(s *stream) (removed, idle bool) {
 	idle = len(c.streams) == 0
 	c.mu.Unlock()
 	if !removed {
-		s.End(context.Canceled, nil)
+		s.Cancel(context.Canceled, nil)
 		if !s.handlerStarted {
 			c.reportResult(s, statusOf(s.Err()).Code())
 		}

@@ -87,7 +87,7 @@ func (c *conn) closeAfterWorkers() {
 	}
 	c.mu.Unlock()
 	// If the client has stopped reading, tick closes the connection.
-	c.w.Part(net.ErrClosed, link.FinalWrite)
+	c.w.FinishHalfClose(net.ErrClosed, link.FinalWrite)
 }
 
 // sendErrorGoAway sends a GOAWAY frame with the reason if err is a protocol violation by the client.
@@ -116,7 +116,7 @@ func (c *conn) sendErrorGoAway(err error) {
 	c.w.Buf = appendGoAway(c.w.Buf, last, code, debugData)
 	c.w.End(false)
 	_ = c.nc.SetDeadline(time.Now().Add(link.FinalWrite))
-	c.w.Part(err, link.FinalWrite)
+	c.w.FinishHalfClose(err, link.FinalWrite)
 	// Closing a socket with unread data sends a TCP reset, and the client could lose the GOAWAY.
 	_, _ = io.Copy(io.Discard, c.nc)
 }
@@ -135,7 +135,7 @@ func (c *conn) fail(err error) {
 	c.closed = true
 	c.memory.Set(0)
 	c.memory.Share = nil
-	c.pool.End()
+	c.pool.Close()
 	c.deadlines.Stop()
 
 	for _, t := range []*time.Timer{c.tickTimer, c.drainTimer} {
@@ -153,6 +153,6 @@ func (c *conn) fail(err error) {
 	c.w.Stop(err)
 	_ = c.nc.Close()
 	for _, s := range open {
-		s.End(context.Canceled, nil)
+		s.Cancel(context.Canceled, nil)
 	}
 }

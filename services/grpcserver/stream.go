@@ -290,8 +290,8 @@ func (s *stream) reply(msg []byte) {
 	idle := len(c.streams) == 0
 	c.mu.Unlock()
 
-	s.End(context.Canceled, nil)
-	if c.w.BeginAnswer(nil, len(msg)) == nil { // a single frame is never too large for the writer
+	s.Cancel(context.Canceled, nil)
+	if c.w.BeginResponse(nil, len(msg)) == nil { // a single frame is never too large for the writer
 		b := s.appendResponseHeaders(c.w.Buf)
 		b = append(appendFrameHeader(b, len(msg), http2.FrameData, 0, s.id), msg...)
 		c.w.Buf = s.appendOKTrailers(b)
@@ -442,7 +442,7 @@ func (s *stream) finish(err error) {
 	st := statusOf(err)
 	c := s.c
 	removed, idle := c.finishStream(s)
-	s.End(context.Canceled, nil)
+	s.Cancel(context.Canceled, nil)
 
 	if !removed && c.w.Begin(nil, nil, false) == nil {
 		if st.Code() == codes.OK {
@@ -501,7 +501,7 @@ func (s *stream) send(msg []byte, buffered bool) error {
 		if err != nil {
 			return statusOf(err).Err()
 		}
-		if err := c.w.BeginAnswer(s.Done(), n); err != nil {
+		if err := c.w.BeginResponse(s.Done(), n); err != nil {
 			c.releaseWindow(n)
 			return status.FromContextError(context.Canceled).Err()
 		}
@@ -516,7 +516,7 @@ func (s *stream) send(msg []byte, buffered bool) error {
 		msg = msg[n:]
 		c.markSent()
 		if buffered && len(msg) == 0 {
-			c.w.Hold()
+			c.w.EndBuffered()
 		} else {
 			c.w.End(false)
 		}

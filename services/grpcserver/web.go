@@ -57,7 +57,7 @@ func (s *stream) serveWeb() {
 	}
 
 	removed, idle := c.finishStream(s)
-	s.End(context.Canceled, nil)
+	s.Cancel(context.Canceled, nil)
 	if !removed && c.w.Begin(nil, nil, false) == nil {
 		c.w.Buf = s.appendResetIfOpen(appendFrameHeader(c.w.Buf, 0, http2.FrameData, http2.FlagDataEndStream, s.id))
 		c.markSent()

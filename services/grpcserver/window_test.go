@@ -46,7 +46,7 @@ func TestEndedStreamReleasesConnectionWindow(t *testing.T) {
 			full := false
 			if c.w.Begin(nil, nil, true) == nil {
 				full = len(c.w.Buf) >= 1<<20
-				c.w.Hold()
+				c.w.EndBuffered()
 			}
 			return full
 		}

@@ -81,9 +81,9 @@ func (r *request) Err() error {
 		return err
 	}
 	if err := r.parent.Err(); err != nil {
-		r.End(err, nil)
+		r.Cancel(err, nil)
 	} else if at := r.deadline.Load(); at != 0 && link.Nano() >= at {
-		r.End(context.DeadlineExceeded, nil)
+		r.Cancel(context.DeadlineExceeded, nil)
 	}
 	return r.Context.Err()
 }
@@ -112,7 +112,7 @@ func (r *request) setTimeout(timeout time.Duration) {
 
 func (r *request) end() {
 	r.srv.sweeper.remove(r)
-	r.End(context.Canceled, nil)
+	r.Cancel(context.Canceled, nil)
 }
 
 // park counts the request as waiting instead of active. Waiting requests have their own limit.

@@ -48,9 +48,9 @@ func (s *sweeper) watch(r *request) {
 		s.requests[r], s.idleSweeps = r, 0
 	}
 	if due := r.nextDeadline(); due != 0 {
-		s.timer.Note(due)
+		s.timer.Schedule(due)
 	}
-	s.timer.Note(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
+	s.timer.Schedule(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
 }
 
 // remove unregisters r permanently. It must be called before the handler returns, after which the
@@ -99,7 +99,7 @@ func (s *sweeper) sweep() {
 		expired = append(expired, r)
 	})
 	if len(s.requests) > 0 {
-		s.timer.Note(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
+		s.timer.Schedule(link.Nano() + int64(backoff.Delay(minSweepInterval, maxSweepInterval, s.idleSweeps)))
 		s.idleSweeps++
 	}
 	s.mu.Unlock()

@@ -57,10 +57,10 @@ func (c *call) endCause() *errs.Error {
 // returns only a context error.
 func (c *call) end(err error, cause *errs.Error) {
 	if cause == nil {
-		c.End(err, nil)
+		c.Cancel(err, nil)
 		return
 	}
-	c.End(err, cause)
+	c.Cancel(err, cause)
 }
 
 // addCredit lets a stream send n more bytes. It returns false if the credit would exceed its maximum.

@@ -352,7 +352,7 @@ func (c *Conn) register(p *pendingCall, st *Stream) (id uint32, onlyCall bool, e
 
 	c.calls[c.lastID] = p
 	if p.deadline != 0 {
-		c.sweep.Note(p.deadline)
+		c.sweep.Schedule(p.deadline)
 	}
 	return c.lastID, len(c.calls) == 1, nil
 }

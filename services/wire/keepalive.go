@@ -76,7 +76,7 @@ func (k *keepalive) noteRead() {
 	if !k.received.Load() {
 		k.received.Store(true)
 	}
-	k.w.Heard()
+	k.w.NoteRead()
 }
 
 func (k *keepalive) tick() {

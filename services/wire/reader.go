@@ -43,10 +43,10 @@ type frameReader struct {
 	buf      []byte
 	savedBuf []byte // the regular buffer, while a larger one is in use
 	r, w     int
-	skip     int       // bytes of a skipped frame still to be discarded
-	full     bool      // the last read filled the buffer
-	loan     link.Loan // memory reserved for a partly received frame
-	onRead   func()    // optional; called after each read that returned data
+	skip     int              // bytes of a skipped frame still to be discarded
+	full     bool             // the last read filled the buffer
+	loan     link.Reservation // memory reserved for a partly received frame
+	onRead   func()           // optional; called after each read that returned data
 }
 
 func newFrameReader(src io.Reader, limit int) *frameReader {

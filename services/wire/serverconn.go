@@ -45,7 +45,7 @@ type serverConn struct {
 	calls    map[uint32]*call
 	streams  int
 	reqBytes int
-	loan     link.Loan // memory reserved for reqBytes
+	loan     link.Reservation // memory reserved for reqBytes
 	sweep    link.Sweeper
 	draining bool
 	linger   *time.Timer
@@ -57,7 +57,7 @@ func newServerConn(s *Server, c net.Conn) *serverConn {
 	sc := &serverConn{srv: s, conn: c, limits: s.opts.Limits, connectedAt: time.Now(), calls: make(map[uint32]*call)}
 	sc.w = link.NewWriter(c, sc.fail)
 	sc.fr = newFrameReader(c, maxHelloBytes)
-	sc.w.Room.Share, sc.fr.loan.Share, sc.loan.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	sc.w.Memory.Share, sc.fr.loan.Share, sc.loan.Share = s.opts.Room, s.opts.Room, s.opts.Room
 	sc.keepalive = &keepalive{
 		w: sc.w, fail: sc.fail,
 		interval: sc.limits.PingInterval, timeout: sc.limits.PingTimeout, writeTimeout: sc.limits.WriteTimeout,
@@ -333,7 +333,7 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 	if _, dup := sc.calls[c.id]; dup {
 		return nil, nil, violation("stream ID %d is in use", c.id)
 	}
-	if sc.w.Crowded() || !sc.loan.Set(int64(sc.reqBytes+len(c.req.b))) {
+	if sc.w.OverBudget() || !sc.loan.Set(int64(sc.reqBytes+len(c.req.b))) {
 		return nil, link.ErrMemoryLimit, nil
 	}
 
@@ -343,7 +343,7 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 		sc.streams++
 	}
 	if c.DeadlineAt != 0 {
-		sc.sweep.Note(c.DeadlineAt)
+		sc.sweep.Schedule(c.DeadlineAt)
 	}
 	return sc.pool.Take(), nil, nil
 }
@@ -414,7 +414,7 @@ func (c *call) runUnary() (errs.Code, int) {
 
 	idle := sc.unregister(c)
 	c.end(context.Canceled, nil)
-	switch err := sc.w.BeginAnswer(nil, len(out)); err {
+	switch err := sc.w.BeginResponse(nil, len(out)); err {
 	case nil:
 		sc.w.Buf = appendFrame(sc.w.Buf, frameResponse, c.id, out)
 		sc.w.End(idle)
@@ -456,7 +456,7 @@ func (c *call) send(msg []byte) error {
 		return err
 	}
 	w := c.sc.w
-	if err := w.BeginAnswer(c.Done(), len(msg)); err != nil {
+	if err := w.BeginResponse(c.Done(), len(msg)); err != nil {
 		return err
 	}
 	w.Buf = appendFrame(w.Buf, frameMessage, c.id, msg)
@@ -601,7 +601,7 @@ func (sc *serverConn) fail(err error) {
 		return
 	}
 	sc.closed = true
-	sc.pool.End()
+	sc.pool.Close()
 
 	calls := make([]*call, 0, len(sc.calls))
 	for _, c := range sc.calls {

@@ -95,10 +95,10 @@ func (s *Share) Return(n int64) {
 	}
 }
 
-// Loan is the memory that one connection has reserved from a Share. Up to loanFree bytes are not counted,
+// Reservation is the memory that one connection has reserved from a Share. Up to loanFree bytes are not counted,
 // and larger amounts are rounded up to loanStep, so small requests never touch the budget. The Loan's
 // owner must synchronize access.
-type Loan struct {
+type Reservation struct {
 	Share *Share
 	held  int64
 }
@@ -110,7 +110,7 @@ const (
 
 // Set changes the reservation to a total of n bytes. If the share cannot provide them, it returns false
 // and changes nothing. Shrinking always succeeds.
-func (l *Loan) Set(n int64) bool {
+func (l *Reservation) Set(n int64) bool {
 	need := int64(0)
 	if n > loanFree {
 		need = (n + loanStep - 1) / loanStep * loanStep

@@ -31,7 +31,7 @@ func TestEachShareKeepsItsReservedPart(t *testing.T) {
 
 func TestSmallLoansAreNotCounted(t *testing.T) {
 	b := NewBudget(16 * loanStep)
-	l := Loan{Share: b.Share()}
+	l := Reservation{Share: b.Share()}
 	require.True(t, l.Set(loanFree))
 	require.Zero(t, l.held)
 	require.True(t, l.Set(loanFree+1))
@@ -40,5 +40,5 @@ func TestSmallLoansAreNotCounted(t *testing.T) {
 	require.Equal(t, int64(loanStep), l.held, "as before")
 	require.True(t, l.Set(0))
 	require.True(t, b.Share().Take(12*loanStep), "all of it came back")
-	require.True(t, (&Loan{}).Set(1<<60), "without a share there is no end")
+	require.True(t, (&Reservation{}).Set(1<<60), "without a share there is no end")
 }

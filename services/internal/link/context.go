@@ -77,8 +77,8 @@ func (c *Context) removeAfter(a *afterFunc) bool {
 	return false
 }
 
-// End cancels the context with err, and records cause. Only the first call has an effect.
-func (c *Context) End(err, cause error) {
+// Cancel cancels the context with err, and records cause. Only the first call has an effect.
+func (c *Context) Cancel(err, cause error) {
 	c.mu.Lock()
 	if c.err != nil {
 		c.mu.Unlock()

@@ -93,8 +93,8 @@ func (p *Pool[T]) Trim() {
 	p.minIdle = len(p.idle)
 }
 
-// End stops the idle workers. Busy workers exit after their current request. The caller must hold Mu.
-func (p *Pool[T]) End() {
+// Close stops the idle workers. Busy workers exit after their current request. The caller must hold Mu.
+func (p *Pool[T]) Close() {
 	p.closed = true
 	p.stopIdle(len(p.idle))
 }

@@ -21,8 +21,8 @@ type Sweeper struct {
 	nextSweep int64 // Nano() of the next firing, 0 for none
 }
 
-// Note ensures that a sweep is scheduled in time for deadline, a Nano reading.
-func (s *Sweeper) Note(deadline int64) {
+// Schedule ensures that a sweep is scheduled in time for deadline, a Nano reading.
+func (s *Sweeper) Schedule(deadline int64) {
 	if s.nextSweep != 0 && s.nextSweep <= deadline+int64(SweepGrain) {
 		return
 	}
@@ -65,6 +65,6 @@ func Expire[K comparable, T any](s *Sweeper, items map[K]T, deadline func(T) int
 		}
 	}
 	if next != 0 {
-		s.Note(next)
+		s.Schedule(next)
 	}
 }

@@ -36,8 +36,8 @@ const (
 // that sets writing either writes or wakes the flusher.
 type Writer struct {
 	conn net.Conn
-	// Room reserves memory for unsent responses. Its Share must be set before the first response.
-	Room Loan
+	// Memory reserves memory for unsent responses. Its Share must be set before the first response.
+	Memory Reservation
 
 	mu              sync.Mutex
 	Buf             []byte // frames waiting to be written
@@ -82,12 +82,12 @@ func (w *Writer) Begin(done, expired <-chan struct{}, urgent bool) error {
 // largeResponseBytes is the size above which a response may be rejected for lack of memory.
 const largeResponseBytes = 64 << 10
 
-// BeginAnswer is Begin for a response of n bytes, and reserves memory until the response is written. At
+// BeginResponse is Begin for a response of n bytes, and reserves memory until the response is written. At
 // the listener's memory limit, a large response fails with ErrMemoryLimit. A small one is still sent,
 // because it may be the result of a write; the server then uses Crowded to reject further requests.
-func (w *Writer) BeginAnswer(done <-chan struct{}, n int) error {
+func (w *Writer) BeginResponse(done <-chan struct{}, n int) error {
 	w.mu.Lock()
-	if w.err == nil && !w.Room.Set(int64(w.pendingBytes()+n)) {
+	if w.err == nil && !w.Memory.Set(int64(w.pendingBytes()+n)) {
 		w.overBudget.Store(true)
 		if n > largeResponseBytes {
 			w.mu.Unlock()
@@ -97,9 +97,9 @@ func (w *Writer) BeginAnswer(done <-chan struct{}, n int) error {
 	return w.beginLocked(done, nil, false, n)
 }
 
-// Crowded reports whether this connection's unsent responses have hit the listener's memory limit. The
+// OverBudget reports whether this connection's unsent responses have hit the listener's memory limit. The
 // server rejects its requests until the peer has read enough.
-func (w *Writer) Crowded() bool { return w.overBudget.Load() }
+func (w *Writer) OverBudget() bool { return w.overBudget.Load() }
 
 // pendingBytes returns the bytes that are buffered, being written, or held by blocked senders.
 func (w *Writer) pendingBytes() int { return len(w.Buf) + w.inflight + w.waiting }
@@ -190,9 +190,9 @@ func (w *Writer) End(lone bool) int64 {
 	return offset
 }
 
-// Hold unlocks the writer like End, but leaves the data for a later End or Flush, unless enough is
+// EndBuffered unlocks the writer like End, but leaves the data for a later End or Flush, unless enough is
 // buffered to justify a system call.
-func (w *Writer) Hold() {
+func (w *Writer) EndBuffered() {
 	if len(w.Buf) >= inlineBytes {
 		w.End(false)
 		return
@@ -230,7 +230,7 @@ func (w *Writer) writeOnce() {
 
 	w.mu.Lock()
 	w.inflight = 0
-	if w.Room.Set(int64(w.pendingBytes())) && w.overBudget.Load() {
+	if w.Memory.Set(int64(w.pendingBytes())) && w.overBudget.Load() {
 		w.overBudget.Store(false)
 	}
 	if err != nil {
@@ -310,10 +310,10 @@ func (w *Writer) finishLocked(err error) {
 	}
 }
 
-// Part is like Finish, but closes only the write side and gives the peer linger to close the connection.
+// FinishHalfClose is like Finish, but closes only the write side and gives the peer linger to close the connection.
 // The caller must keep reading: closing with unread input resets the connection, which discards data that
 // the peer has not read yet. Part sets no deadline for the last write.
-func (w *Writer) Part(err error, linger time.Duration) {
+func (w *Writer) FinishHalfClose(err error, linger time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.linger = linger
@@ -353,8 +353,8 @@ func (w *Writer) Stop(err error) {
 	if w.err == nil {
 		w.err = err
 	}
-	w.Room.Set(0)
-	w.Room.Share = nil // a write still in progress must not reserve memory again
+	w.Memory.Set(0)
+	w.Memory.Share = nil // a write still in progress must not reserve memory again
 	select {
 	case <-w.stopped:
 	default:
@@ -372,8 +372,8 @@ func (w *Writer) Trim() {
 	w.submittedAtTrim = w.submitted
 }
 
-// Heard records that data arrived from the peer, which resets the window for inline writes.
-func (w *Writer) Heard() {
+// NoteRead records that data arrived from the peer, which resets the window for inline writes.
+func (w *Writer) NoteRead() {
 	if w.bytesSinceRead.Load() != 0 {
 		w.bytesSinceRead.Store(0)
 	}

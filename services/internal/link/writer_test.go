@@ -31,7 +31,7 @@ func TestIdleWritersKeepNoBuffers(t *testing.T) {
 		}
 		require.NoError(t, w.Begin(nil, nil, false))
 		w.Buf = append(w.Buf, "held"...)
-		w.Hold()
+		w.EndBuffered()
 		w.Trim()
 		require.Equal(t, "held", string(w.Buf))
 		w.Flush(true)

@@ -157,8 +157,8 @@ func (s *Service) probePeers() (probeResult, error) {
 }
 
 // asRejection returns the handshake rejection in err, if any, and reports whether it is permanent.
-func asRejection(err error) (*handshake.Refused, bool) {
-	r, ok := errors.AsType[*handshake.Refused](err)
+func asRejection(err error) (*handshake.RejectedError, bool) {
+	r, ok := errors.AsType[*handshake.RejectedError](err)
 	return r, ok && r.Verdict.Reason != handshake.Busy
 }
 

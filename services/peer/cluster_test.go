@@ -194,12 +194,12 @@ func TestEmptyDiskUnderAnOldID(t *testing.T) {
 		// Raft streams are rejected in both directions, before any message is processed.
 		_, err = lost.svc.DialRaft(t.Context(), "n1")
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(err))
-		r, ok := errors.AsType[*handshake.Refused](err)
+		r, ok := errors.AsType[*handshake.RejectedError](err)
 		require.True(t, ok)
 		require.True(t, r.ByPeer)
 		require.Equal(t, handshake.IncarnationMismatch, r.Verdict.Reason)
 		_, err = nodes[0].svc.DialRaft(t.Context(), "n3")
-		r, ok = errors.AsType[*handshake.Refused](err)
+		r, ok = errors.AsType[*handshake.RejectedError](err)
 		require.True(t, ok, "%v", err)
 		require.False(t, r.ByPeer)
 		require.Equal(t, handshake.IncarnationMismatch, r.Verdict.Reason)
@@ -253,7 +253,7 @@ func TestMemberRejectsOtherClusterWithSameNodeIDs(t *testing.T) {
 		}
 		require.NotEqual(t, nodes[0].svc.ClusterID(), again[0].svc.ClusterID())
 		_, err := nodes[0].svc.DialRaft(t.Context(), "n2")
-		r, ok := errors.AsType[*handshake.Refused](err)
+		r, ok := errors.AsType[*handshake.RejectedError](err)
 		require.True(t, ok, "%v", err)
 		require.True(t, r.ByPeer)
 		require.Equal(t, handshake.ClusterMismatch, r.Verdict.Reason)

@@ -85,7 +85,7 @@ func (h *health) shouldLog(key string, now time.Time) bool {
 
 // handleRejection counts and logs a rejected handshake. If this node is the rejected side, it also
 // records the reason for Ready, and acts on a removal or a stale data directory.
-func (s *Service) handleRejection(r *handshake.Refused) {
+func (s *Service) handleRejection(r *handshake.RejectedError) {
 	v := r.Verdict
 	s.metrics.countRejection(reasonLabel(v.Reason))
 	key := reasonLabel(v.Reason) + " " + r.Peer.NodeID

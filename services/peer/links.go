@@ -195,7 +195,7 @@ func (s *Service) dialLink(l *link, done chan struct{}) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
 	defer cancel()
 	conn, plain, err := s.dialWireConn(ctx, l.id, l.kind)
-	if r, ok := errors.AsType[*handshake.Refused](err); ok {
+	if r, ok := errors.AsType[*handshake.RejectedError](err); ok {
 		err = errs.New(errs.Unavailable, "%s", r.Error()).Wrap(r)
 	}
 
@@ -325,7 +325,7 @@ func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) 
 		if firstErr == nil {
 			firstErr = err
 		}
-		if r, ok := errors.AsType[*handshake.Refused](err); ok && r.Verdict.Reason != handshake.WrongNode {
+		if r, ok := errors.AsType[*handshake.RejectedError](err); ok && r.Verdict.Reason != handshake.WrongNode {
 			return nil, h, err // the right node was reached, so other addresses will not help
 		}
 	}
@@ -380,7 +380,7 @@ func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handsha
 	}
 
 	c.Close()
-	if r, ok := errors.AsType[*handshake.Refused](err); ok {
+	if r, ok := errors.AsType[*handshake.RejectedError](err); ok {
 		s.handleRejection(r)
 		return nil, h, err
 	}

@@ -263,7 +263,7 @@ func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{
 // handleHandshakeError logs why the handshake of an accepted connection failed. Rejections in both
 // directions are logged, because operators may read either node's log.
 func (s *Service) handleHandshakeError(c net.Conn, kind handshake.Kind, h handshake.Hello, err error) {
-	if r, ok := errors.AsType[*handshake.Refused](err); ok {
+	if r, ok := errors.AsType[*handshake.RejectedError](err); ok {
 		s.handleRejection(r)
 		return
 	}

@@ -36,7 +36,7 @@ func withCertIdentity(h handshake.Hello, certPeer *trust.Peer) handshake.Hello {
 
 // handshakeCheck returns checkPeer with the identity in the peer's certificate applied. certPeer is nil
 // on a plaintext connection.
-func (s *Service) handshakeCheck(certPeer *trust.Peer) handshake.Judge {
+func (s *Service) handshakeCheck(certPeer *trust.Peer) handshake.CheckFunc {
 	return func(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
 		return s.checkPeer(kind, withCertIdentity(h, certPeer))
 	}

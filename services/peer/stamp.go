@@ -62,7 +62,7 @@ func staleDataDirError(id string) *errs.Error {
 
 // handleStaleDataDir fails this node after a peer has rejected its data directory as a stale copy. If the
 // stamp was renewed during the handshake, the next handshake decides instead.
-func (s *Service) handleStaleDataDir(r *handshake.Refused) {
+func (s *Service) handleStaleDataDir(r *handshake.RejectedError) {
 	if r.Own.Stamps == s.identity.Get().Stamps {
 		s.fail(errs.New(r.Verdict.Code, "%s", r.Error()))
 	}

@@ -12,8 +12,8 @@ import (
 	"nekoq/services/record"
 )
 
-// Refused is the error of a handshake that either side rejected.
-type Refused struct {
+// RejectedError is the error of a handshake that either side rejected.
+type RejectedError struct {
 	// Peer and Own are the hellos of the other side and of this node.
 	Peer, Own Hello
 	// ByPeer is true if the other side rejected this node, and false if this node rejected the other side.
@@ -21,7 +21,7 @@ type Refused struct {
 	Verdict Verdict
 }
 
-func (r *Refused) Error() string {
+func (r *RejectedError) Error() string {
 	prefix := "this node rejected " + r.Peer.NodeID
 	if r.ByPeer {
 		prefix = "node " + r.Peer.NodeID + " rejected this node"
@@ -30,7 +30,7 @@ func (r *Refused) Error() string {
 }
 
 // Unwrap returns the rejection as an *errs.Error with a message for users.
-func (r *Refused) Unwrap() error {
+func (r *RejectedError) Unwrap() error {
 	code := r.Verdict.Code
 	if code == "" {
 		code = errs.IdentityRefused
@@ -38,8 +38,8 @@ func (r *Refused) Unwrap() error {
 	return errs.New(code, "%s", r.Error())
 }
 
-// Judge decides whether to accept the other side.
-type Judge func(Kind, Hello) Verdict
+// CheckFunc decides whether to accept the other side.
+type CheckFunc func(Kind, Hello) Verdict
 
 // Message types, the third byte of the header: the dialler's hello, the acceptor's response and the
 // dialler's verdict.
@@ -51,13 +51,13 @@ const (
 
 // Dial runs the dialler's side of the handshake and returns the peer's hello. It fails with *Refused if
 // either side rejects the other. It gives up after timeout or when ctx ends.
-func Dial(ctx context.Context, c net.Conn, kind Kind, self Hello, check Judge, timeout time.Duration) (Hello, error) {
+func Dial(ctx context.Context, c net.Conn, kind Kind, self Hello, check CheckFunc, timeout time.Duration) (Hello, error) {
 	release := setDeadline(ctx, c, timeout)
 	peer, err := dial(c, kind, self, check)
 	return peer, release(err)
 }
 
-func dial(c net.Conn, kind Kind, self Hello, check Judge) (Hello, error) {
+func dial(c net.Conn, kind Kind, self Hello, check CheckFunc) (Hello, error) {
 	if err := send(c, msgHello, byte(kind), self.append(nil)); err != nil {
 		return Hello{}, err
 	}
@@ -74,7 +74,7 @@ func dial(c net.Conn, kind Kind, self Hello, check Judge) (Hello, error) {
 		return Hello{}, errs.New(errs.ProtocolViolation, "the peer's handshake response cannot be decoded; if it runs a version with data format 3, upgrade it (docs/operations.md#from-data-format-3)")
 	}
 	if !theirs.OK() {
-		return peer, &Refused{Peer: peer, Own: self, ByPeer: true, Verdict: theirs}
+		return peer, &RejectedError{Peer: peer, Own: self, ByPeer: true, Verdict: theirs}
 	}
 
 	ours := check(kind, peer)
@@ -82,19 +82,19 @@ func dial(c net.Conn, kind Kind, self Hello, check Judge) (Hello, error) {
 		return peer, err
 	}
 	if !ours.OK() {
-		return peer, &Refused{Peer: peer, Own: self, Verdict: ours}
+		return peer, &RejectedError{Peer: peer, Own: self, Verdict: ours}
 	}
 	return peer, nil
 }
 
 // Accept is the acceptor's counterpart of Dial.
-func Accept(ctx context.Context, c net.Conn, self func() Hello, check Judge, timeout time.Duration) (Kind, Hello, error) {
+func Accept(ctx context.Context, c net.Conn, self func() Hello, check CheckFunc, timeout time.Duration) (Kind, Hello, error) {
 	release := setDeadline(ctx, c, timeout)
 	kind, peer, err := accept(c, self, check)
 	return kind, peer, release(err)
 }
 
-func accept(c net.Conn, self func() Hello, check Judge) (Kind, Hello, error) {
+func accept(c net.Conn, self func() Hello, check CheckFunc) (Kind, Hello, error) {
 	k, body, err := receive(c, msgHello)
 	if err != nil {
 		return 0, Hello{}, err
@@ -114,7 +114,7 @@ func accept(c net.Conn, self func() Hello, check Judge) (Kind, Hello, error) {
 		return kind, peer, err
 	}
 	if !ours.OK() {
-		return kind, peer, &Refused{Peer: peer, Own: own, Verdict: ours}
+		return kind, peer, &RejectedError{Peer: peer, Own: own, Verdict: ours}
 	}
 
 	status, body, err := receive(c, msgVerdict)
@@ -127,7 +127,7 @@ func accept(c net.Conn, self func() Hello, check Judge) (Kind, Hello, error) {
 		return kind, peer, errs.New(errs.ProtocolViolation, "the handshake result from node %s cannot be decoded", peer.NodeID)
 	}
 	if !theirs.OK() {
-		return kind, peer, &Refused{Peer: peer, Own: own, ByPeer: true, Verdict: theirs}
+		return kind, peer, &RejectedError{Peer: peer, Own: own, ByPeer: true, Verdict: theirs}
 	}
 	return kind, peer, nil
 }

@@ -31,7 +31,7 @@ func sample(id string) Hello {
 
 func anyone(Kind, Hello) Verdict { return Verdict{} }
 
-func rejectWith(reason Reason, text string) Judge {
+func rejectWith(reason Reason, text string) CheckFunc {
 	return func(Kind, Hello) Verdict { return Reject(reason, errs.New(errs.IdentityRefused, "%s", text)) }
 }
 
@@ -42,7 +42,7 @@ type side struct {
 }
 
 // shake runs both sides over one connection.
-func shake(t *testing.T, kind Kind, dialJudge, acceptJudge Judge) (dialler, acceptor side) {
+func shake(t *testing.T, kind Kind, dialJudge, acceptJudge CheckFunc) (dialler, acceptor side) {
 	t.Helper()
 	a, b := net.Pipe()
 	defer a.Close()
@@ -71,25 +71,25 @@ func TestHellosAreExchanged(t *testing.T) {
 func TestRejectionReasonReachesPeer(t *testing.T) {
 	t.Run("by the acceptor", func(t *testing.T) {
 		d, a := shake(t, Raft, anyone, rejectWith(IncarnationMismatch, "lost its disk"))
-		r, ok := errors.AsType[*Refused](d.err)
+		r, ok := errors.AsType[*RejectedError](d.err)
 		require.True(t, ok, "%v", d.err)
 		require.True(t, r.ByPeer)
 		require.Equal(t, IncarnationMismatch, r.Verdict.Reason)
 		require.Equal(t, errs.IdentityRefused, errs.CodeOf(d.err))
 		require.Equal(t, "node n2 rejected this node: lost its disk", d.err.Error())
-		r, ok = errors.AsType[*Refused](a.err)
+		r, ok = errors.AsType[*RejectedError](a.err)
 		require.True(t, ok)
 		require.False(t, r.ByPeer)
 		require.Equal(t, "n1", r.Peer.NodeID)
 	})
 	t.Run("by the dialler", func(t *testing.T) {
 		d, a := shake(t, Calls, rejectWith(Removed, "was removed"), anyone)
-		r, ok := errors.AsType[*Refused](a.err)
+		r, ok := errors.AsType[*RejectedError](a.err)
 		require.True(t, ok, "%v", a.err)
 		require.True(t, r.ByPeer)
 		require.Equal(t, Removed, r.Verdict.Reason)
 		require.Equal(t, "node n1 rejected this node: was removed", a.err.Error())
-		r, ok = errors.AsType[*Refused](d.err)
+		r, ok = errors.AsType[*RejectedError](d.err)
 		require.True(t, ok)
 		require.False(t, r.ByPeer)
 	})

@@ -61,7 +61,7 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 			"node %[1]s presented a certificate for a key that the cluster does not know: its secrets directory was replaced. Restore it, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory",
 			h.NodeID)
 	}
-	if m := c.table.Members[h.NodeID]; m.Incarnation == h.Incarnation && h.Stamps.Lack(m.Stamp) {
+	if m := c.table.Members[h.NodeID]; m.Incarnation == h.Incarnation && h.Stamps.IsStale(m.Stamp) {
 		return handshake.Reject(handshake.StaleDataDir, staleDataDirError(h.NodeID))
 	}
 

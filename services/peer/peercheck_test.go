@@ -54,7 +54,7 @@ func stamped(s table.Stamp) *peerChecker {
 }
 
 func stamps(present, before table.Stamp) func(*handshake.Hello) {
-	return func(h *handshake.Hello) { h.Stamps = table.Stamps{Present: present, Before: before} }
+	return func(h *handshake.Hello) { h.Stamps = table.Stamps{Current: present, Previous: before} }
 }
 
 func TestPeerChecker(t *testing.T) {

@@ -155,7 +155,7 @@ func (r *reconciler) observedMember(id string) (table.Member, bool) {
 func memberFromHello(h handshake.Hello) table.Member {
 	return table.Member{
 		ID: h.NodeID, Incarnation: h.Incarnation, Address: h.Address, HTTP: h.HTTP, Native: h.Native,
-		Version: h.Version, Software: h.Software, Stamp: h.Stamps.Present, Key: h.Key,
+		Version: h.Version, Software: h.Software, Stamp: h.Stamps.Current, Key: h.Key,
 	}
 }
 

@@ -38,10 +38,10 @@ func (s *Service) stampLoop(renewed time.Time) {
 		switch {
 		case !member || !m.Incarnation.IsZero() && m.Incarnation != s.identity.Incarnation():
 			continue
-		case stamps.Lack(m.Stamp):
+		case stamps.IsStale(m.Stamp):
 			s.fail(staleDataDirError(s.nodeID))
 			return
-		case stamps.Present != m.Stamp:
+		case stamps.Current != m.Stamp:
 			err = s.propose(s.ctx, table.Observe(memberFromHello(s.hello(""))))
 		case s.clock.Now().Sub(renewed) >= renewStampAfter:
 			renewed, err = s.renewStamp(renewed)

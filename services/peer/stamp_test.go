@@ -26,7 +26,7 @@ func (n *fakeNode) restart(peers []string) *fakeNode {
 func (n *fakeNode) waitStamped(of *fakeNode) {
 	n.g.t.Helper()
 	eventually(n.g.t, func() string {
-		if n.svc.refresh().Members[of.id].Stamp != of.svc.identity.Get().Stamps.Present {
+		if n.svc.refresh().Members[of.id].Stamp != of.svc.identity.Get().Stamps.Current {
 			return "the table lacks the stamp of " + of.id
 		}
 		return ""
@@ -96,7 +96,7 @@ func TestStampIsRenewedWhileTheNodeRuns(t *testing.T) {
 		before := s.identity.Get().Stamps
 		s.spawn(func() { s.stampLoop(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
 		eventually(t, func() string {
-			if s.identity.Get().Stamps.Before != before.Present {
+			if s.identity.Get().Stamps.Previous != before.Current {
 				return "the stamp is the old one"
 			}
 			return ""

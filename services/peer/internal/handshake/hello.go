@@ -98,8 +98,8 @@ func (h Hello) append(b []byte) []byte {
 	b = record.AppendBool(b, h.Formed)
 	b = appendString(b, h.Peers)
 	b = appendString(b, h.Target)
-	b = binary.AppendUvarint(b, uint64(h.Stamps.Present))
-	return binary.AppendUvarint(b, uint64(h.Stamps.Before))
+	b = binary.AppendUvarint(b, uint64(h.Stamps.Current))
+	return binary.AppendUvarint(b, uint64(h.Stamps.Previous))
 }
 
 func (d *decoder) hello() (h Hello) {
@@ -116,8 +116,8 @@ func (d *decoder) hello() (h Hello) {
 	h.Formed = d.Uint() != 0
 	h.Peers = d.str()
 	h.Target = d.str()
-	h.Stamps.Present = table.Stamp(d.Uint())
-	h.Stamps.Before = table.Stamp(d.Uint())
+	h.Stamps.Current = table.Stamp(d.Uint())
+	h.Stamps.Previous = table.Stamp(d.Uint())
 	return h
 }
 

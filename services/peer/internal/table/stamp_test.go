@@ -11,13 +11,13 @@ func TestFirstStampIsRenewedOnce(t *testing.T) {
 		t.Fatal("the first stamp stays, and a copy of the folder with it")
 	}
 	second := first.Renew(2)
-	if second.MayRenew(0) || second.MayRenew(first.Present) {
+	if second.MayRenew(0) || second.MayRenew(first.Current) {
 		t.Fatal("a third stamp would forget the first, which may still come into the table")
 	}
-	if second.Lack(0) || second.Lack(first.Present) || second.Lack(second.Present) {
+	if second.IsStale(0) || second.IsStale(first.Current) || second.IsStale(second.Current) {
 		t.Fatal("a good folder looks old")
 	}
-	if !first.Lack(second.Present) {
+	if !first.IsStale(second.Current) {
 		t.Fatal("the copy does not look old")
 	}
 }

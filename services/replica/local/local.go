@@ -152,7 +152,7 @@ func (r *Replica) Err() error {
 func (r *Replica) runWriter() {
 	defer close(r.stopped)
 	var (
-		taker group.Taker
+		taker group.Batcher
 		batch []*group.Proposal
 		entry []byte
 		ok    bool

@@ -36,7 +36,7 @@ const maxForwardsInFlight = 4
 // runForward sends queued commands to the leader in batches until the queue is closed.
 func (n *Node) runForward() {
 	var (
-		taker group.Taker
+		taker group.Batcher
 		batch []*group.Proposal
 		frame []byte
 		ok    bool

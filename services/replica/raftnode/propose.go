@@ -240,7 +240,7 @@ func (n *Node) checkWritable() error {
 // commands accumulate for the next entry.
 func (n *Node) runProposer() {
 	var (
-		taker group.Taker
+		taker group.Batcher
 		batch []*group.Proposal
 		entry []byte
 		ok    bool

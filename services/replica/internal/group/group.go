@@ -34,7 +34,7 @@ type Proposal struct {
 	Cmd   command.Command
 	size  int
 	state atomic.Int32
-	taker *Taker
+	taker *Batcher
 	done  chan struct{}
 	res   replica.Result
 	err   error
@@ -236,7 +236,7 @@ func (q *Queue) Close(err error) {
 
 // FailWaiting fails all queued proposals with err.
 func (q *Queue) FailWaiting(err error) {
-	var t Taker
+	var t Batcher
 	for {
 		q.mu.Lock()
 		if q.count == 0 {
@@ -251,15 +251,15 @@ func (q *Queue) FailWaiting(err error) {
 	}
 }
 
-// Taker builds log entries from a queue. Each consuming goroutine needs its own.
-type Taker struct {
+// Batcher builds log entries from a queue. Each consuming goroutine needs its own.
+type Batcher struct {
 	encodeMu sync.Mutex // held while commands are copied into an entry
 	cmds     []command.Command
 	inflight bool // its last entry is in flight; guarded by Queue.mu
 }
 
 // waitEncoded blocks until the taker has finished encoding its current entry.
-func (t *Taker) waitEncoded() {
+func (t *Batcher) waitEncoded() {
 	t.encodeMu.Lock()
 	defer t.encodeMu.Unlock()
 }
@@ -267,7 +267,7 @@ func (t *Taker) waitEncoded() {
 // Take blocks until a batch is ready, dequeues as many commands as fit into one entry, and encodes them
 // with the timestamp from now. ok is false when the queue is closed and empty. entry is newly allocated,
 // and batch reuses buf. The entry counts as in flight until the next call of Take.
-func (t *Taker) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
+func (t *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
 	for {
 		q.mu.Lock()
 		if t.inflight {
@@ -317,7 +317,7 @@ func (t *Taker) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Prop
 }
 
 // takeLocked moves proposals to batch up to the limits of one entry, and drops abandoned ones.
-func (q *Queue) takeLocked(t *Taker, batch []*Proposal) []*Proposal {
+func (q *Queue) takeLocked(t *Batcher, batch []*Proposal) []*Proposal {
 	bytes := 0
 	for q.count > 0 && len(batch) < command.MaxBatchCommands {
 		p := q.items[q.head]

@@ -24,7 +24,7 @@ func takers(t *testing.T, q *Queue, n int) {
 	for range n {
 		wg.Go(func() {
 			var (
-				taker Taker
+				taker Batcher
 				batch []*Proposal
 				ok    bool
 			)
@@ -95,7 +95,7 @@ func TestDoAllRejectsCommandsIndividually(t *testing.T) {
 	}()
 	<-started
 	takers(t, q, 0)
-	var taker Taker
+	var taker Batcher
 	batch, _, ok := taker.Take(q, nil, func() int64 { return 1 })
 	require.True(t, ok)
 	require.Len(t, batch, 2)
@@ -119,7 +119,7 @@ func newEntries(hold time.Duration, takers int) *entries {
 	for range takers {
 		e.wg.Go(func() {
 			var (
-				taker Taker
+				taker Batcher
 				batch []*Proposal
 				ok    bool
 			)

@@ -121,7 +121,7 @@ func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err 
 			if !ok {
 				return true
 			}
-			batch.Rows = append(batch.Rows, table.Row{Table: t, Key: bytes.Clone(key), Old: table.RowHash(old), New: renewed})
+			batch.Rows = append(batch.Rows, table.Row{Table: t, Key: bytes.Clone(key), OldHash: table.RowHash(old), New: renewed})
 			if rows, size = rows+1, size+len(key)+len(renewed); size >= batchBytes {
 				err = propose()
 			}
@@ -133,7 +133,7 @@ func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err 
 	}
 
 	if rows == 0 {
-		batch.Done = newest
+		batch.DoneKeyID = newest
 	}
 	return rows, propose()
 }
@@ -157,7 +157,7 @@ func ChangeRow(ctx context.Context, r replica.Replica, t state.TableID, key []by
 		if err != nil || row == nil {
 			return err
 		}
-		renewal := table.Renewal{Rows: []table.Row{{Table: t, Key: key, Old: table.RowHash(old), New: row}}}
+		renewal := table.Renewal{Rows: []table.Row{{Table: t, Key: key, OldHash: table.RowHash(old), New: row}}}
 		if result, err := replica.Submit(ctx, r, table.KindRenew, record.Encode(&renewal)); err != nil || result.Changed {
 			return err
 		}

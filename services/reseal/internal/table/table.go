@@ -21,16 +21,16 @@ var doneKey = []byte("key")
 
 // Row is a compare-and-swap of one row in any table.
 type Row struct {
-	Table state.TableID
-	Key   []byte
-	Old   []byte // RowHash of the expected value
-	New   []byte
+	Table   state.TableID
+	Key     []byte
+	OldHash []byte // RowHash of the expected value
+	New     []byte
 }
 
 // Renewal is the payload of KindRenew.
 type Renewal struct {
-	Rows []Row
-	Done string // ID of the key that now encrypts all secrets; "" until then
+	Rows      []Row
+	DoneKeyID string // ID of the key that now encrypts all secrets; "" until then
 }
 
 // Fields defines the stored encoding.
@@ -38,10 +38,10 @@ func (r *Renewal) Fields(c *record.Codec) {
 	record.List(c, &r.Rows, func(c *record.Codec, r *Row) {
 		record.Uint(c, &r.Table)
 		c.Bytes(&r.Key)
-		c.Bytes(&r.Old)
+		c.Bytes(&r.OldHash)
 		c.Bytes(&r.New)
 	})
-	c.String(&r.Done)
+	c.String(&r.DoneKeyID)
 }
 
 // Register declares the table and the applier.
@@ -71,12 +71,12 @@ func applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	for _, r := range p.Rows {
-		if old, ok := tx.Get(r.Table, r.Key); ok && bytes.Equal(RowHash(old), r.Old) {
+		if old, ok := tx.Get(r.Table, r.Key); ok && bytes.Equal(RowHash(old), r.OldHash) {
 			tx.Put(r.Table, r.Key, r.New)
 		}
 	}
-	if p.Done != "" {
-		tx.Put(Sealed, doneKey, []byte(p.Done))
+	if p.DoneKeyID != "" {
+		tx.Put(Sealed, doneKey, []byte(p.DoneKeyID))
 	}
 	return nil, nil
 }

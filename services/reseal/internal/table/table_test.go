@@ -10,7 +10,7 @@ import (
 	"nekoq/services/testkit/replay"
 )
 
-func renewal(rows ...Row) []byte { return record.Encode(&Renewal{Rows: rows, Done: "0badcafe"}) }
+func renewal(rows ...Row) []byte { return record.Encode(&Renewal{Rows: rows, DoneKeyID: "0badcafe"}) }
 
 // Only a row that is unchanged since it was read is replaced.
 func TestReplay(t *testing.T) {

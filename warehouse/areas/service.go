@@ -39,7 +39,7 @@ type Tree = table.Tree
 func Register(reg *state.Registry) *Registered { return &Registered{users: table.Register(reg)} }
 
 // Registered connects the appliers of other services to areas.
-type Registered struct{ users *table.Users }
+type Registered struct{ users *table.Hooks }
 
 // AddUser prevents an area from being deleted while uses reports that it contains resources. name
 // describes them in the error, such as "config items".
@@ -48,7 +48,7 @@ func (r *Registered) AddUser(name string, uses func(r state.Reader, area string)
 }
 
 // OnShape sets the function that appliers call after an area is created, moved or deleted.
-func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.users.OnShape(f) }
+func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.users.OnTreeChange(f) }
 
 // Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
-func applyCreate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, error) {
+func applyCreate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
 	p, err := record.Decode[Create](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func applyCreate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	return writeArea(tx, cmd, a, nil), users.notifyShapeChange(tx)
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, error) {
+func applyUpdate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
 	p, err := record.Decode[Update](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, erro
 	return row, nil
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command, users *Users) ([]byte, error) {
+func applyDelete(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
 	p, err := record.Decode[Delete](cmd.Payload)
 	if err != nil {
 		return nil, err

@@ -99,9 +99,9 @@ type Event struct {
 	Deleted bool
 }
 
-// Users holds the hooks of the services that use areas; it is unrelated to user accounts. Services add
+// Hooks holds the hooks of the services that use areas; it is unrelated to user accounts. Services add
 // them during registration, identically on all nodes.
-type Users struct {
+type Hooks struct {
 	checks  []usageCheck
 	onShape func(tx *state.Tx) error
 }
@@ -113,15 +113,15 @@ type usageCheck struct {
 
 // Add prevents an area from being deleted while uses reports that it contains resources. name describes
 // them in the error, such as "config items". uses runs in the applier and must read only r.
-func (u *Users) Add(name string, uses func(r state.Reader, area string) bool) {
+func (u *Hooks) Add(name string, uses func(r state.Reader, area string) bool) {
 	u.checks = append(u.checks, usageCheck{name: name, uses: uses})
 }
 
-// OnShape sets the function that appliers call after an area is created, moved or deleted. It exists
+// OnTreeChange sets the function that appliers call after an area is created, moved or deleted. It exists
 // because access rules on an area also apply to its descendants.
-func (u *Users) OnShape(f func(tx *state.Tx) error) { u.onShape = f }
+func (u *Hooks) OnTreeChange(f func(tx *state.Tx) error) { u.onShape = f }
 
-func (u *Users) notifyShapeChange(tx *state.Tx) error {
+func (u *Hooks) notifyShapeChange(tx *state.Tx) error {
 	if u.onShape == nil {
 		return nil
 	}
@@ -129,12 +129,12 @@ func (u *Users) notifyShapeChange(tx *state.Tx) error {
 }
 
 // Register declares tables, appliers and index.
-func Register(reg *state.Registry) *Users {
-	users := &Users{}
+func Register(reg *state.Registry) *Hooks {
+	users := &Hooks{}
 	reg.Table(Areas, "areas")
 	reg.Table(Children, "area_children")
 	reg.Table(Meta, "area_meta")
-	withUsers := func(apply func(*state.Tx, *command.Command, *Users) ([]byte, error)) state.Applier {
+	withUsers := func(apply func(*state.Tx, *command.Command, *Hooks) ([]byte, error)) state.Applier {
 		return func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return apply(tx, cmd, users) }
 	}
 	reg.Handle(KindCreate, "area_create", 1, withUsers(applyCreate))

@@ -394,7 +394,7 @@ func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table
 		return errs.Invalid("draft", true, "false, because the archive contains drafts, canary releases or history")
 	}
 
-	op.Do, op.Number = table.DoImport, item.Number
+	op.Verb, op.Number = table.DoImport, item.Number
 	if item.ReadOnly {
 		op.ReadOnly = &item.ReadOnly
 	}

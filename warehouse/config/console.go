@@ -97,7 +97,7 @@ func (s *Service) Finders() []console.Finder {
 		}},
 		{Kind: "config", Contents: true, Find: func(ctx context.Context, q *console.Query) error {
 			return s.findItems(ctx, q, func(v *state.View, row *table.Row) (console.Rank, string) {
-				for c, key := range row.Present { // only the first, which is the release if there is one
+				for c, key := range row.CurrentContents { // only the first, which is the release if there is one
 					content, _ := table.Content(v, key)
 					if snippet, ok := q.MatchContent(content); ok && !c.Secret {
 						return console.InContents, snippet

@@ -164,9 +164,9 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		return nil, "", err
 	}
 
-	op := table.Op{Do: table.DoPublish, Address: item.Address, By: batch.by, Comment: batch.comment, Bytes: item.Bytes, If: new(uint64)}
+	op := table.Op{Verb: table.DoPublish, Address: item.Address, Origin: batch.by, Comment: batch.comment, Bytes: item.Bytes, IfRevision: new(uint64)}
 	if batch.draft {
-		op.Do = table.DoDraft
+		op.Verb = table.DoDraft
 	}
 
 	row, exists := indexOf(v).Item(item.Address)
@@ -175,7 +175,7 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		return nil, "skip", nil
 	}
 	if exists {
-		op.If, action = &row.Revision, "change"
+		op.IfRevision, action = &row.Revision, "change"
 	} else if _, ok := s.newResolver(ctx, v, &api.Client{}).tree.Get(item.Area); !ok {
 		return nil, "", errs.New(errs.NotFound, "area %q not found; create it first", item.Area)
 	}

@@ -174,7 +174,7 @@ func (s *Service) buildReport(list []api.Listener) table.Report {
 	for i := range list {
 		b, err := json.Marshal(list[i])
 		if err != nil || i >= s.cfg.Load().MaxReported || len(b) > remaining {
-			r.Left = len(list) - i
+			r.Omitted = len(list) - i
 			break
 		}
 		remaining -= len(b)
@@ -224,7 +224,7 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	err = table.Reports(v, func(report table.Report) {
 		if report.Node != s.replica.NodeID() && now.Sub(report.Time) < staleIntervals*s.cfg.Load().ReportInterval {
 			all = append(all, report.Listeners...)
-			out.Left += report.Left
+			out.Left += report.Omitted
 		}
 	})
 	if err != nil {

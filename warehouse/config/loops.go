@@ -56,7 +56,7 @@ func (s *Service) publishDue(ctx context.Context) time.Duration {
 		return retryDelay
 	}
 
-	op := table.Op{Do: table.DoFire, Address: row.Address, Number: row.Scheduled.Revision}
+	op := table.Op{Verb: table.DoFire, Address: row.Address, Number: row.Scheduled.Revision}
 	if _, _, err := s.write(ctx, op); err != nil {
 		if ctx.Err() == nil && !errs.Has(err, errs.Conflict) {
 			s.log.Warn("config: failed to publish a scheduled release; will retry", "item", row.Path(), "error", err)
@@ -114,7 +114,7 @@ func (s *Service) prune(ctx context.Context) error {
 			if err = e; err != nil {
 				return false
 			}
-			if n > 0 || item.Forget {
+			if n > 0 || item.RemoveRow {
 				p.Items = append(p.Items, item)
 				releases += n
 			}
@@ -165,7 +165,7 @@ func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) 
 	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= item.Through {
 		n-- // the current release is never deleted
 	}
-	item.Forget = row.Deleted && item.Through == row.Last
+	item.RemoveRow = row.Deleted && item.Through == row.LastRelease
 	return item, n, nil
 }
 
@@ -181,6 +181,6 @@ func (s *Service) deleteStaleReports(ctx context.Context) error {
 	if err != nil || !hasStale {
 		return err
 	}
-	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica, table.KindForget, record.Encode(&table.Forget{Before: cutoff}))
+	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica, table.KindForget, record.Encode(&table.DeleteReports{Before: cutoff}))
 	return err
 }

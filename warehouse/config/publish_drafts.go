@@ -32,7 +32,7 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 		if err := item.Check(); err != nil {
 			return nil, err
 		}
-		ops[i] = table.Op{Do: verb, Address: item.Address, At: req.At, If: &item.Revision, Comment: req.Comment}
+		ops[i] = table.Op{Verb: verb, Address: item.Address, At: req.At, IfRevision: &item.Revision, Comment: req.Comment}
 	}
 
 	// A draft may be missing because this request is a retry, and its first attempt published the draft.

@@ -42,7 +42,7 @@ func (s *Service) decrypt(a api.Address, c *api.Content, stored []byte) ([]byte,
 // encrypt reuses the ciphertext of a current content with the same plaintext, but only if the caller may
 // read the secret.
 func (s *Service) encrypt(ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
-	for existing, key := range row.Present {
+	for existing, key := range row.CurrentContents {
 		if !existing.Secret || existing.Type != c.Type || !s.callerSecretAccess(ctx)(a) {
 			continue
 		}
@@ -135,7 +135,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, reencry
 	}
 
 	indexOf(v).Ascend("", func(_ string, row *table.Row) bool {
-		for c, key := range row.Present {
+		for c, key := range row.CurrentContents {
 			reencrypt(row.Address, c, key)
 		}
 		historyErr := table.Releases(v, row.ID, 0, func(rel api.Release) bool {

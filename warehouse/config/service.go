@@ -168,13 +168,13 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*table.Index) }
 
 // write proposes ops as one atomic batch, and returns its result and store revision.
-func (s *Service) write(ctx context.Context, ops ...table.Op) (table.Written, uint64, error) {
+func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult, uint64, error) {
 	s.metrics.writes.Inc()
 	res, err := replica.Submit(ctx, s.replica, table.KindWrite, table.Batch(ops).Encode())
 	if err != nil {
-		return table.Written{}, 0, err
+		return table.WriteResult{}, 0, err
 	}
-	w, err := record.Decode[table.Written](res.Data)
+	w, err := record.Decode[table.WriteResult](res.Data)
 	return w, res.Revision, err
 }
 

@@ -53,7 +53,7 @@ func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b [
 		if err != nil {
 			return nil, err
 		}
-		op.Content, op.Bytes, op.Under = &c, stored, &schemaHash
+		op.Content, op.Bytes, op.SchemaHash = &c, stored, &schemaHash
 		item, err := s.writeOne(ctx, op)
 		if attempt < 3 && errs.Has(err, errs.Conflict) {
 			ctx = withoutRequestID(ctx)
@@ -91,10 +91,10 @@ func (s *Service) prepareContent(ctx context.Context, a api.Address, typ string,
 		err = withoutDetails(err)
 	}
 	if err != nil || !isSecret {
-		return c, b, row.Under(), err
+		return c, b, row.SchemaHash(), err
 	}
 	c, stored, err = s.encrypt(ctx, v, row, a, c, b)
-	return c, stored, row.Under(), err
+	return c, stored, row.SchemaHash(), err
 }
 
 // describeAndCheck validates a new content for an item and returns its metadata. For a new item it also
@@ -142,7 +142,7 @@ func (s *Service) Draft(ctx context.Context, req api.WriteRequest) (*api.Item, e
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.writeContent(ctx, table.Op{Do: table.DoDraft, Address: req.Address, If: req.IfRevision, Comment: req.Comment}, req.Type, req.Bytes, req.Secret)
+	return s.writeContent(ctx, table.Op{Verb: table.DoDraft, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment}, req.Type, req.Bytes, req.Secret)
 }
 
 // Discard deletes an item's draft.
@@ -168,7 +168,7 @@ func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.Chang
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.writeOne(ctx, table.Op{Do: verb, Address: req.Address, If: req.IfRevision, Comment: req.Comment})
+	return s.writeOne(ctx, table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment})
 }
 
 // maxScheduleAhead limits how far in the future a release can be scheduled.
@@ -184,7 +184,7 @@ func (s *Service) checkScheduleTime(at time.Time) error {
 // Publish publishes the request's content or, if it has none, the draft. With req.At it schedules the
 // release instead. Publishing the current content again creates no new release.
 func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Item, error) {
-	op := table.Op{Do: table.DoPublish, Address: req.Address, If: req.IfRevision, Comment: req.Comment}
+	op := table.Op{Verb: table.DoPublish, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment}
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Ite
 		if err := s.checkScheduleTime(*req.At); err != nil {
 			return nil, err
 		}
-		op.Do, op.At = table.DoSchedule, req.At
+		op.Verb, op.At = table.DoSchedule, req.At
 	}
 
 	if req.Bytes == nil {
@@ -216,11 +216,11 @@ func (s *Service) publishStored(ctx context.Context, op table.Op, find func(v *s
 		return nil, err
 	}
 
-	ifRevision := op.If
+	ifRevision := op.IfRevision
 	for attempt := 0; ; attempt++ {
 		rev, err := s.checkStored(ctx, op.Address, find)
 		if ifRevision == nil {
-			op.If = &rev
+			op.IfRevision = &rev
 		}
 		if err != nil {
 			return s.replayIfRetried(ctx, op, err)
@@ -309,7 +309,7 @@ func (s *Service) Rollback(ctx context.Context, req api.RollbackRequest) (*api.I
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	op := table.Op{Do: table.DoRollback, Address: req.Address, If: req.IfRevision, Number: req.Number, Comment: req.Comment}
+	op := table.Op{Verb: table.DoRollback, Address: req.Address, IfRevision: req.IfRevision, Number: req.Number, Comment: req.Comment}
 	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
 		return releaseOf(v, row, "number", req.Number)
 	})
@@ -341,7 +341,7 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 			With(errs.Detail{Field: "description", Help: "specify description, read_only or schema"})
 	}
 
-	op := table.Op{Do: table.DoSettings, Address: req.Address, If: req.IfRevision, Description: req.Description, ReadOnly: req.ReadOnly}
+	op := table.Op{Verb: table.DoSettings, Address: req.Address, IfRevision: req.IfRevision, Description: req.Description, ReadOnly: req.ReadOnly}
 	if req.Description != nil {
 		if err := checkText("description", *req.Description); err != nil {
 			return nil, err
@@ -373,7 +373,7 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 			return nil, err
 		}
 		if req.IfRevision == nil {
-			op.If = &rev // the item must still be as it was validated
+			op.IfRevision = &rev // the item must still be as it was validated
 		}
 		item, err := s.writeOne(ctx, op)
 		if req.IfRevision == nil && attempt < 3 && errs.Has(err, errs.RevisionMismatch) {
@@ -456,7 +456,7 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 		}
 	}
 
-	op := table.Op{Do: table.DoGray, Address: req.Address, If: req.IfRevision, Gray: req.Name, Priority: req.Priority, Rule: req.Rule, Comment: req.Comment}
+	op := table.Op{Verb: table.DoGray, Address: req.Address, IfRevision: req.IfRevision, Gray: req.Name, Priority: req.Priority, Rule: req.Rule, Comment: req.Comment}
 	if req.Bytes != nil {
 		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 	}
@@ -504,7 +504,7 @@ func newEndCanaryOp(verb table.Verb, req *api.GrayEndRequest) (op table.Op, err 
 	if err := checkText("comment", req.Comment); err != nil {
 		return op, err
 	}
-	return table.Op{Do: verb, Address: req.Address, If: req.IfRevision, Gray: req.Name, Comment: req.Comment}, nil
+	return table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Gray: req.Name, Comment: req.Comment}, nil
 }
 
 // GroupPut sets a group's description and the groups that it includes. These settings apply in every area.

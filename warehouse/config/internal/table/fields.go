@@ -54,7 +54,7 @@ func (n *Name) Fields(c *record.Codec) { c.String(&n.Name) }
 // Fields defines the stored encoding.
 func (r *Row) Fields(c *record.Codec) {
 	c.Uint(&r.ID)
-	c.Uint(&r.Last)
+	c.Uint(&r.LastRelease)
 	itemFields(c, &r.Item)
 }
 
@@ -67,14 +67,14 @@ func (n *Counters) Fields(c *record.Codec) {
 
 // Fields defines the stored encoding.
 func (o *Op) Fields(c *record.Codec) {
-	record.String(c, &o.Do)
+	record.String(c, &o.Verb)
 	addressFields(c, &o.Address)
-	record.Optional(c, &o.If, (*record.Codec).Uint)
+	record.Optional(c, &o.IfRevision, (*record.Codec).Uint)
 	record.Optional(c, &o.Content, contentFields)
 	c.Bytes(&o.Bytes)
-	record.Optional(c, &o.Under, (*record.Codec).String)
+	record.Optional(c, &o.SchemaHash, (*record.Codec).String)
 	c.String(&o.Comment)
-	c.String(&o.By)
+	c.String(&o.Origin)
 	c.Uint(&o.Number)
 	record.Optional(c, &o.At, (*record.Codec).Time)
 	record.Optional(c, &o.Description, (*record.Codec).String)
@@ -104,7 +104,7 @@ func (p *Part) Fields(c *record.Codec) {
 func (b *Batch) Fields(c *record.Codec) { record.List(c, (*[]Op)(b), record.Struct) }
 
 // Fields defines the stored encoding.
-func (w *Written) Fields(c *record.Codec) {
+func (w *WriteResult) Fields(c *record.Codec) {
 	record.Optional(c, &w.Item, itemFields)
 	record.List(c, &w.Changed, (*record.Codec).Bool)
 }
@@ -116,7 +116,7 @@ func (p *Prune) Fields(c *record.Codec) { record.List(c, &p.Items, record.Struct
 func (p *PruneItem) Fields(c *record.Codec) {
 	addressFields(c, &p.Address)
 	c.Uint(&p.Through)
-	c.Bool(&p.Forget)
+	c.Bool(&p.RemoveRow)
 	c.Uint(&p.Revision)
 }
 
@@ -124,12 +124,12 @@ func (p *PruneItem) Fields(c *record.Codec) {
 func (r *Report) Fields(c *record.Codec) {
 	c.String(&r.Node)
 	record.List(c, &r.Listeners, listenerFields)
-	record.Int(c, &r.Left)
+	record.Int(c, &r.Omitted)
 	c.Time(&r.Time)
 }
 
 // Fields defines the stored encoding.
-func (f *Forget) Fields(c *record.Codec) { c.Time(&f.Before) }
+func (f *DeleteReports) Fields(c *record.Codec) { c.Time(&f.Before) }
 
 func addressFields(c *record.Codec, a *api.Address) {
 	c.String(&a.Area)

@@ -27,7 +27,7 @@ type Part struct {
 // importItem writes an item from an archive: first its history, if the item has none yet, then the
 // published content, and then the other parts and the settings.
 func (w *writer) importItem(o *Op, row *Row) error {
-	restored := row.Last == 0 && w.restoreHistory(o, row)
+	restored := row.LastRelease == 0 && w.restoreHistory(o, row)
 	if o.Content != nil && !(restored && w.restoreCurrentRelease(o, row)) {
 		w.addRelease(row, api.Release{Content: *o.Content, By: api.ByImport}, o.Bytes)
 	}
@@ -71,9 +71,9 @@ func (w *writer) restoreHistory(o *Op, row *Row) bool {
 			w.put(Contents, ReleaseKey(row.ID, rel.Number), p.Bytes)
 		}
 		w.put(History, historyKey(row.ID, rel.Number), record.Encode((*Release)(&rel)))
-		row.Last = max(row.Last, rel.Number)
+		row.LastRelease = max(row.LastRelease, rel.Number)
 	}
-	return row.Last > 0
+	return row.LastRelease > 0
 }
 
 // restoreCurrentRelease makes the restored release o.Number the published one. It reports false if the

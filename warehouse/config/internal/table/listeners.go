@@ -14,7 +14,7 @@ import (
 type Report struct {
 	Node      string
 	Listeners []api.Listener
-	Left      int       // number of listeners omitted because of the size limits
+	Omitted   int       // number of listeners omitted because of the size limits
 	Time      time.Time // set by the applier
 }
 
@@ -48,7 +48,7 @@ func Reports(r state.Reader, fn func(Report)) error {
 
 // applyForget deletes the reports of nodes that have stopped reporting.
 func applyForget(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Forget](cmd.Payload)
+	p, err := record.Decode[DeleteReports](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
@@ -68,5 +68,5 @@ func applyForget(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// Forget is the payload of KindForget, which deletes the reports that are older than Before.
-type Forget struct{ Before time.Time }
+// DeleteReports is the payload of KindForget, which deletes the reports that are older than Before.
+type DeleteReports struct{ Before time.Time }

@@ -30,18 +30,18 @@ const (
 
 // Op changes one item.
 type Op struct {
-	Do Verb
+	Verb Verb
 	api.Address
-	If      *uint64
-	Content *api.Content
-	// Under is the hash of the schema that Content was validated against, or empty if there was no
+	IfRevision *uint64
+	Content    *api.Content
+	// SchemaHash is the hash of the schema that Content was validated against, or empty if there was no
 	// schema. The applier rejects the op if the item has a different schema by then, so that no content
 	// bypasses validation. Nil skips this check.
-	Under   *string
-	Comment string
-	By      string // origin of the release, such as an import; empty means a regular publish
-	Number  uint64
-	At      *time.Time
+	SchemaHash *string
+	Comment    string
+	Origin     string // origin of the release, such as an import; empty means a regular publish
+	Number     uint64
+	At         *time.Time
 
 	Description *string
 	ReadOnly    *bool
@@ -99,9 +99,9 @@ func decodeBatch(payload []byte) (Batch, error) {
 	return batch, nil
 }
 
-// Written is the result of KindWrite. Item is the updated item if the batch had a single op. Changed
+// WriteResult is the result of KindWrite. Item is the updated item if the batch had a single op. Changed
 // reports for each op whether it changed anything.
-type Written struct {
+type WriteResult struct {
 	Item    *api.Item
 	Changed []bool
 }

@@ -19,9 +19,9 @@ type Prune struct {
 // release. Forget also removes the item's row, if the item is deleted and still at Revision.
 type PruneItem struct {
 	api.Address
-	Through  uint64
-	Forget   bool
-	Revision uint64
+	Through   uint64
+	RemoveRow bool
+	Revision  uint64
 }
 
 func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -61,7 +61,7 @@ func pruneItem(tx *state.Tx, item PruneItem, row *Row) {
 			tx.Delete(Contents, ReleaseKey(row.ID, n))
 		}
 	}
-	if item.Forget && row.Deleted && row.Revision == item.Revision {
+	if item.RemoveRow && row.Deleted && row.Revision == item.Revision {
 		tx.Delete(Items, ItemKey(item.Address))
 	}
 }

@@ -105,12 +105,12 @@ var (
 // Row is a row of Items. ID identifies the item in Contents, History and Schedule.
 type Row struct {
 	api.Item
-	ID   uint64
-	Last uint64 // highest release number so far
+	ID          uint64
+	LastRelease uint64 // highest release number so far
 }
 
-// Under returns the hash of the item's schema, or "" if it has none.
-func (r *Row) Under() string {
+// SchemaHash returns the hash of the item's schema, or "" if it has none.
+func (r *Row) SchemaHash() string {
 	if r.Schema == nil {
 		return ""
 	}
@@ -119,7 +119,7 @@ func (r *Row) Under() string {
 
 // IsSecret reports whether any of the item's current contents is secret.
 func (r *Row) IsSecret() bool {
-	for c := range r.Present {
+	for c := range r.CurrentContents {
 		if c.Secret {
 			return true
 		}
@@ -127,9 +127,9 @@ func (r *Row) IsSecret() bool {
 	return false
 }
 
-// Present iterates over the item's current contents with their keys in Contents: the release, the draft,
+// CurrentContents iterates over the item's current contents with their keys in Contents: the release, the draft,
 // the scheduled release and the canary releases, in that order.
-func (r *Row) Present(yield func(c *api.Content, key []byte) bool) {
+func (r *Row) CurrentContents(yield func(c *api.Content, key []byte) bool) {
 	if r.Release != nil && !yield(&r.Release.Content, ReleaseKey(r.ID, r.Release.Number)) ||
 		r.Draft != nil && !yield(&r.Draft.Content, SlotKey(r.ID, SlotDraft)) ||
 		r.Scheduled != nil && !yield(&r.Scheduled.Content, SlotKey(r.ID, SlotScheduled)) {

@@ -119,7 +119,7 @@ func (s *store) op(o Op, content string) (*api.Item, error) {
 		}
 		return nil, r.Err
 	}
-	w, err := record.Decode[Written](r.Data)
+	w, err := record.Decode[WriteResult](r.Data)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -158,37 +158,37 @@ func (s *store) rows() string {
 func TestItemLifecycle(t *testing.T) {
 	s := open(t)
 	a := address("k")
-	s.rejected(errs.NotFound, Op{Do: DoPublish, Address: a}, "")
-	s.rejected(errs.NotFound, Op{Do: DoDraft, Address: api.Address{Area: "none", Group: "g", Key: "k"}}, "x")
-	s.must(Op{Do: DoDraft, Address: a, Comment: "first"}, "one")
-	one := s.must(Op{Do: DoPublish, Address: a}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoPublish, Address: a}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoDraft, Address: api.Address{Area: "none", Group: "g", Key: "k"}}, "x")
+	s.must(Op{Verb: DoDraft, Address: a, Comment: "first"}, "one")
+	one := s.must(Op{Verb: DoPublish, Address: a}, "")
 	if one.Release.Number != 1 || one.Release.Comment != "first" || one.Draft != nil || one.Release.Actor != "test:me" {
 		t.Fatalf("%+v", one)
 	}
-	if same := s.must(Op{Do: DoPublish, Address: a}, "one"); same.Revision != one.Revision {
+	if same := s.must(Op{Verb: DoPublish, Address: a}, "one"); same.Revision != one.Revision {
 		t.Fatalf("the same content became release %+v", same.Release)
 	}
-	s.must(Op{Do: DoPublish, Address: a}, "two")
-	back := s.must(Op{Do: DoRollback, Address: a, Number: 1}, "")
+	s.must(Op{Verb: DoPublish, Address: a}, "two")
+	back := s.must(Op{Verb: DoRollback, Address: a, Number: 1}, "")
 	if back.Release.Number != 3 || back.Release.Hash != "h-one" || back.Release.From != 1 {
 		t.Fatalf("%+v", back.Release)
 	}
-	s.rejected(errs.NotFound, Op{Do: DoRollback, Address: a, Number: 9}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoRollback, Address: a, Number: 9}, "")
 	wrong := uint64(1)
-	s.rejected(errs.RevisionMismatch, Op{Do: DoPublish, Address: a, If: &wrong}, "x")
+	s.rejected(errs.RevisionMismatch, Op{Verb: DoPublish, Address: a, IfRevision: &wrong}, "x")
 	yes, no := true, false
-	s.must(Op{Do: DoSettings, Address: a, ReadOnly: &yes}, "")
+	s.must(Op{Verb: DoSettings, Address: a, ReadOnly: &yes}, "")
 	for _, do := range []Verb{DoDraft, DoPublish, DoDelete, DoGray} {
-		s.rejected(errs.FailedPrecond, Op{Do: do, Address: a, Gray: "g", Rule: &api.Rule{Percent: 1}}, "x")
+		s.rejected(errs.FailedPrecond, Op{Verb: do, Address: a, Gray: "g", Rule: &api.Rule{Percent: 1}}, "x")
 	}
-	s.must(Op{Do: DoSettings, Address: a, ReadOnly: &no}, "")
-	gone := s.must(Op{Do: DoDelete, Address: a, Comment: "why"}, "")
+	s.must(Op{Verb: DoSettings, Address: a, ReadOnly: &no}, "")
+	gone := s.must(Op{Verb: DoDelete, Address: a, Comment: "why"}, "")
 	if !gone.Deleted || gone.Release != nil {
 		t.Fatalf("%+v", gone)
 	}
-	s.rejected(errs.NotFound, Op{Do: DoDelete, Address: a}, "")
-	s.rejected(errs.NotFound, Op{Do: DoSettings, Address: a, ReadOnly: &no}, "")
-	again := s.must(Op{Do: DoRollback, Address: a, Number: 2}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoDelete, Address: a}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoSettings, Address: a, ReadOnly: &no}, "")
+	again := s.must(Op{Verb: DoRollback, Address: a, Number: 2}, "")
 	if again.Release.Number != 5 || again.Release.Hash != "h-two" {
 		t.Fatalf("%+v", again.Release)
 	}
@@ -201,14 +201,14 @@ func TestScheduleFiresOnce(t *testing.T) {
 	s := open(t)
 	a := address("k")
 	at := s.now.Add(time.Hour)
-	it := s.must(Op{Do: DoSchedule, Address: a, At: &at, Comment: "at night"}, "one")
+	it := s.must(Op{Verb: DoSchedule, Address: a, At: &at, Comment: "at night"}, "one")
 	if it.Release != nil || !it.Scheduled.At.Equal(at) {
 		t.Fatalf("%+v", it)
 	}
-	fire := Op{Do: DoFire, Address: a, Number: it.Scheduled.Revision}
+	fire := Op{Verb: DoFire, Address: a, Number: it.Scheduled.Revision}
 	s.rejected(errs.FailedPrecond, fire, "") // not due
 	later := at.Add(time.Hour)
-	moved := s.must(Op{Do: DoSchedule, Address: a, At: &later}, "two")
+	moved := s.must(Op{Verb: DoSchedule, Address: a, At: &later}, "two")
 	s.now = later
 	s.rejected(errs.Conflict, fire, "") // means the schedule before
 	fire.Number = moved.Scheduled.Revision
@@ -218,15 +218,15 @@ func TestScheduleFiresOnce(t *testing.T) {
 	}
 	s.rejected(errs.Conflict, fire, "")
 	at = s.now.Add(time.Hour)
-	s.must(Op{Do: DoSchedule, Address: a, At: &at}, "three")
+	s.must(Op{Verb: DoSchedule, Address: a, At: &at}, "three")
 	yes := true
-	s.rejected(errs.Conflict, Op{Do: DoSettings, Address: a, ReadOnly: &yes}, "")
-	back := s.must(Op{Do: DoUnschedule, Address: a}, "")
+	s.rejected(errs.Conflict, Op{Verb: DoSettings, Address: a, ReadOnly: &yes}, "")
+	back := s.must(Op{Verb: DoUnschedule, Address: a}, "")
 	if back.Draft == nil || back.Draft.Hash != "h-three" || back.Scheduled != nil {
 		t.Fatalf("%+v", back)
 	}
-	s.must(Op{Do: DoSchedule, Address: a, At: &at}, "")
-	s.must(Op{Do: DoDelete, Address: a}, "")
+	s.must(Op{Verb: DoSchedule, Address: a, At: &at}, "")
+	s.must(Op{Verb: DoDelete, Address: a}, "")
 	if got := s.rows(); got != "1 1 2 0 " {
 		t.Fatalf("rows %s", got)
 	}
@@ -236,26 +236,26 @@ func TestCanaryReleases(t *testing.T) {
 	s := open(t)
 	a := address("k")
 	rule := &api.Rule{Percent: 10}
-	s.rejected(errs.InvalidArgument, Op{Do: DoGray, Address: a, Gray: "g"}, "x")
+	s.rejected(errs.InvalidArgument, Op{Verb: DoGray, Address: a, Gray: "g"}, "x")
 	for i := range api.MaxGray {
-		s.must(Op{Do: DoGray, Address: a, Gray: fmt.Sprint("g", i), Priority: new(i / 2), Rule: rule}, fmt.Sprint("c", i))
+		s.must(Op{Verb: DoGray, Address: a, Gray: fmt.Sprint("g", i), Priority: new(i / 2), Rule: rule}, fmt.Sprint("c", i))
 	}
-	s.rejected(errs.Exhausted, Op{Do: DoGray, Address: a, Gray: "more", Rule: rule}, "x")
-	it := s.must(Op{Do: DoGray, Address: a, Gray: "g0", Priority: new(99)}, "")
+	s.rejected(errs.Exhausted, Op{Verb: DoGray, Address: a, Gray: "more", Rule: rule}, "x")
+	it := s.must(Op{Verb: DoGray, Address: a, Gray: "g0", Priority: new(99)}, "")
 	if it.Gray[0].Name != "g0" || it.Gray[1].Name != "g8" || it.Gray[2].Name != "g9" || it.Gray[0].Rule.Percent != 10 || it.Gray[0].Hash != "h-c0" {
 		t.Fatalf("%+v", it.Gray)
 	}
-	if it = s.must(Op{Do: DoGray, Address: a, Gray: "g0", Comment: "why"}, ""); it.Gray[0].Priority != 99 {
+	if it = s.must(Op{Verb: DoGray, Address: a, Gray: "g0", Comment: "why"}, ""); it.Gray[0].Priority != 99 {
 		t.Fatalf("a change of something else left the priority at %d", it.Gray[0].Priority)
 	}
-	it = s.must(Op{Do: DoGrayPromote, Address: a, Gray: "g0"}, "")
+	it = s.must(Op{Verb: DoGrayPromote, Address: a, Gray: "g0"}, "")
 	if it.Release == nil || it.Release.Hash != "h-c0" || it.Release.By != api.ByPromote || it.Release.Gray != "g0" || len(it.Gray) != 9 {
 		t.Fatalf("%+v", it)
 	}
 	for i := 1; i < api.MaxGray; i++ {
-		it = s.must(Op{Do: DoGrayDrop, Address: a, Gray: fmt.Sprint("g", i)}, "")
+		it = s.must(Op{Verb: DoGrayDrop, Address: a, Gray: fmt.Sprint("g", i)}, "")
 	}
-	s.rejected(errs.NotFound, Op{Do: DoGrayDrop, Address: a, Gray: "g1"}, "")
+	s.rejected(errs.NotFound, Op{Verb: DoGrayDrop, Address: a, Gray: "g1"}, "")
 	if it.Gray != nil || s.rows() != "1 1 1 0 " {
 		t.Fatalf("%+v, rows %s", it, s.rows())
 	}
@@ -264,8 +264,8 @@ func TestCanaryReleases(t *testing.T) {
 func TestBatchIsAllOrNothing(t *testing.T) {
 	s := open(t)
 	c, b := text("x")
-	ok := Op{Do: DoPublish, Address: address("a"), Content: c, Bytes: b, By: api.ByImport}
-	bad := Op{Do: DoPublish, Address: api.Address{Area: "none", Group: "g", Key: "b"}, Content: c, Bytes: b}
+	ok := Op{Verb: DoPublish, Address: address("a"), Content: c, Bytes: b, Origin: api.ByImport}
+	bad := Op{Verb: DoPublish, Address: api.Address{Area: "none", Group: "g", Key: "b"}, Content: c, Bytes: b}
 	for _, batch := range []Batch{{ok, bad}, {ok, ok}} {
 		if r := s.apply(KindWrite, batch.Encode()); r.Err == nil || s.rows() != "0 0 0 0 " {
 			t.Fatal(r.Err, s.rows())
@@ -295,31 +295,31 @@ func TestWriteIsRejectedAfterSchemaChange(t *testing.T) {
 	a := address("k")
 	rule := &api.Rule{Percent: 10}
 	none, one := "", "h-s"
-	verbs := []Op{{Do: DoDraft}, {Do: DoPublish}, {Do: DoSchedule, At: &s.now}, {Do: DoGray, Gray: "g", Rule: rule}}
+	verbs := []Op{{Verb: DoDraft}, {Verb: DoPublish}, {Verb: DoSchedule, At: &s.now}, {Verb: DoGray, Gray: "g", Rule: rule}}
 	for _, op := range verbs {
-		op.Address, op.Under = a, &one
+		op.Address, op.SchemaHash = a, &one
 		s.rejected(errs.Conflict, op, "not there")
-		op.Under = &none
+		op.SchemaHash = &none
 		s.must(op, "x")
 	}
-	schema := Op{Do: DoSettings, Address: a, Schema: &api.Content{Type: api.JSON, Size: 1, Hash: one}, SchemaBytes: []byte("s")}
+	schema := Op{Verb: DoSettings, Address: a, Schema: &api.Content{Type: api.JSON, Size: 1, Hash: one}, SchemaBytes: []byte("s")}
 	s.must(schema, "")
 	for _, op := range verbs {
-		op.Address, op.Under = a, &none
+		op.Address, op.SchemaHash = a, &none
 		s.rejected(errs.Conflict, op, "y")
-		op.Under = &one
+		op.SchemaHash = &one
 		s.must(op, "y")
 	}
-	s.must(Op{Do: DoDelete, Address: a}, "")
-	s.rejected(errs.Conflict, Op{Do: DoPublish, Address: a, Under: &one}, "z")
-	s.must(Op{Do: DoPublish, Address: a, Under: &none}, "z")
+	s.must(Op{Verb: DoDelete, Address: a}, "")
+	s.rejected(errs.Conflict, Op{Verb: DoPublish, Address: a, SchemaHash: &one}, "z")
+	s.must(Op{Verb: DoPublish, Address: a, SchemaHash: &none}, "z")
 }
 
 func TestPrune(t *testing.T) {
 	s := open(t)
 	a := address("k")
 	for i := range 5 {
-		s.must(Op{Do: DoPublish, Address: a}, fmt.Sprint("v", i))
+		s.must(Op{Verb: DoPublish, Address: a}, fmt.Sprint("v", i))
 	}
 	prune := func(it PruneItem) {
 		it.Address = a
@@ -331,12 +331,12 @@ func TestPrune(t *testing.T) {
 	if s.rows() != "1 2 2 0 " {
 		t.Fatal(s.rows())
 	}
-	prune(PruneItem{Through: 5, Forget: true}) // the published one stays, and so does the item
+	prune(PruneItem{Through: 5, RemoveRow: true}) // the published one stays, and so does the item
 	if s.rows() != "1 1 1 0 " {
 		t.Fatal(s.rows())
 	}
-	gone := s.must(Op{Do: DoDelete, Address: a}, "")
-	prune(PruneItem{Through: 6, Forget: true, Revision: gone.Revision})
+	gone := s.must(Op{Verb: DoDelete, Address: a}, "")
+	prune(PruneItem{Through: 6, RemoveRow: true, Revision: gone.Revision})
 	if s.rows() != "0 0 0 0 " {
 		t.Fatal(s.rows())
 	}
@@ -379,11 +379,11 @@ func TestGroupsScopesAndReports(t *testing.T) {
 	s.apply(KindReport, record.Encode(&Report{Node: "n1", Listeners: l}))
 	first := s.now
 	s.apply(KindReport, record.Encode(&Report{Node: "n2", Listeners: l}))
-	s.apply(KindForget, record.Encode(&Forget{first}))
+	s.apply(KindForget, record.Encode(&DeleteReports{first}))
 	if reports() != 2 {
 		t.Fatal(reports())
 	}
-	s.apply(KindForget, record.Encode(&Forget{first.Add(time.Millisecond)}))
+	s.apply(KindForget, record.Encode(&DeleteReports{first.Add(time.Millisecond)}))
 	if reports() != 1 {
 		t.Fatal(reports())
 	}
@@ -410,25 +410,25 @@ func TestReplay(t *testing.T) {
 		case 3:
 			c.Kind, c.Payload = KindReport, record.Encode(&Report{Node: fmt.Sprint("n", r.IntN(3)), Listeners: []api.Listener{{Client: "c", Labels: map[string]string{"a": "1", "b": "2"}}}})
 		case 4:
-			c.Kind, c.Payload = KindForget, record.Encode(&Forget{now.Add(-20 * time.Second)})
+			c.Kind, c.Payload = KindForget, record.Encode(&DeleteReports{now.Add(-20 * time.Second)})
 		case 5:
-			c.Kind, c.Payload = KindPrune, record.Encode(&Prune{Items: []PruneItem{{Address: address(fmt.Sprint("k", r.IntN(4))), Through: uint64(r.IntN(9)), Forget: true}}})
+			c.Kind, c.Payload = KindPrune, record.Encode(&Prune{Items: []PruneItem{{Address: address(fmt.Sprint("k", r.IntN(4))), Through: uint64(r.IntN(9)), RemoveRow: true}}})
 		default:
 			var b Batch
 			for _, k := range r.Perm(4)[:1+r.IntN(2)] {
 				yes := r.IntN(4) == 0
 				at := now.Add(time.Duration(r.IntN(9)) * time.Second)
 				o := Op{
-					Do: verbs[r.IntN(len(verbs))], Address: address(fmt.Sprint("k", k)), Number: uint64(r.IntN(400)), Gray: fmt.Sprint("g", r.IntN(3)),
+					Verb: verbs[r.IntN(len(verbs))], Address: address(fmt.Sprint("k", k)), Number: uint64(r.IntN(400)), Gray: fmt.Sprint("g", r.IntN(3)),
 					Rule: &api.Rule{Percent: 5, Labels: map[string][]string{"x": {"1"}, "y": {"2"}}}, At: &at,
 				}
-				if o.Do == DoSettings {
+				if o.Verb == DoSettings {
 					o.ReadOnly = &yes
 				}
-				if o.Do == DoRollback {
+				if o.Verb == DoRollback {
 					o.Number = uint64(1 + r.IntN(4))
 				}
-				if o.Do == DoImport {
+				if o.Verb == DoImport {
 					c, bytes := text(fmt.Sprint("p", r.IntN(5)))
 					o.Number = 2
 					o.Parts = []Part{
@@ -442,7 +442,7 @@ func TestReplay(t *testing.T) {
 				if r.IntN(3) > 0 {
 					o.Content, o.Bytes = text(fmt.Sprint("c", r.IntN(5)))
 				}
-				if o.Do == DoDraft && o.Content == nil || o.Do == DoGray && o.Content == nil {
+				if o.Verb == DoDraft && o.Content == nil || o.Verb == DoGray && o.Content == nil {
 					o.Content, o.Bytes = text("x")
 				}
 				b = append(b, o)
@@ -481,34 +481,34 @@ func TestFormats(t *testing.T) {
 
 	formats.Check(t, func(reg *state.Registry) { Register(reg, &anyArea{}) }, []formats.Command{
 		write(Op{
-			Do: DoPublish, Content: content(one), Bytes: one, Under: &none, Comment: "why", By: api.ByClone,
+			Verb: DoPublish, Content: content(one), Bytes: one, SchemaHash: &none, Comment: "why", Origin: api.ByClone,
 			Description: &text, Schema: content(schema), SchemaBytes: schema,
 		}),
-		write(Op{Do: DoGray, If: &first, Content: content(gray), Bytes: gray, Gray: "some", Priority: &priority, Rule: &rule}),
-		write(Op{Do: DoSchedule, Content: content(two), Bytes: two, At: &at, Comment: "at night"}),
-		write(Op{Do: DoDraft, Content: content(two), Bytes: two}),
-		{Kind: KindWrite, Payload: Batch{{Do: DoImport, Address: address("taken"), Content: content(one), Bytes: one, Number: 4, ReadOnly: &yes, Parts: []Part{
+		write(Op{Verb: DoGray, IfRevision: &first, Content: content(gray), Bytes: gray, Gray: "some", Priority: &priority, Rule: &rule}),
+		write(Op{Verb: DoSchedule, Content: content(two), Bytes: two, At: &at, Comment: "at night"}),
+		write(Op{Verb: DoDraft, Content: content(two), Bytes: two}),
+		{Kind: KindWrite, Payload: Batch{{Verb: DoImport, Address: address("taken"), Content: content(one), Bytes: one, Number: 4, ReadOnly: &yes, Parts: []Part{
 			{Kind: api.PartHistory, Content: content(one), Bytes: one, Release: &api.Release{
 				Number: 4, Stamp: api.Stamp{Revision: 9, Time: at, Actor: "http:ann", Comment: "first"}, By: api.ByRollback, From: 2, Gray: "old",
 			}},
 			{Kind: api.PartGray, Content: content(gray), Bytes: gray, Name: "few", Priority: 3, Rule: &rule, Comment: "try"},
 		}}}.Encode()},
-		write(Op{Do: DoRollback, Number: 1}),
-		encode(KindPrune, &Prune{Items: []PruneItem{{Address: address("k"), Through: 1, Forget: true, Revision: 6}}}),
+		write(Op{Verb: DoRollback, Number: 1}),
+		encode(KindPrune, &Prune{Items: []PruneItem{{Address: address("k"), Through: 1, RemoveRow: true, Revision: 6}}}),
 		encode(KindGroupPut, &Group{Name: "app", Description: "the shop", Quotes: []string{"base"}}),
 		encode(KindScopePut, &Scope{Name: "eu", Priority: 2, Rule: rule, Area: "default"}),
-		encode(KindReport, &Report{Node: "n1", Left: 3, Listeners: []api.Listener{{
+		encode(KindReport, &Report{Node: "n1", Omitted: 3, Listeners: []api.Listener{{
 			Client: "c", Addr: "10.0.0.1:5", Labels: map[string]string{"zone": "a"}, Door: "native", Node: "n1", Area: "default", Group: "app", Key: "k", Hash: "h", Since: at,
 		}}}),
 		encode(KindGroupDelete, &Name{"app"}),
 		encode(KindScopeDelete, &Name{"eu"}),
-		encode(KindForget, &Forget{at}),
+		encode(KindForget, &DeleteReports{at}),
 	})
 }
 
 func FuzzBatch(f *testing.F) {
 	c, b := text("x")
-	f.Add(Batch{{Do: DoPublish, Address: address("a"), Content: c, Bytes: b}}.Encode())
+	f.Add(Batch{{Verb: DoPublish, Address: address("a"), Content: c, Bytes: b}}.Encode())
 	f.Add([]byte{5, '[', ']'})
 	f.Fuzz(func(t *testing.T, p []byte) {
 		ops, err := decodeBatch(p)

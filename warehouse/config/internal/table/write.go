@@ -53,7 +53,7 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 		return nil, err
 	}
 
-	out := Written{Changed: make([]bool, len(ops))}
+	out := WriteResult{Changed: make([]bool, len(ops))}
 	for i := range ops {
 		w.stamp = newStamp(tx, cmd, ops[i].Comment)
 		row, changed, err := w.applyOp(&ops[i])
@@ -120,7 +120,7 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	if err := checkCondition(o, &row, live); err != nil {
 		return row, false, err
 	}
-	if o.Do != DoSettings && live && row.ReadOnly {
+	if o.Verb != DoSettings && live && row.ReadOnly {
 		return row, false, errReadOnly(o)
 	}
 
@@ -129,7 +129,7 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 			return row, false, err
 		}
 	}
-	if o.Under != nil && *o.Under != row.Under() {
+	if o.SchemaHash != nil && *o.SchemaHash != row.SchemaHash() {
 		return row, false, errs.New(errs.Conflict, "schema: the schema of item %s was changed concurrently; try again", o.Path()).
 			With(errs.Detail{Field: "schema", Help: "write the content again to validate it against the current schema"})
 	}
@@ -157,8 +157,8 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 
 // audit records an op in the audit log. The published contents before and after it are represented by their hashes.
 func (w *writer) audit(o *Op, before, after *api.Release) {
-	n := state.Note{Kind: "config", Name: []byte(o.Path()), Action: string(o.Do), By: w.stamp.Actor, Detail: w.stamp.Comment}
-	switch o.Do {
+	n := state.Note{Kind: "config", Name: []byte(o.Path()), Action: string(o.Verb), By: w.stamp.Actor, Detail: w.stamp.Comment}
+	switch o.Verb {
 	case DoSettings:
 		n.Action = state.Changed
 	case DoFire:
@@ -177,32 +177,32 @@ func (w *writer) audit(o *Op, before, after *api.Release) {
 
 // checkCondition enforces the op's if_revision. An unknown or deleted item is at revision 0.
 func checkCondition(o *Op, row *Row, live bool) error {
-	if o.If == nil {
+	if o.IfRevision == nil {
 		return nil
 	}
 	current := row.Revision
 	if !live {
 		current = 0
 	}
-	if *o.If == current {
+	if *o.IfRevision == current {
 		return nil
 	}
-	return errs.New(errs.RevisionMismatch, "if_revision: item %s is at revision %d, not %d", o.Path(), current, *o.If).
-		With(errs.Detail{Field: "if_revision", Value: strconv.FormatUint(*o.If, 10), Limit: strconv.FormatUint(current, 10)})
+	return errs.New(errs.RevisionMismatch, "if_revision: item %s is at revision %d, not %d", o.Path(), current, *o.IfRevision).
+		With(errs.Detail{Field: "if_revision", Value: strconv.FormatUint(*o.IfRevision, 10), Limit: strconv.FormatUint(current, 10)})
 }
 
 // createRow returns a new row for an unknown or deleted item. Only an op that carries content, an import,
 // or the rollback of a deleted item can create one. A deleted item keeps its ID and release numbers.
 func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
-	hasContent := o.Content != nil && (o.Do == DoDraft || o.Do == DoPublish || o.Do == DoSchedule || o.Do == DoGray) || o.Do == DoImport
-	if !hasContent && !(known && o.Do == DoRollback) {
+	hasContent := o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray) || o.Verb == DoImport
+	if !hasContent && !(known && o.Verb == DoRollback) {
 		return old, NotFound(o.Address)
 	}
 	if !w.areas.Exists(w.tx, o.Area) {
 		return old, errs.New(errs.NotFound, "area %q not found", o.Area).With(errs.Detail{Field: "area", Value: o.Area})
 	}
 
-	row := Row{ID: old.ID, Last: old.Last}
+	row := Row{ID: old.ID, LastRelease: old.LastRelease}
 	if !known {
 		row.ID = w.counters.NextID + 1
 	}
@@ -213,14 +213,14 @@ func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
 }
 
 func (w *writer) applyVerb(o *Op, row *Row) error {
-	if o.Do == DoDraft && o.Content == nil || o.Do == DoSchedule && o.At == nil {
-		return errs.Damaged("the configuration", "the operation %q is incomplete", o.Do)
+	if o.Verb == DoDraft && o.Content == nil || o.Verb == DoSchedule && o.At == nil {
+		return errs.Damaged("the configuration", "the operation %q is incomplete", o.Verb)
 	}
 	if err := checkParts(o); err != nil {
 		return err
 	}
 
-	switch o.Do {
+	switch o.Verb {
 	case DoDraft:
 		w.saveDraft(o, row)
 		return w.updateSettings(o, row) // an import may include settings
@@ -253,7 +253,7 @@ func (w *writer) applyVerb(o *Op, row *Row) error {
 	case DoImport:
 		return w.importItem(o, row)
 	default:
-		return errs.Damaged("the configuration", "unknown operation %q", o.Do)
+		return errs.Damaged("the configuration", "unknown operation %q", o.Verb)
 	}
 	return nil
 }
@@ -307,8 +307,8 @@ func (w *writer) addRelease(row *Row, rel api.Release, content []byte) {
 	if row.Release != nil && row.Release.Content == rel.Content {
 		return
 	}
-	row.Last++
-	rel.Number, rel.Stamp = row.Last, w.stamp
+	row.LastRelease++
+	rel.Number, rel.Stamp = row.LastRelease, w.stamp
 	row.Release = &rel
 	w.put(Contents, ReleaseKey(row.ID, rel.Number), content)
 	w.put(History, historyKey(row.ID, rel.Number), record.Encode((*Release)(&rel)))
@@ -319,7 +319,7 @@ func (w *writer) publish(o *Op, row *Row) error {
 	if err != nil {
 		return err
 	}
-	w.addRelease(row, api.Release{Content: c, By: cmp.Or(o.By, api.ByPublish)}, b)
+	w.addRelease(row, api.Release{Content: c, By: cmp.Or(o.Origin, api.ByPublish)}, b)
 	return nil
 }
 
@@ -421,11 +421,11 @@ func (w *writer) deleteItem(o *Op, row *Row) {
 		w.del(Contents, SlotKey(row.ID, SlotSchema))
 	}
 
-	row.Last++
-	w.put(History, historyKey(row.ID, row.Last), record.Encode(&Release{Number: row.Last, Stamp: w.stamp, By: api.ByDelete}))
+	row.LastRelease++
+	w.put(History, historyKey(row.ID, row.LastRelease), record.Encode(&Release{Number: row.LastRelease, Stamp: w.stamp, By: api.ByDelete}))
 	w.counters.Items--
 	item := api.Item{Address: row.Address, Deleted: true, Created: row.Created}
-	*row = Row{Item: item, ID: row.ID, Last: row.Last}
+	*row = Row{Item: item, ID: row.ID, LastRelease: row.LastRelease}
 }
 
 func (w *writer) updateSettings(o *Op, row *Row) error {
@@ -503,7 +503,7 @@ func (w *writer) endCanary(o *Op, row *Row) error {
 			With(errs.Detail{Field: "gray", Value: o.Gray})
 	}
 
-	if o.Do == DoGrayPromote {
+	if o.Verb == DoGrayPromote {
 		b, ok := w.tx.Get(Contents, GrayKey(row.ID, o.Gray))
 		if !ok {
 			return errs.Damaged("the configuration", "the canary release %q of %s has no content", o.Gray, o.Path())

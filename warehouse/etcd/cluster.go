@@ -96,7 +96,7 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 		return nil, errTooManyMembers
 	}
 
-	e := table.Expected{Number: newMemberID(urls, s.clock.Now(), list), URLs: urls, Learner: r.IsLearner}
+	e := table.AddedMember{ID: newMemberID(urls, s.clock.Now(), list), URLs: urls, Learner: r.IsLearner}
 	if err := s.proposeAsRoot(ctx, "member", table.KindMemberAdd, &e); err != nil {
 		return nil, err
 	}
@@ -108,20 +108,20 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 	if err != nil {
 		return nil, err
 	}
-	return &pb.MemberAddResponse{Header: h, Members: members, Member: &pb.Member{ID: e.Number, PeerURLs: urls, IsLearner: r.IsLearner}}, nil
+	return &pb.MemberAddResponse{Header: h, Members: members, Member: &pb.Member{ID: e.ID, PeerURLs: urls, IsLearner: r.IsLearner}}, nil
 }
 
 // undoAddIfAddressTaken removes the member e that was just added, and returns an error, if another node
 // joined at its address concurrently. No node could ever join as e.
-func (s *Door) undoAddIfAddressTaken(ctx context.Context, e *table.Expected) error {
+func (s *Door) undoAddIfAddressTaken(ctx context.Context, e *table.AddedMember) error {
 	roster, err := s.linearizableRoster(ctx)
 	if err != nil {
 		return err
 	}
-	if !hasAddress(s.clusterMembers(roster), e.URLs, e.Number) {
+	if !hasAddress(s.clusterMembers(roster), e.URLs, e.ID) {
 		return nil
 	}
-	if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.Expected{Number: e.Number}); err != nil {
+	if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.AddedMember{ID: e.ID}); err != nil {
 		return err
 	}
 	return rpctypes.ErrGRPCPeerURLExist
@@ -152,7 +152,7 @@ func (s *Door) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb
 	if hasAddress(s.clusterMembers(roster), urls, r.ID) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
-	err = s.proposeAsRoot(ctx, "member", table.KindMemberUpdate, &table.Expected{Number: r.ID, URLs: urls})
+	err = s.proposeAsRoot(ctx, "member", table.KindMemberUpdate, &table.AddedMember{ID: r.ID, URLs: urls})
 	if errors.Is(err, errMemberStarted) {
 		return nil, errJoinedAddress
 	}
@@ -179,7 +179,7 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 		return nil, err
 	}
 	if m.node == nil {
-		if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.Expected{Number: r.ID}); err != nil {
+		if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.AddedMember{ID: r.ID}); err != nil {
 			return nil, err
 		}
 		members, h, err := s.membersAndHeader(ctx, true)
@@ -240,7 +240,7 @@ const announceInterval = 2 * time.Second
 func (s *Door) announceLoop() {
 	t := s.clock.NewTicker(announceInterval)
 	defer t.Stop()
-	local := table.Member{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
+	local := table.NodeURLs{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
 	for {
 		if !slices.Equal(s.localRoster().ClientURLs(local.ID), local.URLs) {
 			s.proposeBestEffort(table.KindClientURLs, &local)
@@ -269,7 +269,7 @@ func (s *Door) reconcileMemberRows() {
 	v.Release()
 
 	nodes := s.deps.Cluster.Members()
-	for _, m := range mergeMembers(nodes, roster.Expected()) {
+	for _, m := range mergeMembers(nodes, roster.AddedMembers()) {
 		if m.node != nil && m.added != nil && !m.added.Started() {
 			s.proposeBestEffort(table.KindMemberStart, startPayload(m))
 		}
@@ -278,21 +278,21 @@ func (s *Door) reconcileMemberRows() {
 		return // the members are not known yet
 	}
 
-	for _, e := range roster.Expected() {
+	for _, e := range roster.AddedMembers() {
 		if e.Started() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == e.Node && n.Joined == e.Joined }) {
-			s.proposeBestEffort(table.KindMemberForget, &table.Expected{Number: e.Number, Node: e.Node, Joined: e.Joined})
+			s.proposeBestEffort(table.KindMemberForget, &table.AddedMember{ID: e.ID, Node: e.Node, Joined: e.Joined})
 		}
 	}
 	for _, id := range roster.AnnouncedNodes() {
 		if id != s.deps.Replica.NodeID() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == id }) {
-			s.proposeBestEffort(table.KindClientURLs, &table.Member{ID: id})
+			s.proposeBestEffort(table.KindClientURLs, &table.NodeURLs{ID: id})
 		}
 	}
 }
 
 // startPayload returns the payload of KindMemberStart, which records the node that joined as m.
-func startPayload(m clusterMember) *table.Expected {
-	return &table.Expected{Number: m.id, Node: m.node.ID, Joined: m.node.Joined}
+func startPayload(m clusterMember) *table.AddedMember {
+	return &table.AddedMember{ID: m.id, Node: m.node.ID, Joined: m.node.Joined}
 }
 
 // proposeBestEffort proposes a command for announceLoop. It only logs a failure, because the next round retries.

@@ -26,7 +26,7 @@ import (
 type clusterMember struct {
 	id    uint64
 	node  *peerapi.Member
-	added *table.Expected
+	added *table.AddedMember
 }
 
 // mergeMembers matches the cluster's nodes with the rows that MemberAdd stored, and returns the members
@@ -36,7 +36,7 @@ type clusterMember struct {
 //   - a hash of its node ID.
 //
 // The remaining unstarted rows become members without a node. A row whose node has left is omitted.
-func mergeMembers(nodes []peerapi.Member, rows []table.Expected) []clusterMember {
+func mergeMembers(nodes []peerapi.Member, rows []table.AddedMember) []clusterMember {
 	out := make([]clusterMember, len(nodes))
 	for i := range nodes {
 		out[i] = clusterMember{id: hashID(nodes[i].ID), node: &nodes[i]}
@@ -46,7 +46,7 @@ func mergeMembers(nodes []peerapi.Member, rows []table.Expected) []clusterMember
 	for i := range rows {
 		if e := &rows[i]; e.Started() {
 			if n := slices.IndexFunc(out, func(m clusterMember) bool { return m.node.ID == e.Node && m.node.Joined == e.Joined }); n >= 0 {
-				out[n].id, out[n].added = e.Number, e
+				out[n].id, out[n].added = e.ID, e
 			}
 		}
 	}
@@ -59,15 +59,15 @@ func mergeMembers(nodes []peerapi.Member, rows []table.Expected) []clusterMember
 		}
 		first := -1 // the earliest node to join at one of the row's addresses
 		for n, m := range out {
-			if m.node != nil && m.added == nil && m.node.Joined > e.Revision && e.At(canonicalAddress(m.node.Address)) &&
+			if m.node != nil && m.added == nil && m.node.Joined > e.Revision && e.HasAddress(canonicalAddress(m.node.Address)) &&
 				(first < 0 || m.node.Joined < out[first].node.Joined) {
 				first = n
 			}
 		}
 		if first < 0 {
-			out = append(out, clusterMember{id: e.Number, added: e})
+			out = append(out, clusterMember{id: e.ID, added: e})
 		} else {
-			out[first].id, out[first].added = e.Number, e
+			out[first].id, out[first].added = e.ID, e
 		}
 	}
 
@@ -96,7 +96,7 @@ func (s *Door) linearizableRoster(ctx context.Context) (*table.Roster, error) {
 // clusterMembers merges roster with this node's list of nodes. That list is read after the roster, so it
 // is at least as recent.
 func (s *Door) clusterMembers(roster *table.Roster) []clusterMember {
-	return mergeMembers(s.deps.Cluster.Members(), roster.Expected())
+	return mergeMembers(s.deps.Cluster.Members(), roster.AddedMembers())
 }
 
 // cachedMemberID is this node's member ID, and the roster from which it was computed.
@@ -116,7 +116,7 @@ func (s *Door) localMemberID() uint64 {
 	}
 	nodeID := s.deps.Replica.NodeID()
 	id, known := findMemberID(s.clusterMembers(roster), nodeID)
-	if known || len(roster.Expected()) == 0 {
+	if known || len(roster.AddedMembers()) == 0 {
 		s.memberIDCache.Store(&cachedMemberID{roster, id})
 	} else if cached != nil {
 		return cached.id
@@ -209,7 +209,7 @@ func hasAddress(list []clusterMember, urls []string, exceptID uint64) bool {
 			if member.node != nil {
 				return canonicalAddress(member.node.Address) == table.AddressOf(u)
 			}
-			return member.added.At(table.AddressOf(u))
+			return member.added.HasAddress(table.AddressOf(u))
 		})
 	})
 }

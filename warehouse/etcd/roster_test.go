@@ -41,35 +41,35 @@ func TestMergeMembers(t *testing.T) {
 	n := func(id, address string, joined uint64) peerapi.Member {
 		return peerapi.Member{ID: id, Address: address, Role: "voter", Joined: joined}
 	}
-	row := func(number, revision uint64, urls ...string) table.Expected {
-		return table.Expected{Number: number, Revision: revision, URLs: urls}
+	row := func(number, revision uint64, urls ...string) table.AddedMember {
+		return table.AddedMember{ID: number, Revision: revision, URLs: urls}
 	}
-	as := func(e table.Expected, node string, joined uint64) table.Expected {
+	as := func(e table.AddedMember, node string, joined uint64) table.AddedMember {
 		e.Node, e.Joined = node, joined
 		return e
 	}
 	for name, c := range map[string]struct {
 		nodes []peerapi.Member
-		rows  []table.Expected
+		rows  []table.AddedMember
 		want  string
 	}{
 		"none added":                     {[]peerapi.Member{n("n1", "a:1", 1), n("n2", "b:1", 1)}, nil, "n1=# n2=#"},
-		"not started":                    {[]peerapi.Member{n("n1", "a:1", 1)}, []table.Expected{row(7, 3, "http://c:1")}, "-=7 n1=#"},
-		"joined at one of the addresses": {[]peerapi.Member{n("n1", "a:1", 1), n("n4", "C:1", 4)}, []table.Expected{row(7, 3, "http://b:1", "https://c:1")}, "n1=# n4=7"},
-		"was there before":               {[]peerapi.Member{n("n1", "a:1", 4)}, []table.Expected{row(7, 5, "http://a:1")}, "-=7 n1=#"},
-		"noted, at another address":      {[]peerapi.Member{n("n4", "x:1", 4)}, []table.Expected{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=7"},
-		"noted, and gone":                {[]peerapi.Member{n("n1", "a:1", 1)}, []table.Expected{as(row(7, 3, "http://c:1"), "n4", 4)}, "n1=#"},
-		"noted, gone, and joined anew":   {[]peerapi.Member{n("n4", "c:1", 9)}, []table.Expected{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=#"},
-		"added anew":                     {[]peerapi.Member{n("n4", "c:1", 9)}, []table.Expected{as(row(7, 3, "http://c:1"), "n4", 4), row(8, 6, "http://c:1")}, "n4=8"},
+		"not started":                    {[]peerapi.Member{n("n1", "a:1", 1)}, []table.AddedMember{row(7, 3, "http://c:1")}, "-=7 n1=#"},
+		"joined at one of the addresses": {[]peerapi.Member{n("n1", "a:1", 1), n("n4", "C:1", 4)}, []table.AddedMember{row(7, 3, "http://b:1", "https://c:1")}, "n1=# n4=7"},
+		"was there before":               {[]peerapi.Member{n("n1", "a:1", 4)}, []table.AddedMember{row(7, 5, "http://a:1")}, "-=7 n1=#"},
+		"noted, at another address":      {[]peerapi.Member{n("n4", "x:1", 4)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=7"},
+		"noted, and gone":                {[]peerapi.Member{n("n1", "a:1", 1)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n1=#"},
+		"noted, gone, and joined anew":   {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=#"},
+		"added anew":                     {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4), row(8, 6, "http://c:1")}, "n4=8"},
 		"a noted node is no other's": {
 			[]peerapi.Member{n("n4", "d:1", 9)},
-			[]table.Expected{row(6, 3, "http://d:1"), as(row(7, 3, "http://c:1"), "n4", 9)},
+			[]table.AddedMember{row(6, 3, "http://d:1"), as(row(7, 3, "http://c:1"), "n4", 9)},
 			"-=6 n4=7",
 		},
 		"two at its addresses": {
-			[]peerapi.Member{n("n4", "d:1", 9), n("n5", "c:1", 8)}, []table.Expected{row(7, 3, "http://c:1", "http://d:1")}, "n4=# n5=7",
+			[]peerapi.Member{n("n4", "d:1", 9), n("n5", "c:1", 8)}, []table.AddedMember{row(7, 3, "http://c:1", "http://d:1")}, "n4=# n5=7",
 		},
-		"no address": {[]peerapi.Member{n("n4", "", 9)}, []table.Expected{row(7, 3, "http://c:1")}, "-=7 n4=#"},
+		"no address": {[]peerapi.Member{n("n4", "", 9)}, []table.AddedMember{row(7, 3, "http://c:1")}, "-=7 n4=#"},
 	} {
 		got := mergeMembers(c.nodes, c.rows)
 		if s := show(got); s != c.want {
@@ -165,8 +165,8 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 			t.Errorf("%s: number %d, want %d", what, n, number)
 		}
 		got := []string{}
-		for _, e := range d.localRoster().Expected() {
-			got = append(got, fmt.Sprintf("%d %s %d", e.Number, e.Node, e.Joined))
+		for _, e := range d.localRoster().AddedMembers() {
+			got = append(got, fmt.Sprintf("%d %s %d", e.ID, e.Node, e.Joined))
 		}
 		if !slices.Equal(got, rows) {
 			t.Errorf("%s: rows %q, want %q", what, got, rows)
@@ -174,8 +174,8 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 	}
 	d.reconcileMemberRows()
 	has("alone", hashID("n4"))
-	does(table.KindMemberAdd, &table.Expected{Number: 7, URLs: []string{"http://c:1"}})
-	does(table.KindClientURLs, &table.Member{ID: "n3", URLs: []string{"http://door:1"}})
+	does(table.KindMemberAdd, &table.AddedMember{ID: 7, URLs: []string{"http://c:1"}})
+	does(table.KindClientURLs, &table.NodeURLs{ID: "n3", URLs: []string{"http://door:1"}})
 	d.reconcileMemberRows()
 	has("added, its own membership not known yet", hashID("n4"), "7  0")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {
@@ -192,7 +192,7 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 		t.Errorf("%d doors of nodes that are gone", n)
 	}
 	c.list[0].Address = "d:1"
-	does(table.KindMemberAdd, &table.Expected{Number: 8, URLs: []string{"http://d:1"}})
+	does(table.KindMemberAdd, &table.AddedMember{ID: 8, URLs: []string{"http://d:1"}})
 	d.reconcileMemberRows()
 	has("at another address", 7, "7 n4 5", "8  0")
 	c.list = []peerapi.Member{{ID: "n1", Role: roleVoter, Joined: 1}}

@@ -14,7 +14,7 @@ const IndexName = "etcd_members"
 // Roster is an immutable copy of both member tables at one revision.
 type Roster struct {
 	clientURLs map[string][]string
-	expected   []Expected // sorted by member ID
+	expected   []AddedMember // sorted by member ID
 }
 
 // ClientURLs returns the URLs of a node's etcd listener, or nil if the node has not announced any.
@@ -23,20 +23,20 @@ func (r *Roster) ClientURLs(node string) []string { return r.clientURLs[node] }
 // AnnouncedNodes returns the sorted IDs of the nodes that have announced client URLs.
 func (r *Roster) AnnouncedNodes() []string { return slices.Sorted(maps.Keys(r.clientURLs)) }
 
-// Expected returns the members that were added with MemberAdd, sorted by member ID. The caller must not modify them.
-func (r *Roster) Expected() []Expected { return r.expected }
+// AddedMembers returns the members that were added with MemberAdd, sorted by member ID. The caller must not modify them.
+func (r *Roster) AddedMembers() []AddedMember { return r.expected }
 
 // index holds both tables in memory. It builds a new Roster after each change, because changes are rare.
 type index struct {
 	clientURLs map[string][]string
-	expected   map[string]Expected // by row key, which sorts like the member ID
-	frozen     *Roster             // nil after a change
-	shared     bool                // Save also holds the maps, so Change must copy them
+	expected   map[string]AddedMember // by row key, which sorts like the member ID
+	frozen     *Roster                // nil after a change
+	shared     bool                   // Save also holds the maps, so Change must copy them
 }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
-	*x = index{clientURLs: map[string][]string{}, expected: map[string]Expected{}}
+	*x = index{clientURLs: map[string][]string{}, expected: map[string]AddedMember{}}
 	state.FeedIndex(x, r, ClientURLs, AddedMembers)
 }
 
@@ -49,12 +49,12 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	switch t {
 	case AddedMembers:
 		delete(x.expected, string(key))
-		if e, err := record.Decode[Expected](value); err == nil { // fails for the nil value of a deletion
+		if e, err := record.Decode[AddedMember](value); err == nil { // fails for the nil value of a deletion
 			x.expected[string(key)] = e
 		}
 	case ClientURLs:
 		delete(x.clientURLs, string(key))
-		if m, err := record.Decode[Member](value); err == nil {
+		if m, err := record.Decode[NodeURLs](value); err == nil {
 			x.clientURLs[string(key)] = m.URLs
 		}
 	}

@@ -19,11 +19,11 @@ const (
 	MaxURLBytes     = 280 // a scheme, an address of 262 bytes, and some slack
 )
 
-// Expected is a member that was added with MemberAdd; Number is its etcd member ID. It is unstarted until
+// AddedMember is a member that was added with MemberAdd; Number is its etcd member ID. It is unstarted until
 // a node joins at one of its addresses. After that, the row preserves the ID for as long as the node is
 // in the cluster.
-type Expected struct {
-	Number  uint64
+type AddedMember struct {
+	ID      uint64
 	URLs    []string // "http://host:port", sorted, without duplicate addresses
 	Learner bool
 	// Revision is the store revision at which URLs was written. Only a node that joins later can become this member.
@@ -35,10 +35,10 @@ type Expected struct {
 }
 
 // Started reports whether the row records that a node has joined as this member.
-func (e *Expected) Started() bool { return e.Node != "" }
+func (e *AddedMember) Started() bool { return e.Node != "" }
 
-// At reports whether one of the member's URLs has the given host:port.
-func (e *Expected) At(address string) bool {
+// HasAddress reports whether one of the member's URLs has the given host:port.
+func (e *AddedMember) HasAddress(address string) bool {
 	return slices.ContainsFunc(e.URLs, func(u string) bool { return AddressOf(u) == address })
 }
 
@@ -50,19 +50,19 @@ func AddressOf(url string) string {
 
 func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-func getExpected(tx *state.Tx, id uint64) (e Expected, ok bool, err error) {
-	return readRow[Expected](tx, AddedMembers, memberKey(id))
+func getExpected(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
+	return readRow[AddedMember](tx, AddedMembers, memberKey(id))
 }
 
-func putExpected(tx *state.Tx, e Expected) {
-	tx.Put(AddedMembers, memberKey(e.Number), record.Encode(&e))
+func putExpected(tx *state.Tx, e AddedMember) {
+	tx.Put(AddedMembers, memberKey(e.ID), record.Encode(&e))
 }
 
 // eachExpected calls f for each added member in ID order, until f returns false.
-func eachExpected(tx *state.Tx, f func(e *Expected) bool) (err error) {
+func eachExpected(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
 	tx.Scan(AddedMembers, nil, nil, func(_, v []byte) bool {
-		var e Expected
-		if e, err = record.Decode[Expected](v); err != nil {
+		var e AddedMember
+		if e, err = record.Decode[AddedMember](v); err != nil {
 			return false
 		}
 		return f(&e)
@@ -87,15 +87,15 @@ func validURLs(urls []string) bool {
 	return true
 }
 
-func (e *Expected) hasURLs() bool     { return validURLs(e.URLs) }
-func (e *Expected) hasNode() bool     { return accesstable.ValidName(e.Node) && e.Joined != 0 }
-func (e *Expected) alwaysValid() bool { return true }
+func (e *AddedMember) hasURLs() bool     { return validURLs(e.URLs) }
+func (e *AddedMember) hasNode() bool     { return accesstable.ValidName(e.Node) && e.Joined != 0 }
+func (e *AddedMember) alwaysValid() bool { return true }
 
 // addressTaken reports whether another unstarted member has one of the addresses of e. The addresses of
 // joined nodes are in the cluster's member table, and the proposer must check them.
-func addressTaken(tx *state.Tx, e *Expected) (taken bool, err error) {
-	err = eachExpected(tx, func(o *Expected) bool {
-		taken = o.Number != e.Number && !o.Started() && slices.ContainsFunc(e.URLs, func(u string) bool { return o.At(AddressOf(u)) })
+func addressTaken(tx *state.Tx, e *AddedMember) (taken bool, err error) {
+	err = eachExpected(tx, func(o *AddedMember) bool {
+		taken = o.ID != e.ID && !o.Started() && slices.ContainsFunc(e.URLs, func(u string) bool { return o.HasAddress(AddressOf(u)) })
 		return !taken
 	})
 	return taken, err
@@ -103,15 +103,15 @@ func addressTaken(tx *state.Tx, e *Expected) (taken bool, err error) {
 
 // applyMemberAdd stores a new, unstarted member.
 func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
-	p, err := record.Decode[Expected](payload)
+	p, err := record.Decode[AddedMember](payload)
 	if err != nil {
 		return 0, err
 	}
-	if p.Number == 0 || !p.hasURLs() {
+	if p.ID == 0 || !p.hasURLs() {
 		return MemberInvalid, nil
 	}
 
-	if _, ok, err := getExpected(tx, p.Number); err != nil || ok {
+	if _, ok, err := getExpected(tx, p.ID); err != nil || ok {
 		return MemberExists, err
 	}
 	if taken, err := addressTaken(tx, &p); err != nil || taken {
@@ -119,23 +119,23 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 	}
 
 	n := 0
-	if err := eachExpected(tx, func(*Expected) bool { n++; return true }); err != nil {
+	if err := eachExpected(tx, func(*AddedMember) bool { n++; return true }); err != nil {
 		return 0, err
 	}
 	if n >= MaxAddedMembers {
 		return TooManyMembers, nil
 	}
 
-	putExpected(tx, Expected{Number: p.Number, URLs: p.URLs, Learner: p.Learner, Revision: tx.Next()})
+	putExpected(tx, AddedMember{ID: p.ID, URLs: p.URLs, Learner: p.Learner, Revision: tx.Next()})
 	auditMember(tx, &p, state.Created)
 	return accesstable.OK, nil
 }
 
 // memberApplier returns the applier of a command on an existing added member. It validates the payload p,
 // loads the member's row e, and calls apply.
-func memberApplier(valid func(p *Expected) bool, apply func(tx *state.Tx, e Expected, p *Expected) (Outcome, error)) applier {
+func memberApplier(valid func(p *AddedMember) bool, apply func(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error)) applier {
 	return func(tx *state.Tx, payload []byte) (Outcome, error) {
-		p, err := record.Decode[Expected](payload)
+		p, err := record.Decode[AddedMember](payload)
 		if err != nil {
 			return 0, err
 		}
@@ -143,7 +143,7 @@ func memberApplier(valid func(p *Expected) bool, apply func(tx *state.Tx, e Expe
 			return MemberInvalid, nil
 		}
 
-		e, ok, err := getExpected(tx, p.Number)
+		e, ok, err := getExpected(tx, p.ID)
 		if err != nil || !ok {
 			return MemberNotFound, err
 		}
@@ -152,7 +152,7 @@ func memberApplier(valid func(p *Expected) bool, apply func(tx *state.Tx, e Expe
 }
 
 // applyMemberUpdate changes the peer URLs of an unstarted member.
-func applyMemberUpdate(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
+func applyMemberUpdate(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error) {
 	switch {
 	case e.Started():
 		return MemberStarted, nil
@@ -169,7 +169,7 @@ func applyMemberUpdate(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 }
 
 // applyMemberStart records which node joined as a member. It is idempotent.
-func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
+func applyMemberStart(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error) {
 	switch {
 	case e.Node == p.Node && e.Joined == p.Joined:
 		return accesstable.OK, nil
@@ -179,7 +179,7 @@ func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 
 	// A node must not join as two members.
 	duplicate := false
-	err := eachExpected(tx, func(o *Expected) bool {
+	err := eachExpected(tx, func(o *AddedMember) bool {
 		duplicate = o.Node == p.Node && o.Joined == p.Joined
 		return !duplicate
 	})
@@ -194,23 +194,23 @@ func applyMemberStart(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
 
 // applyMemberForget deletes a member's row, if its Node and Joined match the payload. Both are zero for
 // an unstarted member.
-func applyMemberForget(tx *state.Tx, e Expected, p *Expected) (Outcome, error) {
+func applyMemberForget(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error) {
 	if e.Node != p.Node || e.Joined != p.Joined {
 		return MemberStarted, nil
 	}
-	tx.Delete(AddedMembers, memberKey(p.Number))
+	tx.Delete(AddedMembers, memberKey(p.ID))
 	auditMember(tx, &e, state.Deleted)
 	return accesstable.OK, nil
 }
 
 // auditMember records a change of an added member in the audit log, under its etcd member ID.
-func auditMember(tx *state.Tx, e *Expected, action string) {
-	tx.Note(state.Note{Kind: "system", Name: fmt.Appendf(nil, "member/%x", e.Number), Action: action, Detail: strings.Join(e.URLs, " ")})
+func auditMember(tx *state.Tx, e *AddedMember, action string) {
+	tx.Note(state.Note{Kind: "system", Name: fmt.Appendf(nil, "member/%x", e.ID), Action: action, Detail: strings.Join(e.URLs, " ")})
 }
 
 // applyClientURLs stores the client URLs of a node, or deletes its row if the payload has none.
 func applyClientURLs(tx *state.Tx, payload []byte) (Outcome, error) {
-	p, err := record.Decode[Member](payload)
+	p, err := record.Decode[NodeURLs](payload)
 	if err != nil {
 		return 0, err
 	}

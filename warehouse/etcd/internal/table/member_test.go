@@ -33,7 +33,7 @@ func newMachine(t *testing.T) *machine {
 }
 
 // does carries a command out and wants an outcome.
-func (m *machine) does(kind command.Kind, p Expected, want Outcome) {
+func (m *machine) does(kind command.Kind, p AddedMember, want Outcome) {
 	m.Helper()
 	m.index++
 	res, err := m.m.ApplyEntry(m.index, 1, command.AppendBatch(nil, []command.Command{{Kind: kind, Payload: record.Encode(&p)}}))
@@ -49,51 +49,51 @@ func (m *machine) does(kind command.Kind, p Expected, want Outcome) {
 	}
 }
 
-func (m *machine) expected() []Expected { return m.m.Current(IndexName).(*Roster).Expected() }
+func (m *machine) expected() []AddedMember { return m.m.Current(IndexName).(*Roster).AddedMembers() }
 
 func TestExpectedMember(t *testing.T) {
 	m := newMachine(t)
 	at := func(urls ...string) []string { return urls }
-	m.does(KindMemberAdd, Expected{Number: 9, URLs: at("http://a:1", "http://b:1"), Learner: true, Node: "n9", Joined: 7}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{ID: 9, URLs: at("http://a:1", "http://b:1"), Learner: true, Node: "n9", Joined: 7}, accesstable.OK)
 	first := m.expected()[0]
-	if want := (Expected{Number: 9, URLs: at("http://a:1", "http://b:1"), Learner: true, Revision: 1}); !reflect.DeepEqual(first, want) {
+	if want := (AddedMember{ID: 9, URLs: at("http://a:1", "http://b:1"), Learner: true, Revision: 1}); !reflect.DeepEqual(first, want) {
 		t.Errorf("%+v, want %+v: who joined is not the adder's to say", first, want)
 	}
-	m.does(KindMemberAdd, Expected{Number: 9, URLs: at("http://c:1")}, MemberExists)
-	m.does(KindMemberAdd, Expected{Number: 5, URLs: at("https://b:1")}, AddressTaken)
-	m.does(KindMemberAdd, Expected{Number: 5, URLs: at("http://c:1")}, accesstable.OK)
-	if e := m.expected(); len(e) != 2 || e[0].Number != 5 {
+	m.does(KindMemberAdd, AddedMember{ID: 9, URLs: at("http://c:1")}, MemberExists)
+	m.does(KindMemberAdd, AddedMember{ID: 5, URLs: at("https://b:1")}, AddressTaken)
+	m.does(KindMemberAdd, AddedMember{ID: 5, URLs: at("http://c:1")}, accesstable.OK)
+	if e := m.expected(); len(e) != 2 || e[0].ID != 5 {
 		t.Errorf("not by number: %+v", e)
 	}
 
-	m.does(KindMemberUpdate, Expected{Number: 5, URLs: at("http://a:1")}, AddressTaken)
-	m.does(KindMemberUpdate, Expected{Number: 6, URLs: at("http://d:1")}, MemberNotFound)
-	m.does(KindMemberUpdate, Expected{Number: 5, URLs: at("http://c:1"), Learner: true}, accesstable.OK)
+	m.does(KindMemberUpdate, AddedMember{ID: 5, URLs: at("http://a:1")}, AddressTaken)
+	m.does(KindMemberUpdate, AddedMember{ID: 6, URLs: at("http://d:1")}, MemberNotFound)
+	m.does(KindMemberUpdate, AddedMember{ID: 5, URLs: at("http://c:1"), Learner: true}, accesstable.OK)
 	if e := m.expected()[0]; e.Revision != 2 || e.Learner {
 		t.Errorf("the same addresses are no change: %+v", e)
 	}
-	m.does(KindMemberUpdate, Expected{Number: 5, URLs: at("https://c:1")}, accesstable.OK)
+	m.does(KindMemberUpdate, AddedMember{ID: 5, URLs: at("https://c:1")}, accesstable.OK)
 	if e := m.expected()[0]; e.Revision != 3 || e.URLs[0] != "https://c:1" {
 		t.Errorf("nobody who joined before the new address is meant: %+v", e)
 	}
 
-	m.does(KindMemberStart, Expected{Number: 6, Node: "n4", Joined: 8}, MemberNotFound)
-	m.does(KindMemberStart, Expected{Number: 5, Joined: 8}, MemberInvalid)
-	m.does(KindMemberStart, Expected{Number: 5, Node: "n4"}, MemberInvalid)
-	m.does(KindMemberStart, Expected{Number: 5, Node: "n4", Joined: 8}, accesstable.OK)
-	m.does(KindMemberStart, Expected{Number: 5, Node: "n4", Joined: 8}, accesstable.OK)
-	m.does(KindMemberStart, Expected{Number: 5, Node: "n4", Joined: 9}, MemberStarted)
-	m.does(KindMemberStart, Expected{Number: 9, Node: "n4", Joined: 8}, MemberExists)
-	m.does(KindMemberUpdate, Expected{Number: 5, URLs: at("http://e:1")}, MemberStarted)
+	m.does(KindMemberStart, AddedMember{ID: 6, Node: "n4", Joined: 8}, MemberNotFound)
+	m.does(KindMemberStart, AddedMember{ID: 5, Joined: 8}, MemberInvalid)
+	m.does(KindMemberStart, AddedMember{ID: 5, Node: "n4"}, MemberInvalid)
+	m.does(KindMemberStart, AddedMember{ID: 5, Node: "n4", Joined: 8}, accesstable.OK)
+	m.does(KindMemberStart, AddedMember{ID: 5, Node: "n4", Joined: 8}, accesstable.OK)
+	m.does(KindMemberStart, AddedMember{ID: 5, Node: "n4", Joined: 9}, MemberStarted)
+	m.does(KindMemberStart, AddedMember{ID: 9, Node: "n4", Joined: 8}, MemberExists)
+	m.does(KindMemberUpdate, AddedMember{ID: 5, URLs: at("http://e:1")}, MemberStarted)
 	// The current address of a joined node is in the cluster's member table.
-	m.does(KindMemberAdd, Expected{Number: 6, URLs: at("http://c:1")}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{ID: 6, URLs: at("http://c:1")}, accesstable.OK)
 
-	m.does(KindMemberForget, Expected{Number: 5}, MemberStarted)
-	m.does(KindMemberForget, Expected{Number: 5, Node: "n4", Joined: 9}, MemberStarted)
-	m.does(KindMemberForget, Expected{Number: 5, Node: "n4", Joined: 8}, accesstable.OK)
-	m.does(KindMemberForget, Expected{Number: 5, Node: "n4", Joined: 8}, MemberNotFound)
-	m.does(KindMemberForget, Expected{Number: 9}, accesstable.OK)
-	if e := m.expected(); len(e) != 1 || e[0].Number != 6 {
+	m.does(KindMemberForget, AddedMember{ID: 5}, MemberStarted)
+	m.does(KindMemberForget, AddedMember{ID: 5, Node: "n4", Joined: 9}, MemberStarted)
+	m.does(KindMemberForget, AddedMember{ID: 5, Node: "n4", Joined: 8}, accesstable.OK)
+	m.does(KindMemberForget, AddedMember{ID: 5, Node: "n4", Joined: 8}, MemberNotFound)
+	m.does(KindMemberForget, AddedMember{ID: 9}, accesstable.OK)
+	if e := m.expected(); len(e) != 1 || e[0].ID != 6 {
 		t.Errorf("%+v", e)
 	}
 }
@@ -117,18 +117,18 @@ func TestExpectedMembersAreBounded(t *testing.T) {
 		many,
 		{long + "1"},
 	} {
-		m.does(KindMemberAdd, Expected{Number: 1, URLs: urls}, MemberInvalid)
-		m.does(KindMemberUpdate, Expected{Number: 1, URLs: urls}, MemberInvalid)
+		m.does(KindMemberAdd, AddedMember{ID: 1, URLs: urls}, MemberInvalid)
+		m.does(KindMemberUpdate, AddedMember{ID: 1, URLs: urls}, MemberInvalid)
 	}
-	m.does(KindMemberAdd, Expected{URLs: []string{"http://a:1"}}, MemberInvalid)
-	m.does(KindMemberAdd, Expected{Number: 1, URLs: many[:MaxURLs]}, accesstable.OK)
-	m.does(KindMemberAdd, Expected{Number: 2, URLs: []string{long}}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{URLs: []string{"http://a:1"}}, MemberInvalid)
+	m.does(KindMemberAdd, AddedMember{ID: 1, URLs: many[:MaxURLs]}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{ID: 2, URLs: []string{long}}, accesstable.OK)
 	for n := uint64(3); n <= MaxAddedMembers; n++ {
-		m.does(KindMemberAdd, Expected{Number: n, URLs: []string{fmt.Sprintf("http://n%d:1", n)}}, accesstable.OK)
+		m.does(KindMemberAdd, AddedMember{ID: n, URLs: []string{fmt.Sprintf("http://n%d:1", n)}}, accesstable.OK)
 	}
-	m.does(KindMemberAdd, Expected{Number: 99, URLs: []string{"http://last:1"}}, TooManyMembers)
-	m.does(KindMemberForget, Expected{Number: 1}, accesstable.OK)
-	m.does(KindMemberAdd, Expected{Number: 99, URLs: []string{"http://last:1"}}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{ID: 99, URLs: []string{"http://last:1"}}, TooManyMembers)
+	m.does(KindMemberForget, AddedMember{ID: 1}, accesstable.OK)
+	m.does(KindMemberAdd, AddedMember{ID: 99, URLs: []string{"http://last:1"}}, accesstable.OK)
 }
 
 // A payload that NekoQ cannot have written halts the node.

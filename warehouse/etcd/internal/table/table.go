@@ -31,8 +31,8 @@ const (
 	KindMemberForget command.Kind = 0x20b5 // Expected: Number, Node, Joined
 )
 
-// Member holds a node's ID and the client URLs of its etcd listener.
-type Member struct {
+// NodeURLs holds a node's ID and the client URLs of its etcd listener.
+type NodeURLs struct {
 	ID   string
 	URLs []string
 }
@@ -62,9 +62,9 @@ func Register(reg *state.Registry) {
 	}{
 		{KindClientURLs, "etcd_member", applyClientURLs},
 		{KindMemberAdd, "etcd_member_add", applyMemberAdd},
-		{KindMemberUpdate, "etcd_member_update", memberApplier((*Expected).hasURLs, applyMemberUpdate)},
-		{KindMemberStart, "etcd_member_start", memberApplier((*Expected).hasNode, applyMemberStart)},
-		{KindMemberForget, "etcd_member_forget", memberApplier((*Expected).alwaysValid, applyMemberForget)},
+		{KindMemberUpdate, "etcd_member_update", memberApplier((*AddedMember).hasURLs, applyMemberUpdate)},
+		{KindMemberStart, "etcd_member_start", memberApplier((*AddedMember).hasNode, applyMemberStart)},
+		{KindMemberForget, "etcd_member_forget", memberApplier((*AddedMember).alwaysValid, applyMemberForget)},
 	} {
 		reg.Handle(k.kind, k.name, 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			out, err := k.apply(tx, cmd.Payload)

@@ -21,10 +21,10 @@ func commands(n int) []command.Command {
 	r := rand.New(rand.NewPCG(1, 2))
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
-	member := func() *Expected {
+	member := func() *AddedMember {
 		urls := [][]string{nil, {"http://a:1"}, {"http://b:1"}, {"http://c:1", "http://d:1"}, {"https://a:1"}}[r.IntN(5)]
 		joined := r.Uint64N(2)
-		return &Expected{Number: r.Uint64N(5), URLs: urls, Learner: r.IntN(2) == 0, Node: []string{"", "n1"}[joined], Joined: joined}
+		return &AddedMember{ID: r.Uint64N(5), URLs: urls, Learner: r.IntN(2) == 0, Node: []string{"", "n1"}[joined], Joined: joined}
 	}
 	var out []command.Command
 	for range n {
@@ -32,7 +32,7 @@ func commands(n int) []command.Command {
 			kind    command.Kind
 			payload record.Fields
 		}{
-			{KindClientURLs, &Member{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
+			{KindClientURLs, &NodeURLs{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
 			{KindMemberAdd, member()},
 			{KindMemberAdd, member()},
 			{KindMemberUpdate, member()},
@@ -104,7 +104,7 @@ func TestFormats(t *testing.T) {
 	sample := func(k command.Kind, p record.Fields) formats.Command {
 		return formats.Command{Kind: k, Payload: record.Encode(p)}
 	}
-	late := command.Command{Kind: KindClientURLs, Payload: record.Encode(&Member{ID: "n9"})}
+	late := command.Command{Kind: KindClientURLs, Payload: record.Encode(&NodeURLs{ID: "n9"})}
 	ofLeases := LeaseGuard(accesstable.FirstRevision+2, accesstable.Root, "", netip.MustParseAddr("10.0.0.1"), []uint64{5, 6}).Over(late)
 
 	formats.Check(t, register, []formats.Command{
@@ -112,10 +112,10 @@ func TestFormats(t *testing.T) {
 		sample(accesstable.KindUserGrant, &accesstable.Grant{User: accesstable.Root, Role: accesstable.Root}),
 		sample(accesstable.KindEnable, &accesstable.Enable{Secret: []byte("secret")}),
 		{Kind: ofLeases.Kind, Payload: ofLeases.Payload},
-		sample(KindClientURLs, &Member{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
-		sample(KindMemberAdd, &Expected{Number: 7, URLs: []string{"http://c:1"}, Learner: true}),
-		sample(KindMemberUpdate, &Expected{Number: 7, URLs: []string{"http://d:1", "http://e:1"}}),
-		sample(KindMemberStart, &Expected{Number: 7, Node: "n4", Joined: 300}),
-		sample(KindMemberForget, &Expected{Number: 7, Node: "n4", Joined: 300}),
+		sample(KindClientURLs, &NodeURLs{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
+		sample(KindMemberAdd, &AddedMember{ID: 7, URLs: []string{"http://c:1"}, Learner: true}),
+		sample(KindMemberUpdate, &AddedMember{ID: 7, URLs: []string{"http://d:1", "http://e:1"}}),
+		sample(KindMemberStart, &AddedMember{ID: 7, Node: "n4", Joined: 300}),
+		sample(KindMemberForget, &AddedMember{ID: 7, Node: "n4", Joined: 300}),
 	})
 }

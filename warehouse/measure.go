@@ -29,7 +29,7 @@ func (s *Service) reserveResponse(ctx context.Context, t *api.Txn) error {
 	budget := s.newResponseBudget(ctx)
 	defer budget.release()
 	m := measurement{ctx: ctx, q: v.query(ctx)}
-	m.q.Take = func(n int64) error {
+	m.q.Reserve = func(n int64) error {
 		m.rejected = budget.reserve(n)
 		return m.rejected
 	}

@@ -63,11 +63,11 @@ func (b *responseBudget) release() { b.s.responseBytes.Add(-b.shared) }
 func (v *view) query(ctx context.Context) table.Query {
 	q := table.Query{R: v.View, Meta: v.meta, Counts: table.FrozenCounts(v.View)}
 	if visible := auth.SightOf(ctx, "warehouse", "kv"); visible != nil {
-		q.Within = make([]table.Bounds, len(visible.Names))
+		q.Readable = make([]table.Bounds, len(visible.Names))
 		for i, n := range visible.Names {
-			q.Within[i].Start = []byte(n.From)
+			q.Readable[i].Start = []byte(n.From)
 			if n.To != "" {
-				q.Within[i].End = []byte(n.To)
+				q.Readable[i].End = []byte(n.To)
 			}
 		}
 	}

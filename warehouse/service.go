@@ -102,7 +102,7 @@ func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 func (s *Service) Limits() Config { return *s.cfg.Load() }
 
 // write proposes a single-key put or delete. rev is the store revision.
-func (s *Service) write(ctx context.Context, kind command.Kind, payload []byte) (w table.Written, rev uint64, err error) {
+func (s *Service) write(ctx context.Context, kind command.Kind, payload []byte) (w table.WriteResult, rev uint64, err error) {
 	res, err := s.propose(ctx, kind, payload)
 	if err != nil {
 		return w, 0, err

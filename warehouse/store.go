@@ -63,7 +63,7 @@ func (s *Service) readRange(ctx context.Context, req *api.RangeRequest) (api.Ran
 	}
 	budget := s.newResponseBudget(ctx)
 	defer budget.release()
-	q.Take = budget.reserve
+	q.Reserve = budget.reserve
 
 	res, err := q.Range(req, clone)
 	if err := v.scanErr(err); err != nil {
@@ -130,7 +130,7 @@ func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 
 	budget, q := s.newResponseBudget(ctx), v.query(ctx)
 	defer budget.release()
-	q.Take = budget.reserve
+	q.Reserve = budget.reserve
 	res, err := b.ReadOnly(&q)
 	if err := v.scanErr(err); err != nil {
 		return api.TxnResult{}, err

@@ -99,7 +99,7 @@ func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) 
 		return nil, errs.Invalid("to", string(req.To), "a name that neither contains from nor is inside it")
 	}
 
-	c := &table.CopyCommand{From: req.From, To: req.To, Move: req.Move, Seen: req.IfUnchangedSince, MaxKey: uint64(s.cfg.Load().MaxKeyBytes)}
+	c := &table.CopyCommand{From: req.From, To: req.To, Move: req.Move, UnchangedSince: req.IfUnchangedSince, MaxKey: uint64(s.cfg.Load().MaxKeyBytes)}
 	switch req.IfExists {
 	case "", api.RefuseExisting:
 	case api.SkipExisting:
@@ -137,8 +137,8 @@ func (s *Service) authorizeLeasedCopies(ctx context.Context, req *api.CopyReques
 		return denied == nil
 	})
 
-	if c.Seen == 0 || c.Seen > v.meta.Revision {
-		c.Seen = v.meta.Revision
+	if c.UnchangedSince == 0 || c.UnchangedSince > v.meta.Revision {
+		c.UnchangedSince = v.meta.Revision
 	}
 	return cmp.Or(denied, v.scanErr(err))
 }

@@ -492,9 +492,9 @@ func (w *Watcher) readHistory(ctx context.Context, v state.Reader, m table.Meta,
 
 	maxBytes, rowsLeft := w.s.cfg.Load().WatchBatchBytes, maxCatchUpRows
 	prevRev, size := uint64(0), batchSize{account: memory.FromContext(ctx)}
-	want := func(l *table.Log) bool { return !w.excludesKind(l.Kind) && w.matchesKey(l.Key) }
+	want := func(l *table.LogRow) bool { return !w.excludesKind(l.Kind) && w.matchesKey(l.Key) }
 
-	scanErr := table.ReadChanges(v, w.next, m.Revision, want, func(l *table.Log, rec *table.Record) bool {
+	scanErr := table.ReadChanges(v, w.next, m.Revision, want, func(l *table.LogRow, rec *table.Record) bool {
 		if l.Revision != prevRev && (size.bytes >= maxBytes || rowsLeft <= 0) {
 			last = l.Revision - 1
 			return false
@@ -529,7 +529,7 @@ func (w *Watcher) matchesKey(key []byte) bool {
 }
 
 // historyEvent converts a log row and the record that it wrote to an event. The values alias the view.
-func (w *Watcher) historyEvent(l *table.Log, rec *table.Record) (api.Event, error) {
+func (w *Watcher) historyEvent(l *table.LogRow, rec *table.Record) (api.Event, error) {
 	key := bytes.Clone(l.Key)
 	e := newEvent(api.EventKind(l.Kind), l.Sub, key, rec, l.Prev)
 	e.KV.Value = w.value(rec.Value)

@@ -99,7 +99,7 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 		StoreRevision: w.tx.Next(), Created: w.time, Modified: w.time,
 		Actor: []byte(w.actor), Value: value,
 	}
-	l := Log{Kind: Put}
+	l := LogRow{Kind: Put}
 	if prev != nil {
 		r.CreateRevision, r.Version, r.Created = prev.CreateRevision, prev.Version+1, prev.Created
 		l.Prev, l.old = prev.ModRevision, old
@@ -154,12 +154,12 @@ func (w *writer) remove(key, old []byte, prev *Record) {
 
 // buildDeletion audits a key's deletion and returns its log row. The key and the tombstone, which the
 // event retains, are allocated from a.
-func (w *writer) buildDeletion(a *arena, key, old []byte, prev *Record) Log {
+func (w *writer) buildDeletion(a *arena, key, old []byte, prev *Record) LogRow {
 	t := Record{
 		CreateRevision: w.meta.Revision, ModRevision: w.meta.Revision, StoreRevision: w.tx.Next(),
 		Created: w.time, Modified: w.time, Deleted: true, Actor: []byte(w.actor),
 	}
-	l := Log{Kind: Delete, Prev: prev.ModRevision, old: old}
+	l := LogRow{Kind: Delete, Prev: prev.ModRevision, old: old}
 	a.reserve(len(key) + recordOverhead + len(w.actor))
 	l.Key = a.add(key)
 	l.tombstone = a.build(func(b []byte) []byte { return appendRecord(b, &t) })
@@ -182,7 +182,7 @@ func (w *writer) audit(action string, key []byte, prev *Record, value []byte) {
 }
 
 // deleteLatest removes the key from TableKV and updates the counts.
-func (w *writer) deleteLatest(l *Log, prev *Record) {
+func (w *writer) deleteLatest(l *LogRow, prev *Record) {
 	size := len(l.Key) + len(prev.Value)
 	w.updateUsage(l.Key, -1, -int64(size))
 	w.tx.DeleteFound(TableKV, l.Key)
@@ -191,7 +191,7 @@ func (w *writer) deleteLatest(l *Log, prev *Record) {
 }
 
 // historySize returns an upper bound on the bytes that writeHistory writes.
-func historySize(key []byte, l *Log, prev *Record) int {
+func historySize(key []byte, l *LogRow, prev *Record) int {
 	n := logOverhead + len(key) + len(l.tombstone) + len(l.old)
 	if needsCheckpoint(l.Kind, prev) {
 		n += checkpointSize(key, prev.links)
@@ -207,7 +207,7 @@ func needsCheckpoint(kind ChangeKind, prev *Record) bool {
 // writeHistory writes a change's log row and, if needed, a checkpoint for the superseded record. The rows
 // use the spare capacity of a, or else a new allocation. Callers leave no capacity for a superseded
 // record, because the event shares a's buffer and would keep it in memory.
-func (w *writer) writeHistory(a arena, l *Log, prev *Record) {
+func (w *writer) writeHistory(a arena, l *LogRow, prev *Record) {
 	l.Revision, l.Sub = w.meta.Revision, w.sub
 	a.reserve(historySize(l.Key, l, prev))
 	if needsCheckpoint(l.Kind, prev) {
@@ -216,23 +216,23 @@ func (w *writer) writeHistory(a arena, l *Log, prev *Record) {
 	w.writeLog(&a, l)
 }
 
-func (w *writer) writeCheckpoint(a *arena, l *Log, prev *Record) {
+func (w *writer) writeCheckpoint(a *arena, l *LogRow, prev *Record) {
 	cp := checkpoint{mod: l.Prev, create: prev.CreateRevision, pos: logPos{l.Revision, l.Sub}, links: prev.links}
 	k := a.build(func(b []byte) []byte { return appendHistKey(b, l.Key, cp.mod) })
 	v := a.build(cp.append)
 	w.tx.Put(TableHist, k, v)
-	w.meta.Past += uint64(len(k) + len(v))
+	w.meta.HistoryBytes += uint64(len(k) + len(v))
 }
 
-func (w *writer) writeLog(a *arena, l *Log) {
+func (w *writer) writeLog(a *arena, l *LogRow) {
 	k := a.build(func(b []byte) []byte { return appendLogKey(b, l.Revision, l.Sub) })
 	v := a.build(l.append)
 	w.tx.Put(TableLog, k, v)
-	w.meta.Past += uint64(len(k) + len(v))
+	w.meta.HistoryBytes += uint64(len(k) + len(v))
 }
 
 // emit notifies watchers of a change that wrote row, and advances the sub-revision.
-func (w *writer) emit(l *Log, row []byte) {
+func (w *writer) emit(l *LogRow, row []byte) {
 	if len(w.changes) == cap(w.changes) {
 		w.changes = make([]Change, 0, 1)
 	}
@@ -342,7 +342,7 @@ func applyPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r := w.put(c.Key, c.Value, lease, old, before)
 	w.finish()
 
-	return Written{
+	return WriteResult{
 		Revision: r.ModRevision, CreateRevision: r.CreateRevision, Version: r.Version,
 		Lease: lease, PrevRevision: prev.ModRevision,
 	}.encode(), nil
@@ -422,13 +422,13 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if old == nil {
-		return Written{Revision: w.meta.Revision - 1}.encode(), nil
+		return WriteResult{Revision: w.meta.Revision - 1}.encode(), nil
 	}
 
 	w.remove(c.Key, old, &prev)
 	w.detachLease(c.Key, prev.Lease)
 	w.finish()
-	return Written{Revision: w.meta.Revision, PrevRevision: prev.ModRevision}.encode(), nil
+	return WriteResult{Revision: w.meta.Revision, PrevRevision: prev.ModRevision}.encode(), nil
 }
 
 // applyCompact only advances the compact revision. Later sweep commands delete the rows.
@@ -484,7 +484,7 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := swept.run(tx, start, end, maxRows, atCompact); err != nil {
 		return nil, err
 	}
-	m.Past -= swept.bytes
+	m.HistoryBytes -= swept.bytes
 
 	switch {
 	case atCompact && swept.more:
@@ -521,7 +521,7 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, maxRows uint64, stripOnly b
 		n++
 		tx.Spend(len(v))
 
-		var l Log
+		var l LogRow
 		if l, err = decodeLog(k, v); err != nil {
 			return false
 		}
@@ -545,7 +545,7 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, maxRows uint64, stripOnly b
 
 // strip reduces a log row to what a watch that starts at it needs. The checkpoint of a deleted key
 // remains, because it records that the key existed and when it was deleted.
-func (s *sweep) strip(tx *state.Tx, l *Log, size int) error {
+func (s *sweep) strip(tx *state.Tx, l *LogRow, size int) error {
 	if l.Kind == Put {
 		if err := s.deleteCheckpoint(tx, l); err != nil {
 			return err
@@ -565,7 +565,7 @@ func (s *sweep) strip(tx *state.Tx, l *Log, size int) error {
 }
 
 // deleteCheckpoint deletes the checkpoint, if any, of the record that l superseded.
-func (s *sweep) deleteCheckpoint(tx *state.Tx, l *Log) error {
+func (s *sweep) deleteCheckpoint(tx *state.Tx, l *LogRow) error {
 	if l.Kind == Put {
 		// If the row was stripped earlier, its checkpoint is already deleted.
 		old, ok, err := l.Superseded()

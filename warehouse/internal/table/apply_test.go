@@ -261,7 +261,7 @@ func FuzzHistKey(f *testing.F) {
 }
 
 func FuzzLogRow(f *testing.F) {
-	l := Log{Revision: 9, Sub: 3, Kind: Put, Key: []byte("k"), Prev: 4, old: []byte("0123456789")}
+	l := LogRow{Revision: 9, Sub: 3, Kind: Put, Key: []byte("k"), Prev: 4, old: []byte("0123456789")}
 	f.Add(logKey(l.Revision, l.Sub), l.append(nil))
 	l.Kind, l.Prev, l.old, l.tombstone = Delete, 9, nil, []byte("tomb")
 	f.Add(logKey(l.Revision, l.Sub), l.append(nil))
@@ -311,7 +311,7 @@ func cmpUint(a, b uint64) int {
 func FuzzCommands(f *testing.F) {
 	f.Add((&PutCommand{Key: []byte("k"), Value: []byte("v"), IfRevision: 3, TTL: 5}).Encode())
 	f.Add((&DeleteCommand{Key: []byte("k"), IfRevision: AnyRevision}).Encode())
-	f.Add(Written{Revision: 3, CreateRevision: 1}.encode())
+	f.Add(WriteResult{Revision: 3, CreateRevision: 1}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := DecodePut(b); err == nil {
 			d, err := DecodePut(c.Encode())

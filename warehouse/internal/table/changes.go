@@ -49,7 +49,7 @@ func (f *forwardCursor) close() {
 
 // pendingChange is a change whose record has yet to be read.
 type pendingChange struct {
-	log     Log
+	log     LogRow
 	wanted  bool
 	written version
 }
@@ -58,7 +58,7 @@ type pendingChange struct {
 // If want accepts a row, rec is the record that the change wrote, which is a tombstone for a delete.
 // Otherwise rec is nil. l and rec are valid only during the call, but their slices are valid as long as
 // any slice read from r. Records are read ahead in batches, in storage order.
-func ReadChanges(r state.Reader, from, to uint64, want func(l *Log) bool, fn func(l *Log, rec *Record) bool) error {
+func ReadChanges(r state.Reader, from, to uint64, want func(l *LogRow) bool, fn func(l *LogRow, rec *Record) bool) error {
 	c := r.Cursor(TableLog, logKey(from, 0), binary.BigEndian.AppendUint64(nil, to+1))
 	defer c.Close()
 	var changes []pendingChange
@@ -222,7 +222,7 @@ func ChangedSince(r state.Reader, storeRevision uint64, maxRows int, fn func(key
 	seen := map[string]bool{}
 	rows, reached := 0, false
 	r.ScanReverse(TableLog, nil, nil, func(k, v []byte) bool {
-		var l Log
+		var l LogRow
 		if l, err = decodeLog(k, v); err != nil {
 			return false
 		}

@@ -12,7 +12,7 @@ import (
 func TestChangedSince(t *testing.T) {
 	s := openStore(t)
 	at := []uint64{0} // store revision after each step
-	step := func(_ Written, err error) {
+	step := func(_ WriteResult, err error) {
 		require.NoError(t, err)
 		v := s.m.View()
 		defer v.Release()

@@ -21,11 +21,11 @@ type logPos struct {
 
 // readLog returns the log row at p, which must have superseded key's record with the mod revision mod. ok
 // is false if the row was compacted.
-func (p logPos) readLog(r state.Reader, key []byte, mod uint64) (l Log, ok bool, err error) {
+func (p logPos) readLog(r state.Reader, key []byte, mod uint64) (l LogRow, ok bool, err error) {
 	k := logKey(p.revision, p.sub)
 	v, found := r.Get(TableLog, k)
 	if !found {
-		return Log{}, false, p.checkCompacted(r)
+		return LogRow{}, false, p.checkCompacted(r)
 	}
 	if l, err = decodeLog(k, v); err == nil && !l.supersedes(key, mod) {
 		err = ErrRecord
@@ -35,7 +35,7 @@ func (p logPos) readLog(r state.Reader, key []byte, mod uint64) (l Log, ok bool,
 
 // supersedes reports whether l superseded key's record with the mod revision mod. This detects a corrupt
 // chain or checkpoint that points to the wrong row.
-func (l *Log) supersedes(key []byte, mod uint64) bool {
+func (l *LogRow) supersedes(key []byte, mod uint64) bool {
 	return l.Prev == mod && bytes.Equal(l.Key, key)
 }
 

@@ -125,8 +125,8 @@ func decodeNumber(cmd *command.Command) (n uint64, err error) {
 	return n, record.DecodeUints("a key-value maintenance command", cmd.Payload, &n)
 }
 
-// Written is the result of KindPut and KindDelete.
-type Written struct {
+// WriteResult is the result of KindPut and KindDelete.
+type WriteResult struct {
 	Revision       uint64 // key revision after the command
 	CreateRevision uint64 // 0 for a delete
 	Version        uint64 // 0 for a delete
@@ -134,12 +134,12 @@ type Written struct {
 	PrevRevision   uint64 // mod revision that was replaced or deleted; 0 for none
 }
 
-func (w Written) encode() []byte {
+func (w WriteResult) encode() []byte {
 	return record.AppendUints(make([]byte, 0, 24), w.Revision, w.CreateRevision, w.Version, w.Lease, w.PrevRevision)
 }
 
 // DecodeWritten decodes the result of KindPut and KindDelete.
-func DecodeWritten(b []byte) (w Written, err error) {
+func DecodeWritten(b []byte) (w WriteResult, err error) {
 	return w, record.DecodeUints("the result of a write", b, &w.Revision, &w.CreateRevision, &w.Version, &w.Lease, &w.PrevRevision)
 }
 

@@ -20,11 +20,11 @@ const (
 // CopyCommand is the payload of KindCopy. It copies or moves a key, or all keys in a folder, in one
 // revision. A folder is a prefix that ends with a slash.
 type CopyCommand struct {
-	From, To []byte // both end with a slash, or neither does
-	Move     bool
-	IfExists uint8  // one of the Exist constants
-	Seen     uint64 // if not 0, no source or replaced key may have changed after this revision
-	MaxKey   uint64 // maximum length of a destination key
+	From, To       []byte // both end with a slash, or neither does
+	Move           bool
+	IfExists       uint8  // one of the Exist constants
+	UnchangedSince uint64 // if not 0, no source or replaced key may have changed after this revision
+	MaxKey         uint64 // maximum length of a destination key
 }
 
 // Actions for a destination key that already exists.
@@ -40,7 +40,7 @@ func (c *CopyCommand) Fields(f *record.Codec) {
 	f.Bytes(&c.To)
 	f.Bool(&c.Move)
 	record.Uint(f, &c.IfExists)
-	f.Uint(&c.Seen)
+	f.Uint(&c.UnchangedSince)
 	f.Uint(&c.MaxKey)
 }
 
@@ -135,11 +135,11 @@ func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, er
 
 // checkUnchanged rejects a key that changed after revision c.Seen.
 func (c *CopyCommand) checkUnchanged(key []byte, rec *Record) error {
-	if c.Seen == 0 || rec.ModRevision <= c.Seen {
+	if c.UnchangedSince == 0 || rec.ModRevision <= c.UnchangedSince {
 		return nil
 	}
-	return errs.New(errs.RevisionMismatch, "if_unchanged_since: %q changed at revision %d, after %d; review the change and try again", key, rec.ModRevision, c.Seen).
-		With(errs.Detail{Field: "if_unchanged_since", Value: strconv.FormatUint(c.Seen, 10), Limit: strconv.FormatUint(rec.ModRevision, 10)})
+	return errs.New(errs.RevisionMismatch, "if_unchanged_since: %q changed at revision %d, after %d; review the change and try again", key, rec.ModRevision, c.UnchangedSince).
+		With(errs.Detail{Field: "if_unchanged_since", Value: strconv.FormatUint(c.UnchangedSince, 10), Limit: strconv.FormatUint(rec.ModRevision, 10)})
 }
 
 func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {

@@ -78,8 +78,8 @@ func TestCopy(t *testing.T) {
 		"nothing":              {do: CopyCommand{From: []byte("none/"), To: []byte("c/")}, refused: errs.NotFound},
 		"to the system's keys": {do: CopyCommand{From: []byte("a/"), To: []byte("/_sys/")}, refused: errs.Forbidden},
 		"a name too long":      {do: CopyCommand{From: []byte("a/"), To: []byte("long/"), MaxKey: 7}, refused: errs.TooLarge},
-		"a change unseen":      {do: CopyCommand{From: []byte("a/"), To: []byte("new/"), Seen: 2}, refused: errs.RevisionMismatch},
-		"a replaced unseen":    {do: CopyCommand{From: []byte("a"), To: []byte("c/1"), IfExists: ExistReplace, Seen: 3}, refused: errs.RevisionMismatch},
+		"a change unseen":      {do: CopyCommand{From: []byte("a/"), To: []byte("new/"), UnchangedSince: 2}, refused: errs.RevisionMismatch},
+		"a replaced unseen":    {do: CopyCommand{From: []byte("a"), To: []byte("c/1"), IfExists: ExistReplace, UnchangedSince: 3}, refused: errs.RevisionMismatch},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openStore(t)

@@ -126,7 +126,7 @@ func readAll(r state.Reader) (told []string, err error) {
 			}))
 		}
 	}
-	all = append(all, ReadChanges(r, meta.Compact, meta.Revision, func(*Log) bool { return true }, func(l *Log, rec *Record) bool {
+	all = append(all, ReadChanges(r, meta.Compact, meta.Revision, func(*LogRow) bool { return true }, func(l *LogRow, rec *Record) bool {
 		tell(string(l.Key), rec)
 		return true
 	}))

@@ -40,7 +40,7 @@ func TestFormats(t *testing.T) {
 	quota := QuotaCommand{Prefix: []byte("a"), MaxBytes: 1 << 20, MaxKeys: 100, MaxWatches: 7, WriteRate: 50}
 	remove := DeleteCommand{Key: []byte("a"), IfRevision: 6}
 	revert := RevertCommand{Span: span, Revision: 6}
-	move := CopyCommand{From: []byte("a"), To: []byte("e"), Move: true, IfExists: ExistReplace, Seen: 99, MaxKey: 4096}
+	move := CopyCommand{From: []byte("a"), To: []byte("e"), Move: true, IfExists: ExistReplace, UnchangedSince: 99, MaxKey: 4096}
 
 	formats.Check(t, func(reg *state.Registry) { Register(reg, leasetable.Register(reg)) }, []formats.Command{
 		{Kind: leasetable.KindGrant, Payload: (&leasetable.Grant{ID: 7, TTL: 60_000}).Encode()},

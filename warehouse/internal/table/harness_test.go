@@ -73,21 +73,21 @@ func (s *store) apply(cmds ...command.Command) []state.Result {
 	return res
 }
 
-func (s *store) put(c PutCommand) (Written, error) {
+func (s *store) put(c PutCommand) (WriteResult, error) {
 	s.t.Helper()
 	return s.written(command.Command{Kind: KindPut, Payload: c.Encode()})
 }
 
-func (s *store) del(c DeleteCommand) (Written, error) {
+func (s *store) del(c DeleteCommand) (WriteResult, error) {
 	s.t.Helper()
 	return s.written(command.Command{Kind: KindDelete, Payload: c.Encode()})
 }
 
-func (s *store) written(cmd command.Command) (Written, error) {
+func (s *store) written(cmd command.Command) (WriteResult, error) {
 	s.t.Helper()
 	r := s.apply(cmd)[0]
 	if r.Err != nil {
-		return Written{}, r.Err
+		return WriteResult{}, r.Err
 	}
 	w, err := DecodeWritten(r.Data)
 	if err != nil {

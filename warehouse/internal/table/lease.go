@@ -15,7 +15,7 @@ type leasedKey struct {
 	key   []byte
 	old   []byte // current row; nil if there is nothing to delete
 	prev  Record
-	log   Log
+	log   LogRow
 }
 
 // arenaSize is the size of allocations that the rows of many keys share.

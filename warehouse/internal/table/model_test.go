@@ -232,8 +232,8 @@ func compare(t *rapid.T, s *store, m *model) {
 	for _, table := range []state.TableID{TableHist, TableLog} {
 		v.Scan(table, nil, nil, func(k, v []byte) bool { past += uint64(len(k) + len(v)); return true })
 	}
-	if meta.Past != past {
-		t.Fatalf("past %d, counted %d", meta.Past, past)
+	if meta.HistoryBytes != past {
+		t.Fatalf("past %d, counted %d", meta.HistoryBytes, past)
 	}
 	compareQuotas(t, v, m)
 	start := keyGen.Draw(t, "start")
@@ -277,7 +277,7 @@ func compareLog(t *rapid.T, v state.Reader, m *model) {
 		}
 	}
 	i := 0
-	err := Changes(v, max(m.compact, 1), m.rev, func(l Log) bool {
+	err := Changes(v, max(m.compact, 1), m.rev, func(l LogRow) bool {
 		if i == len(want) {
 			t.Fatalf("the log has more: %+v", l)
 		}
@@ -357,7 +357,7 @@ func TestEventsEqualLog(t *testing.T) {
 	v := s.m.View()
 	defer v.Release()
 	i := 0
-	err := Changes(v, 1, s.meta().Revision, func(l Log) bool {
+	err := Changes(v, 1, s.meta().Revision, func(l LogRow) bool {
 		c, ok := s.events[i].Data.(*Change)
 		i++
 		if !ok || c.Revision != l.Revision || c.Sub != l.Sub || c.Kind != l.Kind || !bytes.Equal(c.Key, l.Key) {

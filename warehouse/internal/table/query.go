@@ -80,11 +80,11 @@ type Query struct {
 	R      state.Reader
 	Meta   Meta
 	Counts Counter
-	// Take reserves n more bytes of memory for the response, or releases memory if n is negative. An
+	// Reserve reserves n more bytes of memory for the response, or releases memory if n is negative. An
 	// error aborts the range. If Take is nil, memory is unlimited.
-	Take func(n int64) error
-	// Within lists the ranges that the caller may read, sorted and without overlap. Nil allows all keys.
-	Within []Bounds
+	Reserve func(n int64) error
+	// Readable lists the ranges that the caller may read, sorted and without overlap. Nil allows all keys.
+	Readable []Bounds
 }
 
 // Bounds is the key range [Start, End). A nil End is unbounded.
@@ -92,11 +92,11 @@ type Bounds struct{ Start, End []byte }
 
 // forEachVisible is like the function of the same name, but restricted to q.Within.
 func (q *Query) forEachVisible(start, end []byte, scan func(start, end []byte) error) error {
-	if q.Within == nil {
+	if q.Readable == nil {
 		return forEachVisible(start, end, scan)
 	}
 
-	for _, w := range q.Within {
+	for _, w := range q.Readable {
 		from, to := start, end
 		if bytes.Compare(w.Start, from) > 0 {
 			from = w.Start
@@ -120,16 +120,16 @@ func (q *Query) forEachVisible(start, end []byte, scan func(start, end []byte) e
 
 // canSee reports whether the caller may read key.
 func (q *Query) canSee(key []byte) bool {
-	return q.Within == nil || slices.ContainsFunc(q.Within, func(w Bounds) bool {
+	return q.Readable == nil || slices.ContainsFunc(q.Readable, func(w Bounds) bool {
 		return bytes.Compare(w.Start, key) <= 0 && (w.End == nil || bytes.Compare(key, w.End) < 0)
 	})
 }
 
 func (q *Query) reserve(n int64) error {
-	if q.Take == nil {
+	if q.Reserve == nil {
 		return nil
 	}
-	return q.Take(n)
+	return q.Reserve(n)
 }
 
 // CheckQuery rejects a request for a compacted or future revision.
@@ -200,7 +200,7 @@ func (q *Query) Count(start, end []byte, rev uint64) (uint64, error) {
 	}
 
 	systemRange, rows, overBudget := isSystemRange(start, end), uint64(0), false
-	err = Changes(q.R, rev+1, q.Meta.Revision, func(l Log) bool {
+	err = Changes(q.R, rev+1, q.Meta.Revision, func(l LogRow) bool {
 		rows++
 		if rows == probeRows { // a transaction can have many rows per revision
 			overBudget = (q.Meta.Revision-rev)/(l.Revision-rev) > logBudget/rows

@@ -243,7 +243,7 @@ func (q *Quota) refill(now int64, n uint64) bool {
 }
 
 // Used returns the size of the store in bytes, including its history.
-func (m *Meta) Used() uint64 { return m.Bytes + m.Past }
+func (m *Meta) Used() uint64 { return m.Bytes + m.HistoryBytes }
 
 func (m *Meta) limit() uint64 {
 	if m.Limit == 0 {

@@ -93,7 +93,7 @@ func BenchmarkPast(b *testing.B) {
 				defer v.Release()
 				n, cpu := 0, processCPU(b)
 				for b.Loop() {
-					err := ReadChanges(v, then+1, s.meta().Revision, func(*Log) bool { return true }, func(l *Log, rec *Record) bool {
+					err := ReadChanges(v, then+1, s.meta().Revision, func(*LogRow) bool { return true }, func(l *LogRow, rec *Record) bool {
 						n++
 						return rec.ModRevision == l.Revision
 					})

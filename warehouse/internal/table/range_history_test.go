@@ -300,7 +300,7 @@ func (m *model) lookChanges(rt *rapid.T, r state.Reader) {
 		}
 		want = append(want, fmt.Sprintf("%d/%d %q: %s", c.rev, c.sub, c.key, value))
 	}
-	err := ReadChanges(r, from, to, func(l *Log) bool { return wants(string(l.Key), l.Kind == Delete) }, func(l *Log, rec *Record) bool {
+	err := ReadChanges(r, from, to, func(l *LogRow) bool { return wants(string(l.Key), l.Kind == Delete) }, func(l *LogRow, rec *Record) bool {
 		value := "unwanted"
 		if rec != nil {
 			value = fmt.Sprintf("%v %q v%d", rec.Deleted, rec.Value, rec.Version)

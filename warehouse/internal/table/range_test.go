@@ -29,7 +29,7 @@ func TestLimitOfSortedRanges(t *testing.T) {
 	v := s.m.View()
 	defer v.Release()
 	held, most := int64(0), int64(0)
-	q := Query{R: v, Meta: s.meta(), Counts: FrozenCounts(v), Take: func(n int64) error {
+	q := Query{R: v, Meta: s.meta(), Counts: FrozenCounts(v), Reserve: func(n int64) error {
 		held += n
 		most = max(most, held)
 		return nil
@@ -79,7 +79,7 @@ func TestRangesReserveMemory(t *testing.T) {
 	full, copied := errors.New("full"), 0
 	for _, room := range []int64{300, 500_000, keys * itemBytes} {
 		left := room
-		q := Query{R: v, Meta: s.meta(), Counts: FrozenCounts(v), Take: func(n int64) error {
+		q := Query{R: v, Meta: s.meta(), Counts: FrozenCounts(v), Reserve: func(n int64) error {
 			if n > left {
 				return full
 			}

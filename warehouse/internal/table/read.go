@@ -157,15 +157,15 @@ func histEnd(key []byte) []byte {
 }
 
 // Changes calls fn with the log rows of the revisions [from, to], in order, until fn returns false.
-func Changes(r state.Reader, from, to uint64, fn func(l Log) bool) error {
+func Changes(r state.Reader, from, to uint64, fn func(l LogRow) bool) error {
 	return ChangesFrom(r, from, 0, to, fn)
 }
 
 // ChangesFrom is like Changes, but starts at the sub-revision sub.
-func ChangesFrom(r state.Reader, from uint64, sub uint32, to uint64, fn func(l Log) bool) error {
+func ChangesFrom(r state.Reader, from uint64, sub uint32, to uint64, fn func(l LogRow) bool) error {
 	var err error
 	r.Scan(TableLog, logKey(from, sub), binary.BigEndian.AppendUint64(nil, to+1), func(k, v []byte) bool {
-		var l Log
+		var l LogRow
 		if l, err = decodeLog(k, v); err != nil {
 			return false
 		}
@@ -301,7 +301,7 @@ func TimeOf(r state.Reader, rev uint64) (at int64, err error) {
 	}
 
 	found := false
-	err = Changes(r, rev, rev, func(l Log) bool {
+	err = Changes(r, rev, rev, func(l LogRow) bool {
 		rec, ok, e := l.Written(r)
 		if e == nil && ok {
 			at, found = rec.Modified, true

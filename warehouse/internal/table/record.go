@@ -212,8 +212,8 @@ func appendLogKey(b []byte, rev uint64, sub uint32) []byte {
 
 func logKey(rev uint64, sub uint32) []byte { return appendLogKey(make([]byte, 0, 12), rev, sub) }
 
-// Log is a row of TableLog: a change and the record that it superseded. Its slices alias the state.
-type Log struct {
+// LogRow is a row of TableLog: a change and the record that it superseded. Its slices alias the state.
+type LogRow struct {
 	Revision uint64
 	Sub      uint32
 	Kind     ChangeKind
@@ -226,7 +226,7 @@ type Log struct {
 
 // append encodes l as kind, key, tombstone (for a delete), distance in revisions to the superseded record
 // plus one (0 if none), and that record.
-func (l *Log) append(b []byte) []byte {
+func (l *LogRow) append(b []byte) []byte {
 	b = append(b, byte(l.Kind))
 	b = append(binary.AppendUvarint(b, uint64(len(l.Key))), l.Key...)
 	if l.Kind == Delete {
@@ -242,11 +242,11 @@ func (l *Log) append(b []byte) []byte {
 // logOverhead is the maximum size of a log row without its Key, tombstone and record.
 const logOverhead = 12 + 1 + 3*binary.MaxVarintLen64
 
-func decodeLog(k, v []byte) (Log, error) {
+func decodeLog(k, v []byte) (LogRow, error) {
 	if len(k) != 12 || len(v) < 1 || (v[0] != byte(Put) && v[0] != byte(Delete)) {
-		return Log{}, ErrRecord
+		return LogRow{}, ErrRecord
 	}
-	l := Log{
+	l := LogRow{
 		Revision: binary.BigEndian.Uint64(k), Sub: binary.BigEndian.Uint32(k[8:]), Kind: ChangeKind(v[0]),
 	}
 	d := record.NewReader(v[1:])
@@ -262,13 +262,13 @@ func decodeLog(k, v []byte) (Log, error) {
 	}
 	l.old = d.Rest()
 	if d.Failed() {
-		return Log{}, ErrRecord
+		return LogRow{}, ErrRecord
 	}
 	return l, nil
 }
 
 // Superseded returns the record before the change. ok is false if there was none or it was compacted.
-func (l *Log) Superseded() (rec Record, ok bool, err error) {
+func (l *LogRow) Superseded() (rec Record, ok bool, err error) {
 	if len(l.old) == 0 {
 		return Record{}, false, nil
 	}
@@ -277,7 +277,7 @@ func (l *Log) Superseded() (rec Record, ok bool, err error) {
 }
 
 // Written returns the record that the change wrote, which is a tombstone for a delete.
-func (l *Log) Written(r state.Reader) (rec Record, ok bool, err error) {
+func (l *LogRow) Written(r state.Reader) (rec Record, ok bool, err error) {
 	if l.Kind == Delete {
 		rec, err = DecodeRecord(l.tombstone)
 		return rec, err == nil, err
@@ -287,15 +287,15 @@ func (l *Log) Written(r state.Reader) (rec Record, ok bool, err error) {
 
 // Meta is the row of TableMeta that holds the store's revisions and totals.
 type Meta struct {
-	Revision uint64 // key revision of the last change; 1 for the empty store
-	Compact  uint64 // reads below this revision are rejected; 0 if never compacted
-	Swept    uint64 // log rows below this revision are deleted
-	Keys     uint64 // number of current keys
-	Bytes    uint64 // size of the current keys and values
-	Past     uint64 // size of TableHist and TableLog
-	Quotas   uint64 // prefixes with a quota
-	Limit    uint64 // size limit of the store; 0 means DefaultLimit
-	SweptSub uint64 // once Swept equals Compact, the next sub-revision to sweep
+	Revision     uint64 // key revision of the last change; 1 for the empty store
+	Compact      uint64 // reads below this revision are rejected; 0 if never compacted
+	Swept        uint64 // log rows below this revision are deleted
+	Keys         uint64 // number of current keys
+	Bytes        uint64 // size of the current keys and values
+	HistoryBytes uint64 // size of TableHist and TableLog
+	Quotas       uint64 // prefixes with a quota
+	Limit        uint64 // size limit of the store; 0 means DefaultLimit
+	SweptSub     uint64 // once Swept equals Compact, the next sub-revision to sweep
 }
 
 // sweptAll is the value of SweptSub once the whole compact revision is swept.
@@ -314,7 +314,7 @@ const metaSize = 9 * 8
 
 func (m Meta) encode() []byte {
 	b := make([]byte, 0, metaSize)
-	for _, v := range [...]uint64{m.Revision, m.Compact, m.Swept, m.Keys, m.Bytes, m.Past, m.Quotas, m.Limit, m.SweptSub} {
+	for _, v := range [...]uint64{m.Revision, m.Compact, m.Swept, m.Keys, m.Bytes, m.HistoryBytes, m.Quotas, m.Limit, m.SweptSub} {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
 	return b
@@ -327,6 +327,6 @@ func decodeMeta(b []byte) (Meta, error) {
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	return Meta{
 		Revision: field(0), Compact: field(1), Swept: field(2), Keys: field(3), Bytes: field(4),
-		Past: field(5), Quotas: field(6), Limit: field(7), SweptSub: field(8),
+		HistoryBytes: field(5), Quotas: field(6), Limit: field(7), SweptSub: field(8),
 	}, nil
 }

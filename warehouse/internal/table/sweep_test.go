@@ -42,8 +42,8 @@ func TestSweepAtTheCompactRevision(t *testing.T) {
 		t.Fatal("a sweep with nothing left wrote something")
 	}
 	m := s.meta()
-	if !m.SweepDone() || m.Past > keys*200 {
-		t.Fatalf("after %d sweeps %d bytes of history are left: %+v", commands, m.Past, m)
+	if !m.SweepDone() || m.HistoryBytes > keys*200 {
+		t.Fatalf("after %d sweeps %d bytes of history are left: %+v", commands, m.HistoryBytes, m)
 	}
 	v := s.m.View()
 	defer v.Release()
@@ -64,7 +64,7 @@ func TestSweepAtTheCompactRevision(t *testing.T) {
 	}
 	later := s.m.View()
 	defer later.Release()
-	if m := s.meta(); !m.SweepDone() || m.Past > 200 || logRows(later, rev) != 0 {
+	if m := s.meta(); !m.SweepDone() || m.HistoryBytes > 200 || logRows(later, rev) != 0 {
 		t.Fatalf("%d rows, %+v", logRows(later, rev), m)
 	}
 }

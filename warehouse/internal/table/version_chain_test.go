@@ -74,7 +74,7 @@ func (m *model) sweepChains(rt *rapid.T, s *store) {
 	for _, t := range [...]state.TableID{TableLog, TableHist} {
 		v.Scan(t, nil, nil, func(k, row []byte) bool { bytes += uint64(len(k) + len(row)); return true })
 	}
-	err := Changes(v, 0, m.rev, func(l Log) bool {
+	err := Changes(v, 0, m.rev, func(l LogRow) bool {
 		if logs++; l.Kind == Delete {
 			deleted++
 		}
@@ -84,8 +84,8 @@ func (m *model) sweepChains(rt *rapid.T, s *store) {
 		return true
 	})
 	meta, merr := ReadMeta(v)
-	if n := histRows(v); err != nil || merr != nil || n != deleted || meta.Past != bytes {
-		rt.Fatalf("%d marks of %d deletions and %d changes are left, %d bytes of %d; %v %v", n, deleted, logs, meta.Past, bytes, err, merr)
+	if n := histRows(v); err != nil || merr != nil || n != deleted || meta.HistoryBytes != bytes {
+		rt.Fatalf("%d marks of %d deletions and %d changes are left, %d bytes of %d; %v %v", n, deleted, logs, meta.HistoryBytes, bytes, err, merr)
 	}
 }
 

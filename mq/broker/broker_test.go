@@ -220,3 +220,12 @@ func TestQueuesAreReachedThroughEveryNode(t *testing.T) {
 	require.ElementsMatch(t, want, got)
 	require.Equal(t, uint64(3*each), call(nodes[0], &api.GetQueue, &api.GetQueueRequest{Queue: "work"}).Groups[0].Published)
 }
+
+func TestJetStreamSyncsEachWriteUnlessAnIntervalIsSet(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir = t.TempDir() })
+	require.True(t, server.Find[*broker.Door](n.app).SyncsEachWrite())
+
+	n = startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir, cfg.NATS.SyncInterval = t.TempDir(), time.Second })
+	require.False(t, server.Find[*broker.Door](n.app).SyncsEachWrite())
+}

@@ -115,3 +115,6 @@ func (d *Door) MayPublish(user, subject string) bool {
 	}
 	return false
 }
+
+// SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.
+func (d *Door) SyncsEachWrite() bool { return d.currentServer().JetStreamConfig().SyncAlways }

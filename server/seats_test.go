@@ -25,7 +25,7 @@ import (
 	"nekoq/services/watch"
 )
 
-// theatre is the example of docs/architecture.md. The tests of all operations know it too.
+// theatre is the example of services/testkit/seats. The tests of all operations know it too.
 var theatre = server.Extra{
 	Name: "seats", Register: seats.Register,
 	Start: func(r replica.Replica, events watch.Source) []*operation.Operation {

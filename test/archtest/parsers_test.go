@@ -27,7 +27,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/santhosh-tekuri/jsonschema", "warehouse/config/internal/schema", "the sandbox"},
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
 	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},
-	{"github.com/aymanbagabas/go-udiff", "warehouse/config", "unified reserves for each line"},
+	{"github.com/aymanbagabas/go-udiff", "warehouse/config", "unifiedDiff reserves for each line"},
 	{"github.com/aymanbagabas/go-udiff", "scheduling", "the size of a definition"},
 
 	{"github.com/BurntSushi/toml", "warehouse/config/format", "admitTOML"},

@@ -76,20 +76,20 @@ func (c *catalog) stepForms() []httpapi.Form {
 	return collect(c, func(r *running) []httpapi.Form { return r.stepForms })
 }
 
-func (c *catalog) finders() []console.Finder {
-	return collect(c, func(r *running) []console.Finder { return r.finders })
+func (c *catalog) searchFinders() []console.Finder {
+	return collect(c, func(r *running) []console.Finder { return r.searchFinders })
 }
 
-func (c *catalog) subjects() []console.Subject {
-	return collect(c, func(r *running) []console.Subject { return r.subjects })
+func (c *catalog) watchSubjects() []console.Subject {
+	return collect(c, func(r *running) []console.Subject { return r.watchSubjects })
 }
 
-func (c *catalog) rules() []console.Rule {
-	return collect(c, func(r *running) []console.Rule { return r.rules })
+func (c *catalog) attentionRules() []console.Rule {
+	return collect(c, func(r *running) []console.Rule { return r.attentionRules })
 }
 
-func (c *catalog) conditions() []alerts.Condition {
-	return collect(c, func(r *running) []alerts.Condition { return r.conditions })
+func (c *catalog) alertConditions() []alerts.Condition {
+	return collect(c, func(r *running) []alerts.Condition { return r.alertConditions })
 }
 
 func (c *catalog) resealSources() (sources []reseal.Source) {

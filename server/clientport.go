@@ -14,7 +14,7 @@ import (
 )
 
 func newClientPort(n *node) *clientport.Listener {
-	door, m := n.guard.Door(compNative), wiremetrics.New(n.metrics, compNative)
+	door, m := n.inbound.Door(compNative), wiremetrics.New(n.metrics, compNative)
 	s := wire.NewServer(n.clientMux, wire.ServerOptions{
 		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
 		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,

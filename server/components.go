@@ -106,7 +106,7 @@ func leaseComponent(n *node) lifecycle.Component {
 
 // tlsComponent provides the server certificate before the listeners open, and keeps it renewed.
 func tlsComponent(n *node) lifecycle.Component {
-	n.catalog.add(running{rules: n.certs.TLSRules()})
+	n.catalog.add(running{attentionRules: n.certs.TLSRules()})
 	return lifecycle.Component{Name: compTLS, Needs: []string{compConsensus}, Start: func(ctx context.Context) error {
 		if err := n.certs.StartTLS(ctx, n.dir.Path); err != nil {
 			return err

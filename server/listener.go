@@ -61,7 +61,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 // grpcDeps returns the limits and authentication that the gRPC listeners share.
 func grpcDeps(n *node) grpclistener.Deps {
 	return grpclistener.Deps{
-		Door: n.guard.Door(grpclistener.Name), Identify: n.access.Identify, CertificateUser: n.authn.CertificateUser,
+		Door: n.inbound.Door(grpclistener.Name), Identify: n.access.Identify, CertificateUser: n.authn.CertificateUser,
 		ByCertificate: n.access.ByCertificate, Logger: n.log,
 	}
 }

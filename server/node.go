@@ -69,8 +69,8 @@ type node struct {
 	authn    *authn.Authenticator
 	owners   owner.Checker
 	certs    *certs.Manager
-	guard    *doors.Guard // the limits that all listeners share
-	outgoing *outgoing.Guard
+	inbound  *doors.Guard    // the limits that all listeners share
+	outgoing *outgoing.Guard // restricts the addresses that services may connect to
 
 	http        *httpapi.Server
 	clientPort  *clientport.Listener
@@ -137,7 +137,7 @@ func (n *node) initTelemetry() error {
 
 func (n *node) initSecurity() {
 	n.access = access.New(n.cfg.Auth, n.clock, n.log)
-	n.access.UseDoorNames(compConsul, consul.JudgedAs)
+	n.access.UseDoorNames(compConsul, consul.ResourceToAuthorize)
 	n.owners = owner.Checker{Authority: n.access}
 	n.auth = n.deps.Auth
 	if n.auth == nil {
@@ -147,9 +147,9 @@ func (n *node) initSecurity() {
 	n.certs = certs.New(&n.cfg, n.access, n.clock, n.log)
 	n.authn = &authn.Authenticator{Access: n.access, TLS: n.certs.TLS, ByHostKey: hostsWiring{n}.authenticate}
 
-	n.guard = doors.New(n.cfg.Doors, n.log)
-	n.guard.Requests, n.guard.Rates = newRequestBudget(n), limits.New(n.cfg.Limits)
-	n.guard.UseTLS(n.certs.TLS)
+	n.inbound = doors.New(n.cfg.Doors, n.log)
+	n.inbound.Requests, n.inbound.Rates = newRequestBudget(n), limits.New(n.cfg.Limits)
+	n.inbound.UseTLS(n.certs.TLS)
 	n.outgoing = outgoing.New(n.cfg.Outgoing)
 }
 
@@ -182,7 +182,7 @@ func (n *node) initNetwork() error {
 		}
 	}
 
-	n.guard.Listen, n.outgoing.Connect = network.Listen, network.Dial
+	n.inbound.Listen, n.outgoing.Connect = network.Listen, network.Dial
 	if n.deps.DialPeer == nil {
 		n.deps.DialPeer = network.Dial
 	}

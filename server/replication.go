@@ -60,10 +60,10 @@ func (r *replication) createRaft() error {
 	if err != nil {
 		return err
 	}
-	r.catalog.add(running{instance: keeper, rules: r.certs.ClusterRules()})
+	r.catalog.add(running{instance: keeper, attentionRules: r.certs.ClusterRules()})
 
 	p, err := peer.New(peer.Deps{
-		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.guard.Door("cluster"),
+		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.inbound.Door("cluster"),
 		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
 	}, r.cfg.Cluster.Peer)
 	if err != nil {

@@ -61,7 +61,7 @@ type service struct {
 	register func(reg *state.Registry, shared byType)
 	// start creates the service. The replica does not run yet, so start can register leader loops but not write.
 	start func(ctx context.Context, n *node) (running, error)
-	// ready is the readiness check of a service that works without a leader. The default is that of the whole node.
+	// ready is the readiness check of a service that works without a leader. The default is the node's check.
 	ready func(ctx context.Context, n *node) error
 	// listeners returns its own ports.
 	listeners func(n *node) []listener
@@ -79,11 +79,11 @@ type running struct {
 	routes     func(*httpapi.Server) // adds HTTP routes that are not operations
 	peerCalls  func(*wire.Mux)       // adds node-to-node methods that are not operations
 
-	finders    []console.Finder   // for the search
-	subjects   []console.Subject  // for the change stream
-	rules      []console.Rule     // for the list of what needs attention
-	conditions []alerts.Condition // for alert rules
-	reseal     reseal.Source      // the rows to encrypt again after the cluster key has changed
+	searchFinders   []console.Finder   // for the portal's search
+	watchSubjects   []console.Subject  // for the portal's change stream
+	attentionRules  []console.Rule     // for the list of what needs attention
+	alertConditions []alerts.Condition // for alert rules
+	reseal          reseal.Source      // the rows to encrypt again after the cluster key has changed
 
 	reload        func(cfg *configs.Config)       // applies the settings with the tag live
 	onMaintenance func(on bool)                   // called when this node enters or leaves maintenance

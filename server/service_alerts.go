@@ -17,11 +17,11 @@ var alertsService = service{
 	start: func(_ context.Context, n *node) (running, error) {
 		s := alerts.New(alerts.Deps{
 			Replica: n.replica, Events: n.hub, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
-			Topics: topicsForAlerts{n}, Conditions: n.catalog.conditions,
+			Topics: topicsForAlerts{n}, Conditions: n.catalog.alertConditions,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
 		}, n.cfg.Alerts)
 		return running{
-			instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
+			instance: s, operations: s.Operations(), searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
 			reseal: s.Reseal,
 		}, nil
 	},

@@ -23,7 +23,7 @@ var areasService = service{
 		}
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Areas) }, operations: s.Operations(),
-			subjects: s.Subjects(), finders: s.Finders(),
+			watchSubjects: s.Subjects(), searchFinders: s.Finders(),
 		}, nil
 	},
 }

@@ -24,7 +24,7 @@ var auditService = service{
 			s.Run(ctx)
 		}()
 		return running{
-			instance: s, operations: s.Operations(), forms: rest.Forms(), subjects: s.Subjects(),
+			instance: s, operations: s.Operations(), forms: rest.Forms(), watchSubjects: s.Subjects(),
 			reload: func(c *configs.Config) { s.SetConfig(c.Audit) },
 			drain: func(ctx context.Context) error {
 				cancel()

@@ -29,7 +29,7 @@ var backupService = service{
 		n.scrapeMetrics.MustRegister(s.Collector())
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Backup) }, operations: s.Operations(), forms: rest.Forms(),
-			rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain,
+			attentionRules: s.Rules(), alertConditions: s.Conditions(), drain: s.Drain,
 		}, nil
 	},
 	// The schedule starts after the listeners, because an earlier backup would miss packages and streams.

@@ -23,7 +23,7 @@ var configService = service{
 		// Stop runs in the drain, because it needs the replica to withdraw the report of this node's watchers.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Config) }, operations: s.Operations(),
-			subjects: s.Subjects(), finders: s.Finders(), forms: rest.Forms(), drain: s.Stop, reseal: s.Reseal,
+			watchSubjects: s.Subjects(), searchFinders: s.Finders(), forms: rest.Forms(), drain: s.Stop, reseal: s.Reseal,
 		}, s.Start(ctx)
 	},
 }

@@ -17,7 +17,7 @@ var consoleService = service{name: "console", start: startConsole}
 
 func startConsole(_ context.Context, n *node) (running, error) {
 	stream := live.New(live.Deps{
-		Events: n.hub, Auth: n.auth, Logger: n.log, Revision: consoleWiring{n}.revision, Subjects: n.catalog.subjects,
+		Events: n.hub, Auth: n.auth, Logger: n.log, Revision: consoleWiring{n}.revision, Subjects: n.catalog.watchSubjects,
 	})
 	watch := api.Watch.Open(func(ctx context.Context, q *api.WatchRequest) (operation.Source[api.Message], error) {
 		r, err := stream.Open(ctx, q)
@@ -27,7 +27,7 @@ func startConsole(_ context.Context, n *node) (running, error) {
 		return r, nil
 	})
 
-	search := console.NewSearch(n.catalog.finders, n.auth)
+	search := console.NewSearch(n.catalog.searchFinders, n.auth)
 	tasks := console.Subject{
 		Kind:     "tasks",
 		Needs:    func(string) []auth.Demand { return api.ListTasks.Needs(&console.TasksRequest{}) },
@@ -40,7 +40,7 @@ func startConsole(_ context.Context, n *node) (running, error) {
 			watch, api.Search.Do(search.Find), api.ListTasks.Do(n.tasks.List),
 			api.GetTask.Do(console.GuardResult(n.auth, n.tasks.Get)), api.CancelTask.Do(console.GuardResult(n.auth, n.tasks.Cancel)),
 		},
-		subjects: []console.Subject{tasks},
+		watchSubjects: []console.Subject{tasks},
 		drain: func(ctx context.Context) error {
 			stream.Close()
 			return n.tasks.Close(ctx)

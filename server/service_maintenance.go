@@ -21,7 +21,7 @@ var maintenanceService = service{
 		m.Attach(ctx, maintenance.Deps{
 			Replica: n.replica, Events: n.hub, Cluster: n.system.Cluster, Rest: maintenanceWiring{n}.changed, Log: n.log,
 		})
-		return running{operations: m.Operations(), rules: m.Rules(), drain: m.Stop}, nil
+		return running{operations: m.Operations(), attentionRules: m.Rules(), drain: m.Stop}, nil
 	},
 	late: func(n *node, _ stages) lifecycle.Component {
 		return lifecycle.Component{

@@ -38,7 +38,7 @@ var mqService = service{
 		s.SampleRates()
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
-			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), conditions: s.Conditions(), reseal: s.Reseal,
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
 		}, nil
 	},
 	listeners: func(n *node) []listener {
@@ -77,7 +77,7 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
 		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,
-		Door: w.guard.Door("nats"), Clock: w.clock, Logger: w.log, Metrics: w.metrics,
+		Door: w.inbound.Door("nats"), Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}
 	if w.isCluster() {
 		deps.Cluster = natsCluster(w)
@@ -87,7 +87,7 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 		return nil, err
 	}
 
-	w.catalog.add(running{rules: d.Rules()})
+	w.catalog.add(running{attentionRules: d.Rules()})
 	return d, d.Start(ctx)
 }
 

@@ -56,7 +56,7 @@ var namingService = service{
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Naming) }, operations: s.Operations(),
 			forms: rest.Forms(), drain: s.Drain,
-			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
 		}, s.Start(ctx)
 	},
 	// These listeners serve discovery from this node's memory, so they need no leader.
@@ -86,7 +86,7 @@ func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 			query:   operation.Typed(gate, &api.Query, operationOf(all, api.Query.Name)),
 			list:    operation.Typed(gate, &api.List, operationOf(all, api.List.Name)),
 		},
-		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.guard.Door("dns"), Clock: w.clock,
+		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.inbound.Door("dns"), Clock: w.clock,
 		Logger: w.log, Metrics: w.metrics,
 	}, w.cfg.DNS)
 	if err != nil || w.deps.InProcess {
@@ -104,7 +104,7 @@ func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) 
 		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
 		Members:  w.consulMembers,
 		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth,
-		Version: version, Door: w.guard.Door("consul"), Clock: w.clock, Logger: w.log,
+		Version: version, Door: w.inbound.Door("consul"), Clock: w.clock, Logger: w.log,
 	}, w.cfg.Consul)
 	if err != nil || w.deps.InProcess {
 		return d, err

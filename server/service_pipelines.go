@@ -34,8 +34,8 @@ var pipelinesService = service{
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
 		}, n.cfg.Pipelines)
 		return running{
-			instance: s, operations: s.Operations(), finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(),
-			conditions: s.Conditions(), reseal: s.Reseal, peerCalls: s.ServePeers,
+			instance: s, operations: s.Operations(), searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
+			alertConditions: s.Conditions(), reseal: s.Reseal, peerCalls: s.ServePeers,
 		}, nil
 	},
 	late: func(n *node, _ stages) lifecycle.Component { return pipelinesWiring{n}.runtimeComponent() },

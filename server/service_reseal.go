@@ -14,7 +14,7 @@ var resealService = service{
 	register: func(reg *state.Registry, _ byType) { reseal.Register(reg) },
 	start: func(_ context.Context, n *node) (running, error) {
 		loop := reseal.New(reseal.Deps{Replica: n.replica, Keys: n.keys, Sources: n.catalog.resealSources, Logger: n.log})
-		return running{instance: loop, rules: []console.Rule{missingKeyRule(n, loop)}}, nil
+		return running{instance: loop, attentionRules: []console.Rule{missingKeyRule(n, loop)}}, nil
 	},
 }
 

@@ -44,7 +44,7 @@ var schedulingService = service{
 		})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
-			finders: s.Finders(), subjects: s.Subjects(), rules: s.Rules(), reseal: s.Reseal, onMaintenance: s.Rest,
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), reseal: s.Reseal, onMaintenance: s.Rest,
 		}, nil
 	},
 }

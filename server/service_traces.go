@@ -29,7 +29,7 @@ var tracesService = service{
 			return running{}, err
 		}
 		return running{
-			instance: s, operations: s.Operations(), rules: s.Rules(), conditions: s.Conditions(), drain: s.Drain, stop: s.Close,
+			instance: s, operations: s.Operations(), attentionRules: s.Rules(), alertConditions: s.Conditions(), drain: s.Drain, stop: s.Close,
 			routes: func(h *httpapi.Server) { rest.Mount(h, s) },
 		}, nil
 	},

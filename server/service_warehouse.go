@@ -35,7 +35,7 @@ var warehouseService = service{
 		}
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Warehouse) }, operations: s.Operations(),
-			subjects: s.Subjects(), rules: s.Rules(), finders: s.Finders(), forms: rest.Forms(s.Limits),
+			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.Forms(s.Limits),
 		}, nil
 	},
 	listeners: func(n *node) []listener {
@@ -61,7 +61,7 @@ func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 	d, err := etcd.New(etcd.Deps{
 		Store: instance[*warehouse.Service](w.node), Replica: w.replica, Machine: w.machine, Scratch: w.dir.Path, Disk: w.disk,
 		Cluster: w.system.Cluster, ClusterID: w.cluster.displayID, Advertise: w.cfg.EtcdAdvertise(), Alone: !w.isCluster(),
-		Door: w.guard.Door(compEtcd), TLS: w.certs.TLS.Mode(compEtcd) == tlsdoor.Required, InProcess: w.deps.InProcess,
+		Door: w.inbound.Door(compEtcd), TLS: w.certs.TLS.Mode(compEtcd) == tlsdoor.Required, InProcess: w.deps.InProcess,
 		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
 		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
 		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,

@@ -54,8 +54,8 @@ func (s *settings) apply(next *configs.Loaded) (applied, restart []string, err e
 	s.current = merged
 	s.node.http.SetConfig(merged.HTTP)
 	s.node.outgoing.SetConfig(merged.Outgoing)
-	s.node.guard.Rates.SetConfig(merged.Limits)
-	s.node.guard.Requests.Resize(requestMemory(&merged.Config))
+	s.node.inbound.Rates.SetConfig(merged.Limits)
+	s.node.inbound.Requests.Resize(requestMemory(&merged.Config))
 	for _, fn := range s.subscribers {
 		fn(&merged.Config)
 	}

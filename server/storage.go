@@ -54,7 +54,7 @@ func (s *storage) openDir(context.Context) (err error) {
 	}
 	s.disk = disk.New(disk.Options{Dir: s.dir.Path, Reserve: reserve, Metrics: s.metrics})
 	s.background.run(func(ctx context.Context) { s.disk.Run(s.cfg.Cluster.Raft.DiskCheckInterval, ctx.Done()) })
-	s.catalog.add(running{rules: []console.Rule{s.droppedRule()}})
+	s.catalog.add(running{attentionRules: []console.Rule{s.droppedRule()}})
 	return nil
 }
 

@@ -38,14 +38,14 @@ func (w systemWiring) start(context.Context) error {
 	w.system = system.New(system.Deps{
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
 		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
-		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.rules, Disk: w.diskSpace, Doors: w.connections, Rates: w.guard.Rates,
+		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
 	})
 	w.system.Start()
 
 	w.catalog.add(running{
-		operations: append(w.system.Operations(handshake(w).serverInfo), accessapi.CreateCertificate.Do(w.certs.IssueUser)),
-		subjects:   []console.Subject{clusterSubject(members), attentionSubject(w.system)},
-		finders: []console.Finder{
+		operations:    append(w.system.Operations(handshake(w).serverInfo), accessapi.CreateCertificate.Do(w.certs.IssueUser)),
+		watchSubjects: []console.Subject{clusterSubject(members), attentionSubject(w.system)},
+		searchFinders: []console.Finder{
 			{Kind: "members", Find: w.findMembers},
 			{Kind: "settings", Find: w.findSettings},
 			{Kind: "documents", Find: w.findDocuments},

@@ -36,10 +36,10 @@ func (r *request) keyPrefix() string {
 	return areaPrefix + r.area + "/"
 }
 
-// JudgedAs returns the resource to authorize when the listener accesses r for a caller. A metadata or
+// ResourceToAuthorize returns the resource to authorize when the listener accesses r for a caller. A metadata or
 // lock key is authorized as the key that it describes, and a session key as leases. Other resources are
 // returned unchanged.
-func JudgedAs(r auth.Resource) auth.Resource {
+func ResourceToAuthorize(r auth.Resource) auth.Resource {
 	for _, internalPrefix := range []string{metaPrefix, lockPrefix, sessionPrefix} {
 		name, startsInside := strings.CutPrefix(r.Name, internalPrefix)
 		if !startsInside || r.Service != "warehouse" || r.Kind != "kv" {

@@ -198,7 +198,8 @@ func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operatio
 	if err != nil {
 		return nil, err
 	}
-	if k, ok := d.AccountKey(req.Key, time.Unix(0, 0)); !ok || k.Account != accesstable.ServicePrefix+req.Service {
+	beforeAnyExpiry := time.Unix(0, 0) // an expired key can be deleted too
+	if k, ok := d.AccountKey(req.Key, beforeAnyExpiry); !ok || k.Account != accesstable.ServicePrefix+req.Service {
 		return nil, errs.New(errs.NotFound, "key: %s has no key %q", req.Service, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
 	}
 	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: req.Key}))

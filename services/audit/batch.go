@@ -119,7 +119,7 @@ func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 		switch existing := b.lines[key]; {
 		case existing != nil:
 			existing.Count += line.Count
-		case len(b.lines) < table.MaxSeenLines:
+		case len(b.lines) < table.MaxRequestLines:
 			if b.lines == nil {
 				b.lines = map[mergeKey]*table.RequestLine{}
 			}
@@ -157,7 +157,7 @@ func (s *Service) flush() {
 
 	ctx, cancel := context.WithTimeout(replica.AsNode(context.Background(), "audit"), submitTimeout)
 	defer cancel()
-	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSeen, record.Encode(&payload)); err != nil {
+	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindRequests, record.Encode(&payload)); err != nil {
 		s.deps.Logger.Debug("cannot write reads and rejected requests to the audit log; retrying", "lines", len(lines), "error", err)
 		s.pending.requeue(lines)
 	}

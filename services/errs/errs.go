@@ -26,6 +26,10 @@ type Detail struct {
 // RetryAfterField is the Field of a Detail whose Value is the number of seconds to wait before retrying.
 const RetryAfterField = "retry_after"
 
+// ResponseField is the Field of a TooLarge error's Detail if the response, or the memory needed to serve
+// the request, exceeds a limit. The etcd listener maps such an error to ResourceExhausted.
+const ResponseField = "answer"
+
 // Error is an error with a code from Table.
 type Error struct {
 	Code    Code

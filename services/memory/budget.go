@@ -46,7 +46,7 @@ func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 
 	if want > b.size {
 		return nil, errs.New(errs.TooLarge, "the request needs more than the %d bytes of memory that this node has for all requests; make smaller requests, or raise the memory limit of the process", b.size).
-			With(errs.Detail{Field: "answer"})
+			With(errs.Detail{Field: errs.ResponseField})
 	}
 	if b.used+want-held > b.size {
 		if b.freed == nil {

@@ -31,7 +31,7 @@ const MaxResponseBytes = 64 << 20
 // ResponseTooLarge is the error of a response that would exceed limit bytes. help names the way out.
 func ResponseTooLarge(limit int64, help string) error {
 	return errs.New(errs.TooLarge, "the response would exceed the limit of %d bytes; %s", limit, help).
-		With(errs.Detail{Field: "answer", Limit: strconv.FormatInt(limit, 10) + " bytes", Help: help})
+		With(errs.Detail{Field: errs.ResponseField, Limit: strconv.FormatInt(limit, 10) + " bytes", Help: help})
 }
 
 // ResponseLimit bounds the responses of the steps of a transaction together. A transaction can be

@@ -45,7 +45,7 @@ type frameReader struct {
 	r, w     int
 	skip     int              // bytes of a skipped frame still to be discarded
 	full     bool             // the last read filled the buffer
-	loan     link.Reservation // memory reserved for a partly received frame
+	reserved link.Reservation // memory reserved for a partly received frame
 	onRead   func()           // optional; called after each read that returned data
 }
 
@@ -56,7 +56,7 @@ func newFrameReader(src io.Reader, limit int) *frameReader {
 // next returns the next frame, io.EOF at a clean end between frames, or a
 // protocol_violation.
 func (f *frameReader) next() (frame, error) {
-	f.loan.Set(0)
+	f.reserved.Set(0)
 	if err := f.discardSkipped(); err != nil {
 		return frame{}, err
 	}
@@ -87,7 +87,7 @@ func (f *frameReader) next() (frame, error) {
 
 	total := lengthSize + length
 	if err := f.fill(total); err == errOverBudget {
-		f.loan.Set(0)
+		f.reserved.Set(0)
 		f.r += headerSize
 		f.skip = length - minLength
 		fr.skippedBytes, fr.overBudget = f.skip, true
@@ -146,7 +146,7 @@ func (f *frameReader) fill(n int) error {
 		if f.w == size {
 			size = max(min(growthFactor*size, n), f.w+1)
 		}
-		if !f.loan.Set(int64(min(n, size))) {
+		if !f.reserved.Set(int64(min(n, size))) {
 			return errOverBudget
 		}
 		if size > len(f.buf) {

@@ -45,7 +45,7 @@ type serverConn struct {
 	calls    map[uint32]*call
 	streams  int
 	reqBytes int
-	loan     link.Reservation // memory reserved for reqBytes
+	reserved link.Reservation // memory reserved for reqBytes
 	sweep    link.Sweeper
 	draining bool
 	linger   *time.Timer
@@ -57,7 +57,7 @@ func newServerConn(s *Server, c net.Conn) *serverConn {
 	sc := &serverConn{srv: s, conn: c, limits: s.opts.Limits, connectedAt: time.Now(), calls: make(map[uint32]*call)}
 	sc.w = link.NewWriter(c, sc.fail)
 	sc.fr = newFrameReader(c, maxHelloBytes)
-	sc.w.Memory.Share, sc.fr.loan.Share, sc.loan.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	sc.w.Memory.Share, sc.fr.reserved.Share, sc.reserved.Share = s.opts.Room, s.opts.Room, s.opts.Room
 	sc.keepalive = &keepalive{
 		w: sc.w, fail: sc.fail,
 		interval: sc.limits.PingInterval, timeout: sc.limits.PingTimeout, writeTimeout: sc.limits.WriteTimeout,
@@ -89,7 +89,7 @@ func (sc *serverConn) discardInput() {
 }
 
 func (sc *serverConn) serve() {
-	defer sc.fr.loan.Set(0)
+	defer sc.fr.reserved.Set(0)
 	if err := sc.handshake(); err != nil {
 		sc.srv.log.Debug("connection refused", "door", sc.srv.opts.Door, "peer", sc.conn.RemoteAddr().String(), "error", err)
 		// Send the error to the client, unless it is an I/O error.
@@ -333,7 +333,7 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 	if _, dup := sc.calls[c.id]; dup {
 		return nil, nil, violation("stream ID %d is in use", c.id)
 	}
-	if sc.w.OverBudget() || !sc.loan.Set(int64(sc.reqBytes+len(c.req.b))) {
+	if sc.w.OverBudget() || !sc.reserved.Set(int64(sc.reqBytes+len(c.req.b))) {
 		return nil, link.ErrMemoryLimit, nil
 	}
 
@@ -354,7 +354,7 @@ func (sc *serverConn) unregister(c *call) (idle bool) {
 	defer sc.mu.Unlock()
 	delete(sc.calls, c.id)
 	sc.reqBytes -= len(c.req.b)
-	sc.loan.Set(int64(sc.reqBytes))
+	sc.reserved.Set(int64(sc.reqBytes))
 	if c.creditAdded != nil {
 		sc.streams--
 	}

@@ -29,7 +29,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 	return consul.New(d, cfg)
 }
 
-// Deprecated: Use [consul.JudgedAs].
+// Deprecated: Use [consul.ResourceToAuthorize].
 func JudgedAs(r auth.Resource) auth.Resource {
-	return consul.JudgedAs(r)
+	return consul.ResourceToAuthorize(r)
 }

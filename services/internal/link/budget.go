@@ -95,8 +95,8 @@ func (s *Share) Return(n int64) {
 	}
 }
 
-// Reservation is the memory that one connection has reserved from a Share. Up to loanFree bytes are not counted,
-// and larger amounts are rounded up to loanStep, so small requests never touch the budget. The Loan's
+// Reservation is the memory that one connection has reserved from a Share. Up to unreservedBytes bytes are not counted,
+// and larger amounts are rounded up to reservationStep, so small requests never touch the budget. The Reservation's
 // owner must synchronize access.
 type Reservation struct {
 	Share *Share
@@ -104,16 +104,16 @@ type Reservation struct {
 }
 
 const (
-	loanFree = 8 << 10
-	loanStep = 16 << 10
+	unreservedBytes = 8 << 10
+	reservationStep = 16 << 10
 )
 
 // Set changes the reservation to a total of n bytes. If the share cannot provide them, it returns false
 // and changes nothing. Shrinking always succeeds.
 func (l *Reservation) Set(n int64) bool {
 	need := int64(0)
-	if n > loanFree {
-		need = (n + loanStep - 1) / loanStep * loanStep
+	if n > unreservedBytes {
+		need = (n + reservationStep - 1) / reservationStep * reservationStep
 	}
 	switch {
 	case need > l.held:

@@ -29,16 +29,16 @@ func TestEachShareKeepsItsReservedPart(t *testing.T) {
 	require.True(t, greedy.Take(1250), "all of it came back")
 }
 
-func TestSmallLoansAreNotCounted(t *testing.T) {
-	b := NewBudget(16 * loanStep)
+func TestSmallReservationsAreNotCounted(t *testing.T) {
+	b := NewBudget(16 * reservationStep)
 	l := Reservation{Share: b.Share()}
-	require.True(t, l.Set(loanFree))
+	require.True(t, l.Set(unreservedBytes))
 	require.Zero(t, l.held)
-	require.True(t, l.Set(loanFree+1))
-	require.Equal(t, int64(loanStep), l.held)
-	require.False(t, l.Set(17*loanStep))
-	require.Equal(t, int64(loanStep), l.held, "as before")
+	require.True(t, l.Set(unreservedBytes+1))
+	require.Equal(t, int64(reservationStep), l.held)
+	require.False(t, l.Set(17*reservationStep))
+	require.Equal(t, int64(reservationStep), l.held, "as before")
 	require.True(t, l.Set(0))
-	require.True(t, b.Share().Take(12*loanStep), "all of it came back")
+	require.True(t, b.Share().Take(12*reservationStep), "all of it came back")
 	require.True(t, (&Reservation{}).Set(1<<60), "without a share there is no end")
 }

@@ -15,7 +15,7 @@ type Context struct {
 	mu    sync.Mutex
 	done  chan struct{} // created on first use
 	err   error         // context.Canceled or DeadlineExceeded; set once
-	cause error         // passed to End; may be nil
+	cause error         // passed to Cancel; may be nil
 	after []*afterFunc
 }
 
@@ -96,7 +96,7 @@ func (c *Context) Cancel(err, cause error) {
 	}
 }
 
-// Cause returns the cause that was passed to End.
+// Cause returns the cause that was passed to Cancel.
 func (c *Context) Cause() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

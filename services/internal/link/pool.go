@@ -84,7 +84,7 @@ func (p *Pool[T]) stopIdle(n int) {
 	kept := copy(p.idle, p.idle[n:])
 	clear(p.idle[kept:])
 	p.idle = p.idle[:kept]
-	p.minIdle = min(p.minIdle, kept) // Trim may still be called after End
+	p.minIdle = min(p.minIdle, kept) // Trim may still be called after Close
 }
 
 // Trim stops half of the workers that were unused since the last Trim. The caller must hold Mu.
@@ -102,5 +102,5 @@ func (p *Pool[T]) Close() {
 // Busy returns the number of busy workers, including those taken but not yet started. The caller must hold Mu.
 func (p *Pool[T]) Busy() int { return p.busy }
 
-// Wait blocks until all workers have exited. Call it after End, without holding Mu.
+// Wait blocks until all workers have exited. Call it after Close, without holding Mu.
 func (p *Pool[T]) Wait() { p.running.Wait() }

@@ -51,13 +51,13 @@ type Writer struct {
 	err             error         // once set, Begin returns it
 	broken          bool          // a write failed; nothing more is written
 	closing         bool          // write what is pending, then close the connection
-	linger          time.Duration // how long the peer gets to close first; see Part
+	linger          time.Duration // how long the peer gets to close first; see FinishHalfClose
 	space           chan struct{} // closed when Buf falls below HighWater; nil without waiters
 
 	wake    chan struct{}
 	stopped chan struct{}
 
-	overBudget     atomic.Bool  // see Crowded
+	overBudget     atomic.Bool  // see OverBudget
 	bytesSinceRead atomic.Int64 // bytes written since data last arrived from the peer
 	writeStart     atomic.Int64 // Nano() when the current write began, or 0
 	onError        func(error)
@@ -84,7 +84,7 @@ const largeResponseBytes = 64 << 10
 
 // BeginResponse is Begin for a response of n bytes, and reserves memory until the response is written. At
 // the listener's memory limit, a large response fails with ErrMemoryLimit. A small one is still sent,
-// because it may be the result of a write; the server then uses Crowded to reject further requests.
+// because it may be the result of a write; the server then uses OverBudget to reject further requests.
 func (w *Writer) BeginResponse(done <-chan struct{}, n int) error {
 	w.mu.Lock()
 	if w.err == nil && !w.Memory.Set(int64(w.pendingBytes()+n)) {
@@ -200,7 +200,7 @@ func (w *Writer) EndBuffered() {
 	w.mu.Unlock()
 }
 
-// Flush writes the data that Hold left in the buffer. lone is as for End.
+// Flush writes the data that EndBuffered left in the buffer. lone is as for End.
 func (w *Writer) Flush(lone bool) {
 	w.mu.Lock()
 	if len(w.Buf) == 0 || w.err != nil {
@@ -258,7 +258,7 @@ func (w *Writer) writeAll(out []byte) (n int, err error) {
 	return n, err
 }
 
-// Run is the flusher. It returns after Stop, or when it has completed Finish or Part.
+// Run is the flusher. It returns after Stop, or when it has completed Finish or FinishHalfClose.
 func (w *Writer) Run() {
 	for {
 		select {
@@ -312,7 +312,7 @@ func (w *Writer) finishLocked(err error) {
 
 // FinishHalfClose is like Finish, but closes only the write side and gives the peer linger to close the connection.
 // The caller must keep reading: closing with unread input resets the connection, which discards data that
-// the peer has not read yet. Part sets no deadline for the last write.
+// the peer has not read yet. FinishHalfClose sets no deadline for the last write.
 func (w *Writer) FinishHalfClose(err error, linger time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

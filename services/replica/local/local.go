@@ -152,15 +152,15 @@ func (r *Replica) Err() error {
 func (r *Replica) runWriter() {
 	defer close(r.stopped)
 	var (
-		taker group.Batcher
-		batch []*group.Proposal
-		entry []byte
-		ok    bool
+		batcher group.Batcher
+		batch   []*group.Proposal
+		entry   []byte
+		ok      bool
 	)
 	now := func() int64 { return r.clock.Now().UnixNano() }
 
 	for {
-		batch, entry, ok = taker.Take(r.queue, batch, now)
+		batch, entry, ok = batcher.Take(r.queue, batch, now)
 		if !ok {
 			return
 		}

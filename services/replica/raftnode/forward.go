@@ -36,13 +36,13 @@ const maxForwardsInFlight = 4
 // runForward sends queued commands to the leader in batches until the queue is closed.
 func (n *Node) runForward() {
 	var (
-		taker group.Batcher
-		batch []*group.Proposal
-		frame []byte
-		ok    bool
+		batcher group.Batcher
+		batch   []*group.Proposal
+		frame   []byte
+		ok      bool
 	)
 	for {
-		batch, frame, ok = taker.Take(n.forward, batch, func() int64 { return 0 })
+		batch, frame, ok = batcher.Take(n.forward, batch, func() int64 { return 0 })
 		if !ok {
 			return
 		}

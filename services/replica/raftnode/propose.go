@@ -240,15 +240,15 @@ func (n *Node) checkWritable() error {
 // commands accumulate for the next entry.
 func (n *Node) runProposer() {
 	var (
-		taker group.Batcher
-		batch []*group.Proposal
-		entry []byte
-		ok    bool
+		batcher group.Batcher
+		batch   []*group.Proposal
+		entry   []byte
+		ok      bool
 	)
 
 	now := func() int64 { return n.clock.Now().UnixNano() }
 	for {
-		batch, entry, ok = taker.Take(n.queue, batch, now)
+		batch, entry, ok = batcher.Take(n.queue, batch, now)
 		if !ok {
 			return
 		}

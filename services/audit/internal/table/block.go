@@ -25,7 +25,7 @@ type Line struct {
 	// Before and After are the fingerprints of the old and new value, or empty if there is no such value.
 	Before, After []byte
 
-	// These fields are set only for requests that changed nothing (see Seen): the node that recorded the
+	// These fields are set only for requests that changed nothing (see RequestBatch): the node that recorded the
 	// request, its error code (empty on success), and how often it occurred within the same second.
 	Node, ErrorCode string
 	Count           uint64

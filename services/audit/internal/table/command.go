@@ -12,9 +12,9 @@ import (
 
 // These limits affect the results of appliers, so they must be the same on every node.
 const (
-	MaxTrimBlocks = 1_000 // per command
-	MaxSeenLines  = 200   // per command
-	saltBytes     = 16
+	MaxTrimBlocks   = 1_000 // per command
+	MaxRequestLines = 200   // per command
+	saltBytes       = 16
 )
 
 var (
@@ -75,7 +75,7 @@ func applySettings(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // ChainStart records where the hash chain starts after older blocks were trimmed.
 type ChainStart struct {
 	Number   uint64 // number of the first remaining line
-	PrevHash []byte // the expected Block.Link of its block
+	PrevHash []byte // the expected Block.PrevHash of its block
 }
 
 // Fields defines the stored encoding.
@@ -134,14 +134,14 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&Trimmed{uint64(len(expired))}), nil
 }
 
-// RequestBatch is the payload of KindSeen: a node's batch of requests that have no command of their own, namely
+// RequestBatch is the payload of KindRequests: a node's batch of requests that have no command of their own, namely
 // rejected requests and audited reads.
 type RequestBatch struct {
 	Node  string
 	Lines []RequestLine
 }
 
-// RequestLine is one request in Seen. See Line for its fields.
+// RequestLine is one request in RequestBatch. See Line for its fields.
 type RequestLine struct {
 	Actor, From, Request       string
 	Kind, Name, Action, Detail string
@@ -160,12 +160,12 @@ func (s *RequestBatch) Fields(c *record.Codec) {
 	})
 }
 
-func applySeen(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func applyRequests(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[RequestBatch](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
-	if len(p.Lines) > MaxSeenLines || p.Node == "" {
+	if len(p.Lines) > MaxRequestLines || p.Node == "" {
 		return nil, errs.Invalid("lines", len(p.Lines), "up to 200 entries and a node ID")
 	}
 

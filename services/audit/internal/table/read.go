@@ -132,7 +132,7 @@ type VerifyResult struct {
 	Extent
 	Head Head // covers the last line
 	// Broken is the line at which the chain breaks, or 0 if it is intact. That line and all earlier ones
-	// cannot be trusted. Why is the reason.
+	// cannot be trusted. Reason says why.
 	Broken uint64
 	Reason string
 }

@@ -22,14 +22,14 @@ import (
 // The tables.
 const (
 	Blocks state.TableID = 0x38 // number of its first line, 8 bytes → block
-	Meta   state.TableID = 0x39 // "settings" → Settings; "first" → First
+	Meta   state.TableID = 0x39 // "settings" → Settings; "first" → ChainStart
 )
 
 // The command kinds. None of them advances the store revision.
 const (
 	KindSettings command.Kind = 0x0600 // Settings
 	KindTrim     command.Kind = 0x0601 // Trim → Trimmed
-	KindSeen     command.Kind = 0x0602 // Seen
+	KindRequests command.Kind = 0x0602 // RequestBatch
 )
 
 // Register declares the tables and appliers, and installs the state machine's audit hook.
@@ -41,9 +41,9 @@ func Register(reg *state.Registry) {
 
 	reg.Handle(KindSettings, "audit_settings", 1, applySettings)
 	reg.Handle(KindTrim, "audit_trim", 1, applyTrim)
-	reg.Handle(KindSeen, "audit_seen", 1, applySeen)
+	reg.Handle(KindRequests, "audit_seen", 1, applyRequests)
 	reg.Audited(KindSettings)
 	reg.Unaudited("it makes room", KindTrim)
-	reg.Unaudited("it is what the audit keeps", KindSeen)
-	reg.Quiet(KindSettings, KindTrim, KindSeen)
+	reg.Unaudited("it is what the audit keeps", KindRequests)
+	reg.Quiet(KindSettings, KindTrim, KindRequests)
 }

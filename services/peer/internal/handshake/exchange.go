@@ -49,7 +49,7 @@ const (
 	msgVerdict  = 'V'
 )
 
-// Dial runs the dialler's side of the handshake and returns the peer's hello. It fails with *Refused if
+// Dial runs the dialler's side of the handshake and returns the peer's hello. It fails with *RejectedError if
 // either side rejects the other. It gives up after timeout or when ctx ends.
 func Dial(ctx context.Context, c net.Conn, kind Kind, self Hello, check CheckFunc, timeout time.Duration) (Hello, error) {
 	release := setDeadline(ctx, c, timeout)

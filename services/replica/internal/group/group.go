@@ -31,13 +31,13 @@ const (
 
 // Proposal is a command that is queued or in flight.
 type Proposal struct {
-	Cmd   command.Command
-	size  int
-	state atomic.Int32
-	taker *Batcher
-	done  chan struct{}
-	res   replica.Result
-	err   error
+	Cmd     command.Command
+	size    int
+	state   atomic.Int32
+	batcher *Batcher
+	done    chan struct{}
+	res     replica.Result
+	err     error
 }
 
 // Finish delivers the outcome to the proposer. It must be called exactly once for each proposal that Take returned.
@@ -60,7 +60,7 @@ type Queue struct {
 	count        int
 	bytes        int64
 	closeErr     error
-	inflight     int         // entries whose takers have not called Take again
+	inflight     int         // entries whose batchers have not called Take again
 	lastBatchLen int         // number of commands in the last entry
 	delayExpired bool        // the queued commands have waited for maxDelay
 	timer        *time.Timer // sets delayExpired
@@ -86,7 +86,7 @@ func New(maxCount int, maxBytes int64, maxDelay time.Duration) *Queue {
 	return q
 }
 
-// wakeLocked wakes a taker if a batch is ready. If commands are being delayed, it arms the timer that releases them.
+// wakeLocked wakes a batcher if a batch is ready. If commands are being delayed, it arms the timer that releases them.
 func (q *Queue) wakeLocked() {
 	switch {
 	case q.readyLocked():
@@ -167,8 +167,8 @@ func (q *Queue) Do(ctx context.Context, cmd *command.Command) (res replica.Resul
 	if p.state.CompareAndSwap(waiting, abandoned) {
 		return res, false, errs.From(ctx.Err())
 	}
-	// The taker may still be copying the payload from the caller's memory.
-	p.taker.waitEncoded()
+	// The batcher may still be copying the payload from the caller's memory.
+	p.batcher.waitEncoded()
 
 	select {
 	case <-p.done:
@@ -191,7 +191,7 @@ func (q *Queue) collectOutcome(p *Proposal) (replica.Result, bool, error) {
 }
 
 func (q *Queue) recycle(p *Proposal) {
-	p.Cmd, p.res, p.err, p.taker = command.Command{}, replica.Result{}, nil, nil
+	p.Cmd, p.res, p.err, p.batcher = command.Command{}, replica.Result{}, nil, nil
 	q.pool.Put(p)
 }
 
@@ -236,14 +236,14 @@ func (q *Queue) Close(err error) {
 
 // FailWaiting fails all queued proposals with err.
 func (q *Queue) FailWaiting(err error) {
-	var t Batcher
+	var b Batcher
 	for {
 		q.mu.Lock()
 		if q.count == 0 {
 			q.mu.Unlock()
 			return
 		}
-		batch := q.takeLocked(&t, nil)
+		batch := q.takeLocked(&b, nil)
 		q.mu.Unlock()
 		for _, p := range batch {
 			p.Finish(replica.Result{}, err)
@@ -258,20 +258,20 @@ type Batcher struct {
 	inflight bool // its last entry is in flight; guarded by Queue.mu
 }
 
-// waitEncoded blocks until the taker has finished encoding its current entry.
-func (t *Batcher) waitEncoded() {
-	t.encodeMu.Lock()
-	defer t.encodeMu.Unlock()
+// waitEncoded blocks until the batcher has finished encoding its current entry.
+func (b *Batcher) waitEncoded() {
+	b.encodeMu.Lock()
+	defer b.encodeMu.Unlock()
 }
 
 // Take blocks until a batch is ready, dequeues as many commands as fit into one entry, and encodes them
 // with the timestamp from now. ok is false when the queue is closed and empty. entry is newly allocated,
 // and batch reuses buf. The entry counts as in flight until the next call of Take.
-func (t *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
+func (b *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
 	for {
 		q.mu.Lock()
-		if t.inflight {
-			t.inflight = false
+		if b.inflight {
+			b.inflight = false
 			q.inflight--
 		}
 		for !q.readyLocked() && q.closeErr == nil {
@@ -283,32 +283,32 @@ func (t *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Pr
 			return nil, nil, false
 		}
 
-		t.encodeMu.Lock()
-		batch, q.delayExpired = q.takeLocked(t, buf[:0]), false
-		if t.inflight = len(batch) > 0; t.inflight {
+		b.encodeMu.Lock()
+		batch, q.delayExpired = q.takeLocked(b, buf[:0]), false
+		if b.inflight = len(batch) > 0; b.inflight {
 			q.inflight++
 			q.lastBatchLen = len(batch)
 		}
-		q.wakeLocked() // another taker gets the commands that did not fit
+		q.wakeLocked() // another batcher gets the commands that did not fit
 		q.mu.Unlock()
-		if t.inflight {
+		if b.inflight {
 			break
 		}
-		t.encodeMu.Unlock()
+		b.encodeMu.Unlock()
 	}
 
 	// All commands of an entry get the same timestamp.
-	defer t.encodeMu.Unlock()
+	defer b.encodeMu.Unlock()
 	stamp, size := now(), 32
-	t.cmds = t.cmds[:0]
+	b.cmds = b.cmds[:0]
 	for _, p := range batch {
 		p.Cmd.Time = stamp
-		t.cmds = append(t.cmds, p.Cmd)
+		b.cmds = append(b.cmds, p.Cmd)
 		size += p.size
 	}
 
-	entry = command.AppendBatch(make([]byte, 0, size), t.cmds)
-	clear(t.cmds)
+	entry = command.AppendBatch(make([]byte, 0, size), b.cmds)
+	clear(b.cmds)
 
 	for _, p := range batch {
 		p.Cmd.Payload = nil
@@ -317,7 +317,7 @@ func (t *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Pr
 }
 
 // takeLocked moves proposals to batch up to the limits of one entry, and drops abandoned ones.
-func (q *Queue) takeLocked(t *Batcher, batch []*Proposal) []*Proposal {
+func (q *Queue) takeLocked(b *Batcher, batch []*Proposal) []*Proposal {
 	bytes := 0
 	for q.count > 0 && len(batch) < command.MaxBatchCommands {
 		p := q.items[q.head]
@@ -328,7 +328,7 @@ func (q *Queue) takeLocked(t *Batcher, batch []*Proposal) []*Proposal {
 		q.head = (q.head + 1) % len(q.items)
 		q.count--
 		q.bytes -= int64(p.size)
-		p.taker = t
+		p.batcher = b
 		if p.state.CompareAndSwap(waiting, taken) {
 			batch = append(batch, p)
 			bytes += p.size
@@ -357,7 +357,7 @@ func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, report func(r
 		all[i].p = p
 	}
 
-	// Queue all commands in one critical section, so that no taker splits them needlessly.
+	// Queue all commands in one critical section, so that no batcher splits them needlessly.
 	q.mu.Lock()
 	for i := range all {
 		w := &all[i]

@@ -18,18 +18,18 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// takers build entries as a replica does. Each command's result is the number of commands in its entry.
-func takers(t *testing.T, q *Queue, n int) {
+// batchers build entries as a replica does. Each command's result is the number of commands in its entry.
+func batchers(t *testing.T, q *Queue, n int) {
 	var wg sync.WaitGroup
 	for range n {
 		wg.Go(func() {
 			var (
-				taker Batcher
-				batch []*Proposal
-				ok    bool
+				batcher Batcher
+				batch   []*Proposal
+				ok      bool
 			)
 			for {
-				if batch, _, ok = taker.Take(q, batch, func() int64 { return 1 }); !ok {
+				if batch, _, ok = batcher.Take(q, batch, func() int64 { return 1 }); !ok {
 					return
 				}
 				size := uint64(len(batch))
@@ -53,10 +53,10 @@ func commands(n, size int) []command.Command {
 	return all
 }
 
-// Commands that are queued together share an entry, however many takers are waiting.
+// Commands that are queued together share an entry, however many batchers are waiting.
 func TestDoAllSharesAnEntry(t *testing.T) {
 	q := New(10_000, 1<<30, 0)
-	takers(t, q, 8)
+	batchers(t, q, 8)
 	for range 200 {
 		var got []uint64
 		q.DoAll(context.Background(), commands(16, 10), func(res replica.Result, err error) {
@@ -67,10 +67,10 @@ func TestDoAllSharesAnEntry(t *testing.T) {
 	}
 }
 
-// Commands that overflow one entry go into the next ones, although the takers were signaled only once.
+// Commands that overflow one entry go into the next ones, although the batchers were signaled only once.
 func TestDoAllFillsSeveralEntries(t *testing.T) {
 	q := New(10_000, 1<<30, 0)
-	takers(t, q, 2)
+	batchers(t, q, 2)
 	n := 0
 	q.DoAll(context.Background(), commands(2*command.MaxBatchCommands+1, 10), func(res replica.Result, err error) {
 		require.NoError(t, err)
@@ -94,9 +94,9 @@ func TestDoAllRejectsCommandsIndividually(t *testing.T) {
 		q.DoAll(context.Background(), cmds, func(_ replica.Result, err error) { told = append(told, fmt.Sprint(errs.CodeOf(err))) })
 	}()
 	<-started
-	takers(t, q, 0)
-	var taker Batcher
-	batch, _, ok := taker.Take(q, nil, func() int64 { return 1 })
+	batchers(t, q, 0)
+	var batcher Batcher
+	batch, _, ok := batcher.Take(q, nil, func() int64 { return 1 })
 	require.True(t, ok)
 	require.Len(t, batch, 2)
 	for _, p := range batch {
@@ -106,7 +106,7 @@ func TestDoAllRejectsCommandsIndividually(t *testing.T) {
 	require.Equal(t, []string{fmt.Sprint(errs.CodeOf(nil)), string(errs.Internal), fmt.Sprint(errs.CodeOf(nil)), string(errs.TooManyRequests)}, told)
 }
 
-// entries lets takers form entries that end when the test says so.
+// entries lets batchers form entries that end when the test says so.
 type entries struct {
 	q     *Queue
 	taken chan int // commands of each entry, as it goes
@@ -114,17 +114,17 @@ type entries struct {
 	wg    sync.WaitGroup
 }
 
-func newEntries(hold time.Duration, takers int) *entries {
+func newEntries(hold time.Duration, batchers int) *entries {
 	e := &entries{q: New(10_000, 1<<30, hold), taken: make(chan int, 100), end: make(chan struct{})}
-	for range takers {
+	for range batchers {
 		e.wg.Go(func() {
 			var (
-				taker Batcher
-				batch []*Proposal
-				ok    bool
+				batcher Batcher
+				batch   []*Proposal
+				ok      bool
 			)
 			for {
-				if batch, _, ok = taker.Take(e.q, batch, func() int64 { return 1 }); !ok {
+				if batch, _, ok = batcher.Take(e.q, batch, func() int64 { return 1 }); !ok {
 					return
 				}
 				e.taken <- len(batch)
@@ -211,7 +211,7 @@ func TestTwoClientsDoNotWaitForEachOther(t *testing.T) {
 			require.Equal(t, []int{1}, e.sizes())
 		}
 		e.put(2)
-		require.Empty(t, e.sizes(), "all takers are out")
+		require.Empty(t, e.sizes(), "all batchers are out")
 		e.finish()
 		require.Equal(t, []int{2}, e.sizes())
 	})

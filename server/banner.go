@@ -112,7 +112,7 @@ func (b banner) listenerLines() (lines []bannerLine) {
 	hasTLS := func(listener string) bool { return b.certs.TLS.Mode(listener) != tlsdoor.Off }
 
 	if b.cfg.Services.Portal {
-		add("Portal", "portal", b.portalAddress(), false)
+		add("Portal", "portal", b.portalAddress(), false /* tls */)
 	}
 	add("HTTP API", compHTTP, b.http.Addr().String(), hasTLS(compHTTP))
 	add("Client port", compNative, b.clientPort.Addr().String(), hasTLS(compNative))
@@ -120,8 +120,8 @@ func (b banner) listenerLines() (lines []bannerLine) {
 	add("Consul", "consul", b.listenerAddress(compConsul, b.cfg.Consul.Listen), hasTLS("consul"))
 	add("gRPC", compGRPC, b.listenerAddress(compGRPC, b.cfg.GRPC.Listen), hasTLS(compGRPC))
 	add("OTLP gRPC", "otlp_grpc", b.listenerAddress(compOTLP, b.cfg.Traces.GRPCListen), hasTLS(compGRPC))
-	add("DNS", "dns", b.listenerAddress(compDNS, b.cfg.DNS.Listen), false)
-	add("UDP push", "push", b.listenerAddress(compPush, b.cfg.Push.Listen), false)
+	add("DNS", "dns", b.listenerAddress(compDNS, b.cfg.DNS.Listen), false /* tls */)
+	add("UDP push", "push", b.listenerAddress(compPush, b.cfg.Push.Listen), false /* tls */)
 
 	nats := b.listenerAddress(compNATS, b.cfg.NATS.Listen)
 	if nats != "" {

@@ -126,7 +126,7 @@ func (s *Door) respondComputed(r *request, build func(ctx context.Context) (any,
 			return false, err
 		}
 
-		b, err := encode(v, false)
+		b, err := encode(v, false /* pretty */)
 		if err != nil {
 			return false, err
 		}

@@ -172,7 +172,7 @@ func (s *Door) findSession(ctx context.Context, area, id string) (*session, erro
 	if leaseOf(id) == 0 {
 		return nil, nil
 	}
-	list, _, err := s.readSessions(ctx, keys.One([]byte(sessionPrefix+id)), false)
+	list, _, err := s.readSessions(ctx, keys.One([]byte(sessionPrefix+id)), false /* stale */)
 	if err != nil || len(list) == 0 || list[0].Area != area {
 		return nil, err
 	}

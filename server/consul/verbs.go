@@ -130,7 +130,7 @@ func (a *txnAttempt) readAll(ctx context.Context, ops []keyOp) error {
 	}
 
 	for part := range slices.Chunk(names, readBatchKeys) {
-		list, revision, err := a.s.readKeys(ctx, part, false)
+		list, revision, err := a.s.readKeys(ctx, part, false /* stale */)
 		if err != nil {
 			return err
 		}
@@ -311,7 +311,7 @@ func (a *txnAttempt) applyTree(ctx context.Context, op *keyOp) (out []*pair, fai
 		return nil, "", nil
 	}
 
-	list, revision, err := a.s.readTree(ctx, op.Key, false)
+	list, revision, err := a.s.readTree(ctx, op.Key, false /* stale */)
 	if err != nil {
 		return nil, "", err
 	}

@@ -182,11 +182,11 @@ func (s *Service) signingKey(ctx context.Context) (string, ed25519.PrivateKey, e
 	current, newest := signingKeysAt(s.directory(), now)
 	switch {
 	case current == nil:
-		if current, err = s.addSigningKey(replica.AsNode(ctx, "auth"), now, false); err != nil {
+		if current, err = s.addSigningKey(replica.AsNode(ctx, "auth"), now, false /* revokeOthers */); err != nil {
 			return "", nil, err
 		}
 	case newest == current && now.Sub(time.Unix(0, current.From)) >= s.cfg.SigningKeyLife-keyActivationDelay:
-		if _, err := s.addSigningKey(replica.AsNode(ctx, "auth"), now.Add(keyActivationDelay), false); err != nil {
+		if _, err := s.addSigningKey(replica.AsNode(ctx, "auth"), now.Add(keyActivationDelay), false /* revokeOthers */); err != nil {
 			s.log.Warn("cannot create the next signing key for access tokens yet", "error", err)
 		}
 	}
@@ -244,7 +244,7 @@ func (s *Service) getPublicKeys(context.Context, *operation.Empty) (*api.PublicK
 
 func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) (*api.PublicKeys, error) {
 	if !req.Now {
-		return s.replaceSigningKey(ctx, s.clock.Now().Add(keyActivationDelay), false)
+		return s.replaceSigningKey(ctx, s.clock.Now().Add(keyActivationDelay), false /* revokeOthers */)
 	}
 
 	// Sessions end first, so that none of them can get a token under the new key.
@@ -254,7 +254,7 @@ func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) 
 	if err := s.replaceSessionKey(ctx); err != nil {
 		return nil, err
 	}
-	keys, err := s.replaceSigningKey(ctx, s.clock.Now(), true)
+	keys, err := s.replaceSigningKey(ctx, s.clock.Now(), true /* revokeOthers */)
 	return keys, replica.Partial(err, "all sessions were ended (log in and rotate again)")
 }
 
@@ -277,7 +277,7 @@ func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, r
 		if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}
-		s.cancelUnauthorized(s.directory(), true) // other nodes do this within reauthorizeInterval
+		s.cancelUnauthorized(s.directory(), true /* changed */) // other nodes do this within reauthorizeInterval
 	}
 	return s.getPublicKeys(ctx, nil)
 }

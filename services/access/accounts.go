@@ -82,7 +82,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 	}
 	s.passwords.Guesses.Succeeded(id, addr)
 
-	account, enabled := d.Who(key.Account, "", now)
+	account, enabled := d.Who(key.Account, "" /* token */, now)
 	switch {
 	case !enabled:
 		return nil, errs.New(errs.Unauthenticated, "%s is disabled", key.Account)

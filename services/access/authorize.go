@@ -275,7 +275,7 @@ func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*a
 	now := s.clock.Now()
 	if p.Name == "" || p.Name == auth.Anonymous {
 		// A user named "anonymous" defines the permissions of unauthenticated clients, such as DNS lookups.
-		if perms, ok := d.Who(auth.Anonymous, "", now); ok && perms.MayComeFrom(p.Addr) {
+		if perms, ok := d.Who(auth.Anonymous, "" /* token */, now); ok && perms.MayComeFrom(p.Addr) {
 			return perms, nil
 		}
 		if p.Shown.Unasked && d.Enabled {

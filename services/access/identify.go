@@ -148,7 +148,7 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 	}
 
 	d, now := s.directory(), s.clock.Now()
-	u, known := d.Who(user, "", now)
+	u, known := d.Who(user, "" /* token */, now)
 	if known {
 		// The cache key includes the stored hash, so a password change invalidates the entry.
 		key := sha256.Sum256([]byte(user + "\x00" + string(u.Hash) + "\x00" + password))
@@ -238,7 +238,7 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 		}
 	}
 
-	u, ok := d.Who(user, "", s.clock.Now())
+	u, ok := d.Who(user, "" /* token */, s.clock.Now())
 	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
 	if ok && u.MayComeFrom(addr) {
 		attempt.Hash = u.Hash

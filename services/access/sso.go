@@ -164,7 +164,7 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 		}
 		d = s.directory()
 	}
-	perms, ok := d.Who(person.User, "", s.clock.Now())
+	perms, ok := d.Who(person.User, "" /* token */, s.clock.Now())
 	if !ok {
 		return nil, errs.New(errs.Unauthenticated, "%s is disabled", person.User)
 	}

@@ -116,7 +116,7 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 	if !d.Enabled {
 		return &api.Verdict{Allowed: true, Reason: "authentication is disabled: all requests are allowed"}, nil
 	}
-	perms, ok := d.Who(user, "", s.clock.Now())
+	perms, ok := d.Who(user, "" /* token */, s.clock.Now())
 	if !ok && user == auth.Anonymous {
 		return &api.Verdict{Reason: "without credentials, only health checks and login work: no user named anonymous grants more"}, nil
 	}

@@ -89,7 +89,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 	filter := newMatcher(&req.Filter)
 	for after, more := req.After, true; more; {
 		lines := make([]api.Line, 0, exportBatchSize)
-		view, err := s.view(ctx, false)
+		view, err := s.view(ctx, false /* stale */)
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

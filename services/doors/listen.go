@@ -30,13 +30,13 @@ func maxConnections(spare int64) int64 {
 // When the listener has used its share of file descriptors, Accept waits until a connection closes.
 // Otherwise idle clients could use up the descriptors that the node needs for its log.
 func (d *Door) Listen(setting, addr string) (net.Listener, error) {
-	return d.listen(setting, addr, false)
+	return d.listen(setting, addr, false /* acceptPlaintext */)
 }
 
 // ListenToAll is like Listen, but also accepts plaintext connections on a port that requires TLS. The
 // server must reject them with the error from CheckTLS, as ServeHTTP does.
 func (d *Door) ListenToAll(setting, addr string) (net.Listener, error) {
-	return d.listen(setting, addr, true)
+	return d.listen(setting, addr, true /* acceptPlaintext */)
 }
 
 func (d *Door) listen(setting, addr string, acceptPlaintext bool) (net.Listener, error) {

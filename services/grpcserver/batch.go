@@ -40,7 +40,7 @@ func TryReceive(ss grpc.ServerStream, m any) (ok bool, err error) {
 	return batchStreamOf(ss).tryReceive(m)
 }
 
-func (s *stream) sendBuffered(m any) error { return s.sendMsg(m, true) }
+func (s *stream) sendBuffered(m any) error { return s.sendMsg(m, true /* buffered */) }
 
 func (s *stream) flush() {
 	c := s.c

@@ -255,9 +255,9 @@ func (c *conn) handleFrame(f http2.Frame, now int64) error {
 
 // writeControl queues the small frames that its argument appends, without waiting for buffer space.
 func (c *conn) writeControl(frames func(b []byte) []byte) {
-	if c.w.Begin(nil, nil, true) == nil {
+	if c.w.Begin(nil, nil, true /* urgent */) == nil {
 		c.w.Buf = frames(c.w.Buf)
-		c.w.End(false)
+		c.w.End(false /* lone */)
 	}
 }
 
@@ -364,7 +364,7 @@ func (c *conn) acquireWindow(s *stream, want int, reservation *sendReservation) 
 		if !reservation.acquire() {
 			return 0, errSendBufferFull.Err()
 		}
-		c.w.Flush(false) // the client extends the window only after it gets the buffered data
+		c.w.Flush(false /* lone */) // the client extends the window only after it gets the buffered data
 		select {
 		case <-windowChanged:
 		case <-s.Done():

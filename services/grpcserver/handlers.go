@@ -72,7 +72,7 @@ func (s *stream) sendHeader(md metadata.MD) error {
 }
 
 // SendMsg implements grpc.ServerStream. v is a proto.Message or Raw. It must not be called concurrently.
-func (x serverStream) SendMsg(v any) error { return x.s.sendMsg(v, false) }
+func (x serverStream) SendMsg(v any) error { return x.s.sendMsg(v, false /* buffered */) }
 
 // RecvMsg implements grpc.ServerStream. It must not be called concurrently.
 func (x serverStream) RecvMsg(v any) error {
@@ -109,12 +109,12 @@ func (s *stream) sendResponseHeaders() error {
 	if s.headersSent {
 		return nil
 	}
-	if err := s.c.w.Begin(s.Done(), nil, false); err != nil {
+	if err := s.c.w.Begin(s.Done(), nil, false /* urgent */); err != nil {
 		return status.FromContextError(context.Canceled).Err()
 	}
 	s.headersSent = true
 	s.c.w.Buf = s.appendResponseHeaders(s.c.w.Buf)
 	s.c.markSent()
-	s.c.w.End(false)
+	s.c.w.End(false /* lone */)
 	return nil
 }

@@ -25,7 +25,7 @@ func (c *conn) handlePing(f *http2.PingFrame, now int64) error {
 		c.pingStrikes, c.lastPing = 0, now
 		return nil
 	}
-	c.writeControl(func(b []byte) []byte { return appendPing(b, true, f.Data) })
+	c.writeControl(func(b []byte) []byte { return appendPing(b, true /* ack */, f.Data) })
 
 	c.mu.Lock()
 	minInterval := c.srv.opts.PingMinTime
@@ -51,14 +51,14 @@ const maxAckDelay = 10 * time.Millisecond
 // arrives, to estimate the bandwidth-delay product, so a write for each would nearly double the
 // server's writes and the client's reads. While data flows, the next write follows at once.
 func (c *conn) ackWithNextWrite(data [8]byte) {
-	if c.w.Begin(nil, nil, true) != nil {
+	if c.w.Begin(nil, nil, true /* urgent */) != nil {
 		return
 	}
-	c.w.Buf = appendPing(c.w.Buf, true, data)
+	c.w.Buf = appendPing(c.w.Buf, true /* ack */, data)
 	c.w.EndBuffered()
 
 	if c.ackTimer == nil {
-		c.ackTimer = time.AfterFunc(maxAckDelay, func() { c.w.Flush(false) })
+		c.ackTimer = time.AfterFunc(maxAckDelay, func() { c.w.Flush(false /* lone */) })
 		return
 	}
 	c.ackTimer.Reset(maxAckDelay)
@@ -102,7 +102,7 @@ func (c *conn) tick() {
 	}
 	if c.sinceLastRead >= o.PingInterval && !c.pingSent {
 		c.pingSent, c.sincePingSent = true, 0
-		c.writeControl(func(b []byte) []byte { return appendPing(b, false, [8]byte{'a', 'l', 'i', 'v', 'e', '?'}) })
+		c.writeControl(func(b []byte) []byte { return appendPing(b, false /* ack */, [8]byte{'a', 'l', 'i', 'v', 'e', '?'}) })
 	}
 
 	c.mu.Lock()

@@ -386,7 +386,7 @@ func (c *conn) rejectHTTP(s *stream, code int) {
 	if !removed {
 		c.writeControl(func(b []byte) []byte {
 			block := appendField(c.enc.beginBlock(nil), ":status", fmt.Sprint(code))
-			b = appendHeaders(b, s.id, true, block)
+			b = appendHeaders(b, s.id, true /* endStream */, block)
 			return s.appendResetIfOpen(b)
 		})
 	}

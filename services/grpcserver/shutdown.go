@@ -36,7 +36,7 @@ func (c *conn) drain() {
 	c.drainTimer = time.AfterFunc(goAwayGrace, c.sendFinalGoAway)
 	c.mu.Unlock()
 	c.writeControl(func(b []byte) []byte {
-		return appendPing(appendGoAway(b, math.MaxInt32, http2.ErrCodeNo, "graceful_stop"), false, drainPing)
+		return appendPing(appendGoAway(b, math.MaxInt32, http2.ErrCodeNo, "graceful_stop"), false /* ack */, drainPing)
 	})
 }
 
@@ -110,11 +110,11 @@ func (c *conn) sendErrorGoAway(err error) {
 	last := c.lastStreamID
 	c.mu.Unlock()
 
-	if c.w.Begin(nil, nil, true) != nil {
+	if c.w.Begin(nil, nil, true /* urgent */) != nil {
 		return
 	}
 	c.w.Buf = appendGoAway(c.w.Buf, last, code, debugData)
-	c.w.End(false)
+	c.w.End(false /* lone */)
 	_ = c.nc.SetDeadline(time.Now().Add(link.FinalWrite))
 	c.w.FinishHalfClose(err, link.FinalWrite)
 	// Closing a socket with unread data sends a TCP reset, and the client could lose the GOAWAY.

@@ -304,7 +304,7 @@ func (s *stream) reply(msg []byte) {
 }
 
 func (s *stream) replySlowPath(msg []byte) {
-	if err := s.send(msg, false); err != nil {
+	if err := s.send(msg, false /* buffered */); err != nil {
 		s.finish(err)
 		return
 	}
@@ -326,7 +326,7 @@ func (s *stream) appendResponseHeaders(b []byte) []byte {
 	b = s.c.enc.appendResponseFields(b)
 	if len(s.headers) > 0 {
 		block := appendMetadata(slices.Clone(b[start+frameHeaderSize:]), s.headers)
-		return appendHeaders(b[:start], s.id, false, block)
+		return appendHeaders(b[:start], s.id, false /* endStream */, block)
 	}
 	b[start+2] = byte(len(b) - start - frameHeaderSize) // patch the frame length, which fits into its last byte
 	return b
@@ -339,7 +339,7 @@ func (s *stream) appendOKTrailers(b []byte) []byte {
 	b = s.c.enc.appendStatusOK(b)
 	if len(s.trailers) > 0 {
 		block := appendMetadata(slices.Clone(b[start+frameHeaderSize:]), s.trailers)
-		return appendHeaders(b[:start], s.id, true, block)
+		return appendHeaders(b[:start], s.id, true /* endStream */, block)
 	}
 	b[start+2] = byte(len(b) - start - frameHeaderSize)
 	return b
@@ -370,7 +370,7 @@ func (c *conn) appendErrorTrailers(b []byte, s *stream, st *status.Status) []byt
 		}
 	}
 	block = appendMetadata(block, s.trailers)
-	return appendHeaders(b, s.id, true, block)
+	return appendHeaders(b, s.id, true /* endStream */, block)
 }
 
 // appendResetIfOpen appends RST_STREAM if the client is still sending although the response is complete.
@@ -444,7 +444,7 @@ func (s *stream) finish(err error) {
 	removed, idle := c.finishStream(s)
 	s.Cancel(context.Canceled, nil)
 
-	if !removed && c.w.Begin(nil, nil, false) == nil {
+	if !removed && c.w.Begin(nil, nil, false /* urgent */) == nil {
 		if st.Code() == codes.OK {
 			b := c.w.Buf
 			if !s.headersSent {
@@ -518,7 +518,7 @@ func (s *stream) send(msg []byte, buffered bool) error {
 		if buffered && len(msg) == 0 {
 			c.w.EndBuffered()
 		} else {
-			c.w.End(false)
+			c.w.End(false /* lone */)
 		}
 	}
 	return nil

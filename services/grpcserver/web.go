@@ -58,7 +58,7 @@ func (s *stream) serveWeb() {
 
 	removed, idle := c.finishStream(s)
 	s.Cancel(context.Canceled, nil)
-	if !removed && c.w.Begin(nil, nil, false) == nil {
+	if !removed && c.w.Begin(nil, nil, false /* urgent */) == nil {
 		c.w.Buf = s.appendResetIfOpen(appendFrameHeader(c.w.Buf, 0, http2.FrameData, http2.FlagDataEndStream, s.id))
 		c.markSent()
 		c.w.End(idle)
@@ -178,7 +178,7 @@ func (w *webWriter) Write(b []byte) (int, error) {
 	}
 
 	if w.FlushError() == nil {
-		w.err = w.s.send(b, false)
+		w.err = w.s.send(b, false /* buffered */)
 	}
 	return len(b), w.err
 }
@@ -193,7 +193,7 @@ func (w *webWriter) FlushError() error {
 		w.err = w.sendHeader()
 	}
 	if len(w.buf) > 0 && w.err == nil {
-		w.err = w.s.send(w.buf, false)
+		w.err = w.s.send(w.buf, false /* buffered */)
 	}
 	w.buf = w.buf[:0]
 	return w.err
@@ -218,7 +218,7 @@ func (w *webWriter) sendHeader() error {
 		w.header.Set("Content-Type", http.DetectContentType(w.buf))
 	}
 	c := w.s.c
-	if err := c.w.Begin(w.s.Done(), nil, false); err != nil {
+	if err := c.w.Begin(w.s.Done(), nil, false /* urgent */); err != nil {
 		return err
 	}
 	w.headerSent, w.s.headersSent = true, true
@@ -232,8 +232,8 @@ func (w *webWriter) sendHeader() error {
 			}
 		}
 	}
-	c.w.Buf = appendHeaders(c.w.Buf, w.s.id, false, block)
+	c.w.Buf = appendHeaders(c.w.Buf, w.s.id, false /* endStream */, block)
 	c.markSent()
-	c.w.End(false)
+	c.w.End(false /* lone */)
 	return nil
 }

@@ -67,7 +67,7 @@ func (s *Server) newBinding(op *operation.Operation, r operation.Route, doc *hum
 		inBoth := hasBody && name == waitField && f.Type == reflect.TypeFor[operation.Duration]()
 		if inBoth {
 			b.wait = f.Index
-			b.addParam(registry, f, name, false)
+			b.addParam(registry, f, name, false /* inPath */)
 		}
 		if inBoth || !inPath && hasBody && f.Tag.Get("in") != "query" {
 			inBody = append(inBody, reflect.StructField{Name: f.Name, Type: f.Type, Tag: f.Tag})

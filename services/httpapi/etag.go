@@ -110,7 +110,7 @@ func NotModified(ctx context.Context, version string) (bool, error) {
 		return false, err
 	}
 	if match.present() && !match.wildcard {
-		if found := match.find(version, false); found == nil {
+		if found := match.find(version, false /* allowWeak */); found == nil {
 			return false, errs.New(errs.FailedPrecond, `If-Match: the current ETag is "%s"`, version).
 				With(errs.Detail{Field: ifMatch, Value: truncate(strings.Join(r.reqHeader[ifMatch], ",")), Limit: `"` + version + `"`})
 		}
@@ -120,7 +120,7 @@ func NotModified(ctx context.Context, version string) (bool, error) {
 	if err != nil || !noneMatch.present() {
 		return false, err
 	}
-	if found := noneMatch.find(version, true); found != nil {
+	if found := noneMatch.find(version, true /* allowWeak */); found != nil {
 		r.etag[0] = found.String()
 		return true, nil
 	}

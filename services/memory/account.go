@@ -102,11 +102,11 @@ func (a *Account) Cover(n int64) error {
 }
 
 // Release returns all reserved memory to the budget. A stream calls it between messages.
-func (a *Account) Release() { a.release(false) }
+func (a *Account) Release() { a.release(false /* closing */) }
 
 // Close releases all reserved memory. Later reservations, by work that outlives the request, succeed and
 // are not counted.
-func (a *Account) Close() { a.release(true) }
+func (a *Account) Close() { a.release(true /* closing */) }
 
 func (a *Account) release(closing bool) {
 	if a == nil || a.Budget == nil {

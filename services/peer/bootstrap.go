@@ -314,7 +314,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 	if err != nil {
 		return out, err
 	}
-	if err := checkAddress("cluster.advertise", req.Address, false); err != nil {
+	if err := checkAddress("cluster.advertise", req.Address, false /* listen */); err != nil {
 		return out, err
 	}
 

@@ -66,14 +66,14 @@ func (c Config) Validate() []error {
 		}
 	}
 
-	report(checkAddress("listen", c.Listen, true))
+	report(checkAddress("listen", c.Listen, true /* listen */))
 	if c.Advertise != "" {
-		report(checkAddress("advertise", c.Advertise, false))
+		report(checkAddress("advertise", c.Advertise, false /* listen */))
 	}
 	_, problems := ParsePeers(c.Peers)
 	out = append(out, problems...)
 	for i, a := range c.Join {
-		report(checkAddress(fmt.Sprintf("join[%d]", i), a, false))
+		report(checkAddress(fmt.Sprintf("join[%d]", i), a, false /* listen */))
 	}
 
 	out.Time("bootstrap_wait", c.BootstrapWait, 0, time.Hour)
@@ -141,7 +141,7 @@ func ParsePeers(list []string) ([]Peer, []error) {
 			problems = append(problems, err)
 			continue
 		}
-		if err := checkAddress(field, addr, false); err != nil {
+		if err := checkAddress(field, addr, false /* listen */); err != nil {
 			problems = append(problems, err)
 			continue
 		}

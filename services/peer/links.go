@@ -276,7 +276,7 @@ func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	var c net.Conn
 	var h handshake.Hello
 	var err error
-	if len(s.addresses(addr)) > 0 || checkAddress("address", addr, false) != nil {
+	if len(s.addresses(addr)) > 0 || checkAddress("address", addr, false /* listen */) != nil {
 		c, h, err = s.dialNode(ctx, addr, handshake.Raft)
 	} else {
 		c, h, err = s.dialAddress(ctx, addr, "", handshake.Raft)

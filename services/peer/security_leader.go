@@ -183,7 +183,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 	if err := invitation.Check(secret, m.Key, s.clock.Now().UnixNano()); err != nil {
 		return out, err
 	}
-	if err := checkAddress("cluster.advertise", req.Address, false); err != nil {
+	if err := checkAddress("cluster.advertise", req.Address, false /* listen */); err != nil {
 		return out, err
 	}
 

@@ -249,7 +249,7 @@ func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 	}
 
 	inUse, _ := m.base.usage()
-	tx, err := db.Begin(true)
+	tx, err := db.Begin(true /* writable */)
 	if err != nil {
 		return err
 	}

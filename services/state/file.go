@@ -154,7 +154,7 @@ func (h *handle) close() {
 
 // beginRead opens a read transaction that holds a reference.
 func (h *handle) beginRead() (*bolt.Tx, error) {
-	tx, err := h.db.Begin(false)
+	tx, err := h.db.Begin(false /* writable */)
 	if err != nil {
 		return nil, err
 	}
@@ -429,7 +429,7 @@ func (b *base) getRow(slot int, key []byte) ([]byte, bool) {
 	if k == nil || !bytes.Equal(k, key) {
 		return nil, false
 	}
-	return b.rowValue(slot, k, stored, false), true
+	return b.rowValue(slot, k, stored, false /* skipLargeChecksum */), true
 }
 
 // rowValue verifies a row that a bbolt cursor returned, and returns its value without the checksum. On a

@@ -67,7 +67,7 @@ type importer struct {
 
 func (w *importer) begin() (err error) {
 	w.bytes = 0
-	w.tx, err = w.db.Begin(true)
+	w.tx, err = w.db.Begin(true /* writable */)
 	return w.wrap(err)
 }
 

@@ -37,7 +37,7 @@ func (l *Lookup) Get(key []byte) ([]byte, bool) {
 	if !l.moveTo(b, key) {
 		return nil, false
 	}
-	return b.rowValue(l.slot, l.key, l.value, false), true
+	return b.rowValue(l.slot, l.key, l.value, false /* skipLargeChecksum */), true
 }
 
 // moveTo moves the cursor to the first row at or after key, and reports whether key exists in the file.

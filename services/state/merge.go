@@ -89,7 +89,7 @@ func (s *source) seekKey(key []byte) {
 		if steps == maxLinearSteps {
 			break
 		}
-		s.advance(false)
+		s.advance(false /* reverse */)
 	}
 
 	if s.cursor != nil {
@@ -242,7 +242,7 @@ func newCursor(table tableLayers, start, end []byte) *Cursor {
 		cursor Cursor
 		merge  merge
 	})
-	both.merge.open(table, start, end, false)
+	both.merge.open(table, start, end, false /* reverse */)
 	both.cursor.m = &both.merge
 	return &both.cursor
 }

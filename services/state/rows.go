@@ -141,6 +141,6 @@ type headReader struct {
 // Scan is Reader.Scan without verifying large values.
 func (r headReader) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	m := merge{skipLargeChecksum: true}
-	m.open(r.layers(t), start, end, false)
+	m.open(r.layers(t), start, end, false /* reverse */)
 	m.scan(fn)
 }

@@ -42,12 +42,12 @@ func (tx *Tx) get(slot int, key []byte) ([]byte, bool) {
 // Scan calls fn for start <= key < end in key order until it returns false. fn may write; the scan still
 // sees the rows as they were when it began.
 func (tx *Tx) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
-	tx.scan(t, start, end, false, fn)
+	tx.scan(t, start, end, false /* reverse */, fn)
 }
 
 // ScanReverse is Scan from the greatest key down.
 func (tx *Tx) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) bool) {
-	tx.scan(t, start, end, true, fn)
+	tx.scan(t, start, end, true /* reverse */, fn)
 }
 
 // Cursor returns an iterator over start <= key < end. It must be closed before the applier returns.

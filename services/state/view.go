@@ -108,14 +108,14 @@ func (v *View) Get(t TableID, key []byte) ([]byte, bool) {
 // Scan calls fn for start <= key < end in key order until it returns false.
 func (v *View) Scan(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	var m merge
-	m.open(v.layers(t), start, end, false)
+	m.open(v.layers(t), start, end, false /* reverse */)
 	m.scan(fn)
 }
 
 // ScanReverse is Scan from the greatest key down.
 func (v *View) ScanReverse(t TableID, start, end []byte, fn func(k, v []byte) bool) {
 	var m merge
-	m.open(v.layers(t), start, end, true)
+	m.open(v.layers(t), start, end, true /* reverse */)
 	m.scan(fn)
 }
 

@@ -242,7 +242,7 @@ func (c *Conn) Do(ctx context.Context, r Request) ([]byte, error) {
 	}
 
 	var offset int64 // end of the request in the outgoing stream; 0 if not queued
-	if err = c.w.Begin(ctx.Done(), p.ready, false); err == nil {
+	if err = c.w.Begin(ctx.Done(), p.ready, false /* urgent */); err == nil {
 		c.w.Buf = appendRequest(c.w.Buf, frameRequest, id, head, r.Payload)
 		offset = c.w.End(onlyCall)
 		err = c.await(ctx, id, p, offset)

@@ -133,9 +133,9 @@ func (k *keepalive) tick() {
 // sendControl queues a small frame without waiting for buffer space. It returns the offset from
 // Writer.End, or 0 if the connection has failed, which is reported separately.
 func sendControl(w *link.Writer, typ byte, id uint32, body []byte) int64 {
-	if w.Begin(nil, nil, true) != nil {
+	if w.Begin(nil, nil, true /* urgent */) != nil {
 		return 0
 	}
 	w.Buf = appendFrame(w.Buf, typ, id, body)
-	return w.End(false)
+	return w.End(false /* lone */)
 }

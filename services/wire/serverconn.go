@@ -440,9 +440,9 @@ func (c *call) runStream() (errs.Code, int) {
 	}
 	sc.unregister(c)
 	c.end(context.Canceled, nil)
-	if sc.w.Begin(nil, nil, false) == nil {
+	if sc.w.Begin(nil, nil, false /* urgent */) == nil {
 		sc.w.Buf = appendFrame(sc.w.Buf, frameEnd, c.id, nil)
-		sc.w.End(false)
+		sc.w.End(false /* lone */)
 	}
 	return "", total
 }
@@ -460,7 +460,7 @@ func (c *call) send(msg []byte) error {
 		return err
 	}
 	w.Buf = appendFrame(w.Buf, frameMessage, c.id, msg)
-	w.End(false)
+	w.End(false /* lone */)
 	return nil
 }
 
@@ -501,9 +501,9 @@ func (c *call) fail(err error) errs.Code {
 }
 
 func (sc *serverConn) sendError(id uint32, e *errs.Error) {
-	if sc.w.Begin(nil, nil, false) == nil {
+	if sc.w.Begin(nil, nil, false /* urgent */) == nil {
 		sc.w.Buf = appendErrorFrame(sc.w.Buf, frameError, id, e)
-		sc.w.End(false)
+		sc.w.End(false /* lone */)
 	}
 }
 
@@ -532,9 +532,9 @@ func (sc *serverConn) expireCalls() {
 // drain sends a goaway frame, rejects new requests and cancels open streams. Unary calls run to completion.
 func (sc *serverConn) drain() {
 	e := errs.New(errs.ShuttingDown, "the server is stopping; use another one")
-	if sc.w.Begin(nil, nil, true) == nil {
+	if sc.w.Begin(nil, nil, true /* urgent */) == nil {
 		sc.w.Buf = appendErrorFrame(sc.w.Buf, frameGoaway, 0, e)
-		sc.w.End(false)
+		sc.w.End(false /* lone */)
 	}
 	var open []*call
 	sc.mu.Lock()
@@ -580,11 +580,11 @@ func (sc *serverConn) closeDrained() {
 // closeWithViolation sends e in a goaway frame and closes the connection once that is written.
 func (sc *serverConn) closeWithViolation(e *errs.Error) {
 	sc.srv.log.Warn("connection closed", "door", sc.srv.opts.Door, "peer", sc.principal.Addr, "error", e)
-	if sc.w.Begin(nil, nil, true) != nil {
+	if sc.w.Begin(nil, nil, true /* urgent */) != nil {
 		return
 	}
 	sc.w.Buf = appendErrorFrame(sc.w.Buf, frameGoaway, 0, e)
-	sc.w.End(false)
+	sc.w.End(false /* lone */)
 	sc.w.Finish(e)
 	sc.discardInput()
 }

@@ -45,12 +45,12 @@ func (c *Conn) Stream(ctx context.Context, m Method, req []byte) (*Stream, error
 	if s.id, _, err = c.register(nil, s); err != nil {
 		return nil, err
 	}
-	if err := c.w.Begin(ctx.Done(), nil, false); err != nil {
+	if err := c.w.Begin(ctx.Done(), nil, false /* urgent */); err != nil {
 		c.removeStream(s)
 		return nil, c.notSentError(ctx, err)
 	}
 	c.w.Buf = appendRequest(c.w.Buf, frameOpen, s.id, head, req)
-	s.offset.Store(c.w.End(false))
+	s.offset.Store(c.w.End(false /* lone */))
 	s.watchContext(ctx)
 	return s, nil
 }

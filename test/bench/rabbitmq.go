@@ -200,7 +200,7 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 	const consumer = "bench"
 	var deliveries [batchClients]<-chan amqp.Delivery
 	for i, channel := range q.channels {
-		if err := channel.Qos(200, 0, false); err != nil {
+		if err := channel.Qos(200, 0, false /* global */); err != nil {
 			return err
 		}
 		if deliveries[i], err = channel.Consume("orders", consumer, false, false, false, false, nil); err != nil {
@@ -222,7 +222,7 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 			if unacked[worker] > 0 {
 				return 1, nil
 			}
-			return 1, delivery.Ack(true)
+			return 1, delivery.Ack(true /* multiple */)
 		}
 	})
 	if err != nil {
@@ -231,9 +231,9 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 
 	return parallelFor(ctx, 0, batchClients, func(_ context.Context, worker int) (err error) {
 		if unacked[worker] > 0 {
-			err = q.channels[worker].Ack(last[worker], true)
+			err = q.channels[worker].Ack(last[worker], true /* multiple */)
 		}
-		return errors.Join(err, q.channels[worker].Cancel(consumer, false))
+		return errors.Join(err, q.channels[worker].Cancel(consumer, false /* noWait */))
 	})
 }
 

@@ -57,7 +57,7 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 		return nil, err
 	}
 
-	if s.tx, err = s.db.Begin(false); err != nil {
+	if s.tx, err = s.db.Begin(false /* writable */); err != nil {
 		return nil, err
 	}
 	if s.checkpoint, err = readCheckpoint(s.tx); err != nil {

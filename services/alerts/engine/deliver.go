@@ -113,7 +113,7 @@ func (e *Engine) send(ctx context.Context, to notify.Destination, d *Delivery) e
 	if to.Topic != "" && d.Record != nil {
 		_, err := replica.Together(ctx, e.Replica, []func(context.Context) error{
 			func(ctx context.Context) error { return e.Sender.Send(ctx, to, d.Notification) },
-			func(ctx context.Context) error { return d.Record(ctx, nil, false) },
+			func(ctx context.Context) error { return d.Record(ctx, nil, false /* retry */) },
 		})
 		if !errs.Has(err, errs.FailedPrecond) {
 			return err
@@ -123,7 +123,7 @@ func (e *Engine) send(ctx context.Context, to notify.Destination, d *Delivery) e
 	if err := e.Sender.Send(ctx, to, d.Notification); err != nil {
 		return err
 	}
-	e.record(ctx, d, nil, false)
+	e.record(ctx, d, nil, false /* retry */)
 	return nil
 }
 

@@ -104,7 +104,7 @@ func (s *Stream) Open(ctx context.Context, req *api.WatchRequest) (*Reader, erro
 	if err != nil {
 		return nil, err
 	}
-	current, err := s.Revision(ctx, false)
+	current, err := s.Revision(ctx, false /* fresh */)
 	if err == nil && req.Revision != nil && *req.Revision > current {
 		current = s.freshRevision(ctx, current)
 	}
@@ -126,7 +126,7 @@ func (s *Stream) Open(ctx context.Context, req *api.WatchRequest) (*Reader, erro
 func (s *Stream) freshRevision(ctx context.Context, local uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	current, err := s.Revision(ctx, true)
+	current, err := s.Revision(ctx, true /* fresh */)
 	if err != nil {
 		return local
 	}

@@ -94,7 +94,7 @@ func (w *Writer) BeginResponse(done <-chan struct{}, n int) error {
 			return ErrMemoryLimit
 		}
 	}
-	return w.beginLocked(done, nil, false, n)
+	return w.beginLocked(done, nil, false /* urgent */, n)
 }
 
 // OverBudget reports whether this connection's unsent responses have hit the listener's memory limit. The
@@ -194,7 +194,7 @@ func (w *Writer) End(lone bool) int64 {
 // buffered to justify a system call.
 func (w *Writer) EndBuffered() {
 	if len(w.Buf) >= inlineBytes {
-		w.End(false)
+		w.End(false /* lone */)
 		return
 	}
 	w.mu.Unlock()

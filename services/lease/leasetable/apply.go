@@ -100,7 +100,7 @@ func (o *Owners) Revoke(tx *state.Tx, id uint64, cmd *command.Command) error {
 	if !ok {
 		return ErrNotFound(id)
 	}
-	return o.end(tx, l, false, cmd)
+	return o.end(tx, l, false /* expired */, cmd)
 }
 
 func (o *Owners) end(tx *state.Tx, l Lease, expired bool, cmd *command.Command) error {
@@ -220,7 +220,7 @@ func (o *Owners) applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) 
 		l, ok := Renew(tx, id)
 		if !ok && !tx.OverBudget() {
 			if overdue, exists := getLease(tx, id); exists {
-				if err := o.end(tx, overdue, true, cmd); err != nil {
+				if err := o.end(tx, overdue, true /* expired */, cmd); err != nil {
 					return nil, err
 				}
 			}

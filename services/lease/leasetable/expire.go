@@ -76,13 +76,13 @@ func (o *Owners) applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error)
 		e.leases, more = leases[:n], true
 	}
 	if e.partial {
-		return Expired{Keys: uint64(len(e.keys)), More: true}.encode(), o.endPartially(tx, &e, true, cmd)
+		return Expired{Keys: uint64(len(e.keys)), More: true}.encode(), o.endPartially(tx, &e, true /* expired */, cmd)
 	}
 
 	result := Expired{Leases: uint64(len(e.leases)), Keys: uint64(len(e.keys)), More: more}
 	e.deleteRows(tx)
 	x.removeFirst(len(e.leases))
-	if err := o.notifyOwners(tx, &e, true, cmd); err != nil {
+	if err := o.notifyOwners(tx, &e, true /* expired */, cmd); err != nil {
 		return nil, err
 	}
 	return result.encode(), nil

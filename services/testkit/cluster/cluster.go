@@ -480,7 +480,7 @@ func (c *Cluster) WaitEqual() {
 
 		var first state.Hash
 		for i, m := range members {
-			h, err := m.Machine.Hash(ctx, true)
+			h, err := m.Machine.Hash(ctx, true /* content */)
 			switch {
 			case err != nil:
 				c.tb.Fatalf("node %s: %v", m.ID, err)

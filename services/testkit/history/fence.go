@@ -72,7 +72,7 @@ func (f *Fences) Look(client int, name string) *FenceOp {
 	return f.call(client, fenceIn{kind: readHolder, name: name})
 }
 
-func (o *FenceOp) end(out fenceOut) { o.call.end(out, false) }
+func (o *FenceOp) end(out fenceOut) { o.call.end(out, false /* unknown */) }
 
 // OK ends a Write or Release that succeeded.
 func (o *FenceOp) OK() { o.end(fenceOut{ok: true}) }

@@ -142,10 +142,10 @@ func (h *Leases) Revoking(id uint64) {
 // Gone records that a watcher has just seen the lease, or a key attached to it, disappear. evidence
 // describes the observation for failure messages. If Gone is called repeatedly, the first call sets the
 // time of the end.
-func (h *Leases) Gone(id uint64, evidence string) { h.recordEnd(id, evidence, true) }
+func (h *Leases) Gone(id uint64, evidence string) { h.recordEnd(id, evidence, true /* watched */) }
 
 // Found is Gone for an observer that polls. The lease may have ended long ago, so it is not checked for late expiry.
-func (h *Leases) Found(id uint64, evidence string) { h.recordEnd(id, evidence, false) }
+func (h *Leases) Found(id uint64, evidence string) { h.recordEnd(id, evidence, false /* watched */) }
 
 func (h *Leases) recordEnd(id uint64, evidence string, watched bool) {
 	h.mu.Lock()

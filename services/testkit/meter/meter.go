@@ -63,7 +63,7 @@ func (m *Machine) Apply(kind command.Kind, payload []byte) (data []byte, written
 func (m *Machine) Rows(t state.TableID) (rows int) {
 	view := m.View()
 	defer view.Release()
-	state.ReadHeads(view, true).Scan(t, nil, nil, func(_, _ []byte) bool {
+	state.ReadHeads(view, true /* heads */).Scan(t, nil, nil, func(_, _ []byte) bool {
 		rows++
 		return true
 	})

@@ -283,7 +283,7 @@ func (n *node) snapshot(tb testing.TB) []byte {
 
 func (n *node) outcome(tb testing.TB) Outcome {
 	tb.Helper()
-	h, err := n.m.Hash(context.Background(), true)
+	h, err := n.m.Hash(context.Background(), true /* content */)
 	if err != nil {
 		tb.Fatalf("replay: hash: %v", err)
 	}

@@ -63,7 +63,7 @@ func (w *watchdog) watchThisBubble() { w.bubble.Store(string(bubbleName.Find(deb
 func (w *watchdog) goroutines() []string {
 	for size := 1 << 20; ; size *= 4 {
 		dump := make([]byte, size)
-		if n := runtime.Stack(dump, true); n < size {
+		if n := runtime.Stack(dump, true /* all */); n < size {
 			return slices.DeleteFunc(strings.Split(string(dump[:n]), "\n\n"), func(stack string) bool {
 				return bubbleName.FindString(header(stack)) != w.bubble.Load()
 			})

@@ -28,7 +28,8 @@ func (l *Loaded) fitMemory(limit memory.Limit) {
 		return
 	}
 
-	// A floor keeps a budget consistent with the limits that depend on it.
+	// scale shrinks a budget in proportion to the usable memory, but not below floor, which keeps the
+	// budget consistent with the limits that depend on it.
 	scale := func(key string, value *int64, floor int64) {
 		lower(key, value, max((*value*max(limit.Usable(), minMemory)/fullMemory)>>20<<20, floor))
 	}

@@ -1,6 +1,6 @@
 // Command build bundles the portal's third-party libraries into lib/. The portal's own modules are served unbundled.
 //
-//	go run ./portal/build          writes lib/*.js and lib/LICENSES.txt
+//	go run ./portal/build          writes lib/*.js, lib/LICENSES.txt and portaltest/testdata/axe.min.js
 //	go run ./portal/build -check   fails if those files are out of date
 //
 // lib/packages.txt pins every npm package by version and SHA-512. Packages are downloaded with "npm

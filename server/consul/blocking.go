@@ -179,7 +179,7 @@ type syntheticIndexes struct {
 }
 
 // maxTrackedQueries limits the size of byQuery. A full map is cleared, and its highest index becomes the
-// floor of all later indexes.
+// lower bound (floor) of all later indexes.
 const maxTrackedQueries = 10_000
 
 const hashBits = 20

@@ -286,7 +286,7 @@ func (a *txnAttempt) applyLock(ctx context.Context, ks *keyState, op *keyOp) (fa
 }
 
 // inLockDelay reports whether a key cannot be locked yet, because its last session ended without
-// unlocking it and the holder may not have noticed. The end of the session is the time at which its lock
+// unlocking it and its client may not have noticed. The end of the session is the time at which its lock
 // key was deleted.
 func (s *Door) inLockDelay(ctx context.Context, ks *keyState) (bool, error) {
 	if ks.meta.Session == "" || ks.meta.Delay <= 0 || ks.lock != nil {

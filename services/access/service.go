@@ -124,7 +124,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	return &Service{fallbackSessionKey: newSecret(), isSecure: func() bool { return false }, cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), onEnabled: func() {}}
 }
 
-// UseKeys sets the cluster keys. Like all Use methods, it must be called before Run.
+// UseKeys sets the cluster keys. Like all Use methods, it takes no lock, so it must be called before Run.
 func (s *Service) UseKeys(keys Sealer) { s.keyring = keys }
 
 // UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.

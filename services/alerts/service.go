@@ -72,7 +72,7 @@ type Service struct {
 	failures sync.Map // on the leader: why the last evaluation failed, by rule
 }
 
-// New creates the service. It must be called before the replica starts.
+// New creates the service and registers its leader loop, so it must be called before the replica starts.
 func New(d Deps, cfg Config) *Service {
 	// Notifications are rare, so no connection is kept.
 	transport := d.Outgoing.Transport(&http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: 64 << 10})

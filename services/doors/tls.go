@@ -8,7 +8,8 @@ import (
 	"nekoq/services/errs"
 )
 
-// UseTLS enables TLS according to k's settings. It must be called before the first Listen.
+// UseTLS enables TLS according to k's settings. It must be called before the first Listen, because
+// ports that are already open stay plaintext.
 func (g *Guard) UseTLS(k *tlsdoor.Keeper) { g.tls = k }
 
 // unwrapConn removes all wrappers that have an Unwrap method.

@@ -64,7 +64,7 @@ func New(d Deps, opts grpcserver.Options) *Listener {
 	return l
 }
 
-// RegisterService implements grpc.ServiceRegistrar. It is called before Listen.
+// RegisterService implements grpc.ServiceRegistrar. It must be called before Listen, which starts serving.
 func (l *Listener) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	l.server.RegisterService(desc, impl)
 }

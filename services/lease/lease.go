@@ -81,7 +81,7 @@ type clockUser struct {
 	tables []state.TableID
 }
 
-// New creates the service and registers its leader loop. It must be called before the replica starts.
+// New creates the service and registers its leader loop, so it must be called before the replica starts.
 func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)

@@ -120,7 +120,8 @@ func New(opts Options) *Graph {
 	return &Graph{opts: opts, done: make(chan struct{})}
 }
 
-// Add registers a component. It must be called before Start. Validation is left to Plan.
+// Add registers a component. It must be called before Start, which fixes the set of components.
+// Validation is left to Plan.
 func (g *Graph) Add(c Component) {
 	c.Needs = slices.Clone(c.Needs)
 	setDefault := func(d *time.Duration, v time.Duration) {

@@ -24,7 +24,7 @@ func (s *Scratch) Grow(n int) error {
 	return nil
 }
 
-// Release returns all that Grow has reserved. The Scratch may be used again.
+// Release returns all the memory that Grow has reserved. The Scratch may be used again.
 func (s *Scratch) Release() {
 	if s.reserved > 0 {
 		Return(s.ctx, s.reserved)

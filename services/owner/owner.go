@@ -3,9 +3,10 @@
 //
 // A service takes four steps:
 //
-//  1. The operation that stores a definition authorises its caller for all that the work needs, and puts
-//     [Checker.Caller] into the same command, under c.Since(owner.Since, !p.Owner.IsZero()). Operations
-//     that authorise less, such as a resume, leave the owner as it is.
+//  1. The operation that stores a definition checks that its caller has every permission that the work
+//     needs, and puts [Checker.Caller] into the same command, under
+//     c.Since(owner.Since, !p.Owner.IsZero()). Operations that check fewer permissions, such as a resume,
+//     leave the owner as it is.
 //  2. The applier stores the owner with the definition. If the definition is unchanged, it calls
 //     [Owner.TakeOver] and still reports no change.
 //  3. Whatever starts work or hands out a secret calls [Checker.Check] first. Rejected work waits, and

@@ -28,7 +28,7 @@ func (b Bundle) ByPin(pin Pin) *x509.Certificate {
 }
 
 // CheckNode verifies that c is a node certificate of cluster, signed by a CA in b, and returns its
-// holder. It ignores the validity period: a node loses access by being removed, and a wrong clock must
+// [Holder]. It ignores the validity period: a node loses access by being removed, and a wrong clock must
 // not partition the cluster.
 func (b Bundle) CheckNode(cluster string, c *x509.Certificate) (Holder, error) {
 	h, err := HolderOf(c)

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Role is the type of a certificate's holder.
+// Role is the type of a certificate's holder: the node, listener or user that it was issued to.
 type Role string
 
 // The roles.

@@ -15,7 +15,7 @@ import (
 const requestBlock = "CERTIFICATE REQUEST"
 
 // EncodeRequest returns a PEM certificate signing request (PKCS #10) for an external CA. It includes the
-// holder and, for a listener, the host names and IP addresses.
+// [Holder] and, for a listener, the host names and IP addresses.
 func EncodeRequest(key *ecdsa.PrivateKey, o Order) ([]byte, error) {
 	var names x509.Certificate
 	addNames(&names, o.Names)

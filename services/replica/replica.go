@@ -89,7 +89,7 @@ type Leadership interface {
 	IsLeader() bool
 	// OnLeader runs fn in its own goroutine each time this node has become the leader and its state is up
 	// to date. ctx is canceled when leadership is lost. The node waits for fn to return before it stops
-	// or leads again. OnLeader must be called before Start.
+	// or leads again. OnLeader must be called before Start, or fn may miss the first term.
 	OnLeader(name string, fn func(ctx context.Context, term uint64))
 }
 

@@ -24,7 +24,8 @@ func WithOwner(ctx context.Context, owner string) context.Context {
 }
 
 // Gate is a semaphore that first serves the owner that has recently used it least. It bounds the sum of
-// computations that each have a bounded cost. A holder must not wait for time or the network.
+// computations that each have a bounded cost. A caller that holds a slot must not wait
+// for time or the network.
 //
 // A turn cannot be preempted, so no owner gets all slots, and neither do the slow owners together.
 type Gate struct {

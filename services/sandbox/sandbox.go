@@ -52,7 +52,7 @@ func (f *Failure) Error() string {
 }
 
 // Call waits for a worker and runs the function. Only a *Failure says anything about the request. Any
-// other error is that of the context, or has the code unavailable.
+// other error is ctx.Err() or has the code unavailable.
 func (f *Func) Call(ctx context.Context, request []byte) ([]byte, error) {
 	p := sharedPool()
 	leave, err := p.gate.Enter(ctx)

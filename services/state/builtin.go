@@ -32,9 +32,9 @@ func registerBuiltins(r *Registry) {
 	r.Handle(KindSkipped, "skipped", 1, applySkipped)
 	r.Audited(KindClusterVersion, KindRestored, KindSkipped)
 	r.Quiet(KindClusterVersion)
-	r.Unaudited("sessions are how clients retry", KindOpenSession, KindExpireSessions, KindCloseSession)
+	r.Unaudited("sessions only deduplicate retries", KindOpenSession, KindExpireSessions, KindCloseSession)
 	r.Unaudited("it changes nothing", KindCheckContent)
-	r.Unaudited("each step is", KindSteps)
+	r.Unaudited("each step is audited separately", KindSteps)
 	registerIdempotency(r)
 }
 

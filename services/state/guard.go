@@ -32,5 +32,5 @@ func (r *Registry) HandleGuard(k command.Kind, name string, since uint32, check 
 		return tx.applyAndAudit(h, &inner)
 	})
 	r.kinds[k].guard = true
-	r.Unaudited("the command under it is", k)
+	r.Unaudited("the guarded command is audited", k)
 }

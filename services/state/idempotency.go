@@ -44,8 +44,8 @@ func registerIdempotency(r *Registry) {
 	r.Handle(KindKeepResponse, "idempotency.keep", 2, keepResponse)
 	r.Handle(KindExpireResponses, "idempotency.expire", 2, expireResponses)
 	r.Quiet(KindKeepResponse, KindExpireResponses)
-	r.Unaudited("the command in it is", KindIdempotent)
-	r.Unaudited("idempotency keys are how clients retry", KindKeepResponse, KindExpireResponses)
+	r.Unaudited("the wrapped command is audited", KindIdempotent)
+	r.Unaudited("idempotency keys only deduplicate retries", KindKeepResponse, KindExpireResponses)
 }
 
 // IdempotentRequest is the row stored under an idempotency key.

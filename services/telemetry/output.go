@@ -61,7 +61,8 @@ func (o *output) write(p []byte) {
 	}
 }
 
-// acquire takes writeLock. It fails when expired fires, or immediately if the holder's write has already timed out.
+// acquire takes writeLock. It fails when expired fires, or immediately if the write in progress has
+// already timed out.
 func (o *output) acquire(expired <-chan time.Time) bool {
 	select {
 	case o.writeLock <- struct{}{}:

@@ -290,7 +290,7 @@ func Register(reg *state.Registry) {
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
 		KindGroupSet, KindGroupDelete,
 	)
-	reg.Unaudited("the password is the same", KindHashRenew)
+	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
 	reg.Current(IndexName)
 }

@@ -66,7 +66,7 @@ func Register(reg *state.Registry) *Owners {
 	reg.Handle(KindGrant, "lease_grant", 1, applyGrant)
 	reg.Handle(KindRenew, "lease_renew", 1, o.applyRenew)
 	reg.Handle(KindRevoke, "lease_revoke", 1, o.applyRevoke)
-	reg.Unaudited("leases come and go; the keys that go with them are audited", KindStep, KindExpire, KindGrant, KindRenew, KindRevoke)
+	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited", KindStep, KindExpire, KindGrant, KindRenew, KindRevoke)
 	reg.OnRestored(renewAll)
 	return o
 }

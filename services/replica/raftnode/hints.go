@@ -70,7 +70,8 @@ func (h *hints) noteProposal() {
 	h.timer.Stop()
 }
 
-// stop must be called after h.ctx is canceled. No goroutine is started once it has returned.
+// stop stops the timer. It must be called after h.ctx is canceled, which guarantees that no goroutine
+// is started once stop has returned.
 func (h *hints) stop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -62,7 +62,8 @@ type PendingEntry struct {
 	Fatal       bool   // the previous process exited while applying the entry
 }
 
-// Pending returns the entry at index, if it can be skipped. It is called between New and Shutdown.
+// Pending returns the entry at index, if it can be skipped. It is for offline repair: call it after New,
+// without Start.
 func (n *Node) Pending(index uint64) (*PendingEntry, error) {
 	applied, _ := n.machine.Applied()
 	if last := n.logs.last.Load(); index > last {

@@ -10,7 +10,8 @@ import (
 )
 
 // Fences records the fencing tokens of locks and elections, and the writes that are conditional on a
-// token. A holder may lose its token at any time, because its lease may expire. These are violations:
+// token. The holder, the client that has the lock or the leadership, may lose its token at any time,
+// because its lease may expire. These are violations:
 //
 //   - a new token that is not greater than all earlier ones,
 //   - a write that succeeds under a token after a greater one was issued, after the token was released,

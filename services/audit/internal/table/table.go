@@ -43,7 +43,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindTrim, "audit_trim", 1, applyTrim)
 	reg.Handle(KindRequests, "audit_seen", 1, applyRequests)
 	reg.Audited(KindSettings)
-	reg.Unaudited("it makes room", KindTrim)
-	reg.Unaudited("it is what the audit keeps", KindRequests)
+	reg.Unaudited("trimming only enforces the retention limits", KindTrim)
+	reg.Unaudited("the payload consists of audit records", KindRequests)
 	reg.Quiet(KindSettings, KindTrim, KindRequests)
 }

@@ -59,7 +59,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindAdmit, "member.admit", 1, applyAdmit)
 
 	reg.AuditedAs(describe, KindInit, KindJoin, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
-	reg.Unaudited("nodes say it of themselves", KindObserve)
+	reg.Unaudited("it stores what nodes report about themselves", KindObserve)
 	reg.OnRestored(clearMembership)
 }
 

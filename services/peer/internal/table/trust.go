@@ -172,7 +172,7 @@ func Invite(i Invitation) command.Command {
 }
 
 // Admit builds the command that redeems an invitation and adds m as joining, with the hash of its key.
-// Its result is that of Join. The same node may retry until the invitation expires.
+// It has the same result as Join. The same node may retry until the invitation expires.
 func Admit(id [8]byte, secret pki.Pin, m Member) command.Command {
 	return command.Command{Kind: KindAdmit, Payload: record.Encode(&admission{id, secret, m})}
 }

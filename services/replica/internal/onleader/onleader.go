@@ -1,6 +1,7 @@
 // Package onleader starts and stops the functions that run only while a node is the leader.
 //
-// Begin and End must not be called concurrently, and Add must be called before the first Begin.
+// Begin and End must not be called concurrently. Add must be called before the first Begin, or the
+// function misses the current term.
 package onleader
 
 import (

@@ -48,7 +48,7 @@ func (r *Renewal) Fields(c *record.Codec) {
 func Register(reg *state.Registry) {
 	reg.Table(Sealed, "sealed_with")
 	reg.Handle(KindRenew, "reseal", 1, applyRenew)
-	reg.Unaudited("what is sealed anew says the same", KindRenew)
+	reg.Unaudited("re-encryption does not change the plaintext", KindRenew)
 }
 
 // RowHash returns the hash that detects a concurrent change of a row.

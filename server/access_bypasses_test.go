@@ -27,7 +27,7 @@ func TestKnownPermissionBypassesAreRejected(t *testing.T) {
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: []string{"allow write key", "allow * job/eu/*"}})
 	root, mallory := []string{"Authorization", basic("root", "secret")}, []string{"Authorization", basic("mallory", "sesame")}
 
-	t.Run("who may only write gets no old value", func(t *testing.T) {
+	t.Run("write-only users get no previous value", func(t *testing.T) {
 		c, ctx := n.etcdAs("mallory", "sesame"), t.Context()
 		require.NoError(t, second(c.Put(ctx, "a", "v")))
 		require.Equal(t, rpctypes.ErrPermissionDenied, second(c.Put(ctx, "a", "v", clientv3.WithPrevKV())))
@@ -35,7 +35,7 @@ func TestKnownPermissionBypassesAreRejected(t *testing.T) {
 		require.Equal(t, rpctypes.ErrPermissionDenied, second(c.Txn(ctx).Then(clientv3.OpPut("a", "v", clientv3.WithPrevKV())).Commit()))
 	})
 
-	t.Run("etcd's upkeep needs a token", func(t *testing.T) {
+	t.Run("etcd maintenance needs a token", func(t *testing.T) {
 		c, ctx := n.etcdAs("", ""), t.Context()
 		for what, err := range map[string]error{
 			"members": second(c.MemberList(ctx)), "alarms": second(c.AlarmList(ctx)), "status": second(c.Status(ctx, c.Endpoints()[0])),
@@ -45,13 +45,13 @@ func TestKnownPermissionBypassesAreRejected(t *testing.T) {
 		}
 	})
 
-	t.Run("foreign pages write nothing at the Consul door", func(t *testing.T) {
+	t.Run("the Consul listener rejects cross-origin writes", func(t *testing.T) {
 		url := "http://" + n.ConsulAddr().String() + "/v1/kv/page"
 		wantStatus(t, http.DefaultClient, 200, "PUT", url, "v", root...)
 		wantStatus(t, http.DefaultClient, 403, "PUT", url, "v", append(root, "Origin", "http://evil.example")...)
 	})
 
-	t.Run("a run is judged by the area of its job", func(t *testing.T) {
+	t.Run("a run is authorized in the area of its job", func(t *testing.T) {
 		for area, status := range map[string]int{"eu": 200, "us": 403} {
 			job := n.http + "/v1/scheduling/jobs/night"
 			wantStatus(t, http.DefaultClient, 201, "POST", n.http+"/v1/warehouse/areas", `{"name":"`+area+`"}`, root...)

@@ -184,7 +184,7 @@ func TestOIDCLogin(t *testing.T) {
 		require.Equal(t, "root", self(body).User, "as the settings say")
 	})
 
-	t.Run("refused", func(t *testing.T) {
+	t.Run("rejected", func(t *testing.T) {
 		for name, claims := range map[string]jwt.MapClaims{
 			"an email that nobody checked": {"email": "root@example.com", "email_verified": false},
 			"no email":                     {},

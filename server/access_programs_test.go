@@ -91,7 +91,7 @@ func TestProgramsLogInWithKeysAndUseTokens(t *testing.T) {
 		require.Equal(t, 200, res.StatusCode, body)
 	})
 
-	t.Run("the token counts on doors, and for nobody else", func(t *testing.T) {
+	t.Run("listeners accept only tokens for their audience", func(t *testing.T) {
 		token, _ := n.getToken(&api.AccessTokenRequest{Key: key.ID, Secret: key.Secret})
 		for name, header := range map[string][]string{"bearer": {"Authorization", "Bearer " + token.Text}, "header": {"X-Token", token.Text}, "basic": {"Authorization", basic(key.ID, key.Secret)}} {
 			res, body := n.ask("PUT", "/v1/warehouse/kv/shop/a", "v", header...)
@@ -110,7 +110,7 @@ func TestProgramsLogInWithKeysAndUseTokens(t *testing.T) {
 		require.Equal(t, 401, res.StatusCode)
 	})
 
-	t.Run("providers know consumers while no server answers", func(t *testing.T) {
+	t.Run("providers verify consumers offline", func(t *testing.T) {
 		consumer, provider := n.as(basic(key.ID, key.Secret)), n.as("")
 		tokens, verifier := consumer.AccessTokens("billing"), provider.Verifier("billing")
 		token, err := tokens.Get(t.Context())
@@ -156,7 +156,7 @@ func TestProgramsLogInWithKeysAndUseTokens(t *testing.T) {
 		require.Equal(t, 401, code)
 	})
 
-	t.Run("programs make no accounts for themselves", func(t *testing.T) {
+	t.Run("programs cannot create their own accounts", func(t *testing.T) {
 		res, body := n.ask("POST", "/v1/auth/services/new/register", "")
 		require.Equal(t, 403, res.StatusCode, body)
 	})

@@ -118,11 +118,11 @@ func (g *guarded) storeSecrets() {
 func TestSecretsAndWebhooksAreGuarded(t *testing.T) {
 	t.Parallel()
 	g := newGuarded(t)
-	t.Run("requests to a closed network are refused", g.blocksDeniedAddresses)
+	t.Run("requests to a denied network are blocked", g.blocksDeniedAddresses)
 	t.Run("whoever may read secrets gets them", g.revealsSecrets)
-	t.Run("a reader finds no secret in any answer", g.hidesSecrets)
-	t.Run("nothing readable lies on the disk or in the log", g.storesNoPlaintext)
-	t.Run("a new key seals all of them", g.reencrypts)
+	t.Run("a reader finds no secret in any response", g.hidesSecrets)
+	t.Run("no plaintext is on the disk or in the log", g.storesNoPlaintext)
+	t.Run("a new key re-encrypts all secrets", g.reencrypts)
 }
 
 func (g *guarded) blocksDeniedAddresses(t *testing.T) {

@@ -180,7 +180,7 @@ func TestRejectedRequestsAreBatched(t *testing.T) {
 			return n, count
 		}
 
-		// One who knocks often is one line. Without a leader it waits.
+		// Repeated denials of one client make one line, which is kept until there is a leader.
 		p.err = errs.New(errs.NoLeader, "none")
 		knock("10.0.0.1", 1000)
 		time.Sleep(5 * time.Second)

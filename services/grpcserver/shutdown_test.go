@@ -206,7 +206,7 @@ func bubble(t *testing.T, e *echo, o Options, do func(r *raw)) {
 
 func TestKeepalive(t *testing.T) {
 	o := Options{PingInterval: 10 * time.Second, PingTimeout: 4 * time.Second}
-	t.Run("a client that answers stays", func(t *testing.T) {
+	t.Run("a responsive client stays connected", func(t *testing.T) {
 		bubble(t, &echo{}, o, func(r *raw) {
 			r.greet()
 			start := time.Now()
@@ -219,7 +219,7 @@ func TestKeepalive(t *testing.T) {
 			r.call(3)
 		})
 	})
-	t.Run("a client that does not is cut", func(t *testing.T) {
+	t.Run("an unresponsive client is disconnected", func(t *testing.T) {
 		bubble(t, &echo{}, o, func(r *raw) {
 			r.greet()
 			start := time.Now()
@@ -229,7 +229,7 @@ func TestKeepalive(t *testing.T) {
 			require.InDelta(t, 16, time.Since(start).Seconds(), 4)
 		})
 	})
-	t.Run("a client that takes nothing is cut", func(t *testing.T) {
+	t.Run("a client that reads nothing is disconnected", func(t *testing.T) {
 		e := &echo{}
 		bubble(t, e, o, func(r *raw) {
 			ended := make(chan error, 1)
@@ -287,7 +287,7 @@ func TestTooManyPings(t *testing.T) {
 			r.away(http2.ErrCodeEnhanceYourCalm)
 		})
 	})
-	t.Run("answers wipe them out", func(t *testing.T) {
+	t.Run("responses reset the count", func(t *testing.T) {
 		bubble(t, &echo{}, o, func(r *raw) {
 			r.greet()
 			for id := uint32(3); id < 40; id += 2 {

@@ -126,7 +126,7 @@ func BenchmarkTake(b *testing.B) {
 			c.Take()
 		}
 	})
-	b.Run("each request anew", func(b *testing.B) {
+	b.Run("lookup per request", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			l.Early(&p)

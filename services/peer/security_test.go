@@ -119,7 +119,7 @@ func TestSecureCluster(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, func() string { return map[bool]string{true: "still begins"}[n1.svc.refresh().Trust.First > 0] })
 
-	t.Run("strangers", func(t *testing.T) { nonMembersAreRejected(t, n1) })
+	t.Run("non-members", func(t *testing.T) { nonMembersAreRejected(t, n1) })
 	t.Run("tokens", func(t *testing.T) { tokensWorkOnce(t, f) })
 	t.Run("silent callers", func(t *testing.T) { idleConnsDoNotBlockNodes(t, n1, n2) })
 	t.Run("older folder", func(t *testing.T) { staleDataDirIsRejected(t, f, n3) })

@@ -36,7 +36,7 @@ func TestFrameSizeLimits(t *testing.T) {
 		_, err = r.conn.Stream(t.Context(), mCount, big)
 		require.Equal(t, errs.TooLarge, errs.CodeOf(err))
 	})
-	t.Run("the server refuses one request and goes on", func(t *testing.T) {
+	t.Run("the server rejects one request and continues", func(t *testing.T) {
 		r := startRig(t, ServerOptions{Limits: small}, Options{})
 		r.conn.maxOut = 1 << 30
 		_, err := r.conn.Call(t.Context(), mEcho, big)
@@ -44,7 +44,7 @@ func TestFrameSizeLimits(t *testing.T) {
 		_, err = r.conn.Call(t.Context(), mEcho, []byte("x"))
 		require.NoError(t, err)
 	})
-	t.Run("an answer over the caller's limit", func(t *testing.T) {
+	t.Run("a response over the caller's limit", func(t *testing.T) {
 		mux := NewMux()
 		mux.Unary(1, "big", func(_ context.Context, _, dst []byte) ([]byte, error) { return append(dst, big...), nil })
 		mux.Streaming(2, "big stream", func(_ context.Context, _ []byte, send func([]byte) error) error { return send(big) })

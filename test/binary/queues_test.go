@@ -30,9 +30,9 @@ func TestQueues(t *testing.T) {
 	q := &queues{cluster: c, t: t, mq: c.c.MQ()}
 	prepared := q.prepare()
 
-	t.Run("bindings are judged once", func(t *testing.T) { q.on(t).testRebinding() })
-	t.Run("late acks are refused", func(t *testing.T) { q.on(t).testLateAcks() })
-	t.Run("a full queue refuses", func(t *testing.T) { q.on(t).testFullQueue() })
+	t.Run("bindings are evaluated once", func(t *testing.T) { q.on(t).testRebinding() })
+	t.Run("late acks are rejected", func(t *testing.T) { q.on(t).testLateAcks() })
+	t.Run("a full queue rejects publishes", func(t *testing.T) { q.on(t).testFullQueue() })
 	t.Run("delays", func(t *testing.T) { q.on(t).testDelays() })
 	t.Run("members are asked", func(t *testing.T) { q.on(t).testAsk() })
 	t.Run("confirmed stays confirmed", func(t *testing.T) { q.on(t).testConfirmed() })

@@ -108,7 +108,7 @@ func TestCommandThatLeavesADaemon(t *testing.T) {
 	daemon.awaitRuns(1)
 }
 
-func TestHostsRunInParallelAndADeadOneDelaysNobody(t *testing.T) {
+func TestHostsRunInParallelAndADeadOneDelaysNoOthers(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
 	c.startAgent("web1")
@@ -199,7 +199,7 @@ func TestMaintenanceDrainsCommands(t *testing.T) {
 	a.requireServing()
 }
 
-func TestFullDiskRefusesCommands(t *testing.T) {
+func TestFullDiskRejectsCommands(t *testing.T) {
 	t.Parallel()
 	c := startLocalSwitch(t)
 	a, g := c.newAgent("web1"), c.newGate()

@@ -145,13 +145,13 @@ func (s *Door) poll(r *request, timeout time.Duration, respond func(final bool) 
 	defer cancel()
 
 	done, err := longpoll.Until(ctx, func(context.Context) (bool, longpoll.Wait, error) {
-		if responded, err := respond(false); responded || err != nil {
+		if responded, err := respond(false /* final */); responded || err != nil {
 			return true, nil, err
 		}
 		return false, longpoll.After(s.clock, pollInterval), nil
 	})
 	if !done {
-		_, err = respond(true)
+		_, err = respond(true /* final */)
 	}
 	return err
 }

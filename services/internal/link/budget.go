@@ -95,7 +95,7 @@ func (s *Share) Return(n int64) {
 	}
 }
 
-// Reservation is the memory that one connection has reserved from a Share. Up to unreservedBytes bytes are not counted,
+// Reservation is the memory that one connection has reserved from a Share. Up to unreservedBytes are not counted,
 // and larger amounts are rounded up to reservationStep, so small requests never touch the budget. The Reservation's
 // owner must synchronize access.
 type Reservation struct {

@@ -55,7 +55,7 @@ func applyTransition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	if c.next.Index > 0 {
 		trimResolved(tx)
-		tx.Emit(Topic, []byte(rule.Name), false)
+		tx.Emit(Topic, []byte(rule.Name), false /* deleted */)
 	}
 	return nil, nil
 }

@@ -48,7 +48,7 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if receiver.Owner.TakeOver(tx, p.Owner, "alert", name) {
 			receiver.Watched = p.Definition
 			tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
-			tx.Emit(Topic, []byte(name), false)
+			tx.Emit(Topic, []byte(name), false /* deleted */)
 		}
 		return nil, nil
 	case old == nil && count(tx, Rules, nil, nil) >= api.MaxRules:
@@ -82,7 +82,7 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	tx.Note(state.Note{Kind: "alert", Name: []byte(name), Action: state.SetAction(old != nil), Detail: p.Definition.On})
-	tx.Emit(Topic, []byte(name), false)
+	tx.Emit(Topic, []byte(name), false /* deleted */)
 	return nil, nil
 }
 
@@ -110,7 +110,7 @@ func applyAdopt(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	receiver.Owner, receiver.Watched = p.Owner, rule.Definition
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
-	tx.Emit(Topic, []byte(p.Rule), false)
+	tx.Emit(Topic, []byte(p.Rule), false /* deleted */)
 	return nil, nil
 }
 
@@ -137,7 +137,7 @@ func applyDeleteRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	deleteIfIdle(tx, rule.Receiver)
 
 	tx.Note(state.Note{Kind: "alert", Name: []byte(p.Name), Action: state.Deleted})
-	tx.Emit(Topic, []byte(p.Name), true)
+	tx.Emit(Topic, []byte(p.Name), true /* deleted */)
 	return nil, nil
 }
 

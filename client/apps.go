@@ -114,8 +114,9 @@ func (a Apps) Promote(ctx context.Context, app AppRef) (App, error) {
 	return value(Call(ctx, a.c, &api.PromoteApp, &app))
 }
 
-// Rollback returns to an earlier release. 0 means the last completed release during a rollout,
-// and otherwise the completed one before it.
+// Rollback returns to an earlier release. If release is 0, a running rollback keeps its target, any other
+// rollout returns to the last completed release, and an app without a rollout returns to the completed
+// release before the current one.
 func (a Apps) Rollback(ctx context.Context, app AppRef, release uint64) (App, error) {
 	return value(Call(ctx, a.c, &api.RollBackApp, &api.RollbackRequest{AppRef: app, Release: release}))
 }

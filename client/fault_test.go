@@ -371,7 +371,7 @@ func TestRejectedRetryReportsUnknownOutcome(t *testing.T) {
 			for _, n := range []*fakeNode{a, b} {
 				set(&n.before, func(m wire.Method) error {
 					if m == mWrite && attempts.Add(1) == 2 {
-						return errs.New(code, "refused at the door")
+						return errs.New(code, "rejected before execution")
 					}
 					return nil
 				})

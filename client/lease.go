@@ -61,7 +61,7 @@ func (l *Leases) List(ctx context.Context) (ids []uint64, err error) {
 // granted or ends meanwhile may or may not appear. It ends after the first error.
 func (l *Leases) All(ctx context.Context) iter.Seq2[uint64, error] {
 	return func(yield func(uint64, error) bool) {
-		for page, err := range l.pages(ctx, false) {
+		for page, err := range l.pages(ctx, false /* detail */) {
 			if err != nil {
 				yield(0, err)
 				return
@@ -79,7 +79,7 @@ func (l *Leases) All(ctx context.Context) iter.Seq2[uint64, error] {
 // Details is like All, but yields each lease's remaining time and what is attached to it.
 func (l *Leases) Details(ctx context.Context) iter.Seq2[LeaseDetail, error] {
 	return func(yield func(LeaseDetail, error) bool) {
-		for page, err := range l.pages(ctx, true) {
+		for page, err := range l.pages(ctx, true /* detail */) {
 			if err != nil {
 				yield(LeaseDetail{}, err)
 				return

@@ -59,7 +59,7 @@ func (n Naming) Register(ctx context.Context, r Registration) (*Registered, erro
 //
 // The list is shared and must not be modified. The watch stops after ten minutes without use.
 func (n Naming) Resolve(ctx context.Context, service string, f InstanceFilter) (*Instances, error) {
-	l, err := n.c.lookups.open(service, f, false)
+	l, err := n.c.lookups.open(service, f, false /* watch */)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (n Naming) Resolve(ctx context.Context, service string, f InstanceFilter) (
 
 // Watch watches the instances of a service. It shares the cache of Resolve.
 func (n Naming) Watch(service string, f InstanceFilter) (*InstanceWatch, error) {
-	l, err := n.c.lookups.open(service, f, true)
+	l, err := n.c.lookups.open(service, f, true /* watch */)
 	if err != nil {
 		return nil, err
 	}

@@ -183,13 +183,13 @@ func (l *lookup) run() {
 		err := l.watch()
 		switch {
 		case l.ctx.Err() != nil:
-			l.evict(true)
+			l.evict(true /* failed */)
 			l.update(nil, nil, errClosed)
 			return
 		case err == nil: // evicted as idle
 			return
 		case err != io.EOF && !errs.From(err).Retryable():
-			l.evict(true)
+			l.evict(true /* failed */)
 			l.update(nil, nil, err)
 			return
 		}
@@ -229,7 +229,7 @@ func (l *lookup) watch() error {
 			unsaved = l.owner.c.cfg.Naming.CacheDir != ""
 		case !timedOut:
 			return err
-		case l.evict(false):
+		case l.evict(false /* failed */):
 			return nil
 		}
 		if unsaved && time.Since(savedAt) >= cacheSaveInterval {

@@ -58,7 +58,8 @@ func (o *LocalOptions) setDefaults(c *Client) {
 	}
 }
 
-// newHolder returns a unique holder name of 128 random bits.
+// newHolder returns a name of 128 random bits, which identifies this process to the server as the holder
+// of a worker number or a block of IDs.
 func newHolder() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

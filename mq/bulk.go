@@ -144,7 +144,8 @@ func (s *Service) DropDead(ctx context.Context, req *api.DropDeadRequest) (*api.
 	return s.moveDead(ctx, &table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish, Drop: true}, req.IDs, 0)
 }
 
-// moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all that exist now.
+// moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all current
+// dead letters.
 func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs []string, pause time.Duration) (*api.Moved, error) {
 	ids, err := parseIDs(rawIDs, table.MaxPublish)
 	if err != nil {

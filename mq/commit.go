@@ -68,7 +68,7 @@ func (s *Service) commit(ctx context.Context, f *table.Finish) (*api.Published, 
 		return s.finish(ctx, f)
 	}
 
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}

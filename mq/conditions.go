@@ -27,7 +27,7 @@ func (s *Service) queueCondition(on, label string, add func(value uint64, c tabl
 	}
 
 	return alerts.Condition{On: on, Needs: needs, Measure: func(ctx context.Context, rule *alertsapi.Rule) (alerts.Reading, error) {
-		view, err := s.view(ctx, true)
+		view, err := s.view(ctx, true /* stale */)
 		if err != nil {
 			return alerts.Reading{}, err
 		}

@@ -41,7 +41,7 @@ func (s *Service) Finders() []console.Finder {
 }
 
 func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
 }
 
 func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 
 // findMessages searches the queued messages. Dead letters are searched with ListDead instead.
 func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Noti
 }
 
 func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.Notice) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil
 	}
@@ -186,7 +186,7 @@ func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.
 }
 
 func (s *Service) forEachNonEmptyGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return
 	}

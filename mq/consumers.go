@@ -112,7 +112,7 @@ func (s *Service) addRemoteConsumers(ctx context.Context, queue string, set cons
 }
 
 func (s *Service) addUnacknowledged(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}

@@ -231,7 +231,7 @@ func (s *Service) RenewListeningOf(queues []string) {
 	if direct { // waiting consumers may not have a receiver yet
 		s.receivers.changed.notify()
 	}
-	s.subscribeGroupRequests(false)
+	s.subscribeGroupRequests(false /* resubscribe */)
 }
 
 // IsStored reports whether the messages of a topic are stored in the replicated state.

@@ -51,7 +51,7 @@ func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
 // leadOnce proposes at most one command, and reports whether more work may be ready. next is the time
 // until the next known deadline, or 0 if there is none.
 func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return false, 0
 	}

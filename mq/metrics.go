@@ -62,7 +62,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	if !c.service.replica.IsLeader() {
 		return
 	}
-	view, err := c.service.view(context.Background(), true)
+	view, err := c.service.view(context.Background(), true /* stale */)
 	if err != nil {
 		return // the node is starting or stopping
 	}

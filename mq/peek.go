@@ -54,7 +54,7 @@ func findGroup(view *state.View, queue, group string) (table.Group, error) {
 // CountWaiting returns the number of a group's messages that are ready for delivery, from a stale read.
 // It returns 0 if the group does not exist.
 func (s *Service) CountWaiting(queue, group string) uint64 {
-	view, err := s.view(s.stopCtx, true)
+	view, err := s.view(s.stopCtx, true /* stale */)
 	if err != nil {
 		return 0
 	}

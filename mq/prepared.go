@@ -14,7 +14,7 @@ import (
 
 // ListPrepared lists the prepared messages of a topic.
 func (s *Service) ListPrepared(ctx context.Context, req *api.PreparedRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (w *preparedWatch) Next(ctx context.Context) (*api.MessageList, error) {
 		if w.upToDate {
 			return nil, w.awaitEvent, nil
 		}
-		view, err := w.s.view(ctx, true)
+		view, err := w.s.view(ctx, true /* stale */)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -81,7 +81,7 @@ func (s *Service) SampleRates() {
 			return
 		}
 
-		view, err := s.view(s.stopCtx, true)
+		view, err := s.view(s.stopCtx, true /* stale */)
 		if err != nil {
 			return // the node is starting or stopping
 		}
@@ -107,7 +107,7 @@ func (s *Service) SampleRates() {
 
 // GetRates returns the recent message rates of a consumer group.
 func (s *Service) GetRates(ctx context.Context, req *api.GetRatesRequest) (*api.Rates, error) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

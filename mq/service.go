@@ -88,7 +88,8 @@ type Service struct {
 	leadership    notifier
 }
 
-// New creates the service and registers its leader loops. It must be called before the replica starts.
+// New creates the service and registers its leader loops. It must be called before the replica starts, so
+// that the loops are registered when this node first becomes leader.
 func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)

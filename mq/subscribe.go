@@ -74,7 +74,7 @@ func (sub *subscription) freeCapacity(ctx context.Context) (int, longpoll.Wait, 
 // hasReady reports whether this node's state has deliverable messages. The check avoids a write for each
 // poll of an empty queue.
 func (sub *subscription) hasReady(ctx context.Context) bool {
-	view, err := sub.s.view(ctx, true)
+	view, err := sub.s.view(ctx, true /* stale */)
 	if err != nil {
 		return false // the blocking Take reports the error
 	}
@@ -120,7 +120,7 @@ func (sub *subscription) forgetSettled(ctx context.Context) error {
 		return err
 	}
 
-	view, err := sub.s.view(ctx, true)
+	view, err := sub.s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}

@@ -105,9 +105,9 @@ type waiter struct {
 
 // delivery is the result of a waiter, which gets at most one.
 type delivery struct {
-	taken *table.Taken
-	slots []table.Delivery
-	err   error
+	taken    *table.Taken
+	messages []table.Delivery
+	err      error
 }
 
 // claim ends the wait, and reports whether this call was the first to do so. The pool and Take race for
@@ -283,7 +283,7 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn tim
 
 // checkReady reports whether a group may have deliverable messages, and when to check again.
 func (p *pool) checkReady(group uint64) (ready bool, recheckIn time.Duration, err error) {
-	view, err := p.s.view(p.s.stopCtx, true)
+	view, err := p.s.view(p.s.stopCtx, true /* stale */)
 	if err != nil {
 		return false, 0, err
 	}
@@ -321,21 +321,21 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 		return false, err
 	}
 
-	slots := taken.Slots
+	messages := taken.Slots
 	for i, w := range waiting {
 		n := 0
-		for n < len(slots) && slots[n].Worker == uint64(i) {
+		for n < len(messages) && messages[n].Worker == uint64(i) {
 			n++
 		}
-		assigned := slots[:n]
-		slots = slots[n:]
+		assigned := messages[:n]
+		messages = messages[n:]
 		if n == 0 && !taken.Paused {
 			continue
 		}
 		if taken.Paused && !w.deadline.IsZero() {
 			continue // keep waiting for the group to be resumed
 		}
-		d := delivery{taken: &taken, slots: assigned}
+		d := delivery{taken: &taken, messages: assigned}
 		if w.claim() {
 			w.result <- d
 		} else {
@@ -367,17 +367,17 @@ func (p *pool) wait(ready <-chan struct{}, timeout time.Duration) {
 
 // returnMessages requeues the messages of a consumer that has disconnected, without counting the delivery.
 func (s *Service) returnMessages(queue string, d delivery) {
-	if d.err != nil || len(d.slots) == 0 {
+	if d.err != nil || len(d.messages) == 0 {
 		return
 	}
 	settle := table.Settle{Action: table.Return}
-	for _, slot := range d.slots {
-		settle.Receipts = append(settle.Receipts, table.Receipt{Group: d.taken.Group, Priority: slot.Priority, ID: slot.ID, Token: d.taken.Token})
+	for _, item := range d.messages {
+		settle.Receipts = append(settle.Receipts, table.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 	}
 	ctx, cancel := context.WithTimeout(s.stopCtx, 10*time.Second)
 	defer cancel()
 	if _, _, err := replica.SubmitFor[table.Settled](replica.AsNode(ctx, "mq"), s.replica, table.KindSettle, &settle); err != nil {
-		s.log.Warn("mq: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.slots), "error", err)
+		s.log.Warn("mq: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.messages), "error", err)
 	}
 }
 
@@ -393,33 +393,33 @@ func (s *Service) deliver(ctx context.Context, queue string, d *delivery) (*api.
 
 // readDelivery reads the messages of a delivery. A stale read suffices, because this node has applied the take.
 func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, error) {
-	resp := &api.Taken{Messages: make([]api.Message, 0, len(d.slots)), Paused: d.taken.Paused}
-	if len(d.slots) == 0 {
+	resp := &api.Taken{Messages: make([]api.Message, 0, len(d.messages)), Paused: d.taken.Paused}
+	if len(d.messages) == 0 {
 		return resp, nil
 	}
 
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
 	reserved := false
-	err = table.ScanTaken(view, d.taken.Group, d.slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+	err = table.ScanTaken(view, d.taken.Group, d.messages, func(item table.Delivery, entry *table.Entry, stored []byte) error {
 		// Reserve an estimate for the whole response in one step, so that the request can wait for the memory.
-		if len(stored)*len(d.slots) > memory.Small && !reserved {
-			if err := memory.Reserve(ctx, min(len(stored)*len(d.slots), max(len(stored), maxTakeBytes))); err != nil {
+		if len(stored)*len(d.messages) > memory.Small && !reserved {
+			if err := memory.Reserve(ctx, min(len(stored)*len(d.messages), max(len(stored), maxTakeBytes))); err != nil {
 				return err
 			}
 			reserved = true
 		}
 
-		message, err := toAPIMessage(slot.ID, entry, stored)
+		message, err := toAPIMessage(item.ID, entry, stored)
 		if err != nil {
 			return err
 		}
-		message.Attempt, message.Priority, message.AckWait = slot.Attempt, int(slot.Priority), operation.Duration(duration(slot.HeldFor))
-		message.Receipt = formatReceipt(table.Receipt{Group: d.taken.Group, Priority: slot.Priority, ID: slot.ID, Token: d.taken.Token})
+		message.Attempt, message.Priority, message.AckWait = item.Attempt, int(item.Priority), operation.Duration(duration(item.HeldFor))
+		message.Receipt = formatReceipt(table.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 		if entry.Order != 0 {
 			message.Order = strconv.FormatUint(entry.Order, 36)
 		}

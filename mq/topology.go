@@ -55,7 +55,7 @@ func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.To
 
 // linearizableTopology returns the topology from a linearizable read.
 func (s *Service) linearizableTopology(ctx context.Context) (*table.Topology, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -385,7 +385,7 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -122,7 +122,7 @@ func (s *Service) toAPIWebhook(queue, group string, w *table.Webhook) *api.Webho
 
 // ListWebhooks returns the webhooks of a queue, or of all queues.
 func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ type senderSet struct {
 // reconcileSenders starts, replaces or stops the senders of the given groups to match the stored
 // webhooks. If set is not in sync, it does so for all groups.
 func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups []groupKey) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		set.inSync = false
 		return

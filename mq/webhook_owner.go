@@ -33,7 +33,7 @@ func (w *sender) awaitOwner() bool {
 
 // blockedNotices reports the webhooks that their owners may no longer run.
 func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil
 	}

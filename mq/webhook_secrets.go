@@ -96,7 +96,7 @@ func changedDestination(url string, headers map[string]string, stored *table.Web
 }
 
 func (s *Service) readWebhook(ctx context.Context, id groupKey) (table.Webhook, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return table.Webhook{}, err
 	}

@@ -40,7 +40,7 @@ func (s *Service) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.
 		return nil, nil
 	}
 
-	// Notices start in order, so all that precede the newest busy one have started.
+	// Notices start in order, so all notices that precede the newest busy one have started.
 	var newest uint64
 	for number := range busy {
 		newest = max(newest, number)
@@ -106,7 +106,7 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 		}
 	}
 	if n.Run > 0 {
-		notice.Run = formatRunID(table.RunKey{Job: n.Job, Run: n.Run}, false)
+		notice.Run = formatRunID(table.RunKey{Job: n.Job, Run: n.Run}, false /* isPart */)
 	}
 	if n.Due > 0 {
 		notice.Due = timeOf(n.Due).In(zone)

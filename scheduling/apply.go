@@ -30,7 +30,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 	if len(req.Jobs) > api.MaxApply {
 		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches", len(req.Jobs), api.MaxApply).With(errs.Detail{Field: "jobs"})
 	}
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}

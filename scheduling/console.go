@@ -45,7 +45,7 @@ func (s *Service) Subjects() []console.Subject {
 // Finders lets the console search jobs by name and description.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "jobs", Find: func(ctx context.Context, q *console.Query) error {
-		view, err := s.view(ctx, true)
+		view, err := s.view(ctx, true /* stale */)
 		if err != nil {
 			return err
 		}

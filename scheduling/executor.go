@@ -19,8 +19,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// executor is this node's registration as a holder, for the lifetime of one lease. It executes the runs
-// that the leader assigns to the node: HTTP requests, messages and commands.
+// executor is this node's registration as a holder (a process that executes runs), for the lifetime of one
+// lease. It executes the runs that the leader assigns to the node: HTTP requests, messages and commands.
 type executor struct {
 	*Service
 	id       uint64
@@ -340,7 +340,7 @@ func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 		stop()
 		for i, status := range statuses {
 			if status == table.Stale {
-				ex.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRunID(ends[i].Key, false))
+				ex.log.Warn("jobs: a run was reassigned before this node finished it", "run", formatRunID(ends[i].Key, false /* isPart */))
 			}
 		}
 		if err == nil {
@@ -348,7 +348,7 @@ func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 		}
 
 		if ex.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
-			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRunID(ends[0].Key, false), "error", err)
+			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRunID(ends[0].Key, false /* isPart */), "error", err)
 		}
 		sleep.On(ex.ctx, ex.clock, retryDelay)
 	}
@@ -360,7 +360,7 @@ func (s *Service) appendLog(k table.RunKey, attempt uint64, text string) {
 		return
 	}
 	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts StorageFull
-		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRunID(k, false), "error", err)
+		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRunID(k, false /* isPart */), "error", err)
 	}
 }
 

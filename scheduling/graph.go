@@ -162,7 +162,7 @@ func (s *Service) cachedOverview(ctx context.Context, req *api.Choice, maxAge ti
 }
 
 func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func jobStateToAPI(v *state.View, job uint32, head *table.Head, plan *table.Plan
 		out.Next, out.Moved = timeOf(plan.Next), plan.Moved
 	}
 	if plan.LastRun > 0 {
-		out.LastRun, out.LastOutcome = formatRunID(table.RunKey{Job: job, Run: plan.LastRun}, false), stateNames[plan.LastOutcome]
+		out.LastRun, out.LastOutcome = formatRunID(table.RunKey{Job: job, Run: plan.LastRun}, false /* isPart */), stateNames[plan.LastOutcome]
 		out.LastEnded = timeOf(plan.LastEnded)
 	}
 	for _, n := range head.Rules.After {
@@ -260,7 +260,7 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 
 // ListVersions returns a page of a job's versions, newest first, each with its diff from the previous version.
 func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*api.VersionList, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -347,7 +347,7 @@ func (s *Service) authorizeSecretRollback(ctx context.Context, area, job string,
 
 // Pause pauses or resumes jobs.
 func (s *Service) Pause(ctx context.Context, req *api.PauseRequest) (*api.Paused, error) {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ type storedSpec struct {
 
 func hasTemplates(definition []byte) bool { return bytes.Contains(definition, []byte("{{")) }
 
+// isLegacy reports whether a stored definition has templates but lacks the Escaped mark.
 func isLegacy(definition []byte) bool {
 	var stored struct {
 		Escaped bool `json:"escaped"`

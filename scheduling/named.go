@@ -13,7 +13,7 @@ import (
 
 // listNamed calls add for each calendar, limit or alarm in table t, with a linearizable read.
 func listNamed[T any, P record.Pointer[T]](ctx context.Context, s *Service, t state.TableID, add func(row *T)) error {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}

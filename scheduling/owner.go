@@ -65,7 +65,7 @@ func (s *Service) blockedNotices(ctx context.Context) []console.Notice {
 }
 
 func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, err error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -208,8 +208,10 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	if t.usesRaw && clusterVersion < 2 {
 		return 0, state.ErrVersionTooOld("the template function raw", 2, clusterVersion)
 	}
+
+	sampleDue := time.Unix(0, 0).UTC()
 	sample := assignment{definition: &definition{spec: spec, texts: t}, lenient: mayLackParams | mayLackLabels, vars: templateVars{
-		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: time.Unix(0, 0).UTC(), Shards: 1, Params: map[string]string{}, Labels: labels{},
+		Job: "job", Area: "area", Run: "1-1", Attempt: 1, Due: sampleDue, Shards: 1, Params: map[string]string{}, Labels: labels{},
 	}}
 
 	key := smallBudget()
@@ -241,7 +243,7 @@ type definition struct {
 	texts  *texts
 	bytes  int // estimated memory
 	zone   *time.Location
-	legacy bool // see isLegacy
+	legacy bool // saved by a release that did not escape template values; see legacy.go
 	// invalid is the compile error of a job that was stored under other limits. Its runs fail with this error.
 	invalid error
 }
@@ -285,7 +287,7 @@ func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) 
 		return nil, err
 	}
 	if !ok {
-		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRunID(k, false))
+		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRunID(k, false /* isPart */))
 	}
 
 	// A version that is no longer stored has no owner, so it must not run from the cache.

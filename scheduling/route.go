@@ -9,7 +9,8 @@ import (
 	"nekoq/services/state"
 )
 
-// The routing modes, which select the holder of a run. The values are stored, and index routeNames.
+// The routing modes, which select the holder of a run: the node or worker that executes it. The values are
+// stored, and index routeNames.
 const (
 	routeAny uint8 = iota
 	routeRoundRobin

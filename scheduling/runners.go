@@ -37,7 +37,8 @@ func (r *runnerPool) start(run func()) {
 	}
 }
 
-// wait blocks until all runs have finished. start must not be called afterwards.
+// wait blocks until all runs have finished. start must not be called afterwards, since nothing would wait
+// for that run.
 func (r *runnerPool) wait() { r.wg.Wait() }
 
 func (r *runnerPool) addLocked(n int) {

@@ -90,7 +90,7 @@ func setResult(out *api.Run, r *table.Result) {
 // entryToAPI converts a history entry for a response.
 func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
 	out := api.Run{
-		ID: formatRunID(table.RunKey{Job: job, Run: e.Run}, false), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
+		ID: formatRunID(table.RunKey{Job: job, Run: e.Run}, false /* isPart */), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
 		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: durationOf(e.Late), Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
 		Params: decodeParams(e.Params), Shards: int(e.Shards),
 	}
@@ -166,7 +166,7 @@ func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, e
 		p := &parts[i]
 		partKey := table.RunKey{Job: k.Job, Run: k.Run, Part: uint16(i)}
 		partRun := api.Run{
-			ID: formatRunID(partKey, true), Area: head.Area, Job: head.Name, Cause: closed.Cause, Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
+			ID: formatRunID(partKey, true /* isPart */), Area: head.Area, Job: head.Name, Cause: closed.Cause, Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
 			Worker: p.Worker, Shard: i, Shards: len(parts),
 		}
 		setResult(&partRun, &p.Result)
@@ -185,7 +185,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 		return err
 	}
 
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run,
 	if err != nil {
 		return nil, err
 	}
-	return s.GetRun(ctx, &api.RunRequest{Run: formatRunID(table.RunKey{Job: started.Job, Run: started.First}, false), Stale: true})
+	return s.GetRun(ctx, &api.RunRequest{Run: formatRunID(table.RunKey{Job: started.Job, Run: started.First}, false /* isPart */), Stale: true})
 }
 
 // startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
@@ -311,7 +311,7 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 	}
 	started, _, err := replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, &start)
 	for i := range started.Count {
-		resp.Runs = append(resp.Runs, formatRunID(table.RunKey{Job: started.Job, Run: started.First + i}, false))
+		resp.Runs = append(resp.Runs, formatRunID(table.RunKey{Job: started.Job, Run: started.First + i}, false /* isPart */))
 	}
 	return resp, err
 }
@@ -360,7 +360,7 @@ func (s *Service) authorizeComplete(ctx context.Context, id string, k table.RunK
 	if auth.AllowsAll(s.auth) {
 		return nil
 	}
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -498,7 +498,7 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 		}
 
 		if operation.IsPageFull(&req.Page, page.Runs) {
-			page.GoOnAt([]byte(formatRunID(last, true)))
+			page.GoOnAt([]byte(formatRunID(last, true /* isPart */)))
 			return false
 		}
 		page.Runs, last = append(page.Runs, out), k
@@ -524,7 +524,7 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// scheduler is the state of the leader's loop, which starts due jobs, dispatches waiting runs and enforces timeouts.
+// scheduler is the state of the leader's loop, which starts due jobs, dispatches waiting runs and enforces
+// timeouts. A holder is a node or worker that executes runs.
 type scheduler struct {
 	*Service
 	agenda            *agenda

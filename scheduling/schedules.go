@@ -171,7 +171,7 @@ func readCalendars(r state.Reader, field string, names []string) (days []schedul
 
 // Preview returns the next due times of a schedule or a stored job, and a description in words.
 func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Preview, error) {
-	view, err := s.view(ctx, true)
+	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

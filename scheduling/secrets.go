@@ -246,7 +246,7 @@ func alarmPurpose(name string) string { return "alarm/" + name }
 
 // encryptAlarm encrypts an alarm's signing secret, and replaces placeholders with the stored secrets.
 func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
-	view, err := s.view(ctx, false)
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}

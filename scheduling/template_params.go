@@ -88,11 +88,11 @@ type lookupGuard struct {
 
 func (c *compiler) guardLookups(root *parse.ListNode) {
 	g := lookupGuard{compiler: c, tested: map[string]bool{}}
-	g.rewriteList(root, true)
+	g.rewriteList(root, true /* dotIsRun */)
 
 	// A value that is assigned to a variable is optional if the variable is tested.
 	for _, pipe := range slices.Backward(g.declared) {
-		g.rewritePipe(pipe, g.tested[pipe.Decl[0].Ident[0]], true)
+		g.rewritePipe(pipe, g.tested[pipe.Decl[0].Ident[0]], true /* dotIsRun */)
 	}
 }
 
@@ -107,20 +107,20 @@ func (g *lookupGuard) rewriteList(list *parse.ListNode, dotIsRun bool) {
 			if len(n.Pipe.Decl) > 0 {
 				g.declared = append(g.declared, n.Pipe)
 			} else {
-				g.rewritePipe(n.Pipe, false, dotIsRun)
+				g.rewritePipe(n.Pipe, false /* optional */, dotIsRun)
 			}
 		case *parse.IfNode:
 			g.rewriteBranch(&n.BranchNode, dotIsRun, dotIsRun)
 		case *parse.WithNode:
-			g.rewriteBranch(&n.BranchNode, dotIsRun, false)
+			g.rewriteBranch(&n.BranchNode, dotIsRun, false /* dotIsRunInside */)
 		case *parse.RangeNode:
-			g.rewriteBranch(&n.BranchNode, dotIsRun, false)
+			g.rewriteBranch(&n.BranchNode, dotIsRun, false /* dotIsRunInside */)
 		}
 	}
 }
 
 func (g *lookupGuard) rewriteBranch(n *parse.BranchNode, dotIsRun, dotIsRunInside bool) {
-	g.rewritePipe(n.Pipe, true, dotIsRun)
+	g.rewritePipe(n.Pipe, true /* optional */, dotIsRun)
 	g.rewriteList(n.List, dotIsRunInside)
 	g.rewriteList(n.ElseList, dotIsRun)
 }

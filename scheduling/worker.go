@@ -53,7 +53,8 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	return &api.Registered{Worker: api.FormatWorker(joined.Holder, area), Lease: operation.Duration(lease), TraceContext: s.storesTraces(ctx)}, nil
 }
 
-// findWorker resolves a worker ID to its holder ID. The area in the worker ID must match the registration.
+// findWorker resolves a worker ID to its holder ID, the key of its registration in table.Holders. The area
+// in the worker ID must match the registration.
 func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 	number, area := api.SplitWorker(id)
 	worker, err := strconv.ParseUint(number, 10, 63)
@@ -176,7 +177,7 @@ func (s *Service) awaitRuns(ctx context.Context, id uint64, req *api.PollRequest
 
 	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {
 		out := &workerResponse{Polled: resp, traced: req.TraceContext}
-		if err := s.reconcileWorker(id, req.Worker, running, true, out); err != nil {
+		if err := s.reconcileWorker(id, req.Worker, running, true /* complete */, out); err != nil {
 			return nil, nil, err
 		}
 		if err := s.failUndeliverable(ctx, out); err != nil {
@@ -311,7 +312,7 @@ func (s *Service) isNewProgress(ctx context.Context, k table.RunKey, token uint6
 // worker must start or cancel. running maps the run IDs that the worker reported to their tokens;
 // complete means that it executes no others.
 func (s *Service) reconcileWorker(id uint64, workerID string, running map[string]uint64, complete bool, resp *workerResponse) error {
-	view, err := s.view(context.Background(), true)
+	view, err := s.view(context.Background(), true /* stale */)
 	if err != nil {
 		return err
 	}
@@ -380,7 +381,7 @@ func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
 			}
 		} else if ws.resync {
 			ws.resync = false
-			if err := ws.s.reconcileWorker(ws.id, ws.workerID, nil, false, resp); err != nil {
+			if err := ws.s.reconcileWorker(ws.id, ws.workerID, nil, false /* complete */, resp); err != nil {
 				return nil, err
 			}
 		} else {

@@ -365,9 +365,9 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 
 	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
 	// nothing cannot send the calls that make changes.
-	r.set(r.publish, true, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
-	r.set(r.publish, true, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
-	r.set(r.publish, true, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
+	r.set(r.publish, true /* allowed */, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
+	r.set(r.publish, true /* allowed */, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
+	r.set(r.publish, true /* allowed */, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
 	r.set(r.publish, a.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
 		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
 	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
@@ -375,7 +375,7 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
 	// because a client could write anywhere by sending a request to itself.
 	if r.receivesRequests {
-		r.set(r.publish, true, "_INBOX.>", userInboxes+">")
+		r.set(r.publish, true /* allowed */, "_INBOX.>", userInboxes+">")
 	}
 	return &grant{user: p.Name, publish: r.publish, subscribe: r.subscribe, wide: r.defaultAllow && !r.hasUnreadableQueue}
 }
@@ -463,7 +463,7 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
 	topology.AscendGroups(func(g table.NamedGroup) bool {
 		if !bound[g.Queue] && !mayConsume[g.Queue] {
-			r.set(r.publish, false, subjectsToPull("*", g.ConsumerName(""))...)
+			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
 		}
 		return true
 	})
@@ -484,14 +484,14 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 	write := r.may(auth.Write, "topic", name)
 	r.set(r.publish, write, subjects...)
 	if !write { // the MQTT stream is relayed into topics too
-		r.set(r.publish, false, mqttSubjects...)
+		r.set(r.publish, false /* allowed */, mqttSubjects...)
 	}
 
 	read := r.may(auth.Read, "topic", name)
 	r.receivesRequests = r.receivesRequests || read
 	r.set(r.subscribe, read, subjects...)
 	if !read {
-		r.set(r.subscribe, false, mqttSubjects...)
+		r.set(r.subscribe, false /* allowed */, mqttSubjects...)
 	}
 
 	// An event log is a stream with the name of its topic, outside the domain mq.

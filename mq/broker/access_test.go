@@ -116,7 +116,7 @@ func TestRepliesCannotBypassDenyRules(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, ann.FlushTimeout(wait.Timeout))
 
-	// Dan directs a response into the topic that he may not write, and then publishes there himself.
+	// Dan directs a response into a topic without write permission, and then publishes there directly.
 	violations := make(chan error, 10)
 	dan := n.connect(nats.UserInfo("dan", ""), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { violations <- err }))
 	require.NoError(t, dan.PublishRequest("open.self", "secret.forged", nil))

@@ -232,7 +232,7 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	}
 
 	var fatal error
-	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false, false, false)
+	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
 	srv.Start()
 	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.NoReconnect())
 	if err = errors.Join(fatal, err); err != nil {

@@ -92,7 +92,7 @@ func (b *bridge) subscribe() error {
 
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newBatcher(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false) }, b.broker.notifyBridgeDown); err != nil {
+		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false /* wait */) }, b.broker.notifyBridgeDown); err != nil {
 			return err
 		}
 

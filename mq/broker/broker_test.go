@@ -120,7 +120,7 @@ func TestCoreNATSAndNativeStreams(t *testing.T) {
 func TestNodesOfAClusterShareSubjectsAndStreams(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
-	wait.For(t, "all doors are connected", func() bool {
+	wait.For(t, "all brokers are connected", func() bool {
 		for _, n := range nodes {
 			if n.nats().Routes == 0 {
 				return false
@@ -151,7 +151,7 @@ func TestNodesOfAClusterShareSubjectsAndStreams(t *testing.T) {
 
 	// A node that was removed serves no clients, and does not count for the majority of the streams.
 	call(nodes[0], &peerapi.RemoveMember, &peerapi.RemoveRequest{ID: "n3"})
-	wait.For(t, "the door of n3 closes", func() bool { return nodes[2].app.NATSAddr() == nil })
+	wait.For(t, "the NATS listener of n3 closes", func() bool { return nodes[2].app.NATSAddr() == nil })
 	wait.For(t, "the streams are kept by two", func() bool {
 		return server.Find[*broker.Door](nodes[0].app).Peers()+server.Find[*broker.Door](nodes[1].app).Peers() == 2
 	})

@@ -74,7 +74,7 @@ func (w *filteredWebSocket) Read(p []byte) (int, error) {
 	return w.out.Read(p)
 }
 
-// readPayload reads through the filter, unless the first byte is that of MQTT's CONNECT.
+// readPayload reads through the filter, unless the first byte starts an MQTT CONNECT packet.
 func (w *filteredWebSocket) readPayload(p []byte) (int, error) {
 	const mqttConnect = 0x10
 

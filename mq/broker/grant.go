@@ -45,8 +45,8 @@ func (g *grant) permissions(mqtt bool) *server.Permissions {
 	return &server.Permissions{Publish: g.publish, Subscribe: &subscribe}
 }
 
-// extends reports whether g can replace prev and allows all that prev did, so that the client can keep
-// its subscriptions and pulls.
+// extends reports whether g can replace prev and allows every operation that prev allowed, so that the
+// client can keep its subscriptions and pulls.
 func (g *grant) extends(prev *grant) bool {
 	return g.canReplace(prev) && len(lostSubjects(prev.publish, g.publish))+len(lostSubjects(prev.subscribe, g.subscribe)) == 0
 }

@@ -26,7 +26,7 @@ func (b *bridge) listen(subject string) (err error) {
 		return b.leaf.subscribe(subject, bridgeGroup)
 	}
 	b.subjects[subject], err = b.conn.QueueSubscribe(subject, bridgeGroup, func(m *nats.Msg) {
-		b.receive(m, headerBytesOf(m), true)
+		b.receive(m, headerBytesOf(m), true /* wait */)
 	})
 	return err
 }

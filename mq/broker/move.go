@@ -69,7 +69,7 @@ func (d *Door) openStandalone() (*server.Server, *nats.Conn, error) {
 	}
 
 	var fatal error
-	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) { fatal = err }}, false, false, false)
+	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
 	srv.Start()
 
 	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.NoReconnect())

@@ -50,7 +50,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 		default:
 			d.fail(err)
 		}
-	}}, false, false, false)
+	}}, false /* debug */, false /* trace */, false /* sysTrace */)
 	d.routes.server.Store(srv)
 	srv.Start()
 	ready := false
@@ -83,7 +83,7 @@ func (d *Door) startServer(routes []*url.URL) error {
 	d.server, d.bridge = srv, b
 	d.mu.Unlock()
 	b.catchUp()
-	d.deps.Service.RenewListening(true)
+	d.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
 }
 
@@ -135,7 +135,7 @@ func (d *Door) superviseBridge() {
 		}
 		old.close()
 		b.catchUp()
-		d.deps.Service.RenewListening(true)
+		d.deps.Service.RenewListening(true /* resubscribe */)
 	}
 }
 

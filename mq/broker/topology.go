@@ -41,7 +41,7 @@ func (d *Door) syncAll() {
 	d.reauthorizeAll()
 	if b := d.currentBridge(); b != nil {
 		b.syncAllTopics()
-		d.deps.Service.RenewListening(false)
+		d.deps.Service.RenewListening(false /* resubscribe */)
 	}
 }
 
@@ -233,7 +233,7 @@ func (b *bridge) serveFollow(m *nats.Msg) {
 	if topic, _ := b.streams.Topology().GetTopic(r.Topic); topic.Revision < r.Revision {
 		ctx, cancel := context.WithTimeout(b.ctx, followTimeout)
 		defer cancel()
-		if view, _, err := b.streams.View(ctx, replica.ConsistencyOf(false)); err == nil {
+		if view, _, err := b.streams.View(ctx, replica.ConsistencyOf(false /* stale */)); err == nil {
 			view.Release()
 		}
 	}

@@ -99,7 +99,7 @@ func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
 func TestASubjectMovesBetweenStreams(t *testing.T) {
 	t.Parallel()
 	n, ctx := startNode(t, server.Deps{}, nil), t.Context()
-	js, door := n.queues(), server.Find[*broker.Door](n.app)
+	js, brk := n.queues(), server.Find[*broker.Door](n.app)
 	set := func(name string, subjects ...string) {
 		_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: subjects})
 		require.NoError(t, err)
@@ -107,14 +107,14 @@ func TestASubjectMovesBetweenStreams(t *testing.T) {
 
 	set("A", "shop.eu", "shop.us")
 	set("A", "shop.eu")
-	require.False(t, door.HasBuffer("shop.us"))
+	require.False(t, brk.HasBuffer("shop.us"))
 	set("B", "shop.us")
 	require.Equal(t, "A", n.publish(js, &nats.Msg{Subject: "shop.eu"}).Stream)
 	require.Equal(t, "B", n.publish(js, &nats.Msg{Subject: "shop.us"}).Stream)
 
 	call(n, &api.DeleteTopic, &api.DeleteTopicRequest{Topic: "A"})
-	wait.For(t, "the subscription ends", func() bool { return !door.HasBuffer("shop.eu") })
-	require.True(t, door.HasBuffer("shop.us"))
+	wait.For(t, "the subscription ends", func() bool { return !brk.HasBuffer("shop.eu") })
+	require.True(t, brk.HasBuffer("shop.us"))
 }
 
 // A worker of a queue may pull through every topic that the queue is bound to, without access to the topic.
@@ -148,7 +148,7 @@ func TestATopicReceivesMessagesOnceItIsCreated(t *testing.T) {
 func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
-	door := server.Find[*broker.Door](nodes[0].app)
+	brk := server.Find[*broker.Door](nodes[0].app)
 	wait.For(t, "a topic is created", func() bool {
 		_, err := client.Call(t.Context(), nodes[0].client, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
 		return err == nil
@@ -157,7 +157,7 @@ func TestAFollowerLearnsOfTheLeadersSubscriptions(t *testing.T) {
 
 	for _, n := range nodes[1:] {
 		id := n.nats().Node
-		wait.For(t, "the node responds", func() bool { return door.AskToFollow(id, "orders", revision) == nil })
+		wait.For(t, "the node responds", func() bool { return brk.AskToFollow(id, "orders", revision) == nil })
 		require.True(t, server.Find[*broker.Door](n.app).Follows("orders"))
 	}
 }

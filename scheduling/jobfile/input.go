@@ -33,7 +33,7 @@ func Read(paths []string, stdin io.Reader) (*Input, error) {
 		} else if info, statErr := os.Stat(path); statErr == nil && info.IsDir() {
 			err = in.readDirectory(path)
 		} else {
-			_, err = in.readFile(path, false)
+			_, err = in.readFile(path, false /* skipUnrelated */)
 		}
 		if err != nil {
 			return nil, err

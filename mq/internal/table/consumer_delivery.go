@@ -120,9 +120,9 @@ func (k *Consumer) expireBeforeTake(tx *state.Tx, now uint64) (done bool) {
 // consumerTake is the additional state of a take from a group that has a Consumer.
 type consumerTake struct {
 	*Consumer
-	pos    Position
-	moved  bool
-	resume []byte // key in Held at which the search for a redelivery resumes; nil for the start
+	pos        Position
+	posChanged bool
+	resume     []byte // key in Held at which the search for a redelivery resumes; nil for the start
 }
 
 func beginConsumerTake(tx *state.Tx, g *Group) *consumerTake {
@@ -182,13 +182,13 @@ func (t *takeOp) recordDelivery(at slot, hold *Hold) {
 		hold.FirstDelivery = hold.Delivery
 	}
 	if !at.ID.less(c.pos.Next) {
-		c.pos.Next, c.moved = at.ID.Next(), true
+		c.pos.Next, c.posChanged = at.ID.Next(), true
 	}
 }
 
 // storePosition writes the position at the end of a take, if it has moved. c may be nil.
 func (c *consumerTake) storePosition(tx *state.Tx, group uint64) {
-	if c != nil && c.moved {
+	if c != nil && c.posChanged {
 		tx.Put(Positions, groupPrefix(group), record.Encode(&c.pos))
 	}
 }

@@ -44,7 +44,7 @@ func (d *DeadLetter) load(r state.Reader, id ID) (err error) {
 // release drops the dead letter's reference to its body, if it has one.
 func (d *DeadLetter) release(tx *state.Tx, id ID) {
 	if d.Body != 0 {
-		releaseBody(tx, d.Body, id, false)
+		releaseBody(tx, d.Body, id, false /* topicRef */)
 	}
 }
 

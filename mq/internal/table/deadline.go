@@ -34,7 +34,7 @@ func instantOf(r state.Reader) instant {
 func wallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }
 
 // atLeast returns i with the wall clock advanced to at least wall. Readers need this because a view's
-// time is that of the last command.
+// clock stops at the time of the last command.
 func (i instant) atLeast(wall uint64) instant { return instant{i.lease, max(i.wall, wall)} }
 
 // remaining returns the time from now to a deadline, 0 if that has passed.

@@ -49,8 +49,8 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 	return at, ok
 }
 
-// FireTimers is the payload of KindCome, which fires the timers that are due at Now, the leader's time in Unix
-// milliseconds.
+// FireTimers is the payload of KindFireTimers, which fires the timers that are due at Now, the leader's
+// time in Unix milliseconds.
 type FireTimers struct{ Now uint64 }
 
 // Fields defines the stored encoding.
@@ -99,7 +99,7 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&moved), nil
 }
 
-// dueRunner fires the due timers of one KindCome command.
+// dueRunner fires the due timers of one KindFireTimers command.
 type dueRunner struct {
 	tx     *state.Tx
 	cmd    *command.Command
@@ -114,7 +114,7 @@ func (r *dueRunner) flush() error {
 	if err := r.counts.limitDead(r.tx); err != nil {
 		return err
 	}
-	r.counts.write(r.tx, true)
+	r.counts.write(r.tx, true /* ready */)
 	r.counts = nil
 	return nil
 }
@@ -258,7 +258,7 @@ func (r *dueRunner) deliverDelayed(id ID) error {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		stream := openStream(r.tx, &topic)
-		stream.add(r.now, arrival{id, &m, true})
+		stream.add(r.now, arrival{id: id, message: &m, kept: true})
 		stream.scheduleCheck(r.now+1, r.now)
 	} else if topic.Stream == nil && topic.Keeps() && r.tx.Budgeted() {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
@@ -345,7 +345,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 				return nil, err
 			}
 		}
-		changed.write(tx, false)
+		changed.write(tx, false /* ready */)
 		moved.Count++
 	}
 	return record.Encode(&moved), nil

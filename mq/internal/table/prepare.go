@@ -127,7 +127,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	if tx.Budgeted() {
-		plan.counts.write(tx, false)
+		plan.counts.write(tx, false /* ready */)
 		for _, duplicate := range plan.result.Duplicates {
 			if err := putAlias(tx, plan.topic.Number, duplicate.Original, p.Producer); err != nil {
 				return nil, err
@@ -263,7 +263,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	if plan == nil {
-		finish.released.write(tx, false)
+		finish.released.write(tx, false /* ready */)
 		return record.Encode(&Published{Revision: tx.Next()}), nil
 	}
 	result := plan.execute()

@@ -56,7 +56,7 @@ type Published struct {
 	Duplicates []Duplicate
 }
 
-// Duplicate records that the message at index Place is a duplicate of the message As.
+// Duplicate records that the message at Index is a duplicate of the message Original.
 type Duplicate struct {
 	Index    uint64
 	Original ID

@@ -115,7 +115,7 @@ func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop 
 		return true
 	})
 	for _, id := range dropped {
-		releaseBody(tx, topic, id, true)
+		releaseBody(tx, topic, id, true /* topicRef */)
 	}
 
 	if l.First = next; l.Messages == 0 {

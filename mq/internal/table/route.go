@@ -293,7 +293,7 @@ func (x *topologyIndex) changeBinding(key string, value []byte) {
 	x.storeTopic(topic, bound)
 }
 
-// indexBinding lists a binding under its queue. level is that of its topic.
+// indexBinding lists a binding under its queue. level is the delivery level of the binding's topic.
 func (x *topologyIndex) indexBinding(key string, b *Binding, level Level) {
 	key = b.Queue + "\x00" + key
 	x.byQueue.Set(key, b)

@@ -65,7 +65,7 @@ func (s *Settle) Fields(c *record.Codec) {
 // Settled is the result of KindSettle. It lists the receipts that were rejected.
 type Settled struct{ Rejected []Rejection }
 
-// Rejection is a rejected receipt. Place is its index in the request.
+// Rejection is a rejected receipt. Index is its position in the request.
 type Rejection struct {
 	Index  uint64
 	Reason RejectReason
@@ -286,12 +286,12 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	count, topic := s.count(at.group), s.topic
 	count.Acked++
 	if topic == nil || topic.Stream == nil || topic.Number != entry.Body {
-		removeMessage(s.tx, count, key, entry, true)
+		removeMessage(s.tx, count, key, entry, true /* held */)
 	} else {
 		if s.stream == nil {
 			s.stream = beginStreamAcks(s.tx, &topic.Topic)
 		}
-		removeRow(s.tx, count, key, entry, true)
+		removeRow(s.tx, count, key, entry, true /* held */)
 		if err := s.stream.ack(entry); err != nil {
 			return err
 		}
@@ -382,7 +382,7 @@ func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entr
 // retention. held says whether the message has a row in Held.
 func removeMessage(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) {
 	removeRow(tx, count, key, entry, held)
-	if entry.Body == 0 || releaseBody(tx, entry.Body, entry.ID, false) {
+	if entry.Body == 0 || releaseBody(tx, entry.Body, entry.ID, false /* topicRef */) {
 		tx.Spend(int(entry.Bytes))
 	}
 	applyRetention(tx, entry, RetainInterest)

@@ -74,7 +74,7 @@ func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	name := p.Stream.Name
 	topic, exists := topology(tx).GetTopic(name)
-	if err := checkChange("topic", name, topic.Revision, true, true, &p.IfRevision); err != nil {
+	if err := checkChange("topic", name, topic.Revision, true /* equal */, true /* change */, &p.IfRevision); err != nil {
 		return nil, err
 	}
 	if err := topology(tx).checkSubjects(name, p.Stream.Subjects); err != nil {

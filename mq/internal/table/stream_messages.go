@@ -243,7 +243,7 @@ func (s *streamTx) release(id ID, m *Message) {
 	if !s.predates(id) {
 		s.countSubject(m.Subject(s.topic.Stream.Name), -1)
 	}
-	releaseBody(s.tx, s.topic.Number, id, true)
+	releaseBody(s.tx, s.topic.Number, id, true /* topicRef */)
 	s.tx.Spend(int(size))
 
 	l := mustRead[Log](s.tx, Logs, s.key)
@@ -400,7 +400,7 @@ func (s *streamTx) hasInterest(id ID, m *Message) bool {
 }
 
 // PurgeStream is the payload of KindPurgeStream, which removes the messages in [From, Before) that match
-// Filter from a stream and its consumers. The result is a Sought.
+// Filter from a stream and its consumers. The result is a SeekResult.
 type PurgeStream struct {
 	Name         string
 	Filter       string

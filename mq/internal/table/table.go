@@ -77,14 +77,14 @@ const (
 	Refs     state.TableID = 0x148 // the same key → Ref
 	Counts   state.TableID = 0x149 // group → Count
 	Due      state.TableID = 0x14a // time, timer kind, object key → nothing
-	Delayed  state.TableID = 0x14b // revision, place → Delay
-	Prepared state.TableID = 0x14c // revision, place → Preparation
+	Delayed  state.TableID = 0x14b // revision, place → DelayedMessage
+	Prepared state.TableID = 0x14c // revision, place → PreparedMessage
 	Dead     state.TableID = 0x14d // group, revision, place → DeadLetter
 	Seen     state.TableID = 0x14e // topic, time / window, hash of the unique ID → revision, place, time
 	Logs     state.TableID = 0x14f // topic → Log of its retained messages
 	Leaving  state.TableID = 0x150 // deleted group or topic whose rows await cleanup → nothing
 	Webhooks state.TableID = 0x151 // queue, 0, group → Webhook
-	Unrouted state.TableID = 0x152 // topic → Missed
+	Unrouted state.TableID = 0x152 // topic → UnroutedStats
 
 	// Since cluster version 2.
 	DeadOrder   state.TableID = 0x153 // group, dead-letter time, revision, place → size of the dead letter
@@ -227,8 +227,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetQueueV2, "mq_set_queue_v2", 2, applySetQueueV2)
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", KindSetQueueV2)
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup, KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
-	reg.Unaudited("single messages", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
-	reg.Unaudited("the leader's loop moves what is due", KindFireTimers, KindSweep, KindTrim)
+	reg.Unaudited("operations on individual messages are data traffic", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
+	reg.Unaudited("the leader fires timers and cleans up in the background", KindFireTimers, KindSweep, KindTrim)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 
@@ -243,5 +243,5 @@ func Register(reg *state.Registry) {
 	reg.Feature("a webhook's headers, previous_secret, origin, rate and disabled", KindSetWebhookWithOptions)
 	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhookWithOptions)
-	reg.Unaudited("the sender records what the endpoint responded", KindSetWebhookStatus)
+	reg.Unaudited("the sender records the endpoint's status", KindSetWebhookStatus)
 }

@@ -22,7 +22,7 @@ type Hold struct {
 	Since         uint64 // delivery time in Unix milliseconds
 	Acked         bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
 	History       []Attempt
-	WallDeadline  uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only Until applies
+	WallDeadline  uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only LeaseDeadline applies
 
 	// In a group with a Consumer, these are the group-wide sequence numbers of the message's latest and
 	// first delivery.

@@ -115,7 +115,7 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // CheckDeletion returns the reason why an existing topic cannot be deleted, or nil.
 func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
-	if err := checkChange("topic", p.Name, topic.Revision, true, false, p.IfRevision); err != nil {
+	if err := checkChange("topic", p.Name, topic.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
 		return err
 	}
 	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
@@ -177,7 +177,7 @@ func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkChange("queue", p.Name, queue.Revision, true, false, p.IfRevision); err != nil {
+	if err := checkChange("queue", p.Name, queue.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
 		return nil, err
 	}
 

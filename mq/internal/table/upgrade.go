@@ -9,7 +9,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Before cluster version 2, KindCome and KindSweep have no budget in bytes and copy the body of each
+// Before cluster version 2, KindFireTimers and KindSweep have no budget in bytes and copy the body of each
 // dead letter. So during a rolling upgrade the leader estimates what they would copy, and proposes
 // only those that stay within state.MaxAtomicBytes.
 

@@ -62,14 +62,14 @@ func (p location) less(q location) bool {
 type timer struct {
 	location
 	leaseDeadline uint64
-	wallDeadline  uint64 // see Hold.Ends
+	wallDeadline  uint64 // see Hold.WallDeadline
 	hash          uint64 // hash of the ordering key, 0 for none
-	final         bool
+	finalAttempt  bool
 	preceding     uint32 // number of preceding messages that share the timer; 0 if it has a hash or is final
 }
 
 func timerOf(at location, h *Hold) timer {
-	return timer{location: at, leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline, hash: h.Order, final: h.Final}
+	return timer{location: at, leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline, hash: h.Order, finalAttempt: h.Final}
 }
 
 // merge extends t to cover next, if next belongs to the following message and has the same deadlines, and
@@ -77,7 +77,7 @@ func timerOf(at location, h *Hold) timer {
 func (t *timer) merge(next timer) bool {
 	joined := *t
 	joined.Place, joined.preceding = t.Place+1, 0
-	if joined != next || t.final {
+	if joined != next || t.finalAttempt {
 		return false
 	}
 	t.Place, t.preceding = next.Place, t.preceding+1
@@ -178,7 +178,7 @@ func workIndexOf(tx *state.Tx) *workIndex { return tx.Index(IndexWork).(*workInd
 
 func (w *workIndex) addTimer(t timer) {
 	w.setTimer(t)
-	if t.final {
+	if t.finalAttempt {
 		w.finalTimers.Set(t)
 	}
 	if t.hash != 0 {
@@ -256,7 +256,7 @@ func (w *workIndex) expireHolds(group uint64, now instant) (at location, final b
 
 		w.timers.Delete(t)
 		w.wallTimers.Delete(t)
-		if t.final {
+		if t.finalAttempt {
 			w.finalTimers.Delete(t)
 		} else {
 			for i := range t.preceding + 1 {
@@ -264,7 +264,7 @@ func (w *workIndex) expireHolds(group uint64, now instant) (at location, final b
 			}
 		}
 		w.releaseKey(orderingKey{group, t.hash})
-		if t.final {
+		if t.finalAttempt {
 			return t.location, true
 		}
 	}

@@ -57,8 +57,9 @@ func (t *Text) JSON() string {
 	return t.escapeJSON(false)
 }
 
-// escapeJSON implements JSON. keepFragments is for legacy templates: it keeps all values outside strings,
-// and stored values inside strings if they are already validly escaped.
+// escapeJSON implements JSON. keepFragments is for legacy templates, which were saved by a release that
+// did not escape values. It keeps all values outside strings, and stored values inside strings if they are
+// already validly escaped.
 func (t *Text) escapeJSON(keepFragments bool) string {
 	var w jsonWriter
 	t.walk(w.write, func(s string, v Value) {

@@ -279,7 +279,7 @@ func (s *Schedule) nextAllowedDay(at time.Time) (time.Time, bool) {
 
 // isEverDue reports whether the schedule has any due time, past or future.
 func (s *Schedule) isEverDue() bool {
-	from := time.Unix(0, 0)
+	from := time.Unix(0, 0) // an unbounded schedule is searched from the Unix epoch
 	switch {
 	case !s.start.IsZero():
 		from = s.start.Add(-1)

@@ -66,7 +66,7 @@ func applyDeleteAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return deleteNamed(tx, Alarms, "alarm", p.Name)
 }
 
-// Notice is a row of Notices: a problem of a job, or its recovery if Well is set. The leader sends it to
+// Notice is a row of Notices: a problem of a job, or its recovery if Recovered is set. The leader sends it to
 // the matching alarms and then deletes it.
 type Notice struct {
 	Trouble   uint8 // the condition; for a recovery, all conditions that have cleared

@@ -106,7 +106,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 	if e.Outcome == Killed && run.Cancelled > 0 {
 		result.Outcome, result.Reason = run.CancelOutcome, run.Reason
 	}
-	if err := rt.endAttempt(head, plan, e.Key, &run, result, false); err != nil {
+	if err := rt.endAttempt(head, plan, e.Key, &run, result, false /* unresponsive */); err != nil {
 		return 0, err
 	}
 	putPlan(rt.tx, e.Key.Job, plan)
@@ -121,8 +121,8 @@ func (rt *runTx) partHadToken(e *AttemptResult) bool {
 
 // endAttempt ends the current attempt of a run or part, or ends a run that is still waiting. It either
 // schedules a retry or, once all parts have ended, moves the run to the history and starts its
-// successors. unresponsive means that the holder did not confirm a cancellation. The caller must store
-// plan.
+// successors. unresponsive means that the holder (the executing node or worker) did not confirm a
+// cancellation. The caller must store plan.
 func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result Result, unresponsive bool) error {
 	prevState := run.State
 	if prevState == Running && (unresponsive || result.Outcome == Lost) {
@@ -197,7 +197,7 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 		return nil, nil
 	}
 
-	keys, err := partKeys(rt.tx, first, false)
+	keys, err := partKeys(rt.tx, first, false /* wholeJob */)
 	if err != nil {
 		return nil, err
 	}
@@ -320,7 +320,7 @@ func (rt *runTx) startIfDependenciesMet(head *Head, plan *Plan, job uint32, trac
 		return nil
 	}
 	plan.Met = nil
-	return rt.startRun(head, plan, job, Run{Due: rt.now, Cause: ByDependency, Version: head.Version, Trace: trace}, nil, false)
+	return rt.startRun(head, plan, job, Run{Due: rt.now, Cause: ByDependency, Version: head.Version, Trace: trace}, nil, false /* alwaysQueue */)
 }
 
 func outcomeMatches(on, outcome uint8) bool {

@@ -6,7 +6,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Limit is a row of Limits: a named concurrency limit. Most is the maximum number of concurrent runs, and
+// Limit is a row of Limits: a named concurrency limit. Max is the maximum number of concurrent runs, and
 // Running the current number.
 type Limit struct {
 	Name        string

@@ -66,7 +66,7 @@ func endSpan(tx *state.Tx, job uint32, plan *Plan, version uint64) {
 }
 
 // Fire is the payload of KindFire, with which the leader decides which due times run and which are
-// skipped. The result is a Places with the items that were not applied, because their jobs changed after
+// skipped. The result is an Indexes with the items that were not applied, because their jobs changed after
 // the leader read them or because the budget was used up.
 type Fire struct {
 	Now     uint64 // the leader's time; the items' times are encoded relative to it
@@ -77,7 +77,7 @@ type Fire struct {
 // Firing decides the due times of one job in (Cursor, To], and sets the next due time in its Plan.
 type Firing struct {
 	Job    uint32
-	Cursor uint64 // Cursor and Edit must match the job's Plan
+	Cursor uint64 // Cursor and Generation must match the job's Plan
 	Edit   uint64
 
 	To     uint64 // the new cursor
@@ -100,7 +100,7 @@ type DueRun struct {
 	Due     uint64
 	Moved   bool
 	Version uint64
-	Picks   []uint64 // the holder of each part, as a 1-based index into the payload's Holders; 0 for none
+	Picks   []uint64 // each part's node or worker, as a 1-based index into the payload's Holders; 0 for none
 }
 
 // Fields defines the stored encoding.
@@ -352,7 +352,8 @@ func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error)
 	return record.Encode(&started), nil
 }
 
-// Pause is the payload of KindPause, which pauses or resumes jobs. The result is a Places with the jobs that changed.
+// Pause is the payload of KindPause, which pauses or resumes jobs. The result is an Indexes with the jobs
+// that changed.
 type Pause struct {
 	Jobs   []uint32
 	Paused bool
@@ -401,7 +402,7 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&changed), nil
 }
 
-// Dispatch is the payload of KindGive, which dispatches waiting runs to holders.
+// Dispatch is the payload of KindDispatch, which dispatches waiting runs to holders.
 type Dispatch struct {
 	Holders []uint64
 	Items   []DispatchItem
@@ -422,7 +423,7 @@ func (g *Dispatch) Fields(c *record.Codec) {
 	})
 }
 
-func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func applyDispatch(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Dispatch](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -445,7 +446,7 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		rt.release(head.Rules.Lane, g.Key, &run, false)
+		rt.release(head.Rules.Lane, g.Key, &run, false /* unresponsive */)
 		rt.dispatch(head, g.Key, &run, resolvePicks(g.Picks, p.Holders))
 	}
 
@@ -453,11 +454,11 @@ func applyGive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// Cancel is the payload of KindCancel. The result is a Places that has an item's index once for each open
+// Cancel is the payload of KindCancel. The result is an Indexes that has an item's index once for each open
 // run or part that the item matched.
 type Cancel struct{ Items []CancelItem }
 
-// CancelItem identifies a run or part to cancel. Why is the outcome to record.
+// CancelItem identifies a run or part to cancel. Outcome is recorded in its history entry.
 type CancelItem struct {
 	Key     RunKey
 	Whole   bool // cancel all parts of the run
@@ -492,7 +493,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		item := &p.Items[i]
 		keys := []RunKey{item.Key}
 		if item.Whole {
-			if keys, err = partKeys(tx, item.Key, false); err != nil {
+			if keys, err = partKeys(tx, item.Key, false /* wholeJob */); err != nil {
 				return nil, err
 			}
 		}

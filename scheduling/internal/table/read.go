@@ -120,7 +120,7 @@ func CountParts(r state.Reader, job uint32, limit int) int {
 }
 
 func countRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int) {
-	state.ReadHeads(r, true).Scan(t, key32(job), keyAfter(job), func(_, _ []byte) bool {
+	state.ReadHeads(r, true /* heads */).Scan(t, key32(job), keyAfter(job), func(_, _ []byte) bool {
 		rows++
 		return rows < limit
 	})
@@ -161,8 +161,8 @@ func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) (
 	return err
 }
 
-// EachHeld calls fn for the runs that are assigned to a holder, or to any holder if holder is 0, until fn
-// returns false.
+// EachHeld calls fn for the runs that are assigned to a holder (a node or worker), or to any holder if
+// holder is 0, until fn returns false.
 func EachHeld(r state.Reader, holder uint64, fn func(k RunKey, run *Run) bool) (err error) {
 	var start, end []byte
 	if holder != 0 {

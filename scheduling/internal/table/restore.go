@@ -50,7 +50,7 @@ func holderIDs(tx *state.Tx) (ids []uint64) {
 
 // abandonRuns ends all open runs of a job as lost, without retries and without starting dependent jobs.
 func (rt *runTx) abandonRuns(head *Head, plan *Plan, job uint32) error {
-	open, err := partKeys(rt.tx, RunKey{Job: job}, true)
+	open, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (rt *runTx) abandonRuns(head *Head, plan *Plan, job uint32) error {
 			return err
 		}
 		blocked := run.State == Blocked
-		rt.release(head.Rules.Lane, k, &run, true)
+		rt.release(head.Rules.Lane, k, &run, true /* unresponsive */)
 		rt.tx.DeleteFound(Runs, k.bytes())
 		if k.Part > 0 {
 			continue

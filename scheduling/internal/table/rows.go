@@ -72,7 +72,7 @@ type Rules struct {
 	Labels    map[string]string
 
 	Lane    string // the group of holders that can execute the job
-	Mode    uint8  // the routing mode by which the leader picks a holder
+	Mode    uint8  // the routing mode by which the leader picks a holder (a node or worker)
 	HashKey string // template of the key for hash routing
 	Split   bool   // a run is split into parts that are dispatched separately
 	Shards  uint64 // the number of parts; 0 for one per holder
@@ -262,7 +262,7 @@ const (
 )
 
 // Run is a row of Runs: an open (unfinished) run, or one part of it. Times are Unix milliseconds. Token
-// is the fencing token of the current attempt, and Counted names the limits that the attempt counts
+// is the fencing token of the current attempt, and HeldLimits names the limits that the attempt counts
 // toward. Result is set on a part that ended before the others.
 type Run struct {
 	Due     uint64

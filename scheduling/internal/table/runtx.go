@@ -10,8 +10,8 @@ import (
 	"nekoq/services/state"
 )
 
-// HolderEvent is the data of TopicHeld: the runs that a command assigned to a holder, and those that the holder
-// must stop. The holder reads their details from the state.
+// HolderEvent is the data of TopicHeld: the runs that a command assigned to a holder (a node or worker),
+// and those that the holder must stop. The holder reads their details from the state.
 type HolderEvent struct {
 	Runs   []RunKey
 	Cancel []CancelledRun
@@ -268,12 +268,12 @@ func formatMillis(ms uint64) string {
 
 // cancelOpenRuns cancels all open runs of a job, for the policy Replace.
 func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
-	open, err := partKeys(rt.tx, RunKey{Job: job}, true)
+	open, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	if err != nil {
 		return err
 	}
 	for _, k := range open {
-		if err := rt.cancel(head, plan, k, Killed, "a newer run replaced it", false); err != nil {
+		if err := rt.cancel(head, plan, k, Killed, "a newer run replaced it", false /* force */); err != nil {
 			return err
 		}
 	}

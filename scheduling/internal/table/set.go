@@ -12,7 +12,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Set is the payload of KindSet, which creates, updates and deletes jobs atomically. The result is Outcome.
+// Set is the payload of KindSet, which creates, updates and deletes jobs atomically. The result is SetResult.
 type Set struct {
 	Jobs   []Definition
 	Delete []Deletion
@@ -52,7 +52,7 @@ func (s *Set) Fields(c *record.Codec) {
 	}
 }
 
-// The values of Became.Action.
+// The values of SetJobResult.Action.
 const (
 	Unchanged uint8 = iota
 	Created
@@ -420,7 +420,7 @@ func (rt *runTx) moveLane(job uint32, from, to string) error {
 		return nil
 	}
 
-	keys, err := partKeys(rt.tx, RunKey{Job: job}, true)
+	keys, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	if err != nil {
 		return err
 	}
@@ -447,7 +447,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 	if err != nil {
 		return err
 	}
-	keys, err := partKeys(tx, RunKey{Job: job}, true)
+	keys, err := partKeys(tx, RunKey{Job: job}, true /* wholeJob */)
 	if err != nil {
 		return err
 	}
@@ -460,7 +460,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 			event := rt.eventFor(run.Holder)
 			event.Cancel = append(event.Cancel, CancelledRun{k, run.Shards > 0})
 		}
-		rt.release(head.Rules.Lane, k, &run, false)
+		rt.release(head.Rules.Lane, k, &run, false /* unresponsive */)
 		tx.DeleteFound(Runs, k.bytes())
 	}
 

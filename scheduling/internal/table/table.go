@@ -88,7 +88,7 @@ const (
 	TopicJobs watch.Topic = watch.Topic(Jobs)    // key: area/name; data: JobEvent
 	TopicDue  watch.Topic = watch.Topic(Due)     // key: job; data: its next due time, uint64
 	TopicWork watch.Topic = watch.Topic(Waiting) // the leader may have runs to dispatch or notices to send
-	TopicHeld watch.Topic = watch.Topic(Held)    // key: holder; data: *Given
+	TopicHeld watch.Topic = watch.Topic(Held)    // key: holder; data: *HolderEvent
 	TopicRuns watch.Topic = watch.Topic(Runs)    // key: area/name; a run of the job has ended
 )
 
@@ -159,7 +159,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		{KindPause, "jobs_pause", applyPause},
 		{KindFire, "jobs_fire", applyFire},
 		{KindStart, "jobs_start", applyStart},
-		{KindDispatch, "jobs_give", applyGive},
+		{KindDispatch, "jobs_give", applyDispatch},
 		{KindEnd, "jobs_end", applyEnd},
 		{KindCancel, "jobs_cancel", applyCancel},
 		{KindJoin, "jobs_join", t.applyJoin},
@@ -182,7 +182,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar, KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindDispatch, KindEnd, KindLose, KindSent, KindMissing)
-	reg.Unaudited("workers come and go", KindJoin, KindRetire)
+	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)

@@ -130,7 +130,7 @@ func (s *stream) chooseStart(cmd *table.SetConsumer, c *server.ConsumerConfig) (
 			filters = s.topology.FiltersOf(s.name, &table.NamedGroup{Queue: cmd.Queue})
 		}
 		var last *table.KeptMessage
-		if last, err = s.find(table.ID{}, true, s.matching(filters...)); last != nil {
+		if last, err = s.find(table.ID{}, true /* newest */, s.matching(filters...)); last != nil {
 			start = last.ID
 		}
 		def.Start = start

@@ -166,13 +166,13 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 
 // view returns a linearizable view, which the caller releases.
 func (a *API) view(ctx context.Context) (*state.View, error) {
-	view, _, err := a.store.View(ctx, replica.ConsistencyOf(false))
+	view, _, err := a.store.View(ctx, replica.ConsistencyOf(false /* stale */))
 	return view, err
 }
 
 // staleView returns a view of the local state, which includes this node's own writes. The caller releases it.
 func (a *API) staleView() (*state.View, error) {
-	view, _, err := a.store.View(context.Background(), replica.ConsistencyOf(true))
+	view, _, err := a.store.View(context.Background(), replica.ConsistencyOf(true /* stale */))
 	return view, err
 }
 

@@ -156,7 +156,7 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 		}
 
 		remaining, matches := params.Keep, s.matching(purge.Filter)
-		return table.ScanKept(s.view, s.Number, table.ID{}, true, func(m *table.KeptMessage) bool {
+		return table.ScanKept(s.view, s.Number, table.ID{}, true /* newestFirst */, func(m *table.KeptMessage) bool {
 			if matches(m) {
 				purge.Before, remaining = m.ID, remaining-1
 			}
@@ -176,7 +176,7 @@ func (s *stream) checkOlderMessages() error {
 	if err != nil || queued.Messages == 0 || queued.First.Revision >= s.Stream.Since {
 		return err
 	}
-	if kept, err := s.find(queued.First, false, nil); err != nil || kept != nil && kept.ID == queued.First {
+	if kept, err := s.find(queued.First, false /* newest */, nil); err != nil || kept != nil && kept.ID == queued.First {
 		return err
 	}
 	return apiError(server.JSStreamPurgeFailedF, "STREAM.PURGE: consumers have messages from before the topic %s became a stream; consume them, or purge their queues over REST", s.name)

@@ -18,11 +18,11 @@ import (
 )
 
 func (a *API) createStream(ctx context.Context, r *request) (any, error) {
-	return a.setStream(ctx, r, false)
+	return a.setStream(ctx, r, false /* update */)
 }
 
 func (a *API) updateStream(ctx context.Context, r *request) (any, error) {
-	return a.setStream(ctx, r, true)
+	return a.setStream(ctx, r, true /* update */)
 }
 
 func (a *API) setStream(ctx context.Context, r *request, update bool) (info any, err error) {
@@ -236,7 +236,7 @@ func (s *stream) info() (*server.StreamInfo, error) {
 		return nil, err
 	}
 	st.Msgs, st.Bytes = kept.Messages, kept.Bytes
-	if first, err := s.find(kept.First, false, nil); err != nil {
+	if first, err := s.find(kept.First, false /* newest */, nil); err != nil {
 		return nil, err
 	} else if first != nil {
 		st.FirstSeq, st.FirstTime = streams.Sequence(first.ID), timeFromMillis(first.Time)

@@ -103,11 +103,11 @@ type checkPlan struct {
 
 // planChecks creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
 func (s *Service) planChecks(c *checkScheduler, now time.Time) {
-	d, others := s.directory(), s.clusterView()
+	d, cluster := s.directory(), s.clusterView()
 	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
 	s.eachCheckedService(d, func(area, lower string) {
 		name := s.registry.Find(lower)
-		next := checkPlan{epoch: s.registry.Epoch(), live: others.LiveHash, directory: d}
+		next := checkPlan{epoch: s.registry.Epoch(), live: cluster.LiveHash, directory: d}
 		if name != nil {
 			next.change = name.Change()
 		}
@@ -132,7 +132,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 
 				in := &list[i].Instance
 				spec := checkSpec{displayName: displayName, addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
-				if s.ownsCheck(key, &spec, in.Node, others) {
+				if s.ownsCheck(key, &spec, in.Node, cluster) {
 					wanted[key] = true
 					next.keys = append(next.keys, key)
 					c.upsertTask(key, &spec, r, now)
@@ -152,17 +152,17 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 // ownsCheck reports whether this node runs a check. A loopback target can be reached only from
 // originNode, which received the registration. While that node is lost, ownsCheck sets spec.lostNode, and
 // another node fails the check.
-func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, others registry.ClusterView) bool {
+func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, cluster registry.ClusterView) bool {
 	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.addr) {
 		if originNode == s.deps.NodeID {
 			return true
 		}
-		if others.Silent(originNode) <= others.LostAfter {
+		if cluster.Silent(originNode) <= cluster.LostAfter {
 			return false
 		}
 		spec.lostNode = originNode
 	}
-	return others.Owns(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
+	return cluster.Owns(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
 }
 
 // eachCheckedService calls f once for each area and service that has checks.

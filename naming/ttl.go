@@ -125,14 +125,14 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		return false
 	}
 
-	times, isHome, exists := s.registry.Liveness(key.area, key.service, key.id)
+	timeouts, isHome, exists := s.registry.Liveness(key.area, key.service, key.id)
 	if exists && !isHome {
 		t.next, t.maybeRemote = now.Add(homePollInterval), true
 		return false
 	}
 	in, _ := s.findInstance(key.area, key.service, key.id)
 	i := slices.IndexFunc(in.Results, func(r api.CheckResult) bool { return r.Name == key.check && isTTL(r.Check) })
-	if i < 0 || isRenewedByHeartbeats(&in, times) {
+	if i < 0 || isRenewedByHeartbeats(&in, timeouts) {
 		delete(s.ttls.byCheck, key)
 		return false
 	}
@@ -178,9 +178,9 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 
 // isRenewedByHeartbeats reports whether an instance has heartbeat timeouts and only one ttl check. Such a
 // check needs no timer: it follows the heartbeat timeout, which both reports and heartbeats restart.
-func isRenewedByHeartbeats(in *api.Instance, times registry.Timeouts) bool {
+func isRenewedByHeartbeats(in *api.Instance, timeouts registry.Timeouts) bool {
 	first := slices.IndexFunc(in.Checks, isTTL)
-	return times != (registry.Timeouts{}) && !slices.ContainsFunc(in.Checks[first+1:], isTTL)
+	return timeouts != (registry.Timeouts{}) && !slices.ContainsFunc(in.Checks[first+1:], isTTL)
 }
 
 func earlier(a, b time.Time) time.Time {

@@ -239,7 +239,7 @@ func isWeight(w float64) bool { return w >= 0 && w <= api.MaxWeight && !math.IsN
 // maxChecks is how many checks an instance may have.
 const maxChecks = 64
 
-// maxTTL is ten years, which registry.Times can hold.
+// maxTTL is ten years, which registry.Timeouts can hold.
 const maxTTL = 10 * 365 * 24 * time.Hour
 
 // normalizeChecks validates checks, and returns a copy with the defaults applied.

@@ -118,7 +118,7 @@ func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocat
 	if err != nil {
 		return table.AllocationResult{}, err
 	}
-	return table.DecodeAllocated(res.Data)
+	return table.DecodeAllocationResult(res.Data)
 }
 
 // declareResponseSize declares the expected response size of a transaction step that allocates n numbers

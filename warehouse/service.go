@@ -107,7 +107,7 @@ func (s *Service) write(ctx context.Context, kind command.Kind, payload []byte) 
 	if err != nil {
 		return w, 0, err
 	}
-	if w, err = table.DecodeWritten(res.Data); err != nil {
+	if w, err = table.DecodeWriteResult(res.Data); err != nil {
 		return w, 0, err
 	}
 	return w, res.Revision, nil

@@ -113,7 +113,7 @@ func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) 
 }
 
 // authorizeLeasedCopies requires delete permission on each destination key that inherits a lease, because
-// the end of the lease deletes it. If it has to examine the source keys, it sets c.Seen so that the copy
+// the end of the lease deletes it. If it has to examine the source keys, it sets c.UnchangedSince so that the copy
 // fails if they change after this check.
 func (s *Service) authorizeLeasedCopies(ctx context.Context, req *api.CopyRequest, c *table.CopyCommand) error {
 	from, to := req.Spans()

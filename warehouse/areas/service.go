@@ -36,19 +36,19 @@ type Tree = table.Tree
 
 // Register declares the tables and commands of areas. Other services use the result during their own
 // registration, on every node.
-func Register(reg *state.Registry) *Registered { return &Registered{users: table.Register(reg)} }
+func Register(reg *state.Registry) *Registered { return &Registered{hooks: table.Register(reg)} }
 
 // Registered connects the appliers of other services to areas.
-type Registered struct{ users *table.Hooks }
+type Registered struct{ hooks *table.Hooks }
 
 // AddUser prevents an area from being deleted while uses reports that it contains resources. name
 // describes them in the error, such as "config items".
 func (r *Registered) AddUser(name string, uses func(r state.Reader, area string) bool) {
-	r.users.Add(name, uses)
+	r.hooks.Add(name, uses)
 }
 
 // OnShape sets the function that appliers call after an area is created, moved or deleted.
-func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.users.OnTreeChange(f) }
+func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.hooks.OnTreeChange(f) }
 
 // Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }

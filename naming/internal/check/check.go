@@ -1,6 +1,6 @@
 // Package check probes the health of instances over HTTP, TCP and the gRPC health service.
 //
-// A Runner performs single probes, and a Judge turns their results into a status. The caller schedules them.
+// A Runner performs single probes, and a Debouncer turns their results into a status. The caller schedules them.
 package check
 
 import (

@@ -8,7 +8,7 @@ import (
 )
 
 // Debouncer debounces the results of a check into a status. A flapping check needs extra consecutive passes
-// before it is healthy again. A Judge is not safe for concurrent use.
+// before it is healthy again. A Debouncer is not safe for concurrent use.
 type Debouncer struct {
 	Status   string
 	passes   int

@@ -41,7 +41,7 @@ type Options struct {
 	Logger   *slog.Logger
 	// ReadyAfter is how long a starting node waits for a peer with a complete table.
 	ReadyAfter time.Duration
-	// LostAfter is the time without contact after which a node's instances are hidden. EndsKept is how
+	// LostAfter is the time without contact after which a node's instances are hidden. TombstoneRetention is how
 	// long tombstones are kept.
 	LostAfter, TombstoneRetention time.Duration
 }
@@ -85,7 +85,7 @@ type Mesh struct {
 	lost          map[string]time.Time // nodes whose instances are hidden, and when each was last found silent
 	syncStarted   time.Time            // when this node began to wait for a complete copy
 	lastContact   time.Time            // when a change stream last delivered a message
-	isolatedSince time.Time            // start of an isolation longer than EndsKept; otherwise zero
+	isolatedSince time.Time            // start of an isolation longer than TombstoneRetention; otherwise zero
 
 	running        sync.WaitGroup
 	copyMu         clock.Mutex  // one copy at a time

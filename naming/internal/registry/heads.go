@@ -20,7 +20,7 @@ type headPool struct {
 type pooledHead struct {
 	text      string
 	refs      uint32
-	times     Timeouts
+	timeouts  Timeouts
 	hasChecks bool
 }
 
@@ -41,7 +41,7 @@ func (p *headPool) intern(text string) uint32 {
 	}
 	text = strings.Clone(text)
 	head, _ := readHead(text)
-	next := pooledHead{text: text, times: head.times, hasChecks: head.checked}
+	next := pooledHead{text: text, timeouts: head.timeouts, hasChecks: head.checked}
 
 	var n uint32
 	if last := len(p.free) - 1; last >= 0 {

@@ -56,11 +56,11 @@ func (r *Registry) recordHistory(s *set, old, e *entry, wasAlive, isAlive bool) 
 	case wasAlive && !isAlive && e.claim == claimDeregistered:
 		r.addHistory(s, e.id(), "deregistered", "")
 	case wasAlive && !isAlive:
-		r.addHistory(s, e.id(), "removed", "no heartbeat from its client for "+formatTenths(r.heads.list[old.head].times.Remove))
+		r.addHistory(s, e.id(), "removed", "no heartbeat from its client for "+formatTenths(r.heads.list[old.head].timeouts.Remove))
 	case old.clock != e.clock || old.run != e.run:
 		r.addHistory(s, e.id(), "registered", "registered again")
 	case e.status() == Critical:
-		r.addHistory(s, e.id(), e.status().String(), "no heartbeat from its client for "+formatTenths(r.heads.list[e.head].times.Unhealthy))
+		r.addHistory(s, e.id(), e.status().String(), "no heartbeat from its client for "+formatTenths(r.heads.list[e.head].timeouts.Unhealthy))
 	default:
 		r.addHistory(s, e.id(), e.status().String(), "heartbeats have resumed")
 	}

@@ -117,7 +117,7 @@ func (r *Registry) KeepOnly(seen map[uint64]bool, isolatedSince time.Time) {
 			continue
 		}
 		r.removeWhere(s, func(e *entry) bool {
-			heartbeatsHere := e.home == self && r.heads.list[e.head].times.Remove != 0 // would have expired if its client had stopped
+			heartbeatsHere := e.home == self && r.heads.list[e.head].timeouts.Remove != 0 // would have expired if its client had stopped
 			return !e.dead && !heartbeatsHere && !seen[s.keyHash(e.id(), e.kind)] && TimeOf(e.clock).Before(isolatedSince)
 		})
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Listing is a snapshot of the instances of a service in one area. Reading it does not lock the registry.
-// Title is the service name as it was first spelled.
+// DisplayName is the service name as it was first spelled.
 type Listing struct {
 	Area, DisplayName string
 	items             []item
@@ -73,7 +73,7 @@ func (r *Registry) ListOne(area, lower, id string) *Listing {
 }
 
 // Liveness returns the heartbeat timeouts of an instance, and whether this node is its home.
-func (r *Registry) Liveness(area, lower, id string) (times Timeouts, isHome, exists bool) {
+func (r *Registry) Liveness(area, lower, id string) (timeouts Timeouts, isHome, exists bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s, i := r.seekAlive(area, lower, id)
@@ -81,7 +81,7 @@ func (r *Registry) Liveness(area, lower, id string) (times Timeouts, isHome, exi
 		return Timeouts{}, false, false
 	}
 	e := &s.entries[i]
-	return r.heads.list[e.head].times, e.home == self, true
+	return r.heads.list[e.head].timeouts, e.home == self, true
 }
 
 // listEntry appends e to the listing if it is a visible instance.

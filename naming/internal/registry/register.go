@@ -94,7 +94,7 @@ func (r *Registry) recordHeartbeat(slot uint32) {
 			r.put(s, i, true, e, source{})
 		}
 		if e.home == self {
-			x.timeout[slot] = min(x.timeout[slot], r.heads.list[e.head].times.nextTimeout(e.status()))
+			x.timeout[slot] = min(x.timeout[slot], r.heads.list[e.head].timeouts.nextTimeout(e.status()))
 		}
 	})
 }

@@ -34,13 +34,13 @@ type Options struct {
 	Run  uint64
 	Now  func() time.Time
 
-	// ChangeLogSize is the capacity of the change log, from which peers catch up. Past is the capacity of the
+	// ChangeLogSize is the capacity of the change log, from which peers catch up. HistorySize is the capacity of the
 	// history that users see.
 	ChangeLogSize, HistorySize int
 	// TombstoneRetention is how long tombstones are kept. They stop a stale peer from reviving a removed instance.
 	TombstoneRetention time.Duration
 
-	// NewCache creates the value of Name.Kept, the caller's own state for a service.
+	// NewCache creates the value of Name.Cache, the caller's own state for a service.
 	NewCache func() any
 	// Changed is called, with the registry's lock held, for each change that queries can see. It must not
 	// block or call the registry.

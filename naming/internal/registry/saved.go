@@ -10,7 +10,7 @@ func (r *Registry) shouldSave(s *set, e *entry, wasSaved bool) bool {
 	case e.dead:
 		return wasSaved
 	case e.kind == kindInstance:
-		return r.heads.list[e.head].times.Remove == 0
+		return r.heads.list[e.head].timeouts.Remove == 0
 	}
 	// Results are saved if their instance is. An instance that is not in the registry is a persistent one
 	// in the replicated state.

@@ -103,7 +103,7 @@ func (r *Registry) joinSession(s *set, e *entry) {
 		return
 	}
 	timeout := &r.sessions.timeout[e.slot]
-	*timeout = min(*timeout, r.heads.list[e.head].times.nextTimeout(e.status()))
+	*timeout = min(*timeout, r.heads.list[e.head].timeouts.nextTimeout(e.status()))
 }
 
 // leaveSession removes an instance from its session, and closes the session if it was the last.

@@ -16,7 +16,7 @@ import (
 // An instance is stored as two binary strings. The head holds the fields that it shares with other
 // instances, and is stored once. The record holds its ID and the remaining fields:
 //
-//	head    flags, times, metadata (each name, then its value or inRecord), data,
+//	head    flags, timeouts, metadata (each name, then its value or inRecord), data,
 //	        weight, version, zone, node, tags, named ports, checks as JSON
 //	record  ID with a one-byte length, port, addresses, the metadata and data that the head omits
 //
@@ -58,7 +58,7 @@ type encoded struct{ head, rec string }
 
 // encode encodes an instance. isShared reports whether a metadata value belongs in the head; the name is
 // "" for the service data. If the head equals likelyHead, that string is reused to save an allocation.
-func encode(in *api.InstanceSpec, node string, times Timeouts, likelyHead string, isShared func(name, value string) bool) (out encoded) {
+func encode(in *api.InstanceSpec, node string, timeouts Timeouts, likelyHead string, isShared func(name, value string) bool) (out encoded) {
 	h := make([]byte, 0, 512)
 	rec := append(append(make([]byte, 0, 256), byte(len(in.ID))), in.ID...)
 	rec = binary.AppendUvarint(rec, uint64(in.Port))
@@ -74,7 +74,7 @@ func encode(in *api.InstanceSpec, node string, times Timeouts, likelyHead string
 	if len(in.Checks) > 0 {
 		flags |= flagChecked
 	}
-	h = record.AppendUints(append(h, flags), uint64(times.Unhealthy), uint64(times.Remove), uint64(len(in.Metadata)))
+	h = record.AppendUints(append(h, flags), uint64(timeouts.Unhealthy), uint64(timeouts.Remove), uint64(len(in.Metadata)))
 	for _, name := range record.SortedKeys(make([]string, 0, 16), in.Metadata) {
 		value := in.Metadata[name]
 		h = record.AppendBytes(h, name)
@@ -143,7 +143,7 @@ func appendAddress(b []byte, text string) []byte {
 // head is the decoded form of the fields that instances share.
 type head struct {
 	disabled, checked   bool
-	times               Timeouts
+	timeouts            Timeouts
 	metadata            []attribute
 	data                attribute
 	weight              float64
@@ -163,7 +163,7 @@ func readHead(text string) (h head, ok bool) {
 	t := scanner{s: text}
 	flags := t.byte()
 	h.disabled, h.checked = flags&flagDisabled != 0, flags&flagChecked != 0
-	h.times = Timeouts{uint32(t.uint()), uint32(t.uint())}
+	h.timeouts = Timeouts{uint32(t.uint()), uint32(t.uint())}
 	if n := t.count(); n > 0 {
 		h.metadata = make([]attribute, n)
 		for i := range h.metadata {

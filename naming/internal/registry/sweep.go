@@ -8,7 +8,7 @@ type ClusterView struct {
 	Silent func(node string) time.Duration
 	// LostAfter is the time without contact after which a node is lost, and its instances are hidden.
 	LostAfter time.Duration
-	// Owns reports whether this node is responsible for a key; all live nodes choose the same node. Live
+	// Owns reports whether this node is responsible for a key; all live nodes choose the same node. LiveHash
 	// is a hash of the set of live peers.
 	Owns     func(key uint64) bool
 	LiveHash uint64
@@ -58,17 +58,17 @@ func (r *Registry) applyTimeouts(slot, silence uint32) {
 			return
 		}
 
-		times := r.heads.list[e.head].times
+		timeouts := r.heads.list[e.head].timeouts
 		switch {
-		case times.Remove > 0 && silence >= times.Remove:
+		case timeouts.Remove > 0 && silence >= timeouts.Remove:
 			e.dead = true
 			r.put(s, i, true, e, source{})
 			return
-		case times.Unhealthy > 0 && silence >= times.Unhealthy && e.status() != Critical:
+		case timeouts.Unhealthy > 0 && silence >= timeouts.Unhealthy && e.status() != Critical:
 			e.setStatus(Critical)
 			r.put(s, i, true, e, source{})
 		}
-		nextTimeout = min(nextTimeout, times.nextTimeout(e.status()))
+		nextTimeout = min(nextTimeout, timeouts.nextTimeout(e.status()))
 	})
 
 	if x.list[slot].live > 0 {
@@ -126,7 +126,7 @@ func (r *Registry) takeOver(s *set, peers ClusterView) {
 
 // isHidden reports whether an instance depends on heartbeats and its home node is lost.
 func (r *Registry) isHidden(e *entry) bool {
-	return int(e.home) < len(r.lost) && r.lost[e.home] && r.heads.list[e.head].times.Remove != 0
+	return int(e.home) < len(r.lost) && r.lost[e.home] && r.heads.list[e.head].timeouts.Remove != 0
 }
 
 // sweepSets cleans up a fraction of the sets, so that each is visited once a minute.
@@ -141,7 +141,7 @@ func (r *Registry) sweepSets(peers ClusterView) {
 }
 
 // sweepSet removes orphaned check results, old tombstones, and the hidden instances of nodes lost for
-// longer than EndsKept.
+// longer than TombstoneRetention.
 func (r *Registry) sweepSet(s *set, peers ClusterView) {
 	for i, e := range s.entries {
 		if !e.dead && e.kind == kindResults && !s.hasInstance(e.id(), peers) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {

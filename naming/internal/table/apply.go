@@ -71,9 +71,9 @@ func applyDeleteEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return old, nil
 }
 
-// applyNoteEdits records which overrides match an instance, and deletes the expired ones. It deletes no
+// applySweepEdits records which overrides match an instance, and deletes the expired ones. It deletes no
 // override that was replaced or matched again after the leader's scan.
-func applyNoteEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+func applySweepEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[SweepEdits](cmd.Payload)
 	if err != nil {
 		return nil, err

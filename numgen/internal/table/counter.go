@@ -78,8 +78,8 @@ type AllocationResult struct {
 	AtMS   uint64
 }
 
-// DecodeAllocated decodes the result of an allocation.
-func DecodeAllocated(b []byte) (a AllocationResult, err error) {
+// DecodeAllocationResult decodes the result of an allocation.
+func DecodeAllocationResult(b []byte) (a AllocationResult, err error) {
 	return a, record.DecodeUints("the result of an ID allocation", b, &a.First, &a.Period, &a.AtMS)
 }
 

@@ -37,7 +37,7 @@ const (
 	KindReleaseWorker command.Kind = 0x1005 // ReleaseWorker → nothing
 	KindLeaseSegment  command.Kind = 0x1006 // LeaseSegment → Block
 	KindReturnSegment command.Kind = 0x1007 // ReturnSegment → nothing
-	KindAllocate      command.Kind = 0x1008 // Allocation → Allocated
+	KindAllocate      command.Kind = 0x1008 // Allocation → AllocationResult
 )
 
 // Register declares the tables and appliers. Every node calls it, even if it does not serve IDs.

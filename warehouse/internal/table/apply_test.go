@@ -325,8 +325,8 @@ func FuzzCommands(f *testing.F) {
 				t.Fatalf("delete %+v became %+v: %v", c, d, err)
 			}
 		}
-		if w, err := DecodeWritten(b); err == nil {
-			if again, err := DecodeWritten(w.encode()); err != nil || again != w {
+		if w, err := DecodeWriteResult(b); err == nil {
+			if again, err := DecodeWriteResult(w.encode()); err != nil || again != w {
 				t.Fatalf("%+v became %+v: %v", w, again, err)
 			}
 		}

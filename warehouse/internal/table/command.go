@@ -138,8 +138,8 @@ func (w WriteResult) encode() []byte {
 	return record.AppendUints(make([]byte, 0, 24), w.Revision, w.CreateRevision, w.Version, w.Lease, w.PrevRevision)
 }
 
-// DecodeWritten decodes the result of KindPut and KindDelete.
-func DecodeWritten(b []byte) (w WriteResult, err error) {
+// DecodeWriteResult decodes the result of KindPut and KindDelete.
+func DecodeWriteResult(b []byte) (w WriteResult, err error) {
 	return w, record.DecodeUints("the result of a write", b, &w.Revision, &w.CreateRevision, &w.Version, &w.Lease, &w.PrevRevision)
 }
 

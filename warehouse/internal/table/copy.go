@@ -133,7 +133,7 @@ func (c *CopyCommand) planTargets(r state.Reader, keys [][]byte) (p CopyPlan, er
 	return p, nil
 }
 
-// checkUnchanged rejects a key that changed after revision c.Seen.
+// checkUnchanged rejects a key that changed after revision c.UnchangedSince.
 func (c *CopyCommand) checkUnchanged(key []byte, rec *Record) error {
 	if c.UnchangedSince == 0 || rec.ModRevision <= c.UnchangedSince {
 		return nil

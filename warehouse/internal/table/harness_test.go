@@ -89,7 +89,7 @@ func (s *store) written(cmd command.Command) (WriteResult, error) {
 	if r.Err != nil {
 		return WriteResult{}, r.Err
 	}
-	w, err := DecodeWritten(r.Data)
+	w, err := DecodeWriteResult(r.Data)
 	if err != nil {
 		s.t.Fatalf("result: %v", err)
 	}

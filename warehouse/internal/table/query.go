@@ -81,7 +81,7 @@ type Query struct {
 	Meta   Meta
 	Counts Counter
 	// Reserve reserves n more bytes of memory for the response, or releases memory if n is negative. An
-	// error aborts the range. If Take is nil, memory is unlimited.
+	// error aborts the range. If Reserve is nil, memory is unlimited.
 	Reserve func(n int64) error
 	// Readable lists the ranges that the caller may read, sorted and without overlap. Nil allows all keys.
 	Readable []Bounds
@@ -90,7 +90,7 @@ type Query struct {
 // Bounds is the key range [Start, End). A nil End is unbounded.
 type Bounds struct{ Start, End []byte }
 
-// forEachVisible is like the function of the same name, but restricted to q.Within.
+// forEachVisible is like the function of the same name, but restricted to q.Readable.
 func (q *Query) forEachVisible(start, end []byte, scan func(start, end []byte) error) error {
 	if q.Readable == nil {
 		return forEachVisible(start, end, scan)

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
-func applyCreate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
+func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
 	p, err := record.Decode[Create](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -29,10 +29,10 @@ func applyCreate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, erro
 	}
 
 	a := Area{Name: p.Name, Parent: p.Parent, Description: p.Description, CreatedRevision: tx.Next(), Created: tx.Time()}
-	return writeArea(tx, cmd, a, nil), users.notifyShapeChange(tx)
+	return writeArea(tx, cmd, a, nil), hooks.notifyTreeChange(tx)
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
+func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
 	p, err := record.Decode[Update](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -57,12 +57,12 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, erro
 	}
 	row := writeArea(tx, cmd, a, &old)
 	if a.Parent != old.Parent {
-		return row, users.notifyShapeChange(tx)
+		return row, hooks.notifyTreeChange(tx)
 	}
 	return row, nil
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, error) {
+func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
 	p, err := record.Decode[Delete](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, erro
 		return nil, errs.New(errs.Conflict, "name: area %q has child areas, such as %q; delete or move them first", p.Name, childNames[0]).
 			With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without children"})
 	}
-	for _, u := range users.checks {
+	for _, u := range hooks.checks {
 		if u.uses(tx, p.Name) {
 			return nil, errs.New(errs.Conflict, "name: area %q has %s; delete or move them first", p.Name, u.name).
 				With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without " + u.name})
@@ -92,7 +92,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command, users *Hooks) ([]byte, erro
 	tx.Put(Meta, metaKey, record.Encode(&meta{revision: a.Revision}))
 	tx.Emit(Topic, []byte(a.Name), Event{Area: a, Deleted: true})
 	tx.Note(state.Note{Kind: "area", Name: []byte(a.Name), Action: state.Deleted})
-	return record.Encode(&a), users.notifyShapeChange(tx)
+	return record.Encode(&a), hooks.notifyTreeChange(tx)
 }
 
 // writeArea stores an area and its entry in Children, emits the event and the audit record, and returns

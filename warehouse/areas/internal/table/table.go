@@ -99,11 +99,11 @@ type Event struct {
 	Deleted bool
 }
 
-// Hooks holds the hooks of the services that use areas; it is unrelated to user accounts. Services add
+// Hooks holds the hooks of the services that use areas. Services add
 // them during registration, identically on all nodes.
 type Hooks struct {
-	checks  []usageCheck
-	onShape func(tx *state.Tx) error
+	checks       []usageCheck
+	onTreeChange func(tx *state.Tx) error
 }
 
 type usageCheck struct {
@@ -113,29 +113,29 @@ type usageCheck struct {
 
 // Add prevents an area from being deleted while uses reports that it contains resources. name describes
 // them in the error, such as "config items". uses runs in the applier and must read only r.
-func (u *Hooks) Add(name string, uses func(r state.Reader, area string) bool) {
-	u.checks = append(u.checks, usageCheck{name: name, uses: uses})
+func (h *Hooks) Add(name string, uses func(r state.Reader, area string) bool) {
+	h.checks = append(h.checks, usageCheck{name: name, uses: uses})
 }
 
 // OnTreeChange sets the function that appliers call after an area is created, moved or deleted. It exists
 // because access rules on an area also apply to its descendants.
-func (u *Hooks) OnTreeChange(f func(tx *state.Tx) error) { u.onShape = f }
+func (h *Hooks) OnTreeChange(f func(tx *state.Tx) error) { h.onTreeChange = f }
 
-func (u *Hooks) notifyShapeChange(tx *state.Tx) error {
-	if u.onShape == nil {
+func (h *Hooks) notifyTreeChange(tx *state.Tx) error {
+	if h.onTreeChange == nil {
 		return nil
 	}
-	return u.onShape(tx)
+	return h.onTreeChange(tx)
 }
 
 // Register declares tables, appliers and index.
 func Register(reg *state.Registry) *Hooks {
-	users := &Hooks{}
+	hooks := &Hooks{}
 	reg.Table(Areas, "areas")
 	reg.Table(Children, "area_children")
 	reg.Table(Meta, "area_meta")
 	withUsers := func(apply func(*state.Tx, *command.Command, *Hooks) ([]byte, error)) state.Applier {
-		return func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return apply(tx, cmd, users) }
+		return func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return apply(tx, cmd, hooks) }
 	}
 	reg.Handle(KindCreate, "area_create", 1, withUsers(applyCreate))
 	reg.Handle(KindUpdate, "area_update", 1, withUsers(applyUpdate))
@@ -143,7 +143,7 @@ func Register(reg *state.Registry) *Hooks {
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
 	reg.Current(IndexName)
-	return users
+	return hooks
 }
 
 var metaKey = []byte("tree")

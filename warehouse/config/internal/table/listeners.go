@@ -46,8 +46,8 @@ func Reports(r state.Reader, fn func(Report)) error {
 	return err
 }
 
-// applyForget deletes the reports of nodes that have stopped reporting.
-func applyForget(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+// applyDeleteReports deletes the reports of nodes that have stopped reporting.
+func applyDeleteReports(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[DeleteReports](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -68,5 +68,5 @@ func applyForget(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// DeleteReports is the payload of KindForget, which deletes the reports that are older than Before.
+// DeleteReports is the payload of KindDeleteReports, which deletes the reports that are older than Before.
 type DeleteReports struct{ Before time.Time }

@@ -16,7 +16,7 @@ type Prune struct {
 }
 
 // PruneItem deletes an item's releases up to and including the number Through, except the current
-// release. Forget also removes the item's row, if the item is deleted and still at Revision.
+// release. RemoveRow also removes the item's row, if the item is deleted and still at Revision.
 type PruneItem struct {
 	api.Address
 	Through   uint64

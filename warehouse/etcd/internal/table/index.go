@@ -14,7 +14,7 @@ const IndexName = "etcd_members"
 // Roster is an immutable copy of both member tables at one revision.
 type Roster struct {
 	clientURLs map[string][]string
-	expected   []AddedMember // sorted by member ID
+	added      []AddedMember // sorted by member ID
 }
 
 // ClientURLs returns the URLs of a node's etcd listener, or nil if the node has not announced any.
@@ -24,33 +24,33 @@ func (r *Roster) ClientURLs(node string) []string { return r.clientURLs[node] }
 func (r *Roster) AnnouncedNodes() []string { return slices.Sorted(maps.Keys(r.clientURLs)) }
 
 // AddedMembers returns the members that were added with MemberAdd, sorted by member ID. The caller must not modify them.
-func (r *Roster) AddedMembers() []AddedMember { return r.expected }
+func (r *Roster) AddedMembers() []AddedMember { return r.added }
 
 // index holds both tables in memory. It builds a new Roster after each change, because changes are rare.
 type index struct {
 	clientURLs map[string][]string
-	expected   map[string]AddedMember // by row key, which sorts like the member ID
+	added      map[string]AddedMember // by row key, which sorts like the member ID
 	frozen     *Roster                // nil after a change
 	shared     bool                   // Save also holds the maps, so Change must copy them
 }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
-	*x = index{clientURLs: map[string][]string{}, expected: map[string]AddedMember{}}
+	*x = index{clientURLs: map[string][]string{}, added: map[string]AddedMember{}}
 	state.FeedIndex(x, r, ClientURLs, AddedMembers)
 }
 
 // Change updates the index for one row. It ignores decoding errors, because appliers store only valid rows.
 func (x *index) Change(t state.TableID, key, value []byte) {
 	if x.shared {
-		x.clientURLs, x.expected, x.shared = maps.Clone(x.clientURLs), maps.Clone(x.expected), false
+		x.clientURLs, x.added, x.shared = maps.Clone(x.clientURLs), maps.Clone(x.added), false
 	}
 	x.frozen = nil
 	switch t {
 	case AddedMembers:
-		delete(x.expected, string(key))
+		delete(x.added, string(key))
 		if e, err := record.Decode[AddedMember](value); err == nil { // fails for the nil value of a deletion
-			x.expected[string(key)] = e
+			x.added[string(key)] = e
 		}
 	case ClientURLs:
 		delete(x.clientURLs, string(key))
@@ -75,8 +75,8 @@ func (x *index) Freeze() any {
 	}
 
 	r := &Roster{clientURLs: maps.Clone(x.clientURLs)}
-	for _, k := range slices.Sorted(maps.Keys(x.expected)) {
-		r.expected = append(r.expected, x.expected[k])
+	for _, k := range slices.Sorted(maps.Keys(x.added)) {
+		r.added = append(r.added, x.added[k])
 	}
 	x.frozen = r
 	return r

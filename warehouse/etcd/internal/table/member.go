@@ -19,7 +19,7 @@ const (
 	MaxURLBytes     = 280 // a scheme, an address of 262 bytes, and some slack
 )
 
-// AddedMember is a member that was added with MemberAdd; Number is its etcd member ID. It is unstarted until
+// AddedMember is a member that was added with MemberAdd; ID is its etcd member ID. It is unstarted until
 // a node joins at one of its addresses. After that, the row preserves the ID for as long as the node is
 // in the cluster.
 type AddedMember struct {
@@ -50,16 +50,16 @@ func AddressOf(url string) string {
 
 func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-func getExpected(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
+func getAddedMember(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
 	return readRow[AddedMember](tx, AddedMembers, memberKey(id))
 }
 
-func putExpected(tx *state.Tx, e AddedMember) {
+func putAddedMember(tx *state.Tx, e AddedMember) {
 	tx.Put(AddedMembers, memberKey(e.ID), record.Encode(&e))
 }
 
-// eachExpected calls f for each added member in ID order, until f returns false.
-func eachExpected(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
+// eachAddedMember calls f for each added member in ID order, until f returns false.
+func eachAddedMember(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
 	tx.Scan(AddedMembers, nil, nil, func(_, v []byte) bool {
 		var e AddedMember
 		if e, err = record.Decode[AddedMember](v); err != nil {
@@ -70,7 +70,7 @@ func eachExpected(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
 	return err
 }
 
-// validURLs reports whether urls is within the limits and has the form of Expected.URLs.
+// validURLs reports whether urls is within the limits and has the form of AddedMember.URLs.
 func validURLs(urls []string) bool {
 	if len(urls) == 0 || len(urls) > MaxURLs || !slices.IsSorted(urls) {
 		return false
@@ -94,7 +94,7 @@ func (e *AddedMember) alwaysValid() bool { return true }
 // addressTaken reports whether another unstarted member has one of the addresses of e. The addresses of
 // joined nodes are in the cluster's member table, and the proposer must check them.
 func addressTaken(tx *state.Tx, e *AddedMember) (taken bool, err error) {
-	err = eachExpected(tx, func(o *AddedMember) bool {
+	err = eachAddedMember(tx, func(o *AddedMember) bool {
 		taken = o.ID != e.ID && !o.Started() && slices.ContainsFunc(e.URLs, func(u string) bool { return o.HasAddress(AddressOf(u)) })
 		return !taken
 	})
@@ -111,7 +111,7 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 		return MemberInvalid, nil
 	}
 
-	if _, ok, err := getExpected(tx, p.ID); err != nil || ok {
+	if _, ok, err := getAddedMember(tx, p.ID); err != nil || ok {
 		return MemberExists, err
 	}
 	if taken, err := addressTaken(tx, &p); err != nil || taken {
@@ -119,14 +119,14 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 	}
 
 	n := 0
-	if err := eachExpected(tx, func(*AddedMember) bool { n++; return true }); err != nil {
+	if err := eachAddedMember(tx, func(*AddedMember) bool { n++; return true }); err != nil {
 		return 0, err
 	}
 	if n >= MaxAddedMembers {
 		return TooManyMembers, nil
 	}
 
-	putExpected(tx, AddedMember{ID: p.ID, URLs: p.URLs, Learner: p.Learner, Revision: tx.Next()})
+	putAddedMember(tx, AddedMember{ID: p.ID, URLs: p.URLs, Learner: p.Learner, Revision: tx.Next()})
 	auditMember(tx, &p, state.Created)
 	return accesstable.OK, nil
 }
@@ -143,7 +143,7 @@ func memberApplier(valid func(p *AddedMember) bool, apply func(tx *state.Tx, e A
 			return MemberInvalid, nil
 		}
 
-		e, ok, err := getExpected(tx, p.ID)
+		e, ok, err := getAddedMember(tx, p.ID)
 		if err != nil || !ok {
 			return MemberNotFound, err
 		}
@@ -163,7 +163,7 @@ func applyMemberUpdate(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, er
 		return AddressTaken, err
 	}
 	e.URLs, e.Revision = p.URLs, tx.Next()
-	putExpected(tx, e)
+	putAddedMember(tx, e)
 	auditMember(tx, p, state.Changed)
 	return accesstable.OK, nil
 }
@@ -179,7 +179,7 @@ func applyMemberStart(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, err
 
 	// A node must not join as two members.
 	duplicate := false
-	err := eachExpected(tx, func(o *AddedMember) bool {
+	err := eachAddedMember(tx, func(o *AddedMember) bool {
 		duplicate = o.Node == p.Node && o.Joined == p.Joined
 		return !duplicate
 	})
@@ -188,7 +188,7 @@ func applyMemberStart(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, err
 	}
 
 	e.Node, e.Joined = p.Node, p.Joined
-	putExpected(tx, e)
+	putAddedMember(tx, e)
 	return accesstable.OK, nil
 }
 

@@ -18,17 +18,17 @@ import (
 
 // The tables.
 const (
-	ClientURLs   state.TableID = 0xb3 // node ID → Member
-	AddedMembers state.TableID = 0xb4 // member ID (8 bytes) → Expected
+	ClientURLs   state.TableID = 0xb3 // node ID → NodeURLs
+	AddedMembers state.TableID = 0xb4 // member ID (8 bytes) → AddedMember
 )
 
 // The command kinds, with their payloads. The result of each is an Outcome.
 const (
-	KindClientURLs   command.Kind = 0x20b0 // Member
-	KindMemberAdd    command.Kind = 0x20b2 // Expected: Number, URLs, Learner
-	KindMemberUpdate command.Kind = 0x20b3 // Expected: Number, URLs
-	KindMemberStart  command.Kind = 0x20b4 // Expected: Number, Node, Joined
-	KindMemberForget command.Kind = 0x20b5 // Expected: Number, Node, Joined
+	KindClientURLs   command.Kind = 0x20b0 // NodeURLs
+	KindMemberAdd    command.Kind = 0x20b2 // AddedMember: ID, URLs, Learner
+	KindMemberUpdate command.Kind = 0x20b3 // AddedMember: ID, URLs
+	KindMemberStart  command.Kind = 0x20b4 // AddedMember: ID, Node, Joined
+	KindMemberForget command.Kind = 0x20b5 // AddedMember: ID, Node, Joined
 )
 
 // NodeURLs holds a node's ID and the client URLs of its etcd listener.

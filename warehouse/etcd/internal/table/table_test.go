@@ -98,7 +98,7 @@ func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 	}
 }
 
-func describe(r *Roster) string { return fmt.Sprintf("%v %+v", r.clientURLs, r.expected) }
+func describe(r *Roster) string { return fmt.Sprintf("%v %+v", r.clientURLs, r.added) }
 
 func TestFormats(t *testing.T) {
 	sample := func(k command.Kind, p record.Fields) formats.Command {

@@ -77,9 +77,9 @@ func (s *State) WithLongTimeout(cmd *cobra.Command, fn func(ctx context.Context,
 	return s.WithClient(cmd, fn)
 }
 
-// WithSlowRetryingClient is WithSlowClient for idempotent work, which is retried on a new leader.
+// WithLongTimeoutAndRetries is WithLongTimeout for idempotent work, which is retried on a new leader.
 // The first response must come within the usual timeout, so that a wrong address is reported early.
-func (s *State) WithSlowRetryingClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
+func (s *State) WithLongTimeoutAndRetries(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
 	pingTimeout := s.Timeout
 	s.extendTimeout(cmd)
 	return s.WithRetryingClient(func(c *client.Client) error {

@@ -76,7 +76,7 @@ func (a *app) runEachSlow(do action) func(*cobra.Command, []string) error {
 // runEachRetrying is runEachSlow with retries, for requests that change nothing.
 func (a *app) runEachRetrying(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, names []string) error {
-		return a.WithSlowRetryingClient(cmd, func(ctx context.Context, c *client.Client) error { return a.forNames(do)(ctx, c, names) })
+		return a.WithLongTimeoutAndRetries(cmd, func(ctx context.Context, c *client.Client) error { return a.forNames(do)(ctx, c, names) })
 	}
 }
 

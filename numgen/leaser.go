@@ -43,7 +43,8 @@ func (l workerLeaser) Release(ctx context.Context, req idgen.ReleaseRequest) err
 	return err
 }
 
-// blockLeaser implements idgen.BlockLeaser for one generator and one holder.
+// blockLeaser implements idgen.BlockLeaser for one generator and one holder, the node or client that
+// leases the blocks.
 type blockLeaser struct {
 	replica   replica.Proposer
 	withActor actorFunc

@@ -2,9 +2,9 @@
 // generated in memory to gapless sequences. A generator is created by [Service.Create] or on first use.
 //
 // The service manages the generators and the leases of worker numbers and segments. Time-based IDs are
-// unique because a holder never exceeds the committed high-water time of its worker number, and the next
-// holder starts after that time. The algorithms are in numgen/idgen, and the replicated state is in
-// numgen/internal/table.
+// unique because the node or client that holds a worker number never exceeds its committed high-water
+// time, and the next holder starts after that time. The algorithms are in numgen/idgen, and the
+// replicated state is in numgen/internal/table.
 //
 // A Service is safe for concurrent use. Leases are acquired on first use, renewed in the background while
 // they are in use, and released by [Service.Stop]. The package imports no listener.

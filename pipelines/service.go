@@ -32,7 +32,10 @@ type Secret struct {
 	Resource     auth.Resource // guards the item if it is a secret
 	Confidential bool          // the item is a secret, or references one
 	Composed     bool          // the item references other items
-	PlainHash    string        // changes with each item that is a part of the value and no secret
+
+	// PlainHash covers only the non-secret items in the value, so it survives the rotation of a secret.
+	// It is used to bind secrets to destinations, so its computation must not change.
+	PlainHash string
 }
 
 // Deps are the dependencies of the service. Every field is required.

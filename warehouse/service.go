@@ -73,7 +73,8 @@ type Service struct {
 	prefixWatches prefixCounts
 }
 
-// New returns a Service and registers its leader loops. It must be called before the replica starts.
+// New returns a Service and registers its leader loops. The replica accepts loops only before it
+// starts, so New must be called first.
 func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)

@@ -179,7 +179,7 @@ func (ws *Watches) Progress(id int64) {
 
 // OnIdle sets a function that Next calls before it blocks and before each read of the history, which may
 // take many steps. The reader can use it to flush deferred work. OnIdle must be called before the first
-// Next.
+// Next, which reads the function without a lock.
 func (ws *Watches) OnIdle(f func()) { ws.onIdle = f }
 
 // Next blocks until any watch has a step. The batches of a watch contain whole revisions, in order,

@@ -22,11 +22,11 @@ type Block struct {
 // Len returns the size of the block.
 func (b Block) Len() uint64 { return b.Hi - b.Lo }
 
-// BlockLeaser supplies the blocks of a SegmentSource.
+// BlockLeaser supplies the blocks of a SegmentSource to one node or client, their holder.
 //
 // Lease returns a block of up to step numbers, all above the holder's earlier blocks. nonce identifies
 // the attempt, so that a retry gets the same block. after is the greatest number leased so far. Return
-// releases unused numbers; its nonce is that of the latest lease.
+// releases unused numbers; it takes the nonce of the latest lease.
 type BlockLeaser interface {
 	Lease(ctx context.Context, step, nonce, after uint64) (Block, error)
 	Return(ctx context.Context, unused []Block, nonce uint64) error

@@ -13,6 +13,9 @@ import (
 // if the wall clock stalls or steps back, the stream uses the remaining slots of its last millisecond and
 // then moves on to later ones. Its time goes back only when the Worker switches worker numbers after a
 // step of more than MaxDrift.
+//
+// The holder is the node or client that leases the worker numbers. Its [Grant] allows timestamps after a
+// lower bound, the floor, and up to a high-water time. A slot numbers the IDs within one millisecond.
 type Stream struct {
 	layout      Layout
 	multiWorker bool // may use several worker numbers per millisecond

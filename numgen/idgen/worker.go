@@ -14,7 +14,7 @@ import (
 )
 
 // Grant allows its holder to generate IDs with the given worker numbers and with timestamps after Floor
-// and up to High, the high-water time.
+// and up to High, the high-water time. The holder is the node or client that leased the numbers.
 type Grant struct {
 	Numbers []uint16 `json:"numbers"` // ascending
 	// Token is the store revision of the acquisition: the fencing token.

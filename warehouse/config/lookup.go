@@ -20,8 +20,11 @@ func (s *Service) Lookup(ctx context.Context, v *state.View, a api.Address, allo
 
 // Parts describes the items that a value is made of.
 type Parts struct {
-	Count     int    // the item itself, and one for each reference that was followed
-	PlainHash string // hash of the contents that are not secret
+	Count int // the item itself, and one for each reference that was followed
+
+	// PlainHash covers only the items that are not secret, so it survives the rotation of a secret.
+	// Pipelines use it to bind secrets to destinations, so its computation must not change.
+	PlainHash string
 }
 
 // LookupParts is like Lookup, and also describes the items that the value is made of.
@@ -32,7 +35,7 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 
 	var denied error
 	isSecret := map[string]bool{} // by the hash of a content
-	res := s.newResolver(ctx, v, nil)
+	res := s.newResolver(ctx, v, nil /* client */)
 	res.mayReadSecret = func(secret api.Address) bool {
 		if p, ok := res.selectNearest(secret.Area, secret.Group, secret.Key); ok {
 			isSecret[p.content.Hash] = true

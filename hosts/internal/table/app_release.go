@@ -48,7 +48,7 @@ func registerApps(reg *state.Registry, areas Areas) {
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
-	reg.Unaudited("only the outcome of a rollout is of interest later, and it is noted", KindAppAdvance)
+	reg.Unaudited("only the outcome of a rollout matters later, and the applier records it explicitly", KindAppAdvance)
 	reg.Unaudited("hosts report the state of processes", KindAppReport)
 	reg.Unaudited("it follows from a change of users or roles, which is audited", KindAppRevoke)
 

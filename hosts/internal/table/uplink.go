@@ -86,7 +86,7 @@ func registerUplink(reg *state.Registry) {
 	reg.Handle(KindUpdateUplink, "hosts_update_uplink", since, applyUpdateUplink)
 
 	reg.Audited(KindAttach, KindDetach)
-	reg.Unaudited("the link maintains it", KindSetTreeID, KindUpdateUplink)
+	reg.Unaudited("the uplink maintains this state automatically", KindSetTreeID, KindUpdateUplink)
 	reg.OnRestored(leaveTree)
 }
 

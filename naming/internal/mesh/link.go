@@ -20,9 +20,11 @@ type link struct {
 	// caughtUp means that the peer had no backlog after its latest message.
 	caughtUp atomic.Bool
 
-	peerRun uint64 // the run of the peer that pos refers to
-	pos     uint64 // the next position to read in the peer's change log
-	direct  []string
+	// peerRun identifies the peer's process, to whose change log pos refers. A node picks a new random
+	// run ID each time it starts.
+	peerRun uint64
+	pos     uint64   // the next position to read in the peer's change log
+	direct  []string // the nodes whose changes the peer need not relay
 	// recentPos holds pos at the last few rounds, newest first. If the stream from a third node breaks,
 	// this peer may have omitted changes that never arrived directly, so the link rewinds to the oldest
 	// position.

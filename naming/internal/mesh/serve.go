@@ -113,7 +113,7 @@ func encodePush(node string, chunk []byte) []byte {
 // changesRequest opens a stream of the changes starting at pos.
 type changesRequest struct {
 	node   string // the requesting node
-	run    uint64 // the run of the serving node that pos refers to
+	run    uint64 // the process whose change log pos refers to; see registry.Registry.Run
 	pos    uint64
 	direct []string // the other nodes that the requester follows directly
 }

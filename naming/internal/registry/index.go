@@ -82,7 +82,7 @@ func (s *set) appendEntry(e *entry) {
 	s.entries = append(s.entries, *e)
 }
 
-// rebuildIndex must be called after entries have moved.
+// rebuildIndex must be called after entries have moved, because the index stores their positions.
 func (s *set) rebuildIndex() {
 	s.index = newIndex(len(s.entries))
 	for i := range s.entries {

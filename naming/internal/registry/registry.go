@@ -151,7 +151,7 @@ func New(o Options) *Registry {
 // Node returns this node's ID.
 func (r *Registry) Node() string { return r.opts.Node }
 
-// Run returns the random number that identifies the current run of this node.
+// Run returns the random number that identifies this node's process. It changes with every restart.
 func (r *Registry) Run() uint64 { return r.opts.Run }
 
 // Counts returns the current statistics.

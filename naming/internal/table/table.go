@@ -48,7 +48,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRegister, "naming_register", 1, applyRegister)
 	reg.Handle(KindDeregister, "naming_deregister", 1, applyDeregister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister)
-	reg.Unaudited("the leader notes which decisions match nothing any more", KindSweepEdits)
+	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindSweepEdits)
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
 	reg.Current(IndexName)
 }

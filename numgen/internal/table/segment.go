@@ -15,8 +15,8 @@ import (
 // Holder may have used. Nonce identifies the attempt, so that a retry gets the same block.
 type LeaseSegment struct {
 	Element   uint32
-	Holder    string
-	Ephemeral bool // the holder's name is never reused
+	Holder    string // the node or client that leases the block
+	Ephemeral bool   // the holder's name is never reused
 	Step      uint64
 	Nonce     uint64
 	After     uint64

@@ -61,7 +61,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindAllocate, "numgen_allocate", 1, applyAllocate)
 
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
-	reg.Unaudited("ids and the numbers of workers are used all the time",
+	reg.Unaudited("allocating IDs and leasing worker numbers is routine traffic",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 
 	reg.OnRestored(skipAfterRestore)

@@ -17,8 +17,8 @@ const MaxWorkers = 1 << idgen.WideWorkerBits
 
 // AcquireWorker leases a worker number in [Min, Max).
 type AcquireWorker struct {
-	Holder    string
-	Ephemeral bool // the holder's name is never reused, so no history is kept
+	Holder    string // the node or client that leases the number
+	Ephemeral bool   // the holder's name is never reused, so no history is kept
 	Min, Max  int
 	NowMS     int64 // the holder's clock, Unix ms
 	ReserveMS int64 // how far ahead to set the high-water time
@@ -104,7 +104,7 @@ type Worker struct {
 	Token     uint64 // 0 after a release
 	Holder    string // current or last holder; "" if abandoned as too far ahead
 	Ephemeral bool
-	Floor     int64 // the grant's floor, Unix ms
+	Floor     int64 // the grant allows only later timestamps, Unix ms
 	High      int64 // high-water time, Unix ms
 	Expires   int64 // in replicated time, Unix ms
 }

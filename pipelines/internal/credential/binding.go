@@ -17,7 +17,10 @@ type Resolved struct {
 	Secret       bool     // the configuration item is a secret, or references one
 	Composed     bool     // the item references other items
 	Nested       []string // the secrets among those
-	PlainHash    string   // changes with each item that is a part of the value and no secret
+
+	// PlainHash covers only the non-secret items in the value, so it survives the rotation of a secret.
+	// It is used to bind secrets to destinations, so its computation must not change.
+	PlainHash string
 }
 
 // Binding says that a secret goes to one destination.

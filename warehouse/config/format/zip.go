@@ -20,7 +20,7 @@ func ZipFiles(z *zip.Reader) (files []*zip.File, err error) {
 	const encrypted = 1 // bit in zip.File.Flags
 	for _, f := range z.File {
 		name := strings.ReplaceAll(f.Name, `\`, "/")
-		if !utf8.ValidString(name) { // fall back to the zip format's legacy encoding
+		if !utf8.ValidString(name) { // fall back to the zip format's original encoding, code page 437
 			name, _ = charmap.CodePage437.NewDecoder().String(name)
 		}
 		if f.Mode().IsDir() || strings.HasSuffix(name, "/") {

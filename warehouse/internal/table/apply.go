@@ -49,7 +49,7 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	leases.Weigh(leasetable.OwnerWarehouse, weighKey)
 
 	reg.Audited(KindPut, KindDelete, KindTxn, KindRevert, KindCopy, KindCompact, KindQuota, KindLimit)
-	reg.Unaudited("it carries a compaction out", KindSweep)
+	reg.Unaudited("a sweep only carries out an earlier compaction", KindSweep)
 	reg.OnRestored(skipRevisions)
 }
 
@@ -75,7 +75,7 @@ func newWriter(tx *state.Tx, time int64, actor string) (writer, error) {
 }
 
 // updateUsage records a key's change in the count index and in its quotas. keys and size are deltas. It
-// must be called before the row is written.
+// must be called before the row is written; see countIndex.resize.
 func (w *writer) updateUsage(key []byte, keys, size int64) {
 	w.tx.Index(IndexCount).(*countIndex).resize(key, size)
 	w.updateQuotas(key, keys, size)

@@ -151,7 +151,8 @@ func (x *countIndex) mutableChunk(ci int) *chunk {
 	return c
 }
 
-// resize adds n bytes to the block of key. It must be called before the row is written.
+// resize adds n bytes to the block of key. It must be called before the row is written, because the
+// write may split the block, which divides its bytes according to the stored rows.
 func (x *countIndex) resize(key []byte, n int64) {
 	if n == 0 {
 		return

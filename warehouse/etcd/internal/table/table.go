@@ -76,7 +76,7 @@ func Register(reg *state.Registry) {
 	}
 
 	reg.Audited(KindMemberAdd, KindMemberUpdate, KindMemberForget)
-	reg.Unaudited("nodes say it of themselves", KindClientURLs, KindMemberStart)
+	reg.Unaudited("nodes report their own URLs and startup", KindClientURLs, KindMemberStart)
 	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, checkLeaseGuard)
 	reg.AddIndex(IndexName, []state.TableID{ClientURLs, AddedMembers}, func() state.Index { return &index{} })
 	reg.Current(IndexName)

@@ -53,7 +53,7 @@ func (s *Service) loadInstances() (deferredMerge func(), lastComplete time.Time)
 
 	merge := func() {
 		for _, chunk := range chunks {
-			if _, err := s.registry.Merge(chunk, s.deps.NodeID, true, nil); err != nil {
+			if _, err := s.registry.Merge(chunk, s.deps.NodeID, true /* isCopy */, nil); err != nil {
 				s.log.Warn("cannot read some of the instances saved by the previous run", "file", path, "error", err)
 			}
 		}

@@ -115,7 +115,7 @@ func (s *Service) registerForHost(ctx context.Context, host hostName, times api.
 
 // deregisterForbidden deregisters a client's instances of the services that the calling host may no longer join.
 func (s *Service) deregisterForbidden(ctx context.Context, host hostName, client string) {
-	for _, x := range s.ClientInstances(client, true) {
+	for _, x := range s.ClientInstances(client, true /* exact */) {
 		if x.ID == string(host) && errs.Has(s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)), errs.Forbidden) {
 			s.deregisterEphemeral(ctx, x.Area, strings.ToLower(x.Service), x.ID)
 		}
@@ -125,7 +125,7 @@ func (s *Service) deregisterForbidden(ctx context.Context, host hostName, client
 // DeregisterHost deregisters the instances of a host that has been removed. Every node calls it. It
 // requires Deps.Hosts.
 func (s *Service) DeregisterHost(ctx context.Context, host string) {
-	for _, x := range s.ClientInstances(hostName(host).clientPrefix(), false) {
+	for _, x := range s.ClientInstances(hostName(host).clientPrefix(), false /* exact */) {
 		if x.ID == host {
 			s.registry.Deregister(x.Area, strings.ToLower(x.Service), x.ID)
 		}

@@ -103,13 +103,13 @@ func (s *Service) expireTTLs() {
 
 		var overdue []checkKey
 		for _, key := range s.ttls.due(now, suspended) {
-			if len(overdue) < maxOverdue && s.inspectTTL(key, now, false) {
+			if len(overdue) < maxOverdue && s.inspectTTL(key, now, false /* expire */) {
 				overdue = append(overdue, key)
 			}
 		}
 		s.renewFromPeers(overdue)
 		for _, key := range overdue {
-			s.inspectTTL(key, now, true)
+			s.inspectTTL(key, now, true /* expire */)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		if r.Output != "" {
 			result.Output += " (last output before timeout follows): " + r.Output
 		}
-		s.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(initialStatus(&r.Check, false)))
+		s.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(initialStatus(&r.Check, false /* persistent */)))
 		t.next = now // the next inspection schedules the removal
 	}
 	return true

@@ -35,7 +35,7 @@ func (s *Service) spaceNotices(ctx context.Context) []console.Notice {
 }
 
 func (s *Service) quotaNotices(ctx context.Context) (notices []console.Notice) {
-	quotas, err := s.Quotas(ctx, true)
+	quotas, err := s.Quotas(ctx, true /* stale */)
 	if err != nil {
 		return nil
 	}

@@ -16,7 +16,7 @@ func (s *Service) needsParts(ctx context.Context, op *api.DeleteOp) (bool, error
 		return false, nil
 	}
 
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return false, err
 	}
@@ -52,7 +52,7 @@ func (s *Service) deleteInParts(ctx context.Context, op *api.DeleteOp) (total ap
 
 // deletePart deletes the first keys of a span, and returns the key at which the rest begins, or nil.
 func (s *Service) deletePart(ctx context.Context, span api.Span, holding []api.Token) (cut []byte, part *api.DeleteResult, err error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, nil, err
 	}

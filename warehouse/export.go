@@ -28,9 +28,9 @@ const exportLeaderTimeout = 2 * time.Second
 func (s *Service) Export(ctx context.Context) (*Export, error) {
 	leaderCtx, cancel := context.WithTimeout(ctx, exportLeaderTimeout)
 	defer cancel()
-	v, err := s.view(leaderCtx, false)
+	v, err := s.view(leaderCtx, false /* stale */)
 	if err != nil && ctx.Err() == nil {
-		v, err = s.view(ctx, true)
+		v, err = s.view(ctx, true /* stale */)
 	}
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func (s *Service) authorizeRevoke(ctx context.Context, id uint64) error {
 	if s.allowsAll() || s.requireLeases() != nil {
 		return nil
 	}
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -46,14 +46,14 @@ func (s *Service) authorizeKeepAlive(ctx context.Context, id uint64) error {
 	if s.allowsAll() || s.requireLeases() != nil {
 		return nil
 	}
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}
 	l, known := leasetable.Present(v.View, id)
 	if !known { // the lease may just have been granted through another node
 		v.Release()
-		if v, err = s.view(ctx, false); err != nil {
+		if v, err = s.view(ctx, false /* stale */); err != nil {
 			return err
 		}
 		l, _ = leasetable.Present(v.View, id)

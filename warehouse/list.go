@@ -102,7 +102,7 @@ func (s *Service) ListLeases(ctx context.Context, req *api.ListLeasesRequest) (*
 
 // leaseDetail returns a lease's remaining time and the keys, locks and elections attached to it.
 func (v *view) leaseDetail(id uint64) (d api.LeaseDetail, err error) {
-	info, err := lease.Describe(v.View, id, false)
+	info, err := lease.Describe(v.View, id, false /* withKeys */)
 	if err != nil {
 		return d, err
 	}

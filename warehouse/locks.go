@@ -182,7 +182,7 @@ func (q *claimQueue) acquire(ctx context.Context, req *api.ClaimRequest, lease u
 	key := q.key(lease)
 	absent := api.Compare{Span: api.One(key), Target: api.CompareCreate, Result: api.Equal}
 	put := api.Op{Put: &api.PutOp{Key: key, Value: []byte(req.Holder), Lease: lease}}
-	read := api.Op{Range: q.rangeRequest(false)}
+	read := api.Op{Range: q.rangeRequest(false /* stale */)}
 	res, err := q.s.runTxn(ctx, &api.Txn{If: []api.Compare{absent}, Then: []api.Op{put, read}, Else: []api.Op{read}})
 	if err != nil {
 		return api.Claim{}, err
@@ -204,11 +204,11 @@ func (q *claimQueue) acquire(ctx context.Context, req *api.ClaimRequest, lease u
 		var current api.RangeResult
 		err := q.awaitPredecessor(waitCtx, claims, rev, lease)
 		if err == nil {
-			current, err = q.s.readRange(waitCtx, q.rangeRequest(false))
+			current, err = q.s.readRange(waitCtx, q.rangeRequest(false /* stale */))
 		}
 		switch {
 		case err != nil && waitCtx.Err() != nil && ctx.Err() == nil:
-			return q.state(ctx, lease, false)
+			return q.state(ctx, lease, false /* stale */)
 		case err != nil:
 			return c, err
 		}
@@ -396,7 +396,7 @@ func (s *Service) WatchClaim(ctx context.Context, req *api.WatchClaimRequest) (*
 		return nil, err
 	}
 	// A linearizable read can block, so it runs here, under the timeout of the request.
-	c, err := q.state(ctx, 0, false)
+	c, err := q.state(ctx, 0, false /* stale */)
 	if err != nil {
 		w.Close()
 		return nil, err
@@ -413,7 +413,7 @@ func (o *Observer) Next(ctx context.Context) (api.Claim, error) {
 func (o *Observer) read(ctx context.Context) (_ api.Claim, _ longpoll.Wait, err error) {
 	c := o.last
 	if o.stale {
-		if c, err = o.queue.state(ctx, 0, true); err != nil {
+		if c, err = o.queue.state(ctx, 0, true /* stale */); err != nil {
 			return api.Claim{}, nil, err
 		}
 	}

@@ -31,7 +31,7 @@ func (s *Service) Sizes() (out api.Space) {
 	if s.storage != nil {
 		out.File, out.InUse = s.storage.Sizes()
 	}
-	if v, err := s.view(context.Background(), true); err == nil {
+	if v, err := s.view(context.Background(), true /* stale */); err == nil {
 		out.Limit, out.Used = int64(v.meta.StoreLimit()), int64(v.meta.Used())
 		v.Release()
 	}
@@ -48,7 +48,7 @@ func (s *Service) Defragment(ctx context.Context) error {
 
 // Alarms returns the active space alarms, least severe first. They clear automatically when space is freed.
 func (s *Service) Alarms(ctx context.Context) ([]Alarm, error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Diffe
 	if err != nil {
 		return out, err
 	}
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return out, err
 	}

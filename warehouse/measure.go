@@ -19,7 +19,7 @@ func (s *Service) reserveResponse(ctx context.Context, t *api.Txn) error {
 		return nil
 	}
 
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}

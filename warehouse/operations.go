@@ -188,7 +188,7 @@ func (s *Service) maintenanceOperations() []*operation.Operation {
 			return toPointer(s.RollBack(ctx, req))
 		}),
 		api.ListQuotas.Do(func(ctx context.Context, _ *operation.Empty) (*api.QuotaList, error) {
-			all, err := s.Quotas(ctx, false)
+			all, err := s.Quotas(ctx, false /* stale */)
 			return toPointer(api.QuotaList{Quotas: all}, err)
 		}),
 		api.SetQuota.Do(func(ctx context.Context, q *api.Quota) (*api.Quota, error) { return q, s.SetQuota(ctx, *q) }),

@@ -28,7 +28,7 @@ func (s *Service) Parts(ctx context.Context, req *api.RangeRequest, size int64, 
 		if err != nil {
 			return err
 		}
-		return use(&res, true)
+		return use(&res, true /* last */)
 	}
 
 	s.metrics.lists.Inc()

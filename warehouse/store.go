@@ -261,14 +261,14 @@ func (s *Service) CompactTo(ctx context.Context, rev uint64, physical bool) (api
 			return api.Header{}, errs.From(ctx.Err())
 		}
 	}
-	return s.Head(ctx, true)
+	return s.Head(ctx, true /* stale */)
 }
 
 // sweepWaitInterval is how often CompactTo checks whether the sweep has finished.
 const sweepWaitInterval = 5 * time.Millisecond
 
 func (s *Service) isSwept(ctx context.Context, rev uint64) (bool, error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return false, err
 	}
@@ -303,7 +303,7 @@ func (s *Service) leaseResult(ctx context.Context, id uint64, ttl, remaining tim
 // revisionAfterWrite returns the key revision after a successful write. The write must not appear to have
 // failed, so it ignores the cancellation of ctx and reports a stopped node as outcome_unknown.
 func (s *Service) revisionAfterWrite(ctx context.Context) (uint64, error) {
-	h, err := s.Head(context.WithoutCancel(ctx), true)
+	h, err := s.Head(context.WithoutCancel(ctx), true /* stale */)
 	if err != nil {
 		return 0, errs.New(errs.OutcomeUnknown, "the request was applied, but this node stopped before it could respond").Wrap(err)
 	}
@@ -345,7 +345,7 @@ func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, e
 		return Leased{}, err
 	}
 
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return Leased{}, err
 	}
@@ -370,7 +370,7 @@ func (s *Service) Leases(ctx context.Context) (ids []uint64, revision uint64, er
 	if err := s.requireLeases(); err != nil {
 		return nil, 0, err
 	}
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -121,7 +121,7 @@ func (s *Service) authorizeLeasedCopies(ctx context.Context, req *api.CopyReques
 		return nil
 	}
 
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (s *Service) authorizeLeasedCopies(ctx context.Context, req *api.CopyReques
 
 // planCopy implements the dry run of a copy.
 func (s *Service) planCopy(ctx context.Context, c *table.CopyCommand) (out api.Copied, err error) {
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return out, err
 	}
@@ -183,7 +183,7 @@ func (s *Service) planDelete(ctx context.Context, op *api.DeleteOp) (api.DeleteR
 
 // planRollBack implements the dry run of a rollback.
 func (s *Service) planRollBack(ctx context.Context, req *api.RollbackRequest) (out api.Rollback, err error) {
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return out, err
 	}

@@ -117,7 +117,7 @@ func (w *Watcher) subscribe() {
 
 // start determines the first revision to deliver, and whether it must be read from the history.
 func (w *Watcher) start(ctx context.Context) error {
-	v, err := w.s.view(ctx, false)
+	v, err := w.s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -431,7 +431,7 @@ func (w *Watcher) advanceTo(rev uint64, dispatched bool) api.WatchBatch {
 // localRevision returns this node's latest key revision, and whether the hub has dispatched all events up
 // to it to the watchers' buffers.
 func (s *Service) localRevision(ctx context.Context) (rev uint64, ok bool, err error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return 0, false, err
 	}
@@ -515,7 +515,7 @@ func (w *Watcher) readHistory(ctx context.Context, v state.Reader, m table.Meta,
 		if err != nil {
 			return false
 		}
-		cloneValues(&e, true)
+		cloneValues(&e, true /* fromView */)
 		b.Events = append(b.Events, e)
 		return true
 	})

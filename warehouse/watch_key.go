@@ -41,7 +41,7 @@ func (s *Service) WatchKey(ctx context.Context, req *api.WatchKeyRequest) (*KeyW
 // changedAfter reports whether the key's newest version or tombstone is newer than after. watchRev is the
 // revision at which the watch started; the watch delivers any later change.
 func (s *Service) changedAfter(ctx context.Context, key []byte, after, watchRev uint64) (bool, error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return false, err
 	}

@@ -15,7 +15,7 @@ func (w *Watcher) acquireQuotas() error {
 		return nil
 	}
 
-	v, err := w.s.view(context.Background(), true)
+	v, err := w.s.view(context.Background(), true /* stale */)
 	if err != nil {
 		return nil //nolint:nilerr // start also opens a view, and reports the error
 	}

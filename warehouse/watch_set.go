@@ -353,7 +353,7 @@ func (ws *Watches) refreshIdle(ctx context.Context) error {
 			continue
 		}
 		if ok && !m.w.behind && m.err == nil {
-			m.w.advanceTo(rev, true)
+			m.w.advanceTo(rev, true /* dispatched */)
 		}
 		if m.wantsProgress {
 			ws.enqueue(m)

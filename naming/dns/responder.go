@@ -308,7 +308,7 @@ func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 	}
 
 	if req.IsEdns0() != nil {
-		m.SetEdns0(ednsSize, false)
+		m.SetEdns0(ednsSize, false /* dnssecOK */)
 		if reason != nil {
 			opt := m.IsEdns0()
 			code := dns.ExtendedErrorCodeNotReady

@@ -112,7 +112,7 @@ func (f *issueForm) serve(c *gin.Context, do issueFunc) {
 			httpapi.Fail(c, err)
 			return
 		}
-		writeIDs(c, do, n, true)
+		writeIDs(c, do, n, true /* plain */)
 		return
 	}
 

@@ -23,7 +23,7 @@ func (s *Service) authorizeMove(ctx context.Context, req *api.UpdateRequest) (*s
 	if req.Parent == nil || auth.AllowsAll(s.auth) {
 		return req.Parent, nil
 	}
-	t, err := s.Tree(ctx, false)
+	t, err := s.Tree(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (s *Service) authorizeDelete(ctx context.Context, name string) error {
 	if auth.AllowsAll(s.auth) {
 		return nil
 	}
-	t, err := s.Tree(ctx, false)
+	t, err := s.Tree(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}

@@ -32,14 +32,14 @@ func toNamedChange(e *watch.Event) (console.NamedChange, bool) {
 // changedSince cannot list missed changes, because deleted areas leave no record. It succeeds only if the
 // tree has not changed since revision.
 func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]console.NamedChange, bool, error) {
-	t, err := s.Tree(ctx, true)
+	t, err := s.Tree(ctx, true /* stale */)
 	return nil, err == nil && t.Revision() <= revision, err
 }
 
 // Finders returns the console's search over the names and descriptions of areas.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "areas", Find: func(ctx context.Context, q *console.Query) error {
-		t, err := s.Tree(ctx, true)
+		t, err := s.Tree(ctx, true /* stale */)
 		if err != nil {
 			return err
 		}

@@ -132,7 +132,7 @@ func (s *Service) Create(ctx context.Context, req *api.CreateRequest) (*api.Area
 		return nil, err
 	}
 
-	t, err := s.Tree(ctx, true)
+	t, err := s.Tree(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (*Watcher, e
 
 	// Subscribe before reading the tree, so that no change is missed in between.
 	w := &Watcher{s: s, needsSnapshot: true, open: true, live: watch.Follow(s.events, watch.Filter{Topic: table.Topic}, watchBuffer)}
-	t, err := s.Tree(ctx, false)
+	t, err := s.Tree(ctx, false /* stale */)
 	if err != nil {
 		w.Close()
 		return nil, err
@@ -78,7 +78,7 @@ func (w *Watcher) Next(ctx context.Context) (*api.Change, error) {
 
 // snapshot returns an update with this node's whole tree.
 func (w *Watcher) snapshot(ctx context.Context) (*api.Change, error) {
-	t, err := w.s.Tree(ctx, true)
+	t, err := w.s.Tree(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

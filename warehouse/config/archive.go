@@ -34,7 +34,7 @@ func (s *Service) Export(ctx context.Context, req api.ExportRequest, fn func(api
 	if err := req.Check(); err != nil {
 		return err
 	}
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (s *Service) stripTopDir(ctx context.Context, entries []*zip.File) error {
 		return nil
 	}
 
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (s *Service) valuesToCompare(ctx context.Context, v *state.View, area, grou
 		return nil, errs.New(errs.NotFound, "area %q not found", area).With(errs.Detail{Field: "area", Value: area})
 	}
 	if effective {
-		e, err := res.evaluate(area, res.findAll(area, group), true)
+		e, err := res.evaluate(area, res.findAll(area, group), true /* withValues */)
 		return e.values, err
 	}
 	list, err := s.publishedItems(ctx, v, area, group, mayReadSecret)

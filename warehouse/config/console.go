@@ -62,7 +62,7 @@ func (s *Service) changeOfEvent(group, area string, e *watch.Event) (console.Nam
 	}
 
 	addr := api.Address{Area: string(parts[0]), Group: string(parts[1]), Key: string(parts[2])}
-	v, err := s.view(context.Background(), true)
+	v, err := s.view(context.Background(), true /* stale */)
 	if err != nil {
 		return console.NamedChange{Name: addr.Path()}, true // the node is stopping
 	}
@@ -76,7 +76,7 @@ func (s *Service) changeOfEvent(group, area string, e *watch.Event) (console.Nam
 
 // changedSince implements console.Events.Since. It cannot list changes, so it succeeds only if there were none.
 func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]console.NamedChange, bool, error) {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, false, err
 	}
@@ -112,7 +112,7 @@ func (s *Service) Finders() []console.Finder {
 
 // findItems reports to q the items that match accepts.
 func (s *Service) findItems(ctx context.Context, q *console.Query, match func(v *state.View, row *table.Row) (console.Rank, string)) error {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}

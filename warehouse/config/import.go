@@ -57,7 +57,7 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 		}
 	}
 
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -321,7 +321,7 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 		return nil, errs.Invalid("to_group", req.ToGroup, "a group or area that differs from the source")
 	}
 
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}

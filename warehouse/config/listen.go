@@ -152,7 +152,7 @@ func (s *Service) effective(ctx context.Context, v *state.View, query *effective
 	}
 	out.Hash, out.Changed = e.hash, e.hash != knownHash
 	if out.Changed && knownHash != "" {
-		if e, err = res.evaluate(area, list, true); err != nil {
+		if e, err = res.evaluate(area, list, true /* withValues */); err != nil {
 			return nil, err
 		}
 	}
@@ -311,13 +311,13 @@ const memoryRetryDelay = 50 * time.Millisecond
 func (l *Listening) openView(ctx context.Context) (v *state.View, mayLag bool, err error) {
 	if l.first && !l.query.Stale {
 		timeoutCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
-		v, err := l.s.view(timeoutCtx, false)
+		v, err := l.s.view(timeoutCtx, false /* stale */)
 		cancel()
 		if err == nil {
 			return v, false, nil
 		}
 	}
-	v, err = l.s.view(ctx, true)
+	v, err = l.s.view(ctx, true /* stale */)
 	return v, l.first && l.minRevision > 0, err
 }
 

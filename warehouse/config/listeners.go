@@ -185,7 +185,7 @@ func (s *Service) buildReport(list []api.Listener) table.Report {
 
 // withdrawReport deletes this node's report. It ignores failures, because the report expires anyway.
 func (s *Service) withdrawReport(ctx context.Context) error {
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil // the state is not available
 	}
@@ -210,7 +210,7 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	if err := req.Check(); err != nil {
 		return nil, err
 	}
-	v, err := s.view(ctx, true)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -297,13 +297,13 @@ func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener
 			canaries = append(canaries, f.address.Path()+"/"+f.canary)
 		}
 	}
-	e, err := res.evaluate(l.Area, list, false)
+	e, err := res.evaluate(l.Area, list, false /* withValues */)
 	if err != nil {
 		return "", nil, err
 	}
 	if res.sawSecret && e.hash != l.Hash { // a client that may not read the secrets has a different hash
 		res.mayReadSecret = func(api.Address) bool { return false }
-		withoutSecrets, err := res.evaluate(l.Area, list, false)
+		withoutSecrets, err := res.evaluate(l.Area, list, false /* withValues */)
 		if err != nil {
 			return "", nil, err
 		}

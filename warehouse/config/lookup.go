@@ -50,7 +50,7 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors", a.Group, a.Key, a.Area)
 	}
 
-	e, err := res.evaluate(a.Area, []match{item}, true)
+	e, err := res.evaluate(a.Area, []match{item}, true /* withValues */)
 	switch {
 	case err != nil:
 		return nil, Parts{}, err

@@ -60,7 +60,7 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 
 // checkDrafts validates each draft as if all the others were already published.
 func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	if err := addr.Check(); err != nil {
 		return nil, err
 	}
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -253,7 +253,7 @@ func (s *Service) replayIfRetried(ctx context.Context, op table.Op, checkErr err
 // checkStored validates the content that find returns. It returns the item's revision, which is 0 for a
 // deleted item, even if validation fails.
 func (s *Service) checkStored(ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (uint64, error) {
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return 0, err
 	}
@@ -387,7 +387,7 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 // checkSchema rejects a schema that the item's current, scheduled or canary releases do not match. It
 // returns the item revision that it checked.
 func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSchema) (uint64, error) {
-	v, err := s.view(ctx, false)
+	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return 0, err
 	}

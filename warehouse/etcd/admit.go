@@ -25,7 +25,7 @@ import (
 // authenticateLargeRequest rejects a large request of an unauthenticated caller. No public method needs
 // large requests.
 func (s *Door) authenticateLargeRequest(ctx context.Context) error {
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = acc.requireUser()

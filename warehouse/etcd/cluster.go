@@ -104,7 +104,7 @@ func (s *Door) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.Membe
 		return nil, err
 	}
 
-	members, h, err := s.membersAndHeader(ctx, true)
+	members, h, err := s.membersAndHeader(ctx, true /* linearizable */)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (s *Door) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	members, h, err := s.membersAndHeader(ctx, true)
+	members, h, err := s.membersAndHeader(ctx, true /* linearizable */)
 	return &pb.MemberUpdateResponse{Header: h, Members: members}, err
 }
 
@@ -182,7 +182,7 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 		if err := s.proposeAsRoot(ctx, "member", table.KindMemberForget, &table.AddedMember{ID: r.ID}); err != nil {
 			return nil, err
 		}
-		members, h, err := s.membersAndHeader(ctx, true)
+		members, h, err := s.membersAndHeader(ctx, true /* linearizable */)
 		return &pb.MemberRemoveResponse{Header: h, Members: members}, err
 	}
 
@@ -196,7 +196,7 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 		return nil, grpcError(ctx, err, noMember, noQuorum)
 	}
 
-	members, h, err := s.membersAndHeader(ctx, false)
+	members, h, err := s.membersAndHeader(ctx, false /* linearizable */)
 	members = slices.DeleteFunc(members, func(m *pb.Member) bool { return m.ID == r.ID })
 	return &pb.MemberRemoveResponse{Header: h, Members: members}, err
 }
@@ -219,7 +219,7 @@ func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*
 	if _, err := s.deps.Cluster.Promote(withUser(ctx, acc.user), peerapi.PromoteRequest{ID: m.node.ID, CaughtUp: true}); err != nil {
 		return nil, grpcError(ctx, err, noMember, notLearner, notReady)
 	}
-	members, h, err := s.membersAndHeader(ctx, false)
+	members, h, err := s.membersAndHeader(ctx, false /* linearizable */)
 	return &pb.MemberPromoteResponse{Header: h, Members: members}, err
 }
 

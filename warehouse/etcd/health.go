@@ -75,11 +75,11 @@ type healthCheck struct {
 
 var (
 	serializableRead = healthCheck{"serializable_read", func(s *Door, ctx context.Context) error {
-		_, err := s.store.Head(ctx, true)
+		_, err := s.store.Head(ctx, true /* stale */)
 		return err
 	}}
 	linearizableRead = healthCheck{"linearizable_read", func(s *Door, ctx context.Context) error {
-		_, err := s.store.Head(ctx, false)
+		_, err := s.store.Head(ctx, false /* stale */)
 		return err
 	}}
 	dataCorruption = healthCheck{"data_corruption", func(s *Door, ctx context.Context) error {

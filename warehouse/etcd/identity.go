@@ -46,7 +46,7 @@ func (s *Door) header(revision uint64) *pb.ResponseHeader {
 
 // currentHeader returns a response header with the latest key revision that this node has applied.
 func (s *Door) currentHeader(ctx context.Context) (*pb.ResponseHeader, error) {
-	h, err := s.store.Head(ctx, true)
+	h, err := s.store.Head(ctx, true /* stale */)
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}

@@ -42,7 +42,7 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 // that is then read may be newer than they are, so the caller must follow with recheckAccess. A denied
 // linearizable read is checked again against the latest users and roles.
 func (s *Door) authorizeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = !r.Serializable && s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = acc.requireRead(r.Key, r.RangeEnd)
@@ -81,7 +81,7 @@ func (s *Door) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, erro
 
 	op := putOp(r)
 	var res api.PutResult
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = s.authorizePut(ctx, acc, r)
@@ -131,7 +131,7 @@ func (s *Door) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.D
 
 	op := deleteOp(r)
 	var res api.DeleteResult
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = s.authorizeDelete(ctx, acc, r)
@@ -196,7 +196,7 @@ func (s *Door) requireRoot(ctx context.Context, resource string) (access, error)
 
 // requireRootFor is requireRoot with explicit permissions, for methods that are also warehouse operations.
 func (s *Door) requireRootFor(ctx context.Context, required ...auth.Demand) (access, error) {
-	acc, err := s.resolveAccess(ctx, true)
+	acc, err := s.resolveAccess(ctx, true /* final */)
 	if err != nil {
 		return acc, err
 	}

@@ -54,7 +54,7 @@ func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.Lea
 // requireLeaseUser rejects anonymous callers if authentication is enabled, and asks the authorizer for
 // write permission on leases.
 func (s *Door) requireLeaseUser(ctx context.Context) (access, error) {
-	acc, err := s.resolveAccess(ctx, true)
+	acc, err := s.resolveAccess(ctx, true /* final */)
 	if err != nil {
 		return acc, err
 	}
@@ -67,7 +67,7 @@ func (s *Door) requireLeaseUser(ctx context.Context) (access, error) {
 // LeaseRevoke implements etcd's Lease. The caller must be allowed to delete every key attached to the lease.
 func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	var rev uint64
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = acc.requireUser()
@@ -122,7 +122,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	}
 
 	// Identify the caller once for the whole stream, which may outlive an etcd login.
-	acc, err := s.resolveAccess(context.WithValue(ctx, keepAliveKey{}, true), false)
+	acc, err := s.resolveAccess(context.WithValue(ctx, keepAliveKey{}, true), false /* final */)
 	if err == nil {
 		err = acc.requireUser()
 	}

@@ -287,7 +287,7 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 		return err
 	}
 
-	acc, err := s.resolveAccess(ctx, true)
+	acc, err := s.resolveAccess(ctx, true /* final */)
 	if err != nil {
 		return err
 	}
@@ -360,7 +360,7 @@ func (s *Door) forwardProclamations(ctx context.Context, r *api.WatchRequest, st
 }
 
 func (s *Door) authorizeObserve(ctx context.Context, r *api.WatchRequest) error {
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	if err != nil {
 		return err
 	}

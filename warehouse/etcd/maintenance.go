@@ -73,7 +73,7 @@ func (s *Door) authorizeStatus(ctx context.Context) (access, error) {
 	if err := s.requireLeader(ctx, nil); err != nil {
 		return access{}, err
 	}
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	if err != nil {
 		return acc, err
 	}

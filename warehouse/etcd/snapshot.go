@@ -155,7 +155,7 @@ func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.Response
 	// which is not exported, preserve its revision with a tombstone of the empty key, which no client can
 	// read or watch.
 	if last < export.Revision() && export.Revision() > 1 {
-		if err := f.Put(0, &mvccpb.KeyValue{ModRevision: int64(export.Revision())}, true); err != nil {
+		if err := f.Put(0, &mvccpb.KeyValue{ModRevision: int64(export.Revision())}, true /* deleted */); err != nil {
 			return nil, err
 		}
 	}

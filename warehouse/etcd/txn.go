@@ -38,7 +38,7 @@ func (s *Door) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, erro
 	}
 
 	var res api.TxnResult
-	acc, err := s.resolveAccess(ctx, false)
+	acc, err := s.resolveAccess(ctx, false /* final */)
 	acc.final = isRead && isSerializable(r) // a serializable read is also authorized from local state
 	var leases []uint64
 	if acc.authEnabled {

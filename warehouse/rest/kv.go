@@ -170,7 +170,7 @@ func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.D
 	b := newObjectBuffer()
 	b.uint("deleted", res.Deleted)
 	if op.DryRun {
-		b.array("keys", len(res.Prev), func(i int) { b.kv(&res.Prev[i], false) })
+		b.array("keys", len(res.Prev), func(i int) { b.kv(&res.Prev[i], false /* withValue */) })
 	}
 	b.uint("revision", res.Revision)
 	b.uint("store_revision", res.StoreRevision)
@@ -230,7 +230,7 @@ func sendKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *
 	}
 
 	b := newObjectBuffer()
-	b.kv(&res.KV, true)
+	b.kv(&res.KV, true /* withValue */)
 	b.uint("revision", res.KV.ModRevision) // the same revision that a put returns and that if_revision and polls expect
 	if changed != nil {
 		b.bool("changed", *changed)
@@ -272,7 +272,7 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 			if !res.Found {
 				return []httpapi.Event{{ID: res.Revision, Type: "delete", Data: eventData(func(b *buffer) { b.key(req.Key) })}}, nil
 			}
-			return []httpapi.Event{{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true) })}}, nil
+			return []httpapi.Event{{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true /* withValue */) })}}, nil
 		})
 		return
 	}

@@ -81,12 +81,12 @@ func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequ
 func (b *buffer) step(step *api.FolderStep, listing bool) {
 	b.uint("revision", step.Revision)
 	if listing {
-		b.array("existing", len(step.Events), func(i int) { b.kv(&step.Events[i].KV, true) })
+		b.array("existing", len(step.Events), func(i int) { b.kv(&step.Events[i].KV, true /* withValue */) })
 		return
 	}
 	b.array("events", len(step.Events), func(i int) {
 		b.text("type", string(step.Events[i].Kind))
-		b.kv(&step.Events[i].KV, true)
+		b.kv(&step.Events[i].KV, true /* withValue */)
 	})
 }
 
@@ -95,7 +95,7 @@ func (b *buffer) step(step *api.FolderStep, listing bool) {
 func folderEvents(step *api.FolderStep, listing bool) []httpapi.Event {
 	switch {
 	case listing:
-		return []httpapi.Event{{ID: step.Revision, Type: "list", Data: eventData(func(b *buffer) { b.step(step, true) })}}
+		return []httpapi.Event{{ID: step.Revision, Type: "list", Data: eventData(func(b *buffer) { b.step(step, true /* listing */) })}}
 	case len(step.Events) == 0:
 		return []httpapi.Event{progressEvent(step.Revision)}
 	}
@@ -103,7 +103,7 @@ func folderEvents(step *api.FolderStep, listing bool) []httpapi.Event {
 	out := make([]httpapi.Event, len(step.Events))
 	for i := range step.Events {
 		e := &step.Events[i]
-		out[i] = httpapi.Event{Type: string(e.Kind), Data: eventData(func(b *buffer) { b.kv(&e.KV, true) })}
+		out[i] = httpapi.Event{Type: string(e.Kind), Data: eventData(func(b *buffer) { b.kv(&e.KV, true /* withValue */) })}
 		if i+1 == len(step.Events) || step.Events[i+1].KV.ModRevision != e.KV.ModRevision {
 			out[i].ID = e.KV.ModRevision
 		}

@@ -74,7 +74,7 @@ func checkKeepAlive(t *testing.T, n *Node, ids []uint64, want ...time.Duration) 
 		if w == 0 {
 			continue
 		}
-		if i, err := n.Leases.TimeToLive(wait.Context(t), k.ID, replica.Linearizable, false); err != nil || i.Remaining > w || i.Remaining < w-time.Minute {
+		if i, err := n.Leases.TimeToLive(wait.Context(t), k.ID, replica.Linearizable, false /* withKeys */); err != nil || i.Remaining > w || i.Remaining < w-time.Minute {
 			t.Fatalf("node %s, lease %d after its keep-alive: %+v %v", n.Replica.NodeID(), k.ID, i, err)
 		}
 	}

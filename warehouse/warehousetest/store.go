@@ -20,7 +20,7 @@ func putOp(k, v string) api.Op { return api.Op{Put: &api.PutOp{Key: []byte(k), V
 func testTransactions(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	n := nodes[len(nodes)-1].KV
-	head, err := n.Head(ctx, false)
+	head, err := n.Head(ctx, false /* stale */)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,7 +321,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 	kv := nodes[len(nodes)-1].KV
 	ws := kv.NewWatches()
 	defer ws.Close()
-	head, err := kv.Head(ctx, false)
+	head, err := kv.Head(ctx, false /* stale */)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -410,7 +410,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 		t.Fatal(err)
 	}
 	wait.For(t, "this node has the compaction", func() bool {
-		st, err := kv.Status(ctx, true)
+		st, err := kv.Status(ctx, true /* stale */)
 		return err == nil && st.CompactRevision == start+writes
 	})
 
@@ -473,7 +473,7 @@ func testProgressHasOwnWrites(t *testing.T, nodes []*Node) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.KV.CompactTo(ctx, res.Revision, true); err != nil {
+		if _, err := n.KV.CompactTo(ctx, res.Revision, true /* physical */); err != nil {
 			t.Fatal(err)
 		}
 		checkProgress(ctx, t, ws, 1, res.Revision)
@@ -500,7 +500,7 @@ func testQuotas(t *testing.T, nodes []*Node) {
 	}
 
 	wait.For(t, "this node has the quota", func() bool {
-		qs, err := kv.Quotas(ctx, true)
+		qs, err := kv.Quotas(ctx, true /* stale */)
 		return err == nil && len(qs) == 1 && qs[0].Keys == 3
 	})
 	w, err := kv.Watch(ctx, &api.WatchRequest{Start: []byte("tenant/"), End: []byte("tenant0"), Now: true})
@@ -538,11 +538,11 @@ func testQuotas(t *testing.T, nodes []*Node) {
 		return err == nil && len(as) >= 1 && as[0].Kind == warehouse.AlarmEarly
 	})
 
-	st, err := kv.Status(ctx, false)
+	st, err := kv.Status(ctx, false /* stale */)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := kv.CompactTo(ctx, st.Revision, true); err != nil {
+	if _, err := kv.CompactTo(ctx, st.Revision, true /* physical */); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := kv.Put(ctx, &api.PutOp{Key: []byte("fill/0"), Value: value}); err != nil {

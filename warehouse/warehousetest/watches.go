@@ -313,7 +313,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 		t.Fatalf("a key on a lease: %+v", r)
 	}
 
-	info, err := nodes[0].Leases.TimeToLive(ctx, l.ID, replica.Linearizable, true)
+	info, err := nodes[0].Leases.TimeToLive(ctx, l.ID, replica.Linearizable, true /* withKeys */)
 	if err != nil || len(info.Keys) != 2 || string(info.Meta) != "meta" || info.Remaining > time.Hour || info.Remaining < 59*time.Minute {
 		t.Fatalf("time to live: %+v %v", info, err)
 	}
@@ -338,7 +338,7 @@ func testLeases(t *testing.T, nodes []*Node) {
 	for what, err := range map[string]error{
 		"keep alive": errOnly(n.kv().KeepAlive(ctx, l.ID)),
 		"revoke":     errOnly(n.kv().Revoke(ctx, l.ID)),
-		"ttl":        errOnly(n.Leases.TimeToLive(ctx, l.ID, replica.Linearizable, false)),
+		"ttl":        errOnly(n.Leases.TimeToLive(ctx, l.ID, replica.Linearizable, false /* withKeys */)),
 	} {
 		if !errs.Has(err, errs.LeaseNotFound) {
 			t.Errorf("%s of an ended lease: %v", what, err)

@@ -77,7 +77,7 @@ func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buck
 		if err != nil {
 			return merged, err
 		}
-		n, err := m.reg.Merge(chunk, peer, true, markSeen)
+		n, err := m.reg.Merge(chunk, peer, true /* isCopy */, markSeen)
 		if err != nil {
 			return merged, err
 		}

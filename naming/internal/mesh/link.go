@@ -140,7 +140,7 @@ func (l *link) applyChanges(ctx context.Context, msg []byte) error {
 		return nil
 	}
 
-	if _, err := l.m.reg.Merge(c.chunk, l.peer, false, nil); err != nil {
+	if _, err := l.m.reg.Merge(c.chunk, l.peer, false /* isCopy */, nil); err != nil {
 		return err
 	}
 	l.pos = c.pos

@@ -21,7 +21,7 @@ func (m *Mesh) Serve(mux *wire.Mux) {
 	mux.Unary(methodPush, "naming.tell", func(_ context.Context, payload, dst []byte) ([]byte, error) {
 		r := record.NewReader(payload)
 		from := string(r.Bytes())
-		_, err := m.reg.Merge(r.Rest(), from, false, nil)
+		_, err := m.reg.Merge(r.Rest(), from, false /* isCopy */, nil)
 		return dst, err
 	})
 }

@@ -91,7 +91,7 @@ func (r *Registry) recordHeartbeat(slot uint32) {
 		e := s.entries[i]
 		if e.status() == Critical && e.home == self {
 			e.setStatus(Passing)
-			r.put(s, i, true, e, source{})
+			r.put(s, i, true /* found */, e, source{})
 		}
 		if e.home == self {
 			x.timeout[slot] = min(x.timeout[slot], r.heads.list[e.head].timeouts.nextTimeout(e.status()))
@@ -110,7 +110,7 @@ func (r *Registry) claim(s *set, i int) {
 	if e.status() != Passing {
 		e.setStatus(Passing)
 	}
-	r.put(s, i, true, e, source{})
+	r.put(s, i, true /* found */, e, source{})
 }
 
 // HeartbeatResult is the result of a heartbeat.
@@ -304,12 +304,12 @@ func (r *Registry) DeregisterClient(client string) (chunk []byte, removed int) {
 func (r *Registry) deregisterEntry(s *set, i int, w *chunkWriter) {
 	e := s.entries[i]
 	e.claim, e.dead = claimDeregistered, true
-	r.put(s, i, true, e, source{})
+	r.put(s, i, true /* found */, e, source{})
 	w.add(s, &s.entries[i])
 
 	if at, found := s.seek(e.id(), kindResults); found {
 		c := s.entries[at]
 		c.dead = true
-		r.put(s, at, true, c, source{})
+		r.put(s, at, true /* found */, c, source{})
 	}
 }

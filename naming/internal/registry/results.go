@@ -112,7 +112,7 @@ func (r *Registry) KeepResults(area, lower, id string, keep func(check string) b
 
 	list, _ := readResults(s.entries[i].rec)
 	if kept := slices.DeleteFunc(list, func(c Result) bool { return !keep(c.Check) }); len(kept) < len(list) {
-		r.put(s, i, true, entry{rec: string(appendResults(id, kept)), clock: r.nextClock(), kind: kindResults}, source{})
+		r.put(s, i, true /* found */, entry{rec: string(appendResults(id, kept)), clock: r.nextClock(), kind: kindResults}, source{})
 	}
 }
 

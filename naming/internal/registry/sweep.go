@@ -62,11 +62,11 @@ func (r *Registry) applyTimeouts(slot, silence uint32) {
 		switch {
 		case timeouts.Remove > 0 && silence >= timeouts.Remove:
 			e.dead = true
-			r.put(s, i, true, e, source{})
+			r.put(s, i, true /* found */, e, source{})
 			return
 		case timeouts.Unhealthy > 0 && silence >= timeouts.Unhealthy && e.status() != Critical:
 			e.setStatus(Critical)
-			r.put(s, i, true, e, source{})
+			r.put(s, i, true /* found */, e, source{})
 		}
 		nextTimeout = min(nextTimeout, timeouts.nextTimeout(e.status()))
 	})
@@ -146,7 +146,7 @@ func (r *Registry) sweepSet(s *set, peers ClusterView) {
 	for i, e := range s.entries {
 		if !e.dead && e.kind == kindResults && !s.hasInstance(e.id(), peers) && r.opts.Now().Sub(TimeOf(e.clock)) > time.Minute {
 			e.dead = true
-			r.put(s, i, true, e, source{})
+			r.put(s, i, true /* found */, e, source{})
 		}
 	}
 

@@ -202,7 +202,7 @@ func applyCreate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func writeGenerator(tx *state.Tx, g *Generator) []byte {
 	row := record.Encode(g)
 	tx.Put(Generators, []byte(g.Name), row)
-	emit(tx, *g, false)
+	emit(tx, *g, false /* deleted */)
 	return row
 }
 
@@ -315,7 +315,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	deleteElement(tx, FreeBlocks, g.Element)
 	deleteElement(tx, SegmentHolders, g.Element)
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
-	emit(tx, g, true)
+	emit(tx, g, true /* deleted */)
 	return record.Encode(&g), nil
 }
 

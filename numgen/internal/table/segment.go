@@ -155,7 +155,7 @@ const (
 // staleHolders returns the keys of the expired rows among the generator's first maxHoldersScanned ephemeral holders.
 func staleHolders(tx *state.Tx, element uint32) (keys [][]byte, err error) {
 	scanned := 0
-	from, to := holderKey(element, "", true), elementKey(element+1)
+	from, to := holderKey(element, "", true /* ephemeral */), elementKey(element+1)
 	tx.Scan(SegmentHolders, from, to, func(k, v []byte) bool {
 		var h segmentHolder
 		if h, err = record.Decode[segmentHolder](v); err != nil {

@@ -117,7 +117,7 @@ func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveReque
 
 	conditional := false
 	if !req.Explain { // an explanation shows drafts, which the hash does not cover
-		conditional, err = parseIfNoneMatch(c, req, false)
+		conditional, err = parseIfNoneMatch(c, req, false /* waits */)
 	}
 	if err != nil {
 		httpapi.Fail(c, err)
@@ -185,7 +185,7 @@ func serveLongPoll(c *gin.Context, req *api.EffectiveRequest, open openListening
 	if err != nil {
 		return err
 	}
-	conditional, err := parseIfNoneMatch(c, req, true)
+	conditional, err := parseIfNoneMatch(c, req, true /* waits */)
 	if err != nil {
 		return err
 	}

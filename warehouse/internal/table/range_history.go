@@ -78,7 +78,7 @@ func walkKeys(r state.Reader, start, end []byte, fn func(h *histCursor, key, row
 	// Merge in the deleted keys, which are only in TableHist.
 	r.Scan(TableKV, start, end, func(k, v []byte) bool {
 		for more && h.prefix != nil && bytes.Compare(h.key, k) < 0 {
-			visit(h.key, nil, true)
+			visit(h.key, nil, true /* hasCheckpoints */)
 		}
 		if more && h.err == nil {
 			visit(k, v, h.prefix != nil && bytes.Equal(h.key, k))
@@ -87,7 +87,7 @@ func walkKeys(r state.Reader, start, end []byte, fn func(h *histCursor, key, row
 	})
 
 	for more && h.prefix != nil {
-		visit(h.key, nil, true)
+		visit(h.key, nil, true /* hasCheckpoints */)
 	}
 	return h.err
 }

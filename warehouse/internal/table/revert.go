@@ -149,9 +149,9 @@ func (c *RevertCommand) differences(w *writer) ([]Difference, error) {
 		case d.Then == nil:
 			g.remove(d.Key, len(d.Now.Value))
 		case d.Now == nil:
-			g.put(d.Key, len(d.Then.Value), false, 0)
+			g.put(d.Key, len(d.Then.Value), false /* exists */, 0)
 		default:
-			g.put(d.Key, len(d.Then.Value), true, len(d.Now.Value))
+			g.put(d.Key, len(d.Then.Value), true /* exists */, len(d.Now.Value))
 		}
 		diffs = append(diffs, d)
 		return len(diffs) <= MaxRevert && !g.tooLarge()

@@ -86,13 +86,13 @@ func evalCondition(r state.Reader, c *api.Compare) (bool, error) {
 	nonEmpty, all := false, true
 	err := VisibleRange(r, start, end, func(_ []byte, rec *Record) bool {
 		nonEmpty = true
-		all = compareRecord(c, rec, true)
+		all = compareRecord(c, rec, true /* exists */)
 		return all
 	})
 	if err != nil || nonEmpty {
 		return all, err
 	}
-	return compareRecord(c, &Record{}, false), nil
+	return compareRecord(c, &Record{}, false /* exists */), nil
 }
 
 func compareRecord(c *api.Compare, rec *Record, exists bool) bool {

@@ -74,7 +74,7 @@ func Create(dir string, reserve func(bytes int64) error) (*File, error) {
 
 func (f *File) begin() (err error) {
 	f.pendingBytes = 0
-	f.tx, err = f.db.Begin(true)
+	f.tx, err = f.db.Begin(true /* writable */)
 	return err
 }
 
@@ -182,7 +182,7 @@ func (f *File) Finish() (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	tx, err := f.db.Begin(false)
+	tx, err := f.db.Begin(false /* writable */)
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ or a release number.`,
 }
 
 func itemNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	all, err := c.Conf().Items(ctx, "", "", "", false)
+	all, err := c.Conf().Items(ctx, "", "", "", false /* deleted */)
 	if err != nil {
 		return nil
 	}

@@ -113,7 +113,7 @@ func (a *app) show() *cobra.Command {
 		Use: "show [NAME]", Short: "Show a context, or the connection that commands use here", Args: cobra.MaximumNArgs(1),
 		Long: `Show a stored context. Without NAME, show the connection that commands use here, after flags and
 environment variables. Secrets are never shown.`,
-		ValidArgsFunction: a.completeName(true),
+		ValidArgsFunction: a.completeName(true /* withDefault */),
 		RunE: func(_ *cobra.Command, args []string) error {
 			v, err := a.lookUp(args)
 			return a.PrintResponse(err, v, func(t *output.Table) {
@@ -140,7 +140,7 @@ environment variables. Secrets are never shown.`,
 func (a *app) lookUp(args []string) (view, error) {
 	if len(args) == 0 {
 		conn, err := a.Connection()
-		v := viewOf(a.activeName(), conn.Context, true)
+		v := viewOf(a.activeName(), conn.Context, true /* current */)
 		v.Source = conn.Source
 		return v, err
 	}

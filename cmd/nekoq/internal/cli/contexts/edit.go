@@ -23,7 +23,7 @@ endpoints or removing the CA removes them, because they could otherwise reach an
 		Example: `  nekoq context set prod --endpoints 10.0.0.1:9313,10.0.0.2:9313 --ca ca.pem
   nekoq context set prod --token - < token.txt
   nekoq context set prod --token ""      # remove the credentials`,
-		ValidArgsFunction: a.completeName(false),
+		ValidArgsFunction: a.completeName(false /* withDefault */),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			name, flags := args[0], a.FlagSettings()
 			if flags.Token != "" && flags.User != "" {
@@ -101,7 +101,7 @@ func (a *app) use() *cobra.Command {
 		Use: "use NAME", Aliases: []string{"select"}, Short: "Select the context for later commands, in every directory", Args: cobra.ExactArgs(1),
 		Long: `Select the context for later commands, in every directory.
 "default" returns to ./nekoq-data or ` + invocation.DefaultEndpoint + ".",
-		ValidArgsFunction: a.completeName(true),
+		ValidArgsFunction: a.completeName(true /* withDefault */),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
 			err := a.Contexts().Update(func(f *contextfile.File) (err error) {
@@ -127,7 +127,7 @@ func (a *app) use() *cobra.Command {
 
 func (a *app) rename() *cobra.Command {
 	return &cobra.Command{
-		Use: "rename NAME NEW_NAME", Short: "Rename a context", Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeName(false),
+		Use: "rename NAME NEW_NAME", Short: "Rename a context", Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeName(false /* withDefault */),
 		RunE: func(_ *cobra.Command, args []string) error {
 			from, to := args[0], args[1]
 			err := a.Contexts().Update(func(f *contextfile.File) error {
@@ -150,7 +150,7 @@ func (a *app) rename() *cobra.Command {
 
 func (a *app) delete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a context", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeName(false),
+		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a context", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeName(false /* withDefault */),
 		Long: "Delete a context and its credentials from this machine. Its token stays valid on the server until it\nexpires or is revoked. Keep a copy of the root token if this is the only one.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			var deleted contextfile.Context

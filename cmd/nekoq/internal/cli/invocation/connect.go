@@ -44,7 +44,7 @@ func (s *State) AddConnectionFlags(cmd *cobra.Command) {
 		_ = cmd.MarkPersistentFlagFilename(file, "pem", "crt", "key")
 	}
 	_ = cmd.RegisterFlagCompletionFunc("context", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return s.ContextNames(true), cobra.ShellCompDirectiveNoFileComp
+		return s.ContextNames(true /* withDefault */), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 
@@ -131,13 +131,13 @@ func TLSConfig(c contextfile.Context) (*tls.Config, error) {
 // WithFailFastClient calls fn with a client that gives up when every endpoint has failed once, and then
 // closes the client.
 func (s *State) WithFailFastClient(fn func(c *client.Client) error) error {
-	return s.withClient(true, fn)
+	return s.withClient(true /* failFast */, fn)
 }
 
 // WithRetryingClient calls fn with a client that keeps reconnecting while servers are down, and then
 // closes the client.
 func (s *State) WithRetryingClient(fn func(c *client.Client) error) error {
-	return s.withClient(false, fn)
+	return s.withClient(false /* failFast */, fn)
 }
 
 // dialTimeout returns the timeout for connecting to one endpoint, or zero for the client's default. A

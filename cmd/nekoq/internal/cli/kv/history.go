@@ -99,7 +99,7 @@ func (a *app) kvRollback() *cobra.Command {
 func (a *app) kvHistory() *cobra.Command {
 	cmd := &cobra.Command{Use: "history KEY", Short: "List the versions of a key, newest first", Args: cobra.ExactArgs(1)}
 	limit := cmd.Flags().Int("limit", 0, "maximum number of versions (0 is unlimited)")
-	options := addReadFlags(cmd, false)
+	options := addReadFlags(cmd, false /* withRevision */)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 0 {
 			return errs.Invalid("--limit", *limit, "0 (all) or more")
@@ -111,7 +111,7 @@ func (a *app) kvHistory() *cobra.Command {
 				return err
 			}
 
-			return a.Print(map[string]any{"key": args[0], "compact_revision": compacted, "items": form.VersionsOf(versions, true)}, func(t *output.Table) {
+			return a.Print(map[string]any{"key": args[0], "compact_revision": compacted, "items": form.VersionsOf(versions, true /* withValue */)}, func(t *output.Table) {
 				t.Row("REVISION", "CHANGE", "VALUE", "TIME", "BY")
 				for _, kv := range versions {
 					if kv.Deleted {

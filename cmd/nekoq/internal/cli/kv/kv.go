@@ -33,7 +33,7 @@ func Command(state *invocation.State) *cobra.Command {
   nekoq kv list app/
   nekoq kv watch --prefix app/`,
 	}
-	cmd.AddCommand(a.kvPut(), a.kvGet(), a.kvDel(), a.kvList(), a.kvTree(), a.kvCopy(false), a.kvCopy(true), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus())
+	cmd.AddCommand(a.kvPut(), a.kvGet(), a.kvDel(), a.kvList(), a.kvTree(), a.kvCopy(false /* move */), a.kvCopy(true /* move */), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus())
 	a.CompleteSubcommands(cmd, keyNames, "compact")
 	cmd.AddCommand(
 		a.kvTxn(), a.kvDiff(), a.kvRollback(), a.kvFolder(), a.kvQuota(), a.kvSpace(), a.kvDefrag(), a.kvLease(),
@@ -146,7 +146,7 @@ func (a *app) kvGet() *cobra.Command {
 only the value is written. With -o json, the value is base64.`,
 	}
 	raw := cmd.Flags().Bool("raw", false, "print only the bytes of the value")
-	options := addReadFlags(cmd, true)
+	options := addReadFlags(cmd, true /* withRevision */)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		res, err := c.KV().Read(ctx, args[0], options()...)
 		if err != nil {
@@ -162,7 +162,7 @@ only the value is written. With -o json, the value is base64.`,
 			_, err := a.Stdout.Write(res.KV.Value)
 			return err
 		}
-		return a.Print(form.VersionOf(&res.KV, true), func(t *output.Table) {
+		return a.Print(form.VersionOf(&res.KV, true /* withValue */), func(t *output.Table) {
 			showKey(t, res.KV)
 			if res.Stale != nil {
 				t.Row("stale", describeLag(res.Stale))
@@ -293,7 +293,7 @@ func (a *app) kvList() *cobra.Command {
 	limit := cmd.Flags().Int("limit", 0, "maximum number of keys (0 is unlimited)")
 	end := cmd.Flags().String("end", "", "list the range [PREFIX, END) instead of a prefix")
 	keysOnly := cmd.Flags().Bool("keys-only", false, "omit the values")
-	options := addReadFlags(cmd, true)
+	options := addReadFlags(cmd, true /* withRevision */)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 0 {
 			return errs.Invalid("--limit", *limit, "0 (all) or more")

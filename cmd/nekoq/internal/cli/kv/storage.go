@@ -136,6 +136,6 @@ func (a *app) kvStatus() *cobra.Command {
 		}),
 	}
 
-	options = addReadFlags(cmd, false)
+	options = addReadFlags(cmd, false /* withRevision */)
 	return cmd
 }

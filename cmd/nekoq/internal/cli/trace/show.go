@@ -29,7 +29,7 @@ func (a *app) show() *cobra.Command {
 	}
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		trace, err := c.Traces().Get(ctx, args[0])
-		a.warnIfIncomplete(trace.Coverage, false)
+		a.warnIfIncomplete(trace.Coverage, false /* incomplete */)
 		if trace.Truncated {
 			a.Notef("the trace is too large; showing %s", output.Count(len(trace.Spans), "span"))
 		}

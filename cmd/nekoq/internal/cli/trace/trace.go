@@ -56,7 +56,7 @@ func (a *app) services() *cobra.Command {
 	}
 	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
 		list, err := traces.Services(ctx, p)
-		a.warnIfIncomplete(list.Coverage, false)
+		a.warnIfIncomplete(list.Coverage, false /* incomplete */)
 		if err == nil && len(list.Services) == 0 {
 			a.Notef("no service sent spans or logs in this period; set OTEL_EXPORTER_OTLP_ENDPOINT to the HTTP address of a node")
 		}
@@ -73,7 +73,7 @@ func (a *app) top() *cobra.Command {
 	}
 	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
 		m, err := traces.Metrics(ctx, api.MetricsRequest{Service: args[0], Period: p})
-		a.warnIfIncomplete(m.Coverage, false)
+		a.warnIfIncomplete(m.Coverage, false /* incomplete */)
 		if err == nil && len(m.Operations) == 0 {
 			a.Notef(`service %q sent no spans in this period; see "nekoq trace services"`, args[0])
 		}
@@ -138,7 +138,7 @@ func (a *app) callMap() *cobra.Command {
 	}
 	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, _ []string) error {
 		m, err := traces.Map(ctx, p)
-		a.warnIfIncomplete(m.Coverage, false)
+		a.warnIfIncomplete(m.Coverage, false /* incomplete */)
 		return a.PrintResponse(err, m, func(t *output.Table) {
 			t.Row("FROM", "TO", "CALLS", "ERRORS")
 			for _, call := range m.Calls {

@@ -51,7 +51,7 @@ func TestIDsStayUniqueWhenTheClockIsSetBack(t *testing.T) {
 		take(10_000)
 		for _, back := range []time.Duration{time.Second, time.Hour, 8 * time.Hour} {
 			if back > time.Second {
-				clk.Step(back) // far ahead, and put right
+				clk.Step(back) // far ahead, and then corrected
 				take(100)
 			}
 			clk.Step(-back)
@@ -130,7 +130,7 @@ func TestClockSetBackOverRestart(t *testing.T) {
 	clk := fakeclock.New(time.Time{})
 	cfg := numgen.DefaultConfig()
 	n := numgentest.Local(t, clk)
-	judges := map[string]*numgentest.Judge{}
+	checkers := map[string]*numgentest.Judge{}
 	take := func(svc *numgen.Service, source string) {
 		t.Helper()
 		for _, name := range timed {
@@ -138,13 +138,13 @@ func TestClockSetBackOverRestart(t *testing.T) {
 			if err != nil {
 				t.Fatal(name, err)
 			}
-			judges[name].Add(t, source, ids)
+			checkers[name].Add(t, source, ids)
 		}
 	}
 	svc, stop := numgentest.Start(t, n, clk, cfg)
 	createAll(t, svc)
 	for _, name := range timed {
-		judges[name] = &numgentest.Judge{}
+		checkers[name] = &numgentest.Judge{}
 	}
 	clk.Step(time.Hour)
 	take(svc, "ahead")
@@ -193,12 +193,12 @@ func TestNoDuplicatesUnderClockStepsAndRestarts(t *testing.T) {
 			}
 		}()
 		createAll(t, nodes[0].svc)
-		judges := map[string]*numgentest.Judge{}
+		checkers := map[string]*numgentest.Judge{}
 		for _, name := range timed {
-			judges[name] = &numgentest.Judge{}
+			checkers[name] = &numgentest.Judge{}
 		}
 		setBack := func(id string) {
-			for _, j := range judges {
+			for _, j := range checkers {
 				j.SetBack(id)
 			}
 		}
@@ -231,7 +231,7 @@ func TestNoDuplicatesUnderClockStepsAndRestarts(t *testing.T) {
 				if err != nil || len(ids) != count {
 					rt.Fatalf("%d ids of %d, %v", len(ids), count, err)
 				}
-				judges[name].Add(t, n.id, ids)
+				checkers[name].Add(t, n.id, ids)
 			}
 		}
 	})

@@ -62,9 +62,9 @@ func TestIDsOverLeaderChanges(t *testing.T) {
 			_, _, err := services[0].Create(ctx, r)
 			require.NoError(t, err, name)
 		}
-		judges := map[string]*numgentest.Judge{}
+		checkers := map[string]*numgentest.Judge{}
 		for _, r := range options {
-			judges[r.Name] = &numgentest.Judge{}
+			checkers[r.Name] = &numgentest.Judge{}
 		}
 		got := 0
 		for round := range 4 {
@@ -83,7 +83,7 @@ func TestIDsOverLeaderChanges(t *testing.T) {
 						continue
 					}
 					got += len(ids)
-					judges[r.Name].Add(t, c.Members[i].ID, ids)
+					checkers[r.Name].Add(t, c.Members[i].ID, ids)
 				}
 			}
 			c.WaitLeaderBut(old)

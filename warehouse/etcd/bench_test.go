@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// BenchmarkDoor is what a request costs server and client together, over TCP.
-func BenchmarkDoor(b *testing.B) {
+// BenchmarkListener measures the combined server and client cost of a request over TCP.
+func BenchmarkListener(b *testing.B) {
 	a := single(b)
 	var conns []*grpc.ClientConn
 	for range 8 {

@@ -206,12 +206,12 @@ func TestServiceAccountsLogIn(t *testing.T) {
 func TestConcurrentIdenticalLogins(t *testing.T) {
 	n := node(t)
 	enableAuthOnClientPort(t, n)
-	door := pb.NewAuthClient(client(t, n).ActiveConnection())
+	authClient := pb.NewAuthClient(client(t, n).ActiveConnection())
 
 	results := make(chan error, 100)
 	for range cap(results) {
 		go func() {
-			_, err := door.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "secret"})
+			_, err := authClient.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "secret"})
 			results <- err
 		}()
 	}

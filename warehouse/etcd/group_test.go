@@ -28,16 +28,16 @@ type group struct {
 	addrs []string
 	links []*faultproxy.Link
 
-	mu    sync.Mutex
-	hubs  *cluster.Hubs
-	doors map[string]*etcd.Door // of the nodes that run
-	ids   []string
+	mu        sync.Mutex
+	hubs      *cluster.Hubs
+	listeners map[string]*etcd.Door // by ID, for the running nodes
+	ids       []string
 }
 
 // startGroup starts three nodes; set changes the listeners' configuration.
 func startGroup(tb testing.TB, o cluster.Options, set ...func(*etcd.Config)) *group {
 	tb.Helper()
-	g := &group{tb: tb, hubs: cluster.NewHubs(tb), doors: map[string]*etcd.Door{}, ids: []string{"n1", "n2", "n3"}}
+	g := &group{tb: tb, hubs: cluster.NewHubs(tb), listeners: map[string]*etcd.Door{}, ids: []string{"n1", "n2", "n3"}}
 	for _, id := range g.ids {
 		g.listen(id)
 	}
@@ -74,7 +74,7 @@ func (g *group) listen(id string) {
 func (g *group) listener(id string) *etcd.Door {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.doors[id]
+	return g.listeners[id]
 }
 
 func (g *group) open(m *cluster.Member, cfg etcd.Config) {
@@ -93,14 +93,14 @@ func (g *group) open(m *cluster.Member, cfg etcd.Config) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.doors[m.ID] = d
+	g.listeners[m.ID] = d
 }
 
 // shut stops a node's listener without waiting, as if the node were killed.
 func (g *group) shut(id string) {
 	g.mu.Lock()
-	d := g.doors[id]
-	delete(g.doors, id)
+	d := g.listeners[id]
+	delete(g.listeners, id)
 	g.mu.Unlock()
 	if d == nil {
 		return

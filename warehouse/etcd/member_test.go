@@ -157,28 +157,28 @@ func joins(t *testing.T, id, addr, through string) *nodes.Node {
 }
 
 // started waits until every node lists a member as a voter with a name, a peer URL and a client URL.
-func started(ctx context.Context, t *testing.T, cs []*clientv3.Client, id uint64, name, addr, door string) {
+func started(ctx context.Context, t *testing.T, cs []*clientv3.Client, id uint64, name, addr, endpoint string) {
 	t.Helper()
 	for i, c := range cs {
-		wait.For(t, fmt.Sprintf("door %d has %s as a voter", i, name), func() bool {
+		wait.For(t, fmt.Sprintf("endpoint %d has %s as a voter", i, name), func() bool {
 			m := listed(ctx, t, c, id)
 			return m != nil && m.Name == name && !m.IsLearner && slices.Equal(m.PeerURLs, []string{"http://" + addr}) &&
-				slices.Equal(m.ClientURLs, []string{"http://" + door})
+				slices.Equal(m.ClientURLs, []string{"http://" + endpoint})
 		})
 		if r, err := c.MemberList(ctx); err != nil || len(r.Members) != 4 {
-			t.Errorf("door %d: %v %v", i, r, err)
+			t.Errorf("endpoint %d: %v %v", i, r, err)
 		}
 	}
 }
 
 // agrees wants the numbers in a node's status to be those of the member list.
-func agrees(ctx context.Context, t *testing.T, c *clientv3.Client, door string) {
+func agrees(ctx context.Context, t *testing.T, c *clientv3.Client, endpoint string) {
 	t.Helper()
 	r, err := c.MemberList(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := c.Status(ctx, door)
+	s, err := c.Status(ctx, endpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +241,7 @@ func TestAddedMemberKeepsItsID(t *testing.T) {
 		}
 		_ = res.Body.Close()
 		for i, c := range cs {
-			wait.For(t, fmt.Sprintf("door %d knows of the removal", i), func() bool {
+			wait.For(t, fmt.Sprintf("endpoint %d knows of the removal", i), func() bool {
 				r, err := c.MemberList(ctx)
 				return err == nil && len(r.Members) == 3
 			})

@@ -57,11 +57,11 @@ func TestMergeMembers(t *testing.T) {
 		"not started":                    {[]peerapi.Member{n("n1", "a:1", 1)}, []table.AddedMember{row(7, 3, "http://c:1")}, "-=7 n1=#"},
 		"joined at one of the addresses": {[]peerapi.Member{n("n1", "a:1", 1), n("n4", "C:1", 4)}, []table.AddedMember{row(7, 3, "http://b:1", "https://c:1")}, "n1=# n4=7"},
 		"was there before":               {[]peerapi.Member{n("n1", "a:1", 4)}, []table.AddedMember{row(7, 5, "http://a:1")}, "-=7 n1=#"},
-		"noted, at another address":      {[]peerapi.Member{n("n4", "x:1", 4)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=7"},
-		"noted, and gone":                {[]peerapi.Member{n("n1", "a:1", 1)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n1=#"},
-		"noted, gone, and joined anew":   {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=#"},
-		"added anew":                     {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4), row(8, 6, "http://c:1")}, "n4=8"},
-		"a noted node is no other's": {
+		"started, at another address":    {[]peerapi.Member{n("n4", "x:1", 4)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=7"},
+		"started, then removed":          {[]peerapi.Member{n("n1", "a:1", 1)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n1=#"},
+		"started, removed, and rejoined": {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4)}, "n4=#"},
+		"added again":                    {[]peerapi.Member{n("n4", "c:1", 9)}, []table.AddedMember{as(row(7, 3, "http://c:1"), "n4", 4), row(8, 6, "http://c:1")}, "n4=8"},
+		"a started node matches no other member": {
 			[]peerapi.Member{n("n4", "d:1", 9)},
 			[]table.AddedMember{row(6, 3, "http://d:1"), as(row(7, 3, "http://c:1"), "n4", 9)},
 			"-=6 n4=7",
@@ -179,7 +179,7 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 	d.reconcileMemberRows()
 	has("added, its own membership not known yet", hashID("n4"), "7  0")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {
-		t.Errorf("%d doors: nobody is known to be gone while no member is known", n)
+		t.Errorf("%d announced nodes: none may be removed while the membership is unknown", n)
 	}
 	c.list = []peerapi.Member{{ID: "n4", Address: "C:1", Role: roleJoining, Joined: 5}}
 	has("joined", 7, "7  0")
@@ -187,9 +187,9 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 		t.Error("it has no vote yet")
 	}
 	d.reconcileMemberRows()
-	has("noted", 7, "7 n4 5")
+	has("started", 7, "7 n4 5")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 0 {
-		t.Errorf("%d doors of nodes that are gone", n)
+		t.Errorf("%d removed nodes are still announced", n)
 	}
 	c.list[0].Address = "d:1"
 	does(table.KindMemberAdd, &table.AddedMember{ID: 8, URLs: []string{"http://d:1"}})
@@ -203,5 +203,5 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 		t.Errorf("n1 has number %d", n)
 	}
 	c.list = append(c.list, peerapi.Member{ID: "n4", Address: "d:1", Role: roleVoter, Joined: 9})
-	has("joined anew", 8, "8  0")
+	has("rejoined", 8, "8  0")
 }

@@ -245,11 +245,11 @@ func restored(t *testing.T, c *ctl, dir, file string) *clientv3.Client {
 	if err != nil {
 		t.Fatal("etcd is missing: run make deps")
 	}
-	peer, door := "http://"+ports.Addr(t), "http://"+ports.Addr(t)
+	peer, clientURL := "http://"+ports.Addr(t), "http://"+ports.Addr(t)
 	data := filepath.Join(dir, "etcd")
 	c.says("", []string{"snapshot", "restore", file, "--data-dir", data, "--name", "e", "--initial-cluster", "e=" + peer, "--initial-advertise-peer-urls", peer}, "")
 	cmd := exec.Command(bin, "--data-dir", data, "--name", "e", "--initial-cluster", "e="+peer, "--initial-advertise-peer-urls", peer,
-		"--listen-peer-urls", peer, "--listen-client-urls", door, "--advertise-client-urls", door)
+		"--listen-peer-urls", peer, "--listen-client-urls", clientURL, "--advertise-client-urls", clientURL)
 	out := &bytes.Buffer{} // read once the process has ended
 	cmd.Stdout, cmd.Stderr = out, out
 	require.NoError(t, cmd.Start())
@@ -260,7 +260,7 @@ func restored(t *testing.T, c *ctl, dir, file string) *clientv3.Client {
 			t.Log(out.String())
 		}
 	})
-	theirs, err := clientv3.New(clientv3.Config{Endpoints: []string{strings.TrimPrefix(door, "http://")}, DialTimeout: wait.Timeout})
+	theirs, err := clientv3.New(clientv3.Config{Endpoints: []string{strings.TrimPrefix(clientURL, "http://")}, DialTimeout: wait.Timeout})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = theirs.Close() })
 	return theirs

@@ -173,7 +173,7 @@ func compare(t *testing.T, want, got map[string]string) {
 				t.Errorf("%s (%s):\n  want: %s\n  here: %s", name, d.why, d.want, g)
 			}
 		} else if w, ok := want[name]; !ok {
-			t.Errorf("%s: not in the transcript; record it anew", name)
+			t.Errorf("%s: not in the transcript; record it again", name)
 		} else if g != w {
 			t.Errorf("%s:\n  etcd: %s\n  here: %s", name, w, g)
 		}

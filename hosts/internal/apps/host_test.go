@@ -72,13 +72,13 @@ func TestHostReadsOnlyItsOwnAppsPackagesAndSecrets(t *testing.T) {
 func TestReports(t *testing.T) {
 	f := newFixture(t, "a")
 	f.apply(version("1"))
-	a, stranger := f.agents[0], f.enrol("b", "prod", "db")
+	a, other := f.agents[0], f.enrol("b", "prod", "db")
 	crashing := a.reports.Instances[0]
 	crashing.State, crashing.Restarts = api.InstanceCrashing, crashLoopRestarts
 
-	stranger.report(crashing)
-	stranger.silent = true
-	stranger.move("prod", "web")
+	other.report(crashing)
+	other.silent = true
+	other.move("prod", "web")
 	require.Equal(t, api.InstancePending, f.app().Instances[1].State, "a host reports only on its own apps")
 
 	_, err := f.Report(a.context(), &api.InstanceReports{Sequence: a.reports.Sequence - 1, Instances: []api.InstanceReport{crashing}})

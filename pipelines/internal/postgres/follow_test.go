@@ -155,7 +155,7 @@ func TestSourceTurnsAKeyChangeIntoDeleteAndInsert(t *testing.T) {
 	require.False(t, change.IsKeyChange(&records[2]))
 }
 
-func TestSourceSendsStatusWhileNobodyReads(t *testing.T) {
+func TestSourceSendsStatusWhileNotBeingRead(t *testing.T) {
 	t.Parallel()
 	f := newSourceFixture(t, api.ModeFollow, itemsTable, "items")
 	f.exec("ALTER DATABASE " + f.value("SELECT current_database()") + " SET wal_sender_timeout = '1s'")

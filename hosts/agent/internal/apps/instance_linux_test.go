@@ -205,24 +205,24 @@ func TestRebootWithAReusedPID(t *testing.T) {
 	r.m.Close()
 	require.NoError(t, syscall.Kill(old.PID, syscall.SIGKILL))
 
-	stranger := exec.Command("sleep", "600")
-	stranger.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	require.NoError(t, stranger.Start())
-	defer func() { _, _ = stranger.Process.Kill(), stranger.Wait() }()
+	unrelated := exec.Command("sleep", "600")
+	unrelated.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	require.NoError(t, unrelated.Start())
+	defer func() { _, _ = unrelated.Process.Kill(), unrelated.Wait() }()
 
 	var saved record
 	text, err := os.ReadFile(r.path(processFile))
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(text, &saved))
-	saved.Process.PID, saved.Process.Boot = stranger.Process.Pid, "the last boot"
+	saved.Process.PID, saved.Process.Boot = unrelated.Process.Pid, "the last boot"
 	text, _ = json.Marshal(saved)
 	require.NoError(t, os.WriteFile(r.path(processFile), text, 0o600))
 
 	r.open()
-	require.NotEqual(t, stranger.Process.Pid, r.await(replaced(old)).PID)
+	require.NotEqual(t, unrelated.Process.Pid, r.await(replaced(old)).PID)
 	r.m.Apply(&api.AppSet{})
 	r.await(func(s api.InstanceReport) bool { return s.Name == "" })
-	require.True(t, alive(stranger.Process.Pid))
+	require.True(t, alive(unrelated.Process.Pid))
 }
 
 func TestUnrecordedProcessDoesNotRunTwice(t *testing.T) {

@@ -33,7 +33,7 @@ commands.echo = {run = ["/bin/echo"], args = ["[^-].*"]}
 commands.env = {run = ["/usr/bin/env"]}
 commands.missing = {run = ["/no/such/program"]}
 commands.nobody = {run = ["/usr/bin/id", "-un"], user = "nobody"}
-commands.stranger = {run = ["/usr/bin/id"], user = "no-such-user"}
+commands.baduser = {run = ["/usr/bin/id"], user = "no-such-user"}
 `
 
 // host is a runner and the cluster that it reports to.
@@ -146,7 +146,7 @@ func TestUser(t *testing.T) {
 	} else {
 		assert.Contains(t, r.Error, "runs as root")
 	}
-	assert.Contains(t, h.run(h.task("stranger")).Error, "no-such-user")
+	assert.Contains(t, h.run(h.task("baduser")).Error, "no-such-user")
 }
 
 func TestLastMiBOfOutputIsKept(t *testing.T) {
@@ -193,7 +193,7 @@ func TestDeadlineKillsTheProcessGroup(t *testing.T) {
 	assert.Equal(t, api.OK, h.run(h.script("exec 3<>held 4<held 3>&-; cat <&4")).Outcome)
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejectsUnknownDisallowedAndExpiredTasks(t *testing.T) {
 	h := newHost(t)
 	late := h.task("echo", "a")
 	late.TimeLeft = 0
@@ -204,7 +204,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestMaintenanceDrainsAndRefusesForGood(t *testing.T) {
+func TestMaintenanceDrainsAndRejectedTasksNeverRun(t *testing.T) {
 	h := newHost(t)
 	h.Submit(h.script("echo >begun; " + untilGo))
 	h.await("begun")

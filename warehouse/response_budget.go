@@ -35,7 +35,7 @@ func (b *responseBudget) reserve(n int64) error {
 	if b.used > limit {
 		b.used -= n
 		return errs.New(errs.TooLarge, "response exceeds the limit of %d bytes (warehouse.max_answer_bytes); request fewer keys, set a limit, or request keys only", limit).
-			With(errs.Detail{Field: "answer", Limit: itoa(limit) + " bytes"})
+			With(errs.Detail{Field: errs.ResponseField, Limit: itoa(limit) + " bytes"})
 	}
 
 	if err := b.account.Reserve(b.ctx, n); err != nil {

@@ -401,7 +401,7 @@ func (res *resolver) evaluate(area string, list []match, withValues bool) (e eva
 			if withValues {
 				if size += len(b); size > maxValuesBytes {
 					return e, errs.New(errs.TooLarge, "response: the resolved contents of group %s in area %s exceed %d bytes in total; request individual keys", m.address.Group, area, maxValuesBytes).
-						With(errs.Detail{Field: "answer", Limit: itoa(maxValuesBytes) + " bytes"})
+						With(errs.Detail{Field: errs.ResponseField, Limit: itoa(maxValuesBytes) + " bytes"})
 				}
 				if err := memory.Reserve(res.ctx, len(b)); err != nil {
 					return e, err

@@ -84,7 +84,7 @@ func grpcError(ctx context.Context, err error, overrides ...errorOverride) error
 			return o.err
 		}
 	}
-	if e.Code == errs.TooLarge && len(e.Details) > 0 && e.Details[0].Field == "answer" {
+	if e.Code == errs.TooLarge && len(e.Details) > 0 && e.Details[0].Field == errs.ResponseField {
 		return status.Error(codes.ResourceExhausted, "etcdserver: "+e.Message) // etcd has no error for an oversized response
 	}
 	if etcdErr, ok := etcdErrors[e.Code]; ok {

@@ -361,7 +361,7 @@ func applyTxn(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		maxBytes = maxSessionResponseBytes
 	}
 	if respBytes > maxBytes {
-		return nil, TooLarge("answer", respBytes, int64(maxBytes))
+		return nil, TooLarge(errs.ResponseField, respBytes, int64(maxBytes))
 	}
 	if err := g.check(); err != nil {
 		return nil, err

@@ -73,8 +73,8 @@ type Service struct {
 	prefixWatches prefixCounts
 }
 
-// New returns a Service and registers its leader loops. The replica accepts loops only before it
-// starts, so New must be called first.
+// New returns a Service and registers its leader loops. It must be called before the replica starts,
+// because a loop that is added during a term does not run until the next one.
 func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)

@@ -69,8 +69,8 @@ type Service struct {
 	wg     sync.WaitGroup
 }
 
-// New returns a service and registers its leader loops. The replica accepts loops only before it
-// starts, so New must be called first.
+// New returns a service and registers its leader loops. It must be called before the replica starts,
+// because a loop that is added during a term does not run until the next one.
 func New(d Deps, cfg Config) (*Service, error) {
 	if bad := cfg.Validate(); len(bad) > 0 {
 		return nil, errors.Join(bad...)

@@ -442,6 +442,9 @@ func (s *Service) localRevision(ctx context.Context) (rev uint64, ok bool, err e
 // catchUp reads one batch from the history, and clears w.behind once it reaches the latest revision.
 func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 	var b api.WatchBatch
+	if errors.Is(ctx.Err(), context.Canceled) { // the end of a long poll's wait does not stop the read, but this does
+		return b, ctx.Err()
+	}
 	readCtx := longpoll.ReadContext(ctx)
 	if err := readCtx.Err(); err != nil {
 		return b, err

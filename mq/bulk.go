@@ -54,7 +54,7 @@ func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved,
 }
 
 // Seek moves a group to an ID or a time in a topic. It deletes the group's earlier messages of that
-// topic, and replays the retained messages from there.
+// topic, except those queued behind a message of another topic, and replays the retained messages from there.
 func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, error) {
 	if req.ID != "" && !req.Time.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "id, time: specify only one of them").With(errs.Detail{Field: "id"})

@@ -23,6 +23,7 @@ var maintenanceService = service{
 		})
 		return running{operations: m.Operations(), attentionRules: m.Rules(), drain: m.Stop}, nil
 	},
+	// This component watches the maintenance state, and fails readiness while the node is in maintenance.
 	late: func(n *node, _ stages) lifecycle.Component {
 		return lifecycle.Component{
 			Name: "admission", Needs: []string{compMaintenance, compConsensus}, Start: n.maintenance.Start, Ready: n.maintenance.Ready,

@@ -151,8 +151,8 @@ func matchValue(q *console.Query, _ []byte, rec *table.Record) (console.Rank, st
 	return console.None, ""
 }
 
-// reportSize reports the number of keys in span to a caller that follows the operation's progress.
-func (s *Service) reportSize(ctx context.Context, span api.Span) {
+// reportProgressTotal reports the number of keys in span to a caller that follows the operation's progress.
+func (s *Service) reportProgressTotal(ctx context.Context, span api.Span) {
 	console.ReportSize(ctx, func() int64 {
 		res, err := s.Range(ctx, &api.RangeRequest{Span: span, CountOnly: true, Stale: true})
 		if err != nil {

@@ -173,7 +173,7 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 		return s.planRollBack(ctx, req)
 	}
 
-	s.reportSize(ctx, req.Span)
+	s.reportProgressTotal(ctx, req.Span)
 	c := table.RevertCommand{Span: req.Span, Revision: req.Revision}
 	res, err := s.propose(ctx, table.KindRevert, c.Encode())
 	if err != nil {

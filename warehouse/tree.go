@@ -76,7 +76,7 @@ func (s *Service) Copy(ctx context.Context, req *api.CopyRequest) (out api.Copie
 	}
 
 	from, _ := req.Spans()
-	s.reportSize(ctx, from)
+	s.reportProgressTotal(ctx, from)
 	res, err := s.propose(ctx, table.KindCopy, record.Encode(c))
 	if err != nil {
 		return out, err

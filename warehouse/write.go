@@ -71,7 +71,7 @@ func (s *Service) Delete(ctx context.Context, op *api.DeleteOp) (api.DeleteResul
 		return out, err
 	}
 
-	s.reportSize(ctx, op.Span)
+	s.reportProgressTotal(ctx, op.Span)
 	if split, err := s.needsParts(ctx, op); err != nil {
 		return api.DeleteResult{}, err
 	} else if split {

@@ -25,7 +25,7 @@ type meter struct {
 
 // Budgeted reports whether the cluster version enforces the budgets. Until it does, appliers must write
 // exactly what older releases write.
-func (tx *Tx) Budgeted() bool { return tx.ClusterVersion() >= 2 }
+func (tx *Tx) Budgeted() bool { return tx.AtLeastVersion(2) }
 
 // Spend charges n bytes that the command decodes or frees. Put and Delete charge their rows
 // automatically. n must depend only on the rows and the command, never on the state of an index.

@@ -103,3 +103,6 @@ func ErrVersionTooOld(feature string, needed, current uint32) error {
 	return errs.New(errs.VersionTooOld, "cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first; nothing was changed",
 		needed, feature, current)
 }
+
+// AtLeastVersion reports whether the cluster has reached version v, so that an applier may use its behaviour.
+func (tx *Tx) AtLeastVersion(v uint32) bool { return tx.ClusterVersion() >= v }

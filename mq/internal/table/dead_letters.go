@@ -102,7 +102,7 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 // putDead stores a dead letter for the message of entry. From cluster version 2 on, it shares a body that
 // is in Bodies instead of copying it.
 func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter, entry *Entry) (err error) {
-	if entry.Body != 0 && tx.Budgeted() {
+	if entry.Body != 0 && tx.AtLeastVersion(2) {
 		letter.Body = entry.Body
 		err = retainBody(tx, entry.Body, id)
 	} else {
@@ -125,7 +125,7 @@ func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter
 	}
 
 	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
-	if tx.Budgeted() {
+	if tx.AtLeastVersion(2) {
 		if replaces {
 			count.Dropped++
 		}
@@ -238,7 +238,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
 				return nil, err
 			}
-		} else if tx.Budgeted() {
+		} else if tx.AtLeastVersion(2) {
 			count.Dropped++
 		}
 		moved.Count++
@@ -259,7 +259,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // checkCapacity rejects a redrive that would exceed the group's limits. This also applies to a
 // drop_oldest queue, which would evict the very message that is redriven.
 func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id ID, letter *DeadLetter) error {
-	if p.Drop || !tx.Budgeted() {
+	if p.Drop || !tx.AtLeastVersion(2) {
 		return nil
 	}
 	if _, replayed := tx.Get(Messages, slot{rankOfPriority(letter.Priority), id}.key(to.group)); replayed {
@@ -298,16 +298,16 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64,
 	at := slot{rank: rankOfPriority(letter.Priority), ID: id}
 	if _, present := tx.Get(Messages, at.key(group)); present {
 		letter.release(tx, id)
-		if tx.Budgeted() {
+		if tx.AtLeastVersion(2) {
 			count.Dropped++
 		}
 		return nil // a replay has already restored the message
 	}
-	if tx.Budgeted() {
+	if tx.AtLeastVersion(2) {
 		tx.Delete(Held, at.key(group)) // left by a replayed copy that was acknowledged but not released
 	}
 
-	if letter.Body == 0 && len(letter.Message) > maxInlineBytes && tx.Budgeted() {
+	if letter.Body == 0 && len(letter.Message) > maxInlineBytes && tx.AtLeastVersion(2) {
 		// The message may differ from the one that the topic has under this ID, so the group owns it.
 		letter.Body = group
 		putBody(tx, group, id, letter.Message, Ref{Rows: 1, Time: letter.Sent})

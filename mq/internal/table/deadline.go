@@ -43,7 +43,7 @@ func remaining(deadline, now uint64) uint64 { return deadline - min(deadline, no
 // endAfter sets the deadline of a hold or a retry delay to duration milliseconds after now.
 func (h *Hold) endAfter(tx *state.Tx, now instant, duration uint64) {
 	h.LeaseDeadline = now.lease + leasetable.Slack + duration
-	if tx.Budgeted() {
+	if tx.AtLeastVersion(2) {
 		h.WallDeadline = now.wall + duration + responseGrace
 	}
 }

@@ -16,7 +16,7 @@ import (
 func seenBuckets(tx *state.Tx, topic *Topic, wall uint64) []uint64 {
 	window := topic.DedupeWindow
 	changed := topic.Revision != topic.Created && uint64(topic.Updated.UnixMilli())+window > wall
-	if changed && tx.Budgeted() {
+	if changed && tx.AtLeastVersion(2) {
 		return storedBuckets(tx, topic.Number)
 	}
 	return []uint64{wall / window, wall/window - 1}
@@ -40,7 +40,7 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 // the window has grown and still covers an ID, it schedules a new timer for the bucket.
 func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 	var window uint64
-	if topic, ok := topology(r.tx).topicByNumber(readGroup(bucket)); ok && r.tx.Budgeted() {
+	if topic, ok := topology(r.tx).topicByNumber(readGroup(bucket)); ok && r.tx.AtLeastVersion(2) {
 		window = topic.DedupeWindow
 	}
 

@@ -213,7 +213,7 @@ func ScanDelayed(r state.Reader, from ID, fn func(id ID, d DelayedMessage) bool)
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
 func (p *publishPlan) storeDelayed(m *routedMessage) {
-	listed := p.tx.Budgeted()
+	listed := p.tx.AtLeastVersion(2)
 	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
 		return
 	}
@@ -260,13 +260,13 @@ func (r *dueRunner) deliverDelayed(id ID) error {
 		stream := openStream(r.tx, &topic)
 		stream.add(r.now, arrival{id: id, message: &m, kept: true})
 		stream.scheduleCheck(r.now+1, r.now)
-	} else if topic.Stream == nil && topic.Keeps() && r.tx.Budgeted() {
+	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(2) {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		plan := publishPlan{tx: r.tx, topic: topic, wall: r.now, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.Budgeted() {
+	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.AtLeastVersion(2) {
 		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
 		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}
@@ -337,7 +337,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx.Delete(Due, dueKey(d.At, dueDelivery, id.append(nil)))
 		var changed countCache
 		groups := d.release(tx, &changed, id)
-		if tx.Budgeted() {
+		if tx.AtLeastVersion(2) {
 			for _, group := range groups {
 				changed.get(tx, group).Dropped++
 			}

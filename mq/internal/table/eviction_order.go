@@ -75,7 +75,7 @@ func (v *victimIterator) advance(h *head) bool {
 			h.id, h.key, h.value = id, key, value
 			return true
 		}
-		if v.tx.Budgeted() {
+		if v.tx.AtLeastVersion(2) {
 			v.inFlight = append(v.inFlight, victim{id: id, key: key, value: value, inFlight: true})
 		}
 	}

@@ -116,7 +116,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		m := &plan.messages[i]
 		key := m.id.append(nil)
 		row := PreparedMessage{Topic: p.Topic, Producer: p.Producer, Time: plan.wall, Message: m.bytes}
-		if tx.Budgeted() {
+		if tx.AtLeastVersion(2) {
 			row.Number, row.Owners = plan.topic.Number, plan.owners(m)
 			if m.message.UniqueID != "" && plan.topic.DedupeWindow > 0 {
 				tx.Put(PreparedIDs, preparedIDKey(row.Number, m.message.UniqueID), key)
@@ -126,7 +126,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx.Put(Due, dueKey(plan.wall+AskAfter, dueCheckBack, key), nil)
 	}
 
-	if tx.Budgeted() {
+	if tx.AtLeastVersion(2) {
 		plan.counts.write(tx, false /* ready */)
 		for _, duplicate := range plan.result.Duplicates {
 			if err := putAlias(tx, plan.topic.Number, duplicate.Original, p.Producer); err != nil {
@@ -226,7 +226,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.Budgeted() {
+	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.AtLeastVersion(2) {
 		return nil, errs.Invalid("ids", len(f.IDs), "no duplicate IDs")
 	}
 
@@ -243,7 +243,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		publish.Producer, publish.Messages = p.Producer, append(publish.Messages, p.Message)
 		size += len(p.Message)
 	}
-	if f.Commit && size > MaxCommitBytes && tx.Budgeted() {
+	if f.Commit && size > MaxCommitBytes && tx.AtLeastVersion(2) {
 		return nil, tooLarge("ids", size, MaxCommitBytes, "commit")
 	}
 

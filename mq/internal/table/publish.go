@@ -292,7 +292,7 @@ func (p *publishPlan) execute() *Published {
 	p.dropOldest()
 	if p.due == 0 {
 		p.trimLog()
-	} else if p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.Budgeted() {
+	} else if p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.AtLeastVersion(2) {
 		p.tx.Emit(TopicDue, nil, nil)
 	}
 	return &p.result
@@ -349,7 +349,7 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 			ttl = to.ttl
 		}
 		entry.Expires = wall + ttl
-		if tx.Budgeted() {
+		if tx.AtLeastVersion(2) {
 			tx.Put(Due, expiryKey(entry.Expires, at.key(to.group)), nil)
 		} else { // cluster version 1 sweeps the head of the group at the next full second
 			tx.Put(Due, dueKey((entry.Expires/1000+1)*1000, dueExpiry, groupPrefix(to.group)), nil)

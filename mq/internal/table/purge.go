@@ -10,7 +10,7 @@ import (
 
 // Purge is the payload of KindPurge, which deletes the messages of a group that are not in flight. Topic,
 // Before and Time restrict it to one topic, to lower IDs and to earlier publishes. Zero values match all
-// messages.
+// messages. Each priority is purged only up to its first message that does not match.
 type Purge struct {
 	Queue, Group string
 	Topic        string
@@ -83,7 +83,7 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id
 			if at.rank == 255 {
 				return false, nil
 			}
-			rows.Seek(append(slices.Clone(prefix), at.rank+1)) // the rest of this priority is newer
+			rows.Seek(append(slices.Clone(prefix), at.rank+1)) // continue with the next priority
 			continue
 		}
 		if _, err := dropMessage(tx, count, key, &entry); err != nil {
@@ -97,7 +97,7 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id
 // every message that was ever taken.
 func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 	row, taken := held.Get(key)
-	if !taken || !tx.Budgeted() {
+	if !taken || !tx.AtLeastVersion(2) {
 		return taken
 	}
 
@@ -160,8 +160,8 @@ func (e *eviction) dropOldest(queue *Queue, group uint64) error {
 		if !ok {
 			break
 		}
-		if dropped == maxEvictedPerGroup || e.dropped >= maxEvicted && tx.Budgeted() {
-			if tx.Budgeted() {
+		if dropped == maxEvictedPerGroup || e.dropped >= maxEvicted && tx.AtLeastVersion(2) {
+			if tx.AtLeastVersion(2) {
 				tx.Put(Due, dueKey(e.now, dueOverflow, groupPrefix(group)), nil)
 			}
 			break

@@ -197,7 +197,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	s.count.write(tx, group.Number)
-	if queue.DropOldest && tx.Budgeted() {
+	if queue.DropOldest && tx.AtLeastVersion(2) {
 		evictor := eviction{tx: tx, now: s.wall}
 		if err := evictor.dropOldest(&queue, group.Number); err != nil {
 			return nil, err
@@ -282,7 +282,7 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 		return nil
 	}
 
-	if s.tx.Budgeted() {
+	if s.tx.AtLeastVersion(2) {
 		if err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body))); err != nil {
 			if s.result.More = s.result.Count > 0; s.result.More {
 				return nil // a rejected command must write nothing, so the next one returns the error

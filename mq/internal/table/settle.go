@@ -126,7 +126,7 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // checkSettleSize rejects a command that could copy more than state.MaxAtomicBytes into dead letters.
 // Only entries written before cluster version 2 have large messages inline.
 func checkSettleSize(tx *state.Tx, p *Settle) error {
-	if p.Action != Reject && p.Action != Retry || !tx.Budgeted() {
+	if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(2) {
 		return nil
 	}
 
@@ -331,7 +331,7 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold, wasHeld bool) {
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
 	prevUntil := hold.LeaseDeadline
 	hold.LeaseDeadline, hold.WallDeadline = s.now.lease+leasetable.Slack+timeout, 0
-	if hold.LeaseDeadline < prevUntil && s.tx.Budgeted() { // waiting consumers would sleep until the old deadline
+	if hold.LeaseDeadline < prevUntil && s.tx.AtLeastVersion(2) { // waiting consumers would sleep until the old deadline
 		emitReady(s.tx, at.group)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
@@ -369,7 +369,7 @@ func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entr
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}
-	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.Budgeted() { // expiry was postponed while the message was in flight
+	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.AtLeastVersion(2) { // expiry was postponed while the message was in flight
 		s.tx.Put(Due, expiryKey(entry.Expires, key), nil)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
@@ -396,7 +396,7 @@ func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) 
 		tx.DeleteFound(Held, key)
 		count.Held--
 	}
-	if entry.Expires != 0 && tx.Budgeted() {
+	if entry.Expires != 0 && tx.AtLeastVersion(2) {
 		tx.Delete(Due, expiryKey(entry.Expires, key))
 	}
 	count.Messages--

@@ -191,7 +191,7 @@ func Register(reg *state.Registry) {
 		reg.Table(t.ID, t.Name)
 	}
 	reg.AddIndex(IndexTopology, []state.TableID{Topics, Queues, Groups, Bindings}, newTopology)
-	reg.Current(IndexTopology)
+	reg.Current(IndexTopology) // requests read it without a view
 	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
 
 	for _, k := range []struct {

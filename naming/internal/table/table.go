@@ -50,7 +50,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister)
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindSweepEdits)
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
-	reg.Current(IndexName)
+	reg.Current(IndexName) // requests read it without a view
 }
 
 // Name identifies a service, an instance or an override. ID is "" for a service.

@@ -93,7 +93,7 @@ func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
 		part.Shards = uint64(len(parts))
 		if i == 0 {
 			part.PartsLeft = part.Shards
-		} else if len(run.Params) > MaxOutput && rt.tx.Budgeted() {
+		} else if len(run.Params) > MaxOutput && rt.tx.AtLeastVersion(2) {
 			part.Params = nil // ReadRun takes them from the first part
 		}
 		if head.Rules.Pinned {

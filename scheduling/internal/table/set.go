@@ -99,7 +99,7 @@ func (t *appliers) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	if _, err := p.Check(tx, t.areas.Exists, tx.Budgeted()); err != nil {
+	if _, err := p.Check(tx, t.areas.Exists, tx.AtLeastVersion(2)); err != nil {
 		return nil, err
 	}
 

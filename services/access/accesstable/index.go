@@ -81,7 +81,7 @@ func (d *Directory) PublicKeys() *accesstoken.KeySet { return d.publicKeys }
 func (d *Directory) Guard() *command.Guard { return d.guard }
 
 // ByToken returns the permissions of a user, or of the user's API token if token is not empty. It ignores
-// expiry, because appliers must not read the clock.
+// expiry, because appliers must not read the clock. Unlike Who, it also returns disabled users.
 func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 	if token == "" {
 		return d.User(user)

@@ -109,13 +109,13 @@ type Permission struct {
 }
 
 // AuthMeta is the cluster-wide authentication state. Revision is the auth revision, which increases when
-// users, groups or roles change.
+// users, groups or roles change and, while authentication is enabled, when the tree of areas does.
 type AuthMeta struct {
 	Enabled  bool
 	Revision uint64
 	Secret   []byte // signs sessions; replaced on each enable, and encrypted in a secure cluster
 	Stays    bool   // authentication cannot be disabled, as in a secure cluster
-	// OwnersSince is the first revision at cluster version 3, or 0. A user who was created from then on
+	// OwnersSince is the first auth revision at cluster version 3, or 0. A user who was created from then on
 	// is not the actor of a definition that was stored without an owner.
 	OwnersSince uint64
 }
@@ -141,7 +141,7 @@ type (
 	}
 	// Disable disables authentication.
 	Disable struct{}
-	// Name names a user, a group, a role or a token.
+	// Name names a user, a group, a role, a token, an account key or a session.
 	Name struct {
 		Name string
 	}
@@ -292,7 +292,7 @@ func Register(reg *state.Registry) {
 	)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
-	reg.Current(IndexName)
+	reg.Current(IndexName) // requests read it without a view
 }
 
 // EncodeResult encodes an Outcome and the current auth revision as a command's result.
@@ -311,8 +311,8 @@ func DecodeResult(b []byte) (outcome Outcome, authRevision uint64, err error) {
 	return outcome, authRevision, r.Err("the result of a user or role change")
 }
 
-// Guard returns the condition that authentication is enabled and that no user, role or rule has changed
-// since the given auth revision.
+// Guard returns the condition that authentication is enabled and that the auth revision (see AuthMeta) has
+// not changed.
 func Guard(revision uint64) *command.Guard {
 	return &command.Guard{Kind: KindGuard, Condition: record.AppendUints(nil, revision)}
 }

@@ -245,7 +245,7 @@ func (k *Keeper) renew(ctx context.Context) {
 
 	if reason := errs.From(err).Message; ctx.Err() == nil && k.lastErrors["authority"] != reason {
 		k.lastErrors["authority"] = reason
-		k.log.Warn("TLS: no listener certificate yet; retrying", "reason", reason, "error", err)
+		k.log.Warn("TLS: cannot obtain or renew the listener certificate; retrying", "reason", reason, "error", err)
 	}
 	if k.certificate.Load() != nil {
 		k.nextRenewal = k.deps.Clock.Now().Add(renewRetryDelay)

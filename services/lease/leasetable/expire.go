@@ -183,7 +183,7 @@ func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases 
 			if i == 0 && weight < state.CommandBudget {
 				partKeys, partRows = len(e.keys), len(e.rows)
 			}
-			if tx.Budgeted() {
+			if tx.AtLeastVersion(2) {
 				weight += o.weigh(tx, attached)
 			}
 			return true

@@ -26,7 +26,7 @@ func (w *writer) budgeted() bool {
 	if w.view != nil {
 		return w.view.ClusterVersion() >= 2
 	}
-	return w.tx.Budgeted()
+	return w.tx.AtLeastVersion(2)
 }
 
 // DryRun rejects a copy of the planned keys that exceeds a limit or a quota, as the applier would.

@@ -142,7 +142,7 @@ func Register(reg *state.Registry) *Hooks {
 	reg.Handle(KindDelete, "area_delete", 1, withUsers(applyDelete))
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
-	reg.Current(IndexName)
+	reg.Current(IndexName) // requests read it without a view
 	return hooks
 }
 

@@ -79,7 +79,7 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("nodes report their own URLs and startup", KindClientURLs, KindMemberStart)
 	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, checkLeaseGuard)
 	reg.AddIndex(IndexName, []state.TableID{ClientURLs, AddedMembers}, func() state.Index { return &index{} })
-	reg.Current(IndexName)
+	reg.Current(IndexName) // requests read it without a view
 }
 
 // applier applies the payload of one command.

@@ -13,7 +13,7 @@ import (
 	"nekoq/traces/api"
 )
 
-const rateDigits = 6
+const rateSignificantDigits = 6
 
 func (a *app) sampling() *cobra.Command {
 	cmd := &cobra.Command{
@@ -26,9 +26,9 @@ NekoQ stores every span that it receives.`,
 		list, err := c.Traces().Sampling(ctx)
 		return a.PrintResponse(err, list, func(t *output.Table) {
 			t.Row("SERVICE", "RATE")
-			t.Row("(default)", formatPercent(list.Default, rateDigits))
+			t.Row("(default)", formatPercent(list.Default, rateSignificantDigits))
 			for _, s := range list.Services {
-				t.Row(s.Service, formatPercent(s.Rate, rateDigits))
+				t.Row(s.Service, formatPercent(s.Rate, rateSignificantDigits))
 			}
 		})
 	})
@@ -54,7 +54,7 @@ func (a *app) setSampling() *cobra.Command {
 
 			err = c.Traces().SetSampling(ctx, service, rate)
 			return a.PrintResponse(err, api.Sampling{SamplingRequest: api.SamplingRequest{Service: service}, Rate: rate}, func(t *output.Table) {
-				t.Row("set " + rateName(service) + " to " + formatPercent(rate, rateDigits))
+				t.Row("set " + rateName(service) + " to " + formatPercent(rate, rateSignificantDigits))
 			})
 		}),
 	}

@@ -106,7 +106,7 @@ func (f *logFollower) Next(ctx context.Context) (*api.LogLine, error) {
 		if err != nil {
 			return nil, err
 		}
-		f.lines, f.next.Tail = lines, 0
+		f.lines = lines
 	}
 
 	line := &f.lines[0]
@@ -130,9 +130,12 @@ func (f *logFollower) awaitLines(ctx context.Context) ([]api.LogLine, error) {
 		written, unsubscribe = f.s.logs.Written(f.run)
 
 		log, err := f.s.GetLog(ctx, &f.next)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, nil, err
+		}
+		f.next.Tail = 0 // it applies only to the lines that existed at the first read
+
+		switch {
 		case len(log.Lines) > 0:
 			return log.Lines, nil, nil
 		case log.Ended:

@@ -138,3 +138,13 @@ func sets(command []string) (out []string) {
 	}
 	return out
 }
+
+// This test uses the real clock, on which a nanosecond is over before another node can respond.
+func TestShortPollReadsTheLogOfAnotherNode(t *testing.T) {
+	n1 := appsByID(startCluster(t))["n1"]
+	poll := "/v1/system/log?wait=1ns&limit=1&q=node-to-node+port&node=n2"
+	for range 10 {
+		require.Contains(t, get[api.LogLine](t, n1, poll).Attributes, api.LogAttribute{Name: "node", Value: "n2"})
+	}
+	require.Equal(t, false, get[map[string]any](t, n1, poll+"&level=error")["changed"])
+}

@@ -113,6 +113,10 @@ type Stream[Q, M any] struct {
 	Noted         string
 	Summary, Text string
 	Needs         func(req *Q) []auth.Demand
+
+	// HasBacklog, if set, asks the node that req names whether its stream starts with an existing message.
+	// A forwarded long poll needs it, because its wait may end while that message is in transit.
+	HasBacklog func(ctx context.Context, nodes Nodes, req *Q) (bool, error)
 }
 
 // Source yields the messages of one stream to one reader.
@@ -136,7 +140,12 @@ func (s *Stream[Q, M]) Open(open func(ctx context.Context, req *Q) (Source[M], e
 	}
 	op := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
 	op.Streams = true
-	op.receive = func(from *wire.Stream) Messages { return untypedSource[M]{remoteSource[M]{from}} }
+	op.receive = func(from *remoteStream) Messages { return untypedSource[M]{remoteSource[M]{from}} }
+	if s.HasBacklog != nil {
+		op.hasBacklog = func(ctx context.Context, nodes Nodes, req any) (bool, error) {
+			return s.HasBacklog(ctx, nodes, req.(*Q))
+		}
+	}
 	op.open = func(ctx context.Context, req any) (Messages, error) {
 		src, err := open(ctx, req.(*Q))
 		if err != nil {
@@ -252,9 +261,10 @@ type Operation struct {
 	needs      func(req any) []auth.Demand
 	do         func(ctx context.Context, req any) (any, error)
 	open       func(ctx context.Context, req any) (Messages, error)
-	receive    func(from *wire.Stream) Messages // decodes a stream forwarded from another node
-	onNode     bool                             // the request embeds OnNode
-	waits      bool                             // the request has a field Wait
+	receive    func(from *remoteStream) Messages // decodes a stream forwarded from another node
+	hasBacklog func(ctx context.Context, nodes Nodes, req any) (bool, error)
+	onNode     bool // the request embeds OnNode
+	waits      bool // the request has a field Wait
 
 	// AppendTo sets these: the appending handler, a pool of requests, and the function that clears one.
 	append   func(ctx context.Context, req any, dst []byte) ([]byte, error)

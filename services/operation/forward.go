@@ -1,9 +1,12 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"reflect"
+	"time"
 
+	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -89,16 +92,50 @@ func (g *Gate) openNode(ctx context.Context, node string, op *Operation, req any
 	if err != nil {
 		return nil, err
 	}
-	return op.receive(s), nil
+
+	remote := &remoteStream{Stream: s}
+	if op.hasBacklog != nil {
+		remote.hasBacklog = func(ctx context.Context) (bool, error) { return op.hasBacklog(ctx, g.nodes, req) }
+	}
+	return op.receive(remote), nil
 }
 
-// remoteSource reads a stream from another node.
-type remoteSource[M any] struct{ stream *wire.Stream }
+// backlogTimeout limits how long an unresponsive node can delay a long poll beyond its wait.
+const backlogTimeout = 10 * time.Second
+
+// remoteStream is a stream from another node.
+type remoteStream struct {
+	*wire.Stream
+	hasBacklog func(ctx context.Context) (bool, error) // nil after the first read
+}
+
+// next is Recv, except that the end of a long poll's wait does not cancel the read of an existing first message.
+func (s *remoteStream) next(ctx context.Context) ([]byte, error) {
+	hasBacklog := s.hasBacklog
+	s.hasBacklog = nil
+	msg, waitErr := s.Recv(ctx)
+	if waitErr == nil || hasBacklog == nil || ctx.Err() == nil {
+		return msg, waitErr
+	}
+
+	read, cancel := context.WithTimeout(longpoll.ReadContext(ctx), backlogTimeout)
+	defer cancel()
+	if read.Err() != nil { // the request has ended, not only its wait
+		return nil, waitErr
+	}
+	if exists, err := hasBacklog(read); err != nil || !exists {
+		return nil, cmp.Or(err, waitErr)
+	}
+	return s.Recv(read)
+}
+
+// remoteSource decodes the messages of a remoteStream.
+type remoteSource[M any] struct{ stream *remoteStream }
 
 func (r remoteSource[M]) Close() { r.stream.Close() }
 
 func (r remoteSource[M]) Next(ctx context.Context) (*M, error) {
-	b, err := r.stream.Recv(ctx)
+	b, err := r.stream.next(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"time"
 
 	"nekoq/services/auth"
@@ -18,9 +19,14 @@ var (
 	FollowLog = operation.Stream[LogRequest, LogLine]{
 		Name: "system.log_follow", Method: wire.MethodLogFollow, Route: "GET /v1/system/log",
 		Summary: "Follow a node's log", Text: "The event stream starts with the last limit lines, or after line number after, and continues with each new line.",
-		Needs: needsSystem[LogRequest](auth.Read, "log"),
+		Needs: needsSystem[LogRequest](auth.Read, "log"), HasBacklog: hasLogLines,
 	}
 )
+
+func hasLogLines(ctx context.Context, nodes operation.Nodes, req *LogRequest) (bool, error) {
+	log, err := operation.CallNode(ctx, nodes, req.Node, &GetLog, req)
+	return err == nil && len(log.Lines) > 0, err
+}
 
 // LogRequest selects lines of a node's log.
 type LogRequest struct {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/server"
@@ -101,6 +102,14 @@ func TestEveryLongPollReadsHoweverShortItsWait(t *testing.T) {
 				require.Contains(t, sendExpanded(t, node, poll.request, values), poll.want, "wait=%s", limit)
 			}
 		})
+	}
+}
+
+func TestEveryWaitExtendsTheRequestTimeout(t *testing.T) {
+	for _, o := range startInProcess(t, server.Deps{}, withNATS).Operations() {
+		if _, waits := o.Request.FieldByName("Wait"); waits && len(o.Routes) > 0 && !o.Streams {
+			assert.Implements(t, (*interface{ Waits() time.Duration })(nil), o.NewRequest(), o.Name)
+		}
 	}
 }
 

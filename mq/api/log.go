@@ -24,6 +24,9 @@ type LogRequest struct {
 	Wait  operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
 }
 
+// Waits returns how long the request may block for messages. Request deadlines must allow for this time.
+func (r *LogRequest) Waits() time.Duration { return time.Duration(r.Wait) }
+
 // LogPage is a page of an event log.
 type LogPage struct {
 	Messages []Message `json:"messages" doc:"Messages in log order. A message's ID is its position."`

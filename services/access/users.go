@@ -211,8 +211,7 @@ func (s *Service) disable(ctx context.Context, _ *operation.Empty) (*api.Self, e
 
 // submitWithOutcome submits an etcd-compatible command and converts its Outcome to an error.
 func (s *Service) submitWithOutcome(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	// Drop the guard, which would fail if an earlier command of this request changed the rules.
-	res, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), kind, record.Encode(payload))
+	res, err := replica.Submit(ctx, *s.replica.Load(), kind, record.Encode(payload))
 	if err != nil {
 		return err
 	}
@@ -223,8 +222,7 @@ func (s *Service) submitWithOutcome(ctx context.Context, kind command.Kind, payl
 	return out.Err()
 }
 
-// withoutGuard removes the auth guard from ctx. It is for requests whose first command changes the auth
-// revision, which would fail the guard of the next.
+// withoutGuard removes the auth guard from ctx. It is for commands that need no permission.
 func withoutGuard(ctx context.Context) context.Context {
 	p := auth.FromContext(ctx)
 	if p.Guard == nil {

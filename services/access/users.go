@@ -109,14 +109,14 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 	}
 
 	p := auth.FromContext(ctx)
-	user := req.User
+	user, token := req.User, ""
 	if user == "" {
-		user = p.Name
+		user, token = p.Name, p.Shown.Token
 	}
 	if !d.Enabled {
 		return &api.Verdict{Allowed: true, Reason: "authentication is disabled: all requests are allowed"}, nil
 	}
-	perms, ok := d.Who(user, "" /* token */, s.clock.Now())
+	perms, ok := d.Who(user, token, s.clock.Now())
 	if !ok && user == auth.Anonymous {
 		return &api.Verdict{Reason: "without credentials, only health checks and login work: no user named anonymous grants more"}, nil
 	}
@@ -149,6 +149,8 @@ func explainVerdict(v *api.Verdict, user, action string) string {
 	switch {
 	case v.Rule == "":
 		return text + "no rule allows it"
+	case v.Role == "":
+		return text + v.Rule + " (rule of the token)"
 	case v.Group == "":
 		return text + v.Rule + " (role " + v.Role + ")"
 	}

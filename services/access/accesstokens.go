@@ -87,12 +87,16 @@ func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant 
 	}
 	session, ok := credentials.Open(s.SessionKey(d), credentials.ForRefresh, token, now)
 	credential := auth.Shown{Revision: session.Revision, By: session.By}
+	var perms *accesstable.Rights
 	if ok {
-		_, ok = d.Again(session.User, credential, now)
+		perms, ok = d.Again(session.User, credential, now)
 	}
 	if !ok {
 		return grant, errs.New(errs.Unauthenticated, "refresh_token: expired, or its key or user is no longer valid; log in again").
 			With(errs.Detail{Field: "refresh_token"})
+	}
+	if addr := auth.FromContext(ctx).Addr; !perms.MayComeFrom(addr) {
+		return grant, addressNotAllowed(session.User, addr)
 	}
 	return tokenGrant{user: session.User, credential: credential, expires: session.Until}, nil
 }

@@ -290,9 +290,13 @@ func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*a
 	case ok && perms.MayComeFrom(p.Addr):
 		return perms, nil
 	case ok:
-		return nil, errs.New(errs.Unauthenticated, "%s is not allowed to connect from %s", p.Name, p.Addr)
+		return nil, addressNotAllowed(p.Name, p.Addr)
 	case perms != nil && !perms.Disabled && p.Shown.Token == "":
 		return nil, errs.New(errs.Unauthenticated, "the session of %s has ended; log in again", p.Name)
 	}
 	return nil, errs.New(errs.Unauthenticated, "%s is disabled or deleted, or its token was revoked or has expired", p.Name)
+}
+
+func addressNotAllowed(user, addr string) error {
+	return errs.New(errs.Unauthenticated, "%s is not allowed to connect from %s", user, addr)
 }

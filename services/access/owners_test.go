@@ -49,7 +49,7 @@ func newOwnerFixture(t *testing.T, version uint32) *ownerFixture {
 	f.setRules("allow * *")
 	f.addUser("root", "root")
 	f.addUser("ann", "team")
-	f.do(accesstable.KindEnable, &accesstable.Enable{})
+	f.do(accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
 	return f
 }
 

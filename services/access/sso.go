@@ -11,6 +11,7 @@ import (
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -167,6 +168,9 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 	perms, ok := d.Who(person.User, "" /* token */, s.clock.Now())
 	if !ok {
 		return nil, errs.New(errs.Unauthenticated, "%s is disabled", person.User)
+	}
+	if addr := auth.FromContext(ctx).Addr; !perms.MayComeFrom(addr) {
+		return nil, addressNotAllowed(person.User, addr)
 	}
 	return s.newSession(ctx, d, perms, method), nil
 }

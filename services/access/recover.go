@@ -60,6 +60,7 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 		if errors.Is(err, fs.ErrNotExist) || string(text) == lastLogged && now.Before(nextAttempt) {
 			return
 		}
+		isNew := nextAttempt.IsZero() || string(text) != lastLogged
 		nextAttempt = now.Add(recoveryVoteInterval)
 		var id string
 		var hash []byte
@@ -67,7 +68,7 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 			id, hash, err = parseRecovery(string(text))
 		}
 		if err != nil {
-			if string(text) != lastLogged {
+			if isNew {
 				s.log.Error("cannot read the root recovery file", "file", path, "error", err)
 			}
 			lastLogged = string(text)
@@ -80,7 +81,7 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 			return // Run retries, for example until there is a leader
 		}
 		if !out.Made {
-			if string(text) != lastLogged {
+			if isNew {
 				s.log.Warn("ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file", "file", path, "have", out.Have, "need", out.Need)
 			}
 			lastLogged = string(text)

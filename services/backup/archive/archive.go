@@ -229,7 +229,7 @@ func (r *Reader) Done() int64 { return r.done }
 // Next advances to the next section, or returns io.EOF at the end of a complete file. Unread frames of
 // the previous section are verified and skipped.
 func (r *Reader) Next() (*Section, error) {
-	r.skipping = true
+	r.skipping, r.content = true, nil
 	for r.section != nil {
 		if err := r.fill(); err != nil && !errors.Is(err, io.EOF) {
 			return nil, err

@@ -109,3 +109,17 @@ func TestTruncationAndCorruptionAreDetected(t *testing.T) {
 	_, err := read([]byte("PK\x03\x04 and what a zip has"), false)
 	require.ErrorContains(t, err, "not a NekoQ backup")
 }
+
+func TestNextDiscardsTheRestOfAPartlyReadSection(t *testing.T) {
+	r, err := archive.NewReader(bytes.NewReader(write(t, []byte("first"), []byte("second"))))
+	require.NoError(t, err)
+	defer r.Close()
+
+	for _, want := range []string{"fi", "se"} {
+		_, err := r.Next()
+		require.NoError(t, err)
+		got, err := io.ReadAll(io.LimitReader(r, 2))
+		require.NoError(t, err)
+		require.Equal(t, want, string(got))
+	}
+}

@@ -391,7 +391,20 @@ func (b *binding) readBody(c *gin.Context, req any) error {
 	if violations := b.validate(b.body, "body", tree); len(violations) > 0 {
 		return b.validationError(violations...)
 	}
-	return unmarshalJSON(body, req)
+	if err := unmarshalJSON(body, req); err != nil {
+		return err
+	}
+	b.restorePathFields(c, reflect.ValueOf(req).Elem())
+	return nil
+}
+
+// restorePathFields sets the path parameters that an empty field of the body has cleared.
+func (b *binding) restorePathFields(c *gin.Context, dst reflect.Value) {
+	for i := range b.params {
+		if p := &b.params[i]; p.path && dst.FieldByIndex(p.index).IsZero() {
+			b.setParam(c, p, dst, Param(c, p.name)) // readParams has validated it
+		}
+	}
 }
 
 // dropPathFields removes the fields that repeat a path parameter from the decoded body, so that a client

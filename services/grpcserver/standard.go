@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/internal/link"
+	"nekoq/services/limits"
 )
 
 // standardServer is grpc-go's server, configured from this package's Options. See Options.Standard.
@@ -50,6 +52,9 @@ func newStandard(s *Server) *standardServer {
 }
 
 func (x *standardServer) serveUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
+	if err := x.throttle(ctx, info.FullMethod); err != nil {
+		return nil, err
+	}
 	err = x.s.runRecovering(info.FullMethod, func() (err error) {
 		reply, err = handler(ctx, req)
 		return err
@@ -58,7 +63,30 @@ func (x *standardServer) serveUnary(ctx context.Context, req any, info *grpc.Una
 }
 
 func (x *standardServer) serveStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if err := x.throttle(ss.Context(), info.FullMethod); err != nil {
+		return err
+	}
 	return x.s.runRecovering(info.FullMethod, func() error { return handler(srv, &standardStream{ServerStream: ss, s: x.s}) })
+}
+
+// throttle applies the caller's rate limit. It delays the request, because grpc-go cannot pause a connection.
+func (x *standardServer) throttle(ctx context.Context, path string) error {
+	if x.s.opts.Caller == nil || strings.HasPrefix(path, healthService) {
+		return nil
+	}
+	token, ok := Header(ctx, "token")
+	if !ok {
+		token, _ = Header(ctx, "authorization")
+	}
+
+	pause, allowed := x.s.opts.Caller(auth.FromContext(ctx), token).Take()
+	if pause > 0 {
+		limits.Pause(ctx, pause)
+	}
+	if !allowed {
+		return errRateLimited.Err()
+	}
+	return nil
 }
 
 // standardCall is the per-request state that TagRPC passes to HandleRPC.

@@ -23,6 +23,7 @@ func TestOverTheStandardServer(t *testing.T) {
 		"big messages":             TestBigMessages,
 		"messages over the limit":  TestMessagesLargerThanTheLimit,
 		"compressed requests":      TestCompressedRequests,
+		"rate limits":              TestBlockedCallerIsRejected,
 		"health":                   TestHealthService,
 		"panics":                   TestPanicsEndTheCallOnly,
 		"results":                  TestAfterIsCalledForEachRequest,

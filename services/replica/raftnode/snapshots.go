@@ -38,6 +38,9 @@ type snapshotStore struct {
 	// hasEntriesAfter is logStore.hasEntriesAfter.
 	hasEntriesAfter func(index, term uint64) bool
 
+	// replaceMu serializes sinks, because raft may close a local snapshot and a received one concurrently.
+	replaceMu sync.Mutex
+
 	mu     sync.Mutex
 	newest *snapshotMeta
 	opened *snapshotMeta // set by Open for the fsm.Restore that follows
@@ -352,6 +355,8 @@ func (s *snapshotSink) Close() (err error) {
 		}
 	}
 
+	s.store.replaceMu.Lock()
+	defer s.store.replaceMu.Unlock()
 	old := s.store.newestMeta()
 	if old != nil && old.Index > s.meta.Index && !old.isSeed() {
 		return s.discard(fmt.Errorf("snapshot %s is older than %s", s.meta.ID, old.ID))

@@ -21,9 +21,9 @@ func newHandler(w io.Writer, cfg Config, level slog.Leveler, replace func([]stri
 // Redacted replaces a secret in the log.
 const Redacted = "[redacted]"
 
-// redact hides the value of a string attribute whose name marks it as a secret.
+// redact hides the value of an attribute whose name marks it as a secret. Numbers, booleans and times stay.
 func redact(_ []string, a slog.Attr) slog.Attr {
-	if a.Value.Kind() == slog.KindString && IsSecretName(a.Key) {
+	if kind := a.Value.Kind(); (kind == slog.KindString || kind == slog.KindAny) && IsSecretName(a.Key) {
 		a.Value = slog.StringValue(Redacted)
 	}
 	return a

@@ -72,7 +72,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 	var out bytes.Buffer
 	log := newTelemetry(t, DefaultConfig(), &out).Log
 	log.Info("x", slog.String("password", "hunter2"), slog.String("join_token", "hunter2"), slog.Group("auth", slog.String("token", "hunter2")),
-		slog.String("fencing_token", "17"))
+		slog.Any("secret", []byte("hunter2")), slog.String("fencing_token", "17"))
 	if got := out.String(); strings.Contains(got, "hunter2") || !strings.Contains(got, "fencing_token=17") {
 		t.Errorf("%s", got)
 	}

@@ -49,7 +49,7 @@ func (l *Loaded) originOf(f *field) (kind, source string) {
 	if name, ok := strings.CutPrefix(origin, "env:"); ok {
 		return FromEnvironment, name
 	}
-	if origin != originDefault {
+	if !strings.HasPrefix(origin, originDefault) { // a default may be lowered for the memory limit
 		return FromFlag, origin
 	}
 

@@ -22,6 +22,9 @@ func TestBudgetsFollowTheMemoryLimit(t *testing.T) {
 	require.EqualValues(t, 32<<20, small.Warehouse.MaxAnswerBytes)
 	require.EqualValues(t, 24<<20, small.State.MaxLagBytes)
 	require.Equal(t, "default for 512 MiB of memory", small.Origin("state.max_lag_bytes"))
+	for _, setting := range small.List() {
+		require.NotEqual(t, FromFlag, setting.Origin, setting.Key)
+	}
 
 	set := load(512, "warehouse.max_answer_bytes=134217728", "native.max_frame_bytes=33554432", "state.flush_bytes=33554432")
 	require.EqualValues(t, 128<<20, set.Warehouse.MaxAnswerBytes, "an explicit setting stays")

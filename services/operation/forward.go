@@ -3,10 +3,10 @@ package operation
 import (
 	"cmp"
 	"context"
+	"errors"
 	"reflect"
 	"time"
 
-	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -93,7 +93,7 @@ func (g *Gate) openNode(ctx context.Context, node string, op *Operation, req any
 		return nil, err
 	}
 
-	remote := &remoteStream{Stream: s}
+	remote := &remoteStream{Stream: s, request: ctx}
 	if op.hasBacklog != nil {
 		remote.hasBacklog = func(ctx context.Context) (bool, error) { return op.hasBacklog(ctx, g.nodes, req) }
 	}
@@ -106,6 +106,7 @@ const backlogTimeout = 10 * time.Second
 // remoteStream is a stream from another node.
 type remoteStream struct {
 	*wire.Stream
+	request    context.Context                         // outlives the wait of a long poll
 	hasBacklog func(ctx context.Context) (bool, error) // nil after the first read
 }
 
@@ -114,11 +115,11 @@ func (s *remoteStream) next(ctx context.Context) ([]byte, error) {
 	hasBacklog := s.hasBacklog
 	s.hasBacklog = nil
 	msg, waitErr := s.Recv(ctx)
-	if waitErr == nil || hasBacklog == nil || ctx.Err() == nil {
+	if waitErr == nil || hasBacklog == nil || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return msg, waitErr
 	}
 
-	read, cancel := context.WithTimeout(longpoll.ReadContext(ctx), backlogTimeout)
+	read, cancel := context.WithTimeout(s.request, backlogTimeout)
 	defer cancel()
 	if read.Err() != nil { // the request has ended, not only its wait
 		return nil, waitErr

@@ -52,16 +52,25 @@ func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (_ *lockpb.LockR
 		return nil, err
 	}
 
-	// The lease may have expired during the wait.
-	resp, err := s.Range(ctx, &pb.RangeRequest{Key: []byte(key)})
+	h, err := s.confirmKey(ctx, key, ownKV.CreateRevision, errSessionExpired)
 	if err != nil {
-		s.withdraw(ctx, key, ownKV.CreateRevision)
 		return nil, err
 	}
-	if len(resp.Kvs) == 0 || resp.Kvs[0].CreateRevision != ownKV.CreateRevision {
-		return nil, errSessionExpired
+	return &lockpb.LockResponse{Header: h, Key: []byte(key)}, nil
+}
+
+// confirmKey returns errLost unless key still has the create revision rev. The key's lease may have
+// expired while the caller waited for its predecessors.
+func (s *Door) confirmKey(ctx context.Context, key string, rev int64, errLost error) (*pb.ResponseHeader, error) {
+	resp, err := s.Range(ctx, &pb.RangeRequest{Key: []byte(key)})
+	if err != nil {
+		s.withdraw(ctx, key, rev)
+		return nil, err
 	}
-	return &lockpb.LockResponse{Header: resp.Header, Key: []byte(key)}, nil
+	if len(resp.Kvs) == 0 || resp.Kvs[0].CreateRevision != rev {
+		return nil, errLost
+	}
+	return resp.Header, nil
 }
 
 // Unlock deletes the key of a lock.
@@ -217,8 +226,11 @@ func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *
 	if err := s.waitForPredecessors(ctx, prefix, key, ownKV.CreateRevision); err != nil {
 		return nil, err
 	}
-	h, err := s.currentHeader(ctx)
-	return &electionpb.CampaignResponse{Header: h, Leader: leader}, err
+	h, err := s.confirmKey(ctx, key, ownKV.CreateRevision, errNotLeader)
+	if err != nil {
+		return nil, err
+	}
+	return &electionpb.CampaignResponse{Header: h, Leader: leader}, nil
 }
 
 // Proclaim changes the leader's value.

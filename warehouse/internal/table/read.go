@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/binary"
+	"math"
 
 	"nekoq/services/state"
 )
@@ -292,16 +293,9 @@ func (h *historyWalker) nextCheckpoint() (cp checkpoint, ok bool, err error) {
 
 // TimeOf returns the time of revision rev in Unix nanoseconds. The revision must not be compacted.
 func TimeOf(r state.Reader, rev uint64) (at int64, err error) {
-	g, err := readGap(r)
-	if err != nil {
-		return 0, err
-	}
-	if rev > g.from && rev < g.to {
-		rev = g.to // revisions skipped by a restore have no changes
-	}
-
+	// A revision that a restore skipped has no changes, and takes the time of the next one that has.
 	found := false
-	err = Changes(r, rev, rev, func(l LogRow) bool {
+	err = Changes(r, rev, math.MaxInt64, func(l LogRow) bool {
 		rec, ok, e := l.Written(r)
 		if e == nil && ok {
 			at, found = rec.Modified, true

@@ -254,11 +254,14 @@ func (ws *Watches) step(ctx context.Context, m *member) (Step, bool) {
 			return Step{}, false
 		}
 		ws.mu.Lock()
-		delete(ws.byID, m.id)
+		active := !m.removed // otherwise, the ID may already belong to a new watch
+		if active {
+			delete(ws.byID, m.id)
+		}
 		m.removed = true
 		ws.mu.Unlock()
 		m.w.Close()
-		return Step{ID: m.id, Err: err}, true
+		return Step{ID: m.id, Err: err}, active
 	}
 
 	if more {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -78,5 +79,34 @@ func TestProgressRequestReportsAReadError(t *testing.T) {
 		step, err := set.Next(ctx)
 		require.NoError(t, err)
 		require.Equal(t, from, step.Batch.Revision, "the request is still pending")
+	})
+}
+
+// The failure of a watch does not remove another watch that has reused its ID during the step.
+func TestFailedWatchKeepsItsReplacement(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var failures atomic.Int64
+		n := localNodeOver(t, nil, func(r replica.Replica) replica.Replica { return unreadable{r, &failures} })
+		ctx := wait.Context(t)
+		_, err := n.KV.Put(ctx, &api.PutOp{Key: []byte("k")})
+		require.NoError(t, err)
+		set := n.KV.NewWatches()
+		defer set.Close()
+		_, err = set.Add(ctx, 1, &api.WatchRequest{From: 1})
+		require.NoError(t, err)
+
+		set.OnIdle(func() {
+			set.Remove(1)
+			_, err := set.Add(ctx, 1, &api.WatchRequest{Now: true})
+			require.NoError(t, err)
+			set.Progress(1)
+			synctest.Wait()
+			failures.Store(1)
+			set.OnIdle(nil)
+		})
+		step, err := set.Next(ctx)
+		require.NoError(t, err)
+		require.NoError(t, step.Err)
+		require.True(t, set.Remove(1))
 	})
 }

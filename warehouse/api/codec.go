@@ -225,7 +225,7 @@ func (r *GetResult) fields(c *codec) {
 
 func (r *HistoryRequest) fields(c *codec) {
 	limit := int64(r.Limit)
-	c.flags(&r.Stale)
+	c.flags(&r.Stale, &r.KeysOnly)
 	c.int(&limit)
 	c.uint(&r.Before)
 	c.bytes(&r.Key)
@@ -242,10 +242,14 @@ func (r *HistoryResult) fields(c *codec) {
 }
 
 func (r *WatchRequest) fields(c *codec) {
-	c.flags(&r.Exact, &r.Now, &r.Prev)
+	hasFrom := r.From != 0
+	c.flags(&r.Exact, &r.Now, &r.Prev, &r.KeysOnly, &r.NoPut, &r.NoDelete, &hasFrom)
 	c.uint(&r.After)
 	c.bytes(&r.Start)
 	c.bytes(&r.End)
+	if hasFrom { // last, because older servers ignore trailing fields
+		c.uint(&r.From)
+	}
 }
 
 func (r *WatchBatch) fields(c *codec) {

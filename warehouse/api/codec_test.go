@@ -36,9 +36,10 @@ var messages = []binaryForm{
 	&RangeRequest{Span: FromKey([]byte("a")), Limit: 4, Revision: 5, Stale: true, KeysOnly: true, SkipCount: true, MaxBytes: 1 << 20, SortBy: SortByMod, Order: Descending, MinMod: 1, MaxCreate: 9},
 	&RangeResult{Header: header, Items: []KV{kv(1), kv(2)}, More: true, Count: 99},
 	&FolderStep{Revision: 3, Events: []FolderEvent{{Kind: FolderCreated, KV: kv(1)}}},
-	&HistoryRequest{Key: []byte("k"), Before: 4, Limit: 3, Stale: true},
+	&HistoryRequest{Key: []byte("k"), Before: 4, Limit: 3, Stale: true, KeysOnly: true},
 	&HistoryResult{Header: header, CompactRevision: 2, Items: []KV{{Key: []byte("k"), ModRevision: 5, CreateRevision: 5, Deleted: true}}, More: true},
 	&WatchRequest{Start: []byte("a"), End: []byte("b"), Exact: true, After: 7, Now: true, Prev: true},
+	&WatchRequest{Start: []byte("a"), End: []byte("b"), From: 7, KeysOnly: true, NoPut: true, NoDelete: true},
 	&WatchBatch{Revision: 9, Events: []Event{{Kind: EventPut, Sub: 3, KV: kv(4), PrevRevision: 2, Prev: new(KV)}, {Kind: EventDelete, KV: kv(5)}}},
 	&Lease{ID: 1 << 40, TTL: 5, Remaining: 4, Token: 3, Revision: 2, Keys: []string{"a", "\xff"}},
 }

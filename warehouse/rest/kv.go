@@ -253,7 +253,12 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 		httpapi.Fail(c, err)
 		return
 	}
-	if after, resumes, err := httpapi.ResumeFrom(c); err == nil && resumes {
+	after, resumes, err := httpapi.ResumeFrom(c)
+	if err != nil {
+		httpapi.Fail(c, err)
+		return
+	}
+	if resumes {
 		req.Revision = &after
 	}
 	src, err := open(c.Request.Context(), &req)

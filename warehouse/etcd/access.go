@@ -78,11 +78,15 @@ func (s *Door) resolveAccess(ctx context.Context, final bool) (access, error) {
 		}
 	}
 	acc, err := s.identify(ctx, users)
-	acc.final = final
 	if final {
-		acc.listener, acc.ctx = s, ctx
+		acc.markFinal(ctx, s)
 	}
 	return acc, err
+}
+
+// markFinal declares that a denial will not be retried, so that the audit log records it.
+func (acc *access) markFinal(ctx context.Context, s *Door) {
+	acc.final, acc.listener, acc.ctx = true, s, ctx
 }
 
 // retryIfAuthChanged reports whether a request that ended with *err should be retried. If so, it
@@ -105,7 +109,7 @@ func (s *Door) retryIfAuthChanged(ctx context.Context, acc *access, err *error) 
 		return false
 	}
 	*acc, *err = s.identify(ctx, users)
-	acc.final, acc.listener, acc.ctx = true, s, ctx
+	acc.markFinal(ctx, s)
 	return true
 }
 

@@ -43,6 +43,9 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 // linearizable read is checked again against the latest users and roles.
 func (s *Door) authorizeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
 	acc, err := s.resolveAccess(ctx, false /* final */)
+	if r.Serializable {
+		acc.markFinal(ctx, s)
+	}
 	for retry := true; retry; retry = !r.Serializable && s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
 			err = acc.requireRead(r.Key, r.RangeEnd)

@@ -39,7 +39,9 @@ func (s *Door) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, erro
 
 	var res api.TxnResult
 	acc, err := s.resolveAccess(ctx, false /* final */)
-	acc.final = isRead && isSerializable(r) // a serializable read is also authorized from local state
+	if isRead && isSerializable(r) { // a serializable read is also authorized from local state
+		acc.markFinal(ctx, s)
+	}
 	var leases []uint64
 	if acc.authEnabled {
 		leases = appendLeases(nil, r)

@@ -230,6 +230,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.D
 		w.listener.cancelOnInvalidToken(w.ctx, acc, w.cancelStream)
 	}
 
+	acc.markFinal(w.ctx, w.listener)
 	if err = acc.requireOnKeys(auth.Watch, r.Key, r.RangeEnd); err == nil {
 		err = w.listener.authorizeKeys(w.ctx, acc.user, auth.Watch, r.Key, r.RangeEnd)
 	}
@@ -424,6 +425,7 @@ func (w *watchStream) reauthorize(watch *watchState) (reason string) {
 		return ""
 	}
 	acc := w.caller.refreshed(users, w.listener.clock.Now())
+	acc.markFinal(w.ctx, w.listener)
 	if err := acc.requireOnKeys(auth.Watch, watch.key, watch.end); err != nil {
 		return rpctypes.ErrorDesc(err)
 	}

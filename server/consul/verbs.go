@@ -71,6 +71,11 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			return nil, failed, a.revision, nil
 		}
 
+		// A single read is consistent without comparisons, of which a large tree would need too many.
+		if len(ops) == 1 && ops[0].Verb == "get-tree" {
+			return results, nil, a.revision, nil
+		}
+
 		committed, revision, err := a.commit(ctx)
 		if err != nil {
 			return nil, nil, 0, err

@@ -223,3 +223,14 @@ func TestConsulChecks(t *testing.T) {
 		}
 	})
 }
+
+func TestGetTreeReadsMoreKeysThanMaxTxnOps(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		_, addr := startGateway(t)
+		s := newConsulServer(t, addr)
+		for i := range 130 {
+			s.expect(t, fmt.Sprintf("PUT kv/tree/%03d v", i), 200, "true")
+		}
+		s.expect(t, `PUT txn [{"KV":{"Verb":"get-tree","Key":"tree/"}}]`, 200, `"Key":"tree/129"`)
+	})
+}

@@ -204,7 +204,11 @@ func formatSize(bytes int64) string {
 		size /= 1024
 		unit++
 	}
-	return fmt.Sprintf("%.3g %s", size, [...]string{"bytes", "KiB", "MiB", "GiB", "TiB"}[unit])
+	digits := 3
+	if size >= 999.5 { // three digits would give 1e+03
+		digits = 4
+	}
+	return fmt.Sprintf("%.*g %s", digits, size, [...]string{"bytes", "KiB", "MiB", "GiB", "TiB"}[unit])
 }
 
 func upperFirst(s string) string {

@@ -207,3 +207,12 @@ func TestImportWarnsOfSecrets(t *testing.T) {
 	require.Contains(t, r.errOut, "DB_PASSWORD is stored as plain text")
 	require.NotContains(t, r.errOut, "LANG")
 }
+
+func TestAreaFlagAppliesToJobArgument(t *testing.T) {
+	s := newTerminal(t)
+	require.Zero(t, s.run("", "area", "create", "eu").code)
+	require.Zero(t, s.run(jobsYAML, "job", "apply", "-f", "-").code)
+
+	require.Equal(t, "paused eu/broken\n", s.run("", "job", "pause", "broken", "--area", "eu").out)
+	require.NotContains(t, s.run("", "job", "list", "rep", "--area", "eu").out, "report")
+}

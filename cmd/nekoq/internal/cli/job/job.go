@@ -2,6 +2,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +112,8 @@ func (a *app) jobList() *cobra.Command {
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if len(args) > 0 {
-			req.Area, req.Prefix = splitJob(args[0])
+			area, prefix := splitJob(args[0])
+			req.Area, req.Prefix = cmp.Or(area, req.Area), prefix
 		}
 		list := api.JobList{Jobs: []api.Job{}}
 		for {
@@ -288,7 +290,8 @@ func (a *app) jobPauseOrResume(verb string, paused bool) *cobra.Command {
 			return errs.New(errs.InvalidArgument, "no job selected: specify JOB, a filter such as --label, or --all")
 		}
 		if len(args) > 0 {
-			req.Area, req.Job = splitJob(args[0])
+			area, name := splitJob(args[0])
+			req.Area, req.Job = cmp.Or(area, req.Area), name
 		}
 
 		resp, err := client.Call(ctx, c, &api.Pause, &req)

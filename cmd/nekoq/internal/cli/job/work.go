@@ -27,11 +27,22 @@ func (a *app) jobWorkers() *cobra.Command {
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "filter by queue")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		page, err := client.Call(ctx, c, &api.ListWorkers, &req)
-		return a.PrintResponse(err, page, func(t *output.Table) {
+		list := api.WorkerList{Workers: []api.Worker{}}
+		for {
+			page, err := client.Call(ctx, c, &api.ListWorkers, &req)
+			if err != nil {
+				return err
+			}
+			list.Workers = append(list.Workers, page.Workers...)
+			if req.PageToken = page.NextPageToken; req.PageToken == "" {
+				break
+			}
+		}
+
+		return a.Print(list, func(t *output.Table) {
 			t.Row("WORKER", "NAME", "QUEUES", "BUSY", "SLOTS", "SINCE")
-			for i := range page.Workers {
-				w := &page.Workers[i]
+			for i := range list.Workers {
+				w := &list.Workers[i]
 				queues := strings.Join(w.Queues, " ")
 				if w.Node {
 					queues = "(node: HTTP and message targets)"

@@ -101,3 +101,10 @@ func TestDelayedMessageCommands(t *testing.T) {
 	s.mq("", "delayed", "cancel", "orders", published.IDs[0])
 	require.NotContains(t, s.mq("", "delayed"), published.IDs[0])
 }
+
+// Deduplication would drop every line but the first.
+func TestPublishRejectsOneIDForManyLines(t *testing.T) {
+	r := mqTerminal(t).run("one\ntwo\n", "mq", "pub", "orders", "--lines", "--id", "x", "-k", "order.a", "-o", "json")
+	require.Equal(t, exit.Usage, r.code, r.out)
+	require.Contains(t, r.errOut, "--id")
+}

@@ -78,6 +78,9 @@ batches of 1,000 messages.`,
 			message.Data = bytes.TrimRight(line, "\r\n")
 			publication.Messages = append(publication.Messages, message)
 		}
+		if message.ID != "" && len(publication.Messages) > 1 {
+			return errs.New(errs.InvalidArgument, "--id identifies one message: with --lines, every line after the first would be a duplicate")
+		}
 		return a.publish(cmd, publication)
 	}
 	return cmd

@@ -439,3 +439,11 @@ func TestUsageErrorsNameTheCommand(t *testing.T) {
 		require.Contains(t, run(t, setup{}, args...).errOut, want)
 	}
 }
+
+func TestConditionKeepsSpacesInQuotedKey(t *testing.T) {
+	s := newTerminal(t)
+	require.Zero(t, s.run("", "kv", "put", "a", "v").code)
+	for _, cond := range []string{`missing("a ")`, `missing( ' a' )`, `exists( a )`} {
+		require.Zero(t, s.run("", "kv", "txn", "--if", cond, "--must").code, cond)
+	}
+}

@@ -144,10 +144,14 @@ func parseCondition(line string) (c form.Condition, err error) {
 	if !ok {
 		return invalid()
 	}
-	if c.Key, rest, err = cutWord(strings.TrimSpace(rest), ")"); err != nil {
+	rest = strings.TrimSpace(rest)
+	quoted := strings.HasPrefix(rest, `"`) || strings.HasPrefix(rest, "'")
+	if c.Key, rest, err = cutWord(rest, ")"); err != nil {
 		return c, err
 	}
-	c.Key = strings.TrimSpace(c.Key)
+	if !quoted {
+		c.Key = strings.TrimSpace(c.Key)
+	}
 	if rest, ok = strings.CutPrefix(strings.TrimSpace(rest), ")"); !ok || c.Key == "" {
 		return invalid()
 	}

@@ -342,7 +342,12 @@ func (t *Template) PeriodStart(period uint64) time.Time {
 	case ResetMonth:
 		y, m = period/100, period%100
 	}
-	return time.Date(int(y), time.Month(m), int(d), 0, 0, 0, 0, t.zone)
+
+	start := time.Date(int(y), time.Month(m), int(d), 0, 0, 0, 0, t.zone)
+	if t.reset != ResetNever && t.Period(start) < period { // daylight saving time skipped midnight
+		_, start = start.ZoneBounds()
+	}
+	return start
 }
 
 // AppendPacked is like Append, but prefixes the ID with its length.

@@ -217,3 +217,13 @@ func FuzzTemplate(f *testing.F) {
 		}
 	})
 }
+
+func TestPeriodStartWhenMidnightIsSkipped(t *testing.T) {
+	tpl, err := ParseTemplate("{yyyyMMdd}{n}", "America/Santiago", ResetDay)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := tpl.PeriodStart(20230903).Format(time.DateTime); got != "2023-09-03 01:00:00" {
+		t.Errorf("the period starts at %s", got)
+	}
+}

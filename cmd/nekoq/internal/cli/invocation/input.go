@@ -1,8 +1,8 @@
 package invocation
 
 import (
-	"bufio"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -69,9 +69,21 @@ func (s *State) ReadPassword(prompt string) (string, error) {
 	if s.Terminal {
 		fmt.Fprintf(s.Stderr, "%s: ", prompt)
 	}
-	line, err := bufio.NewReader(s.Stdin).ReadString('\n')
+	line, err := readLine(s.Stdin)
 	if line = strings.TrimRight(line, "\r\n"); line == "" {
 		return "", errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt).Wrap(err)
 	}
 	return line, nil
+}
+
+// readLine reads one line without buffering, so that the rest of r remains for later reads.
+func readLine(r io.Reader) (string, error) {
+	var line []byte
+	var b [1]byte
+	for {
+		if _, err := io.ReadFull(r, b[:]); err != nil || b[0] == '\n' {
+			return string(line), err
+		}
+		line = append(line, b[0])
+	}
 }

@@ -44,7 +44,8 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 	}
 	if list, ok := resp.(interface{ IsFiltered() bool }); ok && list.IsFiltered() {
 		if c.cfg.OnPartialList == nil {
-			return errs.New(errs.Forbidden, "%s: you have permission for only part of the result; set Config.OnPartialList to accept partial results, or narrow the request", name)
+			return errs.New(errs.Forbidden,
+				"%s: you have permission for only part of the result; set Config.OnPartialList to accept partial results, or narrow the request", name)
 		}
 		c.cfg.OnPartialList(name)
 	}

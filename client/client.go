@@ -157,7 +157,8 @@ func (c *Config) validate() error {
 	case c.BackoffMax < 0:
 		return errs.Invalid("BackoffMax", c.BackoffMax, "a positive duration")
 	case c.Naming.UnhealthyAfter < 0 || c.Naming.RemoveAfter < 0:
-		return errs.New(errs.InvalidArgument, "Naming: UnhealthyAfter and RemoveAfter are %s and %s: want positive durations", c.Naming.UnhealthyAfter, c.Naming.RemoveAfter)
+		return errs.New(errs.InvalidArgument, "Naming: UnhealthyAfter and RemoveAfter are %s and %s: want positive durations",
+			c.Naming.UnhealthyAfter, c.Naming.RemoveAfter)
 	}
 
 	for _, e := range c.Endpoints {

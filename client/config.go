@@ -226,7 +226,8 @@ func (c Conf) Compare(ctx context.Context, r ConfCompare) (ConfComparison, error
 // in one frame, so it must be smaller than three quarters of Config.MaxFrameBytes.
 func (c Conf) Import(ctx context.Context, r ConfImport) (ConfOutcome, error) {
 	if n, maxBytes := int64(len(r.Archive)), c.c.cfg.MaxFrameBytes/4*3-4096; n > maxBytes {
-		return ConfOutcome{}, errs.New(errs.TooLarge, "archive: %d bytes, but at most %d fit into a request on the client port; import it in parts, or over REST", n, maxBytes).
+		return ConfOutcome{}, errs.New(errs.TooLarge,
+			"archive: %d bytes, but at most %d fit into a request on the client port; import it in parts, or over REST", n, maxBytes).
 			With(errs.Detail{Field: "archive", Value: strconv.FormatInt(n, 10), Limit: strconv.FormatInt(maxBytes, 10) + " bytes"})
 	}
 	return value(Call(ctx, c.c, &api.Import, &r))
@@ -338,5 +339,6 @@ func (c Conf) Get(ctx context.Context, area, group, key string) (ConfValue, erro
 }
 
 func noSuchKey(area, group, key string) error {
-	return errs.New(errs.NotFound, "key: %s/%s has no key %q that is visible to clients", area, group, key).With(errs.Detail{Field: "key", Value: key})
+	return errs.New(errs.NotFound, "key: %s/%s has no key %q that is visible to clients", area, group, key).
+		With(errs.Detail{Field: "key", Value: key})
 }

@@ -108,7 +108,8 @@ func (l *ConfListener) awaitFirst() error {
 	case <-timer.C:
 		var f failures
 		l.c.pool.recordUnreachable(&f)
-		return errs.New(errs.DeadlineExceeded, "no server returned the configuration of %s within %s%s", l.sub.Group, l.sub.Wait, f.describe(": "))
+		return errs.New(errs.DeadlineExceeded, "no server returned the configuration of %s within %s%s",
+			l.sub.Group, l.sub.Wait, f.describe(": "))
 	case <-l.ctx.Done():
 		return errs.From(l.ctx.Err())
 	}
@@ -264,7 +265,13 @@ func (l *ConfListener) saveCache(s *ConfSet) error {
 		return nil
 	}
 
-	f := cacheFile{Format: 1, Area: l.sub.Area, Key: l.sub.Key, Saved: time.Now().UTC(), Effective: api.Effective{Area: s.Area, Group: s.Group, Hash: s.Hash, Revision: s.Revision}}
+	f := cacheFile{
+		Format:    1,
+		Area:      l.sub.Area,
+		Key:       l.sub.Key,
+		Saved:     time.Now().UTC(),
+		Effective: api.Effective{Area: s.Area, Group: s.Group, Hash: s.Hash, Revision: s.Revision},
+	}
 	for _, k := range s.keys {
 		f.Effective.Values = append(f.Effective.Values, api.Value(s.values[k]))
 	}

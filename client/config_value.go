@@ -83,7 +83,14 @@ func (s *ConfSet) Decode(key string, dst any) error {
 }
 
 func newConfSet(e *api.Effective) *ConfSet {
-	s := &ConfSet{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision, Withheld: e.Withheld, values: make(map[string]ConfValue, len(e.Values))}
+	s := &ConfSet{
+		Area:     e.Area,
+		Group:    e.Group,
+		Hash:     e.Hash,
+		Revision: e.Revision,
+		Withheld: e.Withheld,
+		values:   make(map[string]ConfValue, len(e.Values)),
+	}
 	for _, v := range e.Values {
 		s.values[v.Key] = ConfValue(v)
 		s.keys = append(s.keys, v.Key)

@@ -41,10 +41,11 @@ func (h Hosts) Invite(ctx context.Context, r HostInvite) (api.Invite, error) {
 // An empty area means all areas.
 func (h Hosts) List(ctx context.Context, area string, labels ...string) ([]Host, error) {
 	hosts := []Host{}
-	for page, err := range paginate(ctx, h.c, &api.ListHosts, &api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, resp *api.HostList) bool {
-		r.PageToken = resp.NextPageToken
-		return r.PageToken != ""
-	}) {
+	for page, err := range paginate(ctx, h.c, &api.ListHosts,
+		&api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, resp *api.HostList) bool {
+			r.PageToken = resp.NextPageToken
+			return r.PageToken != ""
+		}) {
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +72,10 @@ func (h Hosts) Remove(ctx context.Context, name string) error {
 
 // Metrics returns the samples of a host over the last period.
 func (h Hosts) Metrics(ctx context.Context, name string, period time.Duration) (api.MetricsHistory, error) {
-	return value(Call(ctx, h.c, &api.GetMetrics, &api.MetricsRequest{HostRequest: api.HostRequest{Host: name}, Since: operation.Duration(period)}))
+	return value(Call(ctx, h.c, &api.GetMetrics, &api.MetricsRequest{
+		HostRequest: api.HostRequest{Host: name},
+		Since:       operation.Duration(period),
+	}))
 }
 
 // Run dispatches a command and returns the result of each host, in the order in which they

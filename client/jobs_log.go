@@ -123,7 +123,8 @@ func (s *workSession) appendLog(run *JobRun, text string) bool {
 	}
 
 	s.log.bytes += len(text)
-	if n := len(s.log.texts); n > 0 && s.log.texts[n-1].Run == run.Run && s.log.texts[n-1].Token == run.Token && len(s.log.texts[n-1].Text)+len(text) <= maxLogChunkBytes {
+	if n := len(s.log.texts); n > 0 && s.log.texts[n-1].Run == run.Run &&
+		s.log.texts[n-1].Token == run.Token && len(s.log.texts[n-1].Text)+len(text) <= maxLogChunkBytes {
 		s.log.texts[n-1].Text += text
 	} else {
 		s.log.texts = append(s.log.texts, api.LogText{Run: run.Run, Token: run.Token, Text: text})

@@ -145,13 +145,21 @@ type workSession struct {
 }
 
 func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup) (*workSession, error) {
-	r, err := Call(ctx, j.c, &api.Register, &api.RegisterRequest{Area: w.Area, Queues: w.Queues, Name: w.Name, Slots: w.Slots, Weight: w.Weight, Labels: w.Labels})
+	r, err := Call(ctx, j.c, &api.Register, &api.RegisterRequest{
+		Area:   w.Area,
+		Queues: w.Queues,
+		Name:   w.Name,
+		Slots:  w.Slots,
+		Weight: w.Weight,
+		Labels: w.Labels,
+	})
 	if err != nil {
 		return nil, err
 	}
 	return &workSession{
 		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
-		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{}, finishedTokens: map[string]uint64{}, log: pendingLog{progress: make(chan struct{})},
+		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
+		finishedTokens: map[string]uint64{}, log: pendingLog{progress: make(chan struct{})},
 	}, nil
 }
 
@@ -339,7 +347,8 @@ func (s *workSession) execute(ctx context.Context, run *JobRun) {
 		s.prevFinishedTokens, s.finishedTokens = s.finishedTokens, map[string]uint64{}
 	}
 	s.finishedTokens[run.Run] = run.Token
-	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted { // an interrupted run counts as lost when the worker leaves
+	// An interrupted run counts as lost when the worker leaves.
+	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted {
 		s.done = append(s.done, done)
 	}
 	notify(s.reportNow)

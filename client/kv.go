@@ -337,7 +337,10 @@ const (
 	optDryRun
 )
 
-var optNames = [...]string{"", "IfRevision", "WithTTL", "WithLease", "Stale", "AtRevision", "WithLimit", "KeysOnly", "WithCount", "BeforeRevision", "AfterRevision", "WithPrev", "WhileHeld", "DryRun"}
+var optNames = [...]string{
+	"", "IfRevision", "WithTTL", "WithLease", "Stale", "AtRevision", "WithLimit", "KeysOnly",
+	"WithCount", "BeforeRevision", "AfterRevision", "WithPrev", "WhileHeld", "DryRun",
+}
 
 func (o KVOption) unsupportedError(op string) error {
 	return errs.New(errs.InvalidArgument, "option %s cannot be used with %s", optNames[o.kind], op).

@@ -67,7 +67,9 @@ func (k *KV) Copy(ctx context.Context, req KeyCopy) (KeyCopied, error) {
 
 // paginate iterates over the pages of a list. next updates the request for the following page, and
 // reports whether there is one. The iteration ends after the first error.
-func paginate[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], first *Q, next func(req *Q, resp *A) bool) iter.Seq2[*A, error] {
+func paginate[Q, A any](
+	ctx context.Context, c *Client, call *operation.Call[Q, A], first *Q, next func(req *Q, resp *A) bool,
+) iter.Seq2[*A, error] {
 	return func(yield func(*A, error) bool) {
 		req := *first
 		for {

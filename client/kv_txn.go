@@ -123,7 +123,8 @@ func validateOps(t *api.Txn) error {
 					return err
 				}
 			case o.Put == nil && o.Delete == nil && o.Range == nil:
-				return errs.Invalid("operation", "none", "an operation built by OpPut (with no options except WithTTL or WithLease), OpDelete, OpGet, OpRange or OpTxn")
+				return errs.Invalid("operation", "none",
+					"an operation built by OpPut (with no options except WithTTL or WithLease), OpDelete, OpGet, OpRange or OpTxn")
 			}
 		}
 	}

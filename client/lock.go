@@ -88,7 +88,13 @@ func (c *Client) listClaims(ctx context.Context, ops *api.Claims) (all []NamedCl
 func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (*Lock, error) {
 	for {
 		attemptCtx, stop := context.WithTimeout(ctx, 2*claimPollWait)
-		claim, err := Call(attemptCtx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID(), Stay: true, Wait: operation.Duration(claimPollWait)})
+		claim, err := Call(attemptCtx, c, &ops.Acquire, &api.ClaimRequest{
+			Name:   name,
+			Holder: holder,
+			Lease:  s.ID(),
+			Stay:   true,
+			Wait:   operation.Duration(claimPollWait),
+		})
 		stop()
 		switch {
 		case err == nil && claim.Held:

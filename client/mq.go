@@ -99,7 +99,9 @@ func (m MQ) Ack(ctx context.Context, queue string, messages ...Message) error {
 	}
 	rejected, err := m.Settle(ctx, r)
 	if err == nil && len(rejected) > 0 {
-		err = errs.New(errs.Code(rejected[0].Code), "%d of %d messages were not acknowledged: they were redelivered to other consumers or are already settled", len(rejected), len(messages))
+		err = errs.New(errs.Code(rejected[0].Code),
+			"%d of %d messages were not acknowledged: they were redelivered to other consumers or are already settled",
+			len(rejected), len(messages))
 	}
 	return err
 }
@@ -128,10 +130,11 @@ func (m MQ) GetTopic(ctx context.Context, name string) (Topic, error) {
 
 // Topics returns the topics whose names begin with prefix.
 func (m MQ) Topics(ctx context.Context, prefix string) (all []Topic, err error) {
-	pages := paginate(ctx, m.c, &api.ListTopics, &api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, resp *api.TopicList) bool {
-		r.Page = operation.Page{PageToken: resp.NextPageToken}
-		return resp.NextPageToken != ""
-	})
+	pages := paginate(ctx, m.c, &api.ListTopics,
+		&api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, resp *api.TopicList) bool {
+			r.Page = operation.Page{PageToken: resp.NextPageToken}
+			return resp.NextPageToken != ""
+		})
 	for page, err := range pages {
 		if err != nil {
 			return nil, err
@@ -164,10 +167,11 @@ func (m MQ) GetQueue(ctx context.Context, name string) (Queue, error) {
 
 // Queues returns the queues whose names begin with prefix.
 func (m MQ) Queues(ctx context.Context, prefix string) (all []Queue, err error) {
-	pages := paginate(ctx, m.c, &api.ListQueues, &api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, resp *api.QueueList) bool {
-		r.Page = operation.Page{PageToken: resp.NextPageToken}
-		return resp.NextPageToken != ""
-	})
+	pages := paginate(ctx, m.c, &api.ListQueues,
+		&api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, resp *api.QueueList) bool {
+			r.Page = operation.Page{PageToken: resp.NextPageToken}
+			return resp.NextPageToken != ""
+		})
 	for page, err := range pages {
 		if err != nil {
 			return nil, err

@@ -116,7 +116,8 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 		p.leaveBatch(l, b, part)
 	case <-ctx.Done():
 		if sent := p.leaveBatch(l, b, part); sent {
-			return Published{}, errs.New(errs.OutcomeUnknown, "the messages were sent, but no response arrived in time; they may have been stored").Wrap(ctx.Err())
+			return Published{}, errs.New(errs.OutcomeUnknown, "the messages were sent, but no response arrived in time; they may have been stored").
+				Wrap(ctx.Err())
 		}
 		return Published{}, errs.From(ctx.Err())
 	}
@@ -245,7 +246,9 @@ func (p *publisher) sendBatch(ctx context.Context, l *lane, b *publishBatch, req
 	// can have taken effect.
 	b.err, b.split = err, err != nil && slices.Contains(splitBatchCodes, errs.CodeOf(err))
 	if b.split && r.maybeApplied {
-		b.err, b.split = errs.New(errs.OutcomeUnknown, "the messages were sent, no response arrived, and the retry was rejected; they may have been stored").Wrap(err), false
+		b.err, b.split = errs.New(errs.OutcomeUnknown,
+			"the messages were sent, no response arrived, and the retry was rejected; they may have been stored").
+			Wrap(err), false
 	}
 
 	p.mu.Lock()

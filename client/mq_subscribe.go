@@ -81,7 +81,8 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 
 	c := &consumer{
 		mq: m, sub: s, unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
-		ready: make(chan *delivery, s.Prefetch), capacityFreed: make(chan struct{}, 1), outcomeAdded: make(chan struct{}, 1), received: make(chan struct{}, 1),
+		ready: make(chan *delivery, s.Prefetch), capacityFreed: make(chan struct{}, 1),
+		outcomeAdded: make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
 	return c.run(ctx)
 }
@@ -160,7 +161,8 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 		}
 
 		messages, err := c.mq.Take(ctx, TakeMessages{
-			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait), AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member,
+			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait),
+			AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member,
 		})
 
 		switch {
@@ -268,7 +270,8 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		if e, ok := errors.AsType[*actionError](err); ok {
 			o.action, o.delay = e.action, e.delay
 		}
-		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue, "id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
+		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue,
+			"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	}
 	c.finish(o)
 }
@@ -343,7 +346,12 @@ func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 					others = append(others, o)
 				}
 			}
-			c.send(ctx, SettleMessages{Queue: c.sub.Queue, Action: first.action, Delay: operation.Duration(first.delay), Reason: first.reason}, batch)
+			c.send(ctx, SettleMessages{
+				Queue:  c.sub.Queue,
+				Action: first.action,
+				Delay:  operation.Duration(first.delay),
+				Reason: first.reason,
+			}, batch)
 			outcomes = others
 		}
 
@@ -370,11 +378,13 @@ func (c *consumer) send(ctx context.Context, r SettleMessages, messages []*deliv
 	}
 	rejected, err := c.settleWithRetry(ctx, r)
 	if err != nil {
-		c.mq.c.cfg.Logger.Warn("cannot report the outcome of messages; they will be redelivered", "queue", r.Queue, "messages", len(messages), "outcome", r.Action, "error", err)
+		c.mq.c.cfg.Logger.Warn("cannot report the outcome of messages; they will be redelivered",
+			"queue", r.Queue, "messages", len(messages), "outcome", r.Action, "error", err)
 	}
 	for _, receipt := range rejected {
 		if errs.Code(receipt.Code) == errs.StaleToken && r.Action == api.Ack {
-			c.mq.c.cfg.Logger.Warn("a message handled here was also delivered to another consumer, because this client was disconnected for too long", "queue", r.Queue, "receipt", receipt.Receipt)
+			c.mq.c.cfg.Logger.Warn("a message handled here was also delivered to another consumer, because this client was disconnected for too long",
+				"queue", r.Queue, "receipt", receipt.Receipt)
 		}
 	}
 

@@ -276,7 +276,8 @@ func (l *lookup) saveCache() {
 		err = replaceFile(l.cachePath(), content)
 	}
 	if err != nil {
-		l.owner.c.cfg.Logger.Warn("cannot write the cache file of a service's instances", "service", l.query.Service, "file", l.cachePath(), "error", err)
+		l.owner.c.cfg.Logger.Warn("cannot write the cache file of a service's instances",
+			"service", l.query.Service, "file", l.cachePath(), "error", err)
 	}
 }
 
@@ -291,7 +292,8 @@ func (l *lookup) loadCache() {
 	}
 	var cached savedInstances
 	if err := json.Unmarshal(content, &cached); err != nil || cached.Format != 1 || cached.Query != l.key {
-		l.owner.c.cfg.Logger.Warn("the cache file of a service's instances is damaged", "service", l.query.Service, "file", l.cachePath(), "error", err)
+		l.owner.c.cfg.Logger.Warn("the cache file of a service's instances is damaged",
+			"service", l.query.Service, "file", l.cachePath(), "error", err)
 		return
 	}
 
@@ -303,7 +305,8 @@ func (l *lookup) loadCache() {
 	if l.err == nil {
 		l.err = errs.New(errs.Unavailable, "no server has responded yet; using the instances cached at %s", cached.Saved.Format(time.RFC3339))
 	}
-	l.owner.c.cfg.Logger.Warn("no server is responding; using the instances from the cache file", "service", l.query.Service, "saved", cached.Saved)
+	l.owner.c.cfg.Logger.Warn("no server is responding; using the instances from the cache file",
+		"service", l.query.Service, "saved", cached.Saved)
 	close(l.changed)
 	l.changed = make(chan struct{})
 }

@@ -61,7 +61,14 @@ type Registered struct {
 func newRegistrar(c *Client) *registrar {
 	id := c.cfg.instanceName()
 	id = fmt.Sprintf("%s-%d-%s", id[:min(len(id), api.MaxName-40)], os.Getpid(), rand.Text()[:16])
-	return &registrar{c: c, id: id, sendLock: make(chan struct{}, 1), deregistered: map[instanceKey]struct{}{}, services: map[serviceKey]struct{}{}, interval: defaultHeartbeatInterval}
+	return &registrar{
+		c:            c,
+		id:           id,
+		sendLock:     make(chan struct{}, 1),
+		deregistered: map[instanceKey]struct{}{},
+		services:     map[serviceKey]struct{}{},
+		interval:     defaultHeartbeatInterval,
+	}
 }
 
 func (reg *registrar) firstService() string {
@@ -299,7 +306,10 @@ func (reg *registrar) deregisterOrphans(ctx context.Context) {
 	reg.mu.Unlock()
 
 	for _, s := range services {
-		list, err := Call(ctx, reg.c, &api.Query, &api.QueryRequest{Service: s.service, Filter: api.Filter{Area: s.area, Exact: true, Disabled: true}})
+		list, err := Call(ctx, reg.c, &api.Query, &api.QueryRequest{
+			Service: s.service,
+			Filter:  api.Filter{Area: s.area, Exact: true, Disabled: true},
+		})
 		if err != nil {
 			continue
 		}

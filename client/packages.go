@@ -68,7 +68,8 @@ func describePackage(f *os.File) (api.Package, error) {
 	case !info.Mode().IsRegular() || info.Size() == 0:
 		return api.Package{}, errs.Invalid("package", f.Name(), "a tar, tar.gz, tar.zst or zip file that is not empty")
 	case info.Size() > api.MaxPackageBytes:
-		return api.Package{}, errs.New(errs.TooLarge, "package %s has %d bytes; the limit is %d (1 GiB)", f.Name(), info.Size(), api.MaxPackageBytes)
+		return api.Package{}, errs.New(errs.TooLarge, "package %s has %d bytes; the limit is %d (1 GiB)",
+			f.Name(), info.Size(), api.MaxPackageBytes)
 	}
 
 	sum := sha256.New()
@@ -137,7 +138,9 @@ func (p Packages) DownloadOf(ctx context.Context, app api.AppRef, pkg api.Packag
 	})
 }
 
-func download[Q any](ctx context.Context, c *Client, op *operation.Stream[Q, api.PackageChunk], pkg api.Package, path string, request func(api.PackageRange) *Q) error {
+func download[Q any](
+	ctx context.Context, c *Client, op *operation.Stream[Q, api.PackageChunk], pkg api.Package, path string, request func(api.PackageRange) *Q,
+) error {
 	f, err := os.OpenFile(path+".part", os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
 	if err != nil {
 		return errs.File("the download "+path, err, "")
@@ -173,7 +176,9 @@ func rewind(f *os.File) error {
 }
 
 // appendPackage fills a file up to size, and returns the hash of all of it.
-func appendPackage(ctx context.Context, f *os.File, size int64, open func(ctx context.Context, offset func() int64) (*Messages[api.PackageChunk], error)) (string, error) {
+func appendPackage(
+	ctx context.Context, f *os.File, size int64, open func(ctx context.Context, offset func() int64) (*Messages[api.PackageChunk], error),
+) (string, error) {
 	sum := sha256.New()
 	written, err := io.Copy(sum, f)
 	if err != nil || written >= size {

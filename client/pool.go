@@ -289,7 +289,11 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 		}
 	}
 
-	opts := wire.Options{Token: []byte(cfg.Token), Agent: cfg.Name, Limits: wire.Limits{MaxFrameBytes: cfg.MaxFrameBytes, Handshake: cfg.DialTimeout}}
+	opts := wire.Options{
+		Token:  []byte(cfg.Token),
+		Agent:  cfg.Name,
+		Limits: wire.Limits{MaxFrameBytes: cfg.MaxFrameBytes, Handshake: cfg.DialTimeout},
+	}
 	conn, err := wire.NewConn(ctx, nc, opts)
 	switch code := errs.CodeOf(err); {
 	case err == nil:
@@ -298,10 +302,12 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 		return nil, ep.dialError(err)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded):
 		// The server is frozen, or this is another listener, such as HTTP, that is waiting for a request.
-		return nil, errs.New(errs.Unavailable, "%s: connected, but no handshake within %s; check that this is the client port (native.listen)", ep.addr, cfg.DialTimeout)
+		return nil, errs.New(errs.Unavailable, "%s: connected, but no handshake within %s; check that this is the client port (native.listen)",
+			ep.addr, cfg.DialTimeout)
 	case ctx.Err() != nil:
 		return nil, ep.dialError(ctx.Err())
-	case code == errs.Unauthenticated || code == errs.Forbidden || code == errs.Unavailable || code == errs.ShuttingDown || code == errs.NoLeader:
+	case code == errs.Unauthenticated || code == errs.Forbidden ||
+		code == errs.Unavailable || code == errs.ShuttingDown || code == errs.NoLeader:
 		return nil, err
 	}
 

@@ -208,7 +208,8 @@ func (r *retrier) finalError(ctx context.Context, err error) error {
 		return errs.From(context.Canceled)
 	}
 	if r.large && errs.Has(err, errs.OutcomeUnknown) && !timedOut {
-		return errs.New(errs.Unavailable, "%s; the request is not retried on another server, because it may have caused this one to fail: request fewer keys, or try again",
+		return errs.New(errs.Unavailable,
+			"%s; the request is not retried on another server, because it may have caused this one to fail: request fewer keys, or try again",
 			errs.From(err).Message).Wrap(err)
 	}
 	if !timedOut {

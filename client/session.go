@@ -151,7 +151,11 @@ func (ss *sessions) closeAll(p *pool) {
 	var wg sync.WaitGroup
 	for _, s := range list {
 		wg.Go(func() {
-			r := wire.Request{Method: wire.MethodSessionClose, Payload: binary.BigEndian.AppendUint64(nil, s.id), Deadline: time.Now().Add(sessionCloseTimeout)}
+			r := wire.Request{
+				Method:   wire.MethodSessionClose,
+				Payload:  binary.BigEndian.AppendUint64(nil, s.id),
+				Deadline: time.Now().Add(sessionCloseTimeout),
+			}
 			_, _ = conn.Do(p.c.ctx, r)
 		})
 	}

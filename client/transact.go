@@ -95,5 +95,8 @@ func AckStep(queue string, messages ...Message) *StepOf[SettleMessages, mqapi.Se
 
 // ConfigStep returns a step that publishes the content of a configuration item.
 func ConfigStep(area, group, key string, content []byte) *StepOf[configapi.PublishRequest, configapi.Item] {
-	return NewStep(&configapi.Publish, &configapi.PublishRequest{Address: configapi.Address{Area: area, Group: group, Key: key}, Bytes: content})
+	return NewStep(&configapi.Publish, &configapi.PublishRequest{
+		Address: configapi.Address{Area: area, Group: group, Key: key},
+		Bytes:   content,
+	})
 }

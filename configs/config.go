@@ -160,9 +160,12 @@ const DefaultNodeID = "local"
 // Default returns the default configuration.
 func Default() Config {
 	return Config{
-		Mode:        ModeLocalSwitch,
-		Node:        Node{ID: DefaultNodeID, DataDir: "nekoq-data"},
-		Services:    Services{Numgen: true, Warehouse: true, Naming: true, MQ: true, Scheduling: true, Hosts: true, Pipelines: true, Traces: true, Alerts: true, Portal: true},
+		Mode: ModeLocalSwitch,
+		Node: Node{ID: DefaultNodeID, DataDir: "nekoq-data"},
+		Services: Services{
+			Numgen: true, Warehouse: true, Naming: true, MQ: true, Scheduling: true,
+			Hosts: true, Pipelines: true, Traces: true, Alerts: true, Portal: true,
+		},
 		Doors:       doors.DefaultConfig(),
 		TLS:         tlsdoor.DefaultConfig(),
 		Auth:        access.DefaultConfig(),

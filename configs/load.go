@@ -23,7 +23,10 @@ const EnvPrefix = "NEKOQ_"
 
 // OtherEnv lists the variables that have the prefix but are not settings. They belong to the CLI, the
 // SDKs and the tests, and Load ignores them.
-var OtherEnv = []string{"NEKOQ_CONFIG", "NEKOQ_CONTEXT", "NEKOQ_ENDPOINTS", "NEKOQ_TIMEOUT", "NEKOQ_OUTPUT", "NEKOQ_USER", "NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK"}
+var OtherEnv = []string{
+	"NEKOQ_CONFIG", "NEKOQ_CONTEXT", "NEKOQ_ENDPOINTS", "NEKOQ_TIMEOUT", "NEKOQ_OUTPUT", "NEKOQ_USER",
+	"NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK",
+}
 
 // kubernetesEnv matches the variables that Kubernetes injects into containers when a Service is named nekoq.
 var kubernetesEnv = regexp.MustCompile(`^NEKOQ_(SERVICE_(HOST|PORT)|PORT)(_|$)`)
@@ -237,7 +240,8 @@ func (l *loader) setValue(key string, raw any, origin, displayName string) {
 	}
 
 	if f.nonEmpty && parsed.IsZero() {
-		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: the secret must not be empty: set a value, or remove the setting", displayName).With(errs.Detail{Field: key}))
+		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: the secret must not be empty: set a value, or remove the setting", displayName).
+			With(errs.Detail{Field: key}))
 		return
 	}
 

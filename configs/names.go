@@ -11,7 +11,10 @@ func (c *Config) OwnNames() []string {
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)
 	}
-	for _, listen := range []string{c.HTTP.Listen, c.Native.Listen, c.Etcd.Listen, c.NATS.Listen, c.MQTT.Listen, c.WebSocket.Listen, c.Consul.Listen, c.GRPC.Listen, c.Traces.GRPCListen} {
+	for _, listen := range []string{
+		c.HTTP.Listen, c.Native.Listen, c.Etcd.Listen, c.NATS.Listen, c.MQTT.Listen,
+		c.WebSocket.Listen, c.Consul.Listen, c.GRPC.Listen, c.Traces.GRPCListen,
+	} {
 		host, _, err := net.SplitHostPort(listen)
 		if ip := net.ParseIP(host); err == nil && host == "" || ip.IsUnspecified() {
 			allInterfaces = true

@@ -31,8 +31,10 @@ func (l *loader) handleRetired(key string, raw any, origin string) bool {
 	// its operator meant to protect.
 	l.problems = slices.DeleteFunc(l.problems, func(p Problem) bool { return p.Key == key }) // this layer overrides earlier ones
 	if on, err := strconv.ParseBool(fmt.Sprint(raw)); on || err != nil {
-		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s = %v does not enable authentication: remove the setting and run `nekoq auth enable`; "+
-			"auth.required = true rejects remote clients until then", key, raw).With(errs.Detail{Field: key, Value: fmt.Sprint(raw), Limit: "false"}))
+		l.reject(key, origin, errs.New(errs.InvalidArgument,
+			"%s = %v does not enable authentication: remove the setting and run `nekoq auth enable`; "+
+				"auth.required = true rejects remote clients until then", key, raw).
+			With(errs.Detail{Field: key, Value: fmt.Sprint(raw), Limit: "false"}))
 	}
 	return true
 }
@@ -44,7 +46,8 @@ func (l *Loaded) Ignored() []string {
 		warnings = append(warnings, fmt.Sprintf("%s (%s) is ignored: %s", key, l.ignored[key], retiredKeys[key]))
 	}
 	if l.Cluster.Peer.JoinToken != "" && !l.Insecure {
-		warnings = append(warnings, "cluster.join_token is ignored: only an insecure cluster uses it; add nodes to a secure cluster with `nekoq cluster invite`")
+		warnings = append(warnings,
+			"cluster.join_token is ignored: only an insecure cluster uses it; add nodes to a secure cluster with `nekoq cluster invite`")
 	}
 	return warnings
 }

@@ -72,7 +72,8 @@ func buildSchema() []section {
 				walk(len(sections)-1, f.Type, key+".", path)
 			default:
 				sections[sectionIndex].fields = append(sections[sectionIndex].fields, field{
-					key: key, doc: asSentence(f.Tag.Get("doc")), secret: f.Tag.Get("secret") != "", nonEmpty: f.Tag.Get("secret") == "needed", live: f.Tag.Get("live") == "true", index: path, typ: f.Type,
+					key: key, doc: asSentence(f.Tag.Get("doc")), secret: f.Tag.Get("secret") != "",
+					nonEmpty: f.Tag.Get("secret") == "needed", live: f.Tag.Get("live") == "true", index: path, typ: f.Type,
 				})
 			}
 		}

@@ -66,7 +66,8 @@ func (c *Config) validateAll() []error {
 	case ModeLocalSwitch:
 		out = append(out, c.validateLoopback()...)
 		if c.TLS.ClientName == tlsdoor.CommonName && c.TLS.ClientCAFile == "" {
-			out = append(out, errs.Invalid("tls.client_ca_file", "", "a file with the CA certificates of clients, because the LocalSwitch CA does not issue client certificates"))
+			out = append(out, errs.Invalid("tls.client_ca_file", "",
+				"a file with the CA certificates of clients, because the LocalSwitch CA does not issue client certificates"))
 		}
 	}
 	return append(out, c.validatePortConflicts()...)
@@ -80,7 +81,8 @@ func (c *Config) validateNode() (out []error) {
 		out = append(out, err)
 	}
 	if !isHost(c.Node.Advertise) {
-		out = append(out, errs.Invalid("node.advertise", c.Node.Advertise, "a host name or IP address, without a port, at which this node is reachable"))
+		out = append(out, errs.Invalid("node.advertise", c.Node.Advertise,
+			"a host name or IP address, without a port, at which this node is reachable"))
 	}
 	return out
 }
@@ -115,7 +117,9 @@ func (c *Config) validateLoopback() (out []error) {
 			continue // a malformed address is reported by its section
 		}
 		if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-			out = append(out, errs.Invalid(l.key, l.addr, "a loopback address such as 127.0.0.1 in LocalSwitch, or auth.required = true, which rejects remote clients until authentication is enabled"))
+			out = append(out,
+				errs.Invalid(l.key, l.addr,
+					"a loopback address such as 127.0.0.1 in LocalSwitch, or auth.required = true, which rejects remote clients until authentication is enabled"))
 		}
 	}
 	return out
@@ -178,7 +182,13 @@ func (c *Config) natsListeners() []listener {
 // validatePortNumbers checks the port of every listener, enabled or not. cluster.listen is checked by its
 // own section.
 func (c *Config) validatePortNumbers() (out []error) {
-	listeners := []listener{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}, {"warehouse.etcd.listen", c.Etcd.Listen}, {"mq.grpc.listen", c.GRPC.Listen}, {"traces.grpc_listen", c.Traces.GRPCListen}}
+	listeners := []listener{
+		{"http.listen", c.HTTP.Listen},
+		{"native.listen", c.Native.Listen},
+		{"warehouse.etcd.listen", c.Etcd.Listen},
+		{"mq.grpc.listen", c.GRPC.Listen},
+		{"traces.grpc_listen", c.Traces.GRPCListen},
+	}
 	for _, l := range slices.Concat(listeners, c.natsListeners(), c.namingListeners()) {
 		_, port, err := net.SplitHostPort(l.addr)
 		if err != nil || port == "" {
@@ -195,7 +205,8 @@ func (c *Config) validatePortNumbers() (out []error) {
 func (c *Config) requestSizes() map[string]int64 {
 	return map[string]int64{
 		"http.max_body_bytes": c.HTTP.MaxBodyBytes, "native.max_frame_bytes": c.Native.Limits.MaxFrameBytes,
-		"warehouse.etcd.max_request_bytes": c.Etcd.MaxRequestBytes, "config.max_import_bytes": int64(c.Config.MaxImportBytes), "consul.max_body_bytes": c.Consul.MaxBodyBytes,
+		"warehouse.etcd.max_request_bytes": c.Etcd.MaxRequestBytes,
+		"config.max_import_bytes":          int64(c.Config.MaxImportBytes), "consul.max_body_bytes": c.Consul.MaxBodyBytes,
 	}
 }
 

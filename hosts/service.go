@@ -72,7 +72,11 @@ type Service struct {
 // New starts the service. Drain stops it.
 func New(d Deps, cfg Config) (*Service, error) {
 	s := &Service{platform: d.Platform, cfg: cfg}
-	s.agents = agents.New(d.Platform, agents.Config{HeartbeatInterval: cfg.HeartbeatInterval, OfflineAfter: cfg.OfflineAfter, MetricsInterval: cfg.MetricsInterval})
+	s.agents = agents.New(d.Platform, agents.Config{
+		HeartbeatInterval: cfg.HeartbeatInterval,
+		OfflineAfter:      cfg.OfflineAfter,
+		MetricsInterval:   cfg.MetricsInterval,
+	})
 	s.inventory = inventory.New(d.Platform, s.agents, d.Endpoints)
 	s.commands = commands.New(d.Platform, s.agents, commands.Config{OutputBytes: cfg.OutputBytes, ReconnectTime: cfg.OfflineAfter})
 	s.samples = samples.New(d.Platform)

@@ -16,7 +16,9 @@ import (
 // submitInBatches submits commands until one reports that no work remains, or payload returns nil.
 // payload gets the number of messages handled so far. Each command handles one batch, so that other
 // writes can run in between. verb describes the action in errors, and pause is the delay between batches.
-func (s *Service) submitInBatches(ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration) (*api.Moved, error) {
+func (s *Service) submitInBatches(
+	ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration,
+) (*api.Moved, error) {
 	moved := &api.Moved{}
 	for {
 		next := payload(moved.Messages)
@@ -50,7 +52,9 @@ func withProgress(err error, done uint64, verb, remedy string) error {
 
 // Purge deletes the messages of a group that are not in flight.
 func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved, error) {
-	return s.submitInBatches(ctx, table.KindPurge, "deleted", func(uint64) record.Fields { return &table.Purge{Queue: req.Queue, Group: req.Group} }, 0)
+	return s.submitInBatches(ctx, table.KindPurge, "deleted", func(uint64) record.Fields {
+		return &table.Purge{Queue: req.Queue, Group: req.Group}
+	}, 0)
 }
 
 // Seek moves a group to an ID or a time in a topic. It deletes the group's earlier messages of that
@@ -119,7 +123,8 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 	redrive := table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish}
 	if req.Message != nil {
 		if len(req.IDs) != 1 {
-			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").With(errs.Detail{Field: "message"})
+			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").
+				With(errs.Detail{Field: "message"})
 		}
 		message, err := encodeMessage(req.Message)
 		if err != nil {

@@ -14,7 +14,9 @@ import (
 // Conditions returns the queue conditions that alert rules can use.
 func (s *Service) Conditions() []alerts.Condition {
 	return []alerts.Condition{
-		s.queueCondition(alertsapi.Backlog, "Waiting messages", func(largest uint64, c table.Count) uint64 { return max(largest, c.Messages-c.Held) }),
+		s.queueCondition(alertsapi.Backlog, "Waiting messages", func(largest uint64, c table.Count) uint64 {
+			return max(largest, c.Messages-c.Held)
+		}),
 		s.queueCondition(alertsapi.DeadLetters, "Dead letters", func(sum uint64, c table.Count) uint64 { return sum + c.Dead }),
 	}
 }

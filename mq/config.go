@@ -19,7 +19,13 @@ type Config struct {
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
-	return Config{MaxMessageBytes: 1 << 20, MaxPublishBytes: 8 << 20, MaxWait: 10 * time.Minute, Tick: 100 * time.Millisecond, MetricsSeries: 500}
+	return Config{
+		MaxMessageBytes: 1 << 20,
+		MaxPublishBytes: 8 << 20,
+		MaxWait:         10 * time.Minute,
+		Tick:            100 * time.Millisecond,
+		MetricsSeries:   500,
+	}
 }
 
 // Validate returns an error for each invalid setting. Field paths are relative to the section.

@@ -37,7 +37,11 @@ func describeTopologyChange(e *watch.Event) (console.NamedChange, bool) {
 
 // Finders returns the console's searches: topics and queues by name or description, and messages by content.
 func (s *Service) Finders() []console.Finder {
-	return []console.Finder{{Kind: "topics", Find: s.findTopics}, {Kind: "queues", Find: s.findQueues}, {Kind: "messages", Contents: true, Find: s.findMessages}}
+	return []console.Finder{
+		{Kind: "topics", Find: s.findTopics},
+		{Kind: "queues", Find: s.findQueues},
+		{Kind: "messages", Contents: true, Find: s.findMessages},
+	}
 }
 
 func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
@@ -52,7 +56,8 @@ func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
 		}
 		if rank := max(q.Match(name), min(q.Match(topic.Description), console.InContents)); rank != console.None {
 			q.Found(console.Found{
-				Name: name, Snippet: topic.Description, Rank: rank, Link: console.Link("messages", "topics/"+name), Needs: api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}),
+				Name: name, Snippet: topic.Description, Rank: rank, Link: console.Link("messages", "topics/"+name),
+				Needs: api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}),
 			})
 		}
 		return true
@@ -72,7 +77,8 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 		}
 		if rank := max(q.Match(name), min(q.Match(queue.Description), console.InContents)); rank != console.None {
 			q.Found(console.Found{
-				Name: name, Snippet: queue.Description, Rank: rank, Link: console.Link("messages", "queues/"+name), Needs: api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}),
+				Name: name, Snippet: queue.Description, Rank: rank, Link: console.Link("messages", "queues/"+name),
+				Needs: api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}),
 			})
 		}
 		return true

@@ -75,7 +75,13 @@ func (s *Service) addLocalConsumers(queue string, set consumerSet) {
 		for _, m := range s.members.groups[groupKey{queue, g.Name}] {
 			// Each Take without a name is a separate member, so it is listed only while it waits.
 			if m.waiting > 0 || m.name != "" && m.isActive(now) {
-				set.add(api.Consumer{Group: g.Name, Name: m.name, Waiting: m.waiting, Nodes: []string{s.replica.NodeID()}, Addresses: []string{m.address}})
+				set.add(api.Consumer{
+					Group:     g.Name,
+					Name:      m.name,
+					Waiting:   m.waiting,
+					Nodes:     []string{s.replica.NodeID()},
+					Addresses: []string{m.address},
+				})
 			}
 		}
 	}

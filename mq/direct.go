@@ -126,7 +126,8 @@ func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects
 		}
 		unsubscribe, err := network.Listen(subject, "mq."+key.queue+"."+key.group, func(m *api.Message) { s.receiveDirect(key.queue, recv, m) })
 		if err != nil {
-			s.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change", "queue", key.queue, "group", key.group, "subject", subject, "error", err)
+			s.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change",
+				"queue", key.queue, "group", key.group, "subject", subject, "error", err)
 			continue
 		}
 		recv.subjects[subject] = unsubscribe
@@ -172,7 +173,9 @@ func (s *Service) stampDirect(m *api.Message) {
 // takeDirect completes a Take that has received the direct message first. The response also has any
 // stored messages that the pool has already assigned to w, and further messages from recv's buffer. recv
 // may be nil.
-func (s *Service) takeDirect(ctx context.Context, queue string, w *waiter, recv *directReceiver, first *api.Message, maxMessages int) (*api.Taken, error) {
+func (s *Service) takeDirect(
+	ctx context.Context, queue string, w *waiter, recv *directReceiver, first *api.Message, maxMessages int,
+) (*api.Taken, error) {
 	taken := &api.Taken{}
 	if !w.claim() {
 		if d := <-w.result; d.err == nil {
@@ -249,7 +252,8 @@ func (s *Service) IsLog(topic string) bool {
 // sendDirect publishes to an at_most_once topic over NATS.
 func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
 	if req.Delay != 0 || !req.At.IsZero() {
-		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is at_most_once and does not support delayed messages", req.Topic).With(errs.Detail{Field: "delay"})
+		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is at_most_once and does not support delayed messages", req.Topic).
+			With(errs.Detail{Field: "delay"})
 	}
 	if t, known := s.topology().GetTopic(req.Topic); known {
 		if err := t.CheckProducer(req.Topic, req.Producer); err != nil {
@@ -296,7 +300,8 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 	case !known:
 		return nil, notFound("topic", req.Topic)
 	case t.Level != table.AtMostOnce:
-		return nil, errs.New(errs.FailedPrecond, "topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
+		return nil, errs.New(errs.FailedPrecond,
+			"topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
 			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
 	network, err := s.natsNetwork()

@@ -20,7 +20,8 @@ const maxLogRead = 1000
 // appendLog publishes to an event log, message by message.
 func (s *Service) appendLog(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
 	if req.Delay != 0 || !req.At.IsZero() {
-		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is an event log and does not support delayed messages", req.Topic).With(errs.Detail{Field: "delay"})
+		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is an event log and does not support delayed messages", req.Topic).
+			With(errs.Detail{Field: "delay"})
 	}
 	if t, known := s.topology().GetTopic(req.Topic); known {
 		if err := t.CheckProducer(req.Topic, req.Producer); err != nil {
@@ -54,7 +55,9 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 		return nil, notFound("topic", req.Topic)
 	}
 	if !t.Log {
-		return nil, errs.New(errs.FailedPrecond, "topic: %q is not an event log; receive its messages from a queue that is bound to it", req.Topic).With(errs.Detail{Field: "topic", Value: req.Topic})
+		return nil, errs.New(errs.FailedPrecond,
+			"topic: %q is not an event log; receive its messages from a queue that is bound to it", req.Topic).
+			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
 
 	network, err := s.natsNetwork()
@@ -103,7 +106,8 @@ func (s *Service) revertTopic(ctx context.Context, prev *table.Topology, topic *
 	if old, existed := prev.GetTopic(topic.Name); existed {
 		_, err = s.submitTopic(ctx, &table.SetTopic{Name: topic.Name, Spec: old.TopicSpec, Change: true, IfRevision: &topic.Revision})
 	} else {
-		_, _, err = replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, &table.Named{Name: topic.Name, IfRevision: &topic.Revision})
+		_, _, err = replica.SubmitFor[table.Topic](ctx, s.replica,
+			table.KindDeleteTopic, &table.Named{Name: topic.Name, IfRevision: &topic.Revision})
 	}
 	return err
 }

@@ -65,7 +65,8 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 	}
 
 	if payload == nil && hasDue && due <= now && s.lastWarnedDue.Swap(due) != due {
-		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1", "due", fromUnixMillis(due))
+		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
+			"due", fromUnixMillis(due))
 	}
 	return payload != nil && s.proposeAsNode(ctx, kind, payload), duration(left)
 }

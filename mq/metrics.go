@@ -20,20 +20,64 @@ var groupMetrics = []struct {
 	kind  prometheus.ValueType
 	value func(*table.Count) uint64
 }{
-	{newGroupDesc("waiting", "Messages ready for delivery."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Messages - c.Held }},
+	{
+		newGroupDesc("waiting", "Messages ready for delivery."),
+		prometheus.GaugeValue,
+		func(c *table.Count) uint64 { return c.Messages - c.Held },
+	},
 	{newGroupDesc("held", "Unacknowledged messages."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Held }},
-	{newGroupDesc("delayed", "Delayed messages that are not due yet."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Delayed }},
+	{
+		newGroupDesc("delayed", "Delayed messages that are not due yet."),
+		prometheus.GaugeValue,
+		func(c *table.Count) uint64 { return c.Delayed },
+	},
 	{newGroupDesc("dead", "Dead letters."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Dead }},
-	{newGroupDesc("dead_bytes", "Size of the dead letters that count towards dead_max_bytes."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.DeadBytes }},
-	{newGroupDesc("prepared", "Prepared messages that the consumer group will receive if they are committed."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Prepared }},
-	{newGroupDesc("prepared_bytes", "Size of the prepared messages, in bytes."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.PreparedBytes }},
+	{
+		newGroupDesc("dead_bytes", "Size of the dead letters that count towards dead_max_bytes."),
+		prometheus.GaugeValue,
+		func(c *table.Count) uint64 { return c.DeadBytes },
+	},
+	{
+		newGroupDesc("prepared", "Prepared messages that the consumer group will receive if they are committed."),
+		prometheus.GaugeValue,
+		func(c *table.Count) uint64 { return c.Prepared },
+	},
+	{
+		newGroupDesc("prepared_bytes", "Size of the prepared messages, in bytes."),
+		prometheus.GaugeValue,
+		func(c *table.Count) uint64 { return c.PreparedBytes },
+	},
 	{newGroupDesc("bytes", "Size of the stored messages, in bytes."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Bytes }},
-	{newGroupDesc("published_total", "Messages routed to the consumer group."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.Published }},
-	{newGroupDesc("delivered_total", "Deliveries to consumers, including redeliveries."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.Taken }},
-	{newGroupDesc("acked_total", "Messages that consumers acknowledged."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.Acked }},
-	{newGroupDesc("expired_total", "Messages that expired before a consumer received them."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.Expired }},
-	{newGroupDesc("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.Dropped }},
-	{newGroupDesc("dead_dropped_total", "Dead letters dropped because of a limit or their retention period."), prometheus.CounterValue, func(c *table.Count) uint64 { return c.DeadDropped }},
+	{
+		newGroupDesc("published_total", "Messages routed to the consumer group."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.Published },
+	},
+	{
+		newGroupDesc("delivered_total", "Deliveries to consumers, including redeliveries."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.Taken },
+	},
+	{
+		newGroupDesc("acked_total", "Messages that consumers acknowledged."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.Acked },
+	},
+	{
+		newGroupDesc("expired_total", "Messages that expired before a consumer received them."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.Expired },
+	},
+	{
+		newGroupDesc("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.Dropped },
+	},
+	{
+		newGroupDesc("dead_dropped_total", "Dead letters dropped because of a limit or their retention period."),
+		prometheus.CounterValue,
+		func(c *table.Count) uint64 { return c.DeadDropped },
+	},
 }
 
 var (

@@ -45,7 +45,8 @@ func (s *Service) natsNetwork() (Network, error) {
 	if n := s.network.Load(); n != nil {
 		return *n, nil
 	}
-	return nil, errs.New(errs.ServiceOff, "the NATS listener of this node is disabled (mq.nats.listen), starting or stopping; try another node")
+	return nil, errs.New(errs.ServiceOff,
+		"the NATS listener of this node is disabled (mq.nats.listen), starting or stopping; try another node")
 }
 
 // GetNATS returns the status of this node's NATS listener.

@@ -43,7 +43,8 @@ func findGroup(view *state.View, queue, group string) (table.Group, error) {
 	}
 	g, ok := topology.GetGroup(queue, group)
 	if !ok && group == table.DefaultGroup {
-		return g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).With(errs.Detail{Field: "group"})
+		return g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).
+			With(errs.Detail{Field: "group"})
 	}
 	if !ok {
 		return g, notFound("group", queue+"/"+group)
@@ -118,7 +119,12 @@ func toAPIQueuedMessage(w *table.QueuedMessage) (*api.Message, error) {
 	if !w.Held {
 		return message, nil
 	}
-	message.Holder = &api.Holder{Member: w.Hold.Member, Since: fromUnixMillis(w.Hold.Since), Left: operation.Duration(duration(w.Left)), Resting: w.Hold.Requeued}
+	message.Holder = &api.Holder{
+		Member:  w.Hold.Member,
+		Since:   fromUnixMillis(w.Hold.Since),
+		Left:    operation.Duration(duration(w.Left)),
+		Resting: w.Hold.Requeued,
+	}
 	return message, nil
 }
 

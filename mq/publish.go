@@ -46,7 +46,8 @@ func (s *Service) send(ctx context.Context, req *api.PublishRequest) (*api.Publi
 // Prepare stores messages that stay invisible to consumers until Finish commits them.
 func (s *Service) Prepare(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
 	if req.Delay != 0 || !req.At.IsZero() {
-		return nil, errs.New(errs.InvalidArgument, "delay, at: a prepared message cannot be delayed; it is published when it is committed").With(errs.Detail{Field: "delay"})
+		return nil, errs.New(errs.InvalidArgument, "delay, at: a prepared message cannot be delayed; it is published when it is committed").
+			With(errs.Detail{Field: "delay"})
 	}
 	return s.publish(ctx, table.KindPrepare, req)
 }
@@ -63,7 +64,8 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.Publi
 	if known && kind == table.KindPublish {
 		switch {
 		case (t.Log || t.Level == table.AtMostOnce) && replica.IsStep(ctx):
-			return nil, errs.New(errs.FailedPrecond, "topic: %q is an event log or at_most_once, so publishing to it cannot be part of a transaction", req.Topic).
+			return nil, errs.New(errs.FailedPrecond,
+				"topic: %q is an event log or at_most_once, so publishing to it cannot be part of a transaction", req.Topic).
 				With(errs.Detail{Field: "topic", Value: req.Topic, Limit: "a topic of kind queue with level at_least_once or exactly_once"})
 		case t.Log:
 			return s.appendLog(ctx, req)
@@ -130,7 +132,8 @@ func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
 
 		wait, ok := limiter.rate.Take(limiter.n, limiter.perSecond)
 		if !ok {
-			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s", limiter.setting, limiter.perSecond, wait.Round(time.Millisecond)).
+			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s",
+				limiter.setting, limiter.perSecond, wait.Round(time.Millisecond)).
 				With(errs.Detail{Field: limiter.setting, Limit: itoa(limiter.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
 		}
 
@@ -156,7 +159,12 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 		return nil, errs.New(errs.InvalidArgument, "delay, at: specify only one of them").With(errs.Detail{Field: "at"})
 	}
 
-	p := table.Publish{Topic: req.Topic, Producer: req.Producer, After: millis(time.Duration(req.Delay)), Messages: make([][]byte, len(req.Messages))}
+	p := table.Publish{
+		Topic:    req.Topic,
+		Producer: req.Producer,
+		After:    millis(time.Duration(req.Delay)),
+		Messages: make([][]byte, len(req.Messages)),
+	}
 	if !req.At.IsZero() {
 		p.At = uint64(max(req.At.UnixMilli(), 1))
 	}
@@ -168,14 +176,17 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 			return nil, withMessageNumber(i, errs.From(err))
 		}
 		if len(message) > maxBytes {
-			return nil, withMessageNumber(i, errs.New(errs.TooLarge, "messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d", i+1, len(message), req.Topic, maxBytes).
+			return nil, withMessageNumber(i, errs.New(errs.TooLarge,
+				"messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d",
+				i+1, len(message), req.Topic, maxBytes).
 				With(errs.Detail{Field: "messages", Value: itoa(len(message)), Limit: itoa(maxBytes)}))
 		}
 		total += len(message)
 		p.Messages[i] = message
 	}
 	if limit := s.cfg.Load().MaxPublishBytes; int64(total) > limit {
-		return nil, errs.New(errs.TooLarge, "messages: %d bytes in total exceeds mq.max_publish_bytes = %d; publish fewer per request", total, limit).
+		return nil, errs.New(errs.TooLarge,
+			"messages: %d bytes in total exceeds mq.max_publish_bytes = %d; publish fewer per request", total, limit).
 			With(errs.Detail{Field: "messages", Value: itoa(total), Limit: itoa(limit)})
 	}
 	return p.Encode(), nil
@@ -219,7 +230,8 @@ func encodeMessage(m *api.NewMessage) ([]byte, error) {
 	}
 
 	return table.EncodeMessage(&table.Message{
-		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority), TTL: millis(time.Duration(m.TTL)), Headers: headers, Data: m.Bytes(),
+		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority),
+		TTL: millis(time.Duration(m.TTL)), Headers: headers, Data: m.Bytes(),
 	}), nil
 }
 
@@ -228,7 +240,12 @@ func decodePublishResult(data []byte, messages int) (*api.Published, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &api.Published{IDs: make([]string, messages), Unrouted: uint64(len(stored.Unrouted)), Duplicates: len(stored.Duplicates), Revision: stored.Revision}
+	p := &api.Published{
+		IDs:        make([]string, messages),
+		Unrouted:   uint64(len(stored.Unrouted)),
+		Duplicates: len(stored.Duplicates),
+		Revision:   stored.Revision,
+	}
 	for i := range p.IDs {
 		p.IDs[i] = formatID(table.ID{Revision: stored.Revision, Place: uint32(i)})
 	}
@@ -250,7 +267,8 @@ func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Move
 	}
 	moved, _, err := replica.SubmitFor[table.BatchResult](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: req.Topic, IDs: ids})
 	if err == nil && moved.Count == 0 {
-		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).With(errs.Detail{Field: "id", Value: req.ID})
+		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).
+			With(errs.Detail{Field: "id", Value: req.ID})
 	}
 	return &api.Moved{Messages: moved.Count}, err
 }

@@ -40,7 +40,8 @@ func (h *rateHistory) add(now time.Time, totals map[uint64]table.Totals) {
 		for group, total := range totals {
 			if old := h.totals[group]; total != old {
 				span.growth[group] = table.Totals{
-					Published: growth(old.Published, total.Published), Delivered: growth(old.Delivered, total.Delivered), Acked: growth(old.Acked, total.Acked),
+					Published: growth(old.Published, total.Published),
+					Delivered: growth(old.Delivered, total.Delivered), Acked: growth(old.Acked, total.Acked),
 				}
 			}
 		}
@@ -64,7 +65,8 @@ func (h *rateHistory) samples(group uint64) []api.RateSample {
 	for i, span := range h.intervals {
 		g := span.growth[group]
 		samples[i] = api.RateSample{
-			Time: span.end.UTC(), Published: float64(g.Published) / span.seconds, Delivered: float64(g.Delivered) / span.seconds, Acked: float64(g.Acked) / span.seconds,
+			Time: span.end.UTC(), Published: float64(g.Published) / span.seconds,
+			Delivered: float64(g.Delivered) / span.seconds, Acked: float64(g.Acked) / span.seconds,
 		}
 	}
 	return samples

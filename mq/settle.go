@@ -13,7 +13,14 @@ import (
 	"nekoq/services/replica"
 )
 
-var actions = map[string]table.Action{api.Ack: table.Ack, api.Retry: table.Retry, api.Extend: table.Extend, api.Reject: table.Reject, api.Release: table.Release, api.Return: table.Return}
+var actions = map[string]table.Action{
+	api.Ack:     table.Ack,
+	api.Retry:   table.Retry,
+	api.Extend:  table.Extend,
+	api.Reject:  table.Reject,
+	api.Release: table.Release,
+	api.Return:  table.Return,
+}
 
 // Settle applies an action, such as ack or retry, to received messages. Rejected receipts are listed in
 // the response, except that a request with a single receipt fails with an error.
@@ -79,7 +86,8 @@ func storedReceipts(receipts []string) []string {
 func receiptError(code errs.Code, receipt string) error {
 	detail := errs.Detail{Field: "receipts", Value: receipt}
 	if code == errs.StaleToken {
-		return errs.New(code, "ack_wait expired and the message was redelivered to another consumer; use a longer ack_wait, or extend it in time").With(detail)
+		return errs.New(code,
+			"ack_wait expired and the message was redelivered to another consumer; use a longer ack_wait, or extend it in time").With(detail)
 	}
 	return errs.New(code, "the message was already acknowledged, expired or purged").With(detail)
 }

@@ -63,7 +63,12 @@ func (s *Service) linearizableTopology(ctx context.Context) (*table.Topology, er
 	return table.ReadTopology(view), nil
 }
 
-var levels = map[string]table.Level{"": table.AtLeastOnce, api.AtLeastOnce: table.AtLeastOnce, api.AtMostOnce: table.AtMostOnce, api.ExactlyOnce: table.ExactlyOnce}
+var levels = map[string]table.Level{
+	"":              table.AtLeastOnce,
+	api.AtLeastOnce: table.AtLeastOnce,
+	api.AtMostOnce:  table.AtMostOnce,
+	api.ExactlyOnce: table.ExactlyOnce,
+}
 
 // topicSpec validates a topic's definition and fills in the defaults.
 func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err error) {
@@ -103,14 +108,17 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 	if err := checkDescription(req.Description); err != nil {
 		return spec, err
 	}
-	if err := checkNonNegative(namedValue{"keep_age", int64(req.KeepAge)}, namedValue{"keep_bytes", req.KeepBytes}, namedValue{"keep_messages", req.KeepMessages}); err != nil {
+	if err := checkNonNegative(namedValue{"keep_age", int64(req.KeepAge)},
+		namedValue{"keep_bytes", req.KeepBytes}, namedValue{"keep_messages", req.KeepMessages}); err != nil {
 		return spec, err
 	}
 
 	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
 	return table.TopicSpec{
-		Level: level, Log: req.Kind == "log", MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
-		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)), KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
+		Level: level, Log: req.Kind == "log",
+		MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
+		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)),
+		KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
 		Producers: req.Producers, Description: req.Description,
 	}, nil
 }
@@ -128,7 +136,8 @@ func toAPITopic(name string, t *table.Topic) *api.Topic {
 		Name: name, Changed: toAPIChanged(&t.Stamp),
 		TopicSpec: api.TopicSpec{
 			Level: level, Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
-			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes), KeepMessages: int64(t.KeepMessages), Producers: t.Producers, Description: t.Description,
+			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
+			KeepMessages: int64(t.KeepMessages), Producers: t.Producers, Description: t.Description,
 		},
 	}
 }
@@ -155,7 +164,12 @@ func describeTopic(view *state.View, name string, stored table.Topic) (*api.Topi
 	topic := toAPITopic(name, &stored)
 	kept, err := table.ReadLog(view, stored.Number)
 	if err == nil && kept.Messages > 0 {
-		topic.Kept = &api.Kept{Messages: kept.Messages, Bytes: kept.Bytes, First: formatID(kept.First), Last: formatID(table.NewestKept(view, stored.Number))}
+		topic.Kept = &api.Kept{
+			Messages: kept.Messages,
+			Bytes:    kept.Bytes,
+			First:    formatID(kept.First),
+			Last:     formatID(table.NewestKept(view, stored.Number)),
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -251,8 +265,10 @@ func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
 	if req.DeadLetters != "" && req.DeadLetters != "keep" && req.DeadLetters != "drop" {
 		return spec, errs.Invalid("dead_letters", req.DeadLetters, "keep or drop")
 	}
-	if err := checkNonNegative(namedValue{"max_messages", req.MaxMessages}, namedValue{"max_bytes", req.MaxBytes}, namedValue{"max_deliveries", req.MaxDeliveries},
-		namedValue{"ttl", int64(req.TTL)}, namedValue{"ack_wait", int64(req.AckWait)}, namedValue{"dead_max_messages", req.DeadMaxMessages}, namedValue{"dead_max_bytes", req.DeadMaxBytes}); err != nil {
+	if err := checkNonNegative(namedValue{"max_messages", req.MaxMessages},
+		namedValue{"max_bytes", req.MaxBytes}, namedValue{"max_deliveries", req.MaxDeliveries},
+		namedValue{"ttl", int64(req.TTL)}, namedValue{"ack_wait", int64(req.AckWait)},
+		namedValue{"dead_max_messages", req.DeadMaxMessages}, namedValue{"dead_max_bytes", req.DeadMaxBytes}); err != nil {
 		return spec, err
 	}
 	if len(req.BackOff) > 100 {
@@ -263,9 +279,11 @@ func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
 	}
 
 	spec = table.QueueSpec{
-		MaxMessages: uint64(req.MaxMessages), MaxBytes: uint64(cmp.Or(req.MaxBytes, defaultMaxBytes)), DropOldest: req.WhenFull == "drop_oldest", TTL: millis(time.Duration(req.TTL)),
-		HeldFor: millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)), MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, table.MaxDeliveries)),
-		DropDead: req.DeadLetters == "drop", Description: req.Description,
+		MaxMessages: uint64(req.MaxMessages), MaxBytes: uint64(cmp.Or(req.MaxBytes, defaultMaxBytes)),
+		DropOldest: req.WhenFull == "drop_oldest", TTL: millis(time.Duration(req.TTL)),
+		HeldFor:       millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)),
+		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, table.MaxDeliveries)),
+		DropDead:      req.DeadLetters == "drop", Description: req.Description,
 	}
 	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(req.DeadMaxMessages), uint64(req.DeadMaxBytes), table.Forever
 	if req.DeadRetention >= 0 {
@@ -298,7 +316,8 @@ func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
 	queue := &api.Queue{
 		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp),
 		QueueSpec: api.QueueSpec{
-			MaxMessages: int64(q.MaxMessages), MaxBytes: int64(q.MaxBytes), WhenFull: "refuse", TTL: operation.Duration(duration(q.TTL)), AckWait: operation.Duration(duration(q.HeldFor)),
+			MaxMessages: int64(q.MaxMessages), MaxBytes: int64(q.MaxBytes), WhenFull: "refuse",
+			TTL: operation.Duration(duration(q.TTL)), AckWait: operation.Duration(duration(q.HeldFor)),
 			MaxDeliveries: int64(q.MaxDeliveries), DeadLetters: "keep", Description: q.Description,
 			DeadMaxMessages: int64(q.DeadMaxMessages), DeadMaxBytes: int64(q.DeadMaxBytes), DeadRetention: operation.Duration(-time.Second),
 		},
@@ -370,7 +389,8 @@ func (s *Service) ListQueues(ctx context.Context, req *api.ListQueuesRequest) (*
 
 // DeleteQueue deletes a queue with its consumer groups, bindings, webhooks and messages.
 func (s *Service) DeleteQueue(ctx context.Context, req *api.DeleteQueueRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindDeleteQueue, &table.Named{Name: req.Queue, IfRevision: req.IfRevision})
+	_, res, err := replica.SubmitFor[table.Queue](ctx, s.replica,
+		table.KindDeleteQueue, &table.Named{Name: req.Queue, IfRevision: req.IfRevision})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
@@ -381,7 +401,8 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 			return nil, err
 		}
 	}
-	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindSetGroup, &table.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
+	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindSetGroup,
+		&table.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
 	if err != nil {
 		return nil, err
 	}
@@ -406,7 +427,8 @@ func (s *Service) Bind(ctx context.Context, req *api.Binding) (*api.Binding, err
 		return nil, err
 	}
 	if slices.Contains(strings.Split(req.Key, "."), "#") {
-		return nil, errs.New(errs.InvalidArgument, "key: %q contains RabbitMQ's # wildcard, which is matched literally here; end the key with > to match one or more words, and add a binding without it to match none", req.Key).
+		return nil, errs.New(errs.InvalidArgument,
+			"key: %q contains RabbitMQ's # wildcard, which is matched literally here; end the key with > to match one or more words, and add a binding without it to match none", req.Key).
 			With(errs.Detail{Field: "key", Value: req.Key, Limit: "* for one word and > for all remaining words"})
 	}
 	if err := memory.CheckHeap(); err != nil {
@@ -443,7 +465,13 @@ func parseBinding(req *api.Binding) (*table.Binding, error) {
 	if len(req.Key) > maxKeyBytes {
 		return nil, errs.Invalid("key", req.Key, "up to "+itoa(maxKeyBytes)+" bytes")
 	}
-	return &table.Binding{Topic: req.Topic, Queue: req.Queue, Pattern: req.Key, Headers: req.Headers, AnyHeader: req.Match == "any" && len(req.Headers) > 0}, nil
+	return &table.Binding{
+		Topic:     req.Topic,
+		Queue:     req.Queue,
+		Pattern:   req.Key,
+		Headers:   req.Headers,
+		AnyHeader: req.Match == "any" && len(req.Headers) > 0,
+	}, nil
 }
 
 func toAPIBinding(b *table.Binding) *api.Binding {
@@ -469,7 +497,8 @@ func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest
 		}
 	}
 	slices.SortFunc(list.Bindings, func(a, b api.Binding) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Revision, b.Revision))
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Queue, b.Queue),
+			cmp.Compare(a.Key, b.Key), cmp.Compare(a.Revision, b.Revision))
 	})
 	return list, nil
 }

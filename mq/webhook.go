@@ -47,7 +47,8 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 		kind = table.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind, &table.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
+	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind,
+		&table.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
 	return s.toAPIWebhook(req.Queue, req.Group, &stored), err
 }
 
@@ -74,7 +75,8 @@ func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
 	case req.Rate < 0 || req.Rate > maxWebhookRate:
 		return nil, errs.Invalid("rate", req.Rate, "0 (no limit) to "+itoa(maxWebhookRate)+" requests per minute")
 	case req.PreviousSecret != "" && req.Secret == "":
-		return nil, errs.New(errs.InvalidArgument, "previous_secret: requires the new secret in the same request").With(errs.Detail{Field: "previous_secret"})
+		return nil, errs.New(errs.InvalidArgument, "previous_secret: requires the new secret in the same request").
+			With(errs.Detail{Field: "previous_secret"})
 	}
 
 	if _, err := notify.ParseKey("secret", req.Secret); err != nil {
@@ -85,7 +87,8 @@ func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
 	}
 
 	hook := &table.Webhook{
-		URL: req.URL, Secret: req.Secret, Parallel: uint64(cmp.Or(req.Parallel, 4)), Timeout: millis(timeout), Events: req.Format == "cloudevents",
+		URL: req.URL, Secret: req.Secret, Parallel: uint64(cmp.Or(req.Parallel, 4)),
+		Timeout: millis(timeout), Events: req.Format == "cloudevents",
 		PreviousSecret: req.PreviousSecret, Origin: req.Origin, Rate: uint64(req.Rate), Status: table.WebhookStatus{Disabled: req.Disabled},
 	}
 	if req.Headers != nil {
@@ -100,7 +103,8 @@ func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
 // toAPIWebhook converts a stored webhook and redacts its secrets.
 func (s *Service) toAPIWebhook(queue, group string, w *table.Webhook) *api.Webhook {
 	resp := &api.Webhook{
-		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "", Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
+		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "",
+		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
 		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: toAPIChanged(&w.Stamp),
 		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(s.checkWebhookOwner(queue, w)),
 	}

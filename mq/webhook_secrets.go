@@ -61,7 +61,8 @@ func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, h
 	changed := changedDestination(req.URL, sent, &stored)
 	switch {
 	case keepsKeys && (stored.Secret == "" || changed != ""):
-		return errs.Invalid("signed", true, "the secret as well, because the destination is new or changed; omit signed to send unsigned requests")
+		return errs.Invalid("signed", true,
+			"the secret as well, because the destination is new or changed; omit signed to send unsigned requests")
 	case changed != "" && len(hidden) > 0:
 		return outgoing.ErrSecretNeeded("headers", changed)
 	case changed != "":

@@ -259,7 +259,12 @@ func (w *sender) ackWait() operation.Duration {
 // extend restarts the acknowledgement timeout of messages that have waited in a lane, and reports whether
 // the sender still holds all of them.
 func (w *sender) extend(messages []api.Message) bool {
-	settled, err := w.s.Settle(w.ctx, &api.SettleRequest{Queue: w.key.queue, Action: api.Extend, Delay: w.ackWait(), Receipts: receiptsOf(messages)})
+	settled, err := w.s.Settle(w.ctx, &api.SettleRequest{
+		Queue:    w.key.queue,
+		Action:   api.Extend,
+		Delay:    w.ackWait(),
+		Receipts: receiptsOf(messages),
+	})
 	return err == nil && len(settled.Refused) == 0
 }
 
@@ -269,7 +274,8 @@ func (w *sender) settle(req *api.SettleRequest) (stored bool) {
 
 	_, err := w.s.Settle(ctx, req)
 	if err != nil {
-		w.s.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered", "queue", w.key.queue, "outcome", req.Action, "error", err)
+		w.s.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered",
+			"queue", w.key.queue, "outcome", req.Action, "error", err)
 	}
 	return err == nil
 }
@@ -281,7 +287,11 @@ func (w *sender) storeStatus() {
 	defer w.statusMu.Unlock()
 
 	current := w.policy.Status()
-	status := table.WebhookStatus{Disabled: current.Disabled, Problem: truncateReason(current.Problem), PausedUntil: uint64(max(current.PausedUntil.UnixMilli(), 0))}
+	status := table.WebhookStatus{
+		Disabled:    current.Disabled,
+		Problem:     truncateReason(current.Problem),
+		PausedUntil: uint64(max(current.PausedUntil.UnixMilli(), 0)),
+	}
 	if status == w.storedStatus {
 		return
 	}

@@ -45,7 +45,8 @@ type cachedResponse struct {
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
-	return entry != nil && entry.resp != nil && entry.change == n.Change() && entry.epoch == s.registry.Epoch() && entry.directory == s.directory() &&
+	return entry != nil && entry.resp != nil && entry.change == n.Change() &&
+		entry.epoch == s.registry.Epoch() && entry.directory == s.directory() &&
 		(entry.expires == 0 || entry.expires > s.clock.Now().UnixNano())
 }
 
@@ -242,7 +243,9 @@ type lastGoodList struct {
 // applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
 // the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
 // expires is the end of the protection in Unix nanoseconds. cache.mu must be held.
-func (s *Service) applyProtection(n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory) (out []candidate, protected bool, expires int64) {
+func (s *Service) applyProtection(
+	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
+) (out []candidate, protected bool, expires int64) {
 	definition := d.Service(area, n.Lower())
 	if definition == nil || definition.Protect == 0 {
 		delete(cache.lastGood, area)
@@ -266,7 +269,9 @@ func (s *Service) applyProtection(n *registry.Name, cache *responseCache, area s
 		if cache.lastGood == nil {
 			cache.lastGood = map[string]*lastGoodList{}
 		}
-		cache.lastGood[area] = &lastGoodList{list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() })}
+		cache.lastGood[area] = &lastGoodList{
+			list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() }),
+		}
 		return list, false, 0
 	}
 

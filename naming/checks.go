@@ -55,7 +55,11 @@ const (
 // runChecks runs this node's checks until the service stops. If Config.CheckWorkers is 0, it only starts
 // the timers of ttl checks.
 func (s *Service) runChecks() {
-	c := &checkScheduler{runner: check.New(s.deps.Outgoing), tasks: map[checkKey]*checkTask{}, slots: make(chan struct{}, s.cfg.Load().CheckWorkers)}
+	c := &checkScheduler{
+		runner: check.New(s.deps.Outgoing),
+		tasks:  map[checkKey]*checkTask{},
+		slots:  make(chan struct{}, s.cfg.Load().CheckWorkers),
+	}
 	defer c.wg.Wait()
 	ticker := s.clock.NewTicker(checkTick)
 	defer ticker.Stop()

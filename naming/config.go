@@ -33,7 +33,8 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		HeartbeatInterval: 5 * time.Second, UnhealthyAfter: 15 * time.Second, RemoveAfter: 30 * time.Second,
-		LostAfter: 80 * time.Second, EndsKept: time.Hour, ReadyAfter: 15 * time.Second, ProtectFor: 5 * time.Minute, EditsKept: 7 * 24 * time.Hour,
+		LostAfter: 80 * time.Second, EndsKept: time.Hour, ReadyAfter: 15 * time.Second,
+		ProtectFor: 5 * time.Minute, EditsKept: 7 * 24 * time.Hour,
 		NotifyInterval: 100 * time.Millisecond, MaxInstances: 2_000_000, MaxMetadata: 16 << 10, MaxWatchers: 100_000, AnswerBytes: 64 << 20,
 		ChangesKept: 1 << 18, History: 16_384, CheckWorkers: 64, SelfRegister: true,
 	}

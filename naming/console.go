@@ -94,7 +94,11 @@ const maxNotices = 20
 
 // Rules returns the console rules that detect discovery problems.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "service_down", Judge: s.serviceDownNotices}, {Code: "service_protected", Judge: s.protectionNotices}, {Code: "naming_not_ready", Judge: s.notReadyNotices}}
+	return []console.Rule{
+		{Code: "service_down", Judge: s.serviceDownNotices},
+		{Code: "service_protected", Judge: s.protectionNotices},
+		{Code: "naming_not_ready", Judge: s.notReadyNotices},
+	}
 }
 
 // serviceDownNotices reports the services whose instances are all critical.
@@ -122,7 +126,8 @@ func (s *Service) serviceDownNotices(context.Context) (found []console.Notice) {
 
 		found = append(found, console.Notice{
 			Code: "service_down", Severity: console.Bad, Subject: "service " + displayName + " in " + x.Area, Link: serviceLink(displayName, x.Area),
-			Text: fmt.Sprintf("None of its %d instances is healthy: %s", len(list), list[0].Reason), Remedy: "Check the history of the instances (nekoq svc show " + displayName + ")",
+			Text:   fmt.Sprintf("None of its %d instances is healthy: %s", len(list), list[0].Reason),
+			Remedy: "Check the history of the instances (nekoq svc show " + displayName + ")",
 		})
 	}
 	return found
@@ -153,6 +158,7 @@ func (s *Service) notReadyNotices(ctx context.Context) []console.Notice {
 		return nil
 	}
 	return []console.Notice{{
-		Code: "naming_not_ready", Severity: console.Warn, Subject: "discovery on " + s.deps.NodeID, Text: err.Error(), Remedy: "Wait until the node has loaded the registry; other nodes serve queries meanwhile", Link: "/portal/cluster/" + s.deps.NodeID,
+		Code: "naming_not_ready", Severity: console.Warn, Subject: "discovery on " + s.deps.NodeID, Text: err.Error(),
+		Remedy: "Wait until the node has loaded the registry; other nodes serve queries meanwhile", Link: "/portal/cluster/" + s.deps.NodeID,
 	}}
 }

@@ -47,7 +47,8 @@ func (s *Service) loadInstances() (deferredMerge func(), lastComplete time.Time)
 		chunks, err = readChunks(path)
 	}
 	if err != nil {
-		s.log.Warn("cannot read the instances saved by the previous run; they are missing until they register again or another node supplies them", "file", path, "error", err)
+		s.log.Warn("cannot read the instances saved by the previous run; they are missing until they register again or another node supplies them",
+			"file", path, "error", err)
 		return nil, s.clock.Now()
 	}
 

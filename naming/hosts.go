@@ -55,10 +55,13 @@ func (s *Service) checkOwnInstance(host hostName, area, lower, id string) error 
 
 	detail := errs.Detail{Field: "id", Value: id}
 	if id != string(host) {
-		return errs.New(errs.Forbidden, "id: the key of host %q may use only the instance ID %q, not %q; authenticate as a user for other instances", host, host, id).With(detail)
+		return errs.New(errs.Forbidden,
+			"id: the key of host %q may use only the instance ID %q, not %q; authenticate as a user for other instances",
+			host, host, id).With(detail)
 	}
 	if x, ok := s.findInstance(area, lower, id); ok && !strings.HasPrefix(x.Client, host.clientPrefix()) {
-		return errs.New(errs.Forbidden, "id: instance %q of service %q does not belong to the host of that name; deregister it as a user first", id, lower).With(detail)
+		return errs.New(errs.Forbidden, "id: instance %q of service %q does not belong to the host of that name; deregister it as a user first",
+			id, lower).With(detail)
 	}
 	return nil
 }
@@ -79,7 +82,8 @@ func checkHostOptions(host hostName, in *api.InstanceSpec, times api.Times) erro
 	default:
 		return nil
 	}
-	return errs.New(errs.Forbidden, "the key of host %q may not register an instance with %s; omit that, or authenticate as a user", host, option)
+	return errs.New(errs.Forbidden,
+		"the key of host %q may not register an instance with %s; omit that, or authenticate as a user", host, option)
 }
 
 // withheldToken is the token of a registration that was left out. No instance has it, so each heartbeat
@@ -89,7 +93,9 @@ var withheldToken = registry.Version{Clock: 1, Run: 1}.String()
 // registerForHost registers the instances of a host, and fills in their tokens. An agent repeats the
 // registrations of all its apps in one request, so a forbidden app is left out, and fails the request
 // only if no other remains.
-func (s *Service) registerForHost(ctx context.Context, host hostName, times api.Times, list []registry.Registration, out *api.Registered) error {
+func (s *Service) registerForHost(
+	ctx context.Context, host hostName, times api.Times, list []registry.Registration, out *api.Registered,
+) error {
 	for _, x := range list {
 		if err := s.checkOwnInstance(host, x.Area, strings.ToLower(x.Service), x.Spec.ID); err != nil {
 			return err
@@ -151,7 +157,8 @@ func (s *Service) deregisterOrphans(ctx context.Context) {
 			return
 		}
 		if _, err := s.deregisterPersistent(ctx, area, lower, x.ID); err != nil && ctx.Err() == nil {
-			s.log.Warn("cannot deregister an instance of a removed host; the leader will retry", "area", area, "service", lower, "id", x.ID, "error", err)
+			s.log.Warn("cannot deregister an instance of a removed host; the leader will retry",
+				"area", area, "service", lower, "id", x.ID, "error", err)
 		}
 	})
 }

@@ -117,7 +117,8 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 	for i := range all {
 		x := &all[i]
 		lower := strings.ToLower(x.Name)
-		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) || req.Tag != "" && !slices.Contains(x.Tags, req.Tag) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
+		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) ||
+			req.Tag != "" && !slices.Contains(x.Tags, req.Tag) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
 			continue
 		}
 		if operation.IsPageFull(&req.Page, resp.Services) {

@@ -57,7 +57,10 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		}
 	}
 
-	resp := &api.Registered{Instances: make([]api.RegisteredInstance, len(list)), Interval: operation.Duration(s.heartbeatInterval(list[0].Times))}
+	resp := &api.Registered{
+		Instances: make([]api.RegisteredInstance, len(list)),
+		Interval:  operation.Duration(s.heartbeatInterval(list[0].Times)),
+	}
 	for i, x := range list {
 		resp.Instances[i] = api.RegisteredInstance{Service: x.Service, Area: x.Area, ID: x.Spec.ID, Client: client}
 		if client == "" {
@@ -85,7 +88,8 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	case len(list):
 		return resp, s.registerPersistent(ctx, list, resp)
 	}
-	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)), "either all or none of the instances in a request to be persistent")
+	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)),
+		"either all or none of the instances in a request to be persistent")
 }
 
 // dropStaleResults deletes the results of the checks that a registration adds or removes, so that a
@@ -141,7 +145,8 @@ func (s *Service) rejectShadowed(list []registry.Registration) error {
 	d := s.directory()
 	for _, x := range list {
 		if d.Instance(x.Area, strings.ToLower(x.Service), x.Spec.ID) != nil {
-			return errs.New(errs.Conflict, "id: %q of service %q is a persistent instance; deregister it first, or register it with persistent = true", x.Spec.ID, x.Service).
+			return errs.New(errs.Conflict,
+				"id: %q of service %q is a persistent instance; deregister it first, or register it with persistent = true", x.Spec.ID, x.Service).
 				With(errs.Detail{Field: "id", Value: x.Spec.ID})
 		}
 	}
@@ -181,7 +186,9 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 	beat := s.registry.Heartbeat(client, versions)
 	switch {
 	case beat.ReplacedBy != "":
-		return nil, errs.New(errs.Conflict, "client: another process, %q, has since registered an instance of %q; give each process unique instance IDs", beat.ReplacedBy, req.Client).
+		return nil, errs.New(errs.Conflict,
+			"client: another process, %q, has since registered an instance of %q; give each process unique instance IDs",
+			beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:
 		return nil, errRegisterAgain(req.Client)
@@ -288,7 +295,8 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		i = slices.IndexFunc(x.Checks, isTTL)
 	}
 	if i < 0 {
-		return nil, errs.New(errs.NotFound, "check: instance %q of service %q has no check %q", req.ID, req.Service, name).With(errs.Detail{Field: "check", Value: name})
+		return nil, errs.New(errs.NotFound, "check: instance %q of service %q has no check %q", req.ID, req.Service, name).
+			With(errs.Detail{Field: "check", Value: name})
 	}
 
 	check := &x.Checks[i]
@@ -302,7 +310,13 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 	if len(output) > maxOutputBytes {
 		output = strings.ToValidUTF8(output[:maxOutputBytes], "")
 	}
-	result := registry.Result{Check: check.Name, Status: registry.StatusOf(req.Status), Output: output, Since: s.clock.Now().UTC(), Node: s.deps.NodeID}
+	result := registry.Result{
+		Check:  check.Name,
+		Status: registry.StatusOf(req.Status),
+		Output: output,
+		Since:  s.clock.Now().UTC(),
+		Node:   s.deps.NodeID,
+	}
 	s.registry.SetResult(area, req.Service, req.ID, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
 }

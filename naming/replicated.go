@@ -150,7 +150,8 @@ func (s *Service) deregisterPersistent(ctx context.Context, area, lower, id stri
 func storedCheck(c *api.Check) table.Check {
 	return table.Check{
 		Name: c.Name, Type: c.Type, Target: c.Target, Method: c.Method, Body: c.Body, Initial: c.Initial, Headers: c.Headers,
-		SkipVerify: c.TLSVerify != nil && !*c.TLSVerify, Interval: millis(c.Interval), Timeout: millis(c.Timeout), RemoveAfter: millis(c.RemoveAfter),
+		SkipVerify: c.TLSVerify != nil && !*c.TLSVerify, Interval: millis(c.Interval),
+		Timeout: millis(c.Timeout), RemoveAfter: millis(c.RemoveAfter),
 		Passes: uint64(c.Passes), Failures: uint64(c.Failures),
 	}
 }
@@ -164,7 +165,8 @@ func duration(millis uint64) operation.Duration {
 func apiCheck(c *table.Check) api.Check {
 	out := api.Check{
 		Name: c.Name, Type: c.Type, Target: c.Target, Method: c.Method, Body: c.Body, Initial: c.Initial, Headers: c.Headers,
-		Interval: duration(c.Interval), Timeout: duration(c.Timeout), RemoveAfter: duration(c.RemoveAfter), Passes: int(c.Passes), Failures: int(c.Failures),
+		Interval: duration(c.Interval), Timeout: duration(c.Timeout),
+		RemoveAfter: duration(c.RemoveAfter), Passes: int(c.Passes), Failures: int(c.Failures),
 	}
 	if c.SkipVerify {
 		out.TLSVerify = new(bool)

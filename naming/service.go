@@ -111,19 +111,24 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}
 	s.cfg.Store(&cfg)
-	s.protected = prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_naming_protected_total", Help: "Responses served from a service's last good list."})
+	s.protected = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "nekoq_naming_protected_total",
+		Help: "Responses served from a service's last good list.",
+	})
 	s.notifyQueue.init()
 	s.list.init()
 	s.subscribers.init()
 	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.registry = registry.New(registry.Options{
-		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, ChangeLogSize: cfg.ChangesKept, HistorySize: cfg.History, TombstoneRetention: cfg.EndsKept,
+		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, ChangeLogSize: cfg.ChangesKept,
+		HistorySize: cfg.History, TombstoneRetention: cfg.EndsKept,
 		NewCache: func() any { return &responseCache{} }, Changed: s.onRegistryChange,
 	})
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
-			Registry: s.registry, Peers: d.Peers, Clock: d.Clock, Logger: s.log, ReadyAfter: cfg.ReadyAfter, LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
+			Registry: s.registry, Peers: d.Peers, Clock: d.Clock, Logger: s.log,
+			ReadyAfter: cfg.ReadyAfter, LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
 		})
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)
@@ -168,7 +173,8 @@ func (s *Service) Drain(context.Context) error {
 // Operations returns the operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
-		api.Register.Do(s.Register), api.Heartbeat.Do(s.Heartbeat), api.Deregister.Do(s.Deregister), api.DeregisterClient.Do(s.DeregisterClient), api.Report.Do(s.Report),
+		api.Register.Do(s.Register), api.Heartbeat.Do(s.Heartbeat), api.Deregister.Do(s.Deregister),
+		api.DeregisterClient.Do(s.DeregisterClient), api.Report.Do(s.Report),
 		api.Query.Do(s.Query), api.Watch.Open(s.Watch), api.QueryMany.Do(s.QueryMany), api.List.Do(s.List), api.WatchList.Open(s.WatchList),
 		api.GetTargets.Do(s.Targets), api.GetHistory.Do(s.History), api.ListSubscribers.Do(s.ListSubscribers),
 		api.SetService.Do(s.SetService), api.DeleteService.Do(s.DeleteService), api.SetEdit.Do(s.SetEdit), api.DeleteEdit.Do(s.DeleteEdit),

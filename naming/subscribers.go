@@ -107,7 +107,8 @@ func (x *subscribers) listLocal(node string, req *api.SubscribersRequest) []api.
 			continue
 		}
 		out = append(out, api.Subscriber{
-			Service: key.service, Name: name, Address: key.address, Door: key.listener, Watches: e.watches, Last: time.Unix(e.lastSeen, 0).UTC(), Node: node,
+			Service: key.service, Name: name, Address: key.address, Door: key.listener,
+			Watches: e.watches, Last: time.Unix(e.lastSeen, 0).UTC(), Node: node,
 		})
 	}
 	return out

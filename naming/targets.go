@@ -39,7 +39,10 @@ func (s *Service) Targets(ctx context.Context, req *api.TargetsRequest) (*api.Ta
 		if err := ctx.Err(); err != nil {
 			return nil, errs.From(err)
 		}
-		query := api.QueryRequest{Service: services[i].Name, Filter: api.Filter{Area: services[i].Area, Exact: exact, Tags: req.Tags, Disabled: true}}
+		query := api.QueryRequest{
+			Service: services[i].Name,
+			Filter:  api.Filter{Area: services[i].Area, Exact: exact, Tags: req.Tags, Disabled: true},
+		}
 		found, err := s.Query(ctx, &query)
 		if err != nil {
 			return nil, err
@@ -79,7 +82,14 @@ func scrapedPort(in *api.Instance, name string) int {
 }
 
 func labelsOf(in *api.Instance) map[string]string {
-	labels := map[string]string{"service": in.Service, "area": in.Area, "id": in.ID, "status": in.Status, "version": in.Version, "zone": in.Zone}
+	labels := map[string]string{
+		"service": in.Service,
+		"area":    in.Area,
+		"id":      in.ID,
+		"status":  in.Status,
+		"version": in.Version,
+		"zone":    in.Zone,
+	}
 	if len(in.Tags) > 0 {
 		labels["tags"] = "," + strings.Join(in.Tags, ",") + "," // so that ,blue, matches one tag
 	}

@@ -28,7 +28,8 @@ const maxRegistrations = 1000
 
 // checkID validates the ID of an instance or a client, or the name of a check.
 func checkID(field, id string) error {
-	if id == "" || len(id) > api.MaxName || !utf8.ValidString(id) || strings.ContainsFunc(id, func(c rune) bool { return c < ' ' || c == 0x7f }) {
+	if id == "" || len(id) > api.MaxName || !utf8.ValidString(id) ||
+		strings.ContainsFunc(id, func(c rune) bool { return c < ' ' || c == 0x7f }) {
 		return errs.Invalid(field, id, "1 to 255 bytes of text without control characters")
 	}
 	return nil
@@ -86,7 +87,8 @@ func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry
 		return out, err
 	}
 	if in.Persistent && slices.ContainsFunc(in.Checks, isTTL) {
-		return out, errs.Invalid(prefix+"checks.type", "ttl", "http, tcp or grpc for a persistent instance; only ephemeral instances support ttl checks")
+		return out, errs.Invalid(prefix+"checks.type", "ttl",
+			"http, tcp or grpc for a persistent instance; only ephemeral instances support ttl checks")
 	}
 
 	for i := range in.Checks {
@@ -101,8 +103,9 @@ func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry
 }
 
 func errEphemeralOptions(field string) error {
-	return errs.New(errs.InvalidArgument, "%s: follow_redirects, tls, tls_server_name, localhost, warn_after and undamped are for the checks of ephemeral instances; "+
-		"omit them, or register the instance with forever = true", field).With(errs.Detail{Field: field})
+	return errs.New(errs.InvalidArgument,
+		"%s: follow_redirects, tls, tls_server_name, localhost, warn_after and undamped are for the checks of ephemeral instances; "+
+			"omit them, or register the instance with forever = true", field).With(errs.Detail{Field: field})
 }
 
 // normalizeEndpoint validates the addresses, ports and ID, and applies their defaults. The default ID is
@@ -222,7 +225,8 @@ func (n *normalizer) checkAttributes(prefix string, in *api.InstanceSpec) error 
 		size += len(name) + len(value)
 	}
 	if size > n.cfg.MaxMetadata {
-		return errs.New(errs.TooLarge, "%smetadata: %d bytes are over the limit of naming.max_metadata_bytes = %d", prefix, size, n.cfg.MaxMetadata).
+		return errs.New(errs.TooLarge, "%smetadata: %d bytes are over the limit of naming.max_metadata_bytes = %d",
+			prefix, size, n.cfg.MaxMetadata).
 			With(errs.Detail{Field: prefix + "metadata", Value: itoa(size) + " bytes", Limit: itoa(n.cfg.MaxMetadata) + " bytes"})
 	}
 	if len(in.Data) > api.MaxData || !utf8.ValidString(in.Data) {
@@ -264,7 +268,8 @@ func normalizeCheck(prefix string, x *api.Check) error {
 	switch x.Type {
 	case "ttl", "tcp", "grpc":
 	case "http":
-		if u, err := url.Parse(x.Target); x.Target != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
+		if u, err := url.Parse(x.Target); x.Target != "" &&
+			(err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
 			return errs.Invalid(prefix+"target", outgoing.RedactURL(x.Target), "an http or https URL, or a path on the instance")
 		}
 	default:
@@ -287,7 +292,9 @@ func normalizeCheck(prefix string, x *api.Check) error {
 		v         operation.Duration
 		low, high time.Duration
 	}{
-		{"interval", x.Interval, minInterval, maxInterval}, {"timeout", x.Timeout, time.Millisecond, 24 * time.Hour}, {"remove_after", x.RemoveAfter, 0, 30 * 24 * time.Hour},
+		{"interval", x.Interval, minInterval, maxInterval},
+		{"timeout", x.Timeout, time.Millisecond, 24 * time.Hour},
+		{"remove_after", x.RemoveAfter, 0, 30 * 24 * time.Hour},
 	} {
 		if time.Duration(d.v) < d.low || time.Duration(d.v) > d.high {
 			return errs.Invalid(prefix+d.field, d.v, d.low.String()+" to "+d.high.String())

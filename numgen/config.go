@@ -57,7 +57,8 @@ func (c Config) Validate() []error {
 	var problems errs.Limits
 	kinds := idgen.Kinds()
 	k, ok := idgen.ParseKind(c.DefaultKind)
-	problems.Want(ok && k != idgen.Format, "default_kind", c.DefaultKind, "one of "+strings.Join(kinds[:len(kinds)-1], ", ")+" (a format needs a template)")
+	problems.Want(ok && k != idgen.Format, "default_kind", c.DefaultKind,
+		"one of "+strings.Join(kinds[:len(kinds)-1], ", ")+" (a format needs a template)")
 	problems.Want(c.MaxGenerators >= 1, "max_generators", c.MaxGenerators, "1 or more")
 	problems.Number("max_batch", int64(c.MaxBatch), 1, 1_000_000, "")
 
@@ -76,7 +77,8 @@ func (c Config) Validate() []error {
 
 	problems.Number("snowflake_workers", int64(c.SnowflakeWorkers), 1, 64, "")
 	problems.Number("segment_max_step", c.SegmentMaxStep, 1, maxStep, "")
-	problems.Want(c.SegmentMinStep >= 1 && (c.SegmentMinStep <= c.SegmentMaxStep || c.SegmentMaxStep < 1), "segment_min_step", c.SegmentMinStep,
+	problems.Want(c.SegmentMinStep >= 1 && (c.SegmentMinStep <= c.SegmentMaxStep || c.SegmentMaxStep < 1),
+		"segment_min_step", c.SegmentMinStep,
 		fmt.Sprintf("1 to segment_max_step = %d", c.SegmentMaxStep))
 	return problems
 }

@@ -95,8 +95,10 @@ func (s *Service) Terms(ctx context.Context, name string) (*api.LeaseTerms, erro
 		return nil, err
 	}
 	return &api.LeaseTerms{
-		Generator: *h.gen.Load(), Created: created, Reserve: s.cfg.Load().WorkerReserve, TTL: s.cfg.Load().WorkerTTL, MaxDrift: s.cfg.Load().MaxClockDrift,
-		MaxAhead: s.cfg.Load().MaxAhead, Idle: s.cfg.Load().WorkerIdle, Refill: s.cfg.Load().SegmentRefill, Workers: s.cfg.Load().SnowflakeWorkers,
+		Generator: *h.gen.Load(), Created: created, Reserve: s.cfg.Load().WorkerReserve,
+		TTL: s.cfg.Load().WorkerTTL, MaxDrift: s.cfg.Load().MaxClockDrift,
+		MaxAhead: s.cfg.Load().MaxAhead, Idle: s.cfg.Load().WorkerIdle,
+		Refill: s.cfg.Load().SegmentRefill, Workers: s.cfg.Load().SnowflakeWorkers,
 	}, nil
 }
 
@@ -108,7 +110,8 @@ func (s *Service) AcquireWorker(ctx context.Context, req idgen.AcquireRequest) (
 		return nil, err
 	}
 	req.Holder, req.Ephemeral, req.TTL = holder, true, s.cfg.Load().WorkerTTL
-	req.ReserveMS, req.DriftMS = min(req.ReserveMS, (s.cfg.Load().WorkerReserve+s.cfg.Load().MaxAhead).Milliseconds()), s.cfg.Load().MaxClockDrift.Milliseconds()
+	req.ReserveMS, req.DriftMS = min(req.ReserveMS,
+		(s.cfg.Load().WorkerReserve+s.cfg.Load().MaxAhead).Milliseconds()), s.cfg.Load().MaxClockDrift.Milliseconds()
 	g, err := workerLeaser{s.replica, asCaller}.Acquire(ctx, req)
 	return &g, err
 }

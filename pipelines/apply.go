@@ -40,7 +40,8 @@ func sizeOf(v any) int {
 
 func checkSize(spec *api.Spec) error {
 	if size := sizeOf(spec); size > maxSpecBytes {
-		return errs.New(errs.TooLarge, "the definition has %d bytes with its secrets, and the limit is %d; split the pipeline", size, maxSpecBytes)
+		return errs.New(errs.TooLarge, "the definition has %d bytes with its secrets, and the limit is %d; split the pipeline",
+			size, maxSpecBytes)
 	}
 	return nil
 }
@@ -200,7 +201,8 @@ func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *ch
 	default:
 		return nil
 	}
-	return errs.New(errs.FailedPrecond, "%s: the position of pipeline %q belongs to its current %s; apply with reset to start over, or use another name", field, c.Name, field).
+	return errs.New(errs.FailedPrecond,
+		"%s: the position of pipeline %q belongs to its current %s; apply with reset to start over, or use another name", field, c.Name, field).
 		With(errs.Detail{Field: field, Help: "set reset (nekoq pipeline apply --reset)"})
 }
 

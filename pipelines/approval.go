@@ -63,7 +63,8 @@ func checkDestinations(e *table.Entry, r *resolved, prefix string) error {
 	for _, field := range r.redirected(&e.Approval) {
 		if strings.HasPrefix(field, prefix) {
 			return errs.New(errs.FailedPrecond, "%s: a changed configuration item would send a secret to a new destination; "+
-				"review the items that the pipeline names, and apply the pipeline again with its secrets", field).With(errs.Detail{Field: field}).Wrap(errNeedsApply)
+				"review the items that the pipeline names, and apply the pipeline again with its secrets", field).With(errs.Detail{Field: field}).
+				Wrap(errNeedsApply)
 		}
 	}
 	return nil

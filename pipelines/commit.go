@@ -24,7 +24,9 @@ func writeOf[Q, A any](do func(context.Context, *Q) (*A, error), request *Q) wri
 }
 
 // commit submits the command of a pipeline with the writes that plan returns. All take effect, or none.
-func (s *Service) commit(ctx context.Context, kind command.Kind, payload record.Fields, plan func() ([]write, error)) (result []byte, err error) {
+func (s *Service) commit(
+	ctx context.Context, kind command.Kind, payload record.Fields, plan func() ([]write, error),
+) (result []byte, err error) {
 	own := func(ctx context.Context) error {
 		res, err := replica.Submit(ctx, s.deps.Replica, kind, record.Encode(payload))
 		if err == nil {
@@ -39,7 +41,8 @@ func (s *Service) commit(ctx context.Context, kind command.Kind, payload record.
 			return nil, err
 		}
 		if len(writes) >= state.MaxSteps {
-			return nil, errs.New(errs.TooLarge, "the pipeline needs %d new topics, queues and bindings, and the limit is %d; create its topics first", len(writes), state.MaxSteps-1)
+			return nil, errs.New(errs.TooLarge,
+				"the pipeline needs %d new topics, queues and bindings, and the limit is %d; create its topics first", len(writes), state.MaxSteps-1)
 		}
 
 		err = replica.Atomically(ctx, s.deps.Replica, append([]write{own}, writes...)...)

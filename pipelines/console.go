@@ -29,9 +29,12 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" && api.CheckName(name) != nil {
 				return console.Events{}, errs.Invalid("of", "pipelines:"+name, "pipelines, or pipelines:NAME")
 			}
-			return console.Events{Filter: watch.Filter{Topic: table.Topic, Start: []byte(name)}, Change: func(e *watch.Event) (console.NamedChange, bool) {
-				return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(bool)}, true
-			}}, nil
+			return console.Events{
+				Filter: watch.Filter{Topic: table.Topic, Start: []byte(name)},
+				Change: func(e *watch.Event) (console.NamedChange, bool) {
+					return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(bool)}, true
+				},
+			}, nil
 		},
 	}}
 }
@@ -146,17 +149,23 @@ func (s *Service) judgeRetainedLog(_ context.Context, d *described) (text, remed
 	if d.RetainedBytes <= uint64(s.cfg.RetainedAlert) {
 		return "", ""
 	}
-	text = fmt.Sprintf("The pipeline is %s, and its replication slot holds back %.1f MiB of the database's log", d.State, float64(d.RetainedBytes)/(1<<20))
+	text = fmt.Sprintf("The pipeline is %s, and its replication slot holds back %.1f MiB of the database's log",
+		d.State, float64(d.RetainedBytes)/(1<<20))
 	return text, "Let the pipeline catch up, or delete it to drop the slot, before the database's disk is full"
 }
 
 var (
-	pipelinesMetric = prometheus.NewDesc("nekoq_pipelines", "Pipelines by state. Only the leader exports the metrics of pipelines.", []string{"state"}, nil)
-	runtimesMetric  = prometheus.NewDesc("nekoq_pipeline_runtimes", "Connected runtimes.", nil, nil)
-	recordsMetric   = prometheus.NewDesc("nekoq_pipeline_records_total", "Committed records since the pipeline's last reset, by outcome.", []string{"pipeline", "outcome"}, nil)
-	lagMetric       = prometheus.NewDesc("nekoq_pipeline_lag_seconds", "Age of the oldest change that a pipeline has not committed.", []string{"pipeline"}, nil)
-	backlogMetric   = prometheus.NewDesc("nekoq_pipeline_backlog_records", "Records that wait in a pipeline's queue or Kafka topic.", []string{"pipeline"}, nil)
-	retainedMetric  = prometheus.NewDesc("nekoq_pipeline_retained_bytes", "Bytes of a database's log that a pipeline holds back.", []string{"pipeline"}, nil)
+	pipelinesMetric = prometheus.NewDesc("nekoq_pipelines",
+		"Pipelines by state. Only the leader exports the metrics of pipelines.", []string{"state"}, nil)
+	runtimesMetric = prometheus.NewDesc("nekoq_pipeline_runtimes", "Connected runtimes.", nil, nil)
+	recordsMetric  = prometheus.NewDesc("nekoq_pipeline_records_total",
+		"Committed records since the pipeline's last reset, by outcome.", []string{"pipeline", "outcome"}, nil)
+	lagMetric = prometheus.NewDesc("nekoq_pipeline_lag_seconds",
+		"Age of the oldest change that a pipeline has not committed.", []string{"pipeline"}, nil)
+	backlogMetric = prometheus.NewDesc("nekoq_pipeline_backlog_records",
+		"Records that wait in a pipeline's queue or Kafka topic.", []string{"pipeline"}, nil)
+	retainedMetric = prometheus.NewDesc("nekoq_pipeline_retained_bytes",
+		"Bytes of a database's log that a pipeline holds back.", []string{"pipeline"}, nil)
 )
 
 type collector struct{ *Service }
@@ -182,7 +191,12 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(lagMetric, time.Duration(d.Lag).Seconds(), d.Name)
 		gauge(backlogMetric, float64(d.Backlog), d.Name)
 		gauge(retainedMetric, float64(d.RetainedBytes), d.Name)
-		for outcome, n := range map[string]uint64{"read": d.Counts.Read, "written": d.Counts.Written, "filtered": d.Counts.Filtered, "error": d.Counts.Errors} {
+		for outcome, n := range map[string]uint64{
+			"read":     d.Counts.Read,
+			"written":  d.Counts.Written,
+			"filtered": d.Counts.Filtered,
+			"error":    d.Counts.Errors,
+		} {
 			out <- prometheus.MustNewConstMetric(recordsMetric, prometheus.CounterValue, float64(n), d.Name, outcome)
 		}
 	}

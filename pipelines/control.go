@@ -58,7 +58,9 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 		}
 	}
 
-	result, err := s.commit(ctx, table.KindDelete, payload, func() ([]write, error) { return s.planRelease(ctx, r.Name, &spec.Source, &api.Source{}) })
+	result, err := s.commit(ctx, table.KindDelete, payload, func() ([]write, error) {
+		return s.planRelease(ctx, r.Name, &spec.Source, &api.Source{})
+	})
 	switch {
 	case err != nil && hasSlot:
 		return nil, replica.Partial(err, "pipeline %q was stopped to drop its replication slot", r.Name)
@@ -152,7 +154,8 @@ func (s *Service) Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error
 	}
 	for i := range r.Steps {
 		if r.Steps[i].Plugin != nil {
-			return nil, inField(fmt.Sprintf("steps[%d].plugin", i), errs.New(errs.InvalidArgument, "plug-in steps cannot be tried; leave the step out"))
+			return nil, inField(fmt.Sprintf("steps[%d].plugin", i),
+				errs.New(errs.InvalidArgument, "plug-in steps cannot be tried; leave the step out"))
 		}
 	}
 	if !steps.NeedsRuntime(r.Steps) {
@@ -217,7 +220,8 @@ func (s *Service) probe(ctx context.Context, p api.Probe) (*api.ProbeResult, err
 	switch {
 	case result.Error != "":
 		return nil, errs.New(errs.FailedPrecond, "%s on runtime %s: %s", p.Kind, result.Runtime, result.Error)
-	case p.Kind == api.ProbeCheck && result.Checked == nil, p.Kind == api.ProbeVerify && result.Verified == nil, p.Kind == api.ProbeTry && result.Tried == nil:
+	case p.Kind == api.ProbeCheck && result.Checked == nil,
+		p.Kind == api.ProbeVerify && result.Verified == nil, p.Kind == api.ProbeTry && result.Tried == nil:
 		return nil, errs.New(errs.FailedPrecond, "runtime %s returned no result for the %s; upgrade it", result.Runtime, p.Kind)
 	}
 	return result, nil

@@ -51,7 +51,8 @@ func (s *Service) unseal(pipeline string, spec *api.Spec) (failure error) {
 		var err error
 		if c.Value, err = s.deps.Keys.OpenText(purpose(pipeline, field), c.Value); err != nil {
 			c.Value = outgoing.Hidden
-			failure = errs.New(errs.FailedPrecond, "%s: cannot decrypt the credential: %s; install the key, or apply the pipeline again", field, errs.From(err).Message)
+			failure = errs.New(errs.FailedPrecond,
+				"%s: cannot decrypt the credential: %s; install the key, or apply the pipeline again", field, errs.From(err).Message)
 		}
 	}
 	return failure

@@ -159,7 +159,8 @@ func (s *Service) checkSourceTopic(ctx context.Context, c *change) error {
 	// The pipeline consumes and deletes its queue, so it must not adopt somebody else's.
 	queue, err := s.queue(ctx, api.SourceQueue(c.Name, &c.spec.Source))
 	if queue != nil && queue.Description != sourceDescription(c.Name) && (c.old == nil || c.old.Source.Topic == "") {
-		return errs.New(errs.AlreadyExists, "queue %q exists and is not this pipeline's; consume it with source.queue, or name the pipeline differently", queue.Name)
+		return errs.New(errs.AlreadyExists,
+			"queue %q exists and is not this pipeline's; consume it with source.queue, or name the pipeline differently", queue.Name)
 	}
 	return err
 }
@@ -173,11 +174,23 @@ func (s *Service) messagingProblems(ctx context.Context, pipeline string, spec *
 			return nil, err
 		case group != nil:
 		case spec.Source.Topic != "":
-			problems = append(problems, api.Problem{Field: "source.topic", Message: fmt.Sprintf("the pipeline's queue %q was deleted", queue), Fix: "apply the pipeline again"})
+			problems = append(problems, api.Problem{
+				Field:   "source.topic",
+				Message: fmt.Sprintf("the pipeline's queue %q was deleted", queue),
+				Fix:     "apply the pipeline again",
+			})
 		case spec.Source.Group != "":
-			problems = append(problems, api.Problem{Field: "source.group", Message: fmt.Sprintf("consumer group %q of queue %q not found", spec.Source.Group, queue), Fix: "create it"})
+			problems = append(problems, api.Problem{
+				Field:   "source.group",
+				Message: fmt.Sprintf("consumer group %q of queue %q not found", spec.Source.Group, queue),
+				Fix:     "create it",
+			})
 		default:
-			problems = append(problems, api.Problem{Field: "source.queue", Message: fmt.Sprintf("queue %q or its default group not found", queue), Fix: "run nekoq mq queues create " + queue})
+			problems = append(problems, api.Problem{
+				Field:   "source.queue",
+				Message: fmt.Sprintf("queue %q or its default group not found", queue),
+				Fix:     "run nekoq mq queues create " + queue,
+			})
 		}
 	}
 
@@ -219,5 +232,6 @@ func (s *Service) topicProblem(ctx context.Context, name string) (message, fix s
 	if err != nil || len(bound.Bindings) > 0 {
 		return "", "", err
 	}
-	return fmt.Sprintf("topic %q has no queue and keeps nothing, so its messages would be lost", name), "bind a queue with nekoq mq bind " + name + " QUEUE", nil
+	return fmt.Sprintf("topic %q has no queue and keeps nothing, so its messages would be lost",
+		name), "bind a queue with nekoq mq bind " + name + " QUEUE", nil
 }

@@ -76,7 +76,8 @@ func (n *needs) unmet(builtIn bool) string {
 	if len(wanted) == 0 {
 		return "no runtime is connected; start one with nekoq connect"
 	}
-	message := fmt.Sprintf("no runtime has %.1900s; start one with nekoq connect%.1900s", strings.Join(wanted, " and "), strings.Join(flags, ""))
+	message := fmt.Sprintf("no runtime has %.1900s; start one with nekoq connect%.1900s",
+		strings.Join(wanted, " and "), strings.Join(flags, ""))
 	if builtIn {
 		message += ", or restart the server with " + strings.Join(settings, " and ") + " set"
 	}
@@ -317,7 +318,9 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 	case best != nil:
 		return best, nil
 	case suitable:
-		return nil, errs.New(errs.Exhausted, "each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one", maxRuntimeTasks, maxRuntimeBytes>>20)
+		return nil, errs.New(errs.Exhausted,
+			"each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one",
+			maxRuntimeTasks, maxRuntimeBytes>>20)
 	}
 	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn))
 }

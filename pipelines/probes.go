@@ -85,7 +85,8 @@ func (l *coordinator) addProbe(p *probe) error {
 		bytes += other.bytes
 	}
 	if len(l.probes) >= maxProbes || bytes > maxProbeBytes {
-		return errs.New(errs.TooManyRequests, "the requests that wait for runtimes have reached their limit of %d, or %d MiB; try again later", maxProbes, maxProbeBytes>>20)
+		return errs.New(errs.TooManyRequests, "the requests that wait for runtimes have reached their limit of %d, or %d MiB; try again later",
+			maxProbes, maxProbeBytes>>20)
 	}
 	l.probes = append(l.probes, p)
 	return nil
@@ -101,7 +102,9 @@ func (l *coordinator) removeProbe(p *probe) {
 // isActive reports whether a runtime may be reading the source of a pipeline. The caller holds mu.
 func (l *coordinator) isActive(pipeline string) bool {
 	for _, r := range l.connectedRuntimes() {
-		if slices.ContainsFunc(r.tasks, func(t api.Task) bool { return t.Pipeline == pipeline && !t.Stopped }) || isBusy(r.reports[taskID{pipeline, 0}].Status.State) {
+		if slices.ContainsFunc(r.tasks, func(t api.Task) bool {
+			return t.Pipeline == pipeline && !t.Stopped
+		}) || isBusy(r.reports[taskID{pipeline, 0}].Status.State) {
 			return true
 		}
 	}

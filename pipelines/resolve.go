@@ -26,7 +26,9 @@ type resolved struct {
 }
 
 // resolve replaces the references in spec with their values. It calls allow before it reads an item.
-func (s *Service) resolve(ctx context.Context, view *state.View, pipeline string, spec *api.Spec, allow func(auth.Demand) error) (*resolved, error) {
+func (s *Service) resolve(
+	ctx context.Context, view *state.View, pipeline string, spec *api.Spec, allow func(auth.Demand) error,
+) (*resolved, error) {
 	r := &resolved{spec: spec, demands: api.Apply.Needs(&api.ApplyRequest{Ref: api.Ref{Name: pipeline}})}
 	for _, use := range messagingUses(spec) {
 		r.demands = append(r.demands, use.needs...)
@@ -61,7 +63,9 @@ func (s *Service) resolve(ctx context.Context, view *state.View, pipeline string
 }
 
 // readItem returns the configuration item AREA/GROUP/KEY, and the permissions that reading it takes.
-func (s *Service) readItem(ctx context.Context, view *state.View, path string, allow func(auth.Demand) error) (item Secret, reads []auth.Demand, err error) {
+func (s *Service) readItem(
+	ctx context.Context, view *state.View, path string, allow func(auth.Demand) error,
+) (item Secret, reads []auth.Demand, err error) {
 	area, rest, _ := strings.Cut(path, "/")
 	group, key, _ := strings.Cut(rest, "/")
 	item, err = s.deps.LookupSecret(ctx, view, area, group, key, func(d auth.Demand) error {
@@ -106,7 +110,9 @@ func (s *Service) resolveStored(ctx context.Context, view *state.View, p *table.
 		if auth.AllowsAll(s.deps.Auth) || slices.Contains(p.Grants, d.Resource.String()) {
 			return nil
 		}
-		return errs.New(errs.FailedPrecond, "it now needs %s %s; apply the pipeline again as a user who may read that", d.Resource.Kind, d.Resource.Name).Wrap(errNeedsApply)
+		return errs.New(errs.FailedPrecond, "it now needs %s %s; apply the pipeline again as a user who may read that",
+			d.Resource.Kind, d.Resource.Name).
+			Wrap(errNeedsApply)
 	})
 }
 

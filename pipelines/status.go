@@ -39,7 +39,10 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 	_ = s.unseal(e.Name, spec) // the status names a missing key
 	hideAll(spec)
 
-	d := &described{Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running, Owner: e.Approval.Owner.User}, rows: e.Tasks}
+	d := &described{
+		Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running, Owner: e.Approval.Owner.User},
+		rows:     e.Tasks,
+	}
 	if e.Stopped {
 		d.Desired = api.Stopped
 	}

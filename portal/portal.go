@@ -40,7 +40,8 @@ func (c Config) Validate() []error {
 		return nil
 	}
 	if _, err := os.Stat(path.Join(c.Files, indexFile)); err != nil {
-		return []error{errs.New(errs.InvalidArgument, "portal.files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, indexFile).
+		return []error{errs.New(errs.InvalidArgument,
+			"portal.files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, indexFile).
 			With(errs.Detail{Field: "portal.files", Value: c.Files})}
 	}
 	return nil
@@ -64,7 +65,9 @@ func Serve(s *httpapi.Server, cfg Config) {
 		server.fsys, server.cache = os.DirFS(cfg.Files), nil
 	}
 
-	html := map[string]*huma.Response{"200": {Description: "The portal's HTML page", Content: map[string]*huma.MediaType{"text/html": {Schema: &huma.Schema{Type: "string"}}}}}
+	html := map[string]*huma.Response{
+		"200": {Description: "The portal's HTML page", Content: map[string]*huma.MediaType{"text/html": {Schema: &huma.Schema{Type: "string"}}}},
+	}
 	httpapi.Raw(s, huma.Operation{
 		OperationID: "portal", Method: http.MethodGet, Path: "/portal/{path...}", Tags: []string{"system"}, Summary: "Open the web portal",
 		Parameters: []*huma.Param{{Name: "path", In: "path", Schema: &huma.Schema{Type: "string"}}}, Responses: html,
@@ -72,7 +75,12 @@ func Serve(s *httpapi.Server, cfg Config) {
 
 	redirect := func(c *gin.Context) { c.Redirect(http.StatusFound, "/portal/") }
 	httpapi.Raw(s, huma.Operation{OperationID: "root", Method: http.MethodGet, Path: "/", Hidden: true}, httpapi.Public(), redirect)
-	httpapi.Raw(s, huma.Operation{OperationID: "portal-root", Method: http.MethodGet, Path: "/portal", Hidden: true}, httpapi.Public(), redirect)
+	httpapi.Raw(s, huma.Operation{
+		OperationID: "portal-root",
+		Method:      http.MethodGet,
+		Path:        "/portal",
+		Hidden:      true,
+	}, httpapi.Public(), redirect)
 }
 
 // file is a file that is ready to be served.

@@ -23,7 +23,15 @@ var troubleCodes = []struct {
 }{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
 
 func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
-	out := &api.Alarm{Alarm: a.Name, Area: a.Area, Failures: int(a.Failures), Silence: durationOf(a.Silence), URL: outgoing.RedactURL(a.URL), Topic: a.Topic, Changed: stampToAPI(&a.Stamp)}
+	out := &api.Alarm{
+		Alarm:    a.Name,
+		Area:     a.Area,
+		Failures: int(a.Failures),
+		Silence:  durationOf(a.Silence),
+		URL:      outgoing.RedactURL(a.URL),
+		Topic:    a.Topic,
+		Changed:  stampToAPI(&a.Stamp),
+	}
 	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 	for name, value := range a.Labels {
 		out.Labels = append(out.Labels, name+"="+value)
@@ -58,7 +66,15 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		return nil, errs.Invalid("silence", req.Silence, "1m or more")
 	}
 
-	a := table.Alarm{Name: req.Alarm, Area: req.Area, Failures: uint64(cmp.Or(req.Failures, 1)), Silence: uint64(time.Duration(req.Silence).Milliseconds()), URL: req.URL, Secret: req.Secret, Topic: req.Topic}
+	a := table.Alarm{
+		Name:     req.Alarm,
+		Area:     req.Area,
+		Failures: uint64(cmp.Or(req.Failures, 1)),
+		Silence:  uint64(time.Duration(req.Silence).Milliseconds()),
+		URL:      req.URL,
+		Secret:   req.Secret,
+		Topic:    req.Topic,
+	}
 	for _, label := range req.Labels {
 		name, value, ok := strings.Cut(label, "=")
 		if !ok {

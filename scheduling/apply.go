@@ -16,7 +16,9 @@ import (
 // checkApplyWork aborts an Apply if validating the jobs so far exceeded maxApplyWork, or if ctx has ended.
 func checkApplyWork(ctx context.Context, jobs, work int) error {
 	if work > maxApplyWork {
-		return errs.New(errs.TooLarge, "jobs: validating the first %d took %d bytes of work, over the limit of %d per request; apply them in batches", jobs, work, maxApplyWork).
+		return errs.New(errs.TooLarge,
+			"jobs: validating the first %d took %d bytes of work, over the limit of %d per request; apply them in batches",
+			jobs, work, maxApplyWork).
 			With(errs.Detail{Field: "jobs", Value: strconv.Itoa(work), Limit: strconv.Itoa(maxApplyWork)})
 	}
 	if err := ctx.Err(); err != nil {
@@ -28,7 +30,9 @@ func checkApplyWork(ctx context.Context, jobs, work int) error {
 // Apply atomically creates and updates a list of jobs, optionally prunes other jobs, and returns the differences.
 func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applied, error) {
 	if len(req.Jobs) > api.MaxApply {
-		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches", len(req.Jobs), api.MaxApply).With(errs.Detail{Field: "jobs"})
+		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches",
+			len(req.Jobs), api.MaxApply).
+			With(errs.Detail{Field: "jobs"})
 	}
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {

@@ -28,7 +28,8 @@ func (s *Service) SetCalendar(ctx context.Context, req *api.Calendar) (*api.Cale
 	if err != nil {
 		return nil, err
 	}
-	stored, _, err := replica.SubmitFor[table.Calendar](ctx, s.replica, table.KindSetCalendar, &table.Calendar{Name: req.Calendar, Days: req.Days, Description: req.Description})
+	stored, _, err := replica.SubmitFor[table.Calendar](ctx, s.replica, table.KindSetCalendar,
+		&table.Calendar{Name: req.Calendar, Days: req.Days, Description: req.Description})
 	return calendarToAPI(&stored), err
 }
 

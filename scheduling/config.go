@@ -24,7 +24,8 @@ type Config struct {
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		Tick: 50 * time.Millisecond, Slots: 2000, NodeLease: 10 * time.Second, WorkerLease: 30 * time.Second, KillGrace: 10 * time.Second, MaxWait: 10 * time.Minute,
+		Tick: 50 * time.Millisecond, Slots: 2000, NodeLease: 10 * time.Second,
+		WorkerLease: 30 * time.Second, KillGrace: 10 * time.Second, MaxWait: 10 * time.Minute,
 		Commands: []string{}, MaxAnswer: 64 << 10, LogBytes: 1 << 30, LogAge: 7 * 24 * time.Hour,
 	}
 }
@@ -39,7 +40,8 @@ func (c Config) Validate() []error {
 	problems.Time("kill_grace", c.KillGrace, 100*time.Millisecond, time.Hour)
 	problems.Time("max_wait", c.MaxWait, time.Second, time.Hour)
 	for _, program := range c.Commands {
-		problems.Want(filepath.IsAbs(program) && filepath.Clean(program) == program, "commands", program, "absolute paths of programs, such as /usr/bin/pg_dump")
+		problems.Want(filepath.IsAbs(program) && filepath.Clean(program) == program, "commands", program,
+			"absolute paths of programs, such as /usr/bin/pg_dump")
 	}
 	problems.Number("max_answer_bytes", c.MaxAnswer, 1<<10, 1<<30, "bytes")
 	problems.Number("log_bytes", c.LogBytes, 32<<20, 1<<50, "bytes")

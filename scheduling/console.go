@@ -79,7 +79,11 @@ func (s *Service) Finders() []console.Finder {
 
 // Rules returns the console's checks for jobs that need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "jobs_failing", Judge: s.failingJobNotices}, {Code: "no_worker", Judge: s.noWorkerNotices}, {Code: owner.Code, Judge: s.blockedNotices}}
+	return []console.Rule{
+		{Code: "jobs_failing", Judge: s.failingJobNotices},
+		{Code: "no_worker", Judge: s.noWorkerNotices},
+		{Code: owner.Code, Judge: s.blockedNotices},
+	}
 }
 
 // monitoringMaxAge is the maximum age of the overview for console rules and metrics, which are evaluated often.

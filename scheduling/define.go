@@ -20,7 +20,9 @@ import (
 
 // buildDefinition validates a job and converts it to its stored form. It adds the cost of checking the
 // templates to *work.
-func (s *Service) buildDefinition(ctx context.Context, r state.Reader, area, name string, spec *api.JobSpec, work *int) (*table.Definition, error) {
+func (s *Service) buildDefinition(
+	ctx context.Context, r state.Reader, area, name string, spec *api.JobSpec, work *int,
+) (*table.Definition, error) {
 	if err := api.CheckName("job", name); err != nil {
 		return nil, err
 	}
@@ -55,7 +57,8 @@ func (s *Service) buildDefinition(ctx context.Context, r state.Reader, area, nam
 		return nil, err
 	}
 	if len(d.Definition) > api.MaxSpec {
-		return nil, errs.New(errs.TooLarge, "job: the definition of %s has %d bytes as JSON, over the limit of %d", name, len(d.Definition), api.MaxSpec).
+		return nil, errs.New(errs.TooLarge, "job: the definition of %s has %d bytes as JSON, over the limit of %d",
+			name, len(d.Definition), api.MaxSpec).
 			With(errs.Detail{Field: "job", Value: strconv.Itoa(len(d.Definition)), Limit: strconv.Itoa(api.MaxSpec)})
 	}
 	return d, nil
@@ -102,7 +105,8 @@ func checkParams(params map[string]string) error {
 		size += len(k) + len(v)
 	}
 	if len(params) > api.MaxParams || size > api.MaxParam {
-		return errs.New(errs.TooLarge, "params: %d parameters with %d bytes; the limit is %d parameters with %d bytes", len(params), size, api.MaxParams, api.MaxParam).
+		return errs.New(errs.TooLarge, "params: %d parameters with %d bytes; the limit is %d parameters with %d bytes",
+			len(params), size, api.MaxParams, api.MaxParam).
 			With(errs.Detail{Field: "params", Value: strconv.Itoa(size), Limit: strconv.Itoa(api.MaxParam)})
 	}
 	return nil
@@ -193,7 +197,8 @@ func setDependencies(rules *table.Rules, area string, spec *api.JobSpec) error {
 		}
 		need := table.Dependency{Area: cmp.Or(d.Area, area), Name: d.Job, On: on}
 		if slices.ContainsFunc(rules.After, func(n table.Dependency) bool { return n.Area == need.Area && n.Name == need.Name }) {
-			return errs.New(errs.InvalidArgument, "after: %s/%s is listed twice", need.Area, need.Name).With(errs.Detail{Field: "after", Value: d.Job})
+			return errs.New(errs.InvalidArgument, "after: %s/%s is listed twice", need.Area, need.Name).
+				With(errs.Detail{Field: "after", Value: d.Job})
 		}
 		rules.After = append(rules.After, need)
 	}
@@ -267,11 +272,13 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
 	case rules.Mode == routeShard:
 		rules.Split = true
 		if rules.Shards == 0 && spec.Target.Worker == nil {
-			return errs.New(errs.InvalidArgument, "routing.shards: required, unless the target is a worker queue").With(errs.Detail{Field: "routing.shards"})
+			return errs.New(errs.InvalidArgument, "routing.shards: required, unless the target is a worker queue").
+				With(errs.Detail{Field: "routing.shards"})
 		}
 	case rules.Mode == routeAll && !addresses:
 		if rules.Lane == laneNode {
-			return errs.New(errs.InvalidArgument, "routing.mode: all requires a worker, a command, a service or several addresses as the target").With(errs.Detail{Field: "routing.mode", Value: "all"})
+			return errs.New(errs.InvalidArgument, "routing.mode: all requires a worker, a command, a service or several addresses as the target").
+				With(errs.Detail{Field: "routing.mode", Value: "all"})
 		}
 		rules.Split, rules.Pinned = true, true
 	case addresses: // the node that sends the request chooses among them
@@ -300,7 +307,8 @@ func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 		return "", errs.Invalid("target.http.redirects", t.Redirects, "0 to 10")
 	}
 	if len(t.Addresses) > 0 && t.Service != "" {
-		return "", errs.New(errs.InvalidArgument, "target.http: specify either service or addresses, not both").With(errs.Detail{Field: "target.http.addresses"})
+		return "", errs.New(errs.InvalidArgument, "target.http: specify either service or addresses, not both").
+			With(errs.Detail{Field: "target.http.addresses"})
 	}
 	if _, err := signingKeys(t.Secret); err != nil {
 		return "", err

@@ -72,7 +72,8 @@ func destinationOf(spec *api.JobSpec) (fields []destinationField) {
 	}
 
 	affectsDestination := destinationInputs(spec)
-	return append(fields, destinationField{"params", selectNames(spec.Params, affectsDestination)}, destinationField{"labels", selectNames(spec.Labels, affectsDestination)})
+	return append(fields, destinationField{"params", selectNames(spec.Params, affectsDestination)},
+		destinationField{"labels", selectNames(spec.Labels, affectsDestination)})
 }
 
 func selectNames(all map[string]string, wanted func(name string) bool) map[string]string {

@@ -83,7 +83,10 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		lanes = append(lanes, laneCommand)
 	}
 	self := s.replica.NodeID()
-	join := table.Join{Holder: table.Holder{Node: self, Name: self, Lanes: lanes, Slots: uint64(cfg.Slots), Weight: 1}, TTL: uint64(cfg.NodeLease.Milliseconds())}
+	join := table.Join{
+		Holder: table.Holder{Node: self, Name: self, Lanes: lanes, Slots: uint64(cfg.Slots), Weight: 1},
+		TTL:    uint64(cfg.NodeLease.Milliseconds()),
+	}
 	requestedAt := s.clock.Now()
 	joined, err := propose[table.Joined](ctx, s, table.KindJoin, &join)
 	if err != nil {
@@ -91,7 +94,14 @@ func (s *Service) serveRuns(ctx context.Context) error {
 	}
 
 	leaseCtx, stop := context.WithCancel(ctx)
-	ex := &executor{Service: s, id: joined.Holder, ctx: leaseCtx, ttl: cfg.NodeLease, active: map[table.RunKey]*activeRun{}, outcomes: make(chan table.AttemptResult, table.MaxEnd)}
+	ex := &executor{
+		Service:  s,
+		id:       joined.Holder,
+		ctx:      leaseCtx,
+		ttl:      cfg.NodeLease,
+		active:   map[table.RunKey]*activeRun{},
+		outcomes: make(chan table.AttemptResult, table.MaxEnd),
+	}
 	ex.renewed.Store(&requestedAt)
 
 	var background sync.WaitGroup
@@ -348,7 +358,8 @@ func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 		}
 
 		if ex.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
-			ex.log.Error("jobs: cannot store the outcomes of runs", "runs", len(ends), "first", formatRunID(ends[0].Key, false /* isPart */), "error", err)
+			ex.log.Error("jobs: cannot store the outcomes of runs",
+				"runs", len(ends), "first", formatRunID(ends[0].Key, false /* isPart */), "error", err)
 		}
 		sleep.On(ex.ctx, ex.clock, retryDelay)
 	}
@@ -359,7 +370,9 @@ func (s *Service) appendLog(k table.RunKey, attempt uint64, text string) {
 	if text == "" {
 		return
 	}
-	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run}, runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) { // the disk account counts StorageFull
+	// The disk account counts StorageFull.
+	if err := s.logs.Append(runlog.Run{Job: k.Job, Run: k.Run},
+		runlog.Line{Part: k.Part, Attempt: uint32(attempt), Text: text}); err != nil && !errs.Has(err, errs.StorageFull) {
 		s.log.Warn("jobs: failed to write part of a run's log", "run", formatRunID(k, false /* isPart */), "error", err)
 	}
 }

@@ -44,7 +44,12 @@ func (s *Service) Graph(ctx context.Context, req *api.GraphRequest) (*api.Graph,
 	}
 	// Dependencies can lead to jobs that the gate has not authorized, so check each job.
 	mayRead := func(area, name string) bool { return s.mayReadJob(ctx, area, name) }
-	g := graphBuilder{view: view, mayRead: mayRead, seen: map[uint32]bool{}, graph: &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}}}
+	g := graphBuilder{
+		view:    view,
+		mayRead: mayRead,
+		seen:    map[uint32]bool{},
+		graph:   &api.Graph{Jobs: []api.GraphJob{}, Edges: []api.GraphEdge{}},
+	}
 	for _, job := range g.connected(roots) {
 		if err := g.add(job); err != nil {
 			return nil, err

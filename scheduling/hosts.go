@@ -204,7 +204,10 @@ func (h *hostResults) add(r HostResult) {
 // ending summarises the results. Its reason names as many failed hosts as fit. Attached clusters may
 // succeed without any matching host, which fails the run.
 func (h *hostResults) ending(command uint64) table.AttemptResult {
-	end := table.AttemptResult{Outcome: table.Succeeded, Output: fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.seen)-len(h.failed), len(h.seen))}
+	end := table.AttemptResult{
+		Outcome: table.Succeeded,
+		Output:  fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.seen)-len(h.failed), len(h.seen)),
+	}
 	if len(h.seen) == 0 {
 		end.Outcome, end.Reason = table.Failed, fmt.Sprintf("no host matched command %d", command)
 	}

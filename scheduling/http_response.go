@@ -18,7 +18,9 @@ import (
 )
 
 // readResponse reads a response to its end, and returns the outcome of the request.
-func (ex *executor) readResponse(ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor) table.AttemptResult {
+func (ex *executor) readResponse(
+	ctx context.Context, a *assignment, response *http.Response, secrets *outgoing.Redactor,
+) table.AttemptResult {
 	target := a.spec.Target.HTTP
 	scan := bodyScan{maxHead: ex.cfg.Load().MaxAnswer, wanted: []byte(target.Contains)}
 	err := scan.read(response)
@@ -29,7 +31,11 @@ func (ex *executor) readResponse(ctx context.Context, a *assignment, response *h
 	}
 	ex.appendLog(a.key, a.run.Attempt, secrets.Text(text))
 
-	end := table.AttemptResult{Outcome: table.Failed, Status: int64(response.StatusCode), Output: outputTail(secrets.Text(string(scan.window)))}
+	end := table.AttemptResult{
+		Outcome: table.Failed,
+		Status:  int64(response.StatusCode),
+		Output:  outputTail(secrets.Text(string(scan.window))),
+	}
 	switch {
 	case err != nil && ctx.Err() != nil: // the target may still be working
 		end.Outcome, end.Reason = table.Lost, "the response did not complete"

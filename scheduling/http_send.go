@@ -18,7 +18,8 @@ import (
 // timeout of its own.
 func newTransport(guard *outgoing.Guard, idlePerHost int) *http.Transport {
 	return guard.Transport(&http.Transport{
-		MaxIdleConns: 4000, MaxIdleConnsPerHost: idlePerHost, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second,
+		MaxIdleConns: 4000, MaxIdleConnsPerHost: idlePerHost, IdleConnTimeout: time.Minute,
+		ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second,
 		DisableCompression: true, // compression would add an Accept-Encoding header
 	})
 }

@@ -73,8 +73,16 @@ func (s *Service) jobToAPI(v *state.View, job uint32, head *table.Head, plan *ta
 	if err != nil {
 		return nil, err
 	}
-	out := &api.Job{Area: head.Area, Name: head.Name, JobSpec: *spec, Version: head.Version, State: jobStateToAPI(v, job, head, plan), Changed: stampToAPI(&head.Stamp)}
-	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area, head.Name, &stored, &spec.Target))
+	out := &api.Job{
+		Area:    head.Area,
+		Name:    head.Name,
+		JobSpec: *spec,
+		Version: head.Version,
+		State:   jobStateToAPI(v, job, head, plan),
+		Changed: stampToAPI(&head.Stamp),
+	}
+	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area,
+		head.Name, &stored, &spec.Target))
 
 	// The leader computes the next due time shortly after a change. Until then, compute the same value here.
 	if plan.Replan && !plan.Paused {
@@ -179,7 +187,9 @@ func eachJob(v *state.View, c *api.Choice, after []byte, fn func(key []byte, job
 }
 
 // eachVisibleJob is eachJob restricted to the jobs that the caller may list.
-func eachVisibleJob(ctx context.Context, v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool) error {
+func eachVisibleJob(
+	ctx context.Context, v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool,
+) error {
 	visible := visibleJobs(ctx)
 	return eachJob(v, c, after, func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
 		return !visible.Shows(head.Area+"/"+head.Name) || fn(key, job, head, plan)
@@ -307,7 +317,8 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 		}
 		stored, found, err := table.ReadVersion(v, job, req.Version)
 		if err == nil && found != req.Version {
-			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", req.Job, req.Version, table.MaxVersions).With(errs.Detail{Field: "version"})
+			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", req.Job, req.Version, table.MaxVersions).
+				With(errs.Detail{Field: "version"})
 		}
 		if err == nil {
 			spec, err = s.decryptSpec(area, req.Job, stored.Definition)
@@ -337,11 +348,14 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 // was checked against the current version could start under the restored one, so the caller must
 // administer the area's secrets.
 func (s *Service) authorizeSecretRollback(ctx context.Context, area, job string, spec *api.JobSpec) error {
-	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool { return namedInput.MatchString(a) || wholeInput.MatchString(a) })
+	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool {
+		return namedInput.MatchString(a) || wholeInput.MatchString(a)
+	})
 	if !usesParams || !hasSecrets(spec) || s.isSecretAdmin(ctx, area) {
 		return nil
 	}
-	return errs.New(errs.Forbidden, "version: this version of %s has secrets, and parameters determine its destination; set the job with its secrets again, or roll back with admin permission on secret/%s/*", job, area).
+	return errs.New(errs.Forbidden,
+		"version: this version of %s has secrets, and parameters determine its destination; set the job with its secrets again, or roll back with admin permission on secret/%s/*", job, area).
 		With(errs.Detail{Field: "version"})
 }
 

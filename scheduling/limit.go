@@ -28,7 +28,11 @@ func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, err
 	if len(req.Description) > api.MaxText {
 		return nil, errs.Invalid("description", req.Description, "at most 256 bytes")
 	}
-	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{Name: req.Limit, Max: uint64(req.Most), Description: req.Description})
+	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{
+		Name:        req.Limit,
+		Max:         uint64(req.Most),
+		Description: req.Description,
+	})
 	return limitToAPI(&stored), err
 }
 

@@ -32,7 +32,14 @@ func (s *Service) GetNodeLog(_ context.Context, req *api.NodeLogRequest) (*api.L
 		size += len(l.Text)
 		log.Gone = size >= runlog.MaxReadBytes
 		if !isPart || l.Part == k.Part {
-			log.Lines = append(log.Lines, api.LogLine{Number: l.Number, Time: time.UnixMicro(int64(l.Number)).UTC(), Node: s.replica.NodeID(), Attempt: uint64(l.Attempt), Shard: int(l.Part), Text: l.Text})
+			log.Lines = append(log.Lines, api.LogLine{
+				Number:  l.Number,
+				Time:    time.UnixMicro(int64(l.Number)).UTC(),
+				Node:    s.replica.NodeID(),
+				Attempt: uint64(l.Attempt),
+				Shard:   int(l.Part),
+				Text:    l.Text,
+			})
 		}
 	}
 	return log, nil

@@ -21,13 +21,15 @@ type metrics struct {
 func (s *Service) initMetrics(reg prometheus.Registerer) {
 	s.metrics = metrics{
 		due: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "nekoq_jobs_due_total", Help: "Scheduled times that this node processed as leader, by result: run or missed. Those skipped by a job's concurrency policy count as run.",
+			Name: "nekoq_jobs_due_total",
+			Help: "Scheduled times that this node processed as leader, by result: run or missed. Those skipped by a job's concurrency policy count as run.",
 		}, []string{"as"}),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "nekoq_jobs_results_total", Help: "Attempt results that this node received and accepted, by outcome.",
 		}, []string{"outcome"}),
 		late: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "nekoq_jobs_late_seconds", Help: "Delay between a run's scheduled time and its first dispatch by this node.", Buckets: []float64{.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 3600},
+			Name: "nekoq_jobs_late_seconds", Help: "Delay between a run's scheduled time and its first dispatch by this node.",
+			Buckets: []float64{.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 3600},
 		}),
 	}
 	if reg == nil {

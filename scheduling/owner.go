@@ -89,7 +89,8 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 	})
 	if blocked > maxBlockedNotices {
 		rest := notices[0]
-		rest.Subject, rest.Link, rest.Text = "jobs", "/portal/jobs", fmt.Sprintf("More jobs are blocked because of their owners: %d", blocked-maxBlockedNotices)
+		rest.Subject, rest.Link, rest.Text = "jobs", "/portal/jobs", fmt.Sprintf("More jobs are blocked because of their owners: %d",
+			blocked-maxBlockedNotices)
 		notices = append(notices, rest)
 	}
 

@@ -65,7 +65,8 @@ func (c *compiler) compile(field, source string) (*text, error) {
 	compiled := &text{field: field, source: source}
 	c.templates++
 	if c.source += len(source); c.source > api.MaxSpec {
-		return nil, errs.New(errs.TooLarge, "%s: the templates of the job have %d bytes or more, over the limit of %d for its definition", field, c.source, api.MaxSpec).
+		return nil, errs.New(errs.TooLarge, "%s: the templates of the job have %d bytes or more, over the limit of %d for its definition",
+			field, c.source, api.MaxSpec).
 			With(errs.Detail{Field: field, Limit: strconv.Itoa(api.MaxSpec)})
 	}
 
@@ -105,7 +106,8 @@ func (t *text) invalid(err error) error {
 	case t.field == "target.http.url":
 		source = outgoing.RedactURL(source)
 	}
-	return errs.New(errs.InvalidArgument, "%s: %s", t.field, message).With(errs.Detail{Field: t.field, Value: source[:min(len(source), 200)]}).Wrap(err)
+	return errs.New(errs.InvalidArgument, "%s: %s", t.field, message).
+		With(errs.Detail{Field: t.field, Value: source[:min(len(source), 200)]}).Wrap(err)
 }
 
 // checkNodes rejects constructs that could run for long: calls of other templates, and loops over
@@ -262,7 +264,8 @@ func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, ve
 
 		t, err := compileTexts(spec)
 		return &definition{
-			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes, zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: err,
+			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes,
+			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: err,
 		}, nil
 	})
 }
@@ -311,10 +314,14 @@ func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) 
 	copied := *run
 	copied.Version = version
 	copied.Params = nil // the bytes are valid only while the view is open
-	return &assignment{definition: compiled, key: k, run: &copied, overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: templateVars{
-		Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0), Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
-		Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
-	}}, nil
+	return &assignment{
+		definition: compiled, key: k, run: &copied,
+		overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: templateVars{
+			Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0),
+			Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
+			Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
+		},
+	}, nil
 }
 
 // rendered holds the rendered texts of a run.

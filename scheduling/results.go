@@ -138,7 +138,11 @@ func (b *resultBatcher) submit(items []table.AttemptResult) (statuses []byte, er
 func rejectionOf(run string, status byte) *api.RefusedRun {
 	switch status {
 	case table.Stale:
-		return &api.RefusedRun{Run: run, Code: string(errs.StaleToken), Message: "the token is outdated: the run was reassigned or has already ended"}
+		return &api.RefusedRun{
+			Run:     run,
+			Code:    string(errs.StaleToken),
+			Message: "the token is outdated: the run was reassigned or has already ended",
+		}
 	case table.Unknown:
 		return &api.RefusedRun{Run: run, Code: string(errs.NotFound), Message: "run not found: it was deleted or has left the history"}
 	}

@@ -47,7 +47,12 @@ func parseRunID(id string) (k table.RunKey, isPart bool, err error) {
 	return table.RunKey{Job: uint32(job), Run: run, Part: uint16(number)}, isPart, nil
 }
 
-var causeNames = []string{table.BySchedule: "schedule", table.ByHand: "hand", table.ByBackfill: "backfill", table.ByDependency: "dependency"}
+var causeNames = []string{
+	table.BySchedule:   "schedule",
+	table.ByHand:       "hand",
+	table.ByBackfill:   "backfill",
+	table.ByDependency: "dependency",
+}
 
 func durationOf(ms uint64) operation.Duration {
 	return operation.Duration(time.Duration(ms) * time.Millisecond)
@@ -56,8 +61,10 @@ func durationOf(ms uint64) operation.Duration {
 // openRunToAPI converts an unfinished run, or one of its parts, for a response.
 func openRunToAPI(head *table.Head, k table.RunKey, run *table.Run, isPart bool) api.Run {
 	out := api.Run{
-		ID: formatRunID(k, isPart), Area: head.Area, Job: head.Name, Version: run.Version, State: stateNames[run.State], Cause: causeNames[run.Cause], Reason: table.DisplayReason(run.Reason),
-		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker, Params: decodeParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
+		ID: formatRunID(k, isPart), Area: head.Area, Job: head.Name, Version: run.Version,
+		State: stateNames[run.State], Cause: causeNames[run.Cause], Reason: table.DisplayReason(run.Reason),
+		Due: timeOf(run.Due), Moved: run.Moved, Attempt: run.Attempt, Token: run.Token, Worker: run.Worker,
+		Params: decodeParams(run.Params), Percent: int(run.Percent), Shards: int(run.Shards),
 	}
 	if run.FirstDispatched > run.Due {
 		out.Late = durationOf(run.FirstDispatched - run.Due)
@@ -90,8 +97,10 @@ func setResult(out *api.Run, r *table.Result) {
 // entryToAPI converts a history entry for a response.
 func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
 	out := api.Run{
-		ID: formatRunID(table.RunKey{Job: job, Run: e.Run}, false /* isPart */), Area: head.Area, Job: head.Name, Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
-		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: durationOf(e.Late), Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
+		ID: formatRunID(table.RunKey{Job: job, Run: e.Run}, false /* isPart */), Area: head.Area, Job: head.Name,
+		Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
+		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: durationOf(e.Late),
+		Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
 		Params: decodeParams(e.Params), Shards: int(e.Shards),
 	}
 	if head.Rules.Lane == laneNode { // older releases stored whole URLs
@@ -166,7 +175,8 @@ func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, e
 		p := &parts[i]
 		partKey := table.RunKey{Job: k.Job, Run: k.Run, Part: uint16(i)}
 		partRun := api.Run{
-			ID: formatRunID(partKey, true /* isPart */), Area: head.Area, Job: head.Name, Cause: closed.Cause, Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
+			ID: formatRunID(partKey, true /* isPart */), Area: head.Area, Job: head.Name, Cause: closed.Cause,
+			Due: closed.Due, Started: timeOf(p.Started), Attempt: p.Attempt, Token: p.Token,
 			Worker: p.Worker, Shard: i, Shards: len(parts),
 		}
 		setResult(&partRun, &p.Result)
@@ -212,7 +222,9 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 			return err
 		}
 		if param := paramChangingDestination(spec, params); param != "" {
-			return errs.New(errs.Forbidden, "params.%s: changes the destination of the job's secrets; set the job with this value and its secrets, or run it with admin permission on secret/%s/*", param, head.Area).
+			return errs.New(errs.Forbidden,
+				"params.%s: changes the destination of the job's secrets; set the job with this value and its secrets, or run it with admin permission on secret/%s/*",
+				param, head.Area).
 				With(errs.Detail{Field: "params." + param})
 		}
 	}
@@ -240,7 +252,10 @@ func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run,
 	if err != nil {
 		return nil, err
 	}
-	return s.GetRun(ctx, &api.RunRequest{Run: formatRunID(table.RunKey{Job: started.Job, Run: started.First}, false /* isPart */), Stale: true})
+	return s.GetRun(ctx, &api.RunRequest{
+		Run:   formatRunID(table.RunKey{Job: started.Job, Run: started.First}, false /* isPart */),
+		Stale: true,
+	})
 }
 
 // startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
@@ -282,7 +297,8 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 		}
 		parsed := s.schedulesOf(v, job, head)(head.Version)
 		if parsed == nil || head.Rules.AfterEnd {
-			return errs.New(errs.FailedPrecond, "job: %s/%s has no schedule that can be backfilled", area, req.Job).With(errs.Detail{Field: "job", Value: req.Job})
+			return errs.New(errs.FailedPrecond, "job: %s/%s has no schedule that can be backfilled", area, req.Job).
+				With(errs.Detail{Field: "job", Value: req.Job})
 		}
 		var spec api.Schedule
 		if err := json.Unmarshal(head.Rules.Schedule, &spec); err != nil {
@@ -298,7 +314,9 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 		return nil, err
 	}
 	if len(resp.Times) > api.MaxBackfill {
-		return nil, errs.New(errs.TooLarge, "from, until: the period has more than %d scheduled times; backfill up to %s, then continue from there", api.MaxBackfill, resp.Times[api.MaxBackfill-1].At.Format(time.RFC3339)).
+		return nil, errs.New(errs.TooLarge,
+			"from, until: the period has more than %d scheduled times; backfill up to %s, then continue from there",
+			api.MaxBackfill, resp.Times[api.MaxBackfill-1].At.Format(time.RFC3339)).
 			With(errs.Detail{Field: "until", Limit: strconv.Itoa(api.MaxBackfill)})
 	}
 	if req.DryRun || len(resp.Times) == 0 {
@@ -348,7 +366,8 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 	if rejected := rejectionOf(req.Run, statuses[0]); rejected != nil {
-		return nil, errs.New(errs.Code(rejected.Code), "run %s: %s", req.Run, rejected.Message).With(errs.Detail{Field: "token", Value: strconv.FormatUint(req.Token, 10)})
+		return nil, errs.New(errs.Code(rejected.Code), "run %s: %s", req.Run, rejected.Message).
+			With(errs.Detail{Field: "token", Value: strconv.FormatUint(req.Token, 10)})
 	}
 	s.appendLog(end.Key, 0, req.Output)
 	return s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
@@ -489,7 +508,8 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
-		if err != nil || !ok || !matches(head) || req.Area != "" && head.Area != req.Area || !strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
+		if err != nil || !ok || !matches(head) || req.Area != "" && head.Area != req.Area ||
+			!strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
 			return true
 		}
 		out := openRunToAPI(head, k, run, run.Shards > 0)

@@ -391,7 +391,11 @@ func (sc *scheduler) enforceTimeouts(ctx context.Context) {
 				if nodeGrace(run.Holder) > 0 { // the target of an aborted request may still be working
 					outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)
 				}
-				payload.Items = append(payload.Items, table.CancelItem{Key: k, Outcome: outcome, Reason: "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()})
+				payload.Items = append(payload.Items, table.CancelItem{
+					Key:     k,
+					Outcome: outcome,
+					Reason:  "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String(),
+				})
 			}
 			return len(payload.Items) < table.MaxGive
 		})

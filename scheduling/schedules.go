@@ -132,7 +132,8 @@ func readSchedule(r state.Reader, stored []byte, area, job string, created time.
 // parseSchedule compiles a schedule from its API form, with its calendars read from the state.
 func parseSchedule(r state.Reader, input *api.Schedule, area, job string, created time.Time) (*schedule.Schedule, error) {
 	spec := schedule.Spec{
-		Cron: input.Cron, Every: time.Duration(input.Every), Anchor: created, At: input.At, AfterEnd: time.Duration(input.AfterEnd), Zone: input.Zone,
+		Cron: input.Cron, Every: time.Duration(input.Every), Anchor: created,
+		At: input.At, AfterEnd: time.Duration(input.AfterEnd), Zone: input.Zone,
 		Start: input.Start, End: input.End, Jitter: time.Duration(input.Jitter), Seed: area + "/" + job,
 	}
 	if !input.Start.IsZero() {

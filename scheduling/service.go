@@ -164,7 +164,13 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	var err error
-	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{MaxBytes: cfg.LogBytes, MaxAge: cfg.LogAge, Disk: d.Disk, Clock: s.clock, Logger: s.log})
+	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{
+		MaxBytes: cfg.LogBytes,
+		MaxAge:   cfg.LogAge,
+		Disk:     d.Disk,
+		Clock:    s.clock,
+		Logger:   s.log,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -205,13 +211,15 @@ const drainTimeout = 5 * time.Second
 // Operations returns the operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
-		api.SetJob.Do(s.SetJob), api.GetJob.Do(s.GetJob), api.ListJobs.Do(s.ListJobs), api.DeleteJob.Do(s.DeleteJob), api.Apply.Do(s.Apply).BodyUpTo(16 << 20),
+		api.SetJob.Do(s.SetJob), api.GetJob.Do(s.GetJob), api.ListJobs.Do(s.ListJobs),
+		api.DeleteJob.Do(s.DeleteJob), api.Apply.Do(s.Apply).BodyUpTo(16 << 20),
 		api.ListVersions.Do(s.ListVersions), api.Rollback.Do(s.Rollback), api.GetPreview.Do(s.Preview),
 		api.Pause.Do(s.Pause), api.GetGraph.Do(s.Graph), api.GetOverview.Do(s.Overview),
 		api.RunJob.Do(s.RunJob), api.BackfillJob.Do(s.Backfill), api.ListRuns.Do(s.ListRuns), api.GetTimeline.Do(s.Timeline),
 		api.GetRun.Do(s.GetRun), api.KillRun.Do(s.KillRun), api.CompleteRun.Do(s.CompleteRun),
 		api.GetLog.Do(s.GetLog), api.FollowLog.Open(s.FollowLog), api.GetNodeLog.Do(s.GetNodeLog),
-		api.Register.Do(s.RegisterWorker), api.Poll.Do(s.Poll), api.Follow.Open(s.Follow), api.Leave.Do(s.Leave), api.ListWorkers.Do(s.ListWorkers),
+		api.Register.Do(s.RegisterWorker), api.Poll.Do(s.Poll), api.Follow.Open(s.Follow),
+		api.Leave.Do(s.Leave), api.ListWorkers.Do(s.ListWorkers),
 		api.SetCalendar.Do(s.SetCalendar), api.ListCalendars.Do(s.ListCalendars), api.DeleteCalendar.Do(s.DeleteCalendar),
 		api.SetLimit.Do(s.SetLimit), api.ListLimits.Do(s.ListLimits), api.DeleteLimit.Do(s.DeleteLimit),
 		api.SetAlarm.Do(s.SetAlarm), api.ListAlarms.Do(s.ListAlarms), api.DeleteAlarm.Do(s.DeleteAlarm),

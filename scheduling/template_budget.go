@@ -62,7 +62,8 @@ func (b *budget) addOutput(n int) error {
 
 func (b *budget) addWork(n int) error {
 	if b.work += n; b.work > b.maxWork {
-		return b.exceed("the templates of a run exceed the limit of %d computed bytes or %d steps in total; use fewer or simpler ones", b.maxWork, b.maxWork/itemCost)
+		return b.exceed("the templates of a run exceed the limit of %d computed bytes or %d steps in total; use fewer or simpler ones",
+			b.maxWork, b.maxWork/itemCost)
 	}
 
 	// Limit the time as well, because comparisons can be slow without having a large result.

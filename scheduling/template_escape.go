@@ -83,7 +83,12 @@ func (r *rendering) InsertTime(value string) (string, error) { return "", r.inse
 
 func (r *rendering) insert(value string, kind escape.Kind) error {
 	from := r.out.text.Len()
-	r.out.values = append(r.out.values, escape.Value{From: from, To: from + len(value), Kind: kind, FromDefinition: r.run.legacy && r.run.isStored(value)})
+	r.out.values = append(r.out.values, escape.Value{
+		From:           from,
+		To:             from + len(value),
+		Kind:           kind,
+		FromDefinition: r.run.legacy && r.run.isStored(value),
+	})
 	_, err := r.out.Write([]byte(value))
 	return err
 }

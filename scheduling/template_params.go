@@ -200,7 +200,12 @@ func (g *lookupGuard) rewriteOperand(node parse.Node, optional, dotIsRun bool) p
 
 	g.lookups++
 	pos := node.Position()
-	need := pipeNode(pos, methodNode(pos, "Need"), boolNode(pos, optional), from, &parse.StringNode{NodeType: parse.NodeString, Pos: pos, Quoted: `"` + name + `"`, Text: name})
+	need := pipeNode(pos, methodNode(pos, "Need"), boolNode(pos, optional), from, &parse.StringNode{
+		NodeType: parse.NodeString,
+		Pos:      pos,
+		Quoted:   `"` + name + `"`,
+		Text:     name,
+	})
 	return pipeNode(pos, parse.NewIdentifier("and").SetPos(pos), need, node)
 }
 
@@ -230,7 +235,8 @@ func (d *definition) checkParamNames(params map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		if !slices.Contains(names, name) {
 			list := cmp.Or(strings.Join(names[:min(len(names), 64)], ", "), "none")
-			return errs.New(errs.InvalidArgument, "params.%s: the job has no such parameter (it has: %s); correct the name, or add it to the job's params", name, list).
+			return errs.New(errs.InvalidArgument,
+				"params.%s: the job has no such parameter (it has: %s); correct the name, or add it to the job's params", name, list).
 				With(errs.Detail{Field: "params." + name, Value: name, Limit: list})
 		}
 	}

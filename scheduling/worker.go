@@ -46,11 +46,16 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	}
 
 	lease := s.cfg.Load().WorkerLease
-	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica, table.KindJoin, &table.Join{Holder: h, TTL: uint64(lease.Milliseconds())})
+	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,
+		table.KindJoin, &table.Join{Holder: h, TTL: uint64(lease.Milliseconds())})
 	if err != nil {
 		return nil, err
 	}
-	return &api.Registered{Worker: api.FormatWorker(joined.Holder, area), Lease: operation.Duration(lease), TraceContext: s.storesTraces(ctx)}, nil
+	return &api.Registered{
+		Worker:       api.FormatWorker(joined.Holder, area),
+		Lease:        operation.Duration(lease),
+		TraceContext: s.storesTraces(ctx),
+	}, nil
 }
 
 // findWorker resolves a worker ID to its holder ID, the key of its registration in table.Holders. The area
@@ -78,7 +83,8 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 }
 
 func errUnknownWorker(id string) error {
-	return errs.New(errs.LeaseNotFound, "worker: %s is unknown or its lease expired, and its runs are reassigned; register again", id).With(errs.Detail{Field: "worker", Value: id})
+	return errs.New(errs.LeaseNotFound, "worker: %s is unknown or its lease expired, and its runs are reassigned; register again", id).
+		With(errs.Detail{Field: "worker", Value: id})
 }
 
 // Leave deregisters a worker by revoking its lease.
@@ -165,7 +171,9 @@ func (s *Service) Poll(ctx context.Context, req *api.PollRequest) (*api.Polled, 
 }
 
 // awaitRuns adds the worker's new and cancelled runs to resp, and waits up to req.Wait for the first.
-func (s *Service) awaitRuns(ctx context.Context, id uint64, req *api.PollRequest, updates *watch.Follower, resp *api.Polled) (*api.Polled, error) {
+func (s *Service) awaitRuns(
+	ctx context.Context, id uint64, req *api.PollRequest, updates *watch.Follower, resp *api.Polled,
+) (*api.Polled, error) {
 	running := map[string]uint64{}
 	for _, run := range req.Running {
 		running[run.Run] = run.Token
@@ -354,7 +362,14 @@ func (s *Service) Follow(ctx context.Context, req *api.WorkerRequest) (operation
 	if err != nil {
 		return nil, err
 	}
-	return &workerStream{traced: req.TraceContext, s: s, id: id, workerID: req.Worker, updates: watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1024), resync: true}, nil
+	return &workerStream{
+		traced:   req.TraceContext,
+		s:        s,
+		id:       id,
+		workerID: req.Worker,
+		updates:  watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1024),
+		resync:   true,
+	}, nil
 }
 
 // workerStream is the source that Follow returns. At the start, and after missed events, it sends all
@@ -454,7 +469,8 @@ func (s *Service) ListWorkers(ctx context.Context, req *api.ListWorkersRequest) 
 	last := uint64(0)
 	table.EachHolder(view, after, func(id uint64, h *table.Holder) bool {
 		out := api.Worker{
-			ID: api.FormatWorker(id, h.Area), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots), Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),
+			ID: api.FormatWorker(id, h.Area), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots),
+			Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),
 		}
 		serves := req.Queue == ""
 		for _, lane := range h.Lanes {

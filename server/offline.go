@@ -61,7 +61,9 @@ func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writ
 }
 
 // RestoreBackup restores a backup into an empty data directory. log and report are as for VerifyBackup.
-func RestoreBackup(ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64)) (*api.Restored, error) {
+func RestoreBackup(
+	ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64),
+) (*api.Restored, error) {
 	return backupFiles(log, report).Restore(ctx, in, dataDir)
 }
 

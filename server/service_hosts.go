@@ -60,7 +60,8 @@ func startHosts(_ context.Context, n *node) (running, error) {
 	operations := append(s.Operations(), api.GetEndpoints.Do(resolver.Get))
 	return running{
 		instance: s, operations: append(operations, link.Operations()...), forms: rest.Forms(), drain: s.Drain,
-		searchFinders: s.Finders(), attentionRules: s.Rules(), alertConditions: s.Conditions(), watchSubjects: s.Subjects(), reseal: resealBoth(s.Reseal, link.Reseal),
+		searchFinders: s.Finders(), attentionRules: s.Rules(), alertConditions: s.Conditions(),
+		watchSubjects: s.Subjects(), reseal: resealBoth(s.Reseal, link.Reseal),
 	}, nil
 }
 

@@ -38,7 +38,8 @@ func (w systemWiring) start(context.Context) error {
 	w.system = system.New(system.Deps{
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
 		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
-		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
+		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules,
+		Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
 	})
 	w.system.Start()
 

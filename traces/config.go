@@ -37,7 +37,8 @@ func (c Config) Validate() []error {
 	bad.Number("max_records_per_second", c.MaxRecordsPerSecond, 1, 100_000_000, "records")
 	bad.Number("max_concurrent_requests", c.MaxConcurrent, 1, 1024, "requests")
 	_, port, err := net.SplitHostPort(c.GRPCListen)
-	bad.Want(c.GRPCListen == "" || err == nil && port != "", "grpc_listen", c.GRPCListen, "host:port, such as 127.0.0.1:4317, or empty to disable the listener")
+	bad.Want(c.GRPCListen == "" || err == nil && port != "", "grpc_listen", c.GRPCListen,
+		"host:port, such as 127.0.0.1:4317, or empty to disable the listener")
 
 	if _, err := c.forwardURL(); err != nil {
 		bad = append(bad, err)
@@ -56,7 +57,8 @@ func (c Config) forwardURL() (*url.URL, error) {
 		return nil, nil
 	}
 	if strings.ContainsAny(c.ForwardEndpoint, "@?#") {
-		return nil, errs.Invalid("forward_endpoint", "(hidden)", "a URL without credentials, query or fragment; put credentials into forward_headers")
+		return nil, errs.Invalid("forward_endpoint", "(hidden)",
+			"a URL without credentials, query or fragment; put credentials into forward_headers")
 	}
 
 	u, err := url.Parse(c.ForwardEndpoint)

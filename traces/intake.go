@@ -69,7 +69,10 @@ func (s *Service) Export(ctx context.Context, r *api.ExportRequest) (*api.Export
 
 	filter := &otlp.Filter{Service: r.Service, Host: s.deps.HostName(auth.FromContext(ctx)), Allow: func(string) error { return nil }}
 	return s.receive(ctx, "", filter, func() ([]otlp.Request, error) {
-		return []otlp.Request{{Signal: otlp.Logs, Format: otlp.Protobuf, Body: r.Logs}, {Signal: otlp.Traces, Format: otlp.Protobuf, Body: r.Traces}}, nil
+		return []otlp.Request{
+			{Signal: otlp.Logs, Format: otlp.Protobuf, Body: r.Logs},
+			{Signal: otlp.Traces, Format: otlp.Protobuf, Body: r.Traces},
+		}, nil
 	})
 }
 
@@ -93,7 +96,9 @@ func (s *Service) authorizer(ctx context.Context) func(service string) error {
 	}
 }
 
-func (s *Service) receive(ctx context.Context, via string, filter *otlp.Filter, read func() ([]otlp.Request, error)) (_ *api.Exported, err error) {
+func (s *Service) receive(
+	ctx context.Context, via string, filter *otlp.Filter, read func() ([]otlp.Request, error),
+) (_ *api.Exported, err error) {
 	defer func() { _ = s.counters.rejectedRequest(err) }()
 
 	if via, err = s.nextVia(via); err != nil {
@@ -139,7 +144,8 @@ func (s *Service) nextVia(via string) (string, error) {
 
 	hops := strings.SplitN(via, ",", maxHops+1)
 	if len(hops) > maxHops || slices.Contains(hops, s.origin()) {
-		return "", errs.New(errs.Conflict, "the request has been forwarded in a loop, or more than %d times; correct traces.forward_endpoint", maxHops)
+		return "", errs.New(errs.Conflict,
+			"the request has been forwarded in a loop, or more than %d times; correct traces.forward_endpoint", maxHops)
 	}
 	return via + "," + s.origin(), nil
 }

@@ -72,19 +72,21 @@ func (m *counters) rejectedRequest(err error) error {
 // Rules returns what needs attention about this node's intake.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
-		s.rule("telemetry_rejected", "Spans or logs are being rejected: ", "Lower the sampling rates, or raise the limit", func() (time.Time, string) {
-			if o := s.counters.lastOverload.Load(); o != nil {
-				return o.time, o.reason
-			}
-			return time.Time{}, ""
-		}),
-		s.rule("telemetry_not_forwarded", "Forwarding of spans and logs is failing: ", "Check traces.forward_endpoint and traces.forward_headers", func() (time.Time, string) {
-			if s.forwarder == nil {
+		s.rule("telemetry_rejected", "Spans or logs are being rejected: ",
+			"Lower the sampling rates, or raise the limit", func() (time.Time, string) {
+				if o := s.counters.lastOverload.Load(); o != nil {
+					return o.time, o.reason
+				}
 				return time.Time{}, ""
-			}
-			f := s.forwarder.LastFailure()
-			return f.Time, f.Reason
-		}),
+			}),
+		s.rule("telemetry_not_forwarded", "Forwarding of spans and logs is failing: ",
+			"Check traces.forward_endpoint and traces.forward_headers", func() (time.Time, string) {
+				if s.forwarder == nil {
+					return time.Time{}, ""
+				}
+				f := s.forwarder.LastFailure()
+				return f.Time, f.Reason
+			}),
 	}
 }
 

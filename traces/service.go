@@ -94,11 +94,22 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 	dir := filepath.Join(d.DataDir, "traces")
 
 	// Metrics may take a quarter of the budget. The store gets what they do not use.
-	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{MaxBytes: cfg.MaxDiskBytes / 4, Disk: d.Disk, Clock: d.Clock, Logger: d.Logger})
+	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{
+		MaxBytes: cfg.MaxDiskBytes / 4,
+		Disk:     d.Disk,
+		Clock:    d.Clock,
+		Logger:   d.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}
-	s.store, err = store.Open(filepath.Join(dir, "store"), store.Config{MaxBytes: cfg.MaxDiskBytes, Reserved: s.stats.Bytes, Disk: d.Disk, Clock: d.Clock, Logger: d.Logger})
+	s.store, err = store.Open(filepath.Join(dir, "store"), store.Config{
+		MaxBytes: cfg.MaxDiskBytes,
+		Reserved: s.stats.Bytes,
+		Disk:     d.Disk,
+		Clock:    d.Clock,
+		Logger:   d.Logger,
+	})
 	if err != nil {
 		return nil, errors.Join(err, s.stats.Close())
 	}

@@ -48,7 +48,8 @@ func (t *throttle) checkRate() error {
 		return nil
 	}
 
-	return errs.New(errs.TooManyRequests, "this node is receiving more spans and log records than traces.max_records_per_second = %.0f; retry in 1 s, or lower the sampling rate", t.rate).
+	return errs.New(errs.TooManyRequests,
+		"this node is receiving more spans and log records than traces.max_records_per_second = %.0f; retry in 1 s, or lower the sampling rate", t.rate).
 		With(errs.Detail{Field: errs.RetryAfterField, Value: "1"})
 }
 
@@ -67,7 +68,8 @@ func (t *throttle) enter(ctx context.Context) error {
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	case <-timeout.C():
-		return errs.New(errs.TooManyRequests, "this node is busy with traces.max_concurrent_requests = %d other OTLP requests; retry shortly", cap(t.slots))
+		return errs.New(errs.TooManyRequests,
+			"this node is busy with traces.max_concurrent_requests = %d other OTLP requests; retry shortly", cap(t.slots))
 	}
 
 	// Those that went first may have used up the rate.

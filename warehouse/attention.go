@@ -47,7 +47,8 @@ func (s *Service) quotaNotices(ctx context.Context) (notices []console.Notice) {
 		}
 
 		n := console.Notice{
-			Code: "quota_nearly_used", Severity: console.Warn, Subject: "keys with prefix " + q.Prefix, Text: "The quota is nearly exhausted: " + usage,
+			Code: "quota_nearly_used", Severity: console.Warn,
+			Subject: "keys with prefix " + q.Prefix, Text: "The quota is nearly exhausted: " + usage,
 			Remedy: "Delete unused keys, or raise the quota (nekoq kv quota set)", Link: "/portal/keys?show=quotas",
 		}
 		if q.Prefix == "" {

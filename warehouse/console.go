@@ -118,7 +118,9 @@ func (s *Service) Finders() []console.Finder {
 }
 
 // findKeys reports to q the keys in span that match accepts.
-func (s *Service) findKeys(ctx context.Context, q *console.Query, span api.Span, match func(q *console.Query, key []byte, rec *table.Record) (console.Rank, string)) error {
+func (s *Service) findKeys(
+	ctx context.Context, q *console.Query, span api.Span, match func(q *console.Query, key []byte, rec *table.Record) (console.Rank, string),
+) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
@@ -133,7 +135,8 @@ func (s *Service) findKeys(ctx context.Context, q *console.Query, span api.Span,
 		}
 		if rank, snippet := match(q, key, rec); rank != console.None {
 			q.Found(console.Found{
-				Name: string(key), Snippet: snippet, Rank: rank, Link: console.Link("keys", string(key)), Needs: []auth.Demand{api.OnKey(auth.Read, key)},
+				Name: string(key), Snippet: snippet, Rank: rank,
+				Link: console.Link("keys", string(key)), Needs: []auth.Demand{api.OnKey(auth.Read, key)},
 			})
 		}
 		return true

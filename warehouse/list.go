@@ -106,7 +106,13 @@ func (v *view) leaseDetail(id uint64) (d api.LeaseDetail, err error) {
 	if err != nil {
 		return d, err
 	}
-	d.Lease = api.Lease{ID: id, TTL: operation.Duration(info.TTL), Remaining: operation.Duration(info.Remaining), Token: info.Revision, Revision: v.meta.Revision}
+	d.Lease = api.Lease{
+		ID:        id,
+		TTL:       operation.Duration(info.TTL),
+		Remaining: operation.Duration(info.Remaining),
+		Token:     info.Revision,
+		Revision:  v.meta.Revision,
+	}
 
 	locks, elections := table.ClaimsPrefix(api.TokenLock), table.ClaimsPrefix(api.TokenElection)
 	leasetable.Keys(v.View, id, func(owner leasetable.Owner, key []byte) bool {

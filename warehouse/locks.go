@@ -331,7 +331,8 @@ func (s *Service) Release(ctx context.Context, req *api.ReleaseRequest) (api.Hea
 	}
 
 	if !res.Succeeded {
-		e := errs.New(errs.NotLeader, "%q is not claimed by lease %d", req.Name, req.Lease).With(errs.Detail{Field: "lease", Value: strconv.FormatUint(req.Lease, 10)})
+		e := errs.New(errs.NotLeader, "%q is not claimed by lease %d", req.Name, req.Lease).
+			With(errs.Detail{Field: "lease", Value: strconv.FormatUint(req.Lease, 10)})
 		if req.Token != 0 {
 			e = errs.New(errs.NotLeader, "%q is not claimed by lease %d with token %d", req.Name, req.Lease, req.Token).
 				With(errs.Detail{Field: "token", Value: strconv.FormatUint(req.Token, 10)})

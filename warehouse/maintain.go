@@ -183,7 +183,11 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 	if err != nil {
 		return api.Rollback{}, err
 	}
-	return api.Rollback{Header: api.Header{Revision: result.Revision, StoreRevision: res.Revision}, Put: result.Put, Deleted: result.Deleted}, nil
+	return api.Rollback{
+		Header:  api.Header{Revision: result.Revision, StoreRevision: res.Revision},
+		Put:     result.Put,
+		Deleted: result.Deleted,
+	}, nil
 }
 
 // Diff returns the keys of a span that differ between two revisions.
@@ -219,7 +223,11 @@ func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Diffe
 			out.More = true
 			return false
 		}
-		out.Differences = append(out.Differences, api.Difference{Key: d.Key, From: cloneKV(d.Key, d.Then, &bytesLeft), To: cloneKV(d.Key, d.Now, &bytesLeft)})
+		out.Differences = append(out.Differences, api.Difference{
+			Key:  d.Key,
+			From: cloneKV(d.Key, d.Then, &bytesLeft),
+			To:   cloneKV(d.Key, d.Now, &bytesLeft),
+		})
 		return true
 	})
 	if err := v.scanErr(err); err != nil {

@@ -50,7 +50,11 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 		{"compact_revision", "Revision up to which the history is compacted.", func(m table.Meta) uint64 { return m.Compact }},
 		{"keys", "Number of keys in the store.", func(m table.Meta) uint64 { return m.Keys }},
 		{"bytes", "Size of the keys and their current values, in bytes.", func(m table.Meta) uint64 { return m.Bytes }},
-		{"used_bytes", "Size of keys, values and history, in bytes. It counts towards the store's size limit.", func(m table.Meta) uint64 { return m.Used() }},
+		{
+			"used_bytes",
+			"Size of keys, values and history, in bytes. It counts towards the store's size limit.",
+			func(m table.Meta) uint64 { return m.Used() },
+		},
 		{"limit_bytes", "Size limit of the key-value store, in bytes.", func(m table.Meta) uint64 { return m.StoreLimit() }},
 	} {
 		reg.MustRegister(prometheus.NewGaugeFunc(

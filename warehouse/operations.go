@@ -32,7 +32,8 @@ func (s *Service) keyOperations() []*operation.Operation {
 
 	return []*operation.Operation{
 		put, get, api.Delete.Do(pointerHandler(s.Delete)), api.DeleteRange.Do(pointerHandler(s.Delete)),
-		api.Range.Do(pointerHandler(s.Range)), api.Tree.Do(pointerHandler(s.Tree)), api.Copy.Do(pointerHandler(s.Copy)), api.GetHistory.Do(pointerHandler(s.History)), api.Transact.Do(pointerHandler(s.Txn)),
+		api.Range.Do(pointerHandler(s.Range)), api.Tree.Do(pointerHandler(s.Tree)), api.Copy.Do(pointerHandler(s.Copy)),
+		api.GetHistory.Do(pointerHandler(s.History)), api.Transact.Do(pointerHandler(s.Txn)),
 		api.WatchKey.Open(func(ctx context.Context, req *api.WatchKeyRequest) (operation.Source[api.GetResult], error) {
 			return asSource[api.GetResult](s.WatchKey(ctx, req))
 		}),
@@ -114,7 +115,13 @@ func leaseResponse(l Leased, err error) (*api.Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &api.Lease{ID: l.ID, TTL: operation.Duration(l.TTL), Remaining: operation.Duration(l.Remaining), Token: l.Token, Revision: l.Revision}
+	out := &api.Lease{
+		ID:        l.ID,
+		TTL:       operation.Duration(l.TTL),
+		Remaining: operation.Duration(l.Remaining),
+		Token:     l.Token,
+		Revision:  l.Revision,
+	}
 	for _, k := range l.Keys {
 		out.Keys = append(out.Keys, string(k))
 	}

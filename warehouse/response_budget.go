@@ -34,7 +34,8 @@ func (b *responseBudget) reserve(n int64) error {
 	limit := b.s.cfg.Load().MaxAnswerBytes
 	if b.used > limit {
 		b.used -= n
-		return errs.New(errs.TooLarge, "response exceeds the limit of %d bytes (warehouse.max_answer_bytes); request fewer keys, set a limit, or request keys only", limit).
+		return errs.New(errs.TooLarge,
+			"response exceeds the limit of %d bytes (warehouse.max_answer_bytes); request fewer keys, set a limit, or request keys only", limit).
 			With(errs.Detail{Field: errs.ResponseField, Limit: itoa(limit) + " bytes"})
 	}
 
@@ -50,7 +51,8 @@ func (b *responseBudget) reserve(n int64) error {
 	if b.s.responseBytes.Add(more) > 2*limit {
 		b.s.responseBytes.Add(-more)
 		b.used -= n
-		return errs.New(errs.TooManyRequests, "other large responses in progress use up the limit of %d bytes (twice warehouse.max_answer_bytes); try again, or request fewer keys", 2*limit)
+		return errs.New(errs.TooManyRequests,
+			"other large responses in progress use up the limit of %d bytes (twice warehouse.max_answer_bytes); try again, or request fewer keys", 2*limit)
 	}
 	b.shared += more
 	return nil

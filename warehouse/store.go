@@ -109,7 +109,8 @@ func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 	}
 	if replica.IsStep(ctx) {
 		if len(t.Else) > 0 {
-			return api.TxnResult{}, errs.New(errs.InvalidArgument, "else: not allowed in a cross-service transaction, which is rejected as a whole if the conditions are not met").
+			return api.TxnResult{}, errs.New(errs.InvalidArgument,
+				"else: not allowed in a cross-service transaction, which is rejected as a whole if the conditions are not met").
 				With(errs.Detail{Field: "else"})
 		}
 		return s.runTxn(ctx, t)
@@ -192,7 +193,8 @@ func (c *txnChecker) checkOp(o *api.Op) error {
 	return errs.Invalid("operation", "", "one of range, put, delete and txn")
 }
 
-var errOpPreconditions = errs.New(errs.InvalidArgument, "an operation in a transaction cannot have its own conditions or tokens; set them on the transaction")
+var errOpPreconditions = errs.New(errs.InvalidArgument,
+	"an operation in a transaction cannot have its own conditions or tokens; set them on the transaction")
 
 // runTxn proposes a transaction without validating it.
 func (s *Service) runTxn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {

@@ -82,7 +82,11 @@ func (s *Service) Copy(ctx context.Context, req *api.CopyRequest) (out api.Copie
 		return out, err
 	}
 	result, err := record.Decode[table.Copied](res.Data)
-	return api.Copied{Header: api.Header{Revision: result.Revision, StoreRevision: res.Revision}, Copied: result.Keys, Existing: result.Existing}, err
+	return api.Copied{
+		Header:   api.Header{Revision: result.Revision, StoreRevision: res.Revision},
+		Copied:   result.Keys,
+		Existing: result.Existing,
+	}, err
 }
 
 func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) {
@@ -99,7 +103,13 @@ func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) 
 		return nil, errs.Invalid("to", string(req.To), "a name that neither contains from nor is inside it")
 	}
 
-	c := &table.CopyCommand{From: req.From, To: req.To, Move: req.Move, UnchangedSince: req.IfUnchangedSince, MaxKey: uint64(s.cfg.Load().MaxKeyBytes)}
+	c := &table.CopyCommand{
+		From:           req.From,
+		To:             req.To,
+		Move:           req.Move,
+		UnchangedSince: req.IfUnchangedSince,
+		MaxKey:         uint64(s.cfg.Load().MaxKeyBytes),
+	}
 	switch req.IfExists {
 	case "", api.RefuseExisting:
 	case api.SkipExisting:

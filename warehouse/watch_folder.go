@@ -82,7 +82,8 @@ func (f *Folder) listAndWatch(ctx context.Context) (*api.FolderStep, error) {
 		return nil, err
 	}
 	if res.More {
-		return nil, errs.New(errs.TooLarge, "path: folder %q has %d keys; the maximum for a watched folder is %d", f.path, res.Count, maxFolderKeys).
+		return nil, errs.New(errs.TooLarge, "path: folder %q has %d keys; the maximum for a watched folder is %d",
+			f.path, res.Count, maxFolderKeys).
 			With(errs.Detail{Field: "path", Value: strconv.FormatUint(res.Count, 10) + " keys", Limit: strconv.Itoa(maxFolderKeys) + " keys"})
 	}
 	if err := f.watch(ctx, res.Revision); err != nil {

@@ -51,7 +51,12 @@ type member struct {
 
 // NewWatches returns an empty set of watches.
 func (s *Service) NewWatches() *Watches {
-	return &Watches{s: s, byID: make(map[int64]*member), wake: make(chan struct{}, 1), nextRefresh: s.clock.Now().Add(s.cfg.Load().WatchProgress)}
+	return &Watches{
+		s:           s,
+		byID:        make(map[int64]*member),
+		wake:        make(chan struct{}, 1),
+		nextRefresh: s.clock.Now().Add(s.cfg.Load().WatchProgress),
+	}
 }
 
 // Add starts a watch with an ID that is not in use, and returns the revision after which it delivers

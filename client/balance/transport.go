@@ -72,7 +72,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 func (t *Transport) send(req *http.Request) (resp *http.Response, sent bool, err error) {
 	service := req.URL.Hostname()
 	if req.URL.Port() != "" {
-		return nil, false, errs.New(errs.InvalidArgument, "%s includes a port; use only the service name, because the port comes from its instances", req.URL.Host)
+		return nil, false, errs.New(errs.InvalidArgument,
+			"%s includes a port; use only the service name, because the port comes from its instances", req.URL.Host)
 	}
 	g, err := t.group(req.Context(), service)
 	if err != nil {

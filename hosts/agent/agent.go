@@ -98,7 +98,8 @@ func Run(ctx context.Context, o Options) (err error) {
 	cfg.Naming.CacheDir, cfg.Naming.KeepOnClose = filepath.Join(a.Dir, discoveryDir), true
 	a.link = link.Take(&cfg, func(node string, err error) {
 		a.Logger.Error("cannot verify the TLS certificate of the cluster. If it has a new CA, as after a restore from a backup, "+
-			"copy its ca.pem to this host, set ca_file in the settings file and restart the agent", "node", node, "file", a.configPath(), "reason", err)
+			"copy its ca.pem to this host, set ca_file in the settings file and restart the agent",
+			"node", node, "file", a.configPath(), "reason", err)
 	})
 	if a.client, err = client.New(cfg); err != nil {
 		return err
@@ -118,7 +119,13 @@ func (a *agent) run(ctx context.Context) (err error) {
 	defer a.apps.Close()
 
 	journal := filepath.Join(a.Dir, journalDir)
-	a.tasks, err = tasks.Open(tasks.Options{Dir: journal, Policy: a.rules, Processor: a.apps.Processor, Report: a.reportResult, Logger: a.Logger})
+	a.tasks, err = tasks.Open(tasks.Options{
+		Dir:       journal,
+		Policy:    a.rules,
+		Processor: a.apps.Processor,
+		Report:    a.reportResult,
+		Logger:    a.Logger,
+	})
 	if err != nil {
 		return errs.File(journal, err, "make the directory accessible to the agent's user")
 	}

@@ -58,7 +58,8 @@ func Join(ctx context.Context, o JoinOptions) (name string, err error) {
 	}
 	defer lock.Close()
 	if old, err := loadIdentity(o.Dir); err == nil && !o.Force {
-		return "", errs.New(errs.AlreadyExists, "%s belongs to the enrolled host %q; start it with `nekoq agent`, or replace its key with --force", o.Dir, old.Host)
+		return "", errs.New(errs.AlreadyExists,
+			"%s belongs to the enrolled host %q; start it with `nekoq agent`, or replace its key with --force", o.Dir, old.Host)
 	}
 
 	if err := o.writeInitialPolicy(); err != nil {
@@ -78,7 +79,11 @@ func Join(ctx context.Context, o JoinOptions) (name string, err error) {
 	}
 
 	id := identity{Address: machine.LocalAddress(ctx, token.Addresses)}
-	request := api.EnrolRequest{HostRequest: api.HostRequest{Host: name}, Hardware: hardware, Facts: machine.Facts(cmp.Or(rules.Address, id.Address), o.Version)}
+	request := api.EnrolRequest{
+		HostRequest: api.HostRequest{Host: name},
+		Hardware:    hardware,
+		Facts:       machine.Facts(cmp.Or(rules.Address, id.Address), o.Version),
+	}
 	if id.Credentials, err = enrol.JoinWithSecret(ctx, o.Token, secret, request); err != nil {
 		return "", err
 	}

@@ -36,7 +36,8 @@ func loadIdentity(dir string) (id identity, err error) {
 	path := filepath.Join(dir, identityFile)
 	switch err := datafile.LoadJSON(path, &id); {
 	case errors.Is(err, fs.ErrNotExist):
-		return id, errs.New(errs.FailedPrecond, "this host is not enrolled (%s has no key); run `nekoq agent join TOKEN` with a token from `nekoq host invite`", dir)
+		return id, errs.New(errs.FailedPrecond,
+			"this host is not enrolled (%s has no key); run `nekoq agent join TOKEN` with a token from `nekoq host invite`", dir)
 	case err != nil:
 		return id, errs.File(path, err, "enrol the host again with `nekoq agent join --force`")
 	}

@@ -49,7 +49,8 @@ func (a *agent) stayConnected(ctx context.Context) {
 		case code == logged && !s.opened:
 		case rejected:
 			a.Logger.Error("the cluster rejects this host; its apps keep running, but it gets no commands or releases. "+
-				"If it was removed or cloned, stop the agent and run `nekoq agent join --force` with a new token", "host", a.identity.Host, "reason", err)
+				"If it was removed or cloned, stop the agent and run `nekoq agent join --force` with a new token",
+				"host", a.identity.Host, "reason", err)
 		default:
 			a.Logger.Warn("no connection to the cluster; apps keep running, and the agent keeps trying", "node", a.link.Node(), "reason", err)
 		}
@@ -87,7 +88,9 @@ func (a *agent) serve(ctx context.Context, s *stream) error {
 	}
 	defer assignments.Close()
 
-	silent := time.AfterFunc(firstMessageTimeout, func() { stop(errs.New(errs.Unavailable, "the node did not respond within %s", firstMessageTimeout)) })
+	silent := time.AfterFunc(firstMessageTimeout, func() {
+		stop(errs.New(errs.Unavailable, "the node did not respond within %s", firstMessageTimeout))
+	})
 	defer silent.Stop()
 	for {
 		assignment, err := assignments.Next(ctx)

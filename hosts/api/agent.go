@@ -14,7 +14,8 @@ var (
 		Text: "The enrolment token authorises it. The request is idempotent.", Needs: operation.Public[EnrolRequest],
 	}
 	WatchAssignments = operation.Stream[Hello, Assignment]{
-		Name: "hosts.agent_watch", Method: 0x0821, NativeOnly: forAgents, Summary: "Receive the commands and apps of a host", Needs: AsAgent[Hello],
+		Name: "hosts.agent_watch", Method: 0x0821, NativeOnly: forAgents,
+		Summary: "Receive the commands and apps of a host", Needs: AsAgent[Hello],
 	}
 	SendHeartbeat = operation.Call[Heartbeat, HeartbeatAck]{
 		Name: "hosts.agent_heartbeat", Method: 0x0822, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Send a heartbeat",

@@ -13,10 +13,12 @@ var (
 		Text: "Ignores a report whose sequence is not the highest so far, and apps that are not the host's.", Needs: AsAgent[InstanceReports],
 	}
 	ReportLog = operation.Call[LogReply, operation.Empty]{
-		Name: "apps.agent_log", Method: 0x0851, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Respond to a log query", Needs: AsAgent[LogReply],
+		Name: "apps.agent_log", Method: 0x0851, Effect: operation.Repeat,
+		NativeOnly: forAgents, Summary: "Respond to a log query", Needs: AsAgent[LogReply],
 	}
 	GetAppToken = operation.Call[AppTokenRequest, AppToken]{
-		Name: "apps.agent_token", Method: 0x0852, NativeOnly: forAgents, Summary: "Get the access token with which an app calls a service", Needs: AsAgent[AppTokenRequest],
+		Name: "apps.agent_token", Method: 0x0852, NativeOnly: forAgents,
+		Summary: "Get the access token with which an app calls a service", Needs: AsAgent[AppTokenRequest],
 	}
 )
 

@@ -29,23 +29,28 @@ var (
 		Text: "Sends the app at once, and again after each change.", Needs: readApp,
 	}
 	ListReleases = operation.Call[AppRef, ReleaseList]{
-		Name: "apps.releases", Method: 0x0844, Route: "GET " + appRoute + "/releases", Summary: "List the last 20 releases of an app", Needs: readApp,
+		Name: "apps.releases", Method: 0x0844, Route: "GET " + appRoute + "/releases",
+		Summary: "List the last 20 releases of an app", Needs: readApp,
 	}
 	PromoteApp = operation.Call[AppRef, App]{
-		Name: "apps.promote", Method: 0x0845, Effect: operation.Write, Route: "POST " + appRoute + "/promote", Summary: "Continue a rollout after its canary", Needs: writeApp,
+		Name: "apps.promote", Method: 0x0845, Effect: operation.Write, Route: "POST " + appRoute + "/promote",
+		Summary: "Continue a rollout after its canary", Needs: writeApp,
 	}
 	RollBackApp = operation.Call[RollbackRequest, App]{
 		Name: "apps.rollback", Method: 0x0846, Effect: operation.Write, Route: "POST " + appRoute + "/rollback", Summary: "Roll an app back",
 		Needs: func(r *RollbackRequest) []auth.Demand { return r.need(auth.Write) },
 	}
 	RestartApp = operation.Call[AppRef, App]{
-		Name: "apps.restart", Method: 0x0847, Effect: operation.Write, Route: "POST " + appRoute + "/restart", Summary: "Restart an app in batches, or start a stopped one", Needs: writeApp,
+		Name: "apps.restart", Method: 0x0847, Effect: operation.Write, Route: "POST " + appRoute + "/restart",
+		Summary: "Restart an app in batches, or start a stopped one", Needs: writeApp,
 	}
 	StopApp = operation.Call[AppRef, App]{
-		Name: "apps.stop", Method: 0x0848, Effect: operation.Write, Route: "POST " + appRoute + "/stop", Summary: "Stop an app on all hosts", Needs: writeApp,
+		Name: "apps.stop", Method: 0x0848, Effect: operation.Write,
+		Route: "POST " + appRoute + "/stop", Summary: "Stop an app on all hosts", Needs: writeApp,
 	}
 	DeleteApp = operation.Call[AppRef, operation.Empty]{
-		Name: "apps.delete", Method: 0x0849, Effect: operation.Write, Route: "DELETE " + appRoute, Summary: "Stop and delete an app and its history",
+		Name: "apps.delete", Method: 0x0849, Effect: operation.Write,
+		Route: "DELETE " + appRoute, Summary: "Stop and delete an app and its history",
 		Needs: func(r *AppRef) []auth.Demand { return r.need(auth.Delete) },
 	}
 	GetAppLogs = operation.Call[LogsRequest, Logs]{

@@ -10,17 +10,21 @@ import (
 // The operations on commands.
 var (
 	Dispatch = operation.Call[DispatchRequest, Command]{
-		Name: "hosts.dispatch", Method: 0x0810, Effect: operation.Write, Status: 201, Route: "POST " + route + "/commands", Summary: "Run a command or call a processor on hosts",
+		Name: "hosts.dispatch", Method: 0x0810, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/commands", Summary: "Run a command or call a processor on hosts",
 		Text:  "Also requires write host/AREA/HOST for every selected host, or nothing runs. Each host executes the command at most once and gets one outcome.",
 		Needs: func(r *DispatchRequest) []auth.Demand { return need(auth.Write, CommandResource(r.Name())) },
 	}
 	RetryCommand = operation.Call[CommandRequest, Command]{
-		Name: "hosts.command_retry", Method: 0x0811, Effect: operation.Write, Status: 201, Route: "POST " + route + "/commands/{command}/retry", Summary: "Repeat a finished command on the hosts where it did not succeed",
+		Name: "hosts.command_retry", Method: 0x0811, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/commands/{command}/retry", Summary: "Repeat a finished command on the hosts where it did not succeed",
 		Text: "Creates a new command, and requires the same permissions as dispatching it.", Needs: operation.LoggedIn[CommandRequest],
 	}
 	CancelCommand = operation.Call[CommandRequest, Command]{
-		Name: "hosts.command_cancel", Method: 0x0812, Effect: operation.Write, Route: "POST " + route + "/commands/{command}/cancel", Summary: "Skip the hosts that have not started a command",
-		Text: "Requires the same permissions as dispatching it. Hosts that have started run to the end.", Needs: operation.LoggedIn[CommandRequest],
+		Name: "hosts.command_cancel", Method: 0x0812, Effect: operation.Write,
+		Route: "POST " + route + "/commands/{command}/cancel", Summary: "Skip the hosts that have not started a command",
+		Text:  "Requires the same permissions as dispatching it. Hosts that have started run to the end.",
+		Needs: operation.LoggedIn[CommandRequest],
 	}
 	ListCommands = operation.Call[ListCommandsRequest, CommandList]{
 		Name: "hosts.command_list", Method: 0x0813, Route: "GET " + route + "/commands", Summary: "List commands, newest first", Partial: true,
@@ -31,16 +35,20 @@ var (
 		Text: toSeeCommand, Needs: operation.LoggedIn[CommandRequest],
 	}
 	ListResults = operation.Call[ListResultsRequest, ResultList]{
-		Name: "hosts.result_list", Method: 0x0815, Route: "GET " + route + "/commands/{command}/results", Summary: "List the results of a command by host",
-		Text: toSeeResults, Needs: operation.LoggedIn[ListResultsRequest],
+		Name: "hosts.result_list", Method: 0x0815, Route: "GET " + route + "/commands/{command}/results",
+		Summary: "List the results of a command by host",
+		Text:    toSeeResults, Needs: operation.LoggedIn[ListResultsRequest],
 	}
 	FollowCommand = operation.Stream[CommandRequest, Progress]{
-		Name: "hosts.command_follow", Method: 0x0816, Route: "GET " + route + "/commands/{command}/progress", Summary: "Follow the results of a command",
-		Text: "Sends each final result once, those that exist already first, and ends with the command. " + toSeeResults, Needs: operation.LoggedIn[CommandRequest],
+		Name: "hosts.command_follow", Method: 0x0816,
+		Route: "GET " + route + "/commands/{command}/progress", Summary: "Follow the results of a command",
+		Text:  "Sends each final result once, those that exist already first, and ends with the command. " + toSeeResults,
+		Needs: operation.LoggedIn[CommandRequest],
 	}
 	GetOutput = operation.Call[OutputRequest, Output]{
-		Name: "hosts.output", Method: 0x0817, Route: "GET " + route + "/commands/{command}/results/{host}/output", Summary: "Get the whole output of a command on one host",
-		Text: toSeeResults, Needs: operation.LoggedIn[OutputRequest],
+		Name: "hosts.output", Method: 0x0817, Route: "GET " + route + "/commands/{command}/results/{host}/output",
+		Summary: "Get the whole output of a command on one host",
+		Text:    toSeeResults, Needs: operation.LoggedIn[OutputRequest],
 	}
 )
 

@@ -50,7 +50,8 @@ func (m *Message) validate() error {
 	}
 
 	if len(m.Input) > 0 {
-		return errs.New(errs.InvalidArgument, "input: a command takes no input; set args, or the type of a processor").With(errs.Detail{Field: "input"})
+		return errs.New(errs.InvalidArgument, "input: a command takes no input; set args, or the type of a processor").
+			With(errs.Detail{Field: "input"})
 	}
 	if i := slices.IndexFunc(m.Args, func(arg string) bool { return strings.Contains(arg, "\x00") }); i >= 0 {
 		return errs.Invalid("args", m.Args[i], "text without NUL bytes")
@@ -67,7 +68,8 @@ func (p *Pacing) validate(minTimeout time.Duration) error {
 	case p.MaxFailed != nil && *p.MaxFailed < 0:
 		return errs.Invalid("max_failed", *p.MaxFailed, "0 or more")
 	case p.MaxFailed != nil && p.Batch == "":
-		return errs.New(errs.InvalidArgument, "max_failed works only together with batch: without batches all hosts start at once").With(errs.Detail{Field: "max_failed"})
+		return errs.New(errs.InvalidArgument, "max_failed works only together with batch: without batches all hosts start at once").
+			With(errs.Detail{Field: "max_failed"})
 	case p.Batch == "":
 		return nil
 	}

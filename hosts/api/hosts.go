@@ -11,7 +11,8 @@ import (
 // The operations on hosts. Those that name a host check the permission on its area in the service.
 var (
 	CreateInvite = operation.Call[InviteRequest, Invite]{
-		Name: "hosts.invite_create", Method: 0x0800, Effect: operation.Write, Status: 201, Route: "POST " + route + "/invites", Summary: "Create an enrolment token",
+		Name: "hosts.invite_create", Method: 0x0800, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/invites", Summary: "Create an enrolment token",
 		Text: "The token is returned once. Hosts that enrol with it get its area and labels.",
 		Needs: func(r *InviteRequest) []auth.Demand {
 			return need(auth.Admin, HostResource(cmp.Or(r.Area, DefaultArea), ""))
@@ -22,7 +23,8 @@ var (
 		Text: "Returns the tokens of the areas in which the caller has admin host/AREA/*.", Needs: operation.LoggedIn[operation.Empty],
 	}
 	DeleteInvite = operation.Call[DeleteInviteRequest, operation.Empty]{
-		Name: "hosts.invite_delete", Method: 0x0802, Effect: operation.Write, Route: "DELETE " + route + "/invites/{invite}", Summary: "Revoke an enrolment token",
+		Name: "hosts.invite_delete", Method: 0x0802, Effect: operation.Write,
+		Route: "DELETE " + route + "/invites/{invite}", Summary: "Revoke an enrolment token",
 		Text: "Requires admin host/AREA/*. Enrolled hosts are unaffected.", Needs: operation.LoggedIn[DeleteInviteRequest],
 	}
 	ListHosts = operation.Call[ListHostsRequest, HostList]{
@@ -34,21 +36,26 @@ var (
 		Text: "Requires read host/AREA/HOST.", Needs: operation.LoggedIn[HostRequest],
 	}
 	UpdateHost = operation.Call[UpdateHostRequest, Host]{
-		Name: "hosts.host_update", Method: 0x0805, Effect: operation.Write, Route: "PATCH " + route + "/hosts/{host}", Summary: "Change the area or labels of a host",
-		Text: "Requires admin host/AREA/HOST, in the new area too: area and labels decide which apps and secrets a host gets.", Needs: operation.LoggedIn[UpdateHostRequest],
+		Name: "hosts.host_update", Method: 0x0805, Effect: operation.Write,
+		Route: "PATCH " + route + "/hosts/{host}", Summary: "Change the area or labels of a host",
+		Text:  "Requires admin host/AREA/HOST, in the new area too: area and labels decide which apps and secrets a host gets.",
+		Needs: operation.LoggedIn[UpdateHostRequest],
 	}
 	SetMaintenance = operation.Call[MaintenanceRequest, Host]{
-		Name: "hosts.host_maintenance", Method: 0x0806, Effect: operation.Write, Route: "PUT " + route + "/hosts/{host}/maintenance", Summary: "Turn maintenance mode on or off",
+		Name: "hosts.host_maintenance", Method: 0x0806, Effect: operation.Write,
+		Route: "PUT " + route + "/hosts/{host}/maintenance", Summary: "Turn maintenance mode on or off",
 		Text:  "Requires admin or write on host/AREA/HOST. In maintenance a host rejects new commands, finishes running ones, takes its apps out of discovery and gets no releases.",
 		Needs: operation.LoggedIn[MaintenanceRequest],
 	}
 	RemoveHost = operation.Call[HostRequest, operation.Empty]{
-		Name: "hosts.host_remove", Method: 0x0807, Effect: operation.Write, Route: "DELETE " + route + "/hosts/{host}", Summary: "Remove a host and revoke its key",
+		Name: "hosts.host_remove", Method: 0x0807, Effect: operation.Write,
+		Route: "DELETE " + route + "/hosts/{host}", Summary: "Remove a host and revoke its key",
 		Text: "Requires admin host/AREA/HOST.", Needs: operation.LoggedIn[HostRequest],
 	}
 	GetMetrics = operation.Call[MetricsRequest, MetricsHistory]{
 		Name: "hosts.host_metrics", Method: 0x0808, Route: "GET " + route + "/hosts/{host}/metrics", Summary: "Get the metrics history of a host",
-		Text: "Requires read host/AREA/HOST. Merges the samples of all nodes, unless node is set, and names the nodes that did not respond. Returns at most the newest 12,000.", Needs: operation.LoggedIn[MetricsRequest],
+		Text:  "Requires read host/AREA/HOST. Merges the samples of all nodes, unless node is set, and names the nodes that did not respond. Returns at most the newest 12,000.",
+		Needs: operation.LoggedIn[MetricsRequest],
 	}
 	ExchangeHeartbeats = operation.Call[Heartbeats, LastHeartbeats]{
 		Name: "hosts.heartbeats", Method: 0x0809, Effect: operation.Repeat, NativeOnly: betweenNodes, Summary: "Pass heartbeats on to the leader",

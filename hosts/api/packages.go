@@ -23,7 +23,8 @@ const packageRoute = appRoute + "/packages/{hash}"
 // use it only after uploading the same bytes, so a hash alone gives no access. The app need not exist yet.
 var (
 	UploadPackage = operation.Call[PackagePart, Upload]{
-		Name: "packages.upload", Method: 0x0860, Effect: operation.Repeat, Route: "PUT " + packageRoute, Summary: "Upload a package, or a part of it",
+		Name: "packages.upload", Method: 0x0860, Effect: operation.Repeat,
+		Route: "PUT " + packageRoute, Summary: "Upload a package, or a part of it",
 		Text: "The upload is complete when all bytes have arrived, match the hash and are synced on a majority of the nodes. " +
 			"A request without content returns the offset at which an interrupted upload continues. Bytes that have arrived already are ignored.",
 		Needs: func(r *PackagePart) []auth.Demand { return r.need(auth.Write) },
@@ -37,7 +38,8 @@ var (
 		Needs: func(r *ListPackagesRequest) []auth.Demand { return r.need(auth.Read) },
 	}
 	DeletePackage = operation.Call[PackageRef, operation.Empty]{
-		Name: "packages.delete", Method: 0x0863, Effect: operation.Write, Route: "DELETE " + packageRoute, Summary: "Delete a package that no release uses",
+		Name: "packages.delete", Method: 0x0863, Effect: operation.Write,
+		Route: "DELETE " + packageRoute, Summary: "Delete a package that no release uses",
 		Needs: func(r *PackageRef) []auth.Demand { return r.need(auth.Write) },
 	}
 	DownloadPackage = operation.Stream[DownloadRequest, PackageChunk]{
@@ -47,18 +49,21 @@ var (
 		},
 	}
 	DownloadAsHost = operation.Stream[PackageRange, PackageChunk]{
-		Name: "packages.agent_download", Method: 0x0865, NativeOnly: forAgents, Summary: "Download a package of one of the host's apps", Needs: AsAgent[PackageRange],
+		Name: "packages.agent_download", Method: 0x0865, NativeOnly: forAgents,
+		Summary: "Download a package of one of the host's apps", Needs: AsAgent[PackageRange],
 	}
 
 	FindUpload = operation.Call[FindUploadRequest, Upload]{
-		Name: "packages.node_find_upload", Method: 0x0866, NativeOnly: betweenNodes, Summary: "Get a node's share of an upload", Needs: Internal[FindUploadRequest],
+		Name: "packages.node_find_upload", Method: 0x0866, NativeOnly: betweenNodes,
+		Summary: "Get a node's share of an upload", Needs: Internal[FindUploadRequest],
 	}
 	ReplicatePackage = operation.Call[ReplicateRequest, operation.Empty]{
 		Name: "packages.node_replicate", Method: 0x0867, Effect: operation.Repeat, NativeOnly: betweenNodes,
 		Summary: "Make a node copy and sync a package", Needs: Internal[ReplicateRequest],
 	}
 	CopyPackage = operation.Stream[CopyRequest, PackageChunk]{
-		Name: "packages.node_copy", Method: 0x0868, NativeOnly: betweenNodes, Summary: "Read a node's copy of a package", Needs: Internal[CopyRequest],
+		Name: "packages.node_copy", Method: 0x0868, NativeOnly: betweenNodes,
+		Summary: "Read a node's copy of a package", Needs: Internal[CopyRequest],
 	}
 )
 

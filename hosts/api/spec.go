@@ -295,7 +295,8 @@ func (s *AppSpec) ExpandEnv(lookup func(item string) (string, error)) (map[strin
 		total += len(name) + len(value)
 	}
 	if total > MaxEnvBytes || size > 2*MaxEnvBytes {
-		return nil, errs.New(errs.TooLarge, "env: exceeds %d bytes with its configuration inserted; let the app read large items itself", MaxEnvBytes).
+		return nil, errs.New(errs.TooLarge,
+			"env: exceeds %d bytes with its configuration inserted; let the app read large items itself", MaxEnvBytes).
 			With(errs.Detail{Field: "env", Limit: strconv.Itoa(MaxEnvBytes) + " bytes"})
 	}
 	return env, nil

@@ -10,7 +10,8 @@ import (
 // The operations on the link of this cluster to its parent.
 var (
 	Attach = operation.Call[AttachRequest, Uplink]{
-		Name: "hosts.uplink_attach", Method: 0x0830, Effect: operation.Write, Status: 201, Route: "POST " + route + "/uplink", Summary: "Attach this cluster to a parent cluster",
+		Name: "hosts.uplink_attach", Method: 0x0830, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/uplink", Summary: "Attach this cluster to a parent cluster",
 		Text: "This cluster enrols as one host of the parent, and runs the parent's commands as its own user parent. Rejected if it would form a loop.",
 		Needs: func(*AttachRequest) []auth.Demand {
 			// Whoever chooses the parent can act as its user.
@@ -18,7 +19,8 @@ var (
 		},
 	}
 	Detach = operation.Call[operation.Empty, operation.Empty]{
-		Name: "hosts.uplink_detach", Method: 0x0831, Effect: operation.Write, Route: "DELETE " + route + "/uplink", Summary: "Detach this cluster from its parent",
+		Name: "hosts.uplink_detach", Method: 0x0831, Effect: operation.Write,
+		Route: "DELETE " + route + "/uplink", Summary: "Detach this cluster from its parent",
 		Text:  "Deletes this cluster's key. The parent lists it as an offline host until it is removed there.",
 		Needs: func(*operation.Empty) []auth.Demand { return need(auth.Admin, uplinkResource) },
 	}

@@ -117,7 +117,8 @@ func (p *packer) header(path string, entry fs.DirEntry) (*tar.Header, error) {
 			return nil, err
 		}
 		if filepath.IsAbs(h.Linkname) || !filepath.IsLocal(filepath.Join(filepath.Dir(name), h.Linkname)) {
-			return nil, fmt.Errorf("the link %s points to %s; want a relative link that stays inside the package, or a copy of the file", path, h.Linkname)
+			return nil, fmt.Errorf("the link %s points to %s; want a relative link that stays inside the package, or a copy of the file",
+				path, h.Linkname)
 		}
 	default:
 		return nil, fmt.Errorf("%s is a device, socket or pipe, which a package cannot hold", path)

@@ -86,8 +86,9 @@ func pinnedTrust(ctx context.Context, dial Dialer, token pki.JoinToken) (api.Tru
 	offered, _ := pki.DecodeCertificates([]byte(endpoints.Certificates)) // without any, the pin matches none
 	pinned := pki.Bundle(offered).ByPin(token.Authority)
 	if pinned == nil {
-		return api.Trust{}, errs.New(errs.FailedPrecond, "the server at %s does not have the CA that the token names: it belongs to another cluster, "+
-			"or its CA has changed; create a new token with `nekoq host invite`", strings.Join(token.Addresses, ", "))
+		return api.Trust{}, errs.New(errs.FailedPrecond,
+			"the server at %s does not have the CA that the token names: it belongs to another cluster, "+
+				"or its CA has changed; create a new token with `nekoq host invite`", strings.Join(token.Addresses, ", "))
 	}
 	return api.Trust{Certificates: string(pki.EncodeCertificates(pinned))}, nil
 }

@@ -128,7 +128,8 @@ func sendBody(ctx context.Context, part *api.PackagePart, body io.Reader, send s
 
 		part.Node, part.Offset = progress.Node, part.Offset+int64(len(part.Data))
 		if progress.Offset < part.Offset {
-			return nil, errs.New(errs.Conflict, "offset: only %d bytes of the package have arrived; continue from there, not from %d", progress.Offset, part.Offset)
+			return nil, errs.New(errs.Conflict,
+				"offset: only %d bytes of the package have arrived; continue from there, not from %d", progress.Offset, part.Offset)
 		}
 
 		if buf == nil {

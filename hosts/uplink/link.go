@@ -117,7 +117,9 @@ func (s *session) run(ctx context.Context, turn int) error {
 	defer running.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	silent := time.AfterFunc(firstMessageTimeout, func() { stop(errs.New(errs.Unavailable, "the parent did not respond within %s", firstMessageTimeout)) })
+	silent := time.AfterFunc(firstMessageTimeout, func() {
+		stop(errs.New(errs.Unavailable, "the parent did not respond within %s", firstMessageTimeout))
+	})
 	defer silent.Stop()
 
 	// The client would reopen a broken stream unnoticed if it got the request again.

@@ -64,7 +64,10 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 
 	results := map[string]api.Result{}
 	if err := s.retry(ctx, func() error { return s.collect(ctx, command, results) }); err != nil {
-		return &api.ResultReport{Outcome: api.Lost, Error: fmt.Sprintf("cannot read the results of this cluster's command %d: %s", command, errs.From(err).Message)}
+		return &api.ResultReport{
+			Outcome: api.Lost,
+			Error:   fmt.Sprintf("cannot read the results of this cluster's command %d: %s", command, errs.From(err).Message),
+		}
 	}
 	return summarise(slices.Collect(maps.Values(results)))
 }
@@ -123,11 +126,13 @@ func notDispatched(r *api.DispatchRequest, err error) *api.ResultReport {
 	case code == errs.NotFound:
 		return &api.ResultReport{Outcome: api.OK, Code: api.CodeNoHosts}
 	case code == errs.Unauthenticated:
-		return refusal(api.CodeNotAllowed, fmt.Sprintf("this cluster has no enabled user %s; create it there, and give it %s", api.ParentUser, grant))
+		return refusal(api.CodeNotAllowed,
+			fmt.Sprintf("this cluster has no enabled user %s; create it there, and give it %s", api.ParentUser, grant))
 	case code == errs.Forbidden:
 		return refusal(api.CodeNotAllowed, fmt.Sprintf("%s; in this cluster, give the user %s %s", why, api.ParentUser, grant))
 	case code == errs.InvalidArgument && time.Duration(r.Timeout) < hopTime:
-		return refusal(api.CodeNotStarted, fmt.Sprintf("no time is left for this cluster's hosts; each level takes %s off the timeout, so raise it", hopTime))
+		return refusal(api.CodeNotStarted,
+			fmt.Sprintf("no time is left for this cluster's hosts; each level takes %s off the timeout, so raise it", hopTime))
 	}
 	return refusal(api.CodeNotStarted, why)
 }

@@ -119,7 +119,12 @@ func (s *Service) attach(ctx context.Context, r *api.AttachRequest) (*api.Uplink
 	if parent.Secret, err = s.Keys.SealText(secretPurpose, secret, ""); err != nil {
 		return nil, err
 	}
-	creds, err := s.join(ctx, r.Token, secret, api.EnrolRequest{HostRequest: api.HostRequest{Host: parent.Name}, Hardware: row.ID, Cluster: true, Facts: s.facts()})
+	creds, err := s.join(ctx, r.Token, secret, api.EnrolRequest{
+		HostRequest: api.HostRequest{Host: parent.Name},
+		Hardware:    row.ID,
+		Cluster:     true,
+		Facts:       s.facts(),
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +137,8 @@ func (s *Service) attach(ctx context.Context, r *api.AttachRequest) (*api.Uplink
 		return err
 	})
 	if err != nil {
-		return nil, errs.New(errs.FailedPrecond, "the parent has enrolled this cluster, but storing the key failed: %s; run `nekoq host remove %s` in the parent before you attach again",
+		return nil, errs.New(errs.FailedPrecond,
+			"the parent has enrolled this cluster, but storing the key failed: %s; run `nekoq host remove %s` in the parent before you attach again",
 			errs.From(err).Message, parent.Name).Wrap(err)
 	}
 	return s.describe(ctx, replica.Stale)
@@ -190,7 +196,11 @@ func (s *Service) describe(ctx context.Context, c replica.Consistency) (*api.Upl
 	case err != nil:
 		return nil, err
 	case row.Restored:
-		return &api.Uplink{State: api.UplinkRestored, ID: row.ID, Error: "the cluster was restored from a backup; remove it from its parent and attach it again"}, nil
+		return &api.Uplink{
+			State: api.UplinkRestored,
+			ID:    row.ID,
+			Error: "the cluster was restored from a backup; remove it from its parent and attach it again",
+		}, nil
 	case row.Parent == nil:
 		return &api.Uplink{State: api.UplinkDetached, ID: row.ID}, nil
 	}

@@ -122,7 +122,8 @@ func checkQuota(r state.Reader, key *command.IdempotencyKey) error {
 	if used < limit {
 		return nil
 	}
-	return errs.New(errs.TooManyRequests, "the responses stored for the idempotency keys of %s take %d bytes, and the limit is %d: retry later, when keys older than %s have been removed, or omit the header; nothing was changed",
+	return errs.New(errs.TooManyRequests,
+		"the responses stored for the idempotency keys of %s take %d bytes, and the limit is %d: retry later, when keys older than %s have been removed, or omit the header; nothing was changed",
 		scope, used, limit, MinRetention).With(errs.Detail{Field: "Idempotency-Key", Value: fmt.Sprint(used), Limit: fmt.Sprint(limit)})
 }
 
@@ -171,7 +172,9 @@ func (s *Store) earlierResponse(ctx context.Context, key *command.IdempotencyKey
 	case first.Answered:
 		return s.decrypt(key, first.Data)
 	default:
-		return nil, errs.New(errs.Conflict, "an earlier attempt with this Idempotency-Key took effect at revision %d, but its response was lost and cannot be built again; read the current state", first.Revision)
+		return nil, errs.New(errs.Conflict,
+			"an earlier attempt with this Idempotency-Key took effect at revision %d, but its response was lost and cannot be built again; read the current state",
+			first.Revision)
 	}
 }
 

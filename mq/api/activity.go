@@ -16,7 +16,8 @@ var (
 		Needs: func(r *ListConsumersRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
 	}
 	GetRates = operation.Call[GetRatesRequest, Rates]{
-		Name: "mq.rates_get", Method: 0x0541, Route: "GET " + route + "/queues/{queue}/rates", Summary: "Get the message rates of a consumer group",
+		Name: "mq.rates_get", Method: 0x0541, Route: "GET " + route + "/queues/{queue}/rates",
+		Summary: "Get the message rates of a consumer group",
 		Text: "Cluster-wide rates of stored messages for the last 10 minutes, sampled every 5 seconds. " +
 			"Each node keeps the samples in memory, so they start when the node does.",
 		Needs: func(r *GetRatesRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },

@@ -11,13 +11,15 @@ import (
 // The request-reply operations.
 var (
 	CallTopic = operation.Call[CallRequest, CallAnswer]{
-		Name: "mq.call", Method: 0x0531, Effect: operation.Repeat, Route: "POST " + route + "/topics/{topic}/call", Summary: "Send a request and wait for the reply",
+		Name: "mq.call", Method: 0x0531, Effect: operation.Repeat,
+		Route: "POST " + route + "/topics/{topic}/call", Summary: "Send a request and wait for the reply",
 		Text: "The topic must have the level at_most_once. The request reaches one consumer of each group bound to the key, and every NATS client subscribed to it. " +
 			"If there are no responders, it fails immediately with failed_precondition.",
 		Needs: func(r *CallRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Ask = operation.Call[AskRequest, CallAnswer]{
-		Name: "mq.ask", Method: 0x0534, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/ask", Summary: "Send a request to all consumers of a group and gather the replies",
+		Name: "mq.ask", Method: 0x0534, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/ask",
+		Summary: "Send a request to all consumers of a group and gather the replies",
 		Text: "Every waiting consumer of the group, on any node, receives the request and replies as it would to a call. The response is sent when all have replied, or at the timeout with the replies received so far. " +
 			"Consumers are identified by name (member), so those with the same name on one node count as one. If no consumer is waiting, the request fails immediately with failed_precondition.",
 		Needs: func(r *AskRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },

@@ -10,7 +10,8 @@ const route = "/v1/mq"
 // The operations on topics, queues, groups and bindings.
 var (
 	SetTopic = operation.Call[SetTopicRequest, Topic]{
-		Name: "mq.topic_set", Method: 0x0500, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/topics/{topic}", Summary: "Create or update a topic",
+		Name: "mq.topic_set", Method: 0x0500, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/topics/{topic}", Summary: "Create or update a topic",
 		Text: "Creating a topic again with the same definition is idempotent; a different definition returns already_exists. Pass if_revision to update the topic.",
 		Needs: func(r *SetTopicRequest) []auth.Demand {
 			needs := onTopic(auth.Admin, r.Topic)
@@ -36,12 +37,14 @@ var (
 		Needs: func(r *DeleteTopicRequest) []auth.Demand { return adminAndDelete(onTopic, r.Topic) },
 	}
 	SetQueue = operation.Call[SetQueueRequest, Queue]{
-		Name: "mq.queue_set", Method: 0x0504, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}", Summary: "Create or update a queue",
+		Name: "mq.queue_set", Method: 0x0504, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/queues/{queue}", Summary: "Create or update a queue",
 		Text: "Creating a queue again with the same definition is idempotent; a different definition returns already_exists. Pass if_revision to update the queue.",
 		Needs: func(r *SetQueueRequest) []auth.Demand {
 			isUpdate := r.IfRevision != nil && *r.IfRevision != 0
 			limitsDead := r.DeadMaxMessages != 0 || r.DeadMaxBytes != 0 || r.DeadRetention > 0
-			if isUpdate && (limitsDead || r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop") { // these settings can delete stored messages
+			// These settings can delete stored messages.
+			if isUpdate && (limitsDead || r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop") {
 				return adminAndDelete(onQueue, r.Queue)
 			}
 			return onQueue(auth.Admin, r.Queue)
@@ -60,7 +63,8 @@ var (
 	}
 	DeleteQueue = operation.Call[DeleteQueueRequest, Deleted]{
 		Name: "mq.queue_delete", Method: 0x0507, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}", Summary: "Delete a queue",
-		Text: "Also deletes the queue's bindings, consumer groups and messages.", Needs: func(r *DeleteQueueRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
+		Text:  "Also deletes the queue's bindings, consumer groups and messages.",
+		Needs: func(r *DeleteQueueRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	SetGroup = operation.Call[SetGroupRequest, Group]{
 		Name: "mq.group_set", Method: 0x0508, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}/groups/{group}",
@@ -70,18 +74,21 @@ var (
 		Needs: func(r *SetGroupRequest) []auth.Demand { return onQueue(auth.Admin, r.Queue) },
 	}
 	DeleteGroup = operation.Call[DeleteGroupRequest, Deleted]{
-		Name: "mq.group_delete", Method: 0x0509, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}/groups/{group}", Summary: "Delete a consumer group",
+		Name: "mq.group_delete", Method: 0x0509, Effect: operation.Write,
+		Route: "DELETE " + route + "/queues/{queue}/groups/{group}", Summary: "Delete a consumer group",
 		Text: "Also deletes the group's messages.", Needs: func(r *DeleteGroupRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	Bind = operation.Call[Binding, Binding]{
-		Name: "mq.bind", Method: 0x050a, Effect: operation.Write, Status: 201, Route: "POST " + route + "/bindings", Summary: "Bind a queue to a topic",
+		Name: "mq.bind", Method: 0x050a, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/bindings", Summary: "Bind a queue to a topic",
 		Text: "The queue receives the messages whose routing key matches the pattern: dot-separated words, where * matches one word and a final > matches one or more. An empty pattern matches every message. " +
 			"A queue receives one copy even if several bindings match. Bindings are evaluated at publish time.",
 		Needs: func(r *Binding) []auth.Demand { return onBinding(r) },
 	}
 	Unbind = operation.Call[UnbindRequest, Deleted]{
 		Name: "mq.unbind", Method: 0x050b, Effect: operation.Write, Route: "DELETE " + route + "/bindings", Summary: "Delete a binding",
-		Text: "Messages that are already in the queue remain there.", Needs: func(r *UnbindRequest) []auth.Demand { return onBinding(&r.Binding) },
+		Text:  "Messages that are already in the queue remain there.",
+		Needs: func(r *UnbindRequest) []auth.Demand { return onBinding(&r.Binding) },
 	}
 	ListBindings = operation.Call[ListBindingsRequest, BindingList]{
 		Name: "mq.binding_list", Method: 0x050c, Route: "GET " + route + "/bindings", Summary: "List bindings", Partial: true,
@@ -92,12 +99,14 @@ var (
 // The operations on messages.
 var (
 	Publish = operation.Call[PublishRequest, Published]{
-		Name: "mq.publish", Joins: true, Method: 0x0510, Effect: operation.Write, Status: 201, Route: "POST " + route + "/topics/{topic}/messages", Summary: "Publish messages",
+		Name: "mq.publish", Joins: true, Method: 0x0510, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/topics/{topic}/messages", Summary: "Publish messages",
 		Text:  "Publishes all messages or none. The response is sent once they are stored, and they are as durable as keys.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Send = operation.Call[PublishRequest, Published]{
-		Name: "mq.send", Method: 0x0521, Effect: operation.Write, Status: 201, Route: "POST " + route + "/topics/{topic}/publish", Summary: "Publish the request body as a message",
+		Name: "mq.send", Method: 0x0521, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/topics/{topic}/publish", Summary: "Publish the request body as a message",
 		Text: "The request body becomes the message body, and each Nekoq-Header-NAME header becomes a message header. " +
 			"CloudEvents are accepted in binary mode, in JSON format (application/cloudevents+json) and as a JSON batch; the event type becomes the routing key.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
@@ -110,13 +119,15 @@ var (
 		},
 	}
 	Next = operation.Call[TakeRequest, Taken]{
-		Name: "mq.next", Method: 0x0522, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/next", Summary: "Receive one message as the response body",
+		Name: "mq.next", Method: 0x0522, Effect: operation.Repeat,
+		Route: "POST " + route + "/queues/{queue}/next", Summary: "Receive one message as the response body",
 		Text: "The response body is the message body. The headers carry Nekoq-Receipt for the acknowledgement, Nekoq-Header-NAME for each message header, and any CloudEvent attributes. " +
 			"With Accept: application/cloudevents+json, the message is returned as a CloudEvent in JSON format. Status 204 means that no message is available.",
 		Needs: func(r *TakeRequest) []auth.Demand { return Take.Needs(r) },
 	}
 	Settle = operation.Call[SettleRequest, Settled]{
-		Name: "mq.settle", Joins: true, Method: 0x0512, Effect: operation.Write, Route: "POST " + route + "/queues/{queue}/receipts/{action}", Summary: "Acknowledge, retry or reject messages",
+		Name: "mq.settle", Joins: true, Method: 0x0512, Effect: operation.Write,
+		Route: "POST " + route + "/queues/{queue}/receipts/{action}", Summary: "Acknowledge, retry or reject messages",
 		Text: "ack: the message was processed. retry: redeliver it after delay. return: processing has not started, so the delivery is not counted. extend: the consumer needs more time. reject: the message cannot be processed and becomes a dead letter. " +
 			"release: forget an acknowledged message of an exactly_once topic. " +
 			"A receipt is valid until the message is delivered to another consumer. In a batch, the valid receipts are applied and the others are reported; a single invalid receipt fails with stale_token or not_found.",
@@ -124,27 +135,35 @@ var (
 	}
 	Peek = operation.Call[PeekRequest, MessageList]{
 		Name: "mq.peek", Method: 0x0513, Route: "GET " + route + "/queues/{queue}/messages", Summary: "Browse the messages of a queue",
-		Text: "Does not consume the messages. Unacknowledged messages show their consumer and remaining time.", Needs: func(r *PeekRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
+		Text:  "Does not consume the messages. Unacknowledged messages show their consumer and remaining time.",
+		Needs: func(r *PeekRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
 	}
 	Purge = operation.Call[PurgeRequest, Moved]{
-		Name: "mq.purge", Method: 0x0514, Long: true, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/purge", Summary: "Purge a consumer group",
-		Text: "Deletes the group's messages, except unacknowledged ones.", Needs: func(r *PurgeRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
+		Name: "mq.purge", Method: 0x0514, Long: true, Effect: operation.Repeat,
+		Route: "POST " + route + "/queues/{queue}/purge", Summary: "Purge a consumer group",
+		Text:  "Deletes the group's messages, except unacknowledged ones.",
+		Needs: func(r *PurgeRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	Seek = operation.Call[SeekRequest, Moved]{
-		Name: "mq.seek", Method: 0x0515, Long: true, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/seek", Summary: "Rewind or advance a consumer group",
+		Name: "mq.seek", Method: 0x0515, Long: true, Effect: operation.Repeat,
+		Route: "POST " + route + "/queues/{queue}/seek", Summary: "Rewind or advance a consumer group",
 		Text:  "Drops the topic's messages before the position, and redelivers the retained messages from it onwards. The topic must retain messages for replay.",
 		Needs: func(r *SeekRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	ListDead = operation.Call[DeadRequest, MessageList]{
 		Name: "mq.dead_list", Method: 0x0516, Route: "GET " + route + "/queues/{queue}/dead", Summary: "List or search dead letters",
-		Text: "Each dead letter includes its reason and delivery history.", Needs: func(r *DeadRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
+		Text:  "Each dead letter includes its reason and delivery history.",
+		Needs: func(r *DeadRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
 	}
 	Redrive = operation.Call[RedriveRequest, Moved]{
-		Name: "mq.redrive", Method: 0x0517, Long: true, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redeliver dead letters",
-		Text: "Redelivers the listed dead letters, or all of them, optionally at a limited rate. A single dead letter can be given new content.", Needs: func(r *RedriveRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
+		Name: "mq.redrive", Method: 0x0517, Long: true, Effect: operation.Repeat,
+		Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redeliver dead letters",
+		Text:  "Redelivers the listed dead letters, or all of them, optionally at a limited rate. A single dead letter can be given new content.",
+		Needs: func(r *RedriveRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
 	}
 	DropDead = operation.Call[DropDeadRequest, Moved]{
-		Name: "mq.dead_delete", Method: 0x0518, Long: true, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/dead/delete", Summary: "Delete dead letters",
+		Name: "mq.dead_delete", Method: 0x0518, Long: true, Effect: operation.Repeat,
+		Route: "POST " + route + "/queues/{queue}/dead/delete", Summary: "Delete dead letters",
 		Needs: func(r *DropDeadRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	ListDelayed = operation.Call[DelayedRequest, MessageList]{
@@ -152,25 +171,31 @@ var (
 		Needs: func(r *DelayedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
 	}
 	Cancel = operation.Call[CancelRequest, Moved]{
-		Name: "mq.cancel", Joins: true, Method: 0x051a, Effect: operation.Write, Route: "DELETE " + route + "/topics/{topic}/delayed/{id}", Summary: "Cancel a delayed message",
-		Text: "Returns not_found if the message was already delivered.", Needs: func(r *CancelRequest) []auth.Demand { return onTopic(auth.Delete, r.Topic) },
+		Name: "mq.cancel", Joins: true, Method: 0x051a, Effect: operation.Write,
+		Route: "DELETE " + route + "/topics/{topic}/delayed/{id}", Summary: "Cancel a delayed message",
+		Text:  "Returns not_found if the message was already delivered.",
+		Needs: func(r *CancelRequest) []auth.Demand { return onTopic(auth.Delete, r.Topic) },
 	}
 	Prepare = operation.Call[PublishRequest, Published]{
-		Name: "mq.prepare", Joins: true, Method: 0x051b, Effect: operation.Write, Status: 201, Route: "POST " + route + "/topics/{topic}/prepared", Summary: "Prepare messages",
+		Name: "mq.prepare", Joins: true, Method: 0x051b, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/topics/{topic}/prepared", Summary: "Prepare messages",
 		Text:  "Prepared messages are invisible to consumers until they are committed. After 6 s the producer group is asked for the outcome, up to 15 times. They are retained for 7 days.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Finish = operation.Call[FinishRequest, Published]{
-		Name: "mq.finish", Joins: true, Method: 0x051c, Effect: operation.Write, Route: "POST " + route + "/topics/{topic}/prepared/{outcome}", Summary: "Commit or roll back prepared messages",
+		Name: "mq.finish", Joins: true, Method: 0x051c, Effect: operation.Write,
+		Route: "POST " + route + "/topics/{topic}/prepared/{outcome}", Summary: "Commit or roll back prepared messages",
 		Text: "The outcome is commit or rollback.", Needs: func(r *FinishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	ListPrepared = operation.Call[PreparedRequest, MessageList]{
 		Name: "mq.prepared_list", Method: 0x051d, Route: "GET " + route + "/topics/{topic}/prepared", Summary: "List prepared messages",
-		Text: "With asked, returns only the messages whose outcome the producer group has been asked for.", Needs: func(r *PreparedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
+		Text:  "With asked, returns only the messages whose outcome the producer group has been asked for.",
+		Needs: func(r *PreparedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
 	}
 	WatchPrepared = operation.Stream[PreparedRequest, MessageList]{
-		Name: "mq.prepared_watch", Method: 0x051e, Route: "GET " + route + "/topics/{topic}/prepared", Summary: "Watch for prepared messages that need an outcome",
-		Needs: func(r *PreparedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
+		Name: "mq.prepared_watch", Method: 0x051e, Route: "GET " + route + "/topics/{topic}/prepared",
+		Summary: "Watch for prepared messages that need an outcome",
+		Needs:   func(r *PreparedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
 	}
 	Subscribe = operation.Stream[SubscribeRequest, Taken]{
 		Name: "mq.subscribe", Method: 0x0520, Route: "GET " + route + "/queues/{queue}/subscription", Summary: "Subscribe to a queue",

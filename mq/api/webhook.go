@@ -53,7 +53,8 @@ type WebhookList struct {
 // The operations on webhooks.
 var (
 	SetWebhook = operation.Call[Webhook, Webhook]{
-		Name: "mq.webhook_set", Method: 0x0523, Effect: operation.Write, Route: "PUT " + route + "/queues/{queue}/webhook", Summary: "Create or update a webhook",
+		Name: "mq.webhook_set", Method: 0x0523, Effect: operation.Write,
+		Route: "PUT " + route + "/queues/{queue}/webhook", Summary: "Create or update a webhook",
 		Text: "The leader sends each message of the consumer group as a POST request, and a 2xx response acknowledges it. A failed message is retried after the queue's back_off or ack_wait, " +
 			"and becomes a dead letter after max_deliveries. Messages wait while the endpoint is unreachable, has sent Retry-After, or is gone (410).",
 		Needs: func(r *Webhook) []auth.Demand { // choosing the URL amounts to reading the messages
@@ -65,7 +66,8 @@ var (
 		Needs: func(r *ListWebhooksRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
 	}
 	DeleteWebhook = operation.Call[DeleteWebhookRequest, Deleted]{
-		Name: "mq.webhook_delete", Method: 0x0525, Effect: operation.Write, Route: "DELETE " + route + "/queues/{queue}/webhook", Summary: "Delete a webhook",
+		Name: "mq.webhook_delete", Method: 0x0525, Effect: operation.Write,
+		Route: "DELETE " + route + "/queues/{queue}/webhook", Summary: "Delete a webhook",
 		Needs: func(r *DeleteWebhookRequest) []auth.Demand { return onQueue(auth.Admin, r.Queue) },
 	}
 )

@@ -334,7 +334,8 @@ func (d *Door) reauthorize(selected func(*clientState) bool) {
 func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *grant {
 	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
 	// its connection.
-	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, auth.Resource{Service: "mq", Kind: "nats"}); errs.Has(err, errs.Unauthenticated) {
+	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read,
+		auth.Resource{Service: "mq", Kind: "nats"}); errs.Has(err, errs.Unauthenticated) {
 		none := &server.SubjectPermission{Deny: []string{">"}}
 		return &grant{user: p.Name, publish: none, subscribe: none}
 	}
@@ -370,7 +371,8 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	r.set(r.publish, true /* allowed */, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
 	r.set(r.publish, a.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
 		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
-	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>", apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
+	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>",
+		apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
 
 	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
 	// because a client could write anywhere by sending a request to itself.
@@ -502,7 +504,8 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 	r.set(r.publish, read && r.mayCreateStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
 
 	admin := r.may(auth.Admin, "topic", name)
-	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name, "$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name)
+	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name,
+		"$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name)
 	r.set(r.publish, admin && read, "$JS.API.STREAM.SNAPSHOT."+name)
 	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
 }

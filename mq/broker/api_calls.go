@@ -54,7 +54,8 @@ const maxConcurrentCalls = 256
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectSystem(b.server, b.broker.access.secret, nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { b.broker.notifyBridgeDown() }))
+	b.systemConn, err = connectSystem(b.server, b.broker.access.secret, nats.ErrorHandler(b.onAsyncError),
+		nats.ClosedHandler(func(*nats.Conn) { b.broker.notifyBridgeDown() }))
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,9 @@ func (b *bridge) respondToCall(m, response *nats.Msg) {
 	response.Subject = m.Reply
 	err := b.systemConn.PublishMsg(response)
 	if errors.Is(err, nats.ErrMaxPayload) {
-		err = b.systemConn.Publish(m.Reply, jsapi.Failure(errs.New(errs.TooLarge, "the response exceeds the NATS message limit of %d bytes; use the REST API", b.systemConn.MaxPayload())))
+		err = b.systemConn.Publish(m.Reply,
+			jsapi.Failure(errs.New(errs.TooLarge, "the response exceeds the NATS message limit of %d bytes; use the REST API",
+				b.systemConn.MaxPayload())))
 	}
 	if err != nil && b.ctx.Err() == nil {
 		b.broker.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)

@@ -38,5 +38,8 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 		return // the server creates these streams itself
 	}
 
-	auth.Note(b.broker.deps.Auth, b.principalOf(call.Client), auth.Demand{Action: auth.Action(auditVerbs[verb]), Resource: resourceOf("topic", stream)}, nil)
+	auth.Note(b.broker.deps.Auth, b.principalOf(call.Client), auth.Demand{
+		Action:   auth.Action(auditVerbs[verb]),
+		Resource: resourceOf("topic", stream),
+	}, nil)
 }

@@ -28,7 +28,9 @@ import (
 
 // snapshotStream requests a snapshot of a stream. It calls begin with the request that would restore the
 // stream, and then onChunk with each chunk of the content.
-func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin func(*server.JSApiStreamRestoreRequest) error, onChunk func([]byte) error) error {
+func snapshotStream(
+	ctx context.Context, conn *nats.Conn, name string, begin func(*server.JSApiStreamRestoreRequest) error, onChunk func([]byte) error,
+) error {
 	chunks, err := conn.SubscribeSync(conn.NewInbox())
 	if err != nil {
 		return err
@@ -36,7 +38,8 @@ func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin fun
 	defer func() { _ = chunks.Unsubscribe() }() // fails only if the connection is closed
 
 	var snapshot server.JSApiStreamSnapshotResponse
-	err = requestJSON(ctx, conn, "$JS.API.STREAM.SNAPSHOT."+name, &server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
+	err = requestJSON(ctx, conn, "$JS.API.STREAM.SNAPSHOT."+name,
+		&server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: 1 << 20}, &snapshot)
 	if err = cmp.Or(err, asError(snapshot.Error)); err != nil {
 		return err
 	}
@@ -67,7 +70,9 @@ func snapshotStream(ctx context.Context, conn *nats.Conn, name string, begin fun
 }
 
 // beginRestore starts to restore a stream. The caller passes the content to writeChunk, and ends with an empty chunk.
-func beginRestore(ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest) (writeChunk func(chunk []byte) error, err error) {
+func beginRestore(
+	ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest,
+) (writeChunk func(chunk []byte) error, err error) {
 	var resp server.JSApiStreamRestoreResponse
 	err = requestJSON(ctx, conn, "$JS.API.STREAM.RESTORE."+req.Config.Name, req, &resp)
 	if err = cmp.Or(err, asError(resp.Error)); err != nil {
@@ -94,7 +99,8 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 		names = append(names, name)
 	}
 	if errors.Is(list.Err(), context.DeadlineExceeded) {
-		return nil, errs.New(errs.Unavailable, "no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
+		return nil, errs.New(errs.Unavailable,
+			"no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
 	}
 	return names, streamError(list.Err())
 }

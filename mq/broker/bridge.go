@@ -56,7 +56,14 @@ type bridge struct {
 type inProcess struct{ *server.Server }
 
 func openBridge(d *Door, srv *server.Server) (*bridge, error) {
-	b := &bridge{service: d.deps.Service, server: srv, broker: d, subjects: map[string]*nats.Subscription{}, topics: map[string]*batcher{}, pulls: map[consumerID]pullQueues{}}
+	b := &bridge{
+		service:  d.deps.Service,
+		server:   srv,
+		broker:   d,
+		subjects: map[string]*nats.Subscription{},
+		topics:   map[string]*batcher{},
+		pulls:    map[consumerID]pullQueues{},
+	}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
@@ -64,7 +71,8 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 
 	var err error
 	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.Name("nekoq"),
-		nats.CustomInboxPrefix(internalInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError), nats.ClosedHandler(func(*nats.Conn) { d.notifyBridgeDown() }))
+		nats.CustomInboxPrefix(internalInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError),
+		nats.ClosedHandler(func(*nats.Conn) { d.notifyBridgeDown() }))
 	if err != nil {
 		b.cancel()
 		return nil, err
@@ -92,7 +100,9 @@ func (b *bridge) subscribe() error {
 
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newBatcher(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) { b.receive(m, headerBytes, false /* wait */) }, b.broker.notifyBridgeDown); err != nil {
+		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) {
+			b.receive(m, headerBytes, false /* wait */)
+		}, b.broker.notifyBridgeDown); err != nil {
 			return err
 		}
 

@@ -134,7 +134,14 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("nats")
 	}
 
-	broker := &Door{deps: d, cfg: cfg, log: d.Logger, failed: make(chan error, 1), bridgeDown: make(chan struct{}, 1), mqttSeen: make(chan struct{}, 1)}
+	broker := &Door{
+		deps:       d,
+		cfg:        cfg,
+		log:        d.Logger,
+		failed:     make(chan error, 1),
+		bridgeDown: make(chan struct{}, 1),
+		mqttSeen:   make(chan struct{}, 1),
+	}
 	broker.metrics = newMetrics(d.Metrics, d.Logger)
 	broker.routes.cluster, broker.routes.log = d.Cluster, d.Logger
 	broker.access = newAccessControl(d, rand.Text())
@@ -212,7 +219,8 @@ func (d *Door) reserveFDs(inCluster bool) {
 
 	if d.maxConns < clients {
 		d.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", d.maxConns,
-			"mq.nats.max_connections", clients, "help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
+			"mq.nats.max_connections", clients,
+			"help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
 	}
 }
 
@@ -326,7 +334,8 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))), Name: c.Name, User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
+			ID: c.Cid, Address: d.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))),
+			Name: c.Name, User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}

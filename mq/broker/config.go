@@ -48,14 +48,17 @@ func DefaultConfig() Config {
 // Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
 	var problems errs.Limits
-	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:4222, or empty to disable the listener")
+	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen,
+		"host:port, such as 127.0.0.1:4222, or empty to disable the listener")
 	problems.Want(isAddress(c.Routes.Listen), "routes.listen", c.Routes.Listen, "host:port, such as 127.0.0.1:9312")
-	problems.Want(c.URL == "" || isURLList(c.URL), "url", withoutPasswords(c.URL), "comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
+	problems.Want(c.URL == "" || isURLList(c.URL), "url", withoutPasswords(c.URL),
+		"comma-separated URLs such as nats://10.0.0.7:4222, or empty for the embedded server")
 	problems.Want(c.Credentials == "" || c.URL != "", "credentials", c.Credentials, "empty, unless url names an external cluster")
 	problems.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
 	problems.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")
 	problems.Number("memory_bytes", c.MemoryBytes, 1<<20, 1<<40, "")
-	problems.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour, "sync_interval", c.SyncInterval, "0, or 10ms to 1h")
+	problems.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour,
+		"sync_interval", c.SyncInterval, "0, or 10ms to 1h")
 	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
 	return problems
 }
@@ -72,7 +75,8 @@ func (w WebSocket) Validate() []error {
 	problems := errs.Limits(Port{w.Listen}.Validate())
 	for _, origin := range w.Origins {
 		u, err := url.ParseRequestURI(origin)
-		problems.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin, "http:// or https:// and a host, such as https://shop.example.com")
+		problems.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin,
+			"http:// or https:// and a host, such as https://shop.example.com")
 	}
 	return problems
 }

@@ -52,7 +52,13 @@ func (b *bridge) servePull(p *pull) (status string) {
 
 	for limitsBytes := p.MaxBytes > 0; ; {
 		wait := p.nextWait()
-		taken, err := b.service.Take(b.ctx, &api.TakeRequest{Queue: c.Queue, Group: c.Group, Max: min(p.Batch, maxTake), Wait: operation.Duration(wait), Member: "nats"})
+		taken, err := b.service.Take(b.ctx, &api.TakeRequest{
+			Queue:  c.Queue,
+			Group:  c.Group,
+			Max:    min(p.Batch, maxTake),
+			Wait:   operation.Duration(wait),
+			Member: "nats",
+		})
 		if err != nil {
 			return b.statusOf(err)
 		}
@@ -133,7 +139,8 @@ func (b *bridge) requeue(queue string, messages []api.Message) {
 		req.Receipts = append(req.Receipts, messages[i].Receipt)
 	}
 	if _, err := b.service.Settle(b.ctx, req); err != nil {
-		b.broker.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(messages), "error", err)
+		b.broker.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
+			"queue", queue, "messages", len(messages), "error", err)
 	}
 }
 
@@ -179,7 +186,8 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 // endPull sends the final status of a pull, with the number of requested messages and bytes that were not delivered.
 func (b *bridge) endPull(p *pull, status string) {
 	if status != statusNoResponders {
-		status += "\r\n" + server.JSPullRequestPendingMsgs + ": " + strconv.Itoa(p.Batch) + "\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
+		status += "\r\n" + server.JSPullRequestPendingMsgs + ": " + strconv.Itoa(p.Batch) +
+			"\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
 	}
 	b.sendStatus(p.inbox, status)
 }

@@ -111,5 +111,6 @@ func errPublishDenied(g *grant, field, subject string) error {
 }
 
 func errCaptureDenied(g *grant, field, subject string) error {
-	return fmt.Errorf("%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox", field, g.user, subject)
+	return fmt.Errorf("%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox",
+		field, g.user, subject)
 }

@@ -57,7 +57,8 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 	defer cancel()
 
 	config := jetstream.StreamConfig{
-		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name), Storage: jetstream.FileStorage, Replicas: d.replicas(),
+		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name),
+		Storage: jetstream.FileStorage, Replicas: d.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
 		AllowDirect: d.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
@@ -90,7 +91,8 @@ func setExternalStream(ctx context.Context, js jetstream.JetStream, config jetst
 		return err
 	}
 	_, err = js.CreateOrUpdateStream(ctx, config)
-	if e, ok := errors.AsType[*jetstream.APIError](err); ok && existing == nil && (e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && existing == nil &&
+		(e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
 		config.Replicas = 1
 		_, err = js.CreateOrUpdateStream(ctx, config)
 	}
@@ -131,7 +133,8 @@ func streamError(err error) error {
 		return nil
 	}
 	if isOutOfSpace(err) {
-		return errs.New(errs.StorageFull, "JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
+		return errs.New(errs.StorageFull,
+			"JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
 	}
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
 		return errRejected(e)
@@ -196,10 +199,12 @@ func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Ms
 	for i := range messages {
 		m := d.encodeForTopic(topic, &messages[i])
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
-			return nil, errs.New(errs.TooLarge, "messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
+			return nil, errs.New(errs.TooLarge,
+				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
 		}
 		if m.Reply != "" {
-			return nil, errs.New(errs.InvalidArgument, "reply_to: message %d has one, but topic %q is an event log; use a header instead", i+1, topic)
+			return nil, errs.New(errs.InvalidArgument,
+				"reply_to: message %d has one, but topic %q is an event log; use a header instead", i+1, topic)
 		}
 		encoded[i] = m
 	}
@@ -221,7 +226,9 @@ func allOutOfSpace(ctx context.Context, futures []jetstream.PubAckFuture) bool {
 
 // appendError returns the error for a batch of which only the first appended messages are known to be stored.
 func appendError(appended int, err error) error {
-	return errs.New(errs.OutcomeUnknown, "%d messages were appended to the event log, and the outcome of the rest is unknown: %v; publish them again with IDs, so that duplicates are ignored", appended, err).Wrap(err)
+	return errs.New(errs.OutcomeUnknown,
+		"%d messages were appended to the event log, and the outcome of the rest is unknown: %v; publish them again with IDs, so that duplicates are ignored",
+		appended, err).Wrap(err)
 }
 
 const defaultReadLimit = 100
@@ -236,7 +243,12 @@ func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, 
 	defer cancel()
 
 	// Each request uses its own temporary consumer.
-	config := jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Duration(req.Wait) + streamTimeout}
+	config := jetstream.ConsumerConfig{
+		AckPolicy:         jetstream.AckNonePolicy,
+		MemoryStorage:     true,
+		Replicas:          1,
+		InactiveThreshold: time.Duration(req.Wait) + streamTimeout,
+	}
 	if req.Key != "" {
 		config.FilterSubject = req.Topic + "." + req.Key
 	}
@@ -250,7 +262,8 @@ func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, 
 	if err != nil {
 		return nil, streamError(err)
 	}
-	defer func() { _ = js.DeleteConsumer(context.WithoutCancel(ctx), req.Topic, consumer.CachedInfo().Name) }() // on failure, the consumer expires soon
+	// On failure, the consumer expires soon.
+	defer func() { _ = js.DeleteConsumer(context.WithoutCancel(ctx), req.Topic, consumer.CachedInfo().Name) }()
 
 	maxMessages := cmp.Or(req.Max, defaultReadLimit)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}

@@ -46,7 +46,8 @@ func (d *Door) dialExternal() (*externalCluster, error) {
 
 	var err error
 	if c.conn, err = nats.Connect(d.cfg.URL, options...); err != nil {
-		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
+		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).
+			With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
 	}
 	if c.js, err = newJetStream(c.conn); err != nil {
 		c.conn.Close()
@@ -66,7 +67,8 @@ func (c *externalCluster) jetStream() (jetstream.JetStream, error) {
 	if c.conn.IsConnected() {
 		return c.js, nil
 	}
-	return nil, errs.New(errs.Unavailable, "this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v", c.redactedURL, c.conn.LastError())
+	return nil, errs.New(errs.Unavailable,
+		"this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v", c.redactedURL, c.conn.LastError())
 }
 
 // watchExternal creates missing event logs each time the connection to the external cluster is established.

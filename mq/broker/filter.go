@@ -62,7 +62,8 @@ const maxLineBytes = 8 << 10
 
 func (d *Door) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes), checkHeap: d.checkHeap, throttle: d.throttleInput,
+		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes),
+		checkHeap: d.checkHeap, throttle: d.throttleInput,
 		admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }

@@ -127,7 +127,8 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 			g = d.access.computeGrant(ctx, auth.FromContext(ctx))
 		}
 		if !g.mayPublish(reply) {
-			return errs.New(errs.Forbidden, "reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).
+			return errs.New(errs.Forbidden,
+				"reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).
 				With(errs.Detail{Field: "reply_to", Value: reply})
 		}
 	}

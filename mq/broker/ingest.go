@@ -149,7 +149,8 @@ const (
 // unsupportedHeaders request JetStream features that topics lack. A message with one is rejected, so that
 // the header is not silently ignored.
 var unsupportedHeaders = []string{
-	"Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence", "Nats-Expected-Last-Msg-Id", "Nats-Rollup", "Nats-Schedule", "Nats-Batch-Id", "Nats-Incr",
+	"Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence",
+	"Nats-Expected-Last-Msg-Id", "Nats-Rollup", "Nats-Schedule", "Nats-Batch-Id", "Nats-Incr",
 	"Nats-Expected-Last-Subject-Sequence-Subject",
 }
 
@@ -169,7 +170,8 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 	}
 	if m.Header.Get(headerTTL) == "never" {
 		if t, _ := b.streams.Topology().GetTopic(topic); t.Stream != nil && t.KeepAge > 0 {
-			return nil, errs.New(errs.InvalidArgument, "%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, Domain, topic)
+			return nil, errs.New(errs.InvalidArgument,
+				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, Domain, topic)
 		}
 	}
 

@@ -42,7 +42,8 @@ func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), o
 	}
 	l := &leaf{conn: conn, receive: receive, pong: make(chan struct{}, 1), w: bufio.NewWriterSize(conn, 64<<10)}
 	connect, err := json.Marshal(map[string]any{
-		"version": server.VERSION, "server_id": name, "name": name, "user": user, "pass": password, "headers": true, "protocol": 1, "isolate": true,
+		"version": server.VERSION, "server_id": name, "name": name, "user": user,
+		"pass": password, "headers": true, "protocol": 1, "isolate": true,
 	})
 	if err != nil {
 		return nil, err

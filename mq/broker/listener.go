@@ -24,7 +24,8 @@ import (
 func (d *Door) listenForClients(srv *server.Server) error {
 	field := reflect.ValueOf(srv).Elem().FieldByName("listener")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[net.Listener]() {
-		return errs.New(errs.Internal, "nats-server %s does not accept a custom listener; build with the version in NekoQ's go.mod", server.VERSION)
+		return errs.New(errs.Internal,
+			"nats-server %s does not accept a custom listener; build with the version in NekoQ's go.mod", server.VERSION)
 	}
 
 	listener, err := d.deps.Door.ListenToForward("mq.nats.listen", d.cfg.Listen, 0)

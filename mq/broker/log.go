@@ -89,7 +89,8 @@ func (l *logger) isStartupNoise(text string) bool {
 	if strings.HasPrefix(text, "Error trying to connect to route (attempt 1)") {
 		return true
 	}
-	if strings.Contains(text, "TLS route handshake error") && (strings.HasSuffix(text, "EOF") || strings.HasSuffix(text, "connection reset by peer")) {
+	if strings.Contains(text, "TLS route handshake error") &&
+		(strings.HasSuffix(text, "EOF") || strings.HasSuffix(text, "connection reset by peer")) {
 		return l.hangups.extend(time.Now()) < startupGrace // a node's port opens before its server runs
 	}
 	return time.Since(l.started) < startupGrace && slices.Contains([]string{

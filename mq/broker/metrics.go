@@ -29,10 +29,12 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger) *metrics {
 			Name: "nekoq_nats_dropped_total", Help: "Messages from NATS and MQTT clients that were dropped without an error for the publisher.",
 		}, []string{"reason"}),
 		throttled: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "nekoq_nats_throttled_seconds_total", Help: "Time for which NATS clients were throttled because they published faster than messages could be stored.",
+			Name: "nekoq_nats_throttled_seconds_total",
+			Help: "Time for which NATS clients were throttled because they published faster than messages could be stored.",
 		}),
 		slowConsumers: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "nekoq_nats_slow_consumers_total", Help: "Slow consumer events on NATS connections. A slow client is disconnected and loses its pending messages.",
+			Name: "nekoq_nats_slow_consumers_total",
+			Help: "Slow consumer events on NATS connections. A slow client is disconnected and loses its pending messages.",
 		}),
 	}
 	m.dropped.WithLabelValues(droppedBacklog)
@@ -47,7 +49,8 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger) *metrics {
 func (m *metrics) drop(reason, subject string, messages int, cause error) {
 	m.dropped.WithLabelValues(reason).Add(float64(messages))
 	if m.warnings.allow(5, 10*time.Second) {
-		m.log.Warn("nats: messages were dropped; see nekoq_nats_dropped_total for the total", "reason", reason, "subject", subject, "messages", messages,
+		m.log.Warn("nats: messages were dropped; see nekoq_nats_dropped_total for the total",
+			"reason", reason, "subject", subject, "messages", messages,
 			"error", cause, "help", "publish with JetStream, which acknowledges or rejects each message")
 	}
 }

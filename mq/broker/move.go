@@ -146,7 +146,8 @@ func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstr
 	case target.CachedInfo().Config.Metadata[movedFromKey] == id && isRestored(target.CachedInfo(), info):
 		return old.DeleteStream(d.ctx, name)
 	case target.CachedInfo().Config.Metadata[movedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
-		return errs.New(errs.Conflict, "a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
+		return errs.New(errs.Conflict,
+			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
 	default:
 		if err := js.DeleteStream(d.ctx, name); err != nil {
 			return err

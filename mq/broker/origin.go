@@ -36,7 +36,12 @@ func (d *Door) originOf(c server.ClientAuthentication) origin {
 	// one as a connection of the proxy.
 	_, kind, _ := strings.Cut(fmt.Sprint(c), " - ")
 	kind, _, _ = strings.Cut(kind, ":")
-	o := origin{addr: remote.String(), tls: c.GetTLSConnectionState(), mqtt: kind == "mid" || kind == "mid_ws", inProcess: remote.Network() == "pipe"}
+	o := origin{
+		addr:      remote.String(),
+		tls:       c.GetTLSConnectionState(),
+		mqtt:      kind == "mid" || kind == "mid_ws",
+		inProcess: remote.Network() == "pipe",
+	}
 	if kind != "wid" && kind != "mid_ws" {
 		return o
 	}

@@ -128,7 +128,8 @@ func (b *bridge) countWaiting(ctx context.Context, stream string) map[string]int
 	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
 	defer cancel()
 	var remote map[string]int
-	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil && json.Unmarshal(response.Data, &remote) == nil {
+	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil &&
+		json.Unmarshal(response.Data, &remote) == nil {
 		for consumer, n := range remote {
 			counts[consumer] += n
 		}

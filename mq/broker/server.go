@@ -211,7 +211,8 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		NoSigs: true, DisableJetStreamBanner: true, MaxConn: d.maxConns, MaxPayload: int32(d.deps.MaxPayload + maxHeaderBytes),
 		MaxPending:                 d.maxPending(),
 		CustomClientAuthentication: d.access,
-		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, standaloneDir), JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
+		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, standaloneDir),
+		JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
 		SyncAlways: d.cfg.SyncInterval == 0 && !d.deps.Temporary, SyncInterval: d.cfg.SyncInterval,
 	}
 	if len(routes) > 0 {
@@ -241,7 +242,8 @@ func (d *Door) options(routes []*url.URL) (*server.Options, error) {
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
 		o.Websocket.HandshakeTimeout = greetingTimeout
 		o.Websocket.AllowedOrigins = d.deps.WebSocket.Origins
-		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0 // other sites' pages must not reach a listener that may need no authentication
+		// Other sites' pages must not reach a listener that may need no authentication.
+		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0
 	}
 	if d.deps.MQTT.Listen != "" {
 		if o.MQTT.Host, o.MQTT.Port, err = splitAddress(d.deps.MQTT.Listen); err != nil {

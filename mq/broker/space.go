@@ -66,7 +66,8 @@ func (s *streamSpace) fullNodes() int {
 func (d *Door) limitStore(srv *server.Server, clustered bool) error {
 	used, limit := jetStreamCounter(srv, "storeUsed"), jetStreamCounter(srv, "storeMax")
 	if used == nil || limit == nil {
-		return errs.New(errs.Internal, "the storage limit of nats-server %s cannot be changed; build with the version in NekoQ's go.mod", server.VERSION)
+		return errs.New(errs.Internal,
+			"the storage limit of nats-server %s cannot be changed; build with the version in NekoQ's go.mod", server.VERSION)
 	}
 	class := disk.Durable
 	if clustered {

@@ -94,7 +94,9 @@ func (g *grant) allowsByDefault() bool { return len(g.publish.Allow) > 0 && g.pu
 func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	may := func(kind, name string, actions ...auth.Action) bool {
-		return slices.ContainsFunc(actions, func(action auth.Action) bool { return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil })
+		return slices.ContainsFunc(actions, func(action auth.Action) bool {
+			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
+		})
 	}
 	return slices.ContainsFunc(topics, func(name string) bool { return may("topic", name, auth.Read, auth.Write, auth.Admin) }) ||
 		slices.ContainsFunc(queues, func(name string) bool { return may("queue", name, auth.Read) })
@@ -148,7 +150,8 @@ func (b *bridge) syncTopic(name string) {
 			continue
 		}
 		if err := b.listen(subject); err != nil {
-			b.broker.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects", "topic", name, "error", err)
+			b.broker.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects",
+				"topic", name, "error", err)
 		}
 	}
 

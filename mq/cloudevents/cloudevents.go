@@ -80,7 +80,9 @@ func cutPrefix(header string) (name string, ok bool) {
 }
 
 func isAttributeName(name string) bool {
-	return name != "" && name != "data" && !strings.ContainsFunc(name, func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return name != "" && name != "data" && !strings.ContainsFunc(name, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < '0' || r > '9')
+	})
 }
 
 // MediaType returns a content type in lower case, without parameters.

@@ -91,7 +91,8 @@ func OfRequest(h http.Header, body []byte) ([]api.NewMessage, error) {
 	if headers.Get(prefix+"specversion") == "" {
 		return []api.NewMessage{m}, nil
 	}
-	if declared, contentType := attribute(headers, dataContentType), headers.Get(ContentType); declared != "" && contentType != "" && declared != contentType {
+	if declared, contentType := attribute(headers, dataContentType), headers.Get(ContentType); declared != "" &&
+		contentType != "" && declared != contentType {
 		return nil, errs.Invalid(prefix+dataContentType, declared, "no such header; over HTTP, Content-Type carries this attribute")
 	}
 

@@ -24,7 +24,8 @@ func messageOf(e *pb.CloudEvent) (m api.NewMessage, err error) {
 		return m, errs.Invalid("event", "", "an event")
 	}
 	if len(e.ProtoReflect().GetUnknown()) > 0 {
-		return m, errs.New(errs.UnknownField, "the event has fields that the protobuf format of CloudEvents 1.0.2 does not define; generate the client from events.proto")
+		return m, errs.New(errs.UnknownField,
+			"the event has fields that the protobuf format of CloudEvents 1.0.2 does not define; generate the client from events.proto")
 	}
 
 	typed := cloudevents.Typed{Attributes: map[string]cloudevents.Value{}}
@@ -90,7 +91,13 @@ func eventOf(m *api.Message) *pb.CloudEvent {
 		return validText(text)
 	}
 
-	e := &pb.CloudEvent{Id: field("id"), Source: field("source"), SpecVersion: field("specversion"), Type: field("type"), Attributes: map[string]*attribute{}}
+	e := &pb.CloudEvent{
+		Id:          field("id"),
+		Source:      field("source"),
+		SpecVersion: field("specversion"),
+		Type:        field("type"),
+		Attributes:  map[string]*attribute{},
+	}
 	for name, v := range typed.Attributes {
 		e.Attributes[name] = attributeOf(v)
 	}

@@ -56,7 +56,8 @@ func checkSize(b []byte, request any) error {
 	case *pb.SubscribeRequest:
 		return checkLimit(grpcserver.LargeRequest, len(b), "bytes")
 	}
-	return cmp.Or(checkLimit(maxEvents, events, "events"), checkLimit(maxAttributes, attributes, "attributes"), checkLimit(maxReceipts, receipts, "receipts"))
+	return cmp.Or(checkLimit(maxEvents, events, "events"),
+		checkLimit(maxAttributes, attributes, "attributes"), checkLimit(maxReceipts, receipts, "receipts"))
 }
 
 func checkLimit(limit, count int, unit string) error {

@@ -104,7 +104,8 @@ func (s *service) Subscribe(req *pb.SubscribeRequest, stream grpc.ServerStreamin
 
 func (s *service) deliver(ctx context.Context, req *pb.SubscribeRequest, stream grpc.ServerStreamingServer[pb.Delivery]) error {
 	source, err := s.subscribe(ctx, &api.SubscribeRequest{
-		Queue: req.Queue, Group: req.Group, Prefetch: int(req.Prefetch), AckWait: operation.Duration(req.AckWait.AsDuration()), Member: req.Member,
+		Queue: req.Queue, Group: req.Group, Prefetch: int(req.Prefetch),
+		AckWait: operation.Duration(req.AckWait.AsDuration()), Member: req.Member,
 	})
 	if err != nil {
 		return err
@@ -124,7 +125,8 @@ func (s *service) deliver(ctx context.Context, req *pb.SubscribeRequest, stream 
 		for i := range taken.Messages {
 			m := &taken.Messages[i]
 			if err := stream.Send(&pb.Delivery{
-				Event: eventOf(m), Receipt: m.Receipt, Attempt: m.Attempt, MessageId: m.ID, Topic: m.Topic, Key: validText(m.Key), Order: validText(m.Order),
+				Event: eventOf(m), Receipt: m.Receipt, Attempt: m.Attempt, MessageId: m.ID,
+				Topic: m.Topic, Key: validText(m.Key), Order: validText(m.Order),
 			}); err != nil {
 				return errs.New(errs.Unavailable, "cannot send to the subscriber: %s", status.Convert(err).Message())
 			}

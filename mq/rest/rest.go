@@ -39,7 +39,8 @@ func documentSend(s *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = []*huma.Param{
 		param("path", "topic", "Topic."),
 		param("query", "key", "Routing key that bindings are matched against. For a CloudEvent, it defaults to the event type."),
-		param("query", "id", "Deduplication ID: a message with the same ID within the topic's dedupe_window is ignored. For a CloudEvent, it defaults to the event's source and id. For a batch, it identifies the request, so that every event is stored once."),
+		param("query", "id",
+			"Deduplication ID: a message with the same ID within the topic's dedupe_window is ignored. For a CloudEvent, it defaults to the event's source and id. For a batch, it identifies the request, so that every event is stored once."),
 		param("query", "priority", "Priority from 0 to 9. Higher priorities are delivered first."),
 		param("query", "ttl", "Time to live of the message, such as 1h."),
 		param("query", "reply_to", "Subject to send the reply to."),
@@ -97,7 +98,13 @@ func (p *queryParser) time(name string) (at time.Time) {
 func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) {
 	p := queryParser{c: c}
 	req := api.PublishRequest{Topic: httpapi.Param(c, "topic"), Producer: c.Query("producer"), Delay: p.duration("delay"), At: p.time("at")}
-	template := api.NewMessage{Key: c.Query("key"), ID: c.Query("id"), Priority: p.priority(), TTL: p.duration("ttl"), ReplyTo: c.Query("reply_to")}
+	template := api.NewMessage{
+		Key:      c.Query("key"),
+		ID:       c.Query("id"),
+		Priority: p.priority(),
+		TTL:      p.duration("ttl"),
+		ReplyTo:  c.Query("reply_to"),
+	}
 	err := p.err
 	if err == nil {
 		req.Messages, err = readMessages(c.Request, &template)
@@ -204,7 +211,8 @@ func documentNext(s *httpapi.Server, doc *huma.Operation) {
 func handleNext(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken, error)) {
 	p := queryParser{c: c}
 	req := api.TakeRequest{
-		Queue: httpapi.Param(c, "queue"), Group: c.Query("group"), Max: 1, Wait: p.wait(), AckWait: p.duration("ack_wait"), Member: c.Query("member"),
+		Queue: httpapi.Param(c, "queue"), Group: c.Query("group"), Max: 1,
+		Wait: p.wait(), AckWait: p.duration("ack_wait"), Member: c.Query("member"),
 	}
 	if p.err != nil {
 		httpapi.Fail(c, p.err)

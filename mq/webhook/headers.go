@@ -29,7 +29,8 @@ func CanonicalHeaders(headers map[string]string) (map[string]string, error) {
 
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
-			return nil, errs.New(errs.InvalidArgument, "headers: invalid HTTP header name; use letters, digits and -, such as X-Api-Key").With(errs.Detail{Field: "headers"})
+			return nil, errs.New(errs.InvalidArgument, "headers: invalid HTTP header name; use letters, digits and -, such as X-Api-Key").
+				With(errs.Detail{Field: "headers"})
 		case reservedHeader.MatchString(name):
 			return nil, errs.Invalid("headers", name, "a header that the sender does not set itself")
 		case repeated:

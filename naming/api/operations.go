@@ -28,20 +28,24 @@ var (
 		},
 	}
 	Heartbeat = operation.Call[HeartbeatRequest, HeartbeatAnswer]{
-		Name: "naming.heartbeat", Method: 0x0301, Effect: operation.Repeat, Route: "POST " + route + "/clients/{client}/heartbeat", Summary: "Send a heartbeat for a client's instances",
+		Name: "naming.heartbeat", Method: 0x0301, Effect: operation.Repeat,
+		Route: "POST " + route + "/clients/{client}/heartbeat", Summary: "Send a heartbeat for a client's instances",
 		Text:  "Any node accepts heartbeats. If the response is register_again (404), the node is missing one of the registrations: register again.",
 		Needs: operation.LoggedIn[HeartbeatRequest], // the handler checks the permission for the client's services
 	}
 	Deregister = operation.Call[DeregisterRequest, Deregistered]{
-		Name: "naming.deregister", Method: 0x0302, Effect: operation.Repeat, Status: 200, Route: "DELETE " + instance, Summary: "Deregister an instance",
+		Name: "naming.deregister", Method: 0x0302, Effect: operation.Repeat,
+		Status: 200, Route: "DELETE " + instance, Summary: "Deregister an instance",
 		Needs: func(r *DeregisterRequest) []auth.Demand { return onService(auth.Write, r.Area, r.Service) },
 	}
 	DeregisterClient = operation.Call[DeregisterClientRequest, Deregistered]{
-		Name: "naming.client_deregister", Method: 0x0303, Effect: operation.Repeat, Status: 200, Route: "DELETE " + route + "/clients/{client}", Summary: "Deregister all instances of a client",
+		Name: "naming.client_deregister", Method: 0x0303, Effect: operation.Repeat, Status: 200,
+		Route: "DELETE " + route + "/clients/{client}", Summary: "Deregister all instances of a client",
 		Needs: operation.LoggedIn[DeregisterClientRequest], // the handler checks the permission for each instance
 	}
 	Report = operation.Call[ReportRequest, operation.Empty]{
-		Name: "naming.report", Method: 0x0304, Effect: operation.Repeat, Route: "POST " + instance + "/report", Summary: "Report the result of a health check",
+		Name: "naming.report", Method: 0x0304, Effect: operation.Repeat,
+		Route: "POST " + instance + "/report", Summary: "Report the result of a health check",
 		Text:  "For ttl checks, which must be reported within their interval.",
 		Needs: func(r *ReportRequest) []auth.Demand { return onService(auth.Write, r.Area, r.Service) },
 	}
@@ -60,7 +64,8 @@ var (
 		Needs: func(r *WatchRequest) []auth.Demand { return onService(auth.Read, r.Area, r.Service) },
 	}
 	QueryMany = operation.Call[ManyRequest, Many]{
-		Name: "naming.query_many", Method: 0x0312, Effect: operation.Read, Route: "POST " + route + "/query", Summary: "Find the instances of several services",
+		Name: "naming.query_many", Method: 0x0312, Effect: operation.Read,
+		Route: "POST " + route + "/query", Summary: "Find the instances of several services",
 		Needs: func(r *ManyRequest) []auth.Demand {
 			needs := make([]auth.Demand, 0, len(r.Services))
 			for _, s := range r.Services {
@@ -83,7 +88,8 @@ var (
 		Needs: func(r *HistoryRequest) []auth.Demand { return onService(auth.Read, r.Area, r.Service) },
 	}
 	ListSubscribers = operation.Call[SubscribersRequest, Subscribers]{
-		Name: "naming.subscribers", Method: 0x0315, Route: "GET " + route + "/subscribers", Summary: "List the subscribers of services", Partial: true,
+		Name: "naming.subscribers", Method: 0x0315, Route: "GET " + route + "/subscribers",
+		Summary: "List the subscribers of services", Partial: true,
 		Needs: func(r *SubscribersRequest) []auth.Demand {
 			if r.Service == "" {
 				return onAllServices("")
@@ -101,18 +107,21 @@ var (
 		Needs: func(r *SetServiceRequest) []auth.Demand { return onService(auth.Admin, r.Area, r.Service) },
 	}
 	DeleteService = operation.Call[DeleteServiceRequest, operation.Empty]{
-		Name: "naming.service_delete", Method: 0x0321, Effect: operation.Write, Route: "DELETE " + service, Summary: "Delete a service definition",
+		Name: "naming.service_delete", Method: 0x0321, Effect: operation.Write,
+		Route: "DELETE " + service, Summary: "Delete a service definition",
 		Text:  "The service's instances are kept.",
 		Needs: func(r *DeleteServiceRequest) []auth.Demand { return onService(auth.Admin, r.Area, r.Service) },
 	}
 	SetEdit = operation.Call[EditRequest, Edit]{
-		Name: "naming.edit", Method: 0x0322, Effect: operation.Write, Route: "PUT " + instance + "/edit", Summary: "Set an operator override for an instance",
+		Name: "naming.edit", Method: 0x0322, Effect: operation.Write,
+		Route: "PUT " + instance + "/edit", Summary: "Set an operator override for an instance",
 		Text: "Overrides the registered weight and metadata, and sets offline, drain and priority. An override survives restarts and re-registration, " +
 			"and is removed after it has matched no instance for 7 days.",
 		Needs: func(r *EditRequest) []auth.Demand { return onService(auth.Admin, r.Area, r.Service) },
 	}
 	DeleteEdit = operation.Call[UneditRequest, operation.Empty]{
-		Name: "naming.unedit", Method: 0x0323, Effect: operation.Write, Route: "DELETE " + instance + "/edit", Summary: "Remove the operator override of an instance",
+		Name: "naming.unedit", Method: 0x0323, Effect: operation.Write,
+		Route: "DELETE " + instance + "/edit", Summary: "Remove the operator override of an instance",
 		Needs: func(r *UneditRequest) []auth.Demand { return onService(auth.Admin, r.Area, r.Service) },
 	}
 )

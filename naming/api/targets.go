@@ -8,7 +8,8 @@ import (
 // GetTargets lists instances for Prometheus HTTP service discovery (http_sd). Over HTTP, package
 // naming/rest returns the bare list of target groups.
 var GetTargets = operation.Call[TargetsRequest, Targets]{
-	Name: "naming.targets", Method: 0x0330, Effect: operation.ReadMuch, Route: "GET " + route + "/prometheus", Summary: "List instances as Prometheus targets",
+	Name: "naming.targets", Method: 0x0330, Effect: operation.ReadMuch,
+	Route: "GET " + route + "/prometheus", Summary: "List instances as Prometheus targets",
 	Text: "For http_sd_configs: one target group per instance, including unhealthy ones. Labels start with __meta_nekoq_. " +
 		"A node that has not loaded the registry yet returns not_ready (503), and Prometheus keeps its current targets.",
 	Needs: func(r *TargetsRequest) []auth.Demand {

@@ -23,7 +23,8 @@ type aliasWalk struct {
 	depth, lookups int
 }
 
-var errAliasLoop = errs.New(errs.FailedPrecond, "the host names of instances form a loop, or a chain of more than %d aliases", maxAliasDepth)
+var errAliasLoop = errs.New(errs.FailedPrecond,
+	"the host names of instances form a loop, or a chain of more than %d aliases", maxAliasDepth)
 
 // aliasOf returns the host name that a name is an alias for. There is none if any instance has an IP
 // address, since a CNAME record excludes the records of both families (RFC 2181, 10.1).

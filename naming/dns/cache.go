@@ -99,7 +99,14 @@ type queryParams struct {
 }
 
 func (rs *responder) paramsOf(req *dns.Msg, tcp bool) *queryParams {
-	q := &queryParams{id: req.Id, rd: req.RecursionDesired, cd: req.CheckingDisabled, limit: rs.maxResponseBytes(req, tcp), tcp: tcp, name: req.Question[0].Name}
+	q := &queryParams{
+		id:    req.Id,
+		rd:    req.RecursionDesired,
+		cd:    req.CheckingDisabled,
+		limit: rs.maxResponseBytes(req, tcp),
+		tcp:   tcp,
+		name:  req.Question[0].Name,
+	}
 	if opt := req.IsEdns0(); opt != nil {
 		q.edns, q.do = true, opt.Do()
 	}

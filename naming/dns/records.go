@@ -119,7 +119,13 @@ func (b *builder) addSRV(instances []api.Instance, port string, resolve targetRe
 			continue
 		}
 
-		b.Answer = append(b.Answer, &dns.SRV{Hdr: b.header(b.owner, dns.TypeSRV), Priority: 1, Weight: weights[i], Port: uint16(number), Target: target})
+		b.Answer = append(b.Answer, &dns.SRV{
+			Hdr:      b.header(b.owner, dns.TypeSRV),
+			Priority: 1,
+			Weight:   weights[i],
+			Port:     uint16(number),
+			Target:   target,
+		})
 		if b.markNew(target) {
 			b.Extra = append(b.Extra, slices.DeleteFunc(addresses, func(rr dns.RR) bool { return rr == nil })...)
 		}

@@ -41,7 +41,15 @@ type responder struct {
 }
 
 func newResponder(cfg Config, datacenter string, discovery Discovery, authz auth.Authorizer, clk clock.Clock) *responder {
-	rs := &responder{cfg: cfg, discovery: discovery, clock: clk, authz: authz, cache: newResponseCache(cfg.KeptBytes), reverse: reverseIndex{discovery: discovery, clock: clk}, upstream: newForwarder(cfg)}
+	rs := &responder{
+		cfg:       cfg,
+		discovery: discovery,
+		clock:     clk,
+		authz:     authz,
+		cache:     newResponseCache(cfg.KeptBytes),
+		reverse:   reverseIndex{discovery: discovery, clock: clk},
+		upstream:  newForwarder(cfg),
+	}
 	rs.zones = append(rs.zones, &zone{name: strings.ToLower(cfg.Domain) + ".", marker: "svc"})
 	if cfg.ConsulDomain != "" {
 		rs.zones = append(rs.zones, &zone{name: strings.ToLower(cfg.ConsulDomain) + ".", marker: "service", datacenter: datacenter})

@@ -76,7 +76,10 @@ func New(d Deps, cfg Config) (*Door, error) {
 	s.responder.areas = d.Areas
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
-	all := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "nekoq_dns_answers_total", Help: "DNS responses, by response code."}, []string{"rcode"})
+	all := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "nekoq_dns_answers_total",
+		Help: "DNS responses, by response code.",
+	}, []string{"rcode"})
 	for code := range s.responses {
 		if text, known := dns.RcodeToString[code]; known {
 			s.responses[code] = all.WithLabelValues(text)

@@ -221,7 +221,10 @@ func (x *Door) dueDeliveries(now time.Time) (out []delivery) {
 		if now.Sub(sub.lastSent) < x.cfg.Interval {
 			continue
 		}
-		list, err := x.deps.Service.Query(x.ctx, &api.QueryRequest{Service: key.service, Filter: api.Filter{Area: key.area, Healthy: sub.healthy}})
+		list, err := x.deps.Service.Query(x.ctx, &api.QueryRequest{
+			Service: key.service,
+			Filter:  api.Filter{Area: key.area, Healthy: sub.healthy},
+		})
 		if err != nil || list.Index == sub.ackedIndex {
 			continue // after an error, such as "not ready", the subscriber keeps its list
 		}

@@ -31,7 +31,8 @@ func documentTargets(s *httpapi.Server, doc *huma.Operation) {
 		param("service", "Service name; may be repeated. Default: all services.", true /* repeated */),
 		param("area", "Area to search. Default: the area named default, or all areas if service is not set.", false /* repeated */),
 		param("tag", "Return only instances with all of these tags.", true /* repeated */),
-		param("port", "Name of the port to scrape. Default: the port named metrics if the instance has one, otherwise its main port.", false /* repeated */),
+		param("port", "Name of the port to scrape. Default: the port named metrics if the instance has one, otherwise its main port.",
+			false /* repeated */),
 	}
 	doc.Responses["200"] = httpapi.JSON[[]api.TargetGroup](s, "Prometheus target groups")
 }

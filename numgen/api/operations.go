@@ -37,12 +37,14 @@ var (
 		},
 	}
 	Update = operation.Call[UpdateRequest, Generator]{
-		Name: "numgen.update", Joins: true, Method: 0x0104, Effect: operation.Write, Route: "PATCH " + route + "/{name}", Summary: "Update a generator",
+		Name: "numgen.update", Joins: true, Method: 0x0104, Effect: operation.Write,
+		Route: "PATCH " + route + "/{name}", Summary: "Update a generator",
 		Text:  "Only fields that cannot cause duplicate IDs can be changed: the description and the steps of a segment generator.",
 		Needs: func(r *UpdateRequest) []auth.Demand { return onGenerator(auth.Admin, r.Name) },
 	}
 	Delete = operation.Call[DeleteRequest, operation.Empty]{
-		Name: "numgen.delete", Joins: true, Method: 0x0105, Effect: operation.Write, Route: "DELETE " + route + "/{name}", Summary: "Delete a generator",
+		Name: "numgen.delete", Joins: true, Method: 0x0105, Effect: operation.Write,
+		Route: "DELETE " + route + "/{name}", Summary: "Delete a generator",
 		Text: "Its element number is never reused. A sequence or segment generator that is recreated with the same name restarts its numbers.",
 		Needs: func(r *DeleteRequest) []auth.Demand { // needs admin too: every ID consumer has write, which includes delete
 			return append(onGenerator(auth.Admin, r.Name), onGenerator(auth.Delete, r.Name)...)
@@ -51,8 +53,9 @@ var (
 	Decode = operation.Call[DecodeRequest, idgen.Decoded]{
 		Name: "numgen.decode", Method: 0x0106,
 		Route: "POST /v1/numgen/decode", Also: []string{"POST " + route + "/{name}/decode", "GET " + route + "/{name}/decode/{id...}"},
-		Summary: "Decode an ID", Text: "Returns the named parts of the ID, and its time if it has one. Specify either the generator, or a kind with its options.",
-		Needs: func(r *DecodeRequest) []auth.Demand { return onGenerator(auth.Read, r.Name) },
+		Summary: "Decode an ID",
+		Text:    "Returns the named parts of the ID, and its time if it has one. Specify either the generator, or a kind with its options.",
+		Needs:   func(r *DecodeRequest) []auth.Demand { return onGenerator(auth.Read, r.Name) },
 	}
 	Workers = operation.Call[WorkersRequest, WorkerList]{
 		Name: "numgen.workers", Method: 0x0107, Route: "GET /v1/numgen/workers", Summary: "List worker numbers",
@@ -70,15 +73,18 @@ var (
 		Needs: func(r *idgen.AcquireRequest) []auth.Demand { return onWorker(auth.Write, r.Holder) },
 	}
 	ExtendWorker = operation.Call[idgen.ExtendRequest, idgen.Grant]{
-		Name: "numgen.extend_worker", Method: 0x0109, Effect: operation.Write, NativeOnly: localGenerationOnly, Summary: "Advance a worker's high-water time",
+		Name: "numgen.extend_worker", Method: 0x0109, Effect: operation.Write,
+		NativeOnly: localGenerationOnly, Summary: "Advance a worker's high-water time",
 		Needs: func(r *idgen.ExtendRequest) []auth.Demand { return onWorker(auth.Write, r.Holder) },
 	}
 	ReleaseWorker = operation.Call[idgen.ReleaseRequest, operation.Empty]{
-		Name: "numgen.release_worker", Method: 0x010a, Effect: operation.Write, NativeOnly: localGenerationOnly, Summary: "Release worker numbers",
+		Name: "numgen.release_worker", Method: 0x010a, Effect: operation.Write,
+		NativeOnly: localGenerationOnly, Summary: "Release worker numbers",
 		Needs: func(*idgen.ReleaseRequest) []auth.Demand { return onWorker(auth.Write, "") },
 	}
 	LeaseSegment = operation.Call[LeaseSegmentRequest, idgen.Block]{
-		Name: "numgen.lease_segment", Method: 0x010b, Effect: operation.Write, NativeOnly: localGenerationOnly, Summary: "Lease a block of numbers",
+		Name: "numgen.lease_segment", Method: 0x010b, Effect: operation.Write,
+		NativeOnly: localGenerationOnly, Summary: "Lease a block of numbers",
 		Needs: func(r *LeaseSegmentRequest) []auth.Demand { return onGenerator(auth.Write, r.Name) },
 	}
 	ReturnSegment = operation.Call[ReturnSegmentRequest, operation.Empty]{
@@ -86,7 +92,8 @@ var (
 		Needs: func(r *ReturnSegmentRequest) []auth.Demand { return onGenerator(auth.Write, r.Name) },
 	}
 	GetLeaseTerms = operation.Call[DeleteRequest, LeaseTerms]{
-		Name: "numgen.lease_terms", Method: 0x010d, Effect: operation.Write, NativeOnly: localGenerationOnly, Summary: "Get the parameters for generating IDs in a client",
+		Name: "numgen.lease_terms", Method: 0x010d, Effect: operation.Write,
+		NativeOnly: localGenerationOnly, Summary: "Get the parameters for generating IDs in a client",
 		Needs: func(r *DeleteRequest) []auth.Demand { return onGenerator(auth.Write, r.Name) },
 	}
 )

@@ -48,11 +48,13 @@ func (l Layout) decodeNumber(n Number) Decoded {
 	switch l.Kind {
 	case ID128:
 		addTime(n.Hi>>16 + EpochMS)
-		d.Parts = append(d.Parts, decimalPart("ms", n.Hi>>16), decimalPart("worker", n.Hi&0xffff), decimalPart("element", n.Lo>>32), decimalPart("sequence", n.Lo&0xffffffff))
+		d.Parts = append(d.Parts, decimalPart("ms", n.Hi>>16), decimalPart("worker", n.Hi&0xffff),
+			decimalPart("element", n.Lo>>32), decimalPart("sequence", n.Lo&0xffffffff))
 	case Snowflake:
 		ms := n.Lo >> (l.WorkerBits + l.SlotBits)
 		addTime(ms + uint64(l.Epoch))
-		d.Parts = append(d.Parts, decimalPart("ms", ms), decimalPart("worker", n.Lo>>l.SlotBits&(1<<l.WorkerBits-1)), decimalPart("sequence", n.Lo&(1<<l.SlotBits-1)))
+		d.Parts = append(d.Parts, decimalPart("ms", ms),
+			decimalPart("worker", n.Lo>>l.SlotBits&(1<<l.WorkerBits-1)), decimalPart("sequence", n.Lo&(1<<l.SlotBits-1)))
 	case UUIDv7:
 		addTime(n.Hi >> 16)
 		d.Parts = append(d.Parts, decimalPart("counter", n.Hi&0xfff<<10|n.Lo>>52&0x3ff), decimalPart("worker", n.Lo>>36&0xffff),

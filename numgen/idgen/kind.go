@@ -33,7 +33,15 @@ const (
 	Format    Kind = 7 // a template over any of the others
 )
 
-var kindNames = []string{ID128: "id128", Snowflake: "snowflake", UUIDv7: "uuidv7", ULID: "ulid", Segment: "segment", Sequence: "sequence", Format: "format"}
+var kindNames = []string{
+	ID128:     "id128",
+	Snowflake: "snowflake",
+	UUIDv7:    "uuidv7",
+	ULID:      "ulid",
+	Segment:   "segment",
+	Sequence:  "sequence",
+	Format:    "format",
+}
 
 // Kinds returns the names of all kinds, ordered by value.
 func Kinds() []string { return slices.Clone(kindNames[1:]) }

@@ -224,7 +224,8 @@ func (w *Worker) appendChunk(ctx context.Context, s *Stream, dst []byte, n int) 
 			return dst, errs.New(errs.ClockMovedBack, "the clock shows %s, but this generator supports only times from %s on; correct the clock",
 				time.UnixMilli(now).UTC().Format(time.RFC3339), time.UnixMilli(s.layout.firstMS()).UTC().Format(time.RFC3339))
 		case exhausted:
-			return dst, errs.New(errs.Exhausted, "the generator's time bits ran out at %s", time.UnixMilli(s.layout.lastMS()).UTC().Format(time.RFC3339))
+			return dst, errs.New(errs.Exhausted, "the generator's time bits ran out at %s",
+				time.UnixMilli(s.layout.lastMS()).UTC().Format(time.RFC3339))
 		case tooFast:
 			if err := w.scaleOrWait(ctx, s, g, d); err != nil {
 				return dst, err
@@ -274,7 +275,8 @@ func (w *Worker) scaleOrWait(ctx context.Context, s *Stream, g *grant, d time.Du
 	case <-t.C():
 		return nil
 	case <-ctx.Done():
-		return errs.New(errs.TooManyRequests, "the generator is at its maximum rate of %d IDs per millisecond on this node; the deadline passed while waiting for the clock",
+		return errs.New(errs.TooManyRequests,
+			"the generator is at its maximum rate of %d IDs per millisecond on this node; the deadline passed while waiting for the clock",
 			s.layout.slotsPerMS()*uint64(len(g.numbers))).Wrap(ctx.Err())
 	case <-w.ctx.Done():
 		return errStopping()

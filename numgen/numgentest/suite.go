@@ -47,7 +47,10 @@ func Options() map[string]api.CreateRequest {
 	return map[string]api.CreateRequest{
 		"id128": {Kind: "id128"}, "snowflake": {Kind: "snowflake"}, "uuidv7": {Kind: "uuidv7"}, "ulid": {Kind: "ulid"},
 		"segment": {Kind: "segment", Options: api.Options{MinStep: 50, MaxStep: 400}}, "sequence": {Kind: "sequence"},
-		"format":       {Kind: "format", Options: api.Options{Template: "ORD-{yyyyMMdd}-{n:6}{check=luhn}", Reset: "day", TimeZone: "Asia/Shanghai"}},
+		"format": {
+			Kind:    "format",
+			Options: api.Options{Template: "ORD-{yyyyMMdd}-{n:6}{check=luhn}", Reset: "day", TimeZone: "Asia/Shanghai"},
+		},
 		"format-flake": {Kind: "format", Options: api.Options{Template: "{n:13,base=36}-{check=mod37_36}", Of: "snowflake"}},
 	}
 }
@@ -212,7 +215,11 @@ func testStopLeavesNoSegmentGap(t *testing.T, nodes []Node) {
 	next := 1
 	for range 5 {
 		svc, stop := Start(t, n, clock.System(), numgen.DefaultConfig())
-		if _, _, err := svc.Create(t.Context(), api.CreateRequest{Name: "seg", Kind: "segment", Options: api.Options{MinStep: 10, MaxStep: 1000}}); err != nil {
+		if _, _, err := svc.Create(t.Context(), api.CreateRequest{
+			Name:    "seg",
+			Kind:    "segment",
+			Options: api.Options{MinStep: 10, MaxStep: 1000},
+		}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -55,20 +55,36 @@ func StepForms() []httpapi.Form {
 func (f *issueForm) document(s *httpapi.Server, doc *huma.Operation) {
 	str, num := &huma.Schema{Type: "string"}, &huma.Schema{Type: "integer"}
 	limit := strconv.Itoa(f.maxBatch)
-	headers := map[string]*huma.Param{createdHeader: {Description: "Kind of the generator, if this request created it. If that is unexpected, check the name.", Schema: str}}
+	headers := map[string]*huma.Param{
+		createdHeader: {Description: "Kind of the generator, if this request created it. If that is unexpected, check the name.", Schema: str},
+	}
 	lines := &huma.MediaType{Schema: str}
 	doc.Parameters = []*huma.Param{{Name: "name", In: "path", Description: "Generator.", Schema: str}}
 
 	if doc.Method == http.MethodGet {
 		doc.Description = "Returns n IDs in increasing order, one per line, without a final newline. Every request generates new IDs, so HEAD is not supported."
-		doc.Parameters = append(doc.Parameters, &huma.Param{Name: "n", In: "path", Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ".", Schema: num})
-		doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: headers, Content: map[string]*huma.MediaType{"text/plain": lines}}
+		doc.Parameters = append(doc.Parameters, &huma.Param{
+			Name:        "n",
+			In:          "path",
+			Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ".",
+			Schema:      num,
+		})
+		doc.Responses["200"] = &huma.Response{
+			Description: "The generated IDs",
+			Headers:     headers,
+			Content:     map[string]*huma.MediaType{"text/plain": lines},
+		}
 		return
 	}
 
 	doc.Description = "Returns count IDs in increasing order. The generator is created on first use if numgen.auto_create is enabled. " +
 		"64-bit IDs are strings. With Accept: text/plain, the response has one ID per line and no final newline."
-	doc.Parameters = append(doc.Parameters, &huma.Param{Name: "count", In: "query", Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ". Default 1.", Schema: num})
+	doc.Parameters = append(doc.Parameters, &huma.Param{
+		Name:        "count",
+		In:          "query",
+		Description: "Number of IDs, from 1 to numgen.max_batch = " + limit + ". Default 1.",
+		Schema:      num,
+	})
 	doc.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: httpapi.Schema[countBody](s)}}}
 	doc.Responses["200"] = &huma.Response{Description: "The generated IDs", Headers: headers, Content: map[string]*huma.MediaType{
 		"application/json": {Schema: httpapi.Schema[idList](s)}, "text/plain": lines,

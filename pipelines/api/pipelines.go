@@ -11,7 +11,8 @@ import (
 // The operations on pipelines.
 var (
 	Apply = operation.Call[ApplyRequest, Applied]{
-		Name: "pipelines.apply", Method: 0x0900, Effect: operation.Write, Route: "PUT " + route + "/{name}", Summary: "Create or update a pipeline",
+		Name: "pipelines.apply", Method: 0x0900, Effect: operation.Write,
+		Route: "PUT " + route + "/{name}", Summary: "Create or update a pipeline",
 		Text:  "A new pipeline starts at once. The caller must also be allowed to use the topics, queues and secrets that it names.",
 		Needs: func(r *ApplyRequest) []auth.Demand { return need(auth.Write, PipelineResource(r.Name)) },
 	}
@@ -22,16 +23,20 @@ var (
 		Name: "pipelines.get", Method: 0x0902, Route: "GET " + route + "/{name}", Summary: "Get a pipeline with its tasks", Needs: on(auth.Read),
 	}
 	Start = operation.Call[Ref, Pipeline]{
-		Name: "pipelines.start", Method: 0x0903, Effect: operation.Write, Route: "POST " + route + "/{name}/start", Summary: "Start a stopped pipeline", Needs: on(auth.Write),
+		Name: "pipelines.start", Method: 0x0903, Effect: operation.Write,
+		Route: "POST " + route + "/{name}/start", Summary: "Start a stopped pipeline", Needs: on(auth.Write),
 	}
 	Stop = operation.Call[Ref, Pipeline]{
-		Name: "pipelines.stop", Method: 0x0904, Effect: operation.Write, Route: "POST " + route + "/{name}/stop", Summary: "Stop a pipeline", Needs: on(auth.Write),
+		Name: "pipelines.stop", Method: 0x0904, Effect: operation.Write,
+		Route: "POST " + route + "/{name}/stop", Summary: "Stop a pipeline", Needs: on(auth.Write),
 	}
 	Restart = operation.Call[Ref, Pipeline]{
-		Name: "pipelines.restart", Method: 0x0905, Effect: operation.Write, Route: "POST " + route + "/{name}/restart", Summary: "Restart a pipeline at its position", Needs: on(auth.Write),
+		Name: "pipelines.restart", Method: 0x0905, Effect: operation.Write, Route: "POST " + route + "/{name}/restart",
+		Summary: "Restart a pipeline at its position", Needs: on(auth.Write),
 	}
 	Reset = operation.Call[Ref, Pipeline]{
-		Name: "pipelines.reset", Method: 0x0906, Effect: operation.Write, Route: "POST " + route + "/{name}/reset", Summary: "Forget a pipeline's position and start over", Needs: on(auth.Write),
+		Name: "pipelines.reset", Method: 0x0906, Effect: operation.Write, Route: "POST " + route + "/{name}/reset",
+		Summary: "Forget a pipeline's position and start over", Needs: on(auth.Write),
 	}
 	Delete = operation.Call[Ref, Deleted]{
 		Name: "pipelines.delete", Method: 0x0907, Effect: operation.Write, Route: "DELETE " + route + "/{name}", Summary: "Delete a pipeline",
@@ -39,11 +44,13 @@ var (
 		Needs: on(auth.Delete),
 	}
 	Check = operation.Call[Ref, Checked]{
-		Name: "pipelines.check", Method: 0x0908, Effect: operation.Repeat, Route: "POST " + route + "/{name}/check", Summary: "Check a pipeline's source and sink",
+		Name: "pipelines.check", Method: 0x0908, Effect: operation.Repeat,
+		Route: "POST " + route + "/{name}/check", Summary: "Check a pipeline's source and sink",
 		Text: "A runtime connects to both, changes nothing, and reports what to fix.", Needs: on(auth.Write),
 	}
 	Verify = operation.Call[Ref, Verified]{
-		Name: "pipelines.verify", Method: 0x0909, Effect: operation.Repeat, Long: true, Route: "POST " + route + "/{name}/verify", Summary: "Compare a pipeline's source with its sink",
+		Name: "pipelines.verify", Method: 0x0909, Effect: operation.Repeat, Long: true,
+		Route: "POST " + route + "/{name}/verify", Summary: "Compare a pipeline's source with its sink",
 		Text: "A runtime runs the steps over the whole source and compares the results with the sink's tables or file.", Needs: on(auth.Write),
 	}
 	Try = operation.Call[TryRequest, Tried]{
@@ -53,7 +60,8 @@ var (
 	}
 	GetDemand = operation.Call[DemandRequest, Demand]{
 		Name: "pipelines.demand", Method: 0x090b, Route: "GET " + route + "/demand", Summary: "Get the work that waits for runtimes",
-		Text: "For autoscalers such as KEDA. A pipeline whose queue is empty counts as no task, so that runtimes can scale to zero.", Needs: readAll[DemandRequest],
+		Text:  "For autoscalers such as KEDA. A pipeline whose queue is empty counts as no task, so that runtimes can scale to zero.",
+		Needs: readAll[DemandRequest],
 	}
 	ListRuntimes = operation.Call[operation.Empty, RuntimeList]{
 		Name: "pipelines.runtimes", Method: 0x090c, Route: "GET " + route + "/runtimes", Summary: "List the connected runtimes",

@@ -15,7 +15,8 @@ var (
 	// and otherwise after a change or the heartbeat interval. A runtime with news abandons its poll
 	// and starts another.
 	Poll = operation.Call[PollRequest, Assignment]{
-		Name: "pipelines.poll", Method: 0x0910, Effect: operation.Repeat, NativeOnly: runtimesOnly, Summary: "Send a runtime's heartbeat and wait for its tasks",
+		Name: "pipelines.poll", Method: 0x0910, Effect: operation.Repeat,
+		NativeOnly: runtimesOnly, Summary: "Send a runtime's heartbeat and wait for its tasks",
 		Needs: func(r *PollRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Name)) },
 	}
 	// Resume is a linearizable read. It rejects a stale token with stale_token, and a pipeline whose
@@ -27,11 +28,13 @@ var (
 	// Commit rejects a stale token with stale_token, and a batch out of turn with conflict. As a step
 	// of a transaction it fences the publishes and acknowledgements beside it.
 	Commit = operation.Call[CommitRequest, operation.Empty]{
-		Name: "pipelines.commit", Method: 0x0912, Effect: operation.Write, Joins: true, NativeOnly: runtimesOnly, Summary: "Commit a batch of a task",
+		Name: "pipelines.commit", Method: 0x0912, Effect: operation.Write,
+		Joins: true, NativeOnly: runtimesOnly, Summary: "Commit a batch of a task",
 		Needs: func(r *CommitRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}
 	ReportProbe = operation.Call[ProbeResult, operation.Empty]{
-		Name: "pipelines.probe_result", Method: 0x0913, Effect: operation.Repeat, NativeOnly: runtimesOnly, Summary: "Report the result of a probe",
+		Name: "pipelines.probe_result", Method: 0x0913, Effect: operation.Repeat,
+		NativeOnly: runtimesOnly, Summary: "Report the result of a probe",
 		Needs: func(r *ProbeResult) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}
 )

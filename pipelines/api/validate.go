@@ -121,9 +121,11 @@ func (s *Spec) Validate() error {
 	case s.Parallel > 1 && s.Sink.File != nil:
 		return errs.Invalid("parallel", s.Parallel, "1 with a file sink, because a file has one writer")
 	case s.Mode == ModeFollow && s.Source.Queue != "":
-		return errs.Invalid("mode", s.Mode, "copy or copy_and_follow, because a queue cannot skip its messages; to read only new messages, use source.topic")
+		return errs.Invalid("mode", s.Mode,
+			"copy or copy_and_follow, because a queue cannot skip its messages; to read only new messages, use source.topic")
 	case s.Mode == ModeCopy && s.Source.Topic != "":
-		return errs.Invalid("mode", s.Mode, "follow or copy_and_follow, because the queue of a topic source starts empty; to drain a queue, use source.queue")
+		return errs.Invalid("mode", s.Mode,
+			"follow or copy_and_follow, because the queue of a topic source starts empty; to drain a queue, use source.queue")
 	}
 	return cmp.Or(CheckLabels("labels", s.Labels), s.checkLoop())
 }
@@ -179,8 +181,10 @@ func (s *Sink) validate() error {
 }
 
 func (s *Spec) validateStep(field string, step *Step) error {
-	err := exactlyOne(field, choice{"filter", len(step.Filter) > 0}, choice{"original", step.Original}, choice{"constant", len(step.Constant) > 0},
-		choice{"template", len(step.Template) > 0}, choice{"jq", step.JQ != ""}, choice{"route", len(step.Route) > 0}, choice{"plugin", step.Plugin != nil})
+	err := exactlyOne(field, choice{"filter", len(step.Filter) > 0},
+		choice{"original", step.Original}, choice{"constant", len(step.Constant) > 0},
+		choice{"template", len(step.Template) > 0}, choice{"jq", step.JQ != ""},
+		choice{"route", len(step.Route) > 0}, choice{"plugin", step.Plugin != nil})
 
 	switch {
 	case err != nil:
@@ -273,7 +277,8 @@ func checkPath(field, name string) error {
 }
 
 func (f *FileSource) validate() error {
-	if err := cmp.Or(checkPath("source.file.path", f.Path), checkEnum("source.file.format", f.Format, FormatLines, FormatJSONL, FormatCSV)); err != nil {
+	if err := cmp.Or(checkPath("source.file.path", f.Path),
+		checkEnum("source.file.format", f.Format, FormatLines, FormatJSONL, FormatCSV)); err != nil {
 		return err
 	}
 	if _, err := path.Match(f.Path, ""); err != nil {

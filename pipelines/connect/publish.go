@@ -110,7 +110,8 @@ func (p *publication) explain(err error) error {
 		return err
 	case p.parts[step].indexes == nil:
 		r := connector.Record{Headers: p.parts[step].messages[message].Headers}
-		return connector.Permanent(fmt.Errorf("record %s is bad (%s), and on_error does not accept it: %w", describe(&r), r.Headers.Get(errorHeader), err))
+		return connector.Permanent(fmt.Errorf("record %s is bad (%s), and on_error does not accept it: %w",
+			describe(&r), r.Headers.Get(errorHeader), err))
 	}
 	reason := fmt.Errorf("sink: %s", positionInRequest.ReplaceAllString(errs.From(err).Message, "${1}"))
 	return connector.Rejected{{Index: p.parts[step].indexes[message], Err: reason}}

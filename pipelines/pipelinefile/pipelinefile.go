@@ -134,13 +134,15 @@ func documents(file string, b []byte) (docs []*format.Node, err error) {
 
 	docs = slices.DeleteFunc(docs, func(n *format.Node) bool { return n.Kind == format.Null })
 	if len(docs) == 0 || len(docs) > api.MaxPipelines {
-		return nil, errs.New(errs.InvalidArgument, "%s contains %d pipelines: want 1 to %d, each with a name, a source and a sink", file, len(docs), api.MaxPipelines)
+		return nil, errs.New(errs.InvalidArgument,
+			"%s contains %d pipelines: want 1 to %d, each with a name, a source and a sink", file, len(docs), api.MaxPipelines)
 	}
 
 	budget := maxExpandedBytes
 	for i, doc := range docs {
 		if doc.Kind != format.Map {
-			return nil, errs.New(errs.InvalidArgument, "%s: line %d: want the fields of a pipeline, not %s; separate several pipelines with ---", file, doc.Line, bind.Describe(doc))
+			return nil, errs.New(errs.InvalidArgument, "%s: line %d: want the fields of a pipeline, not %s; separate several pipelines with ---",
+				file, doc.Line, bind.Describe(doc))
 		}
 		if problem := measure(doc, 0, &budget); problem != "" {
 			return nil, errs.New(errs.InvalidArgument, "%s: line %d: %s", file, doc.Line, problem)

@@ -135,7 +135,8 @@ func (m *MariaDB) start(program, dir string, options []string) error {
 	defer log.Close()
 
 	// In a group of its own, the supervisor outlives an interrupt and cleans up.
-	cmd := exec.Command("/bin/sh", slices.Concat([]string{"-c", strings.Replace(supervise, "-QUIT", "-KILL", 1), dir, program}, args, options)...)
+	cmd := exec.Command("/bin/sh",
+		slices.Concat([]string{"-c", strings.Replace(supervise, "-QUIT", "-KILL", 1), dir, program}, args, options)...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
 	if m.stdin, err = cmd.StdinPipe(); err != nil {
 		return err
@@ -197,7 +198,8 @@ func MariaDBQuery(databaseURL, sql string) (rows [][]string, err error) {
 	password, _ := u.User.Password()
 	conn, err := client.Connect(u.Host, u.User.Username(), password, strings.TrimPrefix(u.Path, "/"), func(c *client.Conn) error {
 		c.ReadTimeout = mariaDBTimeout
-		return errors.Join(c.SetCapability(mysql.CLIENT_MULTI_STATEMENTS), c.SetCapability(mysql.CLIENT_MULTI_RESULTS), c.SetCollation("utf8mb4_general_ci"))
+		return errors.Join(c.SetCapability(mysql.CLIENT_MULTI_STATEMENTS),
+			c.SetCapability(mysql.CLIENT_MULTI_RESULTS), c.SetCollation("utf8mb4_general_ci"))
 	})
 	if err != nil {
 		return nil, err

@@ -102,7 +102,10 @@ func tryResult(sample int, r *connector.Record) api.TryResult {
 
 	event := r.JSON()
 	if len(event) > maxTriedEventBytes {
-		return api.TryResult{Sample: sample, Error: fmt.Sprintf("the result has %d bytes, and at most %d can be shown: try a smaller sample", len(event), maxTriedEventBytes)}
+		return api.TryResult{
+			Sample: sample,
+			Error:  fmt.Sprintf("the result has %d bytes, and at most %d can be shown: try a smaller sample", len(event), maxTriedEventBytes),
+		}
 	}
 	return api.TryResult{Sample: sample, Event: event, Topic: r.Topic}
 }

@@ -10,7 +10,8 @@ const route = "/v1/scheduling"
 // The operations on jobs.
 var (
 	SetJob = operation.Call[SetJobRequest, Job]{
-		Name: "scheduling.job_set", Method: 0x0400, Joins: true, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/jobs/{job}", Summary: "Create or update a job",
+		Name: "scheduling.job_set", Method: 0x0400, Joins: true, Effect: operation.Write,
+		Status: 201, Route: "PUT " + route + "/jobs/{job}", Summary: "Create or update a job",
 		Text:  "A changed definition creates a new version. Sending the same definition again is idempotent.",
 		Needs: func(r *SetJobRequest) []auth.Demand { return onSpec(r.Area, r.Job, &r.JobSpec) },
 	}
@@ -23,12 +24,14 @@ var (
 		Needs: func(r *ListJobsRequest) []auth.Demand { return onJobs(auth.Read, r.Area) },
 	}
 	DeleteJob = operation.Call[DeleteJobRequest, Deleted]{
-		Name: "scheduling.job_delete", Method: 0x0403, Joins: true, Effect: operation.Write, Route: "DELETE " + route + "/jobs/{job}", Summary: "Delete a job",
+		Name: "scheduling.job_delete", Method: 0x0403, Joins: true, Effect: operation.Write,
+		Route: "DELETE " + route + "/jobs/{job}", Summary: "Delete a job",
 		Text:  "Also deletes the job's history and cancels its active runs. Rejected if other jobs depend on the job.",
 		Needs: func(r *DeleteJobRequest) []auth.Demand { return onJob(auth.Delete, r.Area, r.Job) },
 	}
 	Apply = operation.Call[ApplyRequest, Applied]{
-		Name: "scheduling.apply", Method: 0x0404, Joins: true, Effect: operation.Write, Route: "POST " + route + "/apply", Summary: "Create or update several jobs",
+		Name: "scheduling.apply", Method: 0x0404, Joins: true, Effect: operation.Write,
+		Route: "POST " + route + "/apply", Summary: "Create or update several jobs",
 		Text: "Applies all definitions or none. The request is idempotent.", Needs: needsOfApply,
 	}
 	ListVersions = operation.Call[VersionsRequest, VersionList]{
@@ -36,7 +39,8 @@ var (
 		Needs: func(r *VersionsRequest) []auth.Demand { return onJob(auth.Read, r.Area, r.Job) },
 	}
 	Rollback = operation.Call[RollbackRequest, Job]{
-		Name: "scheduling.rollback", Method: 0x0406, Effect: operation.Write, Route: "POST " + route + "/jobs/{job}/rollback", Summary: "Roll a job back to an earlier version",
+		Name: "scheduling.rollback", Method: 0x0406, Effect: operation.Write,
+		Route: "POST " + route + "/jobs/{job}/rollback", Summary: "Roll a job back to an earlier version",
 		Needs: func(r *RollbackRequest) []auth.Demand { return onJob(auth.Write, r.Area, r.Job) },
 	}
 	GetPreview = operation.Call[PreviewRequest, Preview]{
@@ -66,16 +70,19 @@ var (
 // The operations on runs.
 var (
 	RunJob = operation.Call[RunJobRequest, Run]{
-		Name: "scheduling.run", Method: 0x0410, Joins: true, Effect: operation.Write, Status: 201, Route: "POST " + route + "/jobs/{job}/run", Summary: "Run a job now",
+		Name: "scheduling.run", Method: 0x0410, Joins: true, Effect: operation.Write,
+		Status: 201, Route: "POST " + route + "/jobs/{job}/run", Summary: "Run a job now",
 		Text:  "Rejected while the job is running if its concurrency policy is forbid.",
 		Needs: func(r *RunJobRequest) []auth.Demand { return onJob(auth.Write, r.Area, r.Job) },
 	}
 	BackfillJob = operation.Call[BackfillRequest, Backfill]{
-		Name: "scheduling.backfill", Method: 0x0411, Effect: operation.Write, Status: 201, Route: "POST " + route + "/jobs/{job}/backfill", Summary: "Backfill past scheduled times of a job",
+		Name: "scheduling.backfill", Method: 0x0411, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/jobs/{job}/backfill", Summary: "Backfill past scheduled times of a job",
 		Needs: func(r *BackfillRequest) []auth.Demand { return onJob(auth.Write, r.Area, r.Job) },
 	}
 	ListRuns = operation.Call[ListRunsRequest, RunList]{
-		Name: "scheduling.run_list", Method: 0x0412, Route: "GET " + route + "/runs", Summary: "List the runs of a job, or all unfinished runs", Partial: true,
+		Name: "scheduling.run_list", Method: 0x0412, Route: "GET " + route + "/runs",
+		Summary: "List the runs of a job, or all unfinished runs", Partial: true,
 		Text: "Every scheduled time has an entry: either a run, or a skip with its reason.",
 		Needs: func(r *ListRunsRequest) []auth.Demand {
 			if r.Job != "" {
@@ -85,7 +92,8 @@ var (
 		},
 	}
 	GetTimeline = operation.Call[TimelineRequest, Timeline]{
-		Name: "scheduling.timeline", Method: 0x0413, Route: "GET " + route + "/timeline", Summary: "List the recent runs of several jobs", Partial: true,
+		Name: "scheduling.timeline", Method: 0x0413, Route: "GET " + route + "/timeline",
+		Summary: "List the recent runs of several jobs", Partial: true,
 		Needs: func(r *TimelineRequest) []auth.Demand { return onJobs(auth.Read, r.Area) },
 	}
 	GetRun = operation.Call[RunRequest, Run]{
@@ -93,12 +101,14 @@ var (
 		Needs: func(r *RunRequest) []auth.Demand { return onRun(auth.Read, r.Run) },
 	}
 	KillRun = operation.Call[KillRequest, Run]{
-		Name: "scheduling.run_kill", Method: 0x0415, Effect: operation.Write, Route: "POST " + route + "/runs/{run}/kill", Summary: "Cancel a run",
+		Name: "scheduling.run_kill", Method: 0x0415, Effect: operation.Write,
+		Route: "POST " + route + "/runs/{run}/kill", Summary: "Cancel a run",
 		Text:  "Asks the run's worker or node to stop it. If there is no response in time, the run is marked as lost. A finished run is unaffected.",
 		Needs: func(r *KillRequest) []auth.Demand { return onRun(auth.Write, r.Run) },
 	}
 	CompleteRun = operation.Call[CompleteRequest, Run]{
-		Name: "scheduling.run_complete", Method: 0x0416, Effect: operation.Write, Route: "POST " + route + "/runs/{run}/complete", Summary: "Report the outcome of a run",
+		Name: "scheduling.run_complete", Method: 0x0416, Effect: operation.Write,
+		Route: "POST " + route + "/runs/{run}/complete", Summary: "Report the outcome of a run",
 		Text:  "The request is idempotent: repeating it returns the first response.",
 		Needs: operation.LoggedIn[CompleteRequest], // the handler checks the permission for the run's job or its workers
 	}
@@ -112,7 +122,8 @@ var (
 		Needs: func(r *LogRequest) []auth.Demand { return onRun(auth.Read, r.Run) },
 	}
 	GetNodeLog = operation.Call[NodeLogRequest, Log]{
-		Name: "scheduling.node_log", Method: 0x0419, NativeOnly: "nodes use it to fetch each other's parts of a run log", Summary: "Get one node's part of a run log",
+		Name: "scheduling.node_log", Method: 0x0419,
+		NativeOnly: "nodes use it to fetch each other's parts of a run log", Summary: "Get one node's part of a run log",
 		Needs: func(r *NodeLogRequest) []auth.Demand { return onRun(auth.Read, r.Run) },
 	}
 )
@@ -120,21 +131,25 @@ var (
 // The operations for workers.
 var (
 	Register = operation.Call[RegisterRequest, Registered]{
-		Name: "scheduling.worker_register", Method: 0x0420, Effect: operation.Write, Status: 201, Route: "POST " + route + "/workers", Summary: "Register a worker",
+		Name: "scheduling.worker_register", Method: 0x0420, Effect: operation.Write,
+		Status: 201, Route: "POST " + route + "/workers", Summary: "Register a worker",
 		Needs: func(r *RegisterRequest) []auth.Demand { return onWorkers(auth.Write, AreaOf(r.Area)) },
 	}
 	Poll = operation.Call[PollRequest, Polled]{
-		Name: "scheduling.worker_poll", Method: 0x0421, Effect: operation.Repeat, Route: "POST " + route + "/workers/{worker}/poll", Summary: "Report progress and poll for runs",
+		Name: "scheduling.worker_poll", Method: 0x0421, Effect: operation.Repeat,
+		Route: "POST " + route + "/workers/{worker}/poll", Summary: "Report progress and poll for runs",
 		Text:  "An expired worker gets lease_not_found: its runs have been reassigned, and it must register again.",
 		Needs: func(r *PollRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	Follow = operation.Stream[WorkerRequest, Polled]{
-		Name: "scheduling.worker_follow", Method: 0x0422, NativeOnly: "HTTP workers poll instead", Summary: "Stream the runs assigned to a worker",
+		Name: "scheduling.worker_follow", Method: 0x0422,
+		NativeOnly: "HTTP workers poll instead", Summary: "Stream the runs assigned to a worker",
 		Text:  "The stream does not renew the worker's lease; the worker must still poll.",
 		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	Leave = operation.Call[WorkerRequest, Deleted]{
-		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write, Route: "DELETE " + route + "/workers/{worker}", Summary: "Deregister a worker",
+		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write,
+		Route: "DELETE " + route + "/workers/{worker}", Summary: "Deregister a worker",
 		Text:  "The worker's active runs are immediately marked as lost.",
 		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
@@ -147,19 +162,24 @@ var (
 // The operations on calendars, concurrency limits and alert rules.
 var (
 	SetCalendar = operation.Call[Calendar, Calendar]{
-		Name: "scheduling.calendar_set", Method: 0x0430, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/calendars/{calendar}", Summary: "Create or update a calendar",
-		Text: "Jobs that use the calendar are rescheduled immediately.", Needs: func(r *Calendar) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
+		Name: "scheduling.calendar_set", Method: 0x0430, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/calendars/{calendar}", Summary: "Create or update a calendar",
+		Text:  "Jobs that use the calendar are rescheduled immediately.",
+		Needs: func(r *Calendar) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
 	}
 	ListCalendars = operation.Call[operation.Empty, CalendarList]{
 		Name: "scheduling.calendar_list", Method: 0x0431, Route: "GET " + route + "/calendars", Summary: "List calendars",
 		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "calendar", "") },
 	}
 	DeleteCalendar = operation.Call[CalendarRequest, Deleted]{
-		Name: "scheduling.calendar_delete", Method: 0x0432, Effect: operation.Write, Route: "DELETE " + route + "/calendars/{calendar}", Summary: "Delete a calendar",
-		Text: "Rejected if a job uses the calendar.", Needs: func(r *CalendarRequest) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
+		Name: "scheduling.calendar_delete", Method: 0x0432, Effect: operation.Write,
+		Route: "DELETE " + route + "/calendars/{calendar}", Summary: "Delete a calendar",
+		Text:  "Rejected if a job uses the calendar.",
+		Needs: func(r *CalendarRequest) []auth.Demand { return onResource(auth.Admin, "calendar", r.Calendar) },
 	}
 	SetLimit = operation.Call[Limit, Limit]{
-		Name: "scheduling.limit_set", Method: 0x0433, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/limits/{limit}", Summary: "Create or update a concurrency limit",
+		Name: "scheduling.limit_set", Method: 0x0433, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/limits/{limit}", Summary: "Create or update a concurrency limit",
 		Needs: func(r *Limit) []auth.Demand { return onResource(auth.Admin, "limit", r.Limit) },
 	}
 	ListLimits = operation.Call[operation.Empty, LimitList]{
@@ -167,11 +187,13 @@ var (
 		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "limit", "") },
 	}
 	DeleteLimit = operation.Call[LimitRequest, Deleted]{
-		Name: "scheduling.limit_delete", Method: 0x0435, Effect: operation.Write, Route: "DELETE " + route + "/limits/{limit}", Summary: "Delete a concurrency limit",
+		Name: "scheduling.limit_delete", Method: 0x0435, Effect: operation.Write,
+		Route: "DELETE " + route + "/limits/{limit}", Summary: "Delete a concurrency limit",
 		Needs: func(r *LimitRequest) []auth.Demand { return onResource(auth.Admin, "limit", r.Limit) },
 	}
 	SetAlarm = operation.Call[Alarm, Alarm]{
-		Name: "scheduling.alarm_set", Method: 0x0436, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/alarms/{alarm}", Summary: "Create or update an alert rule",
+		Name: "scheduling.alarm_set", Method: 0x0436, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/alarms/{alarm}", Summary: "Create or update an alert rule",
 		Needs: needsOfAlertRule,
 	}
 	ListAlarms = operation.Call[operation.Empty, AlarmList]{
@@ -179,7 +201,8 @@ var (
 		Needs: func(*operation.Empty) []auth.Demand { return onResource(auth.Read, "alarm", "") },
 	}
 	DeleteAlarm = operation.Call[AlarmRequest, Deleted]{
-		Name: "scheduling.alarm_delete", Method: 0x0438, Effect: operation.Write, Route: "DELETE " + route + "/alarms/{alarm}", Summary: "Delete an alert rule",
+		Name: "scheduling.alarm_delete", Method: 0x0438, Effect: operation.Write,
+		Route: "DELETE " + route + "/alarms/{alarm}", Summary: "Delete an alert rule",
 		Needs: func(r *AlarmRequest) []auth.Demand { return onResource(auth.Admin, "alarm", r.Alarm) },
 	}
 )

@@ -113,7 +113,8 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 	job.Target.Worker = &api.WorkerTarget{Queue: o.Queue, Input: crontab.Literal(buildScript(pod))}
 
 	policy := spec.get("concurrencyPolicy")
-	if job.Concurrency = strings.ToLower(cmp.Or(policy.text(), api.Allow)); !slices.Contains([]string{api.Allow, api.Forbid, api.Replace}, job.Concurrency) {
+	if job.Concurrency = strings.ToLower(cmp.Or(policy.text(), api.Allow)); !slices.Contains([]string{api.Allow, api.Forbid, api.Replace},
+		job.Concurrency) {
 		policy.rejectValue("Allow, Forbid or Replace")
 	}
 	if deadline := spec.get("startingDeadlineSeconds").seconds(); deadline > 0 { // run the last missed time, within the deadline
@@ -121,7 +122,8 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 	}
 	job.KeepRuns = max(spec.get("successfulJobsHistoryLimit").number(0, 100_000), spec.get("failedJobsHistoryLimit").number(0, 100_000))
 
-	job.Timeout = min(cmp.Or(jobSpec.get("activeDeadlineSeconds").seconds(), api.NoTimeout), cmp.Or(pod.get("activeDeadlineSeconds").seconds(), api.NoTimeout))
+	job.Timeout = min(cmp.Or(jobSpec.get("activeDeadlineSeconds").seconds(), api.NoTimeout),
+		cmp.Or(pod.get("activeDeadlineSeconds").seconds(), api.NoTimeout))
 	if retries := jobSpec.get("backoffLimit").number(6, 100); retries > 0 {
 		job.Retry = api.Retry{Most: retries, MaxWait: operation.Duration(6 * time.Minute)}
 		if jobSpec.get("activeDeadlineSeconds").seconds() > 0 {
@@ -194,7 +196,8 @@ func (im *Import) Reconcile(existing []api.Job) error {
 			job.Name = qualified
 		}
 		if origins[job.Name] != "" && origins[job.Name] != origin {
-			return errs.New(errs.AlreadyExists, "job %s already exists and was not imported from this CronJob; import into another area, or rename the CronJob", job.Name)
+			return errs.New(errs.AlreadyExists,
+				"job %s already exists and was not imported from this CronJob; import into another area, or rename the CronJob", job.Name)
 		}
 		origins[job.Name] = origin
 	}

@@ -78,7 +78,8 @@ func Parse(text string, o Options) ([]api.NamedSpec, []LeftOut, error) {
 		e := errs.From(err)
 		p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: e.Message, Invalid: true})
 		if firstErr == nil {
-			firstErr = errs.New(e.Code, "line %d: %s", lineNo, e.Message).With(errs.Detail{Field: fmt.Sprintf("line %d", lineNo), Value: line}).Wrap(err)
+			firstErr = errs.New(e.Code, "line %d: %s", lineNo, e.Message).
+				With(errs.Detail{Field: fmt.Sprintf("line %d", lineNo), Value: line}).Wrap(err)
 		}
 	}
 	if len(p.jobs) == 0 && firstErr != nil {
@@ -100,7 +101,11 @@ func (p *parser) parseLine(line string, lineNo int) error {
 	if v, ok := parseVariable(line); ok {
 		p.env = p.env.with(v)
 		if (v.name == "MAILTO" || v.name == "MAILFROM") && v.value != "" {
-			p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: v.name + ": output goes to the run's log, not to mail; use an alert rule to report failures"})
+			p.skipped = append(p.skipped, LeftOut{
+				Line: lineNo,
+				Text: line,
+				Why:  v.name + ": output goes to the run's log, not to mail; use an alert rule to report failures",
+			})
 		}
 		return nil
 	}
@@ -188,7 +193,8 @@ func (p *parser) addJob(e entry, comment string) error {
 		size = len(input)
 	}
 	if size > maxScriptBytes {
-		return errs.New(errs.TooLarge, "the command and its variables have %d bytes, over the limit of %d; move them into a script", size, maxScriptBytes)
+		return errs.New(errs.TooLarge,
+			"the command and its variables have %d bytes, over the limit of %d; move them into a script", size, maxScriptBytes)
 	}
 
 	p.jobs = append(p.jobs, api.NamedSpec{Area: p.opts.Area, Name: jobName(e, p.opts.Queue), JobSpec: api.JobSpec{

@@ -18,7 +18,13 @@ type field struct {
 
 const dayOfMonth, dayOfWeek = 2, 4
 
-var fields = [5]field{{0, 60, ""}, {0, 24, ""}, {1, 31, ""}, {1, 12, "jan feb mar apr may jun jul aug sep oct nov dec"}, {0, 7, "sun mon tue wed thu fri sat"}}
+var fields = [5]field{
+	{0, 60, ""},
+	{0, 24, ""},
+	{1, 31, ""},
+	{1, 12, "jan feb mar apr may jun jul aug sep oct nov dec"},
+	{0, 7, "sun mon tue wed thu fri sat"},
+}
 
 // Schedule converts the time fields of a crontab line to an equivalent schedule. It rewrites the two
 // forms that NekoQ interprets differently from cron: steps larger than their field, which NekoQ rejects,
@@ -37,7 +43,8 @@ func Schedule(cron, zone string) (*api.Schedule, error) {
 			*weekdays = "*"
 		}
 		if slices.Contains(words, "") {
-			return nil, errs.New(errs.InvalidArgument, "cron: %q never matches: in a crontab a backward range such as 22-4 is empty; write 22-23,0-4", cron)
+			return nil, errs.New(errs.InvalidArgument,
+				"cron: %q never matches: in a crontab a backward range such as 22-4 is empty; write 22-23,0-4", cron)
 		}
 		cron = strings.Join(words, " ")
 	}

@@ -124,7 +124,8 @@ func (in *Input) checkUniqueNames() error {
 		job := &in.Jobs[i]
 		name := api.AreaOf(job.Area) + "/" + job.Name
 		if first := seen[name]; first != nil {
-			return errs.New(errs.InvalidArgument, "%s: line %d: name: duplicate job %s, first defined in %s, line %d", job.File, job.lines.Of("name"), name, first.File, first.lines.Of("name")).
+			return errs.New(errs.InvalidArgument, "%s: line %d: name: duplicate job %s, first defined in %s, line %d",
+				job.File, job.lines.Of("name"), name, first.File, first.lines.Of("name")).
 				With(errs.Detail{Field: "name", Value: job.Name})
 		}
 		seen[name] = job

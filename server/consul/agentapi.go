@@ -167,9 +167,15 @@ func (s *Door) agentSelf(r *request) error {
 			"Server": false, "Version": consulVersion, "VersionMetadata": "nekoq", "Revision": s.deps.Version,
 		},
 		"DebugConfig": map[string]any{"Datacenter": s.cfg.Datacenter, "NodeName": r.agent.name, "NodeID": id},
-		"Member":      member{Name: r.agent.name, Addr: r.agent.host, Port: 8301, Tags: map[string]string{"dc": s.cfg.Datacenter, "role": "node", "id": id}, Status: 1},
-		"Meta":        map[string]string{},
-		"Stats":       map[string]any{},
+		"Member": member{
+			Name:   r.agent.name,
+			Addr:   r.agent.host,
+			Port:   8301,
+			Tags:   map[string]string{"dc": s.cfg.Datacenter, "role": "node", "id": id},
+			Status: 1,
+		},
+		"Meta":  map[string]string{},
+		"Stats": map[string]any{},
 	})
 }
 

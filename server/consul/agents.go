@@ -111,13 +111,17 @@ func (s *Door) requireAgentInstance(r *request, id string) (*api.Instance, error
 }
 
 func unknownService(r *request, id string) error {
-	return errs.New(errs.NotFound, "Unknown service ID %q. Ensure that the service ID is passed, not the service name. This request is for agent %s; select another with the header %s",
+	return errs.New(errs.NotFound,
+		"Unknown service ID %q. Ensure that the service ID is passed, not the service name. This request is for agent %s; select another with the header %s",
 		id, r.agent.name, AgentHeader)
 }
 
 // loadInstance returns the instance that ref names, or nil if it no longer exists.
 func (s *Door) loadInstance(r *request, ref *api.RegisteredInstance) (*api.Instance, error) {
-	found, err := s.calls.query(r.Context(), &api.QueryRequest{Service: ref.Service, Filter: api.Filter{Area: ref.Area, Exact: true, Disabled: true}})
+	found, err := s.calls.query(r.Context(), &api.QueryRequest{
+		Service: ref.Service,
+		Filter:  api.Filter{Area: ref.Area, Exact: true, Disabled: true},
+	})
 	if err != nil {
 		return nil, err
 	}

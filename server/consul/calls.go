@@ -39,12 +39,15 @@ type calls struct {
 // each unary call, but not to streams.
 func newCalls(g *operation.Gate, ops []*operation.Operation, timeout time.Duration) calls {
 	return calls{
-		register: bindCall(g, &api.Register, ops, timeout), deregister: bindCall(g, &api.Deregister, ops, timeout), report: bindCall(g, &api.Report, ops, timeout),
+		register:   bindCall(g, &api.Register, ops, timeout),
+		deregister: bindCall(g, &api.Deregister, ops, timeout), report: bindCall(g, &api.Report, ops, timeout),
 		query: bindCall(g, &api.Query, ops, timeout), list: bindCall(g, &api.List, ops, timeout),
 		watch: bindStream(g, &api.Watch, ops), watchList: bindStream(g, &api.WatchList, ops),
-		txn: bindCall(g, &keys.Transact, ops, timeout), history: bindCall(g, &keys.GetHistory, ops, timeout), watchKeys: bindStream(g, &keys.Watch, ops),
+		txn:     bindCall(g, &keys.Transact, ops, timeout),
+		history: bindCall(g, &keys.GetHistory, ops, timeout), watchKeys: bindStream(g, &keys.Watch, ops),
 		readRange: bindCall(g, &keys.Range, ops, timeout),
-		grant:     bindCall(g, &keys.GrantLease, ops, timeout), keepAlive: bindCall(g, &keys.KeepLease, ops, timeout), revoke: bindCall(g, &keys.RevokeLease, ops, timeout),
+		grant:     bindCall(g, &keys.GrantLease, ops, timeout),
+		keepAlive: bindCall(g, &keys.KeepLease, ops, timeout), revoke: bindCall(g, &keys.RevokeLease, ops, timeout),
 	}
 }
 

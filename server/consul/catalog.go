@@ -235,7 +235,8 @@ func (s *Door) allEntries(ctx context.Context) ([]entry, error) {
 	defer s.catalog.mu.Unlock()
 	start, principal := s.clock.Now(), s.cachePrincipal(ctx)
 	writes := s.catalog.writes.Load()
-	if start.Before(s.catalog.expiry) && s.catalog.principal == principal && (s.catalog.writesAtBuild == writes || len(s.catalog.list) > maxFreshEntries) {
+	if start.Before(s.catalog.expiry) && s.catalog.principal == principal &&
+		(s.catalog.writesAtBuild == writes || len(s.catalog.list) > maxFreshEntries) {
 		return s.catalog.list, nil
 	}
 
@@ -250,7 +251,9 @@ func (s *Door) allEntries(ctx context.Context) ([]entry, error) {
 				return nil, errs.From(err)
 			}
 			if len(out)+x.Instances > maxCatalogEntries {
-				return nil, errs.New(errs.Unimplemented, "more than %d instances, too many for an endpoint that covers all services; query each service at health/service/NAME", maxCatalogEntries)
+				return nil, errs.New(errs.Unimplemented,
+					"more than %d instances, too many for an endpoint that covers all services; query each service at health/service/NAME",
+					maxCatalogEntries)
 			}
 			found, err := s.calls.query(ctx, &api.QueryRequest{Service: x.Name, Filter: api.Filter{Area: x.Area, Exact: true}})
 			if err != nil {

@@ -27,7 +27,8 @@ func (cs *changeSet) put(d *draft) {
 	slices.SortFunc(d.spec.Checks, func(a, b api.Check) int { return strings.Compare(a.Name, b.Name) })
 	d.spec.Data = d.data.encode()
 	req := &api.RegisterRequest{
-		Client: cs.r.agent.clientID(d.data.ID), Instances: []api.Registration{d.spec}, Times: api.Times{Forever: true}, Caller: cs.r.agent.host, KeptChecks: d.keptChecks,
+		Client: cs.r.agent.clientID(d.data.ID), Instances: []api.Registration{d.spec},
+		Times: api.Times{Forever: true}, Caller: cs.r.agent.host, KeptChecks: d.keptChecks,
 	}
 
 	cs.needs = append(cs.needs, api.Register.Needs(req)...)

@@ -48,7 +48,9 @@ func (s *Door) registerCheck(r *request) error {
 // claimCheckIDs queues the removal of the given checks from the agent's other services, because a check
 // ID is unique within its agent. It skips the default IDs, which contain the service ID.
 func (cs *changeSet) claimCheckIDs(serviceID string, checks []*checkDefinition) error {
-	checks = slices.DeleteFunc(slices.Clone(checks), func(c *checkDefinition) bool { return strings.HasPrefix(c.ID+":", "service:"+serviceID+":") })
+	checks = slices.DeleteFunc(slices.Clone(checks), func(c *checkDefinition) bool {
+		return strings.HasPrefix(c.ID+":", "service:"+serviceID+":")
+	})
 	if len(checks) == 0 {
 		return nil
 	}
@@ -58,7 +60,8 @@ func (cs *changeSet) claimCheckIDs(serviceID string, checks []*checkDefinition) 
 	}
 
 	for _, in := range all {
-		if in.ID == cs.r.agent.instanceID(serviceID) || !slices.ContainsFunc(checks, func(c *checkDefinition) bool { return findCheck(in, c.ID) != nil }) {
+		if in.ID == cs.r.agent.instanceID(serviceID) ||
+			!slices.ContainsFunc(checks, func(c *checkDefinition) bool { return findCheck(in, c.ID) != nil }) {
 			continue
 		}
 		err := cs.amend(in, func(d *draft) {
@@ -91,7 +94,8 @@ func (s *Door) findCheckOwner(r *request, id string) (*api.Instance, error) {
 	}
 
 	// Clients register again when they get this status.
-	return nil, errs.New(errs.NotFound, "Unknown check ID %q. Ensure that the check ID is passed, not the check name. This request is for agent %s; select another with the header %s",
+	return nil, errs.New(errs.NotFound,
+		"Unknown check ID %q. Ensure that the check ID is passed, not the check name. This request is for agent %s; select another with the header %s",
 		id, r.agent.name, AgentHeader)
 }
 
@@ -145,7 +149,14 @@ func (s *Door) reportCheck(r *request, status, output string) error {
 		output = fmt.Sprintf("%s ... (captured %d of %d bytes)", strings.ToValidUTF8(output[:limit], ""), limit, len(output))
 	}
 
-	_, err = s.calls.report(r.Context(), &api.ReportRequest{Service: in.Service, Area: in.Area, ID: in.ID, Check: r.pathArg, Status: status, Output: output})
+	_, err = s.calls.report(r.Context(), &api.ReportRequest{
+		Service: in.Service,
+		Area:    in.Area,
+		ID:      in.ID,
+		Check:   r.pathArg,
+		Status:  status,
+		Output:  output,
+	})
 	if err != nil {
 		return err
 	}

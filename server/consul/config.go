@@ -21,7 +21,14 @@ type Config struct {
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
-	return Config{Datacenter: "dc1", RequestTimeout: 10 * time.Second, DefaultWait: 5 * time.Minute, MaxWait: 10 * time.Minute, MaxBodyBytes: 2 << 20, DrainTimeout: 5 * time.Second}
+	return Config{
+		Datacenter:     "dc1",
+		RequestTimeout: 10 * time.Second,
+		DefaultWait:    5 * time.Minute,
+		MaxWait:        10 * time.Minute,
+		MaxBodyBytes:   2 << 20,
+		DrainTimeout:   5 * time.Second,
+	}
 }
 
 // Validate returns an error for each invalid setting, with the setting's path relative to the section.

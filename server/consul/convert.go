@@ -32,7 +32,8 @@ func (s *Door) toEntry(in *api.Instance) entry {
 	}
 
 	svc := &service{
-		ID: data.ID, Service: in.Service, Tags: append([]string{}, in.Tags...), Meta: cloneNotNil(in.Metadata), Port: in.Port, Address: data.Address,
+		ID: data.ID, Service: in.Service, Tags: append([]string{}, in.Tags...),
+		Meta: cloneNotNil(in.Metadata), Port: in.Port, Address: data.Address,
 		TaggedAddresses: notNil(data.Tagged), EnableTagOverride: data.Override, CreateIndex: index, ModifyIndex: index, Weights: weights{1, 1},
 		Locality: data.Locality, Proxy: &proxy{}, Connect: &connect{},
 	}
@@ -79,7 +80,14 @@ func first(list []string) string {
 // example after missed heartbeats, its status is put on its first TTL check or, without one, on an extra
 // check.
 func toChecks(in *api.Instance, data *consulData, svc *service, index uint64) []check {
-	base := check{Node: data.Agent, ServiceID: data.ID, ServiceName: svc.Service, ServiceTags: svc.Tags, CreateIndex: index, ModifyIndex: index}
+	base := check{
+		Node:        data.Agent,
+		ServiceID:   data.ID,
+		ServiceName: svc.Service,
+		ServiceTags: svc.Tags,
+		CreateIndex: index,
+		ModifyIndex: index,
+	}
 	out := make([]check, 0, 2+len(in.Results))
 	serfHealth := base
 	serfHealth.CheckID, serfHealth.Name, serfHealth.Status, serfHealth.Output = "serfHealth", "Serf Health Status", api.Passing, "Agent alive and reachable"

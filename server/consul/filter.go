@@ -145,7 +145,8 @@ func (e *evaluation) spend(work int) bool {
 	case e.iterations > maxFilterIterations:
 		e.exceeded = fmt.Errorf("it needs more than %d iterations for one result; use fewer loops", maxFilterIterations)
 	case work > maxFilterMatch:
-		e.exceeded = fmt.Errorf("a regular expression needs up to %d steps for one value, over the limit of %d; use a smaller one", work, maxFilterMatch)
+		e.exceeded = fmt.Errorf("a regular expression needs up to %d steps for one value, over the limit of %d; use a smaller one",
+			work, maxFilterMatch)
 	case e.work > workPerCheck:
 		if e.work = 0; time.Now().After(e.deadline) {
 			e.exceeded = fmt.Errorf("it runs for more than %v; use fewer loops or smaller regular expressions", maxFilterTime)
@@ -307,7 +308,8 @@ func (c *filterCompiler) loop(x *grammar.CollectionExpression, t reflect.Type) (
 }
 
 var negatedOperators = []grammar.MatchOperator{
-	grammar.MatchNotEqual, grammar.MatchNotIn, grammar.MatchNotContains, grammar.MatchIsNotEmpty, grammar.MatchNotMatches, grammar.MatchIsNotNil,
+	grammar.MatchNotEqual, grammar.MatchNotIn, grammar.MatchNotContains,
+	grammar.MatchIsNotEmpty, grammar.MatchNotMatches, grammar.MatchIsNotNil,
 }
 
 // match compiles a comparison with a value of type t.

@@ -15,7 +15,9 @@ import (
 // blockingRead serves a read of keys. A blocking query first waits until one of the ranges changes after
 // its index. read then returns the revision of the data, and a function that writes the response with a
 // given index.
-func (s *Door) blockingRead(r *request, ranges []keys.Span, read func(ctx context.Context) (revision uint64, write func(index uint64) error, err error)) error {
+func (s *Door) blockingRead(
+	r *request, ranges []keys.Span, read func(ctx context.Context) (revision uint64, write func(index uint64) error, err error),
+) error {
 	index, timeout := s.blockingParams(r)
 	changed := true
 	if index > 0 {
@@ -70,7 +72,13 @@ func (s *Door) awaitKeys(ctx context.Context, ranges []keys.Span, after uint64) 
 
 func (s *Door) awaitSpan(ctx context.Context, sp keys.Span, after uint64) (bool, error) {
 	start, end := sp.Bounds()
-	src, err := s.calls.watchKeys(longpoll.ReadContext(ctx), &keys.WatchRequest{Start: start, End: end, Exact: sp.Single(), From: after + 1, KeysOnly: true})
+	src, err := s.calls.watchKeys(longpoll.ReadContext(ctx), &keys.WatchRequest{
+		Start:    start,
+		End:      end,
+		Exact:    sp.Single(),
+		From:     after + 1,
+		KeysOnly: true,
+	})
 	switch {
 	case errs.Has(err, errs.Compacted):
 		return true, nil

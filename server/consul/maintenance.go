@@ -31,8 +31,14 @@ func (d *draft) setMaintenance(r *request, id, name, subject string) {
 		return
 	}
 	if _, ok := d.data.Checks[id]; !ok {
-		reason := cmp.Or(r.get("reason"), "Maintenance mode is enabled for this "+subject+", but no reason was provided. This is a default message.")
-		d.setCheck(api.Check{Name: id, Type: "ttl", Interval: operation.Duration(24 * time.Hour), Initial: api.Critical}, checkMeta{Name: name, Notes: reason}, nil)
+		reason := cmp.Or(r.get("reason"),
+			"Maintenance mode is enabled for this "+subject+", but no reason was provided. This is a default message.")
+		d.setCheck(api.Check{
+			Name:     id,
+			Type:     "ttl",
+			Interval: operation.Duration(24 * time.Hour),
+			Initial:  api.Critical,
+		}, checkMeta{Name: name, Notes: reason}, nil)
 	}
 }
 
@@ -62,7 +68,8 @@ func (s *Door) setAgentMaintenance(r *request) error {
 
 	defer s.lockAgent(r.agent)()
 	if r.flag("enable") && len(s.agentInstanceRefs(r, "")) == 0 {
-		return errs.New(errs.NotFound, "enable=true: agent %s has no services, and an agent exists only through its services; register one first", r.agent.name)
+		return errs.New(errs.NotFound,
+			"enable=true: agent %s has no services, and an agent exists only through its services; register one first", r.agent.name)
 	}
 	return s.amendAll(r, func(d *draft) { d.setMaintenance(r, nodeMaintenance, "Node Maintenance Mode", "node") })
 }

@@ -93,7 +93,8 @@ func (s *Door) checkParams(r *request, rt *route) error {
 
 	if dc := cmp.Or(r.get("dc"), r.get("datacenter")); dc != "" && dc != s.cfg.Datacenter && dc != defaultArea {
 		if s.deps.HasArea != nil && !s.deps.HasArea(dc) {
-			return errs.New(errs.Unavailable, "No path to datacenter: dc=%.200q is neither %s nor an area; create the area, or omit dc", dc, s.cfg.Datacenter)
+			return errs.New(errs.Unavailable,
+				"No path to datacenter: dc=%.200q is neither %s nor an area; create the area, or omit dc", dc, s.cfg.Datacenter)
 		}
 		r.area = dc
 	}
@@ -118,7 +119,8 @@ func unknownParam(name string, rt *route, known []param) error {
 	for i := range known {
 		names[i] = known[i].name
 	}
-	return errs.New(errs.InvalidArgument, "%.100q is not a parameter of %s /v1/%s; its parameters are %s", name, rt.method, rt.path, strings.Join(names, ", "))
+	return errs.New(errs.InvalidArgument, "%.100q is not a parameter of %s /v1/%s; its parameters are %s",
+		name, rt.method, rt.path, strings.Join(names, ", "))
 }
 
 // checkDefaultTenant accepts only the default namespace or partition, because there is no other. The

@@ -23,7 +23,8 @@ func newDraft(r *request, def *serviceDefinition) *draft {
 		Weights: def.Weights, Override: def.EnableTagOverride, Locality: def.Locality, Checks: map[string]checkMeta{},
 	}
 	spec := api.InstanceSpec{
-		ID: r.agent.instanceID(data.ID), Addresses: []string{cmp.Or(def.Address, r.agent.host)}, Port: def.Port, Tags: def.Tags, Metadata: def.Meta, Weight: data.weight(),
+		ID: r.agent.instanceID(data.ID), Addresses: []string{cmp.Or(def.Address, r.agent.host)},
+		Port: def.Port, Tags: def.Tags, Metadata: def.Meta, Weight: data.weight(),
 	}
 	for _, p := range def.Ports {
 		spec.Ports = append(spec.Ports, api.Port{Name: p.Name, Port: p.Port})

@@ -23,7 +23,12 @@ const (
 // routes is searched in order, and the first match wins.
 var routes = []route{
 	{get, "agent/self", (*Door).agentSelf, nil},
-	{get, "agent/members", (*Door).agentMembers, []param{filterParam, {name: "wan", check: checkFlag}, {name: "segment", check: checkOneOf("", "_all")}}},
+	{
+		get,
+		"agent/members",
+		(*Door).agentMembers,
+		[]param{filterParam, {name: "wan", check: checkFlag}, {name: "segment", check: checkOneOf("", "_all")}},
+	},
 	{get, "agent/services", (*Door).agentServices, []param{filterParam}},
 	{get, "agent/checks", (*Door).agentChecks, []param{filterParam}},
 	{put, "agent/service/register", (*Door).registerService, []param{{name: "replace-existing-checks", check: checkFlag}}},
@@ -46,7 +51,12 @@ var routes = []route{
 	{get, "catalog/node-services/", (*Door).getNodeServices, []param{filterParam, mergeParam}},
 	{get, "catalog/services", (*Door).listServices, []param{filterParam, nodeMetaParam}},
 	{get, "catalog/service/", (*Door).getService, []param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam}},
-	{get, "health/service/", (*Door).getHealth, []param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam, {name: "passing", check: checkFlag}}},
+	{
+		get,
+		"health/service/",
+		(*Door).getHealth,
+		[]param{filterParam, nodeMetaParam, nearParam, tagParam, mergeParam, {name: "passing", check: checkFlag}},
+	},
 	{get, "health/checks/", (*Door).listServiceChecks, []param{filterParam, nodeMetaParam, nearParam}},
 	{get, "health/node/", (*Door).listNodeChecks, []param{filterParam}},
 	{get, "health/state/", (*Door).listChecksByState, []param{filterParam, nodeMetaParam, nearParam}},
@@ -72,7 +82,10 @@ var routes = []route{
 // unsupportedPaths explains, by path prefix, why parts of Consul's API are not served.
 var unsupportedPaths = []struct{ path, reason string }{
 	{"catalog/register", "register a service at agent/service/register, from its own machine or with the header X-NekoQ-Agent"},
-	{"catalog/deregister", "deregister a service at agent/service/deregister/ID, from the machine that registered it or with the header X-NekoQ-Agent"},
+	{
+		"catalog/deregister",
+		"deregister a service at agent/service/deregister/ID, from the machine that registered it or with the header X-NekoQ-Agent",
+	},
 	{"event/fire", "instead of a user event, publish a message (docs/messaging.md)"},
 	{"agent/connect", "NekoQ has no service mesh"},
 	{"connect", "NekoQ has no service mesh"},

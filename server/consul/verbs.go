@@ -170,7 +170,10 @@ func (a *txnAttempt) apply(ctx context.Context, op *keyOp) (out []*pair, failure
 		return a.applyTree(ctx, op)
 	case "check-session", "lock", "unlock", "set", "cas", "get", "get-or-empty", "check-index", "check-not-exists", "delete", "delete-cas":
 	default:
-		return nil, "", invalidOp{errs.Invalid("Verb", op.Verb, "set, cas, lock, unlock, get, get-tree, get-or-empty, check-index, check-session, check-not-exists, delete, delete-cas or delete-tree")}
+		return nil, "", invalidOp{
+			errs.Invalid("Verb", op.Verb,
+				"set, cas, lock, unlock, get, get-tree, get-or-empty, check-index, check-session, check-not-exists, delete, delete-cas or delete-tree"),
+		}
 	}
 
 	ks := a.current[op.Key]
@@ -351,7 +354,11 @@ func (a *txnAttempt) commit(ctx context.Context) (committed bool, revision uint6
 		}
 	}
 	for id, sess := range a.sessions {
-		tb.txn.If = append(tb.txn.If, keys.Compare{Span: keys.One([]byte(sessionPrefix + id)), Target: keys.CompareCreate, Number: int64(sess.CreateIndex)})
+		tb.txn.If = append(tb.txn.If, keys.Compare{
+			Span:   keys.One([]byte(sessionPrefix + id)),
+			Target: keys.CompareCreate,
+			Number: int64(sess.CreateIndex),
+		})
 	}
 	for _, sp := range deleted {
 		tb.txn.Then = append(tb.txn.Then, keys.Op{Delete: &keys.DeleteOp{Span: sp}})

@@ -51,7 +51,12 @@ func (s *Service) localClients() *api.ClientList {
 		list.Clients[i].Node = s.NodeID
 	}
 	for _, r := range s.Rates.Refusals() {
-		list.Refused = append(list.Refused, api.RefusedClient{Node: s.NodeID, Name: r.Name, Address: r.Network, Until: r.Until.UTC().Truncate(time.Second)})
+		list.Refused = append(list.Refused, api.RefusedClient{
+			Node:    s.NodeID,
+			Name:    r.Name,
+			Address: r.Network,
+			Until:   r.Until.UTC().Truncate(time.Second),
+		})
 	}
 	return list
 }
@@ -100,7 +105,8 @@ func (s *Service) RefuseClients(ctx context.Context, req *api.RefuseRequest) (*a
 	case err != nil:
 		return nil, err
 	case req.Name == "" && req.Address == "":
-		return nil, errs.New(errs.InvalidArgument, "name, address: at least one is required to select the clients to reject").With(errs.Detail{Field: "name"})
+		return nil, errs.New(errs.InvalidArgument, "name, address: at least one is required to select the clients to reject").
+			With(errs.Detail{Field: "name"})
 	case req.For < 0 || time.Duration(req.For) > maxRejectDuration:
 		return nil, errs.Invalid("for", req.For, "0s to 24h")
 	}

@@ -75,7 +75,8 @@ func checkFileDescriptors(s *Service, _ context.Context) *api.Notice {
 		return nil
 	}
 	return &api.Notice{
-		Code: "files_nearly_used", Severity: api.Warn, Text: fmt.Sprintf("%.0f of %.0f file descriptors are in use; at the limit, the node cannot accept connections", open[0], limit[0]),
+		Code: "files_nearly_used", Severity: api.Warn,
+		Text:   fmt.Sprintf("%.0f of %.0f file descriptors are in use; at the limit, the node cannot accept connections", open[0], limit[0]),
 		Remedy: "Raise the limit (ulimit -n, or LimitNOFILE in the systemd unit) and restart the node, or close connections", Link: linkCluster,
 	}
 }
@@ -87,7 +88,8 @@ func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
 		return nil
 	}
 	return &api.Notice{
-		Code: "disk_slow", Severity: api.Warn, Text: fmt.Sprintf("Disk syncs take %.0f ms or more, which delays every write", 1000*slices.Min(latencies)),
+		Code: "disk_slow", Severity: api.Warn,
+		Text:   fmt.Sprintf("Disk syncs take %.0f ms or more, which delays every write", 1000*slices.Min(latencies)),
 		Remedy: "Put the data directory on a dedicated disk, preferably a local SSD", Link: linkCluster,
 	}
 }
@@ -100,7 +102,8 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 	n := api.Notice{Subject: clusterSubject, Severity: api.Bad, Link: linkCluster}
 	switch {
 	case q.State == api.QuorumLost:
-		n.Code, n.Text = "no_majority", fmt.Sprintf("Quorum is lost: %d of %d voters are reachable and %d are needed. Writes are rejected", q.Alive, q.Voters, q.Needed)
+		n.Code, n.Text = "no_majority", fmt.Sprintf("Quorum is lost: %d of %d voters are reachable and %d are needed. Writes are rejected",
+			q.Alive, q.Voters, q.Needed)
 		n.Remedy = "Restart the missing nodes with their data directories"
 	case c.LeaderID == "":
 		n.Code, n.Text = "no_leader", "The cluster has no leader, so writes are waiting"
@@ -140,7 +143,8 @@ func checkMembers(c *api.Cluster) (notices []api.Notice) {
 
 		if m.State == api.HashDiverged {
 			notices = append(notices, api.Notice{
-				Code: "state_differs", Severity: api.Bad, Subject: m.ID, Text: "The node's data differs from the leader's, so its responses cannot be trusted",
+				Code: "state_differs", Severity: api.Bad, Subject: m.ID,
+				Text:   "The node's data differs from the leader's, so its responses cannot be trusted",
 				Remedy: "Stop the node, remove it, and join it again with an empty data directory", Link: linkCluster,
 			})
 		}
@@ -161,7 +165,8 @@ func checkVersions(c *api.Cluster) []api.Notice {
 		return nil
 	}
 	return []api.Notice{{
-		Code: "versions_differ", Severity: api.Warn, Subject: clusterSubject, Text: "The nodes run different versions: " + strings.Join(nodeVersions, ", "),
+		Code: "versions_differ", Severity: api.Warn, Subject: clusterSubject,
+		Text:   "The nodes run different versions: " + strings.Join(nodeVersions, ", "),
 		Remedy: "Finish the upgrade: restart the older nodes with the new version, one at a time", Link: linkCluster,
 	}}
 }
@@ -190,7 +195,8 @@ func checkClocks(c *api.Cluster) (notices []api.Notice) {
 			direction = "behind"
 		}
 		notices = append(notices, api.Notice{
-			Code: "clock_off", Severity: api.Warn, Subject: m.ID, Text: fmt.Sprintf("The node's clock is %s %s the others", skew.Abs().Round(100*time.Millisecond), direction),
+			Code: "clock_off", Severity: api.Warn, Subject: m.ID,
+			Text:   fmt.Sprintf("The node's clock is %s %s the others", skew.Abs().Round(100*time.Millisecond), direction),
 			Remedy: "Synchronise it with NTP (chrony, systemd-timesyncd): IDs and timestamps depend on it", Link: linkCluster,
 		})
 	}

@@ -52,7 +52,13 @@ func (a *Alone) CompareHashes(ctx context.Context, req api.HashRequest) (api.Has
 	if req.Content {
 		node.Content = fmt.Sprintf("%016x", h.Content)
 	}
-	return api.HashReport{At: a.Clock.Now().UTC().Truncate(time.Millisecond), LeaderID: a.ID, Index: h.Index, Equal: true, Nodes: []api.NodeHash{node}}, nil
+	return api.HashReport{
+		At:       a.Clock.Now().UTC().Truncate(time.Millisecond),
+		LeaderID: a.ID,
+		Index:    h.Index,
+		Equal:    true,
+		Nodes:    []api.NodeHash{node},
+	}, nil
 }
 
 func (a *Alone) errNeedsCluster(op string) error {

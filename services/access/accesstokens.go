@@ -70,7 +70,11 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 		}
 	}
 
-	grant = tokenGrant{user: key.Account, refresh: true, credential: auth.Shown{Revision: s.directory().Revision, By: credentials.ByKey + "/" + key.ID}}
+	grant = tokenGrant{
+		user:       key.Account,
+		refresh:    true,
+		credential: auth.Shown{Revision: s.directory().Revision, By: credentials.ByKey + "/" + key.ID},
+	}
 	if key.Expires != 0 {
 		grant.expires = time.Unix(0, key.Expires)
 	}

@@ -95,7 +95,8 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 // toAPIAccount describes an account and its keys, without their secrets.
 func toAPIAccount(d *accesstable.Directory, u *accesstable.User) *api.Account {
 	out := &api.Account{
-		Service: strings.TrimPrefix(u.Name, accesstable.ServicePrefix), Roles: append([]string{}, u.Roles...), Disabled: u.Disabled, Description: u.Description,
+		Service: strings.TrimPrefix(u.Name, accesstable.ServicePrefix),
+		Roles:   append([]string{}, u.Roles...), Disabled: u.Disabled, Description: u.Description,
 		Networks: u.Networks, Keys: []api.Key{},
 	}
 	for _, k := range d.AccountKeys(u.Name) {
@@ -139,7 +140,8 @@ func (s *Service) setAccount(ctx context.Context, req *api.SetAccountRequest) (*
 		return nil, err
 	}
 	return s.writeAccount(ctx, &api.SetUserRequest{
-		User: accesstable.ServicePrefix + req.Service, Roles: req.Roles, Disabled: req.Disabled, Description: req.Description, Networks: req.Networks, New: req.New,
+		User: accesstable.ServicePrefix + req.Service, Roles: req.Roles, Disabled: req.Disabled,
+		Description: req.Description, Networks: req.Networks, New: req.New,
 	})
 }
 
@@ -213,7 +215,8 @@ func (s *Service) registerAccount(ctx context.Context, req *api.AccountRequest) 
 	case !d.Enabled:
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no service account is needed")
 	case !s.cfg.SelfRegistration:
-		return nil, errs.New(errs.Forbidden, "self-registration of service accounts is disabled (auth.self_registration = false); ask an administrator for a key")
+		return nil, errs.New(errs.Forbidden,
+			"self-registration of service accounts is disabled (auth.self_registration = false); ask an administrator for a key")
 	}
 	if err := validateAccountName(req.Service); err != nil {
 		return nil, err

@@ -106,7 +106,8 @@ func (s *Service) authorizeWhileDisabled(p auth.Principal) error {
 	if !s.cfg.Required || p.Addr == "" || policy.AddressOf(p.Addr).IsLoopback() {
 		return nil
 	}
-	return errs.New(errs.Unauthenticated, "authentication is disabled, so auth.required allows only clients on the server's own machine; run `nekoq auth enable` there")
+	return errs.New(errs.Unauthenticated,
+		"authentication is disabled, so auth.required allows only clients on the server's own machine; run `nekoq auth enable` there")
 }
 
 // BesideEtcd returns the authorizer for the etcd listener. That listener checks users and roles itself,
@@ -262,7 +263,8 @@ func (s *Service) checkPolicyAge(service string) error {
 	if age <= s.cfg.MaxPolicyAge {
 		return nil
 	}
-	return errs.New(errs.NoLeader, "this node has had no contact with a leader for %s, so its permissions may be out of date (auth.max_policy_age = %s); try another node",
+	return errs.New(errs.NoLeader,
+		"this node has had no contact with a leader for %s, so its permissions may be out of date (auth.max_policy_age = %s); try another node",
 		age.Round(time.Second), s.cfg.MaxPolicyAge)
 }
 

@@ -49,7 +49,8 @@ func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) e
 
 // errAuthNotLoaded is the error for clients of a node that has not replicated the authentication state yet.
 func errAuthNotLoaded() error {
-	return errs.New(errs.Unavailable, "this node has not loaded the cluster's users and roles yet because it is starting or catching up; try again shortly")
+	return errs.New(errs.Unavailable,
+		"this node has not loaded the cluster's users and roles yet because it is starting or catching up; try again shortly")
 }
 
 // isAuthRequired reports whether some clients are rejected even while authentication is disabled.

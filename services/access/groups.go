@@ -12,7 +12,12 @@ import (
 )
 
 func toAPIGroup(g *accesstable.Group) *api.UserGroup {
-	return &api.UserGroup{Name: g.Name, Members: append([]string{}, g.Members...), Roles: append([]string{}, g.Roles...), Description: g.Description}
+	return &api.UserGroup{
+		Name:        g.Name,
+		Members:     append([]string{}, g.Members...),
+		Roles:       append([]string{}, g.Roles...),
+		Description: g.Description,
+	}
 }
 
 func (s *Service) listGroups(ctx context.Context, _ *operation.Empty) (*api.UserGroupList, error) {

@@ -43,7 +43,8 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 		size += len(rule)
 	}
 	if size > maxOwnerRuleBytes {
-		return owner.Owner{}, errs.New(errs.TooLarge, "the token has %d bytes of rules, and the limit for applying a definition is %d; move the rules to a role", size, maxOwnerRuleBytes).
+		return owner.Owner{}, errs.New(errs.TooLarge,
+			"the token has %d bytes of rules, and the limit for applying a definition is %d; move the rules to a role", size, maxOwnerRuleBytes).
 			With(errs.Detail{Value: strconv.Itoa(size), Limit: strconv.Itoa(maxOwnerRuleBytes)})
 	}
 	return o, nil

@@ -42,7 +42,8 @@ func parseRecovery(request string) (id string, hash []byte, err error) {
 	id, digits, _ := strings.Cut(strings.TrimSpace(request), ".")
 	hash, err = hex.DecodeString(digits)
 	if err != nil || id == "" || len(hash) != len(credentials.HashSecret("")) {
-		return "", nil, errs.New(errs.InvalidArgument, "this is not the value that `nekoq auth recover` printed on the first node; copy the whole line")
+		return "", nil, errs.New(errs.InvalidArgument,
+			"this is not the value that `nekoq auth recover` printed on the first node; copy the whole line")
 	}
 	return id, hash, nil
 }
@@ -76,13 +77,15 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 		}
 
 		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(quorum())}
-		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"), *s.replica.Load(), accesstable.KindRecover, &vote)
+		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"),
+			*s.replica.Load(), accesstable.KindRecover, &vote)
 		if err != nil {
 			return // Run retries, for example until there is a leader
 		}
 		if !out.Made {
 			if isNew {
-				s.log.Warn("ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file", "file", path, "have", out.Have, "need", out.Need)
+				s.log.Warn("ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file",
+					"file", path, "have", out.Have, "need", out.Need)
 			}
 			lastLogged = string(text)
 			return

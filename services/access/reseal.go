@@ -33,7 +33,11 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, newRow 
 
 // resealRows is Reseal for one table. more is false if yield returned false.
 func resealRows[V any, P record.Pointer[V]](
-	v *state.View, keyring Sealer, t state.TableID, yield func(state.TableID, []byte, []byte) bool, secretOf func(P) (purpose string, encrypted *[]byte),
+	v *state.View,
+	keyring Sealer,
+	t state.TableID,
+	yield func(state.TableID, []byte, []byte) bool,
+	secretOf func(P) (purpose string, encrypted *[]byte),
 ) (more bool, err error) {
 	reencrypt := func(stored []byte) ([]byte, error) {
 		row, err := record.Decode[V, P](stored)

@@ -59,7 +59,8 @@ func (c Config) Validate() []error {
 	bad.Time("refresh_ttl", c.RefreshTTL, c.TokenTTL, 365*24*time.Hour)
 	bad.Time("proof_window", c.ProofWindow, time.Second, time.Hour)
 	bad.Time("signing_key_life", c.SigningKeyLife, 2*keyActivationDelay, 10*365*24*time.Hour)
-	bad.Want(c.SelfRegistration || len(c.RegisteredRoles) == 0, "registered_roles", c.RegisteredRoles, "no roles unless auth.self_registration is enabled")
+	bad.Want(c.SelfRegistration || len(c.RegisteredRoles) == 0, "registered_roles", c.RegisteredRoles,
+		"no roles unless auth.self_registration is enabled")
 	return bad
 }
 
@@ -121,7 +122,15 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Service{fallbackSessionKey: newSecret(), isSecure: func() bool { return false }, cfg: cfg, clock: c, log: log, passwords: credentials.NewPasswords(cfg.LoginsWaiting), onEnabled: func() {}}
+	return &Service{
+		fallbackSessionKey: newSecret(),
+		isSecure:           func() bool { return false },
+		cfg:                cfg,
+		clock:              c,
+		log:                log,
+		passwords:          credentials.NewPasswords(cfg.LoginsWaiting),
+		onEnabled:          func() {},
+	}
 }
 
 // UseKeys sets the cluster keys. Like all Use methods, it takes no lock, so it must be called before Run.
@@ -211,7 +220,8 @@ func (s *Service) Operations() []*operation.Operation {
 		api.ListGroups.Do(s.listGroups), api.SetGroup.Do(s.setGroup), api.DeleteGroup.Do(s.deleteGroup),
 		api.ListRoles.Do(s.listRoles), api.SetRole.Do(s.setRole), api.DeleteRole.Do(s.deleteRole),
 		api.ListTokens.Do(s.listTokens), api.CreateToken.Do(s.createToken), api.DeleteToken.Do(s.deleteToken),
-		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount), api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),
+		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount),
+		api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),
 		api.CreateKey.Do(s.createKey), api.DeleteKey.Do(s.deleteKey),
 		api.GetAccessToken.Do(s.getAccessToken), api.GetPublicKeys.Do(s.getPublicKeys), api.RotateSigningKey.Do(s.rotateSigningKey),
 		api.BeginOIDC.Do(s.beginOIDC), api.FinishOIDC.Do(s.finishOIDC), api.BeginDevice.Do(s.beginDevice), api.FinishDevice.Do(s.finishDevice),

@@ -73,7 +73,8 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 			return false
 		}
 		out.Sessions = append(out.Sessions, api.SessionEntry{
-			ID: row.ID, User: row.User, How: row.How, Address: row.Addr, Created: time.Unix(0, row.Created).UTC(), Until: time.Unix(0, row.Until).UTC(), Own: row.ID == sessionIDOf(&p),
+			ID: row.ID, User: row.User, How: row.How, Address: row.Addr, Created: time.Unix(0, row.Created).UTC(),
+			Until: time.Unix(0, row.Until).UTC(), Own: row.ID == sessionIDOf(&p),
 		})
 		return true
 	})

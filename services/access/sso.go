@@ -73,7 +73,8 @@ func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OID
 		returnPath = "/portal/"
 	}
 	// Accept only local paths, to prevent an open redirect.
-	if to, err := url.Parse(returnPath); err != nil || to.IsAbs() || to.Host != "" || !strings.HasPrefix(returnPath, "/") || strings.HasPrefix(returnPath, "//") || strings.Contains(returnPath, `\`) {
+	if to, err := url.Parse(returnPath); err != nil || to.IsAbs() || to.Host != "" ||
+		!strings.HasPrefix(returnPath, "/") || strings.HasPrefix(returnPath, "//") || strings.Contains(returnPath, `\`) {
 		return nil, errs.Invalid("return", returnPath, "a path on this server, such as /portal/")
 	}
 
@@ -97,7 +98,8 @@ func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Ses
 	var f flow
 	b, ok := credentials.OpenBytes(s.SessionKey(s.directory()), credentials.ForOIDC, req.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
-		return nil, errs.New(errs.Unauthenticated, "this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)
+		return nil, errs.New(errs.Unauthenticated,
+			"this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)
 	}
 	if req.Error != "" || req.Code == "" {
 		return nil, errs.New(errs.Unauthenticated, "%s did not log you in: %.200s %.500s", provider.Name(), req.Error, req.Description)
@@ -160,7 +162,8 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 
 	if !known || isOIDCUser && !slices.Equal(u.Given, roles) {
 		p := accesstable.UserSettings{Name: person.User, Changes: accesstable.SetGiven, Given: roles}
-		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"), *s.replica.Load(), accesstable.KindUserSet, &p); err != nil {
+		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"),
+			*s.replica.Load(), accesstable.KindUserSet, &p); err != nil {
 			return nil, err
 		}
 		d = s.directory()

@@ -121,13 +121,20 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 		return &api.Verdict{Reason: "without credentials, only health checks and login work: no user named anonymous grants more"}, nil
 	}
 	if _, isAccount := d.User(accesstable.ServicePrefix + user); !ok && isAccount {
-		return nil, errs.New(errs.NotFound, "user: user %q not found or disabled; the service account is named %s", user, accesstable.ServicePrefix+user)
+		return nil, errs.New(errs.NotFound, "user: user %q not found or disabled; the service account is named %s",
+			user, accesstable.ServicePrefix+user)
 	}
 	if !ok {
 		return nil, errs.New(errs.NotFound, "user: user %q not found or disabled", user)
 	}
 
-	q := accesstable.Question{Action: auth.Action(req.Action), Kind: parsed.Kind, Names: parsed.Names, Door: cmp.Or(req.Door, "http"), From: policy.AddressOf(req.From)}
+	q := accesstable.Question{
+		Action: auth.Action(req.Action),
+		Kind:   parsed.Kind,
+		Names:  parsed.Names,
+		Door:   cmp.Or(req.Door, "http"),
+		From:   policy.AddressOf(req.From),
+	}
 	if s.areas != nil {
 		q.Areas = s.areas()
 	}
@@ -236,7 +243,8 @@ func withoutGuard(ctx context.Context) context.Context {
 
 func toAPIUser(u *accesstable.User) *api.User {
 	return &api.User{
-		Name: u.Name, Roles: append([]string{}, u.Roles...), Password: len(u.Hash) > 0 && !u.NoPassword, Disabled: u.Disabled, Description: u.Description,
+		Name: u.Name, Roles: append([]string{}, u.Roles...),
+		Password: len(u.Hash) > 0 && !u.NoPassword, Disabled: u.Disabled, Description: u.Description,
 		Given: u.Given, Networks: u.Networks,
 	}
 }

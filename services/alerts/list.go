@@ -82,7 +82,16 @@ func retryErrors(view *state.View) (map[table.Sequence]string, error) {
 }
 
 func describeAlert(a *table.Alert) api.Alert {
-	alert := api.Alert{ID: a.ID.String(), State: api.Firing, Rule: a.Rule, On: a.On, Target: a.Target, Value: a.Value, Text: a.Text, Started: a.Started.UTC()}
+	alert := api.Alert{
+		ID:      a.ID.String(),
+		State:   api.Firing,
+		Rule:    a.Rule,
+		On:      a.On,
+		Target:  a.Target,
+		Value:   a.Value,
+		Text:    a.Text,
+		Started: a.Started.UTC(),
+	}
 	if !a.Ended.IsZero() {
 		alert.State, alert.Ended = api.Resolved, a.Ended.UTC()
 	}

@@ -45,7 +45,9 @@ func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writ
 }
 
 // Deprecated: Use [server.RestoreBackup].
-func RestoreBackup(ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64)) (*api.Restored, error) {
+func RestoreBackup(
+	ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64),
+) (*api.Restored, error) {
 	return server.RestoreBackup(ctx, in, dataDir, log, report)
 }
 

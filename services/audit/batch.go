@@ -87,7 +87,14 @@ func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 			existing.Count += line.Count
 			return
 		}
-		line = &table.RequestLine{Actor: ":others", Kind: line.Kind, Action: line.Action, ErrorCode: line.ErrorCode, Count: line.Count, Detail: "more than can be kept one by one"}
+		line = &table.RequestLine{
+			Actor:     ":others",
+			Kind:      line.Kind,
+			Action:    line.Action,
+			ErrorCode: line.ErrorCode,
+			Count:     line.Count,
+			Detail:    "more than can be kept one by one",
+		}
 	} else {
 		b.tokens--
 	}

@@ -27,7 +27,8 @@ func DefaultConfig() Config {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	problems.Time("every", c.Every, time.Minute, 31*24*time.Hour)
-	problems.Want(c.Offset >= 0 && (c.Offset < c.Every || c.Every < time.Minute), "offset", c.Offset, "at least 0s and less than every = "+c.Every.String())
+	problems.Want(c.Offset >= 0 && (c.Offset < c.Every || c.Every < time.Minute),
+		"offset", c.Offset, "at least 0s and less than every = "+c.Every.String())
 	problems.Number("keep", int64(c.Keep), 1, 100_000, "backups")
 	problems.Want(c.BytesPerSecond == 0 || c.BytesPerSecond >= 1<<20, "bytes_per_second", c.BytesPerSecond, "0, or at least 1048576 bytes")
 	return problems

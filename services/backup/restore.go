@@ -93,7 +93,9 @@ func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error
 	defer r.Close()
 	m, streams = *r.Manifest(), []api.Stream{}
 	if m.ClusterVersion > state.MaxClusterVersion {
-		return m, nil, errs.New(errs.VersionTooOld, "the backup has cluster version %d, but this binary supports versions up to %d; use a newer one, such as %s", m.ClusterVersion, state.MaxClusterVersion, m.Software)
+		return m, nil, errs.New(errs.VersionTooOld,
+			"the backup has cluster version %d, but this binary supports versions up to %d; use a newer one, such as %s",
+			m.ClusterVersion, state.MaxClusterVersion, m.Software)
 	}
 
 	content := &progressReader{r, func() { f.Report(r.Done(), max(m.Bytes(), r.Done())) }}
@@ -122,7 +124,8 @@ func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error
 				err = onPackage(p, content)
 			}
 		default:
-			err = errs.New(errs.VersionTooOld, "the backup has a section %q that this binary does not support; use the version that created it, %s", section.Name, m.Software)
+			err = errs.New(errs.VersionTooOld, "the backup has a section %q that this binary does not support; use the version that created it, %s",
+				section.Name, m.Software)
 		}
 		if err != nil {
 			return m, nil, err
@@ -238,7 +241,8 @@ func checkEmpty(dir string) error {
 	}
 	for _, e := range entries {
 		if !slices.Contains(allowedEntries, e.Name()) {
-			return errs.New(errs.Conflict, "directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
+			return errs.New(errs.Conflict,
+				"directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
 		}
 	}
 	return nil

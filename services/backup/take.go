@@ -46,7 +46,13 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 		return err
 	}
 
-	m := &api.Manifest{ClusterVersion: version, Revision: snapshot.Revision(), Taken: s.Clock.Now().UTC().Truncate(time.Millisecond), StateBytes: snapshot.Size(), Streams: []api.Stream{}}
+	m := &api.Manifest{
+		ClusterVersion: version,
+		Revision:       snapshot.Revision(),
+		Taken:          s.Clock.Now().UTC().Truncate(time.Millisecond),
+		StateBytes:     snapshot.Size(),
+		Streams:        []api.Stream{},
+	}
 	s.Describe(m)
 	var streams Streams
 	if !req.NoStreams {
@@ -90,7 +96,9 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 
 // listContents adds the streams and packages to the manifest. It rejects an incomplete backup before
 // the first byte is written, so that every protocol can report the error.
-func (s *Service) listContents(ctx context.Context, m *api.Manifest, req *api.TakeRequest, streams Streams, packages *packageSet) (err error) {
+func (s *Service) listContents(
+	ctx context.Context, m *api.Manifest, req *api.TakeRequest, streams Streams, packages *packageSet,
+) (err error) {
 	if streams != nil {
 		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, req.Stale); err != nil {
 			if !req.AllowIncomplete || ctx.Err() != nil {
@@ -297,7 +305,8 @@ func (d *download) Close() {
 func (s *Service) Save(ctx context.Context, req *api.SaveRequest) (*api.File, error) {
 	cfg := s.cfg.Load()
 	if cfg.Dir == "" {
-		return nil, errs.New(errs.FailedPrecond, "this node has no backup directory; set backup.dir, or download a backup with `nekoq backup FILE`")
+		return nil, errs.New(errs.FailedPrecond,
+			"this node has no backup directory; set backup.dir, or download a backup with `nekoq backup FILE`")
 	}
 	file, err := s.save(ctx, cfg, req.AllowIncomplete, func(done, total int64) { console.Report(ctx, done, total) })
 	s.recordOutcome(cfg.outcome(file, err))

@@ -99,7 +99,8 @@ func NewSearch(finders func() []Finder, authz auth.Authorizer) *Search {
 func (s *Search) Find(ctx context.Context, req *SearchRequest) (*SearchResults, error) {
 	words := strings.Fields(strings.ToLower(req.Words))
 	if len(words) == 0 || len(words) > maxWords || len(req.Words) > maxQueryBytes {
-		return nil, errs.Invalid("q", req.Words[:min(len(req.Words), maxQueryBytes)], "1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQueryBytes)+" bytes in total")
+		return nil, errs.Invalid("q", req.Words[:min(len(req.Words), maxQueryBytes)],
+			"1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQueryBytes)+" bytes in total")
 	}
 	finders, err := s.selectFinders(req)
 	if err != nil {
@@ -109,7 +110,15 @@ func (s *Search) Find(ctx context.Context, req *SearchRequest) (*SearchResults, 
 	start := time.Now()
 	found := collector{limit: cmp.Or(req.Limit, defaultResults)}
 	for _, f := range finders {
-		q := &Query{Text: strings.TrimSpace(req.Words), words: words, search: s, ctx: ctx, finder: &f, results: &found, deadline: start.Add(nameSearchTimeout)}
+		q := &Query{
+			Text:     strings.TrimSpace(req.Words),
+			words:    words,
+			search:   s,
+			ctx:      ctx,
+			finder:   &f,
+			results:  &found,
+			deadline: start.Add(nameSearchTimeout),
+		}
 		if f.Contents {
 			q.deadline = start.Add(searchTimeout)
 		}
@@ -198,7 +207,8 @@ func (c *collector) add(f *Found) {
 
 // compareFound orders the better result first: by rank, then the shorter name.
 func compareFound(a, b *Found) int {
-	return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Where, b.Where))
+	return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(len(a.Name), len(b.Name)),
+		cmp.Compare(a.Name, b.Name), cmp.Compare(a.Where, b.Where))
 }
 
 // results returns the best results. Half of the limit is reserved in equal shares for the kinds, so that
@@ -222,7 +232,11 @@ func (c *collector) results() *SearchResults {
 	picked := append(first, rest[:min(len(rest), max(0, c.limit-len(first)))]...)
 	slices.SortStableFunc(picked, func(a, b Found) int { return compareFound(&a, &b) })
 
-	out := &SearchResults{Results: picked, Partial: len(c.stoppedAt) > 0 || len(picked) < len(c.best), LookedAt: strings.Join(c.stoppedAt, ", ")}
+	out := &SearchResults{
+		Results:  picked,
+		Partial:  len(c.stoppedAt) > 0 || len(picked) < len(c.best),
+		LookedAt: strings.Join(c.stoppedAt, ", "),
+	}
 	if out.Results == nil {
 		out.Results = []Found{}
 	}

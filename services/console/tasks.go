@@ -50,7 +50,9 @@ type Task struct {
 
 // GuardResult wraps Tasks.Get or Tasks.Cancel. It omits the result if the caller lacks the permissions of
 // the task's request.
-func GuardResult(authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error)) func(context.Context, *TaskRequest) (*Task, error) {
+func GuardResult(
+	authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error),
+) func(context.Context, *TaskRequest) (*Task, error) {
 	return func(ctx context.Context, req *TaskRequest) (*Task, error) {
 		found, err := find(ctx, req)
 		if err == nil && found.Result != nil && !auth.May(ctx, authz, found.needs) {
@@ -115,7 +117,9 @@ func NewTasks(node string) *Tasks {
 // Start runs work in a goroutine on behalf of caller. When work calls begin, it becomes a task and Start
 // returns its ID. If work ends before that, Start returns "" and work's error. subject describes the
 // request.
-func (t *Tasks) Start(caller auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (json.RawMessage, error)) (id string, err error) {
+func (t *Tasks) Start(
+	caller auth.Principal, subject string, work func(ctx context.Context, begin operation.Begin) (json.RawMessage, error),
+) (id string, err error) {
 	if err := t.addWork(); err != nil {
 		return "", err
 	}
@@ -256,7 +260,8 @@ func (t *Tasks) find(id string, fn func(entry *task)) (*Task, error) {
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.all, func(entry *task) bool { return entry.info.ID == id })
 	if i < 0 {
-		return nil, errs.New(errs.NotFound, "id: node %s has no task %q; tasks are discarded on restart and when there are many newer ones", t.node, id).
+		return nil, errs.New(errs.NotFound,
+			"id: node %s has no task %q; tasks are discarded on restart and when there are many newer ones", t.node, id).
 			With(errs.Detail{Field: "id", Value: id})
 	}
 

@@ -80,7 +80,8 @@ func LoadJSON(path string, v any) error {
 	if offset < 0 {
 		return errors.New("it has no checksum")
 	}
-	if trailer := fmt.Sprintf("%s\"%08x\"\n}\n", checksumField, crc32.Checksum(content[:offset], castagnoli)); trailer != string(content[offset:]) {
+	if trailer := fmt.Sprintf("%s\"%08x\"\n}\n", checksumField,
+		crc32.Checksum(content[:offset], castagnoli)); trailer != string(content[offset:]) {
 		return errors.New("its content does not match its checksum")
 	}
 	return json.Unmarshal(content, v)

@@ -167,7 +167,8 @@ func (a *Account) Claim(writer string, c Class, bytes int64) (release func(), er
 }
 
 func (a *Account) fullError(writer string, c Class, bytes, available int64) error {
-	return errs.New(errs.StorageFull, "the disk of the data directory has no room for %d bytes of %s: %d bytes are free, and %d must stay free (cluster.disk_reserve_bytes and its headroom); free some disk space",
+	return errs.New(errs.StorageFull,
+		"the disk of the data directory has no room for %d bytes of %s: %d bytes are free, and %d must stay free (cluster.disk_reserve_bytes and its headroom); free some disk space",
 		bytes, writer, max(available+a.minFree(c), 0), a.minFree(c))
 }
 

@@ -41,7 +41,12 @@ func (d *Door) ProtectPages(addr net.Addr, next http.Handler, reject Refuse) htt
 			origin := r.Header.Get("Origin")
 			reject(w, r, errs.New(errs.Forbidden, "Origin: a web page from %q may not write to %q; "+
 				"a reverse proxy must forward the Host header, or its name must be in the setting doors.names", origin, r.Host).
-				With(errs.Detail{Field: "Origin", Value: origin, Limit: "the origin of this server, or a name in doors.names", Help: "set doors.names"}))
+				With(errs.Detail{
+					Field: "Origin",
+					Value: origin,
+					Limit: "the origin of this server, or a name in doors.names",
+					Help:  "set doors.names",
+				}))
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -28,7 +28,11 @@ import (
 // does not reach srv's handler.
 func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, reject Refuse) error {
 	srv.Handler = d.boundStreams(reserveBodies(d.ProtectPages(ln.Addr(), srv.Handler, reject)))
-	srv.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerConnection: streamBuffer, MaxReceiveBufferPerStream: streamBuffer, WriteByteTimeout: writeTimeout}
+	srv.HTTP2 = &http.HTTP2Config{
+		MaxReceiveBufferPerConnection: streamBuffer,
+		MaxReceiveBufferPerStream:     streamBuffer,
+		WriteByteTimeout:              writeTimeout,
+	}
 	srv.ConnState = func(c net.Conn, state http.ConnState) {
 		if h, ok := c.(interface{ enter(state http.ConnState) }); ok { // HTTP/1 only
 			h.enter(state)
@@ -297,8 +301,9 @@ func (c *httpConn) reject() error {
 		return readErr
 	}
 	_ = c.Conn.SetWriteDeadline(time.Now().Add(link.FinalWrite))
-	_, _ = io.WriteString(c.Conn, "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"+
-		link.ErrMemoryLimit.Message+"\n")
+	_, _ = io.WriteString(c.Conn,
+		"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"+
+			link.ErrMemoryLimit.Message+"\n")
 	return readErr
 }
 

@@ -41,4 +41,5 @@ func CheckTLS(c net.Conn) error {
 	return nil
 }
 
-var errNeedsTLS = errs.New(errs.Forbidden, "this port requires TLS: use https:// or the client's TLS settings, and trust the server's CA, ca.pem under its data directory (nekoq: --ca FILE, or NEKOQ_CA)")
+var errNeedsTLS = errs.New(errs.Forbidden,
+	"this port requires TLS: use https:// or the client's TLS settings, and trust the server's CA, ca.pem under its data directory (nekoq: --ca FILE, or NEKOQ_CA)")

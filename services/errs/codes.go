@@ -88,7 +88,12 @@ var Table = []Info{
 	{Internal, 500, false, "Internal server error. The server log has the cause under the request ID."},
 	{Unimplemented, 501, false, "This server does not support the operation."},
 	{NoLeader, 503, true, "The cluster has no leader. Nothing was changed."},
-	{OutcomeUnknown, 503, false, "The write may or may not have taken effect. Retry with the same Idempotency-Key (the Go client does the equivalent automatically), or read first."},
+	{
+		OutcomeUnknown,
+		503,
+		false,
+		"The write may or may not have taken effect. Retry with the same Idempotency-Key (the Go client does the equivalent automatically), or read first.",
+	},
 	{DeadlineExceeded, 504, true, "Deadline exceeded. Nothing was changed."},
 	{Unavailable, 503, true, "The server is temporarily unavailable."},
 	{ShuttingDown, 503, true, "The server is shutting down. Use another node."},

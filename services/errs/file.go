@@ -16,9 +16,19 @@ var systemErrors = []struct {
 	causes   []syscall.Errno
 }{
 	{StorageFull, true, "free some disk space", []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG}},
-	{Unavailable, true, "raise the open file limit of the process (ulimit -n, or LimitNOFILE in the systemd unit)", []syscall.Errno{syscall.EMFILE, syscall.ENFILE}},
+	{
+		Unavailable,
+		true,
+		"raise the open file limit of the process (ulimit -n, or LimitNOFILE in the systemd unit)",
+		[]syscall.Errno{syscall.EMFILE, syscall.ENFILE},
+	},
 	{Unavailable, true, "give the process more memory", []syscall.Errno{syscall.ENOMEM}},
-	{Unavailable, false, "make it readable and writable for this user, or set node.data_dir to another directory", []syscall.Errno{syscall.EACCES, syscall.EPERM, syscall.EROFS}},
+	{
+		Unavailable,
+		false,
+		"make it readable and writable for this user, or set node.data_dir to another directory",
+		[]syscall.Errno{syscall.EACCES, syscall.EPERM, syscall.EROFS},
+	},
 	{Unavailable, false, "check the disk and its connection", []syscall.Errno{syscall.EIO}},
 }
 

@@ -102,7 +102,8 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{
-		srv: s, nc: nc, streams: map[uint32]*stream{}, sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: connWindow, since: time.Now(),
+		srv: s, nc: nc, streams: map[uint32]*stream{}, sendWindow: defaultWindow,
+		initialSendWindow: defaultWindow, recvWindow: connWindow, since: time.Now(),
 		goingAway: make(chan struct{}),
 	}
 	c.w = link.NewWriter(nc, c.fail)

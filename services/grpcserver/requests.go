@@ -17,7 +17,8 @@ import (
 	"nekoq/services/limits"
 )
 
-var errPendingLimit = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s", maxPendingBytes, link.ErrMemoryLimit.Message)
+var errPendingLimit = status.Newf(codes.ResourceExhausted, "pending requests on this connection exceed %d bytes, or %s",
+	maxPendingBytes, link.ErrMemoryLimit.Message)
 
 // handleHeaders starts a header block, which either opens a stream or holds its trailers.
 func (c *conn) handleHeaders(f *http2.HeadersFrame, now int64) error {
@@ -112,7 +113,8 @@ func (s *stream) checkContentLength(n int) bool {
 // streaming handler starts immediately, and a unary one when its message has arrived.
 func (c *conn) openStream(id uint32, now int64) {
 	h := &c.header
-	if !h.tooLarge && (h.malformed || h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll || c.headerEndsStream && h.contentLength > 0) {
+	if !h.tooLarge && (h.malformed || h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll ||
+		c.headerEndsStream && h.contentLength > 0) {
 		c.mu.Lock()
 		c.lastStreamID = id
 		c.mu.Unlock()
@@ -120,7 +122,15 @@ func (c *conn) openStream(id uint32, now int64) {
 		return
 	}
 
-	s := &stream{c: c, id: id, started: now, clientEnded: c.headerEndsStream, inEnd: c.headerEndsStream, encoding: h.encoding, contentLeft: h.contentLength}
+	s := &stream{
+		c:           c,
+		id:          id,
+		started:     now,
+		clientEnded: c.headerEndsStream,
+		inEnd:       c.headerEndsStream,
+		encoding:    h.encoding,
+		contentLeft: h.contentLength,
+	}
 	s.recvWindow.Store(streamWindow)
 	if len(h.custom) > 0 {
 		s.fields = append(s.fieldsBuf[:0], h.custom...)
@@ -214,7 +224,8 @@ func (h *requestHeader) validate(srv *Server, m *method) (*status.Status, int) {
 		return status.New(codes.Internal, h.grpcError), 0
 	case h.method != "POST":
 		return nil, 405
-	case h.contentType != contentType && !strings.HasPrefix(h.contentType, contentType+"+") && !strings.HasPrefix(h.contentType, contentType+";"):
+	case h.contentType != contentType && !strings.HasPrefix(h.contentType, contentType+"+") &&
+		!strings.HasPrefix(h.contentType, contentType+";"):
 		return nil, 415
 	case m == nil:
 		return status.New(codes.Unimplemented, srv.unknownMethodMessage(h.path)), 0
@@ -234,7 +245,8 @@ func (c *conn) addStream(s *stream) bool {
 	}
 
 	c.lastStreamID = s.id
-	if c.sentFinalGoAway.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) || c.orphans >= maxOrphans || c.pendingBytes+c.headerBytes > maxPendingBytes ||
+	if c.sentFinalGoAway.Load() || len(c.streams) >= int(c.srv.opts.MaxStreams) ||
+		c.orphans >= maxOrphans || c.pendingBytes+c.headerBytes > maxPendingBytes ||
 		c.w.OverBudget() || !c.memory.Set(int64(c.pendingBytes+c.headerBytes)) {
 		// REFUSED_STREAM lets the client retry on another server. Unlock first: the writer may close the
 		// connection, which locks c.mu.
@@ -348,7 +360,8 @@ func (c *conn) expireIncomplete(s *stream) {
 		if !s.serverDeadline {
 			return appendReset(b, s.id, http2.ErrCodeCancel)
 		}
-		return appendReset(c.appendErrorTrailers(b, s, errRequestTimeout), s.id, http2.ErrCodeNo) // the client set no deadline, so it expects a status
+		// The client set no deadline, so it expects a status.
+		return appendReset(c.appendErrorTrailers(b, s, errRequestTimeout), s.id, http2.ErrCodeNo)
 	})
 	c.reportResult(s, codes.DeadlineExceeded)
 	c.closeIfDrained(idle)

@@ -51,7 +51,9 @@ func newStandard(s *Server) *standardServer {
 	return x
 }
 
-func (x *standardServer) serveUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
+func (x *standardServer) serveUnary(
+	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (reply any, err error) {
 	if err := x.throttle(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}

@@ -151,7 +151,8 @@ func (s *stream) serveUnary() {
 		return err
 	})
 	if err == nil && len(out)-prefixSize > maxResponseBytes {
-		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", len(out)-prefixSize, maxResponseBytes)
+		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)",
+			len(out)-prefixSize, maxResponseBytes)
 	}
 	if err != nil {
 		s.finish(err)
@@ -484,7 +485,8 @@ func (r *sendReservation) release() {
 }
 
 // errSendBufferFull uses Unavailable, after which clients resume a watch or retry a read, but do not retry a write.
-var errSendBufferFull = status.New(codes.Unavailable, "the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
+var errSendBufferFull = status.New(codes.Unavailable,
+	"the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
 
 // send writes msg as DATA frames, subject to flow control. A gRPC message must include its length prefix.
 // If buffered is true, the last frame waits for the next write or flush.

@@ -29,7 +29,14 @@ type webRequest struct {
 var webMethod = &method{stream: &grpc.StreamDesc{}}
 
 func newWebRequest(h *requestHeader, noBody bool) *webRequest {
-	req := &webRequest{method: h.method, path: h.path, authority: h.authority, contentType: h.contentType, acceptEncoding: h.acceptEncoding, contentLength: h.contentLength}
+	req := &webRequest{
+		method:         h.method,
+		path:           h.path,
+		authority:      h.authority,
+		contentType:    h.contentType,
+		acceptEncoding: h.acceptEncoding,
+		contentLength:  h.contentLength,
+	}
 	if noBody {
 		req.contentLength = 0
 	}

@@ -112,7 +112,8 @@ func jsonFields(t reflect.Type) []reflect.StructField {
 
 // isObject reports whether t is encoded as a JSON object, which cannot be a parameter.
 func isObject(t reflect.Type) bool {
-	return t.Kind() == reflect.Map || t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+	return t.Kind() == reflect.Map || t.Kind() == reflect.Struct && !reflect.PointerTo(t).
+		Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
 func jsonFieldName(f reflect.StructField) string {
@@ -123,7 +124,13 @@ func jsonFieldName(f reflect.StructField) string {
 }
 
 func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name string, inPath bool) {
-	p := param{name: name, path: inPath, index: f.Index, required: inPath || f.Tag.Get("required") == "true", isResumePoint: name == "revision" || f.Tag.Get("resume") == "true"}
+	p := param{
+		name:          name,
+		path:          inPath,
+		index:         f.Index,
+		required:      inPath || f.Tag.Get("required") == "true",
+		isResumePoint: name == "revision" || f.Tag.Get("resume") == "true",
+	}
 	p.schema = huma.SchemaFromField(registry, f, b.op.Name+name)
 	_, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
 	patchTypeSchema(p.schema, f.Type, opts)
@@ -143,7 +150,13 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 		b.ifRevision = f.Index
 	}
 	b.params = append(b.params, p)
-	b.doc.Parameters = append(b.doc.Parameters, &huma.Param{Name: name, In: in, Required: p.required, Description: f.Tag.Get("doc"), Schema: p.schema})
+	b.doc.Parameters = append(b.doc.Parameters, &huma.Param{
+		Name:        name,
+		In:          in,
+		Required:    p.required,
+		Description: f.Tag.Get("doc"),
+		Schema:      p.schema,
+	})
 }
 
 // acceptsAnyText reports whether schema describes a string without constraints.

@@ -87,7 +87,10 @@ func decodeResponse(b []byte) (*capturedResponse, error) {
 		}
 	}
 	for range reader.Count() {
-		r.needs = append(r.needs, auth.Demand{Action: auth.Action(readString()), Resource: auth.Resource{Service: readString(), Kind: readString(), Name: readString(), End: readString()}})
+		r.needs = append(r.needs, auth.Demand{
+			Action:   auth.Action(readString()),
+			Resource: auth.Resource{Service: readString(), Kind: readString(), Name: readString(), End: readString()},
+		})
 	}
 	return r, reader.Err("a stored response")
 }

@@ -94,7 +94,9 @@ func (c Config) Validate() []error {
 	positiveDuration("drain_timeout", c.DrainTimeout)
 
 	problems.Time("slow_request", c.SlowRequest, 0, 24*time.Hour)
-	problems.Want(c.DefaultPageSize <= c.MaxPageSize || c.MaxPageSize < 1, "default_page_size", c.DefaultPageSize, "at most max_page_size = "+itoa(int64(c.MaxPageSize)))
-	problems.Want(c.AccessLog == AccessLogOff || c.AccessLog == AccessLogErrors || c.AccessLog == AccessLogAll, "access_log", c.AccessLog, "off, errors or all")
+	problems.Want(c.DefaultPageSize <= c.MaxPageSize || c.MaxPageSize < 1, "default_page_size",
+		c.DefaultPageSize, "at most max_page_size = "+itoa(int64(c.MaxPageSize)))
+	problems.Want(c.AccessLog == AccessLogOff || c.AccessLog == AccessLogErrors ||
+		c.AccessLog == AccessLogAll, "access_log", c.AccessLog, "off, errors or all")
 	return problems
 }

@@ -54,7 +54,8 @@ func (s *Server) addDocsRoutes() {
 		Responses: map[string]*huma.Response{"200": page},
 	}, Public(), func(c *gin.Context) { serveFile(c, "index.html") })
 	Raw(s, huma.Operation{
-		OperationID: "docs-file", Method: "GET", Path: "/docs/{file}", Tags: []string{"system"}, Summary: "Get an asset of the API reference page",
+		OperationID: "docs-file", Method: "GET", Path: "/docs/{file}",
+		Tags: []string{"system"}, Summary: "Get an asset of the API reference page",
 		Parameters: []*huma.Param{{Name: "file", In: "path", Schema: &huma.Schema{Type: "string"}}},
 		Responses:  map[string]*huma.Response{"200": {Description: "Script or style sheet"}},
 	}, Public(), func(c *gin.Context) { serveFile(c, Param(c, "file")) })

@@ -204,7 +204,8 @@ func DemandOf(ctx context.Context, d Demand) (Demand, error) {
 	etag := match.list[0]
 	rev, parseErr := strconv.ParseUint(strings.TrimSuffix(etag.text, gzipETagSuffix), 10, 64)
 	if parseErr != nil || rev == 0 || etag.weak {
-		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET", truncate(etag.String())).
+		return d, errs.New(errs.FailedPrecond, "If-Match: tag %s matches no revision: want a strong ETag returned by GET",
+			truncate(etag.String())).
 			With(errs.Detail{Field: ifMatch, Value: etag.String(), Limit: `a revision, such as "17"`})
 	}
 	return d.merge(ifMatch, etag.String(), Demand{Set: true, Revision: rev})
@@ -264,7 +265,8 @@ func (r *request) failedPrecondition(e *errs.Error) *errs.Error {
 // ReadTags documents the headers that NotModified evaluates, and the 304 response. Call it after adding
 // the other responses.
 func ReadTags(op *huma.Operation) {
-	op.Parameters = append(op.Parameters, headerParam(ifNoneMatch, "ETag of an earlier response. If it is still current, the response is 304 without a body."),
+	op.Parameters = append(op.Parameters,
+		headerParam(ifNoneMatch, "ETag of an earlier response. If it is still current, the response is 304 without a body."),
 		headerParam(ifMatch, "ETag of an earlier response. If it is not current, the request fails with failed_precondition (412)."))
 	if op.Responses == nil {
 		op.Responses = map[string]*huma.Response{}
@@ -281,8 +283,10 @@ func ReadTags(op *huma.Operation) {
 // WriteTags documents the headers that DemandOf evaluates.
 func WriteTags(op *huma.Operation) {
 	op.Parameters = append(op.Parameters,
-		headerParam(ifMatch, "Write only if this is the resource's current ETag or, with *, if the resource exists. Otherwise the request fails with failed_precondition (412). Alternative to if_revision."),
-		headerParam(ifNoneMatch, "With *, write only if the resource does not exist. Otherwise the request fails with failed_precondition (412). Alternative to if_revision=0."))
+		headerParam(ifMatch,
+			"Write only if this is the resource's current ETag or, with *, if the resource exists. Otherwise the request fails with failed_precondition (412). Alternative to if_revision."),
+		headerParam(ifNoneMatch,
+			"With *, write only if the resource does not exist. Otherwise the request fails with failed_precondition (412). Alternative to if_revision=0."))
 }
 
 func headerParam(name, doc string) *huma.Param {

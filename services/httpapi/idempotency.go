@@ -113,7 +113,8 @@ func parseIdempotencyKey(values []string) (string, error) {
 		key = key[1 : len(key)-1]
 	}
 	if len(values) > 1 || key == "" || len(key) > maxIdempotencyKeyBytes {
-		return "", errs.Invalid(idempotencyKey, truncate(strings.Join(values, ", ")), "one key of 1 to "+strconv.Itoa(maxIdempotencyKeyBytes)+" bytes, such as a UUID")
+		return "", errs.Invalid(idempotencyKey, truncate(strings.Join(values, ", ")),
+			"one key of 1 to "+strconv.Itoa(maxIdempotencyKeyBytes)+" bytes, such as a UUID")
 	}
 	return key, nil
 }

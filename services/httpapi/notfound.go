@@ -44,7 +44,8 @@ func (s *Server) notFound(path string) error {
 	}
 
 	help := strings.Join(append(advice, "see /docs for all paths"), "; ")
-	return errs.New(errs.NotFound, "path %s not found; %s", truncate(path), help).With(errs.Detail{Field: "path", Value: truncate(path), Help: help})
+	return errs.New(errs.NotFound, "path %s not found; %s", truncate(path), help).
+		With(errs.Detail{Field: "path", Value: truncate(path), Help: help})
 }
 
 // guessPrefix returns the prefix that the first one or two segments most likely mean, and the

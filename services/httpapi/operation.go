@@ -84,7 +84,11 @@ func (s *Server) mountOperation(opRoute *operationRoute, op *operation.Operation
 		options = append(options, f.options...)
 	}
 
-	opRoute.route = s.newRoute(&huma.Operation{Method: opRoute.declared.Method, Path: opRoute.declared.Path, MaxBodyBytes: op.MaxBody}, Inside(), options)
+	opRoute.route = s.newRoute(&huma.Operation{
+		Method:       opRoute.declared.Method,
+		Path:         opRoute.declared.Path,
+		MaxBodyBytes: op.MaxBody,
+	}, Inside(), options)
 	opRoute.route.operation, opRoute.route.effect = op, op.Effect
 	s.mount(opRoute.route, func(c *gin.Context) {
 		s.bind()
@@ -303,10 +307,13 @@ func FormOf[Q, A any](call *operation.Call[Q, A], document func(s *Server, doc *
 func FormOfStream[Q, M any](stream *operation.Stream[Q, M], document func(s *Server, doc *huma.Operation),
 	h func(c *gin.Context, open func(ctx context.Context, req *Q) (operation.Source[M], error)), opts ...Option,
 ) Form {
-	return Form{name: stream.Name, document: document, options: opts, handler: func(g *operation.Gate, op *operation.Operation) gin.HandlerFunc {
-		open := operation.TypedStream(g, stream, op)
-		return func(c *gin.Context) { h(c, open) }
-	}}
+	return Form{
+		name: stream.Name, document: document, options: opts,
+		handler: func(g *operation.Gate, op *operation.Operation) gin.HandlerFunc {
+			open := operation.TypedStream(g, stream, op)
+			return func(c *gin.Context) { h(c, open) }
+		},
+	}
 }
 
 // serveCall is the default handler of a unary operation.

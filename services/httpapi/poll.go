@@ -45,8 +45,18 @@ func WaitOf(c *gin.Context) (Wait, error) {
 // WaitParams documents the parameters that WaitOf parses.
 func WaitParams() []*huma.Param {
 	return []*huma.Param{
-		{Name: "wait", In: "query", Description: "Long poll: wait up to this duration (such as 30s; maximum http.max_wait) for a change after revision.", Schema: &huma.Schema{Type: "string"}},
-		{Name: "revision", In: "query", Description: "Last revision that the client has seen. The response is immediate if there is a later change.", Schema: &huma.Schema{Type: "integer", Format: "uint64"}},
+		{
+			Name:        "wait",
+			In:          "query",
+			Description: "Long poll: wait up to this duration (such as 30s; maximum http.max_wait) for a change after revision.",
+			Schema:      &huma.Schema{Type: "string"},
+		},
+		{
+			Name:        "revision",
+			In:          "query",
+			Description: "Last revision that the client has seen. The response is immediate if there is a later change.",
+			Schema:      &huma.Schema{Type: "integer", Format: "uint64"},
+		},
 	}
 }
 

@@ -123,7 +123,13 @@ func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *rou
 	if !access.public && !access.inHandler && access.demand.Action == "" {
 		panic("httpapi: " + op.Method + " " + op.Path + " has no access rule; use On, Inside or Public")
 	}
-	rt := &route{method: op.Method, access: access, hidden: op.Hidden, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout}
+	rt := &route{
+		method:  op.Method,
+		access:  access,
+		hidden:  op.Hidden,
+		maxBody: s.cfg.Load().MaxBodyBytes,
+		timeout: s.cfg.Load().RequestTimeout,
+	}
 	if op.MaxBodyBytes > 0 {
 		rt.maxBody = op.MaxBodyBytes
 	}
@@ -216,7 +222,16 @@ func JSON[T any](s *Server, description string) *huma.Response {
 // mount registers the route with gin. A GET handler also serves HEAD, for which net/http drops the body
 // (RFC 9110, 9.3.2).
 func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
-	s.routes = append(s.routes, Route{Method: rt.method, Path: rt.path, GinPath: rt.ginPath, Public: rt.access.public, Hidden: rt.hidden, Inside: rt.access.inHandler, NoHead: rt.noHead, OwnErrors: rt.writeError != nil})
+	s.routes = append(s.routes, Route{
+		Method:    rt.method,
+		Path:      rt.path,
+		GinPath:   rt.ginPath,
+		Public:    rt.access.public,
+		Hidden:    rt.hidden,
+		Inside:    rt.access.inHandler,
+		NoHead:    rt.noHead,
+		OwnErrors: rt.writeError != nil,
+	})
 	if rt.operation != nil {
 		s.routes[len(s.routes)-1].Operation = rt.operation.Name
 	}

@@ -99,7 +99,8 @@ func (s *Server) throttleConnection(r *request) {
 // anonymous, and costs only a few header lookups.
 func (s *Server) authenticate(req *http.Request, r *request) error {
 	hasClientCert := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
-	if s.identify == nil || !hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil && r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=") {
+	if s.identify == nil || !hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil &&
+		r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=") {
 		return nil
 	}
 	p, err := s.identify(req)
@@ -121,7 +122,8 @@ func (s *Server) admit() error {
 	}
 	if n > s.cfg.Load().MaxConcurrentRequests {
 		s.release(&s.active)
-		return errs.New(errs.TooManyRequests, "too many concurrent requests: the limit is http.max_concurrent_requests = %d", s.cfg.Load().MaxConcurrentRequests).
+		return errs.New(errs.TooManyRequests, "too many concurrent requests: the limit is http.max_concurrent_requests = %d",
+			s.cfg.Load().MaxConcurrentRequests).
 			With(errs.Detail{Field: "http.max_concurrent_requests", Limit: itoa(s.cfg.Load().MaxConcurrentRequests)})
 	}
 	return nil
@@ -219,7 +221,8 @@ func (s *Server) checkHeader(req *http.Request, r *request) error {
 		}
 	}
 	if size > s.cfg.Load().MaxHeaderBytes {
-		return errs.New(errs.TooLarge, "request headers of %d bytes exceed the limit http.max_header_bytes = %d", size, s.cfg.Load().MaxHeaderBytes).
+		return errs.New(errs.TooLarge, "request headers of %d bytes exceed the limit http.max_header_bytes = %d",
+			size, s.cfg.Load().MaxHeaderBytes).
 			With(errs.Detail{Field: "header", Value: itoa(size), Limit: itoa(s.cfg.Load().MaxHeaderBytes)})
 	}
 

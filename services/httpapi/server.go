@@ -157,7 +157,8 @@ func (s *Server) initEngine() {
 	}))
 	e.NoMethod(s.wrap(s.pseudoRoute("method not allowed"), func(c *gin.Context) {
 		allow := c.Writer.Header().Get("Allow")
-		Fail(c, errs.New(errs.MethodNotAllowed, "%s does not support %s: want %s", truncate(c.Request.URL.Path), truncate(c.Request.Method), allow).
+		Fail(c, errs.New(errs.MethodNotAllowed, "%s does not support %s: want %s",
+			truncate(c.Request.URL.Path), truncate(c.Request.Method), allow).
 			With(errs.Detail{Field: "method", Value: c.Request.Method, Limit: allow}))
 	}))
 	s.engine = e

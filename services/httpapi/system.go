@@ -27,7 +27,8 @@ func (s *Server) withGzip(h http.Handler) (http.Handler, error) {
 	if !s.cfg.Load().Gzip {
 		return h, nil
 	}
-	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(int(s.cfg.Load().GzipMinBytes)), gzhttp.CompressionLevel(1), gzhttp.SuffixETag(gzipETagSuffix),
+	wrap, err := gzhttp.NewWrapper(gzhttp.MinSize(int(s.cfg.Load().GzipMinBytes)),
+		gzhttp.CompressionLevel(1), gzhttp.SuffixETag(gzipETagSuffix),
 		gzhttp.ExceptContentTypes([]string{"text/event-stream", "application/octet-stream"}))
 	if err != nil {
 		return nil, err
@@ -48,7 +49,14 @@ func Text(description string) *huma.Response {
 }
 
 func (s *Server) addSystemRoutes(deps Deps) {
-	verbose := []*huma.Param{{Name: "verbose", In: "query", Description: "If present, add one line per component to the response.", Schema: &huma.Schema{Type: "string"}}}
+	verbose := []*huma.Param{
+		{
+			Name:        "verbose",
+			In:          "query",
+			Description: "If present, add one line per component to the response.",
+			Schema:      &huma.Schema{Type: "string"},
+		},
+	}
 	health := func(check func(context.Context) error) gin.HandlerFunc {
 		return func(c *gin.Context) {
 			if check != nil {
@@ -66,17 +74,34 @@ func (s *Server) addSystemRoutes(deps Deps) {
 	}
 
 	ok := map[string]*huma.Response{"200": Text("ok")}
-	Raw(s, huma.Operation{OperationID: "healthz", Method: "GET", Path: "/healthz", Tags: []string{"system"}, Summary: "Check liveness", Parameters: verbose, Responses: ok},
+	Raw(s, huma.Operation{
+		OperationID: "healthz",
+		Method:      "GET",
+		Path:        "/healthz",
+		Tags:        []string{"system"},
+		Summary:     "Check liveness",
+		Parameters:  verbose,
+		Responses:   ok,
+	},
 		Public(), health(deps.Healthy))
 	s.addReadyRoute(deps, verbose, health(deps.Ready))
 	Raw(s, huma.Operation{
 		OperationID: "openapi", Method: "GET", Path: "/openapi.json", Tags: []string{"system"}, Summary: "Get the OpenAPI document",
-		Responses: map[string]*huma.Response{"200": {Description: "OpenAPI 3.1", Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: "object"}}}}},
+		Responses: map[string]*huma.Response{
+			"200": {Description: "OpenAPI 3.1", Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: "object"}}}},
+		},
 	}, Public(), s.serveDocument)
 
 	s.addDocsRoutes()
 	if deps.Gatherer != nil {
-		Raw(s, huma.Operation{OperationID: "metrics", Method: "GET", Path: "/metrics", Tags: []string{"system"}, Summary: "Get Prometheus metrics", Responses: map[string]*huma.Response{"200": Text("Prometheus text format")}},
+		Raw(s, huma.Operation{
+			OperationID: "metrics",
+			Method:      "GET",
+			Path:        "/metrics",
+			Tags:        []string{"system"},
+			Summary:     "Get Prometheus metrics",
+			Responses:   map[string]*huma.Response{"200": Text("Prometheus text format")},
+		},
 			On(auth.Read, "system", "metrics"), gin.WrapH(promhttp.HandlerFor(deps.Gatherer, promhttp.HandlerOpts{DisableCompression: true})))
 	}
 	if deps.Authorities != nil {
@@ -91,9 +116,12 @@ func (s *Server) addSystemRoutes(deps Deps) {
 // untrusted connection must verify them with the operator.
 func (s *Server) addCARoute(bundle func() []byte) {
 	Raw(s, huma.Operation{
-		OperationID: "authorities", Method: "GET", Path: "/.well-known/nekoq-ca.pem", Tags: []string{"system"}, Summary: "Get the CA certificates that clients should trust",
+		OperationID: "authorities", Method: "GET", Path: "/.well-known/nekoq-ca.pem",
+		Tags: []string{"system"}, Summary: "Get the CA certificates that clients should trust",
 		Description: "Returns PEM. Responds with 404 if TLS is disabled, or if tls.cert_file does not include the CA certificate.",
-		Responses:   map[string]*huma.Response{"200": {Description: "PEM", Content: map[string]*huma.MediaType{"application/x-pem-file": {Schema: &huma.Schema{Type: "string"}}}}},
+		Responses: map[string]*huma.Response{
+			"200": {Description: "PEM", Content: map[string]*huma.MediaType{"application/x-pem-file": {Schema: &huma.Schema{Type: "string"}}}},
+		},
 	}, Public(), func(c *gin.Context) {
 		text := bundle()
 		if len(text) == 0 {
@@ -115,7 +143,8 @@ func (s *Server) addReadyRoute(deps Deps, params []*huma.Param, checkProcess gin
 	handler := checkProcess
 	if deps.ReadyFor != nil {
 		op.Parameters = append(slices.Clone(params), &huma.Param{
-			Name: "service", In: "query", Description: "Check only this service. Discovery (naming) is ready even without a leader.", Schema: &huma.Schema{Type: "string"},
+			Name: "service", In: "query", Description: "Check only this service. Discovery (naming) is ready even without a leader.",
+			Schema: &huma.Schema{Type: "string"},
 		})
 		handler = func(c *gin.Context) {
 			service := c.Query("service")

@@ -75,7 +75,10 @@ func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
 
 // runDetached runs h with its own request state and response writer, which outlive the HTTP request.
 func (s *Server) runDetached(ctx context.Context, c *gin.Context, r *request, h gin.HandlerFunc, out *responseRecorder) {
-	taskReq := &request{srv: s, route: r.route, parent: ctx, path: r.path, id: r.id, principal: r.principal, start: r.start, reqHeader: r.reqHeader, respHeader: out.header}
+	taskReq := &request{
+		srv: s, route: r.route, parent: ctx, path: r.path, id: r.id, principal: r.principal,
+		start: r.start, reqHeader: r.reqHeader, respHeader: out.header,
+	}
 	taskCtx := gin.CreateTestContextOnly(out, s.engine)
 	taskCtx.Params = slices.Clone(c.Params)
 	taskCtx.Request = c.Request.WithContext(taskReq)
@@ -129,7 +132,8 @@ func (s *Server) prefersTask(h http.Header) bool {
 // documentTask documents the Prefer header and the 202 response of a long operation.
 func documentTask(s *Server, doc *huma.Operation) {
 	doc.Parameters = append(doc.Parameters, &huma.Param{
-		Name: "Prefer", In: "header", Description: "With respond-async, the operation runs in the background and the response is a task.", Schema: &huma.Schema{Type: "string"},
+		Name: "Prefer", In: "header", Description: "With respond-async, the operation runs in the background and the response is a task.",
+		Schema: &huma.Schema{Type: "string"},
 	})
 	doc.Responses["202"] = JSON[begunTask](s, "Accepted: the operation continues as the task at Location")
 	doc.Responses["202"].Headers = map[string]*huma.Param{"Location": {Description: "URL of the task.", Schema: &huma.Schema{Type: "string"}}}

@@ -331,9 +331,18 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		Name: "nekoq_lease_keepalives_total", Help: "Lease keep-alives on this node, either served from local state or written to the Raft log.",
 	}, []string{"by"})
 	m := metrics{
-		steps:   prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_clock_steps_total", Help: "Lease clock steps that this node made as leader."}),
-		expired: prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_expired_total", Help: "Leases that this node expired as leader."}),
-		lost:    prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_lease_clock_lost_seconds_total", Help: "Time that the lease clock skipped because a step took too long; leases expire that much later."}),
+		steps: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "nekoq_lease_clock_steps_total",
+			Help: "Lease clock steps that this node made as leader.",
+		}),
+		expired: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "nekoq_lease_expired_total",
+			Help: "Leases that this node expired as leader.",
+		}),
+		lost: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "nekoq_lease_clock_lost_seconds_total",
+			Help: "Time that the lease clock skipped because a step took too long; leases expire that much later.",
+		}),
 		covered: keepAlives.WithLabelValues("view"),
 		renewed: keepAlives.WithLabelValues("log"),
 	}

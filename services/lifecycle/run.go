@@ -31,7 +31,9 @@ func runHook(ctx context.Context, timeout time.Duration, hook func(context.Conte
 
 // runHookWithCleanup is like runHook. If an abandoned hook returns later, it also calls onLateResult,
 // which may be nil.
-func runHookWithCleanup(ctx context.Context, timeout time.Duration, hook func(context.Context) error, onLateResult func(error)) (err error, timedOut bool) {
+func runHookWithCleanup(
+	ctx context.Context, timeout time.Duration, hook func(context.Context) error, onLateResult func(error),
+) (err error, timedOut bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	var (
 		mu        sync.Mutex

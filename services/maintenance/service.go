@@ -134,7 +134,8 @@ func (s *Service) refresh(ctx context.Context) {
 	s.rejection.Store(rejectionError(id, s.servingNodes(ctx, inMaintenance)))
 	if !s.notified {
 		s.notified = true
-		s.Log.Warn("this node is in maintenance and accepts no new work", "since", inMaintenance[id].Since, "by", inMaintenance[id].Actor, "reason", inMaintenance[id].Reason)
+		s.Log.Warn("this node is in maintenance and accepts no new work",
+			"since", inMaintenance[id].Since, "by", inMaintenance[id].Actor, "reason", inMaintenance[id].Reason)
 		s.Rest(true)
 	}
 	s.transferLeadership(ctx, inMaintenance)
@@ -210,12 +211,16 @@ func (s *Service) Resting() bool { return s.rejection.Load() != nil }
 
 // rejectedPrefixes lists the name prefixes of the operations that a node in maintenance rejects.
 // Administrative operations keep working.
-var rejectedPrefixes = []string{"alerts.", "apps.", "areas.", "config.", "hosts.", "mq.", "naming.", "numgen.", "pipelines.", "scheduling.", "warehouse.", "system.txn"}
+var rejectedPrefixes = []string{
+	"alerts.", "apps.", "areas.", "config.", "hosts.", "mq.", "naming.", "numgen.", "pipelines.", "scheduling.", "warehouse.", "system.txn",
+}
 
 // drainOperations lists the exceptions to rejectedPrefixes: operations that continue or finish running work.
 var drainOperations = []string{
-	"hosts.agent_result", "mq.settle", "mq.reply", "mq.finish", "naming.heartbeat", "naming.deregister", "naming.client_deregister", "numgen.release_worker", "numgen.return_segment",
-	"pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive", "warehouse.lease_revoke", "warehouse.lock_release", "warehouse.election_release",
+	"hosts.agent_result", "mq.settle", "mq.reply", "mq.finish", "naming.heartbeat",
+	"naming.deregister", "naming.client_deregister", "numgen.release_worker", "numgen.return_segment",
+	"pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive",
+	"warehouse.lease_revoke", "warehouse.lock_release", "warehouse.election_release",
 }
 
 // Admit returns an error if this node is in maintenance and the named operation is new work.
@@ -308,7 +313,8 @@ func (s *Service) Rules() []console.Rule {
 		if m, ok := inMaintenance[s.Replica.NodeID()]; err == nil && ok {
 			return []console.Notice{{
 				Code: "maintenance", Severity: console.Warn, Subject: s.Replica.NodeID(), Since: m.Since.Truncate(time.Second), Link: "/portal/cluster",
-				Text: "The node is in maintenance and accepts no new work", Remedy: "Run `nekoq cluster maintenance off " + s.Replica.NodeID() + "` when the maintenance is finished",
+				Text:   "The node is in maintenance and accepts no new work",
+				Remedy: "Run `nekoq cluster maintenance off " + s.Replica.NodeID() + "` when the maintenance is finished",
 			}}
 		}
 		return nil

@@ -11,7 +11,8 @@ import (
 const Copies = 4
 
 // ErrBusy rejects a request while others hold the memory that it needs.
-var ErrBusy = errs.New(errs.TooManyRequests, "other large requests are using all of this node's request memory; retry shortly, or make smaller requests").
+var ErrBusy = errs.New(errs.TooManyRequests,
+	"other large requests are using all of this node's request memory; retry shortly, or make smaller requests").
 	With(errs.Detail{Field: "memory"})
 
 // Budget is the memory for the decoded bodies and the responses of all requests of a node.
@@ -45,7 +46,8 @@ func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 	defer b.mu.Unlock()
 
 	if want > b.size {
-		return nil, errs.New(errs.TooLarge, "the request needs more than the %d bytes of memory that this node has for all requests; make smaller requests, or raise the memory limit of the process", b.size).
+		return nil, errs.New(errs.TooLarge,
+			"the request needs more than the %d bytes of memory that this node has for all requests; make smaller requests, or raise the memory limit of the process", b.size).
 			With(errs.Detail{Field: errs.ResponseField})
 	}
 	if b.used+want-held > b.size {

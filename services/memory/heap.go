@@ -27,6 +27,8 @@ func (l Limit) checkHeap(live, allocated int64) error {
 	if l.Bytes == 0 || live <= maxLive {
 		return nil
 	}
-	return errs.New(errs.TooManyRequests, "this node is using %d bytes of memory, over the limit of %d for adding data; retry later, delete unneeded data, or raise the memory limit of the process", live, maxLive).
+	return errs.New(errs.TooManyRequests,
+		"this node is using %d bytes of memory, over the limit of %d for adding data; retry later, delete unneeded data, or raise the memory limit of the process",
+		live, maxLive).
 		With(errs.Detail{Field: "memory"})
 }

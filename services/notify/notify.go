@@ -41,7 +41,8 @@ func (d Destination) Check() error {
 	if (d.URL == "") == (d.Topic == "") {
 		return errs.New(errs.InvalidArgument, "url, topic: specify exactly one of them").With(errs.Detail{Field: "url"})
 	}
-	if to, err := url.Parse(d.URL); d.URL != "" && (err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(d.URL) > maxURLBytes) {
+	if to, err := url.Parse(d.URL); d.URL != "" &&
+		(err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(d.URL) > maxURLBytes) {
 		return errs.Invalid("url", outgoing.RedactURL(d.URL), "a URL such as https://shop.example/alerts, up to 2048 bytes")
 	}
 	return nil

@@ -51,7 +51,8 @@ func (g *Gate) authenticatePayload(ctx context.Context, op *Operation, payload [
 	if err != nil || limit == 0 || int64(len(payload)) <= limit {
 		return err
 	}
-	return errs.New(errs.TooLarge, "request: %d bytes exceed the limit of %d for an unauthenticated client; send credentials", len(payload), limit)
+	return errs.New(errs.TooLarge, "request: %d bytes exceed the limit of %d for an unauthenticated client; send credentials",
+		len(payload), limit)
 }
 
 // IsOpen reports whether the operation is public.

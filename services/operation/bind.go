@@ -69,7 +69,9 @@ func (d *declaration) routes() (routes []Route) {
 	return routes
 }
 
-func (d *declaration) bindCall(newRequest func() any, needs func(req any) []auth.Demand, do func(ctx context.Context, req any) (any, error)) *Operation {
+func (d *declaration) bindCall(
+	newRequest func() any, needs func(req any) []auth.Demand, do func(ctx context.Context, req any) (any, error),
+) *Operation {
 	op := d.newOperation(newRequest, needs)
 	if _, ok := d.response.(filterable); d.partial && !ok {
 		panic("operation " + d.name + ": its response cannot report filtered items; embed operation.Next or operation.Part")

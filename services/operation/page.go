@@ -138,7 +138,12 @@ func OpenToken(token string, scope uint64) ([]byte, error) {
 	if err != nil || len(raw) < tokenHeaderBytes || raw[0] != tokenVersion ||
 		binary.BigEndian.Uint64(raw[1:tokenHeaderBytes]) != xxh3.HashSeed(raw[tokenHeaderBytes:], scope) {
 		return nil, errs.New(errs.BadPageToken, "page_token: %.100q is invalid or belongs to another query; omit it to start again", token).
-			With(errs.Detail{Field: "page_token", Value: token, Limit: "the next_page_token of the same query", Help: "omit page_token to start from the first page"})
+			With(errs.Detail{
+				Field: "page_token",
+				Value: token,
+				Limit: "the next_page_token of the same query",
+				Help:  "omit page_token to start from the first page",
+			})
 	}
 	return raw[tokenHeaderBytes:], nil
 }

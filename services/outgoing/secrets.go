@@ -142,7 +142,9 @@ func RestoreURL(field, sent, stored string) (string, error) {
 // ErrSecretNeeded returns the error for a definition that has Hidden in field although its destination
 // has changed. changed names the field that differs from the stored definition.
 func ErrSecretNeeded(field, changed string) error {
-	return errs.New(errs.InvalidArgument, "%s: %s keeps a stored secret only while its destination is unchanged, and %s is new or changed; send the secret again", field, Hidden, changed).
+	return errs.New(errs.InvalidArgument,
+		"%s: %s keeps a stored secret only while its destination is unchanged, and %s is new or changed; send the secret again",
+		field, Hidden, changed).
 		With(errs.Detail{Field: field, Value: Hidden, Help: "send the secret instead of " + Hidden})
 }
 

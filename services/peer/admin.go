@@ -370,7 +370,8 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 // returns "" for other nodes.
 func (s *Service) promotionDelayReason(n api.Node) string {
 	if initialVoters := s.members().Trust.First; initialVoters > 0 && n.Ready && n.Role == table.Joining.String() {
-		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one", initialVoters)
+		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one",
+			initialVoters)
 	}
 	return ""
 }

@@ -211,7 +211,8 @@ func (s *Service) join() error {
 			if s.formCtx.Err() != nil {
 				return s.formCtx.Err()
 			}
-			if _, permanent := asRejection(err); permanent || !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
+			if _, permanent := asRejection(err); permanent || !errs.From(err).
+				Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
 				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", s.nodeID, addr, errs.From(err).Message).Wrap(err)
 			}
 			lastErr = fmt.Errorf("%s: %w", addr, err)

@@ -104,7 +104,8 @@ func (c Config) ValidateFor(nodeID string) (out []error) {
 	}
 	if host, _, err := net.SplitHostPort(c.Listen); err == nil && c.Advertise == "" && len(peers) == 0 {
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			out = append(out, errs.Invalid("advertise", "", fmt.Sprintf("the address at which other nodes reach this one, because listen = %q covers all interfaces", c.Listen)))
+			out = append(out, errs.Invalid("advertise", "",
+				fmt.Sprintf("the address at which other nodes reach this one, because listen = %q covers all interfaces", c.Listen)))
 		}
 	}
 	if len(peers) == 0 {

@@ -51,7 +51,8 @@ func (c candidate) ineligibleReason(applied, maxLag uint64) string {
 	case c.report.Disk.Full:
 		return "has no disk space either"
 	case c.report.Disk.ReserveBytes > 0 && c.report.Disk.FreeBytes < c.report.Disk.ReserveBytes/4*5:
-		return fmt.Sprintf("has little more free space than its reserve (%d bytes free, %d reserved)", c.report.Disk.FreeBytes, c.report.Disk.ReserveBytes)
+		return fmt.Sprintf("has little more free space than its reserve (%d bytes free, %d reserved)",
+			c.report.Disk.FreeBytes, c.report.Disk.ReserveBytes)
 	case c.report.AppliedIndex+maxLag < applied:
 		return fmt.Sprintf("lags by %d entries", applied-c.report.AppliedIndex)
 	}
@@ -126,7 +127,8 @@ func (s *Service) transferOnFullDisk(ctx context.Context, d *api.Disk) bool {
 		return false
 	}
 
-	s.log.Warn("the leader is out of disk space; transferring leadership", "to", id, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
+	s.log.Warn("the leader is out of disk space; transferring leadership",
+		"to", id, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
 	defer cancel()
 	if err := s.attached.Raft.TransferLeadership(ctx, id); err != nil {

@@ -134,7 +134,8 @@ func (s *Service) markRemoved(reason string) {
 
 func removedMessage(id, cluster string, rev uint64) string {
 	return errs.New(errs.IdentityRefused,
-		"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)", id, cluster, rev).Message
+		"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)",
+		id, cluster, rev).Message
 }
 
 // reasonLabel returns the metric label of a rejection reason.

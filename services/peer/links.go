@@ -367,7 +367,8 @@ func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handsha
 		err = s.trust.Explain(err)
 	}
 	if errors.Is(err, io.EOF) && certPeer == nil && kind == handshake.Guest {
-		err = errs.New(errs.Unavailable, "it closed the connection without a response, as a secure cluster does for nodes without a certificate; join with `nekoq cluster join TOKEN`").Wrap(err)
+		err = errs.New(errs.Unavailable,
+			"it closed the connection without a response, as a secure cluster does for nodes without a certificate; join with `nekoq cluster join TOKEN`").Wrap(err)
 	}
 	if err == nil && id != "" && h.NodeID != id {
 		err = errs.New(errs.IdentityRefused, "the node at %s is %s, not %s", addr, h.NodeID, id)

@@ -95,7 +95,9 @@ func callJSON[In, Out any](ctx context.Context, s *Service, node string, m wire.
 // onLeader runs a request on the leader: it calls local if this node is the leader, and method m on the
 // leader otherwise. It retries across leader changes until ctx ends. maybeApplied is true if an attempt
 // had an unknown outcome.
-func onLeader[In, Out any](ctx context.Context, s *Service, m wire.Method, in In, local func(context.Context, In) (Out, error)) (out Out, maybeApplied bool, err error) {
+func onLeader[In, Out any](
+	ctx context.Context, s *Service, m wire.Method, in In, local func(context.Context, In) (Out, error),
+) (out Out, maybeApplied bool, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 4*s.cfg.CallTimeout)

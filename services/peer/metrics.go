@@ -26,8 +26,13 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	const ns, sub = "nekoq", "peer"
 	m := &metrics{
-		reg:   reg,
-		calls: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "calls_total", Help: "Calls made to other nodes."}),
+		reg: reg,
+		calls: prometheus.NewCounter(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "calls_total",
+			Help:      "Calls made to other nodes.",
+		}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns, Subsystem: sub, Name: "call_failures_total", Help: "Calls to other nodes that failed, by error code.",
 		}, []string{"code"}),
@@ -42,17 +47,33 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 			Namespace: ns, Subsystem: sub, Name: "refusals_total", Help: "Handshakes that either side rejected, by reason.",
 		}, []string{"reason"}),
 		diskHandovers: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: ns, Subsystem: sub, Name: "disk_handovers_total", Help: "Attempts by this node to transfer leadership because its disk was full, by outcome: done, failed, nobody.",
+			Namespace: ns, Subsystem: sub, Name: "disk_handovers_total",
+			Help: "Attempts by this node to transfer leadership because its disk was full, by outcome: done, failed, nobody.",
 		}, []string{"outcome"}),
-		comparisons: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub, Name: "hash_comparisons_total", Help: "State hash comparisons known to this node."}),
-		diverged:    prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "diverged_nodes", Help: "Nodes whose state differed in the last comparison; any value above 0 is critical."}),
+		comparisons: prometheus.NewCounter(prometheus.CounterOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "hash_comparisons_total",
+			Help:      "State hash comparisons known to this node.",
+		}),
+		diverged: prometheus.NewGauge(prometheus.GaugeOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "diverged_nodes",
+			Help:      "Nodes whose state differed in the last comparison; any value above 0 is critical.",
+		}),
 	}
 
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes", Help: "Other nodes that this node monitors."},
 			func() float64 { return float64(len(s.others())) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes_alive", Help: "Other nodes that have responded recently."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Namespace: ns,
+			Subsystem: sub,
+			Name:      "nodes_alive",
+			Help:      "Other nodes that have responded recently.",
+		},
 			func() float64 {
 				n := 0
 				for _, id := range s.others() {

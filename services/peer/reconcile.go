@@ -244,10 +244,12 @@ func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
 	applied, _ := s.attached.Store.Applied()
 	report, err := s.ping(ctx, id)
 	if err != nil {
-		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); it becomes a voter automatically once it has caught up", id, err).Wrap(err)
+		return errs.New(errs.FailedPrecond,
+			"the lag of node %s is unknown (%v); it becomes a voter automatically once it has caught up", id, err).Wrap(err)
 	}
 	if maxLag := uint64(s.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
-		return errs.New(errs.FailedPrecond, "node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); it becomes a voter automatically once it has caught up",
+		return errs.New(errs.FailedPrecond,
+			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); it becomes a voter automatically once it has caught up",
 			id, report.AppliedIndex, applied, maxLag)
 	}
 	return nil

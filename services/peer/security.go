@@ -129,7 +129,8 @@ func (s *Service) logTLSRejection(c net.Conn, err error) {
 	s.metrics.countRejection("certificate")
 	from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 	if s.health.shouldLog("stranger "+from, s.clock.Now()) {
-		s.log.Warn("rejected a connection to the node-to-node port: it presented no node certificate of this cluster", "from", c.RemoteAddr().String(), "reason", err)
+		s.log.Warn("rejected a connection to the node-to-node port: it presented no node certificate of this cluster",
+			"from", c.RemoteAddr().String(), "reason", err)
 	}
 }
 

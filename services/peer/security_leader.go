@@ -47,7 +47,8 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 		return nil
 	}
 
-	r.log.Info("the change of certificates or keys advanced to its next step", "phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
+	r.log.Info("the change of certificates or keys advanced to its next step",
+		"phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
 	if err := r.propose(ctx, table.SetTrust(next)); err != nil {
 		return err
 	}
@@ -258,10 +259,12 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 		return out, err
 	}
 	if snap.Trust.Phase != table.Secure {
-		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates and therefore no join tokens; secure it with `nekoq cluster secure`")
+		return out, errs.New(errs.FailedPrecond,
+			"this cluster has no certificates and therefore no join tokens; secure it with `nekoq cluster secure`")
 	}
 	if trust.AwaitsSigning(snap.Trust) {
-		return out, errs.New(errs.Conflict, "not all nodes have a certificate from the new CA, so a new node would not trust them; install those certificates first (`nekoq cluster ca show`)")
+		return out, errs.New(errs.Conflict,
+			"not all nodes have a certificate from the new CA, so a new node would not trust them; install those certificates first (`nekoq cluster ca show`)")
 	}
 
 	ttl := time.Duration(req.TTL)
@@ -354,7 +357,8 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 	case waitingFor != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
 		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
 	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(snap.Order):
-		return out, errs.New(errs.FailedPrecond, "a node is down, or runs a version that does not support manual signing; start, upgrade or remove it (`nekoq cluster status`)")
+		return out, errs.New(errs.FailedPrecond,
+			"a node is down, or runs a version that does not support manual signing; start, upgrade or remove it (`nekoq cluster status`)")
 	case req.Change == changeKey:
 		if next.NextKey, err = s.trust.NewKey(); err != nil {
 			return out, err
@@ -410,7 +414,13 @@ func (s *Service) securityAsLeader(ctx context.Context, _ api.Done) (out api.Sec
 // the other nodes.
 func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	t := snap.Trust
-	out := api.Security{ClusterID: snap.ClusterID, Phase: t.Phase.String(), Key: t.Key, Authorities: []api.Authority{}, Invitations: []api.Invitation{}}
+	out := api.Security{
+		ClusterID:   snap.ClusterID,
+		Phase:       t.Phase.String(),
+		Key:         t.Key,
+		Authorities: []api.Authority{},
+		Invitations: []api.Invitation{},
+	}
 	for _, a := range t.Authorities {
 		out.Authorities = append(out.Authorities, trust.Shown(a, t.Signer))
 	}
@@ -419,7 +429,12 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	_, _, out.WaitsFor = trust.Next(t, trustStatuses, s.clock.Now())
 	for _, id := range snap.Order {
 		if status := trustStatuses[id]; status != nil && !status.Until.IsZero() {
-			out.Nodes = append(out.Nodes, api.NodeCertificate{ID: id, Authority: status.Signer, Until: status.Until, Behind: status.Revision < t.Revision})
+			out.Nodes = append(out.Nodes, api.NodeCertificate{
+				ID:        id,
+				Authority: status.Signer,
+				Until:     status.Until,
+				Behind:    status.Revision < t.Revision,
+			})
 		}
 	}
 

@@ -108,7 +108,12 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		return nil, err
 	}
 	if deps.Trust == nil {
-		if deps.Trust, err = trust.Open(trust.Deps{NodeID: deps.NodeID, Keys: seal.NewKeyring(), Clock: deps.Clock, Logger: deps.Logger}); err != nil {
+		if deps.Trust, err = trust.Open(trust.Deps{
+			NodeID: deps.NodeID,
+			Keys:   seal.NewKeyring(),
+			Clock:  deps.Clock,
+			Logger: deps.Logger,
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -427,7 +432,8 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	case s.removedReason.Load() != nil && kind != handshake.Guest:
 		return reject(handshake.Other, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
 	case kind == handshake.Guest && s.trust.Secured():
-		return reject(handshake.Other, errs.IdentityRefused, "this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
+		return reject(handshake.Other, errs.IdentityRefused,
+			"this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
 	case !s.certNumbers.observe(h, s.clock.Now()):
 		return handshake.Reject(handshake.StaleDataDir, staleDataDirError(h.NodeID))
 	}
@@ -439,7 +445,13 @@ func (s *Service) newPeerChecker() *peerChecker {
 	for id := range s.staticPeers {
 		static[id] = true
 	}
-	return &peerChecker{self: s.hello(""), table: s.refresh(), pinned: s.identity.Pinned, static: static, joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load()}
+	return &peerChecker{
+		self:    s.hello(""),
+		table:   s.refresh(),
+		pinned:  s.identity.Pinned,
+		static:  static,
+		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load(),
+	}
 }
 
 // recordPeer records an accepted node's address for dialling. Until the member table has the node's

@@ -55,7 +55,8 @@ func (a *Authority) signRequest(der []byte, life time.Duration, now time.Time) (
 	requested := &x509.Certificate{URIs: request.URIs, DNSNames: request.DNSNames, IPAddresses: request.IPAddresses}
 	holder, err := HolderOf(requested)
 	if err != nil || holder.Role == User {
-		return nil, fmt.Errorf("the request of %q is not for a node or its listeners; use the output of `nekoq cluster csr`", request.Subject.CommonName)
+		return nil, fmt.Errorf("the request of %q is not for a node or its listeners; use the output of `nekoq cluster csr`",
+			request.Subject.CommonName)
 	}
 
 	c, err := a.Sign(key, Order{Holder: holder, Names: NamesOf(requested), Life: life}, now)

@@ -57,7 +57,8 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 	// A retry gets the result of its first attempt, which may have had other steps.
 	results, err := state.StepResults(res.Data)
 	if err != nil || len(results) < len(commands) {
-		return Result{}, errs.New(errs.Conflict, "an earlier attempt of this request has taken effect with other steps; read the current state").Wrap(err)
+		return Result{}, errs.New(errs.Conflict,
+			"an earlier attempt of this request has taken effect with other steps; read the current state").Wrap(err)
 	}
 
 	// Resume each step with its result, so that it can build its response.

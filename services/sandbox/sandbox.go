@@ -68,5 +68,6 @@ func (f *Func) Call(ctx context.Context, request []byte) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return nil, errs.New(errs.Unavailable, "cannot run a worker process for %s: %v; retry, and check that this process may start its own executable and has memory left", f.name, err)
+	return nil, errs.New(errs.Unavailable,
+		"cannot run a worker process for %s: %v; retry, and check that this process may start its own executable and has memory left", f.name, err)
 }

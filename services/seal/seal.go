@@ -69,7 +69,8 @@ func ParseKey(line string) (k Key, err error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(line), "nqk_")
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	if !ok || err != nil || len(raw) != KeyBytes {
-		return k, fmt.Errorf("a cluster key is nqk_ followed by %d characters; this one has %d characters in total", base64.RawURLEncoding.EncodedLen(KeyBytes), len(strings.TrimSpace(line)))
+		return k, fmt.Errorf("a cluster key is nqk_ followed by %d characters; this one has %d characters in total",
+			base64.RawURLEncoding.EncodedLen(KeyBytes), len(strings.TrimSpace(line)))
 	}
 	return Key(raw), nil
 }
@@ -209,7 +210,10 @@ func (r *Keyring) Open(purpose string, sealed []byte) ([]byte, error) {
 	}
 	k, ok := r.find(sealed[1 : 1+idBytes])
 	if !ok {
-		return nil, errs.New(errs.Unavailable, "the cluster key %x that encrypted this value is not on this node; add it as the first line of secrets/cluster.key, keep the existing lines, and send SIGHUP", sealed[1:1+idBytes]).Wrap(ErrNoKey)
+		return nil, errs.New(errs.Unavailable,
+			"the cluster key %x that encrypted this value is not on this node; add it as the first line of secrets/cluster.key, keep the existing lines, and send SIGHUP",
+			sealed[1:1+idBytes]).
+			Wrap(ErrNoKey)
 	}
 
 	aead, err := chacha20poly1305.NewX(k[:])

@@ -43,12 +43,14 @@ func (tx *Tx) checkStepBytes(start int64) error {
 	if spent <= MaxAtomicBytes || !tx.Budgeted() {
 		return nil
 	}
-	return errs.New(errs.TooLarge, "the preceding steps change %d bytes, over the limit of %d for one transaction; split the transaction", spent, MaxAtomicBytes)
+	return errs.New(errs.TooLarge, "the preceding steps change %d bytes, over the limit of %d for one transaction; split the transaction",
+		spent, MaxAtomicBytes)
 }
 
 // errEntryFull rejects the remaining commands of a log entry once the entry has spent MaxAtomicBytes. An
 // entry has up to 1,024 commands, and all of their writes are in memory at once.
-var errEntryFull = errs.New(errs.Unavailable, "other writes in the same log entry have changed more than %d bytes; nothing was changed, retry", MaxAtomicBytes)
+var errEntryFull = errs.New(errs.Unavailable,
+	"other writes in the same log entry have changed more than %d bytes; nothing was changed, retry", MaxAtomicBytes)
 
 // entryFull reports whether the current entry has used up its budget. start is the meter's total at the
 // beginning of the entry.

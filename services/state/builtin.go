@@ -158,7 +158,8 @@ func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.FailedPrecond, "the cluster version is %d and cannot be lowered to %d", tx.m.version, v)
 	case v > MaxClusterVersion:
 		// Halt instead of rejecting: newer binaries accept the command, so the nodes would diverge.
-		return nil, fmt.Errorf("the cluster moved to version %d, but this binary supports versions up to %d; install a newer binary", v, MaxClusterVersion)
+		return nil, fmt.Errorf("the cluster moved to version %d, but this binary supports versions up to %d; install a newer binary",
+			v, MaxClusterVersion)
 	}
 
 	note := Note{Kind: "system", Name: []byte("version"), Action: Changed, Detail: fmt.Sprintf("%d to %d", tx.m.version, v)}

@@ -221,7 +221,8 @@ func (m *Machine) writeBatch(b *batch) error {
 		return full
 	}
 	// Do not report corruption: the file may be intact, which the next start will show.
-	return m.halt(errs.New(errs.Unavailable, "the state file %s cannot be written: %v; check the disk and restart", m.opts.Path, err).Wrap(err))
+	return m.halt(errs.New(errs.Unavailable, "the state file %s cannot be written: %v; check the disk and restart",
+		m.opts.Path, err).Wrap(err))
 }
 
 // fillPercent is how full bbolt leaves a page that it splits. It is above bbolt's default of 0.5, because

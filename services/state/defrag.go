@@ -194,7 +194,8 @@ func (m *Machine) createCopy() (*fileCopy, error) {
 		return nil, defragError(m.opts.Path, err)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errs.New(errs.Conflict, "the state file %s is a symbolic link, which defragmentation would replace; link the data directory instead", m.opts.Path)
+		return nil, errs.New(errs.Conflict,
+			"the state file %s is a symbolic link, which defragmentation would replace; link the data directory instead", m.opts.Path)
 	}
 
 	path := m.opts.Path + defragSuffix
@@ -342,7 +343,8 @@ func defragError(path string, err error) error {
 	case err == nil:
 		return nil
 	case isStorageFull(err):
-		return errs.New(errs.StorageFull, "not enough disk space for %s, the defragmented copy of the state file; free some space and try again", path).Wrap(err)
+		return errs.New(errs.StorageFull,
+			"not enough disk space for %s, the defragmented copy of the state file; free some space and try again", path).Wrap(err)
 	default:
 		return errs.New(errs.Internal, "defragmenting to %s: %v", path, err).Wrap(err)
 	}

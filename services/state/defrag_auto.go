@@ -139,7 +139,8 @@ func (a *autoDefrag) checkDisk(copied int64) error {
 	_, inUse := a.m.Sizes()
 	need := max(inUse+inUse/4-copied, 0) + defragStepBytes + reserve // the copy's pages are not filled completely
 	if free < need {
-		return errs.New(errs.StorageFull, "a copy of the state file needs %d bytes of free disk space, and %d are free; free some space", need, free)
+		return errs.New(errs.StorageFull,
+			"a copy of the state file needs %d bytes of free disk space, and %d are free; free some space", need, free)
 	}
 	return nil
 }

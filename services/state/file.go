@@ -72,7 +72,8 @@ func readMeta(tx *bolt.Tx) (meta, error) {
 	switch version := binary.BigEndian.Uint16(v[8:]); version {
 	case fileVersion:
 	case migratedVersion:
-		return meta{}, errs.New(errs.VersionTooOld, "the state file has format version %d; run `nekoq serve` on it first to migrate it", version).Wrap(ErrFormat3)
+		return meta{}, errs.New(errs.VersionTooOld, "the state file has format version %d; run `nekoq serve` on it first to migrate it", version).
+			Wrap(ErrFormat3)
 	default:
 		return meta{}, errs.New(errs.VersionTooOld, "the state file has format version %d, but this binary reads version %d; "+
 			"start the binary that wrote it, or set node.data_dir to an empty directory", version, fileVersion)

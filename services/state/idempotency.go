@@ -148,14 +148,18 @@ func applyIdempotent(m *Machine, cmd *command.Command) (Result, error) {
 	case !bytes.Equal(stored.Request, k.Request):
 		return Result{Revision: m.meta.revision, Err: ErrKeyReused}, nil
 	case stored.Answered:
-		return Result{Revision: m.meta.revision, Err: errs.New(errs.Unavailable, "an earlier attempt with this Idempotency-Key has just completed; retry to get its response")}, nil
+		return Result{
+			Revision: m.meta.revision,
+			Err:      errs.New(errs.Unavailable, "an earlier attempt with this Idempotency-Key has just completed; retry to get its response"),
+		}, nil
 	default:
 		return Result{Revision: stored.Revision, Changed: true, Data: bytes.Clone(stored.Data)}, nil
 	}
 
 	h := m.reg.kinds[k.Kind]
 	if h == nil || h.wraps != nil {
-		return Result{}, fmt.Errorf("it contains command kind %#x, which this binary cannot apply; install the version that the cluster runs", uint16(k.Kind))
+		return Result{}, fmt.Errorf("it contains command kind %#x, which this binary cannot apply; install the version that the cluster runs",
+			uint16(k.Kind))
 	}
 	inner := *cmd
 	inner.Kind, inner.Payload = k.Kind, k.Data

@@ -247,7 +247,8 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 		return corrupt(m.opts.Path, err)
 	}
 	if g.version = clusterVersion(v); g.version > MaxClusterVersion {
-		return errs.New(errs.VersionTooOld, "the state file %s is at cluster version %d, but this binary supports versions up to %d; use a newer binary, or restore a backup",
+		return errs.New(errs.VersionTooOld,
+			"the state file %s is at cluster version %d, but this binary supports versions up to %d; use a newer binary, or restore a backup",
 			m.opts.Path, g.version, MaxClusterVersion)
 	}
 

@@ -28,13 +28,16 @@ var (
 	descApplied  = prometheus.NewDesc("nekoq_state_applied_index", "Last log index that is visible to reads.", nil, nil)
 	descDurable  = prometheus.NewDesc("nekoq_state_durable_index", "Last log index stored in the state file.", nil, nil)
 	descRevision = prometheus.NewDesc("nekoq_state_revision", "Store revision.", nil, nil)
-	descOverlay  = prometheus.NewDesc("nekoq_state_overlay_bytes", "Bytes of in-memory changes not yet written to the state file.", []string{"buffer"}, nil)
+	descOverlay  = prometheus.NewDesc("nekoq_state_overlay_bytes",
+		"Bytes of in-memory changes not yet written to the state file.", []string{"buffer"}, nil)
 	descFile     = prometheus.NewDesc("nekoq_state_file_bytes", "Size of the state file in bytes.", nil, nil)
 	descFree     = prometheus.NewDesc("nekoq_state_file_free_pages", "Free pages in the state file that can be reused.", nil, nil)
 	descViews    = prometheus.NewDesc("nekoq_state_views_open", "Open read views and snapshots.", nil, nil)
 	descFull     = prometheus.NewDesc("nekoq_state_storage_full", "1 while the state file cannot be written.", nil, nil)
-	descSessions = prometheus.NewDesc("nekoq_state_sessions", "Client sessions, which make write retries safe. At 65,536, the least recently used is evicted.", nil, nil)
-	descCommands = prometheus.NewDesc("nekoq_state_commands_total", "Commands applied since start, by kind and outcome.", []string{"kind", "outcome"}, nil)
+	descSessions = prometheus.NewDesc("nekoq_state_sessions",
+		"Client sessions, which make write retries safe. At 65,536, the least recently used is evicted.", nil, nil)
+	descCommands = prometheus.NewDesc("nekoq_state_commands_total", "Commands applied since start, by kind and outcome.",
+		[]string{"kind", "outcome"}, nil)
 )
 
 func newMetrics(m *Machine) *metrics {

@@ -43,7 +43,12 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	m := tx.m
-	tx.Note(Note{Kind: "system", Name: []byte("state"), Action: "restore", Detail: "of " + time.Unix(0, int64(taken)).UTC().Format(time.RFC3339)})
+	tx.Note(Note{
+		Kind:   "system",
+		Name:   []byte("state"),
+		Action: "restore",
+		Detail: "of " + time.Unix(0, int64(taken)).UTC().Format(time.RFC3339),
+	})
 	r := &Restoration{Taken: time.Unix(0, int64(taken)).UTC(), Now: time.Unix(0, tx.Time()).UTC(), Revision: m.meta.revision}
 	m.meta.revision += skip
 	for _, f := range m.reg.restoreHooks {

@@ -120,7 +120,8 @@ func rejectRow(table string, keyBytes, valueBytes int) *errs.Error {
 	if keyBytes <= maxKeyBytes {
 		part, size, limit, help = "content", valueBytes, maxValueBytes, "store less in it"
 	}
-	return errs.New(errs.TooLarge, "the request needs a record in %s whose %s has %d bytes, and the limit is %d: %s; nothing was changed", table, part, size, limit, help).
+	return errs.New(errs.TooLarge, "the request needs a record in %s whose %s has %d bytes, and the limit is %d: %s; nothing was changed",
+		table, part, size, limit, help).
 		With(errs.Detail{Field: table, Value: strconv.Itoa(size), Limit: strconv.Itoa(limit), Help: help})
 }
 

@@ -100,7 +100,8 @@ func (h *kind) checkSince(version uint32) error {
 // ErrVersionTooOld rejects a feature that needs a newer cluster version than the current one. Services
 // use it only for what CheckVersion cannot see, such as a new function in a stored template.
 func ErrVersionTooOld(feature string, needed, current uint32) error {
-	return errs.New(errs.VersionTooOld, "cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first; nothing was changed",
+	return errs.New(errs.VersionTooOld,
+		"cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first; nothing was changed",
 		needed, feature, current)
 }
 

@@ -23,7 +23,8 @@ func NewHTTP(reg prometheus.Registerer) *HTTP {
 			Name: "nekoq_http_requests_total", Help: "Requests by method, route and status class.",
 		}, []string{"method", "route", "class"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "nekoq_http_request_seconds", Help: "Request duration from the headers to the end of the response, excluding long polls and event streams.",
+			Name:    "nekoq_http_request_seconds",
+			Help:    "Request duration from the headers to the end of the response, excluding long polls and event streams.",
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30},
 		}, []string{"method", "route"}),
 	}

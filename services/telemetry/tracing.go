@@ -64,7 +64,8 @@ func newTracing(ctx context.Context, cfg Config, info Info, log *slog.Logger) (*
 	if cfg.TraceEndpoint == "" {
 		return nil, nil
 	}
-	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(tracesURL(cfg.TraceEndpoint)), otlptracehttp.WithTimeout(cfg.TraceTimeout))
+	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(tracesURL(cfg.TraceEndpoint)),
+		otlptracehttp.WithTimeout(cfg.TraceTimeout))
 	if err != nil {
 		return nil, errs.Invalid("trace_endpoint", cfg.TraceEndpoint, "a valid OTLP/HTTP endpoint").Wrap(err)
 	}

@@ -147,6 +147,7 @@ func (s *Service) unknownStepError(name string) error {
 		names = append(names, known)
 	}
 	slices.Sort(names)
-	return errs.New(errs.InvalidArgument, "do: %.100q cannot be a transaction step; supported operations: %s", name, strings.Join(names, ", ")).
+	return errs.New(errs.InvalidArgument, "do: %.100q cannot be a transaction step; supported operations: %s",
+		name, strings.Join(names, ", ")).
 		With(errs.Detail{Field: "do", Value: name, Limit: strings.Join(names, ", ")})
 }

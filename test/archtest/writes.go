@@ -96,7 +96,8 @@ func (w *writeAnalysis) addOperations(p *packages.Package) {
 	declaresWrite := func(root ast.Node) bool {
 		for n := range ast.Preorder(root) {
 			id, _ := n.(*ast.Ident)
-			if o := p.TypesInfo.Uses[id]; o != nil && (w.operations[o] || isNamed(o.Type(), "Effect") && (o.Name() == "Write" || o.Name() == "Repeat")) {
+			if o := p.TypesInfo.Uses[id]; o != nil &&
+				(w.operations[o] || isNamed(o.Type(), "Effect") && (o.Name() == "Write" || o.Name() == "Repeat")) {
 				return true
 			}
 		}
@@ -155,9 +156,10 @@ func (w *writeAnalysis) methodWrites(m *types.Func) bool {
 		return true
 	}
 	in, ok := m.Signature().Recv().Type().Underlying().(*types.Interface)
-	return ok && m.Pkg() != nil && strings.HasPrefix(m.Pkg().Path(), Module) && slices.ContainsFunc(w.methods[m.Name()], func(f *ssa.Function) bool {
-		return w.known[f] && types.Implements(f.Signature.Recv().Type(), in)
-	})
+	return ok && m.Pkg() != nil && strings.HasPrefix(m.Pkg().Path(), Module) &&
+		slices.ContainsFunc(w.methods[m.Name()], func(f *ssa.Function) bool {
+			return w.known[f] && types.Implements(f.Signature.Recv().Type(), in)
+		})
 }
 
 // isWriter reports whether a value is a function that writes, or the declaration of a writing operation.

@@ -74,7 +74,8 @@ func (s *settings) measureBackups(ctx context.Context) error {
 				ratio = fmt.Sprintf("%.2f", m.rate()/medianByRate(baseline).rate())
 			}
 			fmt.Printf(rowFormat, "put, Go client", strconv.Itoa(clients), []string{"alone", "beside"}[i], fmt.Sprintf("%.0f", m.rate()),
-				m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond), fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio)
+				m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond),
+				fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio)
 		}
 	}
 	return s.timeBackupCommands(ctx, neko)

@@ -113,13 +113,18 @@ func buildTree(ctx context.Context, name, tree, outDir string) (build, error) {
 
 // runBuild runs one round of b's load generator against b's server.
 func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
-	args := []string{"-nekoq", b.nekoq, "-rounds", "1", "-duration", s.duration.String(), "-etcd", s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes)}
+	args := []string{
+		"-nekoq", b.nekoq, "-rounds", "1", "-duration", s.duration.String(), "-etcd",
+		s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes),
+	}
 	if s.match != nil {
 		args = append(args, "-match", s.match.String())
 	}
 
 	var runs [][]string
-	if parts := slices.DeleteFunc(slices.Clone(baseParts), func(p string) bool { return !s.parts[p] || p == basePipelinePart }); len(parts) > 0 {
+	if parts := slices.DeleteFunc(slices.Clone(baseParts), func(p string) bool {
+		return !s.parts[p] || p == basePipelinePart
+	}); len(parts) > 0 {
 		runs = append(runs, []string{"-only", "nekoq", "-parts", strings.Join(parts, ",")})
 	}
 	if s.parts[basePipelinePart] {

@@ -46,13 +46,15 @@ func writeChart(path string, results []clientResult) error {
 	line(`<svg xmlns="http://www.w3.org/2000/svg" role="img" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" font-family="system-ui, sans-serif" font-size="13" fill="%s">`,
 		chartWidth, bottom+chartBottom, textColour)
 	line(`<title>%s</title>`, title)
-	line(`<g font-weight="600"><text x="4" y="22">Work</text><text x="%d" y="22">Peer</text><text x="%d" y="22">NekoQ's rate / the peer's rate</text></g>`, peerLeft, barLeft)
+	line(`<g font-weight="600"><text x="4" y="22">Work</text><text x="%d" y="22">Peer</text><text x="%d" y="22">NekoQ's rate / the peer's rate</text></g>`,
+		peerLeft, barLeft)
 
 	parity := barLeft + scale
 	for i, r := range results {
 		top := chartTop + rowHeight*i + (rowHeight-barHeight)/2
 		baseline, length := top+barHeight-3, r.ratio()*scale
-		line(`<text x="4" y="%d">%s</text><text x="%d" y="%[1]d">%[4]s</text>`, baseline, html.EscapeString(r.name()), peerLeft, html.EscapeString(r.peer.title))
+		line(`<text x="4" y="%d">%s</text><text x="%d" y="%[1]d">%[4]s</text>`,
+			baseline, html.EscapeString(r.name()), peerLeft, html.EscapeString(r.peer.title))
 		line(`<rect x="%d" y="%d" width="%.1f" height="%d" rx="2" fill="%s"/>`, barLeft, top, length, barHeight, barColour)
 		line(`<text x="%.1f" y="%d" font-weight="600">%.2f</text>`, max(barLeft+length, parity)+6, baseline, r.ratio())
 	}

@@ -84,7 +84,8 @@ func (s *settings) measureStandardClients(ctx context.Context) error {
 	}
 
 	fmt.Printf("\n## Standard clients, 256 B values\n\n")
-	fmt.Printf(clientRowFormat, "operation", "clients", "side", "ops/s", "p50", "p99", "server µs", "client µs", "ratio", "ceiling/s", "ceiling ratio")
+	fmt.Printf(clientRowFormat, "operation", "clients", "side", "ops/s", "p50",
+		"p99", "server µs", "client µs", "ratio", "ceiling/s", "ceiling ratio")
 	fmt.Println(strings.Repeat("|---", 11) + "|")
 
 	var results []clientResult
@@ -144,8 +145,10 @@ func (m measurement) ceiling() float64 {
 
 func (r clientResult) print() {
 	line := func(side string, m measurement, ratio, ceilingRatio string) {
-		fmt.Printf(clientRowFormat, r.name(), strconv.Itoa(r.clients), side, fmt.Sprintf("%.0f", m.rate()), formatLatency(m.p50), formatLatency(m.p99),
-			fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)), ratio, fmt.Sprintf("%.0f", m.ceiling()), ceilingRatio)
+		fmt.Printf(clientRowFormat, r.name(), strconv.Itoa(r.clients), side,
+			fmt.Sprintf("%.0f", m.rate()), formatLatency(m.p50), formatLatency(m.p99),
+			fmt.Sprintf("%.1f", m.microsPerOp(m.server)), fmt.Sprintf("%.1f", m.microsPerOp(m.client)),
+			ratio, fmt.Sprintf("%.0f", m.ceiling()), ceilingRatio)
 	}
 
 	if len(r.ours) > 0 {
@@ -162,7 +165,8 @@ func (r clientResult) print() {
 }
 
 func (s *settings) printClientNotes(ctx context.Context, rows []clientRow) error {
-	fmt.Printf("\n- Ceiling: the rate if the servers cost nothing, %s / client CPU per operation; and that rate over the peer's.\n", plural(runtime.NumCPU(), "core"))
+	fmt.Printf("\n- Ceiling: the rate if the servers cost nothing, %s / client CPU per operation; and that rate over the peer's.\n",
+		plural(runtime.NumCPU(), "core"))
 	for i, row := range rows {
 		if i == 0 || row.peer != rows[i-1].peer {
 			fmt.Printf("- Beside %s: %s\n", row.peer.side, row.peer.method)
@@ -182,7 +186,8 @@ func (s *settings) printClientNotes(ctx context.Context, rows []clientRow) error
 	}
 	fmt.Printf("- One client waits for each response, so latency bounds it before the ceiling does. Here an fdatasync takes %s and a loopback round trip %s. "+
 		"One node needs one of each: at most %.0f/s. Three nodes need a second round trip: at most %.0f/s. The rest of its latency is processing and scheduling.\n",
-		formatLatency(sync), formatLatency(roundTrip), float64(time.Second)/float64(sync+roundTrip), float64(time.Second)/float64(sync+2*roundTrip))
+		formatLatency(sync), formatLatency(roundTrip), float64(time.Second)/float64(sync+roundTrip),
+		float64(time.Second)/float64(sync+2*roundTrip))
 	return nil
 }
 

@@ -46,7 +46,10 @@ func (s *settings) measureDiscovery(ctx context.Context) error {
 		name string
 		run  func(ctx context.Context, neko *nekoqSide) error
 	}{
-		{"followers", s.measureDiscoveryWatchers}, {"puts", s.measurePutsWithHeartbeats}, {"register", s.measureRegistrations}, {"million", s.measureManyInstances},
+		{"followers", s.measureDiscoveryWatchers},
+		{"puts", s.measurePutsWithHeartbeats},
+		{"register", s.measureRegistrations},
+		{"million", s.measureManyInstances},
 	} {
 		if !s.opSelected(part.name) {
 			continue
@@ -73,7 +76,13 @@ func podRegistration(service, i int) api.Registration {
 	address := netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
 	return api.Registration{Service: name, InstanceSpec: api.InstanceSpec{
 		ID: name + "-7d4b9c6f5-" + random, Addresses: []string{address.String()}, Port: 8080, Tags: podTags, Version: "2.4.1",
-		Metadata: map[string]string{"team": "shop", "region": "eu-north-1", "protocol": "http/2", "pod": random, "started": strconv.Itoa(1_700_000_000 + i)},
+		Metadata: map[string]string{
+			"team":     "shop",
+			"region":   "eu-north-1",
+			"protocol": "http/2",
+			"pod":      random,
+			"started":  strconv.Itoa(1_700_000_000 + i),
+		},
 	}}
 }
 
@@ -82,7 +91,10 @@ var podTags = []string{"main", "v2"}
 // registerPods registers the instances numbered [from, to). Each batch has its own client ID.
 func (s *nekoqSide) registerPods(ctx context.Context, from, to, batch, services int) error {
 	return parallelForN(ctx, 64, from/batch, to/batch, func(ctx context.Context, b int) error {
-		r := &api.RegisterRequest{Client: fmt.Sprint("process-", b), Times: api.Times{UnhealthyAfter: operation.Duration(24 * time.Hour), RemoveAfter: operation.Duration(48 * time.Hour)}}
+		r := &api.RegisterRequest{
+			Client: fmt.Sprint("process-", b),
+			Times:  api.Times{UnhealthyAfter: operation.Duration(24 * time.Hour), RemoveAfter: operation.Duration(48 * time.Hour)},
+		}
 		r.Instances = make([]api.Registration, 0, batch)
 		for i := b * batch; i < (b+1)*batch; i++ {
 			r.Instances = append(r.Instances, podRegistration(i%services, i))
@@ -149,7 +161,8 @@ func (s *settings) measureRegistrations(ctx context.Context, neko *nekoqSide) er
 		}
 		listed := time.Since(began)
 
-		fmt.Printf("| %d | %d | %.0f | %.0f | %.1f |\n", x.batch, x.count, float64(x.count)/acknowledged.Seconds(), float64(x.count)/listed.Seconds(),
+		fmt.Printf("| %d | %d | %.0f | %.0f | %.1f |\n",
+			x.batch, x.count, float64(x.count)/acknowledged.Seconds(), float64(x.count)/listed.Seconds(),
 			float64((neko.cpu()-cpu).Microseconds())/float64(x.count))
 		next += x.count
 	}
@@ -182,7 +195,9 @@ func (s *settings) measureManyInstances(ctx context.Context, neko *nekoqSide) er
 	if err := last.Start("--set", "telemetry.log_level=warn"); err != nil {
 		return err
 	}
-	if err := process.Until(ctx, time.Minute, func(ctx context.Context) error { return httpReady(ctx, "http://"+last.HTTP+"/healthz") }); err != nil {
+	if err := process.Until(ctx, time.Minute, func(ctx context.Context) error {
+		return httpReady(ctx, "http://"+last.HTTP+"/healthz")
+	}); err != nil {
 		return err
 	}
 	up := time.Since(began)
@@ -227,7 +242,9 @@ func (s *settings) measureDiscoveryQuery(ctx context.Context) error {
 		return err
 	}
 	defer gin.Kill()
-	if err := process.Until(ctx, 20*time.Second, func(ctx context.Context) error { return httpReady(ctx, "http://"+addrs[0]+"/kv/x") }); err != nil {
+	if err := process.Until(ctx, 20*time.Second, func(ctx context.Context) error {
+		return httpReady(ctx, "http://"+addrs[0]+"/kv/x")
+	}); err != nil {
 		return err
 	}
 	if err := awaitInstanceCount(ctx, neko.nodes, 10); err != nil {
@@ -336,7 +353,8 @@ func (s *settings) measureDiscoveryWatchers(ctx context.Context, neko *nekoqSide
 	}
 	slices.Sort(latencies)
 	fmt.Printf("\n## A change on one node on its way to %d followers of the two others\n\nUntil a follower has the list: p50 %v, p99 %v, longest %v (%d changes)\n",
-		watchers, latencies[len(latencies)/2].Round(time.Millisecond), latencies[len(latencies)*99/100].Round(time.Millisecond), latencies[len(latencies)-1].Round(time.Millisecond), changes)
+		watchers, latencies[len(latencies)/2].Round(time.Millisecond),
+		latencies[len(latencies)*99/100].Round(time.Millisecond), latencies[len(latencies)-1].Round(time.Millisecond), changes)
 	return nil
 }
 

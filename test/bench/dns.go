@@ -46,7 +46,8 @@ func (s *settings) measureDNS(ctx context.Context) error {
 	}
 	defer bare.Kill()
 
-	printHeader(fmt.Sprintf("DNS beside a bare server of the same library, miekg/dns (SRV with %d answers and their addresses, over UDP)", dnsInstances))
+	printHeader(fmt.Sprintf("DNS beside a bare server of the same library, miekg/dns (SRV with %d answers and their addresses, over UDP)",
+		dnsInstances))
 	for _, clients := range s.clients {
 		a, err := newDNSConns(ctx, neko.nodes[0].DNS, clients)
 		if err != nil {
@@ -141,9 +142,13 @@ func serveDNS(addr string) error {
 	for i := range dnsInstances {
 		target := fmt.Sprintf("0a0000%02x.addr.nekoq.", i+1)
 		answers = append(answers, &dns.SRV{
-			Hdr: dns.RR_Header{Name: "web.svc.nekoq.", Rrtype: dns.TypeSRV, Class: dns.ClassINET}, Priority: 1, Weight: 256, Port: 8080, Target: target,
+			Hdr:      dns.RR_Header{Name: "web.svc.nekoq.", Rrtype: dns.TypeSRV, Class: dns.ClassINET},
+			Priority: 1, Weight: 256, Port: 8080, Target: target,
 		})
-		extras = append(extras, &dns.A{Hdr: dns.RR_Header{Name: target, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(10, 0, 0, byte(i+1))})
+		extras = append(extras, &dns.A{
+			Hdr: dns.RR_Header{Name: target, Rrtype: dns.TypeA, Class: dns.ClassINET},
+			A:   net.IPv4(10, 0, 0, byte(i+1)),
+		})
 	}
 	srv := &dns.Server{Addr: addr, Net: "udp", Handler: dns.HandlerFunc(func(w dns.ResponseWriter, r *dns.Msg) {
 		m := new(dns.Msg)

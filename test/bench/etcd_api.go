@@ -283,7 +283,9 @@ func newFanOut(ctx context.Context, x *etcdAPISide, n int) (*fanOut, error) {
 
 	go func() {
 		for range n {
-			_ = f.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("fan")}}})
+			_ = f.stream.Send(&pb.WatchRequest{
+				RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("fan")}},
+			})
 		}
 	}()
 	for range n {

@@ -31,8 +31,10 @@ const (
 // and the latency of concurrent puts.
 func (s *settings) measureExpiry(ctx context.Context) error {
 	for _, nodes := range s.nodes {
-		fmt.Printf("\n## %d leases with a key each that end in the same second, %d node(s); etcd's Go client on both sides; grants, puts and the ends of leases synced on a majority before they are answered or seen\n\n", s.leases, nodes)
-		fmt.Printf(expiryFormat, "side", "earliest", "p50", "p99", "last", "puts before p50/p99/max", "puts beside p50/p99/max", "server µs", "client µs")
+		fmt.Printf("\n## %d leases with a key each that end in the same second, %d node(s); etcd's Go client on both sides; grants, puts and the ends of leases synced on a majority before they are answered or seen\n\n",
+			s.leases, nodes)
+		fmt.Printf(expiryFormat, "side", "earliest", "p50", "p99", "last",
+			"puts before p50/p99/max", "puts beside p50/p99/max", "server µs", "client µs")
 		fmt.Println("|---|---|---|---|---|---|---|---|---|")
 		for _, name := range []string{"nekoq", "etcd"} {
 			if s.only != "" && s.only != name {
@@ -99,7 +101,8 @@ func (m *massExpiry) run(ctx context.Context) error {
 		return err
 	}
 
-	events := m.server.clientFor(1).Watch(clientv3.WithRequireLeader(ctx), massPrefix, clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
+	events := m.server.clientFor(1).Watch(clientv3.WithRequireLeader(ctx), massPrefix,
+		clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
 	if r, ok := <-events; !ok || r.Err() != nil || !r.Created {
 		return fmt.Errorf("no watch: %w", r.Err())
 	}
@@ -182,7 +185,8 @@ func (m *massExpiry) awaitDeletes(ctx context.Context, events clientv3.WatchChan
 		select {
 		case r = <-events:
 		case <-timeout.C:
-			return fmt.Errorf("%d of %d keys are still there %v after the first lease was due", len(m.deadlines)-m.deletedCount, len(m.deadlines), expiryTimeout)
+			return fmt.Errorf("%d of %d keys are still there %v after the first lease was due",
+				len(m.deadlines)-m.deletedCount, len(m.deadlines), expiryTimeout)
 		}
 
 		now := time.Now()
@@ -245,7 +249,8 @@ func (m *massExpiry) print(server, client time.Duration) {
 	n := len(m.delays)
 	r := measurement{ops: n}
 	delays := func(i int) string { return fmt.Sprintf("%.2f s", m.delays[i].Seconds()) }
-	fmt.Printf(expiryFormat, m.server.name, delays(0), delays(n/2), delays(n*99/100), delays(n-1), formatPercentiles(m.before), formatPercentiles(m.after),
+	fmt.Printf(expiryFormat, m.server.name, delays(0), delays(n/2), delays(n*99/100),
+		delays(n-1), formatPercentiles(m.before), formatPercentiles(m.after),
 		fmt.Sprintf("%.1f", r.microsPerOp(server)), fmt.Sprintf("%.1f", r.microsPerOp(client)))
 }
 

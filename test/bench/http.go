@@ -119,7 +119,8 @@ func getRequest(path string) []byte {
 }
 
 func putRequest(path string, body []byte) []byte {
-	return append(fmt.Appendf(nil, "PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", path, len(body)), body...)
+	return append(fmt.Appendf(nil,
+		"PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", path, len(body)), body...)
 }
 
 // serveGin runs the baseline of the REST benchmarks: a gin engine without middleware whose handlers write

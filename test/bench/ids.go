@@ -49,11 +49,17 @@ func (s *settings) measureIDsOnCluster(ctx context.Context, nodes int) error {
 	fmt.Fprintln(w, "kind\tone at a time, ids/s\tp99\tby 1,000, ids/s\tin process, by 10,000, one core, ids/s")
 	for _, k := range idKinds {
 		name := "bench-" + k.String()
-		single, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, err := g.Next(ctx, name); return err }, neko.cpu)
+		single, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error {
+			_, err := g.Next(ctx, name)
+			return err
+		}, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s: %w", k, err)
 		}
-		batched, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error { _, _, err := g.Packed(ctx, name, 1000); return err }, neko.cpu)
+		batched, err := runLoad(ctx, 64, s.duration, func(ctx context.Context, _, _ int) error {
+			_, _, err := g.Packed(ctx, name, 1000)
+			return err
+		}, neko.cpu)
 		if err != nil {
 			return fmt.Errorf("%s by 1,000: %w", k, err)
 		}

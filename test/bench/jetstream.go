@@ -21,7 +21,8 @@ import (
 // compareWithJetStream compares queues with JetStream.
 func (s *settings) compareWithJetStream(ctx context.Context) error {
 	return s.compareQueues(ctx, queueProduct{
-		"jetstream", "sync_interval always, messages synced on a majority before the response, workers don't wait for their acks", s.startJetStream,
+		"jetstream", "sync_interval always, messages synced on a majority before the response, workers don't wait for their acks",
+		s.startJetStream,
 	})
 }
 
@@ -55,7 +56,8 @@ func (s *settings) startNATS(ctx context.Context, nodes int) (*natsCluster, erro
 	}
 
 	for i, name := range c.names {
-		config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\n", name, addrs[2*i], filepath.Join(c.dir, name))
+		config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\n",
+			name, addrs[2*i], filepath.Join(c.dir, name))
 		if nodes > 1 {
 			config += fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s] }\n", addrs[2*i+1], strings.Join(routes, ", "))
 		}
@@ -165,7 +167,12 @@ func (q *jetStreamQueue) createQueue(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		work, err = q.stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "work", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: -1, AckWait: time.Hour})
+		work, err = q.stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
+			Durable:       "work",
+			AckPolicy:     jetstream.AckExplicitPolicy,
+			MaxAckPending: -1,
+			AckWait:       time.Hour,
+		})
 		return err
 	})
 	if err != nil {
@@ -209,7 +216,8 @@ func (q *jetStreamQueue) chooseBatching(ctx context.Context, d time.Duration) er
 	}
 
 	q.async = async.rate() > atomic.rate()
-	fmt.Printf("\nJetStream on %d node(s) stores %.0f hundreds a second as atomic batches and %.0f asynchronously; the faster way counts.\n", len(q.names), atomic.rate(), async.rate())
+	fmt.Printf("\nJetStream on %d node(s) stores %.0f hundreds a second as atomic batches and %.0f asynchronously; the faster way counts.\n",
+		len(q.names), atomic.rate(), async.rate())
 	return q.stream.Purge(ctx)
 }
 

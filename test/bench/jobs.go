@@ -88,10 +88,13 @@ func (s *settings) withJobCluster(ctx context.Context, nodes int, kind string, m
 	defer stop()
 	for range 10 { // the same total number of slots as River and asynq get
 		workers.Go(func() {
-			_ = side.c.Jobs().Work(workerCtx, client.JobWorker{Queues: []string{"bench"}, Slots: 1000, Do: func(_ context.Context, run *client.JobRun) error {
-				recorder.record(run.Due)
-				return nil
-			}})
+			_ = side.c.Jobs().Work(workerCtx, client.JobWorker{
+				Queues: []string{"bench"},
+				Slots:  1000, Do: func(_ context.Context, run *client.JobRun) error {
+					recorder.record(run.Due)
+					return nil
+				},
+			})
 		})
 	}
 	return measure(ctx, &jobCluster{side, kind, api.Target{Worker: &api.WorkerTarget{Queue: "bench"}}, recorder})
@@ -188,7 +191,11 @@ func (s *settings) measureSteadyJobs(ctx context.Context, c *jobCluster) error {
 		jobs /= 2
 	}
 	err := c.applyJobs(ctx, "pace", jobs, func(i int) api.JobSpec {
-		return api.JobSpec{Schedule: &api.Schedule{Every: operation.Duration(time.Second), Start: time.UnixMilli(int64(i) * 997 % 1000)}, Target: c.target, Concurrency: api.Allow}
+		return api.JobSpec{
+			Schedule:    &api.Schedule{Every: operation.Duration(time.Second), Start: time.UnixMilli(int64(i) * 997 % 1000)},
+			Target:      c.target,
+			Concurrency: api.Allow,
+		}
 	})
 	if err != nil {
 		return err
@@ -288,7 +295,8 @@ func (c *jobCluster) measureOverdueRestart(ctx context.Context) error {
 	}
 
 	ran := due.Add(c.recorder.drain()[0]).Sub(began)
-	fmt.Printf("restart: ready after %s, a job that was due ran after %s; %s\n", ready.Round(time.Millisecond), ran.Round(time.Millisecond), c.describeFootprint())
+	fmt.Printf("restart: ready after %s, a job that was due ran after %s; %s\n",
+		ready.Round(time.Millisecond), ran.Round(time.Millisecond), c.describeFootprint())
 	return nil
 }
 
@@ -362,5 +370,6 @@ func printDelays(label string, delays []time.Duration, took, server, target time
 	percentile := func(share float64) time.Duration {
 		return delays[min(int(share*float64(r.ops)), r.ops-1)].Round(time.Millisecond)
 	}
-	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f | %.0f |\n", label, r.ops, r.rate(), percentile(0.5), percentile(0.99), percentile(1), r.microsPerOp(server), r.microsPerOp(target))
+	fmt.Printf("| %s | %d | %.0f | %s | %s | %s | %.0f | %.0f |\n",
+		label, r.ops, r.rate(), percentile(0.5), percentile(0.99), percentile(1), r.microsPerOp(server), r.microsPerOp(target))
 }

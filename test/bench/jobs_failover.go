@@ -19,7 +19,8 @@ const (
 // checkJobsAcrossFailovers repeatedly kills the leader at 1,000 runs per second. It fails unless the run
 // history then has exactly one successful run for each due time.
 func (s *settings) checkJobsAcrossFailovers(ctx context.Context) error {
-	fmt.Printf("\n## Leader killed every %s under %d runs a second, 3 nodes; a due time is synced on a majority before its run is sent\n\n", killInterval, failoverJobs)
+	fmt.Printf("\n## Leader killed every %s under %d runs a second, 3 nodes; a due time is synced on a majority before its run is sent\n\n",
+		killInterval, failoverJobs)
 	for _, kind := range []string{workerTarget, httpTarget} {
 		if !s.opSelected(kind) {
 			continue
@@ -70,7 +71,8 @@ func (s *settings) killLeadersDuringRuns(ctx context.Context, c *jobCluster) err
 
 	delays := c.recorder.drain()
 	fmt.Printf("%s, %d kill(s), %d due times: %d missing, %d doubled, %d not of the schedule, %d not succeeded; the target got %d runs, late p50/p99/max %s\n",
-		c.kind, s.kills, scheduled, faults.missing, faults.duplicated, faults.unscheduled, faults.unsuccessful, len(delays), formatPercentiles(delays))
+		c.kind, s.kills, scheduled, faults.missing, faults.duplicated,
+		faults.unscheduled, faults.unsuccessful, len(delays), formatPercentiles(delays))
 	if faults != (historyFaults{}) {
 		return errors.Join(errors.New("the ledger differs from the schedule"), waitErr)
 	}

@@ -36,7 +36,8 @@ func (s *settings) compareWithJobPeers(ctx context.Context) error {
 		return err
 	}
 	bin := filepath.Join(s.dir, "jobpeers")
-	if out, err := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join(root, "test/jobpeers"), "-o", bin).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join(root, "test/jobpeers"), "-o", bin).
+		CombinedOutput(); err != nil {
 		return fmt.Errorf("building the peers: %w\n%s", err, out)
 	}
 

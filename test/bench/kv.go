@@ -184,7 +184,8 @@ func (s *settings) measureStartup(ctx context.Context) error {
 	}
 	pause(ctx, time.Second)
 	rss, anon := neko.nodes[0].Memory()
-	fmt.Printf("ready after %v; idle memory %d MiB resident, %d MiB of it not backed by files\n", medianByRate(times).took.Round(time.Millisecond), rss>>20, anon>>20)
+	fmt.Printf("ready after %v; idle memory %d MiB resident, %d MiB of it not backed by files\n",
+		medianByRate(times).took.Round(time.Millisecond), rss>>20, anon>>20)
 	return nil
 }
 

@@ -50,7 +50,9 @@ func runLoad(ctx context.Context, clients int, d time.Duration, f op, serverCPU 
 }
 
 // runObservedLoad is like runLoad, and runs observe during the measured interval.
-func runObservedLoad(ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration, observe observer) (measurement, error) {
+func runObservedLoad(
+	ctx context.Context, clients int, d time.Duration, f op, serverCPU func() time.Duration, observe observer,
+) (measurement, error) {
 	if serverCPU == nil {
 		serverCPU = func() time.Duration { return 0 }
 	}

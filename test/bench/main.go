@@ -94,14 +94,19 @@ func parseFlags() (*settings, error) {
 	var s settings
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the part clients have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
-	parts := flag.String("parts", "clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,package,sdk-python,sdk-typescript,noisy", "what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
+	parts := flag.String("parts",
+		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,package,sdk-python,sdk-typescript,noisy",
+		"what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
-	flag.IntVar(&s.rounds, "rounds", 3, "runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
+	flag.IntVar(&s.rounds, "rounds", 3,
+		"runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
 
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the part million, and instances of the part naming (1 to 100000000)")
 	flag.IntVar(&s.leases, "leases", 100_000, "leases of the part expiry (100 to 1000000)")
-	flag.IntVar(&s.messageCount, "messages", 100_000, "messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
-	flag.IntVar(&s.backlogSize, "backlog", 30_000, "messages that the consumers of the part clients drain in a round (1000 to 1000000, in hundreds)")
+	flag.IntVar(&s.messageCount, "messages", 100_000,
+		"messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
+	flag.IntVar(&s.backlogSize, "backlog", 30_000,
+		"messages that the consumers of the part clients drain in a round (1000 to 1000000, in hundreds)")
 	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part scale (1 to 100000)")
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
 	flag.IntVar(&s.burstJobs, "burst-jobs", 10_000, "jobs that are due in the same second (1 to 100000)")
@@ -110,26 +115,34 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
 	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
-	flag.IntVar(&s.spanCount, "spans", 1_000_000, "spans of a round of the part spans; the part trace stores so many, and ten times so many (10000 to 5000000)")
+	flag.IntVar(&s.spanCount, "spans", 1_000_000,
+		"spans of a round of the part spans; the part trace stores so many, and ten times so many (10000 to 5000000)")
 
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built from this tree if empty")
-	flag.StringVar(&s.base, "base", "", "compare with this commit of NekoQ instead: processor time for the parts "+strings.Join(baseParts, ", "))
-	flag.StringVar(&s.etcd, "etcd", "", "the etcd server to compare with; if empty, "+etcdVersion+" is built once into the user's cache directory")
+	flag.StringVar(&s.base, "base", "",
+		"compare with this commit of NekoQ instead: processor time for the parts "+strings.Join(baseParts, ", "))
+	flag.StringVar(&s.etcd, "etcd", "",
+		"the etcd server to compare with; if empty, "+etcdVersion+" is built once into the user's cache directory")
 	flag.StringVar(&s.nats, "nats", "", "the nats-server to compare with; if empty, the version that NekoQ embeds is built")
-	flag.StringVar(&s.rabbitmq, "rabbitmq", "/usr/lib/rabbitmq/bin/rabbitmq-server", "RabbitMQ's own start script; the one that Debian puts on the PATH changes the user")
-	flag.StringVar(&s.only, "only", "", "run one side only, by its name in the tables, such as nekoq, etcd or jetstream; every selected part must have it")
-	flag.Func("match", "measure only the operations whose name this regular expression finds; parts without named operations run whole", func(v string) (err error) {
-		s.match, err = regexp.Compile(v)
-		return err
-	})
-	flag.IntVar(&s.etcdConnections, "etcd-connections", 16, "most connections of etcd's client (1 to 256): the part kv uses the best of 1, 4, 16 and so on up to it, other parts all")
+	flag.StringVar(&s.rabbitmq, "rabbitmq", "/usr/lib/rabbitmq/bin/rabbitmq-server",
+		"RabbitMQ's own start script; the one that Debian puts on the PATH changes the user")
+	flag.StringVar(&s.only, "only", "",
+		"run one side only, by its name in the tables, such as nekoq, etcd or jetstream; every selected part must have it")
+	flag.Func("match",
+		"measure only the operations whose name this regular expression finds; parts without named operations run whole", func(v string) (err error) {
+			s.match, err = regexp.Compile(v)
+			return err
+		})
+	flag.IntVar(&s.etcdConnections, "etcd-connections", 16,
+		"most connections of etcd's client (1 to 256): the part kv uses the best of 1, 4, 16 and so on up to it, other parts all")
 	flag.BoolVar(&s.scatter, "scatter", false, "put the keys of the part million in no order")
 	flag.Func("set", "key=value for every NekoQ node, such as cluster.log_store=bolt; may be repeated", func(v string) error {
 		s.set = append(s.set, v)
 		return nil
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file")
-	flag.StringVar(&s.serverProfile, "server-profile", "", "write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the part clients")
+	flag.StringVar(&s.serverProfile, "server-profile", "",
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the part clients")
 	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()
@@ -208,7 +221,8 @@ func (s *settings) runParts(ctx context.Context) error {
 		return s.compareWithBase(ctx)
 	}
 
-	fmt.Printf("%s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n", s.duration, s.rounds, legend, loadAverage())
+	fmt.Printf("%s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n",
+		s.duration, s.rounds, legend, loadAverage())
 
 	if s.serverProfile != "" {
 		if err := os.MkdirAll(s.serverProfile, 0o755); err != nil {
@@ -276,7 +290,9 @@ func (s *settings) compare(ctx context.Context, opName string, clients int, a, b
 
 // compareWithBackground is like compare, but runs a background load while side a is measured.
 // startBackground starts that load and returns a function that stops it.
-func (s *settings) compareWithBackground(ctx context.Context, opName string, clients int, a, b side, startBackground func(context.Context) (stop func())) error {
+func (s *settings) compareWithBackground(
+	ctx context.Context, opName string, clients int, a, b side, startBackground func(context.Context) (stop func()),
+) error {
 	if !s.opSelected(opName) {
 		return nil
 	}

@@ -179,7 +179,9 @@ func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
 func fillAndDrain(ctx context.Context, q drainable, batches int, observe observer) (measurement, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	err := parallelForN(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error { return q.publishHundred(ctx, i%batchClients, i) })
+	err := parallelForN(ctx, batchClients, 0, batches, func(ctx context.Context, i int) error {
+		return q.publishHundred(ctx, i%batchClients, i)
+	})
 	if err != nil {
 		return measurement{}, err
 	}
@@ -231,7 +233,8 @@ func (s *settings) compareFailovers(ctx context.Context, sides []queueSide) erro
 
 func medianAndWorst(times []time.Duration) string {
 	slices.Sort(times)
-	return fmt.Sprintf("median %v, worst of %d %v", times[len(times)/2].Round(time.Millisecond), len(times), times[len(times)-1].Round(time.Millisecond))
+	return fmt.Sprintf("median %v, worst of %d %v", times[len(times)/2].Round(time.Millisecond),
+		len(times), times[len(times)-1].Round(time.Millisecond))
 }
 
 // nekoqQueue is NekoQ with a topic and a queue, both named orders.

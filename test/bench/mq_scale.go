@@ -105,7 +105,11 @@ func (s *settings) measureDelayedBurst(ctx context.Context, neko *nekoqSide) err
 	for range 8 {
 		wg.Go(func() {
 			for consumeCtx.Err() == nil {
-				messages, err := neko.c.MQ().Take(consumeCtx, client.TakeMessages{Queue: "due", Max: batchSize, Wait: operation.Duration(20 * time.Second)})
+				messages, err := neko.c.MQ().Take(consumeCtx, client.TakeMessages{
+					Queue: "due",
+					Max:   batchSize,
+					Wait:  operation.Duration(20 * time.Second),
+				})
 				delay := time.Since(due)
 				if err != nil || neko.c.MQ().Ack(consumeCtx, "due", messages...) != nil {
 					continue
@@ -261,6 +265,7 @@ func (s *settings) measureBacklog(ctx context.Context, neko *nekoqSide) error {
 	}
 	rss, anon := neko.nodes[0].Memory()
 	fmt.Printf("%d messages of 1 KiB in a queue: %.0f a second at first, %.0f at the end; state file %.1f GB; puts p50/p99/max before %s, with the backlog %s; ready %.2f s after a restart, the first %d taken after %.2f s; memory %d MiB, of it %d not of files\n",
-		s.messageCount, first, last, float64(size)/1e9, formatPercentiles(emptyLatencies), formatPercentiles(backlogLatencies), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
+		s.messageCount, first, last, float64(size)/1e9, formatPercentiles(emptyLatencies),
+		formatPercentiles(backlogLatencies), took.Seconds(), len(taken), firstTake.Seconds(), rss>>20, anon>>20)
 	return nil
 }

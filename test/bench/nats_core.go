@@ -45,11 +45,13 @@ func (s *settings) measureCoreNATSOnCluster(ctx context.Context, nodes int) erro
 
 	printHeader(fmt.Sprintf("Core NATS, 256 B, %d node(s), senders on the first and subscribers on the last; neither side stores anything", nodes))
 	for _, clients := range s.clients {
-		if err := s.compare(ctx, "request-reply", clients, side{"nekoq", ours.request, neko.cpu}, side{"nats", theirs.request, standalone.cpu}); err != nil {
+		if err := s.compare(ctx, "request-reply", clients, side{"nekoq", ours.request, neko.cpu},
+			side{"nats", theirs.request, standalone.cpu}); err != nil {
 			return err
 		}
 	}
-	return s.compare(ctx, "publish 100, delivered", batchClients, side{"nekoq", ours.publishHundred, neko.cpu}, side{"nats", theirs.publishHundred, standalone.cpu})
+	return s.compare(ctx, "publish 100, delivered", batchClients,
+		side{"nekoq", ours.publishHundred, neko.cpu}, side{"nats", theirs.publishHundred, standalone.cpu})
 }
 
 // natsPairs is a set of senders, each with its own subject and a subscriber that echoes requests.

@@ -86,7 +86,8 @@ func (s *settings) compareWithNoise(ctx context.Context, label string, set []str
 		_, err := noisyClient.KV().Put(ctx, fmt.Sprint("noisy/", w), value)
 		return err
 	})
-	if err := s.compareWithBackground(ctx, "get, "+label, regularCallers, side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, noisyGets); err != nil {
+	if err := s.compareWithBackground(ctx, "get, "+label, regularCallers,
+		side{"beside", get, node.cpu}, side{"alone", get, node.cpu}, noisyGets); err != nil {
 		return err
 	}
 	return s.compareWithBackground(ctx, "put, "+label, regularCallers, side{"beside", put, node.cpu}, side{"alone", put, node.cpu}, noisyPuts)

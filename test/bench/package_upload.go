@@ -64,7 +64,8 @@ func (s *settings) measurePackageUpload(ctx context.Context) error {
 	}
 	fmt.Printf("\na package of %d MiB to %d nodes, no TLS; processor time, medians of %d\n", packageBytes>>20, packageNodes, s.rounds)
 	fmt.Printf("three hashed, synced file copies: %.2f s\n", medianOf(copies))
-	fmt.Printf("all nodes: %.2f s, ratio %.2f (target: at most 2); client: %.2f s\n", medianOf(servers), medianOf(servers)/medianOf(copies), medianOf(clients))
+	fmt.Printf("all nodes: %.2f s, ratio %.2f (target: at most 2); client: %.2f s\n",
+		medianOf(servers), medianOf(servers)/medianOf(copies), medianOf(clients))
 	fmt.Printf("largest growth of a node's peak memory: %d MiB (target: under 32)\n", growth>>20)
 	return nil
 }

@@ -157,7 +157,8 @@ func (s *settings) compareUsage(title, peer string, goal float64, round func(nam
 		totals[i] = medianPerRecord(usage.total)
 		fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\n", name,
 			medianPerRecord(func(u usage) time.Duration { return u.source }), medianPerRecord(func(u usage) time.Duration { return u.target }),
-			medianPerRecord(func(u usage) time.Duration { return u.node }), medianPerRecord(func(u usage) time.Duration { return u.mover }), totals[i])
+			medianPerRecord(func(u usage) time.Duration { return u.node }),
+			medianPerRecord(func(u usage) time.Duration { return u.mover }), totals[i])
 	}
 	fmt.Fprintf(w, "ratio (goal: at most %g)\t\t\t\t\t%.2f\n", goal, totals[0]/totals[1])
 	return w.Flush()
@@ -197,32 +198,33 @@ func (s *settings) measureFilePipeline(ctx context.Context) error {
 		return err
 	}
 
-	return s.compareUsage("JSONL file, filter that keeps a tenth, template, file", "jq -c", 0.3, func(name string) (ours, theirs usage, err error) {
-		start := usage{node: r.cpu(), mover: r.runtimeCPU()}
-		err = r.apply(ctx, name, api.Spec{
-			Source: api.Source{File: &api.FileSource{Path: filepath.Base(input)}}, Mode: api.ModeCopy,
-			Steps: []api.Step{largeOrders, {Template: json.RawMessage(`{"order":"$.data.id","text":"Order of ${$.data.customer}"}`)}},
-			Sink:  api.Sink{File: &api.FileSink{Path: name + ".jsonl", Content: api.ContentData}},
-		})
-		if err == nil {
-			err = r.awaitWritten(ctx, name, s.rows, s.rows/10)
-		}
-		if err != nil {
-			return ours, theirs, err
-		}
-		ours = usage{node: r.cpu(), mover: r.runtimeCPU()}.since(start)
+	return s.compareUsage("JSONL file, filter that keeps a tenth, template, file",
+		"jq -c", 0.3, func(name string) (ours, theirs usage, err error) {
+			start := usage{node: r.cpu(), mover: r.runtimeCPU()}
+			err = r.apply(ctx, name, api.Spec{
+				Source: api.Source{File: &api.FileSource{Path: filepath.Base(input)}}, Mode: api.ModeCopy,
+				Steps: []api.Step{largeOrders, {Template: json.RawMessage(`{"order":"$.data.id","text":"Order of ${$.data.customer}"}`)}},
+				Sink:  api.Sink{File: &api.FileSink{Path: name + ".jsonl", Content: api.ContentData}},
+			})
+			if err == nil {
+				err = r.awaitWritten(ctx, name, s.rows, s.rows/10)
+			}
+			if err != nil {
+				return ours, theirs, err
+			}
+			ours = usage{node: r.cpu(), mover: r.runtimeCPU()}.since(start)
 
-		var want bytes.Buffer
-		cmd := exec.CommandContext(ctx, jq, "-c", `select(.amount >= 900) | {order: .id, text: "Order of \(.customer)"}`, input)
-		cmd.Stdout = &want
-		if theirs.mover, err = runForCPU(cmd); err != nil {
-			return ours, theirs, err
-		}
-		if got, err := os.ReadFile(filepath.Join(r.dir, name+".jsonl")); !bytes.Equal(got, want.Bytes()) {
-			return ours, theirs, fmt.Errorf("the output begins %.100q and that of jq %.100q; they differ (%v)", got, &want, err)
-		}
-		return ours, theirs, r.remove(ctx, name)
-	})
+			var want bytes.Buffer
+			cmd := exec.CommandContext(ctx, jq, "-c", `select(.amount >= 900) | {order: .id, text: "Order of \(.customer)"}`, input)
+			cmd.Stdout = &want
+			if theirs.mover, err = runForCPU(cmd); err != nil {
+				return ours, theirs, err
+			}
+			if got, err := os.ReadFile(filepath.Join(r.dir, name+".jsonl")); !bytes.Equal(got, want.Bytes()) {
+				return ours, theirs, fmt.Errorf("the output begins %.100q and that of jq %.100q; they differ (%v)", got, &want, err)
+			}
+			return ours, theirs, r.remove(ctx, name)
+		})
 }
 
 func writeOrders(path string, count int) error {

@@ -266,7 +266,8 @@ func (s *settings) measureTableReplication(ctx context.Context) error {
 			}
 
 			theirs, err = r.measurePeer(func() (time.Duration, error) {
-				if err := r.target.exec(ctx, "CREATE SUBSCRIPTION peer CONNECTION '"+r.source.url+"' PUBLICATION peer WITH (create_slot = false, copy_data = false)"); err != nil {
+				if err := r.target.exec(ctx,
+					"CREATE SUBSCRIPTION peer CONNECTION '"+r.source.url+"' PUBLICATION peer WITH (create_slot = false, copy_data = false)"); err != nil {
 					return 0, err
 				}
 				return 0, r.target.await(ctx, fmt.Sprintf("EXISTS (SELECT FROM orders WHERE id = %d)", s.rows))
@@ -311,7 +312,8 @@ func (s *settings) measureInitialCopy(ctx context.Context) error {
 			}
 
 			theirs, err = r.measurePeer(func() (time.Duration, error) {
-				return runForCPU(exec.CommandContext(ctx, "/bin/sh", "-c", `"$0" -X "$1" -c 'COPY orders TO STDOUT' | "$0" -X "$2" -c 'COPY orders FROM STDIN'`,
+				return runForCPU(exec.CommandContext(ctx, "/bin/sh", "-c",
+					`"$0" -X "$1" -c 'COPY orders TO STDOUT' | "$0" -X "$2" -c 'COPY orders FROM STDIN'`,
 					filepath.Join(r.source.Bin, "psql"), r.source.url, r.target.url))
 			})
 			if err != nil {

@@ -195,7 +195,8 @@ func (s *settings) measurePipelineLatency(ctx context.Context) error {
 			fmt.Fprintf(w, "%s\t%.0f\t%s\t%s\n", name, m.rate(), m.p50.Round(time.Microsecond), m.p99.Round(time.Microsecond))
 			medians[i] = m
 		}
-		fmt.Fprintf(w, "ratio (goal: p99 at most 2)\t\t%.2f\t%.2f\n", medians[0].p50.Seconds()/medians[1].p50.Seconds(), medians[0].p99.Seconds()/medians[1].p99.Seconds())
+		fmt.Fprintf(w, "ratio (goal: p99 at most 2)\t\t%.2f\t%.2f\n",
+			medians[0].p50.Seconds()/medians[1].p50.Seconds(), medians[0].p99.Seconds()/medians[1].p99.Seconds())
 		return w.Flush()
 	})
 }
@@ -242,7 +243,8 @@ func (r *postgresRig) timeCommitsOfPeer(ctx context.Context, count int) (result 
 	if err := r.source.exec(ctx, "SELECT pg_create_logical_replication_slot('peer', 'test_decoding')"); err != nil {
 		return result, err
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(r.source.Bin, "pg_recvlogical"), "-d", r.source.url, "--slot=peer", "--start", "--no-loop", "--fsync-interval=0", "--file=-")
+	cmd := exec.CommandContext(ctx, filepath.Join(r.source.Bin, "pg_recvlogical"), "-d",
+		r.source.url, "--slot=peer", "--start", "--no-loop", "--fsync-interval=0", "--file=-")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return result, err

@@ -157,7 +157,10 @@ func (q *rabbitQueue) openChannel(node int) (*amqp.Channel, error) {
 }
 
 func (q *rabbitQueue) declareQueue(channel *amqp.Channel, name string) error {
-	_, err := channel.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": len(q.procs)})
+	_, err := channel.QueueDeclare(name, true, false, false, false, amqp.Table{
+		"x-queue-type":                "quorum",
+		"x-quorum-initial-group-size": len(q.procs),
+	})
 	return err
 }
 
@@ -180,7 +183,8 @@ func (q *rabbitQueue) publishHundred(ctx context.Context, worker, _ int) error {
 func publishConfirmed(ctx context.Context, channel *amqp.Channel, queue string, count int) (err error) {
 	confirms := make([]*amqp.DeferredConfirmation, count)
 	for i := range confirms {
-		confirms[i], err = channel.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: messageBody})
+		confirms[i], err = channel.PublishWithDeferredConfirm("", queue, false,
+			false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: messageBody})
 		if err != nil {
 			return err
 		}

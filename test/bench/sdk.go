@@ -17,7 +17,8 @@ func (s *settings) measurePythonSDK(ctx context.Context) error {
 }
 
 func (s *settings) measureTypeScriptSDK(ctx context.Context) error {
-	return s.runSDKBenchmark(ctx, "TypeScript", "client/typescript", `{ npm ci --ignore-scripts --silent && npm run --silent build; } >&2 && node bench.mjs "$1"`)
+	return s.runSDKBenchmark(ctx, "TypeScript", "client/typescript",
+		`{ npm ci --ignore-scripts --silent && npm run --silent build; } >&2 && node bench.mjs "$1"`)
 }
 
 // runSDKBenchmark runs an SDK's own benchmark against a LocalSwitch, whose URL is the script's argument.

@@ -90,7 +90,8 @@ func (s *securedSide) enableAuthentication(ctx context.Context) (err error) {
 
 // createUser creates a user with the role of the same name, and returns a client that sends the user's token.
 func (s *securedSide) createUser(ctx context.Context, name string) (*client.Client, error) {
-	if _, err := client.Call(ctx, s.c, &api.SetUser, &api.SetUserRequest{User: name, Password: new(rand.Text()), Roles: &[]string{name}}); err != nil {
+	if _, err := client.Call(ctx, s.c, &api.SetUser,
+		&api.SetUserRequest{User: name, Password: new(rand.Text()), Roles: &[]string{name}}); err != nil {
 		return nil, err
 	}
 	token, err := client.Call(ctx, s.c, &api.CreateToken, &api.CreateTokenRequest{User: name})
@@ -136,7 +137,8 @@ func (s *settings) compareAuthentication(ctx context.Context, nodes int) error {
 		return err
 	}
 
-	printHeader(fmt.Sprintf("Authentication on (a user with %d rules) and off, %d node(s), 256 B values, no TLS; both sync a put on a majority before the response", len(benchRules), nodes))
+	printHeader(fmt.Sprintf("Authentication on (a user with %d rules) and off, %d node(s), 256 B values, no TLS; both sync a put on a majority before the response",
+		len(benchRules), nodes))
 	for _, clients := range s.clients {
 		if err := s.compare(ctx, gets, clients, side{"on", on.getKey, on.cpu}, side{"off", off.getKey, off.cpu}); err != nil {
 			return err

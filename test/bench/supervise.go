@@ -112,7 +112,8 @@ func startSupervisord(dir string) (supervisor, error) {
 	}
 
 	s := supervisor{name: "supervisord", dir: dir}
-	config := fmt.Appendf(nil, "[supervisord]\nnodaemon=true\nlogfile=%[1]s/activity.log\npidfile=%[1]s/supervisord.pid\nchildlogdir=%[1]s\n", dir)
+	config := fmt.Appendf(nil,
+		"[supervisord]\nnodaemon=true\nlogfile=%[1]s/activity.log\npidfile=%[1]s/supervisord.pid\nchildlogdir=%[1]s\n", dir)
 	for app := range idleApps {
 		command := idleCommand("$$", s.pidFile(app))
 		config = fmt.Appendf(config, "[program:idle%d]\ncommand=%s %s %q\n", app, command[0], command[1], command[2])

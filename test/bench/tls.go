@@ -51,7 +51,9 @@ func (s *settings) measureClientTLS(ctx context.Context) error {
 	return nil
 }
 
-func (s *settings) compareTLS(ctx context.Context, neko *nekoqSide, roots *x509.CertPool, clients int, connPerClient bool, value []byte) error {
+func (s *settings) compareTLS(
+	ctx context.Context, neko *nekoqSide, roots *x509.CertPool, clients int, connPerClient bool, value []byte,
+) error {
 	conns, label := 1, "one connection"
 	if connPerClient {
 		conns, label = clients, "one each"

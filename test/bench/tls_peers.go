@@ -48,7 +48,8 @@ func (s *settings) measurePeerTLS(ctx context.Context) error {
 		return func(ctx context.Context, worker, i int) error { return n.put(ctx, key(worker, i), value) }
 	}
 	for _, clients := range s.clients {
-		if err := s.compare(ctx, "put, 3 nodes", clients, side{"plain", put(plain), plain.cpu}, side{"TLS", put(secured), secured.cpu}); err != nil {
+		if err := s.compare(ctx, "put, 3 nodes", clients, side{"plain", put(plain), plain.cpu},
+			side{"TLS", put(secured), secured.cpu}); err != nil {
 			return err
 		}
 	}

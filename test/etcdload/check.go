@@ -116,7 +116,8 @@ func (l *Load) checkHistories(head uint64) {
 	}
 
 	l.tb.Logf("revision %d: %d operations on keys, %d on %d tenures of locks and elections, %d leases (%d ended by themselves), %d events to %d watches, %d told of a compaction",
-		head, l.versions.Len(), l.fences.Len(), l.acquisitions.Load(), l.leases.Len(), l.expiredLeases.Load(), events, len(l.watchers), l.compactedWatches.Load())
+		head, l.versions.Len(), l.fences.Len(), l.acquisitions.Load(), l.leases.Len(),
+		l.expiredLeases.Load(), events, len(l.watchers), l.compactedWatches.Load())
 }
 
 // saveTrace writes the watch's responses to a temporary file, and returns its path or the text of an error.

@@ -306,7 +306,8 @@ func (l *Load) putPair(ctx context.Context, c *clientv3.Client, value string) bo
 	rev := uint64(resp.Header.Revision)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.pairs = append(l.pairs, history.Event{Key: key + "#0", Value: value, Revision: rev}, history.Event{Key: key + "#1", Value: value, Revision: rev, Sub: 1})
+	l.pairs = append(l.pairs, history.Event{Key: key + "#0", Value: value, Revision: rev},
+		history.Event{Key: key + "#1", Value: value, Revision: rev, Sub: 1})
 	return true
 }
 

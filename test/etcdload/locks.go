@@ -70,7 +70,8 @@ func (l *Load) holdOnce(ctx context.Context, client int, c *clientv3.Client, kin
 
 	for i := range 1 + rnd.IntN(3) {
 		w := l.fences.Write(client, kind.name(), token)
-		resp, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpPut(kind.guardedKey(), fmt.Sprintf("%d by %d, %d", token, client, i))).Commit()
+		resp, err := c.Txn(ctx).If(owns(key, token)).Then(clientv3.OpPut(kind.guardedKey(),
+			fmt.Sprintf("%d by %d, %d", token, client, i))).Commit()
 		switch {
 		case err != nil:
 			w.Drop()

@@ -60,7 +60,9 @@ func (l *Load) startWatches() {
 }
 
 // startWatch starts a watch that is resumed whenever it ends.
-func (l *Load) startWatch(name string, c *clientv3.Client, key string, wants func(*history.Event) bool, opts ...clientv3.OpOption) *watcher {
+func (l *Load) startWatch(
+	name string, c *clientv3.Client, key string, wants func(*history.Event) bool, opts ...clientv3.OpOption,
+) *watcher {
 	w := &watcher{Feed: history.NewFeed(name, 0, wants), client: c, key: key, opts: opts, persistent: true}
 	l.watchers = append(l.watchers, w)
 	l.watching.Go(func() {
@@ -81,7 +83,8 @@ func (w *watcher) run(l *Load, ctx context.Context, maxEvents int) {
 	n := 0
 	w.tracef("watch from %d", w.resumeAfter+1)
 	for r := range w.client.Watch(ctx, w.key, opts...) {
-		w.tracef("member %x revision %d created %v canceled %v compacted %d: %v", r.Header.MemberId, r.Header.Revision, r.Created, r.Canceled, r.CompactRevision, r.Events)
+		w.tracef("member %x revision %d created %v canceled %v compacted %d: %v",
+			r.Header.MemberId, r.Header.Revision, r.Created, r.Canceled, r.CompactRevision, r.Events)
 		switch {
 		case r.CompactRevision > 0:
 			l.compactedWatches.Add(1)

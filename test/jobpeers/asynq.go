@@ -40,7 +40,12 @@ func (b *burst) startAsynq(ctx context.Context) error {
 		b.noteRun()
 		return nil
 	})
-	config := asynq.Config{Concurrency: slots / asynqServers, TaskCheckInterval: tick, DelayedTaskCheckInterval: tick, LogLevel: asynq.WarnLevel}
+	config := asynq.Config{
+		Concurrency:              slots / asynqServers,
+		TaskCheckInterval:        tick,
+		DelayedTaskCheckInterval: tick,
+		LogLevel:                 asynq.WarnLevel,
+	}
 	for range asynqServers {
 		if err := asynq.NewServer(asynq.RedisClientOpt{Addr: b.store}, config).Start(handler); err != nil {
 			return err

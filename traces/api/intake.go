@@ -19,11 +19,13 @@ var (
 		Needs:      func(r *ExportRequest) []auth.Demand { return need(auth.Write, r.Service) },
 	}
 	SetSampling = operation.Call[Sampling, Sampling]{
-		Name: "traces.sampling_set", Method: 0x0a31, Effect: operation.Write, Route: "PUT " + route + "/sampling", Summary: "Set the sampling rate of a service",
+		Name: "traces.sampling_set", Method: 0x0a31, Effect: operation.Write,
+		Route: "PUT " + route + "/sampling", Summary: "Set the sampling rate of a service",
 		Needs: func(r *Sampling) []auth.Demand { return need(auth.Admin, r.Service) },
 	}
 	DeleteSampling = operation.Call[SamplingRequest, operation.Empty]{
-		Name: "traces.sampling_delete", Method: 0x0a32, Effect: operation.Write, Route: "DELETE " + route + "/sampling", Summary: "Return a service to the default sampling rate",
+		Name: "traces.sampling_delete", Method: 0x0a32, Effect: operation.Write,
+		Route: "DELETE " + route + "/sampling", Summary: "Return a service to the default sampling rate",
 		Needs: func(r *SamplingRequest) []auth.Demand { return need(auth.Admin, r.Service) },
 	}
 	ListSampling = operation.Call[operation.Empty, SamplingList]{

@@ -10,15 +10,18 @@ import (
 // The operations on span metrics.
 var (
 	ListServices = operation.Call[ServicesRequest, ServiceList]{
-		Name: "traces.services", Method: 0x0a10, Effect: operation.ReadMuch, Route: "GET " + route + "/services", Summary: "List services with their requests, errors and latency", Partial: true,
+		Name: "traces.services", Method: 0x0a10, Effect: operation.ReadMuch, Route: "GET " + route + "/services",
+		Summary: "List services with their requests, errors and latency", Partial: true,
 		Needs: func(*ServicesRequest) []auth.Demand { return need(auth.Read, "") },
 	}
 	GetMetrics = operation.Call[MetricsRequest, Metrics]{
-		Name: "traces.metrics", Method: 0x0a11, Effect: operation.ReadMuch, Route: "GET " + route + "/metrics", Summary: "Get the metrics of a service by time and by operation",
+		Name: "traces.metrics", Method: 0x0a11, Effect: operation.ReadMuch,
+		Route: "GET " + route + "/metrics", Summary: "Get the metrics of a service by time and by operation",
 		Needs: func(r *MetricsRequest) []auth.Demand { return need(auth.Read, r.Service) },
 	}
 	GetMap = operation.Call[MapRequest, Map]{
-		Name: "traces.map", Method: 0x0a12, Effect: operation.ReadMuch, Route: "GET " + route + "/map", Summary: "Get the calls between services", Partial: true,
+		Name: "traces.map", Method: 0x0a12, Effect: operation.ReadMuch,
+		Route: "GET " + route + "/map", Summary: "Get the calls between services", Partial: true,
 		Needs: func(*MapRequest) []auth.Demand { return need(auth.Read, "") },
 	}
 )

@@ -10,12 +10,14 @@ import (
 // The operations on traces.
 var (
 	GetTrace = operation.Call[TraceRequest, Trace]{
-		Name: "traces.get", Method: 0x0a00, Effect: operation.ReadMuch, Route: "GET " + route + "/{trace_id}", Summary: "Get a trace", Partial: true,
+		Name: "traces.get", Method: 0x0a00, Effect: operation.ReadMuch,
+		Route: "GET " + route + "/{trace_id}", Summary: "Get a trace", Partial: true,
 		Text:  "Returns the spans of the services that the caller may read.",
 		Needs: func(*TraceRequest) []auth.Demand { return need(auth.Read, "") },
 	}
 	FindTraces = operation.Call[FindRequest, TraceList]{
-		Name: "traces.find", Method: 0x0a01, Effect: operation.ReadMuch, Route: "GET " + route, Summary: "Find recent, slow or failed traces of a service",
+		Name: "traces.find", Method: 0x0a01, Effect: operation.ReadMuch,
+		Route: "GET " + route, Summary: "Find recent, slow or failed traces of a service",
 		Needs: func(r *FindRequest) []auth.Demand { return need(auth.Read, r.Service) },
 	}
 )

@@ -99,7 +99,8 @@ func (l *Listener) exporter(signal otlp.Signal) handler {
 		exported, err := l.service.Receive(ctx, "", func() ([]otlp.Request, error) {
 			var m message
 			if err := decode(&m); status.Code(err) == codes.ResourceExhausted {
-				return nil, errs.New(errs.TooLarge, "the request exceeds the limit of %d bytes after decompression; send smaller batches", api.MaxRequestBytes)
+				return nil, errs.New(errs.TooLarge,
+					"the request exceeds the limit of %d bytes after decompression; send smaller batches", api.MaxRequestBytes)
 			} else if err != nil {
 				return nil, errs.New(errs.InvalidArgument, "%s", status.Convert(err).Message())
 			}

@@ -21,8 +21,9 @@ const (
 )
 
 var (
-	errTooManyElements = errs.New(errs.TooLarge, "body: has so many spans, records or attributes that it would exceed %d bytes when decoded; send smaller batches", maxDecodedBytes)
-	errTooDeep         = errs.New(errs.InvalidArgument, "body: nested more than %d levels deep; flatten the attribute values", maxDepth)
+	errTooManyElements = errs.New(errs.TooLarge,
+		"body: has so many spans, records or attributes that it would exceed %d bytes when decoded; send smaller batches", maxDecodedBytes)
+	errTooDeep = errs.New(errs.InvalidArgument, "body: nested more than %d levels deep; flatten the attribute values", maxDepth)
 )
 
 // measure estimates the memory of the decoded request, apart from its strings. It allocates nothing.

@@ -21,10 +21,17 @@ import (
 // Mount adds the routes.
 func Mount(h *httpapi.Server, s *traces.Service) {
 	options := []httpapi.Option{httpapi.MaxBody(api.MaxRequestBytes), httpapi.Encoded(), httpapi.AnyQuery(), httpapi.Errors(writeStatus)}
-	httpapi.Raw(h, documentExport(otlp.Traces, "Send spans by OTLP", "ExportTraceService"), httpapi.Inside(), export(s, otlp.Traces), options...)
+	httpapi.Raw(h, documentExport(otlp.Traces, "Send spans by OTLP", "ExportTraceService"),
+		httpapi.Inside(), export(s, otlp.Traces), options...)
 	httpapi.Raw(h, documentExport(otlp.Logs, "Send logs by OTLP", "ExportLogsService"), httpapi.Inside(), export(s, otlp.Logs), options...)
 
-	metrics := huma.Operation{OperationID: "traces-otlp-metrics", Method: http.MethodPost, Path: "/v1/metrics", Hidden: true, RequestBody: &huma.RequestBody{}}
+	metrics := huma.Operation{
+		OperationID: "traces-otlp-metrics",
+		Method:      http.MethodPost,
+		Path:        "/v1/metrics",
+		Hidden:      true,
+		RequestBody: &huma.RequestBody{},
+	}
 	httpapi.Raw(h, metrics, httpapi.Public(), func(c *gin.Context) { httpapi.Fail(c, errs.New(errs.NotFound, otlp.NoMetrics)) }, options...)
 
 	// The Jaeger remote samplers of the SDKs cannot send credentials.
@@ -39,8 +46,10 @@ func documentExport(signal otlp.Signal, summary, message string) huma.Operation 
 		}
 	}
 	return huma.Operation{
-		OperationID: string(signal) + "-otlp", Method: http.MethodPost, Path: "/v1/" + string(signal), Tags: []string{string(signal)}, Summary: summary,
-		Description: "The OTLP/HTTP endpoint. It needs write permission on telemetry/SERVICE. The header " + api.RateHeader + " of the response has the sampling rate of the first service.",
+		OperationID: string(signal) + "-otlp", Method: http.MethodPost,
+		Path: "/v1/" + string(signal), Tags: []string{string(signal)}, Summary: summary,
+		Description: "The OTLP/HTTP endpoint. It needs write permission on telemetry/SERVICE. The header " +
+			api.RateHeader + " of the response has the sampling rate of the first service.",
 		RequestBody: &huma.RequestBody{
 			Description: "An " + message + "Request, optionally with Content-Encoding: gzip.", Content: content(),
 			Extensions: map[string]any{"x-max-bytes": api.MaxRequestBytes},

@@ -30,7 +30,8 @@ var (
 		Text: "Deleting a key that does not exist succeeds and changes nothing.", Needs: (*DeleteOp).needs,
 	}
 	DeleteRange = operation.Call[DeleteOp, DeleteResult]{
-		Name: "warehouse.delete_range", Long: true, Method: 0x0205, Effect: operation.Write, Route: "DELETE " + route + "/kv", Summary: "Delete keys",
+		Name: "warehouse.delete_range", Long: true, Method: 0x0205,
+		Effect: operation.Write, Route: "DELETE " + route + "/kv", Summary: "Delete keys",
 		Text:  "Deletes the keys with a prefix, or from start (inclusive) to end (exclusive), in one revision. Either prefix or start is required. With dry_run, returns the number of matching keys and the first of them without deleting.",
 		Needs: (*DeleteOp).needs,
 	}
@@ -46,20 +47,23 @@ var (
 		Needs: func(r *TreeRequest) []auth.Demand { return []auth.Demand{OnKeys(auth.Read, Prefix(r.Prefix))} },
 	}
 	Copy = operation.Call[CopyRequest, Copied]{
-		Name: "warehouse.copy", Long: true, Method: 0x0221, Effect: operation.Write, Route: "POST " + route + "/copy", Summary: "Copy or rename a key or a folder",
+		Name: "warehouse.copy", Long: true, Method: 0x0221, Effect: operation.Write,
+		Route: "POST " + route + "/copy", Summary: "Copy or rename a key or a folder",
 		Text: "The copy is atomic and creates one revision. The maximum is 100,000 keys and 64 MiB; copy a larger folder one subfolder at a time. A name with a trailing slash is a folder with everything in it; any other name is a single key. " +
 			"The new keys are attached to the same leases as the originals and start with an empty history. " +
 			`Example: {"from":"app/","to":"old/app/","dry_run":true}.`,
 		Needs: (*CopyRequest).needs,
 	}
 	GetHistory = operation.Call[HistoryRequest, HistoryResult]{
-		Name: "warehouse.history", Method: 0x021f, Effect: operation.ReadMuch, Route: "GET " + route + "/history/{key...}", Summary: "Get the history of a key",
+		Name: "warehouse.history", Method: 0x021f, Effect: operation.ReadMuch,
+		Route: "GET " + route + "/history/{key...}", Summary: "Get the history of a key",
 		Text:  "Returns the versions of a key, newest first and including deletions, each with its author, time and revision.",
 		Needs: func(r *HistoryRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Read, r.Key)} },
 	}
 	// Transact executes a Txn.
 	Transact = operation.Call[Txn, TxnResult]{
-		Name: "warehouse.txn", Joins: true, Method: 0x0209, Effect: operation.Write, Route: "POST " + route + "/txn", Summary: "Run a key-value transaction",
+		Name: "warehouse.txn", Joins: true, Method: 0x0209, Effect: operation.Write,
+		Route: "POST " + route + "/txn", Summary: "Run a key-value transaction",
 		Text: "Runs the operations in the then branch if all conditions are true, and those in the else branch otherwise, atomically at one revision. Each key may be written only once. A transaction without writes is a read. " +
 			`Example: {"if":[{"key":"app/owner","target":"create_revision","number":0}],"then":[{"put":{"key":"app/owner","text":"me","ttl":"30s"}}],"else":[{"range":{"key":"app/owner"}}]} ` +
 			"creates app/owner if it does not exist, and reads it otherwise.",

@@ -12,7 +12,8 @@ const route = "/v1/warehouse"
 var (
 	GrantLease = operation.Call[GrantRequest, Lease]{
 		Name: "warehouse.lease_grant", Method: 0x020a, Effect: operation.Write, Status: 201, Route: "POST " + route + "/leases",
-		Summary: "Grant a lease", Text: "Keys, locks and elections can be attached to a lease. They are removed when it expires or is revoked.", Needs: onLeases[GrantRequest](auth.Write),
+		Summary: "Grant a lease", Text: "Keys, locks and elections can be attached to a lease. They are removed when it expires or is revoked.",
+		Needs: onLeases[GrantRequest](auth.Write),
 	}
 	KeepLease = operation.Call[LeaseRequest, Lease]{
 		Name: "warehouse.lease_keepalive", Method: 0x020b, Effect: operation.Repeat, Route: "POST " + route + "/leases/{id}/keepalive",
@@ -28,7 +29,9 @@ var (
 	}
 	ListLeases = operation.Call[ListLeasesRequest, LeaseList]{
 		Name: "warehouse.lease_list", Method: 0x020e, Route: "GET " + route + "/leases",
-		Summary: "List leases", Text: "Returns a page of lease IDs, excluding the implicit leases of keys with a TTL. With detail, includes each lease's remaining time and attachments.", Needs: onLeases[ListLeasesRequest](auth.Read),
+		Summary: "List leases",
+		Text:    "Returns a page of lease IDs, excluding the implicit leases of keys with a TTL. With detail, includes each lease's remaining time and attachments.",
+		Needs:   onLeases[ListLeasesRequest](auth.Read),
 	}
 )
 
@@ -56,7 +59,8 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 	return Claims{
 		Kind: kind,
 		List: operation.Call[ListClaimsRequest, ClaimList]{
-			Name: "warehouse." + noun + "_list", Method: listMethod, Effect: operation.ReadMuch, Route: "GET " + route + "/" + noun + "s", Summary: "List " + noun + "s",
+			Name: "warehouse." + noun + "_list", Method: listMethod, Effect: operation.ReadMuch,
+			Route: "GET " + route + "/" + noun + "s", Summary: "List " + noun + "s",
 			Text: "Returns those that are currently held, each with its holder, fencing token and waiters.", Partial: true,
 			Needs: func(*ListClaimsRequest) []auth.Demand {
 				all := OnToken(auth.Read, kind, "")
@@ -71,12 +75,14 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 			Needs: func(r *ClaimRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
 		Release: operation.Call[ReleaseRequest, Changed]{
-			Name: "warehouse." + noun + "_release", Method: firstMethod + 1, Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
+			Name: "warehouse." + noun + "_release", Method: firstMethod + 1,
+			Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
 			Text:  "Releases the claim of the given lease and, if given, token. Returns not_leader if there is no such claim.",
 			Needs: func(r *ReleaseRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
 		Get: operation.Call[GetClaimRequest, Claim]{
-			Name: "warehouse." + noun + "_get", Method: firstMethod + 2, Route: "GET " + path, Summary: getSummary, Text: "Returns the holder, its fencing token and the waiters.",
+			Name: "warehouse." + noun + "_get", Method: firstMethod + 2, Route: "GET " + path,
+			Summary: getSummary, Text: "Returns the holder, its fencing token and the waiters.",
 			Needs: func(r *GetClaimRequest) []auth.Demand { return on(auth.Read, r.Name) },
 		},
 		Watch: operation.Stream[WatchClaimRequest, Claim]{
@@ -91,17 +97,22 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 var (
 	Compact = operation.Call[CompactRequest, Compacted]{
 		Name: "warehouse.compact", Method: 0x0206, Effect: operation.Write, Route: "POST " + route + "/compact", Summary: "Compact the history",
-		Text: "Discards the history before the revision, so that reads and watches at older revisions are rejected. The space is freed in the background.", Needs: onAllKeys[CompactRequest](auth.Admin),
+		Text:  "Discards the history before the revision, so that reads and watches at older revisions are rejected. The space is freed in the background.",
+		Needs: onAllKeys[CompactRequest](auth.Admin),
 	}
 	GetStatus = operation.Call[StatusRequest, Status]{
-		Name: "warehouse.status", Method: 0x0207, Route: "GET " + route + "/status", Summary: "Get the status of the key-value store", Needs: onAllKeys[StatusRequest](auth.Read),
+		Name: "warehouse.status", Method: 0x0207, Route: "GET " + route + "/status",
+		Summary: "Get the status of the key-value store", Needs: onAllKeys[StatusRequest](auth.Read),
 	}
 	Diff = operation.Call[DiffRequest, Differences]{
-		Name: "warehouse.diff", Long: true, Method: 0x021d, Effect: operation.ReadMuch, Route: "GET " + route + "/diff", Summary: "List the keys that differ between two revisions",
-		Text: "Compares one key, a prefix or a range. If none is given, compares all keys.", Needs: func(r *DiffRequest) []auth.Demand { return []auth.Demand{OnKeys(auth.Read, r.Span)} },
+		Name: "warehouse.diff", Long: true, Method: 0x021d, Effect: operation.ReadMuch,
+		Route: "GET " + route + "/diff", Summary: "List the keys that differ between two revisions",
+		Text:  "Compares one key, a prefix or a range. If none is given, compares all keys.",
+		Needs: func(r *DiffRequest) []auth.Demand { return []auth.Demand{OnKeys(auth.Read, r.Span)} },
 	}
 	RollBack = operation.Call[RollbackRequest, Rollback]{
-		Name: "warehouse.rollback", Long: true, Method: 0x021e, Effect: operation.Write, Route: "POST " + route + "/rollback", Summary: "Roll back a key or a prefix",
+		Name: "warehouse.rollback", Long: true, Method: 0x021e, Effect: operation.Write,
+		Route: "POST " + route + "/rollback", Summary: "Roll back a key or a prefix",
 		Text: "Restores the keys to their state at the revision, in one new revision. Keys that did not exist then are deleted. " +
 			`Example: {"prefix":"app/","revision":120}. With dry_run, reports the changes without applying them.`,
 		Needs: func(r *RollbackRequest) []auth.Demand {
@@ -113,11 +124,13 @@ var (
 		},
 	}
 	ListQuotas = operation.Call[operation.Empty, QuotaList]{
-		Name: "warehouse.quota_list", Method: 0x0218, Route: "GET " + route + "/quotas", Summary: "List quotas", Text: "Includes the current usage of each quota.",
+		Name: "warehouse.quota_list", Method: 0x0218, Route: "GET " + route + "/quotas",
+		Summary: "List quotas", Text: "Includes the current usage of each quota.",
 		Needs: onAllKeys[operation.Empty](auth.Read),
 	}
 	SetQuota = operation.Call[Quota, Quota]{
-		Name: "warehouse.quota_set", Method: 0x0219, Effect: operation.Write, Route: "PUT " + route + "/quotas", Summary: "Set the quota of a prefix",
+		Name: "warehouse.quota_set", Method: 0x0219, Effect: operation.Write,
+		Route: "PUT " + route + "/quotas", Summary: "Set the quota of a prefix",
 		Text:  "A limit that is 0 or omitted is unlimited; omitting all limits removes the quota. Writes beyond a size limit are rejected with quota_exceeded, and writes above the rate with too_many_requests.",
 		Needs: onAllKeys[Quota](auth.Admin),
 	}
@@ -127,11 +140,14 @@ var (
 		Needs: onAllKeys[operation.Empty](auth.Read),
 	}
 	SetSpaceLimit = operation.Call[SpaceLimit, Space]{
-		Name: "warehouse.limit_set", Method: 0x021b, Effect: operation.Write, Route: "PUT " + route + "/space", Summary: "Set the store-wide size limit",
-		Text: "0 restores the default of 8 GiB. At the limit, puts are rejected; deletes and compaction still work.", Needs: onAllKeys[SpaceLimit](auth.Admin),
+		Name: "warehouse.limit_set", Method: 0x021b, Effect: operation.Write,
+		Route: "PUT " + route + "/space", Summary: "Set the store-wide size limit",
+		Text:  "0 restores the default of 8 GiB. At the limit, puts are rejected; deletes and compaction still work.",
+		Needs: onAllKeys[SpaceLimit](auth.Admin),
 	}
 	Defragment = operation.Call[operation.Empty, Space]{
-		Name: "warehouse.defrag", Long: true, Method: 0x021c, Effect: operation.Repeat, Route: "POST " + route + "/defrag", Summary: "Defragment this node's state file",
+		Name: "warehouse.defrag", Long: true, Method: 0x021c, Effect: operation.Repeat,
+		Route: "POST " + route + "/defrag", Summary: "Defragment this node's state file",
 		Text: "Returns free space to the file system. The node keeps serving requests.", Needs: onAllKeys[operation.Empty](auth.Admin),
 	}
 )

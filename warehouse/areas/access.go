@@ -73,7 +73,9 @@ func (s *Service) checkDenyRules(ctx context.Context, name string, lost []string
 	p := auth.FromContext(ctx)
 	for _, area := range lost {
 		if rule := rules.DenyRuleOn(p, area); rule != "" {
-			err := errs.New(errs.Forbidden, "%s may not move area %s out of %s: the rule %q would no longer apply to it; ask a user without that rule to move it", p.Name, name, area, rule)
+			err := errs.New(errs.Forbidden,
+				"%s may not move area %s out of %s: the rule %q would no longer apply to it; ask a user without that rule to move it",
+				p.Name, name, area, rule)
 			auth.Note(s.auth, p, api.Update.Needs(&api.UpdateRequest{Name: name})[0], err)
 			return err
 		}

@@ -168,7 +168,12 @@ func (s *Service) Update(ctx context.Context, req *api.UpdateRequest) (*api.Area
 	if err != nil {
 		return nil, err
 	}
-	return s.write(ctx, table.KindUpdate, &table.Update{Name: req.Name, Parent: parent, Description: req.Description, IfRevision: req.IfRevision})
+	return s.write(ctx, table.KindUpdate, &table.Update{
+		Name:        req.Name,
+		Parent:      parent,
+		Description: req.Description,
+		IfRevision:  req.IfRevision,
+	})
 }
 
 // Delete removes an area that has no children and contains no resources.

@@ -60,7 +60,8 @@ func (s *Service) Export(ctx context.Context, req api.ExportRequest, fn func(api
 	})
 
 	if err == nil && !exported && req.Group != "" { // a group exists only through its items
-		err = errs.New(errs.NotFound, "group: %s has nothing to export", strings.TrimPrefix(req.Area+"/"+req.Group, "/")).With(errs.Detail{Field: "group", Value: req.Group})
+		err = errs.New(errs.NotFound, "group: %s has nothing to export", strings.TrimPrefix(req.Area+"/"+req.Group, "/")).
+			With(errs.Detail{Field: "group", Value: req.Group})
 	}
 	return err
 }
@@ -177,11 +178,19 @@ func (s *Service) Import(ctx context.Context, req api.ImportRequest) (*api.Outco
 	if err != nil {
 		return nil, err
 	}
-	return s.importItems(ctx, importBatch{items: list, ifExists: req.IfExists, draft: req.Draft, dryRun: req.DryRun, comment: req.Comment, by: api.ByImport})
+	return s.importItems(ctx, importBatch{
+		items:    list,
+		ifExists: req.IfExists,
+		draft:    req.Draft,
+		dryRun:   req.DryRun,
+		comment:  req.Comment,
+		by:       api.ByImport,
+	})
 }
 
 func badArchive(format string, args ...any) error {
-	return errs.New(errs.InvalidArgument, "archive: "+format, args...).With(errs.Detail{Field: "archive", Limit: "a zip file of area/group/key entries"})
+	return errs.New(errs.InvalidArgument, "archive: "+format, args...).
+		With(errs.Detail{Field: "archive", Limit: "a zip file of area/group/key entries"})
 }
 
 // maxFiles limits the number of files in an archive.

@@ -70,7 +70,8 @@ func compareValues(ctx context.Context, req *api.CompareRequest, a, b *api.Value
 	if a.Hash != b.Hash {
 		c.Status = "differs"
 		if req.Diff && !api.Hidden(a.Key) && !a.Secret && !b.Secret {
-			c.Unified, err = unifiedDiff(ctx, req.LeftArea+"/"+req.LeftGroup+"/"+a.Key, req.RightArea+"/"+req.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
+			c.Unified, err = unifiedDiff(ctx, req.LeftArea+"/"+req.LeftGroup+"/"+a.Key,
+				req.RightArea+"/"+req.RightGroup+"/"+b.Key, a.Type, b.Type, a.Bytes, b.Bytes)
 		}
 	}
 	return c, err
@@ -87,7 +88,9 @@ func visibleHash(v *api.Value) string {
 // valuesToCompare returns one side of a comparison, sorted by key. Secrets are hashed by their plaintext.
 // A secret that the caller may not read gets a placeholder instead, so that comparisons cannot be used to
 // guess it.
-func (s *Service) valuesToCompare(ctx context.Context, v *state.View, area, group string, effective bool, mayReadSecret func(api.Address) bool) (out []api.Value, err error) {
+func (s *Service) valuesToCompare(
+	ctx context.Context, v *state.View, area, group string, effective bool, mayReadSecret func(api.Address) bool,
+) (out []api.Value, err error) {
 	defer func() {
 		for i := range out {
 			if value := &out[i]; value.Secret && value.Bytes != nil {
@@ -113,7 +116,13 @@ func (s *Service) valuesToCompare(ctx context.Context, v *state.View, area, grou
 	}
 	out = make([]api.Value, len(list))
 	for i := range list {
-		out[i] = api.Value{Key: list[i].Key, Type: list[i].Type, Bytes: list[i].Bytes, Secret: list[i].Secret, Hash: hashOf(list[i].Type, list[i].Bytes)}
+		out[i] = api.Value{
+			Key:    list[i].Key,
+			Type:   list[i].Type,
+			Bytes:  list[i].Bytes,
+			Secret: list[i].Secret,
+			Hash:   hashOf(list[i].Type, list[i].Bytes),
+		}
 	}
 	return out, nil
 }

@@ -28,7 +28,8 @@ func hashOf(typ string, b []byte) string {
 func (s *Service) describeContent(typ string, b []byte) (api.Content, error) {
 	c := api.Content{Type: typ, Size: len(b)}
 	if int64(len(b)) > s.cfg.Load().MaxContentBytes {
-		return c, errs.New(errs.TooLarge, "content: %d bytes exceeds the limit config.max_content_bytes = %d", len(b), s.cfg.Load().MaxContentBytes).
+		return c, errs.New(errs.TooLarge, "content: %d bytes exceeds the limit config.max_content_bytes = %d",
+			len(b), s.cfg.Load().MaxContentBytes).
 			With(errs.Detail{Field: "content", Value: itoa(len(b)), Limit: itoa(s.cfg.Load().MaxContentBytes) + " bytes"})
 	}
 	switch typ {
@@ -53,7 +54,8 @@ func validateContent(ctx context.Context, typ string, b []byte, schema jsonSchem
 	case schema == nil && (typ == api.Text || isJSON):
 		return nil
 	case typ == api.Text:
-		return errs.New(errs.InvalidArgument, "content_type: text content cannot be validated against a schema; use json, yaml, toml or properties").
+		return errs.New(errs.InvalidArgument,
+			"content_type: text content cannot be validated against a schema; use json, yaml, toml or properties").
 			With(errs.Detail{Field: "content_type", Value: typ, Limit: "json, yaml, toml or properties, because the item has a schema"})
 	}
 

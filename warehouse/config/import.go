@@ -42,7 +42,8 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 		return nil, err
 	}
 	if len(batch.items) > api.MaxIntake {
-		return nil, errs.New(errs.TooLarge, "%d items exceeds the limit of %d per request; import them in batches, as nekoq config import does", len(batch.items), api.MaxIntake).
+		return nil, errs.New(errs.TooLarge, "%d items exceeds the limit of %d per request; import them in batches, as nekoq config import does",
+			len(batch.items), api.MaxIntake).
 			With(errs.Detail{Field: "items", Value: itoa(len(batch.items)), Limit: itoa(api.MaxIntake)})
 	}
 	if err := memory.FromContext(ctx).Cover(memory.SizeOf(batch.items)); err != nil { // the request was compressed
@@ -128,7 +129,8 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 			created++
 		}
 		if total += int64(op.Size()); total > s.cfg.Load().MaxImportBytes {
-			return nil, errs.New(errs.TooLarge, "the contents exceed config.max_import_bytes = %d; import one group at a time, or omit the history", s.cfg.Load().MaxImportBytes).
+			return nil, errs.New(errs.TooLarge, "the contents exceed config.max_import_bytes = %d; import one group at a time, or omit the history",
+				s.cfg.Load().MaxImportBytes).
 				With(errs.Detail{Field: "config.max_import_bytes", Limit: itoa(s.cfg.Load().MaxImportBytes) + " bytes"})
 		}
 		ops = append(ops, *op)
@@ -164,7 +166,14 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		return nil, "", err
 	}
 
-	op := table.Op{Verb: table.DoPublish, Address: item.Address, Origin: batch.by, Comment: batch.comment, Bytes: item.Bytes, IfRevision: new(uint64)}
+	op := table.Op{
+		Verb:       table.DoPublish,
+		Address:    item.Address,
+		Origin:     batch.by,
+		Comment:    batch.comment,
+		Bytes:      item.Bytes,
+		IfRevision: new(uint64),
+	}
 	if batch.draft {
 		op.Verb = table.DoDraft
 	}
@@ -251,7 +260,9 @@ func withholdingDetails(check contentChecker) contentChecker {
 
 // prepareImportContent validates an item's description, schema and published content, and sets them in
 // op. It returns the checker for the item's other contents.
-func (s *Service) prepareImportContent(ctx context.Context, v *state.View, batch *importBatch, item *api.Archived, op *table.Op, secret bool) (contentChecker, error) {
+func (s *Service) prepareImportContent(
+	ctx context.Context, v *state.View, batch *importBatch, item *api.Archived, op *table.Op, secret bool,
+) (contentChecker, error) {
 	if item.Description != "" {
 		if err := checkText("description", item.Description); err != nil {
 			return nil, err
@@ -346,18 +357,29 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 	}
 	for i := range list {
 		if list[i].Secret && list[i].Bytes == nil {
-			return nil, errs.New(errs.Forbidden, "from_group: %s is secret; copying it requires read permission on secret/%s; list the other keys to copy only those", list[i].Path(), list[i].Path()).
+			return nil, errs.New(errs.Forbidden,
+				"from_group: %s is secret; copying it requires read permission on secret/%s; list the other keys to copy only those",
+				list[i].Path(), list[i].Path()).
 				With(errs.Detail{Field: "keys", Value: list[i].Key})
 		}
 		list[i].Area, list[i].Group = req.ToArea, req.ToGroup
 	}
-	return s.importItems(ctx, importBatch{items: list, ifExists: req.IfExists, draft: req.Draft, dryRun: req.DryRun, comment: req.Comment, by: api.ByClone})
+	return s.importItems(ctx, importBatch{
+		items:    list,
+		ifExists: req.IfExists,
+		draft:    req.Draft,
+		dryRun:   req.DryRun,
+		comment:  req.Comment,
+		by:       api.ByClone,
+	})
 }
 
 // publishedItems returns copies of the published items of one area and group, without inherited items.
 // Secrets are decrypted if mayReadSecret allows it, and have nil bytes otherwise. The total size is
 // limited by config.max_import_bytes.
-func (s *Service) publishedItems(ctx context.Context, v *state.View, area, group string, mayReadSecret func(api.Address) bool) (list []api.Archived, err error) {
+func (s *Service) publishedItems(
+	ctx context.Context, v *state.View, area, group string, mayReadSecret func(api.Address) bool,
+) (list []api.Archived, err error) {
 	prefix := string(table.ItemKey(api.Address{Area: area, Group: group}))
 	total := int64(0)
 	indexOf(v).Ascend(prefix, func(k string, row *table.Row) bool {

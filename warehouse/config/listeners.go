@@ -50,7 +50,8 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, from peer
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active >= s.cfg.Load().MaxListeners {
-		return nil, errs.New(errs.TooManyRequests, "too many listening clients: the limit is config.max_listeners = %d", s.cfg.Load().MaxListeners).
+		return nil, errs.New(errs.TooManyRequests, "too many listening clients: the limit is config.max_listeners = %d",
+			s.cfg.Load().MaxListeners).
 			With(errs.Detail{Field: "config.max_listeners", Limit: itoa(s.cfg.Load().MaxListeners)})
 	}
 
@@ -232,7 +233,8 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	}
 	visible := visibleItems(ctx)
 	all = slices.DeleteFunc(all, func(l api.Listener) bool {
-		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || req.Area != "" && l.Area != req.Area || req.Group != "" && l.Group != req.Group || req.Key != "" && l.Key != req.Key
+		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || req.Area != "" && l.Area != req.Area ||
+			req.Group != "" && l.Group != req.Group || req.Key != "" && l.Key != req.Key
 	})
 	sortListeners(all)
 	if req.Explain {
@@ -277,7 +279,14 @@ func (s *Service) explainListeners(ctx context.Context, v *state.View, all []api
 
 // versionFor returns the configuration hash that a listener should have, and the canary releases that apply to it.
 func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener) (hash string, canaries []string, err error) {
-	query, err := newEffectiveQuery(api.EffectiveRequest{Area: l.Area, Group: l.Group, Key: l.Key, Client: l.Client, IP: l.Addr, Labels: l.Labels})
+	query, err := newEffectiveQuery(api.EffectiveRequest{
+		Area:   l.Area,
+		Group:  l.Group,
+		Key:    l.Key,
+		Client: l.Client,
+		IP:     l.Addr,
+		Labels: l.Labels,
+	})
 	if err != nil {
 		return "", nil, err
 	}

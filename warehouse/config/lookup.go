@@ -47,7 +47,8 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 	}
 	item, ok := res.find(a.Area, a.Group, a.Key)
 	if !ok || api.Hidden(a.Key) {
-		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors", a.Group, a.Key, a.Area)
+		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors",
+			a.Group, a.Key, a.Area)
 	}
 
 	e, err := res.evaluate(a.Area, []match{item}, true /* withValues */)
@@ -57,9 +58,11 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 	case denied != nil:
 		return nil, Parts{}, denied
 	case len(e.values[0].Problems) > 0 && e.values[0].Secret: // a problem would quote part of the secret
-		return nil, Parts{}, errs.New(errs.FailedPrecond, "configuration item %s has unresolved references; read it with its secrets to see them", item.address.Path())
+		return nil, Parts{}, errs.New(errs.FailedPrecond,
+			"configuration item %s has unresolved references; read it with its secrets to see them", item.address.Path())
 	case len(e.values[0].Problems) > 0:
-		return nil, Parts{}, errs.New(errs.FailedPrecond, "configuration item %s has unresolved references: %s", item.address.Path(), strings.Join(e.values[0].Problems, "; "))
+		return nil, Parts{}, errs.New(errs.FailedPrecond, "configuration item %s has unresolved references: %s",
+			item.address.Path(), strings.Join(e.values[0].Problems, "; "))
 	}
 
 	plain := slices.DeleteFunc(slices.Clone(res.loadedHashes), func(hash string) bool { return isSecret[hash] })

@@ -181,6 +181,7 @@ func (s *Service) deleteStaleReports(ctx context.Context) error {
 	if err != nil || !hasStale {
 		return err
 	}
-	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica, table.KindDeleteReports, record.Encode(&table.DeleteReports{Before: cutoff}))
+	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica,
+		table.KindDeleteReports, record.Encode(&table.DeleteReports{Before: cutoff}))
 	return err
 }

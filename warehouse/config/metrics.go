@@ -20,7 +20,10 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	}
 	if reg != nil {
 		reg.MustRegister(m.writes, m.wakes, m.evaluations, m.cached, m.fired, m.pruned,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_conf_listeners", Help: "Clients listening for configuration changes on this node."},
+			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+				Name: "nekoq_conf_listeners",
+				Help: "Clients listening for configuration changes on this node.",
+			},
 				func() float64 { return float64(s.listeners.count()) }))
 	}
 	return m

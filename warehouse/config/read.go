@@ -53,7 +53,9 @@ func withView[Out any](ctx context.Context, s *Service, stale bool, fn func(v *s
 }
 
 // withItem is like withView, and also passes the row of an item, which may be deleted.
-func withItem[Out any](ctx context.Context, s *Service, a api.Address, stale bool, fn func(v *state.View, row *table.Row) (*Out, error)) (*Out, error) {
+func withItem[Out any](
+	ctx context.Context, s *Service, a api.Address, stale bool, fn func(v *state.View, row *table.Row) (*Out, error),
+) (*Out, error) {
 	if err := a.Check(); err != nil {
 		return nil, err
 	}
@@ -282,7 +284,12 @@ func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, err
 
 		path := req.Path()
 		if from.Secret || to.Secret {
-			return &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash, Unified: secretDiff(path+"@"+req.From, path+"@"+req.To, from.Hash == to.Hash)}, nil
+			return &api.Diff{
+				From:    req.From,
+				To:      req.To,
+				Equal:   from.Hash == to.Hash,
+				Unified: secretDiff(path+"@"+req.From, path+"@"+req.To, from.Hash == to.Hash),
+			}, nil
 		}
 		text, err := unifiedDiff(ctx, path+"@"+req.From, path+"@"+req.To, from.Type, to.Type, fromBytes, toBytes)
 		if err != nil {

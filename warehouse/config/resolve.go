@@ -59,7 +59,16 @@ type candidate struct {
 type candidates map[api.Address]*candidate
 
 func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client) *resolver {
-	return &resolver{ctx: ctx, view: v, keyring: s.keys, tree: areas.TreeOf(v), index: indexOf(v), client: c, levels: map[string][]string{}, scratch: memory.NewScratch(ctx)}
+	return &resolver{
+		ctx:     ctx,
+		view:    v,
+		keyring: s.keys,
+		tree:    areas.TreeOf(v),
+		index:   indexOf(v),
+		client:  c,
+		levels:  map[string][]string{},
+		scratch: memory.NewScratch(ctx),
+	}
 }
 
 // selection is the content of an item that applies to the client.
@@ -138,11 +147,23 @@ func (res *resolver) selectContent(row *table.Row) (selection, bool) {
 	for i := range row.Gray {
 		res.sawCanary = true
 		if g := &row.Gray[i]; res.client != nil && g.Rule.Fits(res.client, row.Path()+"/"+g.Name) {
-			return selection{address: row.Address, content: g.Content, key: table.GrayKey(row.ID, g.Name), revision: g.Revision, canary: g.Name}, true
+			return selection{
+				address:  row.Address,
+				content:  g.Content,
+				key:      table.GrayKey(row.ID, g.Name),
+				revision: g.Revision,
+				canary:   g.Name,
+			}, true
 		}
 	}
 	if rel := row.Release; rel != nil {
-		return selection{address: row.Address, content: rel.Content, key: table.ReleaseKey(row.ID, rel.Number), revision: rel.Revision, release: rel.Number}, true
+		return selection{
+			address:  row.Address,
+			content:  rel.Content,
+			key:      table.ReleaseKey(row.ID, rel.Number),
+			revision: rel.Revision,
+			release:  rel.Number,
+		}, true
 	}
 	return selection{}, false
 }
@@ -400,7 +421,9 @@ func (res *resolver) evaluate(area string, list []match, withValues bool) (e eva
 			}
 			if withValues {
 				if size += len(b); size > maxValuesBytes {
-					return e, errs.New(errs.TooLarge, "response: the resolved contents of group %s in area %s exceed %d bytes in total; request individual keys", m.address.Group, area, maxValuesBytes).
+					return e, errs.New(errs.TooLarge,
+						"response: the resolved contents of group %s in area %s exceed %d bytes in total; request individual keys",
+						m.address.Group, area, maxValuesBytes).
 						With(errs.Detail{Field: errs.ResponseField, Limit: itoa(maxValuesBytes) + " bytes"})
 				}
 				if err := memory.Reserve(res.ctx, len(b)); err != nil {
@@ -464,7 +487,9 @@ func (s *Service) checkContent(ctx context.Context, v *state.View, a api.Address
 }
 
 // checkWithSchema does the work of checkContent for a given schema, which may be nil.
-func (s *Service) checkWithSchema(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, pendingBatch candidates) error {
+func (s *Service) checkWithSchema(
+	ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, pendingBatch candidates,
+) error {
 	res := s.newResolver(ctx, v, &api.Client{})
 	if !c.Refs {
 		return validateContent(ctx, c.Type, b, schema)
@@ -491,7 +516,8 @@ func (s *Service) checkWithSchema(ctx context.Context, v *state.View, a api.Addr
 		return nil // it may become valid once the missing items exist
 	}
 	if err != nil && res.denied != nil {
-		return badContent(c.Type, fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
+		return badContent(c.Type,
+			fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
 	}
 	if res.sawSecret {
 		return withoutDetails(err)

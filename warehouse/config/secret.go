@@ -41,7 +41,9 @@ func (s *Service) decrypt(a api.Address, c *api.Content, stored []byte) ([]byte,
 // Encryption is randomized, so publishing an unchanged secret would create a new release. To avoid that,
 // encrypt reuses the ciphertext of a current content with the same plaintext, but only if the caller may
 // read the secret.
-func (s *Service) encrypt(ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
+func (s *Service) encrypt(
+	ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte,
+) (api.Content, []byte, error) {
 	for existing, key := range row.CurrentContents {
 		if !existing.Secret || existing.Type != c.Type || !s.callerSecretAccess(ctx)(a) {
 			continue
@@ -93,7 +95,8 @@ func (s *Service) callerSecretAccess(ctx context.Context) func(api.Address) bool
 
 // errSchemaOnSecret is the error for validating a secret against a schema when the caller may not read it.
 func errSchemaOnSecret(a api.Address) error {
-	return errs.New(errs.Forbidden, "schema: %[1]s is secret; validating it against a schema requires permission to read it: allow read secret/%[1]s", a.Path()).
+	return errs.New(errs.Forbidden,
+		"schema: %[1]s is secret; validating it against a schema requires permission to read it: allow read secret/%[1]s", a.Path()).
 		With(errs.Detail{Field: "schema", Value: a.Path()})
 }
 
@@ -102,7 +105,8 @@ func withoutDetails(err error) error {
 	if !errs.Has(err, errs.InvalidArgument) {
 		return err
 	}
-	return errs.New(errs.InvalidArgument, "content: invalid, or does not match the item's schema; details are withheld because it is secret or references a secret").
+	return errs.New(errs.InvalidArgument,
+		"content: invalid, or does not match the item's schema; details are withheld because it is secret or references a secret").
 		With(errs.Detail{Field: "content"})
 }
 

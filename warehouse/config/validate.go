@@ -69,7 +69,9 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 }
 
 // contentToValidate returns the request's content, or the decrypted stored content that req.Which selects.
-func (s *Service) contentToValidate(v *state.View, addr api.Address, req *api.ValidateRequest) (typ string, content api.Bytes, secret bool, err error) {
+func (s *Service) contentToValidate(
+	v *state.View, addr api.Address, req *api.ValidateRequest,
+) (typ string, content api.Bytes, secret bool, err error) {
 	if req.Which == "" {
 		return req.Type, req.Bytes, false, nil
 	}

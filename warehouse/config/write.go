@@ -72,7 +72,9 @@ func withoutRequestID(ctx context.Context) context.Context {
 
 // prepareContent validates a new content, and encrypts it if it is secret; a nil secret keeps the item's
 // status. It returns the metadata, the bytes to store, and the hash of the schema that it used.
-func (s *Service) prepareContent(ctx context.Context, a api.Address, typ string, b []byte, secret *bool, stale bool) (c api.Content, stored []byte, schemaHash string, err error) {
+func (s *Service) prepareContent(
+	ctx context.Context, a api.Address, typ string, b []byte, secret *bool, stale bool,
+) (c api.Content, stored []byte, schemaHash string, err error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
 		return c, nil, "", err
@@ -99,7 +101,9 @@ func (s *Service) prepareContent(ctx context.Context, a api.Address, typ string,
 
 // describeAndCheck validates a new content for an item and returns its metadata. For a new item it also
 // checks the item limit.
-func (s *Service) describeAndCheck(ctx context.Context, v *state.View, a api.Address, typ string, b []byte, pending candidates) (api.Content, error) {
+func (s *Service) describeAndCheck(
+	ctx context.Context, v *state.View, a api.Address, typ string, b []byte, pending candidates,
+) (api.Content, error) {
 	index := indexOf(v)
 	row, known := index.Item(a)
 	c, err := s.describeContent(contentTypeFor(a, row, known, typ), b)
@@ -133,7 +137,8 @@ func (s *Service) checkItemLimit(index *table.Index, added int) error {
 	if index.Counters.Items+uint64(added) <= uint64(s.cfg.Load().MaxItems) {
 		return nil
 	}
-	return errs.New(errs.Exhausted, "too many items: %d exist, and the limit is config.max_items = %d", index.Counters.Items, s.cfg.Load().MaxItems).
+	return errs.New(errs.Exhausted, "too many items: %d exist, and the limit is config.max_items = %d",
+		index.Counters.Items, s.cfg.Load().MaxItems).
 		With(errs.Detail{Field: "config.max_items", Limit: itoa(s.cfg.Load().MaxItems)})
 }
 
@@ -142,7 +147,12 @@ func (s *Service) Draft(ctx context.Context, req api.WriteRequest) (*api.Item, e
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.writeContent(ctx, table.Op{Verb: table.DoDraft, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment}, req.Type, req.Bytes, req.Secret)
+	return s.writeContent(ctx, table.Op{
+		Verb:       table.DoDraft,
+		Address:    req.Address,
+		IfRevision: req.IfRevision,
+		Comment:    req.Comment,
+	}, req.Type, req.Bytes, req.Secret)
 }
 
 // Discard deletes an item's draft.
@@ -211,7 +221,9 @@ func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Ite
 // publishStored proposes an op that publishes or schedules a content that the item already has, which
 // find returns. The content is validated again, because the schema or referenced items may have changed.
 // Unless the caller has set a condition, the op is conditional on the revision that was validated.
-func (s *Service) publishStored(ctx context.Context, op table.Op, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (*api.Item, error) {
+func (s *Service) publishStored(
+	ctx context.Context, op table.Op, find func(v *state.View, row *table.Row) (api.Content, []byte, error),
+) (*api.Item, error) {
 	if err := op.Address.Check(); err != nil {
 		return nil, err
 	}
@@ -252,7 +264,9 @@ func (s *Service) replayIfRetried(ctx context.Context, op table.Op, checkErr err
 
 // checkStored validates the content that find returns. It returns the item's revision, which is 0 for a
 // deleted item, even if validation fails.
-func (s *Service) checkStored(ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error)) (uint64, error) {
+func (s *Service) checkStored(
+	ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error),
+) (uint64, error) {
 	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return 0, err
@@ -341,7 +355,13 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 			With(errs.Detail{Field: "description", Help: "specify description, read_only or schema"})
 	}
 
-	op := table.Op{Verb: table.DoSettings, Address: req.Address, IfRevision: req.IfRevision, Description: req.Description, ReadOnly: req.ReadOnly}
+	op := table.Op{
+		Verb:        table.DoSettings,
+		Address:     req.Address,
+		IfRevision:  req.IfRevision,
+		Description: req.Description,
+		ReadOnly:    req.ReadOnly,
+	}
 	if req.Description != nil {
 		if err := checkText("description", *req.Description); err != nil {
 			return nil, err
@@ -456,7 +476,15 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 		}
 	}
 
-	op := table.Op{Verb: table.DoGray, Address: req.Address, IfRevision: req.IfRevision, Gray: req.Name, Priority: req.Priority, Rule: req.Rule, Comment: req.Comment}
+	op := table.Op{
+		Verb:       table.DoGray,
+		Address:    req.Address,
+		IfRevision: req.IfRevision,
+		Gray:       req.Name,
+		Priority:   req.Priority,
+		Rule:       req.Rule,
+		Comment:    req.Comment,
+	}
 	if req.Bytes != nil {
 		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 	}

@@ -114,7 +114,8 @@ func (s *Door) retryIfAuthChanged(ctx context.Context, acc *access, err *error) 
 }
 
 func isDenied(err error) bool {
-	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied) || errors.Is(err, rpctypes.ErrGRPCUserEmpty) || errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken)
+	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied) ||
+		errors.Is(err, rpctypes.ErrGRPCUserEmpty) || errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken)
 }
 
 // identify authenticates a request by its token or, if it has none, by its client certificate. A caller
@@ -155,7 +156,8 @@ func (acc access) refreshed(users *accesstable.Directory, now time.Time) access 
 	}
 	credential := acc.credential
 	credential.Revision, credential.Until = math.MaxUint64, 0
-	if permissions, ok := users.Again(acc.user, credential, now); ok && (len(permissions.Networks) == 0 || permissions.MayComeFrom(acc.addr.String())) {
+	if permissions, ok := users.Again(acc.user, credential, now); ok &&
+		(len(permissions.Networks) == 0 || permissions.MayComeFrom(acc.addr.String())) {
 		out.permissions = permissions
 	}
 	return out

@@ -79,7 +79,8 @@ func (s *Door) computedFamilies() []*dto.MetricFamily {
 	out := []*dto.MetricFamily{
 		family("etcd_server_has_leader", "1 if this node knows the leader.", g, gauge(boolValue(leader != ""))),
 		family("etcd_server_is_leader", "1 if this node is the leader.", g, gauge(boolValue(s.deps.Replica.IsLeader()))),
-		family("etcd_server_leader_changes_seen_total", "Terms in which this node saw a leader, sampled once per second.", c, counter(s.metrics.terms.seen.Load())),
+		family("etcd_server_leader_changes_seen_total",
+			"Terms in which this node saw a leader, sampled once per second.", c, counter(s.metrics.terms.seen.Load())),
 		family("etcd_server_is_learner", "1 if this node is a learner (non-voter).", g, gauge(boolValue(s.isLearner()))),
 		family("etcd_server_version", "etcd server version that this listener reports.", g, gauge(1, "server_version", ServerVersion)),
 		family("etcd_cluster_version", "etcd cluster version that this listener reports.", g, gauge(1, "cluster_version", ClusterVersion)),
@@ -114,7 +115,8 @@ func (m *metrics) handledFamily() *dto.MetricFamily {
 		}
 		return true
 	})
-	return family("grpc_server_handled_total", "Completed requests by method and code, including those of the JSON gateway.", dto.MetricType_COUNTER, out...)
+	return family("grpc_server_handled_total", "Completed requests by method and code, including those of the JSON gateway.",
+		dto.MetricType_COUNTER, out...)
 }
 
 // serverStreams are the methods in which only the server streams.

@@ -49,7 +49,8 @@ func DefaultConfig() Config {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:2379, or empty to disable the listener")
+	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen,
+		"host:port, such as 127.0.0.1:2379, or empty to disable the listener")
 	problems.Number("max_request_bytes", c.MaxRequestBytes, 1<<10, 64<<20, "")
 	problems.Number("max_txn_ops", int64(c.MaxTxnOps), 1, 100_000, "")
 	problems.Number("max_concurrent_streams", c.MaxConcurrentStreams, 1, 1<<32-1, "")

@@ -119,7 +119,8 @@ var (
 	errMemberInvalid = status.Error(codes.InvalidArgument, "etcdserver: member: invalid member ID or addresses")
 
 	errTooManyMembers = status.Errorf(codes.FailedPrecondition,
-		"etcdserver: members: a cluster can have at most %d, including added members that have not joined; remove an unused one", table.MaxAddedMembers)
+		"etcdserver: members: a cluster can have at most %d, including added members that have not joined; remove an unused one",
+		table.MaxAddedMembers)
 )
 
 // outcomeErrors maps the outcomes of auth and member commands to etcd's errors.

@@ -58,7 +58,8 @@ func newGateway(s *Door) (*gateway, error) {
 		Backoff:           backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second},
 		MinConnectTimeout: time.Minute,
 	}
-	conn, err := grpc.NewClient("passthrough:///etcd", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(connectParams),
+	conn, err := grpc.NewClient("passthrough:///etcd",
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(connectParams),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.splitter.dial(ctx) }),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<31-1), grpc.MaxCallSendMsgSize(1<<31-1)))
 	if err != nil {
@@ -67,12 +68,13 @@ func newGateway(s *Door) (*gateway, error) {
 	}
 
 	g := &gateway{guard: s.deps.Door, conn: conn, cancel: cancel}
-	api := runtime.NewServeMux(runtime.WithErrorHandler(writeGatewayError), runtime.WithForwardResponseOption(reserveJSONMemory), runtime.WithMetadata(s.certificateToken), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
-		Marshaler: &runtime.JSONPb{
-			MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
-			UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
-		},
-	}))
+	api := runtime.NewServeMux(runtime.WithErrorHandler(writeGatewayError), runtime.WithForwardResponseOption(reserveJSONMemory),
+		runtime.WithMetadata(s.certificateToken), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
+			Marshaler: &runtime.JSONPb{
+				MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
+				UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
+			},
+		}))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
 		gw.RegisterKVHandler, gw.RegisterWatchHandler, gw.RegisterLeaseHandler, gw.RegisterClusterHandler,
 		gw.RegisterMaintenanceHandler, gw.RegisterAuthHandler, lockpb.RegisterLockHandler, electionpb.RegisterElectionHandler,

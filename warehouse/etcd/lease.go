@@ -41,7 +41,8 @@ func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.Lea
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
 	if r.ID < 0 {
-		return nil, status.Errorf(codes.InvalidArgument, "etcdserver: lease ID: %d is not valid: use 1 to %d, or 0 to let the server choose", r.ID, math.MaxInt64)
+		return nil, status.Errorf(codes.InvalidArgument,
+			"etcdserver: lease ID: %d is not valid: use 1 to %d, or 0 to let the server choose", r.ID, math.MaxInt64)
 	}
 
 	l, err := s.store.GrantLease(withUser(ctx, acc.user), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
@@ -241,7 +242,8 @@ func (ka *keepAliveStream) renew(ctx context.Context, ids []uint64) error {
 	}
 	for i := range ka.renewed {
 		lease := &ka.renewed[i] // a lease that does not exist has a TTL of 0
-		if err := grpcserver.SendHeld(ka.stream, &pb.LeaseKeepAliveResponse{Header: h, ID: int64(lease.ID), TTL: ceilSeconds(lease.TTL)}); err != nil {
+		if err := grpcserver.SendHeld(ka.stream,
+			&pb.LeaseKeepAliveResponse{Header: h, ID: int64(lease.ID), TTL: ceilSeconds(lease.TTL)}); err != nil {
 			return err
 		}
 	}

@@ -239,8 +239,12 @@ func (s *Door) Proclaim(ctx context.Context, r *electionpb.ProclaimRequest) (*el
 		return nil, errMissingLeaderKey
 	}
 	res, err := s.Txn(ctx, &pb.TxnRequest{
-		Compare: []*pb.Compare{{Key: r.Leader.Key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: r.Leader.Rev}}},
-		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: r.Leader.Key, Value: r.Value, Lease: r.Leader.Lease}}}},
+		Compare: []*pb.Compare{
+			{Key: r.Leader.Key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: r.Leader.Rev}},
+		},
+		Success: []*pb.RequestOp{
+			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: r.Leader.Key, Value: r.Value, Lease: r.Leader.Lease}}},
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -332,7 +336,9 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 
 // forwardProclamations sends each value that the leader proclaims. It returns nil when the leader must be
 // read again: its key was deleted, a first candidate appeared, or the watched revision was compacted.
-func (s *Door) forwardProclamations(ctx context.Context, r *api.WatchRequest, stream electionpb.Election_ObserveServer, sent *proclamation) error {
+func (s *Door) forwardProclamations(
+	ctx context.Context, r *api.WatchRequest, stream electionpb.Election_ObserveServer, sent *proclamation,
+) error {
 	if err := s.authorizeObserve(ctx, r); err != nil {
 		return err
 	}

@@ -27,7 +27,10 @@ func newMetrics(reg prometheus.Registerer, _ *Door) *metrics {
 	m := &metrics{
 		ranges: ops.WithLabelValues("range"), puts: ops.WithLabelValues("put"), deletes: ops.WithLabelValues("delete_range"),
 		txns: ops.WithLabelValues("txn"), keepAlives: ops.WithLabelValues("lease_keep_alive"), streams: ops.WithLabelValues("watch_stream"),
-		events:  prometheus.NewCounter(prometheus.CounterOpts{Name: "nekoq_etcd_watch_events_total", Help: "Events sent to watchers on the etcd listener."}),
+		events: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "nekoq_etcd_watch_events_total",
+			Help: "Events sent to watchers on the etcd listener.",
+		}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{Name: "nekoq_etcd_watches", Help: "Open watches on the etcd listener."}),
 	}
 	if reg != nil {

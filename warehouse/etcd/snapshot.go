@@ -82,7 +82,8 @@ func (s *Door) acquireSnapshotSlot(ctx context.Context) error {
 	case s.snapshots <- struct{}{}:
 		return nil
 	case <-timer.C():
-		return status.Errorf(codes.ResourceExhausted, "etcdserver: this node is already sending %d snapshots; cancel one, or try again later", maxSnapshots)
+		return status.Errorf(codes.ResourceExhausted,
+			"etcdserver: this node is already sending %d snapshots; cancel one, or try again later", maxSnapshots)
 	case <-ctx.Done():
 		return grpcError(ctx, ctx.Err())
 	}
@@ -188,7 +189,8 @@ func (s *Door) warnOfLostPasswords() {
 	}
 
 	if len(lost) > 0 {
-		s.log.Warn("etcd: these users have no password in the snapshot; before restoring it into etcd, run `etcdctl user passwd` (at least for root) and save again", "users", lost)
+		s.log.Warn("etcd: these users have no password in the snapshot; before restoring it into etcd, run `etcdctl user passwd` (at least for root) and save again",
+			"users", lost)
 	}
 }
 
@@ -210,7 +212,12 @@ func writeAuth(f *backend.File, export *warehouse.Export) error {
 		if !credentials.IsForEtcd(hash) {
 			hash = nil // the user needs a new password after a restore
 		}
-		return f.PutUser(&authpb.User{Name: []byte(u.Name), Password: hash, Roles: u.Roles, Options: &authpb.UserAddOptions{NoPassword: u.NoPassword}})
+		return f.PutUser(&authpb.User{
+			Name:     []byte(u.Name),
+			Password: hash,
+			Roles:    u.Roles,
+			Options:  &authpb.UserAddOptions{NoPassword: u.NoPassword},
+		})
 	}); err != nil {
 		return err
 	}
@@ -232,7 +239,12 @@ func (w *chunkWriter) Write(b []byte) (n int, err error) {
 		chunk := bytes.Clone(b[n:min(n+snapshotChunkBytes, len(b))]) // the transport retains the slice after Send
 		w.sum.Write(chunk)
 		w.remaining -= int64(len(chunk))
-		if err := w.stream.Send(&pb.SnapshotResponse{Header: w.header, RemainingBytes: uint64(w.remaining), Blob: chunk, Version: ClusterVersion}); err != nil {
+		if err := w.stream.Send(&pb.SnapshotResponse{
+			Header:         w.header,
+			RemainingBytes: uint64(w.remaining),
+			Blob:           chunk,
+			Version:        ClusterVersion,
+		}); err != nil {
 			return n, err
 		}
 		n += len(chunk)

@@ -71,7 +71,8 @@ func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, 
 
 	credential := auth.Shown{Revision: session.Revision, By: session.By, SessionKey: credentials.SessionKeyID(s.sessionKey(users))}
 	permissions, ok := users.Again(session.User, credential, now)
-	return permissions, credential, ok && (s.tokenExpiries.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+	return permissions, credential, ok &&
+		(s.tokenExpiries.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
 }
 
 // endsWithToken reports whether the caller's streams end when its credential becomes invalid. That is so

@@ -133,7 +133,10 @@ func (s *Door) checkPassword(ctx context.Context, users *accesstable.Directory, 
 	}
 	s.log.Info("etcd: authentication failed", "user", name, "from", addr, "error", err)
 	if errs.Has(err, errs.Unauthenticated) && s.deps.Witness != nil {
-		s.deps.Witness.Note(*principalOf(ctx), auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}, err)
+		s.deps.Witness.Note(*principalOf(ctx), auth.Demand{
+			Action:   "log-in",
+			Resource: auth.Resource{Service: "auth", Kind: "users", Name: name},
+		}, err)
 	}
 	return err
 }
@@ -306,8 +309,13 @@ func (s *Door) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermi
 }
 
 // RoleRevokePermission implements etcd's Auth.
-func (s *Door) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePermissionRequest) (*pb.AuthRoleRevokePermissionResponse, error) {
-	h, err := s.changeAuth(ctx, accesstable.KindPermissionRevoke, &accesstable.Permit{Role: r.Role, Permission: accesstable.Permission{Key: r.Key, End: r.RangeEnd}})
+func (s *Door) RoleRevokePermission(
+	ctx context.Context, r *pb.AuthRoleRevokePermissionRequest,
+) (*pb.AuthRoleRevokePermissionResponse, error) {
+	h, err := s.changeAuth(ctx, accesstable.KindPermissionRevoke, &accesstable.Permit{
+		Role:       r.Role,
+		Permission: accesstable.Permission{Key: r.Key, End: r.RangeEnd},
+	})
 	return &pb.AuthRoleRevokePermissionResponse{Header: h}, err
 }
 

@@ -185,14 +185,27 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		if w.ctx.Err() != nil {
 			return context.Cause(w.ctx)
 		}
-		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: cancelReason(grpcError(w.ctx, err))})
+		return w.stream.Send(&pb.WatchResponse{
+			Header:       h,
+			WatchId:      invalidWatchID,
+			Created:      true,
+			Canceled:     true,
+			CancelReason: cancelReason(grpcError(w.ctx, err)),
+		})
 	}
 
 	if r.StartRevision == 0 { // the client expects every event after the header's revision
 		h = w.listener.header(from)
 	}
 	w.listener.metrics.watches.Inc()
-	w.watches[r.WatchId] = &watchState{key: r.Key, end: r.RangeEnd, authRevision: rev, fragment: r.Fragment, progressNotify: r.ProgressNotify, idle: true}
+	w.watches[r.WatchId] = &watchState{
+		key:            r.Key,
+		end:            r.RangeEnd,
+		authRevision:   rev,
+		fragment:       r.Fragment,
+		progressNotify: r.ProgressNotify,
+		idle:           true,
+	}
 	if w.progressPending != nil { // the client applies the pending progress response to this watch too
 		w.progressPending[r.WatchId] = struct{}{}
 		w.set.Progress(r.WatchId)

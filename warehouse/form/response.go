@@ -30,8 +30,10 @@ func KeyOf(kv *api.KV) *Key {
 		return nil
 	}
 	k := &Key{
-		Key: string(kv.Key), Deleted: kv.Deleted, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version,
-		Lease: LeaseText(kv.Lease), Created: time.Unix(0, kv.Created).UTC(), Modified: time.Unix(0, kv.Modified).UTC(), Actor: kv.Actor, StoreRevision: kv.StoreRevision,
+		Key: string(kv.Key), Deleted: kv.Deleted, Value: kv.Value,
+		CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version,
+		Lease: LeaseText(kv.Lease), Created: time.Unix(0, kv.Created).UTC(),
+		Modified: time.Unix(0, kv.Modified).UTC(), Actor: kv.Actor, StoreRevision: kv.StoreRevision,
 	}
 	if !utf8.Valid(kv.Key) {
 		k.KeyBytes = kv.Key
@@ -140,7 +142,8 @@ func ResultOf(t *api.TxnResult) *Result {
 		switch {
 		case o.Put != nil:
 			r.Put = &PutAnswer{
-				Revision: o.Put.Revision, CreateRevision: o.Put.CreateRevision, Version: o.Put.Version, Lease: LeaseText(o.Put.Lease), Prev: KeyOf(o.Put.Prev),
+				Revision: o.Put.Revision, CreateRevision: o.Put.CreateRevision,
+				Version: o.Put.Version, Lease: LeaseText(o.Put.Lease), Prev: KeyOf(o.Put.Prev),
 			}
 		case o.Delete != nil:
 			r.Delete = &DeleteAnswer{Deleted: o.Delete.Deleted, Prev: KeysOf(o.Delete.Prev)}

@@ -18,7 +18,13 @@ type TreeRequest struct {
 
 // Tree converts r to the API request.
 func (r *TreeRequest) Tree() (*api.TreeRequest, error) {
-	return &api.TreeRequest{Prefix: []byte(r.Prefix), Delimiter: []byte(r.Delimiter), After: []byte(r.After), Limit: r.Limit, Stale: r.Stale}, nil
+	return &api.TreeRequest{
+		Prefix:    []byte(r.Prefix),
+		Delimiter: []byte(r.Delimiter),
+		After:     []byte(r.After),
+		Limit:     r.Limit,
+		Stale:     r.Stale,
+	}, nil
 }
 
 // TreeLevel is the response to a TreeRequest.
@@ -47,7 +53,14 @@ func LevelOf(prefix string, l *api.TreeLevel) *TreeLevel {
 	out := &TreeLevel{Prefix: prefix, Header: l.Header, Children: make([]TreeChild, len(l.Children)), More: l.More, Part: l.Part}
 	for i := range l.Children {
 		c := &l.Children[i]
-		out.Children[i] = TreeChild{Name: string(c.Name), Folder: c.Folder, Keys: c.Keys, More: c.More, ModRevision: c.ModRevision, Lease: LeaseText(c.Lease)}
+		out.Children[i] = TreeChild{
+			Name:        string(c.Name),
+			Folder:      c.Folder,
+			Keys:        c.Keys,
+			More:        c.More,
+			ModRevision: c.ModRevision,
+			Lease:       LeaseText(c.Lease),
+		}
 		if !c.Folder {
 			out.Children[i].Size = &c.Size
 		}

@@ -116,7 +116,13 @@ var (
 		"version": api.CompareVersion, "create_revision": api.CompareCreate, "mod_revision": api.CompareMod,
 		"value": api.CompareValue, "lease": api.CompareLease,
 	}
-	operators   = map[string]api.CompareResult{"": api.Equal, "equal": api.Equal, "not_equal": api.NotEqual, "greater": api.Greater, "less": api.Less}
+	operators = map[string]api.CompareResult{
+		"":          api.Equal,
+		"equal":     api.Equal,
+		"not_equal": api.NotEqual,
+		"greater":   api.Greater,
+		"less":      api.Less,
+	}
 	sortTargets = map[string]api.SortTarget{
 		"": api.SortByKey, "key": api.SortByKey, "version": api.SortByVersion, "create_revision": api.SortByCreate,
 		"mod_revision": api.SortByMod, "value": api.SortByValue,

@@ -277,7 +277,9 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 			if !res.Found {
 				return []httpapi.Event{{ID: res.Revision, Type: "delete", Data: eventData(func(b *buffer) { b.key(req.Key) })}}, nil
 			}
-			return []httpapi.Event{{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true /* withValue */) })}}, nil
+			return []httpapi.Event{
+				{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true /* withValue */) })},
+			}, nil
 		})
 		return
 	}
@@ -311,7 +313,8 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 		q, cfg := query{c: c}, limits()
 		wantCount := q.bool("count")
 		req := api.RangeRequest{
-			Span: q.span(), Stale: q.stale(), KeysOnly: q.bool("keys_only"), Limit: int64(q.limit(&cfg)), MaxBytes: cfg.MaxPageBytes, SkipCount: !wantCount,
+			Span: q.span(), Stale: q.stale(), KeysOnly: q.bool("keys_only"),
+			Limit: int64(q.limit(&cfg)), MaxBytes: cfg.MaxPageBytes, SkipCount: !wantCount,
 		}
 		rev, has := q.uint("revision")
 		if req.Revision = rev; has && rev == 0 {

@@ -149,7 +149,8 @@ type page struct {
 
 // page parses page_token, and adjusts req to continue after the previous page at the same revision.
 func (q *query) page(req *api.RangeRequest) page {
-	scope := operation.Scope("warehouse.range", string(req.Key), string(req.End), strconv.FormatUint(req.Revision, 10), strconv.FormatBool(req.KeysOnly))
+	scope := operation.Scope("warehouse.range", string(req.Key), string(req.End),
+		strconv.FormatUint(req.Revision, 10), strconv.FormatBool(req.KeysOnly))
 	p := page{scope: scope, rev: req.Revision}
 	token, has := q.get("page_token")
 	if !has {

@@ -33,7 +33,9 @@ func Forms(limits func() warehouse.Config) []httpapi.Form {
 		httpapi.FormOfStream(&api.WatchFolder, documentFolder, watchFolder),
 
 		httpapi.FormWith(&api.Transact, (*form.Txn).Txn, func(_ *form.Txn, resp *api.TxnResult) *form.Result { return form.ResultOf(resp) }),
-		httpapi.FormWith(&api.Diff, diffRequest, func(_ *form.DiffRequest, resp *api.Differences) *form.Differences { return form.DifferencesOf(resp) }),
+		httpapi.FormWith(&api.Diff, diffRequest, func(_ *form.DiffRequest, resp *api.Differences) *form.Differences {
+			return form.DifferencesOf(resp)
+		}),
 		httpapi.FormWith(&api.RollBack, func(req *form.RollbackRequest) (*api.RollbackRequest, error) {
 			span, err := req.Span.Span("key")
 			return &api.RollbackRequest{Span: span, Revision: req.Revision, DryRun: req.DryRun}, err
@@ -47,20 +49,26 @@ func Forms(limits func() warehouse.Config) []httpapi.Form {
 
 // params maps each query parameter to its OpenAPI type and description.
 var params = map[string][2]string{
-	"prefix":      {"string", "Select the keys with this prefix."},
-	"start":       {"string", "First key of the range (inclusive). Cannot be combined with prefix."},
-	"end":         {"string", "End of the range (exclusive). If omitted, the range extends to the last key. Cannot be combined with prefix."},
-	"key":         {"string", "Select a single key."},
-	"raw":         {"boolean", "Return the raw value instead of JSON."},
-	"revision":    {"integer", "Revision to read at. For a long poll or watch, the last revision that the caller saw; if omitted, only future changes are returned."},
-	"wait":        {"string", "Long poll: maximum time to wait for a change, such as 30s. If omitted, the request returns immediately."},
-	"prev":        {"boolean", "Include the previous version with each change."},
-	"before":      {"integer", "Return only versions older than this revision. To page, pass the last mod_revision of the previous page."},
-	"values":      {"boolean", "Set to false to omit the values."},
-	"dry_run":     {"boolean", "Return the number of matching keys, and the first of them, without deleting anything."},
-	"keys_only":   {"boolean", "Omit the values."},
-	"count":       {"boolean", "Also return the number of keys in the whole range."},
-	"limit":       {"integer", "Maximum entries per page. Defaults to warehouse.default_list_limit and cannot exceed warehouse.max_list_limit."},
+	"prefix": {"string", "Select the keys with this prefix."},
+	"start":  {"string", "First key of the range (inclusive). Cannot be combined with prefix."},
+	"end":    {"string", "End of the range (exclusive). If omitted, the range extends to the last key. Cannot be combined with prefix."},
+	"key":    {"string", "Select a single key."},
+	"raw":    {"boolean", "Return the raw value instead of JSON."},
+	"revision": {
+		"integer",
+		"Revision to read at. For a long poll or watch, the last revision that the caller saw; if omitted, only future changes are returned.",
+	},
+	"wait":      {"string", "Long poll: maximum time to wait for a change, such as 30s. If omitted, the request returns immediately."},
+	"prev":      {"boolean", "Include the previous version with each change."},
+	"before":    {"integer", "Return only versions older than this revision. To page, pass the last mod_revision of the previous page."},
+	"values":    {"boolean", "Set to false to omit the values."},
+	"dry_run":   {"boolean", "Return the number of matching keys, and the first of them, without deleting anything."},
+	"keys_only": {"boolean", "Omit the values."},
+	"count":     {"boolean", "Also return the number of keys in the whole range."},
+	"limit": {
+		"integer",
+		"Maximum entries per page. Defaults to warehouse.default_list_limit and cannot exceed warehouse.max_list_limit.",
+	},
 	"page_token":  {"string", "The next_page_token of the previous page of the same query."},
 	"if_revision": {"integer", "Apply only if the key is at this mod revision. 0 requires that the key does not exist."},
 	"ttl":         {"string", "Delete the key after this time, such as 30s. Minimum 1s. A put without ttl makes the key permanent."},
@@ -111,7 +119,13 @@ func documentKey[A any](names ...string) func(*httpapi.Server, *huma.Operation) 
 }
 
 func pathParam(doc *huma.Operation, name, text string) {
-	doc.Parameters = append(doc.Parameters, &huma.Param{Name: name, In: "path", Required: true, Description: text, Schema: &huma.Schema{Type: "string"}})
+	doc.Parameters = append(doc.Parameters, &huma.Param{
+		Name:        name,
+		In:          "path",
+		Required:    true,
+		Description: text,
+		Schema:      &huma.Schema{Type: "string"},
+	})
 }
 
 func documentPut(s *httpapi.Server, doc *huma.Operation) {

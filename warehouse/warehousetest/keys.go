@@ -50,7 +50,8 @@ func testWrites(t *testing.T, nodes []*Node) {
 		}
 		for _, other := range nodes {
 			r := get(t, other, key, 0)
-			if !r.Found || string(r.KV.Value) != "one" || r.KV.ModRevision != w.Revision || r.KV.StoreRevision != w.StoreRevision || r.Revision < w.Revision {
+			if !r.Found || string(r.KV.Value) != "one" || r.KV.ModRevision != w.Revision ||
+				r.KV.StoreRevision != w.StoreRevision || r.Revision < w.Revision {
 				t.Fatalf("read of %q: %+v", key, r)
 			}
 		}
@@ -210,7 +211,8 @@ func testLists(t *testing.T, nodes []*Node) {
 	if res := page(n, api.RangeRequest{Span: app.Span, Revision: rev, MaxBytes: 15, SkipCount: true}); len(res.Items) != 3 || !res.More {
 		t.Fatalf("15 bytes: %d keys of 7 or 8, more %v", len(res.Items), res.More)
 	}
-	if res := page(n, api.RangeRequest{Span: api.FromKey(nil), KeysOnly: true}); res.Count != uint64(len(res.Items)) || len(res.Items[0].Value) != 0 {
+	if res := page(n, api.RangeRequest{Span: api.FromKey(nil), KeysOnly: true}); res.Count != uint64(len(res.Items)) ||
+		len(res.Items[0].Value) != 0 {
 		t.Fatalf("everything: count %d of %d", res.Count, len(res.Items))
 	}
 	if res := page(n, api.RangeRequest{Span: api.Prefix([]byte("nothing"))}); len(res.Items) != 0 || res.More {
@@ -248,7 +250,8 @@ func testHistory(t *testing.T, nodes []*Node) {
 	}
 
 	h, err := n.kv().History(ctx, &api.HistoryRequest{Key: []byte("h"), Limit: 3})
-	if err != nil || len(h.Items) != 3 || !h.More || !h.Items[1].Deleted || h.Items[1].ModRevision != deleteRev || h.Items[1].Actor == "" || string(h.Items[0].Value) != "again" {
+	if err != nil || len(h.Items) != 3 || !h.More || !h.Items[1].Deleted ||
+		h.Items[1].ModRevision != deleteRev || h.Items[1].Actor == "" || string(h.Items[0].Value) != "again" {
 		t.Fatalf("history: %+v %v", h, err)
 	}
 	h, err = n.kv().History(ctx, &api.HistoryRequest{Key: []byte("h"), Before: h.Items[2].ModRevision})

@@ -62,7 +62,10 @@ func testKeepAlives(t *testing.T, nodes []*Node) {
 func checkKeepAlive(t *testing.T, n *Node, ids []uint64, want ...time.Duration) {
 	t.Helper()
 	var renewed []warehouse.LeaseInfo
-	err := retryTransient(wait.Context(t), func() (err error) { renewed, err = n.KV.KeepLeases(wait.Context(t), ids, renewed[:0]); return err })
+	err := retryTransient(wait.Context(t), func() (err error) {
+		renewed, err = n.KV.KeepLeases(wait.Context(t), ids, renewed[:0])
+		return err
+	})
 	if err != nil || len(renewed) != len(ids) {
 		t.Fatalf("%d of %d leases were kept alive: %v", len(renewed), len(ids), err)
 	}
@@ -74,7 +77,8 @@ func checkKeepAlive(t *testing.T, n *Node, ids []uint64, want ...time.Duration) 
 		if w == 0 {
 			continue
 		}
-		if i, err := n.Leases.TimeToLive(wait.Context(t), k.ID, replica.Linearizable, false /* withKeys */); err != nil || i.Remaining > w || i.Remaining < w-time.Minute {
+		if i, err := n.Leases.TimeToLive(wait.Context(t), k.ID, replica.Linearizable, false /* withKeys */); err != nil ||
+			i.Remaining > w || i.Remaining < w-time.Minute {
 			t.Fatalf("node %s, lease %d after its keep-alive: %+v %v", n.Replica.NodeID(), k.ID, i, err)
 		}
 	}

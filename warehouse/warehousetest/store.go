@@ -107,7 +107,14 @@ func testLocks(t *testing.T, nodes []*Node) {
 	ctx := wait.Context(t)
 	lock := func(n *Node, holder string, lease uint64, wait time.Duration) api.Claim {
 		t.Helper()
-		c, err := n.KV.Claim(ctx, &api.ClaimRequest{Kind: api.TokenLock, Name: "jobs", Holder: holder, Lease: lease, Wait: operation.Duration(wait), Stay: wait > 0})
+		c, err := n.KV.Claim(ctx, &api.ClaimRequest{
+			Kind:   api.TokenLock,
+			Name:   "jobs",
+			Holder: holder,
+			Lease:  lease,
+			Wait:   operation.Duration(wait),
+			Stay:   wait > 0,
+		})
 		if err != nil {
 			t.Fatalf("%s: %v", holder, err)
 		}
@@ -155,7 +162,11 @@ func testLocks(t *testing.T, nodes []*Node) {
 		t.Fatalf("the next holder: %+v after %+v", second, first)
 	}
 
-	if _, err := a.KV.Put(ctx, &api.PutOp{Key: []byte("work"), Value: []byte("stale"), Holding: []api.Token{fencingToken}}); !errs.Has(err, errs.StaleToken) {
+	if _, err := a.KV.Put(ctx, &api.PutOp{
+		Key:     []byte("work"),
+		Value:   []byte("stale"),
+		Holding: []api.Token{fencingToken},
+	}); !errs.Has(err, errs.StaleToken) {
 		t.Fatalf("a write under a lost token: %v", err)
 	}
 	work := api.DeleteOp{Span: api.One([]byte("work")), Holding: []api.Token{fencingToken}}
@@ -179,10 +190,21 @@ func testLocks(t *testing.T, nodes []*Node) {
 		t.Fatal(err)
 	}
 
-	if _, err := a.KV.Release(ctx, &api.ReleaseRequest{Kind: api.TokenLock, Name: "jobs", Lease: lb.ID, Token: first.Token}); !errs.Has(err, errs.NotLeader) {
+	if _, err := a.KV.Release(ctx, &api.ReleaseRequest{
+		Kind:  api.TokenLock,
+		Name:  "jobs",
+		Lease: lb.ID,
+		Token: first.Token,
+	}); !errs.Has(err, errs.NotLeader) {
 		t.Fatalf("release under another token: %v", err)
 	}
-	if _, err := a.KV.Release(ctx, &api.ReleaseRequest{Kind: api.TokenLock, Name: "jobs", Lease: lb.ID, Token: second.Token, Revoke: true}); err != nil {
+	if _, err := a.KV.Release(ctx, &api.ReleaseRequest{
+		Kind:   api.TokenLock,
+		Name:   "jobs",
+		Lease:  lb.ID,
+		Token:  second.Token,
+		Revoke: true,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	c, err := b.KV.GetClaim(ctx, &api.GetClaimRequest{Kind: api.TokenLock, Name: "jobs"})

@@ -167,7 +167,8 @@ func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Sourc
 		return nil, err
 	}
 	if facts := table.Facts(hello.Facts); facts != host.Facts {
-		if _, err := replica.Submit(platform.AsNode(ctx), r.Replica, table.KindFacts, record.Encode(&table.NewFacts{Host: host.Ref(), Facts: facts})); err != nil {
+		if _, err := replica.Submit(platform.AsNode(ctx), r.Replica, table.KindFacts,
+			record.Encode(&table.NewFacts{Host: host.Ref(), Facts: facts})); err != nil {
 			return nil, err
 		}
 	}
@@ -175,7 +176,14 @@ func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Sourc
 		return nil, err
 	}
 
-	s := &stream{registry: r, opened: ctx, host: host.Name, wake: make(chan struct{}, 1), direct: make(chan *api.Assignment, 16), replaced: make(chan struct{})}
+	s := &stream{
+		registry: r,
+		opened:   ctx,
+		host:     host.Name,
+		wake:     make(chan struct{}, 1),
+		direct:   make(chan *api.Assignment, 16),
+		replaced: make(chan struct{}),
+	}
 	for _, open := range r.feeds {
 		s.feeds = append(s.feeds, open())
 	}

@@ -46,7 +46,8 @@ func ParseActor(actor string) (principal, host string, ok bool) {
 func by(h *table.Host) string { return byPrefix + strconv.FormatUint(h.Revision, 10) }
 
 func revoked(host string) error {
-	return errs.New(errs.Unauthenticated, "host %q is not enrolled, or its key was revoked; enrol it with `nekoq host invite` and `nekoq agent join`", host)
+	return errs.New(errs.Unauthenticated,
+		"host %q is not enrolled, or its key was revoked; enrol it with `nekoq host invite` and `nekoq agent join`", host)
 }
 
 // Authenticate verifies a host key, whether authentication is enabled or not.
@@ -60,7 +61,8 @@ func (r *Registry) Authenticate(ctx context.Context, key api.HostKey, addr strin
 		case err != nil:
 			return err
 		case h.Hardware != key.Hardware:
-			return errs.New(errs.Unauthenticated, "host %q was enrolled on another machine, so this looks like a cloned disk; enrol this machine under its own name with `nekoq agent join`", h.Name)
+			return errs.New(errs.Unauthenticated,
+				"host %q was enrolled on another machine, so this looks like a cloned disk; enrol this machine under its own name with `nekoq agent join`", h.Name)
 		}
 		p = auth.Principal{Name: namePrefix + h.Name, Addr: addr, Shown: auth.Shown{By: by(h)}}
 		return nil

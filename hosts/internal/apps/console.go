@@ -56,12 +56,20 @@ func (s *Service) Rules() []console.Rule {
 }
 
 func notice(code, app, text, remedy string) console.Notice {
-	return console.Notice{Code: code, Severity: console.Bad, Subject: "app " + app, Text: text, Remedy: remedy, Link: console.Link("hosts/apps", app)}
+	return console.Notice{
+		Code:     code,
+		Severity: console.Bad,
+		Subject:  "app " + app,
+		Text:     text,
+		Remedy:   remedy,
+		Link:     console.Link("hosts/apps", app),
+	}
 }
 
 func (s *Service) blockedNotices(context.Context) (notices []console.Notice) {
 	for app, reason := range s.alerts.blocked.Range {
-		n := notice(alertConfigBlocked, app.(string), "The app keeps its old configuration: "+reason.(string), "Fix the configuration item, or apply the app again")
+		n := notice(alertConfigBlocked, app.(string), "The app keeps its old configuration: "+reason.(string),
+			"Fix the configuration item, or apply the app again")
 		n.Severity = console.Warn
 		notices = append(notices, n)
 	}
@@ -74,7 +82,8 @@ func (s *Service) notices(ctx context.Context) []console.Notice {
 	defer s.alerts.mu.Unlock()
 
 	permissions := s.Owners.Changed()
-	if written, _ := s.Replica.Written(table.Apps, table.AppInstances, table.Hosts); written != s.alerts.written || permissions != s.alerts.permissions {
+	if written, _ := s.Replica.Written(table.Apps, table.AppInstances, table.Hosts); written != s.alerts.written ||
+		permissions != s.alerts.permissions {
 		_ = s.Read(ctx, replica.Stale, func(view *state.View) error {
 			notices, err := s.findNotices(view)
 			if err == nil {
@@ -103,7 +112,8 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 	err = table.ScanApps(view, "", "", func(app *table.App) (bool, error) {
 		if r := app.Rollout; r != nil && r.Stuck != "" {
 			text := fmt.Sprintf("The rollback to release %d is failing, and keeps trying: %s", r.Release, r.Stuck)
-			notices = append(notices, notice(alertRollbackFailing, app.Key, text, "Read the app's logs; then fix the host, apply a new release or roll back to another one"))
+			notices = append(notices, notice(alertRollbackFailing, app.Key, text,
+				"Read the app's logs; then fix the host, apply a new release or roll back to another one"))
 		}
 		if app.Failure != "" {
 			notices = append(notices, failureNotice(app))
@@ -130,7 +140,8 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 }
 
 func failureNotice(app *table.App) console.Notice {
-	n := notice(alertRolloutFailed, app.Key, "The app has no running release: "+app.Failure, "Read the app's logs, fix the cause and apply it again")
+	n := notice(alertRolloutFailed, app.Key, "The app has no running release: "+app.Failure,
+		"Read the app's logs, fix the cause and apply it again")
 	if n.Since = app.FailedAt; app.Current != 0 && !app.Stopped {
 		n.Severity, n.Text = console.Warn, fmt.Sprintf("The app stays on release %d: %s", app.Current, app.Failure)
 	}
@@ -150,9 +161,12 @@ func (s *Service) Subjects() []console.Subject {
 			if ref := parseRef(name); name != "" && (ref.Area == "" || checkRef(&ref) != nil) {
 				return console.Events{}, errs.Invalid("of", "apps:"+name, "apps, or apps:AREA/NAME")
 			}
-			return console.Events{Filter: watch.Filter{Topic: table.TopicApps, Start: []byte(name)}, Change: func(e *watch.Event) (console.NamedChange, bool) {
-				return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(table.AppEvent).Deleted}, true
-			}}, nil
+			return console.Events{
+				Filter: watch.Filter{Topic: table.TopicApps, Start: []byte(name)},
+				Change: func(e *watch.Event) (console.NamedChange, bool) {
+					return console.NamedChange{Name: string(e.Key), Deleted: e.Data.(table.AppEvent).Deleted}, true
+				},
+			}, nil
 		},
 	}}
 }
@@ -171,7 +185,13 @@ func (s *Service) Finders() []console.Finder {
 					return false, nil
 				}
 				if ref, rank := refOf(app), q.Match(app.Name()); rank != console.None {
-					q.Found(console.Found{Name: ref.Name, Where: ref.Area, Rank: rank, Link: console.Link("hosts/apps", app.Key), Needs: api.GetApp.Needs(&ref)})
+					q.Found(console.Found{
+						Name:  ref.Name,
+						Where: ref.Area,
+						Rank:  rank,
+						Link:  console.Link("hosts/apps", app.Key),
+						Needs: api.GetApp.Needs(&ref),
+					})
 				}
 				return true, nil
 			})

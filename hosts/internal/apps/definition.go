@@ -31,7 +31,9 @@ type resolved struct {
 }
 
 // resolve reads the configuration of a definition in an area. allow decides on each permission that this takes.
-func (s *Service) resolve(ctx context.Context, view *state.View, area string, spec *api.AppSpec, allow func(auth.Demand) error) (*resolved, error) {
+func (s *Service) resolve(
+	ctx context.Context, view *state.View, area string, spec *api.AppSpec, allow func(auth.Demand) error,
+) (*resolved, error) {
 	r := &resolved{values: map[string]string{}, hashes: map[string]string{}, revisions: map[string]uint64{}}
 	need := func(d auth.Demand) error {
 		if slices.Contains(r.needs, d) {

@@ -53,7 +53,9 @@ func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, nex
 		}
 
 		apps, placements = append(apps, a), append(placements, p)
-		versions = append(versions, taskVersion{a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo, blocked})
+		versions = append(versions, taskVersion{
+			a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo, blocked,
+		})
 		if p.allows(isService) {
 			registered = append(registered, a.Key)
 		}
@@ -119,7 +121,10 @@ func (a *appView) forHost(release *table.Release, host *table.Host, blocked stri
 	}
 	encoded, _ := json.Marshal(out) // strings and numbers always encode
 	if len(encoded) > *room {
-		return &api.HostRelease{Number: release.Number, Error: fmt.Sprintf("the definitions of the host's apps exceed %d bytes together; shorten their env, or select fewer apps for this host", maxSetBytes)}
+		return &api.HostRelease{
+			Number: release.Number,
+			Error:  fmt.Sprintf("the definitions of the host's apps exceed %d bytes together; shorten their env, or select fewer apps for this host", maxSetBytes),
+		}
 	}
 	*room -= len(encoded)
 	return out

@@ -23,7 +23,9 @@ import (
 	"nekoq/services/state"
 )
 
-var instanceStates = []string{api.InstancePending, api.InstanceStarting, api.InstanceHealthy, api.InstanceUnhealthy, api.InstanceCrashing, api.InstanceStopped}
+var instanceStates = []string{
+	api.InstancePending, api.InstanceStarting, api.InstanceHealthy, api.InstanceUnhealthy, api.InstanceCrashing, api.InstanceStopped,
+}
 
 // Report stores the state of the calling host's apps. It ignores apps that are not the host's,
 // because a report may cross the message that takes one away.
@@ -130,7 +132,8 @@ func (s *Service) checkLent(view *state.View, host *table.Host, ref api.AppRef, 
 	} else if !errs.Has(err, errs.NotFound) {
 		return err
 	}
-	return errs.New(errs.Forbidden, "host %s may not %s %s/%s for app %s: it has no release that needs this and whose owner may do it; see `nekoq app status`",
+	return errs.New(errs.Forbidden,
+		"host %s may not %s %s/%s for app %s: it has no release that needs this and whose owner may do it; see `nekoq app status`",
 		host.Name, d.Action, d.Resource.Kind, d.Resource.Name, ref)
 }
 

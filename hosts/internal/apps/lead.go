@@ -286,7 +286,8 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		if slices.Contains(base.Needs, d) {
 			return nil
 		}
-		return errs.New(errs.Forbidden, "it now contains the secret %s, which release %d did not; apply the app as a user who may read that", d.Resource.Name, base.Number)
+		return errs.New(errs.Forbidden, "it now contains the secret %s, which release %d did not; apply the app as a user who may read that",
+			d.Resource.Name, base.Number)
 	})
 	if err != nil {
 		return nil, err

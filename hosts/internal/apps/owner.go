@@ -53,7 +53,8 @@ func (s *Service) requireDelegated(ctx context.Context, app api.AppRef, d *table
 			rules = append(rules, fmt.Sprintf("`allow %s %s/%s`", d.Action, d.Resource.Kind, d.Resource.Name))
 		}
 	}
-	return errs.New(errs.Forbidden, "%s; app %s acts with the permissions of the user who deploys it, who needs %s, and no deny rule on the same names",
+	return errs.New(errs.Forbidden,
+		"%s; app %s acts with the permissions of the user who deploys it, who needs %s, and no deny rule on the same names",
 		errs.From(err).Message, app, strings.Join(rules, " and "))
 }
 

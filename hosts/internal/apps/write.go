@@ -89,7 +89,8 @@ func (s *Service) checkSelector(view *state.View, ref api.AppRef, spec *api.AppS
 	if err != nil || len(instances) == 0 {
 		return err
 	}
-	return errs.New(errs.FailedPrecond, "hosts: no host has these labels, so the release would take app %s off all of its hosts; correct them, or stop the app first", ref).
+	return errs.New(errs.FailedPrecond,
+		"hosts: no host has these labels, so the release would take app %s off all of its hosts; correct them, or stop the app first", ref).
 		With(errs.Detail{Field: "hosts"})
 }
 

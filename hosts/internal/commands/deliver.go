@@ -148,7 +148,8 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 			outcome.Node = s.Replica.NodeID()
 		}
 	}
-	res, err := replica.Submit(ctx, s.Replica, table.KindResult, record.Encode(&table.Report{Command: r.ID, Host: host.Name, Outcome: outcome}))
+	res, err := replica.Submit(ctx, s.Replica, table.KindResult,
+		record.Encode(&table.Report{Command: r.ID, Host: host.Name, Outcome: outcome}))
 	if res.Changed {
 		s.reported.WithLabelValues(r.Outcome).Inc()
 	}

@@ -128,7 +128,8 @@ func (s *Service) repeated(ctx context.Context, id uint64, r *api.DispatchReques
 	// The templates of a job may render differently when another node takes its run over.
 	same := c.IsCommand() == r.IsCommand() && c.Name() == r.Name() && slices.Equal(c.Args, r.Args) && bytes.Equal(c.Input, r.Input)
 	if !same && auth.FromContext(ctx).Door != "internal" {
-		return nil, errs.New(errs.IdempotencyKeyReused, "key: %q belongs to command %d, which has other arguments or input; choose another key", r.Key, id).
+		return nil, errs.New(errs.IdempotencyKeyReused,
+			"key: %q belongs to command %d, which has other arguments or input; choose another key", r.Key, id).
 			With(errs.Detail{Field: "key", Value: r.Key})
 	}
 	return c, nil
@@ -183,7 +184,8 @@ func (s *Service) selectHosts(view *state.View, sel *api.Selector, only map[stri
 	}
 
 	if len(hosts) == 0 {
-		return nil, errs.New(errs.NotFound, "no host matches %s; `nekoq host ls` lists the hosts and their labels", describe(sel)).With(errs.Detail{Field: "hosts"})
+		return nil, errs.New(errs.NotFound, "no host matches %s; `nekoq host ls` lists the hosts and their labels", describe(sel)).
+			With(errs.Detail{Field: "hosts"})
 	}
 	return hosts, nil
 }
@@ -258,10 +260,16 @@ func (s *Service) retry(ctx context.Context, r *api.CommandRequest) (*api.Comman
 		return nil, errs.New(errs.FailedPrecond, "command %d succeeded on all hosts, so there is nothing to retry", r.Command)
 	case old.partlyRan != "":
 		// An attached cluster can only repeat a command on all of its hosts.
-		return nil, errs.New(errs.FailedPrecond, "command %d succeeded on some hosts of the attached cluster %q, and a retry from here would repeat it there; retry it in that cluster", r.Command, old.partlyRan)
+		return nil, errs.New(errs.FailedPrecond,
+			"command %d succeeded on some hosts of the attached cluster %q, and a retry from here would repeat it there; retry it in that cluster",
+			r.Command, old.partlyRan)
 	}
 
-	return s.dispatch(ctx, &api.DispatchRequest{Selector: old.command.Selector, Message: old.command.Message, Pacing: old.command.Pacing}, old.failed)
+	return s.dispatch(ctx, &api.DispatchRequest{
+		Selector: old.command.Selector,
+		Message:  old.command.Message,
+		Pacing:   old.command.Pacing,
+	}, old.failed)
 }
 
 // Cancel skips the hosts that have not started a command.

@@ -48,7 +48,8 @@ func (s *Service) output(ctx context.Context, r *api.OutputRequest) (*api.Output
 
 	switch {
 	case !api.IsFinal(res.State):
-		return nil, errs.New(errs.FailedPrecond, "command %d is still %s on host %q; output is available when it has ended", r.Command, res.State, r.Host)
+		return nil, errs.New(errs.FailedPrecond, "command %d is still %s on host %q; output is available when it has ended",
+			r.Command, res.State, r.Host)
 	case !res.Partial:
 		return &api.Output{Stdout: res.Stdout, Stderr: res.Stderr}, nil
 	case res.Node != "" && res.Node != s.Replica.NodeID():
@@ -59,7 +60,9 @@ func (s *Service) output(ctx context.Context, r *api.OutputRequest) (*api.Output
 
 	out, err := s.outputs.get(key, res.Host.Name)
 	if err != nil {
-		return nil, errs.New(errs.NotFound, "the whole output of command %d on host %q is no longer stored (hosts.output_bytes, or a full disk); its result has the last 1 KiB", r.Command, r.Host).Wrap(err)
+		return nil, errs.New(errs.NotFound,
+			"the whole output of command %d on host %q is no longer stored (hosts.output_bytes, or a full disk); its result has the last 1 KiB",
+			r.Command, r.Host).Wrap(err)
 	}
 	return out, nil
 }

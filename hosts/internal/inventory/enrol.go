@@ -56,13 +56,21 @@ func (s *Service) createInvite(ctx context.Context, r *api.InviteRequest) (*api.
 	}
 
 	hash := token.SecretHash()
-	wanted := table.Invite{ID: hex.EncodeToString(token.ID[:]), SecretHash: string(hash[:]), Area: cmp.Or(r.Area, api.DefaultArea), Labels: r.Labels, UsesLeft: uses, Expires: int64(ttl)}
+	wanted := table.Invite{
+		ID:         hex.EncodeToString(token.ID[:]),
+		SecretHash: string(hash[:]),
+		Area:       cmp.Or(r.Area, api.DefaultArea),
+		Labels:     r.Labels,
+		UsesLeft:   uses,
+		Expires:    int64(ttl),
+	}
 	stored, _, err := replica.SubmitFor[table.Invite](ctx, s.Replica, table.KindInviteCreate, &wanted)
 	if err != nil {
 		return nil, err
 	}
 	if stored.ID != wanted.ID { // a retry got the first attempt's result
-		return nil, errs.New(errs.OutcomeUnknown, "enrolment token %s was created, but the response with its secret was lost; create another", stored.ID)
+		return nil, errs.New(errs.OutcomeUnknown,
+			"enrolment token %s was created, but the response with its secret was lost; create another", stored.ID)
 	}
 
 	invite := inviteToAPI(&stored)

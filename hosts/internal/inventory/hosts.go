@@ -40,7 +40,8 @@ func New(d platform.Deps, registry *agents.Registry, endpoints Endpoints) *Servi
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.CreateInvite.Do(s.createInvite), api.ListInvites.Do(s.listInvites), api.DeleteInvite.Do(s.deleteInvite), api.Enrol.Do(s.enrol),
-		api.ListHosts.Do(s.list), api.GetHost.Do(s.get), api.UpdateHost.Do(s.update), api.SetMaintenance.Do(s.setMaintenance), api.RemoveHost.Do(s.remove),
+		api.ListHosts.Do(s.list), api.GetHost.Do(s.get), api.UpdateHost.Do(s.update),
+		api.SetMaintenance.Do(s.setMaintenance), api.RemoveHost.Do(s.remove),
 	}
 }
 
@@ -140,7 +141,12 @@ func (s *Service) update(ctx context.Context, r *api.UpdateHostRequest) (*api.Ho
 		return nil, err
 	}
 
-	changed, _, err := replica.SubmitFor[table.Host](ctx, s.Replica, table.KindHostUpdate, &table.Update{Host: h.Ref(), Area: area, Labels: r.Labels, RemoveLabels: r.RemoveLabels})
+	changed, _, err := replica.SubmitFor[table.Host](ctx, s.Replica, table.KindHostUpdate, &table.Update{
+		Host:         h.Ref(),
+		Area:         area,
+		Labels:       r.Labels,
+		RemoveLabels: r.RemoveLabels,
+	})
 	return toAPI(&changed), err
 }
 

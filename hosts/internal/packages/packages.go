@@ -176,7 +176,8 @@ func (s *Service) delete(ctx context.Context, q *api.PackageRef) (*operation.Emp
 	}
 
 	// Deleting is how an operator frees a full disk.
-	return &operation.Empty{}, s.submit(replica.Essential(ctx), table.KindDeletePackage, &table.DeletePackage{Hash: q.Hash, App: q.AppRef.String()})
+	return &operation.Empty{}, s.submit(replica.Essential(ctx), table.KindDeletePackage,
+		&table.DeletePackage{Hash: q.Hash, App: q.AppRef.String()})
 }
 
 func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.Fields) error {

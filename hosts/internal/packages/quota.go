@@ -37,7 +37,8 @@ func (all *uploads) grow(u *upload, owner string, bytes, maxBytes int64) error {
 	counts, _ := all.usage(byCount)
 	sizes, _ := all.usage(byBytes)
 	if count, size := counts[owner], sizes[owner]; count > maxUploads/2 || count > 1 && size > maxBytes/2 {
-		return errs.New(errs.QuotaExceeded, "user %q would have %d unfinished uploads with %d bytes on this node, and the limits are %d and %d (half of hosts.max_package_total_bytes); abandoned ones are removed after hosts.package_grace",
+		return errs.New(errs.QuotaExceeded,
+			"user %q would have %d unfinished uploads with %d bytes on this node, and the limits are %d and %d (half of hosts.max_package_total_bytes); abandoned ones are removed after hosts.package_grace",
 			owner, count, size, maxUploads/2, maxBytes/2)
 	}
 
@@ -49,7 +50,8 @@ func (all *uploads) grow(u *upload, owner string, bytes, maxBytes int64) error {
 			return nil
 		case count > maxUploads && all.evict(owner, byCount), size > maxBytes && all.evict(owner, byBytes):
 		default:
-			return errs.New(errs.QuotaExceeded, "this node would have %d unfinished uploads with %d bytes, and the limits are %d and hosts.max_package_total_bytes = %d; abandoned ones are removed after hosts.package_grace",
+			return errs.New(errs.QuotaExceeded,
+				"this node would have %d unfinished uploads with %d bytes, and the limits are %d and hosts.max_package_total_bytes = %d; abandoned ones are removed after hosts.package_grace",
 				count, size, maxUploads, maxBytes)
 		}
 	}

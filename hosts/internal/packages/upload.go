@@ -146,7 +146,9 @@ func (s *Service) receive(name, owner string, q *api.PackagePart) (offset int64,
 
 	err = u.file.commit(pkg)
 	if errors.Is(err, errMismatch) {
-		return 0, errs.New(errs.InvalidArgument, "hash: the uploaded bytes do not match the SHA-256 %s and the size %d, and were discarded; check both, and upload again", q.Hash, q.Size)
+		return 0, errs.New(errs.InvalidArgument,
+			"hash: the uploaded bytes do not match the SHA-256 %s and the size %d, and were discarded; check both, and upload again",
+			q.Hash, q.Size)
 	}
 	u.stored = err == nil
 	return q.Size, s.store.fileError(err)
@@ -161,7 +163,8 @@ func (s *Service) findElsewhere(ctx context.Context, ref api.PackageRef) (best a
 	var mu sync.Mutex
 	for _, node := range s.Nodes.Others() {
 		wg.Go(func() {
-			found, err := operation.CallNode(ctx, s.Nodes, node, &api.FindUpload, &api.FindUploadRequest{PackageRef: ref, OnNode: operation.OnNode{Node: node}})
+			found, err := operation.CallNode(ctx, s.Nodes, node, &api.FindUpload,
+				&api.FindUploadRequest{PackageRef: ref, OnNode: operation.OnNode{Node: node}})
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil && found.Offset > best.Offset {

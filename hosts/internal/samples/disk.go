@@ -49,24 +49,27 @@ func (s *Service) listDisks(context.Context, *api.DisksRequest) (*api.Disks, err
 
 // Conditions returns the condition disk. A sample older than maxAge counts as missing data.
 func (s *Service) Conditions(maxAge time.Duration) []alerts.Condition {
-	return []alerts.Condition{{On: alertsapi.Disk, Needs: s.WatchHostsNeeds, Measure: func(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
-		hosts, err := s.WatchedHosts(ctx, r)
-		if err != nil || len(hosts) == 0 {
-			return alerts.Reading{Complete: true}, err
-		}
-		s.collectDisks(ctx)
+	return []alerts.Condition{{
+		On: alertsapi.Disk, Needs: s.WatchHostsNeeds,
+		Measure: func(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+			hosts, err := s.WatchedHosts(ctx, r)
+			if err != nil || len(hosts) == 0 {
+				return alerts.Reading{Complete: true}, err
+			}
+			s.collectDisks(ctx)
 
-		reading, byHost := alerts.Reading{Complete: true}, s.disks.snapshot()
-		for _, h := range hosts {
-			usage := byHost[h.Name]
-			reading.Targets = append(reading.Targets, alerts.Measurement{
-				Target: h.Name, Value: usage.Used, Holds: usage.Used > r.Above,
-				Unknown: usage.Enrolment != h.Revision || s.Clock.Now().Sub(usage.Time) > maxAge,
-				Text:    fmt.Sprintf("The disk of host %s is %.1f%% full", h.Name, 100*usage.Used),
-			})
-		}
-		return reading, nil
-	}}}
+			reading, byHost := alerts.Reading{Complete: true}, s.disks.snapshot()
+			for _, h := range hosts {
+				usage := byHost[h.Name]
+				reading.Targets = append(reading.Targets, alerts.Measurement{
+					Target: h.Name, Value: usage.Used, Holds: usage.Used > r.Above,
+					Unknown: usage.Enrolment != h.Revision || s.Clock.Now().Sub(usage.Time) > maxAge,
+					Text:    fmt.Sprintf("The disk of host %s is %.1f%% full", h.Name, 100*usage.Used),
+				})
+			}
+			return reading, nil
+		},
+	}}
 }
 
 // collectDisks adds what the other nodes know. The samples of one that does not respond grow old.
@@ -77,7 +80,8 @@ func (s *Service) collectDisks(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, node := range s.Nodes.Others() {
 		wg.Go(func() {
-			if other, err := operation.CallNode(ctx, s.Nodes, node, &api.ListDisks, &api.DisksRequest{OnNode: operation.OnNode{Node: node}}); err == nil {
+			if other, err := operation.CallNode(ctx, s.Nodes, node, &api.ListDisks,
+				&api.DisksRequest{OnNode: operation.OnNode{Node: node}}); err == nil {
 				for host, usage := range other.Hosts {
 					s.disks.add(host, usage)
 				}

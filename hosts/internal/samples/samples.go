@@ -65,7 +65,11 @@ func (s *Service) Record(name string, sample api.Sample) {
 	}
 
 	if sample.DiskBytes > 0 { // the agent could measure it
-		s.disks.add(name, api.DiskUsage{Enrolment: host.Revision, Time: sample.Time, Used: float64(sample.DiskUsedBytes) / float64(sample.DiskBytes)})
+		s.disks.add(name, api.DiskUsage{
+			Enrolment: host.Revision,
+			Time:      sample.Time,
+			Used:      float64(sample.DiskUsedBytes) / float64(sample.DiskBytes),
+		})
 	}
 	err = s.store.append(enrolment{host.Name, host.Revision}, sample)
 	if wasFailing := s.failing.Swap(err != nil); err != nil && !wasFailing {

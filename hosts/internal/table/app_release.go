@@ -114,7 +114,14 @@ func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
 		return nil, err
 	}
 	app.Latest++
-	putRelease(tx, app.Key, &Release{Number: app.Latest, Actor: cmd.Actor, Created: txTime(tx), Definition: p.Definition, State: api.ReleaseRollingOut, Owner: p.Owner})
+	putRelease(tx, app.Key, &Release{
+		Number:     app.Latest,
+		Actor:      cmd.Actor,
+		Created:    txTime(tx),
+		Definition: p.Definition,
+		State:      api.ReleaseRollingOut,
+		Owner:      p.Owner,
+	})
 	if err := pruneReleases(tx, app, releases); err != nil {
 		return nil, err
 	}
@@ -269,7 +276,8 @@ func promoteApp(tx *state.Tx, app *App) error {
 	case r == nil || r.Phase == PhaseBatches:
 		return errs.New(errs.FailedPrecond, "app %s has no release that awaits promotion", app.Key)
 	case r.Phase != PhaseAwaitingPromotion:
-		return errs.New(errs.FailedPrecond, "release %d of app %s has no healthy canary yet; wait for the state %s", r.Release, app.Key, api.AppAwaitingPromotion)
+		return errs.New(errs.FailedPrecond, "release %d of app %s has no healthy canary yet; wait for the state %s",
+			r.Release, app.Key, api.AppAwaitingPromotion)
 	}
 
 	app.Rollout.Phase = PhaseBatches
@@ -315,7 +323,8 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if release.State != api.ReleaseCompleted {
-		return nil, errs.New(errs.FailedPrecond, "release: release %d of app %s has not completed (it is %s); choose a completed one, or apply its definition again",
+		return nil, errs.New(errs.FailedPrecond,
+			"release: release %d of app %s has not completed (it is %s); choose a completed one, or apply its definition again",
 			p.Release, app.Key, strings.ReplaceAll(release.State, "_", " ")).With(errs.Detail{Field: "release"})
 	}
 	if r := app.Rollout; app.Target() == p.Release && (r == nil && !app.Stopped || r != nil && r.Kind == RolloutRollback) {
@@ -343,7 +352,8 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 func restartApp(tx *state.Tx, app *App) error {
 	if r := app.Rollout; r != nil && r.Kind != RolloutRestart {
-		return errs.New(errs.FailedPrecond, "app %s is moving to release %d; wait for that rollout to end, or stop the app first", app.Key, r.Release)
+		return errs.New(errs.FailedPrecond, "app %s is moving to release %d; wait for that rollout to end, or stop the app first",
+			app.Key, r.Release)
 	}
 	if app.Current == 0 {
 		return errs.New(errs.FailedPrecond, "app %s has no completed release; apply its definition again", app.Key)

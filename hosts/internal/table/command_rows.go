@@ -168,7 +168,8 @@ func outcomeKey(id uint64, ordinal int) []byte {
 }
 
 func commandNotFound(id uint64) error {
-	return errs.New(errs.NotFound, "command %d not found; commands are kept for 7 days", id).With(errs.Detail{Field: "command", Value: strconv.FormatUint(id, 10)})
+	return errs.New(errs.NotFound, "command %d not found; commands are kept for 7 days", id).
+		With(errs.Detail{Field: "command", Value: strconv.FormatUint(id, 10)})
 }
 
 // GetCommand returns the progress of a command, or not_found.

@@ -113,7 +113,8 @@ func applyDispatch(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return record.Encode(earlier), nil
 	}
 	if load := Load(tx); load > 2*api.MaxResults {
-		return nil, errs.New(errs.QuotaExceeded, "%d results of unfinished commands are stored, and the maximum is %d; wait for them or cancel some", load, 2*api.MaxResults)
+		return nil, errs.New(errs.QuotaExceeded,
+			"%d results of unfinished commands are stored, and the maximum is %d; wait for them or cancel some", load, 2*api.MaxResults)
 	}
 
 	spec := record.Encode(&p.Spec)

@@ -95,9 +95,17 @@ func (e *execution) start(res *Result) error {
 	case host == nil || host.Ref() != res.Host:
 		e.giveUp(res, api.Skipped, "the host was removed or moved to another area")
 	case res.State == api.Queued && open >= maxOpenPerHost:
-		e.finish(res, Outcome{State: api.Refused, Code: api.CodeNotStarted, Error: fmt.Sprintf("the host has %d unfinished commands, which is the maximum", open)})
+		e.finish(res, Outcome{
+			State: api.Refused,
+			Code:  api.CodeNotStarted,
+			Error: fmt.Sprintf("the host has %d unfinished commands, which is the maximum", open),
+		})
 	case res.Started == 0 && host.Maintenance:
-		e.finish(res, Outcome{State: api.Refused, Code: api.CodeMaintenance, Error: "the host is in maintenance mode; end it with `nekoq host maintenance off " + host.Name + "`"})
+		e.finish(res, Outcome{
+			State: api.Refused,
+			Code:  api.CodeMaintenance,
+			Error: "the host is in maintenance mode; end it with `nekoq host maintenance off " + host.Name + "`",
+		})
 	case host.Online:
 		res.Started = e.tx.Time()
 		e.open(res, api.Running, res.Started+e.spec.Timeout)

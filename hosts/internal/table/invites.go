@@ -112,7 +112,8 @@ func applyInviteCreate(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte,
 		return nil, err
 	}
 	if valid >= api.MaxInvites {
-		return nil, errs.New(errs.QuotaExceeded, "%d enrolment tokens are valid, which is the maximum; revoke some, or use one token for many hosts", valid)
+		return nil, errs.New(errs.QuotaExceeded,
+			"%d enrolment tokens are valid, which is the maximum; revoke some, or use one token for many hosts", valid)
 	}
 
 	// Invalid tokens stay until room is needed, so that an agent learns why its token fails.
@@ -124,7 +125,8 @@ func applyInviteCreate(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte,
 	invite.Expires += tx.Time()
 	stored := record.Encode(&invite)
 	tx.Put(Invites, []byte(invite.ID), stored)
-	noteHost(tx, invite.Area, "*", "invite", fmt.Sprintf("token %s, uses %d, labels %s", invite.ID, invite.UsesLeft, formatLabels(invite.Labels)))
+	noteHost(tx, invite.Area, "*", "invite",
+		fmt.Sprintf("token %s, uses %d, labels %s", invite.ID, invite.UsesLeft, formatLabels(invite.Labels)))
 	return stored, nil
 }
 
@@ -160,14 +162,17 @@ func CheckEnrolment(r state.Reader, p *Enrolment, now int64) (*Invite, *Host, er
 	case err != nil || h != nil && h.KeyHash == p.KeyHash:
 		return nil, h, err
 	case now >= invite.Expires:
-		return nil, nil, errs.New(errs.Unauthenticated, "the enrolment token expired at %s"+remedy, time.Unix(0, invite.Expires).UTC().Format(time.RFC3339))
+		return nil, nil, errs.New(errs.Unauthenticated, "the enrolment token expired at %s"+remedy,
+			time.Unix(0, invite.Expires).UTC().Format(time.RFC3339))
 	case invite.UsesLeft == 0:
 		return nil, nil, errs.New(errs.Unauthenticated, "the enrolment token is used up"+remedy)
 	case h != nil && h.Hardware == p.Hardware:
 		// Anybody can claim a hardware hash, so it does not permit taking the name over.
-		return nil, nil, errs.New(errs.AlreadyExists, "host %q is already enrolled from this machine; after a reinstall, run `nekoq host remove %s` and join again", p.Name, p.Name)
+		return nil, nil, errs.New(errs.AlreadyExists,
+			"host %q is already enrolled from this machine; after a reinstall, run `nekoq host remove %s` and join again", p.Name, p.Name)
 	case h != nil:
-		return nil, nil, errs.New(errs.AlreadyExists, "host %q is already enrolled from another machine; choose another name with --name, or run `nekoq host remove %s`", p.Name, p.Name)
+		return nil, nil, errs.New(errs.AlreadyExists,
+			"host %q is already enrolled from another machine; choose another name with --name, or run `nekoq host remove %s`", p.Name, p.Name)
 	}
 	return invite, nil, nil
 }

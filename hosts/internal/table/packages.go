@@ -136,8 +136,14 @@ func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) err
 	case rows >= MaxPackages:
 		return errs.New(errs.QuotaExceeded, "the cluster has the maximum of %d packages; delete unused packages or apps", MaxPackages)
 	case others+add.Size > maxTotalBytes:
-		return errs.New(errs.QuotaExceeded, "a package of %d bytes does not fit: packages use %d of %d bytes; delete unused packages or apps, or raise hosts.max_package_total_bytes", add.Size, others, maxTotalBytes).
-			With(errs.Detail{Field: "size", Value: strconv.FormatInt(add.Size, 10), Limit: strconv.FormatInt(maxTotalBytes, 10) + " bytes for all packages"})
+		return errs.New(errs.QuotaExceeded,
+			"a package of %d bytes does not fit: packages use %d of %d bytes; delete unused packages or apps, or raise hosts.max_package_total_bytes",
+			add.Size, others, maxTotalBytes).
+			With(errs.Detail{
+				Field: "size",
+				Value: strconv.FormatInt(add.Size, 10),
+				Limit: strconv.FormatInt(maxTotalBytes, 10) + " bytes for all packages",
+			})
 	}
 	return nil
 }
@@ -163,7 +169,12 @@ func applyPutPackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 func announcePackage(tx *state.Tx, p *Package, action string) {
 	tx.Emit(TopicPackages, []byte(p.Hash), nil)
-	tx.Note(state.Note{Kind: "package", Name: []byte(p.App), Action: action, Detail: "sha256 " + p.Hash + ", " + strconv.FormatInt(p.Size, 10) + " bytes"})
+	tx.Note(state.Note{
+		Kind:   "package",
+		Name:   []byte(p.App),
+		Action: action,
+		Detail: "sha256 " + p.Hash + ", " + strconv.FormatInt(p.Size, 10) + " bytes",
+	})
 }
 
 func applyDeletePackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {

@@ -50,7 +50,9 @@ func getRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []b
 }
 
 // scanRows calls fn for the rows from start up to end, until it returns false.
-func scanRows[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool) (err error) {
+func scanRows[T any, P record.Pointer[T]](
+	r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool,
+) (err error) {
 	r.Scan(t, start, end, func(key, stored []byte) bool {
 		var row T
 		row, err = record.Decode[T, P](stored)

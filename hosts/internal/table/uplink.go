@@ -145,7 +145,9 @@ func admitCluster(tx *state.Tx, childID string, seed []byte) error {
 	case slices.Contains(lineage, childID):
 		return errs.New(errs.FailedPrecond, "loop: the token is from a cluster below this one; detach that cluster first")
 	case len(lineage) >= api.MaxTreeDepth:
-		return errs.New(errs.FailedPrecond, "the token is from a cluster on level %d, and a tree has at most %d levels; attach to a cluster nearer to the root", len(lineage), api.MaxTreeDepth)
+		return errs.New(errs.FailedPrecond,
+			"the token is from a cluster on level %d, and a tree has at most %d levels; attach to a cluster nearer to the root",
+			len(lineage), api.MaxTreeDepth)
 	}
 	return nil
 }

@@ -304,7 +304,8 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 	for _, g := range others {
 		overlaps := func(filter string) bool { return overlapsAny(k.Filters, filter) }
 		if !exists && len(k.Filters) == 0 || slices.ContainsFunc(t.FiltersOf(s.Name, &g), overlaps) {
-			return errs.New(errs.Conflict, "filter_subject: on a workqueue stream each subject has one consumer, and this one overlaps with %q", g.ConsumerName(s.Name)).
+			return errs.New(errs.Conflict, "filter_subject: on a workqueue stream each subject has one consumer, and this one overlaps with %q",
+				g.ConsumerName(s.Name)).
 				With(errs.Detail{Field: "filter_subject", Value: g.ConsumerName(s.Name)})
 		}
 	}
@@ -354,7 +355,9 @@ func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exist
 	}
 	isNew := func(pattern string) bool { return !slices.Contains(current, pattern) }
 	if current[0] != "" && slices.ContainsFunc(wanted, isNew) {
-		return nil, errs.New(errs.InvalidArgument, "filter_subject: %q shares the bindings of the queue %q with %q, and they do not cover this filter; use a consumer name without a colon", k.Name, p.Queue, unfiltered)
+		return nil, errs.New(errs.InvalidArgument,
+			"filter_subject: %q shares the bindings of the queue %q with %q, and they do not cover this filter; use a consumer name without a colon",
+			k.Name, p.Queue, unfiltered)
 	}
 	return current, nil
 }

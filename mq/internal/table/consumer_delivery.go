@@ -95,7 +95,14 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 		return
 	}
 
-	entry := Entry{Time: ref.Time, Order: m.orderingHash(s.topic.OrderBy), Topic: name, Body: s.topic.Number, ID: id, Bytes: bodySize(tx, s.topic.Number, id)}
+	entry := Entry{
+		Time:  ref.Time,
+		Order: m.orderingHash(s.topic.OrderBy),
+		Topic: name,
+		Body:  s.topic.Number,
+		ID:    id,
+		Bytes: bodySize(tx, s.topic.Number, id),
+	}
 	putEntry(tx, target{group: g.Number, ttl: queue.TTL, queue: queue}, at, &entry, &m, ref.Time)
 	ref.Rows++
 	tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))

@@ -289,7 +289,8 @@ func readCount(r state.Reader, group uint64) (c Count) {
 }
 
 func (c *Count) write(tx *state.Tx, group uint64) {
-	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held, c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
+	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held,
+		c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
 	if c.CountV2 != (CountV2{}) {
 		row = record.AppendUints(row, c.Prepared, c.PreparedBytes, c.DelayedListed, c.DeadListed, c.DeadBytes, c.DeadDropped, c.DeadDue)
 	}

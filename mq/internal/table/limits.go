@@ -28,7 +28,8 @@ func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 	// A message above MaxBytes would evict all others, and then itself.
 	if limit := to.queue.MaxBytes; limit > 0 && size > limit && tx.AtLeastVersion(2) {
 		g, _ := topology(tx).GetGroupByNumber(to.group)
-		return errs.New(errs.QuotaExceeded, "a message of %d bytes does not fit into queue %q, whose max_bytes is %d; raise that limit", size, g.Queue, limit).
+		return errs.New(errs.QuotaExceeded,
+			"a message of %d bytes does not fit into queue %q, whose max_bytes is %d; raise that limit", size, g.Queue, limit).
 			With(errs.Detail{Field: "max_bytes", Value: g.Queue, Limit: strconv.FormatUint(limit, 10)})
 	}
 	return nil
@@ -63,7 +64,8 @@ func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 	if g.Name != DefaultGroup {
 		subject = "its consumer group " + strconv.Quote(g.Name)
 	}
-	return errs.New(errs.QuotaExceeded, "queue %q is full: %s has reached the limit on %s (%d); consume or purge messages, or raise max_%s", g.Queue, subject, unit, limit, unit).
+	return errs.New(errs.QuotaExceeded, "queue %q is full: %s has reached the limit on %s (%d); consume or purge messages, or raise max_%s",
+		g.Queue, subject, unit, limit, unit).
 		With(errs.Detail{Field: "max_" + unit, Value: g.Queue, Limit: strconv.FormatUint(limit, 10)})
 }
 
@@ -76,7 +78,8 @@ func (p *publishPlan) admitUnrouted(size uint64) error {
 
 	count := p.counts.get(p.tx, p.topic.Number)
 	if !count.fitsUnrouted(size) {
-		return errs.New(errs.QuotaExceeded, "topic %q has reached the limit of %d delayed and prepared messages, or %d bytes, that match no binding; bind a queue, or cancel, commit or roll back some",
+		return errs.New(errs.QuotaExceeded,
+			"topic %q has reached the limit of %d delayed and prepared messages, or %d bytes, that match no binding; bind a queue, or cancel, commit or roll back some",
 			p.name, MaxUnroutedMessages, MaxUnroutedBytes).With(errs.Detail{Field: "topic", Value: p.name, Limit: strconv.Itoa(MaxUnroutedMessages)})
 	}
 	p.addToCount(count, size)

@@ -213,7 +213,9 @@ func readFinishItem(r state.Reader, number uint64, topic string, id ID) (finishI
 
 	alias, _, err := readRow[Alias](r, Aliases, bodyKey(number, id))
 	if err == nil && alias.Target == (ID{}) {
-		err = errs.New(errs.NotFound, "ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days", id.Revision, id.Place, topic).
+		err = errs.New(errs.NotFound,
+			"ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days",
+			id.Revision, id.Place, topic).
 			With(errs.Detail{Field: "ids"})
 	}
 	return finishItem{PreparedMessage: PreparedMessage{Producer: alias.Producer}, aliasOf: alias.Target}, err

@@ -132,7 +132,8 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		return nil, notFound("topic", p.Topic)
 	}
 	if t.Level == AtMostOnce || t.Log {
-		return nil, errs.New(errs.FailedPrecond, "topic: %q is at_most_once or an event log, so its messages cannot be prepared or stored in queues; if the topic was just changed, publish them again", p.Topic).
+		return nil, errs.New(errs.FailedPrecond,
+			"topic: %q is at_most_once or an event log, so its messages cannot be prepared or stored in queues; if the topic was just changed, publish them again", p.Topic).
 			With(errs.Detail{Field: "topic", Value: p.Topic})
 	}
 	if err := t.CheckProducer(p.Topic, p.Producer); err != nil {
@@ -165,7 +166,8 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 
 		plan.route(&m)
 		if targetCount += len(m.targets); targetCount > MaxTargets {
-			return nil, errs.New(errs.TooLarge, "messages: they are routed to more than %d consumer groups in total; publish fewer per request", MaxTargets).
+			return nil, errs.New(errs.TooLarge,
+				"messages: they are routed to more than %d consumer groups in total; publish fewer per request", MaxTargets).
 				With(errs.Detail{Field: "messages", Limit: strconv.Itoa(MaxTargets)})
 		}
 		if err := plan.admitToStream(&m); err != nil {
@@ -190,7 +192,8 @@ func (t *Topic) CheckProducer(name, producer string) error {
 	if len(t.Producers) == 0 || slices.Contains(t.Producers, producer) {
 		return nil
 	}
-	return errs.New(errs.Forbidden, "producer: topic %q accepts messages only from its producer groups, and %q is not one of them", name, producer).
+	return errs.New(errs.Forbidden,
+		"producer: topic %q accepts messages only from its producer groups, and %q is not one of them", name, producer).
 		With(errs.Detail{Field: "producer", Value: producer})
 }
 

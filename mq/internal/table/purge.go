@@ -147,7 +147,8 @@ func (e *eviction) dropOldest(queue *Queue, group uint64) error {
 	tx := e.tx
 	count := readCount(tx, group)
 	overLimit := func() bool {
-		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages || queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
+		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages ||
+			queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
 	}
 	if !overLimit() {
 		return nil
@@ -244,7 +245,8 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if !done || !deleteBatch(tx, Seen, prefix, end) || !deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
+	if !done || !deleteBatch(tx, Seen, prefix, end) ||
+		!deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
 		count.write(tx, number)
 		return record.Encode(&BatchResult{More: true}), nil
 	}

@@ -135,7 +135,8 @@ func bodySize(r state.Reader, topic uint64, id ID) uint64 {
 func trimAge(tx *state.Tx, number, now uint64) (done bool) {
 	topic, _ := topology(tx).topicByNumber(number)
 	age := topic.KeepAge
-	return age == 0 || topic.Stream != nil || trimRetained(tx, number, batchLimit(tx), func(_ *Log, keptSince uint64) bool { return keptSince+age <= now })
+	return age == 0 || topic.Stream != nil ||
+		trimRetained(tx, number, batchLimit(tx), func(_ *Log, keptSince uint64) bool { return keptSince+age <= now })
 }
 
 // Seek is the payload of KindSeek, which replays a topic's retained messages into a group, starting at an
@@ -189,7 +190,14 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	s := seekOp{tx: tx, p: &p, topic: topic, to: target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer}, wall: uint64(cmd.Time) / 1e6, count: readCount(tx, group.Number)}
+	s := seekOp{
+		tx:    tx,
+		p:     &p,
+		topic: topic,
+		to:    target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer},
+		wall:  uint64(cmd.Time) / 1e6,
+		count: readCount(tx, group.Number),
+	}
 	if s.result.Until = p.Until; p.Until == 0 {
 		s.result.Until = tx.Next()
 	}
@@ -208,7 +216,12 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var n state.Note // only the first command of a replay is audited
 	if p.Until == 0 {
-		n = state.Note{Kind: "queue", Name: []byte(strings.TrimSuffix(p.Queue+"/"+p.Group, "/")), Action: "replay", Detail: "from the topic " + p.Topic}
+		n = state.Note{
+			Kind:   "queue",
+			Name:   []byte(strings.TrimSuffix(p.Queue+"/"+p.Group, "/")),
+			Action: "replay",
+			Detail: "from the topic " + p.Topic,
+		}
 	}
 	tx.Note(n)
 	return record.Encode(&s.result), nil
@@ -221,7 +234,8 @@ func (t *Topology) Replayable(name string) (Topic, error) {
 		return topic, notFound("topic", name)
 	}
 	if !topic.Keeps() {
-		return topic, errs.New(errs.FailedPrecond, "topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
+		return topic, errs.New(errs.FailedPrecond,
+			"topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
 			With(errs.Detail{Field: "topic", Value: name})
 	}
 	return topic, nil
@@ -278,7 +292,8 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	if !s.to.consumer.accepts(s.p.Topic, &m) {
 		return nil
 	}
-	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present || !slices.Contains(topology(s.tx).Route(s.p.Topic, m.Key, m.header), s.p.Queue) {
+	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present ||
+		!slices.Contains(topology(s.tx).Route(s.p.Topic, m.Key, m.header), s.p.Queue) {
 		return nil
 	}
 
@@ -293,7 +308,14 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	}
 
 	s.tx.Delete(Held, at.key(s.to.group)) // left if the message was acknowledged but not released
-	entry := Entry{Time: ref.Time, Order: m.orderingHash(s.topic.OrderBy), Topic: s.p.Topic, Body: s.topic.Number, ID: id, Bytes: uint64(len(body))}
+	entry := Entry{
+		Time:  ref.Time,
+		Order: m.orderingHash(s.topic.OrderBy),
+		Topic: s.p.Topic,
+		Body:  s.topic.Number,
+		ID:    id,
+		Bytes: uint64(len(body)),
+	}
 	putEntry(s.tx, s.to, at, &entry, &m, s.wall)
 	ref.Rows++
 	s.tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))

@@ -336,9 +336,19 @@ func (t *boundTopic) remove(key string, b *Binding) {
 func (x *topologyIndex) copyTopic(name string) *boundTopic {
 	old, ok := x.topics.Get(name)
 	if !ok {
-		return &boundTopic{bindings: btree.NewMap[string, *Binding](0), patterns: btree.NewMap[string, *Binding](0), exact: btree.NewMap[string, []string](0)}
+		return &boundTopic{
+			bindings: btree.NewMap[string, *Binding](0),
+			patterns: btree.NewMap[string, *Binding](0),
+			exact:    btree.NewMap[string, []string](0),
+		}
 	}
-	return &boundTopic{Topic: old.Topic, exists: old.exists, bindings: old.bindings.Copy(), patterns: old.patterns.Copy(), exact: old.exact.Copy()}
+	return &boundTopic{
+		Topic:    old.Topic,
+		exists:   old.exists,
+		bindings: old.bindings.Copy(),
+		patterns: old.patterns.Copy(),
+		exact:    old.exact.Copy(),
+	}
 }
 
 func (x *topologyIndex) storeTopic(name string, bound *boundTopic) {
@@ -358,7 +368,8 @@ func (x *topologyIndex) Save() func() {
 // Freeze returns a copy-on-write snapshot for a view.
 func (x *topologyIndex) Freeze() any {
 	return &Topology{
-		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
+		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(),
+		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(),
 	}
 }

@@ -96,9 +96,11 @@ func checkSettleStep(_ *command.Command, result []byte) error {
 	}
 	first := settled.Rejected[0]
 	if first.Reason == Passed {
-		return errs.New(errs.StaleToken, "receipts: the message of receipt %d was redelivered to another consumer", first.Index+1).With(errs.Detail{Field: "receipts"})
+		return errs.New(errs.StaleToken, "receipts: the message of receipt %d was redelivered to another consumer", first.Index+1).
+			With(errs.Detail{Field: "receipts"})
 	}
-	return errs.New(errs.NotFound, "receipts: the message of receipt %d was already acknowledged, expired or purged", first.Index+1).With(errs.Detail{Field: "receipts"})
+	return errs.New(errs.NotFound, "receipts: the message of receipt %d was already acknowledged, expired or purged", first.Index+1).
+		With(errs.Detail{Field: "receipts"})
 }
 
 func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {

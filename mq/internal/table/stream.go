@@ -105,7 +105,9 @@ func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
 		return topology(tx).checkSubjects(p.Name, old.Subjects(p.Name))
 	}
 	if p.Spec.Level == AtMostOnce {
-		return errs.New(errs.FailedPrecond, "level: topic %q is a JetStream stream, which always stores its messages; create another topic", p.Name).With(errs.Detail{Field: "level", Value: p.Name})
+		return errs.New(errs.FailedPrecond,
+			"level: topic %q is a JetStream stream, which always stores its messages; create another topic", p.Name).
+			With(errs.Detail{Field: "level", Value: p.Name})
 	}
 	return nil
 }
@@ -166,7 +168,8 @@ func FirstToken(subject string) string {
 // TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
 func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	root := FirstToken(subject)
-	if topic, exists := t.topics.Get(root); exists && topic.exists && root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
+	if topic, exists := t.topics.Get(root); exists && topic.exists &&
+		root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
 		return root, true
 	}
 
@@ -219,7 +222,8 @@ func literalPrefix(subject string) (prefix string) {
 func (t *Topology) checkSubjects(topic string, subjects []string) error {
 	for _, subject := range subjects {
 		if other, taken := t.TopicOf(subject, topic); taken {
-			return errs.New(errs.Conflict, "subjects: %q overlaps with the subjects of topic %q; choose another name or other subjects", subject, other).
+			return errs.New(errs.Conflict,
+				"subjects: %q overlaps with the subjects of topic %q; choose another name or other subjects", subject, other).
 				With(errs.Detail{Field: "subjects", Value: subject})
 		}
 	}

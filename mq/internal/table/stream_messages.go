@@ -62,7 +62,9 @@ func (p *publishPlan) admitToStream(m *routedMessage) error {
 		return s.limitError(errs.TooLarge, "message size exceeds maximum allowed", "max_msg_size", s.MaxMessageSize)
 	}
 	if p.due > 0 && s.DiscardNew && p.topic.KeepMessages+p.topic.KeepBytes > 0 {
-		return errs.New(errs.FailedPrecond, "delay, at: stream %q rejects messages at its limits and cannot reserve space for later; publish without a delay", s.Name).With(errs.Detail{Field: "delay"})
+		return errs.New(errs.FailedPrecond,
+			"delay, at: stream %q rejects messages at its limits and cannot reserve space for later; publish without a delay", s.Name).
+			With(errs.Detail{Field: "delay"})
 	}
 	if !p.keeps(m) {
 		return nil
@@ -392,7 +394,8 @@ func (s *streamTx) hasInterest(id ID, m *Message) bool {
 		if _, present := s.tx.Get(Messages, m.slot(id).key(g.Number)); present {
 			return true
 		}
-		if p := mustRead[Position](s.tx, Positions, groupPrefix(g.Number)); p.isFilling() && !id.less(p.FillFrom) && g.Consumer.accepts(s.topic.Stream.Name, m) {
+		if p := mustRead[Position](s.tx, Positions, groupPrefix(g.Number)); p.isFilling() &&
+			!id.less(p.FillFrom) && g.Consumer.accepts(s.topic.Stream.Name, m) {
 			return true
 		}
 	}

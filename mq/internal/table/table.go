@@ -226,7 +226,8 @@ func Register(reg *state.Registry) {
 	}
 	reg.Handle(KindSetQueueV2, "mq_set_queue_v2", 2, applySetQueueV2)
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", KindSetQueueV2)
-	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup, KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
+	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup,
+		KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("operations on individual messages are data traffic", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindFireTimers, KindSweep, KindTrim)
 	reg.JudgeStep(KindSettle, checkSettleStep)

@@ -369,7 +369,13 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 		t.count.Held++
 	}
 	t.count.Taken++
-	t.taken.Slots = append(t.taken.Slots, Delivery{Priority: uint64(255 - at.rank), ID: at.ID, Attempt: hold.Attempts, Worker: worker, HeldFor: timeout})
+	t.taken.Slots = append(t.taken.Slots, Delivery{
+		Priority: uint64(255 - at.rank),
+		ID:       at.ID,
+		Attempt:  hold.Attempts,
+		Worker:   worker,
+		HeldFor:  timeout,
+	})
 	return nil
 }
 

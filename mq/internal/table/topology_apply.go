@@ -31,7 +31,8 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return record.Encode(&topic), nil
 		}
 		if topic.Log != p.Spec.Log {
-			return nil, errs.New(errs.FailedPrecond, "kind: topic %q cannot be changed to or from an event log; create another topic", p.Name).With(errs.Detail{Field: "kind", Value: p.Name})
+			return nil, errs.New(errs.FailedPrecond, "kind: topic %q cannot be changed to or from an event log; create another topic", p.Name).
+				With(errs.Detail{Field: "kind", Value: p.Name})
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
 		return nil, notFound("topic", p.Name)
@@ -65,7 +66,9 @@ func checkChange(kind, name string, revision uint64, equal, change bool, ifRevis
 			With(errs.Detail{Field: "if_revision", Value: fmt.Sprint(*ifRevision), Limit: fmt.Sprint(revision)})
 	}
 	if !equal && !change {
-		return errs.New(errs.AlreadyExists, "%s %q already exists with a different definition; update it instead (over REST, pass its revision, %d, as if_revision)", kind, name, revision).
+		return errs.New(errs.AlreadyExists,
+			"%s %q already exists with a different definition; update it instead (over REST, pass its revision, %d, as if_revision)",
+			kind, name, revision).
 			With(errs.Detail{Field: "name", Value: name})
 	}
 	return nil
@@ -119,7 +122,8 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 		return err
 	}
 	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
-		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).With(errs.Detail{Field: "name", Value: p.Name})
+		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).
+			With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	return nil
 }
@@ -280,7 +284,8 @@ func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if topic.Log {
-		return nil, errs.New(errs.Conflict, "topic %q is an event log, which consumers read by position; queues cannot be bound to it", b.Topic).With(errs.Detail{Field: "topic", Value: b.Topic})
+		return nil, errs.New(errs.Conflict, "topic %q is an event log, which consumers read by position; queues cannot be bound to it", b.Topic).
+			With(errs.Detail{Field: "topic", Value: b.Topic})
 	}
 	if row, bound := tx.Get(Bindings, b.key()); bound {
 		return row, nil
@@ -301,7 +306,8 @@ func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	row, bound := tx.Get(Bindings, b.key())
 	if !bound {
-		return nil, errs.New(errs.NotFound, "queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.Queue, b.Topic, b.Pattern).
+		return nil, errs.New(errs.NotFound,
+			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.Queue, b.Topic, b.Pattern).
 			With(errs.Detail{Field: "key", Value: b.Pattern})
 	}
 
@@ -346,7 +352,12 @@ func pauseAction(paused bool) string {
 // auditBulkAction records an action on count messages of a group in the audit log.
 func auditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 	if count > 0 {
-		tx.Note(state.Note{Kind: "queue", Name: []byte(strings.TrimSuffix(queue+"/"+group, "/")), Action: action, Detail: fmt.Sprintf("%d messages", count)})
+		tx.Note(state.Note{
+			Kind:   "queue",
+			Name:   []byte(strings.TrimSuffix(queue+"/"+group, "/")),
+			Action: action,
+			Detail: fmt.Sprintf("%d messages", count),
+		})
 	}
 }
 

@@ -199,7 +199,8 @@ func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
 	var t timer
 	w.timers.AscendHint(timerOf(at, h), func(found timer) bool {
 		t = found
-		wasHeld = t.group == at.group && t.leaseDeadline == h.LeaseDeadline && t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
+		wasHeld = t.group == at.group && t.leaseDeadline == h.LeaseDeadline &&
+			t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
 		return false
 	}, &w.timersHint)
 	if !wasHeld {

@@ -68,7 +68,10 @@ func redactor(c *api.Check) *outgoing.Redactor {
 }
 
 func tlsConfig(c *api.Check) *tls.Config {
-	return &tls.Config{ServerName: c.TLSServerName, InsecureSkipVerify: c.TLSVerify != nil && !*c.TLSVerify} //nolint:gosec // tls_verify = false says so
+	return &tls.Config{
+		ServerName:         c.TLSServerName,
+		InsecureSkipVerify: c.TLSVerify != nil && !*c.TLSVerify,
+	} //nolint:gosec // tls_verify = false says so
 }
 
 // Run probes once. instanceAddr is the host:port to use if the check's target names no host. The same

@@ -69,7 +69,8 @@ func (l *link) follow(ctx context.Context) error {
 	l.direct = l.otherFollowedPeers()
 	openCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	stream, err := l.m.opts.Peers.Stream(openCtx, l.peer, methodChanges, changesRequest{l.m.reg.Node(), l.peerRun, l.pos, l.direct}.append(nil))
+	stream, err := l.m.opts.Peers.Stream(openCtx, l.peer, methodChanges,
+		changesRequest{l.m.reg.Node(), l.peerRun, l.pos, l.direct}.append(nil))
 	if err != nil {
 		return err
 	}

@@ -102,7 +102,16 @@ const (
 // New returns a mesh. Call Run to start replication.
 func New(opts Options) *Mesh {
 	now := opts.Clock.Now()
-	return &Mesh{opts: opts, reg: opts.Registry, log: opts.Logger, links: map[string]*link{}, lost: map[string]time.Time{}, started: now, syncStarted: now, lastContact: now}
+	return &Mesh{
+		opts:        opts,
+		reg:         opts.Registry,
+		log:         opts.Logger,
+		links:       map[string]*link{},
+		lost:        map[string]time.Time{},
+		started:     now,
+		syncStarted: now,
+		lastContact: now,
+	}
 }
 
 // Ready returns an error until the node has copied a complete table or has given up waiting for one.
@@ -152,7 +161,8 @@ func (m *Mesh) updateState(others []string, onNoCopy func()) {
 	// A node that is isolated for longer than tombstones are kept can miss removals for good.
 	if len(others) > 0 && m.isolatedSince.IsZero() && now.Sub(m.lastContact) > m.opts.TombstoneRetention {
 		m.isolatedSince = m.lastContact
-		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return", "since", m.lastContact)
+		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return",
+			"since", m.lastContact)
 	}
 }
 

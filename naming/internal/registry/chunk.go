@@ -315,7 +315,13 @@ func (r *Registry) Merge(chunk []byte, from string, isCopy bool, seen func(key u
 
 	r.lock()
 	defer r.mu.Unlock()
-	m := merger{r: r, cr: cr, sets: make([]*set, len(cr.sets)), heads: make([]uint32, len(cr.heads)), from: source{node: r.nodes.intern(from), isCopy: isCopy}}
+	m := merger{
+		r:     r,
+		cr:    cr,
+		sets:  make([]*set, len(cr.sets)),
+		heads: make([]uint32, len(cr.heads)),
+		from:  source{node: r.nodes.intern(from), isCopy: isCopy},
+	}
 	for i := range entries {
 		x := &entries[i]
 		if m.merge(x) {

@@ -89,7 +89,8 @@ func DecodeAllocationResult(b []byte) (a AllocationResult, err error) {
 const maxAheadOfCluster = 24 * time.Hour
 
 func errClockAhead(by time.Duration) error {
-	return errs.New(errs.Unavailable, "this node's clock is %s ahead of the cluster's, more than %s; correct the clock", by.Round(time.Second), maxAheadOfCluster)
+	return errs.New(errs.Unavailable, "this node's clock is %s ahead of the cluster's, more than %s; correct the clock",
+		by.Round(time.Second), maxAheadOfCluster)
 }
 
 // applyAllocate allocates the next numbers of a sequence. The period never moves back: a node whose clock
@@ -118,7 +119,8 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		c.period, c.next = a.Period, c.start+skip
 	}
 	if c.next > MaxNumber || a.N > MaxNumber-c.next+1 {
-		return nil, errs.New(errs.Exhausted, "the sequence has %d numbers left before %d", uint64(MaxNumber)+1-min(c.next, MaxNumber+1), uint64(MaxNumber))
+		return nil, errs.New(errs.Exhausted, "the sequence has %d numbers left before %d",
+			uint64(MaxNumber)+1-min(c.next, MaxNumber+1), uint64(MaxNumber))
 	}
 
 	first := c.next

@@ -226,7 +226,12 @@ func firstDifference(old *Generator, p *Create) *errs.Detail {
 		{"description", old.Description, p.Description},
 	} {
 		if f.have != f.want {
-			return &errs.Detail{Field: f.name, Value: quoteIfEmpty(f.want), Limit: quoteIfEmpty(f.have), Help: "create it with the same options, use another name, or delete it first"}
+			return &errs.Detail{
+				Field: f.name,
+				Value: quoteIfEmpty(f.want),
+				Limit: quoteIfEmpty(f.have),
+				Help:  "create it with the same options, use another name, or delete it first",
+			}
 		}
 	}
 	return nil
@@ -272,7 +277,8 @@ func applyUpdate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // setSteps applies the step bounds that p sets. Only segment generators have them.
 func (g *Generator) setSteps(p *Update) error {
 	if g.underlyingKind() != idgen.Segment {
-		return errs.New(errs.InvalidArgument, "min_step and max_step apply only to segment generators, but generator %s is of kind %s", g.Name, g.Kind).
+		return errs.New(errs.InvalidArgument,
+			"min_step and max_step apply only to segment generators, but generator %s is of kind %s", g.Name, g.Kind).
 			With(errs.Detail{Field: "min_step", Limit: "a generator of kind segment"})
 	}
 	if p.MinStep != nil {

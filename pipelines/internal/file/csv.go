@@ -198,7 +198,8 @@ func (t *table) parseRow(text []byte, final bool) (e entry) {
 
 func (t *table) object(size int) ([]byte, error) {
 	if len(t.fields) < len(t.keys) {
-		return nil, fmt.Errorf("the row has %d fields, but the header has %d, separated by %q; add the missing fields", len(t.fields), len(t.keys), t.delimiter)
+		return nil, fmt.Errorf("the row has %d fields, but the header has %d, separated by %q; add the missing fields",
+			len(t.fields), len(t.keys), t.delimiter)
 	}
 
 	out := append(make([]byte, 0, size+t.end+5*len(t.keys)+2), '{')
@@ -210,7 +211,8 @@ func (t *table) object(size int) ([]byte, error) {
 			}
 			out = appendString(append(out, t.keys[i]...), field)
 		case len(field) > 0:
-			return nil, fmt.Errorf("field %d has no name in the header, which must be the first row; name the column, remove lines above the header, or quote values that contain %q", i+1, t.delimiter)
+			return nil, fmt.Errorf("field %d has no name in the header, which must be the first row; name the column, remove lines above the header, or quote values that contain %q",
+				i+1, t.delimiter)
 		}
 	}
 	return append(out, '}'), nil

@@ -107,7 +107,8 @@ func checkJSON(line []byte) error {
 	if isJSON(line) {
 		return nil
 	}
-	return fmt.Errorf("the line is not one JSON value (%v); write one value on each line, as `jq -c` does", json.Unmarshal(line, new(json.RawMessage)))
+	return fmt.Errorf("the line is not one JSON value (%v); write one value on each line, as `jq -c` does",
+		json.Unmarshal(line, new(json.RawMessage)))
 }
 
 // appendString appends UTF-8 text as a JSON string.

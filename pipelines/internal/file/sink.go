@@ -45,7 +45,12 @@ type sink struct {
 
 func newSink(env connector.Env) (*sink, error) {
 	spec := env.Task.Spec.Sink.File
-	return &sink{dir: env.Dir, disk: env.Disk, name: path.Clean(spec.Path), dataOnly: spec.Content == api.ContentData}, checkPath(env.Dir, sinkField, spec.Path)
+	return &sink{
+		dir:      env.Dir,
+		disk:     env.Disk,
+		name:     path.Clean(spec.Path),
+		dataOnly: spec.Content == api.ContentData,
+	}, checkPath(env.Dir, sinkField, spec.Path)
 }
 
 func openSink(ctx context.Context, env connector.Env) (connector.Sink, error) {

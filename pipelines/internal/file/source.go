@@ -257,7 +257,11 @@ func (s *source) add(name string) error {
 	}
 
 	origin := xxh3.HashString(name)
-	r, err := s.open(mark{Origin: origin, Generation: nextGeneration(s.marks(), origin), Format: formatOf(s.env.Task.Spec.Source.File, name)}, name)
+	r, err := s.open(mark{
+		Origin:     origin,
+		Generation: nextGeneration(s.marks(), origin),
+		Format:     formatOf(s.env.Task.Spec.Source.File, name),
+	}, name)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,8 @@ func (p *position) checkRange(topic string, now *topicState) error {
 	}
 	for i, offset := range p.Offsets {
 		if offset < now.starts[i] || offset > now.ends[i] {
-			return lost("offset %d is out of range: partition %d of the Kafka topic %s now starts at %d and ends at %d", offset, i, topic, now.starts[i], now.ends[i])
+			return lost("offset %d is out of range: partition %d of the Kafka topic %s now starts at %d and ends at %d",
+				offset, i, topic, now.starts[i], now.ends[i])
 		}
 	}
 	return nil

@@ -115,7 +115,8 @@ func (s *sink) checkSize(r *kgo.Record) error {
 		size += headerOverhead + len(h.Key) + len(h.Value)
 	}
 	if size > s.limit {
-		return s.client.explain(fmt.Errorf("the record takes %d bytes, and the limit is %d; raise the topic's max.message.bytes, and allow the user DescribeConfigs", size, s.limit))
+		return s.client.explain(fmt.Errorf("the record takes %d bytes, and the limit is %d; raise the topic's max.message.bytes, and allow the user DescribeConfigs",
+			size, s.limit))
 	}
 	return nil
 }

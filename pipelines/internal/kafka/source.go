@@ -124,7 +124,8 @@ func (s *source) consume(env connector.Env) (err error) {
 
 	// Transaction markers are kept because they move the position.
 	s.consumer, err = newClient(env, s.admin.spec, kgo.ConsumePartitions(s.assignment(0)), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.WithDecompressor(s.decompressor), kgo.FetchMaxWait(time.Second))
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
+		kgo.WithDecompressor(s.decompressor), kgo.FetchMaxWait(time.Second))
 	return err
 }
 

@@ -54,7 +54,8 @@ func (s *sink) runLength(rows []sinkRow) int {
 	for ; n < len(rows) && (n+1)*len(first.columns) <= maxStatementValues; n++ {
 		next := &rows[n]
 		size += next.size
-		if next.action != actionUpsert || next.table != first.table || !slices.Equal(next.columns, first.columns) || size > min(maxUpsertBytes, s.maxPacket) {
+		if next.action != actionUpsert || next.table != first.table ||
+			!slices.Equal(next.columns, first.columns) || size > min(maxUpsertBytes, s.maxPacket) {
 			break
 		}
 	}
@@ -96,7 +97,8 @@ func (s *sink) applyRow(ctx context.Context, c *conn, row *sinkRow) error {
 	case row.action == actionUpsert:
 		_, err = modify(ctx, c, row.insertSQL(1), row.values)
 	default: // after a copy, the row may have been deleted before the copy reached it
-		s.session.env.Logger.Warn("skipped the update of a row that the sink does not have, because it lacks its unchanged columns", "table", t.String())
+		s.session.env.Logger.Warn("skipped the update of a row that the sink does not have, because it lacks its unchanged columns",
+			"table", t.String())
 	}
 	return err
 }

@@ -139,7 +139,8 @@ func describe(ctx context.Context, c *conn, name tableName, known *table) (*tabl
 
 // catalog queries a table of information_schema for this table.
 func (t *table) catalog(ctx context.Context, c *conn, columns, from, rest string) ([][]string, error) {
-	rows, err := c.query(ctx, "SELECT "+columns+" FROM information_schema."+from+" WHERE table_schema = ? AND table_name = ? "+rest, t.schema, t.name)
+	rows, err := c.query(ctx,
+		"SELECT "+columns+" FROM information_schema."+from+" WHERE table_schema = ? AND table_name = ? "+rest, t.schema, t.name)
 	if len(rows) > 0 && len(rows[0]) != strings.Count(columns, ",")+1 {
 		return nil, errors.New("the server sent a malformed response")
 	}

@@ -131,7 +131,10 @@ func (t *table) problem() (_ api.Problem, found bool) {
 		return api.Problem{Message: fmt.Sprintf("%s has the type %s, and only base tables are supported", t, t.tableType)}, true
 	}
 	if len(t.key) == 0 {
-		return api.Problem{Message: fmt.Sprintf("table %s has no primary key", t), Fix: "ALTER TABLE " + t.quoted() + " ADD PRIMARY KEY (...)"}, true
+		return api.Problem{
+			Message: fmt.Sprintf("table %s has no primary key", t),
+			Fix:     "ALTER TABLE " + t.quoted() + " ADD PRIMARY KEY (...)",
+		}, true
 	}
 	for _, c := range t.columns {
 		if c.kind == 0 {
@@ -175,7 +178,11 @@ func settingProblems(ctx context.Context, c *conn) ([]api.Problem, error) {
 	demand := func(name, want, fix string) {
 		have, exists := values[name]
 		if exists && have != want {
-			problems = append(problems, api.Problem{Field: sourceURLField, Message: fmt.Sprintf("%s is %q, and must be %q", name, have, want), Fix: fix})
+			problems = append(problems, api.Problem{
+				Field:   sourceURLField,
+				Message: fmt.Sprintf("%s is %q, and must be %q", name, have, want),
+				Fix:     fix,
+			})
 		}
 	}
 	dynamic := func(name, want string) {
@@ -187,7 +194,11 @@ func settingProblems(ctx context.Context, c *conn) ([]api.Problem, error) {
 	}
 
 	if _, ok := values["binlog_row_metadata"]; !ok {
-		problems = append(problems, api.Problem{Field: sourceURLField, Message: "the server cannot log column names", Fix: "upgrade to MySQL 8 or MariaDB 10.11"})
+		problems = append(problems, api.Problem{
+			Field:   sourceURLField,
+			Message: "the server cannot log column names",
+			Fix:     "upgrade to MySQL 8 or MariaDB 10.11",
+		})
 	}
 	demand("log_bin", "ON", "restart the server with --log-bin")
 	demand("gtid_mode", "ON", "restart the server with --gtid-mode=ON --enforce-gtid-consistency=ON")

@@ -60,7 +60,12 @@ type transaction struct {
 }
 
 func follow(s *source) *follower {
-	f := &follower{source: s, env: s.session.env, buffer: newBuffer(s.position, s.session.env.MaxRecords()), byName: map[tableName]*followedTable{}}
+	f := &follower{
+		source: s,
+		env:    s.session.env,
+		buffer: newBuffer(s.position, s.session.env.MaxRecords()),
+		byName: map[tableName]*followedTable{},
+	}
 	for _, t := range s.tables {
 		f.byName[s.fold(t.tableName)] = &followedTable{table: t}
 	}
@@ -155,7 +160,8 @@ func (f *follower) handle(ctx context.Context, e event) error {
 
 	case replication.TRANSACTION_PAYLOAD_EVENT:
 		if e.truncated() {
-			return needsReset(f.env, "the transaction %s is compressed to %d bytes, and the limit is %d: turn binlog_transaction_compression off", f.tx.gtid, e.size(), maxEventBytes)
+			return needsReset(f.env, "the transaction %s is compressed to %d bytes, and the limit is %d: turn binlog_transaction_compression off",
+				f.tx.gtid, e.size(), maxEventBytes)
 		}
 		return unpack(e, f.checksums, func(inner event) error { return f.handle(ctx, inner) })
 	case replication.EXECUTE_LOAD_QUERY_EVENT:
@@ -294,7 +300,8 @@ func (f *follower) handleRows(ctx context.Context, e event, op change.Op) error 
 		return nil
 	}
 	if e.truncated() {
-		return f.emitChange(t.layout.changes, op, nil, nil, fmt.Errorf("the change has %d bytes, and the limit is %d", e.size(), api.MaxRecordBytes))
+		return f.emitChange(t.layout.changes, op, nil, nil,
+			fmt.Errorf("the change has %d bytes, and the limit is %d", e.size(), api.MaxRecordBytes))
 	}
 	parsed, err := f.parse(e)
 	if err != nil {

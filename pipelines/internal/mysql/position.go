@@ -129,7 +129,8 @@ func checkPosition(ctx context.Context, env connector.Env, c *conn, p position) 
 		return nil, err
 	}
 	if !logged.Contain(seen) {
-		return nil, needsReset(env, "the server is at %.200q, behind the pipeline's position %.200q, as after a restore or a failover", logged, seen)
+		return nil, needsReset(env,
+			"the server is at %.200q, behind the pipeline's position %.200q, as after a restore or a failover", logged, seen)
 	}
 	return done, nil
 }

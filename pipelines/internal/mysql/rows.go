@@ -51,7 +51,9 @@ func newRowDecoder(s server) (d *rowDecoder, err error) {
 }
 
 // decode returns the rows of the good records, and the bad records. It reads each table's definition again.
-func (d *rowDecoder) decode(ctx context.Context, c *conn, records []connector.Record) (rows []sinkRow, rejected connector.Rejected, err error) {
+func (d *rowDecoder) decode(
+	ctx context.Context, c *conn, records []connector.Record,
+) (rows []sinkRow, rejected connector.Rejected, err error) {
 	defer d.parser.Reset()
 	current, rekeyed := map[tableName]*table{}, map[tableName]bool{}
 	for i := range records {
@@ -92,7 +94,8 @@ func (d *rowDecoder) tableOf(c *change.Change) (tableName, error) {
 	}
 	name := tableName{d.database, c.Table}
 	if origin, ok := d.origins[name]; ok && origin != c.Schema {
-		return name, fmt.Errorf("both %s.%s and %s.%[2]s would be written to %[4]s: use a pipeline and a database for each", origin, c.Table, c.Schema, name)
+		return name, fmt.Errorf("both %s.%s and %s.%[2]s would be written to %[4]s: use a pipeline and a database for each",
+			origin, c.Table, c.Schema, name)
 	}
 	d.origins[name] = c.Schema
 	return name, nil

@@ -96,7 +96,11 @@ func inspectSource(ctx context.Context, slot *slot, first bool) (tables []*sourc
 		}
 		table, err := describeSource(ctx, slot.db, name)
 		if errors.Is(err, errNoTable) {
-			problems = append(problems, api.Problem{Field: field, Message: err.Error(), Fix: "Create it, or correct the name. One with capitals needs double quotes."})
+			problems = append(problems, api.Problem{
+				Field:   field,
+				Message: err.Error(),
+				Fix:     "Create it, or correct the name. One with capitals needs double quotes.",
+			})
 			continue
 		} else if err != nil {
 			return nil, nil, err
@@ -181,7 +185,8 @@ func (t *sourceTable) followProblem(server serverFacts) (message, fix string) {
 		case t.Identity == "f" && part.Identity != "f":
 			return "has REPLICA IDENTITY FULL, but one of its partitions does not", alter + " REPLICA IDENTITY FULL;"
 		case part.Identity == "f" && server.Version >= 18 && len(t.published()) < len(t.Columns):
-			return "has REPLICA IDENTITY FULL and a generated column, so updates would fail once it is published", alter + " REPLICA IDENTITY DEFAULT;"
+			return "has REPLICA IDENTITY FULL and a generated column, so updates would fail once it is published", alter +
+				" REPLICA IDENTITY DEFAULT;"
 		}
 	}
 	return "", ""

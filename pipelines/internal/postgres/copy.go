@@ -75,7 +75,12 @@ func (c *copier) read(ctx context.Context, table *sourceTable, at copyPosition) 
 
 func (c *copier) use(table *sourceTable, index int) {
 	task := &c.db.env.Task
-	*c = copier{db: c.db, table: table, limit: min(firstChunkRows, c.db.env.MaxRecords()), idPrefix: fmt.Sprintf("%s-%d-r%d-", task.ID, task.Epoch, index)}
+	*c = copier{
+		db:       c.db,
+		table:    table,
+		limit:    min(firstChunkRows, c.db.env.MaxRecords()),
+		idPrefix: fmt.Sprintf("%s-%d-r%d-", task.ID, task.Epoch, index),
+	}
 	for _, column := range table.published() {
 		c.fields = append(c.fields, table.column(column.Name))
 	}

@@ -56,7 +56,8 @@ func (d *decoder) decodeRelation(ctx context.Context, m *cursor) error {
 	// Only the default replica identity marks the primary key. With another, the catalog must say.
 	if identity != 'd' || !slices.ContainsFunc(columns, func(c layoutColumn) bool { return c.key }) {
 		if !markKey(columns, types, table, identity) && !markKey(columns, types, d.tables[i], identity) {
-			return needsReset(d.db.env, "the log has changes of table %s that lack its primary key, because the key or the replica identity was changed", table.name)
+			return needsReset(d.db.env,
+				"the log has changes of table %s that lack its primary key, because the key or the replica identity was changed", table.name)
 		}
 	}
 	d.relations[oid] = &relation{newLayout(d.db.env.Task.Pipeline, table.name, columns), table}

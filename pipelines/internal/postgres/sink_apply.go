@@ -88,7 +88,8 @@ func (s *sink) apply(ctx context.Context, rows []sinkRow, mayCopy bool, final ..
 		switch shape := run[0].shape; {
 		case shape.action == actionTruncate:
 			q.add(truncateStatement(run))
-		case mayCopy && shape.action == actionUpsert && len(run) >= minCopyRows && !slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }):
+		case mayCopy && shape.action == actionUpsert && len(run) >= minCopyRows &&
+			!slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }):
 			if err = s.flush(ctx, &q); err == nil {
 				err = s.copyRows(ctx, run)
 			}

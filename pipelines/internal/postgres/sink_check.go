@@ -126,8 +126,9 @@ func (d *rowDecoder) checkSequences(ctx context.Context, role string, table tabl
 	}
 	for _, row := range rows {
 		problems = append(problems, api.Problem{
-			Field: sinkTableField, Message: fmt.Sprintf("the role %s lacks USAGE on the sequence %s, which a default of the table %s uses", role, row[0], table),
-			Fix: fmt.Sprintf("GRANT USAGE ON SEQUENCE %s TO %s;", row[0], role),
+			Field:   sinkTableField,
+			Message: fmt.Sprintf("the role %s lacks USAGE on the sequence %s, which a default of the table %s uses", role, row[0], table),
+			Fix:     fmt.Sprintf("GRANT USAGE ON SEQUENCE %s TO %s;", row[0], role),
 		})
 	}
 	return problems

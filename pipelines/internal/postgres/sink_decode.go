@@ -165,7 +165,8 @@ func (d *rowDecoder) parse(r *connector.Record) (c change.Change, name tableName
 			name.schema = "public"
 		}
 	case c.Op == change.Truncate && len(d.sourceTables()) > 1:
-		return c, name, fmt.Errorf("truncating %s would also remove the rows of the other source tables: filter out the type %s", name, r.Attribute("type"))
+		return c, name, fmt.Errorf("truncating %s would also remove the rows of the other source tables: filter out the type %s",
+			name, r.Attribute("type"))
 	}
 	if name.name == positionsTable || strings.ContainsRune(name.schema, 0) || strings.ContainsRune(name.name, 0) {
 		return c, name, fmt.Errorf("a pipeline cannot write to the table %.200q", name)

@@ -56,7 +56,8 @@ func (s *sink) takeOver(ctx context.Context) ([]byte, error) {
 	}
 	if rows[0][0] == "" { // even IF NOT EXISTS needs the privilege to create
 		if err := s.exec(ctx, `SELECT pg_advisory_xact_lock(hashtext('nekoq_positions')); `+createPositions); err != nil {
-			return nil, fmt.Errorf("create the table %s: %w; `nekoq pipeline check %s` shows how to create it by hand", positionsTable, err, task.Pipeline)
+			return nil, fmt.Errorf("create the table %s: %w; `nekoq pipeline check %s` shows how to create it by hand",
+				positionsTable, err, task.Pipeline)
 		}
 	}
 

@@ -182,7 +182,8 @@ func (s *slot) verify(ctx context.Context, at position) error {
 	case state.Lost:
 		return needsReset(s.env, "the server has invalidated replication slot %s (see max_slot_wal_keep_size), so changes are lost", s.name)
 	case state.Confirmed > at.LSN:
-		return needsReset(s.env, "replication slot %s is at %s, ahead of the position %s, as after a restore of NekoQ or the sink", s.name, state.Confirmed, at.LSN)
+		return needsReset(s.env, "replication slot %s is at %s, ahead of the position %s, as after a restore of NekoQ or the sink",
+			s.name, state.Confirmed, at.LSN)
 	case end < at.LSN:
 		return needsReset(s.env, "the server's log ends at %s, before the position %s, as after a restore of the database", end, at.LSN)
 	}
@@ -360,7 +361,8 @@ func (s *slot) verifyPublication(ctx context.Context, at position, tables []*sou
 	if p, err = s.describePublication(ctx); err != nil || p.missing([]*sourceTable{t}) == nil { // it just did
 		return err
 	}
-	return needsReset(s.env, "publication %s lacks changes of table %s, as after the table was dropped and created again", s.publication, t.name)
+	return needsReset(s.env, "publication %s lacks changes of table %s, as after the table was dropped and created again",
+		s.publication, t.name)
 }
 
 func cleanupSource(ctx context.Context, env connector.Env) error {

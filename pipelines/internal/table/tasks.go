@@ -115,7 +115,8 @@ func applyCommit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	case t.Complete:
 		return nil, errs.New(errs.Conflict, "task %d of pipeline %q is complete", c.Index, c.Pipeline)
 	case c.Batch != t.Batch+1:
-		return nil, errs.New(errs.Conflict, "batch %d is out of turn: task %d of pipeline %q has committed batch %d", c.Batch, c.Index, c.Pipeline, t.Batch)
+		return nil, errs.New(errs.Conflict, "batch %d is out of turn: task %d of pipeline %q has committed batch %d",
+			c.Batch, c.Index, c.Pipeline, t.Batch)
 	}
 
 	t.Batch = c.Batch

@@ -21,7 +21,13 @@ type cron struct {
 	days                 days
 }
 
-var everyMinute = cron{second: 1, minute: 1<<60 - 1, hour: everyHour, month: 1<<13 - 2, days: days{date: everyDate, weekday: everyWeekday, matchBoth: true}}
+var everyMinute = cron{
+	second: 1,
+	minute: 1<<60 - 1,
+	hour:   everyHour,
+	month:  1<<13 - 2,
+	days:   days{date: everyDate, weekday: everyWeekday, matchBoth: true},
+}
 
 const (
 	everyHour    = 1<<24 - 1

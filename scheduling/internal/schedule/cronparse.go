@@ -34,8 +34,20 @@ var fields = [6]field{
 	{"minute", 0, 59, nil, "0 to 59, */5, 10-20, ~ or a list"},
 	{"hour", 0, 23, nil, "0 to 23, */2, 22-4, ~ or a list"},
 	{"day of the month", 1, 31, nil, "1 to 31, */2, L for the last day, L-2, 15W, LW, ~ or a list"},
-	{"month", 1, 12, []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}, "1 to 12, JAN to DEC, */3, NOV-FEB or a list"},
-	{"day of the week", 0, 6, weekdayNames, "0 to 7 (0 and 7 are Sunday), SUN to SAT, MON-FRI, MON#1 for the first Monday, FRIL for the last Friday, or a list"},
+	{
+		"month",
+		1,
+		12,
+		[]string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"},
+		"1 to 12, JAN to DEC, */3, NOV-FEB or a list",
+	},
+	{
+		"day of the week",
+		0,
+		6,
+		weekdayNames,
+		"0 to 7 (0 and 7 are Sunday), SUN to SAT, MON-FRI, MON#1 for the first Monday, FRIL for the last Friday, or a list",
+	},
 }
 
 var weekdayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
@@ -272,7 +284,8 @@ func (cp *cronParser) parseDate(item listItem) error {
 			return nil
 		}
 	}
-	return cp.itemError(item, "L for the last day, L-1 to L-30 for days before it, 15W for the working day nearest to the 15th, LW for the last one")
+	return cp.itemError(item,
+		"L for the last day, L-1 to L-30 for days before it, 15W for the working day nearest to the 15th, LW for the last one")
 }
 
 // parseWeekday parses MON#1 and FRIL.

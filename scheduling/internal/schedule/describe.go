@@ -277,7 +277,9 @@ func (desc *describer) weekdays(d *days) string {
 	for weekday, set := range d.nth {
 		for ; set != 0; set &= set - 1 {
 			n := bits.TrailingZeros8(set)
-			nth := desc.pick([]string{"last", "first", "second", "third", "fourth", "fifth"}[n], []string{"最后一个", "第一个", "第二个", "第三个", "第四个", "第五个"}[n])
+			nth := desc.pick([]string{"last", "first", "second", "third", "fourth", "fifth"}[n], []string{
+				"最后一个", "第一个", "第二个", "第三个", "第四个", "第五个",
+			}[n])
 			list = append(list, desc.sprintf("the %s %s of the month", nth, desc.weekday(weekday)))
 		}
 	}

@@ -110,7 +110,15 @@ func (rt *runTx) reportTrouble(head *Head, plan *Plan, trouble uint8, job uint32
 // reportRecovery queues a recovery notice if the job had a problem.
 func (rt *runTx) reportRecovery(head *Head, plan *Plan, job uint32, run, due uint64) {
 	if plan.Trouble != 0 {
-		rt.putNotice(head, &Notice{Trouble: plan.Trouble, Recovered: true, Job: job, Run: run, Due: due, Failures: plan.Failures, Text: "a run has succeeded"})
+		rt.putNotice(head, &Notice{
+			Trouble:   plan.Trouble,
+			Recovered: true,
+			Job:       job,
+			Run:       run,
+			Due:       due,
+			Failures:  plan.Failures,
+			Text:      "a run has succeeded",
+		})
 	}
 }
 
@@ -182,7 +190,8 @@ func applyMissing(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		rt.reportTrouble(head, plan, TroubleMissing, job, plan.LastRun, 0, fmt.Sprintf("no run has succeeded since %s", formatMillis(max(plan.LastSuccess, head.Created))))
+		rt.reportTrouble(head, plan, TroubleMissing, job, plan.LastRun,
+			0, fmt.Sprintf("no run has succeeded since %s", formatMillis(max(plan.LastSuccess, head.Created))))
 		putPlan(tx, job, plan)
 	}
 	rt.flush()

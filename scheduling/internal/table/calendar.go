@@ -63,7 +63,8 @@ func applyDeleteCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, errs.New(errs.Conflict, "calendar: %d jobs use %q, including %s/%s; change them first", len(jobs), p.Name, head.Area, head.Name).
+		return nil, errs.New(errs.Conflict, "calendar: %d jobs use %q, including %s/%s; change them first",
+			len(jobs), p.Name, head.Area, head.Name).
 			With(errs.Detail{Field: "calendar", Value: p.Name})
 	}
 	return deleteNamed(tx, Calendars, "calendar", p.Name)

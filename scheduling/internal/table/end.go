@@ -208,7 +208,13 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 		if err != nil {
 			return nil, err
 		}
-		list.Parts = append(list.Parts, Part{Worker: part.Worker, Attempt: part.Attempt, Token: part.Token, Started: part.Started, Result: *part.Result})
+		list.Parts = append(list.Parts, Part{
+			Worker:  part.Worker,
+			Attempt: part.Attempt,
+			Token:   part.Token,
+			Started: part.Started,
+			Result:  *part.Result,
+		})
 		if part.Result.Outcome != Succeeded {
 			if failed++; failed == 1 {
 				result = *part.Result
@@ -232,8 +238,10 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 		dispatched = rt.now
 	}
 	e := Entry{
-		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due, Late: dispatched - min(run.Due, dispatched), Duration: rt.now - min(dispatched, rt.now),
-		Attempt: run.Attempt, Token: run.Token, Version: run.Version, Worker: run.Worker, Status: result.Status, Output: result.Output, Reason: result.Reason, Shards: run.Shards,
+		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due,
+		Late: dispatched - min(run.Due, dispatched), Duration: rt.now - min(dispatched, rt.now),
+		Attempt: run.Attempt, Token: run.Token, Version: run.Version, Worker: run.Worker,
+		Status: result.Status, Output: result.Output, Reason: result.Reason, Shards: run.Shards,
 	}
 	if len(run.Params) <= MaxOutput {
 		e.Params = run.Params
@@ -320,7 +328,12 @@ func (rt *runTx) startIfDependenciesMet(head *Head, plan *Plan, job uint32, trac
 		return nil
 	}
 	plan.Met = nil
-	return rt.startRun(head, plan, job, Run{Due: rt.now, Cause: ByDependency, Version: head.Version, Trace: trace}, nil, false /* alwaysQueue */)
+	return rt.startRun(head, plan, job, Run{
+		Due:     rt.now,
+		Cause:   ByDependency,
+		Version: head.Version,
+		Trace:   trace,
+	}, nil, false /* alwaysQueue */)
 }
 
 func outcomeMatches(on, outcome uint8) bool {

@@ -211,7 +211,8 @@ func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := rt.endAttempt(head, plan, k, &run, Result{Outcome: Lost, Reason: holder.Name + " is gone"}, false /* unresponsive */); err != nil {
+		if err := rt.endAttempt(head, plan, k, &run,
+			Result{Outcome: Lost, Reason: holder.Name + " is gone"}, false /* unresponsive */); err != nil {
 			return nil, err
 		}
 		putPlan(tx, k.Job, plan)

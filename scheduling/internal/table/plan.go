@@ -292,7 +292,8 @@ func (s *Started) Fields(c *record.Codec) {
 // CheckOpenLimit rejects new runs that would take a job over MaxOpen.
 func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	if open := plan.Active + plan.Blocked; open+uint64(runs) > MaxOpen {
-		return errs.New(errs.Exhausted, "job: %s/%s has %d unfinished runs, and the limit is %d; wait for some to finish, or cancel them", head.Area, head.Name, open, MaxOpen).
+		return errs.New(errs.Exhausted, "job: %s/%s has %d unfinished runs, and the limit is %d; wait for some to finish, or cancel them",
+			head.Area, head.Name, open, MaxOpen).
 			With(errs.Detail{Field: "job", Value: head.Name, Limit: "1000 unfinished runs"})
 	}
 	return nil
@@ -325,7 +326,9 @@ func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error)
 	}
 	rt := newRunTx(tx)
 	if p.Cause == ByHand && head.Rules.Concurrency == Forbid && plan.Active > 0 {
-		return nil, errs.New(errs.Conflict, "job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy", p.Area, p.Name, DisplayReason(rt.describeActive(job))).
+		return nil, errs.New(errs.Conflict,
+			"job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy",
+			p.Area, p.Name, DisplayReason(rt.describeActive(job))).
 			With(errs.Detail{Field: "job", Value: p.Name})
 	}
 	if len(p.Runs) == 0 {

@@ -370,7 +370,8 @@ type Entry struct {
 // Fields defines the stored encoding. There may be thousands of entries a second, so the common case has
 // a compact form: a scheduled run with one attempt and nothing else to report.
 func (e *Entry) Fields(c *record.Codec) {
-	compact := e.Cause == BySchedule && !e.Moved && e.Until == 0 && e.Count == 0 && e.Attempt == 1 && e.Status == 0 && e.Reason == "" && len(e.Params) == 0 && e.Shards == 0
+	compact := e.Cause == BySchedule && !e.Moved && e.Until == 0 && e.Count == 0 &&
+		e.Attempt == 1 && e.Status == 0 && e.Reason == "" && len(e.Params) == 0 && e.Shards == 0
 	c.Uint(&e.Run)
 	kind := e.Outcome<<1 | packBits(!compact)
 	record.Uint(c, &kind)

@@ -204,7 +204,14 @@ func (rt *runTx) recordSkipped(head *Head, plan *Plan, job uint32, e Entry) {
 // alwaysQueue, the run is blocked where the policy would skip it or replace other runs.
 func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []uint64, alwaysQueue bool) error {
 	skip := func(reason string) {
-		rt.recordSkipped(head, plan, job, Entry{Due: run.Due, Moved: run.Moved, Cause: run.Cause, Version: run.Version, Params: run.Params, Reason: reason})
+		rt.recordSkipped(head, plan, job, Entry{
+			Due:     run.Due,
+			Moved:   run.Moved,
+			Cause:   run.Cause,
+			Version: run.Version,
+			Params:  run.Params,
+			Reason:  reason,
+		})
 		rt.reportTrouble(head, plan, TroubleSkipped, job, plan.Seq, run.Due, reason)
 	}
 	if plan.Active+plan.Blocked >= MaxOpen {

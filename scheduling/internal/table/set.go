@@ -202,14 +202,16 @@ func (c *setChecker) checkDefinition(d *Definition) error {
 
 	for _, name := range d.Rules.Calendars {
 		if _, ok := c.reader.Get(Calendars, []byte(name)); !ok {
-			return errs.New(errs.NotFound, "schedule: job %s/%s uses calendar %q, which does not exist", d.Area, d.Name, name).With(errs.Detail{Field: "schedule", Value: name})
+			return errs.New(errs.NotFound, "schedule: job %s/%s uses calendar %q, which does not exist", d.Area, d.Name, name).
+				With(errs.Detail{Field: "schedule", Value: name})
 		}
 	}
 	for _, n := range d.Rules.After {
 		name := jobName{n.Area, n.Name}
 		_, exists := FindJob(c.reader, n.Area, n.Name)
 		if c.defined[name] == nil && (!exists || c.deleted[name]) {
-			return errs.New(errs.NotFound, "after: job %s/%s depends on %s/%s, which does not exist", d.Area, d.Name, n.Area, n.Name).With(errs.Detail{Field: "after", Value: n.Name})
+			return errs.New(errs.NotFound, "after: job %s/%s depends on %s/%s, which does not exist", d.Area, d.Name, n.Area, n.Name).
+				With(errs.Detail{Field: "after", Value: n.Name})
 		}
 	}
 	return nil
@@ -236,7 +238,9 @@ func (c *setChecker) checkDeletion(d *Deletion) error {
 			err = readErr
 			return err == nil
 		}
-		err = errs.New(errs.Conflict, "job: %s/%s depends on %s/%s; change or delete the dependent job first", dependent.Area, dependent.Name, d.Area, d.Name).With(errs.Detail{Field: "job", Value: d.Name})
+		err = errs.New(errs.Conflict, "job: %s/%s depends on %s/%s; change or delete the dependent job first",
+			dependent.Area, dependent.Name, d.Area, d.Name).
+			With(errs.Detail{Field: "job", Value: d.Name})
 		return false
 	})
 	return err
@@ -255,7 +259,9 @@ func (c *setChecker) checkDeletionSize(deletions []Deletion) error {
 			rows += countRows(c.reader, t, job, maxSetRows)
 		}
 		if rows > maxSetRows {
-			return errs.New(errs.TooLarge, "prune: the jobs have more than %d run and history records in total; delete some of them first, such as %s/%s", maxSetRows, d.Area, d.Name).
+			return errs.New(errs.TooLarge,
+				"prune: the jobs have more than %d run and history records in total; delete some of them first, such as %s/%s",
+				maxSetRows, d.Area, d.Name).
 				With(errs.Detail{Field: "prune", Limit: fmt.Sprint(maxSetRows)})
 		}
 	}
@@ -277,20 +283,23 @@ func (c *setChecker) checkCycle(d *Definition) error {
 			return err
 		}
 		if c.edges += len(deps); c.edges > maxSetEdges && c.budgeted {
-			return errs.New(errs.TooLarge, "after: the jobs have more than %d direct and indirect dependencies in total; apply them in batches", maxSetEdges).
+			return errs.New(errs.TooLarge,
+				"after: the jobs have more than %d direct and indirect dependencies in total; apply them in batches", maxSetEdges).
 				With(errs.Detail{Field: "after", Limit: fmt.Sprint(maxSetEdges)})
 		}
 
 		for _, n := range deps {
 			next := jobName{n.Area, n.Name}
 			if next == start {
-				return errs.New(errs.InvalidArgument, "after: the dependencies form a cycle: %s", formatCycle(parent, start, current)).With(errs.Detail{Field: "after", Value: d.Name})
+				return errs.New(errs.InvalidArgument, "after: the dependencies form a cycle: %s", formatCycle(parent, start, current)).
+					With(errs.Detail{Field: "after", Value: d.Name})
 			}
 			if seen[next] {
 				continue
 			}
 			if seen[next] = true; len(seen) > MaxGraph {
-				return errs.New(errs.TooLarge, "after: job %s/%s depends on more than %d jobs", d.Area, d.Name, MaxGraph).With(errs.Detail{Field: "after", Limit: fmt.Sprint(MaxGraph)})
+				return errs.New(errs.TooLarge, "after: job %s/%s depends on more than %d jobs", d.Area, d.Name, MaxGraph).
+					With(errs.Detail{Field: "after", Limit: fmt.Sprint(MaxGraph)})
 			}
 			parent[next] = current
 			stack = append(stack, next)
@@ -361,7 +370,8 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	}
 
 	tx.Put(Heads, key32(job), record.Encode(&head))
-	tx.Put(Versions, pairKey(job, uint32(head.Version)), record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp, Owner: caller}))
+	tx.Put(Versions, pairKey(job, uint32(head.Version)),
+		record.Encode(&Version{Definition: d.Definition, Schedule: d.Rules.Schedule, Stamp: head.Stamp, Owner: caller}))
 	if head.Version > MaxVersions {
 		tx.Delete(Versions, pairKey(job, uint32(head.Version-MaxVersions)))
 	}
@@ -374,7 +384,13 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	}
 	putPlan(tx, job, &plan)
 	tx.Emit(TopicJobs, []byte(d.Area+"/"+d.Name), JobEvent{})
-	tx.Note(state.Note{Kind: "job", Name: []byte(d.Area + "/" + d.Name), Action: state.SetAction(exists), Before: before.Definition, After: d.Definition})
+	tx.Note(state.Note{
+		Kind:   "job",
+		Name:   []byte(d.Area + "/" + d.Name),
+		Action: state.SetAction(exists),
+		Before: before.Definition,
+		After:  d.Definition,
+	})
 	if exists {
 		return SetJobResult{Changed, head.Version}, nil
 	}

@@ -180,7 +180,8 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Alarm](reg, KindSetAlarm)
 
-	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar, KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
+	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
+		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindDispatch, KindEnd, KindLose, KindSent, KindMissing)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 

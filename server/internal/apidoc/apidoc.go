@@ -44,10 +44,25 @@ var securitySchemes = map[string]*huma.SecurityScheme{
 		Type: "oauth2", Description: "An access token for a service account. The client ID and secret are those of its key.",
 		Flows: &huma.OAuthFlows{ClientCredentials: &huma.OAuthFlow{TokenURL: "/v1/auth/token", Scopes: map[string]string{}}},
 	},
-	"tokenHeader":   {Type: "apiKey", In: "header", Name: "X-Token", Description: "A bearer token, for clients that cannot set Authorization."},
-	"tokenQuery":    {Type: "apiKey", In: "query", Name: access.QueryToken, Description: "A bearer token, for clients that cannot set headers, such as EventSource."},
-	"sessionCookie": {Type: "apiKey", In: "cookie", Name: access.CookieName, Description: "The session cookie of a browser that has logged in."},
-	"mutualTLS":     {Type: "mutualTLS", Description: `A client certificate whose common name is the user. Requires tls.client_name = "cn".`},
+	"tokenHeader": {
+		Type:        "apiKey",
+		In:          "header",
+		Name:        "X-Token",
+		Description: "A bearer token, for clients that cannot set Authorization.",
+	},
+	"tokenQuery": {
+		Type:        "apiKey",
+		In:          "query",
+		Name:        access.QueryToken,
+		Description: "A bearer token, for clients that cannot set headers, such as EventSource.",
+	},
+	"sessionCookie": {
+		Type:        "apiKey",
+		In:          "cookie",
+		Name:        access.CookieName,
+		Description: "The session cookie of a browser that has logged in.",
+	},
+	"mutualTLS": {Type: "mutualTLS", Description: `A client certificate whose common name is the user. Requires tls.client_name = "cn".`},
 }
 
 const (
@@ -62,12 +77,20 @@ var pathHints = httpapi.PathHints{
 		"locks": "/v1/warehouse/locks", "leases": "/v1/warehouse/leases", "elections": "/v1/warehouse/elections", "areas": "/v1/warehouse/areas",
 		"config": "/v1/warehouse/config", "configuration": "/v1/warehouse/config",
 		"ids": "/v1/numgen/generators", "generators": "/v1/numgen/generators",
-		"services": "/v1/naming/services", "discovery": "/v1/naming/services", "catalog": "/v1/naming/services", "instances": "/v1/naming/instances",
+		"services": "/v1/naming/services", "discovery": "/v1/naming/services",
+		"catalog": "/v1/naming/services", "instances": "/v1/naming/instances",
 		"queues": "/v1/mq/queues", "topics": "/v1/mq/topics", "messages": "/v1/mq/topics", "messaging": "/v1/mq",
 		"apps": "/v1/hosts/apps", "commands": "/v1/hosts/commands", "packages": "/v1/hosts/packages",
 		"jobs": "/v1/scheduling/jobs", "cron": "/v1/scheduling/jobs", "runs": "/v1/scheduling/runs", "workers": "/v1/scheduling/workers",
 		"status": "/v1/system/cluster", "nodes": "/v1/system/cluster", "members": "/v1/system/cluster",
 		"health": "/healthz", "ready": "/readyz", "metrics": "/metrics", "openapi.json": "/openapi.json", "swagger": "/docs", "docs": "/docs",
 	},
-	Notes: map[string]string{"kv": consulNote, "agent": consulNote, "catalog": consulNote, "health": consulNote, "status": consulNote, "v3": etcdNote},
+	Notes: map[string]string{
+		"kv":      consulNote,
+		"agent":   consulNote,
+		"catalog": consulNote,
+		"health":  consulNote,
+		"status":  consulNote,
+		"v3":      etcdNote,
+	},
 }

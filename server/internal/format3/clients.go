@@ -57,7 +57,8 @@ func isOldKeyRequest(r wire.Unversioned) bool {
 	case methodList, methodRelease:
 		return !r.Stream
 	}
-	return slices.Contains(formerlyBinaryMethods, r.Method) && len(r.Payload) > 0 && r.Payload[0] < '\t' // a flags byte, which cannot start JSON
+	// A flags byte, which cannot start JSON.
+	return slices.Contains(formerlyBinaryMethods, r.Method) && len(r.Payload) > 0 && r.Payload[0] < '\t'
 }
 
 // hasLayout reports whether message consists of exactly a flags byte and the given numbers of varints and
@@ -118,7 +119,8 @@ func isOldJSONRequest(r wire.Unversioned) bool {
 	}
 
 	sent := map[string]json.RawMessage{
-		"after": fields.After, "from": fields.From, "do": fields.Do, "before": fields.Before, "type": fields.Type, "direct": fields.Direct, "content": fields.Content, "has_content": fields.HasContent,
+		"after": fields.After, "from": fields.From, "do": fields.Do, "before": fields.Before,
+		"type": fields.Type, "direct": fields.Direct, "content": fields.Content, "has_content": fields.HasContent,
 	}
 	return slices.ContainsFunc(removed, func(name string) bool { return sent[name] != nil })
 }

@@ -88,7 +88,13 @@ func stage(ctx context.Context, src *source, staging string, opts state.Options)
 		return err
 	}
 
-	target := state.Options{Path: filepath.Join(buildDir, stateFile), Registry: opts.Registry, Mode: state.Synced, Config: opts.Config, Faults: opts.Faults}
+	target := state.Options{
+		Path:     filepath.Join(buildDir, stateFile),
+		Registry: opts.Registry,
+		Mode:     state.Synced,
+		Config:   opts.Config,
+		Faults:   opts.Faults,
+	}
 	target.Config.MaxFileBytes = 0 // the limit applies to new writes, not to existing data
 	err = state.Import(target, checkpoint, func(put state.PutRow) error { return convertTables(ctx, src, put, opts.Logger) })
 	if err != nil {
@@ -137,7 +143,8 @@ func Finish(dir string, log *slog.Logger) error {
 		}
 	}
 
-	log.Warn("the data directory was migrated from format 3; delete the original files when you no longer need to go back", "original", backupDir)
+	log.Warn("the data directory was migrated from format 3; delete the original files when you no longer need to go back",
+		"original", backupDir)
 	return nil
 }
 

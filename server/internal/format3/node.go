@@ -82,7 +82,8 @@ func checkApplied(dir string, applied uint64) error {
 	case snap.Data != "" && applied < snap.Index:
 		return errNotApplied(snap.Index, applied)
 	case applied < snap.StateIndex:
-		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", applied, dir, snap.StateIndex, rejoinAdvice)
+		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s",
+			applied, dir, snap.StateIndex, rejoinAdvice)
 	}
 
 	dropped := 0
@@ -107,10 +108,11 @@ func checkApplied(dir string, applied uint64) error {
 }
 
 func errNotApplied(index, applied uint64) error {
-	return errs.New(errs.FailedPrecond, "Raft log entry %d may be an acknowledged write, but the state file ends at %d. Only the old binary can apply it: "+
-		"stop the clients, start the old binary on all nodes that are not yet migrated, wait for /readyz, stop them with SIGTERM, and start this binary again. "+
-		"If a majority of the nodes is already migrated, it has every acknowledged write: run `nekoq cluster remove` for this node there, "+
-		"and let it join with an empty data directory (docs/operations.md#from-data-format-3)", index, applied)
+	return errs.New(errs.FailedPrecond,
+		"Raft log entry %d may be an acknowledged write, but the state file ends at %d. Only the old binary can apply it: "+
+			"stop the clients, start the old binary on all nodes that are not yet migrated, wait for /readyz, stop them with SIGTERM, and start this binary again. "+
+			"If a majority of the nodes is already migrated, it has every acknowledged write: run `nekoq cluster remove` for this node there, "+
+			"and let it join with an empty data directory (docs/operations.md#from-data-format-3)", index, applied)
 }
 
 // identity is the content of node.json. In format 3, the file has neither stamps nor a checksum.

@@ -58,7 +58,8 @@ func readTerm(dir string) (term uint64, err error) {
 	err = errors.New("both of its copies are damaged")
 	for ; len(content) >= slotBytes; content = content[slotBytes:] {
 		end := headBytes + int64(binary.BigEndian.Uint32(content[4:]))
-		if string(content[:4]) != "NQVO" || end > slotBytes-4 || crc32.Checksum(content[:end], castagnoli) != binary.BigEndian.Uint32(content[end:]) {
+		if string(content[:4]) != "NQVO" || end > slotBytes-4 ||
+			crc32.Checksum(content[:end], castagnoli) != binary.BigEndian.Uint32(content[end:]) {
 			continue
 		}
 

@@ -87,7 +87,8 @@ func convertTables(ctx context.Context, src *source, put state.PutRow, log *slog
 		if string(name) == metaBucket || slices.ContainsFunc(tables, func(t table) bool { return t.name == string(name) }) {
 			return nil
 		}
-		return errs.New(errs.Corrupt, "%s contains the table %.64q, which is not part of format 3; start the binary that wrote it, or %s", src.path, name, restoreAdvice)
+		return errs.New(errs.Corrupt, "%s contains the table %.64q, which is not part of format 3; start the binary that wrote it, or %s",
+			src.path, name, restoreAdvice)
 	})
 	if err != nil {
 		return err

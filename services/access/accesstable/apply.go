@@ -384,7 +384,8 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	case len(p.Description) > maxDescription:
 		return nil, errs.Invalid("description", len(p.Description), "up to 256 bytes")
 	case HasNoPassword(p.Name) && p.Changes&SetPassword != 0 && len(p.Hash) > 0:
-		return nil, errs.New(errs.Conflict, "password: %s cannot have a password: it authenticates with a key or an external provider", p.Name).With(errs.Detail{Field: "password"})
+		return nil, errs.New(errs.Conflict, "password: %s cannot have a password: it authenticates with a key or an external provider", p.Name).
+			With(errs.Detail{Field: "password"})
 	case exists && p.Changes&MustBeNew != 0:
 		return nil, errs.New(errs.AlreadyExists, "name: user %q already exists", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}
@@ -398,8 +399,10 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 	isRoot := m.Enabled && p.Name == Root // root must stay able to repair everything else
-	if isRoot && (p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root) || p.Changes&SetDisabled != 0 && p.Disabled || len(p.Networks) > 0) {
-		return nil, errs.New(errs.Conflict, "name: while authentication is enabled, user root must keep its role, stay enabled and have no network restrictions")
+	if isRoot && (p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root) ||
+		p.Changes&SetDisabled != 0 && p.Disabled || len(p.Networks) > 0) {
+		return nil, errs.New(errs.Conflict,
+			"name: while authentication is enabled, user root must keep its role, stay enabled and have no network restrictions")
 	}
 
 	m.Revision = raiseRevision(tx, m)

@@ -67,7 +67,8 @@ func auditChange(tx *state.Tx, cmd *command.Command) {
 		if r, err := record.Decode[Recovery](cmd.Payload); err == nil {
 			audit(tx, "users/root", "recover", "said by "+r.Node)
 		}
-	case KindUserDelete, KindGroupDelete, KindRoleAdd, KindRoleDelete, KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
+	case KindUserDelete, KindGroupDelete, KindRoleAdd, KindRoleDelete,
+		KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
 		if n, err := record.Decode[Name](cmd.Payload); err == nil {
 			auditNamedChange(tx, cmd.Kind, n.Name)
 		}

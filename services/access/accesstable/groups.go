@@ -51,7 +51,8 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.AlreadyExists, "group: group %q already exists", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
 	}
 	if !exists && len(p.Remove) > 0 {
-		return nil, errs.New(errs.NotFound, "group: group %q not found; no members were removed", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
+		return nil, errs.New(errs.NotFound, "group: group %q not found; no members were removed", p.Name).
+			With(errs.Detail{Field: "group", Value: p.Name})
 	}
 
 	p.applyTo(&g)
@@ -81,7 +82,8 @@ func (p *GroupSettings) validate(tx *state.Tx) error {
 			return err
 		}
 		if !exists {
-			return errs.New(errs.NotFound, "members: user %q not found; write a service account as service/NAME", name).With(errs.Detail{Field: "members", Value: name})
+			return errs.New(errs.NotFound, "members: user %q not found; write a service account as service/NAME", name).
+				With(errs.Detail{Field: "members", Value: name})
 		}
 	}
 	return checkRolesExist(tx, p.Roles)

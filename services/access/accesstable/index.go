@@ -151,7 +151,12 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 		if err != nil {
 			return nil, s, false
 		}
-		user, s = claims.User(), auth.Shown{Revision: claims.Revision, Until: claims.Expires().UnixNano(), By: claims.By, SigningKey: claims.KeyID()}
+		user, s = claims.User(), auth.Shown{
+			Revision:   claims.Revision,
+			Until:      claims.Expires().UnixNano(),
+			By:         claims.By,
+			SigningKey: claims.KeyID(),
+		}
 	} else {
 		session, ok := credentials.Open(sessionKey, credentials.ForDoors, credential, now)
 		if !ok {
@@ -198,7 +203,8 @@ type index struct {
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{
-		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{}, keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
+		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{},
+		keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
 		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
 	}
 	state.FeedIndex(x, r, indexedTables...)
@@ -268,8 +274,10 @@ func (x *index) Freeze() any {
 	}
 
 	d := &Directory{
-		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)), roles: maps.Clone(x.roles), tokens: make(map[string]*Rights, len(x.tokens)),
-		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)), revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, guard: Guard(x.meta.Revision),
+		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)),
+		roles: maps.Clone(x.roles), tokens: make(map[string]*Rights, len(x.tokens)),
+		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
+		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, guard: Guard(x.meta.Revision),
 	}
 
 	groupsOf := map[string][]*Group{}

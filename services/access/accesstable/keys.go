@@ -63,7 +63,8 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	})
 	if len(active) >= MaxAccountKeys {
 		return nil, errs.New(errs.Exhausted, "service: %s already has the maximum of %d keys (%s); delete the unused one",
-			strings.TrimPrefix(k.Account, ServicePrefix), len(active), strings.Join(active, ", ")).With(errs.Detail{Field: "service", Value: k.Account})
+			strings.TrimPrefix(k.Account, ServicePrefix), len(active), strings.Join(active, ", ")).
+			With(errs.Detail{Field: "service", Value: k.Account})
 	}
 
 	for _, id := range expired {

@@ -117,7 +117,8 @@ func (r *Rights) FromUnknownAddress() *Rights {
 
 // Allows reports whether the action is allowed on all names of q.
 func (r *Rights) Allows(q *Question) bool {
-	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) && (r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
+	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) &&
+		(r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
 }
 
 // AlwaysAllowsKey is a fast path for the most common check, that of a single key. If it returns false,

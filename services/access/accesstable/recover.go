@@ -91,7 +91,15 @@ func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	for _, node := range voters {
 		tx.Delete(Recoveries, node)
 	}
-	token := Token{ID: r.Token, Hash: r.Hash, User: Root, Name: "recovered", Expires: cmd.Time + int64(recoveryTokenTTL), Created: cmd.Time, Actor: cmd.Actor}
+	token := Token{
+		ID:      r.Token,
+		Hash:    r.Hash,
+		User:    Root,
+		Name:    "recovered",
+		Expires: cmd.Time + int64(recoveryTokenTTL),
+		Created: cmd.Time,
+		Actor:   cmd.Actor,
+	}
 	tx.Put(Tokens, []byte(token.ID), record.Encode(&token))
 	out.Made = true
 	return record.Encode(&out), nil

@@ -210,13 +210,14 @@ const (
 
 // outcomeErrors holds the errors for clients of APIs other than etcd's.
 var outcomeErrors = map[Outcome]*errs.Error{
-	UserExists:        errs.New(errs.AlreadyExists, "user already exists"),
-	UserNotFound:      errs.New(errs.NotFound, "user not found"),
-	RoleExists:        errs.New(errs.AlreadyExists, "role already exists"),
-	RoleNotFound:      errs.New(errs.NotFound, "role not found"),
-	InvalidManagement: errs.New(errs.Conflict, "change not allowed: user root and its role must remain while authentication is enabled, and names must have 1 to 1,024 bytes"),
-	RootUserMissing:   errs.New(errs.FailedPrecond, "user root does not exist; create it first"),
-	RootRoleMissing:   errs.New(errs.FailedPrecond, "user root does not have the role root; grant it first"),
+	UserExists:   errs.New(errs.AlreadyExists, "user already exists"),
+	UserNotFound: errs.New(errs.NotFound, "user not found"),
+	RoleExists:   errs.New(errs.AlreadyExists, "role already exists"),
+	RoleNotFound: errs.New(errs.NotFound, "role not found"),
+	InvalidManagement: errs.New(errs.Conflict,
+		"change not allowed: user root and its role must remain while authentication is enabled, and names must have 1 to 1,024 bytes"),
+	RootUserMissing: errs.New(errs.FailedPrecond, "user root does not exist; create it first"),
+	RootRoleMissing: errs.New(errs.FailedPrecond, "user root does not have the role root; grant it first"),
 }
 
 // Err returns the outcome as an error, or nil for OK.

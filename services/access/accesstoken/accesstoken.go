@@ -102,7 +102,14 @@ type Key struct {
 func (s *KeySet) List() []Key {
 	out := make([]Key, 0, len(s.keys))
 	for _, id := range slices.Sorted(maps.Keys(s.keys)) {
-		out = append(out, Key{Kind: "OKP", Curve: "Ed25519", Use: "sig", Algorithm: "EdDSA", ID: id, X: base64.RawURLEncoding.EncodeToString(s.keys[id])})
+		out = append(out, Key{
+			Kind:      "OKP",
+			Curve:     "Ed25519",
+			Use:       "sig",
+			Algorithm: "EdDSA",
+			ID:        id,
+			X:         base64.RawURLEncoding.EncodeToString(s.keys[id]),
+		})
 	}
 	return out
 }

@@ -19,7 +19,8 @@ var (
 		Credentials: operation.CredentialsOptional,
 	}
 	LogIn = operation.Call[LogInRequest, Session]{
-		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200, Route: "POST " + route + "/login", Summary: "Log in with a password",
+		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200,
+		Route: "POST " + route + "/login", Summary: "Log in with a password",
 		Text: "Returns a session token that is valid on all listeners: Authorization: Bearer TOKEN. Browsers also receive it as a cookie. " +
 			"After ten wrong passwords for one user or from one address, further attempts are blocked for an increasing time.",
 		Needs: operation.Public[LogInRequest],
@@ -57,32 +58,39 @@ var (
 	}
 	Disable = operation.Call[operation.Empty, Self]{
 		Name: "auth.disable", Method: 0x0611, Effect: operation.Write, Route: "POST " + route + "/disable", Summary: "Disable authentication",
-		Text: "All requests are then allowed. Users and roles are kept; sessions end.", Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Admin, "enabled", "") },
+		Text:  "All requests are then allowed. Users and roles are kept; sessions end.",
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Admin, "enabled", "") },
 	}
 	ListUsers = operation.Call[operation.Empty, UserList]{
 		Name: "auth.user_list", Method: 0x0612, Noted: "read", Partial: true, Route: "GET " + route + "/users", Summary: "List users",
 		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") },
 	}
 	SetUser = operation.Call[SetUserRequest, User]{
-		Name: "auth.user_set", Method: 0x0613, Effect: operation.Write, Route: "PUT " + route + "/users/{user}", Summary: "Create or update a user",
-		Text: "Omitted fields are unchanged. The etcd API uses the same users.", Needs: func(r *SetUserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
+		Name: "auth.user_set", Method: 0x0613, Effect: operation.Write,
+		Route: "PUT " + route + "/users/{user}", Summary: "Create or update a user",
+		Text:  "Omitted fields are unchanged. The etcd API uses the same users.",
+		Needs: func(r *SetUserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
 	}
 	DeleteUser = operation.Call[UserRequest, operation.Empty]{
 		Name: "auth.user_delete", Method: 0x0614, Effect: operation.Write, Route: "DELETE " + route + "/users/{user}", Summary: "Delete a user",
-		Text: "Also revokes the user's tokens and ends their sessions.", Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
+		Text:  "Also revokes the user's tokens and ends their sessions.",
+		Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
 	}
 	ListRoles = operation.Call[operation.Empty, RoleList]{
-		Name: "auth.role_list", Method: 0x0615, Noted: "read", Partial: true, Route: "GET " + route + "/roles", Summary: "List roles with their rules",
+		Name: "auth.role_list", Method: 0x0615, Noted: "read", Partial: true,
+		Route: "GET " + route + "/roles", Summary: "List roles with their rules",
 		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "roles", "") },
 	}
 	SetRole = operation.Call[SetRoleRequest, Role]{
-		Name: "auth.role_set", Method: 0x0616, Effect: operation.Write, Route: "PUT " + route + "/roles/{role}", Summary: "Create or update a role",
+		Name: "auth.role_set", Method: 0x0616, Effect: operation.Write,
+		Route: "PUT " + route + "/roles/{role}", Summary: "Create or update a role",
 		Text:  "A rule is one line, such as allow read,write key/app/*. Deny overrides allow, and anything that no rule allows is denied. Permissions granted through the etcd API are kept in addition to the rules.",
 		Needs: func(r *SetRoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
 	}
 	DeleteRole = operation.Call[RoleRequest, operation.Empty]{
 		Name: "auth.role_delete", Method: 0x0617, Effect: operation.Write, Route: "DELETE " + route + "/roles/{role}", Summary: "Delete a role",
-		Text: "The role is removed from everyone who has it.", Needs: func(r *RoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
+		Text:  "The role is removed from everyone who has it.",
+		Needs: func(r *RoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
 	}
 	ListTokens = operation.Call[operation.Empty, TokenList]{
 		Name: "auth.token_list", Method: 0x0618, Route: "GET " + route + "/tokens", Summary: "List API tokens",
@@ -90,7 +98,8 @@ var (
 		Credentials: operation.CredentialsRequired,
 	}
 	CreateToken = operation.Call[CreateTokenRequest, NewToken]{
-		Name: "auth.token_create", Method: 0x0619, Effect: operation.Write, Status: 201, Route: "POST " + route + "/tokens", Summary: "Create an API token",
+		Name: "auth.token_create", Method: 0x0619, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/tokens", Summary: "Create an API token",
 		Text: "The token is returned only once. Any user may create tokens for themselves. Rules restrict a token to a subset of its user's permissions.",
 		Needs: func(r *CreateTokenRequest) []auth.Demand {
 			if r.User == "" {
@@ -101,7 +110,8 @@ var (
 		Credentials: operation.CredentialsRequired,
 	}
 	DeleteToken = operation.Call[TokenRequest, operation.Empty]{
-		Name: "auth.token_delete", Method: 0x061a, Effect: operation.Write, Route: "DELETE " + route + "/tokens/{id}", Summary: "Revoke an API token",
+		Name: "auth.token_delete", Method: 0x061a, Effect: operation.Write,
+		Route: "DELETE " + route + "/tokens/{id}", Summary: "Revoke an API token",
 		Text: "The token becomes invalid on all listeners. Any user may revoke their own tokens.", Needs: operation.LoggedIn[TokenRequest],
 	}
 )

@@ -8,16 +8,19 @@ import (
 // The operations on groups.
 var (
 	ListGroups = operation.Call[operation.Empty, UserGroupList]{
-		Name: "auth.group_list", Method: 0x061b, Noted: "read", Partial: true, Route: "GET " + route + "/groups", Summary: "List groups with their members and roles",
+		Name: "auth.group_list", Method: 0x061b, Noted: "read", Partial: true,
+		Route: "GET " + route + "/groups", Summary: "List groups with their members and roles",
 		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "groups", "") },
 	}
 	SetGroup = operation.Call[SetUserGroupRequest, UserGroup]{
-		Name: "auth.group_set", Method: 0x061c, Effect: operation.Write, Route: "PUT " + route + "/groups/{group}", Summary: "Create or update a user group",
+		Name: "auth.group_set", Method: 0x061c, Effect: operation.Write,
+		Route: "PUT " + route + "/groups/{group}", Summary: "Create or update a user group",
 		Text:  "Members have the group's roles in addition to their own, on all listeners. Omitted fields are unchanged.",
 		Needs: func(r *SetUserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },
 	}
 	DeleteGroup = operation.Call[UserGroupRequest, operation.Empty]{
-		Name: "auth.group_delete", Method: 0x061d, Effect: operation.Write, Route: "DELETE " + route + "/groups/{group}", Summary: "Delete a user group",
+		Name: "auth.group_delete", Method: 0x061d, Effect: operation.Write,
+		Route: "DELETE " + route + "/groups/{group}", Summary: "Delete a user group",
 		Text:  "The members are kept, but lose the roles inherited from the group.",
 		Needs: func(r *UserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },
 	}

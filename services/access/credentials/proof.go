@@ -52,7 +52,8 @@ const maxProofs = 100_000
 // CheckTime rejects a proof whose time differs from now by more than window.
 func (p *Proof) CheckTime(window time.Duration, now time.Time) error {
 	if skew := now.Sub(time.Unix(p.Time, 0)).Abs(); skew > window {
-		return errs.New(errs.Unauthenticated, "time: the proof differs by %s from the server's clock, which shows %s; the limit is auth.proof_window = %s",
+		return errs.New(errs.Unauthenticated,
+			"time: the proof differs by %s from the server's clock, which shows %s; the limit is auth.proof_window = %s",
 			skew.Round(time.Second), now.UTC().Format(time.RFC3339), window).With(errs.Detail{Field: "time", Limit: window.String()})
 	}
 	return nil
@@ -64,7 +65,8 @@ func (u *Proofs) Use(p *Proof, window time.Duration, now time.Time) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if expires, used := u.used[sum]; used && now.Before(expires) {
-		return errs.New(errs.Unauthenticated, "proof: already used; compute a new one, with a different nonce if it is for the same second").With(errs.Detail{Field: "proof"})
+		return errs.New(errs.Unauthenticated, "proof: already used; compute a new one, with a different nonce if it is for the same second").
+			With(errs.Detail{Field: "proof"})
 	}
 
 	if len(u.used) >= maxProofs {

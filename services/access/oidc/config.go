@@ -24,7 +24,14 @@ type Config struct {
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
-	return Config{Name: "single sign-on", Scopes: []string{"openid", "profile", "email"}, UserClaim: "email", RolesClaim: "groups", Roles: []string{}, Users: []string{}}
+	return Config{
+		Name:       "single sign-on",
+		Scopes:     []string{"openid", "profile", "email"},
+		UserClaim:  "email",
+		RolesClaim: "groups",
+		Roles:      []string{},
+		Users:      []string{},
+	}
 }
 
 // Validate returns an error for each invalid setting, with a field path relative to the section.
@@ -37,7 +44,8 @@ func (c Config) Validate() []error {
 
 	bad.Want(isBaseURL(c.Issuer), "issuer", c.Issuer, "a URL such as https://login.example.com")
 	bad.Want(c.ClientID != "", "client_id", "", "the client ID registered with the provider")
-	bad.Want(c.Address == "" || isBaseURL(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address, "a URL such as https://nekoq.example.com, without a trailing /")
+	bad.Want(c.Address == "" || isBaseURL(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address,
+		"a URL such as https://nekoq.example.com, without a trailing /")
 	bad.Want(c.UserClaim != "", "user_claim", "", "a claim, such as email or sub")
 
 	for _, list := range []struct {

@@ -77,14 +77,21 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	}
 	discovered, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), p.cfg.Issuer)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "OpenID Connect discovery failed for the provider %s (auth.oidc.issuer): %v", p.cfg.Issuer, err).Wrap(err)
+		return nil, errs.New(errs.Unavailable, "OpenID Connect discovery failed for the provider %s (auth.oidc.issuer): %v",
+			p.cfg.Issuer, err).Wrap(err)
 	}
 	p.discovered = discovered
 	return discovered, nil
 }
 
 func (p *Provider) oauthConfig(discovered *oidc.Provider, callback string) *oauth2.Config {
-	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: p.cfg.ClientSecret, Endpoint: discovered.Endpoint(), RedirectURL: callback, Scopes: p.cfg.Scopes}
+	return &oauth2.Config{
+		ClientID:     p.cfg.ClientID,
+		ClientSecret: p.cfg.ClientSecret,
+		Endpoint:     discovered.Endpoint(),
+		RedirectURL:  callback,
+		Scopes:       p.cfg.Scopes,
+	}
 }
 
 // flow is the state of a login that Finish needs when the browser returns from the provider.
@@ -107,7 +114,8 @@ func (p *Provider) Begin(ctx context.Context, callback string) (authURL string, 
 
 	f := flow{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Callback: callback}
 	encodedFlow, err = json.Marshal(f)
-	return p.oauthConfig(discovered, callback).AuthCodeURL(f.State, oidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)), encodedFlow, err
+	return p.oauthConfig(discovered, callback).AuthCodeURL(f.State,
+		oidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)), encodedFlow, err
 }
 
 // Finish implements access.People.
@@ -135,7 +143,8 @@ func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
 		return nil, err
 	}
 	if discovered.Endpoint().DeviceAuthURL == "" {
-		return nil, errs.New(errs.FailedPrecond, "the provider %s does not support device login (RFC 8628); log in to the portal, or use a token", p.cfg.Issuer)
+		return nil, errs.New(errs.FailedPrecond,
+			"the provider %s does not support device login (RFC 8628); log in to the portal, or use a token", p.cfg.Issuer)
 	}
 	var secret []oauth2.AuthCodeOption
 	if p.cfg.ClientSecret != "" {
@@ -146,7 +155,8 @@ func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
 		return nil, convertError(err)
 	}
 	return &api.Device{
-		Code: d.DeviceCode, UserCode: d.UserCode, URL: d.VerificationURI, Complete: d.VerificationURIComplete, Until: d.Expiry, Interval: max(d.Interval, 1),
+		Code: d.DeviceCode, UserCode: d.UserCode, URL: d.VerificationURI,
+		Complete: d.VerificationURIComplete, Until: d.Expiry, Interval: max(d.Interval, 1),
 	}, nil
 }
 
@@ -157,7 +167,8 @@ func (p *Provider) FinishDevice(ctx context.Context, code string, interval time.
 		return person, err
 	}
 	ctx = oidc.ClientContext(ctx, p.client)
-	token, err := p.oauthConfig(discovered, "").DeviceAccessToken(ctx, &oauth2.DeviceAuthResponse{DeviceCode: code, Interval: int64(interval / time.Second)})
+	token, err := p.oauthConfig(discovered, "").DeviceAccessToken(ctx,
+		&oauth2.DeviceAuthResponse{DeviceCode: code, Interval: int64(interval / time.Second)})
 	if err != nil {
 		return person, convertError(err)
 	}
@@ -167,7 +178,8 @@ func (p *Provider) FinishDevice(ctx context.Context, code string, interval time.
 // convertError distinguishes a rejection by the provider (unauthenticated) from a failure to reach it (unavailable).
 func convertError(err error) error {
 	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return errs.New(errs.Unauthenticated, "the provider rejected the login: %.100s %.500s", rejection.ErrorCode, rejection.ErrorDescription).Wrap(err)
+		return errs.New(errs.Unauthenticated, "the provider rejected the login: %.100s %.500s",
+			rejection.ErrorCode, rejection.ErrorDescription).Wrap(err)
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return errs.From(err)
@@ -176,7 +188,9 @@ func convertError(err error) error {
 }
 
 // verifyIdentity verifies the ID token and its nonce, and maps its claims to a user.
-func (p *Provider) verifyIdentity(ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, nonce string) (person access.Person, err error) {
+func (p *Provider) verifyIdentity(
+	ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, nonce string,
+) (person access.Person, err error) {
 	raw, ok := token.Extra("id_token").(string)
 	if !ok {
 		return person, errs.New(errs.Unauthenticated, "the provider returned no id_token; auth.oidc.scopes must include openid")
@@ -201,7 +215,9 @@ func (p *Provider) verifyIdentity(ctx context.Context, discovered *oidc.Provider
 
 // addUserInfoClaims completes claims from the UserInfo endpoint, because many providers omit profile and
 // groups from the ID token. Claims of the signed ID token take precedence.
-func (p *Provider) addUserInfoClaims(ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, subject string, claims map[string]any) error {
+func (p *Provider) addUserInfoClaims(
+	ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, subject string, claims map[string]any,
+) error {
 	complete := claim(claims, p.cfg.UserClaim) != nil && (len(p.cfg.Roles) == 0 || claim(claims, p.cfg.RolesClaim) != nil)
 	if complete || discovered.UserInfoEndpoint() == "" {
 		return nil
@@ -239,12 +255,14 @@ func claim(claims map[string]any, name string) any {
 func (c *Config) mapClaims(claims map[string]any) (person access.Person, err error) {
 	name, _ := claim(claims, c.UserClaim).(string)
 	if name == "" || len(name) > accesstable.MaxName/2 {
-		return person, errs.New(errs.Unauthenticated, "the provider returned no usable claim %s (auth.oidc.user_claim); its claims are %s", c.UserClaim, strings.Join(slices.Sorted(maps.Keys(claims)), ", "))
+		return person, errs.New(errs.Unauthenticated, "the provider returned no usable claim %s (auth.oidc.user_claim); its claims are %s",
+			c.UserClaim, strings.Join(slices.Sorted(maps.Keys(claims)), ", "))
 	}
 	if c.UserClaim == "email" {
 		verified := claims["email_verified"]
 		if verified != true && verified != "true" {
-			return person, errs.New(errs.Unauthenticated, "the provider has not verified the email address %s, so anyone could claim it; use another auth.oidc.user_claim, such as sub", name)
+			return person, errs.New(errs.Unauthenticated,
+				"the provider has not verified the email address %s, so anyone could claim it; use another auth.oidc.user_claim, such as sub", name)
 		}
 		name = strings.ToLower(name)
 	}

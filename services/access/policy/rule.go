@@ -191,7 +191,8 @@ func (r *Rule) parseResource(word string) string {
 		r.Names = Span{from, to}
 	case strings.HasSuffix(names, "*") && !strings.Contains(names[:len(names)-1], "*"):
 		r.Names = PrefixSpan(names[:len(names)-1])
-		if name, ok := strings.CutSuffix(names, "/*"); ok && r.Deny && !strings.Contains(name, "/") && isSingle(auth.Resource{Service: kind, Kind: name}) {
+		if name, ok := strings.CutSuffix(names, "/*"); ok && r.Deny &&
+			!strings.Contains(name, "/") && isSingle(auth.Resource{Service: kind, Kind: name}) {
 			r.Names.From = name // deny admin system/backup/* denies system/backup
 		}
 	case strings.Contains(names, "*"):

@@ -61,7 +61,8 @@ func logOut(c *gin.Context, do func(ctx context.Context, req *operation.Empty) (
 // setCookie sets the session cookie, which is hidden from scripts and not sent with cross-site requests.
 func setCookie(c *gin.Context, value string, expires time.Time) {
 	http.SetCookie(c.Writer, &http.Cookie{
-		Name: access.CookieName, Value: value, Path: "/", Expires: expires, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.Request.TLS != nil,
+		Name: access.CookieName, Value: value, Path: "/", Expires: expires,
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.Request.TLS != nil,
 	})
 }
 
@@ -70,7 +71,12 @@ func setCookie(c *gin.Context, value string, expires time.Time) {
 const flowCookie = "nekoq_oidc"
 
 func documentBegin(_ *httpapi.Server, doc *huma.Operation) {
-	doc.Parameters = append(doc.Parameters, &huma.Param{Name: "return", In: "query", Description: "Path on this server to which the browser is redirected after login. Default: /portal/.", Schema: &huma.Schema{Type: "string"}})
+	doc.Parameters = append(doc.Parameters, &huma.Param{
+		Name:        "return",
+		In:          "query",
+		Description: "Path on this server to which the browser is redirected after login. Default: /portal/.",
+		Schema:      &huma.Schema{Type: "string"},
+	})
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the provider"}
 }
 
@@ -85,14 +91,20 @@ func beginOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCRequest
 		return
 	}
 	http.SetCookie(c.Writer, &http.Cookie{
-		Name: flowCookie, Value: resp.Flow, Path: access.CallbackPath, MaxAge: int(time.Hour / time.Second), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.Request.TLS != nil,
+		Name: flowCookie, Value: resp.Flow, Path: access.CallbackPath, MaxAge: int(time.Hour / time.Second),
+		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.Request.TLS != nil,
 	})
 	c.Redirect(http.StatusSeeOther, resp.URL)
 }
 
 func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
 	for _, name := range []string{"code", "state", "error", "error_description"} {
-		doc.Parameters = append(doc.Parameters, &huma.Param{Name: name, In: "query", Description: "Set by the provider.", Schema: &huma.Schema{Type: "string"}})
+		doc.Parameters = append(doc.Parameters, &huma.Param{
+			Name:        name,
+			In:          "query",
+			Description: "Set by the provider.",
+			Schema:      &huma.Schema{Type: "string"},
+		})
 	}
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the original page, with the cookie " + access.CookieName}
 }
@@ -115,7 +127,12 @@ func finishOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCAnswer
 
 func documentToken(s *httpapi.Server, doc *huma.Operation) {
 	body := httpapi.JSON[api.AccessTokenRequest](s, "").Content
-	body[formType] = &huma.MediaType{Schema: &huma.Schema{Type: "object", Description: "OAuth form: grant_type client_credentials with client_id and client_secret, or grant_type refresh_token; optionally audience."}}
+	body[formType] = &huma.MediaType{
+		Schema: &huma.Schema{
+			Type:        "object",
+			Description: "OAuth form: grant_type client_credentials with client_id and client_secret, or grant_type refresh_token; optionally audience.",
+		},
+	}
 	doc.RequestBody = &huma.RequestBody{Content: body}
 	doc.Responses["200"] = httpapi.JSON[api.AccessToken](s, "The access token")
 }
@@ -128,7 +145,12 @@ func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenR
 	switch {
 	case c.ContentType() == formType:
 		form := func(name string) string { return c.PostForm(name) }
-		req = api.AccessTokenRequest{Key: form("client_id"), Secret: form("client_secret"), RefreshToken: form("refresh_token"), Audience: form("audience")}
+		req = api.AccessTokenRequest{
+			Key:          form("client_id"),
+			Secret:       form("client_secret"),
+			RefreshToken: form("refresh_token"),
+			Audience:     form("audience"),
+		}
 	case c.Request.ContentLength != 0:
 		if err := httpapi.ReadJSON(c, &req); err != nil {
 			httpapi.Fail(c, err)

@@ -19,7 +19,8 @@ var (
 		Needs: func(*ListRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}
 	Verify = operation.Call[VerifyRequest, Verdict]{
-		Name: "audit.verify", Method: 0x0701, Effect: operation.ReadMuch, Long: true, Route: "GET " + route + "/verify", Summary: "Verify the integrity of the audit log",
+		Name: "audit.verify", Method: 0x0701, Effect: operation.ReadMuch, Long: true,
+		Route: "GET " + route + "/verify", Summary: "Verify the integrity of the audit log",
 		Text:  "Entries are chained with SHA-256. The response names the first broken link and gives the head hash, which covers all entries so far. Store it elsewhere and pass it as head next time.",
 		Needs: func(*VerifyRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}

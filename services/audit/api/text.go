@@ -7,9 +7,12 @@ import (
 
 // irregularPast holds the past tense of the actions for which appending -ed does not work.
 var irregularPast = map[string]string{
-	"run": "ran", "read": "read", "bind": "bound", "drop": "dropped", "rollback": "rolled back", "gray": "started a canary release of", "take": "took",
-	"gray_drop": "dropped the canary release of", "gray_promote": "promoted the canary release of", "log-in": "logged in as", "decide": "decided on", "undecide": "withdrew the decision on",
-	"backup": "backed up", "certify": "certified", "transfer": "transferred", "unbind": "unbound", "skip": "skipped", "end-sessions": "ended the sessions of",
+	"run": "ran", "read": "read", "bind": "bound", "drop": "dropped",
+	"rollback": "rolled back", "gray": "started a canary release of", "take": "took",
+	"gray_drop": "dropped the canary release of", "gray_promote": "promoted the canary release of",
+	"log-in": "logged in as", "decide": "decided on", "undecide": "withdrew the decision on",
+	"backup": "backed up", "certify": "certified", "transfer": "transferred",
+	"unbind": "unbound", "skip": "skipped", "end-sessions": "ended the sessions of",
 }
 
 // PastOf returns the past tense of an action, such as "deleted" for "delete".

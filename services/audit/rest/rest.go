@@ -55,7 +55,10 @@ func documentExport(_ *httpapi.Server, doc *huma.Operation) {
 		}
 		doc.Parameters = append(doc.Parameters, &huma.Param{Name: p.name, In: "query", Description: p.doc, Schema: &huma.Schema{Type: kind}})
 	}
-	doc.Responses["200"] = &huma.Response{Description: "One JSON object per line, in the format of GET /v1/audit", Content: map[string]*huma.MediaType{linesType: {Schema: &huma.Schema{Type: "string"}}}}
+	doc.Responses["200"] = &huma.Response{
+		Description: "One JSON object per line, in the format of GET /v1/audit",
+		Content:     map[string]*huma.MediaType{linesType: {Schema: &huma.Schema{Type: "string"}}},
+	}
 }
 
 // readRequest parses the query parameters by decoding each as the JSON field of the same name.

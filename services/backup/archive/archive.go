@@ -78,7 +78,8 @@ type Writer struct {
 
 // NewWriter starts a file by writing the magic string and the manifest.
 func NewWriter(out io.Writer, m *api.Manifest) (*Writer, error) {
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return nil, err
 	}
@@ -373,7 +374,8 @@ func (r *Reader) truncatedError() error {
 	} else if r.sections > 0 {
 		where = "between two sections"
 	}
-	return errs.New(errs.Corrupt, "the backup is truncated: it ends after %d bytes, %s, because writing was interrupted; take a new backup", r.offset, where)
+	return errs.New(errs.Corrupt, "the backup is truncated: it ends after %d bytes, %s, because writing was interrupted; take a new backup",
+		r.offset, where)
 }
 
 func (r *Reader) corruptError(reason string) error {

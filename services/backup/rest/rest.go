@@ -38,12 +38,15 @@ func document(_ *httpapi.Server, doc *huma.Operation) {
 		query("node", "string", "ID of the node that takes the backup. Default: the node that receives the request."),
 		httpapi.StaleParam(),
 		query("no_streams", "boolean", "Exclude the JetStream streams."),
-		query("allow_incomplete", "boolean", "Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."),
+		query("allow_incomplete", "boolean",
+			"Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."),
 	}
 	doc.Responses["200"] = &huma.Response{
 		Description: "The backup file. An interrupted response leaves a truncated file, which `nekoq backup verify` detects.",
 		Content:     map[string]*huma.MediaType{contentType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
-		Headers:     map[string]*huma.Param{SizeHeader: {Description: "Uncompressed size of the backup in bytes; the file is smaller.", Schema: &huma.Schema{Type: "integer"}}},
+		Headers: map[string]*huma.Param{
+			SizeHeader: {Description: "Uncompressed size of the backup in bytes; the file is smaller.", Schema: &huma.Schema{Type: "integer"}},
+		},
 	}
 }
 

@@ -74,8 +74,10 @@ func New(cfg Config, d Deps) *Keeper {
 		slots = max(runtime.GOMAXPROCS(0)/2, 1)
 	}
 	return &Keeper{
-		cfg: cfg, deps: d, log: d.Logger, handshakeSlots: make(chan struct{}, slots), reload: make(chan struct{}, 1), lastErrors: map[string]string{}, tracked: map[*trackedConn]struct{}{},
-		certFiles: watchedFiles{names: []string{cfg.CertFile, cfg.KeyFile}}, clientFiles: watchedFiles{names: []string{cfg.ClientCAFile, cfg.ClientCRLFile}},
+		cfg: cfg, deps: d, log: d.Logger, handshakeSlots: make(chan struct{}, slots),
+		reload: make(chan struct{}, 1), lastErrors: map[string]string{}, tracked: map[*trackedConn]struct{}{},
+		certFiles:   watchedFiles{names: []string{cfg.CertFile, cfg.KeyFile}},
+		clientFiles: watchedFiles{names: []string{cfg.ClientCAFile, cfg.ClientCRLFile}},
 	}
 }
 
@@ -200,7 +202,8 @@ func (k *Keeper) loadCertificate() error {
 
 	old, now := k.certificate.Load(), k.deps.Clock.Now()
 	if expired := now.After(pair.Leaf.NotAfter); expired && old != nil && now.Before(old.Leaf.NotAfter) {
-		return errs.New(errs.InvalidArgument, "tls.cert_file = %q: the certificate expired on %s", k.cfg.CertFile, pair.Leaf.NotAfter.Format(time.DateTime))
+		return errs.New(errs.InvalidArgument, "tls.cert_file = %q: the certificate expired on %s",
+			k.cfg.CertFile, pair.Leaf.NotAfter.Format(time.DateTime))
 	} else if expired {
 		k.log.Error("TLS: the certificate has expired; clients will reject it", "file", k.cfg.CertFile, "ended", pair.Leaf.NotAfter)
 	}

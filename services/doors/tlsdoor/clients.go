@@ -75,7 +75,8 @@ func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
 	}
 	lists := pemBlocks(text, "X509 CRL")
 	if len(lists) == 0 {
-		return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q contains no PEM certificate revocation list (X509 CRL)", k.cfg.ClientCRLFile)
+		return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q contains no PEM certificate revocation list (X509 CRL)",
+			k.cfg.ClientCRLFile)
 	}
 
 	for _, der := range lists {
@@ -88,7 +89,8 @@ func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
 			signed = signed || list.CheckSignatureFrom(ca) == nil
 		}
 		if !signed {
-			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: the list from %s is not signed by a CA in tls.client_ca_file", k.cfg.ClientCRLFile, list.Issuer)
+			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: the list from %s is not signed by a CA in tls.client_ca_file",
+				k.cfg.ClientCRLFile, list.Issuer)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
 			trust.revoked[revocationKey(list.RawIssuer, entry.SerialNumber.String())] = true

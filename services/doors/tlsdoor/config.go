@@ -55,7 +55,14 @@ var versions = map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS1
 // Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
-	for field, mode := range map[string]string{"http": c.HTTP, "native": c.Native, "etcd": c.Etcd, "nats": c.NATS, "consul": c.Consul, "grpc": c.GRPC} {
+	for field, mode := range map[string]string{
+		"http":   c.HTTP,
+		"native": c.Native,
+		"etcd":   c.Etcd,
+		"nats":   c.NATS,
+		"consul": c.Consul,
+		"grpc":   c.GRPC,
+	} {
 		valid := mode == "" || mode == Auto || mode == Off || mode == Optional || mode == Required
 		bad.Want(valid, field, mode, "off, optional, required or auto")
 	}
@@ -69,7 +76,8 @@ func (c Config) Validate() []error {
 
 	bad.Want(c.ClientName == "" || c.ClientName == CommonName, "client_name", c.ClientName, "cn, or empty to request no client certificates")
 	bad.Want(c.ClientName != "" || c.ClientCAFile == "", "client_name", c.ClientName, "cn, because tls.client_ca_file is set")
-	bad.Want(c.ClientCAFile != "" || c.ClientCRLFile == "", "client_ca_file", c.ClientCAFile, "the file with the CAs that signed the lists in tls.client_crl_file")
+	bad.Want(c.ClientCAFile != "" || c.ClientCRLFile == "", "client_ca_file", c.ClientCAFile,
+		"the file with the CAs that signed the lists in tls.client_crl_file")
 
 	bad.Time("handshake_timeout", c.HandshakeTimeout, 100*time.Millisecond, 10*time.Minute)
 	bad.Number("handshakes", int64(c.Handshakes), 0, 10_000, "")

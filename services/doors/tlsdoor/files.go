@@ -56,7 +56,8 @@ func (w *watchedFiles) read(i int, setting string) ([]byte, error) {
 		if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 			reason = pathErr.Err
 		}
-		return nil, errs.New(errs.InvalidArgument, "%s = %q cannot be read: %v", setting, w.names[i], reason).With(errs.Detail{Field: setting, Value: w.names[i]}).Wrap(err)
+		return nil, errs.New(errs.InvalidArgument, "%s = %q cannot be read: %v", setting, w.names[i], reason).
+			With(errs.Detail{Field: setting, Value: w.names[i]}).Wrap(err)
 	}
 	return content, nil
 }

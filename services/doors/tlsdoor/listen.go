@@ -217,13 +217,15 @@ const failureLogInterval = 10 * time.Second
 
 func (l *listener) logFailure(c net.Conn, err error) {
 	level := slog.LevelDebug
-	disconnected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
+	disconnected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 	l.mu.Lock()
 	if now := time.Now(); !disconnected && now.Sub(l.lastLogged) > failureLogInterval {
 		l.lastLogged, level = now, slog.LevelInfo
 	}
 	l.mu.Unlock()
-	l.keeper.log.Log(context.Background(), level, "TLS: handshake with a client failed", "door", l.listenerName, "from", c.RemoteAddr().String(), "reason", err)
+	l.keeper.log.Log(context.Background(), level, "TLS: handshake with a client failed",
+		"door", l.listenerName, "from", c.RemoteAddr().String(), "reason", err)
 }
 
 // configForClient is called once the ClientHello has arrived. It waits for a handshake slot and returns

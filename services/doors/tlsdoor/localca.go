@@ -70,7 +70,8 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 	host, _ := os.Hostname() // informational only
 	now := a.clock.Now()
 	template := x509.Certificate{
-		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host}, NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
+		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host},
+		NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, a.key.Public(), a.key)

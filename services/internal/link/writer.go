@@ -154,8 +154,9 @@ func (w *Writer) beginLocked(done, expired <-chan struct{}, urgent bool, n int) 
 }
 
 // ErrMemoryLimit rejects a request or response for which the listener has no memory.
-var ErrMemoryLimit = errs.New(errs.TooManyRequests, "this listener has reached its memory limit for incomplete requests and unread responses; "+
-	"try again shortly, or raise doors.memory_bytes").With(errs.Detail{Field: "doors.memory_bytes"})
+var ErrMemoryLimit = errs.New(errs.TooManyRequests,
+	"this listener has reached its memory limit for incomplete requests and unread responses; "+
+		"try again shortly, or raise doors.memory_bytes").With(errs.Detail{Field: "doors.memory_bytes"})
 
 // ErrExpired is returned by Begin when it receives from the expired channel.
 var ErrExpired = errors.New("link: deadline exceeded")

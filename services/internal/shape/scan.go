@@ -174,7 +174,11 @@ func (sc *scanner) scanStruct(s *Shape) *violation {
 			return viol.inField(f.Name)
 		}
 		if seen&(1<<i) != 0 && !sc.addMismatch(sc.pos-start) {
-			return (&violation{code: errs.InvalidArgument, text: "it is given more than once", detail: errs.Detail{Limit: "each field once"}}).inField(f.Name)
+			return (&violation{
+				code:   errs.InvalidArgument,
+				text:   "it is given more than once",
+				detail: errs.Detail{Limit: "each field once"},
+			}).inField(f.Name)
 		}
 		seen |= 1 << i
 	}

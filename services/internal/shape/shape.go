@@ -165,7 +165,14 @@ func (c *compiler) compile(t reflect.Type, tag fieldTags) *Shape {
 	isBytes := kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8
 	sized := func(k Kind) *Shape { return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxBytes"), Setting: setting} }
 	counted := func(k Kind, key, elem *Shape) *Shape {
-		return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxCount"), MaxTotal: tag.limit("maxTotalBytes"), Setting: setting, Key: key, Elem: elem}
+		return &Shape{
+			Kind:     k,
+			Max:      c.requiredLimit(tag, "maxCount"),
+			MaxTotal: tag.limit("maxTotalBytes"),
+			Setting:  setting,
+			Key:      key,
+			Elem:     elem,
+		}
 	}
 
 	switch {

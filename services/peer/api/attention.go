@@ -12,7 +12,8 @@ import (
 var GetAttention = operation.Call[NodeRequest, Attention]{
 	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention",
 	Summary: "List active alerts with their remedies, most severe first",
-	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.", Needs: needsSystem[NodeRequest](auth.Read, "attention"),
+	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.",
+	Needs:   needsSystem[NodeRequest](auth.Read, "attention"),
 }
 
 // Attention lists the active alerts.

@@ -17,13 +17,15 @@ var (
 		Needs:   needsSystem[ClientsRequest](auth.Read, "clients"),
 	}
 	RedirectClients = operation.Call[RedirectRequest, Redirected]{
-		Name: "system.clients_redirect", Method: wire.MethodClientsRedirect, Effect: operation.Repeat, Route: "POST /v1/system/clients/redirect", Noted: "redirect",
+		Name: "system.clients_redirect", Method: wire.MethodClientsRedirect,
+		Effect: operation.Repeat, Route: "POST /v1/system/clients/redirect", Noted: "redirect",
 		Summary: "Make clients reconnect, to another node if they know one",
 		Text:    "Requests in progress complete first, except over NATS. Without name and address it applies to all clients, for example before a node is stopped.",
 		Needs:   needsSystem[RedirectRequest](auth.Admin, "clients"),
 	}
 	RefuseClients = operation.Call[RefuseRequest, ClientList]{
-		Name: "system.clients_refuse", Method: wire.MethodClientsRefuse, Effect: operation.Repeat, Route: "POST /v1/system/clients/refuse", Noted: "refuse",
+		Name: "system.clients_refuse", Method: wire.MethodClientsRefuse,
+		Effect: operation.Repeat, Route: "POST /v1/system/clients/refuse", Noted: "refuse",
 		Summary: "Block a client temporarily",
 		Text:    "Rejects the client's requests on all nodes, or on the one given as node. The block does not survive a restart; for a permanent one, disable the user or set limits.rules.",
 		Needs:   needsSystem[RefuseRequest](auth.Admin, "clients"),

@@ -18,8 +18,9 @@ var (
 	}
 	FollowLog = operation.Stream[LogRequest, LogLine]{
 		Name: "system.log_follow", Method: wire.MethodLogFollow, Route: "GET /v1/system/log",
-		Summary: "Follow a node's log", Text: "The event stream starts with the last limit lines, or after line number after, and continues with each new line.",
-		Needs: needsSystem[LogRequest](auth.Read, "log"), HasBacklog: hasLogLines,
+		Summary: "Follow a node's log",
+		Text:    "The event stream starts with the last limit lines, or after line number after, and continues with each new line.",
+		Needs:   needsSystem[LogRequest](auth.Read, "log"), HasBacklog: hasLogLines,
 	}
 )
 

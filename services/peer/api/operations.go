@@ -27,8 +27,9 @@ var (
 		Summary: "Echo the request", Needs: operation.Public[Payload],
 	}
 	Hello = operation.Call[operation.Empty, wire.ServerInfo]{
-		Name: "system.hello", Method: wire.MethodHello, NativeOnly: "it is for clients that follow the leader; the HTTP equivalent is GET /v1/system/cluster",
-		Summary: "Identify the responding node and the leader", Needs: operation.LoggedIn[operation.Empty],
+		Name: "system.hello", Method: wire.MethodHello,
+		NativeOnly: "it is for clients that follow the leader; the HTTP equivalent is GET /v1/system/cluster",
+		Summary:    "Identify the responding node and the leader", Needs: operation.LoggedIn[operation.Empty],
 	}
 
 	GetNode = operation.Call[NodeRequest, Self]{
@@ -41,7 +42,8 @@ var (
 	}
 	GetCluster = operation.Call[operation.Empty, Cluster]{
 		Name: "system.cluster", Method: wire.MethodClusterStatus, Route: "GET /v1/system/cluster",
-		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them", Needs: needsSystem[operation.Empty](auth.Read, "cluster"),
+		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them",
+		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
 	}
 
 	// Membership changes are idempotent and have no request ID. That would need a session, which a leader
@@ -52,16 +54,19 @@ var (
 		Summary: "Remove a node permanently", Needs: func(r *RemoveRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	PromoteMember = operation.Call[PromoteRequest, Done]{
-		Name: "system.member_promote", Method: wire.MethodMemberPromote, Effect: operation.Repeat, Route: "POST /v1/system/cluster/members/{id}/promote",
+		Name: "system.member_promote", Method: wire.MethodMemberPromote,
+		Effect: operation.Repeat, Route: "POST /v1/system/cluster/members/{id}/promote",
 		Summary: "Promote a joining node to voter without waiting for cluster.catch_up_hold",
 		Needs:   func(r *PromoteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	TransferLeadership = operation.Call[TransferRequest, Done]{
-		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer, Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
+		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer,
+		Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
 		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: needsSystem[TransferRequest](auth.Admin, "leader"),
 	}
 	CompareHashes = operation.Call[HashRequest, HashReport]{
-		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes, Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",
+		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes,
+		Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",
 		Summary: "Compare the state hashes of all nodes", Needs: needsSystem[HashRequest](auth.Admin, "hashes"),
 	}
 )

@@ -40,8 +40,9 @@ func (k *Keeper) NextAuthority(cluster string, t table.Trust, req *api.SecurityR
 	now := k.deps.Clock.Now()
 	if !req.HasAuthority() {
 		if n := len(t.Authorities); n > 0 && len(t.Authorities[n-1].Chain) > 0 && !req.SelfSigned {
-			return a, pin, errs.New(errs.FailedPrecond, "this cluster's CA was issued externally, and clients that trust its root would reject a self-signed CA; "+
-				"pass the next CA with --ca-cert, or confirm with --self-signed")
+			return a, pin, errs.New(errs.FailedPrecond,
+				"this cluster's CA was issued externally, and clients that trust its root would reject a self-signed CA; "+
+					"pass the next CA with --ca-cert, or confirm with --self-signed")
 		}
 		return NewAuthority(cluster, nil, k.deps.Keys, now)
 	}
@@ -80,9 +81,12 @@ func MakeRoom(t table.Trust, req *api.SecurityRequest) ([]table.Authority, error
 	case pinOf(kept[len(kept)-1]) != t.Signer:
 		return nil, errs.New(errs.Conflict, "another CA rotation is in progress; try again shortly")
 	case AwaitsSigning(t): // nodes may hold certificates from any of the CAs
-		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; install the certificates from the newest, or revert with --self-signed", len(kept))
+		return nil, errs.New(errs.Conflict,
+			"the cluster already trusts %d CAs; install the certificates from the newest, or revert with --self-signed", len(kept))
 	case req.KeepOld == 0:
-		return nil, errs.New(errs.Conflict, "the cluster already trusts %d CAs; wait until old ones are retired, or pass --after, which keeps the oldest and immediately drops the next %d", len(kept), extra)
+		return nil, errs.New(errs.Conflict,
+			"the cluster already trusts %d CAs; wait until old ones are retired, or pass --after, which keeps the oldest and immediately drops the next %d",
+			len(kept), extra)
 	default:
 		return slices.Delete(kept, 1, 1+extra), nil
 	}

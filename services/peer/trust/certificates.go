@@ -173,7 +173,8 @@ func (snap *snapshot) oldestCAIsExternal() bool { return len(snap.trust.Authorit
 func (k *Keeper) IssueUser(name string, created uint64, key *ecdsa.PublicKey, lifetime time.Duration) (*x509.Certificate, error) {
 	snap := k.current.Load()
 	if snap.signerIsOffline() {
-		return nil, errs.New(errs.FailedPrecond, "the CA key is kept outside the cluster; have that CA issue a client certificate with CN=%s", name)
+		return nil, errs.New(errs.FailedPrecond,
+			"the CA key is kept outside the cluster; have that CA issue a client certificate with CN=%s", name)
 	}
 	if snap.signer == nil {
 		return nil, errs.New(errs.FailedPrecond, "%s", k.noSignerReason(snap))

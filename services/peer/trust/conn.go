@@ -100,7 +100,8 @@ func (k *Keeper) Server(ctx context.Context, c net.Conn) (net.Conn, *Peer, error
 // *peer. Session resumption is disabled, because it would let a removed node skip the check.
 func (snap *snapshot) tlsConfig(peer **Peer, nodeID string) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, Certificates: []tls.Certificate{*snap.nodeCert},
+		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
+		DynamicRecordSizingDisabled: true, Certificates: []tls.Certificate{*snap.nodeCert},
 		VerifyConnection: func(cs tls.ConnectionState) (err error) {
 			*peer, err = snap.verifyPeer(cs, nodeID)
 			return err
@@ -136,7 +137,12 @@ func (snap *snapshot) joinConfig() *tls.Config {
 	for _, c := range snap.bundle {
 		cert.Certificate = append(slices.Clip(cert.Certificate), c.Raw)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, Certificates: []tls.Certificate{cert}, NextProtos: []string{joinProtocol}}
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		SessionTicketsDisabled: true,
+		Certificates:           []tls.Certificate{cert},
+		NextProtos:             []string{joinProtocol},
+	}
 }
 
 // Routes returns the TLS configuration for other connections between nodes, such as NATS routes, or nil
@@ -175,7 +181,8 @@ func (k *Keeper) Explain(err error) error {
 	if !strings.Contains(text, "remote error: tls: ") {
 		return err
 	}
-	return errs.New(errs.Unavailable, "the other node rejected this node's certificate (%s); see its log for the reason. Certificate validity depends on the time, and this node's clock shows %s",
+	return errs.New(errs.Unavailable,
+		"the other node rejected this node's certificate (%s); see its log for the reason. Certificate validity depends on the time, and this node's clock shows %s",
 		text, k.deps.Clock.Now().UTC().Format(time.RFC3339)).Wrap(err)
 }
 
@@ -199,7 +206,8 @@ func (p *peekedConn) Read(b []byte) (int, error) {
 // checkValidity returns an error if now is outside the certificate's validity period.
 func checkValidity(c *x509.Certificate, now time.Time) error {
 	if now.Before(c.NotBefore) || now.After(c.NotAfter) {
-		return errs.New(errs.FailedPrecond, "the other node's certificate is valid from %s to %s, but this machine's clock shows %s; correct the clock, or renew the certificate",
+		return errs.New(errs.FailedPrecond,
+			"the other node's certificate is valid from %s to %s, but this machine's clock shows %s; correct the clock, or renew the certificate",
 			c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return nil

@@ -88,7 +88,13 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	t := table.Trust{Phase: table.Secure, Authorities: []table.Authority{authority}, Signer: pin, Key: SealingKey(keys), Identities: f.RootToken != "" || f.authEnabled}
+	t := table.Trust{
+		Phase:       table.Secure,
+		Authorities: []table.Authority{authority},
+		Signer:      pin,
+		Key:         SealingKey(keys),
+		Identities:  f.RootToken != "" || f.authEnabled,
+	}
 	if len(f.Others) > 0 {
 		t.First = uint64(len(f.Others) + 1)
 	}
@@ -106,7 +112,8 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: dir, Keys: keys}}
 	snap, err := k.newSnapshot(cluster, t)
 	if err == nil {
-		err = errors.Join(saveTrust(dir, snap), os.RemoveAll(filepath.Join(dir, signedFile)), datafile.SaveJSON(filepath.Join(dir, firstStartFile), first))
+		err = errors.Join(saveTrust(dir, snap), os.RemoveAll(filepath.Join(dir, signedFile)),
+			datafile.SaveJSON(filepath.Join(dir, firstStartFile), first))
 	}
 	if err != nil {
 		return "", nil, err

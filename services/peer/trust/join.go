@@ -160,7 +160,8 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 		return nil, "", err
 	}
 	if _, err := os.Stat(filepath.Join(j.DataDir, "state.db")); err == nil {
-		return nil, "", errs.New(errs.Conflict, "%s contains LocalSwitch data, but a joining node gets its data from the cluster; choose another directory with --data-dir", j.DataDir)
+		return nil, "", errs.New(errs.Conflict,
+			"%s contains LocalSwitch data, but a joining node gets its data from the cluster; choose another directory with --data-dir", j.DataDir)
 	}
 
 	for reported := ""; ; {
@@ -183,7 +184,8 @@ func (j *Joiner) Join(ctx context.Context) (*Grant, string, error) {
 			reported = reason
 		}
 		if !sleep.For(ctx, joinRetryDelay) {
-			return nil, "", errs.New(errs.Unavailable, "no node of the cluster could admit this node: %s. Retry with the same token", cmp.Or(reported, reason))
+			return nil, "", errs.New(errs.Unavailable, "no node of the cluster could admit this node: %s. Retry with the same token",
+				cmp.Or(reported, reason))
 		}
 	}
 }
@@ -308,7 +310,8 @@ func (j *Joiner) Keep(g *Grant) error {
 
 	// Write the identity last, since it marks the directory as a node's.
 	i := identity.Identity{
-		NodeID: g.Node, Incarnation: incarnationOf(pin).String(), ClusterID: g.ClusterID, Phase: identity.Joining, Joined: g.Joined, Peers: map[string]string{},
+		NodeID: g.Node, Incarnation: incarnationOf(pin).String(), ClusterID: g.ClusterID,
+		Phase: identity.Joining, Joined: g.Joined, Peers: map[string]string{},
 	}
 	for _, m := range g.Members {
 		if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != g.Node {
@@ -325,7 +328,8 @@ func (j *Joiner) Keep(g *Grant) error {
 func checkUnused(dir string) error {
 	for _, name := range []string{identity.FileName, "raft"} {
 		if holdsData(filepath.Join(dir, name)) {
-			return errs.New(errs.Conflict, "data directory %s already belongs to a node (it contains %s); start it with `nekoq serve`, or choose another directory with --data-dir", dir, name)
+			return errs.New(errs.Conflict,
+				"data directory %s already belongs to a node (it contains %s); start it with `nekoq serve`, or choose another directory with --data-dir", dir, name)
 		}
 	}
 	return nil

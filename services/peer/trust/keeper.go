@@ -124,7 +124,12 @@ func ClusterOf(dataDir string) string {
 
 // newSnapshot parses and decrypts the CAs of t. It does not set the node certificate.
 func (k *Keeper) newSnapshot(cluster string, t table.Trust) (*snapshot, error) {
-	snap := &snapshot{storedTrust: storedTrust{ClusterID: cluster, Trust: record.Encode(&t)}, trust: t, offlineChains: map[pki.Pin]pki.Bundle{}, changed: make(chan struct{})}
+	snap := &snapshot{
+		storedTrust:   storedTrust{ClusterID: cluster, Trust: record.Encode(&t)},
+		trust:         t,
+		offlineChains: map[pki.Pin]pki.Bundle{},
+		changed:       make(chan struct{}),
+	}
 	for _, a := range t.Authorities {
 		c, err := x509.ParseCertificate(a.Certificate)
 		if err != nil {
@@ -153,7 +158,8 @@ func (k *Keeper) newSnapshot(cluster string, t table.Trust) (*snapshot, error) {
 		if signs {
 			snap.signer = authority
 		}
-		if old := snap.listenerSigner; old == nil || signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
+		if old := snap.listenerSigner; old == nil ||
+			signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
 			snap.listenerSigner = authority
 		}
 	}

@@ -104,7 +104,8 @@ func (k *Keeper) TakeKeys(sealed []byte) error {
 // NewKey generates a cluster key and returns its ID. The key is used for encryption only once all nodes have it.
 func (k *Keeper) NewKey() (string, error) {
 	if k.deps.Keys.Path() == "" {
-		return "", errs.New(errs.FailedPrecond, "node %s gets its cluster keys from the settings (secrets.key, secrets.key_command); add the new key there on all nodes", k.deps.NodeID)
+		return "", errs.New(errs.FailedPrecond,
+			"node %s gets its cluster keys from the settings (secrets.key, secrets.key_command); add the new key there on all nodes", k.deps.NodeID)
 	}
 	key := seal.NewKey()
 	k.deps.Keys.Hold(key)

@@ -73,7 +73,8 @@ func (k *Keeper) readInstalled(snap *snapshot) (installedCerts, error) {
 
 	installed, err := k.parseInstalled(snap, text)
 	if err != nil {
-		return installedCerts{}, errs.New(errs.FailedPrecond, "%s cannot be used: %v. To give the node new certificates, %s", path, err, HowToSign)
+		return installedCerts{}, errs.New(errs.FailedPrecond, "%s cannot be used: %v. To give the node new certificates, %s",
+			path, err, HowToSign)
 	}
 	return installed, nil
 }
@@ -153,10 +154,12 @@ func OpenApplicant(dataDir, nodeID string, c clock.Clock) (*Applicant, error) {
 		return nil, err
 	}
 	if !k.Founded() || !holdsData(filepath.Join(dataDir, identity.FileName)) {
-		return nil, errs.New(errs.FailedPrecond, "%s is not the data directory of a node in a secure cluster; specify one with --data-dir", dataDir)
+		return nil, errs.New(errs.FailedPrecond,
+			"%s is not the data directory of a node in a secure cluster; specify one with --data-dir", dataDir)
 	}
 	if !k.SignsByHand() {
-		return nil, errs.New(errs.FailedPrecond, "node %s issues its own certificates; enable manual signing with `nekoq cluster ca rotate --sign-by-hand`", nodeID)
+		return nil, errs.New(errs.FailedPrecond,
+			"node %s issues its own certificates; enable manual signing with `nekoq cluster ca rotate --sign-by-hand`", nodeID)
 	}
 
 	id, err := identity.Open(dataDir, nodeID)
@@ -223,7 +226,8 @@ func (a *Applicant) Install(text []byte, listenerHost string) ([]*x509.Certifica
 // validate rejects certificates that joining nodes or clients would not accept now.
 func (c *installedCerts) validate(snap *snapshot, listenerHost string, now time.Time) error {
 	if snap.bundle.IssuerOf(c.node.Leaf) != snap.trust.Signer {
-		return fmt.Errorf("it was signed by %s, which the cluster is replacing with %s", c.node.Leaf.Issuer, snap.bundle.ByPin(snap.trust.Signer).Subject)
+		return fmt.Errorf("it was signed by %s, which the cluster is replacing with %s",
+			c.node.Leaf.Issuer, snap.bundle.ByPin(snap.trust.Signer).Subject)
 	}
 	if err := checkValidity(c.node.Leaf, now); err != nil || listenerHost == "" {
 		return err

@@ -81,8 +81,10 @@ func (c Config) Validate() []error {
 	bad.Time("heartbeat_timeout", c.HeartbeatTimeout, 20*time.Millisecond, maxTimeout)
 	bad.Time("election_timeout", c.ElectionTimeout, 20*time.Millisecond, maxTimeout)
 	bad.Time("leader_lease_timeout", c.LeaderLease, 10*time.Millisecond, maxTimeout)
-	bad.Want(c.ElectionTimeout >= c.HeartbeatTimeout, "election_timeout", c.ElectionTimeout, "at least heartbeat_timeout = "+c.HeartbeatTimeout.String())
-	bad.Want(c.LeaderLease <= c.HeartbeatTimeout, "leader_lease_timeout", c.LeaderLease, "at most heartbeat_timeout = "+c.HeartbeatTimeout.String())
+	bad.Want(c.ElectionTimeout >= c.HeartbeatTimeout, "election_timeout",
+		c.ElectionTimeout, "at least heartbeat_timeout = "+c.HeartbeatTimeout.String())
+	bad.Want(c.LeaderLease <= c.HeartbeatTimeout, "leader_lease_timeout",
+		c.LeaderLease, "at most heartbeat_timeout = "+c.HeartbeatTimeout.String())
 	bad.Time("commit_timeout", c.CommitTimeout, time.Millisecond, maxTimeout)
 	bad.Time("leader_patience", c.LeaderPatience, 10*time.Millisecond, maxTimeout)
 	bad.Time("transport_timeout", c.TransportTimeout, 100*time.Millisecond, maxTimeout)

@@ -105,13 +105,16 @@ func (n *Node) waitForState(ctx context.Context, index uint64) error {
 			return err
 		}
 		if storageErr := n.Storage(); storageErr != nil {
-			return errs.New(errs.StorageFull, "node %s is out of disk space and lags behind the others; try another node, or use a stale read", n.id).Wrap(storageErr)
+			return errs.New(errs.StorageFull,
+				"node %s is out of disk space and lags behind the others; try another node, or use a stale read", n.id).
+				Wrap(storageErr)
 		}
 	}
 }
 
 func errStorageFull(cause error) *errs.Error {
-	return errs.New(errs.StorageFull, "the disk of the data directory is full; reads continue, and writes resume when space is freed").Wrap(cause)
+	return errs.New(errs.StorageFull,
+		"the disk of the data directory is full; reads continue, and writes resume when space is freed").Wrap(cause)
 }
 
 // FreeBytes returns the free bytes of a directory's file system.

@@ -78,7 +78,8 @@ func (e *earlySends) takeResponse(id raft.ServerID, req *raft.AppendEntriesReque
 	}
 
 	s := f.early
-	if len(req.Entries) == 0 || req.Term != s.req.Term || req.PrevLogEntry != s.req.PrevLogEntry || req.LeaderCommitIndex != s.req.LeaderCommitIndex {
+	if len(req.Entries) == 0 || req.Term != s.req.Term || req.PrevLogEntry != s.req.PrevLogEntry ||
+		req.LeaderCommitIndex != s.req.LeaderCommitIndex {
 		return false
 	}
 	if <-s.done; s.err != nil || !s.resp.Success {

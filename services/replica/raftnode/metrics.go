@@ -82,14 +82,17 @@ func (n *Node) register(reg prometheus.Registerer) error {
 	n.collectors = append(n.m.collectors(),
 		gauge("term", "Current Raft term.", withRaft(func(r *raft.Raft) float64 { return float64(r.CurrentTerm()) })),
 		gauge("state", "0 follower, 1 candidate, 2 leader, 3 stopped.", withRaft(func(r *raft.Raft) float64 { return float64(r.State()) })),
-		gauge("commit_index", "Last log index stored on a majority of the nodes.", withRaft(func(r *raft.Raft) float64 { return float64(r.CommitIndex()) })),
+		gauge("commit_index", "Last log index stored on a majority of the nodes.",
+			withRaft(func(r *raft.Raft) float64 { return float64(r.CommitIndex()) })),
 		gauge("first_log_index", "First index in the Raft log; earlier entries exist only in snapshots.", func() float64 {
 			i, _ := n.logs.FirstIndex()
 			return float64(i)
 		}),
 		gauge("last_log_index", "Last index in the Raft log.", func() float64 { return float64(n.logs.last.Load()) }),
 		gauge("applied_index", "Last log index that is visible to reads.", func() float64 { i, _ := n.machine.Applied(); return float64(i) }),
-		gauge("log_bytes_since_snapshot", "Bytes of log written since the last snapshot.", func() float64 { return float64(n.logs.sinceSnapshot()) }),
+		gauge("log_bytes_since_snapshot", "Bytes of log written since the last snapshot.", func() float64 {
+			return float64(n.logs.sinceSnapshot())
+		}),
 		gauge("pending_commands", "Commands waiting for a log entry.", func() float64 { return float64(n.queue.Len()) }),
 		gauge("disk_free_bytes", "Free space on the disk of the Raft log.", func() float64 { return float64(n.disk.lastFree.Load()) }),
 		gauge("disk_low", "1 while writes are rejected because the disk is almost full.", func() float64 {
@@ -98,7 +101,11 @@ func (n *Node) register(reg prometheus.Registerer) error {
 			}
 			return 0
 		}),
-		&lagCollector{n: n, desc: prometheus.NewDesc("nekoq_raftnode_peer_lag_entries", "Log entries by which a node lagged behind the leader at its last report.", []string{"node"}, nil)},
+		&lagCollector{
+			n: n,
+			desc: prometheus.NewDesc("nekoq_raftnode_peer_lag_entries",
+				"Log entries by which a node lagged behind the leader at its last report.", []string{"node"}, nil),
+		},
 	)
 
 	for _, c := range n.collectors {

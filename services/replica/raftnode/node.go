@@ -126,7 +126,11 @@ func New(opts Options) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.leader = newLeaderView(n.ctx)
 	n.confirmers.peers = map[string]*confirmer{}
-	n.readsAsLeader = readBatcher{fetch: n.confirmLeadership, observeSize: func(k int) { n.m.roundReads.Observe(float64(k)) }, wake: make(chan struct{}, 1)}
+	n.readsAsLeader = readBatcher{
+		fetch:       n.confirmLeadership,
+		observeSize: func(k int) { n.m.roundReads.Observe(float64(k)) },
+		wake:        make(chan struct{}, 1),
+	}
 	n.recentReadsAsFollower = readBatcher{fetch: n.fetchRecentIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
 	n.readsAsFollower = readBatcher{fetch: n.fetchLinearizableIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
 
@@ -204,7 +208,8 @@ func (n *Node) adoptLocalState(c raft.Configuration, applied uint64) error {
 		return errs.New(errs.Corrupt, "the state file belongs to a cluster node, but its Raft log in %s is missing; %s", n.dir, recoveryAdvice)
 	}
 	if !n.bootstrappedAlone {
-		return errs.New(errs.FailedPrecond, "LocalSwitch data can only start a single-node cluster; list only this node in cluster.peers, and let the others join with cluster.join")
+		return errs.New(errs.FailedPrecond,
+			"LocalSwitch data can only start a single-node cluster; list only this node in cluster.peers, and let the others join with cluster.join")
 	}
 
 	const term = 1

@@ -67,7 +67,8 @@ func (n *Node) findLog() (logEngine, error) {
 		other.LogStore = LogStoreBolt
 	}
 	if path := newEngine(other, n.dir, n.hclog).files(); hasContent(path) {
-		return nil, errs.New(errs.Conflict, "cluster.log_store = %q, but this node's log is in %s: set cluster.log_store = %q", n.cfg.LogStore, path, other.LogStore)
+		return nil, errs.New(errs.Conflict, "cluster.log_store = %q, but this node's log is in %s: set cluster.log_store = %q",
+			n.cfg.LogStore, path, other.LogStore)
 	}
 	return nil, corruptLog(engine.files(), errors.New("it is missing or empty, but this node has written to it"))
 }
@@ -121,7 +122,8 @@ func (n *Node) reconcile() error {
 	configIndex, _ := n.machine.Configuration()
 	fromLocalSwitch := configIndex == 0 && !n.HasState() // Bootstrap adopts it
 	if logEnd := max(last, snapIndex, stateIndex); applied > logEnd && !fromLocalSwitch {
-		return corruptLog(n.logs.engine.files(), fmt.Errorf("it ends at %d, but the state file holds %d: acknowledged entries are missing", logEnd, applied))
+		return corruptLog(n.logs.engine.files(),
+			fmt.Errorf("it ends at %d, but the state file holds %d: acknowledged entries are missing", logEnd, applied))
 	}
 	return n.checkVote(last)
 }

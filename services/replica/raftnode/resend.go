@@ -25,7 +25,9 @@ func isStoreFailure(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResp
 const maxResendsBeforeBacktrack = 25
 
 // sendUntilStored sends req, and resends it while the follower fails to store the entries.
-func (t *transport) sendUntilStored(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) sendUntilStored(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	for attempts := 1; ; attempts++ {
 		err := t.NetworkTransport.AppendEntries(id, target, req, resp)
 		if err != nil || !isStoreFailure(req, resp) || t.waitToResend == nil {

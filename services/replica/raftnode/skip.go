@@ -67,11 +67,13 @@ type PendingEntry struct {
 func (n *Node) Pending(index uint64) (*PendingEntry, error) {
 	applied, _ := n.machine.Applied()
 	if last := n.logs.last.Load(); index > last {
-		return nil, errs.New(errs.NotFound, "this node's log ends at entry %d and has no entry %d; skip it on the other nodes, and this node will get the replacement from them", last, index)
+		return nil, errs.New(errs.NotFound,
+			"this node's log ends at entry %d and has no entry %d; skip it on the other nodes, and this node will get the replacement from them", last, index)
 	}
 	if index <= applied {
 		return nil, errs.New(errs.FailedPrecond, "this node has applied entry %d (it is at %d), so the entry cannot be skipped here. "+
-			"Unless it was already skipped here, do not skip it on any node: the states would diverge. Replace the failing nodes instead", index, applied)
+			"Unless it was already skipped here, do not skip it on any node: the states would diverge. Replace the failing nodes instead",
+			index, applied)
 	}
 
 	var l raft.Log
@@ -79,7 +81,8 @@ func (n *Node) Pending(index uint64) (*PendingEntry, error) {
 		return nil, corruptLog(n.logs.engine.files(), err)
 	}
 	if l.Type != raft.LogCommand {
-		return nil, errs.New(errs.FailedPrecond, "entry %d is internal to Raft (%s) and cannot be skipped; check the index in the node's log", index, l.Type)
+		return nil, errs.New(errs.FailedPrecond,
+			"entry %d is internal to Raft (%s) and cannot be skipped; check the index in the node's log", index, l.Type)
 	}
 	id := entryID{index, l.Term}
 	return &PendingEntry{

@@ -109,7 +109,8 @@ func (s *snapshotStore) finishRestore() error {
 	}
 
 	if applied, _ := s.machine.Applied(); applied < m.StateIndex {
-		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s", applied, s.dir, m.StateIndex, recoveryAdvice)
+		return errs.New(errs.Corrupt, "the state file ends at index %d, but the Raft log in %s was compacted at state index %d; %s",
+			applied, s.dir, m.StateIndex, recoveryAdvice)
 	}
 	return nil
 }
@@ -183,7 +184,9 @@ func (s *snapshotStore) setInstalling(on bool) {
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(
+	version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return &snapshotSink{store: s, meta: &snapshotMeta{
 		ID:    fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixNano()),
 		Index: index, Term: term, Version: int(version),

@@ -76,7 +76,11 @@ func (t *transport) interceptHeartbeats(term func() uint64) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 		if current := term(); ok && req.Term == current {
-			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: current, Success: true}, nil)
+			rpc.Respond(&raft.AppendEntriesResponse{
+				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+				Term:      current,
+				Success:   true,
+			}, nil)
 			return
 		}
 		rpc.Respond(&raft.AppendEntriesResponse{}, errInstalling)
@@ -88,7 +92,9 @@ func (t *transport) stopInterceptingHeartbeats() { t.NetworkTransport.SetHeartbe
 
 // AppendEntries implements raft.Transport. It may shorten req.Entries, which works because raft derives
 // the follower's progress from req afterwards.
-func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	if refersToPlaceholder(req) {
 		return errTruncatedTail
 	}

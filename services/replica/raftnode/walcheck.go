@@ -158,7 +158,8 @@ func hasZeroSector(data []byte, from, to int) bool {
 // endsEarly reports whether the write that starts at validEnd lacks its final sectors: it has no commit
 // frame, and its frames run past the last written sector. end is where the non-zero data ends.
 func endsEarly(data []byte, validEnd, end int) bool {
-	if last := data[end-walFrame : end]; last[0] == walFrameCommit && last[1]|last[2]|last[3] == 0 && binary.LittleEndian.Uint32(last[4:]) != 0 {
+	if last := data[end-walFrame : end]; last[0] == walFrameCommit &&
+		last[1]|last[2]|last[3] == 0 && binary.LittleEndian.Uint32(last[4:]) != 0 {
 		return false
 	}
 

@@ -105,10 +105,12 @@ func (c *auditChecker) report(t *testing.T) {
 	for k, changed := range c.changed {
 		audited, declared := c.reg.IsAudited(k)
 		if !declared {
-			t.Errorf("formats: nobody said whether the audit keeps what %s changes: name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle", c.reg.KindName(k))
+			t.Errorf("formats: nobody said whether the audit keeps what %s changes: name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle",
+				c.reg.KindName(k))
 		}
 		if declared && audited && changed && !c.noted[k] && !c.hasAuditor {
-			t.Errorf("formats: %s is audited, but no sample left a note: its applier calls tx.Note with the name of what it changes", c.reg.KindName(k))
+			t.Errorf("formats: %s is audited, but no sample left a note: its applier calls tx.Note with the name of what it changes",
+				c.reg.KindName(k))
 		}
 	}
 }
@@ -216,7 +218,8 @@ func compareGolden(t *testing.T, got string) {
 		old, current := strings.Split(string(golden), "\n"), strings.Split(got, "\n")
 		for i := range old {
 			if i >= len(current) || old[i] != current[i] {
-				t.Fatalf("formats: stored bytes have changed.\n%s\n\n%s, line %d\n was %s\n now %s", compatibilityRule, File, i+1, old[i], lineAt(current, i))
+				t.Fatalf("formats: stored bytes have changed.\n%s\n\n%s, line %d\n was %s\n now %s",
+					compatibilityRule, File, i+1, old[i], lineAt(current, i))
 			}
 		}
 	}

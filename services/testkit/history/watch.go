@@ -259,7 +259,8 @@ func (c *feedChecker) checkBegin(after uint64) error {
 	}
 	reached := max(c.progressRev, c.last.Revision)
 	if after < reached || after > reached && after >= c.compactRev {
-		return fmt.Errorf("it begins anew after %d, and had reached %d (compacted before %d): a mistake of the test", after, reached, c.compactRev)
+		return fmt.Errorf("it begins anew after %d, and had reached %d (compacted before %d): a mistake of the test",
+			after, reached, c.compactRev)
 	}
 	c.compactRev = 0
 	c.progressRev = after

@@ -46,7 +46,8 @@ func (m *Machine) Try(kind command.Kind, payload []byte) (result state.Result, w
 	m.tb.Helper()
 	m.index++
 	m.counter.bytes = 0
-	results, err := m.ApplyEntry(m.index, 1, command.AppendBatch(nil, []command.Command{{Kind: kind, Time: int64(m.Now) * 1e6, Actor: "test:meter", Payload: payload}}))
+	results, err := m.ApplyEntry(m.index, 1,
+		command.AppendBatch(nil, []command.Command{{Kind: kind, Time: int64(m.Now) * 1e6, Actor: "test:meter", Payload: payload}}))
 	require.NoError(m.tb, err)
 	return results[0], m.counter.bytes
 }

@@ -167,7 +167,8 @@ func (n *Nekoq) UseHost(host string) {
 // Start starts the node's process.
 func (n *Nekoq) Start(extraArgs ...string) error {
 	n.starts++
-	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts), nil, n.bin, append(append([]string{}, n.args...), extraArgs...)...)
+	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts),
+		nil, n.bin, append(append([]string{}, n.args...), extraArgs...)...)
 	if err == nil {
 		n.Process = p
 	}

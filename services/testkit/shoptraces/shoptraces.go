@@ -42,7 +42,8 @@ func (g *Generator) Batch(service string, requests int, now time.Time) ptrace.Tr
 	td := ptrace.NewTraces()
 	rs := td.ResourceSpans().AppendEmpty()
 	put(rs.Resource().Attributes(), "service.name", service, "service.version", "1.42.0", "host.name", fmt.Sprint("web-", g.random.IntN(8)),
-		"deployment.environment.name", "production", "telemetry.sdk.name", "opentelemetry", "telemetry.sdk.language", "go", "telemetry.sdk.version", "1.38.0")
+		"deployment.environment.name", "production", "telemetry.sdk.name",
+		"opentelemetry", "telemetry.sdk.language", "go", "telemetry.sdk.version", "1.38.0")
 	scope := rs.ScopeSpans().AppendEmpty()
 	scope.Scope().SetName("example.com/shop/instrumentation")
 
@@ -95,7 +96,8 @@ func (g *Generator) request(spans ptrace.SpanSlice, start time.Time) {
 	root.SetStartTimestamp(pcommon.NewTimestampFromTime(start))
 	root.SetEndTimestamp(pcommon.NewTimestampFromTime(at.Add(g.duration(time.Millisecond))))
 	a = root.Attributes()
-	put(a, "http.request.method", "GET", "http.route", route+"{id}", "url.path", route+id, "url.scheme", "https", "server.address", "shop.example.com",
+	put(a, "http.request.method", "GET", "http.route", route+"{id}", "url.path",
+		route+id, "url.scheme", "https", "server.address", "shop.example.com",
 		"client.address", fmt.Sprintf("10.%d.%d.%d", r.IntN(256), r.IntN(256), r.IntN(256)), "user_agent.original", agents[r.IntN(len(agents))])
 	a.PutInt("network.peer.port", 32768+r.Int64N(28000))
 	a.PutInt("http.response.body.size", r.Int64N(20_000))

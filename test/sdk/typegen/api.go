@@ -150,7 +150,8 @@ func (a *API) checkNames() error {
 
 // reserved lists the type names that the generated files already use.
 var reserved = []string{
-	"Any", "ErrorCode", "Literal", "NamedTuple", "NotRequired", "OperationInfo", "OperationName", "Operations", "Record", "TypeAlias", "TypedDict",
+	"Any", "ErrorCode", "Literal", "NamedTuple", "NotRequired", "OperationInfo",
+	"OperationName", "Operations", "Record", "TypeAlias", "TypedDict",
 }
 
 // typeName returns the name of the type for a schema's name or reference.

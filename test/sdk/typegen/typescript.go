@@ -10,7 +10,8 @@ import (
 
 var typeScript = language{
 	scalars: map[string]string{
-		"string": "string", "integer": "number", "number": "number", "boolean": "boolean", "null": "null", "binary": "Uint8Array", "any": "unknown",
+		"string": "string", "integer": "number", "number": "number",
+		"boolean": "boolean", "null": "null", "binary": "Uint8Array", "any": "unknown",
 	},
 	list: func(element string) string {
 		if strings.Contains(element, "|") {
@@ -72,7 +73,8 @@ func (a *API) TypeScript() []byte {
 			body = strconv.Quote(o.body)
 		}
 		fmt.Fprintf(b, "  %q: { method: %q, path: %q, pathParams: [%s], queryParams: [%s], body: %s, idempotencyKey: %t, streams: %t },\n",
-			o.id, o.method, o.path, strings.Join(quoteAll(o.pathParams), ", "), strings.Join(quoteAll(o.queryParams), ", "), body, o.idempotencyKey, o.streams)
+			o.id, o.method, o.path, strings.Join(quoteAll(o.pathParams), ", "),
+			strings.Join(quoteAll(o.queryParams), ", "), body, o.idempotencyKey, o.streams)
 	}
 	b.WriteString("};\n")
 	return b.Bytes()

@@ -106,7 +106,8 @@ func Start(cfg Config) *Forwarder {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		records: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "nekoq_otlp_forwarded_records_total", Help: "Spans and log records that were due for forwarding, by signal and outcome: sent, rejected, expired or queue_full.",
+			Name: "nekoq_otlp_forwarded_records_total",
+			Help: "Spans and log records that were due for forwarding, by signal and outcome: sent, rejected, expired or queue_full.",
 		}, []string{"signal", "outcome"}),
 	}
 	cfg.Metrics.MustRegister(f.records, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -237,7 +238,8 @@ type attempt struct {
 }
 
 func (f *Forwarder) send(ctx context.Context, r *request) attempt {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, f.cfg.Endpoint.JoinPath("v1", string(r.signal)).String(), bytes.NewReader(r.body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, f.cfg.Endpoint.JoinPath("v1", string(r.signal)).
+		String(), bytes.NewReader(r.body))
 	if err != nil {
 		return attempt{failure: err.Error(), rejected: r.records}
 	}
@@ -263,7 +265,8 @@ func (f *Forwarder) send(ctx context.Context, r *request) attempt {
 			return attempt{failure: fmt.Sprintf("the endpoint rejected %d of %d records", n, r.records), rejected: n}
 		}
 		return attempt{}
-	case code == http.StatusTooManyRequests, code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
+	case code == http.StatusTooManyRequests, code == http.StatusBadGateway,
+		code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
 		return attempt{failure: failure, retry: true, retryAfter: retryAfter(resp.Header.Get("Retry-After"), f.cfg.Clock.Now())}
 	case code == http.StatusConflict:
 		failure += ", as NekoQ does to a forwarding loop"

@@ -27,14 +27,17 @@ func (s *Service) Conditions() []alerts.Condition {
 		}),
 		s.condition(alertsapi.P99, 1, func(summary *stats.Summary, threshold float64) (float64, string) {
 			p99 := time.Duration(summary.Figures().P99)
-			return p99.Seconds(), fmt.Sprintf("a p99 of %s (threshold %s)", p99.Round(time.Microsecond), time.Duration(threshold*float64(time.Second)))
+			return p99.Seconds(), fmt.Sprintf("a p99 of %s (threshold %s)",
+				p99.Round(time.Microsecond), time.Duration(threshold*float64(time.Second)))
 		}),
 	}
 }
 
 // condition watches a value of each service. Missing data never resolves an alert: no reading is complete,
 // because a service without spans may be down, and while a node is missing an alert can only fire.
-func (s *Service) condition(on string, minSpans uint64, measure func(*stats.Summary, float64) (value float64, text string)) alerts.Condition {
+func (s *Service) condition(
+	on string, minSpans uint64, measure func(*stats.Summary, float64) (value float64, text string),
+) alerts.Condition {
 	return alerts.Condition{
 		On:    on,
 		Needs: func(rule *alertsapi.Rule) []auth.Demand { return needRead(rule.Target) },

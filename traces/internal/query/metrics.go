@@ -81,7 +81,12 @@ func (s *Service) getMetrics(ctx context.Context, request *api.MetricsRequest) (
 		return nil, err
 	}
 
-	metrics := &api.Metrics{Step: r.Step, Points: []api.Point{}, Operations: figuresByName(stats.TopOperations(operations)), Coverage: coverage}
+	metrics := &api.Metrics{
+		Step:       r.Step,
+		Points:     []api.Point{},
+		Operations: figuresByName(stats.TopOperations(operations)),
+		Coverage:   coverage,
+	}
 	slices.SortStableFunc(metrics.Operations, func(a, b api.NamedFigures) int { return cmp.Compare(b.Count, a.Count) })
 
 	var total stats.Summary

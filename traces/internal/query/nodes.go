@@ -13,7 +13,8 @@ const betweenNodes = "only nodes call it"
 // The operations by which a node returns its own share. Each needs the permission of the query that it serves.
 var (
 	nodeTrace = operation.Call[nodeTraceRequest, api.Trace]{
-		Name: "traces.node_trace", Method: 0x0a40, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Get one node's spans of a trace", Partial: true,
+		Name: "traces.node_trace", Method: 0x0a40, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Get one node's spans of a trace", Partial: true,
 		Needs: func(*nodeTraceRequest) []auth.Demand { return needRead("") },
 	}
 	nodeFind = operation.Call[nodeFindRequest, api.TraceList]{
@@ -21,19 +22,23 @@ var (
 		Needs: func(r *nodeFindRequest) []auth.Demand { return needRead(r.Service) },
 	}
 	nodeTotals = operation.Call[nodeMetricsRequest, totals]{
-		Name: "traces.node_totals", Method: 0x0a42, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Get one node's metrics by service", Partial: true,
+		Name: "traces.node_totals", Method: 0x0a42, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Get one node's metrics by service", Partial: true,
 		Needs: func(r *nodeMetricsRequest) []auth.Demand { return needRead(r.Service) },
 	}
 	nodeHistory = operation.Call[nodeMetricsRequest, history]{
-		Name: "traces.node_history", Method: 0x0a43, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Get one node's metrics of a service",
+		Name: "traces.node_history", Method: 0x0a43, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Get one node's metrics of a service",
 		Needs: func(r *nodeMetricsRequest) []auth.Demand { return needRead(r.Service) },
 	}
 	nodeLinks = operation.Call[nodeLinksRequest, links]{
-		Name: "traces.node_links", Method: 0x0a44, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Get a sample of one node's spans", Partial: true,
+		Name: "traces.node_links", Method: 0x0a44, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Get a sample of one node's spans", Partial: true,
 		Needs: func(*nodeLinksRequest) []auth.Demand { return needRead("") },
 	}
 	nodeLogs = operation.Call[nodeLogsRequest, logs]{
-		Name: "logs.node_find", Method: 0x0a45, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Search or follow one node's logs", Partial: true,
+		Name: "logs.node_find", Method: 0x0a45, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Search or follow one node's logs", Partial: true,
 		Needs: func(r *nodeLogsRequest) []auth.Demand { return needRead(r.Service) },
 	}
 )

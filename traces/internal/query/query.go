@@ -153,7 +153,9 @@ type share[A any] struct {
 
 // gather asks all nodes in parallel. Another node that fails or is too slow is missing.
 // A failure of this node fails the query.
-func gather[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q, A], local handler[Q, A], request func(node string) *Q) ([]share[A], api.Coverage, error) {
+func gather[Q, A any](
+	ctx context.Context, s *Service, call *operation.Call[Q, A], local handler[Q, A], request func(node string) *Q,
+) ([]share[A], api.Coverage, error) {
 	timeout := s.NodeTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)*3/4) // leaves time to respond

@@ -152,7 +152,13 @@ func (s *Service) localLinks(ctx context.Context, r *nodeLinksRequest) (*links, 
 	result, shows := new(links), visible(ctx)
 	for _, l := range sample {
 		if shows(l.Service) {
-			result.Spans = append(result.Spans, link{hex.EncodeToString(l.TraceID[:]), hex.EncodeToString(l.SpanID[:]), hex.EncodeToString(l.ParentID[:]), l.Service, l.Error})
+			result.Spans = append(result.Spans, link{
+				hex.EncodeToString(l.TraceID[:]),
+				hex.EncodeToString(l.SpanID[:]),
+				hex.EncodeToString(l.ParentID[:]),
+				l.Service,
+				l.Error,
+			})
 		}
 	}
 	return result, nil

@@ -73,7 +73,8 @@ func resolveMetrics(r api.MetricsRequest, now time.Time, preferred, limit int) (
 		return r, errs.Invalid("step", r.Step, "minute, hour or day")
 	}
 	if points := int(r.To.Sub(r.From) / step.Length()); points > limit {
-		return r, errs.Invalid("step", r.Step, fmt.Sprintf("a step that gives at most %d points, not %d; choose a longer step or a shorter period", limit, points))
+		return r, errs.Invalid("step", r.Step,
+			fmt.Sprintf("a step that gives at most %d points, not %d; choose a longer step or a shorter period", limit, points))
 	}
 	r.Step = string(step)
 	return r, nil

@@ -15,8 +15,10 @@ var exportedLimits = limits{services: 100, operationsPerService: 50, operations:
 
 var (
 	labels       = []string{"service", "operation", "request"}
-	durationDesc = prometheus.NewDesc("nekoq_traces_span_duration_seconds", "Duration of the spans that this node received, weighted by sampling.", labels, nil)
-	errorsDesc   = prometheus.NewDesc("nekoq_traces_span_errors_total", "Failed spans that this node received, weighted by sampling.", labels, nil)
+	durationDesc = prometheus.NewDesc("nekoq_traces_span_duration_seconds",
+		"Duration of the spans that this node received, weighted by sampling.", labels, nil)
+	errorsDesc = prometheus.NewDesc("nekoq_traces_span_errors_total",
+		"Failed spans that this node received, weighted by sampling.", labels, nil)
 )
 
 // exported is the running totals for /metrics. They are histograms, which can be summed over nodes.

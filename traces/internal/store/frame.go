@@ -92,7 +92,12 @@ func decodeFrame(buf []byte, offset int64) (block, bool) {
 	if end > int64(len(buf)) || le.Uint32(buf[4:]) != checksum(offset, buf[8:end]) {
 		return block{}, false
 	}
-	return block{records: int(le.Uint32(buf[12:])), first: le.Uint64(buf[16:]), arrived: int64(le.Uint64(buf[24:])), data: buf[frameHeader:end]}, true
+	return block{
+		records: int(le.Uint32(buf[12:])),
+		first:   le.Uint64(buf[16:]),
+		arrived: int64(le.Uint64(buf[24:])),
+		data:    buf[frameHeader:end],
+	}, true
 }
 
 // frames yields the intact frames of a file with their offsets, and skips everything else.

@@ -92,7 +92,13 @@ func (st *stream) summarize(offset int64, frameBytes int, b block) (summaries []
 			i, ok := positions[current]
 			if !ok {
 				i, positions[current] = len(summaries), len(summaries)
-				summaries = append(summaries, summary{service: current.service, offset: offset, next: b.next(), times: period{r.time, r.time}, leastHash: math.MaxUint64})
+				summaries = append(summaries, summary{
+					service:   current.service,
+					offset:    offset,
+					next:      b.next(),
+					times:     period{r.time, r.time},
+					leastHash: math.MaxUint64,
+				})
 			}
 			sum = &summaries[i]
 		}
@@ -162,7 +168,8 @@ func (x *index) encode(e extent) []byte {
 	var list []byte
 	for _, s := range x.summaries {
 		list = append(appendText(list, s.service), s.level)
-		list = appendUvarints(list, uint64(s.offset), s.next, uint64(s.times.from), uint64(s.times.to-s.times.from), uint64(s.longest), s.names, s.leastHash)
+		list = appendUvarints(list, uint64(s.offset), s.next, uint64(s.times.from),
+			uint64(s.times.to-s.times.from), uint64(s.longest), s.names, s.leastHash)
 	}
 	file = compressor.EncodeAll(list, file)
 	endSection(sectionSummaries)
@@ -216,7 +223,12 @@ func readExtent(path string) (extent, error) {
 }
 
 func (d *decoder) extent() extent {
-	return extent{next: d.uvarint(), times: period{int64(d.uvarint()), int64(d.uvarint())}, firstArrived: int64(d.uvarint()), lastArrived: int64(d.uvarint())}
+	return extent{
+		next:         d.uvarint(),
+		times:        period{int64(d.uvarint()), int64(d.uvarint())},
+		firstArrived: int64(d.uvarint()),
+		lastArrived:  int64(d.uvarint()),
+	}
 }
 
 // readShares returns no shares for a file that lacks them or is damaged.

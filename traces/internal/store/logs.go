@@ -23,7 +23,9 @@ const wordsInWork = 8
 // Without after, it returns the newest records of the period, oldest first, and reports whether
 // there may be better ones. With after, it ignores the period and returns records in the order of
 // their arrival, waiting up to req.Wait for the first.
-func (s *Store) Logs(ctx context.Context, req *api.LogsRequest, after *uint64, visible func(service string) bool) (records []api.LogRecord, cursor uint64, incomplete bool, err error) {
+func (s *Store) Logs(
+	ctx context.Context, req *api.LogsRequest, after *uint64, visible func(service string) bool,
+) (records []api.LogRecord, cursor uint64, incomplete bool, err error) {
 	f, err := newLogFilter(req, visible)
 	if err != nil {
 		return nil, 0, false, err
@@ -103,7 +105,9 @@ func (q *scan) logsFrom(f *logFilter, cursor uint64) (records []api.LogRecord, n
 		if seg.next <= cursor {
 			continue
 		}
-		for _, c := range q.appendCandidates(nil, seg, always, func(sum *summary) (int64, bool) { return 0, sum.next > cursor && f.admits(sum) }) {
+		for _, c := range q.appendCandidates(nil, seg, always, func(sum *summary) (int64, bool) {
+			return 0, sum.next > cursor && f.admits(sum)
+		}) {
 			if !collect(q.read(c)) || !q.proceed() {
 				return records, cursor
 			}
@@ -157,7 +161,12 @@ type logFilter struct {
 }
 
 func newLogFilter(req *api.LogsRequest, visible func(string) bool) (*logFilter, error) {
-	f := &logFilter{LogsRequest: req, hosts: nameFilter(req.Host), words: bytes.Fields(bytes.ToLower([]byte(req.Query))), services: visibility{check: visible}}
+	f := &logFilter{
+		LogsRequest: req,
+		hosts:       nameFilter(req.Host),
+		words:       bytes.Fields(bytes.ToLower([]byte(req.Query))),
+		services:    visibility{check: visible},
+	}
 
 	level := slices.Index(levels, req.Level)
 	if level < 0 {
@@ -176,7 +185,8 @@ func newLogFilter(req *api.LogsRequest, visible func(string) bool) (*logFilter, 
 }
 
 func (f *logFilter) admits(sum *summary) bool {
-	return (f.Service == "" || sum.service == f.Service) && sum.level >= f.level && sum.names&f.hosts != 0 && f.services.allows([]byte(sum.service))
+	return (f.Service == "" || sum.service == f.Service) && sum.level >= f.level &&
+		sum.names&f.hosts != 0 && f.services.allows([]byte(sum.service))
 }
 
 func (f *logFilter) matches(q *scan, r *record) bool {

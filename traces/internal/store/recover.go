@@ -41,7 +41,9 @@ func (s *Store) createDir() error {
 func (s *Store) checkFormat() error {
 	content, _ := readFile(filepath.Join(s.dir, formatFile), 16)
 	if version, _ := strconv.Atoi(strings.TrimSpace(string(content))); version > formatVersion {
-		return errs.New(errs.Unavailable, "the spans and logs in %s have format %d, and this release reads formats up to %d; upgrade, or remove the directory", s.dir, version, formatVersion)
+		return errs.New(errs.Unavailable,
+			"the spans and logs in %s have format %d, and this release reads formats up to %d; upgrade, or remove the directory",
+			s.dir, version, formatVersion)
 	}
 	return nil
 }

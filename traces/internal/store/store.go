@@ -144,7 +144,8 @@ func (s *Store) add(st *stream, e *encoder) error {
 	size := int64(len(e.buf))
 	defer s.pending.Add(-size)
 	if s.pending.Add(size)-size > maxPendingBytes {
-		return errs.New(errs.TooManyRequests, "more than %d MiB of spans and logs are waiting for the disk; retry later, or lower the sampling rate", maxPendingBytes>>20)
+		return errs.New(errs.TooManyRequests,
+			"more than %d MiB of spans and logs are waiting for the disk; retry later, or lower the sampling rate", maxPendingBytes>>20)
 	}
 
 	// One batch at a time claims space, so that waiting ones evict nothing.

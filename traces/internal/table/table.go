@@ -57,7 +57,8 @@ func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	if _, exists := tx.Get(Rates, key(r.Service)); !exists && r.Service != "" && countServices(tx) >= api.MaxServices {
-		return nil, errs.New(errs.Exhausted, "service: %d services have a sampling rate, which is the limit; delete one, or set the default rate", api.MaxServices)
+		return nil, errs.New(errs.Exhausted,
+			"service: %d services have a sampling rate, which is the limit; delete one, or set the default rate", api.MaxServices)
 	}
 
 	tx.Next()

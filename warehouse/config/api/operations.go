@@ -33,7 +33,8 @@ var (
 		Needs: func(r *WriteRequest) []auth.Demand { return onContent(r.Address, r.Bytes) },
 	}
 	DiscardDraft = operation.Call[ChangeRequest, Item]{
-		Name: "config.discard", Joins: true, Method: 0x0263, Effect: operation.Write, Route: "DELETE " + itemRoute + "/draft", Summary: "Discard a draft",
+		Name: "config.discard", Joins: true, Method: 0x0263, Effect: operation.Write,
+		Route: "DELETE " + itemRoute + "/draft", Summary: "Discard a draft",
 		Needs: func(r *ChangeRequest) []auth.Demand { return onConfig(auth.Write, r.Area, r.Group, r.Key) },
 	}
 	Publish = operation.Call[PublishRequest, Item]{
@@ -42,7 +43,8 @@ var (
 		Needs: func(r *PublishRequest) []auth.Demand { return onContent(r.Address, r.Bytes) },
 	}
 	PublishDrafts = operation.Call[PublishDraftsRequest, Outcome]{
-		Name: "config.publish_drafts", Method: 0x027d, Effect: operation.Write, Route: "POST " + route + "/publish", Summary: "Publish several drafts atomically",
+		Name: "config.publish_drafts", Method: 0x027d, Effect: operation.Write,
+		Route: "POST " + route + "/publish", Summary: "Publish several drafts atomically",
 		Text: "Publishes all drafts or none. Each is validated together with the others. With at, they are scheduled atomically but published one after another when the time comes.",
 		Needs: func(r *PublishDraftsRequest) (needs []auth.Demand) {
 			for _, i := range r.Items {
@@ -90,12 +92,14 @@ var (
 // The operations on canary (gray) releases.
 var (
 	WriteGray = operation.Call[GrayRequest, Item]{
-		Name: "config.gray", Joins: true, Method: 0x0269, Effect: operation.Write, Route: "PUT " + canaryRoute, Summary: "Create or update a canary (gray) release",
+		Name: "config.gray", Joins: true, Method: 0x0269, Effect: operation.Write,
+		Route: "PUT " + canaryRoute, Summary: "Create or update a canary (gray) release",
 		Text:  "Clients that match the rule receive the canary content. An item can have at most 10 canary releases.",
 		Needs: func(r *GrayRequest) []auth.Demand { return onContent(r.Address, r.Bytes) },
 	}
 	DropGray = operation.Call[GrayEndRequest, Item]{
-		Name: "config.gray_drop", Joins: true, Method: 0x026a, Effect: operation.Write, Route: "DELETE " + canaryRoute, Summary: "Delete a canary (gray) release",
+		Name: "config.gray_drop", Joins: true, Method: 0x026a, Effect: operation.Write,
+		Route: "DELETE " + canaryRoute, Summary: "Delete a canary (gray) release",
 		Needs: func(r *GrayEndRequest) []auth.Demand { return onConfig(auth.Write, r.Area, r.Group, r.Key) },
 	}
 	PromoteGray = operation.Call[GrayEndRequest, Item]{
@@ -117,12 +121,14 @@ var (
 	Compare = operation.Call[CompareRequest, Comparison]{
 		Name: "config.compare", Method: 0x026f, Long: true, Route: "GET " + route + "/compare", Summary: "Compare two groups key by key",
 		Needs: func(r *CompareRequest) []auth.Demand {
-			return append(onConfig(auth.Read, r.LeftArea, r.LeftGroup, ""), onConfig(auth.Read, r.RightArea, cmp.Or(r.RightGroup, r.LeftGroup), "")...)
+			return append(onConfig(auth.Read, r.LeftArea, r.LeftGroup, ""),
+				onConfig(auth.Read, r.RightArea, cmp.Or(r.RightGroup, r.LeftGroup), "")...)
 		},
 	}
 	// Import and Export transfer a zip file over HTTP, instead of JSON.
 	Import = operation.Call[ImportRequest, Outcome]{
-		Name: "config.import", Method: 0x0270, Effect: operation.Write, Long: true, Route: "POST " + route + "/import", Summary: "Import an archive",
+		Name: "config.import", Method: 0x0270, Effect: operation.Write, Long: true,
+		Route: "POST " + route + "/import", Summary: "Import an archive",
 		Text: "Atomically imports a zip file of area/group/key entries, with or without an export manifest. If area, or area and group, is given, " +
 			"it overrides that part of each path, and the paths may omit it.",
 		Needs: func(r *ImportRequest) []auth.Demand { return onConfig(auth.Admin, r.Area, r.Group, "") },
@@ -143,19 +149,22 @@ const effectiveText = "Values come from the area and its ancestors, and from the
 var (
 	// GetEffective and Listen share a route and have a custom HTTP format.
 	GetEffective = operation.Call[EffectiveRequest, Effective]{
-		Name: "config.effective", Method: 0x0272, Route: "GET " + route + "/effective/{group}", Also: []string{"GET " + route + "/effective/{group}/{key}"},
+		Name: "config.effective", Method: 0x0272, Route: "GET " + route + "/effective/{group}",
+		Also:    []string{"GET " + route + "/effective/{group}/{key}"},
 		Summary: "Get the effective configuration", Text: effectiveText + "A missing key returns not_found, unless hash or wait is given.",
 		Needs: func(r *EffectiveRequest) []auth.Demand { return onEffective(auth.Read, r) },
 	}
 	Listen = operation.Stream[EffectiveRequest, Effective]{
-		Name: "config.listen", Method: 0x0273, Route: "GET " + route + "/effective/{group}", Also: []string{"GET " + route + "/effective/{group}/{key}"},
+		Name: "config.listen", Method: 0x0273, Route: "GET " + route + "/effective/{group}",
+		Also:    []string{"GET " + route + "/effective/{group}/{key}"},
 		Summary: "Watch the effective configuration",
 		Text: "With hash and wait, this is a long poll. With Accept: text/event-stream, it streams changes; " +
 			"send an event ID as Last-Event-ID to resume on any node.",
 		Needs: func(r *EffectiveRequest) []auth.Demand { return onEffective(auth.Watch, r) },
 	}
 	ListListeners = operation.Call[ListenersRequest, ListenerList]{
-		Name: "config.listeners", Method: 0x0274, Long: true, Route: "GET " + route + "/listeners", Summary: "List listening clients", Partial: true,
+		Name: "config.listeners", Method: 0x0274, Long: true,
+		Route: "GET " + route + "/listeners", Summary: "List listening clients", Partial: true,
 		Text:  "Returns the clients of all nodes with the hash that each has. Data from other nodes can be up to config.report_interval old.",
 		Needs: func(r *ListenersRequest) []auth.Demand { return onConfig(auth.Read, r.Area, r.Group, "") },
 	}
@@ -164,26 +173,32 @@ var (
 // The operations over groups and scopes.
 var (
 	PutGroup = operation.Call[Group, Group]{
-		Name: "config.group_put", Method: 0x0275, Effect: operation.Write, Route: "PUT " + route + "/groups/{name}", Summary: "Set the settings of a group",
+		Name: "config.group_put", Method: 0x0275, Effect: operation.Write,
+		Route: "PUT " + route + "/groups/{name}", Summary: "Set the settings of a group",
 		Text: "Sets the group's description and included groups. The settings apply in all areas.", Needs: onAll[Group](auth.Admin),
 	}
 	DeleteGroup = operation.Call[NameRequest, Done]{
-		Name: "config.group_delete", Method: 0x0276, Effect: operation.Write, Route: "DELETE " + route + "/groups/{name}", Summary: "Delete the settings of a group",
+		Name: "config.group_delete", Method: 0x0276, Effect: operation.Write,
+		Route: "DELETE " + route + "/groups/{name}", Summary: "Delete the settings of a group",
 		Text: "The group's items are kept.", Needs: onAll[NameRequest](auth.Admin),
 	}
 	ListGroups = operation.Call[ListRequest, GroupList]{
-		Name: "config.groups", Method: 0x0277, Route: "GET " + route + "/groups", Summary: "List groups that have settings", Needs: onAll[ListRequest](auth.Read),
+		Name: "config.groups", Method: 0x0277, Route: "GET " + route + "/groups",
+		Summary: "List groups that have settings", Needs: onAll[ListRequest](auth.Read),
 	}
 	PutScope = operation.Call[Scope, Scope]{
-		Name: "config.scope_put", Method: 0x0278, Effect: operation.Write, Route: "PUT " + route + "/scopes/{name}", Summary: "Create or update a scope",
+		Name: "config.scope_put", Method: 0x0278, Effect: operation.Write,
+		Route: "PUT " + route + "/scopes/{name}", Summary: "Create or update a scope",
 		Text: "A client that specifies no area uses the area of the first scope that matches it.", Needs: onAll[Scope](auth.Admin),
 	}
 	DeleteScope = operation.Call[NameRequest, Done]{
-		Name: "config.scope_delete", Method: 0x0279, Effect: operation.Write, Route: "DELETE " + route + "/scopes/{name}", Summary: "Delete a scope",
+		Name: "config.scope_delete", Method: 0x0279, Effect: operation.Write,
+		Route: "DELETE " + route + "/scopes/{name}", Summary: "Delete a scope",
 		Needs: onAll[NameRequest](auth.Admin),
 	}
 	ListScopes = operation.Call[ListRequest, ScopeList]{
-		Name: "config.scopes", Method: 0x027a, Route: "GET " + route + "/scopes", Summary: "List scopes", Text: "Returns the scopes in evaluation order.",
+		Name: "config.scopes", Method: 0x027a, Route: "GET " + route + "/scopes",
+		Summary: "List scopes", Text: "Returns the scopes in evaluation order.",
 		Needs: onAll[ListRequest](auth.Read),
 	}
 )

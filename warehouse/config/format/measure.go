@@ -45,7 +45,8 @@ func processBudget() *fixedBudget {
 // Grow implements budget.
 func (f *fixedBudget) Grow(n int) error {
 	if f.used+n > f.limit {
-		return errs.New(errs.TooLarge, "parsing the text needs about %d bytes of memory, over the limit of %d; split it into smaller files", f.used+n, f.limit)
+		return errs.New(errs.TooLarge,
+			"parsing the text needs about %d bytes of memory, over the limit of %d; split it into smaller files", f.used+n, f.limit)
 	}
 	f.used += n
 	return nil
@@ -67,7 +68,8 @@ func checkValues(b []byte) error {
 	if values <= maxContentValues {
 		return nil
 	}
-	return errs.New(errs.TooLarge, "content: about %d values exceeds the limit of %d; split it into several items, or store it as text", values, maxContentValues).
+	return errs.New(errs.TooLarge, "content: about %d values exceeds the limit of %d; split it into several items, or store it as text",
+		values, maxContentValues).
 		With(errs.Detail{Field: "content", Value: strconv.Itoa(values), Limit: strconv.Itoa(maxContentValues) + " values"})
 }
 

@@ -17,7 +17,8 @@ import (
 
 // yamlOptions limits the depth, and disables the library's quadratic check for duplicate keys. checkKeys
 // does that in linear time.
-var yamlOptions = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
+var yamlOptions = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false),
+	yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
 
 // parseYAML validates all documents of a text and returns the value of the first.
 func parseYAML(b []byte, mem budget) (any, error) {

@@ -14,7 +14,9 @@ type Server interface {
 
 // Import imports the parts in order. If there are several, it checks all of them in a dry run first,
 // which finds most of what the server would reject.
-func Import(ctx context.Context, server Server, req api.ImportRequest, parts [][]byte, progressf func(format string, args ...any)) (*api.Outcome, error) {
+func Import(
+	ctx context.Context, server Server, req api.ImportRequest, parts [][]byte, progressf func(format string, args ...any),
+) (*api.Outcome, error) {
 	rounds := []bool{req.DryRun}
 	if len(parts) > 1 && !req.DryRun {
 		rounds = []bool{true, false}

@@ -28,7 +28,8 @@ func documentImport(s *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = []*huma.Param{
 		queryParam("area", "string", "Import all items into this area."), queryParam("group", "string", "Import all items into this group."),
 		queryParam("if_exists", "string", "Action for items that already exist: fail (default), skip or overwrite."),
-		queryParam("draft", "boolean", "Save the items as drafts instead of publishing them."), queryParam("dry_run", "boolean", "Report the changes without applying them."),
+		queryParam("draft", "boolean", "Save the items as drafts instead of publishing them."),
+		queryParam("dry_run", "boolean", "Report the changes without applying them."),
 		queryParam("comment", "string", "Reason for the change. Maximum 256 bytes."),
 	}
 	doc.RequestBody = &huma.RequestBody{Required: true, Content: zipFile()}
@@ -65,8 +66,10 @@ func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*
 
 func documentExport(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = []*huma.Param{
-		queryParam("area", "string", "Filter by area."), queryParam("group", "string", "Filter by group. Without area, the group is matched in all areas."),
-		queryParam("with", "string", "Comma-separated data to export in addition to published releases: drafts (including scheduled releases), gray, history."),
+		queryParam("area", "string", "Filter by area."),
+		queryParam("group", "string", "Filter by group. Without area, the group is matched in all areas."),
+		queryParam("with", "string",
+			"Comma-separated data to export in addition to published releases: drafts (including scheduled releases), gray, history."),
 	}
 	doc.Responses["200"] = &huma.Response{Description: "The archive", Content: zipFile()}
 }

@@ -40,13 +40,16 @@ func documentEffective(s *httpapi.Server, doc *huma.Operation) {
 	}
 	doc.Parameters = []*huma.Param{
 		inPath("group", "Group."),
-		queryParam("area", "string", "Area to read from. Defaults to the area of the first scope that matches the client, or else to the root area."),
+		queryParam("area", "string",
+			"Area to read from. Defaults to the area of the first scope that matches the client, or else to the root area."),
 		queryParam("client", "string", "Client name. Percentage-based canary releases select clients by a hash of it."),
 		queryParam("ip", "string", "IP address of the client, if it differs from the connection's."),
 		queryParam("labels", "string", "Labels of the client, such as a=1,b=2."),
-		queryParam("hash", "string", "Hash of the configuration that the client already has. Values are returned only if the current hash differs."),
+		queryParam("hash", "string",
+			"Hash of the configuration that the client already has. Values are returned only if the current hash differs."),
 		httpapi.StaleParam(),
-		queryParam("explain", "boolean", "Include each key's candidate values from every area, and the keys that the client does not receive. Cannot be combined with hash, wait or an event stream."),
+		queryParam("explain", "boolean",
+			"Include each key's candidate values from every area, and the keys that the client does not receive. Cannot be combined with hash, wait or an event stream."),
 	}
 	if strings.Contains(doc.Path, "{key}") {
 		doc.Parameters = append(doc.Parameters, inPath("key", "Key."))
@@ -58,8 +61,10 @@ func documentEffective(s *httpapi.Server, doc *huma.Operation) {
 func documentListen(s *httpapi.Server, doc *huma.Operation) {
 	documentEffective(s, doc)
 	doc.Parameters = append(doc.Parameters,
-		queryParam("revision", "string", "Event ID to resume after, for clients that cannot send Last-Event-ID. If hash is given, the event's revision is sufficient."),
-		queryParam("wait", "string", "Long poll: maximum time to wait for the configuration to differ from hash, such as 30s. Limited by http.max_wait."))
+		queryParam("revision", "string",
+			"Event ID to resume after, for clients that cannot send Last-Event-ID. If hash is given, the event's revision is sufficient."),
+		queryParam("wait", "string",
+			"Long poll: maximum time to wait for the configuration to differ from hash, such as 30s. Limited by http.max_wait."))
 	doc.Responses["200"].Content[httpapi.StreamType] = doc.Responses["200"].Content["application/json"]
 }
 
@@ -126,7 +131,8 @@ func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveReque
 
 	e, err := do(c.Request.Context(), req)
 	if err == nil && req.Key != "" && req.Hash == "" && len(e.Values)+len(e.Unseen) == 0 {
-		err = errs.New(errs.NotFound, "key: %s/%s has no key %q that is visible to clients", e.Area, req.Group, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
+		err = errs.New(errs.NotFound, "key: %s/%s has no key %q that is visible to clients", e.Area, req.Group, req.Key).
+			With(errs.Detail{Field: "key", Value: req.Key})
 	}
 	if err != nil {
 		httpapi.Fail(c, err)

@@ -57,7 +57,9 @@ func checkScans(tx *state.Tx, t *api.Txn) error {
 	if !tx.Budgeted() || scannedKeys(tx, t) <= maxScannedKeys {
 		return nil
 	}
-	return errs.New(errs.TooLarge, "if, range: the conditions and ranges cover more than %d keys in total, the limit for a write transaction; use narrower ranges", maxScannedKeys).
+	return errs.New(errs.TooLarge,
+		"if, range: the conditions and ranges cover more than %d keys in total, the limit for a write transaction; use narrower ranges",
+		maxScannedKeys).
 		With(errs.Detail{Field: "if", Limit: strconv.Itoa(maxScannedKeys) + " keys"})
 }
 

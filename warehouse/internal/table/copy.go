@@ -97,7 +97,8 @@ func (c *CopyCommand) Plan(r state.Reader) (CopyPlan, error) {
 		return CopyPlan{}, errs.New(errs.NotFound, "from: key %q not found", c.From).With(errs.Detail{Field: "from", Value: string(c.From)})
 	case len(keys) > MaxCopy || size > MaxCopyBytes:
 		limit := strconv.Itoa(MaxCopy) + " keys and " + strconv.Itoa(MaxCopyBytes) + " bytes"
-		return CopyPlan{}, errs.New(errs.TooLarge, "from: %q exceeds the limit for one copy, %s; copy its subfolders one at a time", c.From, limit).
+		return CopyPlan{}, errs.New(errs.TooLarge,
+			"from: %q exceeds the limit for one copy, %s; copy its subfolders one at a time", c.From, limit).
 			With(errs.Detail{Field: "from", Value: string(c.From), Limit: limit})
 	}
 	return c.planTargets(r, keys)
@@ -138,8 +139,13 @@ func (c *CopyCommand) checkUnchanged(key []byte, rec *Record) error {
 	if c.UnchangedSince == 0 || rec.ModRevision <= c.UnchangedSince {
 		return nil
 	}
-	return errs.New(errs.RevisionMismatch, "if_unchanged_since: %q changed at revision %d, after %d; review the change and try again", key, rec.ModRevision, c.UnchangedSince).
-		With(errs.Detail{Field: "if_unchanged_since", Value: strconv.FormatUint(c.UnchangedSince, 10), Limit: strconv.FormatUint(rec.ModRevision, 10)})
+	return errs.New(errs.RevisionMismatch, "if_unchanged_since: %q changed at revision %d, after %d; review the change and try again",
+		key, rec.ModRevision, c.UnchangedSince).
+		With(errs.Detail{
+			Field: "if_unchanged_since",
+			Value: strconv.FormatUint(c.UnchangedSince, 10),
+			Limit: strconv.FormatUint(rec.ModRevision, 10),
+		})
 }
 
 func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -152,7 +158,9 @@ func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	if len(plan.Existing) > 0 && c.IfExists == ExistReject {
-		return nil, errs.New(errs.AlreadyExists, "to: %d keys already exist, starting with %q; choose another name, or set if_exists to skip or replace", len(plan.Existing), plan.Existing[0]).
+		return nil, errs.New(errs.AlreadyExists,
+			"to: %d keys already exist, starting with %q; choose another name, or set if_exists to skip or replace",
+			len(plan.Existing), plan.Existing[0]).
 			With(errs.Detail{Field: "to", Value: string(plan.Existing[0])})
 	}
 

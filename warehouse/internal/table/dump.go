@@ -27,7 +27,9 @@ func dump(r state.Reader, m Meta, batchBytes int, fn func(rev uint64, sub uint32
 		}
 	}
 	var fnErr error
-	err := ReadChanges(r, m.Compact+1, m.Revision, func(l *LogRow) bool { return !bytes.HasPrefix(l.Key, systemPrefix) }, func(l *LogRow, rec *Record) bool {
+	err := ReadChanges(r, m.Compact+1, m.Revision, func(l *LogRow) bool {
+		return !bytes.HasPrefix(l.Key, systemPrefix)
+	}, func(l *LogRow, rec *Record) bool {
 		if rec != nil {
 			fnErr = fn(l.Revision, l.Sub, l.Key, rec)
 		}

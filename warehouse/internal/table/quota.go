@@ -189,7 +189,8 @@ func (g *growth) check() error {
 
 	m := &g.w.meta
 	if limit := m.limit(); g.puts > 0 && m.Used()+uint64(max(g.bytes, 0)) >= limit {
-		return errs.New(errs.QuotaExceeded, "the key-value store is full: %d of %d bytes used; delete keys or compact the history", m.Used(), limit).
+		return errs.New(errs.QuotaExceeded,
+			"the key-value store is full: %d of %d bytes used; delete keys or compact the history", m.Used(), limit).
 			With(errs.Detail{Field: "store", Value: strconv.FormatUint(m.Used(), 10), Limit: strconv.FormatUint(limit, 10) + " bytes"})
 	}
 
@@ -224,7 +225,8 @@ func (g *growth) check() error {
 }
 
 func quotaError(q *Quota, unit string, used, limit uint64) error {
-	return errs.New(errs.QuotaExceeded, "the quota of prefix %q is exhausted: %d of %d %s; delete keys with that prefix or raise the quota", q.Prefix, used, limit, unit).
+	return errs.New(errs.QuotaExceeded, "the quota of prefix %q is exhausted: %d of %d %s; delete keys with that prefix or raise the quota",
+		q.Prefix, used, limit, unit).
 		With(errs.Detail{Field: "max_" + unit, Value: string(q.Prefix), Limit: strconv.FormatUint(limit, 10) + " " + unit})
 }
 
@@ -316,7 +318,13 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate = c.MaxBytes, c.MaxKeys, c.MaxWatches, c.WriteRate
 	q.write(tx)
-	tx.Note(state.Note{Kind: "key", Name: c.Prefix, Action: "limit", Detail: fmt.Sprintf("everything below: bytes %d, keys %d, watches %d, writes a second %d", c.MaxBytes, c.MaxKeys, c.MaxWatches, c.WriteRate)})
+	tx.Note(state.Note{
+		Kind:   "key",
+		Name:   c.Prefix,
+		Action: "limit",
+		Detail: fmt.Sprintf("everything below: bytes %d, keys %d, watches %d, writes a second %d",
+			c.MaxBytes, c.MaxKeys, c.MaxWatches, c.WriteRate),
+	})
 	return nil, nil
 }
 

@@ -150,7 +150,8 @@ func (a *app) root() *cobra.Command {
 	}
 
 	a.addVersion(root)
-	root.PersistentFlags().StringVarP(&a.Output, "output", "o", a.Getenv("NEKOQ_OUTPUT", "table"), "output format: table or json (env NEKOQ_OUTPUT)")
+	root.PersistentFlags().StringVarP(&a.Output, "output", "o", a.Getenv("NEKOQ_OUTPUT", "table"),
+		"output format: table or json (env NEKOQ_OUTPUT)")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	addSuggestions(root)
 	return root

@@ -46,7 +46,8 @@ func (a *app) reportError(cmd *cobra.Command, err error) int {
 	e := errs.From(err)
 	message := e.Message
 	if client.ReachedNoServer(e) && !strings.Contains(message, "TLS") {
-		message = strings.TrimSuffix(message, "; is `nekoq serve` running?") + "; start a server with `nekoq serve`, or set its address with --endpoints"
+		message = strings.TrimSuffix(message, "; is `nekoq serve` running?") +
+			"; start a server with `nekoq serve`, or set its address with --endpoints"
 	}
 	message += a.ContextHint(e)
 	if a.Output == "json" {

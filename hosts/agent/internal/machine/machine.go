@@ -47,7 +47,14 @@ func Hardware(idFile string) (string, error) {
 
 // Facts describes the machine.
 func Facts(address, agentVersion string) api.Facts {
-	facts := api.Facts{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Address: address, AgentVersion: agentVersion, Distribution: distribution()}
+	facts := api.Facts{
+		OS:           runtime.GOOS,
+		Arch:         runtime.GOARCH,
+		CPUs:         runtime.NumCPU(),
+		Address:      address,
+		AgentVersion: agentVersion,
+		Distribution: distribution(),
+	}
 	facts.Hostname, _ = os.Hostname()
 	facts.Kernel, _ = host.KernelVersion()
 	if memory, err := mem.VirtualMemory(); err == nil {

@@ -99,7 +99,8 @@ func read(f *os.File) (*Policy, error) {
 	}
 	switch owner := int(info.Sys().(*syscall.Stat_t).Uid); {
 	case info.Mode()&0o022 != 0:
-		return nil, fmt.Errorf("other users may write the file (mode %04o), and so run any program as the agent; run chmod go-w on it", info.Mode().Perm())
+		return nil, fmt.Errorf("other users may write the file (mode %04o), and so run any program as the agent; run chmod go-w on it",
+			info.Mode().Perm())
 	case owner != 0 && owner != os.Geteuid():
 		return nil, fmt.Errorf("the file belongs to user ID %d, who could run any program as the agent; give it to root or to the agent's user with chown", owner)
 	case info.Size() > maxFileBytes:
@@ -207,7 +208,8 @@ func (c *Command) compile(name string) error {
 	for _, pattern := range c.Args {
 		re, err := regexp.Compile(pattern)
 		if err != nil {
-			return errs.Invalid("commands."+name+".args", pattern, "a regular expression ("+strings.TrimPrefix(err.Error(), "error parsing regexp: ")+")")
+			return errs.Invalid("commands."+name+".args", pattern,
+				"a regular expression ("+strings.TrimPrefix(err.Error(), "error parsing regexp: ")+")")
 		}
 		re.Longest() // so that a match of the whole argument is found if there is one
 		c.patterns = append(c.patterns, re)
@@ -232,15 +234,17 @@ func (c *Command) CheckArgs(args []string) error {
 func (p *Policy) AllowApp(app api.AppRef, username string) error {
 	name := app.String()
 	if !slices.ContainsFunc(p.Apps.patterns, func(re *regexp.Regexp) bool { return re.MatchString(name) }) {
-		return errs.New(errs.Forbidden, "this host does not allow the app %s; add it to allow under [apps] in its agent.toml, and restart the agent", name)
+		return errs.New(errs.Forbidden,
+			"this host does not allow the app %s; add it to allow under [apps] in its agent.toml, and restart the agent", name)
 	}
 
 	if username == "" {
 		username = CurrentUser()
 	}
 	if !slices.Contains(p.Apps.Users, username) {
-		return errs.New(errs.Forbidden, "this host does not allow apps to run as %q; set another user in the app file, or add this one to users under [apps] "+
-			"in the host's agent.toml and restart the agent", username)
+		return errs.New(errs.Forbidden,
+			"this host does not allow apps to run as %q; set another user in the app file, or add this one to users under [apps] "+
+				"in the host's agent.toml and restart the agent", username)
 	}
 	return nil
 }

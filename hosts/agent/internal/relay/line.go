@@ -19,7 +19,8 @@ const maxPrefixWords = 5
 var levels = map[string]plog.SeverityNumber{
 	"trace": plog.SeverityNumberTrace, "trc": plog.SeverityNumberTrace,
 	"debug": plog.SeverityNumberDebug, "dbg": plog.SeverityNumberDebug,
-	"info": plog.SeverityNumberInfo, "inf": plog.SeverityNumberInfo, "information": plog.SeverityNumberInfo, "notice": plog.SeverityNumberInfo2,
+	"info": plog.SeverityNumberInfo, "inf": plog.SeverityNumberInfo,
+	"information": plog.SeverityNumberInfo, "notice": plog.SeverityNumberInfo2,
 	"warn": plog.SeverityNumberWarn, "wrn": plog.SeverityNumberWarn, "warning": plog.SeverityNumberWarn,
 	"error": plog.SeverityNumberError, "err": plog.SeverityNumberError, "severe": plog.SeverityNumberError,
 	"fatal": plog.SeverityNumberFatal, "panic": plog.SeverityNumberFatal, "crit": plog.SeverityNumberFatal,

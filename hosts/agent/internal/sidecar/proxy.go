@@ -88,7 +88,8 @@ func checkBrowser(req *http.Request) error {
 	// After DNS rebinding a page has the same origin, but its own name in Host.
 	host := (&url.URL{Host: req.Host}).Hostname()
 	if _, err := netip.ParseAddr(host); err != nil && host != "" && !strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
-		return errs.New(errs.Forbidden, "Host: %.100q is neither an IP address nor localhost; the sidecar rejects other names to prevent DNS rebinding", req.Host)
+		return errs.New(errs.Forbidden,
+			"Host: %.100q is neither an IP address nor localhost; the sidecar rejects other names to prevent DNS rebinding", req.Host)
 	}
 
 	// A WebSocket handshake is a GET, but lets the page read and write.
@@ -157,7 +158,8 @@ func (r *route) proxyError(w http.ResponseWriter, req *http.Request, err error) 
 	if isSafe(req.Method) {
 		code = errs.Unavailable
 	}
-	writeProblem(w, req, http.StatusBadGateway, errs.New(code, "%s gave no valid response, and may have processed the request: %v", r.service, err))
+	writeProblem(w, req, http.StatusBadGateway,
+		errs.New(code, "%s gave no valid response, and may have processed the request: %v", r.service, err))
 }
 
 // problem is an RFC 9457 problem document with the members that the cluster's own have.
@@ -191,7 +193,13 @@ func writeProblem(w http.ResponseWriter, req *http.Request, status int, err erro
 		h.Set("Retry-After", "1")
 	}
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(problem{Title: http.StatusText(status), Status: status, Detail: e.Message, Code: e.Code, Retryable: e.Retryable()})
+	_ = json.NewEncoder(w).Encode(problem{
+		Title:     http.StatusText(status),
+		Status:    status,
+		Detail:    e.Message,
+		Code:      e.Code,
+		Retryable: e.Retryable(),
+	})
 }
 
 // bufferPool recycles the buffers with which responses are copied.

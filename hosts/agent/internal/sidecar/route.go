@@ -99,7 +99,14 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 	}
 
 	errorLog := slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug)
-	r.proxy = &httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r, ModifyResponse: closeIfUploading, ErrorHandler: r.proxyError, BufferPool: &buffers, ErrorLog: errorLog}
+	r.proxy = &httputil.ReverseProxy{
+		Rewrite:        r.rewrite,
+		Transport:      r,
+		ModifyResponse: closeIfUploading,
+		ErrorHandler:   r.proxyError,
+		BufferPool:     &buffers,
+		ErrorLog:       errorLog,
+	}
 	r.server = &http.Server{
 		Handler: r, ErrorLog: errorLog, Protocols: new(http.Protocols),
 		BaseContext: func(net.Listener) context.Context { return ctx }, // also ends upgraded connections

@@ -104,7 +104,8 @@ func (s *store) listenFree() (net.Listener, error) {
 			return ln, err
 		}
 	}
-	return nil, errs.New(errs.Exhausted, "the sidecar found no free port from %d to %d on 127.0.0.1; run fewer apps on this host, or shorten their uses",
+	return nil, errs.New(errs.Exhausted,
+		"the sidecar found no free port from %d to %d on 127.0.0.1; run fewer apps on this host, or shorten their uses",
 		firstPort, firstPort+portCount-1)
 }
 

@@ -42,7 +42,8 @@ func (r *Runner) callProcessor(ctx context.Context, m *api.Message) *api.ResultR
 		return cutShort(ctx)
 	}
 	if err != nil {
-		return outcome(api.Refused, api.CodeProcessorDown, "the app that handles the type %q does not listen on NEKOQ_PROCESSOR_SOCKET: %v", m.Type, err)
+		return outcome(api.Refused, api.CodeProcessorDown,
+			"the app that handles the type %q does not listen on NEKOQ_PROCESSOR_SOCKET: %v", m.Type, err)
 	}
 	defer conn.Close()
 
@@ -84,7 +85,8 @@ func dispatch(ctx context.Context, conn net.Conn, m *api.Message) (*anypb.Any, e
 	defer channel.Close()
 
 	var reply anypb.Any
-	err = channel.Invoke(ctx, dispatchMethod, &anypb.Any{TypeUrl: m.Type, Value: m.Input}, &reply, grpc.MaxCallRecvMsgSize(api.MaxOutputBytes+envelopeBytes))
+	err = channel.Invoke(ctx, dispatchMethod, &anypb.Any{TypeUrl: m.Type, Value: m.Input},
+		&reply, grpc.MaxCallRecvMsgSize(api.MaxOutputBytes+envelopeBytes))
 	return &reply, err
 }
 

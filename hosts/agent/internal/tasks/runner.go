@@ -74,7 +74,13 @@ func Open(o Options) (*Runner, error) {
 		return nil, err
 	}
 
-	r := &Runner{Options: o, journal: j, slots: make(chan struct{}, o.Policy.MaxCommands), closing: make(chan struct{}), held: map[string]time.Time{}}
+	r := &Runner{
+		Options: o,
+		journal: j,
+		slots:   make(chan struct{}, o.Policy.MaxCommands),
+		closing: make(chan struct{}),
+		held:    map[string]time.Time{},
+	}
 	r.reports = make(chan struct{}, maxReports)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for _, entry := range unreported {
@@ -95,7 +101,8 @@ func (r *Runner) Resume(open []string) {
 	if r.journal.Complete() {
 		return
 	}
-	r.Logger.Warn("the journal of commands was deleted; open commands may have run before, so they count as lost", "dir", r.Dir, "commands", len(open))
+	r.Logger.Warn("the journal of commands was deleted; open commands may have run before, so they count as lost",
+		"dir", r.Dir, "commands", len(open))
 
 	if err := r.journal.MarkComplete(open); err != nil {
 		r.Logger.Warn("cannot update the journal; the open commands will time out", "error", err)
@@ -197,13 +204,19 @@ func (r *Runner) recordProcess(task *api.Task, pid int) {
 func (r *Runner) decline(task *api.Task, cause error) {
 	if errors.Is(cause, journal.ErrBegun) {
 		// The cluster ignores this unless it has lost the first result, as in a restore, or the journal was deleted.
-		r.deliver(&api.ResultReport{ID: task.ID, Key: task.Key, Outcome: api.Lost, Error: "this host may have received the command before, and does not repeat it"})
+		r.deliver(&api.ResultReport{
+			ID:      task.ID,
+			Key:     task.Key,
+			Outcome: api.Lost,
+			Error:   "this host may have received the command before, and does not repeat it",
+		})
 		return
 	}
 
 	result := outcome(api.Refused, api.CodeNotStarted, "the agent cannot record the command in its journal: %v", cause)
 	if errs.DiskFull(cause) {
-		result = outcome(api.Refused, api.CodeNotStarted, "the host's disk is full, so the agent cannot record the command; free some space for %s", r.Dir)
+		result = outcome(api.Refused, api.CodeNotStarted,
+			"the host's disk is full, so the agent cannot record the command; free some space for %s", r.Dir)
 	}
 	result.ID, result.Key = task.ID, task.Key
 	r.mu.Lock()
@@ -235,7 +248,8 @@ func (r *Runner) admit(ctx context.Context, task *api.Task, maintenance bool) (a
 	if task.IsCommand() {
 		command := r.Policy.Commands[task.Command]
 		if command == nil {
-			return refuse(api.CodeUnknownCommand, "this host has no command %q; add [commands.%s] to its agent.toml and restart the agent", task.Command, task.Command)
+			return refuse(api.CodeUnknownCommand,
+				"this host has no command %q; add [commands.%s] to its agent.toml and restart the agent", task.Command, task.Command)
 		}
 		if err := command.CheckArgs(task.Args); err != nil {
 			return refuse(api.CodeNotAllowed, "%v", err)
@@ -258,7 +272,8 @@ func (r *Runner) admit(ctx context.Context, task *api.Task, maintenance bool) (a
 	case <-r.closing:
 		return refuse(api.CodeNotStarted, "the agent is stopping")
 	case <-ctx.Done():
-		return refuse(api.CodeNotStarted, "the host ran %d other commands until the deadline; raise the timeout, or max_commands in its agent.toml", cap(r.slots))
+		return refuse(api.CodeNotStarted,
+			"the host ran %d other commands until the deadline; raise the timeout, or max_commands in its agent.toml", cap(r.slots))
 	}
 }
 

@@ -138,7 +138,12 @@ func readZip(f *os.File, t *tree) error {
 	}
 
 	// archive/zip holds the whole central directory in memory.
-	source := &zipSource{File: f, left: int64(t.limits.files)*maxZipDirectoryEntry + 1<<20, entries: t.limits.files + zipEntriesReadTwice, t: t}
+	source := &zipSource{
+		File:    f,
+		left:    int64(t.limits.files)*maxZipDirectoryEntry + 1<<20,
+		entries: t.limits.files + zipEntriesReadTwice,
+		t:       t,
+	}
 	archive, err := zip.NewReader(source, info.Size())
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
 		return damaged(err)

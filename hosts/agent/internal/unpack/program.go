@@ -58,7 +58,8 @@ func CheckProgram(dir, name, goos, goarch string) error {
 	if len(archs) > 0 {
 		built += "/" + strings.Join(archs, "+")
 	}
-	return errs.New(errs.InvalidArgument, "program %s is built for %s, but this host is %s/%s; add a package for %[3]s/%[4]s", name, built, goos, goarch)
+	return errs.New(errs.InvalidArgument, "program %s is built for %s, but this host is %s/%s; add a package for %[3]s/%[4]s",
+		name, built, goos, goarch)
 }
 
 // adviseOnMissing says where a program was looked for, and what was probably meant.
@@ -90,7 +91,8 @@ func checkInterpreter(name, script string) error {
 	case strings.HasSuffix(line, "\r") && (missing || filepath.Base(words[0]) == "env" && len(words) == 2):
 		return errs.New(errs.InvalidArgument, "script %s has Windows (CRLF) line endings; convert them to LF", name)
 	case missing:
-		return errs.New(errs.NotFound, "script %s needs the interpreter %q, which is not on this host; install it, or change the #! line", name, words[0])
+		return errs.New(errs.NotFound,
+			"script %s needs the interpreter %q, which is not on this host; install it, or change the #! line", name, words[0])
 	}
 	return nil
 }

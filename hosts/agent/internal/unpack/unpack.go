@@ -120,7 +120,8 @@ func damaged(err error) error {
 		return e
 	}
 	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
-		return errs.New(errs.TooLarge, "the package needs a zstd window of more than the limit of %d MiB; compress it with --long=27 or less", maxZstdWindow>>20)
+		return errs.New(errs.TooLarge, "the package needs a zstd window of more than the limit of %d MiB; compress it with --long=27 or less",
+			maxZstdWindow>>20)
 	}
 	return errs.New(errs.Corrupt, "the package is truncated or damaged: %v; build and upload it again", err).Wrap(err)
 }

@@ -62,7 +62,8 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 	c.Name, c.MaxDeliver, c.AckWait = c.Durable, orUnlimited(c.MaxDeliver), cmp.Or(c.AckWait, server.JsAckWaitDefault)
 	c.MaxWaiting = cmp.Or(max(c.MaxWaiting, 0), server.JSWaitQueueDefaultMax)
 	c.MaxAckPending = orUnlimited(cmp.Or(c.MaxAckPending, server.JsDefaultMaxAckPending))
-	c.MaxRequestBatch, c.MaxRequestExpires, c.MaxRequestMaxBytes = max(c.MaxRequestBatch, 0), max(c.MaxRequestExpires, 0), max(c.MaxRequestMaxBytes, 0)
+	c.MaxRequestBatch, c.MaxRequestExpires, c.MaxRequestMaxBytes = max(c.MaxRequestBatch,
+		0), max(c.MaxRequestExpires, 0), max(c.MaxRequestMaxBytes, 0)
 	if len(c.BackOff) > 0 {
 		c.AckWait = c.BackOff[0]
 	}
@@ -78,7 +79,8 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 
 // needsCorrection reports whether JetStream would change a value that the request sets, which pedantic mode forbids.
 func needsCorrection(c *server.ConsumerConfig) bool {
-	return min(c.MaxDeliver, c.MaxAckPending) < -1 || min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0 ||
+	return min(c.MaxDeliver, c.MaxAckPending) < -1 ||
+		min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0 ||
 		len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0]
 }
 
@@ -196,7 +198,13 @@ func storedConfig(stream string, g *table.NamedGroup) (c server.ConsumerConfig) 
 		return c
 	}
 	name := g.ConsumerName(stream)
-	return server.ConsumerConfig{Name: name, Durable: name, DeliverPolicy: server.DeliverNew, AckPolicy: server.AckExplicit, MaxWaiting: server.JSWaitQueueDefaultMax}
+	return server.ConsumerConfig{
+		Name:          name,
+		Durable:       name,
+		DeliverPolicy: server.DeliverNew,
+		AckPolicy:     server.AckExplicit,
+		MaxWaiting:    server.JSWaitQueueDefaultMax,
+	}
 }
 
 // consumerConfig returns the effective configuration of a consumer. The settings of its queue and
@@ -245,7 +253,8 @@ func (s *stream) consumerAgreesWith(g *table.NamedGroup, requested *server.Consu
 
 	c, filters := s.consumerConfig(g), filtersOf(requested)
 	return agrees(requested.Description, c.Description) && agrees(max(requested.MaxDeliver, 0), c.MaxDeliver) &&
-		(len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait) || len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff)) &&
+		(len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait) ||
+			len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff)) &&
 		(len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.topology.FiltersOf(s.name, g))))
 }
 
@@ -259,7 +268,9 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*ta
 	_, groupName, _ := strings.Cut(c.Durable, ":")
 	queue, queueExists := s.topology.GetQueue(name)
 	group, _ := s.topology.GetGroup(name, groupName)
-	ownsQueue := !queueExists || slices.ContainsFunc(s.topology.GroupsOf(name), func(g table.NamedGroup) bool { return g.Consumer != nil && g.Consumer.OwnsQueue })
+	ownsQueue := !queueExists || slices.ContainsFunc(s.topology.GroupsOf(name), func(g table.NamedGroup) bool {
+		return g.Consumer != nil && g.Consumer.OwnsQueue
+	})
 	exclusive := ownsQueue && groupName == table.DefaultGroup
 
 	cmd := &table.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: table.Consumer{

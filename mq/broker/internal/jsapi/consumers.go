@@ -110,7 +110,8 @@ func (s *stream) checkChange(g *table.NamedGroup, req *consumerRequest) (unchang
 	// Before cluster version 2, treat a compatible request as a no-op, so that applications can still
 	// start during an upgrade.
 	c := &req.requested
-	needsVersion2 := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending || c.HeadersOnly || max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
+	needsVersion2 := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending ||
+		c.HeadersOnly || max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
 	return s.view.ClusterVersion() < 2 && !needsVersion2 && s.consumerAgreesWith(g, c), nil
 }
 
@@ -202,7 +203,8 @@ func (a *API) consumerInfo(ctx context.Context, r *request) (any, error) {
 func (s *stream) consumerInfo(g *table.NamedGroup) (info *server.ConsumerInfo, filling bool, err error) {
 	p, err := table.ReadProgress(s.view, g.Number)
 	info = &server.ConsumerInfo{
-		Stream: s.name, Name: g.ConsumerName(s.name), Config: new(s.consumerConfig(g)), Created: g.Updated, TimeStamp: time.Now().UTC(), Paused: g.Paused,
+		Stream: s.name, Name: g.ConsumerName(s.name), Config: new(s.consumerConfig(g)),
+		Created: g.Updated, TimeStamp: time.Now().UTC(), Paused: g.Paused,
 		NumPending: p.Pending, NumAckPending: int(p.AckPending), NumRedelivered: int(p.Redelivered),
 		Delivered: server.SequenceInfo{Consumer: p.Deliveries, Stream: max(streams.Sequence(p.Next), 1) - 1},
 	}
@@ -306,7 +308,9 @@ func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
 }
 
 // listConsumers calls fn for each consumer on the requested page. It omits consumers that the caller may not read.
-func (a *API) listConsumers(ctx context.Context, r *request, limit int, fn func(*stream, *table.NamedGroup) error) (page server.ApiPaged, err error) {
+func (a *API) listConsumers(
+	ctx context.Context, r *request, limit int, fn func(*stream, *table.NamedGroup) error,
+) (page server.ApiPaged, err error) {
 	var params server.JSApiConsumersRequest
 	if err := decode(r.body, &params, "offset"); err != nil {
 		return page, err

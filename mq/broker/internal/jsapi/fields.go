@@ -48,7 +48,8 @@ func decode(body []byte, v any, supported ...string) error {
 		}
 
 		// One field at a time, so that the error can name it.
-		if err := json.Unmarshal(slices.Concat([]byte(`{"`+name+`":`), fields[name], []byte("}")), v); err != nil && string(fields[name]) != "null" {
+		if err := json.Unmarshal(slices.Concat([]byte(`{"`+name+`":`), fields[name], []byte("}")), v); err != nil &&
+			string(fields[name]) != "null" {
 			return apiError(server.JSInvalidJSONErr, "%s: invalid JSON: %.200v", name, err)
 		}
 	}

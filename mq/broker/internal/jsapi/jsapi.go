@@ -121,7 +121,8 @@ func (a *API) Call(ctx context.Context, subject string, body []byte) []byte {
 		}
 		return encodeResponse(c.response+"_response", response, err)
 	}
-	return Failure(errs.New(errs.InvalidArgument, "%.200s is not supported in the domain %s; use the REST API or the command line, or a stream outside the domain", subject, Domain))
+	return Failure(errs.New(errs.InvalidArgument,
+		"%.200s is not supported in the domain %s; use the REST API or the command line, or a stream outside the domain", subject, Domain))
 }
 
 // Failure returns an error response for a call that did not reach a handler.
@@ -151,7 +152,15 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 	defer view.Release()
 
 	info := server.JetStreamAccountStats{Domain: Domain}
-	info.Limits = server.JetStreamAccountLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
+	info.Limits = server.JetStreamAccountLimits{
+		MaxMemory:            -1,
+		MaxStore:             -1,
+		MaxStreams:           -1,
+		MaxConsumers:         -1,
+		MaxAckPending:        -1,
+		MemoryMaxStreamBytes: -1,
+		StoreMaxStreamBytes:  -1,
+	}
 	topology := table.ReadTopology(view)
 	topology.AscendTopics("", func(name string, topic table.Topic) bool {
 		var kept table.Log

@@ -179,7 +179,8 @@ func (s *stream) checkOlderMessages() error {
 	if kept, err := s.find(queued.First, false /* newest */, nil); err != nil || kept != nil && kept.ID == queued.First {
 		return err
 	}
-	return apiError(server.JSStreamPurgeFailedF, "STREAM.PURGE: consumers have messages from before the topic %s became a stream; consume them, or purge their queues over REST", s.name)
+	return apiError(server.JSStreamPurgeFailedF,
+		"STREAM.PURGE: consumers have messages from before the topic %s became a stream; consume them, or purge their queues over REST", s.name)
 }
 
 func (a *API) deleteMessage(ctx context.Context, r *request) (any, error) {

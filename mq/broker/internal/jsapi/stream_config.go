@@ -32,8 +32,10 @@ func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, e
 	if err := api.CheckName("name", c.Name); err != nil {
 		return requested, c, err
 	}
-	if params.Pedantic && (min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1 || c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow) {
-		return requested, c, apiError(server.JSPedanticErrF, "pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
+	if params.Pedantic && (min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1 ||
+		c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow) {
+		return requested, c, apiError(server.JSPedanticErrF,
+			"pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
 	}
 
 	c.Storage, c.MaxMsgsPer, c.Replicas = server.FileStorage, -1, cmp.Or(c.Replicas, 1)
@@ -59,7 +61,8 @@ func (a *API) checkStreamLimits(c *server.StreamConfig) error {
 	case c.Replicas < 0:
 		return server.NewJSReplicasCountCannotBeNegativeError()
 	case c.Replicas > nodes:
-		return apiError(server.JSStreamReplicasNotSupportedErr, "num_replicas: %d is more than the number of nodes, %d; every node has a copy", c.Replicas, nodes)
+		return apiError(server.JSStreamReplicasNotSupportedErr,
+			"num_replicas: %d is more than the number of nodes, %d; every node has a copy", c.Replicas, nodes)
 	}
 	return nil
 }
@@ -122,7 +125,8 @@ func (s *stream) config() server.StreamConfig {
 func (s *stream) agreesWith(requested *server.StreamConfig) bool {
 	c := s.config()
 	return agrees(requested.Description, c.Description) && agrees(requested.Duplicates, c.Duplicates) && agrees(requested.MaxAge, c.MaxAge) &&
-		agrees(max(requested.MaxMsgs, 0), c.MaxMsgs) && agrees(max(requested.MaxBytes, 0), c.MaxBytes) && agrees(max(requested.MaxMsgSize, 0), c.MaxMsgSize)
+		agrees(max(requested.MaxMsgs, 0), c.MaxMsgs) && agrees(max(requested.MaxBytes, 0), c.MaxBytes) &&
+		agrees(max(requested.MaxMsgSize, 0), c.MaxMsgSize)
 }
 
 // agrees reports whether a requested value is omitted or equals the current one.

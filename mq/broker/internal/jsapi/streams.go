@@ -121,7 +121,8 @@ func (s *stream) demandsFor(cmd *table.SetStream) []auth.Demand {
 	}
 
 	tightens := func(old, limit uint64) bool { return limit > 0 && (s.Stream == nil || old == 0 || limit < old) }
-	if s.Number != 0 && (tightens(s.KeepAge, cmd.Spec.KeepAge) || tightens(s.KeepBytes, cmd.Spec.KeepBytes) || tightens(s.KeepMessages, cmd.Spec.KeepMessages)) {
+	if s.Number != 0 && (tightens(s.KeepAge, cmd.Spec.KeepAge) ||
+		tightens(s.KeepBytes, cmd.Spec.KeepBytes) || tightens(s.KeepMessages, cmd.Spec.KeepMessages)) {
 		needs = append(needs, demandsOn("topic", s.name, auth.Delete)...)
 	}
 	return needs

@@ -179,7 +179,8 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 	case v.First == 0 && first.Number > 1:
 		v.Broken, v.Reason = first.Number, fmt.Sprintf("all entries from entry %d on are missing", first.Number)
 	case known.Line >= number:
-		v.Broken, v.Reason = number, fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d", number, known.Line)
+		v.Broken, v.Reason = number, fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d",
+			number, known.Line)
 	}
 	v.Head = Head{number - 1, link}
 	return v, nil

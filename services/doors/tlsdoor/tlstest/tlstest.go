@@ -31,7 +31,8 @@ func New(t testing.TB, now time.Time) *Authority {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	template := &x509.Certificate{
-		SerialNumber: NewSerial(), Subject: pkix.Name{CommonName: "test " + rand.Text()}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(1000 * time.Hour),
+		SerialNumber: NewSerial(), Subject: pkix.Name{CommonName: "test " + rand.Text()},
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(1000 * time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
@@ -67,7 +68,8 @@ func (a *Authority) Sign(name string, use x509.ExtKeyUsage, change ...func(*x509
 	leafKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(a.t, err)
 	template := &x509.Certificate{
-		SerialNumber: NewSerial(), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotBefore: a.cert.NotBefore, NotAfter: a.cert.NotAfter,
+		SerialNumber: NewSerial(), Subject: pkix.Name{CommonName: name},
+		DNSNames: []string{name}, NotBefore: a.cert.NotBefore, NotAfter: a.cert.NotAfter,
 		ExtKeyUsage: []x509.ExtKeyUsage{use},
 	}
 	for _, f := range change {
@@ -106,7 +108,8 @@ func (a *Authority) Revoke(serials ...*big.Int) []byte {
 	a.t.Helper()
 	list := &x509.RevocationList{Number: NewSerial(), ThisUpdate: a.cert.NotBefore, NextUpdate: a.cert.NotAfter}
 	for _, s := range serials {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: s, RevocationTime: a.cert.NotBefore})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
+			x509.RevocationListEntry{SerialNumber: s, RevocationTime: a.cert.NotBefore})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
 	require.NoError(a.t, err)

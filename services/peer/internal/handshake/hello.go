@@ -202,7 +202,8 @@ func decodeHello(b []byte) (Hello, error) {
 	d := decoder{record.NewReader(b)}
 	h := d.hello()
 	if d.Failed() {
-		return Hello{}, errs.New(errs.ProtocolViolation, "the peer's handshake cannot be decoded; if it runs a version with data format 3, upgrade it (docs/operations.md#from-data-format-3)")
+		return Hello{}, errs.New(errs.ProtocolViolation,
+			"the peer's handshake cannot be decoded; if it runs a version with data format 3, upgrade it (docs/operations.md#from-data-format-3)")
 	}
 	return h, nil
 }

@@ -104,7 +104,13 @@ func (s *Store) create(nodeID string) error {
 	}
 	s.created = true
 	rand.Read(s.inc[:]) // never fails (crypto/rand)
-	s.cur = Identity{NodeID: nodeID, Incarnation: s.inc.String(), Phase: New, Stamps: table.Stamps{}.Renew(mathrand.Uint32()), Peers: map[string]string{}}
+	s.cur = Identity{
+		NodeID:      nodeID,
+		Incarnation: s.inc.String(),
+		Phase:       New,
+		Stamps:      table.Stamps{}.Renew(mathrand.Uint32()),
+		Peers:       map[string]string{},
+	}
 	return s.save()
 }
 

@@ -213,7 +213,8 @@ func addMember(tx *state.Tx, m Member) ([]byte, error) {
 		return rejoin(tx, *existing, m)
 	}
 	if addressOwner != "" {
-		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: node %s already has that address; choose another (--advertise)", m.ID, m.Address, addressOwner)
+		return nil, errs.New(errs.Conflict, "node %s cannot join at %s: node %s already has that address; choose another (--advertise)",
+			m.ID, m.Address, addressOwner)
 	}
 	if count >= MaxMembers {
 		return nil, errs.New(errs.Exhausted, "the cluster already has the maximum of %d nodes", MaxMembers)

@@ -199,11 +199,13 @@ func applySetTrust(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	switch next := p.trust; {
 	case existing.Revision != p.from:
-		return nil, errs.New(errs.RevisionMismatch, "the cluster's certificates were changed concurrently at revision %d; try again", existing.Revision)
+		return nil, errs.New(errs.RevisionMismatch,
+			"the cluster's certificates were changed concurrently at revision %d; try again", existing.Revision)
 	case next.Phase < existing.Phase:
 		return nil, errs.New(errs.Conflict, "a cluster that uses TLS cannot return to plaintext")
 	case len(next.Authorities) == 0 || len(next.Authorities) > MaxAuthorities:
-		return nil, errs.New(errs.Conflict, "a cluster must trust 1 to %d CAs, but this change would make it %d; wait until old CAs are retired", MaxAuthorities, len(next.Authorities))
+		return nil, errs.New(errs.Conflict, "a cluster must trust 1 to %d CAs, but this change would make it %d; wait until old CAs are retired",
+			MaxAuthorities, len(next.Authorities))
 	}
 	p.trust.Revision = tx.Next()
 	tx.Put(Security, trustKey, record.Encode(&p.trust))
@@ -283,7 +285,8 @@ func (i *Invitation) Check(secret, key pki.Pin, now int64) error {
 	case i.Node == "" || subtle.ConstantTimeCompare(i.Secret[:], secret[:]) != 1:
 		return errs.New(errs.Unauthenticated, "unknown join token: it was replaced, has expired or belongs to another cluster; %s", remedy)
 	case i.Expires <= now:
-		return errs.New(errs.Unauthenticated, "the join token for node %s expired at %s; %s", i.Node, time.Unix(0, i.Expires).UTC().Format(time.RFC3339), remedy)
+		return errs.New(errs.Unauthenticated, "the join token for node %s expired at %s; %s",
+			i.Node, time.Unix(0, i.Expires).UTC().Format(time.RFC3339), remedy)
 	case !i.Used.IsZero() && i.Used != key:
 		return errs.New(errs.Unauthenticated, "the join token for node %s was already used and is valid only once; %s", i.Node, remedy)
 	}

@@ -130,7 +130,8 @@ func Check(cmd *command.Command) error {
 	case len(cmd.Actor) > command.MaxActorBytes:
 		return errs.Invalid("actor", len(cmd.Actor), "at most 255 bytes")
 	case len(cmd.From) > command.MaxFromBytes || len(cmd.Request) > command.MaxRequestBytes:
-		return errs.New(errs.Internal, "a command was proposed with an address of %d bytes and a request name of %d bytes", len(cmd.From), len(cmd.Request))
+		return errs.New(errs.Internal, "a command was proposed with an address of %d bytes and a request name of %d bytes",
+			len(cmd.From), len(cmd.Request))
 	case len(cmd.Payload) > MaxCommandBytes:
 		return errs.New(errs.TooLarge, "the command has %d bytes; the limit is %d", len(cmd.Payload), MaxCommandBytes).
 			With(errs.Detail{Field: "payload", Limit: "15728640 bytes"})

@@ -69,7 +69,8 @@ func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, erro
 	}
 
 	if p.Name == Root {
-		return nil, errs.New(errs.Conflict, "name: area %q is the root and cannot be deleted", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
+		return nil, errs.New(errs.Conflict, "name: area %q is the root and cannot be deleted", p.Name).
+			With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	a, err := getExisting(tx, p.Name, p.IfRevision)
 	if err != nil {

@@ -34,7 +34,16 @@ func (w *writer) importItem(o *Op, row *Row) error {
 
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		partOp := Op{Address: o.Address, Content: p.Content, Bytes: p.Bytes, Comment: p.Comment, At: p.At, Gray: p.Name, Priority: &p.Priority, Rule: p.Rule}
+		partOp := Op{
+			Address:  o.Address,
+			Content:  p.Content,
+			Bytes:    p.Bytes,
+			Comment:  p.Comment,
+			At:       p.At,
+			Gray:     p.Name,
+			Priority: &p.Priority,
+			Rule:     p.Rule,
+		}
 		w.stamp.Comment = p.Comment
 		var err error
 		switch p.Kind {

@@ -83,7 +83,8 @@ func (w *writer) checkSize() error {
 	if size <= state.MaxAtomicBytes || !w.tx.Budgeted() {
 		return nil
 	}
-	return errs.New(errs.TooLarge, "items: the change writes %d bytes, over the limit of %d; change fewer items per request", size, state.MaxAtomicBytes).
+	return errs.New(errs.TooLarge, "items: the change writes %d bytes, over the limit of %d; change fewer items per request",
+		size, state.MaxAtomicBytes).
 		With(errs.Detail{Field: "items", Value: strconv.Itoa(size), Limit: strconv.Itoa(state.MaxAtomicBytes)})
 }
 
@@ -194,7 +195,8 @@ func checkCondition(o *Op, row *Row, live bool) error {
 // createRow returns a new row for an unknown or deleted item. Only an op that carries content, an import,
 // or the rollback of a deleted item can create one. A deleted item keeps its ID and release numbers.
 func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
-	hasContent := o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray) || o.Verb == DoImport
+	hasContent := o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray) ||
+		o.Verb == DoImport
 	if !hasContent && !(known && o.Verb == DoRollback) {
 		return old, NotFound(o.Address)
 	}

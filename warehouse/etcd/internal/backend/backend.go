@@ -25,7 +25,10 @@ var (
 	rolesBucket = []byte("authRoles")
 
 	// buckets lists all buckets that etcd creates. A restore expects them to exist.
-	buckets = [...][]byte{keyBucket, metaBucket, leaseBucket, authBucket, usersBucket, rolesBucket, []byte("alarm"), []byte("cluster"), []byte("members"), []byte("members_removed")}
+	buckets = [...][]byte{
+		keyBucket, metaBucket, leaseBucket, authBucket, usersBucket, rolesBucket,
+		[]byte("alarm"), []byte("cluster"), []byte("members"), []byte("members_removed"),
+	}
 )
 
 // batchBytes is the size of rows after which the transaction is committed and more disk space is reserved.
@@ -53,7 +56,12 @@ func Create(dir string, reserve func(bytes int64) error) (*File, error) {
 	_ = f.Close()
 
 	// Nothing is synced, because the file is not used after a crash.
-	db, err := bolt.Open(f.Name(), 0o600, &bolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
+	db, err := bolt.Open(f.Name(), 0o600, &bolt.Options{
+		NoSync:         true,
+		NoGrowSync:     true,
+		NoFreelistSync: true,
+		FreelistType:   bolt.FreelistMapType,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,8 @@ change its agent.toml.`,
 		RunE:    a.run,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&a.dir, "dir", "", "directory for the key, the journal and the apps (default "+rootUserDir+" for root, otherwise ~/.local/state/nekoq/agent)")
+	f.StringVar(&a.dir, "dir", "",
+		"directory for the key, the journal and the apps (default "+rootUserDir+" for root, otherwise ~/.local/state/nekoq/agent)")
 	f.StringVar(&a.config, "config", "", "file that lists the allowed commands and apps (default "+agent.ConfigFile+" in the directory)")
 
 	cmd.AddCommand(a.join(), a.unit())
@@ -96,7 +97,8 @@ With - as the token, it is read from standard input, which keeps it out of the p
 	}
 	f := cmd.Flags()
 	f.StringVar(&opts.Name, "name", "", "name of the host (default the machine's host name)")
-	f.StringArrayVar(&opts.AllowApps, "allow-apps", nil, "write a first agent.toml that lets apps matching this AREA/NAME pattern run as the current user (repeatable)")
+	f.StringArrayVar(&opts.AllowApps, "allow-apps", nil,
+		"write a first agent.toml that lets apps matching this AREA/NAME pattern run as the current user (repeatable)")
 	f.BoolVar(&opts.Force, "force", false, "replace the key of a host that was removed or cloned")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

@@ -25,7 +25,8 @@ type app struct{ *invocation.State }
 func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	cmd := &cobra.Command{
-		Use: "alert", Aliases: []string{"alerts"}, Short: "Get notified of errors, backlogs, offline hosts and failed releases", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
+		Use: "alert", Aliases: []string{"alerts"}, Short: "Get notified of errors, backlogs, offline hosts and failed releases",
+		Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `A rule watches one condition, and notifies a webhook or a topic once when an alert fires and once
 when it is resolved. See docs/alerts.md.`,
 		Example: `  nekoq alert set errors --service shop --error-rate 5% --url https://shop.example/alerts

@@ -127,7 +127,8 @@ func formatNonZero[T int | uint64](n T) string {
 
 func (a *app) status() *cobra.Command {
 	return &cobra.Command{
-		Use: "status APP", Aliases: []string{"get", "show"}, Short: "Show the rollout of an app and its state on each host", Args: cobra.ExactArgs(1),
+		Use: "status APP", Aliases: []string{"get", "show"},
+		Short: "Show the rollout of an app and its state on each host", Args: cobra.ExactArgs(1),
 		RunE: a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
 			s, err := apps.Get(ctx, ref)
 			return a.PrintResponse(err, s, func(t *output.Table) { printApp(t, &s) })
@@ -161,7 +162,8 @@ func printApp(t *output.Table, s *api.App) {
 		if in.Wanted != 0 && in.Wanted != in.Release {
 			release = fmt.Sprintf("%s (wants %d)", output.OrDash(release), in.Wanted)
 		}
-		t.Row(in.Host, instanceState(in), release, formatNonZero(in.PID), formatNonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
+		t.Row(in.Host, instanceState(in), release, formatNonZero(in.PID),
+			formatNonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
 	}
 }
 

@@ -43,7 +43,15 @@ name of its host, unless --host is set. The exit code is 1 if a host did not res
 			return errs.Invalid("--tail", req.Lines, "1 to 10000")
 		}
 		req.AppRef = ref
-		t := &tail{app: a, apps: apps, request: req, follow: *follow, cursors: map[string]string{}, partial: map[string]string{}, lastErrors: map[string]string{}}
+		t := &tail{
+			app:        a,
+			apps:       apps,
+			request:    req,
+			follow:     *follow,
+			cursors:    map[string]string{},
+			partial:    map[string]string{},
+			lastErrors: map[string]string{},
+		}
 		logs, err := t.read(ctx)
 		if err != nil {
 			return err

@@ -55,7 +55,12 @@ func (a *app) rollback() *cobra.Command {
 }
 
 func (a *app) restart() *cobra.Command {
-	cmd := &cobra.Command{Use: "restart APP", Aliases: []string{"start"}, Short: "Restart an app in batches, or start a stopped one", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:     "restart APP",
+		Aliases: []string{"start"},
+		Short:   "Restart an app in batches, or start a stopped one",
+		Args:    cobra.ExactArgs(1),
+	}
 	follow := followFlag(cmd)
 
 	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {

@@ -169,7 +169,9 @@ func (a *app) auditExport() *cobra.Command {
 		}
 		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			// After a reconnect, the export resumes after the last entry received.
-			lines, err := client.Watch(ctx, c, &api.Export, func() *api.ExportRequest { return &api.ExportRequest{Filter: filter.Filter, After: after} })
+			lines, err := client.Watch(ctx, c, &api.Export, func() *api.ExportRequest {
+				return &api.ExportRequest{Filter: filter.Filter, After: after}
+			})
 			if err != nil {
 				return err
 			}

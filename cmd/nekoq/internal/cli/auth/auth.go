@@ -34,7 +34,8 @@ the same users and roles. Authenticate with --user or --token, or set NEKOQ_USER
   nekoq auth service key create orders
   nekoq auth can alice write key/shop/prices`,
 	}
-	cmd.AddCommand(a.authStatus(), a.authEnable(), a.authDisable(), a.authLogin(), a.authPassword(), a.authCan(), a.authUser(), a.authGroup(), a.authRole(), a.authToken(), a.authCertificate())
+	cmd.AddCommand(a.authStatus(), a.authEnable(), a.authDisable(), a.authLogin(), a.authPassword(),
+		a.authCan(), a.authUser(), a.authGroup(), a.authRole(), a.authToken(), a.authCertificate())
 	cmd.AddCommand(a.authService(), a.authSession(), a.authAccessToken(), a.authRotate(), a.authRecover())
 	return cmd
 }

@@ -14,7 +14,13 @@ import (
 )
 
 func (a *app) authGroup() *cobra.Command {
-	cmd := &cobra.Command{Use: "group", Aliases: []string{"groups"}, Short: "Manage groups, which grant roles to their members", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
+	cmd := &cobra.Command{
+		Use:     "group",
+		Aliases: []string{"groups"},
+		Short:   "Manage groups, which grant roles to their members",
+		Args:    cobra.NoArgs,
+		RunE:    syntax.ShowHelp,
+	}
 	cmd.AddCommand(a.authGroupSet(), &cobra.Command{
 		Use: "list", Short: "List groups with their roles and members", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -54,7 +54,13 @@ func (a *app) authToken() *cobra.Command {
 }
 
 func (a *app) authSession() *cobra.Command {
-	cmd := &cobra.Command{Use: "session", Aliases: []string{"sessions"}, Short: "Manage login sessions", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
+	cmd := &cobra.Command{
+		Use:     "session",
+		Aliases: []string{"sessions"},
+		Short:   "Manage login sessions",
+		Args:    cobra.NoArgs,
+		RunE:    syntax.ShowHelp,
+	}
 	req := api.SessionsRequest{}
 	list := &cobra.Command{
 		Use: "list", Short: "List sessions", Args: cobra.NoArgs,

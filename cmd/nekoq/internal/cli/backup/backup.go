@@ -111,7 +111,8 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 	}
 	file := api.File{Name: path, Bytes: info.Size(), Manifest: *m}
 	return a.Print(file, func(t *output.Table) {
-		t.Row(fmt.Sprintf("%s: %s, store revision %d of cluster %s, %s", path, output.Size(file.Bytes), m.Revision, m.ClusterID, output.Count(len(m.Streams), "stream")))
+		t.Row(fmt.Sprintf("%s: %s, store revision %d of cluster %s, %s",
+			path, output.Size(file.Bytes), m.Revision, m.ClusterID, output.Count(len(m.Streams), "stream")))
 		printCaveats(t, m)
 	})
 }
@@ -219,7 +220,8 @@ table.`,
 
 func printVerification(t *output.Table, path string, c *api.Checked) {
 	m := &c.Manifest
-	t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)", path, m.Revision, m.ClusterID, m.Taken.UTC().Format(time.RFC3339), m.NodeID, m.Software))
+	t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)",
+		path, m.Revision, m.ClusterID, m.Taken.UTC().Format(time.RFC3339), m.NodeID, m.Software))
 	printCaveats(t, m)
 	t.Row("SERVICE", "ROWS", "SIZE")
 	for _, s := range c.Services {

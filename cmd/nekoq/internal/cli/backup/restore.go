@@ -41,10 +41,12 @@ runs missed since the backup are skipped.`,
 			}
 			restored, err := a.Restore(cmd.Context(), in, dir, a.Stderr, a.progressPrinter("restored"))
 			return a.PrintResponse(err, restored, func(t *output.Table) {
-				t.Row(fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d", dir, restored.Manifest.Taken.UTC().Format(time.RFC3339), output.Count(len(restored.Streams), "stream"), restored.Revision))
+				t.Row(fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d",
+					dir, restored.Manifest.Taken.UTC().Format(time.RFC3339), output.Count(len(restored.Streams), "stream"), restored.Revision))
 				printOmissions(t, &restored.Manifest)
 				if len(restored.Manifest.ClusterKeys) > 0 {
-					t.Row("the secrets need cluster key " + strings.Join(restored.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir, "secrets", "cluster.key") + "; copy it there now, before another command generates a new key")
+					t.Row("the secrets need cluster key " + strings.Join(restored.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir,
+						"secrets", "cluster.key") + "; copy it there now, before another command generates a new key")
 				}
 				t.Row("start the server with: nekoq serve --data-dir " + dir)
 			})

@@ -155,7 +155,15 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 			}
 
 			token, tokenID, hash := credentials.NewToken()
-			f := trust.Founder{DataDir: l.Node.DataDir, NodeID: id, Address: address, RootToken: tokenID, RootHash: hash, Now: time.Now(), Authority: authority}
+			f := trust.Founder{
+				DataDir:   l.Node.DataDir,
+				NodeID:    id,
+				Address:   address,
+				RootToken: tokenID,
+				RootHash:  hash,
+				Now:       time.Now(),
+				Authority: authority,
+			}
 			for i := 2; i <= nodes; i++ {
 				f.Others = append(f.Others, "n"+strconv.Itoa(i))
 			}
@@ -170,9 +178,18 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 				return err
 			}
 
-			out := nodeInfo{ClusterID: clusterID, Node: id, Address: address, DataDir: l.Node.DataDir, RootToken: token, Join: invited, ByHand: ca.byHand}
+			out := nodeInfo{
+				ClusterID: clusterID,
+				Node:      id,
+				Address:   address,
+				DataDir:   l.Node.DataDir,
+				RootToken: token,
+				Join:      invited,
+				ByHand:    ca.byHand,
+			}
 			if _, err := os.Stat(filepath.Join(l.Node.DataDir, "state.db")); err == nil {
-				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first", l.Node.DataDir)
+				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first",
+					l.Node.DataDir)
 			}
 			contextName := a.SaveCluster(&l.Config, token)
 			out.Context = contextName
@@ -188,7 +205,8 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 
 func (a *app) printNewCluster(info *nodeInfo, contextName string) {
 	out := a.Stdout
-	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n", info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
+	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
+		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
 	if len(info.Join) > 0 {
 		nextStep := "`nekoq serve`"
 		if info.ByHand {
@@ -204,7 +222,8 @@ func (a *app) printNewCluster(info *nodeInfo, contextName string) {
 	if contextName != "" {
 		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", contextName)
 	}
-	fmt.Fprintln(out, "It also works in the portal. Elsewhere, set NEKOQ_TOKEN and NEKOQ_ENDPOINTS, and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.")
+	fmt.Fprintln(out,
+		"It also works in the portal. Elsewhere, set NEKOQ_TOKEN and NEKOQ_ENDPOINTS, and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.")
 }
 
 // joinTimeout is the default timeout of a join. The cluster may have to elect a leader first.
@@ -245,7 +264,8 @@ interrupted, run it again with the same token.`,
 				return err
 			}
 
-			l, err := n.loadSettings(a, append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
+			l, err := n.loadSettings(a,
+				append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
 			if err != nil {
 				return err
 			}
@@ -257,9 +277,16 @@ interrupted, run it again with the same token.`,
 			}
 			a.AddNode(grant.ClusterID, l.NativeAdvertise())
 
-			out := nodeInfo{ClusterID: grant.ClusterID, Node: grant.Node, Address: l.Cluster.Peer.Advertise, DataDir: l.Node.DataDir, ByHand: grant.SignsByHand()}
+			out := nodeInfo{
+				ClusterID: grant.ClusterID,
+				Node:      grant.Node,
+				Address:   l.Cluster.Peer.Advertise,
+				DataDir:   l.Node.DataDir,
+				ByHand:    grant.SignsByHand(),
+			}
 			return a.Print(out, func(*output.Table) {
-				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s", out.Node, out.ClusterID, out.Address, out.startInstructions(a.DataDir()))
+				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s",
+					out.Node, out.ClusterID, out.Address, out.startInstructions(a.DataDir()))
 			})
 		},
 	}

@@ -78,7 +78,8 @@ tools, print one at a time with --only.`,
 
 	node.Add(a.State, cmd)
 	cmd.Flags().StringVar(&only, "only", "", "print only one request: \"node\", or \"doors\" for the listeners")
-	cmd.Flags().StringSliceVar(&names, "names", nil, "listener host names and addresses besides node.advertise and tls.names (default: those of the last certificate)")
+	cmd.Flags().StringSliceVar(&names, "names", nil,
+		"listener host names and addresses besides node.advertise and tls.names (default: those of the last certificate)")
 	return cmd
 }
 

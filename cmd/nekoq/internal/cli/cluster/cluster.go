@@ -31,7 +31,10 @@ func Command(state *invocation.State) *cobra.Command {
   nekoq cluster verify --content
   nekoq cluster log n2 --level warn`,
 	}
-	cmd.AddCommand(a.clusterAttention(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(), a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(), a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(), a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
+	cmd.AddCommand(a.clusterAttention(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(),
+		a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(),
+		a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(),
+		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
 	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink())
 	a.CompleteSubcommands(cmd, invocation.NodeNames, "join", "invite", "maintenance", "sign", "install", "attach")
 	return cmd
@@ -49,7 +52,8 @@ func (a *app) clusterStatus() *cobra.Command {
 			if err := a.Print(s, func(t *output.Table) { printCluster(t, s) }); err != nil || s.Quorum.State != api.QuorumLost {
 				return err
 			}
-			return errs.New(errs.NoLeader, "%d of %d voters are alive and %d are needed: writes are rejected", s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed)
+			return errs.New(errs.NoLeader, "%d of %d voters are alive and %d are needed: writes are rejected",
+				s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed)
 		}),
 	}
 }

@@ -139,7 +139,8 @@ func (a *app) followLog(ctx context.Context, c *client.Client, req api.LogReques
 
 func (a *app) printLogLine(l *api.LogLine) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %-5s %s", l.Time.UTC().Format("2006-01-02T15:04:05.000Z"), strings.ToUpper(l.Level), output.Printable([]byte(l.Text), 0))
+	fmt.Fprintf(&b, "%s %-5s %s", l.Time.UTC().Format("2006-01-02T15:04:05.000Z"),
+		strings.ToUpper(l.Level), output.Printable([]byte(l.Text), 0))
 	for _, attr := range l.Attributes {
 		fmt.Fprintf(&b, " %s=%s", attr.Name, output.Printable([]byte(attr.Value), 0))
 	}
@@ -164,7 +165,8 @@ func (a *app) clusterHistory() *cobra.Command {
 	}
 
 	cmd.Flags().BoolVar(&req.Cluster, "cluster", false, "aggregate all nodes")
-	cmd.Flags().StringVar(&req.Series, "series", "writes,requests,errors,request_p99,commit_p99,sync_p99,cpu,memory", "comma-separated series to show; \"\" shows all")
+	cmd.Flags().StringVar(&req.Series, "series", "writes,requests,errors,request_p99,commit_p99,sync_p99,cpu,memory",
+		"comma-separated series to show; \"\" shows all")
 	cmd.Flags().DurationVar(&since, "since", 10*time.Minute, "time range to show, at most 1h")
 	cmd.Flags().DurationVar(&step, "step", time.Minute, "interval between rows, a multiple of 10s")
 	return cmd

@@ -139,9 +139,12 @@ type caFlags struct {
 }
 
 func (f *caFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.certificate, "ca-cert", "", "PEM file with a CA certificate that your organisation issued for this cluster, followed by its chain")
-	cmd.Flags().StringVar(&f.key, "ca-key", "", "PEM file with the private key of the CA; every node stores it, encrypted with the cluster key")
-	cmd.Flags().BoolVar(&f.byHand, "sign-by-hand", false, "keep the CA key offline, and sign and renew certificates with \"nekoq cluster sign\"")
+	cmd.Flags().StringVar(&f.certificate, "ca-cert", "",
+		"PEM file with a CA certificate that your organisation issued for this cluster, followed by its chain")
+	cmd.Flags().StringVar(&f.key, "ca-key", "",
+		"PEM file with the private key of the CA; every node stores it, encrypted with the cluster key")
+	cmd.Flags().BoolVar(&f.byHand, "sign-by-hand", false,
+		"keep the CA key offline, and sign and renew certificates with \"nekoq cluster sign\"")
 }
 
 // load returns the CA for a cluster to use, or nil if no flag is set. With --sign-by-hand, the CA has no private key.
@@ -253,9 +256,11 @@ and client certificates must be reissued.`,
 			return err
 		}),
 	}
-	syntax.DurationFlag(rotate.Flags(), &req.KeepOld, "after", "how long the old CA stays trusted after the nodes have switched (default 720h)")
+	syntax.DurationFlag(rotate.Flags(), &req.KeepOld, "after",
+		"how long the old CA stays trusted after the nodes have switched (default 720h)")
 	ca.register(rotate)
-	rotate.Flags().BoolVar(&req.SelfSigned, "self-signed", false, "generate a self-signed CA, even though your organisation issued the current one")
+	rotate.Flags().BoolVar(&req.SelfSigned, "self-signed", false,
+		"generate a self-signed CA, even though your organisation issued the current one")
 	cmd.AddCommand(show, rotate)
 	return cmd
 }
@@ -305,9 +310,11 @@ func (a *app) keyDir(hasContextFlag bool) (string, error) {
 	case conn.DataDir != "":
 		return conn.DataDir, nil
 	case hasContextFlag:
-		return "", errs.New(errs.InvalidArgument, "context %q has no data directory on this machine; run this command on a node, with --data-dir", conn.Name)
+		return "", errs.New(errs.InvalidArgument,
+			"context %q has no data directory on this machine; run this command on a node, with --data-dir", conn.Name)
 	}
-	a.Notef("these are the keys in %s, which may belong to another cluster than context %q; choose a node with --data-dir", a.DataDir(), conn.Name)
+	a.Notef("these are the keys in %s, which may belong to another cluster than context %q; choose a node with --data-dir",
+		a.DataDir(), conn.Name)
 	return a.DataDir(), nil
 }
 
@@ -316,7 +323,9 @@ func (a *app) rotateKey(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool { return s.Key != before.Key && isSettled(s) })
+	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool {
+		return s.Key != before.Key && isSettled(s)
+	})
 }
 
 // replaceSecrets rotates the keys that a stolen data directory exposes. The cluster key comes first,
@@ -350,7 +359,8 @@ func (a *app) replaceCA(ctx context.Context, c *client.Client) error {
 	}
 
 	immediately := operation.Duration(time.Nanosecond)
-	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "authority", KeepOld: immediately, SelfSigned: true}, func(s *api.Security) bool {
-		return len(s.Authorities) == 1 && s.Authorities[0].Signs && s.WaitsFor == ""
-	})
+	return a.changeSecurityAndWait(ctx, c,
+		&api.SecurityRequest{Change: "authority", KeepOld: immediately, SelfSigned: true}, func(s *api.Security) bool {
+			return len(s.Authorities) == 1 && s.Authorities[0].Signs && s.WaitsFor == ""
+		})
 }

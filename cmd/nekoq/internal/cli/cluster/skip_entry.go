@@ -53,7 +53,8 @@ Do not skip an entry that any node has applied: the states of the nodes would di
 }
 
 func (a *app) confirmSkip(e *invocation.LogEntry) bool {
-	fmt.Fprintf(a.Stderr, "Log entry %d (term %d, %d bytes) of node %s has these commands, which will not take effect:\n", e.Index, e.Term, e.Bytes, e.NodeID)
+	fmt.Fprintf(a.Stderr, "Log entry %d (term %d, %d bytes) of node %s has these commands, which will not take effect:\n",
+		e.Index, e.Term, e.Bytes, e.NodeID)
 	for _, line := range e.Commands {
 		fmt.Fprintln(a.Stderr, "  "+line)
 	}

@@ -43,9 +43,11 @@ or a release number.`,
   nekoq config effective shop --area eu --explain
   nekoq config export shop-config/ --area eu`,
 	}
-	cmd.AddCommand(a.confOverview(), a.confList(), a.confGet(), a.confValidate(), a.confDraft(), a.confPublish(), a.confPublishDrafts(), a.confDiscard(), a.confUnschedule(), a.confHistory(), a.confDiff(),
+	cmd.AddCommand(a.confOverview(), a.confList(), a.confGet(), a.confValidate(), a.confDraft(),
+		a.confPublish(), a.confPublishDrafts(), a.confDiscard(), a.confUnschedule(), a.confHistory(), a.confDiff(),
 		a.confRollback(), a.confDelete(), a.confSet(), a.confGray(), a.confGrayEnd("gray-promote"), a.confGrayEnd("gray-drop"),
-		a.confEffective(), a.confWatch(), a.confListeners(), a.confClone(), a.confCompare(), a.confImport(), a.confExport(), a.confGroup(), a.confScope())
+		a.confEffective(), a.confWatch(), a.confListeners(), a.confClone(),
+		a.confCompare(), a.confImport(), a.confExport(), a.confGroup(), a.confScope())
 	for _, alias := range serve.SettingsCommand(a.State).Commands() { // "config print" and "config check" remain as hidden aliases
 		alias.Hidden = true
 		cmd.AddCommand(alias)
@@ -105,7 +107,9 @@ func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, erro
 		case len(args) > 0 && args[0] == "-":
 			return read("", "-")
 		case len(args) > 0 && looksLikeFileName(args[0]):
-			return nil, errs.New(errs.InvalidArgument, "CONTENT: %q looks like a file name, and clients would receive that name; use --file %s, or pass the literal text on standard input with -", args[0], args[0]).
+			return nil, errs.New(errs.InvalidArgument,
+				"CONTENT: %q looks like a file name, and clients would receive that name; use --file %s, or pass the literal text on standard input with -",
+				args[0], args[0]).
 				With(errs.Detail{Field: "CONTENT", Value: args[0], Help: "--file " + args[0]})
 		case len(args) > 0:
 			return []byte(args[0]), nil
@@ -140,7 +144,9 @@ func itemRevisionFlag(cmd *cobra.Command) *syntax.RevisionFlag {
 const typeHelp = "content type: text, json, yaml, toml or properties (default: the item's, or by extension)"
 
 // updateItem parses an item's address, changes the item with call, and prints the result.
-func (a *app) updateItem(cmd *cobra.Command, name string, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error)) error {
+func (a *app) updateItem(
+	cmd *cobra.Command, name string, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error),
+) error {
 	addr, err := parseItemAddress(name)
 	if err != nil {
 		return err
@@ -168,21 +174,25 @@ func printItem(t *output.Table, item *client.ConfItem) {
 		t.Row("schema", output.Count(s.Size, "byte"))
 	}
 	if r := item.Release; r != nil {
-		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type, output.Count(plaintextSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
+		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type,
+			output.Count(plaintextSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
 	}
 	if item.Release != nil && item.Release.Secret || item.Draft != nil && item.Draft.Secret {
 		t.Row("secret", "yes")
 	}
 	if d := item.Draft; d != nil {
-		t.Row("draft", fmt.Sprintf("%s, %s, based on release %d, by %s at %s", d.Type, output.Count(plaintextSize(d.Content), "byte"), d.Base, d.Actor, output.UTC(d.Time)))
+		t.Row("draft", fmt.Sprintf("%s, %s, based on release %d, by %s at %s",
+			d.Type, output.Count(plaintextSize(d.Content), "byte"), d.Base, d.Actor, output.UTC(d.Time)))
 	}
 	if s := item.Scheduled; s != nil {
-		t.Row("scheduled", fmt.Sprintf("for %s: %s, %s, by %s", output.UTC(s.At), s.Type, output.Count(plaintextSize(s.Content), "byte"), s.Actor))
+		t.Row("scheduled",
+			fmt.Sprintf("for %s: %s, %s, by %s", output.UTC(s.At), s.Type, output.Count(plaintextSize(s.Content), "byte"), s.Actor))
 	}
 
 	for i := range item.Gray {
 		g := &item.Gray[i]
-		t.Row("gray "+g.Name, fmt.Sprintf("%s: %s, %s, priority %d", formatRule(&g.Rule), g.Type, output.Count(plaintextSize(g.Content), "byte"), g.Priority))
+		t.Row("gray "+g.Name,
+			fmt.Sprintf("%s: %s, %s, priority %d", formatRule(&g.Rule), g.Type, output.Count(plaintextSize(g.Content), "byte"), g.Priority))
 	}
 }
 

@@ -94,7 +94,8 @@ func (a *app) confEffective() *cobra.Command {
 	}
 
 	a.addQueryFlags(cmd, &query)
-	cmd.Flags().BoolVar(&query.Explain, "explain", false, "show every candidate item, which one applies, and keys that the client does not receive")
+	cmd.Flags().BoolVar(&query.Explain, "explain", false,
+		"show every candidate item, which one applies, and keys that the client does not receive")
 	return cmd
 }
 
@@ -151,7 +152,13 @@ func (a *app) printVersion(s *client.ConfSet) error {
 	if a.Output == "json" {
 		for _, k := range s.Keys() {
 			v, _ := s.Get(k)
-			out.Values = append(out.Values, valueJSON{Key: k, Type: v.Type, Content: a.displayContent(valueOf(v)), Origin: v.Origin.Path(), Problems: v.Problems})
+			out.Values = append(out.Values, valueJSON{
+				Key:      k,
+				Type:     v.Type,
+				Content:  a.displayContent(valueOf(v)),
+				Origin:   v.Origin.Path(),
+				Problems: v.Problems,
+			})
 		}
 		return a.PrintJSONLine(out)
 	}

@@ -36,7 +36,8 @@ func (a *app) printOutcome(o *client.ConfOutcome) error {
 func (a *app) confClone() *cobra.Command {
 	var req client.ConfClone
 	cmd := &cobra.Command{
-		Use: "clone FROM-AREA/GROUP TO-AREA/GROUP", Short: "Copy the published items of a group to another group or area", Args: cobra.ExactArgs(2),
+		Use:   "clone FROM-AREA/GROUP TO-AREA/GROUP",
+		Short: "Copy the published items of a group to another group or area", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if req.FromArea, req.FromGroup, err = parseGroupAddress(args[0]); err != nil {
 				return err
@@ -122,7 +123,12 @@ creates a directory.`,
 					return err
 				}
 
-				return a.Print(map[string]any{"items": len(manifest.Items), "to": args[0], "revision": manifest.Revision, "secrets": manifest.Secrets}, func(t *output.Table) {
+				return a.Print(map[string]any{
+					"items":    len(manifest.Items),
+					"to":       args[0],
+					"revision": manifest.Revision,
+					"secrets":  manifest.Secrets,
+				}, func(t *output.Table) {
 					summary := output.Count(len(manifest.Items), "item")
 					if manifest.Revision != 0 { // an empty export has no revision
 						summary = fmt.Sprintf("%s as of revision %d", summary, manifest.Revision)

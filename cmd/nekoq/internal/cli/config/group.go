@@ -25,14 +25,18 @@ func (a *app) confGroup() *cobra.Command {
 			g.Name = args[0]
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Conf().PutGroup(ctx, g)
-				return a.PrintResponse(err, resp, func(t *output.Table) { t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", ")) })
+				return a.PrintResponse(err, resp, func(t *output.Table) {
+					t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", "))
+				})
 			})
 		},
 	}
 	put.Flags().StringSliceVar(&g.Quotes, "quote", nil, "groups to include; the group's own keys take precedence")
 	put.Flags().StringVar(&g.Description, "description", "", "description of the group")
 
-	cmd.AddCommand(put, a.deleteSettingsCommand("group", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteGroup(ctx, name) }), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("group", func(ctx context.Context, c client.Conf, name string) error {
+		return c.DeleteGroup(ctx, name)
+	}), &cobra.Command{
 		Use: "list", Short: "List groups that have settings", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Groups(ctx)
@@ -89,7 +93,9 @@ func (a *app) confScope() *cobra.Command {
 	put.Flags().IntVar(&s.Priority, "priority", 0, "priority of the scope; higher is matched first")
 	_ = put.MarkFlagRequired("area")
 
-	cmd.AddCommand(put, a.deleteSettingsCommand("scope", func(ctx context.Context, c client.Conf, name string) error { return c.DeleteScope(ctx, name) }), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("scope", func(ctx context.Context, c client.Conf, name string) error {
+		return c.DeleteScope(ctx, name)
+	}), &cobra.Command{
 		Use: "list", Short: "List scopes in matching order", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Scopes(ctx)

@@ -13,7 +13,11 @@ import (
 
 func (a *app) confDraft() *cobra.Command {
 	var req client.ConfWrite
-	cmd := &cobra.Command{Use: "draft ITEM [CONTENT|-]", Short: "Save a draft, which clients do not see until it is published", Args: cobra.RangeArgs(1, 2)}
+	cmd := &cobra.Command{
+		Use:   "draft ITEM [CONTENT|-]",
+		Short: "Save a draft, which clients do not see until it is published",
+		Args:  cobra.RangeArgs(1, 2),
+	}
 	content, rev, secret := a.contentFlags(cmd), itemRevisionFlag(cmd), secretFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -132,7 +136,11 @@ func (a *app) confDiscard() *cobra.Command {
 }
 
 func (a *app) confUnschedule() *cobra.Command {
-	cmd := &cobra.Command{Use: "unschedule ITEM", Short: "Cancel a scheduled release, turning it back into the draft", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "unschedule ITEM",
+		Short: "Cancel a scheduled release, turning it back into the draft",
+		Args:  cobra.ExactArgs(1),
+	}
 	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {

@@ -51,11 +51,13 @@ certificate are read again for each connection. A session from "nekoq auth login
 	}
 
 	f := cmd.Flags()
-	f.StringVar(&a.options.Name, "name", "", "`NAME` of the runtime in permissions and status; processes may share one (default the machine's host name)")
+	f.StringVar(&a.options.Name, "name", "",
+		"`NAME` of the runtime in permissions and status; processes may share one (default the machine's host name)")
 	f.Var((*syntax.Labels)(&a.options.Labels), "label", "label that pipelines can ask for (repeatable)")
 	f.StringVar(&a.options.Dir, "dir", "", "`DIRECTORY` that file sources and sinks may use; without it they do not run here")
 	f.Var(&a.plugins, "plugin", "program that pipelines can use as a source, step or sink (repeatable)")
-	f.StringSliceVar(&a.outgoing.Deny, "outgoing-deny", nil, "`NETWORKS` that pipelines may not reach, such as 10.0.0.0/8; link-local and cloud metadata addresses are always blocked")
+	f.StringSliceVar(&a.outgoing.Deny, "outgoing-deny", nil,
+		"`NETWORKS` that pipelines may not reach, such as 10.0.0.0/8; link-local and cloud metadata addresses are always blocked")
 	f.StringSliceVar(&a.outgoing.Allow, "outgoing-allow", nil, "`NETWORKS` that pipelines may reach even though --outgoing-deny covers them")
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd
@@ -122,7 +124,8 @@ func (a *app) prepareClient() error {
 		return err
 	}
 	if conn.SessionOf != "" {
-		a.options.Logger.Warn("the runtime uses a login session and loses its tasks when that expires; use a service account, an API token or a certificate", "context", conn.Name)
+		a.options.Logger.Warn("the runtime uses a login session and loses its tasks when that expires; use a service account, an API token or a certificate",
+			"context", conn.Name)
 	}
 
 	newClient := a.Connect

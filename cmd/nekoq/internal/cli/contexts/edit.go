@@ -98,7 +98,8 @@ func (a *app) merge(c, flags contextfile.Context, changed func(flag string) bool
 
 func (a *app) use() *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Aliases: []string{"select"}, Short: "Select the context for later commands, in every directory", Args: cobra.ExactArgs(1),
+		Use: "use NAME", Aliases: []string{"select"},
+		Short: "Select the context for later commands, in every directory", Args: cobra.ExactArgs(1),
 		Long: `Select the context for later commands, in every directory.
 "default" returns to ./nekoq-data or ` + invocation.DefaultEndpoint + ".",
 		ValidArgsFunction: a.completeName(true /* withDefault */),
@@ -127,7 +128,8 @@ func (a *app) use() *cobra.Command {
 
 func (a *app) rename() *cobra.Command {
 	return &cobra.Command{
-		Use: "rename NAME NEW_NAME", Short: "Rename a context", Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeName(false /* withDefault */),
+		Use: "rename NAME NEW_NAME", Short: "Rename a context", Args: cobra.ExactArgs(2),
+		ValidArgsFunction: a.completeName(false /* withDefault */),
 		RunE: func(_ *cobra.Command, args []string) error {
 			from, to := args[0], args[1]
 			err := a.Contexts().Update(func(f *contextfile.File) error {
@@ -150,7 +152,8 @@ func (a *app) rename() *cobra.Command {
 
 func (a *app) delete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a context", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeName(false /* withDefault */),
+		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a context",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeName(false /* withDefault */),
 		Long: "Delete a context and its credentials from this machine. Its token stays valid on the server until it\nexpires or is revoked. Keep a copy of the root token if this is the only one.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			var deleted contextfile.Context

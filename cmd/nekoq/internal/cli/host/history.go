@@ -135,8 +135,9 @@ func (a *app) output() *cobra.Command {
 				return err
 			}
 			if i := strings.LastIndexByte(args[1], '/'); i > 0 {
-				return errs.New(errs.InvalidArgument, `the whole output of host %q is in the attached cluster %q: find the command's ID there with "nekoq host history"; `+
-					`"nekoq host result %d" here shows the last 1 KiB`, args[1][i+1:], args[1][:i], id)
+				return errs.New(errs.InvalidArgument,
+					`the whole output of host %q is in the attached cluster %q: find the command's ID there with "nekoq host history"; `+
+						`"nekoq host result %d" here shows the last 1 KiB`, args[1][i+1:], args[1][:i], id)
 			}
 
 			out, err := c.Hosts().Output(ctx, id, args[1])

@@ -27,7 +27,8 @@ the token, which cannot be shown again.`,
 	f.VarP((*syntax.Labels)(&req.Labels), "label", "l", "label of the hosts that enrol (repeatable)")
 	f.IntVar(&req.Uses, "uses", 1, "number of hosts that may enrol with the token")
 	syntax.DurationFlag(f, &req.TTL, "ttl", "lifetime of the token")
-	f.StringSliceVar(&req.Addresses, "address", nil, "client port `ADDRESS` (host:port) that agents dial; defaults to those of up to three nodes (repeatable)")
+	f.StringSliceVar(&req.Addresses, "address", nil,
+		"client port `ADDRESS` (host:port) that agents dial; defaults to those of up to three nodes (repeatable)")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		switch { // the server would replace 0 with its default

@@ -119,7 +119,8 @@ func (a *app) run() *cobra.Command {
 	cmd.RunE = a.RunWithRetryingClient(func(ctx context.Context, c *client.Client, args []string) error {
 		switch changed := cmd.Flags().Changed; {
 		case changed("retry") && (len(args) > 0 || slices.ContainsFunc(requestFlags, changed)):
-			return errs.New(errs.InvalidArgument, "--retry repeats the earlier command as it was: remove the arguments and the flags that select or pace hosts")
+			return errs.New(errs.InvalidArgument,
+				"--retry repeats the earlier command as it was: remove the arguments and the flags that select or pace hosts")
 		case changed("retry"):
 			return a.retry(ctx, c, *retry, d.noWait)
 		case len(args) == 0:

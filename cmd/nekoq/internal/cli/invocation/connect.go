@@ -31,9 +31,12 @@ func (s *State) AddConnectionFlags(cmd *cobra.Command) {
 	}
 
 	flags := cmd.PersistentFlags()
-	flags.StringVar(&s.context, "context", "", "`NAME` of the context to use; the flag also overrides the other connection variables (env NEKOQ_CONTEXT)")
-	flags.StringSliceVar(&s.flags.Endpoints, "endpoints", nil, "comma-separated `ADDRESSES` (host:port) of client ports; defaults to the context's, or "+DefaultEndpoint+" (env NEKOQ_ENDPOINTS)")
-	flags.StringVar(&s.flags.User, "user", "", "authenticate as this `USER`: NAME:PASSWORD, or NAME with the password from standard input (env NEKOQ_USER)")
+	flags.StringVar(&s.context, "context", "",
+		"`NAME` of the context to use; the flag also overrides the other connection variables (env NEKOQ_CONTEXT)")
+	flags.StringSliceVar(&s.flags.Endpoints, "endpoints", nil,
+		"comma-separated `ADDRESSES` (host:port) of client ports; defaults to the context's, or "+DefaultEndpoint+" (env NEKOQ_ENDPOINTS)")
+	flags.StringVar(&s.flags.User, "user", "",
+		"authenticate as this `USER`: NAME:PASSWORD, or NAME with the password from standard input (env NEKOQ_USER)")
 	flags.StringVar(&s.flags.Token, "token", "", "authenticate with this API, access or session `TOKEN` (env NEKOQ_TOKEN)")
 	flags.StringVar(&s.flags.CA, "ca", "", "use TLS and trust the CA certificates in this PEM `FILE` (env NEKOQ_CA)")
 	flags.StringVar(&s.flags.Cert, "cert", "", "PEM `FILE` with the client certificate and, optionally, its private key (env NEKOQ_CERT)")
@@ -62,7 +65,9 @@ func (s *State) RunWithClient(fn func(ctx context.Context, c *client.Client, arg
 }
 
 // RunWithRetryingClient is RunWithClient for a command that must survive server outages.
-func (s *State) RunWithRetryingClient(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+func (s *State) RunWithRetryingClient(
+	fn func(ctx context.Context, c *client.Client, args []string) error,
+) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return s.WithRetryingClient(func(c *client.Client) error { return fn(cmd.Context(), c, args) })
 	}
@@ -121,7 +126,8 @@ func TLSConfig(c contextfile.Context) (*tls.Config, error) {
 	if c.Cert != "" {
 		pair, err := tls.LoadX509KeyPair(c.Cert, cmp.Or(c.CertKey, c.Cert))
 		if err != nil {
-			return nil, errs.New(errs.InvalidArgument, "--cert: %s (use --cert-key if the private key is in a separate file)", strings.TrimPrefix(err.Error(), "tls: "))
+			return nil, errs.New(errs.InvalidArgument, "--cert: %s (use --cert-key if the private key is in a separate file)",
+				strings.TrimPrefix(err.Error(), "tls: "))
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
@@ -171,7 +177,8 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	c, err := s.Connect(client.Config{
 		OnPartialList: func(string) { warnPartialList() },
 		DialTimeout:   s.dialTimeout(failFast),
-		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout, FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
+		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout,
+		FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
 		OnNewGenerator: func(name, kind string) {
 			s.Notef("created generator %q of kind %s; if the name was a typo, run: nekoq id delete %s", name, kind, name)
 		},

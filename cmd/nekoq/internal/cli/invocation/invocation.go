@@ -72,7 +72,14 @@ func (s *State) Getenv(name, fallback string) string {
 
 // ProcessEnv returns the Env of this process. The caller sets Version and the server's functions.
 func ProcessEnv() Env {
-	return Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Environ: os.Environ(), Terminal: isTerminal(os.Stdout), Connect: client.New}
+	return Env{
+		Stdin:    os.Stdin,
+		Stdout:   os.Stdout,
+		Stderr:   os.Stderr,
+		Environ:  os.Environ(),
+		Terminal: isTerminal(os.Stdout),
+		Connect:  client.New,
+	}
 }
 
 func isTerminal(w io.Writer) bool {

@@ -169,7 +169,9 @@ func storedContext(file *contextfile.File, name, source string) (Connection, err
 	}
 	if c.DataDir != "" {
 		if clusterID := trust.ClusterOf(c.DataDir); clusterID != "" && clusterID != c.ClusterID {
-			return Connection{}, errs.New(errs.FailedPrecond, "context %[1]q is for cluster %[2]s, but %[3]s belongs to cluster %[4]s; remove it with `nekoq context delete %[1]s`", name, c.ClusterID, c.DataDir, clusterID)
+			return Connection{}, errs.New(errs.FailedPrecond,
+				"context %[1]q is for cluster %[2]s, but %[3]s belongs to cluster %[4]s; remove it with `nekoq context delete %[1]s`",
+				name, c.ClusterID, c.DataDir, clusterID)
 		}
 	}
 	return Connection{Context: c, Name: name, Source: source}, nil

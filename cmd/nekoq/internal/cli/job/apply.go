@@ -41,7 +41,8 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !*doPrune && (*all || !isEmpty(&prune)) {
-			return errs.New(errs.InvalidArgument, "--area, --label, --begins and --all select the jobs for --prune and require it; the area of a job is set in its file")
+			return errs.New(errs.InvalidArgument,
+				"--area, --label, --begins and --all select the jobs for --prune and require it; the area of a job is set in its file")
 		}
 		in, err := jobfile.Read(files, a.Stdin)
 		if err != nil {
@@ -71,12 +72,14 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 // checkPrune rejects a --prune selection that would probably delete more jobs than the user intends.
 func checkPrune(prune *api.Choice, all bool, jobs []api.NamedSpec) error {
 	if isEmpty(prune) && !all {
-		return errs.New(errs.InvalidArgument, "--prune would delete every job that the files do not define; select jobs with --area, --label or --begins, or pass --all")
+		return errs.New(errs.InvalidArgument,
+			"--prune would delete every job that the files do not define; select jobs with --area, --label or --begins, or pass --all")
 	}
 	inArea := func(j api.NamedSpec) bool { return api.AreaOf(j.Area) == prune.Area }
 	withoutArea := func(j api.NamedSpec) bool { return j.Area == "" }
 	if prune.Area != "" && !slices.ContainsFunc(jobs, inArea) && slices.ContainsFunc(jobs, withoutArea) {
-		return errs.New(errs.InvalidArgument, "--prune would delete every job in area %s: the files define none there, and jobs without an area are in default; add area: %[1]s to the files", prune.Area)
+		return errs.New(errs.InvalidArgument,
+			"--prune would delete every job in area %s: the files define none there, and jobs without an area are in default; add area: %[1]s to the files", prune.Area)
 	}
 	return nil
 }

@@ -114,17 +114,22 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 
 		req := api.ApplyRequest{Jobs: jobs, DryRun: opts.dryRun}
 		if opts.prune {
-			req.Prune = &api.Choice{Area: api.AreaOf(opts.Area), Labels: []string{crontab.SourceLabel + "=" + opts.Labels[crontab.SourceLabel], crontab.QueueLabel + "=" + opts.Queue}}
+			req.Prune = &api.Choice{
+				Area:   api.AreaOf(opts.Area),
+				Labels: []string{crontab.SourceLabel + "=" + opts.Labels[crontab.SourceLabel], crontab.QueueLabel + "=" + opts.Queue},
+			}
 			stale = nil
 		}
 		if err := a.applyJobs(ctx, c, &req); err != nil {
 			return err
 		}
 		if len(jobs) > 0 {
-			a.Notef("as with cron, the jobs have no timeout; run them with: nekoq job work %s --area %s --slots 16 -- sh", opts.Queue, api.AreaOf(opts.Area))
+			a.Notef("as with cron, the jobs have no timeout; run them with: nekoq job work %s --area %s --slots 16 -- sh",
+				opts.Queue, api.AreaOf(opts.Area))
 		}
 		for _, name := range stale {
-			a.Notef("%s is from an earlier import and has no line in this crontab; delete it with --prune, or distinguish crontabs with --name", joinJob(opts.Area, name))
+			a.Notef("%s is from an earlier import and has no line in this crontab; delete it with --prune, or distinguish crontabs with --name",
+				joinJob(opts.Area, name))
 		}
 		return nil
 	})
@@ -171,7 +176,8 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 			if opts.dryRun {
 				continue
 			}
-			if _, err := client.Call(ctx, c, &api.Pause, &api.PauseRequest{Choice: api.Choice{Area: opts.Area}, Job: name, Paused: true}); err != nil {
+			if _, err := client.Call(ctx, c, &api.Pause,
+				&api.PauseRequest{Choice: api.Choice{Area: opts.Area}, Job: name, Paused: true}); err != nil {
 				return fmt.Errorf("%s was imported but not paused: %w", joinJob(opts.Area, name), err)
 			}
 		}

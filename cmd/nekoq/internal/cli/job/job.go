@@ -47,7 +47,11 @@ Refer to a job outside the default area as AREA/JOB.`,
 // jobNames returns shell completions for a job argument.
 func jobNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
 	area, name := splitJob(prefix)
-	page, err := client.Call(ctx, c, &api.ListJobs, &api.ListJobsRequest{Page: operation.Page{Limit: invocation.MaxCompletions}, Choice: api.Choice{Area: area, Prefix: name}, Stale: true})
+	page, err := client.Call(ctx, c, &api.ListJobs, &api.ListJobsRequest{
+		Page:   operation.Page{Limit: invocation.MaxCompletions},
+		Choice: api.Choice{Area: area, Prefix: name},
+		Stale:  true,
+	})
 	if err != nil {
 		return nil
 	}
@@ -131,7 +135,8 @@ func (a *app) jobList() *cobra.Command {
 			t.Row("JOB", "SCHEDULE", "NEXT", "LAST RUN", "ENDED", "STATUS")
 			for i := range list.Jobs {
 				j := &list.Jobs[i]
-				t.Row(joinJob(j.Area, j.Name), describeSchedule(&j.JobSpec), output.Time(j.State.Next), j.State.LastOutcome, output.Time(j.State.LastEnded), describeState(&j.State))
+				t.Row(joinJob(j.Area, j.Name), describeSchedule(&j.JobSpec), output.Time(j.State.Next),
+					j.State.LastOutcome, output.Time(j.State.LastEnded), describeState(&j.State))
 			}
 		})
 	})

@@ -96,7 +96,8 @@ func (a *app) jobAlarms() *cobra.Command {
 				t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES", "OWNER", "BLOCKED")
 				for i := range list.Alarms {
 					alert := &list.Alarms[i]
-					t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "), strings.TrimSpace(alert.URL+" "+alert.Topic), alert.Owner, alert.Blocked)
+					t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "),
+						strings.TrimSpace(alert.URL+" "+alert.Topic), alert.Owner, alert.Blocked)
 				}
 			})
 		}),

@@ -57,7 +57,8 @@ func (a *app) jobWorkers() *cobra.Command {
 func (a *app) jobWork() *cobra.Command {
 	w := client.JobWorker{}
 	cmd := &cobra.Command{
-		Use: "work QUEUE -- COMMAND [ARG...]", Short: "Start a worker that executes a command for each run", Args: syntax.ArgsThenCommand(1, "QUEUE"),
+		Use: "work QUEUE -- COMMAND [ARG...]", Short: "Start a worker that executes a command for each run",
+		Args: syntax.ArgsThenCommand(1, "QUEUE"),
 		Long: `Start a worker that executes a command for each run in a queue, until interrupted. The command
 receives the job's input on standard input. Its output becomes the run's log, and its exit code
 decides the outcome. It is terminated if the run is killed or times out.
@@ -103,7 +104,8 @@ func (a *app) reportConnection(err error) {
 func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(run.Input), run, run
-	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_RUN="+run.Run, "NEKOQ_JOB="+joinJob(run.Area, run.Job), "NEKOQ_DUE="+output.Time(run.Due),
+	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_RUN="+run.Run,
+		"NEKOQ_JOB="+joinJob(run.Area, run.Job), "NEKOQ_DUE="+output.Time(run.Due),
 		"NEKOQ_ATTEMPT="+strconv.FormatUint(run.Attempt, 10), "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(run.Token, 10),
 		"NEKOQ_SHARD="+strconv.Itoa(run.Shard), "NEKOQ_SHARDS="+strconv.Itoa(run.Shards))
 	c.Env = append(c.Env, tracecontext.Parse(run.Traceparent, run.Tracestate).Environ()...)

@@ -87,7 +87,8 @@ func (a *app) kvRollback() *cobra.Command {
 			return err
 		}
 		if dryRun {
-			return a.printDryRun(res, fmt.Sprintf("%d would be written, %d deleted", res.Put, res.Deleted), append(res.Keys, res.DeletedKeys...), res.Put+res.Deleted)
+			return a.printDryRun(res, fmt.Sprintf("%d would be written, %d deleted", res.Put, res.Deleted),
+				append(res.Keys, res.DeletedKeys...), res.Put+res.Deleted)
 		}
 		return a.Print(map[string]uint64{"revision": res.Revision, "put": res.Put, "deleted": res.Deleted}, func(t *output.Table) {
 			t.Row(fmt.Sprintf("revision %d: %d written, %d deleted", res.Revision, res.Put, res.Deleted))
@@ -111,7 +112,11 @@ func (a *app) kvHistory() *cobra.Command {
 				return err
 			}
 
-			return a.Print(map[string]any{"key": args[0], "compact_revision": compacted, "items": form.VersionsOf(versions, true /* withValue */)}, func(t *output.Table) {
+			return a.Print(map[string]any{
+				"key":              args[0],
+				"compact_revision": compacted,
+				"items":            form.VersionsOf(versions, true /* withValue */),
+			}, func(t *output.Table) {
 				t.Row("REVISION", "CHANGE", "VALUE", "TIME", "BY")
 				for _, kv := range versions {
 					if kv.Deleted {
@@ -128,10 +133,13 @@ func (a *app) kvHistory() *cobra.Command {
 
 // readHistory returns up to limit versions of key, newest first, and the compaction revision. A limit of
 // 0 is unlimited.
-func readHistory(ctx context.Context, c *client.Client, key string, opts []client.KVOption, limit int) (versions []keys.KV, compacted uint64, err error) {
+func readHistory(
+	ctx context.Context, c *client.Client, key string, opts []client.KVOption, limit int,
+) (versions []keys.KV, compacted uint64, err error) {
 	versions = []keys.KV{}
 	for before := uint64(0); ; before = versions[len(versions)-1].ModRevision {
-		page, err := c.KV().History(ctx, key, append(slices.Clip(opts), client.WithLimit(pageSize(limit, len(versions))), client.BeforeRevision(before))...)
+		page, err := c.KV().History(ctx, key,
+			append(slices.Clip(opts), client.WithLimit(pageSize(limit, len(versions))), client.BeforeRevision(before))...)
 		if err != nil {
 			return nil, 0, err
 		}

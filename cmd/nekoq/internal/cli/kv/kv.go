@@ -33,12 +33,15 @@ func Command(state *invocation.State) *cobra.Command {
   nekoq kv list app/
   nekoq kv watch --prefix app/`,
 	}
-	cmd.AddCommand(a.kvPut(), a.kvGet(), a.kvDel(), a.kvList(), a.kvTree(), a.kvCopy(false /* move */), a.kvCopy(true /* move */), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus())
+	cmd.AddCommand(a.kvPut(), a.kvGet(), a.kvDel(), a.kvList(), a.kvTree(), a.kvCopy(false /* move */),
+		a.kvCopy(true /* move */), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus())
 	a.CompleteSubcommands(cmd, keyNames, "compact")
 	cmd.AddCommand(
 		a.kvTxn(), a.kvDiff(), a.kvRollback(), a.kvFolder(), a.kvQuota(), a.kvSpace(), a.kvDefrag(), a.kvLease(),
 		a.kvClaims("lock", "locks", "Acquire a lock with \"nekoq lock\".", func(c *client.Client) claimReader { return c.Locks() }),
-		a.kvClaims("election", "elections", "Campaign with \"nekoq elect\".", func(c *client.Client) claimReader { return elections{c.Elections()} }),
+		a.kvClaims("election", "elections", "Campaign with \"nekoq elect\".", func(c *client.Client) claimReader {
+			return elections{c.Elections()}
+		}),
 	)
 	return cmd
 }
@@ -49,7 +52,8 @@ func addConditionFlags(cmd *cobra.Command) func() ([]client.KVOption, error) {
 	var rev uint64
 	var holding []string
 	cmd.Flags().Uint64Var(&rev, "if-revision", 0, "fail unless the key is at this mod revision (0: must not exist)")
-	cmd.Flags().StringArrayVar(&holding, "holding", nil, "fail unless lock:NAME=TOKEN, election:NAME=TOKEN or key:KEY=TOKEN is still held (repeatable)")
+	cmd.Flags().StringArrayVar(&holding, "holding", nil,
+		"fail unless lock:NAME=TOKEN, election:NAME=TOKEN or key:KEY=TOKEN is still held (repeatable)")
 
 	return func() (out []client.KVOption, err error) {
 		if cmd.Flags().Changed("if-revision") {
@@ -174,7 +178,8 @@ only the value is written. With -o json, the value is base64.`,
 
 // addReadFlags adds --stale and, if withRevision is set, --revision. The returned function converts them to options.
 func addReadFlags(cmd *cobra.Command, withRevision bool) func() []client.KVOption {
-	stale, revision := cmd.Flags().Bool("stale", false, "allow a stale read from the connected node, without contacting the leader"), new(uint64)
+	stale, revision := cmd.Flags().Bool("stale", false,
+		"allow a stale read from the connected node, without contacting the leader"), new(uint64)
 	if withRevision {
 		revision = cmd.Flags().Uint64("revision", 0, "read at this key revision")
 	}
@@ -271,7 +276,8 @@ func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dryRun bool, opts 
 			for i := range d.Prev {
 				names[i] = string(d.Prev[i].Key)
 			}
-			return a.printDryRun(map[string]any{"deleted": d.Deleted, "keys": names, "revision": d.Revision}, fmt.Sprintf("%s would be deleted", output.Count(d.Deleted, "key")), names, d.Deleted)
+			return a.printDryRun(map[string]any{"deleted": d.Deleted, "keys": names, "revision": d.Revision},
+				fmt.Sprintf("%s would be deleted", output.Count(d.Deleted, "key")), names, d.Deleted)
 		}
 
 		return a.Print(map[string]uint64{"deleted": d.Deleted, "revision": d.Revision}, func(t *output.Table) {
@@ -312,14 +318,18 @@ func (a *app) kvList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Print(map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) { showKeys(t, all, *keysOnly) })
+			return a.Print(map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) {
+				showKeys(t, all, *keysOnly)
+			})
 		})
 	}
 	return cmd
 }
 
 // listAll returns up to limit keys in span, and the revision at which they were read. A limit of 0 is unlimited.
-func listAll(ctx context.Context, c *client.Client, span client.KeySpan, opts []client.KVOption, limit int) (all []keys.KV, revision uint64, err error) {
+func listAll(
+	ctx context.Context, c *client.Client, span client.KeySpan, opts []client.KVOption, limit int,
+) (all []keys.KV, revision uint64, err error) {
 	for page, err := range c.KV().Pages(ctx, span, append(slices.Clip(opts), client.WithLimit(pageSize(limit, 0)))...) {
 		if err != nil {
 			return nil, 0, err

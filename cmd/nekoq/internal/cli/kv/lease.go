@@ -65,13 +65,16 @@ func (a *app) kvLease() *cobra.Command {
 	}
 
 	cmd.AddCommand(grant, a.leaseList(),
-		commandWithID("get", "Show the remaining TTL and the keys of a lease", func(ctx context.Context, l *client.Leases, id uint64) error { return show(l.Get(ctx, id)) }),
+		commandWithID("get", "Show the remaining TTL and the keys of a lease",
+			func(ctx context.Context, l *client.Leases, id uint64) error { return show(l.Get(ctx, id)) }),
 		a.kvKeepAlive(show),
 		commandWithID("revoke", "Revoke a lease and delete its keys", func(ctx context.Context, l *client.Leases, id uint64) error {
 			if err := l.Revoke(ctx, id); err != nil {
 				return err
 			}
-			return a.Print(map[string]string{"id": form.LeaseText(id)}, func(t *output.Table) { t.Row(fmt.Sprintf("lease %d revoked and its keys deleted", id)) })
+			return a.Print(map[string]string{"id": form.LeaseText(id)}, func(t *output.Table) {
+				t.Row(fmt.Sprintf("lease %d revoked and its keys deleted", id))
+			})
 		}),
 	)
 	return cmd

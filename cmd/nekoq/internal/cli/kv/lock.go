@@ -78,7 +78,8 @@ func (a *app) listClaims(cmd *cobra.Command, readerOf func(c *client.Client) cla
 		return a.PrintResponse(err, map[string]any{"claims": append([]client.NamedClaim{}, all...)}, func(t *output.Table) {
 			t.Row("NAME", "HOLDER", "TOKEN", "SINCE", "WAITING")
 			for _, n := range all {
-				t.Row(output.Printable([]byte(n.Name), 0), output.Printable([]byte(n.Holder), output.MaxValueWidth), n.Token, n.Since.Format(time.RFC3339), len(n.Waiting))
+				t.Row(output.Printable([]byte(n.Name), 0), output.Printable([]byte(n.Holder), output.MaxValueWidth),
+					n.Token, n.Since.Format(time.RFC3339), len(n.Waiting))
 			}
 		})
 	})

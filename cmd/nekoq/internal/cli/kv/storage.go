@@ -26,7 +26,8 @@ func (a *app) kvQuota() *cobra.Command {
 			t.Row("PREFIX", "KEYS", "BYTES", "WATCHES", "WRITES/S")
 			usage := func(used, limit uint64) string { return fmt.Sprintf("%d/%s", used, formatLimit(limit)) }
 			for _, q := range quotas {
-				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), usage(q.Keys, q.MaxKeys), usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), formatLimit(q.WriteRate))
+				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), usage(q.Keys, q.MaxKeys),
+					usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), formatLimit(q.WriteRate))
 			}
 		})
 	})

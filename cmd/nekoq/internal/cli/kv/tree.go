@@ -78,7 +78,8 @@ func (a *app) kvCopy(move bool) *cobra.Command {
 
 	req := client.KeyCopy{Move: move}
 	cmd.Flags().StringVar((*string)(&req.IfExists), "if-exists", "refuse", "how to handle existing destination keys: refuse, skip or replace")
-	cmd.Flags().Uint64Var(&req.IfUnchangedSince, "if-unchanged-since", 0, "fail if any of the keys changed after this revision, such as that of a dry run")
+	cmd.Flags().Uint64Var(&req.IfUnchangedSince, "if-unchanged-since", 0,
+		"fail if any of the keys changed after this revision, such as that of a dry run")
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -89,10 +90,13 @@ func (a *app) kvCopy(move bool) *cobra.Command {
 				return err
 			}
 			if req.DryRun && len(res.ExistingKeys) > 0 && (req.IfExists == "" || req.IfExists == "refuse") {
-				return errs.New(errs.AlreadyExists, "to: %d keys already exist, starting with %q; choose another name, or skip or replace them with --if-exists", res.Existing, res.ExistingKeys[0])
+				return errs.New(errs.AlreadyExists,
+					"to: %d keys already exist, starting with %q; choose another name, or skip or replace them with --if-exists",
+					res.Existing, res.ExistingKeys[0])
 			}
 			if req.DryRun {
-				return a.printDryRun(res, fmt.Sprintf("%s would be %s, %d already exist", output.Count(res.Copied, "key"), pastTense, res.Existing), res.Keys, res.Copied)
+				return a.printDryRun(res, fmt.Sprintf("%s would be %s, %d already exist",
+					output.Count(res.Copied, "key"), pastTense, res.Existing), res.Keys, res.Copied)
 			}
 			return a.Print(res, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s %s at revision %d, %d already existed", output.Count(res.Copied, "key"), pastTense, res.Revision, res.Existing))

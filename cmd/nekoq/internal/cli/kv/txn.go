@@ -90,7 +90,8 @@ func (a *app) readTxn(args []string, lines txnLines) (*keys.Txn, error) {
 
 	switch {
 	case len(args) == 0 && lines.empty():
-		return nil, errs.New(errs.InvalidArgument, "missing transaction: pass it with --if, --then and --else, in a FILE, or on standard input with -; see nekoq kv txn --help")
+		return nil, errs.New(errs.InvalidArgument,
+			"missing transaction: pass it with --if, --then and --else, in a FILE, or on standard input with -; see nekoq kv txn --help")
 	case len(args) == 0:
 		t, err = lines.parse()
 	case len(lines.conditions)+len(lines.then)+len(lines.otherwise) > 0:
@@ -135,7 +136,8 @@ func showTxn(t *output.Table, txn *keys.Txn, res *keys.TxnResult, indent string)
 
 func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
 	showPrev := func(kv *keys.KV) {
-		t.Row(indent+"  was "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth), fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
+		t.Row(indent+"  was "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth),
+			fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
 	}
 
 	switch {
@@ -153,7 +155,8 @@ func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
 		t.Row(indent+"get "+output.Printable(op.Range.Span.Key, 0), fmt.Sprintf("%d of %d", len(res.Range.Items), res.Range.Count))
 		for i := range res.Range.Items {
 			kv := &res.Range.Items[i]
-			t.Row(indent+"  "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth), fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
+			t.Row(indent+"  "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth),
+				fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
 		}
 	case res.Txn != nil && op.Txn != nil:
 		t.Row(indent + "txn")

@@ -63,7 +63,8 @@ func parseTxn(text []byte) (*form.Txn, error) {
 		case line != "" && current < len(blocks):
 			blocks[current] = append(blocks[current], line)
 		case line != "":
-			return nil, errs.New(errs.InvalidArgument, "unexpected %q after the third block: want conditions, then and else, separated by empty lines", line)
+			return nil, errs.New(errs.InvalidArgument,
+				"unexpected %q after the third block: want conditions, then and else, separated by empty lines", line)
 		default:
 			current++
 		}
@@ -81,7 +82,8 @@ func parseJSON(source string, text []byte) (*form.Txn, error) {
 	d.DisallowUnknownFields()
 	t := &form.Txn{}
 	if err := d.Decode(t); err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s is not a valid JSON body for POST /v1/warehouse/txn: %s", source, strings.TrimPrefix(err.Error(), "json: ")).Wrap(err)
+		return nil, errs.New(errs.InvalidArgument, "%s is not a valid JSON body for POST /v1/warehouse/txn: %s",
+			source, strings.TrimPrefix(err.Error(), "json: ")).Wrap(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, errs.New(errs.InvalidArgument, "%s: unexpected data after the closing brace", source)
@@ -291,7 +293,8 @@ func parseOperation(flag, line string) (op form.Operation, err error) {
 		f.BoolVar(&prefix, "prefix", false, "")
 	}
 	if err := f.Parse(fields[1:]); err != nil {
-		return op, errs.New(errs.InvalidArgument, "%s: %q: %v; see nekoq kv txn --help", flag, line, err).With(errs.Detail{Field: flag, Value: line, Limit: operationSyntax})
+		return op, errs.New(errs.InvalidArgument, "%s: %q: %v; see nekoq kv txn --help", flag, line, err).
+			With(errs.Detail{Field: flag, Value: line, Limit: operationSyntax})
 	}
 
 	args := f.Args()

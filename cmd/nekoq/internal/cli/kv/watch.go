@@ -90,7 +90,12 @@ func (a *app) printEvent(e keys.Event) error {
 		kind = "delete"
 	}
 	if a.Output == "json" {
-		return a.PrintJSONLine(eventJSON{Type: kind, KV: form.VersionOf(&e.KV, true /* withValue */), PrevRevision: e.PrevRevision, Prev: form.KeyOf(e.Prev)})
+		return a.PrintJSONLine(eventJSON{
+			Type:         kind,
+			KV:           form.VersionOf(&e.KV, true /* withValue */),
+			PrevRevision: e.PrevRevision,
+			Prev:         form.KeyOf(e.Prev),
+		})
 	}
 	text := fmt.Sprintf("%d %s %s", e.KV.ModRevision, kind, output.Printable(e.KV.Key, 0))
 	if kind == "put" {

@@ -39,7 +39,8 @@ type holdFlags struct {
 }
 
 func (f *holdFlags) add(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "lease TTL: time without contact after which the next waiter takes over, at least 1s")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second,
+		"lease TTL: time without contact after which the next waiter takes over, at least 1s")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait for the current holder (0 is unlimited)")
 	cmd.Flags().BoolVar(&f.try, "try", false, "exit with code 4 instead of waiting for the current holder")
 	cmd.Flags().DurationVar(&f.grace, "grace", 5*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
@@ -178,7 +179,9 @@ func (a *app) hold(cmd *cobra.Command, kind *lockKind, f *holdFlags, name string
 
 // acquire acquires the lock. If another client holds it, acquire fails with --try; otherwise it reports
 // the holder and waits, for at most --wait.
-func (a *app) acquire(ctx context.Context, c *client.Client, kind *lockKind, f *holdFlags, session *client.Session, name string) (*client.Lock, error) {
+func (a *app) acquire(
+	ctx context.Context, c *client.Client, kind *lockKind, f *holdFlags, session *client.Session, name string,
+) (*client.Lock, error) {
 	tryCtx, cancel := context.WithTimeout(ctx, a.Timeout)
 	l, claim, err := kind.tryAcquire(tryCtx, c, session, name, f.holder)
 	cancel()
@@ -240,7 +243,9 @@ func (a *app) printAcquired(kind *lockKind, name, holder string, l *client.Lock,
 
 // runAndRelease runs the command, or waits for an interrupt if there is none, and then releases the lock.
 // Losing the lock takes precedence over the command's result.
-func (a *app) runAndRelease(ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string) error {
+func (a *app) runAndRelease(
+	ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string,
+) error {
 	lostErr := func() error {
 		return errs.New(errs.NotLeader, "%s %s was lost: %v", kind.noun, name, errs.From(session.Err()).Message)
 	}
@@ -272,7 +277,9 @@ func (a *app) runAndRelease(ctx context.Context, kind *lockKind, f *holdFlags, l
 }
 
 // runCommand runs the command, and terminates it when ctx ends or the lock is lost.
-func (a *app) runCommand(ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string) error {
+func (a *app) runCommand(
+	ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string,
+) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {

@@ -31,7 +31,8 @@ func (a *app) mqSubscribe() *cobra.Command {
 	var count int
 	sub := client.Subscription{}
 	cmd := &cobra.Command{
-		Use: "sub QUEUE [-- COMMAND [ARG...]]", Aliases: []string{"subscribe"}, Short: "Consume a queue, printing messages or running a command for each", Args: syntax.ArgsThenCommand(1, "QUEUE"),
+		Use: "sub QUEUE [-- COMMAND [ARG...]]", Aliases: []string{"subscribe"},
+		Short: "Consume a queue, printing messages or running a command for each", Args: syntax.ArgsThenCommand(1, "QUEUE"),
 		Long: `Consume a queue until interrupted, failing over between servers. A message is acknowledged once it
 is printed or its command succeeds; otherwise it is redelivered after the queue's back-off or ack
 wait. The ack deadline is extended while the command runs.
@@ -177,7 +178,8 @@ func (a *app) mqAckCommands() (cmds []*cobra.Command) {
 			req.Queue, req.Receipts = args[0], args[1:]
 			rejected, err := c.MQ().Settle(ctx, req)
 			if err == nil && len(rejected) > 0 {
-				err = errs.New(errs.Code(rejected[0].Code), "%d of %s rejected, such as %s", len(rejected), output.Count(len(req.Receipts), "receipt"), rejected[0].Receipt)
+				err = errs.New(errs.Code(rejected[0].Code), "%d of %s rejected, such as %s",
+					len(rejected), output.Count(len(req.Receipts), "receipt"), rejected[0].Receipt)
 			}
 			return a.PrintResponse(err, mqapi.Settled{}, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s: %s", spec.action, output.Count(len(req.Receipts), "message")))

@@ -29,7 +29,12 @@ func (a *app) deadLetterList() *cobra.Command {
 	limit := cmd.Flags().Int("limit", 20, "maximum number of messages")
 	query := cmd.Flags().String("search", "", "filter by words in the reason, key, headers or content")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		list, err := client.Call(ctx, c, &mqapi.ListDead, &mqapi.DeadRequest{Page: operation.Page{Limit: *limit}, Queue: args[0], Group: *group, Query: *query})
+		list, err := client.Call(ctx, c, &mqapi.ListDead, &mqapi.DeadRequest{
+			Page:  operation.Page{Limit: *limit},
+			Queue: args[0],
+			Group: *group,
+			Query: *query,
+		})
 		return a.printMessages(err, list, "REASON", func(m *client.Message) any {
 			return fmt.Sprintf("%s (%s)", m.Death.Reason, output.Count(m.Attempt, "delivery"))
 		})

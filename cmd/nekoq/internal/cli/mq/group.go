@@ -39,13 +39,16 @@ messages. A queue without groups has a default consumer group.`,
 			queue, err := c.MQ().GetQueue(ctx, args[0])
 			return a.PrintResponse(err, map[string]any{"groups": queue.Groups}, func(t *output.Table) { showGroups(t, []client.Queue{queue}) })
 		}),
-	}, groupCommand("create", "Create a consumer group, which receives messages from now on", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-		return mq.CreateGroup(ctx, queue, group)
-	}), groupCommand("pause", "Pause delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-		return mq.PauseGroup(ctx, queue, group, true)
-	}), groupCommand("resume", "Resume delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-		return mq.PauseGroup(ctx, queue, group, false)
-	}), &cobra.Command{
+	}, groupCommand("create",
+		"Create a consumer group, which receives messages from now on", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+			return mq.CreateGroup(ctx, queue, group)
+		}), groupCommand("pause",
+		"Pause delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+			return mq.PauseGroup(ctx, queue, group, true)
+		}), groupCommand("resume",
+		"Resume delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
+			return mq.PauseGroup(ctx, queue, group, false)
+		}), &cobra.Command{
 		Use: "delete QUEUE GROUP", Short: "Delete a consumer group and its messages", Args: cobra.ExactArgs(2),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.PrintDeleted(args[1], c.MQ().DeleteGroup(ctx, args[0], args[1]))
@@ -84,7 +87,8 @@ func (a *app) mqLag() *cobra.Command {
 				queues = make([]client.Queue, 1)
 				queues[0], err = c.MQ().GetQueue(ctx, args[0])
 			}
-			return a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) { showGroups(t, queues) })
+			return a.PrintResponse(err,
+				map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) { showGroups(t, queues) })
 		}),
 	}
 }
@@ -95,12 +99,22 @@ func addGroupFlag(cmd *cobra.Command) *string {
 }
 
 func (a *app) mqPeek() *cobra.Command {
-	cmd := &cobra.Command{Use: "peek QUEUE", Short: "Show messages and their consumers without receiving them", Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames)}
+	cmd := &cobra.Command{
+		Use:               "peek QUEUE",
+		Short:             "Show messages and their consumers without receiving them",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: a.Complete(queueNames),
+	}
 	group := addGroupFlag(cmd)
 	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
 	query := cmd.Flags().String("search", "", "filter by words in the key, headers or content")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		list, err := client.Call(ctx, c, &mqapi.Peek, &mqapi.PeekRequest{Page: operation.Page{Limit: *limit}, Queue: args[0], Group: *group, Query: *query})
+		list, err := client.Call(ctx, c, &mqapi.Peek, &mqapi.PeekRequest{
+			Page:  operation.Page{Limit: *limit},
+			Queue: args[0],
+			Group: *group,
+			Query: *query,
+		})
 		return a.printMessages(err, list, "CONSUMER", func(m *client.Message) any {
 			switch {
 			case m.Holder == nil:
@@ -117,12 +131,15 @@ func (a *app) mqPeek() *cobra.Command {
 // printMessageCount prints how many messages a request affected, such as "3 messages deleted", or returns
 // err if the request failed.
 func (a *app) printMessageCount(err error, messages uint64, outcome string) error {
-	return a.PrintResponse(err, mqapi.Moved{Messages: messages}, func(t *output.Table) { t.Row(output.Count(messages, "message") + " " + outcome) })
+	return a.PrintResponse(err, mqapi.Moved{Messages: messages}, func(t *output.Table) {
+		t.Row(output.Count(messages, "message") + " " + outcome)
+	})
 }
 
 func (a *app) mqPurge() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "purge QUEUE", Short: "Delete the messages of a consumer group, except unacknowledged ones", Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
+		Use: "purge QUEUE", Short: "Delete the messages of a consumer group, except unacknowledged ones",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
 	}
 	group := addGroupFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -137,7 +154,8 @@ func (a *app) mqPurge() *cobra.Command {
 func (a *app) mqSeek() *cobra.Command {
 	req := client.SeekMessages{}
 	cmd := &cobra.Command{
-		Use: "seek QUEUE TOPIC", Short: "Replay or skip the retained messages of a topic", Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(queueNames),
+		Use: "seek QUEUE TOPIC", Short: "Replay or skip the retained messages of a topic",
+		Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(queueNames),
 		Long: `Move a consumer group to the oldest retained message of a topic, or to --id or --since. Earlier
 messages are dropped from the group. The topic must retain messages: see --keep-age in "nekoq mq
 topics create".`,

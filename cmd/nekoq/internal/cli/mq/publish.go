@@ -106,7 +106,8 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 				return err
 			}
 			total.IDs = append(total.IDs, published.IDs...)
-			total.Unrouted, total.Duplicates, total.Revision = total.Unrouted+published.Unrouted, total.Duplicates+published.Duplicates, published.Revision
+			total.Unrouted, total.Duplicates, total.Revision = total.Unrouted+
+				published.Unrouted, total.Duplicates+published.Duplicates, published.Revision
 		}
 
 		if total.Unrouted > 0 {

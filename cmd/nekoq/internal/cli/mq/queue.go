@@ -15,7 +15,8 @@ import (
 
 // addQueueFlags binds flags to the settings in s, with their current values as the defaults.
 func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
-	f.Int64Var(&s.MaxMessages, "max-messages", s.MaxMessages, "maximum ready, unacknowledged, delayed and prepared messages per consumer group")
+	f.Int64Var(&s.MaxMessages, "max-messages", s.MaxMessages,
+		"maximum ready, unacknowledged, delayed and prepared messages per consumer group")
 	f.Int64Var(&s.MaxBytes, "max-bytes", s.MaxBytes, "maximum bytes per consumer group (default 1 GiB)")
 	f.StringVar(&s.WhenFull, "when-full", s.WhenFull, "policy when a limit is reached: refuse (default) or drop_oldest")
 	syntax.DurationFlag(f, &s.TTL, "ttl", "time after which an undelivered message expires")
@@ -23,7 +24,8 @@ func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 	f.Var((*durationList)(&s.BackOff), "back-off", "ack wait for each successive delivery, such as 1s,10s,1m; the last value repeats")
 	f.Int64Var(&s.MaxDeliveries, "max-deliveries", s.MaxDeliveries, "deliveries after which a message becomes a dead letter (default 16)")
 	f.StringVar(&s.DeadLetters, "dead-letters", s.DeadLetters, "policy for dead letters: keep (default) or drop")
-	f.Int64Var(&s.DeadMaxMessages, "dead-max-messages", s.DeadMaxMessages, "maximum dead letters per consumer group (default --max-messages, or 1000000)")
+	f.Int64Var(&s.DeadMaxMessages, "dead-max-messages", s.DeadMaxMessages,
+		"maximum dead letters per consumer group (default --max-messages, or 1000000)")
 	f.Int64Var(&s.DeadMaxBytes, "dead-max-bytes", s.DeadMaxBytes, "maximum bytes of dead letters per consumer group (default --max-bytes)")
 	syntax.DurationFlag(f, &s.DeadRetention, "dead-retention", "how long a dead letter is kept; a negative value is forever (default 336h)")
 	f.StringVar(&s.Description, "description", s.Description, "description of the queue")

@@ -83,10 +83,12 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 
 		t.Row("retention", describeRetention(&topic.TopicSpec))
 		if topic.Kept != nil {
-			t.Row("retained", fmt.Sprintf("%s, %s, from %s", output.Count(topic.Kept.Messages, "message"), output.Count(topic.Kept.Bytes, "byte"), topic.Kept.First))
+			t.Row("retained",
+				fmt.Sprintf("%s, %s, from %s", output.Count(topic.Kept.Messages, "message"), output.Count(topic.Kept.Bytes, "byte"), topic.Kept.First))
 		}
 		if u := topic.Unrouted; u != nil {
-			t.Row("unrouted", fmt.Sprintf("%s, the last at %s with the key %q", output.Count(u.Messages, "message"), u.Last.Format(time.RFC3339), u.Key))
+			t.Row("unrouted", fmt.Sprintf("%s, the last at %s with the key %q",
+				output.Count(u.Messages, "message"), u.Last.Format(time.RFC3339), u.Key))
 		}
 		if p := topic.Pending; p != nil {
 			t.Row("pending unrouted", fmt.Sprintf("%d delayed, %d prepared, %s", p.Delayed, p.Prepared, output.Count(p.Bytes, "byte")))

@@ -23,7 +23,8 @@ func (a *app) mqWebhooks() *cobra.Command {
 	}
 
 	cmd := &cobra.Command{
-		Use: "webhooks", Aliases: []string{"webhook"}, Short: "List or manage webhooks, which deliver messages to URLs", Args: cobra.NoArgs, RunE: a.RunWithClient(list),
+		Use: "webhooks", Aliases: []string{"webhook"}, Short: "List or manage webhooks, which deliver messages to URLs",
+		Args: cobra.NoArgs, RunE: a.RunWithClient(list),
 		Long: `List or manage webhooks. Each message is sent as a POST request, and a 2xx response acknowledges it.
 A failed message is retried after the queue's back-off or ack wait, and becomes a dead letter after
 its last delivery. A 410 response disables the webhook until you enable it.`,
@@ -37,7 +38,12 @@ its last delivery. A 410 response disables the webhook until you enable it.`,
 		return a.PrintDeleted(args[0], err)
 	})
 
-	cmd.AddCommand(a.webhookCreate(), a.webhookEnable(), &cobra.Command{Use: "list [QUEUE]", Short: "List webhooks", Args: cobra.MaximumNArgs(1), RunE: a.RunWithClient(list)}, remove)
+	cmd.AddCommand(a.webhookCreate(), a.webhookEnable(), &cobra.Command{
+		Use:   "list [QUEUE]",
+		Short: "List webhooks",
+		Args:  cobra.MaximumNArgs(1),
+		RunE:  a.RunWithClient(list),
+	}, remove)
 	a.CompleteSubcommands(cmd, queueNames)
 	return cmd
 }
@@ -50,7 +56,8 @@ func (a *app) webhookCreate() *cobra.Command {
 	f.StringVar(&hook.Secret, "secret", "", "Standard Webhooks signing key: whsec_ (HMAC) or whsk_ (Ed25519) plus base64, or any other text")
 	f.StringVar(&hook.PreviousSecret, "previous-secret", "", "second signing key during a rotation; requests carry both signatures")
 	headers := f.StringArrayP("header", "H", nil, "request header, as NAME=VALUE or 'NAME: VALUE'; stored encrypted (repeatable)")
-	f.StringVar(&hook.Origin, "origin", "", "DNS name of the sender; messages wait until the endpoint consents in the CloudEvents validation handshake")
+	f.StringVar(&hook.Origin, "origin", "",
+		"DNS name of the sender; messages wait until the endpoint consents in the CloudEvents validation handshake")
 	f.IntVar(&hook.Rate, "rate", 0, "maximum requests per minute (default no limit)")
 	f.BoolVar(&hook.Disabled, "disabled", false, "create the webhook disabled; messages wait in the queue")
 	f.IntVar(&hook.Parallel, "parallel", 0, "maximum concurrent requests (default 4)")
@@ -69,7 +76,11 @@ func (a *app) webhookCreate() *cobra.Command {
 }
 
 func (a *app) webhookEnable() *cobra.Command {
-	cmd := &cobra.Command{Use: "enable QUEUE", Short: "Resume a webhook that is disabled, paused or blocked, and become its owner", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "enable QUEUE",
+		Short: "Resume a webhook that is disabled, paused or blocked, and become its owner",
+		Args:  cobra.ExactArgs(1),
+	}
 	group := addGroupFlag(cmd)
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: args[0]})

@@ -70,7 +70,9 @@ func (a *app) readDefinitions(paths []string) (all []pipelinefile.Definition, er
 }
 
 // applyAll sends every definition before it waits, so that the pipelines start together.
-func (a *app) applyAll(ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, opts client.ApplyPipelineOptions, wait time.Duration) error {
+func (a *app) applyAll(
+	ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, opts client.ApplyPipelineOptions, wait time.Duration,
+) error {
 	names := make([]string, len(defs))
 	for i := range defs {
 		names[i] = defs[i].Name

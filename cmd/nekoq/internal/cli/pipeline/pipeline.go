@@ -24,7 +24,8 @@ type app struct{ *invocation.State }
 func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	cmd := &cobra.Command{
-		Use: "pipeline", Aliases: []string{"pipelines"}, Short: "Move records between databases, queues, files and other systems", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
+		Use: "pipeline", Aliases: []string{"pipelines"},
+		Short: "Move records between databases, queues, files and other systems", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `Move records from a source through steps to a sink. Define a pipeline in a file and load it with
 "nekoq pipeline apply". LocalSwitch runs it; a cluster needs "nekoq connect". See docs/pipelines.md.
 

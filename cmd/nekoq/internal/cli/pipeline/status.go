@@ -70,7 +70,8 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	}
 	optionalRow("labels", output.Labels(p.Spec.Labels))
 
-	t.Row("records", fmt.Sprintf("%d read, %d written, %d filtered, %d bad", p.Counts.Read, p.Counts.Written, p.Counts.Filtered, p.Counts.Errors))
+	t.Row("records", fmt.Sprintf("%d read, %d written, %d filtered, %d bad",
+		p.Counts.Read, p.Counts.Written, p.Counts.Filtered, p.Counts.Errors))
 	optionalRow("lag", formatLag(&p.Status))
 	if p.Backlog > 0 {
 		t.Row("backlog", output.Count(p.Backlog, "record"))
@@ -192,7 +193,8 @@ func (a *app) runtimes() *cobra.Command {
 					if r.Files {
 						files = "yes"
 					}
-					t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","), files, output.Time(r.LastSeen), truncate(strings.Join(r.Tasks, " ")))
+					t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","),
+						files, output.Time(r.LastSeen), truncate(strings.Join(r.Tasks, " ")))
 				}
 			})
 		}),

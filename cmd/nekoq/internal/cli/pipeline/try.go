@@ -109,7 +109,8 @@ func checkPlugins(all []api.Step, programs map[string]string) error {
 		}
 		for key, c := range p.Secrets {
 			if c.Secret != "" {
-				return errs.New(errs.InvalidArgument, "a secret cannot be read without a server; give a plain value to try it").With(errs.Detail{Field: field + ".secrets." + key})
+				return errs.New(errs.InvalidArgument, "a secret cannot be read without a server; give a plain value to try it").
+					With(errs.Detail{Field: field + ".secrets." + key})
 			}
 		}
 	}

@@ -29,7 +29,8 @@ var shortcuts = [3]struct{ flag, key, usage string }{
 // Add registers the flags and their shell completions on cmd.
 func (f *Flags) Add(a *invocation.State, cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVarP(&f.file, "config", "c", a.Getenv("NEKOQ_CONFIG", ""), "TOML `FILE` with the settings; defaults to nekoq.toml in the data directory (env NEKOQ_CONFIG)")
+	flags.StringVarP(&f.file, "config", "c", a.Getenv("NEKOQ_CONFIG", ""),
+		"TOML `FILE` with the settings; defaults to nekoq.toml in the data directory (env NEKOQ_CONFIG)")
 	flags.StringArrayVar(&f.set, "set", nil, "`SETTING` as key=value, which overrides the file and the environment; can be repeated")
 	for i, s := range shortcuts {
 		flags.StringVar(&f.shortcutValues[i], s.flag, "", s.usage)

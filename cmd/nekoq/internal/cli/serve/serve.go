@@ -40,7 +40,8 @@ the settings and logs the changes that need a restart.`,
 				// This function reloads the settings. A pipe can be read only once: a second read would
 				// block forever, or return nothing and so reset the settings to their defaults.
 				if file, err := os.Stat(f.file); err == nil && !file.Mode().IsRegular() {
-					return nil, errs.New(errs.InvalidArgument, "configuration file %s is not a regular file and cannot be read again; restart the server to change its settings", f.file)
+					return nil, errs.New(errs.InvalidArgument,
+						"configuration file %s is not a regular file and cannot be read again; restart the server to change its settings", f.file)
 				}
 				return f.Load(a.State, cmd)
 			})

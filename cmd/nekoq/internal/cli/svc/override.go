@@ -43,9 +43,17 @@ func (a *app) overrideCommand(use, short, long string, numArgs int, change func(
 			if errs.Has(err, errs.NotFound) {
 				err = nil // there was no override
 			}
-			return a.PrintResponse(err, naming.Edit{Service: args[0], Area: current.Area, ID: current.ID}, func(t *output.Table) { t.Row(args[1] + " has no overrides") })
+			return a.PrintResponse(err, naming.Edit{Service: args[0], Area: current.Area, ID: current.ID}, func(t *output.Table) {
+				t.Row(args[1] + " has no overrides")
+			})
 		}
-		stored, err := client.Call(ctx, c, &naming.SetEdit, &naming.EditRequest{Service: args[0], Area: current.Area, ID: current.ID, EditSpec: edit, Reason: reason})
+		stored, err := client.Call(ctx, c, &naming.SetEdit, &naming.EditRequest{
+			Service:  args[0],
+			Area:     current.Area,
+			ID:       current.ID,
+			EditSpec: edit,
+			Reason:   reason,
+		})
 		return a.PrintResponse(err, stored, func(t *output.Table) { t.Row(stored.ID + ": " + describeOverride(&stored.EditSpec)) })
 	})
 	return cmd
@@ -54,7 +62,11 @@ func (a *app) overrideCommand(use, short, long string, numArgs int, change func(
 // getOverride returns the current override of an instance, or an empty override if it has none. instance
 // is an ID or address:port. An override by address applies to whichever instance has that address.
 func getOverride(ctx context.Context, c *client.Client, area, service, instance string) (naming.Edit, error) {
-	resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: service, Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
+	resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{
+		Service:    service,
+		Subscriber: "nekoq-cli",
+		Filter:     naming.Filter{Area: area, Disabled: true},
+	})
 	if err != nil {
 		return naming.Edit{}, err
 	}
@@ -101,7 +113,8 @@ func describeOverride(e *naming.EditSpec) string {
 }
 
 func (a *app) svcOffline() *cobra.Command {
-	return a.overrideCommand("offline SERVICE INSTANCE", "Take an instance offline", "Stop routing requests to an instance until \"nekoq svc online\"."+overrideHelp, 2,
+	return a.overrideCommand("offline SERVICE INSTANCE", "Take an instance offline",
+		"Stop routing requests to an instance until \"nekoq svc online\"."+overrideHelp, 2,
 		func(e *naming.EditSpec, _ []string) error { e.Offline = new(true); return nil })
 }
 
@@ -118,7 +131,8 @@ func (a *app) svcOnline() *cobra.Command {
 
 func (a *app) svcWeight() *cobra.Command {
 	return a.overrideCommand("weight SERVICE INSTANCE WEIGHT|-", "Override the weight of an instance",
-		"Override the relative weight of an instance: 1 is the default, 0 receives no requests, and -\nrestores the registered weight."+overrideHelp, 3,
+		"Override the relative weight of an instance: 1 is the default, 0 receives no requests, and -\nrestores the registered weight."+
+			overrideHelp, 3,
 		func(e *naming.EditSpec, args []string) error {
 			if args[0] == "-" {
 				e.Weight = nil
@@ -145,7 +159,8 @@ one.`,
 	}
 	f := cmd.Flags()
 	addAreaFlag(f, &req.Area)
-	f.Float64Var(&req.Protect, "protect", 0, "healthy fraction (0 to 1) below which callers get the last good list, for up to 5 minutes; 0 disables")
+	f.Float64Var(&req.Protect, "protect", 0,
+		"healthy fraction (0 to 1) below which callers get the last good list, for up to 5 minutes; 0 disables")
 	f.StringVar(&req.Balance, "balance", "", "load-balancing hint for clients: weighted, round_robin, least_busy or hash")
 	f.StringVar(&check, "check", "", checkUsage+"; \"\" removes it")
 	f.StringVar(&req.Owner, "owner", "", "owner of the service")
@@ -165,7 +180,8 @@ one.`,
 		fromFlags := req.ServiceSpec
 		req.ServiceSpec = current
 		for name, set := range map[string]func(){
-			"protect": func() { req.Protect = fromFlags.Protect }, "balance": func() { req.Balance = fromFlags.Balance }, "owner": func() { req.Owner = fromFlags.Owner },
+			"protect": func() { req.Protect = fromFlags.Protect },
+			"balance": func() { req.Balance = fromFlags.Balance }, "owner": func() { req.Owner = fromFlags.Owner },
 			"description": func() { req.Description = fromFlags.Description },
 		} {
 			if f.Changed(name) {

@@ -38,7 +38,8 @@ type registerFlags struct {
 func (a *app) svcRegister() *cobra.Command {
 	f := registerFlags{}
 	cmd := &cobra.Command{
-		Use: "register SERVICE [-- COMMAND [ARG...]]", Short: "Register a service instance while a command runs", Args: syntax.ArgsThenCommand(1, "SERVICE"),
+		Use:   "register SERVICE [-- COMMAND [ARG...]]",
+		Short: "Register a service instance while a command runs", Args: syntax.ArgsThenCommand(1, "SERVICE"),
 		Long: `Register a service instance while the command runs, and exit with the command's exit code. Without a
 command, the instance stays registered until interrupted. The registration survives server failures
 and needs no leader.
@@ -70,7 +71,8 @@ func (f *registerFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	addAreaFlag(flags, &f.registration.Area)
 	flags.StringVar(&f.registration.ID, "id", "", "instance ID, unique within the service and area (default: its address and port)")
-	flags.StringArrayVar(&f.registration.Addresses, "address", nil, "IP address or host name of the instance (repeatable; default: as seen by the server)")
+	flags.StringArrayVar(&f.registration.Addresses, "address", nil,
+		"IP address or host name of the instance (repeatable; default: as seen by the server)")
 	flags.StringArrayVarP(&f.ports, "port", "p", nil, "port of the instance, or NAME=PORT for an additional one (repeatable)")
 	flags.Float64Var(&f.weight, "weight", 1, "relative share of requests")
 	flags.StringArrayVar(&f.registration.Tags, "tag", nil, "tag of the instance (repeatable)")
@@ -103,7 +105,8 @@ func (f *registerFlags) parse(service string, hasWeight bool) error {
 		case named:
 			f.registration.Ports = append(f.registration.Ports, client.InstancePort{Name: name, Port: port})
 		case f.registration.Port != 0:
-			return errs.New(errs.InvalidArgument, "--port %d, --port %d: only one port may be unnamed; use a name, such as --port admin=%d", f.registration.Port, port, port)
+			return errs.New(errs.InvalidArgument, "--port %d, --port %d: only one port may be unnamed; use a name, such as --port admin=%d",
+				f.registration.Port, port, port)
 		default:
 			f.registration.Port = port
 		}
@@ -146,7 +149,8 @@ func (a *app) registerPersistent(cmd *cobra.Command, registration client.Registr
 			return err
 		}
 		return a.Print(registeredJSON{registration.Service, instance.ID()}, func(t *output.Table) {
-			t.Row(fmt.Sprintf("registered %s of %s; remove it with: nekoq svc deregister %s %s", instance.ID(), registration.Service, registration.Service, instance.ID()))
+			t.Row(fmt.Sprintf("registered %s of %s; remove it with: nekoq svc deregister %s %s",
+				instance.ID(), registration.Service, registration.Service, instance.ID()))
 		})
 	})
 }

@@ -29,7 +29,8 @@ type app struct{ *invocation.State }
 func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	cmd := &cobra.Command{
-		Use: "svc", Aliases: []string{"service"}, Short: "Register, discover and manage service instances", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
+		Use: "svc", Aliases: []string{"service"}, Short: "Register, discover and manage service instances",
+		Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `Register, discover and manage service instances. Any node serves queries from memory, even without a
 quorum. Operator changes (offline, drain, weight, define) and persistent instances need a leader.`,
 		Example: `  nekoq svc register shop --port 8080 -- ./shop
@@ -168,7 +169,8 @@ func showInstances(t *output.Table, resp *naming.Instances) {
 	t.Row("INSTANCE", "ADDRESS", "STATUS", "WEIGHT", "ZONE", "VERSION", "TAGS", "NOTE")
 	for i := range resp.Instances {
 		inst := &resp.Instances[i]
-		t.Row(inst.ID, balance.AddressOf(inst, ""), inst.Status, weightOf(inst), inst.Zone, inst.Version, strings.Join(inst.Tags, " "), instanceNote(inst))
+		t.Row(inst.ID, balance.AddressOf(inst, ""), inst.Status, weightOf(inst),
+			inst.Zone, inst.Version, strings.Join(inst.Tags, " "), instanceNote(inst))
 	}
 }
 
@@ -307,7 +309,11 @@ func (a *app) svcChecks() *cobra.Command {
 	addAreaFlag(cmd.Flags(), &area)
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{Service: args[0], Subscriber: "nekoq-cli", Filter: naming.Filter{Area: area, Disabled: true}})
+		resp, err := client.Call(ctx, c, &naming.Query, &naming.QueryRequest{
+			Service:    args[0],
+			Subscriber: "nekoq-cli",
+			Filter:     naming.Filter{Area: area, Disabled: true},
+		})
 		if err != nil {
 			return err
 		}

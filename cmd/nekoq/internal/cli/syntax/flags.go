@@ -118,7 +118,8 @@ func ParseTime(flag, text string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, errs.Invalid(flag, text, "a time such as 2026-12-24T18:00:00Z, a UTC date such as 2026-12-24, or a duration ago such as 2h")
+	return time.Time{}, errs.Invalid(flag, text,
+		"a time such as 2026-12-24T18:00:00Z, a UTC date such as 2026-12-24, or a duration ago such as 2h")
 }
 
 // RevisionFlag is the value of --if-revision.

@@ -27,7 +27,8 @@ type periodFlags struct{ since, until string }
 
 func addPeriodFlags(cmd *cobra.Command) *periodFlags {
 	p := &periodFlags{}
-	cmd.Flags().StringVar(&p.since, "since", "", "start of the time range, such as 2h (ago) or 2026-12-31T08:00:00Z; defaults to 1h before its end")
+	cmd.Flags().StringVar(&p.since, "since", "",
+		"start of the time range, such as 2h (ago) or 2026-12-31T08:00:00Z; defaults to 1h before its end")
 	cmd.Flags().StringVar(&p.until, "until", "", "end of the time range, such as 1h (ago) or 2026-12-31T09:00:00Z")
 	return p
 }
@@ -54,7 +55,9 @@ func (f *periodFlags) parse() (p api.Period, err error) {
 }
 
 // runWithPeriod adds --since and --until to cmd, and returns a RunE that calls fn with that time range.
-func (a *app) runWithPeriod(cmd *cobra.Command, fn func(context.Context, client.Traces, api.Period, []string) error) func(*cobra.Command, []string) error {
+func (a *app) runWithPeriod(
+	cmd *cobra.Command, fn func(context.Context, client.Traces, api.Period, []string) error,
+) func(*cobra.Command, []string) error {
 	flags := addPeriodFlags(cmd)
 	return a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		p, err := flags.parse()

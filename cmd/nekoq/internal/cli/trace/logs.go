@@ -23,7 +23,8 @@ func LogsCommand(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	var req api.LogsRequest
 	cmd := &cobra.Command{
-		Use: "logs [SERVICE]", Short: "Search and follow the logs of services", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(a.serviceNames),
+		Use: "logs [SERVICE]", Short: "Search and follow the logs of services",
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(a.serviceNames),
 		Long: `Print the newest matching log records, oldest first: time, level, service, host, text and attributes.
 They include the output of apps. With -o json, each record is one line.
 A warning on standard error names the nodes that did not respond.`,

@@ -69,7 +69,9 @@ func (a *app) unsetSampling() *cobra.Command {
 				return err
 			}
 			err = c.Traces().DeleteSampling(ctx, service)
-			return a.PrintResponse(err, map[string]any{"service": service, "deleted": true}, func(t *output.Table) { t.Row("unset " + rateName(service)) })
+			return a.PrintResponse(err, map[string]any{"service": service, "deleted": true}, func(t *output.Table) {
+				t.Row("unset " + rateName(service))
+			})
 		}),
 	}
 }

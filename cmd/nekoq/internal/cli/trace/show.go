@@ -41,7 +41,8 @@ func (a *app) show() *cobra.Command {
 func showWaterfall(t *output.Table, trace *api.Trace) {
 	start, total := extent(trace.Spans)
 	t.Text(fmt.Sprintf("trace %s: %s in %s, started %s\n\n",
-		printable(trace.TraceID), output.Count(len(trace.Spans), "span"), formatDuration(operation.Duration(total)), start.UTC().Format(timeLayout)))
+		printable(trace.TraceID), output.Count(len(trace.Spans), "span"), formatDuration(operation.Duration(total)), start.UTC().
+			Format(timeLayout)))
 
 	t.Row("SPAN", "SERVICE", "START", "DURATION", "TIMELINE", "STATUS")
 	for _, r := range arrange(trace.Spans) {
@@ -50,7 +51,8 @@ func showWaterfall(t *output.Table, trace *api.Trace) {
 			name += " (parent missing)"
 		}
 		offset := r.Start.Sub(start)
-		t.Row(name, output.Printable([]byte(r.Service), output.MaxValueWidth), formatDuration(operation.Duration(offset)), formatDuration(r.Duration),
+		t.Row(name, output.Printable([]byte(r.Service), output.MaxValueWidth),
+			formatDuration(operation.Duration(offset)), formatDuration(r.Duration),
 			bar(offset, time.Duration(r.Duration), total), status(r.Span))
 	}
 }

@@ -24,7 +24,8 @@ type app struct{ *invocation.State }
 func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	cmd := &cobra.Command{
-		Use: "trace", Aliases: []string{"traces"}, Short: "Find slow and failing services, and read their traces", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
+		Use: "trace", Aliases: []string{"traces"},
+		Short: "Find slow and failing services, and read their traces", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `Find slow and failing services, and read their traces. Services send spans with an OpenTelemetry SDK.
 Results cover all nodes; a warning on standard error names the nodes that did not respond.`,
 		Example: `  nekoq trace services
@@ -89,7 +90,8 @@ func showMetrics(t *output.Table, nameHeader, countHeader string, rows []api.Nam
 			t.Row(r.Name, 0, 0, "", "", "", "")
 			continue
 		}
-		t.Row(r.Name, fmt.Sprintf("%.0f", r.Count), fmt.Sprintf("%.0f", r.Errors), formatPercent(r.Errors/r.Count, 3), formatDuration(r.P50), formatDuration(r.P95), formatDuration(r.P99))
+		t.Row(r.Name, fmt.Sprintf("%.0f", r.Count), fmt.Sprintf("%.0f", r.Errors),
+			formatPercent(r.Errors/r.Count, 3), formatDuration(r.P50), formatDuration(r.P95), formatDuration(r.P99))
 	}
 }
 

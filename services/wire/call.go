@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"nekoq/services/auth"
@@ -98,4 +99,23 @@ func (c *call) takeCredit(n int) error {
 		case <-c.Done():
 		}
 	}
+}
+
+// fail ends the call with an error response. If the handler only reported that its context ended, the
+// client gets the cause of the cancellation instead.
+func (c *call) fail(err error) errs.Code {
+	var e *errs.Error
+	if _, ok := errors.AsType[*errs.Error](err); !ok || errs.Has(err, errs.Canceled) {
+		e = c.endCause()
+	}
+	if e == nil {
+		e = errs.From(err)
+	}
+	if e.Code == errs.Internal {
+		c.sc.srv.log.Error("a request failed", "method", c.method.name, "error", err)
+	}
+	c.sc.unregister(c)
+	c.end(context.Canceled, nil)
+	c.sc.sendError(c.id, e)
+	return e.Code
 }

@@ -481,25 +481,6 @@ func (c *call) invoke(handler func() error) (err error) {
 	return handler()
 }
 
-// fail ends the call with an error response. If the handler only reported that its context ended, the
-// client gets the cause of the cancellation instead.
-func (c *call) fail(err error) errs.Code {
-	var e *errs.Error
-	if _, ok := errors.AsType[*errs.Error](err); !ok || errs.Has(err, errs.Canceled) {
-		e = c.endCause()
-	}
-	if e == nil {
-		e = errs.From(err)
-	}
-	if e.Code == errs.Internal {
-		c.sc.srv.log.Error("a request failed", "method", c.method.name, "error", err)
-	}
-	c.sc.unregister(c)
-	c.end(context.Canceled, nil)
-	c.sc.sendError(c.id, e)
-	return e.Code
-}
-
 func (sc *serverConn) sendError(id uint32, e *errs.Error) {
 	if sc.w.Begin(nil, nil, false /* urgent */) == nil {
 		sc.w.Buf = appendErrorFrame(sc.w.Buf, frameError, id, e)

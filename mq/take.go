@@ -365,7 +365,7 @@ func (p *pool) wait(ready <-chan struct{}, timeout time.Duration) {
 	}
 }
 
-// returnMessages requeues the messages of a consumer that has disconnected, without counting the delivery.
+// returnMessages requeues messages that did not reach their consumer, without counting the delivery.
 func (s *Service) returnMessages(queue string, d delivery) {
 	if d.err != nil || len(d.messages) == 0 {
 		return
@@ -377,16 +377,22 @@ func (s *Service) returnMessages(queue string, d delivery) {
 	ctx, cancel := context.WithTimeout(s.stopCtx, 10*time.Second)
 	defer cancel()
 	if _, _, err := replica.SubmitFor[table.Settled](replica.AsNode(ctx, "mq"), s.replica, table.KindSettle, &settle); err != nil {
-		s.log.Warn("mq: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.messages), "error", err)
+		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.messages), "error", err)
 	}
 }
 
-// deliver builds the response for a delivery. If that fails and the caller has disconnected, it requeues
-// the messages.
+// deliver builds the response for a delivery. It requeues the messages if the caller has disconnected or
+// the node is overloaded. The latter happens before the caller can retry, so that no later message
+// overtakes them.
 func (s *Service) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
 	taken, err := s.readDelivery(ctx, d)
-	if err != nil && ctx.Err() != nil {
-		go s.returnMessages(queue, *d)
+	switch assigned := *d; {
+	case err == nil:
+		memory.FromContext(ctx).OnDiscard(func() { s.returnMessages(queue, assigned) })
+	case ctx.Err() != nil:
+		go s.returnMessages(queue, assigned)
+	case errs.From(err).Retryable():
+		s.returnMessages(queue, assigned)
 	}
 	return taken, err
 }

@@ -24,6 +24,7 @@ type Account struct {
 	reserved int64 // bytes of data that callers have reserved
 	held     int64 // bytes taken from Budget for them; see Copies
 	closed   bool
+	undo     func() // see OnDiscard
 }
 
 type contextKey struct{}
@@ -99,6 +100,30 @@ func (a *Account) Cover(n int64) error {
 	defer a.mu.Unlock()
 	_, err := a.setLocked(max(a.reserved, n))
 	return err
+}
+
+// OnDiscard sets the function that undoes the request if its response is discarded for lack of memory.
+func (a *Account) OnDiscard(undo func()) {
+	if a == nil {
+		return
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.undo = undo
+}
+
+// Discard runs the function set by OnDiscard, if any. A listener calls it before it reports the loss of
+// a response, so that the request is undone before the client retries it.
+func (a *Account) Discard() {
+	a.mu.Lock()
+	undo := a.undo
+	a.undo = nil
+	a.mu.Unlock()
+
+	if undo != nil {
+		undo()
+	}
 }
 
 // Release returns all reserved memory to the budget. A stream calls it between messages.

@@ -419,6 +419,7 @@ func (c *call) runUnary() (errs.Code, int) {
 		sc.w.Buf = appendFrame(sc.w.Buf, frameResponse, c.id, out)
 		sc.w.End(idle)
 	case link.ErrMemoryLimit:
+		c.account.Discard()
 		sc.sendError(c.id, errs.New(errs.OutcomeUnknown, "%s was executed, but its response of %d bytes cannot be buffered: %s",
 			c.method.name, len(out), link.ErrMemoryLimit.Message))
 		return errs.OutcomeUnknown, 0

@@ -1,0 +1,61 @@
+package mq_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/mq"
+	"nekoq/mq/api"
+	"nekoq/services/memory"
+	"nekoq/services/testkit/virtual"
+)
+
+// startQueue returns a leader whose queue "work" has the large messages "first" and "second".
+func startQueue(t *testing.T) *mq.Service {
+	g := startGroup(t)
+	s, ctx := g.of(g.WaitLeader()), t.Context()
+	_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders"})
+	require.NoError(t, err)
+	_, err = s.SetQueue(ctx, &api.SetQueueRequest{Queue: "work"})
+	require.NoError(t, err)
+	_, err = s.Bind(ctx, &api.Binding{Topic: "orders", Queue: "work"})
+	require.NoError(t, err)
+
+	content := api.Content{Data: make([]byte, 2*memory.Small)}
+	_, err = s.Publish(ctx, &api.PublishRequest{Topic: "orders", Messages: []api.NewMessage{{Key: "first", Content: content}, {Key: "second", Content: content}}})
+	require.NoError(t, err)
+	return s
+}
+
+func requireFirstDelivery(t *testing.T, s *mq.Service) {
+	taken, err := s.Take(t.Context(), &api.TakeRequest{Queue: "work"})
+	require.NoError(t, err)
+	require.Equal(t, "first", taken.Messages[0].Key)
+	require.EqualValues(t, 1, taken.Messages[0].Attempt)
+}
+
+func TestTakeWithoutMemoryKeepsTheOrder(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startQueue(t)
+		budget := memory.NewBudget(memory.Copies << 20)
+		other := memory.Account{Budget: budget}
+		require.NoError(t, other.Reserve(t.Context(), 1<<20))
+
+		_, err := s.Take(memory.NewContext(t.Context(), &memory.Account{Budget: budget}), &api.TakeRequest{Queue: "work"})
+		require.ErrorIs(t, err, memory.ErrBusy)
+		requireFirstDelivery(t, s)
+	})
+}
+
+func TestDiscardedTakeKeepsTheOrder(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startQueue(t)
+		var account memory.Account
+		_, err := s.Take(memory.NewContext(t.Context(), &account), &api.TakeRequest{Queue: "work"})
+		require.NoError(t, err)
+
+		account.Discard()
+		requireFirstDelivery(t, s)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -144,14 +145,19 @@ func (b *bridge) forwardToExternal(msgs []*nats.Msg) {
 	}
 }
 
+// urlUserInfo matches from the start of a URL to its last "@". The group is the scheme, if any.
+var urlUserInfo = regexp.MustCompile(`(?s)^(\s*\w+://)?.*@`)
+
+// nextURL matches the start of a URL that follows another in a list.
+var nextURL = regexp.MustCompile(`,\s*\w+://`)
+
+// withoutPasswords hides the user information in a list of URLs, which may be malformed. It hides names
+// too, because a name without a password is a token.
 func withoutPasswords(urls string) string {
-	all := strings.Split(urls, ",")
-	for i, raw := range all {
-		if parsed, err := url.Parse(strings.TrimSpace(raw)); err == nil {
-			all[i] = parsed.Redacted()
-		}
+	if next := nextURL.FindStringIndex(urls); next != nil {
+		return withoutPasswords(urls[:next[0]]) + "," + withoutPasswords(urls[next[0]+1:])
 	}
-	return strings.Join(all, ",")
+	return urlUserInfo.ReplaceAllString(urls, "${1}xxxxx@")
 }
 
 func isURLList(urls string) bool {

@@ -137,9 +137,7 @@ func readMessage(r *bufio.Reader, hasHeaders bool, fields []string) (_ *nats.Msg
 		if err != nil || headerSize > size {
 			return nil, 0, fmt.Errorf("a message of %d bytes has the invalid header size %q", size, fields[len(fields)-2])
 		}
-		if m.Header, err = nats.DecodeHeadersMsg(m.Data[:headerSize]); err != nil {
-			return nil, 0, err
-		}
+		m.Header, _ = nats.DecodeHeadersMsg(m.Data[:headerSize]) // like nats.Conn, drop a client's malformed headers
 		m.Data = m.Data[headerSize:]
 	}
 	return m, size - len(m.Data), nil

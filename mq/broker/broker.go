@@ -17,6 +17,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -313,7 +314,9 @@ func (d *Door) Stop(ctx context.Context) error {
 }
 
 // Status returns the broker's address, routes and client connections.
-func (d *Door) Status(context.Context) (*api.NATS, error) {
+func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxListedConnections) }
+
+func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.routes.port, Connections: []api.NATSConnection{}}
 	srv := d.currentServer()
 	if srv == nil {
@@ -325,7 +328,7 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 	out.Routes = srv.NumRoutes()
 	out.Serving = true
 
-	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxListedConnections})
+	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxConnections})
 	if err != nil {
 		return nil, err
 	}
@@ -342,11 +345,11 @@ func (d *Door) Status(context.Context) (*api.NATS, error) {
 	return out, nil
 }
 
-// Disconnect closes the connections listed by Status for which match returns true, and returns their
+// Disconnect closes the client connections for which match returns true, and returns their
 // number. Clients reconnect automatically, to another node if they know one.
 func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
 	srv := d.currentServer()
-	status, err := d.Status(d.ctx)
+	status, err := d.status(math.MaxInt32)
 	if srv == nil || err != nil {
 		return 0
 	}

@@ -1,0 +1,28 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/mq/api"
+)
+
+func TestDisconnectReachesUnlistedClients(t *testing.T) {
+	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
+	require.NoError(t, err)
+	srv.Start()
+	defer srv.Shutdown()
+	require.True(t, srv.ReadyForConnections(time.Minute))
+	for i := range maxListedConnections + 1 {
+		conn, err := nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(time.Minute), nats.Name(itoa(i)))
+		require.NoError(t, err)
+		t.Cleanup(conn.Close)
+	}
+
+	d := &Door{server: srv}
+	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == itoa(maxListedConnections) }))
+}

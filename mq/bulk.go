@@ -130,6 +130,10 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 		if err != nil {
 			return nil, err
 		}
+		if maxBytes := s.cfg.Load().MaxMessageBytes; int64(len(message)) > maxBytes {
+			return nil, errs.New(errs.TooLarge, "message: the replacement has %d bytes including its key and headers, but mq.max_message_bytes is %d", len(message), maxBytes).
+				With(errs.Detail{Field: "message"})
+		}
 		redrive.Message = message
 	}
 	if req.Rate < 0 {

@@ -74,7 +74,7 @@ func (s *Service) addLocalConsumers(queue string, set consumerSet) {
 	for _, g := range groups {
 		for _, m := range s.members.groups[groupKey{queue, g.Name}] {
 			// Each Take without a name is a separate member, so it is listed only while it waits.
-			if m.waiting > 0 || m.name != "" && m.isActive(now) {
+			if m.isActive(now) {
 				set.add(api.Consumer{
 					Group:     g.Name,
 					Name:      m.name,

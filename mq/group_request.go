@@ -68,13 +68,14 @@ func (s *Service) beginWait(key groupKey, name, address string) *member {
 	if mem == nil {
 		mem = &member{name: name, requests: make(chan *api.Message, maxPendingGroupRequests), lastSeen: s.clock.Now()}
 		registry.groups[key][id] = mem
-		if registry.count++; registry.count > registry.sweepThreshold {
-			registry.sweep(s.clock.Now())
-		}
+		registry.count++
 	}
 
 	mem.waiting++
 	mem.address = address
+	if registry.count > registry.sweepThreshold {
+		registry.sweep(s.clock.Now())
+	}
 	return mem
 }
 
@@ -101,8 +102,9 @@ func (m *memberRegistry) sweep(now time.Time) {
 	m.sweepThreshold = 2*m.count + 64
 }
 
+// isActive reports whether the member can still receive a request. An unnamed one ends with its Take.
 func (mem *member) isActive(now time.Time) bool {
-	return mem.waiting > 0 || now.Sub(mem.lastSeen) < consumerLinger
+	return mem.waiting > 0 || mem.name != "" && now.Sub(mem.lastSeen) < consumerLinger
 }
 
 // subscribeGroupRequests subscribes to group requests on the NATS listener. It does nothing if already

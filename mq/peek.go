@@ -85,7 +85,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 	}
 
 	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
-	err = table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.QueuedMessage) bool {
+	scanErr := table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.QueuedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt(bytes.Clone(key))
 			return false
@@ -103,10 +103,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 		}
 		return true
 	})
-	if err == nil {
-		err = view.Cut()
-	}
-	return list, err
+	return list, cmp.Or(scanErr, err, view.Cut())
 }
 
 // toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.

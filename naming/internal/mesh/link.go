@@ -172,6 +172,8 @@ func (l *link) compareDigests(ctx context.Context) {
 		return
 	}
 
+	l.m.recordContact() // an idle registry sends no changes
+
 	current := digests{l.m.reg.Digest(), remote.digest}
 	wanted, anyWanted, forced := &[registry.Buckets]bool{}, false, 0
 	for i := range wanted {

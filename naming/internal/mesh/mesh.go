@@ -84,7 +84,7 @@ type Mesh struct {
 	links         map[string]*link
 	lost          map[string]time.Time // nodes whose instances are hidden, and when each was last found silent
 	syncStarted   time.Time            // when this node began to wait for a complete copy
-	lastContact   time.Time            // when a change stream last delivered a message
+	lastContact   time.Time            // when a peer last sent changes or a digest
 	isolatedSince time.Time            // start of an isolation longer than TombstoneRetention; otherwise zero
 
 	running        sync.WaitGroup

@@ -1,0 +1,51 @@
+package mesh
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/naming/internal/registry"
+	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/wire"
+)
+
+// digestPeer has a complete table, but fails every copy.
+type digestPeer struct {
+	Peers
+	digest registry.Digest
+}
+
+func (p *digestPeer) Call(context.Context, string, wire.Method, []byte) ([]byte, error) {
+	return digestResponse{stateComplete, p.digest}.append(nil), nil
+}
+
+func (*digestPeer) StreamBulk(context.Context, string, wire.Method, []byte) (*wire.Stream, error) {
+	return nil, io.ErrUnexpectedEOF
+}
+
+func newLink(peer Peers) (l *link, advance func(time.Duration)) {
+	clock := fakeclock.New(time.Time{})
+	reg := registry.New(registry.Options{Node: "a", Run: 1, Now: clock.Now, ChangeLogSize: 16, HistorySize: 16})
+	m := New(Options{Registry: reg, Peers: peer, Clock: clock, Logger: slog.New(slog.DiscardHandler), TombstoneRetention: time.Minute})
+	return &link{m: m, peer: "b"}, clock.Advance
+}
+
+func TestIdleClusterIsNotIsolated(t *testing.T) {
+	l, advance := newLink(&digestPeer{})
+	l.m.markComplete("test")
+	for range 60 {
+		advance(digestInterval)
+		l.compareDigests(t.Context())
+		l.m.updateState([]string{"b"}, nil)
+	}
+	require.EqualValues(t, stateComplete, l.m.advertisedState())
+
+	advance(2 * time.Minute)
+	l.m.updateState([]string{"b"}, nil)
+	require.EqualValues(t, stateOutdated, l.m.advertisedState())
+}

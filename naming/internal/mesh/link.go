@@ -174,6 +174,7 @@ func (l *link) compareDigests(ctx context.Context) {
 
 	l.m.recordContact() // an idle registry sends no changes
 
+	incomplete := !l.m.isComplete() // the copy will mark the table complete, so it must cover every difference
 	current := digests{l.m.reg.Digest(), remote.digest}
 	wanted, anyWanted, forced := &[registry.Buckets]bool{}, false, 0
 	for i := range wanted {
@@ -189,12 +190,12 @@ func (l *link) compareDigests(ctx context.Context) {
 			l.mismatches[i] = 0
 			needsCopy = true
 		}
-		wanted[i] = needsCopy
+		wanted[i] = needsCopy || incomplete
 		anyWanted = anyWanted || needsCopy
 	}
 
 	l.prevDigests = current
-	if anyWanted || !l.m.isComplete() {
+	if anyWanted || incomplete {
 		l.startCopy(ctx, wanted, remote.state)
 	}
 }

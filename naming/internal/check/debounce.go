@@ -61,11 +61,12 @@ func (j *Debouncer) Add(c *api.Check, now time.Time, status, output string) (res
 func (j *Debouncer) setStatus(status string, now time.Time) {
 	if j.Status != "" && j.Status != status {
 		j.changes = append(j.changes, now)
+		j.recentChanges(now)
 	}
 	j.Status, j.failing = status, false
 }
 
-// recentChanges returns the number of status changes within flapWindow.
+// recentChanges drops the status changes older than flapWindow, and returns the number of the rest.
 func (j *Debouncer) recentChanges(now time.Time) int {
 	for len(j.changes) > 0 && now.Sub(j.changes[0]) > flapWindow {
 		j.changes = j.changes[1:]

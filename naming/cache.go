@@ -214,7 +214,7 @@ func storeMax(to *atomic.Uint64, v uint64) {
 // evictResponses evicts responses that were not used recently, if the cache exceeds Config.AnswerBytes.
 // Above twice that size it evicts used ones too. Their indexes are kept.
 func (s *Service) evictResponses() {
-	if s.cacheBytes.Load() <= s.cfg.Load().AnswerBytes {
+	if limit := s.cfg.Load().AnswerBytes; s.cacheBytes.Load() <= limit || s.recountCache() <= limit {
 		return
 	}
 	s.registry.Each(func(n *registry.Name) {
@@ -232,6 +232,21 @@ func (s *Service) evictResponses() {
 			}
 		}
 	})
+}
+
+// recountCache corrects and returns cacheBytes, which still includes the services that the registry has
+// dropped. A response cached meanwhile may count twice until the next recount.
+func (s *Service) recountCache() int64 {
+	correction := -s.cacheBytes.Load()
+	s.registry.Each(func(n *registry.Name) {
+		cache := cacheOf(n)
+		cache.mu.Lock()
+		defer cache.mu.Unlock()
+		for _, entry := range cache.byFilter {
+			correction += entry.size
+		}
+	})
+	return s.cacheBytes.Add(correction)
 }
 
 // lastGoodList holds the healthy instances from the last time that a service met its protection threshold.

@@ -181,18 +181,25 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	}
 	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
 		changed := w.s.list.notifier.next()
-		list := w.Present()
+		list := w.list()
 		if list.Index == w.index {
 			wait, err := w.s.waitFor(changed)
 			return nil, wait, err
 		}
 		w.index = list.Index
+		w.s.recountHealthy(list.Services)
 		return list, nil, nil
 	})
 }
 
 // Present returns the current list.
 func (w *listWatcher) Present() *api.ServiceList {
+	list := w.list()
+	w.s.recountHealthy(list.Services)
+	return list
+}
+
+func (w *listWatcher) list() *api.ServiceList {
 	list, index := w.s.allServices(w.area)
 	if list == nil {
 		list = []api.Service{}

@@ -25,7 +25,7 @@ type Config struct {
 	ChangesKept    int           `koanf:"changes_kept" doc:"Number of registry changes kept for other nodes. A node that is further behind copies the whole registry."`
 	History        int           `koanf:"history" doc:"Number of instance status changes that this node keeps in its history, across all services."`
 
-	CheckWorkers int  `koanf:"check_workers" doc:"Maximum number of concurrent health checks on this node. 0 leaves health checks to the other nodes."`
+	CheckWorkers int  `koanf:"check_workers" doc:"Maximum number of concurrent health checks on this node. 0 disables this node's share of the checks; other nodes do not take it over."`
 	SelfRegister bool `koanf:"register_nodes" doc:"Register each node of a cluster as an instance of the service nekoq, with a named port for each listener."`
 }
 

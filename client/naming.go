@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"nekoq/naming/api"
@@ -72,7 +73,7 @@ func (n Naming) Watch(service string, f InstanceFilter) (*InstanceWatch, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &InstanceWatch{lookup: l}, nil
+	return &InstanceWatch{lookup: l, closed: make(chan struct{})}, nil
 }
 
 // Query fetches the instances of a service from a server, bypassing the cache.
@@ -98,6 +99,9 @@ func (c *Client) subscriberName() string {
 type InstanceWatch struct {
 	lookup *lookup
 	seen   *Instances
+
+	closeOnce sync.Once
+	closed    chan struct{}
 }
 
 // Next returns the first list as soon as it is available, and on later calls waits for a change. It fails
@@ -116,6 +120,8 @@ func (w *InstanceWatch) Next(ctx context.Context) (*Instances, error) {
 
 		select {
 		case <-changed:
+		case <-w.closed:
+			return nil, errs.New(errs.Canceled, "the watch is closed")
 		case <-ctx.Done():
 			return nil, errs.From(ctx.Err())
 		}
@@ -128,5 +134,10 @@ func (w *InstanceWatch) Current() *Instances { return w.lookup.cur.Load() }
 // Err returns the reason why the list may be stale, such as unreachable servers, or nil if the watch is healthy.
 func (w *InstanceWatch) Err() error { return w.lookup.currentErr() }
 
-// Close ends the watch.
-func (w *InstanceWatch) Close() { w.lookup.release() }
+// Close ends the watch, and fails a Next that is waiting. It may be called more than once.
+func (w *InstanceWatch) Close() {
+	w.closeOnce.Do(func() {
+		close(w.closed)
+		w.lookup.release()
+	})
+}

@@ -148,7 +148,8 @@ func keyOf(r *Registration) instanceKey {
 func (reg *registrar) markDeregistered(key instanceKey) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if reg.heartbeating && key.id != "" {
+	active := slices.ContainsFunc(reg.active, func(r *Registered) bool { return r.key == key })
+	if reg.heartbeating && key.id != "" && !active {
 		reg.deregistered[key] = struct{}{}
 	}
 }

@@ -58,19 +58,19 @@ func (s *Service) serveNode(ctx context.Context) {
 
 		hasJobs := false
 		if err := s.withView(ctx, func(v *state.View) error { hasJobs = table.HasJobs(v); return nil }); err != nil {
-			sleep.On(ctx, s.clock, retryDelay)
+			sleep.On(s.draining, s.clock, retryDelay)
 			continue
 		}
 		if !hasJobs {
 			if _, _, err := changes.Next(s.draining); err != nil && ctx.Err() == nil {
-				sleep.On(ctx, s.clock, retryDelay)
+				sleep.On(s.draining, s.clock, retryDelay)
 			}
 			continue
 		}
 
 		if err := s.serveRuns(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("jobs: failed to register this node for runs; will retry", "error", err)
-			sleep.On(ctx, s.clock, retryDelay)
+			sleep.On(s.draining, s.clock, retryDelay)
 		}
 	}
 }

@@ -185,6 +185,9 @@ func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, e
 		}
 		closed.Parts = append(closed.Parts, partRun)
 	}
+	if err == nil && k.Part > 0 { // part 0 of a run without shards is the run itself
+		return nil, notFound("run", id)
+	}
 	return &closed, err
 }
 

@@ -3,7 +3,7 @@
 //
 // # Files
 //
-// Records of all runs are appended to one segment file until it is full. Each record points to the
+// Records of all runs are appended to one segment file until it is full or old. Each record points to the
 // previous record of the same run in the same segment, so a reader walks backward from the run's last
 // record. The offset of that record is kept in memory for the active segment, and in a small index file
 // beside each other segment. Whole segments are deleted, oldest first, when they exceed the limits on age
@@ -251,10 +251,10 @@ func (s *Store) Append(run Run, l Line) error {
 	return nil
 }
 
-// rotateIfNeeded starts a new segment if none is active or the active one is full. It enforces the
+// rotateIfNeeded starts a new segment if none is active or the active one is finished. It enforces the
 // retention limits first. The caller holds s.mu.
 func (s *Store) rotateIfNeeded() error {
-	if s.active != nil && s.segments[len(s.segments)-1].size < segmentBytes {
+	if s.active != nil && !s.isFinished(s.segments[len(s.segments)-1]) {
 		return nil
 	}
 
@@ -280,6 +280,13 @@ func (s *Store) rotateIfNeeded() error {
 	s.active = active
 	s.segments = append(s.segments, &segment{number: number, tails: map[Run]uint32{}})
 	return nil
+}
+
+// isFinished reports whether a segment is full, or spans so much time that its first lines would be kept
+// well beyond MaxAge.
+func (s *Store) isFinished(seg *segment) bool {
+	age := s.cfg.Clock.Now().Sub(time.UnixMicro(int64(seg.first)))
+	return seg.size >= segmentBytes || seg.size > 0 && age > s.cfg.MaxAge/8
 }
 
 func (s *Store) closeActive() error {

@@ -68,3 +68,18 @@ func TestLinesSurviveRotationAndReopen(t *testing.T) {
 	require.Nil(t, texts(8, 0), "too old")
 	require.NoError(t, s.Close())
 }
+
+func TestOldLinesExpireAlthoughNoSegmentFills(t *testing.T) {
+	clock := fakeclock.New(time.Time{})
+	s, err := Open(t.TempDir(), Config{MaxBytes: 4 * segmentBytes, MaxAge: time.Hour, Clock: clock})
+	require.NoError(t, err)
+	defer s.Close()
+
+	for range 300 {
+		clock.Advance(time.Minute)
+		require.NoError(t, s.Append(Run{1, 1}, Line{Text: "line"}))
+	}
+	lines, err := s.Read(Run{1, 1}, 0, 1000)
+	require.NoError(t, err)
+	require.InDelta(t, 70, len(lines), 10)
+}

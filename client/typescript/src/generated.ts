@@ -3887,7 +3887,7 @@ export interface Pipeline {
   rate: number;
   /** Time to read a batch, including the wait for records. */
   read?: Timing;
-  /** Why the state is pending or failed. */
+  /** Why the state is pending or failed. If it is running, the limit that its steps keep exceeding. */
   reason?: string;
   /** Bytes of the database's log that the replication slot holds back. */
   retained_bytes?: number;
@@ -5529,7 +5529,7 @@ export interface TaskStatus {
   rate: number;
   /** Time to read a batch, including the wait for records. */
   read?: Timing;
-  /** Why the state is pending or failed. */
+  /** Why the state is pending or failed. If it is running, the limit that its steps keep exceeding. */
   reason?: string;
   /** Bytes of the database's log that the replication slot holds back. */
   retained_bytes?: number;

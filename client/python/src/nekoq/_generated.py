@@ -3781,7 +3781,7 @@ class Pipeline(TypedDict):
     read: NotRequired[Timing]
     """Time to read a batch, including the wait for records."""
     reason: NotRequired[str]
-    """Why the state is pending or failed."""
+    """Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."""
     retained_bytes: NotRequired[int]
     """Bytes of the database's log that the replication slot holds back."""
     revision: int
@@ -5388,7 +5388,7 @@ class TaskStatus(TypedDict):
     read: NotRequired[Timing]
     """Time to read a batch, including the wait for records."""
     reason: NotRequired[str]
-    """Why the state is pending or failed."""
+    """Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."""
     retained_bytes: NotRequired[int]
     """Bytes of the database's log that the replication slot holds back."""
     runtime: NotRequired[str]

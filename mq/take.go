@@ -377,7 +377,8 @@ func (s *Service) returnMessages(queue string, d delivery) {
 	ctx, cancel := context.WithTimeout(s.stopCtx, 10*time.Second)
 	defer cancel()
 	if _, _, err := replica.SubmitFor[table.Settled](replica.AsNode(ctx, "mq"), s.replica, table.KindSettle, &settle); err != nil {
-		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait", "queue", queue, "messages", len(d.messages), "error", err)
+		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
+			"queue", queue, "messages", len(d.messages), "error", err)
 	}
 }
 

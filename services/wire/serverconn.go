@@ -259,7 +259,8 @@ func (sc *serverConn) handleRequest(fr frame, now int64) error {
 
 	m := sc.srv.mux.methods[head.method]
 	if m == nil {
-		sc.sendError(fr.id, errs.New(errs.Unimplemented, "this server has no method 0x%04x: its service is disabled on this node, or the server is older than the client", uint16(head.method)))
+		sc.sendError(fr.id, errs.New(errs.Unimplemented,
+			"this server has no method 0x%04x: its service is disabled on this node, or the server is older than the client", uint16(head.method)))
 		return nil
 	}
 	if (fr.typ == frameOpen) != (m.stream != nil) {
@@ -323,7 +324,8 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 		return nil, errs.New(errs.TooManyRequests, "this connection has reached its limit of %d concurrent requests", sc.limits.MaxRequests).
 			With(errs.Detail{Field: "max_requests"}), nil
 	case sc.reqBytes+len(c.req.b) > sc.maxInflightBytes():
-		return nil, errs.New(errs.TooManyRequests, "this connection has %d bytes of requests in progress; the limit is %d bytes", sc.reqBytes, sc.maxInflightBytes()).
+		return nil, errs.New(errs.TooManyRequests, "this connection has %d bytes of requests in progress; the limit is %d bytes",
+			sc.reqBytes, sc.maxInflightBytes()).
 			With(errs.Detail{Field: "max_frame_bytes"}), nil
 	case c.creditAdded != nil && sc.streams >= sc.limits.MaxStreams:
 		return nil, errs.New(errs.TooManyRequests, "this connection has reached its limit of %d open streams", sc.limits.MaxStreams).

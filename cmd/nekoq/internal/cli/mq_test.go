@@ -102,9 +102,10 @@ func TestDelayedMessageCommands(t *testing.T) {
 	require.NotContains(t, s.mq("", "delayed"), published.IDs[0])
 }
 
-// Deduplication would drop every line but the first.
-func TestPublishRejectsOneIDForManyLines(t *testing.T) {
-	r := mqTerminal(t).run("one\ntwo\n", "mq", "pub", "orders", "--lines", "--id", "x", "-k", "order.a", "-o", "json")
-	require.Equal(t, exit.Usage, r.code, r.out)
-	require.Contains(t, r.errOut, "--id")
+func TestPublishReportsLinesDroppedAsDuplicates(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "topics", "create", "unique", "--level", "exactly_once", "--keep-age", "1h")
+	r := s.run("one\ntwo\n", "mq", "pub", "unique", "--lines", "--id", "x")
+	require.Zero(t, r.code, r.errOut)
+	require.Contains(t, r.errOut, "dropped 1 duplicate")
 }

@@ -78,9 +78,6 @@ batches of 1,000 messages.`,
 			message.Data = bytes.TrimRight(line, "\r\n")
 			publication.Messages = append(publication.Messages, message)
 		}
-		if message.ID != "" && len(publication.Messages) > 1 {
-			return errs.New(errs.InvalidArgument, "--id identifies one message: with --lines, every line after the first would be a duplicate")
-		}
 		return a.publish(cmd, publication)
 	}
 	return cmd
@@ -106,12 +103,16 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 				return err
 			}
 			total.IDs = append(total.IDs, published.IDs...)
-			total.Unrouted, total.Duplicates, total.Revision = total.Unrouted+
-				published.Unrouted, total.Duplicates+published.Duplicates, published.Revision
+			total.Unrouted += published.Unrouted
+			total.Duplicates += published.Duplicates
+			total.Revision = published.Revision
 		}
 
 		if total.Unrouted > 0 {
 			a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", p.Topic, output.Count(total.Unrouted, "message"), p.Topic)
+		}
+		if total.Duplicates > 0 && len(total.IDs) > 1 {
+			a.Notef("topic %s dropped %s: --id gives every line the same ID", p.Topic, output.Count(total.Duplicates, "duplicate"))
 		}
 		return a.Print(total, func(t *output.Table) {
 			if len(total.IDs) != 1 {

@@ -244,7 +244,7 @@ func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 			return
 		}
 
-		_, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindSweepEdits, record.Encode(p))
+		_, err := replica.Submit(replica.AsNode(ctx, "naming"), s.deps.Replica, table.KindNoteEdits, record.Encode(p))
 		if err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot record which overrides match no instance; retrying later", "error", err, "pause", overrideSweepInterval)
 		}

@@ -325,7 +325,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 		return false
 	}
 	if err == nil {
-		err = sc.submit(ctx, table.KindDispatch, &payload)
+		err = sc.submit(ctx, table.KindGive, &payload)
 	}
 	if err != nil {
 		sc.waiting = true

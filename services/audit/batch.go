@@ -164,7 +164,7 @@ func (s *Service) flush() {
 
 	ctx, cancel := context.WithTimeout(replica.AsNode(context.Background(), "audit"), submitTimeout)
 	defer cancel()
-	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindRequests, record.Encode(&payload)); err != nil {
+	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSeen, record.Encode(&payload)); err != nil {
 		s.deps.Logger.Debug("cannot write reads and rejected requests to the audit log; retrying", "lines", len(lines), "error", err)
 		s.pending.requeue(lines)
 	}

@@ -182,6 +182,6 @@ func (s *Service) deleteStaleReports(ctx context.Context) error {
 		return err
 	}
 	_, err = replica.Submit(replica.AsNode(ctx, "conf"), s.replica,
-		table.KindDeleteReports, record.Encode(&table.DeleteReports{Before: cutoff}))
+		table.KindForget, record.Encode(&table.DeleteReports{Before: cutoff}))
 	return err
 }

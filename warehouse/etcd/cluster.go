@@ -243,7 +243,7 @@ func (s *Door) announceLoop() {
 	local := table.NodeURLs{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
 	for {
 		if !slices.Equal(s.localRoster().ClientURLs(local.ID), local.URLs) {
-			s.proposeBestEffort(table.KindClientURLs, &local)
+			s.proposeBestEffort(table.KindMember, &local)
 		}
 		s.reconcileMemberRows()
 		select {
@@ -285,7 +285,7 @@ func (s *Door) reconcileMemberRows() {
 	}
 	for _, id := range roster.AnnouncedNodes() {
 		if id != s.deps.Replica.NodeID() && !slices.ContainsFunc(nodes, func(n peerapi.Member) bool { return n.ID == id }) {
-			s.proposeBestEffort(table.KindClientURLs, &table.NodeURLs{ID: id})
+			s.proposeBestEffort(table.KindMember, &table.NodeURLs{ID: id})
 		}
 	}
 }

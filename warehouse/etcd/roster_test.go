@@ -175,7 +175,7 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 	d.reconcileMemberRows()
 	has("alone", hashID("n4"))
 	does(table.KindMemberAdd, &table.AddedMember{ID: 7, URLs: []string{"http://c:1"}})
-	does(table.KindClientURLs, &table.NodeURLs{ID: "n3", URLs: []string{"http://door:1"}})
+	does(table.KindMember, &table.NodeURLs{ID: "n3", URLs: []string{"http://door:1"}})
 	d.reconcileMemberRows()
 	has("added, its own membership not known yet", hashID("n4"), "7  0")
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {

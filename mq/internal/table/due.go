@@ -49,7 +49,7 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 	return at, ok
 }
 
-// FireTimers is the payload of KindFireTimers, which fires the timers that are due at Now, the leader's
+// FireTimers is the payload of KindCome, which fires the timers that are due at Now, the leader's
 // time in Unix milliseconds.
 type FireTimers struct{ Now uint64 }
 
@@ -99,7 +99,7 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&moved), nil
 }
 
-// dueRunner fires the due timers of one KindFireTimers command.
+// dueRunner fires the due timers of one KindCome command.
 type dueRunner struct {
 	tx     *state.Tx
 	cmd    *command.Command

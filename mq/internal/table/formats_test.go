@@ -46,7 +46,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Topic: "orders", IDs: []ID{{14, 0}}})},
 		{Kind: KindPrepare, Payload: publish.Encode()},
 		{Kind: KindFinish, Payload: record.Encode(&Finish{Topic: "orders", Commit: true, IDs: []ID{{16, 0}}})},
-		{Kind: KindFireTimers, Payload: record.Encode(&FireTimers{Now: 1 << 50})},
+		{Kind: KindCome, Payload: record.Encode(&FireTimers{Now: 1 << 50})},
 		{Kind: KindSweep, Payload: record.Encode(&Sweep{Group: 5})},
 		{Kind: KindUnbind, Payload: record.Encode(&Binding{Topic: "orders", Queue: "mail", Pattern: "order.*", Headers: map[string]string{"kind": "new"}, AnyHeader: yes})},
 		{Kind: KindDeleteGroup, Payload: record.Encode(&Named{Name: "mail", Group: "senders"})},
@@ -71,7 +71,7 @@ func TestFormats(t *testing.T) {
 		}}})},
 		{Kind: KindPrepare, Payload: twice.Encode()}, // the second message is an alias
 		{Kind: KindPublish, Payload: late.Encode()},
-		{Kind: KindFireTimers, Payload: record.Encode(&FireTimers{Now: 1_800_000_042_000})},
+		{Kind: KindCome, Payload: record.Encode(&FireTimers{Now: 1_800_000_042_000})},
 		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "short", Workers: []Worker{{MaxMessages: 1}}})},
 		{Kind: KindSetStream, Payload: record.Encode(&SetStream{Spec: TopicSpec{KeepAge: 90_000, KeepMessages: 5}, Stream: Stream{
 			Name: "BILLS", Subjects: []string{"bills.>"}, Retention: RetainWorkQueue, DiscardNew: true, MaxMessageSize: 1000, MaxConsumers: 2, Config: "{}",

@@ -105,7 +105,7 @@ func TestTakeSkipsBlockedMessages(t *testing.T) {
 			q.fill(1, 1, 1, 0)
 			q.do(KindSettle, &Settle{Receipts: receiptsOf(q.take(1))})
 			q.Now++
-			q.repeat(KindFireTimers, &FireTimers{Now: q.Now})
+			q.repeat(KindCome, &FireTimers{Now: q.Now})
 		},
 		"replayed": func(q *orderedQueue, n int) {
 			q.keep()
@@ -234,7 +234,7 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 				q.Now += 500
 				q.Apply(leasetable.KindStep, leasetable.EncodeStep(step, 500))
 				step++
-				q.do(KindFireTimers, &FireTimers{Now: q.Now})
+				q.do(KindCome, &FireTimers{Now: q.Now})
 				q.do(KindSweep, &Sweep{Group: 2})
 			case n == 95:
 				q.Try(KindRedrive, record.Encode(&Redrive{Queue: "q", Limit: 20}))

@@ -374,7 +374,7 @@ func (s *simulation) lead(t *rapid.T) {
 
 		switch {
 		case anyDue && due <= s.Now:
-			s.Apply(KindFireTimers, record.Encode(&FireTimers{Now: s.Now}))
+			s.Apply(KindCome, record.Encode(&FireTimers{Now: s.Now}))
 		case leaving:
 			s.Apply(KindTrim, record.Encode(&Named{}))
 		case anyFinal && left == 0:

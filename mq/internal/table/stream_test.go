@@ -51,7 +51,7 @@ func TestReplayOfStreams(t *testing.T) {
 				s.add(KindSettle, randomSettle(r, uint64(len(s.cmds))))
 			case 8, 9:
 				s.pass(r.Uint64N(2000))
-				s.add(KindFireTimers, &FireTimers{Now: s.wall})
+				s.add(KindCome, &FireTimers{Now: s.wall})
 			case 10:
 				s.add(KindPurgeStream, &PurgeStream{Name: "orders", Filter: "orders.eu.2", Before: ID{Revision: 1 << 40}})
 			}
@@ -77,7 +77,7 @@ func TestALongBacklogReachesANewConsumerInOrder(t *testing.T) {
 	s.publish("orders", "new")
 	take := &Take{Queue: "work", Workers: []Worker{{MaxMessages: MaxTake, MaxBytes: 1 << 20}}}
 	s.add(KindTake, take)
-	s.add(KindFireTimers, &FireTimers{Now: s.wall})
+	s.add(KindCome, &FireTimers{Now: s.wall})
 	s.add(KindTake, take)
 	s.add(KindTake, take)
 	results := replay.Check(t, register, s.cmds).Results

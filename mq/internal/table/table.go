@@ -119,7 +119,7 @@ const (
 	KindRedrive       command.Kind = 0x5016
 	KindPurge         command.Kind = 0x5017
 	KindSeek          command.Kind = 0x5018
-	KindFireTimers    command.Kind = 0x5020 // fires the timers that are due
+	KindCome          command.Kind = 0x5020 // fires the timers that are due
 	KindSweep         command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
 	KindTrim          command.Kind = 0x5022 // deletes the rows of deleted groups and topics
 
@@ -218,7 +218,7 @@ func Register(reg *state.Registry) {
 		{KindRedrive, "mq_redrive", applyRedrive},
 		{KindPurge, "mq_purge", applyPurge},
 		{KindSeek, "mq_seek", applySeek},
-		{KindFireTimers, "mq_come", applyDue},
+		{KindCome, "mq_come", applyDue},
 		{KindSweep, "mq_sweep", applySweep},
 		{KindTrim, "mq_trim", applyTrim},
 	} {
@@ -229,7 +229,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindSetQueue, KindSetQueueV2, KindDeleteQueue, KindSetGroup,
 		KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("operations on individual messages are data traffic", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
-	reg.Unaudited("the leader fires timers and cleans up in the background", KindFireTimers, KindSweep, KindTrim)
+	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 

@@ -89,7 +89,7 @@ func live(seed uint64) []command.Command {
 			s.add(KindSettle, randomSettle(r, uint64(len(s.cmds))))
 		case 10:
 			s.pass(r.Uint64N(3000))
-			s.add(KindFireTimers, &FireTimers{Now: s.wall})
+			s.add(KindCome, &FireTimers{Now: s.wall})
 		case 11:
 			s.addBytes(KindPrepare, randomPublish(r).Encode())
 			s.add(KindFinish, &Finish{Topic: "once", Commit: r.IntN(2) == 0, IDs: []ID{{Revision: uint64(len(s.cmds)) - 20 + r.Uint64N(20)}}})

@@ -9,7 +9,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Before cluster version 2, KindFireTimers and KindSweep have no budget in bytes and copy the body of each
+// Before cluster version 2, KindCome and KindSweep have no budget in bytes and copy the body of each
 // dead letter. So during a rolling upgrade the leader estimates what they would copy, and proposes
 // only those that stay within state.MaxAtomicBytes.
 
@@ -20,7 +20,7 @@ const expiryMargin = 1_000
 // payload is nil if even the first timers have to wait for cluster version 2.
 func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 	if v.ClusterVersion() >= 2 {
-		return KindFireTimers, &FireTimers{Now: now}
+		return KindCome, &FireTimers{Now: now}
 	}
 
 	first, _ := NextDue(v)
@@ -57,9 +57,9 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 
 	switch {
 	case overAt == 0:
-		return KindFireTimers, &FireTimers{Now: now}
+		return KindCome, &FireTimers{Now: now}
 	case overAt > first:
-		return KindFireTimers, &FireTimers{Now: overAt - 1}
+		return KindCome, &FireTimers{Now: overAt - 1}
 	case sweepGroup != 0:
 		return KindSweep, &Sweep{Group: sweepGroup}
 	}

@@ -30,7 +30,7 @@ const (
 	KindDeleteService command.Kind = 0x3001 // Name → the deleted Service
 	KindSetEdit       command.Kind = 0x3002 // SetEdit → Edit
 	KindDeleteEdit    command.Kind = 0x3003 // Name → the deleted Edit
-	KindSweepEdits    command.Kind = 0x3004 // SweepEdits → nothing
+	KindNoteEdits     command.Kind = 0x3004 // SweepEdits → nothing
 	KindRegister      command.Kind = 0x3005 // RegisterAll → Changed
 	KindDeregister    command.Kind = 0x3006 // Name → Changed
 )
@@ -44,11 +44,11 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindDeleteService, "naming_delete_service", 1, applyDeleteService)
 	reg.Handle(KindSetEdit, "naming_set_edit", 1, applySetEdit)
 	reg.Handle(KindDeleteEdit, "naming_delete_edit", 1, applyDeleteEdit)
-	reg.Handle(KindSweepEdits, "naming_note_edits", 1, applySweepEdits)
+	reg.Handle(KindNoteEdits, "naming_note_edits", 1, applySweepEdits)
 	reg.Handle(KindRegister, "naming_register", 1, applyRegister)
 	reg.Handle(KindDeregister, "naming_deregister", 1, applyDeregister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister)
-	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindSweepEdits)
+	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 }

@@ -30,7 +30,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindSetEdit, Payload: record.Encode(&SetEdit{Name: name, OverrideSpec: OverrideSpec{
 			Weight: &weight, Offline: &yes, Drain: &yes, Priority: &priority, Metadata: map[string]string{"a": ""}, Reason: "r",
 		}})},
-		{Kind: KindSweepEdits, Payload: record.Encode(&SweepEdits{Lost: []Name{name}, Found: []Name{{"a", "b", "c"}}, Drop: []Name{{"d", "e", "f"}}})},
+		{Kind: KindNoteEdits, Payload: record.Encode(&SweepEdits{Lost: []Name{name}, Found: []Name{{"a", "b", "c"}}, Drop: []Name{{"d", "e", "f"}}})},
 		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"default", db}}})},
 		{Kind: KindDeregister, Payload: record.Encode(&name)},
 		{Kind: KindDeleteEdit, Payload: record.Encode(&name)},
@@ -55,7 +55,7 @@ func TestReplay(t *testing.T) {
 		case 4:
 			c.Kind, c.Payload = KindDeleteEdit, record.Encode(&name)
 		case 5:
-			c.Kind, c.Payload = KindSweepEdits, record.Encode(&SweepEdits{Lost: []Name{name}, Drop: []Name{{name.Area, name.Service, "0"}}})
+			c.Kind, c.Payload = KindNoteEdits, record.Encode(&SweepEdits{Lost: []Name{name}, Drop: []Name{{name.Area, name.Service, "0"}}})
 		case 6:
 			c.Kind, c.Payload = KindRegister, record.Encode(&RegisterAll{Instances: []RegisterOne{{name.Area, Instance{Service: name.Service, ID: name.ID, Port: uint64(r.IntN(2))}}}})
 		case 7:

@@ -25,7 +25,7 @@ func TestShardsShareParametersAndStayWithinTheBudget(t *testing.T) {
 	for run := range uint64(runs) {
 		give.Items = append(give.Items, DispatchItem{Key: RunKey{Job: 1, Run: run + 1}, Picks: make([]uint64, MaxShards)})
 	}
-	_, written := m.Apply(KindDispatch, record.Encode(&give))
+	_, written := m.Apply(KindGive, record.Encode(&give))
 	require.Less(t, written, state.CommandBudget)
 	require.Greater(t, m.Rows(Runs), 10*MaxShards)
 	require.Less(t, m.Rows(Runs), runs*MaxShards)
@@ -57,7 +57,7 @@ func TestResultsContinueInTheNextCommand(t *testing.T) {
 	var end End
 	for run := range uint64(runs) {
 		key := RunKey{Job: 1, Run: run + 1}
-		given, _ := m.Try(KindDispatch, record.Encode(&Dispatch{Holders: []uint64{joined.Holder}, Items: []DispatchItem{{Key: key, Picks: []uint64{1}}}}))
+		given, _ := m.Try(KindGive, record.Encode(&Dispatch{Holders: []uint64{joined.Holder}, Items: []DispatchItem{{Key: key, Picks: []uint64{1}}}}))
 		end.Items = append(end.Items, AttemptResult{Key: key, Token: given.Revision, Outcome: Succeeded})
 	}
 

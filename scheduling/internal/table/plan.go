@@ -405,7 +405,7 @@ func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&changed), nil
 }
 
-// Dispatch is the payload of KindDispatch, which dispatches waiting runs to holders.
+// Dispatch is the payload of KindGive, which dispatches waiting runs to holders.
 type Dispatch struct {
 	Holders []uint64
 	Items   []DispatchItem

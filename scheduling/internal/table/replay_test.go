@@ -122,7 +122,7 @@ func (w *writer) step() {
 			Missed: []Missed{{From: w.now - 2, Until: w.now - 1, Count: 2, Version: 1}}, Runs: []DueRun{{Due: w.now, Version: 1, Picks: picks()}},
 		}}}))
 	case n < 7 && len(waiting) > 0:
-		w.do(KindDispatch, record.Encode(&Dispatch{Holders: holders, Items: []DispatchItem{{Key: waiting[0].Key, Picks: picks()}}}))
+		w.do(KindGive, record.Encode(&Dispatch{Holders: holders, Items: []DispatchItem{{Key: waiting[0].Key, Picks: picks()}}}))
 	case n == 7 && len(running) > 0:
 		one := running[w.r.IntN(len(running))]
 		w.do(KindCancel, record.Encode(&Cancel{Items: []CancelItem{{Key: one.Key, Whole: w.r.IntN(2) == 0, Outcome: Killed, Force: w.r.IntN(2) == 0}}}))

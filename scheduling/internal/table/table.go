@@ -66,7 +66,7 @@ const (
 	KindPause          command.Kind = 0x4001
 	KindFire           command.Kind = 0x4002 // decides due times
 	KindStart          command.Kind = 0x4003 // starts a manual run or a backfill
-	KindDispatch       command.Kind = 0x4004 // dispatches waiting runs
+	KindGive           command.Kind = 0x4004 // dispatches waiting runs
 	KindEnd            command.Kind = 0x4005 // records the results of attempts
 	KindCancel         command.Kind = 0x4006
 	KindJoin           command.Kind = 0x4007 // registers a holder
@@ -159,7 +159,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		{KindPause, "jobs_pause", applyPause},
 		{KindFire, "jobs_fire", applyFire},
 		{KindStart, "jobs_start", applyStart},
-		{KindDispatch, "jobs_give", applyDispatch},
+		{KindGive, "jobs_give", applyDispatch},
 		{KindEnd, "jobs_end", applyEnd},
 		{KindCancel, "jobs_cancel", applyCancel},
 		{KindJoin, "jobs_join", t.applyJoin},
@@ -182,7 +182,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
-	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindDispatch, KindEnd, KindLose, KindSent, KindMissing)
+	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)

@@ -63,7 +63,7 @@ func TestFormats(t *testing.T) {
 			{Key: RunKey{1, 2, 0}, Token: 7, Outcome: Running, Percent: 50},
 			{Key: RunKey{1, 2, 0}, Token: 7, Outcome: Failed, Status: -1, Output: "out", Reason: "no"},
 		}})},
-		{Kind: KindDispatch, Payload: record.Encode(&Dispatch{Holders: []uint64{1<<62 | 6<<10}, Items: []DispatchItem{{Key: RunKey{2, 1, 0}, Picks: []uint64{1, 0}}}})},
+		{Kind: KindGive, Payload: record.Encode(&Dispatch{Holders: []uint64{1<<62 | 6<<10}, Items: []DispatchItem{{Key: RunKey{2, 1, 0}, Picks: []uint64{1, 0}}}})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "a", Cause: ByHand, Params: []byte(`{"a":"b"}`), Runs: []DueRun{{Due: 5, Moved: true}}})},
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{2, 1, 0}, Whole: true, Outcome: Killed, Reason: "enough", Force: true}}})},
 		{Kind: KindPause, Payload: record.Encode(&Pause{Jobs: []uint32{1, 9}, Paused: true})},

@@ -134,7 +134,7 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&Trimmed{uint64(len(expired))}), nil
 }
 
-// RequestBatch is the payload of KindRequests: a node's batch of requests that have no command of their own, namely
+// RequestBatch is the payload of KindSeen: a node's batch of requests that have no command of their own, namely
 // rejected requests and audited reads.
 type RequestBatch struct {
 	Node  string

@@ -29,7 +29,7 @@ const (
 const (
 	KindSettings command.Kind = 0x0600 // Settings
 	KindTrim     command.Kind = 0x0601 // Trim → Trimmed
-	KindRequests command.Kind = 0x0602 // RequestBatch
+	KindSeen     command.Kind = 0x0602 // RequestBatch
 )
 
 // Register declares the tables and appliers, and installs the state machine's audit hook.
@@ -41,9 +41,9 @@ func Register(reg *state.Registry) {
 
 	reg.Handle(KindSettings, "audit_settings", 1, applySettings)
 	reg.Handle(KindTrim, "audit_trim", 1, applyTrim)
-	reg.Handle(KindRequests, "audit_seen", 1, applyRequests)
+	reg.Handle(KindSeen, "audit_seen", 1, applyRequests)
 	reg.Audited(KindSettings)
 	reg.Unaudited("trimming only enforces the retention limits", KindTrim)
-	reg.Unaudited("the payload consists of audit records", KindRequests)
-	reg.Quiet(KindSettings, KindTrim, KindRequests)
+	reg.Unaudited("the payload consists of audit records", KindSeen)
+	reg.Quiet(KindSettings, KindTrim, KindSeen)
 }

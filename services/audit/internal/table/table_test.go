@@ -61,7 +61,7 @@ func settings(off bool) command.Command {
 	return command.Command{Kind: KindSettings, Payload: record.Encode(&Settings{Disabled: off, Salt: []byte("0123456789abcdef")}), Actor: "internal:audit"}
 }
 
-// commands are changes by several users, interleaved with KindRequests and KindTrim commands.
+// commands are changes by several users, interleaved with KindSeen and KindTrim commands.
 func commands(n int) []command.Command {
 	r := rand.New(rand.NewPCG(1, 2))
 	all := []command.Command{state.OpenSession(0), settings(false)}
@@ -80,7 +80,7 @@ func commands(n int) []command.Command {
 		case 3:
 			c.Request = fmt.Sprintf("abcdef-%d", i)
 		case 4:
-			c.Kind, c.Payload = KindRequests, record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{{Actor: "http:anonymous", From: "10.9.9.9", Kind: "key", Name: "a", Action: "read", ErrorCode: "forbidden", Detail: "no rule", Count: uint64(i)}}})
+			c.Kind, c.Payload = KindSeen, record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{{Actor: "http:anonymous", From: "10.9.9.9", Kind: "key", Name: "a", Action: "read", ErrorCode: "forbidden", Detail: "no rule", Count: uint64(i)}}})
 		case 5:
 			c.Kind, c.Payload = KindTrim, record.Encode(&Trim{Keep: uint64(r.IntN(i + 1))})
 		case 6:
@@ -99,7 +99,7 @@ func TestFormats(t *testing.T) {
 	formats.Check(t, Register, []formats.Command{
 		{Kind: KindSettings, Payload: settings(true).Payload},
 		{Kind: KindSettings, Payload: settings(false).Payload},
-		{Kind: KindRequests, Payload: record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{
+		{Kind: KindSeen, Payload: record.Encode(&RequestBatch{Node: "n1", Lines: []RequestLine{
 			{Actor: "http:a", From: "::1", Request: "r1", Kind: "key", Name: "app/a", Action: "read", Detail: "d", ErrorCode: "forbidden", Count: 3},
 			{Actor: "http:a", From: "::1", Request: "r2", Kind: "key", Name: "app/b", Action: "export", Count: 1},
 		}})},

@@ -68,5 +68,5 @@ func applyDeleteReports(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-// DeleteReports is the payload of KindDeleteReports, which deletes the reports that are older than Before.
+// DeleteReports is the payload of KindForget, which deletes the reports that are older than Before.
 type DeleteReports struct{ Before time.Time }

@@ -44,14 +44,14 @@ const (
 
 // The command kinds, each with its payload and result.
 const (
-	KindWrite         command.Kind = 0x2050 // Batch → WriteResult
-	KindPrune         command.Kind = 0x2051 // Prune → nothing
-	KindGroupPut      command.Kind = 0x2052 // Group → Group
-	KindGroupDelete   command.Kind = 0x2053 // Name → nothing
-	KindScopePut      command.Kind = 0x2054 // Scope → Scope
-	KindScopeDelete   command.Kind = 0x2055 // Name → nothing
-	KindReport        command.Kind = 0x2056 // Report → nothing
-	KindDeleteReports command.Kind = 0x2057 // DeleteReports → nothing
+	KindWrite       command.Kind = 0x2050 // Batch → WriteResult
+	KindPrune       command.Kind = 0x2051 // Prune → nothing
+	KindGroupPut    command.Kind = 0x2052 // Group → Group
+	KindGroupDelete command.Kind = 0x2053 // Name → nothing
+	KindScopePut    command.Kind = 0x2054 // Scope → Scope
+	KindScopeDelete command.Kind = 0x2055 // Name → nothing
+	KindReport      command.Kind = 0x2056 // Report → nothing
+	KindForget      command.Kind = 0x2057 // DeleteReports → nothing
 )
 
 // Areas is the part of the area tree that this package needs. AddUser registers a check that keeps an
@@ -83,10 +83,10 @@ func Register(reg *state.Registry, areas Areas) {
 	})
 	reg.Handle(KindScopeDelete, "conf_scope_delete", 1, applyScopeDelete)
 	reg.Handle(KindReport, "conf_report", 1, applyReport)
-	reg.Handle(KindDeleteReports, "conf_forget", 1, applyDeleteReports)
+	reg.Handle(KindForget, "conf_forget", 1, applyDeleteReports)
 
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
-	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindDeleteReports)
+	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
 
 	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })
 	areas.AddUser("config items", usesArea)

@@ -379,11 +379,11 @@ func TestGroupsScopesAndReports(t *testing.T) {
 	s.apply(KindReport, record.Encode(&Report{Node: "n1", Listeners: l}))
 	first := s.now
 	s.apply(KindReport, record.Encode(&Report{Node: "n2", Listeners: l}))
-	s.apply(KindDeleteReports, record.Encode(&DeleteReports{first}))
+	s.apply(KindForget, record.Encode(&DeleteReports{first}))
 	if reports() != 2 {
 		t.Fatal(reports())
 	}
-	s.apply(KindDeleteReports, record.Encode(&DeleteReports{first.Add(time.Millisecond)}))
+	s.apply(KindForget, record.Encode(&DeleteReports{first.Add(time.Millisecond)}))
 	if reports() != 1 {
 		t.Fatal(reports())
 	}
@@ -410,7 +410,7 @@ func TestReplay(t *testing.T) {
 		case 3:
 			c.Kind, c.Payload = KindReport, record.Encode(&Report{Node: fmt.Sprint("n", r.IntN(3)), Listeners: []api.Listener{{Client: "c", Labels: map[string]string{"a": "1", "b": "2"}}}})
 		case 4:
-			c.Kind, c.Payload = KindDeleteReports, record.Encode(&DeleteReports{now.Add(-20 * time.Second)})
+			c.Kind, c.Payload = KindForget, record.Encode(&DeleteReports{now.Add(-20 * time.Second)})
 		case 5:
 			c.Kind, c.Payload = KindPrune, record.Encode(&Prune{Items: []PruneItem{{Address: address(fmt.Sprint("k", r.IntN(4))), Through: uint64(r.IntN(9)), RemoveRow: true}}})
 		default:
@@ -502,7 +502,7 @@ func TestFormats(t *testing.T) {
 		}}}),
 		encode(KindGroupDelete, &Name{"app"}),
 		encode(KindScopeDelete, &Name{"eu"}),
-		encode(KindDeleteReports, &DeleteReports{at}),
+		encode(KindForget, &DeleteReports{at}),
 	})
 }
 

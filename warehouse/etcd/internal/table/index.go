@@ -37,7 +37,7 @@ type index struct {
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{clientURLs: map[string][]string{}, added: map[string]AddedMember{}}
-	state.FeedIndex(x, r, ClientURLs, AddedMembers)
+	state.FeedIndex(x, r, Members, Announced)
 }
 
 // Change updates the index for one row. It ignores decoding errors, because appliers store only valid rows.
@@ -47,12 +47,12 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	}
 	x.frozen = nil
 	switch t {
-	case AddedMembers:
+	case Announced:
 		delete(x.added, string(key))
 		if e, err := record.Decode[AddedMember](value); err == nil { // fails for the nil value of a deletion
 			x.added[string(key)] = e
 		}
-	case ClientURLs:
+	case Members:
 		delete(x.clientURLs, string(key))
 		if m, err := record.Decode[NodeURLs](value); err == nil {
 			x.clientURLs[string(key)] = m.URLs

@@ -51,16 +51,16 @@ func AddressOf(url string) string {
 func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func getAddedMember(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
-	return readRow[AddedMember](tx, AddedMembers, memberKey(id))
+	return readRow[AddedMember](tx, Announced, memberKey(id))
 }
 
 func putAddedMember(tx *state.Tx, e AddedMember) {
-	tx.Put(AddedMembers, memberKey(e.ID), record.Encode(&e))
+	tx.Put(Announced, memberKey(e.ID), record.Encode(&e))
 }
 
 // eachAddedMember calls f for each added member in ID order, until f returns false.
 func eachAddedMember(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
-	tx.Scan(AddedMembers, nil, nil, func(_, v []byte) bool {
+	tx.Scan(Announced, nil, nil, func(_, v []byte) bool {
 		var e AddedMember
 		if e, err = record.Decode[AddedMember](v); err != nil {
 			return false
@@ -198,7 +198,7 @@ func applyMemberForget(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, er
 	if e.Node != p.Node || e.Joined != p.Joined {
 		return MemberStarted, nil
 	}
-	tx.Delete(AddedMembers, memberKey(p.ID))
+	tx.Delete(Announced, memberKey(p.ID))
 	auditMember(tx, &e, state.Deleted)
 	return accesstable.OK, nil
 }
@@ -218,14 +218,14 @@ func applyClientURLs(tx *state.Tx, payload []byte) (Outcome, error) {
 		return accesstable.InvalidManagement, nil
 	}
 	if len(p.URLs) == 0 {
-		tx.Delete(ClientURLs, []byte(p.ID))
+		tx.Delete(Members, []byte(p.ID))
 		return accesstable.OK, nil
 	}
 
 	row := record.Encode(&p)
-	if old, ok := tx.Get(ClientURLs, []byte(p.ID)); ok && bytes.Equal(old, row) {
+	if old, ok := tx.Get(Members, []byte(p.ID)); ok && bytes.Equal(old, row) {
 		return accesstable.OK, nil
 	}
-	tx.Put(ClientURLs, []byte(p.ID), row)
+	tx.Put(Members, []byte(p.ID), row)
 	return accesstable.OK, nil
 }

@@ -18,13 +18,13 @@ import (
 
 // The tables.
 const (
-	ClientURLs   state.TableID = 0xb3 // node ID → NodeURLs
-	AddedMembers state.TableID = 0xb4 // member ID (8 bytes) → AddedMember
+	Members   state.TableID = 0xb3 // node ID → NodeURLs
+	Announced state.TableID = 0xb4 // member ID (8 bytes) → AddedMember
 )
 
 // The command kinds, with their payloads. The result of each is an Outcome.
 const (
-	KindClientURLs   command.Kind = 0x20b0 // NodeURLs
+	KindMember       command.Kind = 0x20b0 // NodeURLs
 	KindMemberAdd    command.Kind = 0x20b2 // AddedMember: ID, URLs, Learner
 	KindMemberUpdate command.Kind = 0x20b3 // AddedMember: ID, URLs
 	KindMemberStart  command.Kind = 0x20b4 // AddedMember: ID, Node, Joined
@@ -52,15 +52,15 @@ const (
 
 // Register declares tables, appliers and index.
 func Register(reg *state.Registry) {
-	reg.Table(ClientURLs, "etcd_members")
-	reg.Table(AddedMembers, "etcd_announced")
+	reg.Table(Members, "etcd_members")
+	reg.Table(Announced, "etcd_announced")
 
 	for _, k := range []struct {
 		kind  command.Kind
 		name  string
 		apply applier
 	}{
-		{KindClientURLs, "etcd_member", applyClientURLs},
+		{KindMember, "etcd_member", applyClientURLs},
 		{KindMemberAdd, "etcd_member_add", applyMemberAdd},
 		{KindMemberUpdate, "etcd_member_update", memberApplier((*AddedMember).hasURLs, applyMemberUpdate)},
 		{KindMemberStart, "etcd_member_start", memberApplier((*AddedMember).hasNode, applyMemberStart)},
@@ -76,9 +76,9 @@ func Register(reg *state.Registry) {
 	}
 
 	reg.Audited(KindMemberAdd, KindMemberUpdate, KindMemberForget)
-	reg.Unaudited("nodes report their own URLs and startup", KindClientURLs, KindMemberStart)
+	reg.Unaudited("nodes report their own URLs and startup", KindMember, KindMemberStart)
 	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, checkLeaseGuard)
-	reg.AddIndex(IndexName, []state.TableID{ClientURLs, AddedMembers}, func() state.Index { return &index{} })
+	reg.AddIndex(IndexName, []state.TableID{Members, Announced}, func() state.Index { return &index{} })
 	reg.Current(IndexName) // requests read it without a view
 }
 

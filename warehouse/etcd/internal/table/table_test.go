@@ -32,7 +32,7 @@ func commands(n int) []command.Command {
 			kind    command.Kind
 			payload record.Fields
 		}{
-			{KindClientURLs, &NodeURLs{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
+			{KindMember, &NodeURLs{ID: pick("n1", "n2"), URLs: [][]string{nil, {"http://x"}, {"http://y"}}[r.IntN(3)]}},
 			{KindMemberAdd, member()},
 			{KindMemberAdd, member()},
 			{KindMemberUpdate, member()},
@@ -104,7 +104,7 @@ func TestFormats(t *testing.T) {
 	sample := func(k command.Kind, p record.Fields) formats.Command {
 		return formats.Command{Kind: k, Payload: record.Encode(p)}
 	}
-	late := command.Command{Kind: KindClientURLs, Payload: record.Encode(&NodeURLs{ID: "n9"})}
+	late := command.Command{Kind: KindMember, Payload: record.Encode(&NodeURLs{ID: "n9"})}
 	ofLeases := LeaseGuard(accesstable.FirstRevision+2, accesstable.Root, "", netip.MustParseAddr("10.0.0.1"), []uint64{5, 6}).Over(late)
 
 	formats.Check(t, register, []formats.Command{
@@ -112,7 +112,7 @@ func TestFormats(t *testing.T) {
 		sample(accesstable.KindUserGrant, &accesstable.Grant{User: accesstable.Root, Role: accesstable.Root}),
 		sample(accesstable.KindEnable, &accesstable.Enable{Secret: []byte("secret")}),
 		{Kind: ofLeases.Kind, Payload: ofLeases.Payload},
-		sample(KindClientURLs, &NodeURLs{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
+		sample(KindMember, &NodeURLs{ID: "n1", URLs: []string{"http://a:1", "http://b:1"}}),
 		sample(KindMemberAdd, &AddedMember{ID: 7, URLs: []string{"http://c:1"}, Learner: true}),
 		sample(KindMemberUpdate, &AddedMember{ID: 7, URLs: []string{"http://d:1", "http://e:1"}}),
 		sample(KindMemberStart, &AddedMember{ID: 7, Node: "n4", Joined: 300}),

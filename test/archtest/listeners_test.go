@@ -11,7 +11,7 @@ import (
 
 var (
 	httpServer = regexp.MustCompile(`(^|[^.])\bhttp\.(Server\{|ListenAndServe|Serve\()`)
-	sharedCall = regexp.MustCompile(`oor\.ServeHTTP\(`)
+	sharedCall = regexp.MustCompile(`\.ServeHTTP\([\w.]+, \w+, `) // that of a handler has two arguments
 )
 
 // Every HTTP listener is served by doors.Door.ServeHTTP.
@@ -32,11 +32,11 @@ func TestHTTPListenersShareOneServeFunction(t *testing.T) {
 				continue
 			}
 			if found++; !sharedCall.Match(b) {
-				t.Errorf("%s/%s serves HTTP without doors.Door.ServeHTTP: foreign web pages could write there, and refusals be lost", pkg, name)
+				t.Errorf("%s/%s serves HTTP without doors.Door.ServeHTTP: foreign web pages could write there, and rejections be lost", pkg, name)
 			}
 		}
 	}
 	if found == 0 {
-		t.Error("no HTTP door was found")
+		t.Error("no HTTP listener was found")
 	}
 }

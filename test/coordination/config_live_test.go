@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"nekoq/client"
@@ -179,6 +180,18 @@ func TestRetention(t *testing.T) {
 			return errs.Has(err, errs.NotFound)
 		})
 		f.requireEffective(client.ConfQuery{Group: "app"}, "k=v5")
+
+		// Release 6 is older than the limit, but its retention starts only when it is superseded.
+		f.publish("default/app/k", "v6")
+		for range 5 {
+			clk.Advance(time.Minute)
+			synctest.Wait()
+		}
+		if got := numbers(); got != "7 6 " {
+			t.Fatalf("releases %s, want 7 and 6", got)
+		}
+		clk.Advance(25 * time.Hour)
+		wait.For(t, "the superseded release expires", func() bool { clk.Advance(30 * time.Second); return numbers() == "7 " })
 	})
 }
 

@@ -137,16 +137,21 @@ func (s *Service) prune(ctx context.Context) error {
 	return nil
 }
 
-// findExpired returns an item's expired releases and their count. A release expires if it is older than
-// cutoff or beyond config.history_count. Release numbers and times increase together, so the expired
-// releases are all those up to some number.
+// findExpired returns an item's expired releases and their count. A release expires if it was superseded
+// before cutoff or is beyond config.history_count. Release numbers and times increase together, so the
+// expired releases are all those up to some number.
 func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) (item table.PruneItem, n int, err error) {
 	item = table.PruneItem{Address: row.Address, Revision: row.Revision}
 	kept := 0
+	var superseded time.Time // time of the next newer release
 	err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
+		if kept == 0 {
+			superseded = rel.Time // the newest entry, such as a deletion, has no successor
+		}
 		current := row.Release != nil && row.Release.Number == rel.Number
-		if kept < s.cfg.Load().HistoryCount && (current || !rel.Time.Before(cutoff)) {
+		if kept < s.cfg.Load().HistoryCount && (current || !superseded.Before(cutoff)) {
 			kept++
+			superseded = rel.Time
 			return true
 		}
 		item.Through = rel.Number

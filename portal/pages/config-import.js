@@ -32,4 +32,4 @@ export default function Import({close}) {
 const Plan = ({steps}) => html`
 	<p>${steps.length ? many(steps.length, '1 item to import:', '{} items to import:') : t`No changes: all items already match the archive.`}</p>
 	<ul class="lines plan">${steps.map((s) => html`<li>
-		<span class="mono">${nameOf(s)}</span><span class="soft">${translate(s.did)}</span></li>`)}</ul>`;
+		<span class="mono">${nameOf(s)}</span><span class="soft">${translate(s.did)}${s.warning && '; ' + s.warning}</span></li>`)}</ul>`;

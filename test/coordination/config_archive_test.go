@@ -280,3 +280,24 @@ func TestEmptyExportsAndIncompleteArchivesAreRejected(t *testing.T) {
 		}
 	})
 }
+
+func TestImportWarnsOfAnOmittedScheduledRelease(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, due := startConfig(t), time.Now().Add(time.Second)
+		for _, path := range []string{"default/app/a", "default/app/b"} {
+			_, err := f.conf.Publish(f.ctx, client.ConfPublish{At: &due, Address: at(path), Bytes: []byte("scheduled")})
+			f.ok(err)
+		}
+		_, err := f.conf.Draft(f.ctx, client.ConfWrite{Address: at("default/app/a"), Bytes: []byte("draft")})
+		f.ok(err)
+		archive := f.archive(api.WithDrafts)
+		time.Sleep(2 * time.Second)
+
+		other := startConfig(t)
+		o, err := other.conf.Import(other.ctx, client.ConfImport{Archive: archive})
+		other.ok(err)
+		if !strings.Contains(o.Steps[0].Warning, "overdue") || o.Steps[1].Warning != "" {
+			t.Fatalf("want a warning only for the item with a draft: %+v", o.Steps)
+		}
+	})
+}

@@ -27,6 +27,7 @@ type importBatch struct {
 	comment  string
 	by       string
 	pending  candidates // the contents that the batch publishes
+	warnings map[api.Address]string
 }
 
 // importItems validates a batch and writes it atomically, in one command.
@@ -105,6 +106,7 @@ func itemError(item *api.Archived, err error) error {
 func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBatch, out *api.Outcome) (ops []table.Op, err error) {
 	total, created := int64(0), 0
 	seen := map[api.Address]bool{}
+	batch.warnings = map[api.Address]string{}
 	batch.pending = s.pendingContents(v, batch)
 	for i := range batch.items {
 		if err := ctx.Err(); err != nil {
@@ -121,7 +123,7 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		if err != nil {
 			return nil, itemError(item, err)
 		}
-		out.Steps = append(out.Steps, api.Step{Address: item.Address, Did: action})
+		out.Steps = append(out.Steps, api.Step{Address: item.Address, Did: action, Warning: batch.warnings[item.Address]})
 		if op == nil {
 			continue
 		}

@@ -448,7 +448,8 @@ type ImportRequest struct {
 // Step is the action that was taken for one item or, in a dry run, would be taken.
 type Step struct {
 	Address
-	Did string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
+	Did     string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
+	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, and why."`
 }
 
 // Outcome is the result of an atomic change to several items: [Clone], [Import] or [PublishDrafts].

@@ -25,6 +25,11 @@ func addImportFlags(cmd *cobra.Command, ifExists *string, draft, dryRun *bool, c
 }
 
 func (a *app) printOutcome(o *client.ConfOutcome) error {
+	for _, s := range o.Steps {
+		if s.Warning != "" {
+			a.Notef("%s: %s", s.Path(), s.Warning)
+		}
+	}
 	return a.Print(o, func(t *output.Table) {
 		t.Row("ITEM", "ACTION")
 		for _, s := range o.Steps {

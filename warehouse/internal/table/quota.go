@@ -145,10 +145,11 @@ func (w *writer) updateQuotas(key []byte, keys, size int64) {
 // growth sums what a command will add, so that limits can be checked before anything is written.
 type growth struct {
 	w       *writer
-	bytes   int64        // change in the size of all current keys and values
-	puts    int64        // counted because every put grows the history
-	byQuota []delta      // indexed like w.quotas
-	txnPuts []pendingPut // the transaction's puts so far
+	bytes   int64           // change in the size of all current keys and values
+	puts    int64           // counted because every put grows the history
+	byQuota []delta         // indexed like w.quotas
+	txnPuts []pendingPut    // the transaction's puts so far
+	removed map[string]bool // the keys that the transaction has deleted so far
 	size    revisionSize
 }
 
@@ -179,6 +180,22 @@ func (g *growth) put(key []byte, size int, exists bool, oldSize int) {
 func (g *growth) remove(key []byte, size int) {
 	g.size.add(key, 0, size)
 	g.add(key, delta{keys: -1, bytes: -int64(len(key) + size)})
+}
+
+// removeOnce is remove for a transaction, whose deletes may overlap. From cluster version 3, a key frees
+// its space only once. Repeats still count toward the size of the revision, which bounds the scans.
+func (g *growth) removeOnce(key []byte, size int) {
+	if g.removed[string(key)] {
+		g.size.add(key, 0, size)
+		return
+	}
+	if g.w.tx.AtLeastVersion(3) {
+		if g.removed == nil {
+			g.removed = map[string]bool{}
+		}
+		g.removed[string(key)] = true
+	}
+	g.remove(key, size)
 }
 
 // check rejects growth that exceeds a limit or a quota. Otherwise it consumes the write-rate tokens for the puts.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"nekoq/services/command"
@@ -242,5 +243,23 @@ func TestCountAtOlderRevision(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestOverlappingDeletesFreeQuotaOnce(t *testing.T) {
+	for version, want := range map[uint32]errs.Code{2: "", 3: errs.QuotaExceeded} {
+		s := openStore(t)
+		quota := QuotaCommand{Prefix: []byte("a/"), MaxKeys: 1}
+		require.NoError(t, s.apply(state.SetClusterVersion(version))[0].Err)
+		require.NoError(t, s.apply(command.Command{Kind: KindQuota, Payload: quota.Encode()})[0].Err)
+		_, err := s.txn(&api.Txn{Then: []api.Op{put("a/0", "v")}})
+		require.NoError(t, err)
+
+		_, err = s.txn(&api.Txn{Then: []api.Op{del("a/0", "a/1"), del("a/0", "a/2"), put("a/3", "v")}})
+		require.NoError(t, err)
+
+		nested := api.Op{Txn: &api.Txn{Then: []api.Op{del("a/3", "a/4")}}}
+		_, err = s.txn(&api.Txn{Then: []api.Op{del("a/0", "a/5"), nested, put("a/8", "v"), put("a/9", "v")}})
+		require.Equal(t, want, errs.CodeOf(err), "cluster version %d", version)
 	}
 }

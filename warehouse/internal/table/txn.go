@@ -196,7 +196,7 @@ func (b *Branch) check(tx *state.Tx, m Meta, g *growth, respBytes *int) error {
 		case o.Delete != nil:
 			start, end := o.Delete.Bounds()
 			err = VisibleRange(tx, start, end, func(k []byte, rec *Record) bool {
-				g.remove(k, len(rec.Value))
+				g.removeOnce(k, len(rec.Value))
 				if o.Delete.Prev {
 					*respBytes += len(k) + len(rec.Value)
 				}

@@ -131,6 +131,15 @@ func (s *Service) ExtendWorker(ctx context.Context, req idgen.ExtendRequest) (*i
 
 // ReleaseWorker releases a client's worker numbers.
 func (s *Service) ReleaseWorker(ctx context.Context, req idgen.ReleaseRequest) error {
+	v, _, err := s.replica.View(ctx, replica.Linearizable)
+	if err != nil {
+		return err
+	}
+	err = table.CheckClientToken(v, req.Token)
+	v.Release()
+	if err != nil {
+		return err
+	}
 	return workerLeaser{s.replica, asCaller}.Release(ctx, req)
 }
 

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -343,6 +344,26 @@ func heldRows(tx *state.Tx, numbers []uint16, token uint64) ([]workerEntry, erro
 	return entries, nil
 }
 
+// CheckClientToken rejects the token of a node's lease. Tokens are listed, so knowing one proves nothing.
+func CheckClientToken(v *state.View, token uint64) error {
+	if token > v.Revision() { // a node could still get this token
+		return errs.New(errs.StaleToken, "no worker is held under token %d", token)
+	}
+
+	var denied error
+	err := ScanWorkers(v, 0, MaxWorkers, func(n int, w Worker) bool {
+		if token != 0 && w.Token == token && !w.Ephemeral {
+			denied = errLeasedByNode(n)
+		}
+		return denied == nil
+	})
+	return cmp.Or(err, denied)
+}
+
+func errLeasedByNode(number int) error {
+	return errs.New(errs.Forbidden, "worker %d is leased by a node; a client cannot extend or release it", number)
+}
+
 func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r, err := record.Decode[ExtendWorker](cmd.Payload)
 	if err != nil {
@@ -357,6 +378,10 @@ func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	rows, err := heldRows(tx, r.Numbers, r.Token)
 	if err != nil {
 		return nil, err
+	}
+
+	if r.Ephemeral && !rows[0].row.Ephemeral && tx.AtLeastVersion(3) {
+		return nil, errLeasedByNode(rows[0].number)
 	}
 
 	high := r.NowMS + r.ReserveMS

@@ -64,6 +64,9 @@ func (s *Service) Append(ctx context.Context, dst []byte, name string, n int) (k
 	return h.kind, out, created, nil
 }
 
+// MaxBatch returns the current value of numgen.max_batch.
+func (s *Service) MaxBatch() int { return s.cfg.Load().MaxBatch }
+
 // CheckCount rejects a count that is not between 1 and max_batch.
 func (s *Service) CheckCount(n int) error {
 	if n < 1 || n > s.cfg.Load().MaxBatch {

@@ -20,7 +20,7 @@ var numgenService = service{
 		// Stop runs in the drain, because it needs the replica to return leases and unused IDs.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Numgen) }, operations: s.Operations(),
-			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.Forms(n.cfg.Numgen.MaxBatch),
+			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.ReloadableForms(s.MaxBatch),
 			stepForms: rest.StepForms(), drain: s.Stop,
 		}, s.Start(ctx)
 	},

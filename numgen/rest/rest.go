@@ -28,13 +28,18 @@ const createdHeader = "Nekoq-Generator-Created"
 
 // issueForm documents and serves api.Issue over HTTP.
 type issueForm struct {
-	maxBatch int // numgen.max_batch
+	maxBatch func() int // numgen.max_batch
 }
 
 type issueFunc = func(ctx context.Context, r *api.IDsRequest) (*api.IDs, error)
 
 // Forms returns numgen's custom HTTP formats. maxBatch is the maximum number of IDs in one request.
 func Forms(maxBatch int) []httpapi.Form {
+	return ReloadableForms(func() int { return maxBatch })
+}
+
+// ReloadableForms is Forms for a limit that can change. It calls maxBatch for each request.
+func ReloadableForms(maxBatch func() int) []httpapi.Form {
 	f := &issueForm{maxBatch: maxBatch}
 	return []httpapi.Form{httpapi.FormOf(&api.Issue, f.document, f.serve, httpapi.NoHead())}
 }
@@ -54,7 +59,7 @@ func StepForms() []httpapi.Form {
 
 func (f *issueForm) document(s *httpapi.Server, doc *huma.Operation) {
 	str, num := &huma.Schema{Type: "string"}, &huma.Schema{Type: "integer"}
-	limit := strconv.Itoa(f.maxBatch)
+	limit := strconv.Itoa(f.maxBatch())
 	headers := map[string]*huma.Param{
 		createdHeader: {Description: "Kind of the generator, if this request created it. If that is unexpected, check the name.", Schema: str},
 	}
@@ -104,8 +109,8 @@ type idList struct {
 // parseCount parses a count from 1 to maxBatch.
 func (f *issueForm) parseCount(s string) (int, error) {
 	n, err := strconv.Atoi(s)
-	if err != nil || s[0] == '+' || n < 1 || n > f.maxBatch {
-		return 0, numgen.BadCount(s, f.maxBatch)
+	if limit := f.maxBatch(); err != nil || s[0] == '+' || n < 1 || n > limit {
+		return 0, numgen.BadCount(s, limit)
 	}
 	return n, nil
 }

@@ -286,3 +286,22 @@ func TestAutoCreationIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestRaisedBatchLimitAppliesAtOnce(t *testing.T) {
+	cfg := numgen.DefaultConfig()
+	cfg.MaxBatch = 1
+	svc, _ := numgentest.Start(t, numgentest.Local(t, clock.System()), clock.System(), cfg)
+	s, err := httpapi.New(httpapi.DefaultConfig(), httpapi.Deps{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Serve(svc.Operations(), rest.ReloadableForms(svc.MaxBatch)...)
+	h := s.Handler()
+
+	cfg.MaxBatch = 2
+	svc.SetConfig(cfg)
+	if code, body := call(t, h, "GET", "/v1/numgen/orders/2", ""); code != http.StatusOK {
+		t.Fatal(code, body)
+	}
+	problem(t, h, "GET", "/v1/numgen/orders/3", "", 400, "invalid_argument", "count", "1 to 2")
+}

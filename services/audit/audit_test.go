@@ -135,6 +135,13 @@ func TestEveryChangeHasOneEntry(t *testing.T) {
 			}
 			return nil
 		})
+
+		v, err := services[leader.ID].verify(t.Context(), &api.VerifyRequest{Head: fmt.Sprintf("1-%064d", 0)})
+		require.NoError(t, err)
+		require.False(t, v.OK, "the entry of this head was trimmed")
+		require.Contains(t, v.Reason, "could not be checked")
+		require.Zero(t, v.Broken)
+		require.NotEmpty(t, v.Head)
 		leader.Put(t.Context(), "after", "x")
 	})
 }

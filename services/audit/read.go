@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -145,6 +146,13 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	}
 	if out.OK && v.Last > 0 {
 		out.Head = strconv.FormatUint(v.Head.Line, 10) + "-" + hex.EncodeToString(v.Head.Hash)
+	}
+
+	// A rewritten chain that starts after the given head cannot be told from a trimmed one.
+	if out.OK && known.Line > 0 && known.Line < v.First {
+		out.OK = false
+		out.Reason = fmt.Sprintf("the given head hash could not be checked: it is for entry %d, and the entries before %d have been removed",
+			known.Line, v.First)
 	}
 	return out, nil
 }

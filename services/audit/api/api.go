@@ -96,7 +96,7 @@ type VerifyRequest struct {
 
 // Verdict is the result of a verification.
 type Verdict struct {
-	OK     bool      `json:"ok" doc:"Whether the whole chain is intact."`
+	OK     bool      `json:"ok" doc:"Whether the whole chain is intact and contains the given head hash, if any."`
 	Lines  uint64    `json:"lines" doc:"Number of entries checked."`
 	First  uint64    `json:"first,omitempty" doc:"Sequence number of the first entry checked. Earlier entries have been removed."`
 	Since  time.Time `json:"since,omitzero" doc:"Time of the first entry checked."`

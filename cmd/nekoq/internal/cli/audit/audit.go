@@ -133,12 +133,17 @@ tampering even by an attacker who can write to every node's files.`,
 		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			result, err := client.Call(ctx, c, &api.Verify, &req)
 			err = a.PrintResponse(err, result, func(t *output.Table) {
-				if !result.OK {
+				if result.Broken > 0 {
 					t.Row("BROKEN at entry " + strconv.FormatUint(result.Broken, 10) + ": " + result.Reason)
 					return
 				}
 				if result.Lines == 0 {
 					t.Row("the audit log is empty")
+					return
+				}
+				if !result.OK {
+					t.Text("UNVERIFIED: " + result.Reason + "\n")
+					t.Row("head", result.Head)
 					return
 				}
 				t.Row("intact: "+output.Count(result.Lines, "entry"), "since "+output.Time(result.Since))

@@ -1,9 +1,7 @@
 package auth
 
 import (
-	"bufio"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -22,18 +20,15 @@ func (a *app) authPassword() *cobra.Command {
 	return &cobra.Command{
 		Use: "password", Short: "Change your password (reads the old and the new one from standard input)", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			lines := bufio.NewScanner(a.Stdin)
-			var passwords [2]string
-			for i, prompt := range []string{"old password", "new password"} {
-				if a.Terminal {
-					fmt.Fprintf(a.Stderr, "%s: ", prompt)
-				}
-				if !lines.Scan() {
-					return errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt)
-				}
-				passwords[i] = lines.Text()
+			var req api.PasswordRequest
+			var err error
+			if req.Old, err = a.ReadPassword("old password"); err != nil {
+				return err
 			}
-			_, err := client.Call(ctx, c, &api.ChangePassword, &api.PasswordRequest{Old: passwords[0], New: passwords[1]})
+			if req.New, err = a.ReadPassword("new password"); err != nil {
+				return err
+			}
+			_, err = client.Call(ctx, c, &api.ChangePassword, &req)
 			return a.PrintResponse(err, struct{}{}, func(t *output.Table) { t.Row("password changed; all sessions were ended") })
 		}),
 	}

@@ -1,10 +1,11 @@
 package invocation
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
+
+	"golang.org/x/term"
 
 	"nekoq/services/errs"
 	confapi "nekoq/warehouse/config/api"
@@ -64,17 +65,38 @@ func (s *State) ReadTextFile(label, name string) ([]byte, error) {
 	return b, nil
 }
 
-// ReadPassword reads a non-empty line from standard input. It prints prompt only if s.Terminal is set.
+// ReadPassword reads a non-empty line from standard input. If that is a terminal, it prompts on standard
+// error and hides the input.
 func (s *State) ReadPassword(prompt string) (string, error) {
-	if s.Terminal {
-		fmt.Fprintf(s.Stderr, "%s: ", prompt)
-	}
-	line, err := readLine(s.Stdin)
+	line, err := s.readHiddenLine(prompt + ": ")
 	if line = strings.TrimRight(line, "\r\n"); line == "" {
 		return "", errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt).Wrap(err)
 	}
 	return line, nil
 }
+
+func (s *State) readHiddenLine(prompt string) (string, error) {
+	f, ok := s.Stdin.(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return readLine(s.Stdin)
+	}
+
+	// In raw mode Ctrl-C ends the read. term.ReadPassword would keep waiting, because main handles SIGINT.
+	previous, err := term.MakeRaw(int(f.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = term.Restore(int(f.Fd()), previous) }()
+	return term.NewTerminal(unbufferedTerminal{f, s.Stderr}, "").ReadPassword(prompt)
+}
+
+// unbufferedTerminal reads one byte at a time, so that input typed ahead remains for the next prompt.
+type unbufferedTerminal struct {
+	in io.Reader
+	io.Writer
+}
+
+func (t unbufferedTerminal) Read(b []byte) (int, error) { return t.in.Read(b[:min(len(b), 1)]) }
 
 // readLine reads one line without buffering, so that the rest of r remains for later reads.
 func readLine(r io.Reader) (string, error) {

@@ -52,7 +52,7 @@ func consulRoutes(t *testing.T) (all [][2]string) {
 	table, _, _ = strings.Cut(table, "\n}")
 
 	methods := map[string]string{"get": http.MethodGet, "put": http.MethodPut, "del": http.MethodDelete}
-	for _, row := range regexp.MustCompile(`\n\t\{(get|put|del), "([^"]+)"`).FindAllStringSubmatch(table, -1) {
+	for _, row := range regexp.MustCompile(`\n\t\{\s*(get|put|del),\s+"([^"]+)"`).FindAllStringSubmatch(table, -1) {
 		path := "/v1/" + row[2]
 		if strings.HasSuffix(path, "/") {
 			path += "a"

@@ -577,7 +577,7 @@ export interface AuditVerdict {
   lines: number;
   /** Node whose copy was verified. */
   node: string;
-  /** Whether the whole chain is intact. */
+  /** Whether the whole chain is intact and contains the given head hash, if any. */
   ok: boolean;
   /** Why the verification failed. */
   reason?: string;
@@ -6005,6 +6005,8 @@ export interface WarehouseStep {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
+  /** What an import omitted from the item, and why. */
+  warning?: string;
 }
 
 export interface Webhook {

@@ -5856,6 +5856,8 @@ class WarehouseStep(TypedDict):
     """Configuration group, such as an application name."""
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
+    warning: NotRequired[str]
+    """What an import omitted from the item, and why."""
 
 
 class Webhook(TypedDict):

@@ -215,7 +215,8 @@ func ChangedSince(r state.Reader, storeRevision uint64, maxRows int, fn func(key
 	if err != nil {
 		return false, err
 	}
-	if g, err := readGap(r); err != nil || storeRevision > g.storeFrom && storeRevision < g.storeTo {
+	_, lost, err := findGap(r, func(g revisionGap) bool { return storeRevision > g.storeFrom && storeRevision < g.storeTo })
+	if err != nil || lost {
 		return false, err
 	}
 

@@ -18,7 +18,7 @@ var (
 	restoredKey = []byte(SystemPrefix + "restored")
 )
 
-// revisionGap is the range of revisions skipped by the last restore. Both bounds are exclusive.
+// revisionGap is the range of revisions skipped by a restore. Both bounds are exclusive.
 type revisionGap struct {
 	from, to           uint64 // key revisions
 	storeFrom, storeTo uint64 // store revisions
@@ -54,11 +54,34 @@ func readGap(r state.Reader) (g revisionGap, err error) {
 	return g, err
 }
 
-// CheckNotLost returns a compaction error for a revision in the gap left by the last restore.
+// findGap returns the newest gap that matches. Only the last gap has a row; the earlier ones follow from
+// the history of restoredKey, until that is compacted.
+func findGap(r state.Reader, match func(revisionGap) bool) (g revisionGap, found bool, err error) {
+	if g, err = readGap(r); err != nil || g.to == 0 {
+		return g, false, err
+	}
+	if match(g) {
+		return g, true, nil
+	}
+
+	err = History(r, restoredKey, g.to, func(rec *Record) bool {
+		from, parseErr := strconv.ParseUint(string(rec.Value), 10, 64)
+		if parseErr != nil {
+			return true // not written by a restore
+		}
+		skipped := rec.ModRevision - from // the same for both kinds of revision
+		g = revisionGap{from: from, to: rec.ModRevision, storeFrom: rec.StoreRevision - skipped, storeTo: rec.StoreRevision}
+		found = match(g)
+		return !found
+	})
+	return g, found, err
+}
+
+// CheckNotLost returns a compaction error for a revision that a restore skipped.
 func CheckNotLost(r state.Reader, revision uint64) error {
-	g, err := readGap(r)
-	if err == nil && revision > g.from && revision < g.to {
-		err = CompactedError(revision, g.to)
+	g, lost, err := findGap(r, func(g revisionGap) bool { return revision > g.from && revision < g.to })
+	if lost {
+		return CompactedError(revision, g.to)
 	}
 	return err
 }

@@ -26,3 +26,31 @@ func TestSkippedRevisionsHaveTheTimeOfTheirRestore(t *testing.T) {
 		require.Equal(t, restored, at)
 	}
 }
+
+func TestRevisionsLostInAnyRestoreAreRejected(t *testing.T) {
+	s := openStore(t)
+	var gaps []revisionGap
+	for range 3 {
+		require.Nil(t, s.apply(state.Restored(time.Unix(0, s.now), 100))[0].Err)
+		v := s.m.View()
+		g, err := readGap(v)
+		v.Release()
+		require.NoError(t, err)
+		gaps = append(gaps, g)
+	}
+
+	v := s.m.View()
+	defer v.Release()
+	for _, g := range gaps {
+		require.NoError(t, CheckNotLost(v, g.from))
+		require.Equal(t, CompactedError(g.from+1, g.to), CheckNotLost(v, g.from+1))
+		require.Equal(t, CompactedError(g.to-1, g.to), CheckNotLost(v, g.to-1))
+		require.NoError(t, CheckNotLost(v, g.to))
+
+		for revision, want := range map[uint64]bool{g.storeFrom: true, g.storeFrom + 1: false, g.storeTo - 1: false, g.storeTo: true} {
+			complete, err := ChangedSince(v, revision, 100, func([]byte, bool) {})
+			require.NoError(t, err)
+			require.Equal(t, want, complete, "store revision %d", revision)
+		}
+	}
+}

@@ -300,7 +300,7 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 	require.True(t, errs.Has(err, errs.Compacted), err)
 	held, err := c.Locks().Holder(t.Context(), "door")
 	require.NoError(t, err)
-	require.Equal(t, lock.Token, held.Token, "the lease got its whole time anew")
+	require.Equal(t, lock.Token, held.Token, "the lease starts with its full TTL")
 	require.NoError(t, c.Leases().Revoke(t.Context(), held.Lease))
 	require.Greater(t, acquire(t, c, "door").Token, late.Token)
 

@@ -30,7 +30,7 @@ func TestOpenAPIDocumentIsGolden(t *testing.T) {
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.True(t, bytes.Equal(have, pretty.Bytes()), "docs/openapi.json is not what is served any more: make fix-golden")
+	require.True(t, bytes.Equal(have, pretty.Bytes()), "docs/openapi.json differs from the served document; run make fix-golden")
 }
 
 // Every route is in the document and every documented route is served.

@@ -12,7 +12,7 @@ import (
 
 // Each cluster problem yields a notice with a remedy, and a healthy cluster yields none.
 func TestClusterRules(t *testing.T) {
-	judge := func(change func(c *api.Cluster)) (codes []string) {
+	evaluate := func(change func(c *api.Cluster)) (codes []string) {
 		c := api.Cluster{LeaderID: "n1", Nodes: []api.Node{
 			{ID: "n1", Role: "voter", Alive: true, Software: "v1"}, {ID: "n2", Role: "voter", Alive: true, Software: "v1"}, {ID: "n3", Role: "voter", Alive: true, Software: "v1"},
 		}}
@@ -38,9 +38,9 @@ func TestClusterRules(t *testing.T) {
 	}
 	down := func(n *api.Node) { n.Alive, n.Reason = false, "node "+n.ID+" does not answer" }
 
-	require.Empty(t, judge(nil))
-	require.Equal(t, []string{"member_down n3 bad"}, judge(func(c *api.Cluster) { down(&c.Nodes[2]) }))
-	require.Equal(t, []string{"no_majority cluster bad", "member_down n2 bad", "member_down n3 bad"}, judge(func(c *api.Cluster) {
+	require.Empty(t, evaluate(nil))
+	require.Equal(t, []string{"member_down n3 bad"}, evaluate(func(c *api.Cluster) { down(&c.Nodes[2]) }))
+	require.Equal(t, []string{"no_majority cluster bad", "member_down n2 bad", "member_down n3 bad"}, evaluate(func(c *api.Cluster) {
 		c.LeaderID = ""
 		down(&c.Nodes[1])
 		down(&c.Nodes[2])
@@ -51,14 +51,14 @@ func TestClusterRules(t *testing.T) {
 	lost.Quorum.State = api.QuorumDegraded
 	require.Contains(t, checkMembers(&lost)[0].Remedy, "remove")
 
-	require.Equal(t, []string{"no_leader cluster bad"}, judge(func(c *api.Cluster) { c.LeaderID = "" }))
-	require.Equal(t, []string{"no_spare cluster warn"}, judge(func(c *api.Cluster) { c.Nodes = c.Nodes[:2] }))
-	require.Equal(t, []string{"member_behind n2 warn"}, judge(func(c *api.Cluster) { c.Nodes[1].Lag = 100_000 }))
-	require.Equal(t, []string{"state_differs n2 bad"}, judge(func(c *api.Cluster) { c.Nodes[1].State = api.HashDiverged }))
-	require.Equal(t, []string{"versions_differ cluster warn"}, judge(func(c *api.Cluster) { c.Nodes[1].Software = "v2" }))
-	require.Equal(t, []string{"clock_off n2 warn"}, judge(func(c *api.Cluster) { c.Nodes[1].ClockAhead = operation.Duration(time.Minute) }))
+	require.Equal(t, []string{"no_leader cluster bad"}, evaluate(func(c *api.Cluster) { c.LeaderID = "" }))
+	require.Equal(t, []string{"no_spare cluster warn"}, evaluate(func(c *api.Cluster) { c.Nodes = c.Nodes[:2] }))
+	require.Equal(t, []string{"member_behind n2 warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].Lag = 100_000 }))
+	require.Equal(t, []string{"state_differs n2 bad"}, evaluate(func(c *api.Cluster) { c.Nodes[1].State = api.HashDiverged }))
+	require.Equal(t, []string{"versions_differ cluster warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].Software = "v2" }))
+	require.Equal(t, []string{"clock_off n2 warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].ClockAhead = operation.Duration(time.Minute) }))
 	// The skewed clock is that of the responding node.
-	require.Equal(t, []string{"clock_off n1 warn"}, judge(func(c *api.Cluster) {
+	require.Equal(t, []string{"clock_off n1 warn"}, evaluate(func(c *api.Cluster) {
 		c.Nodes[1].ClockAhead, c.Nodes[2].ClockAhead = operation.Duration(-time.Minute), operation.Duration(-time.Minute)
 	}))
 }

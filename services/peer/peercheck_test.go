@@ -93,13 +93,13 @@ func TestPeerChecker(t *testing.T) {
 			reason: handshake.ClusterMismatch, code: errs.IdentityRefused, text: "belongs to cluster c2, but node n1 to cluster c1",
 		},
 		{
-			name: "stranger", from: from("n7", 7),
+			name: "unknown node", from: from("n7", 7),
 			reason: handshake.NotMember, code: errs.IdentityRefused, text: "join it with an empty data directory",
 		},
-		{name: "stranger that asks to join", kind: handshake.Guest, from: from("n7", 7), hello: func(h *handshake.Hello) { h.ClusterID = "" }},
+		{name: "unknown node that asks to join", kind: handshake.Guest, from: from("n7", 7), hello: func(h *handshake.Hello) { h.ClusterID = "" }},
 		{name: "member that joined after what this node has seen", from: from("n7", 7), hello: func(h *handshake.Hello) { h.Joined = 101 }},
 		{
-			name: "stranger with an old joined revision", from: from("n7", 7), hello: func(h *handshake.Hello) { h.Joined = 99 },
+			name: "unknown node with an old joined revision", from: from("n7", 7), hello: func(h *handshake.Hello) { h.Joined = 99 },
 			reason: handshake.NotMember, code: errs.IdentityRefused, text: "node n7 is not a member of cluster c1",
 		},
 		{

@@ -316,7 +316,7 @@ func staleDataDirIsRejected(t *testing.T, f *founded, n *fakeNode) {
 	require.NoError(t, err)
 	is, err := pki.DecodeCertificates(now)
 	require.NoError(t, err)
-	require.Equal(t, pki.NumberOf(was[0])+1, pki.NumberOf(is[0]), "a start makes a certificate anew")
+	require.Equal(t, pki.NumberOf(was[0])+1, pki.NumberOf(is[0]), "each start issues a new certificate")
 	require.Equal(t, pki.PinOf(was[0]), pki.PinOf(is[0]))
 
 	h := handshake.Hello{Key: pki.PinOf(was[0]), Number: pki.NumberOf(was[0])}

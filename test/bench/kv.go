@@ -168,7 +168,7 @@ func (s *settings) measureREST(ctx context.Context) error {
 // measureStartup prints the time from the start of the process until it is ready, and
 // the memory of an idle LocalSwitch.
 func (s *settings) measureStartup(ctx context.Context) error {
-	fmt.Println("\n## start and idle memory of LocalSwitch (built binary, empty data folder)")
+	fmt.Println("\n## start and idle memory of LocalSwitch (built binary, empty data directory)")
 	neko, err := s.startCluster(ctx, "start", 0)
 	if err != nil {
 		return err

@@ -164,7 +164,7 @@ func (c *Cluster) Leader() (leader *process.Nekoq) {
 				return nil
 			}
 		}
-		return errors.New("none does")
+		return errors.New("no leader")
 	})
 	return leader
 }

@@ -326,28 +326,28 @@ func TestPackagesKeepTheDiskReserve(t *testing.T) {
 func TestAPackageHashGivesNoAccess(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, process.StableLeader()...)
-	ctx, p, unfinished, stranger := t.Context(), newTestPackage(t, 1000), newTestPackage(t, 1000), api.AppRef{Name: "till"}
+	ctx, p, unfinished, otherApp := t.Context(), newTestPackage(t, 1000), newTestPackage(t, 1000), api.AppRef{Name: "till"}
 	c.uploadPackage(c.Client, packageOwner, p)
 	_, err := client.Call(ctx, c.Client, &api.UploadPackage, unfinished.part(packageOwner, 0, unfinished.Size-1))
 	require.NoError(t, err)
 
 	// Another app can neither skip the upload, nor finish one, nor use or read the package.
 	for _, known := range []*testPackage{p, unfinished} {
-		upload, err := client.Call(ctx, c.Client, &api.UploadPackage, known.part(stranger, known.Size-1, known.Size))
+		upload, err := client.Call(ctx, c.Client, &api.UploadPackage, known.part(otherApp, known.Size-1, known.Size))
 		require.NoError(t, err)
 		assert.Equal(t, api.Upload{Node: upload.Node}, *upload)
 	}
-	_, err = c.Client.Apps().Apply(ctx, stranger, specOfPackage(p))
+	_, err = c.Client.Apps().Apply(ctx, otherApp, specOfPackage(p))
 	assert.ErrorContains(t, err, p.Hash)
-	assert.Equal(t, errs.NotFound, errs.CodeOf(c.downloadPackage(c.Client, stranger, p)))
+	assert.Equal(t, errs.NotFound, errs.CodeOf(c.downloadPackage(c.Client, otherApp, p)))
 
 	// The right to write one app is enough to upload for it, and for no other.
 	ann := c.Connect(strings.TrimSpace(c.MustNekoq("auth", "token", "create", "--rule", "allow write app/default/till", "--rule", "allow read package/default/till")))
 	_, err = ann.Packages().Upload(ctx, packageOwner, p.path)
 	assert.Equal(t, errs.Forbidden, errs.CodeOf(err))
 	assert.Equal(t, errs.Forbidden, errs.CodeOf(c.downloadPackage(ann, packageOwner, p)))
-	c.uploadPackage(ann, stranger, unfinished)
-	assert.NoError(t, c.downloadPackage(ann, stranger, unfinished))
+	c.uploadPackage(ann, otherApp, unfinished)
+	assert.NoError(t, c.downloadPackage(ann, otherApp, unfinished))
 
 	// A host reads a package only as a host, and only when one of its apps uses it.
 	key := api.HostKey{Host: "web1", Hardware: strings.Repeat("a", 64), Secret: rand.Text()}

@@ -115,11 +115,11 @@ func TestCancellingABatchedPublish(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		all := publishTogether(func(n int) (client.Published, error) {
-			patience := time.Minute
+			timeout := time.Minute
 			if n%3 == 0 {
-				patience = time.Duration(n) * time.Microsecond
+				timeout = time.Duration(n) * time.Microsecond
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			messages := []api.NewMessage{client.NewMessageOf(fmt.Sprint(n), []byte("x"))}
 			defer clear(messages)

@@ -66,7 +66,7 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 		delete(served, r.Method+" "+r.GinPath)
 		if r.Method == http.MethodGet && !r.NoHead { // HEAD is implied by GET and is not documented
 			if !served["HEAD "+r.GinPath] {
-				t.Errorf("%s does not answer HEAD", name)
+				t.Errorf("%s does not support HEAD", name)
 			}
 			delete(served, "HEAD "+r.GinPath)
 		}
@@ -74,7 +74,7 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 		documented[name] = true
 		_, has := doc.Paths[r.Path][strings.ToLower(r.Method)]
 		if has == r.Hidden {
-			t.Errorf("%s: in the document is %v, hidden is %v", name, has, r.Hidden)
+			t.Errorf("%s: documented = %v, but hidden = %v", name, has, r.Hidden)
 		}
 	}
 
@@ -89,7 +89,7 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 				t.Errorf("%s is documented but not served", name)
 			}
 			if op.OperationID == "" || op.Summary == "" || len(op.Tags) == 0 {
-				t.Errorf("%s: operationId %q, summary %q, tags %v: all three are wanted", name, op.OperationID, op.Summary, op.Tags)
+				t.Errorf("%s: operationId %q, summary %q, tags %v: all three are required", name, op.OperationID, op.Summary, op.Tags)
 			}
 			for _, m := range paramPattern.FindAllStringSubmatch(path, -1) {
 				if !slices.ContainsFunc(op.Parameters, func(p struct {
@@ -105,10 +105,10 @@ func CheckDocument(t testing.TB, s *httpapi.Server) {
 
 			ownErrors := slices.ContainsFunc(s.Routes(), func(r httpapi.Route) bool { return r.OwnErrors && r.Method+" "+r.Path == name })
 			if _, ok := op.Responses["default"].Content[httpapi.ProblemType]; !ok && !ownErrors {
-				t.Errorf("%s: no problem answer", name)
+				t.Errorf("%s: no error response is documented", name)
 			}
 			if len(op.Responses) < 2 {
-				t.Errorf("%s: no answer but the problem", name)
+				t.Errorf("%s: no success response is documented", name)
 			}
 		}
 	}
@@ -147,15 +147,15 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 		rec := do(s, httptest.NewRequest(r.Method, path, strings.NewReader(body)))
 		checks := deny.Take()
 		if rec.Code != http.StatusForbidden || !r.OwnErrors && rec.Header().Get("Content-Type") != httpapi.ProblemType {
-			t.Errorf("%s under an authorizer that refuses all: %d %s, want a 403 problem", name, rec.Code, rec.Body)
+			t.Errorf("%s under an authorizer that denies everything: %d %s, want a 403 problem", name, rec.Code, rec.Body)
 		}
 		if len(checks) == 0 {
-			t.Errorf("%s asked nobody", name)
+			t.Errorf("%s did not call the authorizer", name)
 			continue
 		}
 		for _, a := range checks {
 			if a.Resource.Service == "" || a.Resource.Kind == "" || a.Principal.Door != "http" {
-				t.Errorf("%s asked for %q as %+v: service, kind and door are wanted", name, a.Resource, a.Principal)
+				t.Errorf("%s authorized %q for %+v; the service, kind and listener must be set", name, a.Resource, a.Principal)
 			}
 		}
 	}
@@ -180,7 +180,7 @@ func CheckAnswer(t testing.TB, s *httpapi.Server, method, path string, status in
 		resp = op.Responses["default"]
 	}
 	if resp == nil || resp.Content[contentType] == nil || resp.Content[contentType].Schema == nil {
-		t.Errorf("%s %s: the document has no schema of an answer %d of %s", method, r.Path, status, contentType)
+		t.Errorf("%s %s: the document has no schema for status %d and type %s", method, r.Path, status, contentType)
 		return
 	}
 
@@ -195,7 +195,7 @@ func CheckAnswer(t testing.TB, s *httpapi.Server, method, path string, status in
 		if d, ok := errors.AsType[*huma.ErrorDetail](err); ok && d.Value == "" && strings.Contains(d.Message, "base64") {
 			continue // huma rejects "", which is valid base64
 		}
-		t.Errorf("%s %s: the answer is not what the document says: %v in %s", method, path, err, body)
+		t.Errorf("%s %s: the response does not match the document: %v in %s", method, path, err, body)
 	}
 }
 

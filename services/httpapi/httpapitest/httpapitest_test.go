@@ -61,7 +61,7 @@ func TestChecksDetectViolations(t *testing.T) {
 	all := strings.Join(f.found, "\n")
 	for _, want := range []string{
 		"gin serves GET /behind/the/back", "GET /ghost is documented but not served", `GET /bare/{x}: operationId "bare", summary ""`,
-		"GET /bare/{x}: path parameter x is not documented", "GET /bare/{x}: no answer but the problem", "GET /ghost: no problem answer",
+		"GET /bare/{x}: path parameter x is not documented", "GET /bare/{x}: no success response is documented", "GET /ghost: no error response is documented",
 	} {
 		if !strings.Contains(all, want) {
 			t.Errorf("not found: %s\n%s", want, all)
@@ -70,7 +70,7 @@ func TestChecksDetectViolations(t *testing.T) {
 	f = &faults{TB: t}
 	httpapitest.CheckAsks(f, func(*authtest.Recorder) *httpapi.Server { return build(f, nil) }, nil, public[1:]...)
 	all = strings.Join(f.found, "\n")
-	for _, want := range []string{"GET /healthz: public is true", "GET /v1/kv/{key} asked nobody", "GET /v1/kv/{key} under an authorizer that refuses all: 200"} {
+	for _, want := range []string{"GET /healthz: public is true", "GET /v1/kv/{key} did not call the authorizer", "GET /v1/kv/{key} under an authorizer that denies everything: 200"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("not found: %s\n%s", want, all)
 		}

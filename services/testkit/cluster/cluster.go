@@ -332,7 +332,7 @@ func (c *Cluster) WaitLeader() *Member {
 	var l *Member
 	wait.NoError(c.tb, "a leader serves", func() error {
 		if l = c.Leader(); l == nil {
-			return fmt.Errorf("none does: %s", c.describe())
+			return fmt.Errorf("no leader: %s", c.describe())
 		}
 		return nil
 	})
@@ -352,7 +352,7 @@ func (c *Cluster) WaitLeaderBut(except ...*Member) *Member {
 				}
 			}
 		}
-		return fmt.Errorf("none does: %s", c.describe())
+		return fmt.Errorf("no leader: %s", c.describe())
 	})
 	return found
 }

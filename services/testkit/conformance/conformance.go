@@ -120,7 +120,7 @@ func staleViewsReflectResponses(t *testing.T, g *Group) {
 		for _, r := range g.Replicas[1:] {
 			_, err := r.Propose(ctx, register.CAS("k", value, "never"))
 			require.Equal(t, errs.RevisionMismatch, errs.CodeOf(err))
-			require.Equal(t, "new", stale(r), "after a refusal")
+			require.Equal(t, "new", stale(r), "after a rejection")
 		}
 	}
 }

@@ -55,7 +55,7 @@ func Check(t *testing.T, register func(*state.Registry), samples []Command) {
 		res, err := apply(m, uint64(i+1), s)
 		audit.record(s.Kind, res.Changed)
 		if err == nil && (res.Err != nil) != s.Refused {
-			err = fmt.Errorf("refused: %v", res.Err)
+			err = fmt.Errorf("rejected: %v", res.Err)
 		}
 		if err != nil {
 			t.Fatalf("formats: sample %d, %s: %v", i, name, err)
@@ -105,11 +105,11 @@ func (c *auditChecker) report(t *testing.T) {
 	for k, changed := range c.changed {
 		audited, declared := c.reg.IsAudited(k)
 		if !declared {
-			t.Errorf("formats: nobody said whether the audit keeps what %s changes: name it in reg.Audited, or in reg.Unaudited with the reason, beside reg.Handle",
+			t.Errorf("formats: %s has no audit policy: add it to reg.Audited, or to reg.Unaudited with a reason",
 				c.reg.KindName(k))
 		}
 		if declared && audited && changed && !c.noted[k] && !c.hasAuditor {
-			t.Errorf("formats: %s is audited, but no sample left a note: its applier calls tx.Note with the name of what it changes",
+			t.Errorf("formats: %s is audited, but no sample left a note: its applier must call tx.Note with the name of what it changes",
 				c.reg.KindName(k))
 		}
 	}
@@ -224,7 +224,7 @@ func compareGolden(t *testing.T, got string) {
 		}
 	}
 	if !*update {
-		t.Fatalf("formats: %s lacks what is new; run the test with -update:\n%s", File, got[len(golden):])
+		t.Fatalf("formats: %s lacks the new entries; run the test with -update:\n%s", File, got[len(golden):])
 	}
 	if err := os.MkdirAll(filepath.Dir(File), 0o755); err != nil {
 		t.Fatal(err)

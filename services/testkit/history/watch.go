@@ -226,7 +226,7 @@ func (c *feedChecker) checkStep(s step) error {
 	switch s.kind {
 	case stepCompacted:
 		if s.rev <= c.progressRev+1 {
-			return fmt.Errorf("it is told that what is before %d is compacted, and wants what follows %d", s.rev, c.progressRev)
+			return fmt.Errorf("compaction before %d was reported, but the watcher resumes after %d", s.rev, c.progressRev)
 		}
 		c.compactRev = s.rev
 		return nil
@@ -259,7 +259,7 @@ func (c *feedChecker) checkBegin(after uint64) error {
 	}
 	reached := max(c.progressRev, c.last.Revision)
 	if after < reached || after > reached && after >= c.compactRev {
-		return fmt.Errorf("it begins anew after %d, and had reached %d (compacted before %d): a mistake of the test",
+		return fmt.Errorf("the watch restarts after %d, but had reached %d (compacted before %d): a bug in the test",
 			after, reached, c.compactRev)
 	}
 	c.compactRev = 0
@@ -290,25 +290,25 @@ func (c *feedChecker) nextWanted() *Event {
 func (c *feedChecker) checkEvent(e Event) error {
 	switch {
 	case c.feed.Wants != nil && !c.feed.Wants(&e):
-		return fmt.Errorf("%s comes and was not asked for", e)
+		return fmt.Errorf("%s is outside the watched range", e)
 	case e.Revision <= c.progressRev:
-		return fmt.Errorf("%s comes after the watcher was told that it had everything up to %d", e, c.progressRev)
+		return fmt.Errorf("%s was delivered after progress %d", e, c.progressRev)
 	case c.last.Revision != 0 && !before(c.last, e):
 		if e == c.last {
-			return fmt.Errorf("%s comes twice", e)
+			return fmt.Errorf("%s was delivered twice", e)
 		}
-		return fmt.Errorf("%s comes after %s", e, c.last)
+		return fmt.Errorf("%s was delivered after %s", e, c.last)
 	}
 
 	want := c.nextWanted()
 	switch {
 	case want == nil:
-		return fmt.Errorf("%s comes, and nothing more happened", e)
+		return fmt.Errorf("%s was delivered, but is not in the log", e)
 	case *want == e:
 	case before(*want, e):
 		return fmt.Errorf("%s was left out before %s", *want, e)
 	default:
-		return fmt.Errorf("%s comes where %s happened", e, *want)
+		return fmt.Errorf("%s was delivered instead of %s", e, *want)
 	}
 
 	c.next++
@@ -325,7 +325,7 @@ func (c *feedChecker) checkProgress(rev uint64) error {
 	case rev > c.log.head:
 		return fmt.Errorf("progress %d is ahead of the store, which is at %d", rev, c.log.head)
 	case want != nil && want.Revision <= rev:
-		return fmt.Errorf("the watcher was told that it had everything up to %d, without %s", rev, *want)
+		return fmt.Errorf("progress %d was reported without %s", rev, *want)
 	}
 	c.progressRev = rev
 	return nil

@@ -23,11 +23,11 @@ func TestChangedSince(t *testing.T) {
 	}
 	step(s.del(DeleteCommand{Key: []byte("b"), IfRevision: AnyRevision}))
 
-	since := func(revision uint64, mostRows int) string {
+	since := func(revision uint64, maxRows int) string {
 		v := s.m.View()
 		defer v.Release()
 		text := ""
-		ok, err := ChangedSince(v, revision, mostRows, func(key []byte, deleted bool) {
+		ok, err := ChangedSince(v, revision, maxRows, func(key []byte, deleted bool) {
 			if text += string(key); deleted {
 				text += "-"
 			}

@@ -189,7 +189,7 @@ func TestSmallBatchWaitsForEntryInFlight(t *testing.T) {
 		require.Empty(t, e.sizes())
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		require.Equal(t, []int{3}, e.sizes(), "or the end of their patience")
+		require.Equal(t, []int{3}, e.sizes(), "or their timeout")
 
 		e.put(flushCommands - 1)
 		require.Empty(t, e.sizes())

@@ -17,7 +17,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// pollSetup gives every long poll something to return.
+// pollSetup gives every long poll something to return. The response fields after "=>" become $variables.
 var pollSetup = []string{
 	`PUT /v1/warehouse/kv/first 1`,
 	`PUT /v1/warehouse/kv/dir/news 1`,
@@ -36,12 +36,12 @@ var pollSetup = []string{
 	`POST /v1/mq/topics/log/messages {"messages": [{"text": "news"}]}`,
 
 	`PUT /v1/scheduling/jobs/news {"target": {"worker": {"queue": "q"}}}`,
-	`POST /v1/scheduling/workers {"queues": ["q"]}`,
+	`POST /v1/scheduling/workers {"queues": ["q"]} => worker`,
 	`POST /v1/scheduling/jobs/news/run {}`,
-	`POST /v1/scheduling/workers/$worker/poll?wait=$wait {}`,
+	`POST /v1/scheduling/workers/$worker/poll?wait=$wait {} => run token`,
 	`POST /v1/scheduling/workers/$worker/poll {"report_only": true, "log": [{"run": "$run", "token": $token, "text": "news"}]}`,
 
-	`GET /v1/logs`,
+	`GET /v1/logs => cursor`,
 	`POST /v1/logs {"resourceLogs": [{"scopeLogs": [{"logRecords": [{"body": {"stringValue": "news"}}]}]}]}`,
 }
 
@@ -91,8 +91,12 @@ func TestEveryLongPollReadsHoweverShortItsWait(t *testing.T) {
 
 	longWait := min(wait.Timeout, time.Minute).String()
 	values := map[string]string{"wait": longWait}
-	for _, request := range pollSetup {
-		collectPollValues(sendExpanded(t, node, request, values), values)
+	for _, step := range pollSetup {
+		request, fields, _ := strings.Cut(step, " => ")
+		response := sendExpanded(t, node, request, values)
+		for name := range strings.FieldsSeq(fields) {
+			values[name] = firstField(t, response, name)
+		}
 	}
 
 	for name, poll := range longPolls {
@@ -139,11 +143,10 @@ func sendExpanded(t *testing.T, node *server.App, request string, values map[str
 	return response.Body.String()
 }
 
-var pollValue = regexp.MustCompile(`"(worker|run|token|cursor)":"?([^",}]+)`)
-
-// collectPollValues keeps the fields of a response that later requests need.
-func collectPollValues(response string, values map[string]string) {
-	for _, match := range pollValue.FindAllStringSubmatch(response, -1) {
-		values[match[1]] = match[2]
-	}
+// firstField returns the first string or number with the given name, at any depth of a JSON response.
+func firstField(t *testing.T, response, name string) string {
+	t.Helper()
+	match := regexp.MustCompile(`"` + name + `":"?([^",{}]+)`).FindStringSubmatch(response)
+	require.NotNil(t, match, "no field %s in %s", name, response)
+	return match[1]
 }

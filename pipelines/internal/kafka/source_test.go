@@ -252,24 +252,23 @@ func TestUnreachableClusterFailsTheTask(t *testing.T) {
 	})
 }
 
+// This test uses the real clock: the client closes zstd decoders in finalizers, which may not use a bubble's channels.
 func TestDecompressionIsBounded(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		f := newFixture(t, api.ModeCopy, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "33554432"}))
-		cl := f.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-		large := strings.Repeat("x", api.MaxBatchBytes)
-		f.send(cl, 0, large, large, large, large, large, strings.Repeat(large, 3), strings.Repeat(large, 5), "last")
-		require.NoError(t, f.open())
+	f := newFixture(t, api.ModeCopy, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "33554432"}))
+	cl := f.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	large := strings.Repeat("x", api.MaxBatchBytes)
+	f.send(cl, 0, large, large, large, large, large, strings.Repeat(large, 3), strings.Repeat(large, 5), "last")
+	require.NoError(t, f.open())
 
-		b, err := f.source.Read(f.ctx)
-		require.NoError(t, err)
-		require.Len(t, b.Records, 1)
-		require.LessOrEqual(t, len(f.source.(*source).fetched), 3)
+	b, err := f.source.Read(f.ctx)
+	require.NoError(t, err)
+	require.Len(t, b.Records, 1)
+	require.LessOrEqual(t, len(f.source.(*source).fetched), 3)
 
-		rest := f.read(7)
-		require.Len(t, rest, 7)
-		require.NoError(t, rest[3].Err)
-		require.ErrorContains(t, rest[4].Err, "offset 5: the value has 12582912 bytes")
-		require.ErrorContains(t, rest[5].Err, "offsets 6 to 6: the record batch decompresses")
-		require.Equal(t, "last", string(rest[6].Data))
-	})
+	rest := f.read(7)
+	require.Len(t, rest, 7)
+	require.NoError(t, rest[3].Err)
+	require.ErrorContains(t, rest[4].Err, "offset 5: the value has 12582912 bytes")
+	require.ErrorContains(t, rest[5].Err, "offsets 6 to 6: the record batch decompresses")
+	require.Equal(t, "last", string(rest[6].Data))
 }

@@ -57,21 +57,6 @@ func (f *fsm) untrack(entry []byte) {
 	f.mu.Unlock()
 }
 
-// failInflight fails all in-flight proposals with outcome_unknown. It is called after raft has stopped.
-func (f *fsm) failInflight() {
-	f.halted.Store(true)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, pending := range f.inflight {
-		if pending.finished.Swap(true) {
-			continue
-		}
-		for _, p := range pending.batch {
-			p.Finish(replica.Result{}, group.Unknown(raft.ErrRaftShutdown))
-		}
-	}
-}
-
 // ApplyBatch implements raft.BatchingFSM.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))

@@ -158,7 +158,7 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	term := r.CurrentTerm()
 	for ctx.Err() == nil {
 		f := r.Barrier(n.cfg.ElectionTimeout)
-		err := f.Error()
+		err := n.await(f)
 		if err == nil {
 			n.leader.barrier.Store(f.(raft.IndexFuture).Index())
 			break

@@ -79,7 +79,7 @@ func (n *Node) changeConfiguration(ctx context.Context, do func(*raft.Raft, time
 	begun := n.configChanges.begin(func() {
 		n.helpers.Go(func() {
 			defer n.configChanges.ended.Add(1)
-			done <- do(r, timeout).Error()
+			done <- n.await(do(r, timeout))
 		})
 	})
 	if !begun {
@@ -136,7 +136,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 		if addr == "" {
 			return errs.New(errs.NotFound, "node %s is not a voter", id)
 		}
-		err = waitForFuture(ctx, n.beginTransfer(r, id, addr))
+		err = n.awaitContext(ctx, n.beginTransfer(r, id, addr))
 	}
 
 	if err != nil {

@@ -93,6 +93,7 @@ type Node struct {
 	bootstrappedAlone bool // this process bootstrapped the node as the only voter
 	stopOnce          sync.Once
 	stopping          chan struct{} // closed when Shutdown begins
+	raftStopped       chan struct{} // closed when raft's goroutines have ended
 	failed            chan struct{}
 	failOnce          sync.Once
 	err               error // set before failed is closed
@@ -119,7 +120,7 @@ func New(opts Options) (*Node, error) {
 		hclog: &hclogger{log: opts.Logger}, m: newMetrics(),
 		queue:    group.New(opts.Config.MaxPending, opts.Config.MaxPendingBytes, opts.Config.EntryWait),
 		forward:  group.New(opts.Config.MaxPending, opts.Config.MaxPendingBytes, opts.Config.EntryWait),
-		stopping: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
+		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
 		unregister: func() {},
 	}
 

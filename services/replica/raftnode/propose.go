@@ -260,7 +260,7 @@ func (n *Node) runProposer() {
 		n.fsm.track(entry, pending)
 		n.fsm.hints.noteProposal()
 		start := time.Now()
-		err := n.raft.Load().Apply(entry, 0).Error()
+		err := n.await(n.raft.Load().Apply(entry, 0))
 		if err == nil {
 			n.m.commit.Observe(time.Since(start).Seconds())
 		}

@@ -43,7 +43,7 @@ func (n *Node) snapshot(r *raft.Raft) error {
 		return err
 	}
 
-	if err := r.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+	if err := n.await(r.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return err
 	}
 

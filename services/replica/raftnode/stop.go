@@ -49,14 +49,12 @@ func (n *Node) Shutdown(ctx context.Context) error {
 				}
 				n.fsm.hints.stop()
 			}
-			// raft may never resolve an entry or barrier that was passing between its goroutines when it
-			// stopped, so fail the remaining proposals here.
-			n.fsm.failInflight()
+			close(n.raftStopped)
 
 			graceCtx, cancel := context.WithTimeout(context.Background(), stopGrace)
 			defer cancel()
 			if waitGroup(graceCtx, &n.workers) != nil || waitGroup(graceCtx, &n.helpers) != nil {
-				n.log.Warn("a goroutine is still waiting for Raft, which has stopped")
+				n.log.Warn("background work is still running after Raft has stopped")
 			}
 
 			n.closeFiles()
@@ -88,19 +86,6 @@ func (n *Node) otherVoters() int {
 		return len(ids) - 1
 	}
 	return len(ids)
-}
-
-// waitForFuture waits until f is resolved or ctx ends.
-func waitForFuture(ctx context.Context, f raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 func waitGroup(ctx context.Context, wg *sync.WaitGroup) error {

@@ -53,7 +53,7 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, to Server) error {
 	tick := time.NewTicker(transferRetryInterval)
 	defer tick.Stop()
 	for {
-		err := waitForFuture(ctx, n.beginTransfer(r, to.ID, to.Addr))
+		err := n.awaitContext(ctx, n.beginTransfer(r, to.ID, to.Addr))
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
 			return err
 		}

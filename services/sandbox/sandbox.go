@@ -8,6 +8,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -54,10 +55,25 @@ func (f *Failure) Error() string {
 // Call waits for a worker and runs the function. Only a *Failure says anything about the request. Any
 // other error is ctx.Err() or has the code unavailable.
 func (f *Func) Call(ctx context.Context, request []byte) ([]byte, error) {
+	return f.call(ctx, ctx, request)
+}
+
+// ErrBusy means that no worker became free in time.
+var ErrBusy = errors.New("all workers are busy")
+
+// TryCall is like Call, but returns ErrBusy after waiting maxWait for a worker. The time that the function
+// runs does not count, so its result does not depend on the machine's load.
+func (f *Func) TryCall(ctx context.Context, maxWait time.Duration, request []byte) ([]byte, error) {
+	waitCtx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	return f.call(ctx, waitCtx, request)
+}
+
+func (f *Func) call(ctx, waitCtx context.Context, request []byte) ([]byte, error) {
 	p := sharedPool()
-	leave, err := p.gate.Enter(ctx)
+	leave, err := p.gate.Enter(waitCtx)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), ErrBusy)
 	}
 	defer leave()
 

@@ -99,6 +99,24 @@ func TestOnlyCPUTimeCounts(t *testing.T) {
 	require.EqualError(t, err, "the program ran for more than 100ms")
 }
 
+func TestTryCallLimitsOnlyTheWait(t *testing.T) {
+	// On a busy machine the limit can pass before the call reaches the gate.
+	err := ErrBusy
+	for attempt := 0; attempt < 10 && errors.Is(err, ErrBusy); attempt++ {
+		_, err = testFunc.TryCall(t.Context(), briefTime, []byte("sleep"))
+	}
+	require.NoError(t, err)
+
+	gate := sharedPool().gate
+	for i := range gate.slots {
+		leave, err := gate.Enter(WithOwner(t.Context(), strconv.Itoa(i)))
+		require.NoError(t, err)
+		defer leave()
+	}
+	_, err = testFunc.TryCall(t.Context(), time.Millisecond, nil)
+	require.ErrorIs(t, err, ErrBusy)
+}
+
 func TestExternalErrorsAreNotFailures(t *testing.T) {
 	_, err := testFunc.Call(t.Context(), []byte("killed"))
 	require.True(t, errs.Has(err, errs.Unavailable), err)

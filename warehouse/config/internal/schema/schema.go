@@ -17,8 +17,8 @@ import (
 
 const (
 	maxCPUTime = 5 * time.Second
-	// maxCallTime includes the wait for a worker, during which a request holds memory and a view.
-	maxCallTime = 20 * time.Second
+	// maxWait limits the wait for a worker, during which a request holds memory and a view.
+	maxWait = 20 * time.Second
 )
 
 var worker = sandbox.Register("schema", maxCPUTime, handle)
@@ -29,9 +29,7 @@ func Check(ctx context.Context, schema []byte) error { return Validate(ctx, sche
 // Validate rejects a JSON text that does not match the schema. Any code other than invalid_argument means
 // that it was not validated.
 func Validate(ctx context.Context, schema, content []byte) error {
-	limited, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
-	findings, err := worker.Call(limited, slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(schema))), schema, content))
+	findings, err := worker.TryCall(ctx, maxWait, slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(schema))), schema, content))
 
 	switch failure, failed := errors.AsType[*sandbox.Failure](err); {
 	case failed && !failure.Aborted:
@@ -42,8 +40,8 @@ func Validate(ctx context.Context, schema, content []byte) error {
 	case failed:
 		return errs.New(errs.TooLarge, "content: schema validation %s; simplify the schema, or split the content", failure.Reason).
 			With(errs.Detail{Field: "content"})
-	case err != nil && limited.Err() != nil && ctx.Err() == nil:
-		return errs.New(errs.TooManyRequests, "this node was too busy to apply the schema within %v; retry later", maxCallTime)
+	case errors.Is(err, sandbox.ErrBusy):
+		return errs.New(errs.TooManyRequests, "this node was too busy to apply the schema within %v; retry later", maxWait)
 	case err != nil:
 		return errs.From(err)
 	case len(findings) > 0:

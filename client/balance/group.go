@@ -284,7 +284,7 @@ func (t *Target) eject() {
 	if t.ejectedUntil.Load() > now.UnixNano() {
 		return
 	}
-	total, ejected := 0, 1
+	total, ejected := 0, 1 // ejected includes t
 	for _, tier := range *t.group.cur.Load() {
 		for _, other := range tier.targets {
 			total++

@@ -100,9 +100,9 @@ type Door struct {
 	throttle throttle
 	mesh     atomic.Pointer[meshTarget] // nil outside a cluster
 
-	inboxes          inboxRegistry
-	failedHandshakes logLimit
-	fullHeap         logLimit
+	inboxes            inboxRegistry
+	failedHandshakeLog logLimit
+	fullHeapLog        logLimit
 
 	ctx    context.Context // the parent of all background work; canceled by Drain
 	cancel context.CancelFunc
@@ -201,13 +201,13 @@ func (d *Door) Start(context.Context) (err error) {
 	}
 	if !d.access.allowAll {
 		d.wg.Go(d.watchPermissions)
-		d.wg.Go(d.sweepOwnersLoop)
+		d.wg.Go(d.sweepMQTTOwnersLoop)
 	}
 	return nil
 }
 
 // reserveFDs reserves file descriptors for clients and for unauthenticated connections on the route port,
-// and sets maxConns.
+// and sets maxConns. The route port has two handshake pools, one for members and one for other addresses.
 func (d *Door) reserveFDs(inCluster bool) {
 	clients := d.cfg.MaxConnections
 	if inCluster {

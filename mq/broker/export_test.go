@@ -10,7 +10,7 @@ import (
 )
 
 // SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
-func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().sweepOwners(at) }
+func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().sweepMQTTOwners(at) }
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
 func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }

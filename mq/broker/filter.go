@@ -149,7 +149,7 @@ func (f *filter) readSource(p []byte) (int, error) {
 // checkHeap returns an error if the heap is full, and logs it at most every 10 s.
 func (d *Door) checkHeap() error {
 	err := memory.CheckHeap()
-	if err != nil && d.fullHeap.allow(1, 10*time.Second) {
+	if err != nil && d.fullHeapLog.allow(1, 10*time.Second) {
 		d.log.Warn("nats: memory is low; closing connections that send large amounts of data", "error", err)
 	}
 	return err

@@ -169,7 +169,7 @@ func (c *upgradingConn) Close() error {
 // handshake completes TLS with a client, and logs a failure at most every 10 s.
 func (d *Door) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
-	if err != nil && d.failedHandshakes.allow(1, 10*time.Second) {
+	if err != nil && d.failedHandshakeLog.allow(1, 10*time.Second) {
 		d.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err

@@ -106,8 +106,8 @@ func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now
 	return true, err
 }
 
-// sweepOwnersLoop periodically deletes expired owner records while this node is the leader.
-func (d *Door) sweepOwnersLoop() {
+// sweepMQTTOwnersLoop periodically deletes expired owner records while this node is the leader.
+func (d *Door) sweepMQTTOwnersLoop() {
 	tick := d.deps.Clock.NewTicker(ownerSweepInterval)
 	defer tick.Stop()
 	for {
@@ -119,14 +119,14 @@ func (d *Door) sweepOwnersLoop() {
 
 		isLeader, _ := d.deps.Service.Leads()
 		if b := d.currentBridge(); isLeader && b != nil {
-			if err := b.sweepOwners(d.deps.Clock.Now()); err != nil {
+			if err := b.sweepMQTTOwners(d.deps.Clock.Now()); err != nil {
 				d.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
 			}
 		}
 	}
 }
 
-func (b *bridge) sweepOwners(now time.Time) error {
+func (b *bridge) sweepMQTTOwners(now time.Time) error {
 	owners, err := b.js.Stream(b.ctx, ownersStream)
 	if err != nil {
 		return err

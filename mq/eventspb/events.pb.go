@@ -38,7 +38,7 @@ const (
 	AcknowledgeRequest_ACTION_RETRY AcknowledgeRequest_Action = 1
 	// It cannot be processed, and becomes a dead letter.
 	AcknowledgeRequest_ACTION_REJECT AcknowledgeRequest_Action = 2
-	// Processing needs delay more.
+	// Processing needs more time: the acknowledgement is due after delay.
 	AcknowledgeRequest_ACTION_EXTEND AcknowledgeRequest_Action = 3
 	// Processing has not started: redeliver it without counting the attempt.
 	AcknowledgeRequest_ACTION_RETURN AcknowledgeRequest_Action = 4

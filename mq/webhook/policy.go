@@ -30,8 +30,8 @@ const (
 	// limit, a message that always gets it would stay at the head of its queue.
 	maxDeferrals = 5
 
-	// maxDeferred bounds the messages whose deferrals are counted.
-	maxDeferred = 1000
+	// maxTrackedMessages bounds the messages whose deferrals are counted.
+	maxTrackedMessages = 1000
 )
 
 // Status is the delivery state of a webhook. It is shown to users, and a new leader resumes from it.
@@ -68,7 +68,7 @@ type Policy struct {
 
 	failed    []string       // IDs of the first messages that failed since the last success
 	deferrals map[string]int // by message ID
-	nextRetry time.Time
+	nextRetry time.Time      // the earliest retry of the next message that fails; spaces out retries
 }
 
 // NewPolicy returns a policy for up to parallel concurrent requests that resumes from a stored status.
@@ -243,7 +243,7 @@ func (p *Policy) recordFailure(now time.Time, m *api.Message, r *Response) time.
 // tryDefer counts a Retry-After response to a message, and reports whether the message may be requeued
 // without using up an attempt.
 func (p *Policy) tryDefer(id string) bool {
-	if len(p.deferrals) >= maxDeferred {
+	if len(p.deferrals) >= maxTrackedMessages {
 		clear(p.deferrals)
 	}
 	p.deferrals[id]++

@@ -30,12 +30,12 @@ func StreamBody(r *http.Request) {
 	if !ok { // small bodies are not wrapped
 		return
 	}
-	b.complete = true
+	b.skipReserve = true
 
-	if s, ok := b.ReadCloser.(*streamBody); ok { // HTTP/2
-		s.s.streamed = true
-	} else if c, ok := r.Context().Value(connKey{}).(interface{ streamBody() }); ok {
-		c.streamBody()
+	if h2, ok := b.ReadCloser.(*http2Body); ok {
+		h2.stream.streamed = true
+	} else if c, ok := r.Context().Value(connKey{}).(interface{ markBodyStreamed() }); ok {
+		c.markBodyStreamed()
 	}
 }
 
@@ -52,7 +52,7 @@ type reservedBody struct {
 	io.ReadCloser
 	ctx          context.Context
 	length, read int64
-	complete     bool
+	skipReserve  bool // Reserve has been called, or the body is streamed
 	reserveErr   error
 }
 
@@ -62,8 +62,8 @@ func (b *reservedBody) Read(p []byte) (int, error) {
 	}
 
 	n, err := b.ReadCloser.Read(p)
-	if b.read += int64(n); !b.complete && (err == io.EOF || b.read == b.length) {
-		b.complete = true
+	if b.read += int64(n); !b.skipReserve && (err == io.EOF || b.read == b.length) {
+		b.skipReserve = true
 		if b.reserveErr = memory.Reserve(b.ctx, int(b.read)); b.reserveErr != nil {
 			return 0, b.reserveErr
 		}

@@ -31,7 +31,7 @@ func (d *Door) ProtectPages(addr net.Addr, next http.Handler, reject Refuse) htt
 	}
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if loopback && !isLocalHost(r.Host, names) {
+		if loopback && !isAllowedHost(r.Host, names) {
 			reject(w, r, errs.New(errs.Forbidden, "Host: %q is neither an IP address nor localhost, and this port listens only on loopback; "+
 				"if the name is yours, add it to the setting doors.names", r.Host).
 				With(errs.Detail{Field: "Host", Value: r.Host, Limit: "an IP address, localhost or a name in doors.names", Help: "set doors.names"}))
@@ -58,9 +58,9 @@ func isLoopback(addr net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// isLocalHost reports whether a Host header cannot result from DNS rebinding: it is an IP address,
+// isAllowedHost reports whether a Host header cannot result from DNS rebinding: it is an IP address,
 // localhost, one of names, or empty, which browsers never send.
-func isLocalHost(host string, names []string) bool {
+func isAllowedHost(host string, names []string) bool {
 	if _, err := netip.ParseAddrPort(host); err == nil || host == "" {
 		return true
 	}

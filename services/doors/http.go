@@ -259,7 +259,7 @@ func (c *httpConn) chargeExceedsBudget(n int) bool {
 	return !c.hijacked && (c.rejected || !c.memory.Set(chargedBytes(c.received, c.streamed)))
 }
 
-func (c *httpConn) streamBody() {
+func (c *httpConn) markBodyStreamed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.streamed = true

@@ -32,7 +32,7 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 		if r.ContentLength == 0 {
 			r.Body = http.NoBody // as in HTTP/1
 		} else {
-			r.Body = &streamBody{r.Body, s}
+			r.Body = &http2Body{r.Body, s}
 		}
 		next.ServeHTTP(s, r)
 	})
@@ -48,14 +48,14 @@ type stream struct {
 	writeDeadline time.Time // set by the handler
 }
 
-type streamBody struct {
+type http2Body struct {
 	io.ReadCloser
-	s *stream
+	stream *stream
 }
 
-func (b *streamBody) Read(p []byte) (int, error) {
+func (b *http2Body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.s.received += int64(n); !b.s.memory.Set(chargedBytes(b.s.received, b.s.streamed)) {
+	if b.stream.received += int64(n); !b.stream.memory.Set(chargedBytes(b.stream.received, b.stream.streamed)) {
 		return 0, link.ErrMemoryLimit
 	}
 	return n, err

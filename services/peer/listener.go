@@ -198,6 +198,7 @@ func (s *Service) acceptLoop() {
 
 // serveConn authenticates an accepted connection and dispatches it by kind. release frees its slot among
 // the unidentified connections. memberSlots is a semaphore that limits the connections of members.
+// A Raft connection holds its slot only until the transport accepts it.
 func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{}) {
 	// The handshake timeout starts before TLS, so that a silent client cannot hold the connection.
 	deadline := time.Now().Add(s.cfg.HandshakeTimeout)
@@ -214,7 +215,7 @@ func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{
 		return
 	}
 
-	// Close the connection when the service stops in the middle of the handshake.
+	// s.ctx aborts the handshake if the service stops.
 	kind, h, err := handshake.Accept(s.ctx, c, func() handshake.Hello { return s.hello("") }, s.handshakeCheck(certPeer), time.Until(deadline))
 	h = withCertIdentity(h, certPeer)
 	if err == nil {

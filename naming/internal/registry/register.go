@@ -80,13 +80,13 @@ func (r *Registry) isUnchanged(e *entry, client string, x *Registration) bool {
 // recordHeartbeat restarts a session's timeout. Its instances that are homed on this node and were
 // critical for lack of heartbeats become passing again.
 func (r *Registry) recordHeartbeat(slot uint32) {
-	x := &r.sessions
-	x.lastHeartbeat[slot] = r.now.tenths
-	if !x.list[slot].timedOut {
+	ss := &r.sessions
+	ss.lastHeartbeat[slot] = r.now.tenths
+	if !ss.list[slot].timedOut {
 		return
 	}
-	x.list[slot].timedOut = false
-	x.timeout[slot] = never
+	ss.list[slot].timedOut = false
+	ss.timeout[slot] = never
 	r.eachInSession(slot, func(s *set, i int) {
 		e := s.entries[i]
 		if e.status() == Critical && e.home == self {
@@ -94,7 +94,7 @@ func (r *Registry) recordHeartbeat(slot uint32) {
 			r.put(s, i, true /* found */, e, source{})
 		}
 		if e.home == self {
-			x.timeout[slot] = min(x.timeout[slot], r.heads.list[e.head].timeouts.nextTimeout(e.status()))
+			ss.timeout[slot] = min(ss.timeout[slot], r.heads.list[e.head].timeouts.nextTimeout(e.status()))
 		}
 	})
 }
@@ -138,8 +138,8 @@ func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult 
 	}
 
 	r.recordHeartbeat(slot)
-	x := &r.sessions.list[slot]
-	if x.remote > 0 {
+	sess := &r.sessions.list[slot]
+	if sess.remote > 0 {
 		r.eachInSession(slot, func(s *set, i int) {
 			if s.entries[i].home != self {
 				r.claim(s, i)
@@ -147,7 +147,7 @@ func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult 
 		})
 	}
 
-	beat := HeartbeatResult{Instances: int(x.live)}
+	beat := HeartbeatResult{Instances: int(sess.live)}
 	if due := r.sessions.timeout[slot]; due != never {
 		beat.Timeout = time.Duration(due) * 100 * time.Millisecond
 	}
@@ -272,8 +272,8 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 		return nil
 	}
 
-	x := &r.sessions.list[slot]
-	for _, number := range append([]uint32{x.firstSet}, x.moreSets...) {
+	sess := &r.sessions.list[slot]
+	for _, number := range append([]uint32{sess.firstSet}, sess.moreSets...) {
 		if s := r.sets[number]; s != nil {
 			names = append(names, ServiceName{s.area, s.displayName})
 		}

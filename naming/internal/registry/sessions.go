@@ -34,48 +34,48 @@ type session struct {
 	timedOut bool
 }
 
-func (x *sessions) init() {
-	x.byClient, x.list, x.lastHeartbeat, x.timeout = map[string]uint32{}, make([]session, 1), make([]uint32, 1), []uint32{never}
+func (ss *sessions) init() {
+	ss.byClient, ss.list, ss.lastHeartbeat, ss.timeout = map[string]uint32{}, make([]session, 1), make([]uint32, 1), []uint32{never}
 }
 
 // openSession returns the slot of a client's session. It creates a session if the client has none or is "".
 func (r *Registry) openSession(client string) uint32 {
-	x := &r.sessions
-	if slot := x.byClient[client]; slot != 0 {
+	ss := &r.sessions
+	if slot := ss.byClient[client]; slot != 0 {
 		return slot
 	}
 
 	var slot uint32
-	if last := len(x.free) - 1; last >= 0 {
-		slot = x.free[last]
-		x.free = x.free[:last]
+	if last := len(ss.free) - 1; last >= 0 {
+		slot = ss.free[last]
+		ss.free = ss.free[:last]
 	} else {
-		slot = uint32(len(x.list))
-		x.list = append(x.list, session{})
-		x.lastHeartbeat = append(x.lastHeartbeat, 0)
-		x.timeout = append(x.timeout, never)
+		slot = uint32(len(ss.list))
+		ss.list = append(ss.list, session{})
+		ss.lastHeartbeat = append(ss.lastHeartbeat, 0)
+		ss.timeout = append(ss.timeout, never)
 	}
 
 	client = strings.Clone(client)
-	x.list[slot] = session{client: client}
-	x.lastHeartbeat[slot], x.timeout[slot] = r.now.tenths, never
+	ss.list[slot] = session{client: client}
+	ss.lastHeartbeat[slot], ss.timeout[slot] = r.now.tenths, never
 	if client != "" {
-		x.byClient[client] = slot
+		ss.byClient[client] = slot
 	}
-	x.used++
+	ss.used++
 	return slot
 }
 
 func (r *Registry) closeSessionIfEmpty(slot uint32) {
-	x := &r.sessions
-	if s := &x.list[slot]; slot != 0 && s.live == 0 {
+	ss := &r.sessions
+	if s := &ss.list[slot]; slot != 0 && s.live == 0 {
 		if s.client != "" {
-			delete(x.byClient, s.client)
+			delete(ss.byClient, s.client)
 		}
 		*s = session{}
-		x.timeout[slot] = never
-		x.free = append(x.free, slot)
-		x.used--
+		ss.timeout[slot] = never
+		ss.free = append(ss.free, slot)
+		ss.used--
 	}
 }
 
@@ -84,22 +84,22 @@ func (r *Registry) joinSession(s *set, e *entry) {
 	if e.kind != kindInstance {
 		return
 	}
-	x := &r.sessions.list[e.slot]
-	x.live++
-	x.versionSum += r.version(e).hash()
+	sess := &r.sessions.list[e.slot]
+	sess.live++
+	sess.versionSum += r.version(e).hash()
 	if e.status() == Critical {
-		x.timedOut = true
+		sess.timedOut = true
 	}
 	switch {
-	case x.firstSet == s.number || slices.Contains(x.moreSets, s.number):
-	case x.firstSet == 0:
-		x.firstSet = s.number
+	case sess.firstSet == s.number || slices.Contains(sess.moreSets, s.number):
+	case sess.firstSet == 0:
+		sess.firstSet = s.number
 	default:
-		x.moreSets = append(x.moreSets, s.number)
+		sess.moreSets = append(sess.moreSets, s.number)
 	}
 
 	if e.home != self {
-		x.remote++
+		sess.remote++
 		return
 	}
 	timeout := &r.sessions.timeout[e.slot]
@@ -111,21 +111,21 @@ func (r *Registry) leaveSession(s *set, e *entry) {
 	if e.kind != kindInstance {
 		return
 	}
-	x := &r.sessions.list[e.slot]
-	x.live--
-	x.versionSum -= r.version(e).hash()
+	sess := &r.sessions.list[e.slot]
+	sess.live--
+	sess.versionSum -= r.version(e).hash()
 	if e.home != self {
-		x.remote--
+		sess.remote--
 	}
-	if x.live == 0 {
+	if sess.live == 0 {
 		r.closeSessionIfEmpty(e.slot)
 	}
 }
 
 // eachInSession calls f for every live instance of a session. f may replace the entry with put.
 func (r *Registry) eachInSession(slot uint32, f func(s *set, i int)) {
-	x := &r.sessions.list[slot]
-	sets := append(append(make([]uint32, 0, 8), x.firstSet), x.moreSets...)
+	sess := &r.sessions.list[slot]
+	sets := append(append(make([]uint32, 0, 8), sess.firstSet), sess.moreSets...)
 	for _, number := range sets {
 		s := r.sets[number]
 		if s == nil {

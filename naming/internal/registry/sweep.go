@@ -49,8 +49,8 @@ func (r *Registry) Sweep(peers ClusterView) {
 // applyTimeouts expires a session's instances or marks them critical, after silence tenths of a second
 // without a heartbeat. It skips instances homed on another node, which may be receiving their heartbeats.
 func (r *Registry) applyTimeouts(slot, silence uint32) {
-	x := &r.sessions
-	x.timeout[slot] = never
+	ss := &r.sessions
+	ss.timeout[slot] = never
 	nextTimeout := uint32(never)
 	r.eachInSession(slot, func(s *set, i int) {
 		e := s.entries[i]
@@ -71,8 +71,8 @@ func (r *Registry) applyTimeouts(slot, silence uint32) {
 		nextTimeout = min(nextTimeout, timeouts.nextTimeout(e.status()))
 	})
 
-	if x.list[slot].live > 0 {
-		x.timeout[slot] = nextTimeout
+	if ss.list[slot].live > 0 {
+		ss.timeout[slot] = nextTimeout
 	}
 }
 

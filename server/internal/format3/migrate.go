@@ -126,7 +126,7 @@ func Finish(dir string, log *slog.Logger) error {
 	staging := filepath.Join(dir, stagingDir)
 	buildDir := filepath.Join(staging, newDir)
 	if !exists(filepath.Join(staging, stateFile)) || exists(filepath.Join(buildDir, stateFile)) {
-		return nil
+		return nil // nothing was staged, or the new state file was not renamed into place
 	}
 
 	backupDir := filepath.Join(dir, backupPrefix+time.Now().UTC().Format("20060102T150405.000Z"))

@@ -327,7 +327,7 @@ func (j *Joiner) Keep(g *Grant) error {
 // checkUnused returns an error if dir already belongs to a node.
 func checkUnused(dir string) error {
 	for _, name := range []string{identity.FileName, "raft"} {
-		if holdsData(filepath.Join(dir, name)) {
+		if isFileOrNonEmptyDir(filepath.Join(dir, name)) {
 			return errs.New(errs.Conflict,
 				"data directory %s already belongs to a node (it contains %s); start it with `nekoq serve`, or choose another directory with --data-dir", dir, name)
 		}
@@ -335,9 +335,9 @@ func checkUnused(dir string) error {
 	return nil
 }
 
-// holdsData reports whether path exists and is not an empty directory, such as the mount point of a new
+// isFileOrNonEmptyDir reports whether path exists and is not an empty directory, such as the mount point of a new
 // disk for the log.
-func holdsData(path string) bool {
+func isFileOrNonEmptyDir(path string) bool {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)

@@ -320,14 +320,14 @@ func saveTrust(dir string, snap *snapshot) error {
 	return nil
 }
 
-// Secured reports whether this node has a certificate.
+// Secured reports whether this node has a certificate. For the whole cluster, see IsSecure.
 func (k *Keeper) Secured() bool { return k.current.Load().nodeCert != nil }
 
 // IsSecure reports whether all nodes have certificates and the cluster key.
 func (k *Keeper) IsSecure() bool { return k.current.Load().trust.Phase >= table.Dialling }
 
 // HasNodeKey reports whether the secrets directory has a node key.
-func (k *Keeper) HasNodeKey() bool { return holdsData(filepath.Join(k.deps.Folder, keyFile)) }
+func (k *Keeper) HasNodeKey() bool { return isFileOrNonEmptyDir(filepath.Join(k.deps.Folder, keyFile)) }
 
 // Founded reports whether the node has a cluster's trust configuration. It works before Begin.
 func (k *Keeper) Founded() bool { return len(k.current.Load().bundle) > 0 }

@@ -153,7 +153,7 @@ func OpenApplicant(dataDir, nodeID string, c clock.Clock) (*Applicant, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !k.Founded() || !holdsData(filepath.Join(dataDir, identity.FileName)) {
+	if !k.Founded() || !isFileOrNonEmptyDir(filepath.Join(dataDir, identity.FileName)) {
 		return nil, errs.New(errs.FailedPrecond,
 			"%s is not the data directory of a node in a secure cluster; specify one with --data-dir", dataDir)
 	}

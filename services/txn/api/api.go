@@ -56,7 +56,7 @@ var maxSteps = operation.ListLimit[Request]("Steps")
 func (r *Request) Decode(b []byte) error {
 	in := record.NewReader(b)
 	in.Within(maxSteps)
-	r.Steps = make([]Step, in.CountOf(2))
+	r.Steps = make([]Step, in.CountOf(2 /* minBytes */))
 	for i := range r.Steps {
 		r.Steps[i] = Step{Do: string(in.Bytes()), With: in.Bytes(), Native: true}
 	}

@@ -15,7 +15,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-// yamlOptions limits the depth, and disables the library's quadratic check for duplicate keys. checkKeys
+// yamlOptions limits the depth, and disables the library's quadratic check for duplicate keys. checkKeysAndRetag
 // does that in linear time.
 var yamlOptions = yaml.Options(yaml.WithV3Defaults(), yaml.WithUniqueKeys(false),
 	yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthFunc(checkYAMLDepth))))
@@ -54,7 +54,7 @@ func mayHoldSurrogates(b []byte) bool {
 func parseDocuments(b []byte, mem budget) (first any, err error) {
 	seen := 0
 	err = eachDocument(b, mem, func(doc *yaml.Node) error {
-		if err := checkKeys(doc); err != nil {
+		if err := checkKeysAndRetag(doc); err != nil {
 			return err
 		}
 		var v any
@@ -123,9 +123,9 @@ func whitespaceHint(b []byte) string {
 	return ""
 }
 
-// checkKeys rejects duplicate keys in mappings. It also tags keys and timestamps as strings, because JSON
+// checkKeysAndRetag rejects duplicate keys in mappings. It also tags keys and timestamps as strings, because JSON
 // and JSON Schema have only string keys and no dates.
-func checkKeys(n *yaml.Node) error {
+func checkKeysAndRetag(n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!timestamp" && n.Style&yaml.TaggedStyle == 0 {
 		n.Tag = "!!str"
 	}
@@ -144,7 +144,7 @@ func checkKeys(n *yaml.Node) error {
 	}
 
 	for _, child := range n.Content {
-		if err := checkKeys(child); err != nil {
+		if err := checkKeysAndRetag(child); err != nil {
 			return err
 		}
 	}

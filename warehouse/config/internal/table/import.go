@@ -138,8 +138,8 @@ func errReadOnlyWithSchedule(o *Op) error {
 		With(errs.Detail{Field: "read_only", Value: "true", Limit: "an item without a scheduled release"})
 }
 
-// checkParts rejects an op whose parts lack required fields. The service never proposes such an op.
-func checkParts(o *Op) error {
+// checkImportParts rejects an import whose parts lack required fields. The service never proposes such an op.
+func checkImportParts(o *Op) error {
 	for i := range o.Parts {
 		p := &o.Parts[i]
 		incomplete := p.Content == nil && p.Kind != api.PartHistory || p.Kind == api.PartHistory && p.Release == nil ||

@@ -23,7 +23,7 @@ type writer struct {
 	counters Counters
 	stamp    api.Stamp
 	writes   []pendingWrite
-	seen     map[string]bool
+	seen     map[string]bool // keys of the items in the batch so far
 }
 
 type pendingWrite struct {
@@ -218,7 +218,7 @@ func (w *writer) applyVerb(o *Op, row *Row) error {
 	if o.Verb == DoDraft && o.Content == nil || o.Verb == DoSchedule && o.At == nil {
 		return errs.Damaged("the configuration", "the operation %q is incomplete", o.Verb)
 	}
-	if err := checkParts(o); err != nil {
+	if err := checkImportParts(o); err != nil {
 		return err
 	}
 
@@ -455,8 +455,8 @@ func (w *writer) updateSettings(o *Op, row *Row) error {
 	return nil
 }
 
-// putCanary creates or updates a canary release. It keeps row.Gray in matching order: highest priority
-// first, then by name.
+// putCanary creates or updates a canary release. It keeps row.Gray in the order in which rules are
+// evaluated: highest priority first, then by name.
 func (w *writer) putCanary(o *Op, row *Row) error {
 	i := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
 	row.Gray = slices.Clone(row.Gray)

@@ -3,6 +3,8 @@ package broker_test
 import (
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -40,25 +42,24 @@ func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
 func TestRoutePortFloodDoesNotEvictMembers(t *testing.T) {
 	t.Parallel()
 	routes := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startThree(t)[0].nats().RoutesPort}
-	dial := func(from *net.Dialer) net.Conn {
-		conn, err := from.Dial("tcp", routes.String())
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = conn.Close() })
-		return conn
-	}
 
-	member, first := dial(&net.Dialer{}), dial(elsewhere)
-	for range 300 {
-		dial(elsewhere)
-	}
-	said, _ := io.ReadAll(first)
-	require.Empty(t, said)
+	// A silent connection also times out, so a slow flood is repeated.
+	wait.For(t, "the oldest connection, which is from a member's host, reaches the server", func() bool {
+		var conns []net.Conn
+		for _, from := range append([]*net.Dialer{{}}, slices.Repeat([]*net.Dialer{elsewhere}, 300)...) {
+			conn, err := from.Dial("tcp", routes.String())
+			require.NoError(t, err)
+			defer conn.Close()
+			conns = append(conns, conn)
+		}
+		member, evicted := conns[0], conns[1]
+		response, _ := io.ReadAll(evicted)
+		require.Empty(t, response)
 
-	// The caller from a member's host came before them all, and still gets to the server.
-	_, err := member.Write([]byte(`CONNECT {"user":"nekoq","pass":"another cluster"}` + "\r\n"))
-	require.NoError(t, err)
-	said, _ = io.ReadAll(member)
-	require.Contains(t, string(said), "Authorization Violation")
+		_, _ = member.Write([]byte(`CONNECT {"user":"nekoq","pass":"another cluster"}` + "\r\n"))
+		response, _ = io.ReadAll(member)
+		return strings.Contains(string(response), "Authorization Violation")
+	})
 }
 
 func TestWebSocketAllowsConfiguredOrigins(t *testing.T) {

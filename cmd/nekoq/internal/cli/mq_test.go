@@ -16,7 +16,7 @@ import (
 // mqTerminal has a topic, orders, and a queue, mail, that gets its messages of order.*.
 func mqTerminal(t *testing.T) *terminal {
 	s := newTerminal(t)
-	for _, args := range [][]string{{"topics", "create", "orders", "--keep-age", "1h"}, {"queues", "create", "mail", "--back-off", "1ms,1h"}, {"bind", "orders", "mail", "order.*"}} {
+	for _, args := range [][]string{{"topics", "create", "orders", "--keep-age", "1h"}, {"queues", "create", "mail", "--back-off", "1h,2h"}, {"bind", "orders", "mail", "order.*"}} {
 		r := s.run("", append([]string{"mq"}, args...)...)
 		require.Zero(t, r.code, r.errOut)
 	}
@@ -56,12 +56,13 @@ func TestMessagingCommands(t *testing.T) {
 // A message is acknowledged when its command succeeds; exit code 65 makes it a dead letter.
 func TestCommandForEachMessage(t *testing.T) {
 	s := mqTerminal(t)
+	s.mq("", "queues", "update", "mail", "--back-off", "1ms,1h")
 	s.mq("", "pub", "orders", "good", "-k", "order.a")
 	s.mq("", "pub", "orders", "bad", "-k", "order.b")
 	seen := filepath.Join(t.TempDir(), "seen")
 	script := `read -r text; echo "$text $NEKOQ_MESSAGE_KEY $NEKOQ_MESSAGE_ATTEMPT" >> ` + seen + `
 		[ "$text" = bad ] && exit 65; [ "$NEKOQ_MESSAGE_ATTEMPT" = 2 ]`
-	s.mq("", "sub", "mail", "-n", "3", "--", "sh", "-c", script)
+	s.mq("", "sub", "mail", "-n", "3", "--ack-wait", "1h", "--", "sh", "-c", script)
 	text, err := os.ReadFile(seen)
 	require.NoError(t, err)
 	require.ElementsMatch(t, []string{"good order.a 1", "bad order.b 1", "good order.a 2"}, strings.Split(strings.TrimSpace(string(text)), "\n"))
@@ -89,7 +90,7 @@ func TestUpdateTopicsAndQueues(t *testing.T) {
 	require.Regexp(t, `producers +shop till\n`, out)
 	require.Regexp(t, `retention +1h0m0s\n`, out)
 	s.mq("", "queues", "update", "mail", "--max-deliveries", "3")
-	require.Regexp(t, `back-off +1ms,1h0m0s\ndead letters +after 3 deliveries: keep`, s.mq("", "queues", "get", "mail"))
+	require.Regexp(t, `back-off +1h0m0s,2h0m0s\ndead letters +after 3 deliveries: keep`, s.mq("", "queues", "get", "mail"))
 	require.Equal(t, exit.Usage, s.run("", "mq", "queues", "update", "mail").code)
 }
 

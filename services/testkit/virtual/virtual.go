@@ -27,6 +27,7 @@ var networks sync.Map // of *memnet.Network, by the name of the test
 // As in any bubble, f cannot call t.Run or t.Parallel.
 func Test(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
+	defer serializeTimers()()
 	dog := startWatchdog(t.Name(), watchdogInterval, func(report string) { panic(report) })
 	defer dog.stop()
 	defer networks.Delete(t.Name())

@@ -1,0 +1,5 @@
+//go:build !race
+
+package virtual
+
+func serializeTimers() (restore func()) { return func() {} }

@@ -126,34 +126,6 @@ func (a *attempt) resume(ctx context.Context) (*api.Checkpoint, error) {
 	return checkpoint, err
 }
 
-// resumeSink returns the position in a transactional sink, which can be one batch ahead of the cluster.
-func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, error) {
-	sink, ok := a.sink.(connector.TransactionalSink)
-	if !ok {
-		return position, nil
-	}
-	stored, err := sink.Resume(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("sink: %w", err)
-	}
-	if stored == nil {
-		return position, nil
-	}
-
-	mark, err := parseMark(stored)
-	if err != nil {
-		return nil, err
-	}
-	if mark.Batch > a.committed {
-		missed := api.CommitRequest{Counts: mark.Counts}
-		if a.queue == nil {
-			missed.Position = mark.Position
-		}
-		err = a.commit(ctx, missed)
-	}
-	return mark.Position, err
-}
-
 // pump writes each batch while the next one is read.
 func (a *attempt) pump(ctx context.Context) error {
 	reading, stopReading := context.WithCancel(a.reading)

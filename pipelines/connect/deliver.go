@@ -216,27 +216,3 @@ func (a *attempt) commit(ctx context.Context, r api.CommitRequest, steps ...clie
 	}
 	return err
 }
-
-// mark is what a transactional sink stores as its position. With the batch's number and counts, the
-// next attempt can make the commit to the cluster that a crash prevented.
-type mark struct {
-	Batch    uint64
-	Counts   api.Counts
-	Position []byte
-}
-
-// Fields is the stored form.
-func (m *mark) Fields(c *record.Codec) {
-	for _, n := range []*uint64{&m.Batch, &m.Counts.Read, &m.Counts.Written, &m.Counts.Filtered, &m.Counts.Errors} {
-		c.Uint(n)
-	}
-	c.Bytes(&m.Position)
-}
-
-func parseMark(stored []byte) (mark, error) {
-	m, err := record.Decode[mark](stored)
-	if err != nil {
-		return m, connector.Permanent(errors.New("sink: the pipeline's position in the table nekoq_positions is damaged; start over with nekoq pipeline reset"))
-	}
-	return m, nil
-}

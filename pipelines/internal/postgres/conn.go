@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,21 +30,38 @@ const (
 
 	// maxMessageBytes limits one message from the server, and so the text of one row.
 	maxMessageBytes = 256 << 20
+
+	maxHosts = 16
 )
 
-// sessionSettings make the text of a value independent of the defaults of the server and the role.
-var sessionSettings = map[string]string{
+var errURLForm = errors.New("the URL must have the form postgres://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded")
+
+// startupSettings and sessionSettings make the text of a value independent of the defaults of the server
+// and the role. PgBouncer refuses a connection that has any of the latter among its startup parameters.
+var startupSettings = map[string]string{
 	"client_encoding":             "UTF8",
 	"TimeZone":                    "UTC",
 	"DateStyle":                   "ISO, YMD",
-	"IntervalStyle":               "postgres",
-	"bytea_output":                "hex",
-	"extra_float_digits":          "3",
 	"standard_conforming_strings": "on",
 }
 
+const sessionSettings = "SET IntervalStyle = postgres; SET bytea_output = hex; SET extra_float_digits = 3"
+
 // urlOptions are the options that a URL may have. None of them names a file.
-var urlOptions = []string{"application_name", "channel_binding", "connect_timeout", "sslmode", "sslrootcert"}
+var urlOptions = []string{"application_name", "channel_binding", "connect_timeout", "sslmode", "sslrootcert", "target_session_attrs"}
+
+// urlHosts cuts a URL before and after its list of hosts, which url.Parse cannot read.
+var urlHosts = regexp.MustCompile(`^([^/?#]*//(?:[^/?#]*@)?)([^/?#]*)(.*)$`)
+
+// sessionTargets has the values of target_session_attrs.
+var sessionTargets = map[string]pgconn.ValidateConnectFunc{
+	"any":            nil,
+	"primary":        pgconn.ValidateConnectTargetSessionAttrsPrimary,
+	"standby":        pgconn.ValidateConnectTargetSessionAttrsStandby,
+	"prefer-standby": pgconn.ValidateConnectTargetSessionAttrsPreferStandby,
+	"read-write":     pgconn.ValidateConnectTargetSessionAttrsReadWrite,
+	"read-only":      pgconn.ValidateConnectTargetSessionAttrsReadOnly,
+}
 
 // blankConfig overrides every PG* variable and default file that pgconn.ParseConfig would use. Only a
 // Config from that function can connect.
@@ -67,6 +85,7 @@ func connect(ctx context.Context, env connector.Env, url string, replication boo
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, sessionSettings).Close() }
 	return pgconn.ConnectConfig(ctx, config)
 }
 
@@ -79,12 +98,43 @@ func disconnect(conn *pgconn.PgConn) {
 
 // parseURL returns a configuration that depends on nothing but the URL. Errors never quote the URL.
 func parseURL(text string) (*pgconn.Config, error) {
-	u, err := url.Parse(strings.TrimSpace(text))
+	parts := urlHosts.FindStringSubmatch(strings.TrimSpace(text))
+	if parts == nil {
+		return nil, errURLForm
+	}
+	hosts := strings.Split(parts[2], ",")
+	if len(hosts) > maxHosts {
+		return nil, fmt.Errorf("the URL has %d hosts: list at most %d", len(hosts), maxHosts)
+	}
+
+	// The default differs from libpq's, because a list of hosts is nearly always meant to find the primary.
+	target := "any"
+	if len(hosts) > 1 {
+		target = "primary"
+	}
+	config, err := parseHostURL(parts[1]+hosts[0]+parts[3], target)
+	if err != nil {
+		return nil, err
+	}
+	for _, host := range hosts[1:] {
+		next, err := parseHostURL(parts[1]+host+parts[3], target)
+		if err != nil {
+			return nil, err
+		}
+		config.Fallbacks = append(config.Fallbacks, &pgconn.FallbackConfig{Host: next.Host, Port: next.Port, TLSConfig: next.TLSConfig})
+		config.Fallbacks = append(config.Fallbacks, next.Fallbacks...)
+	}
+	return config, nil
+}
+
+// parseHostURL reads a URL with one host.
+func parseHostURL(text, defaultTarget string) (*pgconn.Config, error) {
+	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
-		return nil, errors.New("the URL must have the form postgres://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded")
+		return nil, errURLForm
 	}
 	if u.Hostname() == "" || strings.ContainsAny(u.Host, `/\,`) || u.User.Username() == "" {
-		return nil, errors.New("the URL must name a user and one TCP host, as in postgres://USER:PASSWORD@HOST:PORT/DATABASE")
+		return nil, errors.New("the URL must name a user and a TCP host, as in postgres://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), "5432"), 10, 16)
 	if err != nil || port == 0 {
@@ -104,7 +154,7 @@ func parseURL(text string) (*pgconn.Config, error) {
 	config.Password, _ = u.User.Password()
 	config.Database = strings.TrimPrefix(u.Path, "/")
 	config.MaxProtocolMessageBodyLen = maxMessageBytes
-	config.RuntimeParams = maps.Clone(sessionSettings)
+	config.RuntimeParams = maps.Clone(startupSettings)
 	config.RuntimeParams["application_name"] = options["application_name"]
 	if strings.ContainsRune(config.User+config.Database+options["application_name"], 0) {
 		return nil, errors.New("the URL must not contain %00") // it would end a startup parameter and begin another
@@ -121,6 +171,10 @@ func parseURL(text string) (*pgconn.Config, error) {
 	config.ChannelBinding = cmp.Or(options["channel_binding"], "prefer")
 	if !slices.Contains([]string{"disable", "prefer", "require"}, config.ChannelBinding) {
 		return nil, fmt.Errorf("channel_binding is %q: use disable, prefer or require", config.ChannelBinding)
+	}
+	target, known := cmp.Or(options["target_session_attrs"], defaultTarget), false
+	if config.ValidateConnect, known = sessionTargets[target]; !known {
+		return nil, fmt.Errorf("target_session_attrs is %q: use one of %s", target, strings.Join(slices.Sorted(maps.Keys(sessionTargets)), ", "))
 	}
 	if err := configureTLS(config, options["sslmode"], options["sslrootcert"]); err != nil {
 		return nil, err

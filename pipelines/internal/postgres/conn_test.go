@@ -2,9 +2,11 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,31 +55,48 @@ func TestURLIgnoresTheRuntimesEnvironment(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []any{"127.0.0.1", uint16(5432), "app", "", ""}, []any{config.Host, config.Port, config.User, config.Password, config.Database})
 	require.Equal(t, "a+b", config.RuntimeParams["application_name"])
-	require.Len(t, config.RuntimeParams, len(sessionSettings)+1)
+	require.Len(t, config.RuntimeParams, len(startupSettings)+1)
 	require.Empty(t, config.TLSConfig.Certificates)
 	require.Nil(t, config.TLSConfig.GetClientCertificate)
 	require.Empty(t, config.Fallbacks)
 }
 
+func TestURLWithSeveralHosts(t *testing.T) {
+	config, err := parseURL("postgres://app:a,b@one:1,[::1]:2,three/shop?sslmode=verify-full")
+	require.NoError(t, err)
+	require.Equal(t, []any{"one", uint16(1), "a,b"}, []any{config.Host, config.Port, config.Password})
+	require.NotNil(t, config.ValidateConnect)
+
+	var others []string
+	for _, other := range config.Fallbacks {
+		others = append(others, fmt.Sprintf("%s %d %s", other.Host, other.Port, other.TLSConfig.ServerName))
+	}
+	require.Equal(t, []string{"::1 2 ::1", "three 5432 three"}, others)
+}
+
 func TestURLErrorsHideThePassword(t *testing.T) {
 	const base = "postgres://app:hunter2@127.0.0.1/shop"
 	for url, want := range map[string]string{
-		"host=127.0.0.1 password=hunter2":           "must have the form",
-		"postgres://app:hunter2%@127.0.0.1/shop":    "must have the form",
-		"postgres://app:1?hunter2@127.0.0.1/shop":   "must have the form",
-		"postgres://app:hunter2@/shop":              "one TCP host",
-		"postgres://127.0.0.1/shop":                 "a user",
-		"postgres://app:hunter2@127.0.0.1:70000":    "1 to 65535",
-		base + "%00x":                               "%00",
-		base + "?passfile=x":                        `"passfile" is not supported`,
-		base + "?host=x":                            `"host" is not supported`,
-		base + "?sslkey=x":                          `"sslkey" is not supported`,
-		base + "?sslrootcert=ca.pem":                "cannot name a file",
-		base + "?sslmode=on":                        "use disable, prefer",
-		base + "?sslmode=verify-ca":                 "needs CA certificates",
-		base + "?sslmode=prefer&sslrootcert=system": "would ignore",
-		base + "?connect_timeout=0":                 "1 to 600",
-		base + "?channel_binding=x":                 "use disable, prefer or require",
+		"host=127.0.0.1 password=hunter2":            "must have the form",
+		"postgres://app:hunter2%@127.0.0.1/shop":     "must have the form",
+		"postgres://app:1?hunter2@127.0.0.1/shop":    "must have the form",
+		"postgres://app:hunter2@/shop":               "a TCP host",
+		"postgres://app:hunter2@a,/shop":             "a TCP host",
+		"postgres://app:hunter2@a,b:0/shop":          "1 to 65535",
+		"postgres://app@" + strings.Repeat("a,", 16): "at most 16",
+		base + "?target_session_attrs=master":        "use one of any,",
+		"postgres://127.0.0.1/shop":                  "a user",
+		"postgres://app:hunter2@127.0.0.1:70000":     "1 to 65535",
+		base + "%00x":                                "%00",
+		base + "?passfile=x":                         `"passfile" is not supported`,
+		base + "?host=x":                             `"host" is not supported`,
+		base + "?sslkey=x":                           `"sslkey" is not supported`,
+		base + "?sslrootcert=ca.pem":                 "cannot name a file",
+		base + "?sslmode=on":                         "use disable, prefer",
+		base + "?sslmode=verify-ca":                  "needs CA certificates",
+		base + "?sslmode=prefer&sslrootcert=system":  "would ignore",
+		base + "?connect_timeout=0":                  "1 to 600",
+		base + "?channel_binding=x":                  "use disable, prefer or require",
 	} {
 		_, err := parseURL(url)
 		require.ErrorContains(t, err, want, url)

@@ -2,8 +2,6 @@ package api
 
 import (
 	"encoding/json"
-
-	"nekoq/services/operation"
 )
 
 // The values of Spec.Mode.
@@ -101,15 +99,6 @@ const (
 type FileSink struct {
 	Path    string `json:"path" maxBytes:"4096" doc:"File to append to, relative to the runtime's directory."`
 	Content string `json:"content,omitempty" enum:"event,data" doc:"What a line holds: the whole CloudEvent with its id (the default), or only its data."`
-}
-
-// HTTPSink posts records as CloudEvents.
-type HTTPSink struct {
-	URL     Credential            `json:"url" doc:"URL to post to."`
-	Headers map[string]Credential `json:"headers,omitempty" maxCount:"32" maxKeyBytes:"256" doc:"Additional request headers."`
-	Secret  *Credential           `json:"secret,omitempty" doc:"Standard Webhooks signing key."`
-	Batch   bool                  `json:"batch,omitempty" doc:"Send each batch as one request in the CloudEvents batch format, instead of one request for each record."`
-	Timeout operation.Duration    `json:"timeout,omitempty" doc:"Time limit of a request, 100ms to 10m. Defaults to 30s."`
 }
 
 // Kafka names a topic of a Kafka cluster.

@@ -5,16 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/url"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"golang.org/x/net/http/httpguts"
 
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -291,28 +287,6 @@ func (f *FileSource) validate() error {
 		return rejected("source.file.delimiter", "only format csv has a delimiter; remove it")
 	case utf8.RuneCountInString(f.Delimiter) != 1 || strings.ContainsAny(f.Delimiter, "\"\r\n\x00\ufffd"):
 		return errs.Invalid("source.file.delimiter", f.Delimiter, "one character other than a quote or line break")
-	}
-	return nil
-}
-
-func (h *HTTPSink) validate() error {
-	if err := checkURL("sink.http.url", &h.URL, httpSchemes); err != nil {
-		return err
-	}
-	if _, err := url.Parse(h.URL.Value); err != nil {
-		return rejected("sink.http.url", "the URL is malformed; percent-encode special characters")
-	}
-	if t := time.Duration(h.Timeout); t != 0 && (t < 100*time.Millisecond || t > 10*time.Minute) {
-		return errs.Invalid("sink.http.timeout", h.Timeout, "100ms to 10m")
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(h.Headers)) {
-		if !httpguts.ValidHeaderFieldName(name) {
-			return errs.Invalid("sink.http.headers", name, "the name of an HTTP header")
-		}
-		if !httpguts.ValidHeaderFieldValue(h.Headers[name].Value) {
-			return rejected("sink.http.headers."+name, "remove the line breaks and control characters from the value")
-		}
 	}
 	return nil
 }

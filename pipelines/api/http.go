@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -12,6 +13,11 @@ import (
 	"nekoq/services/operation"
 )
 
+const (
+	maxHTTPRate        = 6_000_000 // as for webhooks
+	maxHTTPConcurrency = 64
+)
+
 // HTTPSink posts records as CloudEvents.
 type HTTPSink struct {
 	URL     Credential            `json:"url" doc:"URL to post to."`
@@ -19,6 +25,9 @@ type HTTPSink struct {
 	Secret  *Credential           `json:"secret,omitempty" doc:"Standard Webhooks signing key."`
 	Batch   bool                  `json:"batch,omitempty" doc:"Send each batch as one request in the CloudEvents batch format, instead of one request for each record."`
 	Timeout operation.Duration    `json:"timeout,omitempty" doc:"Time limit of a request, 100ms to 10m. Defaults to 30s."`
+
+	Rate        int `json:"rate,omitempty" doc:"Maximum requests per minute of the whole pipeline. Default 0 (no limit)."`
+	Concurrency int `json:"concurrency,omitempty" doc:"Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."`
 }
 
 func (h *HTTPSink) validate() error {
@@ -30,6 +39,12 @@ func (h *HTTPSink) validate() error {
 	}
 	if t := time.Duration(h.Timeout); t != 0 && (t < 100*time.Millisecond || t > 10*time.Minute) {
 		return errs.Invalid("sink.http.timeout", h.Timeout, "100ms to 10m")
+	}
+	if h.Rate < 0 || h.Rate > maxHTTPRate {
+		return errs.Invalid("sink.http.rate", h.Rate, fmt.Sprintf("0 (no limit) to %d requests per minute", maxHTTPRate))
+	}
+	if h.Concurrency < 0 || h.Concurrency > maxHTTPConcurrency {
+		return errs.Invalid("sink.http.concurrency", h.Concurrency, fmt.Sprintf("1 to %d", maxHTTPConcurrency))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(h.Headers)) {

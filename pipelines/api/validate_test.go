@@ -66,6 +66,8 @@ func TestValidate(t *testing.T) {
 
 		{"sink.http.url", `"sink":{"http":{"url":{"value":"https://a:hunter2%@h/"}}}`},
 		{"sink.http.timeout", `"sink":{"http":{"url":{"value":"https://h"},"timeout":"1ms"}}`},
+		{"sink.http.rate", `"sink":{"http":{"url":{"value":"https://h"},"rate":-1}}`},
+		{"sink.http.concurrency", `"sink":{"http":{"url":{"value":"https://h"},"concurrency":65}}`},
 		{"sink.http.headers.A", `"sink":{"http":{"url":{"value":"https://h"},"headers":{"A":{"value":"hunter2\r\n"}}}}`},
 		{"sink.kafka.brokers[0]", `"sink":{"kafka":{"brokers":["h"],"topic":"t"}}`},
 		{"sink.kafka.ca", `"sink":{"kafka":{"brokers":["h:1"],"topic":"t","ca":{"value":"x"}}}`},

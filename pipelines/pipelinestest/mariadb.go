@@ -3,7 +3,6 @@ package pipelinestest
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/url"
 	"os"
@@ -13,22 +12,15 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-mysql-org/go-mysql/client"
 	"github.com/go-mysql-org/go-mysql/mysql"
-
-	"nekoq/services/testkit/ports"
-	"nekoq/services/testkit/slow"
 )
 
 // MySQLServerVariable names the environment variable with the path of MariaDB's mariadbd or MySQL's
 // mysqld. Without it, mariadbd is taken from the PATH or /usr/sbin.
 const MySQLServerVariable = "NEKOQ_TEST_MYSQLD"
-
-const mariaDBTimeout = 2 * time.Minute
 
 // MariaDB is a MariaDB or MySQL server on loopback, with the binary log that a source needs. Its root
 // has no password. It stops when this process ends, at the latest.
@@ -37,23 +29,25 @@ type MariaDB struct {
 	Version string
 	MySQL   bool // whether it is MySQL
 
-	stdin     io.Closer
-	exited    chan struct{}
-	release   func()
+	server    *server
 	databases atomic.Int64
 }
 
-var sharedMariaDB = sync.OnceValues(func() (*MariaDB, error) { return StartMariaDB() })
+var (
+	sharedMariaDB = sync.OnceValues(func() (*MariaDB, error) { return StartMariaDB() })
+	sharedMySQL   = sync.OnceValues(func() (*MariaDB, error) { return StartMySQL() })
+)
 
 // SharedMariaDB returns the server that all tests of the process share. It skips the test under -short.
 func SharedMariaDB(t testing.TB) *MariaDB {
 	t.Helper()
-	slow.Test(t, "needs MariaDB")
-	m, err := sharedMariaDB()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
+	return need(t, "MariaDB", sharedMariaDB)
+}
+
+// SharedMySQL is SharedMariaDB with MySQL 9.6.
+func SharedMySQL(t testing.TB) *MariaDB {
+	t.Helper()
+	return need(t, "MySQL", sharedMySQL)
 }
 
 // MariaDBDatabase returns the URL of a new database on the shared server.
@@ -71,25 +65,43 @@ func StartMariaDB(options ...string) (*MariaDB, error) {
 			program = "/usr/sbin/mariadbd"
 		}
 	}
+	return startMySQLServer(program, options)
+}
+
+// StartMySQL is StartMariaDB with MySQL 9.6, which make deps installs from conda-forge.
+func StartMySQL(options ...string) (*MariaDB, error) {
+	program, err := condaProgram("mysql-server-9.6", "mysqld")
+	if err != nil {
+		return nil, err
+	}
+	return startMySQLServer(program, options)
+}
+
+func startMySQLServer(program string, options []string) (*MariaDB, error) {
 	version, err := exec.Command(program, "--no-defaults", "--version").Output()
 	if err != nil {
 		return nil, fmt.Errorf("MariaDB is not installed: install it, or set %s to the path of a server: %w", MySQLServerVariable, err)
 	}
 
-	m := &MariaDB{MySQL: !strings.Contains(string(version), "MariaDB"), exited: make(chan struct{})}
-	addr, release, err := ports.Reserve()
+	s, err := newServer("mariadb")
 	if err != nil {
 		return nil, err
 	}
-	m.Addr, m.release = addr, sync.OnceFunc(release)
-
-	dir, err := os.MkdirTemp("", "nekoq-mariadb-")
-	if err == nil {
-		err = m.start(program, dir, options)
-	}
+	m := &MariaDB{Addr: s.addr, MySQL: !strings.Contains(string(version), "MariaDB"), server: s}
+	args, err := m.initialize(program, s.dir)
 	if err != nil {
-		m.release()
-		return nil, errors.Join(err, os.RemoveAll(dir))
+		return nil, err
+	}
+
+	err = s.start(slices.Concat([]string{program}, args, options), "KILL", func() error {
+		rows, err := MariaDBQuery(m.URL(""), "SELECT VERSION()")
+		if err == nil {
+			m.Version = rows[0][0]
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return m, nil
 }
@@ -104,18 +116,18 @@ func (m *MariaDB) initialize(program, dir string) ([]string, error) {
 		args = append(args, "--user=root")
 	}
 
-	var cmd *exec.Cmd
+	var err error
 	if m.MySQL {
 		args = append(args, "--innodb-redo-log-capacity=32M", "--performance-schema=0")
-		cmd = exec.Command(program, append(args, "--initialize-insecure")...)
+		err = m.server.prepare(program, append(args, "--initialize-insecure")...)
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--loose-mysqlx=0")
 	} else {
 		args = append(args, "--innodb-log-file-size=32M", "--debug-no-sync")
 		installer := filepath.Join(filepath.Dir(program), "..", "bin", "mariadb-install-db")
-		cmd = exec.Command(installer, append(args, "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")...)
+		err = m.server.prepare(installer, append(args, "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")...)
 	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("%s: %w\n%s", cmd.Path, err, out)
+	if err != nil {
+		return nil, err
 	}
 
 	host, port, _ := net.SplitHostPort(m.Addr)
@@ -123,57 +135,8 @@ func (m *MariaDB) initialize(program, dir string) ([]string, error) {
 		"--server-id=1", "--log-bin=binlog", "--sync-binlog=0", "--binlog-format=ROW", "--binlog-row-metadata=FULL"), nil
 }
 
-func (m *MariaDB) start(program, dir string, options []string) error {
-	args, err := m.initialize(program, dir)
-	if err != nil {
-		return err
-	}
-	log, err := os.Create(filepath.Join(dir, "server.log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-
-	// In a group of its own, the supervisor outlives an interrupt and cleans up.
-	cmd := exec.Command("/bin/sh",
-		slices.Concat([]string{"-c", strings.Replace(supervise, "-QUIT", "-KILL", 1), dir, program}, args, options)...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
-	if m.stdin, err = cmd.StdinPipe(); err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	go func() {
-		_ = cmd.Wait()
-		close(m.exited)
-	}()
-
-	deadline := time.After(mariaDBTimeout)
-	for {
-		rows, err := MariaDBQuery(m.URL(""), "SELECT VERSION()")
-		if err == nil {
-			m.Version = rows[0][0]
-			return nil
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-			continue
-		case <-m.exited:
-		case <-deadline:
-		}
-		m.Stop()
-		out, _ := io.ReadAll(io.NewSectionReader(log, 0, 1<<16))
-		return fmt.Errorf("%s did not start: %w\n%s", program, err, out)
-	}
-}
-
 // Stop ends the server and removes its files.
-func (m *MariaDB) Stop() {
-	_ = m.stdin.Close()
-	<-m.exited
-	m.release()
-}
+func (m *MariaDB) Stop() { m.server.stop() }
 
 // URL returns root's URL of a database.
 func (m *MariaDB) URL(database string) string {
@@ -197,7 +160,7 @@ func MariaDBQuery(databaseURL, sql string) (rows [][]string, err error) {
 	}
 	password, _ := u.User.Password()
 	conn, err := client.Connect(u.Host, u.User.Username(), password, strings.TrimPrefix(u.Path, "/"), func(c *client.Conn) error {
-		c.ReadTimeout = mariaDBTimeout
+		c.ReadTimeout = serverTimeout
 		return errors.Join(c.SetCapability(mysql.CLIENT_MULTI_STATEMENTS),
 			c.SetCapability(mysql.CLIENT_MULTI_RESULTS), c.SetCollation("utf8mb4_general_ci"))
 	})

@@ -5,45 +5,27 @@ package pipelinestest
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"nekoq/services/testkit/ports"
-	"nekoq/services/testkit/slow"
 )
 
 // PostgresBinVariable names the environment variable with the directory of initdb and postgres. Without
 // it, the newest installation in Debian's layout is used, or else the one on the PATH.
 const PostgresBinVariable = "NEKOQ_TEST_POSTGRES_BIN"
 
-const postgresTimeout = 2 * time.Minute
-
-// supervise runs a server until standard input closes, as it does when the parent dies, and then removes
-// the directory in $0.
-const supervise = `exec 3<&0
-"$@" & server=$!
-(read -r _ <&3; kill -QUIT $server) & watcher=$!
-wait $server
-kill $watcher 2>/dev/null
-rm -rf "$0"`
-
 // PostgresOptions configure a server.
 type PostgresOptions struct {
+	// Newest selects PostgreSQL 18, which make deps installs from conda-forge.
+	Newest bool
 	// Fsync keeps commits durable, for benchmarks.
 	Fsync bool
 	// Settings override the server's configuration, each as NAME=VALUE.
@@ -56,66 +38,57 @@ type Postgres struct {
 	Addr string // host:port
 	Bin  string // directory of its programs, such as psql and pg_recvlogical
 	PID  int    // of the postmaster
+	Slot string // of a standby: its physical replication slot on the primary
 
-	stdin     io.Closer
-	exited    chan struct{}
-	release   func()
+	server    *server
 	databases atomic.Int64
 }
 
-var sharedPostgres = sync.OnceValues(func() (*Postgres, error) { return StartPostgres(PostgresOptions{}) })
+var (
+	sharedPostgres       = sync.OnceValues(func() (*Postgres, error) { return StartPostgres(PostgresOptions{}) })
+	sharedNewestPostgres = sync.OnceValues(func() (*Postgres, error) { return StartPostgres(PostgresOptions{Newest: true}) })
+)
 
 // PostgresDatabase returns the URL of a new database on a server that all tests of the process share.
 // It skips the test under -short.
 func PostgresDatabase(t testing.TB) string {
 	t.Helper()
-	slow.Test(t, "needs PostgreSQL")
-	p, err := sharedPostgres()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p.Database(t)
+	return need(t, "PostgreSQL", sharedPostgres).Database(t)
+}
+
+// NewestPostgresDatabase is PostgresDatabase with PostgreSQL 18.
+func NewestPostgresDatabase(t testing.TB) string {
+	t.Helper()
+	return need(t, "PostgreSQL", sharedNewestPostgres).Database(t)
+}
+
+// NewPostgres starts a server that stops when the test ends. It skips the test under -short.
+func NewPostgres(t testing.TB, options PostgresOptions) *Postgres {
+	t.Helper()
+	p := need(t, "PostgreSQL", func() (*Postgres, error) { return StartPostgres(options) })
+	t.Cleanup(p.Stop)
+	return p
 }
 
 // StartPostgres starts a server and waits until it accepts connections.
 func StartPostgres(options PostgresOptions) (*Postgres, error) {
-	bin, err := postgresBin()
+	bin, err := postgresBin(options.Newest)
 	if err != nil {
 		return nil, err
 	}
-	dir, attributes, err := initPostgres(bin)
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-	addr, release, err := ports.Reserve()
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
 
-	host, port, _ := net.SplitHostPort(addr)
-	settings := []string{
-		"listen_addresses=" + host, "port=" + port, "unix_socket_directories=", "wal_level=logical",
-		"max_replication_slots=64", "max_wal_senders=64", "max_connections=200",
-	}
-	if !options.Fsync {
-		settings = append(settings, "fsync=off", "full_page_writes=off", "shared_buffers=32MB")
-	}
-	args := []string{"-c", supervise, dir, filepath.Join(bin, "postgres"), "-D", dir}
-	for _, setting := range append(settings, options.Settings...) {
-		args = append(args, "-c", setting)
-	}
-
-	p := &Postgres{Addr: addr, Bin: bin, exited: make(chan struct{}), release: sync.OnceFunc(release)}
-	cmd := exec.Command("/bin/sh", args...)
-	cmd.Dir, cmd.SysProcAttr = "/", attributes
-	if err := p.start(cmd, dir); err != nil {
-		p.release()
-		return nil, errors.Join(err, os.RemoveAll(dir))
+	p := &Postgres{Bin: bin}
+	if err := p.start(options, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale"); err != nil {
+		return nil, err
 	}
 	return p, nil
 }
 
-func postgresBin() (string, error) {
+func postgresBin(newest bool) (string, error) {
+	if newest {
+		initdb, err := condaProgram("postgresql-18", "initdb")
+		return filepath.Dir(initdb), err
+	}
 	if bin := os.Getenv(PostgresBinVariable); bin != "" {
 		return filepath.Abs(bin)
 	}
@@ -129,78 +102,43 @@ func postgresBin() (string, error) {
 	return filepath.Dir(initdb), nil
 }
 
-// initPostgres creates a data directory, and returns it with the attributes of processes that use it.
-func initPostgres(bin string) (dir string, attributes *syscall.SysProcAttr, err error) {
-	if dir, err = os.MkdirTemp("", "nekoq-postgres-"); err != nil {
-		return "", nil, err
-	}
-
-	// In a group of its own, the supervisor outlives an interrupt and cleans up.
-	attributes = &syscall.SysProcAttr{Setpgid: true}
-	if os.Geteuid() == 0 { // PostgreSQL does not run as root
-		nobody, err := user.Lookup("nobody")
-		if err != nil {
-			return dir, nil, err
-		}
-		uid, _ := strconv.Atoi(nobody.Uid)
-		gid, _ := strconv.Atoi(nobody.Gid)
-		attributes.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-		if err := os.Chown(dir, uid, gid); err != nil {
-			return dir, nil, err
-		}
-	}
-
-	cmd := exec.Command(filepath.Join(bin, "initdb"), "-D", dir, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
-	cmd.Dir, cmd.SysProcAttr = "/", attributes
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return dir, nil, fmt.Errorf("initdb: %w\n%s", err, out)
-	}
-	return dir, attributes, nil
-}
-
-func (p *Postgres) start(cmd *exec.Cmd, dir string) error {
-	log, err := os.Create(filepath.Join(dir, "server.log"))
+// start fills a new data directory with a program, initdb or pg_basebackup, and runs the server in it.
+func (p *Postgres) start(options PostgresOptions, program string, args ...string) error {
+	s, err := newUnprivilegedServer("postgres")
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	if p.stdin, err = cmd.StdinPipe(); err != nil {
+	p.server, p.Addr = s, s.addr
+
+	if err := s.prepare(filepath.Join(p.Bin, program), append(args, "--no-sync", "-D", s.dir)...); err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
+
+	host, port, _ := net.SplitHostPort(p.Addr)
+	settings := []string{
+		"listen_addresses=" + host, "port=" + port, "unix_socket_directories=", "wal_level=logical",
+		"max_replication_slots=64", "max_wal_senders=64", "max_connections=200", "max_prepared_transactions=16",
+	}
+	if !options.Fsync {
+		settings = append(settings, "fsync=off", "full_page_writes=off", "shared_buffers=32MB")
+	}
+	command := []string{filepath.Join(p.Bin, "postgres"), "-D", s.dir}
+	for _, setting := range append(settings, options.Settings...) {
+		command = append(command, "-c", setting)
+	}
+
+	return s.start(command, "QUIT", func() error {
+		if _, err := PostgresQuery(p.URL("postgres"), "SELECT"); err != nil {
+			return err
+		}
+		pid, _ := os.ReadFile(filepath.Join(s.dir, "postmaster.pid"))
+		_, err := fmt.Sscan(string(pid), &p.PID)
 		return err
-	}
-	go func() {
-		_ = cmd.Wait()
-		close(p.exited)
-	}()
-
-	deadline := time.After(postgresTimeout)
-	for {
-		if _, err = PostgresQuery(p.URL("postgres"), "SELECT"); err == nil {
-			pid, _ := os.ReadFile(filepath.Join(dir, "postmaster.pid"))
-			_, _ = fmt.Sscan(string(pid), &p.PID)
-			return nil
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-			continue
-		case <-p.exited:
-		case <-deadline:
-		}
-		p.Stop()
-		out, _ := io.ReadAll(io.NewSectionReader(log, 0, 1<<16))
-		return fmt.Errorf("PostgreSQL did not start: %w\n%s", err, out)
-	}
+	})
 }
 
-// Stop ends the server and removes its files.
-func (p *Postgres) Stop() {
-	_ = p.stdin.Close()
-	<-p.exited
-	p.release()
-}
+// Stop ends the server at once, as a crash does, and removes its files.
+func (p *Postgres) Stop() { p.server.stop() }
 
 // URL returns the superuser's URL of a database.
 func (p *Postgres) URL(database string) string {
@@ -231,7 +169,7 @@ func (p *Postgres) Database(t testing.TB) string {
 // PostgresQuery runs statements on a new connection, and returns the rows of the last one as text.
 // NULL becomes "NULL".
 func PostgresQuery(url, sql string) ([][]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), postgresTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), serverTimeout)
 	defer cancel()
 	conn, err := pgconn.Connect(ctx, url)
 	if err != nil {

@@ -40,6 +40,11 @@ func NewKind(source, eventType, contentType string) *Kind {
 	}}
 }
 
+// With returns a kind that has one more attribute.
+func (k *Kind) With(name, value string) *Kind {
+	return &Kind{key: k.key, headers: append(slices.Clip(k.headers), cloudevents.HeaderOf(name, value))}
+}
+
 // Record returns a record of this kind. The id must be the same whenever the record is read again.
 // The subject may be empty.
 func (k *Kind) Record(id, subject string, data []byte, more ...mqapi.Header) Record {

@@ -9,6 +9,9 @@
 package change
 
 import (
+	"bytes"
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,15 +46,33 @@ var (
 // Row collects the JSON values of a row, in the order of the table's columns. For each column,
 // append its value to JSON and call End. A column to which nothing was appended is absent.
 type Row struct {
-	JSON []byte
-	ends []int
+	JSON  []byte
+	ends  []int
+	nulls []int // the columns that hold the JSON document null
 }
 
 // Reset empties the row and keeps its memory.
-func (r *Row) Reset() { r.JSON, r.ends = r.JSON[:0], r.ends[:0] }
+func (r *Row) Reset() { r.JSON, r.ends, r.nulls = r.JSON[:0], r.ends[:0], r.nulls[:0] }
 
 // End completes the current column.
 func (r *Row) End() { r.ends = append(r.ends, len(r.JSON)) }
+
+// EndDocument is End for a JSON column that is not NULL.
+func (r *Row) EndDocument() {
+	column := len(r.ends)
+	if r.End(); string(bytes.TrimSpace(r.Value(column))) == "null" {
+		r.nulls = append(r.nulls, column)
+	}
+}
+
+// Field returns a column's value as a sink would parse it, without its name.
+func (r *Row) Field(column int, t Type) Field {
+	value := r.Value(column)
+	if string(value) == "null" && !slices.Contains(r.nulls, column) {
+		t = Literal
+	}
+	return Field{Value: value, Type: t}
+}
 
 // Value returns the JSON of a column. It is empty if the column is absent or the row is nil.
 func (r *Row) Value(column int) []byte {
@@ -66,21 +87,23 @@ func (r *Row) Value(column int) []byte {
 
 // Table builds the changes of one table.
 type Table struct {
-	kinds  [len(opNames)]*connector.Kind
-	names  [][]byte // of the columns, as JSON strings
-	key    []int
-	buffer []byte
+	kinds   [len(opNames)]*connector.Kind
+	columns []Column
+	names   [][]byte // of the columns, as JSON strings
+	key     []int
+	buffer  []byte
 }
 
 // NewTable prepares the changes of a table. key has the indexes of the primary key's columns.
-func NewTable(pipeline, schema, name string, columns []string, key []int) *Table {
-	t := &Table{key: key}
+func NewTable(pipeline, schema, name string, columns []Column, key []int) *Table {
+	t := &Table{columns: columns, key: key}
+	types := formatSchema(columns)
 	prefix := escapeName.Replace(schema) + "." + escapeName.Replace(name) + "."
 	for op, suffix := range opNames {
-		t.kinds[op] = connector.NewKind("/pipelines/"+pipeline, prefix+suffix, connector.JSONType)
+		t.kinds[op] = connector.NewKind("/pipelines/"+pipeline, prefix+suffix, connector.JSONType).With(schemaAttribute, types)
 	}
 	for _, column := range columns {
-		quoted, _ := AppendString(nil, []byte(strings.ToValidUTF8(column, "\uFFFD")))
+		quoted, _ := AppendString(nil, []byte(strings.ToValidUTF8(column.Name, "\uFFFD")))
 		t.names = append(t.names, quoted)
 	}
 	return t
@@ -127,7 +150,12 @@ func (t *Table) Record(op Op, id string, before, after *Row, more ...mqapi.Heade
 	if t.buffer = nil; cap(b) <= 64<<10 {
 		t.buffer, data = b, append([]byte(nil), b...)
 	}
-	return t.kinds[op].Record(id, subject, data, more...)
+
+	r := t.kinds[op].Record(id, subject, data, more...)
+	if row := cmp.Or(after, before); row != nil && len(row.nulls) > 0 {
+		r.SetAttribute(nullsAttribute, formatNulls(t.columns, row.nulls))
+	}
+	return r
 }
 
 func (t *Table) appendKey(b []byte, before, after *Row) (_ []byte, subject string) {

@@ -22,7 +22,7 @@ func rowOf(values ...string) *Row {
 }
 
 func TestChangeSurvivesBuildingAndParsing(t *testing.T) {
-	table := NewTable("p", "a.b", "c%2E.d", []string{"id", `re"gion`, "body", "n"}, []int{0, 1})
+	table := NewTable("p", "a.b", "c%2E.d", []Column{{"id", Literal}, {`re"gion`, Literal}, {"body", Literal}, {"n", Literal}}, []int{0, 1})
 	commit := time.Date(2026, 1, 2, 3, 4, 5, 0, time.FixedZone("", 3600))
 	r := table.Record(Update, "7", rowOf("9007199254740993", `"x/y"`), rowOf("9007199254740993", "", "", "1.50"), Time(commit))
 	table.Record(Insert, "8", nil, rowOf("1", `""`, "null", "2")) // must not overwrite r
@@ -35,11 +35,40 @@ func TestChangeSurvivesBuildingAndParsing(t *testing.T) {
 
 	c, err := new(Parser).Parse(&r)
 	require.NoError(t, err)
-	id := Field{[]byte("id"), []byte("9007199254740993")}
+	id := Field{[]byte("id"), []byte("9007199254740993"), Literal}
 	require.Equal(t, Change{
-		Op: Update, Schema: "a.b", Table: "c%2E.d", Key: []Field{id, {[]byte(`re"gion`), []byte(`"x/y"`)}},
-		Row: []Field{id, {[]byte("n"), []byte("1.50")}}, Unchanged: []string{`re"gion`, "body"},
+		Op: Update, Schema: "a.b", Table: "c%2E.d", Key: []Field{id, {[]byte(`re"gion`), []byte(`"x/y"`), Literal}},
+		Row: []Field{id, {[]byte("n"), []byte("1.50"), Literal}}, Unchanged: []string{`re"gion`, "body"},
 	}, c)
+}
+
+func TestTypesTravelInAttributes(t *testing.T) {
+	columns := []Column{{"id", Literal}, {"a&b, é%", Document}, {"none", Document}, {"spaced", Document}, {"flags", BitNumber(8)}}
+	row := rowOf("1")
+	for i, value := range []string{"null", "null", " [1]\n", "10"} {
+		if row.JSON = append(row.JSON, value...); i%2 == 0 {
+			row.EndDocument()
+		} else {
+			row.End()
+		}
+	}
+	r := NewTable("p", "s", "t", columns, []int{0}).Record(Insert, "1", nil, row)
+	require.Equal(t, "nekoq:row?a%26b%2C+%C3%A9%25=json&flags=bit8&none=json&spaced=json", r.Attribute("dataschema"))
+	require.JSONEq(t, `{"key":{"id":1},"before":null,"after":{"id":1,"a&b, é%":null,"none":null,"spaced":[1],"flags":10}}`, string(r.Data))
+
+	var p Parser
+	c, err := p.Parse(&r)
+	require.NoError(t, err)
+	require.False(t, c.Row[1].Null())
+	require.True(t, c.Row[2].Null())
+	require.Equal(t, " [1]\n", string(c.Row[3].Value))
+	require.Equal(t, 8, c.Row[4].Type.Width())
+
+	RemoveTypes(&r)
+	c, err = p.Parse(&r)
+	require.NoError(t, err)
+	require.False(t, c.Row[1].Null(), "JSON null outlasts a step")
+	require.Equal(t, Untyped, c.Row[4].Type)
 }
 
 func TestParseTellsChangesFromPlainRows(t *testing.T) {

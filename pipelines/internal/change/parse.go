@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -18,11 +19,12 @@ var (
 // Field is a member of a JSON object.
 type Field struct {
 	Name  []byte // decoded
-	Value []byte // valid JSON; see Text
+	Value []byte // valid JSON; see Text. Only a Document can have white space around it.
+	Type  Type
 }
 
-// Null reports whether the value is JSON's null.
-func (f Field) Null() bool { return f.Value[0] == 'n' }
+// Null reports whether the value is SQL's NULL.
+func (f Field) Null() bool { return f.Value[0] == 'n' && f.Type != Document }
 
 // Change is a record as an SQL sink sees it. It shares memory with the record and the parser.
 type Change struct {
@@ -47,6 +49,11 @@ type Parser struct {
 	typed         bool
 	op            Op
 	schema, table string
+
+	// What the attributes of the last record say about its values.
+	dataSchema string
+	types      map[string]Type
+	nulls      map[string]bool
 }
 
 // Reset reuses the memory of the changes parsed so far, which become invalid.
@@ -63,6 +70,11 @@ func (p *Parser) Parse(r *connector.Record) (Change, error) {
 	if eventType := r.Attribute("type"); eventType != p.eventType {
 		p.setType(eventType)
 	}
+	if uri := r.Attribute(schemaAttribute); uri != p.dataSchema {
+		p.dataSchema, p.types = uri, parseSchema(uri)
+	}
+	p.nulls = parseNulls(r.Attribute(nullsAttribute))
+
 	if p.typed {
 		if c, ok := p.envelope(r.Data); ok {
 			return c, nil
@@ -138,7 +150,27 @@ func (p *Parser) envelope(data []byte) (c Change, ok bool) {
 func (p *Parser) object(s *scanner) []Field {
 	start := len(p.fields)
 	for name, more := s.member(true); more; name, more = s.member(false) {
-		p.fields = append(p.fields, Field{Name: name, Value: s.value()})
+		p.fields = append(p.fields, p.field(s, name))
 	}
 	return slices.Clip(p.fields[start:])
+}
+
+func (p *Parser) field(s *scanner, name []byte) Field {
+	start := s.at
+	f := Field{Name: name, Value: s.value()}
+	switch null := string(f.Value) == "null"; {
+	case null && p.nulls[string(name)]:
+		f.Type = Document
+	case p.types == nil:
+	case null:
+		f.Type = Literal
+	default:
+		f.Type = cmp.Or(p.types[string(name)], Literal)
+	}
+
+	if f.Type == Document { // a column that stores JSON as text keeps the white space around it
+		s.peek()
+		f.Value = s.data[start:s.at]
+	}
+	return f
 }

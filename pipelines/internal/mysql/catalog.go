@@ -93,6 +93,7 @@ type column struct {
 	collation           string
 	dataType, fullType  string // such as "decimal" and "decimal(10,2) unsigned"
 	length              int    // in bytes, of a string
+	precision           int    // digits of a number, or the width of a BIT
 	scale               int    // digits after the point, or -1
 	nullable, generated bool
 }
@@ -157,13 +158,14 @@ func (t *table) loadEngine(ctx context.Context, c *conn) error {
 
 func (t *table) loadColumns(ctx context.Context, c *conn) error {
 	rows, err := t.catalog(ctx, c, `column_name, data_type, column_type, character_set_name, collation_name, character_octet_length,
-		numeric_scale, datetime_precision, is_nullable, generation_expression`, "columns", "ORDER BY ordinal_position")
+		numeric_scale, datetime_precision, is_nullable, generation_expression, numeric_precision`, "columns", "ORDER BY ordinal_position")
 	for _, row := range rows {
 		col := column{
 			name: row[0], kind: kinds[row[1]], dataType: row[1], fullType: row[2], charset: row[3], collation: row[4],
 			scale: -1, nullable: row[8] == "YES", generated: row[9] != "",
 		}
 		col.length, _ = strconv.Atoi(row[5])
+		col.precision, _ = strconv.Atoi(row[10])
 		if scale, err := strconv.Atoi(row[6] + row[7]); err == nil {
 			col.scale = scale
 		}
@@ -197,12 +199,4 @@ func (t *table) loadKeys(ctx context.Context, c *conn) error {
 // find returns the index of a column, or -1. Column names are case-insensitive.
 func (t *table) find(name string) int {
 	return slices.IndexFunc(t.columns, func(c column) bool { return strings.EqualFold(c.name, name) })
-}
-
-func namesOf(columns []column) []string {
-	names := make([]string, len(columns))
-	for i := range columns {
-		names[i] = columns[i].name
-	}
-	return names
 }

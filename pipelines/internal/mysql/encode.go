@@ -21,6 +21,27 @@ type encoder struct {
 	text     []byte
 }
 
+func changeColumns(columns []column) []change.Column {
+	typed := make([]change.Column, len(columns))
+	for i := range columns {
+		typed[i] = change.Column{Name: columns[i].name, Type: columns[i].changeType()}
+	}
+	return typed
+}
+
+// changeType returns what a sink must know about the column's values.
+func (c *column) changeType() change.Type {
+	switch c.kind {
+	case kindBytes:
+		return change.Bytes
+	case kindJSON:
+		return change.Document
+	case kindBit:
+		return change.BitNumber(c.precision)
+	}
+	return change.Literal
+}
+
 // invalidValue is an error that makes one record bad and lets the source continue.
 type invalidValue string
 
@@ -41,8 +62,12 @@ func (e *encoder) encodeRow(ctx context.Context, row *change.Row, columns []colu
 		} else if err != nil {
 			return nil, err
 		}
-		row.JSON = b
-		row.End()
+
+		if row.JSON = b; columns[i].kind == kindJSON && v != nil {
+			row.EndDocument()
+		} else {
+			row.End()
+		}
 	}
 	return bad, nil
 }

@@ -118,7 +118,7 @@ func (in *inspector) scanTable(ctx context.Context, c *conn, name tableName, emi
 		done, err = cur.next(ctx, c, &in.encoder, func(stored *change.Row, _ error) int {
 			row.values = row.values[:0]
 			for _, i := range row.columns {
-				value, err := t.columns[i].parameter(stored.Value(i))
+				value, err := t.columns[i].parameter(stored.Field(i, t.columns[i].changeType()))
 				if err != nil { // no record can have written it, so it differs
 					value = string(stored.Value(i))
 				}

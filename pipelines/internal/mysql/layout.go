@@ -66,7 +66,7 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 			continue // belongs to an index
 		}
 
-		c := column{name: name, kind: loggedKinds[m.ColumnType[i]]}
+		c := column{name: name, kind: loggedKinds[m.ColumnType[i]], scale: -1}
 		if c.kind == 0 {
 			return nil, needsReset(f.env, "column %s of table %s was logged with the unsupported type %d", name, t, m.ColumnType[i])
 		}
@@ -87,7 +87,10 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 			c.kind, normalize = kindEnum, enumLabel(enums[i])
 		case m.IsSetColumn(i):
 			c.kind, normalize = kindSet, setLabels(sets[i], c.charset)
+		case c.kind == declared && (c.kind == kindFloat || c.kind == kindDouble):
+			c.precision, c.scale = t.columns[current].precision, t.columns[current].scale
 		case c.kind == kindBit:
+			c.precision = int(m.ColumnMeta[i]>>8*8 + m.ColumnMeta[i]&0xff) // whole bytes, and further bits
 			normalize = func(v any) any { return uint64(v.(int64)) }
 		case c.charset == "binary" && m.ColumnType[i] == protocol.MYSQL_TYPE_STRING:
 			c.kind, normalize = fixedBinary(int(m.ColumnMeta[i]&0xff), declared)
@@ -102,16 +105,13 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 	for _, i := range m.PrimaryKey {
 		l.key = append(l.key, slices.Index(l.indexes, int(i)))
 	}
-	l.changes = change.NewTable(f.env.Task.Pipeline, t.schema, t.name, namesOf(l.columns), l.key)
+	l.changes = change.NewTable(f.env.Task.Pipeline, t.schema, t.name, changeColumns(l.columns), l.key)
 	return l, nil
 }
 
 // refresh reads the table's current definition. Only that tells MariaDB's JSON from text, and its UUID and
-// INET types from BINARY.
+// INET types from BINARY, and has the decimals of a FLOAT(M,D).
 func (f *follower) refresh(ctx context.Context, t *followedTable) error {
-	if f.start.Flavor != protocol.MariaDBFlavor {
-		return nil
-	}
 	return f.session.do(ctx, func(c *conn) error {
 		current, err := describe(ctx, c, t.tableName, t.table)
 		if err == nil {

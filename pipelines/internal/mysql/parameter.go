@@ -18,8 +18,9 @@ import (
 
 // parameter converts a JSON value to nil, an integer, a float64, a string or bytes. It rejects what the
 // server would round or reinterpret even in strict mode.
-func (c *column) parameter(value []byte) (any, error) {
-	if value[0] == 'n' {
+func (c *column) parameter(f change.Field) (any, error) {
+	value := f.Value
+	if f.Null() {
 		if !c.nullable {
 			return nil, errors.New("it cannot be null")
 		}

@@ -126,10 +126,10 @@ func (t *table) row(c *change.Change) (sinkRow, error) {
 		row.action = actionUpdate
 	}
 
-	values := make([][]byte, len(t.columns))
+	values := make([]change.Field, len(t.columns))
 	for _, f := range c.Key {
 		if i := t.find(string(f.Name)); i >= 0 {
-			values[i] = f.Value
+			values[i] = f
 		}
 	}
 	seen := make([]bool, len(t.columns))
@@ -145,27 +145,27 @@ func (t *table) row(c *change.Change) (sinkRow, error) {
 		case seen[i]:
 			return row, fmt.Errorf("the column %s has two fields", t.columns[i].name)
 		default:
-			values[i], seen[i] = f.Value, true
+			values[i], seen[i] = f, true
 		}
 	}
 
 	row.columns = append(make([]int, 0, len(t.columns)), t.key...)
 	for i := range t.columns {
-		if values[i] != nil && row.action != actionDelete && !t.columns[i].generated && !slices.Contains(t.key, i) {
+		if values[i].Value != nil && row.action != actionDelete && !t.columns[i].generated && !slices.Contains(t.key, i) {
 			row.columns = append(row.columns, i)
 		}
 	}
 	row.values = make([]any, len(row.columns))
 	for n, i := range row.columns {
 		col := &t.columns[i]
-		if values[i] == nil {
+		if values[i].Value == nil {
 			return row, fmt.Errorf("the record lacks %s, which is part of the primary key", col.name)
 		}
 		var err error
 		if row.values[n], err = col.parameter(values[i]); err != nil {
-			return row, fmt.Errorf("the value %.60s does not fit the column %s %.80s: %w", values[i], col.name, col.fullType, err)
+			return row, fmt.Errorf("the value %.60s does not fit the column %s %.80s: %w", values[i].Value, col.name, col.fullType, err)
 		}
-		size := len(values[i])
+		size := len(values[i].Value)
 		if b, ok := row.values[n].([]byte); ok {
 			size = len(b)
 		}

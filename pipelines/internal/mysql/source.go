@@ -143,7 +143,7 @@ func (s *source) readChunk(ctx context.Context, c *conn, at copyPosition) (recor
 	}
 	s.tables[at.Table], s.cursor.table, s.cursor.after = t, t, at.After
 
-	changes := change.NewTable(env.Task.Pipeline, t.schema, t.name, namesOf(t.columns), t.key)
+	changes := change.NewTable(env.Task.Pipeline, t.schema, t.name, changeColumns(t.columns), t.key)
 	s.cursor.limit = min(cmp.Or(s.cursor.limit, firstChunkRows), env.MaxRecords())
 	done, err := s.cursor.next(ctx, c, &s.encoder, func(row *change.Row, bad error) int {
 		digest := sha256.Sum256(fmt.Appendf(nil, "%x", s.cursor.after))

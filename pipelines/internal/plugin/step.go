@@ -8,6 +8,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/steps"
 )
 
@@ -59,6 +60,7 @@ func (s step) resultOf(from *connector.Record, result stepResult) steps.Result {
 		if err != nil {
 			return steps.Result{Err: err}
 		}
+		change.RemoveTypes(&r)
 		records = append(records, inherit(r, from))
 	}
 	return steps.Result{Records: records}

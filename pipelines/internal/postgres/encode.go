@@ -22,7 +22,27 @@ const (
 	asBase64
 	asJSON
 	asTimestamp
+	asBits
+	asPadded
+	asMoney
 )
+
+// changeType returns what a sink must know about values of the format.
+func (f valueFormat) changeType() change.Type {
+	switch f {
+	case asBase64:
+		return change.Bytes
+	case asJSON:
+		return change.Document
+	case asBits:
+		return change.BitString
+	case asPadded:
+		return change.Padded
+	case asMoney:
+		return change.Money
+	}
+	return change.Literal
+}
 
 // builtinTypes are the types of pg_catalog whose values are not plain strings.
 var builtinTypes = []struct {
@@ -39,8 +59,12 @@ var builtinTypes = []struct {
 	{114, "json", asJSON},
 	{700, "float4", asNumber},
 	{701, "float8", asNumber},
+	{790, "money", asMoney},
+	{1042, "bpchar", asPadded},
 	{1114, "timestamp", asTimestamp},
 	{1184, "timestamptz", asTimestamp},
+	{1560, "bit", asBits},
+	{1562, "varbit", asBits},
 	{1700, "numeric", asNumber},
 	{3802, "jsonb", asJSON},
 }
@@ -91,14 +115,15 @@ type layout struct {
 }
 
 func newLayout(pipeline string, name tableName, columns []layoutColumn) *layout {
-	names := make([]string, len(columns))
+	typed := make([]change.Column, len(columns))
 	var key []int
 	for i, c := range columns {
-		if names[i] = c.name; c.key {
+		typed[i] = change.Column{Name: c.name, Type: c.format.changeType()}
+		if c.key {
 			key = append(key, i)
 		}
 	}
-	return &layout{name: name, columns: columns, changes: change.NewTable(pipeline, name.schema, name.name, names, key)}
+	return &layout{name: name, columns: columns, changes: change.NewTable(pipeline, name.schema, name.name, typed, key)}
 }
 
 // encoder turns tuples into records, and reuses its memory.
@@ -157,7 +182,12 @@ func (e *encoder) row(row *change.Row, l *layout, t tuple, onlyKey bool) *change
 				e.err = fmt.Errorf("column %s of %s is not valid UTF-8; this record has it in base64", column.name, l.name)
 			}
 		}
-		row.End()
+
+		if l.columns[i].format == asJSON && t[i].state == datumText {
+			row.EndDocument()
+		} else {
+			row.End()
+		}
 	}
 	return row
 }

@@ -216,7 +216,7 @@ func (d *rowDecoder) row(t *sinkTable, c *change.Change) (sinkRow, error) {
 
 	start := len(d.cells)
 	for i, column := range shape.columns {
-		cell, err := column.input(fields[i].Value)
+		cell, err := column.input(fields[i])
 		if err != nil && (!column.generated || action == actionDelete) {
 			return sinkRow{}, fmt.Errorf("column %s of type %s: %w", quoteIdentifier(column.name), column.declared, err)
 		}

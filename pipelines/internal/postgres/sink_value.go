@@ -24,9 +24,10 @@ const (
 )
 
 // input converts a JSON value to the text that PostgreSQL reads for the column. nil is NULL.
-func (c *sinkColumn) input(value []byte) ([]byte, error) {
+func (c *sinkColumn) input(f change.Field) ([]byte, error) {
+	value := f.Value
 	switch {
-	case value[0] == 'n' && !(c.notNull && c.isJSON() && !c.array):
+	case f.Null() && !(c.notNull && c.isJSON() && !c.array):
 		return nil, nil
 	case !c.array:
 		return c.scalarInput(value)

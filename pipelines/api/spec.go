@@ -75,20 +75,6 @@ type DatabaseSink struct {
 	Table string     `json:"table,omitempty" maxBytes:"512" doc:"Table to write to. Defaults to the table that a change comes from."`
 }
 
-// The values of FileSource.Format.
-const (
-	FormatLines = "lines"
-	FormatJSONL = "jsonl"
-	FormatCSV   = "csv"
-)
-
-// FileSource reads files.
-type FileSource struct {
-	Path      string `json:"path" maxBytes:"4096" doc:"File or glob pattern, relative to the runtime's directory."`
-	Format    string `json:"format,omitempty" enum:"lines,jsonl,csv" doc:"Format of the files. By default their extension decides."`
-	Delimiter string `json:"delimiter,omitempty" maxBytes:"4" doc:"Field separator of CSV files. By default the header line decides."`
-}
-
 // The values of Content in sinks.
 const (
 	ContentEvent = "event"

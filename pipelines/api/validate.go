@@ -272,25 +272,6 @@ func checkPath(field, name string) error {
 	return nil
 }
 
-func (f *FileSource) validate() error {
-	if err := cmp.Or(checkPath("source.file.path", f.Path),
-		checkEnum("source.file.format", f.Format, FormatLines, FormatJSONL, FormatCSV)); err != nil {
-		return err
-	}
-	if _, err := path.Match(f.Path, ""); err != nil {
-		return errs.Invalid("source.file.path", f.Path, `a glob pattern with *, ? and [...]; escape these characters with \`)
-	}
-
-	switch {
-	case f.Delimiter == "":
-	case f.Format != "" && f.Format != FormatCSV:
-		return rejected("source.file.delimiter", "only format csv has a delimiter; remove it")
-	case utf8.RuneCountInString(f.Delimiter) != 1 || strings.ContainsAny(f.Delimiter, "\"\r\n\x00\ufffd"):
-		return errs.Invalid("source.file.delimiter", f.Delimiter, "one character other than a quote or line break")
-	}
-	return nil
-}
-
 func (k *Kafka) validate(field string) error {
 	if len(k.Brokers) == 0 {
 		return rejected(field+".brokers", "name at least one broker")

@@ -119,6 +119,8 @@ func (s *Spec) Validate() error {
 	case s.Mode == ModeFollow && s.Source.Queue != "":
 		return errs.Invalid("mode", s.Mode,
 			"copy or copy_and_follow, because a queue cannot skip its messages; to read only new messages, use source.topic")
+	case s.Mode == ModeFollow && s.Source.File != nil && s.Source.File.Move != nil:
+		return errs.Invalid("mode", s.Mode, "copy or copy_and_follow, because source.file.move reads every file in full")
 	case s.Mode == ModeCopy && s.Source.Topic != "":
 		return errs.Invalid("mode", s.Mode,
 			"follow or copy_and_follow, because the queue of a topic source starts empty; to drain a queue, use source.queue")
@@ -307,7 +309,7 @@ func (p *Plugin) validate(field string) error { return checkWord(field+".name", 
 // Kafka can be intended, and end after MaxHops.
 func (s *Spec) checkLoop() error {
 	if from, to := s.Source.File, s.Sink.File; from != nil && to != nil {
-		if matches, _ := path.Match(path.Clean(from.Path), path.Clean(to.Path)); matches {
+		if matchesPath(from.Path, to.Path) && !from.Excludes(path.Clean(to.Path)) {
 			return errs.Invalid("sink.file.path", to.Path, "a file that source.file.path does not match")
 		}
 	}

@@ -90,6 +90,12 @@ func (p Pipelines) Verify(ctx context.Context, name string) (api.Verified, error
 	return value(Call(ctx, p.c, &api.Verify, &api.Ref{Name: name}))
 }
 
+// Schema returns the SQL that creates the source's tables in the sink's database, and changes nothing.
+// Give ctx a deadline of a minute or more.
+func (p Pipelines) Schema(ctx context.Context, name string) (api.TargetSchema, error) {
+	return value(Call(ctx, p.c, &api.GetSchema, &api.Ref{Name: name}))
+}
+
 // Try runs steps on sample events and stores nothing.
 func (p Pipelines) Try(ctx context.Context, r api.TryRequest) ([]api.TryResult, error) {
 	tried, err := value(Call(ctx, p.c, &api.Try, &r))

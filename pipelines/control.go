@@ -16,7 +16,7 @@ import (
 	"nekoq/services/state"
 )
 
-// probeTime limits a check, a try and a cleanup, after the wait for a runtime.
+// probeTime limits every probe but a verification, after the wait for a runtime.
 const probeTime = time.Minute
 
 // control returns the operation that starts, stops, restarts or resets a pipeline.
@@ -220,7 +220,7 @@ func (s *Service) probe(ctx context.Context, p api.Probe) (*api.ProbeResult, err
 	switch {
 	case result.Error != "":
 		return nil, errs.New(errs.FailedPrecond, "%s on runtime %s: %s", p.Kind, result.Runtime, result.Error)
-	case p.Kind == api.ProbeCheck && result.Checked == nil,
+	case p.Kind == api.ProbeCheck && result.Checked == nil, p.Kind == api.ProbeSchema && result.Schema == nil,
 		p.Kind == api.ProbeVerify && result.Verified == nil, p.Kind == api.ProbeTry && result.Tried == nil:
 		return nil, errs.New(errs.FailedPrecond, "runtime %s returned no result for the %s; upgrade it", result.Runtime, p.Kind)
 	}

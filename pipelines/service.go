@@ -97,7 +97,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Start.Do(s.control(table.KindStart)), api.Stop.Do(s.control(table.KindStop)),
 		api.Restart.Do(s.control(table.KindRestart)), api.Reset.Do(s.control(table.KindReset)),
 		api.Check.Do(s.Check), api.Verify.Do(s.Verify), api.Try.Do(s.Try).BodyUpTo(4 << 20),
-		api.GetDemand.Do(s.Demand), api.ListRuntimes.Do(s.ListRuntimes),
+		api.GetSchema.Do(s.Schema), api.GetDemand.Do(s.Demand), api.ListRuntimes.Do(s.ListRuntimes),
 		api.Poll.Do(s.Poll), api.Resume.Do(s.Resume), api.Commit.Do(s.Commit), api.ReportProbe.Do(s.ReportProbe),
 	}
 }

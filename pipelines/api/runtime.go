@@ -119,12 +119,13 @@ const (
 	ProbeVerify  = "verify"
 	ProbeTry     = "try"
 	ProbeCleanup = "cleanup"
+	ProbeSchema  = "schema"
 )
 
 // Probe is work that a runtime does once, for a request that waits.
 type Probe struct {
 	ID   string      `json:"id" doc:"Random ID of the probe."`
-	Kind string      `json:"kind" enum:"check,verify,try,cleanup" doc:"What to do."`
+	Kind string      `json:"kind" enum:"check,verify,try,cleanup,schema" doc:"What to do."`
 	Task *Task       `json:"task,omitempty" doc:"The pipeline, with token 0, for all kinds but try."`
 	Try  *TryRequest `json:"try,omitempty" doc:"The request of a try."`
 }
@@ -138,4 +139,6 @@ type ProbeResult struct {
 	Verified *Verified `json:"verified,omitempty" doc:"Result of a verification."`
 	Tried    *Tried    `json:"tried,omitempty" doc:"Result of a try."`
 	Deleted  *Deleted  `json:"deleted,omitempty" doc:"Result of a cleanup."`
+
+	Schema *TargetSchema `json:"schema,omitempty" doc:"Result of a schema probe."`
 }

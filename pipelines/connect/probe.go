@@ -72,6 +72,8 @@ func (r *runtime) probe(ctx context.Context, p api.Probe, result *api.ProbeResul
 		result.Checked = r.check(ctx, *p.Task)
 	case api.ProbeVerify:
 		result.Verified, err = r.verify(ctx, *p.Task)
+	case api.ProbeSchema:
+		result.Schema, err = targetSchema(ctx, r.envOf(*p.Task))
 	case api.ProbeCleanup:
 		result.Deleted = r.cleanUp(ctx, *p.Task)
 	default:

@@ -1,5 +1,5 @@
 // @ts-check
-// The actions on one pipeline, and the results of check, verify and delete.
+// The actions on one pipeline, and the results of check, verify, schema and delete.
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Confirm, Dialog, Problem, Table} from '../ui/parts.js';
@@ -15,7 +15,7 @@ import {base, pipelinePath} from './pipelines-parts.js';
 /** @typedef {{expected: number, found: number, differences: Difference[] | null, more?: boolean}} Verified */
 
 /** @param {{pipeline: Pipeline, reload: () => void}} props */
-export function Actions({pipeline: {name, desired}, reload}) {
+export function Actions({pipeline: {name, desired, spec}, reload}) {
 	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
 	const close = () => {
 		setDialog(null);
@@ -37,10 +37,14 @@ export function Actions({pipeline: {name, desired}, reload}) {
 	const check = () => setDialog(html`<${Report} title=${t`Check of ${name}`} load=${() => call('POST', `${path}/check`, {})} View=${Problems} close=${close} />`);
 	const verify = () => setDialog(html`<${Report} title=${t`Verification of ${name}`} verb=${t`Compare`} load=${() => callLong('POST', `${path}/verify`, {})}
 		View=${Differences} close=${close}><p>${t`A runtime reads the whole source and the whole sink, and compares them.`}</p><//>`);
+	const schema = () => setDialog(html`<${Report} title=${t`Target schema of ${name}`} load=${() => call('POST', `${path}/schema`, {})}
+		View=${Schema} close=${close} />`);
+	const betweenDatabases = [spec.source, spec.sink].every((end) => 'postgres' in end || 'mysql' in end);
 	const remove = () => setDialog(html`<${Delete} name=${name} close=${close} />`);
 
 	return html`<span data-writes class="row push">
 			<button onClick=${check}>${t`Check`}</button>
+			${betweenDatabases && html`<button onClick=${schema}>${t`Target schema`}</button>`}
 			<button onClick=${verify}>${t`Verify …`}</button>
 			${desired === 'stopped' ? html`<button onClick=${start}>${t`Start …`}</button>` : html`
 				<button onClick=${restart}>${t`Restart …`}</button>
@@ -74,6 +78,13 @@ function Problems({runtime, problems}) {
 	return html`<p>${t`Runtime ${runtime} found these problems:`}</p>
 		${problems.map(({field, message, fix}) => html`<div class="note bad wraps"><code>${field}</code><p>${message}</p>
 			${fix && html`<pre class="command mono">${fix}</pre>`}</div>`)}`;
+}
+
+/** @param {{sql: string}} props */
+function Schema({sql}) {
+	return html`<p>${t`Run this SQL in the sink's database. It leaves existing tables as they are.`}</p>
+		<p><a download="schema.sql" href=${`data:application/sql;charset=utf-8,${encodeURIComponent(sql)}`}>${t`Download the SQL`}</a></p>
+		<pre class="command mono">${sql}</pre>`;
 }
 
 /** @param {Verified} props */

@@ -62,7 +62,8 @@ func Redactor(t *api.Task) *outgoing.Redactor {
 	return r
 }
 
-// RedactResult applies redact to the messages in the result of a probe.
+// RedactResult applies redact to the messages in the result of a probe. The SQL of a schema is no message:
+// it comes from a catalog, and a table may have the name of a hidden user or database.
 func RedactResult(result *api.ProbeResult, redact func(string) string) {
 	result.Error = redact(result.Error)
 

@@ -35,7 +35,7 @@ A command with several names goes on after a failure, and exits with the code of
   nekoq pipeline show orders
   nekoq pipeline stop orders payments`,
 	}
-	cmd.AddCommand(a.apply(), a.try(), a.list(), a.show(), a.check(), a.verify(), a.runtimes(), a.demand())
+	cmd.AddCommand(a.apply(), a.try(), a.list(), a.show(), a.schema(), a.check(), a.verify(), a.runtimes(), a.demand())
 	cmd.AddCommand(a.start(), a.stop(), a.restart(), a.reset(), a.delete())
 
 	for _, sub := range cmd.Commands() {

@@ -72,6 +72,11 @@ func (p Pipelines) Reset(ctx context.Context, name string) (Pipeline, error) {
 	return value(Call(ctx, p.c, &api.Reset, &api.Ref{Name: name}))
 }
 
+// Recopy copies tables of a database source again, while the changes of all tables keep flowing.
+func (p Pipelines) Recopy(ctx context.Context, name string, tables ...string) (Pipeline, error) {
+	return value(Call(ctx, p.c, &api.Recopy, &api.RecopyRequest{Ref: api.Ref{Name: name}, Tables: tables}))
+}
+
 // Delete deletes a pipeline. The result lists what could not be removed from databases, such as a
 // replication slot. It waits for a runtime, so give ctx a deadline of a minute or more.
 func (p Pipelines) Delete(ctx context.Context, name string) (api.Deleted, error) {

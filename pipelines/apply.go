@@ -125,6 +125,11 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 
+	_, err = selectionOf(&resolved.spec.Source)
+	if err := cmp.Or(err, requireProtocol(view, newFeature(c.spec))); err != nil {
+		return err
+	}
+
 	if view.ClusterVersion() >= owner.Since {
 		caller, err := s.deps.Owners.Caller(ctx)
 		if err != nil {
@@ -136,6 +141,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	c.Parallel = uint8(max(c.spec.Parallel, 1))
 	c.HoldsLog = holdsLog(c.spec)
 	if old != nil {
+		c.ReplacedTables = c.replacedTables()
 		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink)
 		if err := cmp.Or(checkRestored(restored, resolved, old), s.checkSourceChange(ctx, view, c, resolved.spec, old)); err != nil {
 			return err
@@ -194,10 +200,12 @@ func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *ch
 	switch {
 	case c.Reset:
 		return nil
-	case moved || !sameJSON(withoutConnection(c.spec.Source), withoutConnection(c.old.Source)):
+	case moved || !sameJSON(identityOf(c.spec.Source), identityOf(c.old.Source)):
 		field = "source"
 	case c.spec.Copies() != c.old.Copies() || c.spec.Follows() != c.old.Follows():
 		field = "mode"
+	case len(c.ReplacedTables) > 0:
+		return requireProtocol(view, tableChange)
 	default:
 		return nil
 	}
@@ -208,7 +216,7 @@ func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *ch
 
 // databaseOf returns the hosts and the database of a resolved source, or "" if they are not known.
 func databaseOf(source *api.Source) string {
-	if d := cmp.Or(source.Postgres, source.MySQL); d != nil {
+	if d := source.Database(); d != nil {
 		if u, ok := parseDatabaseURL(d.URL.Value); ok {
 			return u.location
 		}
@@ -216,13 +224,13 @@ func databaseOf(source *api.Source) string {
 	return ""
 }
 
-// withoutConnection returns what a source reads, without how it connects.
-func withoutConnection(source api.Source) api.Source {
-	if d := source.Postgres; d != nil {
-		source.Postgres = &api.DatabaseSource{Tables: d.Tables}
+// identityOf returns the parts of a source that its position depends on.
+func identityOf(source api.Source) api.Source {
+	if source.Postgres != nil {
+		source.Postgres = &api.DatabaseSource{}
 	}
-	if d := source.MySQL; d != nil {
-		source.MySQL = &api.DatabaseSource{Tables: d.Tables}
+	if source.MySQL != nil {
+		source.MySQL = &api.DatabaseSource{}
 	}
 	if k := source.Kafka; k != nil {
 		source.Kafka = &api.Kafka{Topic: k.Topic}

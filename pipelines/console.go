@@ -136,9 +136,9 @@ func (s *Service) judgePending(ctx context.Context, d *described) (text, remedy 
 	return "The pipeline cannot start: " + d.Reason, "Fix the cause, or stop the pipeline"
 }
 
-// describeOverruns reports steps that keep exceeding their limits, which is the only reason that a running task gives.
+// describeOverruns reports steps that keep exceeding their limits: the reason of a running task that does not wait.
 func describeOverruns(_ context.Context, d *described) (text, remedy string) {
-	if d.State != api.Running || d.Reason == "" {
+	if d.State != api.Running || d.Reason == "" || d.Waiting != "" {
 		return "", ""
 	}
 	return "The pipeline's steps keep exceeding their limits, most recently on " + d.Reason,
@@ -166,12 +166,16 @@ var (
 		"Records that wait in a pipeline's queue or Kafka topic.", []string{"pipeline"}, nil)
 	retainedMetric = prometheus.NewDesc("nekoq_pipeline_retained_bytes",
 		"Bytes of a database's log that a pipeline holds back.", []string{"pipeline"}, nil)
+	unreadMetric = prometheus.NewDesc("nekoq_pipeline_unread_bytes",
+		"Bytes of a pipeline's files that are not committed yet.", []string{"pipeline"}, nil)
 )
 
 type collector struct{ *Service }
 
 func (collector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{pipelinesMetric, runtimesMetric, recordsMetric, lagMetric, backlogMetric, retainedMetric} {
+	for _, desc := range []*prometheus.Desc{
+		pipelinesMetric, runtimesMetric, recordsMetric, lagMetric, backlogMetric, retainedMetric, unreadMetric,
+	} {
 		out <- desc
 	}
 }
@@ -191,6 +195,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(lagMetric, time.Duration(d.Lag).Seconds(), d.Name)
 		gauge(backlogMetric, float64(d.Backlog), d.Name)
 		gauge(retainedMetric, float64(d.RetainedBytes), d.Name)
+		gauge(unreadMetric, float64(d.UnreadBytes), d.Name)
 		for outcome, n := range map[string]uint64{
 			"read":     d.Counts.Read,
 			"written":  d.Counts.Written,

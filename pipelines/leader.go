@@ -194,7 +194,12 @@ func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assign
 	}
 
 	// A response extends the lease, which a deposed leader must not do.
-	if err := l.read(ctx, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
+	var protocol int
+	err = l.read(ctx, replica.Linearizable, func(view *state.View) error {
+		protocol = protocolOf(view)
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 
@@ -213,6 +218,7 @@ func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assign
 	case a.Version == q.Version:
 		a.Tasks, a.Probes = nil, nil
 	}
+	a.Protocol = protocol
 	return a, nil
 }
 
@@ -232,12 +238,14 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 		return r, nil // an abandoned poll has arrived late
 	}
 
-	if q.Leaving || r.presence != connected {
+	if q.Leaving || r.presence != connected || q.Protocol > r.Protocol {
 		r.planned = inherited // what was published before is void
 		l.wake.Notify()
 	}
 	l.leases.Record(holder)
+	protocol := max(r.Protocol, q.Protocol) // the first poll may arrive late
 	r.Runtime, r.presence, r.leaving = q.Runtime, connected, q.Leaving
+	r.Protocol = protocol
 	if q.Leaving {
 		l.depart(r)
 		return r, nil

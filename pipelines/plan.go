@@ -32,10 +32,11 @@ type needs struct {
 	labels  map[string]string
 	plugins []string
 	files   bool
+	feature string // that needs protocol 1
 }
 
 func needsOf(spec *api.Spec) needs {
-	return needs{labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles()}
+	return needs{labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(), feature: newFeature(spec)}
 }
 
 func hasLabels(labels, wanted map[string]string) bool {
@@ -49,7 +50,8 @@ func hasLabels(labels, wanted map[string]string) bool {
 
 func (n *needs) metBy(r *api.Runtime) bool {
 	lacks := func(plugin string) bool { return !slices.Contains(r.Plugins, plugin) }
-	return hasLabels(r.Labels, n.labels) && (r.Files || !n.files) && !slices.ContainsFunc(n.plugins, lacks)
+	return hasLabels(r.Labels, n.labels) && (r.Files || !n.files) && !slices.ContainsFunc(n.plugins, lacks) &&
+		(r.Protocol > 0 || n.feature == "")
 }
 
 // unmet says which runtime is missing, and how to start it or to equip the built-in one.
@@ -71,6 +73,9 @@ func (n *needs) unmet(builtIn bool) string {
 	if n.files {
 		wanted, flags = append(wanted, "a directory"), append(flags, " --dir DIR")
 		settings = append(settings, "pipelines.runtime_dir")
+	}
+	if n.feature != "" && !builtIn {
+		wanted = append(wanted, "a version that supports "+n.feature)
 	}
 
 	if len(wanted) == 0 {
@@ -241,10 +246,12 @@ func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.
 		return &definition{problem: err}
 	}
 
-	return &definition{
-		resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(r.spec) + sizeOf(r.confidential),
-		redactor: credential.Redactor(new(r.task(&e.Pipeline))),
+	task := r.task(&e.Pipeline)
+	d := &definition{resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(task), redactor: credential.Redactor(&task)}
+	if e.TableChanges.Any() {
+		d.needs.feature = tableChange
 	}
+	return d
 }
 
 // candidates returns all runtimes. A holder that this leader has not heard from gets a full lease.

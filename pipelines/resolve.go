@@ -118,5 +118,8 @@ func (s *Service) resolveStored(ctx context.Context, view *state.View, p *table.
 
 // task returns the first task of a pipeline, without a token.
 func (r *resolved) task(p *table.Pipeline) api.Task {
-	return api.Task{Pipeline: p.Name, ID: p.ID, Epoch: p.Epoch, Spec: *r.spec, Confidential: r.confidential}
+	return api.Task{
+		Pipeline: p.Name, ID: p.ID, Epoch: p.Epoch, Spec: *r.spec, Confidential: r.confidential,
+		Revision: p.Revision, InitialTables: p.TableChanges.Initial, Recopies: p.TableChanges.Recopies,
+	}
 }

@@ -48,7 +48,13 @@ func (s *Service) Resume(ctx context.Context, r *api.Lease) (*api.Checkpoint, er
 		if err != nil {
 			return err
 		}
-		checkpoint = api.Checkpoint{Batch: t.Batch, Position: bytes.Clone(t.Position), Complete: t.Complete}
+		if t.Failed() {
+			return errs.New(errs.FailedPrecond, "%s", t.Failure.Reason).With(errs.Detail{Field: "state", Value: api.Failed})
+		}
+		checkpoint = api.Checkpoint{
+			Batch: t.Batch, Position: bytes.Clone(t.Position), Complete: t.Complete,
+			Delivery: bytes.Clone(t.Delivery), KeepsDelivery: protocolOf(view) > 0,
+		}
 
 		e, err := table.Get(view, r.Pipeline)
 		if err == nil {
@@ -104,6 +110,15 @@ func (s *Service) checkTopicsKeep(ctx context.Context, pipeline string) error {
 		return errPending(problems[0])
 	}
 	return err
+}
+
+// Fail stores the permanent failure of a task.
+func (s *Service) Fail(ctx context.Context, r *api.FailRequest) (*operation.Empty, error) {
+	if r.Reason == "" {
+		return nil, errs.Invalid("reason", r.Reason, "1 to 4096 bytes")
+	}
+	_, err := replica.Submit(ctx, s.deps.Replica, table.KindFail, record.Encode((*table.Fail)(r)))
+	return &operation.Empty{}, err
 }
 
 // ReportProbe passes the result of a probe to the request that waits for it.

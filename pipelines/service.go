@@ -95,10 +95,10 @@ func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.Apply.Do(s.Apply), api.List.Do(s.List), api.Get.Do(s.Get), api.Delete.Do(s.Delete),
 		api.Start.Do(s.control(table.KindStart)), api.Stop.Do(s.control(table.KindStop)),
-		api.Restart.Do(s.control(table.KindRestart)), api.Reset.Do(s.control(table.KindReset)),
+		api.Restart.Do(s.control(table.KindRestart)), api.Reset.Do(s.control(table.KindReset)), api.Recopy.Do(s.Recopy),
 		api.Check.Do(s.Check), api.Verify.Do(s.Verify), api.Try.Do(s.Try).BodyUpTo(4 << 20),
 		api.GetSchema.Do(s.Schema), api.GetDemand.Do(s.Demand), api.ListRuntimes.Do(s.ListRuntimes),
-		api.Poll.Do(s.Poll), api.Resume.Do(s.Resume), api.Commit.Do(s.Commit), api.ReportProbe.Do(s.ReportProbe),
+		api.Poll.Do(s.Poll), api.Resume.Do(s.Resume), api.Commit.Do(s.Commit), api.Fail.Do(s.Fail), api.ReportProbe.Do(s.ReportProbe),
 	}
 }
 

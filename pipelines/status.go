@@ -47,7 +47,7 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 		d.Desired = api.Stopped
 	}
 	for i := range d.rows {
-		d.rows[i].Position = nil
+		d.rows[i].Position, d.rows[i].Delivery = nil, nil
 		(*table.Counts)(&d.Counts).Add(d.rows[i].Counts)
 	}
 	return d, nil
@@ -100,6 +100,8 @@ func (d *described) setStatus(o *observation) {
 			t.Status = api.Status{State: api.Complete}
 		case d.Desired == api.Stopped && !isBusy(t.State): // a busy task has yet to commit its last batch
 			t.State, t.Reason, t.Rate = api.Stopped, "", 0
+		case row.Failed():
+			t.State, t.Reason, t.LastError, t.LastErrorAt = api.Failed, row.Failure.Reason, row.Failure.Reason, row.Failure.Time
 		case reported && t.State == api.Pending:
 			d.pendingSince = r.Since
 		case reported && t.State == api.Running && r.Since.After(d.runningSince):
@@ -128,7 +130,7 @@ func summarize(tasks []api.TaskStatus) api.Status {
 	sum := tasks[0].Status
 	for i, t := range tasks[1:] {
 		if slices.Index(states, t.State) < slices.Index(states, sum.State) || t.State == sum.State && sum.Reason == "" {
-			sum.State, sum.Reason = t.State, t.Reason
+			sum.State, sum.Reason, sum.Waiting = t.State, t.Reason, t.Waiting
 		}
 		if t.LastErrorAt.After(sum.LastErrorAt) {
 			sum.LastError, sum.LastErrorAt = t.LastError, t.LastErrorAt

@@ -16,6 +16,7 @@ const (
 	MaxBatchBytes    = 4 << 20 // a larger record is a batch of its own
 	MaxRecordBytes   = 8 << 20 // of a record's data, before and after each step
 	MaxPositionBytes = 256 << 10
+	MaxDeliveryBytes = 64 << 10
 
 	// MaxHops limits how often a record passes through pipelines that read a queue or Kafka.
 	MaxHops = 16

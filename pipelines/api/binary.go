@@ -26,4 +26,8 @@ func (r *CommitRequest) Fields(c *record.Codec) {
 	c.Uint(&r.Counts.Written)
 	c.Uint(&r.Counts.Filtered)
 	c.Uint(&r.Counts.Errors)
+
+	if c.More(len(r.Delivery) > 0) {
+		c.Bytes(&r.Delivery)
+	}
 }

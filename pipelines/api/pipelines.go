@@ -136,7 +136,7 @@ type Pipeline struct {
 // Status is what a runtime reports of a task, or the summary of all tasks of a pipeline.
 type Status struct {
 	State       string    `json:"state" enum:"pending,starting,running,stopped,complete,failed" doc:"Observed state."`
-	Reason      string    `json:"reason,omitempty" maxBytes:"4096" doc:"Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."`
+	Reason      string    `json:"reason,omitempty" maxBytes:"4096" doc:"Why the state is pending or failed. If it is running, what it waits for, or the limit that its steps keep exceeding."`
 	LastError   string    `json:"last_error,omitempty" maxBytes:"4096" doc:"Most recent error, even if the task has recovered."`
 	LastErrorAt time.Time `json:"last_error_at,omitzero" doc:"Time of last_error."`
 	Rate        float64   `json:"rate" doc:"Records read per second, since the previous heartbeat."`
@@ -148,10 +148,12 @@ type Status struct {
 
 // Progress is how far a task is behind its source. Each source fills in what it can know.
 type Progress struct {
-	Copying       bool               `json:"copying,omitempty" doc:"Whether the initial copy is under way."`
+	Copying       bool               `json:"copying,omitempty" doc:"Whether a copy is under way."`
 	Lag           operation.Duration `json:"lag" doc:"Age of the oldest change that is not committed yet."`
 	Backlog       uint64             `json:"backlog,omitempty" doc:"Records that wait in a queue or Kafka topic."`
 	RetainedBytes uint64             `json:"retained_bytes,omitempty" doc:"Bytes of the database's log that the replication slot holds back."`
+	UnreadBytes   uint64             `json:"unread_bytes,omitempty" doc:"Bytes of the source's files that are not committed yet."`
+	Waiting       string             `json:"waiting,omitempty" maxBytes:"4096" doc:"What the source or the sink waits for while it holds records back."`
 }
 
 // Timing summarises the duration of one stage over the batches since the previous heartbeat.

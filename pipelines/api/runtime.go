@@ -9,6 +9,11 @@ import (
 
 const runtimesOnly = "only runtimes call it"
 
+// Protocol is the newest version of the protocol between nodes and runtimes. Nodes reject unknown fields,
+// so a runtime uses version 0 until an assignment offers more. Version 1 has Fail, Checkpoint.Delivery,
+// Task.Recopies, and Progress.Waiting and UnreadBytes.
+const Protocol = 1
+
 // The operations of runtimes.
 var (
 	// Poll is the heartbeat. It returns at once if the assignment differs from the request's version,
@@ -21,6 +26,7 @@ var (
 	}
 	// Resume is a linearizable read. It rejects a stale token with stale_token, and a pipeline whose
 	// topics or queue cannot be used yet with conflict, whose message is the reason for being pending.
+	// After Fail, it rejects the task with failed_precondition and the stored reason.
 	Resume = operation.Call[Lease, Checkpoint]{
 		Name: "pipelines.resume", Method: 0x0911, NativeOnly: runtimesOnly, Summary: "Get the committed position of a task",
 		Needs: func(r *Lease) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
@@ -31,6 +37,11 @@ var (
 		Name: "pipelines.commit", Method: 0x0912, Effect: operation.Write,
 		Joins: true, NativeOnly: runtimesOnly, Summary: "Commit a batch of a task",
 		Needs: func(r *CommitRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
+	}
+	Fail = operation.Call[FailRequest, operation.Empty]{
+		Name: "pipelines.fail", Method: 0x0914, Effect: operation.Write,
+		NativeOnly: runtimesOnly, Summary: "Store the permanent failure of a task",
+		Needs: func(r *FailRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}
 	ReportProbe = operation.Call[ProbeResult, operation.Empty]{
 		Name: "pipelines.probe_result", Method: 0x0913, Effect: operation.Repeat,
@@ -46,6 +57,7 @@ type Runtime struct {
 	Labels   map[string]string `json:"labels,omitempty" maxCount:"64" maxKeyBytes:"63" maxBytes:"256" doc:"Labels of the runtime."`
 	Plugins  []string          `json:"plugins,omitempty" maxCount:"64" maxBytes:"63" doc:"Names of its plug-ins."`
 	Files    bool              `json:"files,omitempty" doc:"Whether it has a directory for file connectors."`
+	Protocol int               `json:"protocol,omitempty" doc:"Version of the runtime protocol that it uses."`
 }
 
 // PollRequest is a heartbeat.
@@ -74,6 +86,7 @@ type Assignment struct {
 	Lease    operation.Duration `json:"lease" doc:"Time from the arrival of a poll after which the runtime's tasks may move."`
 	Tasks    []Task             `json:"tasks,omitempty" doc:"Tasks that the runtime holds."`
 	Probes   []Probe            `json:"probes,omitempty" doc:"Probes that wait for their results. One that is no longer listed is cancelled."`
+	Protocol int                `json:"protocol,omitempty" doc:"Version of the runtime protocol that all nodes know."`
 }
 
 // Task is one task of a pipeline. While its token stays the same, only the steps, on_error, the labels
@@ -88,6 +101,10 @@ type Task struct {
 	Spec     Spec   `json:"spec" doc:"The definition, with secrets resolved."`
 
 	Confidential []string `json:"confidential,omitempty" doc:"Fields of the definition that hold a secret item. No part of their values may be reported or logged."`
+
+	Revision      uint64        `json:"revision,omitempty" doc:"Store revision of the definition."`
+	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables of the source at the start of the epoch, if they have changed since."`
+	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`
 }
 
 // Lease identifies an assignment.
@@ -103,6 +120,9 @@ type Checkpoint struct {
 	Batch    uint64 `json:"batch" doc:"Number of the last commit, or 0."`
 	Position []byte `json:"position,omitempty" maxBytes:"262144" doc:"Position in the source, in the connector's own format."`
 	Complete bool   `json:"complete,omitempty" doc:"Whether the source has ended. A complete task is no longer assigned."`
+
+	Delivery      []byte `json:"delivery,omitempty" maxBytes:"65536" doc:"Progress of the sink beyond the position, in the runtime's own format. Each commit replaces it."`
+	KeepsDelivery bool   `json:"keeps_delivery,omitempty" doc:"In a response: whether commits may have a delivery."`
 }
 
 // CommitRequest advances a task. Its batch number must be one more than the last. Without a position
@@ -111,6 +131,14 @@ type CommitRequest struct {
 	Lease
 	Checkpoint
 	Counts Counts `json:"counts" doc:"Counts to add to the totals."`
+}
+
+// FailRequest keeps a task from running until a user restarts, changes or resets its pipeline.
+type FailRequest struct {
+	Lease
+	Revision   uint64 `json:"revision" doc:"Revision of the definition that has failed."`
+	Reason     string `json:"reason" maxBytes:"4096" doc:"The error, without secrets."`
+	NeedsReset bool   `json:"needs_reset,omitempty" doc:"Only a reset ends the failure."`
 }
 
 // The values of Probe.Kind.

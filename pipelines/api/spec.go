@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 )
 
@@ -13,7 +14,7 @@ const (
 
 // Spec defines a pipeline. A pipeline file has the same fields, and a name.
 type Spec struct {
-	Source   Source            `json:"source" doc:"Where records come from. Changing it requires a reset."`
+	Source   Source            `json:"source" doc:"Where records come from. Changing it requires a reset, except for tables, columns and credentials."`
 	Mode     string            `json:"mode,omitempty" enum:"copy,follow,copy_and_follow" doc:"copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both."`
 	Steps    []Step            `json:"steps,omitempty" maxCount:"32" doc:"Steps that each record passes, in order."`
 	Sink     Sink              `json:"sink" doc:"Where records go."`
@@ -47,6 +48,9 @@ type Source struct {
 	Plugin   *Plugin         `json:"plugin,omitempty" doc:"A plug-in of the runtime."`
 }
 
+// Database returns the PostgreSQL or MySQL source, or nil.
+func (s *Source) Database() *DatabaseSource { return cmp.Or(s.Postgres, s.MySQL) }
+
 // Sink has exactly one field set.
 type Sink struct {
 	Topic    string        `json:"topic,omitempty" maxBytes:"128" doc:"Topic to publish to, exactly once."`
@@ -66,7 +70,9 @@ type OnError struct {
 // DatabaseSource reads tables of a database.
 type DatabaseSource struct {
 	URL    Credential `json:"url" doc:"Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."`
-	Tables []string   `json:"tables" maxCount:"256" maxBytes:"512" doc:"Tables to read, as TABLE or SCHEMA.TABLE. Each needs a primary key."`
+	Tables []string   `json:"tables" maxCount:"256" maxBytes:"512" doc:"Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."`
+
+	ExcludeColumns []string `json:"exclude_columns,omitempty" maxCount:"256" maxBytes:"512" doc:"Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."`
 }
 
 // DatabaseSink writes to tables that exist.

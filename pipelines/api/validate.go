@@ -327,8 +327,15 @@ func (s *Spec) checkLoop() error {
 		_, _, database := splitURL(from.URL.Value)
 		schema = database + "."
 	}
+	qualified := func(name string) string {
+		if strings.Contains(name, ".") {
+			return name
+		}
+		return schema + name
+	}
 	same := func(name string) bool {
-		return strings.TrimPrefix(name, schema) == strings.TrimPrefix(to.Table, schema)
+		matches, _ := path.Match(qualified(name), qualified(to.Table))
+		return matches || qualified(name) == qualified(to.Table)
 	}
 	if to.Table == "" || slices.ContainsFunc(from.Tables, same) {
 		return rejected(field, "the sink would write to a table that the source reads; name another table or database")

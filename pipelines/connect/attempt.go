@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"nekoq/client"
@@ -34,7 +35,7 @@ type attempt struct {
 // attempt returns nil when the source has ended and all of it is committed.
 func (t *task) attempt() (err error) {
 	a := &attempt{task: t, env: t.runtime.envOf(*t.spec.Load())}
-	a.env.BatchRecords = t.batchRecords
+	a.env.BatchRecords, a.env.OnWaiting, a.env.OnWarning = t.batchRecords, a.showWaiting, a.warn
 	defer recoverInto(&err, a.env.Logger)
 
 	// Connectors outlive the stop signal, so that the last batch is written and confirmed.
@@ -52,6 +53,17 @@ func (t *task) attempt() (err error) {
 		return err
 	}
 	return a.pump(ctx)
+}
+
+func (a *attempt) showWaiting(reason string) {
+	if a.status.setWaiting(reason) {
+		a.runtime.announce()
+	}
+}
+
+func (a *attempt) warn(err error) {
+	a.env.Logger.Warn("the task continues after a problem", "error", err)
+	a.status.noteError(err)
 }
 
 // recoverInto turns a panic in a connector's library into the failure of one task.
@@ -80,7 +92,7 @@ func (a *attempt) open(ctx context.Context) error {
 		source.Open = a.queue.open
 	}
 	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {
-		return connector.Permanent(errors.New("this runtime does not know the pipeline's source or sink; upgrade it"))
+		return errors.New("this runtime does not know the pipeline's source or sink; upgrade it")
 	}
 
 	if sink.Open != nil {
@@ -120,8 +132,11 @@ func (a *attempt) explainDelay(reason string) *time.Timer {
 
 func (a *attempt) resume(ctx context.Context) (*api.Checkpoint, error) {
 	checkpoint, err := client.Call(ctx, a.runtime.client, &api.Resume, &a.lease)
-	if errs.Has(err, errs.Conflict) {
+	switch {
+	case errs.Has(err, errs.Conflict):
 		return nil, notReady{errors.New(errs.From(err).Message)}
+	case errs.Has(err, errs.FailedPrecond) && slices.Contains(errs.From(err).Details, errs.Detail{Field: "state", Value: api.Failed}):
+		return nil, connector.Permanent(storedFailure{errors.New(errs.From(err).Message)})
 	}
 	return checkpoint, err
 }
@@ -164,6 +179,7 @@ func (a *attempt) pump(ctx context.Context) error {
 }
 
 func (a *attempt) close() {
+	defer a.showWaiting("")
 	a.status.setSource(nil)
 	for _, c := range []io.Closer{a.source, a.sink} {
 		if c == nil {

@@ -16,6 +16,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/client"
@@ -69,6 +70,8 @@ type runtime struct {
 	news    chan struct{}
 	input   *quota.Budget
 	output  *quota.Pool
+
+	protocol atomic.Int32 // the version that the cluster has offered
 
 	tasks   map[taskKey]*task
 	probes  map[string]context.CancelFunc
@@ -140,6 +143,9 @@ func (r *runtime) run(ctx context.Context) error {
 			if err.Error() != lastFailure {
 				r.env.Logger.Warn("cannot reach the cluster; retrying", "error", err)
 			}
+			if errs.Has(err, errs.UnknownField) { // the cluster was restored with an earlier release
+				r.protocol.Store(0)
+			}
 			lastFailure, r.version = err.Error(), 0
 			sleep.For(ctx, pollPause)
 		}
@@ -159,6 +165,7 @@ var errInterrupted = errors.New("the poll was interrupted")
 // poll sends one heartbeat and waits for its response, or for a reason to send another.
 func (r *runtime) poll(ctx context.Context) (*api.Assignment, error) {
 	request := &api.PollRequest{Runtime: r.self, Version: r.version}
+	request.Protocol = int(r.protocol.Load())
 	for key, t := range r.tasks {
 		if t.isDone() {
 			delete(r.tasks, key)
@@ -207,6 +214,7 @@ func (r *runtime) abandon() {
 
 // assign renews the lease, and makes the tasks and probes those of the assignment.
 func (r *runtime) assign(a *api.Assignment, sent time.Time) {
+	r.protocol.Store(int32(min(a.Protocol, api.Protocol)))
 	lease := time.Duration(a.Lease)
 	r.interval = time.Duration(a.Interval)
 	left := time.Until(sent.Add(lease - lease/10))

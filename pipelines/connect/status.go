@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"strings"
 	"sync"
 	"time"
@@ -23,6 +24,7 @@ type status struct {
 	shown    api.Status
 	source   connector.Source // while it is open
 	measured time.Time        // when the retained log was last asked for
+	waiting  string           // what the sink waits for
 	starved  bool             // the pipeline gets no memory to read
 
 	since              time.Time
@@ -77,6 +79,15 @@ func (s *status) noteError(err error) {
 	s.shown.LastError, s.shown.LastErrorAt = clip(err.Error(), maxTextBytes), time.Now()
 }
 
+// setWaiting reports whether the sink has begun to wait.
+func (s *status) setWaiting(reason string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isNews := s.waiting == "" && reason != ""
+	s.waiting = reason
+	return isNews
+}
+
 func (s *status) setStarved(starved bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +97,7 @@ func (s *status) setStarved(starved bool) {
 func (s *status) setSource(source connector.Source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.source, s.shown.Progress = source, api.Progress{RetainedBytes: s.shown.RetainedBytes}
+	s.source, s.shown.Progress = source, api.Progress{RetainedBytes: s.shown.RetainedBytes, UnreadBytes: s.shown.UnreadBytes}
 }
 
 func (s *status) isRetainedDue(now time.Time) bool {
@@ -134,6 +145,7 @@ func (s *status) snapshot(now time.Time) api.Status {
 	}
 
 	shown := s.shown
+	shown.Waiting = cmp.Or(s.waiting, shown.Waiting)
 	if s.starved && shown.State != api.Failed {
 		shown.State, shown.Reason = api.Pending, errNoRoom.Error()+memoryRemedy
 	}

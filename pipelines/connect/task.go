@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -108,12 +109,20 @@ func (t *task) isDone() bool {
 
 func (t *task) report() api.Report {
 	status := t.status.snapshot(time.Now())
-	if status.State == api.Running {
-		status.Reason = t.overruns.reason(time.Now())
+	switch status.State {
+	case api.Running:
+		status.Reason = cmp.Or(status.Waiting, t.overruns.reason(time.Now()))
+	case api.Starting:
+		status.Reason = cmp.Or(status.Waiting, status.Reason)
+	default:
+		status.Waiting = ""
 	}
 	if status.Reason != "" || status.LastError != "" {
 		redact := redactorOf(t.spec.Load())
-		status.Reason, status.LastError = redact(status.Reason), redact(status.LastError)
+		status.Reason, status.Waiting, status.LastError = redact(status.Reason), redact(status.Waiting), redact(status.LastError)
+	}
+	if t.runtime.protocol.Load() == 0 {
+		status.Waiting, status.UnreadBytes = "", 0
 	}
 	return api.Report{Pipeline: t.lease.Pipeline, Index: t.lease.Index, Token: t.lease.Token, Status: status}
 }
@@ -145,14 +154,14 @@ func (t *task) run() {
 
 	restart := backoff.Backoff{Min: firstRestartDelay, Max: maxRestartDelay}
 	for t.reading.Err() == nil {
-		began := time.Now()
+		began, revision := time.Now(), t.spec.Load().Revision
 		err := t.attempt()
 		if time.Since(began) > maxRestartDelay {
 			restart.Reset()
 		}
 
 		switch {
-		case t.reading.Err() != nil:
+		case t.reading.Err() != nil && !connector.NeedsReset(err):
 			t.setState(api.Starting, "")
 
 		case err == nil:
@@ -173,8 +182,7 @@ func (t *task) run() {
 
 		case connector.IsPermanent(err):
 			log.Error("the task has failed, and waits for a change or a restart", "error", err)
-			t.setState(api.Failed, err.Error())
-			t.idle(nil)
+			t.fail(err, revision)
 
 		default:
 			delay := restart.Next()
@@ -186,7 +194,7 @@ func (t *task) run() {
 }
 
 // idle waits for a time, a new definition or the task's end. Meanwhile it reports the retained log.
-func (t *task) idle(until <-chan time.Time) {
+func (t *task) idle(until <-chan time.Time) (changed bool) {
 	for {
 		t.measureRetained()
 		select {
@@ -194,9 +202,10 @@ func (t *task) idle(until <-chan time.Time) {
 			continue
 		case <-until:
 		case <-t.changed:
+			return true
 		case <-t.reading.Done():
 		}
-		return
+		return false
 	}
 }
 

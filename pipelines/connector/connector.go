@@ -33,6 +33,29 @@ type Env struct {
 	Logger  *slog.Logger
 	// BatchRecords lowers the number of records in a batch. See MaxRecords.
 	BatchRecords int
+	// OnWaiting and OnWarning receive the calls of Waiting and Warn, from any goroutine. They may be nil.
+	OnWaiting func(reason string)
+	OnWarning func(error)
+}
+
+// Waiting shows what a sink waits for as the task's reason, until it is called with "". A source uses Progress.
+func (e *Env) Waiting(reason string) {
+	if e.OnWaiting != nil {
+		e.OnWaiting(reason)
+	}
+}
+
+// Warn logs a problem that does not stop the task, and shows it as the last error.
+func (e *Env) Warn(err error) {
+	if e.OnWarning != nil {
+		e.OnWarning(err)
+	}
+}
+
+// NeedsReset returns a permanent error that only a reset ends. It is for a gap whose evidence may vanish,
+// as when a restored server writes past the position. If a check stays reliable, prefer Permanent.
+func (e *Env) NeedsReset(format string, args ...any) error {
+	return Permanent(resetNeeded{fmt.Errorf("%w; start over with `nekoq pipeline reset %s`", fmt.Errorf(format, args...), e.Task.Pipeline)})
 }
 
 // MaxRecords returns how many records a source may put into a batch.
@@ -136,9 +159,17 @@ type permanent struct{ error }
 
 func (p permanent) Unwrap() error { return p.error }
 
-// Permanent marks an error after which the task must not restart by itself, such as a lost position.
+// Permanent marks an error after which the task must not restart by itself, such as a bad record.
+// The cluster stores it until a user restarts or changes the pipeline.
 // What can be fixed in the other system, such as a missing table or privilege, is not permanent.
 func Permanent(err error) error { return permanent{err} }
 
 // IsPermanent reports whether Permanent has marked an error.
 func IsPermanent(err error) bool { return errors.As(err, &permanent{}) }
+
+type resetNeeded struct{ error }
+
+func (r resetNeeded) Unwrap() error { return r.error }
+
+// NeedsReset reports whether Env.NeedsReset has made an error.
+func NeedsReset(err error) bool { return errors.As(err, &resetNeeded{}) }

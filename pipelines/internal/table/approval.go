@@ -17,13 +17,11 @@ type Approval struct {
 	Bindings []string // digests of package credential, sorted
 }
 
-// Fields is the stored form. Unless it is recorded, it must be the last part of a record.
+// Fields is the stored form.
 func (a *Approval) Fields(c *record.Codec) {
-	if c.Since(owner.Since, a.Recorded) {
-		c.Bool(&a.Recorded)
-		a.Owner.Fields(c)
-		record.List(c, &a.Bindings, (*record.Codec).String)
-	}
+	c.Bool(&a.Recorded)
+	a.Owner.Fields(c)
+	record.List(c, &a.Bindings, (*record.Codec).String)
 }
 
 func (a *Approval) rebinds(old *Approval) bool {

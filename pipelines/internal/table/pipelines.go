@@ -7,6 +7,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -21,6 +22,8 @@ type Apply struct {
 	Restart  bool // the change needs new tokens
 	Reset    bool
 	Approval Approval
+	// ReplacedTables are the source's tables before this change, if it selects others without a reset.
+	ReplacedTables []string
 }
 
 // Fields is the stored form.
@@ -31,7 +34,12 @@ func (a *Apply) Fields(c *record.Codec) {
 	a.Definition.Fields(c)
 	c.Bool(&a.Restart)
 	c.Bool(&a.Reset)
-	a.Approval.Fields(c)
+	if c.Since(owner.Since, a.Approval.Recorded || len(a.ReplacedTables) > 0) {
+		a.Approval.Fields(c)
+	}
+	if c.Since(ProtocolSince, len(a.ReplacedTables) > 0) {
+		record.List(c, &a.ReplacedTables, (*record.Codec).String)
+	}
 }
 
 // Outcome returns what the command does to a pipeline, which is nil if it does not exist.
@@ -85,10 +93,16 @@ func applyDefinition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	note := state.Note{Kind: "pipeline", Name: []byte(a.Name), Action: state.SetAction(a.Base != 0), Before: e.Spec, After: a.Spec}
 	e.Definition, e.Approval, e.Revision = a.Definition, a.Approval, tx.Next()
 	resize(tx, e)
+	e.retry()
 	switch {
 	case a.Reset && a.Base != 0:
 		note.Detail = "reset"
 		reset(tx, e)
+	case len(a.ReplacedTables) > 0:
+		if len(e.TableChanges.Initial) == 0 {
+			e.TableChanges.Initial = a.ReplacedTables
+		}
+		reopen(tx, e)
 	case a.Restart:
 		renewTokens(tx, e)
 	}
@@ -169,12 +183,14 @@ func stop(_ *state.Tx, e *Entry) bool {
 
 func restart(tx *state.Tx, e *Entry) bool {
 	e.Stopped = false
+	e.retry()
 	renewTokens(tx, e)
 	return true
 }
 
 func reset(tx *state.Tx, e *Entry) bool {
 	e.Epoch++
+	e.TableChanges = TableChanges{}
 	for i, t := range e.Tasks {
 		e.Tasks[i] = Task{Holder: t.Holder, Token: t.Token, Secrets: t.Secrets}
 	}

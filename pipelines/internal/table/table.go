@@ -29,6 +29,8 @@ const (
 	KindAssign  command.Kind = 0x7006 // Assign
 	KindCommit  command.Kind = 0x7007 // Commit
 	KindAdopt   command.Kind = 0x7008 // Adopt
+	KindFail    command.Kind = 0x7009 // Fail
+	KindRecopy  command.Kind = 0x700a // Recopy
 )
 
 // Topic has an event, with the pipeline's name as key, for every change except a commit that does
@@ -37,6 +39,9 @@ const Topic = watch.Topic(Pipelines)
 
 // since is the first cluster version that has these commands.
 const since = 2
+
+// ProtocolSince is the first cluster version that has version 1 of the runtime protocol.
+const ProtocolSince = 3
 
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) {
@@ -49,13 +54,16 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRestart, "pipeline_restart", since, control("restart", restart))
 	reg.Handle(KindReset, "pipeline_reset", since, control("reset", reset))
 	reg.Handle(KindDelete, "pipeline_delete", since, applyDelete)
+	reg.Handle(KindRecopy, "pipeline_recopy", ProtocolSince, applyRecopy)
 	state.Payload[Apply](reg, KindApply)
-	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete)
+	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete, KindRecopy)
 
 	reg.Handle(KindAssign, "pipeline_assign", since, applyAssign)
 	reg.Handle(KindCommit, "pipeline_commit", since, applyCommit)
 	reg.Handle(KindAdopt, "pipeline_adopt", owner.Since, applyAdopt)
-	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt)
+	reg.Handle(KindFail, "pipeline_fail", ProtocolSince, applyFail)
+	state.Payload[Commit](reg, KindCommit)
+	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt, KindFail)
 
 	reg.OnRestored(releaseAll)
 }
@@ -86,7 +94,8 @@ type Pipeline struct {
 	Epoch    uint64
 	Stopped  bool
 	Definition
-	Approval Approval
+	Approval     Approval
+	TableChanges TableChanges
 }
 
 // Fields is the stored form.
@@ -97,7 +106,12 @@ func (p *Pipeline) Fields(c *record.Codec) {
 	c.Uint(&p.Epoch)
 	c.Bool(&p.Stopped)
 	p.Definition.Fields(c)
-	p.Approval.Fields(c)
+	if c.More(p.Approval.Recorded || p.TableChanges.Any()) {
+		p.Approval.Fields(c)
+	}
+	if c.More(p.TableChanges.Any()) {
+		p.TableChanges.Fields(c)
+	}
 }
 
 // NeedsRuntime reports whether a task should be assigned.
@@ -123,6 +137,9 @@ type Task struct {
 	Position []byte
 	Complete bool
 	Counts   Counts
+
+	Delivery []byte
+	Failure  Failure
 }
 
 // Fields is the stored form.
@@ -135,6 +152,11 @@ func (t *Task) Fields(c *record.Codec) {
 	c.Bytes(&t.Position)
 	c.Bool(&t.Complete)
 	t.Counts.Fields(c)
+
+	if c.More(len(t.Delivery) > 0 || t.Failed()) {
+		c.Bytes(&t.Delivery)
+		t.Failure.Fields(c)
+	}
 }
 
 // Assigned reports whether a runtime holds the task.

@@ -66,6 +66,9 @@ func move(tx *state.Tx, m *Move) error {
 		return err
 	}
 
+	if t.Secrets != m.Secrets {
+		t.retry()
+	}
 	if t.Holder, t.Secrets = m.To, m.Secrets; t.Assigned() {
 		t.Token = tx.Next()
 	}
@@ -87,20 +90,26 @@ func Leased(r state.Reader, l *api.Lease) (t Task, err error) {
 	return t, err
 }
 
+func leaseFields(c *record.Codec, l *api.Lease) {
+	c.String(&l.Runtime)
+	c.String(&l.Pipeline)
+	record.Int(c, &l.Index)
+	c.Uint(&l.Token)
+}
+
 // Commit advances a task.
 type Commit api.CommitRequest
 
 // Fields is the stored form. It is declared apart from the request's, which may gain fields.
 func (m *Commit) Fields(c *record.Codec) {
-	c.String(&m.Runtime)
-	c.String(&m.Pipeline)
-	record.Int(c, &m.Index)
-	c.Uint(&m.Token)
-
+	leaseFields(c, &m.Lease)
 	c.Uint(&m.Batch)
 	c.Bytes(&m.Position)
 	c.Bool(&m.Complete)
 	(*Counts)(&m.Counts).Fields(c)
+	if c.Since(ProtocolSince, len(m.Delivery) > 0) {
+		c.Bytes(&m.Delivery)
+	}
 }
 
 func applyCommit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -119,7 +128,7 @@ func applyCommit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			c.Batch, c.Index, c.Pipeline, t.Batch)
 	}
 
-	t.Batch = c.Batch
+	t.Batch, t.Delivery = c.Batch, c.Delivery
 	t.Counts.Add(Counts(c.Counts))
 	if len(c.Position) > 0 {
 		t.Position = c.Position

@@ -40,6 +40,25 @@ func (a *app) restart() *cobra.Command {
 	}
 }
 
+func (a *app) recopy() *cobra.Command {
+	return &cobra.Command{
+		Use: "recopy NAME TABLE...", Short: "Copy tables of a pipeline again", Args: cobra.MinimumNArgs(2),
+		Long: `Copy tables of a pipeline again, while the changes of all tables keep flowing. Rows that only the sink has
+are not deleted. To add a table, add it to the definition and apply that.`,
+		Example: "  nekoq pipeline recopy shop orders 'sales.*'",
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			p, err := c.Pipelines().Recopy(ctx, args[0], args[1:]...)
+			return a.PrintResponse(err, p, func(t *output.Table) {
+				text := args[0] + ": recopying " + strings.Join(args[1:], ", ")
+				if p.Desired == api.Stopped {
+					text += " once it is started"
+				}
+				t.Row(text)
+			})
+		}),
+	}
+}
+
 func (a *app) reset() *cobra.Command {
 	return a.withConfirmation("Forget the position of %s and start over?", &cobra.Command{
 		Use: "reset NAME...", Short: "Forget the positions of pipelines and start over",

@@ -76,6 +76,9 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	if p.Backlog > 0 {
 		t.Row("backlog", output.Count(p.Backlog, "record"))
 	}
+	if p.UnreadBytes > 0 {
+		t.Row("unread", output.Size(int64(p.UnreadBytes)))
+	}
 	if p.RetainedBytes > 0 {
 		t.Row("retained log", output.Size(int64(p.RetainedBytes)))
 	}

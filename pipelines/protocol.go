@@ -1,0 +1,49 @@
+package pipelines
+
+import (
+	"slices"
+	"strings"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/state"
+)
+
+// protocolOf returns the version of the runtime protocol that all nodes know.
+func protocolOf(view *state.View) int {
+	if view.ClusterVersion() < table.ProtocolSince {
+		return 0
+	}
+	return api.Protocol
+}
+
+// requireProtocol rejects a feature, if one is named, while an older node may become the leader.
+func requireProtocol(view *state.View, feature string) error {
+	if feature == "" || protocolOf(view) > 0 {
+		return nil
+	}
+	return errs.New(errs.VersionTooOld, "%s needs cluster version %d, but the cluster has version %d; upgrade all nodes first",
+		feature, table.ProtocolSince, view.ClusterVersion())
+}
+
+// newFeature names an option of a definition that nodes and runtimes of protocol 0 would ignore, or returns "".
+func newFeature(spec *api.Spec) string {
+	isPattern := func(name string) bool { return strings.Contains(name, "*") && !strings.ContainsAny(name, "\"`") }
+	d, f, h := spec.Source.Database(), spec.Source.File, spec.Sink.HTTP
+
+	switch {
+	case d != nil && len(d.ExcludeColumns) > 0:
+		return "exclude_columns"
+	case d != nil && slices.ContainsFunc(d.Tables, isPattern):
+		return "a pattern in tables"
+	case f != nil && *f != (api.FileSource{Path: f.Path, Format: f.Format, Delimiter: f.Delimiter}):
+		return "an option of source.file other than path, format and delimiter"
+	case h != nil && !sameJSON(*h, api.HTTPSink{URL: h.URL, Headers: h.Headers, Secret: h.Secret, Batch: h.Batch, Timeout: h.Timeout}):
+		return "the rate or concurrency of sink.http"
+	}
+	return ""
+}
+
+// tableChange is the feature of a source whose tables have changed within its epoch.
+const tableChange = "changing or recopying tables without a reset"

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
 type tableName struct{ schema, name string }
@@ -84,7 +86,7 @@ var kinds = func() map[string]kind {
 	return byName
 }()
 
-// column is a column as the catalog describes it. The binary log provides only the first three fields.
+// column is a column as the catalog describes it. One from the binary log has only what the encoder needs.
 type column struct {
 	name    string
 	kind    kind // 0 if the type is not supported
@@ -96,6 +98,7 @@ type column struct {
 	precision           int    // digits of a number, or the width of a BIT
 	scale               int    // digits after the point, or -1
 	nullable, generated bool
+	value               *sqlvalue.Type
 }
 
 // table is a table as the catalog describes it.
@@ -173,6 +176,7 @@ func (t *table) loadColumns(ctx context.Context, c *conn) error {
 		if c.mariaDB && col.kind == kindText && strings.Contains(t.definition, "CHECK (json_valid("+quote(col.name)+"))") {
 			col.kind = kindJSON
 		}
+		col.value = col.valueType()
 		t.columns = append(t.columns, col)
 	}
 	return err

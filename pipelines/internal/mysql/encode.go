@@ -72,7 +72,10 @@ func (e *encoder) encodeRow(ctx context.Context, row *change.Row, columns []colu
 	return bad, nil
 }
 
-const maxInvalidBytes = 64 << 10
+const (
+	maxInvalidBytes = 64 << 10
+	errInvalidJSON  = invalidValue("is not valid JSON")
+)
 
 func (e *encoder) appendValue(ctx context.Context, b []byte, c *column, v any) ([]byte, error) {
 	if v == nil {
@@ -96,7 +99,14 @@ func (e *encoder) appendValue(ctx context.Context, b []byte, c *column, v any) (
 		}
 		return append(b, text...), nil
 	case kindFloat, kindDouble:
-		return appendFloat(b, c.kind, v)
+		f, _ := v.(float64)
+		if single, ok := v.(float32); ok {
+			f = float64(single)
+		}
+		if math.IsNaN(f) || math.IsInf(f, 0) {
+			return nil, invalidValue("is not a finite number")
+		}
+		return c.appendFloat(b, f), nil
 	case kindBytes:
 		return change.AppendBytes(b, text), nil
 	case kindDate, kindTime, kindDateTime, kindTimestamp:
@@ -111,11 +121,16 @@ func (e *encoder) appendValue(ctx context.Context, b []byte, c *column, v any) (
 	if err != nil {
 		return nil, err
 	}
-	if c.kind == kindJSON {
+	switch {
+	case c.kind != kindJSON:
+		b, _ = change.AppendString(b, text)
+		return b, nil
+	case c.charset == "":
 		return appendJSON(b, text)
+	case !json.Valid(text):
+		return nil, errInvalidJSON
 	}
-	b, _ = change.AppendString(b, text)
-	return b, nil
+	return append(b, text...), nil // MariaDB stores JSON as text
 }
 
 // appendText appends a value of the library as text.
@@ -135,30 +150,6 @@ func appendText(b []byte, v any) []byte {
 		return strconv.AppendUint(b, v, 10)
 	}
 	return fmt.Append(b, v)
-}
-
-// appendFloat appends the shortest number that identifies the value in its column's precision.
-func appendFloat(b []byte, k kind, v any) ([]byte, error) {
-	f, _ := v.(float64)
-	if single, ok := v.(float32); ok {
-		f = float64(single)
-	}
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return nil, invalidValue("is not a finite number")
-	}
-
-	format := byte('f')
-	if abs := math.Abs(f); abs != 0 && (abs < 1e-6 || abs >= 1e21) {
-		format = 'e'
-	}
-	return strconv.AppendFloat(b, f, format, -1, floatBits(k)), nil
-}
-
-func floatBits(k kind) int {
-	if k == kindFloat {
-		return 32
-	}
-	return 64
 }
 
 // appendTemporal appends MySQL's text without trailing zeros in the fraction, and in RFC 3339 if it has a
@@ -189,7 +180,7 @@ func appendJSON(b, text []byte) ([]byte, error) {
 	}
 	var compact bytes.Buffer
 	if json.Compact(&compact, text) != nil {
-		return nil, invalidValue("is not valid JSON")
+		return nil, errInvalidJSON
 	}
 
 	rest := compact.Bytes()

@@ -5,12 +5,12 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
 // inspector describes a row by the parameters that would write it. Columns that no record has are not
@@ -186,7 +186,7 @@ func canonicalNumbers(tree any) any {
 			v[i] = canonicalNumbers(element)
 		}
 	case json.Number:
-		if plain, err := plainDecimal(v.String(), math.MaxInt); err == nil {
+		if plain, ok := sqlvalue.Plain([]byte(v)); ok {
 			return json.Number(plain)
 		}
 	}

@@ -2,205 +2,132 @@ package mysql
 
 import (
 	"bytes"
-	"cmp"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math/big"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
-// parameter converts a JSON value to nil, an integer, a float64, a string or bytes. It rejects what the
-// server would round or reinterpret even in strict mode.
+var valueClasses = map[kind]sqlvalue.Class{
+	kindInteger: sqlvalue.Integer, kindYear: sqlvalue.Integer, kindBit: sqlvalue.BitField,
+	kindDecimal: sqlvalue.Decimal, kindFloat: sqlvalue.Float, kindDouble: sqlvalue.Float,
+	kindText: sqlvalue.Text, kindSet: sqlvalue.Set, kindJSON: sqlvalue.JSONText, kindBytes: sqlvalue.Bytes,
+	kindDate: sqlvalue.Date, kindTime: sqlvalue.Interval, kindDateTime: sqlvalue.Instant, kindTimestamp: sqlvalue.Instant,
+	kindUUID: sqlvalue.UUID, kindInet: sqlvalue.Inet,
+}
+
+// valueType describes a column of the catalog.
+func (c *column) valueType() *sqlvalue.Type {
+	t := &sqlvalue.Type{Class: valueClasses[c.kind], Scale: max(c.scale, 0)}
+	switch {
+	case t.Class == sqlvalue.Float:
+		t.Size = floatBits(c.kind)
+	case c.kind == kindText && c.dataType == "char":
+		t.Class = sqlvalue.Char
+	case c.dataType == "json": // MariaDB's JSON is text
+		t.Class, t.Check = sqlvalue.JSONBinary, sqlvalue.CheckJSONNumbers
+	case c.kind == kindEnum, c.kind == kindSet:
+		t.Check = c.labelCheck()
+	}
+	return t
+}
+
+var (
+	errOutOfRange = errors.New("it is out of range")
+	errNotFinite  = errors.New("it is not a finite number")
+)
+
+// parameter converts a field to nil, an integer, a float64, a string or bytes. It rejects what the server
+// would round or reinterpret even in strict mode.
 func (c *column) parameter(f change.Field) (any, error) {
-	value := f.Value
 	if f.Null() {
 		if !c.nullable {
 			return nil, errors.New("it cannot be null")
 		}
 		return nil, nil
 	}
-	if c.kind == kindJSON {
-		return string(value), c.checkJSON(value)
-	}
-	decoded, err := change.Text(value)
+	text, err := c.value.Convert(f)
 	if err != nil {
 		return nil, err
 	}
-	text, quoted := string(decoded), value[0] == '"'
 
 	switch c.kind {
 	case kindInteger, kindYear, kindBit:
-		return c.integer(text, quoted)
+		return c.integer(text)
 	case kindDecimal:
-		return plainDecimal(text, c.scale)
+		plain, finite := sqlvalue.Plain(text)
+		if !finite {
+			return nil, errNotFinite
+		}
+		return string(plain), nil
 	case kindFloat, kindDouble:
-		return c.float(text)
+		return c.float(text, f.Type)
 	case kindDate, kindTime, kindDateTime, kindTimestamp:
 		return c.temporal(text)
 	case kindBytes:
-		b, err := base64.StdEncoding.DecodeString(text)
-		if err != nil || !quoted {
-			return nil, errors.New("use a string in base64")
+		if c.dataType == "binary" && len(text) != c.length {
+			return nil, fmt.Errorf("it has %d bytes, and the column stores exactly %d: use VARBINARY", len(text), c.length)
 		}
-		if c.dataType == "binary" && len(b) != c.length {
-			return nil, fmt.Errorf("it has %d bytes", len(b))
-		}
-		return b, nil
-	case kindEnum, kindSet:
-		if _, err := strconv.Atoi(strings.TrimSpace(text)); err == nil && !strings.Contains(c.fullType, "'"+text+"'") {
-			return nil, errors.New("it is not a member") // the server would take it for an index
-		}
+		return text, nil
 	}
-	return text, nil
+	return string(text), nil
 }
 
-func (c *column) integer(text string, quoted bool) (any, error) {
-	switch {
-	case c.kind == kindBit && quoted: // PostgreSQL's bit strings
-		n, err := strconv.ParseUint(text, 2, 64)
-		if err != nil {
-			return nil, errors.New("use a number, or a string of at most 64 zeros and ones")
-		}
-		return n, nil
-	case text == "true":
-		text = "1"
-	case text == "false":
-		text = "0"
-	}
-
-	n, err := parseInteger(text)
-	if err != nil {
-		if text, err = plainDecimal(text, 0); err != nil {
-			return nil, err
-		}
-		if n, err = parseInteger(text); err != nil {
-			return nil, errOutOfRange
-		}
-	}
-	if signed, ok := n.(int64); ok && (c.kind == kindBit && signed < 0 || c.kind == kindYear && signed > 0 && signed < 100) {
+func (c *column) integer(text []byte) (any, error) {
+	n, err := parseInteger(string(text))
+	signed, _ := n.(int64)
+	if err != nil || c.kind == kindBit && signed < 0 || c.kind == kindYear && signed > 0 && signed < 100 {
 		return nil, errOutOfRange
 	}
 	return n, nil
 }
 
-var (
-	errOutOfRange = errors.New("it is out of range")
-	errRounded    = errors.New("it would be rounded")
-)
-
-// The limits keep the arithmetic cheap. They exceed the digits and the exponents of a double.
-var numberPattern = regexp.MustCompile(`^[-+]?\d{1,400}(\.\d{1,400})?([eE][-+]?\d{1,3})?$`)
-
-func parseNumber(text string) (*big.Rat, error) {
-	if !numberPattern.MatchString(text) {
-		return nil, errors.New("it is not a finite number")
+// temporal returns MySQL's text, in UTC.
+func (c *column) temporal(text []byte) (string, error) {
+	m, ok := c.value.ParseMoment(text)
+	switch {
+	case c.kind == kindTime && (!ok || m.Date != "" || m.Zone != "" || m.Era != ""):
+		return "", errors.New("use a string such as 15:04:05")
+	case c.kind != kindTime && (!ok || len(m.Date) != len(time.DateOnly) || m.Era != "" || m.Clock[0] == '-'):
+		return "", errors.New("use a string such as 2006-01-02 or 2006-01-02T15:04:05Z, with a year from 0 to 9999")
 	}
-	n, _ := new(big.Rat).SetString(text)
-	return n, nil
-}
-
-// plainDecimal returns a number without exponent and trailing zeros, if it fits a scale.
-func plainDecimal(text string, scale int) (string, error) {
-	n, err := parseNumber(text)
-	if err != nil {
-		return "", err
-	}
-	digits, _ := n.FloatPrec()
-	if digits > scale {
-		return "", errRounded
-	}
-	return n.FloatString(digits), nil
-}
-
-// float accepts a number that reads back with the same value.
-func (c *column) float(text string) (float64, error) {
-	n, err := parseNumber(text)
-	if err != nil {
-		return 0, err
-	}
-	bits := floatBits(c.kind)
-	f, err := strconv.ParseFloat(text, bits)
-	if err != nil {
-		return 0, errOutOfRange
-	}
-
-	shortest, _ := new(big.Rat).SetString(strconv.FormatFloat(f, 'e', -1, bits))
-	if n.Cmp(shortest) != 0 && n.Cmp(new(big.Rat).SetFloat64(f)) != 0 {
-		return 0, errRounded
-	}
-	if digits, _ := n.FloatPrec(); c.scale >= 0 && digits > c.scale {
-		return 0, errRounded
-	}
-	return f, nil
+	return m.String(), nil
 }
 
 var (
-	dateTimePattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[-+]\d\d:\d\d)?)?$`)
-	timePattern     = regexp.MustCompile(`^()(-?\d{2,3}:\d\d:\d\d)(?:\.(\d+))?()$`) // with the same groups
+	labelPattern  = regexp.MustCompile(`'((?:[^']|'')*)'`)
+	unescapeLabel = strings.NewReplacer(`''`, `'`, `\\`, `\`, `\0`, "\x00", `\n`, "\n", `\r`, "\r")
+	// maskedPattern matches question marks, and the characters that the catalog replaces with them.
+	maskedPattern = regexp.MustCompile(`[?\x{10000}-\x{10FFFF}]+`)
 )
 
-// temporal returns MySQL's text. A time with a zone is converted to UTC.
-func (c *column) temporal(text string) (string, error) {
-	pattern, example := dateTimePattern, "2006-01-02 or 2006-01-02T15:04:05Z"
-	if c.kind == kindTime {
-		pattern, example = timePattern, "15:04:05"
+// labelCheck returns the rule that a value has the exact labels of an ENUM or SET. The server would take
+// a number for an index, and ignore case, accents and trailing spaces.
+func (c *column) labelCheck() func([]byte) error {
+	labels := map[string]bool{}
+	for _, match := range labelPattern.FindAllStringSubmatch(c.fullType, -1) {
+		labels[maskedPattern.ReplaceAllString(unescapeLabel.Replace(match[1]), "?")] = true
 	}
-	match := pattern.FindStringSubmatch(text)
-	if match == nil {
-		return "", errors.New("use a string such as " + example)
-	}
-	date, clock, fraction, zone := match[1], cmp.Or(match[2], "00:00:00"), strings.TrimRight(match[3], "0"), match[4]
-
-	if zone != "" && zone != "Z" {
-		t, err := time.Parse(time.RFC3339, date+"T"+clock+zone)
-		if err != nil {
-			return "", errOutOfRange
+	check := func(label []byte) error {
+		if labels[string(label)] || labels[maskedPattern.ReplaceAllString(string(label), "?")] {
+			return nil
 		}
-		date, clock = t.UTC().Format(time.DateOnly), t.UTC().Format(time.TimeOnly)
+		return fmt.Errorf("the column has no label %.60q: add it, or change the value in a step", label)
 	}
-	if len(fraction) > max(c.scale, 0) || c.kind == kindDate && clock != "00:00:00" {
-		return "", errRounded
-	}
-	if fraction != "" {
-		clock += "." + fraction
+	if c.kind == kindEnum {
+		return check
 	}
 
-	switch c.kind {
-	case kindDate:
-		return date, nil
-	case kindTime:
-		return clock, nil
-	}
-	return date + " " + clock, nil
-}
-
-// checkJSON rejects numbers that MySQL's binary JSON would round to a double. MariaDB keeps the text.
-func (c *column) checkJSON(value []byte) error {
-	if c.dataType != "json" {
+	return func(text []byte) error {
+		for label := range bytes.SplitSeq(text, []byte(",")) {
+			if err := check(label); err != nil && len(text) > 0 {
+				return err
+			}
+		}
 		return nil
-	}
-	double := column{kind: kindDouble, scale: -1}
-	decoder := json.NewDecoder(bytes.NewReader(value))
-	decoder.UseNumber()
-	for {
-		token, err := decoder.Token()
-		if err != nil {
-			return nil // the end, since the value is valid
-		}
-		if n, ok := token.(json.Number); ok {
-			if _, err := parseInteger(n.String()); err == nil {
-				continue
-			}
-			if _, err := double.float(n.String()); err != nil {
-				return fmt.Errorf("its number %.40s is not a double: %w", n, err)
-			}
-		}
 	}
 }

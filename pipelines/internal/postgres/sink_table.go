@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
 // sinkTable is what the sink knows of a target table.
@@ -31,11 +31,9 @@ type sinkColumn struct {
 	name     string
 	declared string // type
 	base     string // type without domain and length, because a cast to either would cut a value short
-	oid      uint32 // of the base type, or of its elements
-	typmod   int
-	array    bool
+	value    *sqlvalue.Type
 
-	notNull, generated, identity bool
+	generated, identity bool
 }
 
 const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.relhassubclass, k.condeferrable
@@ -43,8 +41,7 @@ const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.
 	LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
 	WHERE n.nspname = $1::text AND c.relname = $2::text AND c.relkind IN ('r', 'p')`
 
-const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1),
-		CASE WHEN t.typcategory = 'A' THEN t.typelem ELSE t.oid END, t.typmod, t.typcategory = 'A',
+const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1), t.oid, t.typmod,
 		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey)
 	FROM pg_attribute a LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p',
 	LATERAL (
@@ -70,14 +67,13 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 
 	t := &sinkTable{name: name, ordered: found[0][1] == "t", columns: map[string]*sinkColumn{}, shapes: map[string]*rowShape{}}
 	for _, r := range rows {
-		oid, _ := strconv.ParseUint(r[3], 10, 32)
-		typmod, _ := strconv.Atoi(r[4])
-		c := &sinkColumn{
-			name: r[0], declared: r[1], base: r[2], oid: uint32(oid), typmod: typmod, array: r[5] == "t",
-			notNull: r[6] == "t", generated: r[7] == "t", identity: r[8] == "t",
+		c := &sinkColumn{name: r[0], declared: r[1], base: r[2], generated: r[6] == "t", identity: r[7] == "t"}
+		if c.value, err = loadValueType(ctx, conn, r[3], r[4], 0); err != nil {
+			return nil, fmt.Errorf("column %s: %w", quoteIdentifier(c.name), err)
 		}
+		c.value.NullIsJSON = r[5] == "t" && c.value.IsJSON()
 		t.columns[c.name] = c
-		if r[9] == "t" {
+		if r[8] == "t" {
 			t.key = append(t.key, c)
 		}
 	}

@@ -2,207 +2,180 @@ package postgres
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/hex"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
 const (
 	moneyTypeOID = 790
-	// maxArrayDimensions is PostgreSQL's limit.
-	maxArrayDimensions = 6
+	// typmodOffset is added to the modifier of a string or numeric type.
+	typmodOffset = 4
+	// maxSecondsScale is the precision of all times.
+	maxSecondsScale = 6
+	// maxTypeDepth limits how deep domains, arrays, ranges and composite types are nested.
+	maxTypeDepth = 32
 )
 
-// input converts a JSON value to the text that PostgreSQL reads for the column. nil is NULL.
+// input converts a field to the text that PostgreSQL reads for the column. nil is NULL.
 func (c *sinkColumn) input(f change.Field) ([]byte, error) {
-	value := f.Value
-	switch {
-	case f.Null() && !(c.notNull && c.isJSON() && !c.array):
+	if c.value.IsNull(f) {
 		return nil, nil
-	case !c.array:
-		return c.scalarInput(value)
-	case value[0] == '[':
-		return c.appendArray(nil, value, 1)
 	}
-
-	// The value is PostgreSQL's own text of an array. Only elements without punctuation can be checked.
-	text, err := change.Text(value)
-	if err != nil || c.oid == pgtype.VarcharOID || c.oid == pgtype.NameOID {
-		return text, err
-	}
-	for element := range bytes.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(`{},"`, r) }) {
-		if err := c.checkFits(element); err != nil {
-			return nil, err
-		}
+	text, err := c.value.ConvertToText(f)
+	if err != nil {
+		return nil, fmt.Errorf("the value %.100s does not fit: %w", f.Value, err)
 	}
 	return text, nil
 }
 
-func (c *sinkColumn) isJSON() bool { return c.oid == pgtype.JSONOID || c.oid == pgtype.JSONBOID }
+var valueClasses = map[int]sqlvalue.Class{
+	pgtype.BoolOID: sqlvalue.Boolean, pgtype.ByteaOID: sqlvalue.Bytes, pgtype.UUIDOID: sqlvalue.UUID,
+	pgtype.Int2OID: sqlvalue.Integer, pgtype.Int4OID: sqlvalue.Integer, pgtype.Int8OID: sqlvalue.Integer, pgtype.OIDOID: sqlvalue.Integer,
+	pgtype.NumericOID: sqlvalue.Decimal, pgtype.Float4OID: sqlvalue.Float, pgtype.Float8OID: sqlvalue.Float,
+	pgtype.BitOID: sqlvalue.BitString, pgtype.VarbitOID: sqlvalue.BitString,
+	pgtype.TextOID: sqlvalue.Text, pgtype.VarcharOID: sqlvalue.Text, pgtype.BPCharOID: sqlvalue.Text,
+	pgtype.NameOID: sqlvalue.Text, pgtype.QCharOID: sqlvalue.Text,
+	pgtype.JSONOID: sqlvalue.JSONText, pgtype.JSONBOID: sqlvalue.JSONBinary,
+	pgtype.DateOID: sqlvalue.Date, pgtype.TimeOID: sqlvalue.Time, pgtype.TimetzOID: sqlvalue.ZonedTime,
+	pgtype.TimestampOID: sqlvalue.Timestamp, pgtype.TimestamptzOID: sqlvalue.Instant, pgtype.IntervalOID: sqlvalue.Interval,
+	pgtype.InetOID: sqlvalue.Inet, pgtype.CIDROID: sqlvalue.Inet,
+}
 
-func (c *sinkColumn) scalarInput(value []byte) ([]byte, error) {
-	if c.isJSON() {
-		return value, nil
+// describeTypeParts returns the kind and category of a type, with the OID and modifier of each type that it is
+// made of. The column for multiranges is read through JSON, because PostgreSQL 13 lacks it.
+const describeTypeParts = `SELECT t.typtype, t.typcategory, p.oid, p.typmod FROM pg_type t LEFT JOIN LATERAL (
+		SELECT t.typbasetype, t.typtypmod, 0 WHERE t.typtype = 'd'
+		UNION ALL SELECT oid, $2::int, 0 FROM pg_type WHERE oid = t.typelem AND typarray = t.oid AND typdelim = ','
+		UNION ALL SELECT rngsubtype, -1, 0 FROM pg_range r WHERE t.oid IN (rngtypid, (to_jsonb(r) ->> 'rngmultitypid')::oid)
+		UNION ALL SELECT atttypid, atttypmod, attnum FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
+	) p (oid, typmod, place) ON true WHERE t.oid = $1 ORDER BY p.place`
+
+var categoryClasses = map[string]sqlvalue.Class{"A": sqlvalue.Array, "R": sqlvalue.Range, "C": sqlvalue.Composite}
+
+// loadValueType describes a type, given its OID and modifier as the catalog prints them.
+func loadValueType(ctx context.Context, conn *pgconn.PgConn, oid, typmod string, depth int) (*sqlvalue.Type, error) {
+	switch id, _ := strconv.Atoi(oid); {
+	case valueClasses[id] != sqlvalue.Other:
+		modifier, _ := strconv.Atoi(typmod)
+		return builtinValueType(id, modifier), nil
+	case id == moneyTypeOID:
+		return loadMoneyType(ctx, conn)
+	case depth == maxTypeDepth:
+		return nil, fmt.Errorf("its type is nested more than %d levels deep: use a simpler one", maxTypeDepth)
 	}
-	text, err := change.Text(value)
+
+	rows, err := query(ctx, conn, describeTypeParts, oid, typmod)
 	if err != nil {
 		return nil, err
 	}
-	if c.oid != pgtype.ByteaOID {
-		return text, c.checkFits(text)
-	}
-
-	data, err := base64.StdEncoding.AppendDecode(nil, text)
-	if err != nil || value[0] != '"' {
-		return nil, errors.New("the value must be a string in base64")
-	}
-	return hex.AppendEncode([]byte(`\x`), data), nil
-}
-
-var escapeArrayElement = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
-
-// appendArray converts a JSON array to an array literal.
-func (c *sinkColumn) appendArray(b, value []byte, dimension int) ([]byte, error) {
-	if dimension > maxArrayDimensions {
-		return nil, fmt.Errorf("an array has at most %d dimensions", maxArrayDimensions)
-	}
-	var elements []json.RawMessage
-	err := json.Unmarshal(value, &elements)
-
-	b = append(b, '{')
-	for i := 0; i < len(elements) && err == nil; i++ {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		switch element := elements[i]; {
-		case element[0] == 'n':
-			b = append(b, "NULL"...)
-		case element[0] == '[' && !c.isJSON():
-			b, err = c.appendArray(b, element, dimension+1)
-		default:
-			element, err = c.scalarInput(element)
-			b = append(b, `"`+escapeArrayElement.Replace(string(element))+`"`...)
+	t := &sqlvalue.Type{}
+	for _, r := range rows {
+		kind, category, partOID, partTypmod := r[0], r[1], r[2], r[3]
+		switch {
+		case partOID != "":
+			part, err := loadValueType(ctx, conn, partOID, partTypmod, depth+1)
+			if err != nil || kind == "d" { // a domain stands for its base type
+				return part, err
+			}
+			t.Class, t.Parts = categoryClasses[category], append(t.Parts, part)
+		case category == "S": // such as citext
+			t.Class = sqlvalue.Text
 		}
 	}
-	return append(b, '}'), err
+	return t, nil
 }
 
-// checkFits rejects a value that PostgreSQL would round or cut short without an error.
-func (c *sinkColumn) checkFits(text []byte) error {
-	fits := true
-	switch c.oid {
+// loadMoneyType asks for the scale and the decimal separator, which depend on lc_monetary.
+func loadMoneyType(ctx context.Context, conn *pgconn.PgConn) (*sqlvalue.Type, error) {
+	rows, err := query(ctx, conn, `SELECT substring(1::money::text FROM '1([.,]0+)')`)
+	t := &sqlvalue.Type{Class: sqlvalue.Money, Point: '.'}
+	if len(rows) == 1 && rows[0][0] != "" {
+		t.Point, t.Scale = rows[0][0][0], len(rows[0][0])-1
+	}
+	return t, err
+}
+
+// builtinValueType describes a type of valueClasses. The modifier is -1 if the column has none.
+func builtinValueType(oid, typmod int) *sqlvalue.Type {
+	t := &sqlvalue.Type{Class: valueClasses[oid]}
+	switch oid {
 	case pgtype.NumericOID:
-		if c.typmod >= 0 {
-			scale := ((c.typmod-4)&0x7ff ^ 1024) - 1024 // 11 bits with a sign
-			fits = fitsScale(text, scale)
+		if t.Scale = sqlvalue.AnyScale; typmod >= 0 {
+			t.Scale = ((typmod-typmodOffset)&0x7ff ^ 1024) - 1024 // 11 bits with a sign
 		}
-	case moneyTypeOID:
-		fits = fitsScale(text, 2)
 	case pgtype.Float4OID:
-		fits = len(text) <= 6 || fitsFloat(text, 32)
+		t.Size = 32
 	case pgtype.Float8OID:
-		fits = len(text) <= 15 || fitsFloat(text, 64)
-	case pgtype.VarcharOID: // excess spaces would be dropped
-		fits = c.typmod < 0 || len(text) <= c.typmod-4 || utf8.RuneCount(text) <= c.typmod-4
+		t.Size = 64
+	case pgtype.BitOID:
+		t.Size = max(typmod, 0)
+	case pgtype.VarcharOID, pgtype.BPCharOID:
+		if t.Size = max(typmod-typmodOffset, 0); oid == pgtype.BPCharOID && t.Size > 0 {
+			t.Class = sqlvalue.Char
+		}
+	case pgtype.OIDOID: // a negative number would wrap around
+		t.Check = inexactIf(func(text []byte) bool { return bytes.HasPrefix(text, []byte("-")) })
 	case pgtype.NameOID:
-		fits = len(text) <= maxNameBytes
+		t.Check = inexactIf(func(text []byte) bool { return len(text) > maxNameBytes })
 	case pgtype.QCharOID:
-		fits = len(text) <= 1 || len(text) == 4 && text[0] == '\\'
-	case pgtype.DateOID:
-		fits = bytes.IndexByte(text, ':') < 0 || !timeOfDayPattern.Match(text)
-	case pgtype.TimestampOID:
-		fits = fitsSeconds(text, c.typmod) && !hasZoneOffset(text)
-	case pgtype.TimeOID:
-		fits = fitsSeconds(text, c.typmod) && !hasZoneOffset(text) && bytes.IndexByte(text, '-') != len("2006")
-	case pgtype.TimestamptzOID, pgtype.TimetzOID:
-		fits = fitsSeconds(text, c.typmod)
+		t.Check = inexactIf(func(text []byte) bool { return len(text) > 1 && !octalBytePattern.Match(text) })
+	case pgtype.TimeOID, pgtype.TimetzOID, pgtype.TimestampOID, pgtype.TimestamptzOID:
+		t.Scale = min(typmod&0xffff, maxSecondsScale)
 	case pgtype.IntervalOID:
-		fits = fitsSeconds(text, c.typmod&0xffff)
+		t.Scale, t.Check = min(typmod&0xffff, maxSecondsScale), intervalCheck(typmod>>16)
 	}
-	if !fits {
-		return fmt.Errorf("the value %.100q would be rounded or cut short: widen the column, or change the value in a step", text)
-	}
-	return nil
+	return t
 }
 
-// timeOfDayPattern finds a time other than midnight.
-var timeOfDayPattern = regexp.MustCompile(`[T ][0:.]*[1-9][0-9]*(:|\.|$|Z|[+-])`)
-
-// hasZoneOffset reports whether an offset other than zero follows a time of day.
-func hasZoneOffset(text []byte) bool {
-	_, clock, _ := bytes.Cut(text, []byte(":"))
-	sign := bytes.IndexAny(clock, "+-")
-	return sign >= 0 && bytes.ContainsAny(clock[sign:], "123456789")
+func inexactIf(changes func(text []byte) bool) func([]byte) error {
+	return func(text []byte) error {
+		if changes(text) {
+			return sqlvalue.ErrInexact
+		}
+		return nil
+	}
 }
 
-// fitsSeconds reports whether the fraction of a second has at most the column's digits.
-func fitsSeconds(text []byte, precision int) bool {
-	if precision < 0 || precision > 6 {
-		precision = 6
-	}
-	_, clock, _ := bytes.Cut(text, []byte(":"))
-	_, fraction, _ := bytes.Cut(clock, []byte("."))
-	for i := 0; i < len(fraction) && fraction[i]-'0' <= 9; i++ {
-		if i >= precision && fraction[i] != '0' {
-			return false
-		}
-	}
-	return true
-}
+var (
+	octalBytePattern = regexp.MustCompile(`^\\[23][0-7][0-7]$`)
+	intervalPattern  = regexp.MustCompile(`^(?:([-+]?\d+) years? ?)?(?:([-+]?\d+) mon(?:th)?s? ?)?(?:([-+]?\d+) days? ?)?` +
+		`(?:([-+]?\d+)(?: hours? ?|:))?(?:([-+]?\d+)(?: min(?:ute)?s?|:([\d.]+)))?$`)
+)
 
-func fitsScale(text []byte, scale int) bool {
-	digits, exponent := significantDigits(make([]byte, 0, 32), text)
-	return len(digits) == 0 || -exponent <= scale
-}
+// intervalFields has the bit of each field in an interval's modifier, from years to seconds.
+var intervalFields = [...]int{2, 1, 3, 10, 11, 12}
 
-// fitsFloat reports whether a float has all digits of a decimal.
-func fitsFloat(text []byte, bits int) bool {
-	digits, _ := significantDigits(make([]byte, 0, 32), text)
-	f, err := strconv.ParseFloat(string(bytes.TrimSpace(text)), bits)
-	if err != nil || len(digits) == 0 {
-		return true // for the server to decide
-	}
-	for _, precision := range [...]int{-1, len(digits) - 1} {
-		kept, _ := significantDigits(make([]byte, 0, 32), strconv.AppendFloat(make([]byte, 0, 32), f, 'e', precision, bits))
-		if bytes.Equal(kept, digits) {
-			return true
+// intervalCheck returns the rule of a type such as INTERVAL DAY, which drops all smaller fields. It is nil
+// for a type with seconds.
+func intervalCheck(mask int) func([]byte) error {
+	kept := 0
+	for i, bit := range intervalFields {
+		if mask&(1<<bit) != 0 {
+			kept = i + 1
 		}
 	}
-	return false
-}
+	if kept == len(intervalFields) {
+		return nil
+	}
 
-// significantDigits appends the digits of a decimal without leading and trailing zeros, and returns the
-// power of ten of the last one. Zero, NaN and the infinities have no digits.
-func significantDigits(digits, text []byte) (_ []byte, exponent int) {
-	fraction := false
-	for i, c := range text {
-		if c == 'e' || c == 'E' {
-			power, _ := strconv.ParseInt(string(bytes.TrimSpace(text[i+1:])), 10, 32)
-			exponent += int(power)
-			break
+	return func(text []byte) error {
+		fields := intervalPattern.FindStringSubmatch(string(text))
+		if fields == nil {
+			return errors.New("use a string such as 1 year 2 mons 3 days 04:05:00, or a column of the plain type interval")
 		}
-		if fraction = fraction || c == '.'; c-'0' > 9 {
-			continue
+		if strings.ContainsAny(strings.Join(fields[1+kept:], ""), "123456789") {
+			return sqlvalue.ErrInexact
 		}
-		if fraction {
-			exponent--
-		}
-		if c != '0' || len(digits) > 0 {
-			digits = append(digits, c)
-		}
+		return nil
 	}
-	for len(digits) > 0 && digits[len(digits)-1] == '0' {
-		digits, exponent = digits[:len(digits)-1], exponent+1
-	}
-	return digits, exponent
 }

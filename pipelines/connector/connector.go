@@ -121,7 +121,7 @@ type Sink interface {
 
 // TransactionalSink stores the token and the position in the transaction of the records, so Write
 // takes all records or none. Writing the stored position again succeeds without effect, because the
-// response to a commit can be lost.
+// response to a commit can be lost. Write fails with ErrRestored if the stored position is not the last one.
 type TransactionalSink interface {
 	Sink
 	// Resume fences off all smaller tokens and returns the stored position of the task's epoch, or nil.
@@ -154,6 +154,9 @@ func (r Rejected) Error() string {
 
 // ErrFenced reports that a later assignment of the task has taken over.
 var ErrFenced = errors.New("another runtime has taken the task over")
+
+// ErrRestored reports that a TransactionalSink no longer has the position that it last stored.
+var ErrRestored = errors.New("the task's row in nekoq_positions has changed, so the database was restored, failed over or replaced")
 
 type permanent struct{ error }
 

@@ -11,6 +11,7 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 // Limits of a statement with several rows.
@@ -19,42 +20,80 @@ const (
 	maxUpsertBytes     = 1 << 20
 )
 
-// apply writes rows in order and returns those that the server did not accept as they are.
-func (s *sink) apply(ctx context.Context, c *conn, rows []sinkRow) (rejected connector.Rejected, err error) {
+// Apply is always careful: it reads the tables' definitions for each batch, and a failed statement has no effect.
+func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, _ bool) (connector.Rejected, error) {
+	clear(s.references)
+	rows, rejected, err := s.decoder.convert(ctx, s.conn, changes)
+	if err != nil {
+		return nil, err
+	}
+
+	try := func(run []sinkRow) error { return s.applyRun(ctx, run) }
 	for len(rows) > 0 {
 		run := rows[:s.runLength(rows)]
 		rows = rows[len(run):]
-		if len(run) > 1 {
-			if err := upsertAll(ctx, c, run); err == nil {
-				continue
-			} else if !isBadRow(err) {
-				return nil, fmt.Errorf("table %s: %w", run[0].table, err)
-			}
+		found, err := sqlsink.Bisect(run, try, isBadRow, sinkRow.reject)
+		if err != nil {
+			return nil, fmt.Errorf("table %s: %w", run[0].table, err)
 		}
-
-		for i := range run {
-			if err := s.applyRow(ctx, c, &run[i]); isBadRow(err) {
-				rejected = append(rejected, connector.Rejection{Index: run[i].index, Err: fmt.Errorf("table %s: %w", run[i].table, err)})
-			} else if err != nil {
-				return nil, fmt.Errorf("table %s: %w", run[i].table, err)
-			}
-		}
+		rejected = append(rejected, found...)
 	}
 	return rejected, nil
 }
 
-// runLength returns how many rows from the start can share a statement. ON DUPLICATE KEY UPDATE reacts to
+// applyRun writes rows that runLength has put together.
+func (s *sinkSession) applyRun(ctx context.Context, run []sinkRow) error {
+	switch {
+	case run[0].action == sqlsink.Truncate:
+		return s.atomically(ctx, func() error { return s.truncate(ctx, run) })
+	case len(run) == 1:
+		return s.applyRow(ctx, &run[0])
+	}
+
+	// An upsert demands every NOT NULL column even of a row that exists.
+	if err := s.upsertAll(ctx, run); errorCode(err) != protocol.ER_NO_DEFAULT_FOR_FIELD {
+		return err
+	}
+	return s.atomically(ctx, func() (err error) {
+		for i := 0; i < len(run) && err == nil; i++ {
+			err = s.applyRow(ctx, &run[i])
+		}
+		return err
+	})
+}
+
+// atomically undoes the statements of a function that meets a bad row.
+func (s *sinkSession) atomically(ctx context.Context, f func() error) error {
+	if _, err := s.conn.exec(ctx, "SAVEPOINT part"); err != nil {
+		return err
+	}
+	err := f()
+	if isBadRow(err) {
+		if _, err := s.conn.exec(ctx, "ROLLBACK TO part"); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// runLength returns how many rows from the start are written together. ON DUPLICATE KEY UPDATE reacts to
 // every unique index, so with a second one it could overwrite a row that has another primary key.
-func (s *sink) runLength(rows []sinkRow) int {
+func (s *sinkSession) runLength(rows []sinkRow) int {
 	first := &rows[0]
-	if first.action != actionUpsert || first.table.otherUnique {
+	if first.action == sqlsink.Truncate {
+		if n := slices.IndexFunc(rows, func(r sinkRow) bool { return r.action != sqlsink.Truncate }); n > 0 {
+			return n
+		}
+		return len(rows)
+	}
+	if first.action != sqlsink.Upsert || first.from != nil || first.table.otherUnique {
 		return 1
 	}
 	n, size := 1, first.size
 	for ; n < len(rows) && (n+1)*len(first.columns) <= maxStatementValues; n++ {
 		next := &rows[n]
 		size += next.size
-		if next.action != actionUpsert || next.table != first.table ||
+		if next.action != sqlsink.Upsert || next.from != nil || next.table != first.table ||
 			!slices.Equal(next.columns, first.columns) || size > min(maxUpsertBytes, s.maxPacket) {
 			break
 		}
@@ -62,45 +101,113 @@ func (s *sink) runLength(rows []sinkRow) int {
 	return n
 }
 
-func upsertAll(ctx context.Context, c *conn, rows []sinkRow) error {
+func (s *sinkSession) upsertAll(ctx context.Context, rows []sinkRow) error {
 	first := &rows[0]
 	args := make([]any, 0, len(rows)*len(first.columns))
 	for i := range rows {
 		args = append(args, rows[i].values...)
 	}
 	assign := func(c *column) string { return quote(c.name) + " = VALUES(" + quote(c.name) + ")" }
-	_, err := modify(ctx, c, first.insertSQL(len(rows))+" ON DUPLICATE KEY UPDATE "+first.table.join(first.columns, ", ", assign), args)
+	_, _, err := s.write(ctx, first, first.insertSQL(len(rows))+" ON DUPLICATE KEY UPDATE "+first.table.join(first.columns, ", ", assign), args)
 	return err
 }
 
-func (s *sink) applyRow(ctx context.Context, c *conn, row *sinkRow) error {
-	t := row.table
-	if row.action == actionTruncate { // TRUNCATE would commit the transaction
-		_, err := modify(ctx, c, "DELETE FROM "+t.quoted(), nil)
-		return err
+// truncate empties tables with DELETE, because TRUNCATE would commit the transaction. The server checks foreign keys
+// row by row, so they are off for a table if no row that refers to it will remain.
+func (s *sinkSession) truncate(ctx context.Context, rows []sinkRow) error {
+	remains := func(r reference) bool {
+		return !slices.ContainsFunc(rows, func(row sinkRow) bool { return row.table.tableName == r.child })
 	}
-	if row.size > s.maxPacket {
-		return invalidValue(fmt.Sprintf("the row has about %d bytes: raise the server's max_allowed_packet from %d", row.size, s.maxPacket))
-	}
+	for i := range rows {
+		refs, err := s.referencesOf(ctx, &rows[i])
+		if err != nil {
+			return err
+		}
 
-	key := row.values[:len(t.key)]
-	where := " WHERE " + t.join(t.key, " AND ", func(c *column) string { return quote(c.name) + " = " + c.placeholder() })
-	if row.action == actionDelete {
-		_, err := modify(ctx, c, "DELETE FROM "+t.quoted()+where, key)
-		return err
+		sql := "DELETE FROM " + rows[i].table.quoted()
+		if refs.mirrored || len(refs.incoming) > 0 && !slices.ContainsFunc(refs.incoming, remains) {
+			_, err = s.writeUnchecked(ctx, sql, nil)
+		} else {
+			_, err = modify(ctx, s.conn, sql, nil)
+		}
+		if err != nil {
+			return err
+		}
 	}
+	return nil
+}
 
-	set := " SET " + t.join(row.columns, ", ", func(c *column) string { return quote(c.name) + " = ?" })
-	matched, err := modify(ctx, c, "UPDATE "+t.quoted()+set+where, slices.Concat(row.values, key))
+func (s *sinkSession) applyRow(ctx context.Context, row *sinkRow) error {
 	switch {
-	case err != nil || matched > 0:
-	case row.action == actionUpsert:
-		_, err = modify(ctx, c, row.insertSQL(1), row.values)
-	default: // after a copy, the row may have been deleted before the copy reached it
-		s.session.env.Logger.Warn("skipped the update of a row that the sink does not have, because it lacks its unchanged columns",
-			"table", t.String())
+	case row.size > s.maxPacket:
+		return invalidValue(fmt.Sprintf("the row has about %d bytes: raise the server's max_allowed_packet from %d", row.size, s.maxPacket))
+	case row.action == sqlsink.Delete:
+		return s.delete(ctx, row)
+	case row.from != nil:
+		return s.move(ctx, row)
+	}
+	return s.upsert(ctx, row)
+}
+
+func (s *sinkSession) upsert(ctx context.Context, row *sinkRow) error {
+	matched, _, err := s.update(ctx, row, row.key())
+	switch {
+	case err != nil || matched:
+	case row.action == sqlsink.Upsert:
+		_, _, err = s.write(ctx, row, row.insertSQL(1), row.values)
+	default:
+		sqlsink.WarnSkipped(&s.env, row.table)
 	}
 	return err
+}
+
+func (s *sinkSession) update(ctx context.Context, row *sinkRow, key []any) (matched, unchecked bool, err error) {
+	t := row.table
+	return s.write(ctx, row, "UPDATE "+t.quoted()+" SET "+t.assign(row.columns)+" WHERE "+t.match(t.key), slices.Concat(row.values, key))
+}
+
+func (s *sinkSession) delete(ctx context.Context, row *sinkRow) error {
+	if row.keyChange {
+		if err := s.forbidCascade(ctx, row); err != nil {
+			return err
+		}
+	}
+	t := row.table
+	matched, unchecked, err := s.write(ctx, row, "DELETE FROM "+t.quoted()+" WHERE "+t.match(t.key), row.key())
+	if err != nil || matched && !unchecked {
+		return err
+	}
+	return s.cascade(ctx, row, nil)
+}
+
+// move gives a row its new key and values, so that it keeps its other columns and the rows that refer to it. After a
+// copy, the old key may be missing or the new one taken.
+func (s *sinkSession) move(ctx context.Context, row *sinkRow) error {
+	t, oldKey := row.table, row.from.key()
+	matched, unchecked, err := s.update(ctx, row, oldKey)
+	if errorCode(err) == protocol.ER_DUP_ENTRY {
+		// Both keys can name the same row, as in a case-insensitive column.
+		makeRoom := "DELETE FROM " + t.quoted() + " WHERE " + t.match(t.key) + " AND NOT (" + t.match(t.key) + ")"
+		if _, err = s.writeUnchecked(ctx, makeRoom, slices.Concat(row.key(), oldKey)); err == nil {
+			matched, unchecked, err = s.update(ctx, row, oldKey)
+		}
+	}
+
+	if err == nil && !matched {
+		err = s.upsert(ctx, row)
+	}
+	if err != nil || matched && !unchecked {
+		return err
+	}
+	return s.cascade(ctx, row.from, row.key())
+}
+
+func (t *table) match(columns []int) string {
+	return t.join(columns, " AND ", func(c *column) string { return quote(c.name) + " = " + c.placeholder() })
+}
+
+func (t *table) assign(columns []int) string {
+	return t.join(columns, ", ", func(c *column) string { return quote(c.name) + " = ?" })
 }
 
 func (r *sinkRow) insertSQL(rows int) string {

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlsink"
 	"nekoq/pipelines/internal/sqlvalue"
 )
 
@@ -40,8 +41,8 @@ func openInspector(ctx context.Context, env connector.Env) (connector.Inspector,
 
 	// These are scanned even if the source has no row for them.
 	err = in.session.do(ctx, func(c *conn) error {
-		for _, name := range in.decoder.knownTables(&env.Task.Spec) {
-			if _, err := in.decoder.load(ctx, c, name); err != nil {
+		for _, name := range in.decoder.KnownTargets() {
+			if _, err := in.decoder.load(ctx, c, tableName{name.Schema, name.Table}); err != nil {
 				return err
 			}
 		}
@@ -72,7 +73,7 @@ func (in *inspector) Expect(ctx context.Context, records []connector.Record, emi
 
 	for i := range rows {
 		row := &rows[i]
-		if row.action != actionUpsert {
+		if row.action != sqlsink.Upsert {
 			return fmt.Errorf("the record %s updates or deletes rows of %s: only a source of whole rows can be verified",
 				records[row.index].Attribute("id"), row.table)
 		}

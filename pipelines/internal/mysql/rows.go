@@ -6,103 +6,97 @@ import (
 	"fmt"
 	"slices"
 
+	protocol "github.com/go-mysql-org/go-mysql/mysql"
+
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
-)
-
-type action uint8
-
-const (
-	actionUpsert action = iota
-	actionUpdate        // of a row whose other columns are unknown
-	actionDelete
-	actionTruncate
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 // sinkRow is a record that is ready to be written.
 type sinkRow struct {
 	index  int // of the record
-	action action
+	action sqlsink.Action
 	table  *table
 	// columns starts with those of the primary key. values has a parameter for each.
 	columns []int
 	values  []any
 	size    int
+
+	origin    string   // the database or schema in the source
+	from      *sinkRow // the delete of the old key, if the row's key has changed
+	keyChange bool     // see sqlsink.Change
 }
 
-// rowDecoder turns records into rows of the sink's tables.
+func (r *sinkRow) key() []any { return r.values[:len(r.table.key)] }
+
+func (r sinkRow) reject(err error) connector.Rejection {
+	return connector.Rejection{Index: r.index, Err: fmt.Errorf("table %s: %w", r.table, err)}
+}
+
+// rowDecoder turns changes into rows of the sink's tables.
 type rowDecoder struct {
-	database string
-	target   tableName // sink.table, if it is set
-	tables   map[tableName]*table
-	origins  map[tableName]string // the schema whose changes go to a table
-	parser   change.Parser
+	*sqlsink.Decoder
+	env    connector.Env
+	tables map[tableName]*table
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
 	if s.database == "" {
 		return nil, errors.New("the URL must name a database, as in mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
-	d = &rowDecoder{database: s.database, tables: map[tableName]*table{}, origins: map[tableName]string{}}
-	if name := s.env.Task.Spec.Sink.MySQL.Table; name != "" {
-		d.target, err = parseTableName(name, s.database)
+	var name tableName
+	if text := s.env.Task.Spec.Sink.MySQL.Table; text != "" {
+		if name, err = parseTableName(text, s.database); err != nil {
+			return nil, err
+		}
 	}
-	return d, err
+	d = &rowDecoder{env: s.env, tables: map[tableName]*table{}}
+	d.Decoder = sqlsink.NewDecoder(&s.env.Task.Spec, sqlsink.Name{Schema: name.schema, Table: name.name}, s.database)
+	return d, nil
 }
 
 // decode returns the rows of the good records, and the bad records. It reads each table's definition again.
-func (d *rowDecoder) decode(
-	ctx context.Context, c *conn, records []connector.Record,
-) (rows []sinkRow, rejected connector.Rejected, err error) {
-	defer d.parser.Reset()
-	current, rekeyed := map[tableName]*table{}, map[tableName]bool{}
-	for i := range records {
-		parsed, err := d.parser.Parse(&records[i])
-		if err == nil && parsed.Plain && d.target.name == "" {
-			err = errors.New("the record is not a change of a table: name its table in " + sinkTableField)
-		}
-		if err != nil {
-			rejected = append(rejected, connector.Rejection{Index: i, Err: err})
-			continue
+func (d *rowDecoder) decode(ctx context.Context, c *conn, records []connector.Record) ([]sinkRow, connector.Rejected, error) {
+	changes, malformed := d.Decode(records)
+	rows, rejected, err := d.convert(ctx, c, changes)
+	return rows, append(malformed, rejected...), err
+}
+
+// convert is decode for records that are already parsed.
+func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Change) ([]sinkRow, connector.Rejected, error) {
+	var rejected connector.Rejected
+	rows, current := make([]sinkRow, 0, len(changes)), map[sqlsink.Name]*table{}
+	for i := range changes {
+		target := changes[i].Target
+		t := current[target]
+		if t == nil {
+			var err error
+			if t, err = d.load(ctx, c, tableName{target.Schema, target.Table}); err != nil {
+				return nil, nil, err
+			}
+			current[target] = t
 		}
 
-		name, err := d.tableOf(&parsed)
-		if err == nil && current[name] == nil {
-			current[name], err = d.load(ctx, c, name)
-		}
-		if err == nil && parsed.Op == change.Delete && change.IsKeyChange(&records[i]) && !rekeyed[name] {
-			rekeyed[name], err = true, allowKeyChange(ctx, c, name)
+		row, err := t.row(&changes[i])
+		if from := changes[i].From; from != nil && err == nil {
+			row.from = new(sinkRow)
+			*row.from, err = t.row(from)
 		}
 		if err != nil {
-			return nil, nil, err
-		}
-
-		row, err := current[name].row(&parsed)
-		if err != nil {
-			rejected = append(rejected, connector.Rejection{Index: i, Err: fmt.Errorf("table %s: %w", name, err)})
+			rejected = append(rejected, row.reject(err))
 			continue
 		}
-		row.index = i
 		rows = append(rows, row)
 	}
 	return rows, rejected, nil
 }
 
-func (d *rowDecoder) tableOf(c *change.Change) (tableName, error) {
-	if d.target.name != "" {
-		return d.target, nil
-	}
-	name := tableName{d.database, c.Table}
-	if origin, ok := d.origins[name]; ok && origin != c.Schema {
-		return name, fmt.Errorf("both %s.%s and %s.%[2]s would be written to %[4]s: use a pipeline and a database for each",
-			origin, c.Table, c.Schema, name)
-	}
-	d.origins[name] = c.Schema
-	return name, nil
-}
-
 func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table, error) {
 	t, err := describe(ctx, c, name, d.tables[name])
+	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
+		return nil, sqlsink.MissingTable(&d.env, name)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -114,16 +108,10 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table,
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.
-func (t *table) row(c *change.Change) (sinkRow, error) {
-	row := sinkRow{table: t}
-	switch {
-	case c.Op == change.Truncate:
-		row.action = actionTruncate
+func (t *table) row(c *sqlsink.Change) (sinkRow, error) {
+	row := sinkRow{index: c.Index, action: c.Action, table: t, origin: c.Origin.Schema, keyChange: c.KeyChange}
+	if c.Action == sqlsink.Truncate {
 		return row, nil
-	case c.Op == change.Delete:
-		row.action = actionDelete
-	case len(c.Unchanged) > 0:
-		row.action = actionUpdate
 	}
 
 	values := make([]change.Field, len(t.columns))
@@ -139,7 +127,6 @@ func (t *table) row(c *change.Change) (sinkRow, error) {
 			i = t.find(string(f.Name))
 		}
 		switch {
-		case i < 0 && row.action == actionDelete:
 		case i < 0:
 			return row, fmt.Errorf("there is no column for the field %.80q: add one, or remove the field in a step", f.Name)
 		case seen[i]:
@@ -151,7 +138,7 @@ func (t *table) row(c *change.Change) (sinkRow, error) {
 
 	row.columns = append(make([]int, 0, len(t.columns)), t.key...)
 	for i := range t.columns {
-		if values[i].Value != nil && row.action != actionDelete && !t.columns[i].generated && !slices.Contains(t.key, i) {
+		if values[i].Value != nil && row.action != sqlsink.Delete && !t.columns[i].generated && !slices.Contains(t.key, i) {
 			row.columns = append(row.columns, i)
 		}
 	}

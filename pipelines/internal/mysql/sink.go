@@ -1,23 +1,21 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 // Sink writes each batch and its position in one transaction.
 var Sink = connector.SinkDriver{Open: openSink, Check: checkSink, Inspect: openInspector}
-
-const positionsTable = "nekoq_positions"
 
 const createPositions = `CREATE TABLE IF NOT EXISTS nekoq_positions (pipeline_id VARCHAR(32) NOT NULL, task INT NOT NULL, ` +
 	`name VARCHAR(63) NOT NULL, epoch BIGINT UNSIGNED NOT NULL, token BIGINT UNSIGNED NOT NULL, position MEDIUMBLOB NOT NULL, ` +
@@ -27,78 +25,89 @@ const ownPosition = " WHERE pipeline_id = ? AND task = ?"
 
 // idleTimeout is the length of a lease. After it the server ends an idle session, and so releases the locks
 // of a runtime that froze or was cut off inside a transaction.
-var idleTimeout = 15 * time.Second
+const idleTimeout = 15 * time.Second
 
-type sink struct {
-	session   session
-	decoder   *rowDecoder
-	maxPacket int // for the parameters of one statement
+// sinkDatabase implements sqlsink.Database.
+type sinkDatabase struct {
+	server
+	decoder      *rowDecoder
+	connectionID atomic.Uint32 // of the last session
 }
 
-func openSink(ctx context.Context, env connector.Env) (connector.Sink, error) {
+// sinkSession implements sqlsink.Session.
+type sinkSession struct {
+	*sinkDatabase
+	conn      *conn
+	maxPacket int // for the parameters of one statement
+	// owner is set once the session has stored the task's position.
+	owner      bool
+	references map[*table]references // read during this batch
+}
+
+func openSink(_ context.Context, env connector.Env) (connector.Sink, error) {
 	server, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
 	if err != nil {
 		return nil, err
 	}
-	s := &sink{session: session{server: server}}
-	if s.decoder, err = newRowDecoder(server); err != nil {
+	decoder, err := newRowDecoder(server)
+	if err != nil {
 		return nil, connector.Permanent(err)
 	}
-	seconds := int(idleTimeout.Seconds())
-	s.session.settings = fmt.Sprintf("SET wait_timeout = %d, net_read_timeout = %[1]d, innodb_lock_wait_timeout = 50", seconds)
+	return sqlsink.New(env, &sinkDatabase{server: server, decoder: decoder}, decoder.Decoder), nil
+}
 
-	err = s.session.do(ctx, func(c *conn) error {
-		row, err := c.queryRow(ctx, 1, "SELECT @@max_allowed_packet")
-		if err == nil {
-			s.maxPacket, err = strconv.Atoi(row[0])
-			s.maxPacket -= min(s.maxPacket/2, 64<<10) // an UPDATE sends the key twice
-		}
-		return err
-	})
+func (d *sinkDatabase) Connect(ctx context.Context) (sqlsink.Session, error) {
+	c, err := d.connect(ctx)
 	if err != nil {
+		return nil, err
+	}
+	d.connectionID.Store(c.client.GetConnectionID())
+
+	s := &sinkSession{sinkDatabase: d, conn: c, references: map[*table]references{}}
+	if err = s.configure(ctx); err == nil {
+		err = s.preparePositions(ctx)
+	}
+	if err != nil {
+		c.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *sink) Close() error {
-	s.session.close()
-	return nil
+// Blocker knows only the locks of tables and of the server. Those of rows are hidden from an account without PROCESS.
+func (d *sinkDatabase) Blocker(ctx context.Context) string {
+	c, err := d.connect(ctx)
+	if err != nil {
+		return ""
+	}
+	defer c.close()
+
+	id := d.connectionID.Load()
+	row, err := c.queryRow(ctx, 1, "SELECT state FROM information_schema.processlist WHERE id = ?", id)
+	if err != nil || !strings.Contains(row[0], "lock") {
+		return ""
+	}
+	return fmt.Sprintf("its connection %d is in the state %q", id, row[0])
 }
 
-func (s *sink) Resume(ctx context.Context) (position []byte, err error) {
-	task := &s.session.env.Task
-	err = s.session.do(ctx, func(c *conn) error {
-		if err := s.preparePositions(ctx, c); err != nil {
-			return err
-		}
-		if err := begin(ctx, c); err != nil {
-			return err
-		}
-		_, err := c.exec(ctx, `INSERT INTO nekoq_positions (pipeline_id, task, name, epoch, token, position) VALUES (?, ?, ?, 0, 0, '')
-			ON DUPLICATE KEY UPDATE task = task`, task.ID, task.Index, task.Pipeline)
-		if err != nil {
-			return err
-		}
-
-		stored, err := s.lockPosition(ctx, c)
-		if err != nil {
-			return err
-		}
-		if position = nil; stored.epoch == task.Epoch && stored.position != "" {
-			position = []byte(stored.position)
-		}
-		return s.commit(ctx, c, position)
-	})
-	return position, err
+func (s *sinkSession) configure(ctx context.Context) error {
+	const settings = "SET wait_timeout = %d, net_read_timeout = %[1]d, innodb_lock_wait_timeout = 50"
+	if _, err := s.conn.exec(ctx, fmt.Sprintf(settings, int(idleTimeout.Seconds()))); err != nil {
+		return err
+	}
+	row, err := s.conn.queryRow(ctx, 1, "SELECT @@max_allowed_packet")
+	if err == nil {
+		s.maxPacket, err = strconv.Atoi(row[0])
+		s.maxPacket -= min(s.maxPacket/2, 64<<10) // an UPDATE sends the key twice
+	}
+	return err
 }
 
 // preparePositions creates the table only if it is missing, because that needs a privilege of its own.
-func (s *sink) preparePositions(ctx context.Context, c *conn) error {
-	name := tableName{s.session.database, positionsTable}
-	t, err := describe(ctx, c, name, nil)
+func (s *sinkSession) preparePositions(ctx context.Context) error {
+	t, err := describe(ctx, s.conn, tableName{s.database, sqlsink.PositionsTable}, nil)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
-		_, err = c.exec(ctx, createPositions)
+		_, err = s.conn.exec(ctx, createPositions)
 	} else if err == nil {
 		if problem, found := t.sinkProblem(); found {
 			return problemError(problem)
@@ -107,90 +116,54 @@ func (s *sink) preparePositions(ctx context.Context, c *conn) error {
 	return err
 }
 
-func begin(ctx context.Context, c *conn) error {
-	_, err := c.exec(ctx, "START TRANSACTION")
-	return err
-}
+func (s *sinkSession) Close() { s.conn.close() }
 
-type storedPosition struct {
-	epoch, token uint64
-	position     string
-}
+func (s *sinkSession) Lock(ctx context.Context, task int) (stored sqlsink.Position, err error) {
+	if !s.conn.client.IsInTransaction() {
+		if _, err := s.conn.exec(ctx, "START TRANSACTION"); err != nil {
+			return stored, err
+		}
+	}
 
-// lockPosition locks the task's row until the transaction ends. It fails if a later assignment owns the row.
-func (s *sink) lockPosition(ctx context.Context, c *conn) (stored storedPosition, err error) {
-	task := &s.session.env.Task
-	rows, err := c.query(ctx, "SELECT epoch, token, position FROM nekoq_positions"+ownPosition+" FOR UPDATE", task.ID, task.Index)
+	// Looking for a missing row would lock a gap, in which the inserts of two tasks deadlock.
+	lease := &s.env.Task
+	if !s.owner || task != lease.Index {
+		_, err := s.conn.exec(ctx, `INSERT INTO nekoq_positions (pipeline_id, task, name, epoch, token, position) VALUES (?, ?, ?, 0, 0, '')
+			ON DUPLICATE KEY UPDATE task = task`, lease.ID, task, lease.Pipeline)
+		if err != nil {
+			return stored, err
+		}
+	}
+
+	row, err := s.conn.queryRow(ctx, 3, "SELECT epoch, token, position FROM nekoq_positions"+ownPosition+" FOR UPDATE", lease.ID, task)
 	if err != nil {
+		s.owner = false // the row may have been deleted, so the next attempt creates it
 		return stored, err
 	}
-	if len(rows) == 0 || len(rows[0]) != 3 {
-		return stored, errPositionChanged
-	}
-
-	stored.position = rows[0][2]
-	if _, err := fmt.Sscan(rows[0][0]+" "+rows[0][1], &stored.epoch, &stored.token); err != nil {
-		return stored, fmt.Errorf("read %s: %w", positionsTable, err)
-	}
-	if stored.epoch > task.Epoch || stored.token > task.Token {
-		return stored, connector.ErrFenced
-	}
-	return stored, nil
+	stored.Value = []byte(row[2])
+	_, err = fmt.Sscan(row[0]+" "+row[1], &stored.Epoch, &stored.Token)
+	return stored, err
 }
 
-var errPositionChanged = errors.New("the task's row in nekoq_positions was deleted or restored while the task was running")
+func (s *sinkSession) Resolve(_ context.Context, target sqlsink.Name) (sqlsink.Name, error) {
+	return target, nil
+}
 
-func (s *sink) commit(ctx context.Context, c *conn, position []byte) error {
-	task := &s.session.env.Task
-	_, err := modify(ctx, c, "UPDATE nekoq_positions SET epoch = ?, token = ?, position = ?"+ownPosition,
-		[]any{task.Epoch, task.Token, position, task.ID, task.Index})
-	if err == nil {
-		_, err = c.exec(ctx, "COMMIT")
+func (s *sinkSession) Commit(ctx context.Context, values map[int][]byte) error {
+	lease := &s.env.Task
+	for task, value := range values {
+		_, err := modify(ctx, s.conn, "UPDATE nekoq_positions SET epoch = ?, token = ?, position = ?"+ownPosition,
+			[]any{lease.Epoch, lease.Token, value, lease.ID, task})
+		if err != nil {
+			return err
+		}
 	}
+	_, err := s.conn.exec(ctx, "COMMIT")
+	s.owner = err == nil
 	return err
 }
 
-func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
-	// A second attempt on a new connection is safe, because it finds the position of a commit that succeeded.
-	var rejected connector.Rejected
-	err := s.session.do(ctx, func(c *conn) (err error) {
-		if rejected, err = s.write(ctx, c, b); err == nil && c.client.IsInTransaction() {
-			_, err = c.exec(ctx, "ROLLBACK")
-		}
-		return err
-	})
-	if err != nil {
-		return 0, err
-	}
-	if len(rejected) > 0 {
-		slices.SortFunc(rejected, func(a, b connector.Rejection) int { return cmp.Compare(a.Index, b.Index) })
-		return 0, rejected
-	}
-	return len(b.Records), nil
-}
-
-// write leaves the transaction open if it has nothing to commit.
-func (s *sink) write(ctx context.Context, c *conn, b connector.Batch) (connector.Rejected, error) {
-	if err := begin(ctx, c); err != nil {
-		return nil, err
-	}
-	stored, err := s.lockPosition(ctx, c)
-	switch {
-	case err != nil:
-		return nil, err
-	case stored.token != s.session.env.Task.Token:
-		return nil, errPositionChanged
-	case stored.position == string(b.Position):
-		return nil, nil
-	}
-
-	rows, malformed, err := s.decoder.decode(ctx, c, b.Records)
-	if err != nil {
-		return nil, err
-	}
-	rejected, err := s.apply(ctx, c, rows)
-	if rejected = append(rejected, malformed...); err != nil || len(rejected) > 0 {
-		return rejected, err
-	}
-	return nil, s.commit(ctx, c, b.Position)
+func (s *sinkSession) Rollback(ctx context.Context) error {
+	_, err := s.conn.exec(ctx, "ROLLBACK")
+	return err
 }

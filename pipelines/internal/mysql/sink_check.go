@@ -3,14 +3,13 @@ package mysql
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
-	"unicode"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 func (t *table) sinkProblem() (_ api.Problem, found bool) {
@@ -21,44 +20,6 @@ func (t *table) sinkProblem() (_ api.Problem, found bool) {
 		Message: fmt.Sprintf("table %s uses the engine %s, which has no transactions", t, t.engine),
 		Fix:     "ALTER TABLE " + t.quoted() + " ENGINE=InnoDB",
 	}, true
-}
-
-// knownTables returns the tables that the sink writes, as far as the definition says.
-func (d *rowDecoder) knownTables(spec *api.Spec) (names []tableName) {
-	switch source := &spec.Source; {
-	case d.target.name != "":
-		return []tableName{d.target}
-	case source.MySQL != nil:
-		for _, text := range source.MySQL.Tables {
-			if name, err := parseTableName(text, d.database); err == nil {
-				names = append(names, tableName{d.database, name.name})
-			}
-		}
-	case source.Postgres != nil:
-		for _, text := range source.Postgres.Tables {
-			if match := postgresTablePattern.FindStringSubmatch(text); match != nil {
-				names = append(names, tableName{d.database, unquotePostgres(match[1])})
-			}
-		}
-	}
-	return names
-}
-
-const postgresIdentifier = `(?:"(?:[^"]|"")+"|[^".]+)`
-
-var postgresTablePattern = regexp.MustCompile(`^(?:` + postgresIdentifier + `\.)?(` + postgresIdentifier + `)$`)
-
-// unquotePostgres returns a name as PostgreSQL stores it: without quotes, its ASCII letters are folded.
-func unquotePostgres(text string) string {
-	if text[0] == '"' {
-		return unquote(text)
-	}
-	return strings.Map(func(r rune) rune {
-		if r > unicode.MaxASCII {
-			return r
-		}
-		return unicode.ToLower(r)
-	}, text)
 }
 
 func checkSink(ctx context.Context, env connector.Env) []api.Problem {
@@ -93,9 +54,12 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		problems = append(problems, api.Problem{Field: sinkURLField, Message: "the server is read-only", Fix: "connect to the primary"})
 	}
 
-	for _, name := range d.knownTables(&env.Task.Spec) {
+	for _, target := range d.KnownTargets() {
+		name := tableName{target.Schema, target.Table}
 		t, problem, err := probeTable(ctx, c, name, true)
-		if err != nil {
+		if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
+			problem.Message = sqlsink.MissingTable(&env, name).Error()
+		} else if err != nil {
 			problem = accessProblem(err, name, "SELECT, INSERT, UPDATE, DELETE", account)
 		}
 		if problem.Message == "" && env.Task.Spec.Source.Postgres != nil {
@@ -106,7 +70,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		}
 	}
 
-	positions := tableName{server.database, positionsTable}
+	positions := tableName{server.database, sqlsink.PositionsTable}
 	_, problem, err := probeTable(ctx, c, positions, false)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		err = c.permits(ctx, createPositions)
@@ -154,34 +118,6 @@ func collationProblem(t *table) api.Problem {
 		}
 	}
 	return api.Problem{}
-}
-
-// MariaDB hides referential_constraints, which has the actions, from an account with privileges only on tables.
-const foreignKeysSQL = `SELECT DISTINCT table_schema, table_name, constraint_name FROM information_schema.key_column_usage
-	WHERE referenced_table_schema = ? AND referenced_table_name = ?`
-
-// allowKeyChange fails if a changed key of the table would set off the ON DELETE action of a foreign key.
-// It fails the batch instead of rejecting the delete, which would leave the row under both keys.
-func allowKeyChange(ctx context.Context, c *conn, name tableName) error {
-	rows, err := c.query(ctx, foreignKeysSQL, name.schema, name.name)
-	for _, row := range rows {
-		child, constraint := tableName{row[0], row[1]}, quote(row[2])
-		created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+child.quoted())
-		if err != nil {
-			return fmt.Errorf("table %s: %w", child, err)
-		}
-
-		_, clause, _ := strings.Cut(created[1], "CONSTRAINT "+constraint+" FOREIGN KEY")
-		clause, _, _ = strings.Cut(clause, "\n")
-		if strings.Contains(clause, " ON DELETE CASCADE") || strings.Contains(clause, " ON DELETE SET NULL") {
-			return problemError(api.Problem{
-				Message: fmt.Sprintf("a changed primary key of table %s arrives as a delete and an insert, so the foreign key %s of %s would delete or change rows that the source still has",
-					name, row[2], child),
-				Fix: "ALTER TABLE " + child.quoted() + " DROP FOREIGN KEY " + constraint,
-			})
-		}
-	}
-	return err
 }
 
 // permits prepares a statement without running it, which makes the server check privileges.

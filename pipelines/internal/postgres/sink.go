@@ -2,200 +2,210 @@ package postgres
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 // Sink writes changes and rows to tables exactly once.
 var Sink = connector.SinkDriver{Open: openSink, Check: checkSink, Inspect: openInspector}
 
-// sinkSettings keep the plans of prepared statements on the primary key, even if they were made while
-// a table was empty. A commit must be durable, because the source then discards its log.
-const sinkSettings = `SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET jit = off;
-	SET default_transaction_isolation = 'read committed'; SET idle_in_transaction_session_timeout = '2min';
-	SELECT set_config('synchronous_commit', 'local', false) WHERE current_setting('synchronous_commit') = 'off'`
-
-// errStored reports that a batch was committed before.
-var errStored = errors.New("the position is already stored")
-
-type sink struct {
+// sinkDatabase implements sqlsink.Database.
+type sinkDatabase struct {
 	env     connector.Env
-	conn    *pgconn.PgConn // nil after an error
 	decoder *rowDecoder
-	buffer  []byte
+}
 
+// sinkSession implements sqlsink.Session.
+type sinkSession struct {
+	*sinkDatabase
+	conn *pgconn.PgConn
+	// pooled is set behind a connection pool, where no setting or prepared statement may outlast a transaction.
+	pooled bool
+	// owner is set once the session has locked the task's position.
+	owner bool
+
+	prepared map[string]string // names of statements by SQL
+	queue    statementQueue
+	buffer   []byte
 	// copyPause counts the batches that are written without COPY after it met an existing row.
 	copyPause int
 }
 
-func openSink(ctx context.Context, env connector.Env) (connector.Sink, error) {
+func openSink(_ context.Context, env connector.Env) (connector.Sink, error) {
 	decoder, err := newRowDecoder(env)
 	if err != nil {
 		return nil, connector.Permanent(err)
 	}
-	s := &sink{env: env, decoder: decoder}
-	if err := s.connect(ctx); err != nil {
+	return sqlsink.New(env, &sinkDatabase{env: env, decoder: decoder}, decoder.Decoder), nil
+}
+
+func (d *sinkDatabase) dial(ctx context.Context) (*pgconn.PgConn, error) {
+	return connect(ctx, d.env, d.env.Task.Spec.Sink.Postgres.URL.Value, false)
+}
+
+func (d *sinkDatabase) Connect(ctx context.Context) (sqlsink.Session, error) {
+	conn, err := d.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d.decoder.forget(conn)
+	clear(d.decoder.sourceTriggers)
+
+	s := &sinkSession{sinkDatabase: d, conn: conn, prepared: map[string]string{}}
+	if err := s.takeOver(ctx); err != nil {
+		s.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *sink) connect(ctx context.Context) (err error) {
-	if s.conn, err = connect(ctx, s.env, s.env.Task.Spec.Sink.Postgres.URL.Value, false); err != nil {
-		return err
+const blockerSQL = `SELECT b, (SELECT application_name FROM pg_stat_activity WHERE pid = b)
+	FROM pg_stat_activity a, unnest(pg_blocking_pids(a.pid)) b WHERE a.application_name = $1 LIMIT 1`
+
+func (d *sinkDatabase) Blocker(ctx context.Context) string {
+	conn, err := d.dial(ctx)
+	if err != nil {
+		return ""
 	}
-	s.decoder.forget(s.conn)
-	if err = s.exec(ctx, sinkSettings); err != nil {
-		_ = s.Close()
+	defer disconnect(conn)
+
+	prefix, token := d.sessionName()
+	rows, err := query(ctx, conn, blockerSQL, prefix+token)
+	if err != nil || len(rows) == 0 || len(rows[0]) != 2 {
+		return ""
 	}
-	return err
+	return fmt.Sprintf("a lock that the process %s (application %q) holds", rows[0][0], rows[0][1])
 }
 
-func (s *sink) Close() error {
-	if s.conn != nil {
-		disconnect(s.conn)
-		s.conn = nil
+func (s *sinkSession) Close() { disconnect(s.conn) }
+
+func (s *sinkSession) Resolve(ctx context.Context, target sqlsink.Name) (sqlsink.Name, error) {
+	t, err := s.decoder.table(ctx, target)
+	if err != nil {
+		return target, err
+	}
+	return sqlsink.Name{Schema: t.name.schema, Table: t.name.name}, nil
+}
+
+func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, careful bool) (connector.Rejected, error) {
+	defer s.decoder.release()
+	if careful || len(s.prepared) > maxPrepared {
+		if err := s.forgetTables(ctx); err != nil {
+			return nil, err
+		}
+	}
+	rows, rejected, err := s.decoder.convert(ctx, changes)
+	if err == nil {
+		err = s.guard(ctx, rows)
+	}
+
+	switch {
+	case err != nil:
+		return nil, err
+	case careful:
+		return s.applyOrReject(ctx, rows, rejected)
+	case len(rejected) > 0:
+		return rejected, nil
+	}
+	s.copyPause = max(s.copyPause-1, 0)
+	return nil, s.apply(ctx, rows, s.copyPause == 0)
+}
+
+func (s *sinkSession) forgetTables(ctx context.Context) error {
+	s.decoder.forget(s.conn)
+	clear(s.prepared)
+	if s.pooled {
+		return nil
+	}
+	return s.exec(ctx, "DEALLOCATE ALL")
+}
+
+// guard locks the definitions of the rows' tables. The next flush fails if one is no longer as the decoder knows it.
+func (s *sinkSession) guard(ctx context.Context, rows []sinkRow) error {
+	guarded, deferred := map[*sinkTable]bool{}, false
+	for i, row := range rows {
+		t := row.shape.table
+		if i > 0 && t == rows[i-1].shape.table || guarded[t] {
+			continue
+		}
+		guarded[t], deferred = true, deferred || t.ordered
+
+		// The lock has a statement of its own, so that the version is read after any wait for it.
+		if err := s.add(ctx, "SELECT FROM ONLY "+t.name.quoted()+" WHERE false", nil, nil); err != nil {
+			return t.wrap(err)
+		}
+		err := s.add(ctx, "SELECT WHERE "+tableVersion+" = $2", textParams(t.name.quoted(), t.version), func(r *pgconn.Result) error {
+			if r.CommandTag.RowsAffected() == 0 {
+				return fmt.Errorf("the table %s was altered while a batch was written", t.name)
+			}
+			return nil
+		})
+		if err != nil {
+			return t.wrap(err)
+		}
+	}
+	if deferred {
+		s.queue.command("SET CONSTRAINTS ALL DEFERRED")
 	}
 	return nil
 }
 
-func (s *sink) exec(ctx context.Context, sql string) error { return s.conn.Exec(ctx, sql).Close() }
-
-func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
-	if s.conn == nil {
-		if _, err := s.Resume(ctx); err != nil {
-			return 0, err
-		}
+// applyOrReject applies the good rows, and adds all others to rejected.
+func (s *sinkSession) applyOrReject(ctx context.Context, rows []sinkRow, rejected connector.Rejected) (connector.Rejected, error) {
+	s.queue.command("SAVEPOINT batch")
+	if err := s.flush(ctx); err != nil {
+		return nil, err
 	}
-	defer s.decoder.release()
-
-	// The first attempt trusts what is known about the tables. Only the second decides that a record is bad.
-	err := s.write(ctx, b, false)
-	if err != nil && !errors.Is(err, connector.ErrFenced) && !s.conn.IsClosed() {
-		if err = s.rollback(ctx); err == nil {
-			err = s.forgetTables(ctx)
-		}
-		if err == nil {
-			err = s.write(ctx, b, true)
-		}
-	}
-	if err == nil {
-		return len(b.Records), nil
-	}
-
-	if !errors.As(err, &connector.Rejected{}) || s.rollback(ctx) != nil {
-		_ = s.Close()
-	}
-	return 0, err
-}
-
-func (s *sink) rollback(ctx context.Context) error {
-	if s.conn.TxStatus() == 'I' {
-		return nil
-	}
-	return s.exec(ctx, "ROLLBACK")
-}
-
-func (s *sink) forgetTables(ctx context.Context) error {
-	s.decoder.forget(s.conn)
-	return s.exec(ctx, "DEALLOCATE ALL")
-}
-
-// write commits a batch. After an error, the caller ends the transaction.
-func (s *sink) write(ctx context.Context, b connector.Batch, isolate bool) error {
-	if len(s.decoder.prepared) > maxPrepared {
-		if err := s.forgetTables(ctx); err != nil {
-			return err
-		}
-	}
-	rows, rejected, err := s.decoder.decode(ctx, b.Records)
-	if err != nil {
-		return err
-	}
-
-	switch err := s.begin(ctx, b.Position, rows); {
-	case errors.Is(err, errStored):
-		return s.rollback(ctx)
-	case err != nil:
-		return err
-	case isolate:
-		return s.commitOrReject(ctx, rows, rejected)
-	case len(rejected) > 0:
-		return rejected
-	}
-	s.copyPause = max(s.copyPause-1, 0)
-	return s.apply(ctx, rows, s.copyPause == 0, "COMMIT")
-}
-
-// commitOrReject commits the rows if all records are good, and otherwise lists all bad ones.
-func (s *sink) commitOrReject(ctx context.Context, rows []sinkRow, rejected connector.Rejected) error {
-	if err := s.exec(ctx, "SAVEPOINT batch"); err != nil {
-		return err
-	}
-	found, err := s.findBadRows(ctx, rows, "")
-	if err != nil {
-		return err
+	found, err := s.findBadRows(ctx, rows, "RELEASE part")
+	if rejected = append(rejected, found...); err != nil || len(rejected) > 0 {
+		return rejected, err
 	}
 
 	// Deferred constraints are searched last, because they may hold for a batch but not for its halves.
-	if rejected = append(rejected, found...); len(rejected) == 0 {
-		const checkDeferred = "SET CONSTRAINTS ALL IMMEDIATE"
-		if err = s.exec(ctx, checkDeferred); isDataError(err) {
-			if err = s.exec(ctx, "ROLLBACK TO batch"); err == nil {
-				rejected, err = s.findBadRows(ctx, rows, checkDeferred)
-			}
-		}
-		if err != nil {
-			return err
-		}
+	const checkDeferred = "SET CONSTRAINTS ALL IMMEDIATE"
+	if err := s.exec(ctx, checkDeferred); !isDataError(err) {
+		return nil, err
 	}
-
-	if len(rejected) > 0 {
-		slices.SortFunc(rejected, func(a, b connector.Rejection) int { return a.Index - b.Index })
-		return rejected
+	if err := s.exec(ctx, "ROLLBACK TO batch"); err != nil {
+		return nil, err
 	}
-	return s.exec(ctx, "COMMIT")
+	return s.findBadRows(ctx, rows, checkDeferred, "RELEASE part")
 }
 
 // findBadRows applies the good rows in order, so that each row meets the state that it depends on.
-func (s *sink) findBadRows(ctx context.Context, rows []sinkRow, check string) (connector.Rejected, error) {
-	return bisectRows(rows, func(rows []sinkRow) error {
+func (s *sinkSession) findBadRows(ctx context.Context, rows []sinkRow, final ...string) (rejected connector.Rejected, _ error) {
+	try := func(rows []sinkRow) error {
 		if err := s.exec(ctx, "SAVEPOINT part; SET CONSTRAINTS ALL DEFERRED"); err != nil {
 			return err
 		}
-		err := s.apply(ctx, rows, false, check, "RELEASE part")
+		err := s.apply(ctx, rows, false, final...)
 		if isDataError(err) {
 			if err := s.exec(ctx, "ROLLBACK TO part; RELEASE part"); err != nil {
 				return err
 			}
 		}
 		return err
-	})
-}
-
-// bisectRows halves the rows until try succeeds or fails for a single row.
-func bisectRows(rows []sinkRow, try func([]sinkRow) error) (connector.Rejected, error) {
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	switch err := try(rows); {
-	case !isDataError(err):
-		return nil, err
-	case len(rows) == 1:
-		return connector.Rejected{{Index: rows[0].index, Err: rows[0].shape.table.wrap(err)}}, nil
 	}
 
-	first, err := bisectRows(rows[:len(rows)/2], try)
-	if err != nil {
-		return nil, err
+	// A bad row must not separate adjacent truncates, whose tables may refer to each other.
+	for len(rows) > 0 {
+		n := 1
+		for n < len(rows) && rows[n].truncates() == rows[0].truncates() {
+			n++
+		}
+		found, err := sqlsink.Bisect(rows[:n], try, isDataError, sinkRow.reject)
+		if err != nil {
+			return nil, err
+		}
+		rejected, rows = append(rejected, found...), rows[n:]
 	}
-	second, err := bisectRows(rows[len(rows)/2:], try)
-	return append(first, second...), err
+	return rejected, nil
 }
 
 // isDataError reports whether the values of a row have caused an error, rather than the connection,

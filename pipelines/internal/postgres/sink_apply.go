@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 const (
@@ -26,9 +28,9 @@ func groupRows(rows []sinkRow) [][]sinkRow {
 	open := map[*sinkTable]int{} // the last run of each table, if rows may still join it
 	for len(rows) > 0 {
 		shape := rows[0].shape
-		truncate := shape.action == actionTruncate
+		truncate := rows[0].truncates()
 		n := 1
-		for n < len(rows) && (rows[n].shape == shape || truncate && rows[n].shape.action == actionTruncate) {
+		for n < len(rows) && (rows[n].shape == shape || truncate && rows[n].truncates()) {
 			n++
 		}
 		run := rows[:n:n]
@@ -47,10 +49,11 @@ func groupRows(rows []sinkRow) [][]sinkRow {
 	return runs
 }
 
-// distinctPrefix returns how many rows from the start have different keys, as one statement requires.
+// distinctPrefix returns how many rows from the start have different keys, as one statement requires. A key
+// change stands alone.
 func distinctPrefix(rows []sinkRow) int {
 	shape := rows[0].shape
-	if len(rows) == 1 || shape.key == nil || shape.action == actionDelete {
+	if len(rows) == 1 || shape.key == nil || shape.action == sqlsink.Delete {
 		return len(rows)
 	}
 
@@ -61,89 +64,87 @@ func distinctPrefix(rows []sinkRow) int {
 		for _, i := range shape.key {
 			key = append(append(key, row.cells[i]...), 0)
 		}
-		if _, ok := seen[string(key)]; ok {
-			return n
+		if _, ok := seen[string(key)]; ok || row.from != nil {
+			return max(n, 1)
 		}
 		seen[string(key)] = struct{}{}
 	}
 	return len(rows)
 }
 
-// statementQueue collects statements for one round trip.
-type statementQueue struct {
-	batch pgconn.Batch
-	rows  [][]sinkRow // of each statement
-}
-
-func (q *statementQueue) add(sql string) {
-	q.batch.ExecParams(sql, nil, nil, nil, nil)
-	q.rows = append(q.rows, nil)
-}
-
 // apply writes rows within the open transaction, and then runs the final statements.
-func (s *sink) apply(ctx context.Context, rows []sinkRow, mayCopy bool, final ...string) error {
-	var q statementQueue
-	for _, run := range groupRows(rows) {
-		var err error
-		switch shape := run[0].shape; {
-		case shape.action == actionTruncate:
-			q.add(truncateStatement(run))
-		case mayCopy && shape.action == actionUpsert && len(run) >= minCopyRows &&
-			!slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }):
-			if err = s.flush(ctx, &q); err == nil {
-				err = s.copyRows(ctx, run)
-			}
-		case shape.sql != "":
-			err = s.enqueue(ctx, &q, run)
+func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool, final ...string) error {
+	replica := false
+	setReplica := func(on bool) {
+		if on && !replica {
+			s.queue.command("SET LOCAL session_replication_role = replica")
+		} else if !on && replica {
+			s.queue.command("SET LOCAL session_replication_role TO DEFAULT")
 		}
-		if err != nil {
+		replica = on
+	}
+
+	for _, run := range groupRows(rows) {
+		shape := run[0].shape
+		if shape.action == sqlsink.Truncate {
+			setReplica(slices.ContainsFunc(run, func(r sinkRow) bool { return r.shape.table.replica }) &&
+				!slices.ContainsFunc(run, func(r sinkRow) bool { return r.shape.table.ordered && !r.shape.table.replica }))
+			s.queue.command(truncateStatement(run))
+			continue
+		}
+		if shape.table.ordered { // other tables do not care, and each switch discards the server's plans
+			setReplica(shape.table.replica)
+		}
+
+		write := s.enqueue
+		if mayCopy && len(run) >= minCopyRows && !slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }) {
+			write = s.copyRows
+		}
+		if err := write(ctx, run); err != nil {
 			return err
 		}
 	}
 
+	setReplica(false)
 	for _, sql := range final {
-		if sql != "" {
-			q.add(sql)
+		s.queue.command(sql)
+	}
+	return s.flush(ctx)
+}
+
+// enqueue writes rows of one shape in as few statements as their keys allow.
+func (s *sinkSession) enqueue(ctx context.Context, run []sinkRow) (err error) {
+	shape := run[0].shape
+	for len(run) > 0 && err == nil {
+		rows := run[:distinctPrefix(run)]
+		run = run[len(rows):]
+		var params [][]byte
+		params, s.buffer = columnArrays(s.buffer[:0], rows)
+
+		moved := false
+		if rows[0].from != nil {
+			moved, err = s.move(ctx, rows[0])
+		}
+		if err == nil && shape.renumbered != "" {
+			err = s.renumber(ctx, shape, params)
+		}
+		if err == nil && !moved {
+			err = s.add(ctx, shape.sql, params, s.warnOfSkipped(rows))
 		}
 	}
-	return s.flush(ctx, &q)
+	return err
 }
 
-func (s *sink) enqueue(ctx context.Context, q *statementQueue, run []sinkRow) error {
-	shape := run[0].shape
-	name, err := s.decoder.prepare(ctx, shape.sql)
-	if err != nil {
-		return shape.table.wrap(err)
-	}
-	for len(run) > 0 {
-		n := distinctPrefix(run)
-		var params [][]byte
-		params, s.buffer = columnArrays(s.buffer[:0], run[:n])
-		q.batch.ExecPrepared(name, params, []int16{pgtype.BinaryFormatCode}, nil)
-		q.rows, run = append(q.rows, run[:n]), run[n:]
-	}
-	return nil
-}
-
-func (s *sink) flush(ctx context.Context, q *statementQueue) error {
-	if len(q.rows) == 0 {
+func (s *sinkSession) warnOfSkipped(rows []sinkRow) resultHandler {
+	if rows[0].shape.action != sqlsink.Update {
 		return nil
 	}
-	defer func() { *q = statementQueue{} }()
-
-	results, err := s.conn.ExecBatch(ctx, &q.batch).ReadAll()
-	if err != nil {
-		return err
-	}
-	for i, result := range results {
-		// After an initial copy, such an update may be for a row that was deleted before the copy reached it.
-		rows := q.rows[i]
-		if missing := len(rows) - int(result.CommandTag.RowsAffected()); missing > 0 && rows[0].shape.action == actionUpdate {
-			s.env.Logger.Warn("skipped updates of rows that the sink does not have, because they lack their unchanged columns",
-				"table", rows[0].shape.table.name.String(), "rows", missing)
+	return func(r *pgconn.Result) error {
+		if r.CommandTag.RowsAffected() < int64(len(rows)) {
+			sqlsink.WarnSkipped(&s.env, rows[0].shape.table.name)
 		}
+		return nil
 	}
-	return nil
 }
 
 // columnArrays encodes rows of one shape as a text[] in binary format for each column.
@@ -170,7 +171,11 @@ func columnArrays(b []byte, rows []sinkRow) (params [][]byte, buffer []byte) {
 var copyEscapes = [256]byte{'\\': '\\', '\t': 't', '\n': 'n', '\r': 'r'}
 
 // copyRows inserts rows of one shape, at a fraction of the cost of an upsert. It fails if a key exists.
-func (s *sink) copyRows(ctx context.Context, rows []sinkRow) error {
+func (s *sinkSession) copyRows(ctx context.Context, rows []sinkRow) error {
+	if err := s.flush(ctx); err != nil {
+		return err
+	}
+
 	shape := rows[0].shape
 	b := s.buffer[:0]
 	for _, row := range rows {
@@ -211,7 +216,7 @@ func truncateStatement(rows []sinkRow) string {
 	ordered := false
 	for i, row := range rows {
 		t := row.shape.table
-		if name := t.name.quoted(); !slices.Contains(tables, name) {
+		if name := t.only(); !slices.Contains(tables, name) {
 			tables, deletes = append(tables, name), append(deletes, fmt.Sprintf("d%d AS (DELETE FROM %s)", i, name))
 			ordered = ordered || t.ordered
 		}

@@ -1,48 +1,18 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/url"
-	"strconv"
-	"strings"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 const (
 	sinkURLField   = "sink.postgres.url"
 	sinkTableField = "sink.postgres.table"
 )
-
-// knownTables returns the tables that the definition names, as records name them.
-func (d *rowDecoder) knownTables() (names []tableName) {
-	if d.target.name != "" {
-		return []tableName{d.target}
-	}
-	for _, text := range d.sourceTables() {
-		name, err := parseTableName(text)
-		if mysql := d.env.Task.Spec.Source.MySQL; mysql != nil {
-			name, err = parseMySQLTableName(text, mysql.URL.Value)
-		}
-		if err == nil { // otherwise the source reports it
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-// parseMySQLTableName reads a name that keeps its case, may be in backticks, and defaults to the URL's database.
-func parseMySQLTableName(text, sourceURL string) (tableName, error) {
-	match := tableNamePattern.FindStringSubmatch(strings.ReplaceAll(text, "`", `"`))
-	u, err := url.Parse(strings.TrimSpace(sourceURL))
-	if match == nil || err != nil {
-		return tableName{}, fmt.Errorf("%q is not a table name", text)
-	}
-	return tableName{schema: cmp.Or(strings.Trim(match[1], `"`), strings.TrimPrefix(u.Path, "/")), name: strings.Trim(match[2], `"`)}, nil
-}
 
 func checkSink(ctx context.Context, env connector.Env) []api.Problem {
 	d, err := newRowDecoder(env)
@@ -71,43 +41,44 @@ func checkSink(ctx context.Context, env connector.Env) []api.Problem {
 		problems = append(problems, d.checkPrivileges(ctx, sinkURLField, role, positions, "SELECT,INSERT,UPDATE")...)
 	} else if !mayCreate {
 		problems = append(problems, api.Problem{
-			Field: sinkURLField, Message: fmt.Sprintf("the role %s cannot create the table %s", role, positionsTable),
-			Fix: fmt.Sprintf("%s; GRANT SELECT, INSERT, UPDATE ON %s TO %s;", createPositions, positionsTable, role),
+			Field: sinkURLField, Message: fmt.Sprintf("the role %s cannot create the table %s", role, sqlsink.PositionsTable),
+			Fix: fmt.Sprintf("%s; GRANT SELECT, INSERT, UPDATE ON %s TO %s;", createPositions, sqlsink.PositionsTable, role),
 		})
 	}
-	for _, name := range d.knownTables() {
+	for _, name := range d.KnownTargets() {
 		problems = append(problems, d.checkTable(ctx, role, name)...)
 	}
 	return problems
 }
 
-func (d *rowDecoder) checkTable(ctx context.Context, role string, name tableName) []api.Problem {
+func (d *rowDecoder) checkTable(ctx context.Context, role string, name sqlsink.Name) []api.Problem {
 	t, err := d.table(ctx, name)
 	if err != nil {
 		problem := api.Problem{Field: sinkTableField, Message: err.Error()}
 		if sqlState(err) == "42501" { // insufficient_privilege; only the schema's is needed so far
-			problem.Fix = fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s;", quoteIdentifier(name.schema), role)
+			problem.Fix = fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s;", quoteIdentifier(name.Schema), role)
 		}
 		return []api.Problem{problem}
 	}
 
 	privileges := "SELECT,INSERT,UPDATE"
 	spec := &d.env.Task.Spec
-	if len(d.sourceTables()) > 0 && spec.Follows() {
+	fromDatabase := spec.Source.Postgres != nil || spec.Source.MySQL != nil
+	if fromDatabase && spec.Follows() {
 		privileges += ",DELETE,TRUNCATE"
 	}
 	problems := d.checkPrivileges(ctx, sinkTableField, role, t.name.quoted(), privileges)
-	if len(t.key) == 0 && (d.target.name == "" || len(d.sourceTables()) > 0 && len(spec.Steps) == 0) {
+	if len(t.key) == 0 && (spec.Sink.Postgres.Table == "" || fromDatabase && len(spec.Steps) == 0) {
 		problems = append(problems, api.Problem{
 			Field: sinkTableField, Message: fmt.Sprintf("the table %s needs a primary key to receive changes", t.name),
 			Fix: fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (...);", t.name.quoted()),
 		})
 	}
-	if len(d.sourceTables()) == 0 || len(spec.Steps) > 0 { // records may lack a serial column
+	if !fromDatabase || len(spec.Steps) > 0 { // records may lack a serial column
 		problems = append(problems, d.checkSequences(ctx, role, t.name)...)
 	}
-	if spec.Source.Postgres != nil && spec.Follows() {
-		problems = append(problems, d.checkCascades(ctx, t.name, false)...)
+	if t.denied != nil {
+		problems = append(problems, *t.denied)
 	}
 	return problems
 }
@@ -132,36 +103,6 @@ func (d *rowDecoder) checkSequences(ctx context.Context, role string, table tabl
 		})
 	}
 	return problems
-}
-
-const cascadesSQL = `SELECT conname, conrelid::regclass, quote_ident(session_user) FROM pg_constraint
-	WHERE confrelid = to_regclass($1) AND confdeltype IN ('c', 'n', 'd') AND ($2::bool OR confupdtype IN ('c', 'n', 'd'))
-	AND current_setting('session_replication_role') <> 'replica' ORDER BY conname LIMIT 1`
-
-// checkCascades finds a foreign key whose ON DELETE action a changed key of the table would set off.
-// Until a key has changed, it reports only those whose ON UPDATE action expects such changes.
-func (d *rowDecoder) checkCascades(ctx context.Context, table tableName, keyChanged bool) []api.Problem {
-	rows, err := query(ctx, d.conn, cascadesSQL, table.quoted(), strconv.FormatBool(keyChanged))
-	if err != nil {
-		return []api.Problem{{Field: sinkTableField, Message: err.Error()}}
-	}
-	if len(rows) == 0 {
-		return nil
-	}
-	return []api.Problem{{
-		Field: sinkTableField,
-		Message: fmt.Sprintf("a changed primary key of the table %s arrives as a delete and an insert, so the foreign key %s of %s would delete or change rows that the source still has",
-			table, rows[0][0], rows[0][1]),
-		Fix: fmt.Sprintf("ALTER ROLE %s SET session_replication_role = replica;", rows[0][2]),
-	}}
-}
-
-// allowKeyChange fails the batch instead of rejecting the delete, which would leave the row under both keys.
-func (d *rowDecoder) allowKeyChange(ctx context.Context, table tableName) error {
-	if problems := d.checkCascades(ctx, table, true); len(problems) > 0 {
-		return problemError(problems[0])
-	}
-	return nil
 }
 
 func (d *rowDecoder) checkPrivileges(ctx context.Context, field, role, table, privileges string) []api.Problem {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
 // inspector describes rows as the server prints them. Expected values are first cast to the types of
@@ -33,7 +34,7 @@ func openInspector(ctx context.Context, env connector.Env) (connector.Inspector,
 	d.forget(conn)
 
 	// These are scanned even if the source has no row for them.
-	for _, name := range d.knownTables() {
+	for _, name := range d.KnownTargets() {
 		if _, err := d.table(ctx, name); err != nil {
 			disconnect(conn)
 			return nil, err
@@ -54,7 +55,7 @@ func (in *inspector) Expect(ctx context.Context, records []connector.Record, emi
 	}
 	for _, run := range groupRows(rows) {
 		shape := run[0].shape
-		if shape.action != actionUpsert {
+		if shape.action != sqlsink.Upsert {
 			return fmt.Errorf("the record %s updates or deletes rows of %s: only a source of whole rows can be verified",
 				records[run[0].index].Attribute("id"), shape.table.name)
 		}
@@ -65,7 +66,7 @@ func (in *inspector) Expect(ctx context.Context, records []connector.Record, emi
 			in.seen[c] = c.stored()
 		}
 
-		invalid, err := bisectRows(run, func(rows []sinkRow) error { return in.expect(ctx, rows, emit) })
+		invalid, err := sqlsink.Bisect(run, func(rows []sinkRow) error { return in.expect(ctx, rows, emit) }, isDataError, sinkRow.reject)
 		if err != nil {
 			return shape.table.wrap(err)
 		}
@@ -111,7 +112,7 @@ func (in *inspector) Scan(ctx context.Context, emit func(string, []byte)) error 
 			}
 		}
 
-		sql := "SELECT " + shape.list("%[1]s", ", ", nil) + " FROM " + t.name.quoted()
+		sql := "SELECT " + shape.list("%[1]s", ", ", nil) + " FROM " + t.only()
 		if err := in.scan(in.decoder.conn.ExecParams(ctx, sql, nil, nil, nil, nil), shape, emit); err != nil {
 			return t.wrap(err)
 		}

@@ -5,15 +5,20 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
-	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 )
 
-// positionsTable is found through the search path, so a role with a schema of its own has its own.
-const positionsTable = "nekoq_positions"
+// sinkSettings keep the plans of prepared statements on the primary key, even if they were made while a table was empty.
+const sinkSettings = `SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET jit = off;
+	SET idle_in_transaction_session_timeout = '2min'`
 
+// nameSession also makes commits durable, because the source then discards its log.
+const nameSession = `SELECT set_config('application_name', $1, $2::text::bool),
+	CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'local', $2::text::bool) END`
+
+// The table is found through the search path, so a role with a schema of its own has its own.
 const createPositions = `CREATE TABLE IF NOT EXISTS nekoq_positions (pipeline_id text, task integer, name text NOT NULL, ` +
 	`epoch bigint NOT NULL, token numeric(20) NOT NULL, position bytea, PRIMARY KEY (pipeline_id, task))`
 
@@ -23,105 +28,107 @@ const endEarlierSessions = `SELECT pg_terminate_backend(pid) FROM pg_stat_activi
 	WHERE datname = current_database() AND usename = session_user AND pid <> pg_backend_pid()
 	AND substring(application_name FROM '^' || $1 || '([0-9]+)$')::numeric <= $2`
 
-const takePosition = `INSERT INTO nekoq_positions AS p (pipeline_id, task, epoch, token, name) VALUES ($1, $2, $3, $4, $5)
-	ON CONFLICT (pipeline_id, task) DO UPDATE
-	SET epoch = $3, token = $4, name = $5, position = CASE WHEN p.epoch = $3 THEN p.position END
-	WHERE (p.epoch, p.token) <= ($3, $4) RETURNING encode(position, 'hex')`
-
 const (
-	ownPosition   = `pipeline_id = $1 AND task = $2 AND epoch = $3 AND token = $4`
-	storePosition = `UPDATE nekoq_positions SET position = $5 WHERE ` + ownPosition + ` AND position IS DISTINCT FROM $5`
+	ownPosition    = ` WHERE pipeline_id = $1 AND task = $2::text::int`
+	positionFields = `epoch || ' ' || token, encode(position, 'hex')`
+
+	lockPosition   = `SELECT ` + positionFields + ` FROM nekoq_positions` + ownPosition + ` FOR UPDATE`
+	insertPosition = `INSERT INTO nekoq_positions (pipeline_id, task, name, epoch, token) VALUES ($1, $2::text::int, $3, 0, 0)
+		ON CONFLICT (pipeline_id, task) DO UPDATE SET name = $3 RETURNING ` + positionFields
+	storePosition = `UPDATE nekoq_positions SET epoch = $3::text::bigint, token = $4::text::numeric, position = $5` + ownPosition
 )
 
-// Resume implements connector.TransactionalSink.
-func (s *sink) Resume(ctx context.Context) ([]byte, error) {
-	if s.conn == nil {
-		if err := s.connect(ctx); err != nil {
-			return nil, err
-		}
-	}
-	position, err := s.takeOver(ctx)
-	if err != nil {
-		_ = s.Close()
-	}
-	return position, err
+// sessionName returns the two parts of the application_name by which other sessions find the task's.
+func (d *sinkDatabase) sessionName() (prefix, token string) {
+	task := &d.env.Task
+	return fmt.Sprintf("nekoq sink %s/%d/", task.ID, task.Index), strconv.FormatUint(task.Token, 10)
 }
 
-func (s *sink) takeOver(ctx context.Context) ([]byte, error) {
-	task := &s.env.Task
-	prefix, token := fmt.Sprintf("nekoq sink %s/%d/", task.ID, task.Index), strconv.FormatUint(task.Token, 10)
-	rows, err := query(ctx, s.conn, `SELECT to_regclass('nekoq_positions'), set_config('application_name', $1, false)`, prefix+token)
+// takeOver prepares a new session, and ends the task's earlier ones.
+func (s *sinkSession) takeOver(ctx context.Context) error {
+	rows, err := query(ctx, s.conn, `SELECT to_regclass('nekoq_positions'), pg_backend_pid()`)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if rows[0][0] == "" { // even IF NOT EXISTS needs the privilege to create
 		if err := s.exec(ctx, `SELECT pg_advisory_xact_lock(hashtext('nekoq_positions')); `+createPositions); err != nil {
-			return nil, fmt.Errorf("create the table %s: %w; `nekoq pipeline check %s` shows how to create it by hand",
-				positionsTable, err, task.Pipeline)
+			return fmt.Errorf("create the table %s: %w; `nekoq pipeline check %s` shows how to create it by hand",
+				sqlsink.PositionsTable, err, s.env.Task.Pipeline)
 		}
 	}
 
+	prefix, token := s.sessionName()
 	if _, err := query(ctx, s.conn, endEarlierSessions, prefix, token); err != nil {
-		return nil, fmt.Errorf("end earlier sessions of the task: %w", err)
+		return fmt.Errorf("end earlier sessions of the task: %w", err)
 	}
-	// If an old runtime has locked the row again meanwhile, the next attempt ends that session.
-	if err := s.exec(ctx, "SET lock_timeout = '10s'"); err != nil {
-		return nil, err
+
+	// A pool invents the process ID that it announces, because it has no server connection yet.
+	if s.pooled = rows[0][1] != fmt.Sprint(s.conn.PID()); s.pooled {
+		return nil
 	}
-	if rows, err = query(ctx, s.conn, takePosition, append(s.lease(), task.Pipeline)...); err != nil {
-		return nil, fmt.Errorf("table %s: %w", positionsTable, err)
-	}
-	if len(rows) == 0 {
-		return nil, connector.ErrFenced
-	}
-	if err := s.exec(ctx, "RESET lock_timeout"); err != nil || rows[0][0] == "" {
-		return nil, err
-	}
-	return hex.DecodeString(rows[0][0])
+	return s.configure(ctx, sinkSettings)
 }
 
-// lease returns the parameters of ownPosition.
-func (s *sink) lease() []string {
-	task := &s.env.Task
-	return []string{task.ID, strconv.Itoa(task.Index), strconv.FormatUint(task.Epoch, 10), strconv.FormatUint(task.Token, 10)}
+func (s *sinkSession) configure(ctx context.Context, settings string) error {
+	if err := s.exec(ctx, settings); err != nil {
+		return err
+	}
+	prefix, token := s.sessionName()
+	_, err := s.run(ctx, nameSession, textParams(prefix+token, strconv.FormatBool(s.pooled)))
+	return err
 }
 
-// begin starts a transaction and stores the position, whose row lock keeps other runtimes out until
-// the end. It fails if the columns of a table are no longer those that the rows were decoded for.
-func (s *sink) begin(ctx context.Context, position []byte, rows []sinkRow) error {
-	store, err := s.decoder.prepare(ctx, storePosition)
+func (s *sinkSession) begin(ctx context.Context) error {
+	const begin = "BEGIN ISOLATION LEVEL READ COMMITTED"
+	switch {
+	case s.conn.TxStatus() != 'I':
+	case s.pooled:
+		return s.configure(ctx, begin+"; "+strings.ReplaceAll(sessionSettings+"; "+sinkSettings, "SET ", "SET LOCAL "))
+	default:
+		s.queue.command(begin)
+	}
+	return nil
+}
+
+func (s *sinkSession) Lock(ctx context.Context, task int) (stored sqlsink.Position, err error) {
+	if err := s.begin(ctx); err != nil {
+		return stored, err
+	}
+	if !s.owner { // if an old runtime has locked the row again since takeOver, the next session ends that one
+		s.queue.command("SET LOCAL lock_timeout = '10s'")
+	}
+
+	key := textParams(s.env.Task.ID, strconv.Itoa(task))
+	result, err := s.run(ctx, lockPosition, key)
+	if err == nil && len(result.Rows) == 0 {
+		result, err = s.run(ctx, insertPosition, append(key, []byte(s.env.Task.Pipeline)))
+	}
+	if err == nil && !s.owner {
+		s.owner, err = true, s.exec(ctx, "SET LOCAL lock_timeout TO DEFAULT")
+	}
 	if err != nil {
-		return fmt.Errorf("table %s: %w", positionsTable, err)
-	}
-	var params [][]byte
-	for _, value := range s.lease() {
-		params = append(params, []byte(value))
+		return stored, fmt.Errorf("table %s: %w", sqlsink.PositionsTable, err)
 	}
 
-	var batch pgconn.Batch
-	batch.ExecParams("BEGIN", nil, nil, nil, nil)
-	batch.ExecPrepared(store, append(params, position), []int16{0, 0, 0, 0, 1}, nil)
-	guarded, deferred := map[*sinkTable]bool{}, false
-	for i, row := range rows {
-		if t := row.shape.table; (i == 0 || t != rows[i-1].shape.table) && !guarded[t] {
-			guarded[t], deferred = true, deferred || t.ordered
-			batch.ExecPrepared(t.guard, nil, nil, nil)
+	if _, err = fmt.Sscan(string(result.Rows[0][0]), &stored.Epoch, &stored.Token); err == nil {
+		stored.Value, err = hex.AppendDecode(nil, result.Rows[0][1])
+	}
+	return stored, err
+}
+
+func (s *sinkSession) Commit(ctx context.Context, values map[int][]byte) error {
+	lease := &s.env.Task
+	for task, value := range values {
+		params := textParams(lease.ID, strconv.Itoa(task), strconv.FormatUint(lease.Epoch, 10), strconv.FormatUint(lease.Token, 10))
+		if err := s.add(ctx, storePosition, append(params, value), nil); err != nil {
+			return fmt.Errorf("table %s: %w", sqlsink.PositionsTable, err)
 		}
 	}
-	if deferred {
-		batch.ExecParams("SET CONSTRAINTS ALL DEFERRED", nil, nil, nil, nil)
-	}
-	results, err := s.conn.ExecBatch(ctx, &batch).ReadAll()
-	if err != nil || results[1].CommandTag.RowsAffected() == 1 {
-		return err
-	}
+	s.queue.command("COMMIT")
+	return s.flush(ctx)
+}
 
-	own, err := query(ctx, s.conn, "SELECT 1 FROM nekoq_positions WHERE "+ownPosition, s.lease()...)
-	switch {
-	case err != nil:
-		return err
-	case len(own) == 0:
-		return connector.ErrFenced
-	}
-	return errStored
+func (s *sinkSession) Rollback(ctx context.Context) error {
+	s.queue = statementQueue{}
+	return s.exec(ctx, "ROLLBACK")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlsink"
 	"nekoq/pipelines/internal/sqlvalue"
 )
 
@@ -20,11 +21,16 @@ type sinkTable struct {
 	key     []*sinkColumn
 	// ordered is set if foreign keys or triggers may tie the table to others.
 	ordered bool
-	// guard names a prepared statement that locks the table's definition and fails if its columns have changed.
-	guard string
+	triggers
+	partitioned bool
+	// filtered is set if row-level security applies to the sink's role.
+	filtered bool
+	// required has the columns without which even the upsert of an existing row may violate a constraint.
+	required []string
+	version  string // see tableVersion
 
 	shapes map[string]*rowShape
-	last   [actionCount]*rowShape
+	last   [sqlsink.Truncate + 1]*rowShape
 }
 
 type sinkColumn struct {
@@ -36,10 +42,23 @@ type sinkColumn struct {
 	generated, identity bool
 }
 
-const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.relhassubclass, k.condeferrable
-	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-	LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
-	WHERE n.nspname = $1::text AND c.relname = $2::text AND c.relkind IN ('r', 'p')`
+// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes.
+const tableVersion = `concat(to_regclass($1)::oid,
+	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 ORDER BY attnum),
+	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = to_regclass($1) ORDER BY oid),
+	ARRAY(SELECT xmin FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY tgname))`
+
+// The name is compared too, because to_regclass cuts a long one short.
+const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.relhassubclass, k.condeferrable,
+		c.relkind = 'p', row_security_active(c.oid), ` + tableVersion + `
+	FROM pg_class c LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
+	WHERE c.oid = to_regclass($1) AND c.relname = $2::text AND c.relkind IN ('r', 'p')`
+
+// A partition may have constraints of its own.
+const describeRequiredColumns = `SELECT DISTINCT attname FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+	WHERE attrelid = ANY ($1::oid || ARRAY(SELECT relid::oid FROM pg_partition_tree($1::oid))) AND attnum > 0
+	AND ((attnotnull OR typtype = 'd') AND NOT atthasdef AND attidentity = ''
+		OR EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'c' AND attnum = ANY (conkey)))`
 
 const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1), t.oid, t.typmod,
 		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey)
@@ -53,7 +72,7 @@ const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypm
 
 // loadSinkTable reads a table's definition. It returns nil if the table does not exist.
 func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*sinkTable, error) {
-	found, err := query(ctx, conn, describeSinkTable, name.schema, name.name)
+	found, err := query(ctx, conn, describeSinkTable, name.quoted(), name.name)
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
@@ -77,7 +96,21 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 			t.key = append(t.key, c)
 		}
 	}
-	return t, nil
+	t.partitioned, t.filtered, t.version = found[0][3] == "t", found[0][4] == "t", found[0][5]
+
+	rows, err = query(ctx, conn, describeRequiredColumns, found[0][0])
+	for _, r := range rows {
+		t.required = append(t.required, r[0])
+	}
+	return t, err
+}
+
+// only names the table for a statement that must reach its partitions, but not the tables that inherit from it.
+func (t *sinkTable) only() string {
+	if t.partitioned {
+		return t.name.quoted()
+	}
+	return "ONLY " + t.name.quoted()
 }
 
 // wrap adds the table and the server's details to an error.
@@ -88,28 +121,22 @@ func (t *sinkTable) wrap(err error) error {
 	return fmt.Errorf("table %s: %w", t.name, err)
 }
 
-// sinkAction is what a row does to its table.
-type sinkAction uint8
-
-const (
-	actionUpsert sinkAction = iota // or an insert, if the row lacks the key
-	actionUpdate                   // keeps the other columns
-	actionDelete
-	actionTruncate
-	actionCount
-)
-
 // rowShape is an action on a list of columns. Rows of one shape share a statement.
 type rowShape struct {
 	table   *sinkTable
-	action  sinkAction
+	action  sqlsink.Action
 	columns []*sinkColumn
 	key     []int // indexes into columns; nil unless the whole primary key is there
 	sql     string
+
+	// partial is set if the table stores other columns too, and incomplete if it requires one of them.
+	partial, incomplete bool
+	// renumbered is the condition that an identity column outside the key changes, or "".
+	renumbered string
 }
 
 // shape returns the shape of a row with these fields. An error means that the record is bad.
-func (t *sinkTable) shape(action sinkAction, fields []change.Field) (*rowShape, error) {
+func (t *sinkTable) shape(action sqlsink.Action, fields []change.Field) (*rowShape, error) {
 	sameName := func(c *sinkColumn, f change.Field) bool { return c.name == string(f.Name) }
 	if last := t.last[action]; last != nil && slices.EqualFunc(last.columns, fields, sameName) {
 		return last, nil
@@ -131,17 +158,36 @@ func (t *sinkTable) shape(action sinkAction, fields []change.Field) (*rowShape, 
 	if known := t.shapes[string(id)]; known != nil {
 		s = known
 	} else {
-		for _, c := range t.key {
-			s.key = append(s.key, slices.Index(s.columns, c))
-		}
-		if slices.Contains(s.key, -1) {
-			s.key = nil
-		}
-		s.sql, t.shapes[string(id)] = s.statement(), s
+		s.prepare()
+		t.shapes[string(id)] = s
 	}
 	t.last[action] = s
 	return s, nil
 }
+
+// prepare derives the other fields from the action and the columns.
+func (s *rowShape) prepare() {
+	for _, c := range s.table.key {
+		s.key = append(s.key, slices.Index(s.columns, c))
+	}
+	if slices.Contains(s.key, -1) {
+		s.key = nil
+	}
+
+	for name, c := range s.table.columns {
+		if s.lacks(c) {
+			s.partial, s.incomplete = true, s.incomplete || slices.Contains(s.table.required, name)
+		}
+	}
+	if s.key != nil {
+		s.renumbered = s.list("t.%[1]s <> v.c%[2]d::%[3]s", " OR ", func(c *sinkColumn) bool { return c.identity && !s.inKey(c) })
+	}
+	s.sql = s.statement()
+}
+
+func (s *rowShape) lacks(c *sinkColumn) bool { return c.stored() && !slices.Contains(s.columns, c) }
+
+func (s *rowShape) inKey(c *sinkColumn) bool { return slices.Contains(s.table.key, c) }
 
 // list formats each column that keep accepts. The arguments of the format are the column's name, its
 // number, its base type and its declared type.
@@ -157,36 +203,49 @@ func (s *rowShape) list(format, separator string, keep func(*sinkColumn) bool) s
 
 func (c *sinkColumn) stored() bool { return !c.generated }
 
+func (c *sinkColumn) assignable() bool { return !c.generated && !c.identity }
+
 // values returns a relation v of text columns c1, c2 and so on, whose parameters are an array for each.
 func (s *rowShape) values() string {
 	return "unnest(" + s.list("$%[2]d::text[]", ", ", nil) + ") AS v (" + s.list("c%[2]d", ", ", nil) + ")"
 }
 
-// statement returns the SQL for any number of rows with different keys, or "" if there is nothing to do.
-func (s *rowShape) statement() string {
-	table := s.table.name.quoted()
-	inKey := func(c *sinkColumn) bool { return slices.Contains(s.table.key, c) }
-	updatable := func(c *sinkColumn) bool { return !c.generated && !c.identity && !inKey(c) }
-	match := s.list("t.%[1]s = v.c%[2]d::%[3]s", " AND ", inKey)
+// match returns the condition that a row t of the table has the key of a row of values.
+func (s *rowShape) match() string { return s.list("t.%[1]s = v.c%[2]d::%[3]s", " AND ", s.inKey) }
 
-	switch s.action {
-	case actionDelete:
-		return "DELETE FROM " + table + " t USING " + s.values() + " WHERE " + match
-	case actionUpdate:
-		if set := s.list("%[1]s = v.c%[2]d::%[3]s", ", ", updatable); set != "" {
-			return "UPDATE " + table + " t SET " + set + " FROM " + s.values() + " WHERE " + match
-		}
-	case actionUpsert:
-		insert := "INSERT INTO " + table + " (" + s.list("%[1]s", ", ", (*sinkColumn).stored) + ") OVERRIDING SYSTEM VALUE SELECT " +
-			s.list("v.c%[2]d::%[3]s", ", ", (*sinkColumn).stored) + " FROM " + s.values()
-		if s.key == nil {
-			return insert
-		}
-		insert += " ON CONFLICT (" + s.list("%[1]s", ", ", inKey) + ") DO "
-		if set := s.list("%[1]s = excluded.%[1]s", ", ", updatable); set != "" {
-			return insert + "UPDATE SET " + set
-		}
-		return insert + "NOTHING"
+// update returns a statement that sets some columns. Without any, it only counts the rows.
+func (s *rowShape) update(columns func(*sinkColumn) bool, where string) string {
+	if set := s.list("%[1]s = v.c%[2]d::%[3]s", ", ", columns); set != "" {
+		return "UPDATE " + s.table.only() + " t SET " + set + " FROM " + s.values() + " WHERE " + where
 	}
-	return ""
+	return "SELECT FROM " + s.table.only() + " t, " + s.values() + " WHERE " + where
+}
+
+// statement returns the SQL for any number of rows with different keys.
+func (s *rowShape) statement() string {
+	updatable := func(c *sinkColumn) bool { return c.assignable() && !s.inKey(c) }
+	switch s.action {
+	case sqlsink.Truncate:
+		return ""
+	case sqlsink.Delete:
+		return "DELETE FROM " + s.table.only() + " t USING " + s.values() + " WHERE " + s.match()
+	case sqlsink.Update:
+		return s.update(updatable, s.match())
+	}
+
+	insert := "INSERT INTO " + s.table.name.quoted() + " (" + s.list("%[1]s", ", ", (*sinkColumn).stored) +
+		") OVERRIDING SYSTEM VALUE SELECT " + s.list("v.c%[2]d::%[3]s", ", ", (*sinkColumn).stored) + " FROM " + s.values()
+	if s.key == nil {
+		return insert
+	}
+	if s.incomplete { // PostgreSQL checks the constraints of the new row before it looks for a conflict
+		insert = "WITH updated AS (" + s.update(updatable, s.match()) + ") " + insert +
+			" WHERE NOT EXISTS (SELECT FROM " + s.table.only() + " t WHERE " + s.match() + ")"
+	}
+
+	insert += " ON CONFLICT (" + s.list("%[1]s", ", ", s.inKey) + ") DO "
+	if set := s.list("%[1]s = excluded.%[1]s", ", ", updatable); set != "" {
+		return insert + "UPDATE SET " + set
+	}
+	return insert + "NOTHING"
 }

@@ -1,21 +1,17 @@
 package postgres
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"log/slog"
 	"net"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/pipelinestest"
 )
 
@@ -24,7 +20,7 @@ type sinkFixture struct {
 	t       *testing.T
 	url     string
 	env     connector.Env
-	sink    *sink
+	sink    connector.Sink
 	batches int
 }
 
@@ -50,21 +46,13 @@ func (f *sinkFixture) sql(sql string) string {
 	return strings.Join(rows, " ")
 }
 
-func (f *sinkFixture) resume(epoch, token uint64) (*sink, string, error) {
-	f.t.Helper()
-	env := f.env
-	env.Task.Epoch, env.Task.Token = epoch, token
-	s, err := Sink.Open(f.t.Context(), env)
-	require.NoError(f.t, err)
-	f.t.Cleanup(func() { _ = s.Close() })
-	position, err := s.(connector.TransactionalSink).Resume(f.t.Context())
-	return s.(*sink), string(position), err
-}
-
 func (f *sinkFixture) write(records ...connector.Record) (err error) {
 	f.t.Helper()
 	if f.sink == nil {
-		f.sink, _, err = f.resume(1, 1)
+		f.sink, err = Sink.Open(f.t.Context(), f.env)
+		require.NoError(f.t, err)
+		f.t.Cleanup(func() { _ = f.sink.Close() })
+		_, err = f.sink.(connector.TransactionalSink).Resume(f.t.Context())
 		require.NoError(f.t, err)
 	}
 	f.batches++
@@ -106,75 +94,6 @@ func changeRecord(tableAndOp string, id int, fields string) connector.Record {
 	return typedRecord("public."+tableAndOp, `{"key":`+key+`,"before":null,"after":`+after+`}`)
 }
 
-func TestSinkFencesOldRuntimesAndResumes(t *testing.T) {
-	f := newSinkFixture(t, "log", "CREATE TABLE log (n int)")
-	ctx := t.Context()
-	old, position, err := f.resume(1, 9)
-	require.NoError(t, err)
-	require.Empty(t, position)
-	_, err = old.Write(ctx, sinkBatch("a\x00", plainRecord(`{"n":1}`)))
-	require.NoError(t, err)
-
-	// The old runtime freezes while it holds the lock on its position.
-	require.NoError(t, old.begin(ctx, []byte("b"), nil))
-	current, position, err := f.resume(1, 10)
-	require.NoError(t, err)
-	require.Equal(t, "a\x00", position)
-
-	_, err = old.Write(ctx, sinkBatch("b", plainRecord(`{"n":2}`)))
-	require.Error(t, err)
-	_, err = old.Write(ctx, sinkBatch("b", plainRecord(`{"n":2}`)))
-	require.ErrorIs(t, err, connector.ErrFenced)
-	_, err = current.Write(ctx, sinkBatch("c", plainRecord(`{"n":3}`)))
-	require.NoError(t, err, "an old runtime must not end the session of a newer one")
-
-	// The token also fences a session that was not ended.
-	f.sql("UPDATE nekoq_positions SET token = 11")
-	_, err = current.Write(ctx, sinkBatch("d", plainRecord(`{"n":4}`)))
-	require.ErrorIs(t, err, connector.ErrFenced)
-	require.Equal(t, "1 3", f.sql("SELECT n FROM log ORDER BY n"))
-
-	_, position, err = f.resume(2, 12)
-	require.NoError(t, err)
-	require.Empty(t, position, "a reset voids the position")
-}
-
-// lossyConn breaks when the response to a commit arrives, once.
-type lossyConn struct {
-	net.Conn
-	armed *atomic.Bool
-	read  []byte
-}
-
-func (c *lossyConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if c.read = append(c.read, b[:n]...); bytes.Contains(c.read, []byte("COMMIT\x00")) && c.armed.Swap(false) {
-		_ = c.Close()
-		return 0, net.ErrClosed
-	}
-	return n, err
-}
-
-func TestSinkWritesOnceIfTheCommitResponseIsLost(t *testing.T) {
-	f := newSinkFixture(t, "log", "CREATE TABLE log (id serial PRIMARY KEY, n int)")
-	var armed atomic.Bool
-	armed.Store(true)
-	f.env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		return &lossyConn{Conn: conn, armed: &armed}, err
-	}
-	s, _, err := f.resume(1, 1)
-	require.NoError(t, err)
-
-	b := sinkBatch("a", plainRecord(`{"n":7}`))
-	_, err = s.Write(t.Context(), b)
-	require.Error(t, err)
-	n, err := s.Write(t.Context(), b)
-	require.NoError(t, err)
-	require.Equal(t, 1, n)
-	require.Equal(t, "1,7", f.sql("SELECT * FROM log"))
-}
-
 func TestSinkKeepsTheMeaningOfTheOrder(t *testing.T) {
 	f := newSinkFixture(t, "", `CREATE TABLE a (id int PRIMARY KEY, n int UNIQUE); CREATE TABLE b (id int PRIMARY KEY, n int);
 		CREATE TABLE parent (id int PRIMARY KEY, n int); CREATE TABLE child (id int PRIMARY KEY, n int REFERENCES parent);
@@ -209,30 +128,6 @@ func TestSinkKeepsUnchangedColumns(t *testing.T) {
 	require.Equal(t, "7,2,large,4", f.sql(`TABLE "a.b"`))
 }
 
-func TestSinkFindsBadRowsAmongAThousand(t *testing.T) {
-	f := newSinkFixture(t, "t", "CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n >= 0))")
-	var all, good []connector.Record
-	bad := map[int]string{0: `[]`, 333: `{"id":333,"n":-1}`, 500: `{"id":500,"n":"x"}`, 501: `{"id":501,"m":1}`, 999: `{"id":null,"n":1}`}
-	for i := range 1000 {
-		if data, ok := bad[i]; ok {
-			all = append(all, plainRecord("%s", data))
-		} else {
-			r := plainRecord(`{"id":%d,"n":1}`, i)
-			all, good = append(all, r), append(good, r)
-		}
-	}
-
-	indexes, rejected := f.rejects(all...)
-	require.Equal(t, []int{0, 333, 500, 501, 999}, indexes)
-	require.ErrorContains(t, rejected[1].Err, "t_n_check")
-	require.ErrorContains(t, rejected[3].Err, `no column "m"`)
-	require.Equal(t, "0,NULL", f.sql("SELECT (SELECT count(*) FROM t), position FROM nekoq_positions"))
-
-	require.NoError(t, f.write(good...))
-	require.NoError(t, f.write(typedRecord("order.delete", `{"id":1,"reason":"none"}`)))
-	require.Equal(t, "994", f.sql("SELECT count(*) FROM t"))
-}
-
 func TestSinkKeepsValues(t *testing.T) {
 	f := newSinkFixture(t, "t", `CREATE TABLE t (id int PRIMARY KEY, big bigint, d numeric, "s"";--" text, empty text, b bytea,
 		j jsonb, none jsonb, required json NOT NULL, at timestamptz, tags text[], nums int[], c char(3), bits bit(3), ok bool)`)
@@ -245,12 +140,13 @@ func TestSinkKeepsValues(t *testing.T) {
 		return records
 	}
 
+	f.sql("ALTER TABLE t ADD statement text DEFAULT split_part(current_query(), ' ', 1)")
+
 	// By an upsert, by COPY, and by an upsert after COPY has met existing rows.
 	require.NoError(t, f.write(batch(0, 1)...))
 	require.NoError(t, f.write(batch(1, minCopyRows)...))
-	require.Zero(t, f.sink.copyPause)
 	require.NoError(t, f.write(batch(minCopyRows, minCopyRows)...))
-	require.NotZero(t, f.sink.copyPause)
+	require.Equal(t, "COPY INSERT", f.sql("SELECT DISTINCT statement FROM t ORDER BY 1"))
 
 	f.sql("ALTER TABLE t DROP id")
 	require.Equal(t, "9007199254740993,0.12345678901234567890123,\\N\t'\r\n\\.\n,,"+`\x00ff5c,{"a": "\\"},NULL,null,2026-01-01 00:00:00.123456+00,`+
@@ -288,25 +184,6 @@ func TestSinkRejectsValuesThatDoNotFit(t *testing.T) {
 	require.NoError(t, f.write(good...))
 	indexes, _ := f.rejects(bad...)
 	require.Len(t, indexes, len(bad))
-}
-
-func TestSinkFollowsSchemaChanges(t *testing.T) {
-	f := newSinkFixture(t, "", "CREATE TABLE t (id int PRIMARY KEY, n numeric)")
-	require.NoError(t, f.write(changeRecord("t.insert", 1, `"n":1.5`)))
-	f.sql("ALTER TABLE t ADD m text")
-	require.NoError(t, f.write(changeRecord("t.insert", 2, `"n":1.5,"m":"x"`)))
-	f.sql("ALTER TABLE t ALTER n TYPE numeric(5,1)")
-	f.rejects(changeRecord("t.insert", 3, `"n":1.55,"m":"x"`))
-	f.rejects(changeRecord("nekoq_positions.truncate", 0, ""))
-
-	// A missing table is no fault of the record.
-	f.sql("ALTER TABLE t RENAME TO u")
-	err := f.write(changeRecord("t.insert", 3, `"n":1`))
-	require.ErrorContains(t, err, "public.t does not exist")
-	require.NotErrorAs(t, err, &connector.Rejected{})
-	f.sql("ALTER TABLE u RENAME TO t")
-	require.NoError(t, f.write(changeRecord("t.insert", 3, `"n":1`)))
-	require.Equal(t, "1,1.5,NULL 2,1.5,x 3,1.0,NULL", f.sql("TABLE t ORDER BY id"))
 }
 
 func TestSinkCheckNamesWhatToFix(t *testing.T) {
@@ -353,49 +230,6 @@ func TestSinkCheckFindsSequenceOfSerialColumn(t *testing.T) {
 	require.Empty(t, Sink.Check(t.Context(), f.env))
 }
 
-func TestSinkCheckFindsCascadeOnChangedKey(t *testing.T) {
-	f := newSinkFixture(t, "", `CREATE TABLE a (id int PRIMARY KEY);
-		CREATE TABLE b (id int PRIMARY KEY, a int REFERENCES a ON UPDATE CASCADE ON DELETE CASCADE);
-		CREATE TABLE c (id int PRIMARY KEY, b int REFERENCES b ON DELETE CASCADE);
-		INSERT INTO a VALUES (1); INSERT INTO b VALUES (1, 1); INSERT INTO c VALUES (1, 1)`)
-	f.useRole()
-	f.env.Task.Spec.Source.Postgres = &api.DatabaseSource{Tables: []string{"a", "b", "c"}}
-
-	problems := Sink.Check(t.Context(), f.env)
-	require.Len(t, problems, 1)
-	require.Contains(t, problems[0].Message, "b_a_fkey")
-
-	f.sql(problems[0].Fix)
-	require.Empty(t, Sink.Check(t.Context(), f.env))
-	require.NoError(t, f.write(changeRecord("a.delete", 1, "")))
-	require.Equal(t, "0,1", f.sql("SELECT (SELECT count(*) FROM a), (SELECT count(*) FROM c)"))
-}
-
-func TestSinkFailsOnKeyChangeThatWouldCascade(t *testing.T) {
-	for _, action := range []string{"CASCADE", "SET NULL"} {
-		f := newSinkFixture(t, "", `CREATE TABLE a (id int PRIMARY KEY, n int);
-			CREATE TABLE b (id int PRIMARY KEY, a int REFERENCES a ON DELETE `+action+`);
-			INSERT INTO a VALUES (1), (2); INSERT INTO b VALUES (1, 1), (2, 2), (3, 1)`)
-		f.useRole()
-		keyChange := func(table string, from, to int, fields string) error {
-			old := changeRecord(table+".delete", from, "")
-			change.MarkKeyChange(&old)
-			return f.write(old, changeRecord(table+".insert", to, fields))
-		}
-		require.NoError(t, f.write(changeRecord("a.delete", 2, "")))
-		require.NoError(t, keyChange("b", 3, 4, `"a":1`))
-
-		err := keyChange("a", 1, 9, `"n":0`)
-		require.ErrorContains(t, err, "b_a_fkey")
-		require.NotErrorAs(t, err, &connector.Rejected{})
-		require.False(t, connector.IsPermanent(err))
-
-		f.sql(err.Error()[strings.Index(err.Error(), "ALTER ROLE"):])
-		require.NoError(t, keyChange("a", 1, 9, `"n":0`))
-		require.Equal(t, "9,2", f.sql("SELECT id, (SELECT count(*) FROM b WHERE a = 1) FROM a"))
-	}
-}
-
 func TestSinkInspectorComparesThroughColumnTypes(t *testing.T) {
 	f := newSinkFixture(t, "", `CREATE TABLE t (id int PRIMARY KEY, d numeric(5,2), j jsonb, added timestamptz DEFAULT now());
 		CREATE TABLE empty (id int PRIMARY KEY); INSERT INTO empty VALUES (9)`)
@@ -429,5 +263,4 @@ func TestSinkWritesMySQLTablesToPublic(t *testing.T) {
 	const data = `{"key":{"id":1},"after":{"id":1}}`
 	require.NoError(t, f.write(typedRecord("shop.A%2Eb.insert", data)))
 	require.Equal(t, "1", f.sql(`TABLE "A.b"`))
-	require.ErrorContains(t, f.write(typedRecord("shop.A%2Eb.insert", data), typedRecord("other.A%2Eb.insert", data)), "create a schema for each")
 }

@@ -26,8 +26,9 @@ type HTTPSink struct {
 	Batch   bool                  `json:"batch,omitempty" doc:"Send each batch as one request in the CloudEvents batch format, instead of one request for each record."`
 	Timeout operation.Duration    `json:"timeout,omitempty" doc:"Time limit of a request, 100ms to 10m. Defaults to 30s."`
 
-	Rate        int `json:"rate,omitempty" doc:"Maximum requests per minute of the whole pipeline. Default 0 (no limit)."`
-	Concurrency int `json:"concurrency,omitempty" doc:"Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."`
+	Rate        int  `json:"rate,omitempty" doc:"Maximum requests per minute of the whole pipeline. Default 0 (no limit)."`
+	Concurrency int  `json:"concurrency,omitempty" doc:"Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."`
+	Unordered   bool `json:"unordered,omitempty" doc:"Also send records of one key concurrently. Requires a concurrency above 1."`
 }
 
 func (h *HTTPSink) validate() error {
@@ -45,6 +46,9 @@ func (h *HTTPSink) validate() error {
 	}
 	if h.Concurrency < 0 || h.Concurrency > maxHTTPConcurrency {
 		return errs.Invalid("sink.http.concurrency", h.Concurrency, fmt.Sprintf("1 to %d", maxHTTPConcurrency))
+	}
+	if h.Unordered && h.Concurrency < 2 {
+		return rejected("sink.http.unordered", "set concurrency to 2 or more, or leave unordered out")
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(h.Headers)) {

@@ -78,6 +78,7 @@ func TestValidate(t *testing.T) {
 
 		{"sink.http.url", `"sink":{"http":{"url":{"value":"https://a:hunter2%@h/"}}}`},
 		{"sink.http.timeout", `"sink":{"http":{"url":{"value":"https://h"},"timeout":"1ms"}}`},
+		{"sink.http.unordered", `"sink":{"http":{"url":{"value":"https://h"},"unordered":true}}`},
 		{"sink.http.rate", `"sink":{"http":{"url":{"value":"https://h"},"rate":-1}}`},
 		{"sink.http.concurrency", `"sink":{"http":{"url":{"value":"https://h"},"concurrency":65}}`},
 		{"sink.http.headers.A", `"sink":{"http":{"url":{"value":"https://h"},"headers":{"A":{"value":"hunter2\r\n"}}}}`},

@@ -26,10 +26,14 @@ type attempt struct {
 	env connector.Env
 
 	source connector.Source
-	queue  *queueSource   // the source, if it is a queue
-	sink   connector.Sink // nil for a topic
+	queue  *queueSource     // the source, if it is a queue
+	sink   connector.Sink   // if it is transactional
+	sinks  []connector.Sink // one for each lane, if it writes at least once
 
-	committed uint64 // number of the last batch
+	committed     uint64 // number of the last batch
+	stored        []byte // the delivery that each commit stores
+	keepsDelivery bool   // the cluster accepts one
+	ledger        ledger // what earlier attempts have committed, and this one has not read yet
 }
 
 // attempt returns nil when the source has ended and all of it is committed.
@@ -75,22 +79,23 @@ func recoverInto(err *error, log *slog.Logger) {
 }
 
 func (a *attempt) open(ctx context.Context) error {
-	checkpoint, err := a.resume(ctx)
-	if err != nil {
-		return err
-	}
-	if checkpoint.Complete {
-		return errEnd
-	}
-	a.committed = checkpoint.Batch
-	position := checkpoint.Position
-
 	spec := &a.env.Task.Spec
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
 		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
 		source.Open = a.queue.open
 	}
+
+	checkpoint, err := a.takeOver(ctx)
+	if err != nil {
+		return err
+	}
+	if checkpoint.Complete {
+		return errEnd
+	}
+	a.restore(checkpoint)
+	position := checkpoint.Position
+
 	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {
 		return errors.New("this runtime does not know the pipeline's source or sink; upgrade it")
 	}
@@ -103,6 +108,9 @@ func (a *attempt) open(ctx context.Context) error {
 			return fmt.Errorf("sink: %w", err)
 		}
 		a.sink = opened
+		if err := a.openLanes(ctx, sink); err != nil {
+			return err
+		}
 		if position, err = a.resumeSink(ctx, position); err != nil {
 			return err
 		}
@@ -120,6 +128,14 @@ func (a *attempt) open(ctx context.Context) error {
 		a.next = forecast{}
 	}
 	return nil
+}
+
+func (a *attempt) restore(c *api.Checkpoint) {
+	a.committed, a.stored, a.keepsDelivery = c.Batch, c.Delivery, c.KeepsDelivery
+	if l, ok := decodeLedger(c.Delivery); ok {
+		a.ledger, a.stored = l, nil // only an at-least-once sink stores it again
+		a.pacer.extend(l.Pause)
+	}
 }
 
 // explainDelay gives a starting task a reason, unless the timer is stopped within slowOpenTime.
@@ -181,7 +197,11 @@ func (a *attempt) pump(ctx context.Context) error {
 func (a *attempt) close() {
 	defer a.showWaiting("")
 	a.status.setSource(nil)
-	for _, c := range []io.Closer{a.source, a.sink} {
+	connectors := []io.Closer{a.source, a.sink}
+	for _, sink := range a.sinks {
+		connectors = append(connectors, sink)
+	}
+	for _, c := range connectors {
 		if c == nil {
 			continue
 		}

@@ -25,7 +25,14 @@ const (
 
 // deliver writes a batch to the sink and commits it.
 func (a *attempt) deliver(ctx context.Context, b *batch) error {
+	if a.sinks != nil {
+		defer a.handOver()
+		return a.ship(ctx, b, a.commitInstallments)
+	}
+
 	defer b.release()
+	a.status.addWrites(1)
+	defer a.status.addWrites(-1)
 
 	d := delivery{attempt: a, batch: b, spec: &a.spec.Load().Spec}
 	if err := d.checkBad(); err != nil {
@@ -42,14 +49,13 @@ func (a *attempt) deliver(ctx context.Context, b *batch) error {
 		return err
 	}
 
-	if len(b.bad) > 0 {
-		last := &b.bad[len(b.bad)-1]
-		a.status.noteError(fmt.Errorf("record %s went to on_error: %w", describe(last), last.Err))
-	}
+	a.status.addRead(b.counts.Read)
+	a.noteBad(b.bad)
 	return nil
 }
 
-// delivery is the way of one batch. Records leave batch.good when they are written or turn out to be bad.
+// delivery is the way of one batch to a topic or a transactional sink. Records leave batch.good
+// when they are written or turn out to be bad.
 type delivery struct {
 	*attempt
 	*batch
@@ -120,30 +126,19 @@ func describe(r *connector.Record) string {
 	return fmt.Sprintf("%.100q", r.Attribute("id"))
 }
 
-// write passes the remaining records to a sink other than a topic.
+// write passes the remaining records to a transactional sink.
 func (d *delivery) write(ctx context.Context) error {
-	position := d.position
-	if _, transactional := d.sink.(connector.TransactionalSink); transactional {
-		// The sink's commit moves the position past the bad records, so they must be safe first.
-		if err := d.reportBad(ctx); err != nil {
-			return err
-		}
-		d.mark = record.Encode(&mark{Batch: d.committed + 1, Counts: d.totals(), Position: d.position})
-		position = d.mark
-		if d.queue != nil {
-			d.queue.keep(d.position)
-		}
-	} else if len(d.good) == 0 {
-		return nil
+	// The sink's commit moves the position past the bad records, so they must be safe first.
+	if err := d.reportBad(ctx); err != nil {
+		return err
+	}
+	d.mark = record.Encode(&mark{Batch: d.committed + 1, Counts: d.totals(), Position: d.position})
+	if d.queue != nil {
+		d.queue.keep(d.queue.oldest().receipts)
 	}
 
-	n, err := d.sink.Write(ctx, connector.Batch{Records: d.good, Position: position})
+	n, err := d.sink.Write(ctx, connector.Batch{Records: d.good, Position: d.mark})
 	d.good, d.written = d.good[n:], d.written+n
-	if rejected, ok := errors.AsType[connector.Rejected](err); ok {
-		for i := range rejected {
-			rejected[i].Index -= n
-		}
-	}
 	return err
 }
 
@@ -191,7 +186,7 @@ func (d *delivery) finish(ctx context.Context) error {
 	if d.queue == nil {
 		request.Position = d.position
 	} else {
-		steps = append(steps, d.queue.ackStep(d.position))
+		steps = append(steps, d.queue.ackStep(d.queue.oldest().receipts))
 	}
 	return p.explain(d.commit(ctx, request, steps...))
 }
@@ -201,7 +196,7 @@ func (a *attempt) commit(ctx context.Context, r api.CommitRequest, steps ...clie
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 
-	r.Lease, r.Batch = a.lease, a.committed+1
+	r.Lease, r.Batch, r.Delivery = a.lease, a.committed+1, a.stored
 	if len(steps) == 0 {
 		_, err = client.Call(ctx, a.runtime.client, &api.Commit, &r)
 	} else {

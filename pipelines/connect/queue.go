@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -24,37 +23,51 @@ import (
 // unacknowledged, so this is also how long a stop can take.
 const takeWait = 500 * time.Millisecond
 
+// takeTimeout lets a take outlast an election.
+const takeTimeout = 10 * time.Second
+
 // errQueueIdle ends a Read that has found no messages, so that the task can give up its reservation.
 var errQueueIdle = errors.New("the queue has no messages")
 
 // queueSource reads a queue. The position of a batch is its receipts, which the commit acknowledges.
 type queueSource struct {
+	client  *client.Client
 	mq      client.MQ
 	take    client.TakeMessages
 	follows bool
+	ordered bool // the pipeline has one task, so it keeps the queue's order
+	// mayHaveOrphans says that the queue may hold messages for this task that the task does not have.
+	mayHaveOrphans bool
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 
 	mu       sync.Mutex
-	held     [][]byte // positions that are not committed, oldest first
-	kept     []byte   // position that Close must not return
+	held     []heldBatch // not committed, oldest first
+	kept     []string    // receipts that Close must not return
 	progress api.Progress
+	orphaned bool // Read waits for orphans
 }
+
+// heldBatch describes the messages of one take. It does not change.
+type heldBatch struct{ ids, receipts, orders []string }
 
 // newQueueSource holds messages for ackWait at a time, so that those of a dead runtime are free when its task moves.
 func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait time.Duration) *queueSource {
-	return &queueSource{mq: c.MQ(), follows: env.Task.Spec.Follows(), take: client.TakeMessages{
+	take := client.TakeMessages{
 		Queue: queue, Group: env.Task.Spec.Source.Group, Max: env.MaxRecords(),
 		Wait: operation.Duration(takeWait), AckWait: operation.Duration(ackWait),
 		Member: "pipeline " + env.Task.Pipeline + "/" + strconv.Itoa(env.Task.Index),
-	}}
+	}
+	return &queueSource{
+		client: c, mq: c.MQ(), take: take, follows: env.Task.Spec.Follows(), ordered: env.Task.Spec.Parallel <= 1, mayHaveOrphans: true,
+	}
 }
 
 // open acknowledges the batch that a transactional sink has last stored, if any.
 func (q *queueSource) open(ctx context.Context, _ connector.Env, position []byte) (connector.Source, error) {
-	if err := q.settle(ctx, mqapi.Ack, position); err != nil {
+	if err := q.settle(ctx, mqapi.Ack, strings.Fields(string(position))); err != nil {
 		return nil, err
 	}
 	q.ctx, q.stop = context.WithCancel(ctx)
@@ -64,7 +77,7 @@ func (q *queueSource) open(ctx context.Context, _ connector.Env, position []byte
 
 func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	for ctx.Err() == nil {
-		messages, err := q.mq.Take(q.ctx, q.take)
+		messages, err := q.takeInOrder(ctx)
 		if len(messages) > 0 {
 			return q.hold(messages), nil
 		}
@@ -85,24 +98,96 @@ func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	return connector.Batch{}, ctx.Err()
 }
 
+// takeInOrder takes nothing while there are orphans, because later messages would overtake them.
+func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error) {
+	if q.ordered && q.mayHaveOrphans {
+		found, err := q.findOrphans(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		q.mu.Lock()
+		q.orphaned = found
+		q.mu.Unlock()
+		if found {
+			sleep.For(ctx, takeWait)
+			return nil, nil
+		}
+	}
+
+	// With this effect, the client reports a lost connection instead of repeating the call.
+	once := mqapi.Take
+	once.Effect = operation.ReadMuch
+	call, cancel := context.WithTimeout(q.ctx, takeTimeout)
+	defer cancel()
+
+	taken, err := client.Call(call, q.client, &once, &q.take)
+	if q.mayHaveOrphans = err != nil; err != nil {
+		return nil, err
+	}
+	return taken.Messages, nil
+}
+
+// findOrphans reports whether messages are held in this task's name after a lost response or a crash. Their receipts
+// are unknown, so they stay held until their time ends.
+func (q *queueSource) findOrphans(ctx context.Context) (bool, error) {
+	own := map[string]bool{}
+	for _, b := range q.heldBatches() {
+		for _, id := range b.ids {
+			own[id] = true
+		}
+	}
+
+	request := mqapi.PeekRequest{Queue: q.take.Queue, Group: q.take.Group, Held: new(true)}
+	for {
+		page, err := client.Call(ctx, q.client, &mqapi.Peek, &request)
+		if err != nil {
+			return false, err
+		}
+		found := slices.ContainsFunc(page.Messages, func(m client.Message) bool {
+			return m.Holder.Member == q.take.Member && !m.Holder.Resting && !own[m.ID]
+		})
+		if found || len(page.Messages) == 0 || page.NextPageToken == "" { // held messages are at the head of a queue
+			return found, nil
+		}
+		request.PageToken = page.NextPageToken
+	}
+}
+
 func (q *queueSource) hold(messages []client.Message) connector.Batch {
-	b := connector.Batch{Records: make([]connector.Record, len(messages))}
+	n := len(messages)
+	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n)}
+	b := connector.Batch{Records: make([]connector.Record, n), Locate: func(i int) string { return held.ids[i] }}
 	for i := range messages {
-		b.Records[i] = connector.RecordOf(&messages[i])
-		b.Position = append(append(b.Position, messages[i].Receipt...), ' ')
+		m := &messages[i]
+		b.Records[i], held.ids[i], held.receipts[i], held.orders[i] = connector.RecordOf(m), m.ID, m.Receipt, m.Order
+		b.Position = append(append(b.Position, m.Receipt...), ' ')
 	}
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.held = append(q.held, b.Position)
+	q.held = append(q.held, held)
 	return b
+}
+
+func (q *queueSource) heldBatches() []heldBatch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.Clone(q.held)
+}
+
+// oldest returns the batch that is being written.
+func (q *queueSource) oldest() heldBatch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.held[0]
 }
 
 // unread returns the messages of the last Read to the queue. It outlasts an overloaded server, because
 // later messages would overtake those that stay held.
 func (q *queueSource) unread(ctx context.Context) error {
 	q.mu.Lock()
-	last := q.held[len(q.held)-1]
+	last := q.held[len(q.held)-1].receipts
 	q.mu.Unlock()
 
 	err := q.settle(q.ctx, mqapi.Return, last)
@@ -119,21 +204,21 @@ func (q *queueSource) unread(ctx context.Context) error {
 	return nil
 }
 
-func (q *queueSource) request(action string, position []byte) client.SettleMessages {
-	return client.SettleMessages{Queue: q.take.Queue, Action: action, Receipts: strings.Fields(string(position))}
-}
-
-func (q *queueSource) ackStep(position []byte) client.Step {
-	r := q.request(mqapi.Ack, position)
-	return client.NewStep(&mqapi.Settle, &r)
+func (q *queueSource) ackStep(receipts []string) client.Step {
+	return client.NewStep(&mqapi.Settle, &client.SettleMessages{Queue: q.take.Queue, Action: mqapi.Ack, Receipts: receipts})
 }
 
 // settle ignores receipts that no longer count.
-func (q *queueSource) settle(ctx context.Context, action string, position []byte) error {
-	if len(position) == 0 {
+func (q *queueSource) settle(ctx context.Context, action string, receipts []string) error {
+	if len(receipts) == 0 {
 		return nil
 	}
-	_, err := q.mq.Settle(ctx, q.request(action, position))
+	request := client.SettleMessages{Queue: q.take.Queue, Action: action, Receipts: receipts}
+	if action == mqapi.Extend {
+		request.Delay = q.take.AckWait // the queue's own ack_wait may end before the next extension
+	}
+
+	_, err := q.mq.Settle(ctx, request)
 	if errs.Has(err, errs.NotFound) || errs.Has(err, errs.StaleToken) {
 		return nil
 	}
@@ -142,15 +227,12 @@ func (q *queueSource) settle(ctx context.Context, action string, position []byte
 
 // watch keeps the held messages from being delivered again, and measures the backlog.
 func (q *queueSource) watch() {
-	var before [][]byte
+	var before []heldBatch
 	for ok := true; ok; ok = sleep.For(q.ctx, time.Duration(q.take.AckWait)/4) {
-		q.mu.Lock()
-		held := slices.Clone(q.held)
-		q.mu.Unlock()
-
-		for _, position := range held {
-			if slices.ContainsFunc(before, func(p []byte) bool { return bytes.Equal(p, position) }) {
-				_ = q.settle(q.ctx, mqapi.Extend, position) // after a failure, the commit is rejected or it is not too late
+		held := q.heldBatches()
+		for _, b := range held {
+			if slices.ContainsFunc(before, func(old heldBatch) bool { return old.receipts[0] == b.receipts[0] }) {
+				_ = q.settle(q.ctx, mqapi.Extend, b.receipts) // after a failure, the commit is rejected or it is not too late
 			}
 		}
 		before = held
@@ -172,6 +254,9 @@ func (q *queueSource) measure(ctx context.Context) (p api.Progress, err error) {
 		if p.Backlog = g.Waiting + g.Held; g.Oldest != nil {
 			p.Lag = operation.Duration(max(time.Since(*g.Oldest), 0))
 		}
+		if g.Paused {
+			p.Waiting = "waiting for the paused consumer group of the queue " + q.take.Queue + " to be resumed"
+		}
 	}
 	return p, err
 }
@@ -181,11 +266,11 @@ func (q *queueSource) isEmpty(ctx context.Context) bool {
 	return err == nil && progress.Backlog == 0
 }
 
-// keep marks the batch that a transactional sink may have stored. Its receipts must stay valid for the next attempt.
-func (q *queueSource) keep(position []byte) {
+// keep marks messages that the sink may have. Their receipts must stay valid for the next attempt.
+func (q *queueSource) keep(receipts []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.kept = position
+	q.kept = receipts
 }
 
 func (q *queueSource) Committed([]byte) {
@@ -197,7 +282,11 @@ func (q *queueSource) Committed([]byte) {
 func (q *queueSource) Progress() api.Progress {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.progress
+	p := q.progress
+	if q.orphaned {
+		p.Waiting = "waiting for the queue to redeliver messages that were held when a connection or a runtime was lost"
+	}
+	return p
 }
 
 // Close returns the held messages, so that they keep their place and lose no delivery attempt.
@@ -207,11 +296,9 @@ func (q *queueSource) Close() error {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.ctx), pollTimeout)
 	defer cancel()
-	for _, position := range q.held {
-		if bytes.Equal(position, q.kept) {
-			continue
-		}
-		if err := q.settle(ctx, mqapi.Return, position); err != nil {
+	for _, b := range q.held {
+		receipts := slices.DeleteFunc(slices.Clone(b.receipts), func(r string) bool { return slices.Contains(q.kept, r) })
+		if err := q.settle(ctx, mqapi.Return, receipts); err != nil {
 			return err
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/plugin"
@@ -42,10 +44,35 @@ type batch struct {
 	position  []byte
 	counts    api.Counts // read and filtered
 
+	// These are set for an at-least-once sink, which commits a batch in parts.
+	inputs []connector.Record
+	yields []yield // by input
+	locate func(input int) string
+
 	reservation *quota.Reservation // of the source's records
 	claim       *quota.Claim       // of what the steps add
 
 	readTime, stepsTime time.Duration
+}
+
+// yield is what the steps have made of one input: a range of the good records, or a bad one.
+type yield struct {
+	from, to int
+	bad      *connector.Record
+}
+
+// addYields attributes the output of a run of the steps to its inputs, before that output is added to the batch.
+func (b *batch) addYields(chain *steps.Chain, out []connector.Record, consumed int) {
+	b.yields = slices.Grow(b.yields, consumed)
+	at := len(b.good)
+	for i := range consumed {
+		n := chain.Yield(i)
+		y := yield{from: at, to: at + n}
+		if n > 0 && out[0].Err != nil {
+			y.to, y.bad = at, &out[0]
+		}
+		b.yields, at, out = append(b.yields, y), y.to, out[n:]
+	}
 }
 
 func (b *batch) release() {
@@ -62,6 +89,11 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 		return err
 	}
 
+	// Messages wait out a pause in their queue, where a crash costs them no delivery attempt.
+	if a.queue != nil && !sleep.For(ctx, time.Until(a.pacer.current().Until)) {
+		return ctx.Err()
+	}
+
 	for {
 		began := time.Now()
 		in, reservation, err := a.admit(ctx)
@@ -73,6 +105,9 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 		}
 
 		b := &batch{position: in.Position, reservation: reservation, readTime: time.Since(began)}
+		if a.sinks != nil {
+			b.inputs, b.locate = in.Records, in.Locate
+		}
 		if err := a.forward(ctx, b, &chain, in.Records, out); err != nil {
 			return err
 		}
@@ -124,7 +159,7 @@ func (a *attempt) runSteps(ctx context.Context, b *batch, chain *steps.Chain, in
 	b.claim, err = a.runtime.output.Run(ctx, a.lease.Pipeline, exemptBytes+footprint(in), func(ctx context.Context) error {
 		err := a.process(ctx, b, chain, in, hasOnError)
 		if err != nil {
-			b.good, b.bad, b.counts = nil, nil, api.Counts{}
+			b.good, b.bad, b.yields, b.counts = nil, nil, nil, api.Counts{}
 		}
 		return err
 	}, waiting)
@@ -145,6 +180,9 @@ func (a *attempt) process(ctx context.Context, b *batch, chain *steps.Chain, in 
 		}
 		rest = rest[consumed:]
 		b.counts.Filtered += uint64(filtered)
+		if b.inputs != nil {
+			b.addYields(chain, out, consumed)
+		}
 
 		if b.good == nil {
 			b.good = make([]connector.Record, 0, len(out))
@@ -175,8 +213,9 @@ func (b *batch) overflow(in []connector.Record, limit int) error {
 	if limit > 1 && len(in) > 1 {
 		return tooLarge{errors.New("the steps make the batch too large for one commit")}
 	}
-	b.good, b.bad, b.counts.Filtered = nil, in, 0
+	b.good, b.bad, b.yields, b.counts.Filtered = nil, in, make([]yield, len(in)), 0
 	for i := range in {
+		b.yields[i].bad = &in[i]
 		in[i].Err = fmt.Errorf("the steps turn this record into more than %d records or %d MiB", maxCommitRecords, maxCommitBytes>>20)
 	}
 	return nil

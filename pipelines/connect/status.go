@@ -16,6 +16,8 @@ const (
 	maxTextBytes = 4000
 	// minWindow is the shortest time over which the rate and the timings are taken.
 	minWindow = time.Second
+	// slowWriteTime is how long a write may take before the task says that it waits.
+	slowWriteTime = 5 * time.Second
 )
 
 // status collects what a task reports. It is safe for concurrent use.
@@ -26,6 +28,9 @@ type status struct {
 	measured time.Time        // when the retained log was last asked for
 	waiting  string           // what the sink waits for
 	starved  bool             // the pipeline gets no memory to read
+
+	writes    int       // in flight
+	lastWrite time.Time // when one began or ended
 
 	since              time.Time
 	records            int
@@ -119,10 +124,22 @@ func (s *status) setRetained(bytes uint64) bool {
 	return isFirst
 }
 
+// addWrites counts the writes that begin or end.
+func (s *status) addWrites(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writes, s.lastWrite = s.writes+n, time.Now()
+}
+
+func (s *status) addRead(records uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.records += int(records)
+}
+
 func (s *status) addBatch(b *batch, write time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.records += int(b.counts.Read)
 	s.read.add(b.readTime)
 	s.steps.add(b.stepsTime)
 	s.write.add(write)
@@ -145,6 +162,9 @@ func (s *status) snapshot(now time.Time) api.Status {
 	}
 
 	shown := s.shown
+	if s.writes > 0 && now.Sub(s.lastWrite) >= slowWriteTime {
+		shown.Waiting = "waiting for the sink to finish a write, since " + s.lastWrite.UTC().Format(time.RFC3339)
+	}
 	shown.Waiting = cmp.Or(s.waiting, shown.Waiting)
 	if s.starved && shown.State != api.Failed {
 		shown.State, shown.Reason = api.Pending, errNoRoom.Error()+memoryRemedy

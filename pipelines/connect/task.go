@@ -18,6 +18,10 @@ const (
 	firstRestartDelay, maxRestartDelay = time.Second, time.Minute
 	// stopGrace is the time that a stopping task has for the batch that it is writing.
 	stopGrace = 5 * time.Second
+	// requestGrace replaces stopGrace for sinks whose cancelled requests may still take effect.
+	requestGrace = 10 * time.Second
+	// commitGrace is the time after that for committing what an at-least-once sink has received.
+	commitGrace = 2 * time.Second
 	// pendingInterval is how often a task asks whether its topics have become usable.
 	pendingInterval = 500 * time.Millisecond
 	// retainedInterval is how often an idle task measures the log that it holds back.
@@ -34,15 +38,17 @@ type task struct {
 	changed  chan struct{}
 	status   status
 	overruns *overruns
+	pacer    *pacer
 
-	// reading ends when the task stops, and writing when its last batch must be given up.
-	reading, writing context.Context
-	stopReading      context.CancelFunc
-	abort            context.CancelFunc
-	done             chan struct{}
+	// reading ends when the task stops, writing when its last batch must be given up, and committing commitGrace later.
+	reading, writing, committing context.Context
+	stopReading                  context.CancelFunc
+	abort                        context.CancelFunc
+	done                         chan struct{}
 
 	batchRecords int // shrinks if batches turn out too large for one commit
 	next         forecast
+	installments []installment // not committed yet
 }
 
 // start runs a task once its previous assignment to this runtime, if any, has ended.
@@ -50,12 +56,15 @@ func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task 
 	t := &task{
 		runtime: r, ttl: ttl, batchRecords: api.MaxBatchRecords, next: forecast{bytes: api.MaxBatchBytes},
 		lease:   api.Lease{Runtime: r.self.Name, Pipeline: spec.Pipeline, Index: spec.Index, Token: spec.Token},
-		changed: make(chan struct{}, 1), done: make(chan struct{}), overruns: r.overrunsOf(&spec),
+		changed: make(chan struct{}, 1), done: make(chan struct{}), overruns: r.overrunsOf(&spec), pacer: r.pacerOf(&spec),
 	}
 	t.spec.Store(&spec)
 	t.status.set(api.Starting, "")
 	t.writing, t.abort = context.WithCancel(context.Background())
 	t.reading, t.stopReading = context.WithCancel(t.writing)
+	committing, giveUp := context.WithCancel(context.Background())
+	t.committing = committing
+	context.AfterFunc(t.writing, func() { time.AfterFunc(commitGrace, giveUp) })
 
 	if previous != nil {
 		previous.stop()
@@ -65,7 +74,11 @@ func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task 
 		defer t.abort()
 		if previous != nil {
 			<-previous.done
+			t.inherit(previous)
 		}
+
+		t.pacer.tasks.Add(1)
+		defer t.pacer.tasks.Add(-1)
 		t.run()
 	})
 	return t
@@ -94,7 +107,11 @@ func (t *task) update(spec api.Task) bool {
 func (t *task) stop() {
 	if t.reading.Err() == nil {
 		t.stopReading()
-		time.AfterFunc(stopGrace, t.abort)
+		grace := stopGrace
+		if sink := &t.spec.Load().Spec.Sink; sink.HTTP != nil || sink.Plugin != nil {
+			grace = requestGrace
+		}
+		time.AfterFunc(grace, t.abort)
 	}
 }
 
@@ -109,6 +126,7 @@ func (t *task) isDone() bool {
 
 func (t *task) report() api.Report {
 	status := t.status.snapshot(time.Now())
+	status.Waiting = cmp.Or(t.pacer.reason(), status.Waiting)
 	switch status.State {
 	case api.Running:
 		status.Reason = cmp.Or(status.Waiting, t.overruns.reason(time.Now()))

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"time"
 
 	"nekoq/pipelines/api"
 	"nekoq/services/disk"
@@ -67,6 +68,8 @@ type Batch struct {
 	// Position has the source's own format, which later releases must still read. It is never empty,
 	// and at most api.MaxPositionBytes long.
 	Position []byte
+	// Locate names the place of a record in the source. It is set by sources whose IDs come from users and may repeat.
+	Locate func(record int) string
 }
 
 // SourceDriver is one kind of source. Only Open is required.
@@ -115,6 +118,7 @@ type Sink interface {
 	// Write returns how many records from the start of the batch are durable. After an error the
 	// runtime calls it again with the rest, so it reconnects if needed. If the error is Rejected,
 	// the runtime first removes those records. A batch may have no records.
+	// A slow sink that is not transactional returns after each request, without an error, and is called again.
 	Write(ctx context.Context, b Batch) (written int, err error)
 	Close() error
 }
@@ -151,6 +155,23 @@ type Rejected []Rejection
 func (r Rejected) Error() string {
 	return fmt.Sprintf("the sink rejected %d records: %v", len(r), r[0].Err)
 }
+
+// Partial is the error of a Write that has made more records durable than those at the start of the batch.
+type Partial struct {
+	Written []int // indexes in the batch that was passed to Write
+	Err     error
+}
+
+func (p Partial) Error() string { return p.Err.Error() }
+
+// RetryAfter is the error of a Write after which the sink asks for a pause. The pause outlasts the task.
+type RetryAfter struct {
+	Delay    time.Duration // 0 leaves it to the runtime
+	Response string        // what asked for the pause. It is stored, so it must hold no secret
+	Err      error         // nil if the sink is only busy
+}
+
+func (r RetryAfter) Error() string { return "the sink responded with " + r.Response }
 
 // ErrFenced reports that a later assignment of the task has taken over.
 var ErrFenced = errors.New("another runtime has taken the task over")

@@ -42,6 +42,7 @@ type Result struct {
 type Chain struct {
 	stages []stage
 	steps  int
+	yields []int // of the last Run
 }
 
 // stage is a plug-in or an isolated step, which take many records at once, or the steps between those. They
@@ -131,7 +132,9 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 	}
 
 	var total tally
+	c.yields = c.yields[:0]
 	for i, result := range results {
+		before := len(out)
 		if result.Err != nil {
 			total.bytes += len(result.Err.Error())
 			bad := in[i]
@@ -140,10 +143,19 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 		} else if out = append(out, result.Records...); len(result.Records) == 0 {
 			filtered++
 		}
+		c.yields = append(c.yields, len(out)-before)
 	}
 
 	total.add(out)
 	return out, len(results), filtered, quota.FromContext(ctx).Keep(total.footprint())
+}
+
+// Yield returns how many records the last Run has made of one that it consumed.
+func (c *Chain) Yield(consumed int) int {
+	if len(c.stages) == 0 {
+		return 1
+	}
+	return c.yields[consumed]
 }
 
 func recordsOf(results []Result) []connector.Record {

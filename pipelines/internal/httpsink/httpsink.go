@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"time"
 
-	"nekoq/internal/sleep"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/webhook"
 	"nekoq/pipelines/api"
@@ -25,14 +24,14 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// Sink posts one request at a time, so records arrive in order.
+// Sink posts one request at a time, so records arrive in order. The runtime paces the requests, and opens several
+// sinks for concurrency.
 var Sink = connector.SinkDriver{Open: open, Check: check}
 
 const (
 	tokenHeader = "Nekoq-Token"
 
 	defaultTimeout         = 30 * time.Second
-	maxRetryAfter          = time.Minute
 	maxResponseHeaderBytes = 64 << 10
 )
 
@@ -41,8 +40,7 @@ type sink struct {
 	url      *url.URL
 	batch    bool
 
-	limit     int       // records in the next batch request
-	notBefore time.Time // from Retry-After
+	limit int // records in the next batch request
 }
 
 func open(_ context.Context, env connector.Env) (connector.Sink, error) {
@@ -87,29 +85,30 @@ func newSink(env connector.Env) (*sink, error) {
 	return &sink{endpoint: endpoint, url: u, batch: spec.Batch, limit: api.MaxBatchRecords}, nil
 }
 
-// Write halves a batch that the endpoint rejects, until it finds the record at fault.
+// Write sends one request. If the endpoint rejects a batch, the next requests halve it until they find the record at fault.
 func (s *sink) Write(ctx context.Context, b connector.Batch) (written int, err error) {
-	for written < len(b.Records) {
-		if !sleep.For(ctx, time.Until(s.notBefore)) {
-			return written, ctx.Err()
-		}
-
-		n, response := s.post(ctx, b.Records[written:])
-		s.notBefore = time.Now().Add(min(response.RetryAfter, maxRetryAfter))
-
-		switch {
-		case response.Status/100 == 2:
-			written += n
-			s.limit, s.notBefore = min(2*s.limit, api.MaxBatchRecords), time.Time{}
-		case !blamesRecord(response.Status):
-			return written, s.failure(&response)
-		case n > 1:
-			s.limit = n / 2
-		default:
-			return written, connector.Rejected{{Index: written, Err: s.failure(&response)}}
-		}
+	if len(b.Records) == 0 {
+		return 0, nil
 	}
-	return written, nil
+
+	n, response := s.post(ctx, b.Records)
+	switch {
+	case response.Status/100 == 2:
+		s.limit = min(2*s.limit, api.MaxBatchRecords)
+		return n, nil
+	case isBusy(&response):
+	case !blamesRecord(response.Status):
+		err = s.failure(&response)
+	case n > 1:
+		s.limit = n / 2
+	default:
+		err = connector.Rejected{{Err: s.failure(&response)}}
+	}
+
+	if isBusy(&response) || response.RetryAfter > 0 {
+		err = connector.RetryAfter{Delay: response.RetryAfter, Response: response.String(), Err: err}
+	}
+	return 0, err
 }
 
 // post sends one request, and returns how many of the records it holds.
@@ -135,6 +134,15 @@ func (s *sink) post(ctx context.Context, records []connector.Record) (int, webho
 // encoded returns an attribute in a form that is valid in a header.
 func encoded(r *connector.Record, name string) string {
 	return cloudevents.HeaderOf(name, r.Attribute(name)).Value
+}
+
+// isBusy reports whether a response asks for patience, and so is no failure.
+func isBusy(r *webhook.Response) bool {
+	switch r.Status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return r.RetryAfter > 0
+	}
+	return r.Status == http.StatusTooManyRequests
 }
 
 func blamesRecord(status int) bool {

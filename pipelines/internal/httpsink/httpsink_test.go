@@ -24,7 +24,6 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/virtual"
 )
 
 type request struct {
@@ -54,6 +53,14 @@ func mustOpen(t *testing.T, env connector.Env) *sink {
 	return s.(*sink)
 }
 
+// writeAll repeats Write until the first error.
+func writeAll(t *testing.T, s *sink, b connector.Batch) (written int, err error) {
+	for n := 0; written < len(b.Records) && err == nil; written += n {
+		n, err = s.Write(t.Context(), connector.Batch{Records: b.Records[written:]})
+	}
+	return written, err
+}
+
 func batchOf(data ...string) (b connector.Batch) {
 	for i, d := range data {
 		b.Records = append(b.Records, connector.NewKind("/s", "t", connector.JSONType).Record("id-"+strconv.Itoa(i), "a b", []byte(d)))
@@ -72,7 +79,7 @@ func TestBinaryMode(t *testing.T) {
 	env.Task.Spec.Sink.HTTP.Secret = &api.Credential{Value: "whsec_" + base64.StdEncoding.EncodeToString([]byte("key"))}
 	env.Task.Spec.Sink.HTTP.Headers = map[string]api.Credential{"authorization": {Value: "Bearer x"}}
 
-	n, err := mustOpen(t, env).Write(t.Context(), batchOf("9007199254740993", "2"))
+	n, err := writeAll(t, mustOpen(t, env), batchOf("9007199254740993", "2"))
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
 
@@ -109,11 +116,11 @@ func TestBatchFindsTheBadRecord(t *testing.T) {
 	s := mustOpen(t, env)
 	b := batchOf(slices.Insert(slices.Repeat([]string{"1"}, 999), 617, `"bad"`)...)
 
-	n, err := s.Write(t.Context(), b)
+	n, err := writeAll(t, s, b)
 	var rejected connector.Rejected
 	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, []int{617, 617}, []int{n, rejected[0].Index})
-	n, err = s.Write(t.Context(), connector.Batch{Records: b.Records[618:]})
+	require.Equal(t, []int{617, 0}, []int{n, rejected[0].Index})
+	n, err = writeAll(t, s, connector.Batch{Records: b.Records[618:]})
 	require.NoError(t, err)
 	require.Equal(t, 382, n)
 
@@ -147,7 +154,7 @@ func TestStatuses(t *testing.T) {
 	s := mustOpen(t, env)
 
 	for status, isRejected := range map[string]bool{"400": true, "413": true, "415": true, "422": true, "307": false, "401": false, "404": false, "429": false, "500": false} {
-		n, err := s.Write(t.Context(), batchOf("202", status, "200"))
+		n, err := writeAll(t, s, batchOf("202", status, "200"))
 		require.Equal(t, 1, n)
 		require.ErrorContains(t, err, "responded with "+status)
 		require.NotContains(t, err.Error(), "hunter2")
@@ -157,22 +164,28 @@ func TestStatuses(t *testing.T) {
 }
 
 func TestRetryAfter(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		env, requests := serve(t, func(w http.ResponseWriter, _ string) {
-			w.Header().Set("Retry-After", "86400")
-			w.WriteHeader(http.StatusTooManyRequests)
-		})
-		s := mustOpen(t, env)
-		_, err := s.Write(t.Context(), batchOf("1"))
-		require.ErrorContains(t, err, "429")
-		require.LessOrEqual(t, time.Until(s.notBefore), maxRetryAfter)
-
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		defer cancel()
-		_, err = s.Write(ctx, batchOf("1"))
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Len(t, requests, 1)
+	env, _ := serve(t, func(w http.ResponseWriter, body string) {
+		status, _ := strconv.Atoi(body[:3])
+		w.Header().Set("Date", "Mon, 01 Jan 2001 00:00:00 GMT")
+		w.Header().Set("Retry-After", body[3:])
+		w.WriteHeader(status)
 	})
+
+	for response, want := range map[string]struct {
+		delay time.Duration
+		fails bool
+	}{
+		"429":                               {0, false},
+		"429 999999":                        {24 * time.Hour, false},
+		"503 Mon, 01 Jan 2001 02:00:00 GMT": {2 * time.Hour, false},
+		"500 7":                             {7 * time.Second, true},
+	} {
+		_, err := mustOpen(t, env).Write(t.Context(), batchOf(response))
+		var asked connector.RetryAfter
+		require.ErrorAs(t, err, &asked, response)
+		require.Equal(t, want.delay, asked.Delay, response)
+		require.Equal(t, want.fails, asked.Err != nil, response)
+	}
 }
 
 func TestEndlessResponse(t *testing.T) {

@@ -139,6 +139,17 @@ func (c *client) metadata(ctx context.Context) (*kmsg.MetadataResponseTopic, err
 type topicState struct {
 	id           [16]byte // zero before Kafka 2.8
 	starts, ends []int64  // the ends are those of committed transactions
+	written      []int64  // the ends with open transactions
+}
+
+// blockage describes a transaction that has held records back since an earlier state, if there is one.
+func (t *topicState) blockage(earlier *topicState) string {
+	for i := range min(len(t.ends), len(earlier.ends)) {
+		if t.ends[i] < earlier.written[i] {
+			return fmt.Sprintf("waiting for a producer to end the transaction at offset %d of Kafka partition %d", t.ends[i], i)
+		}
+	}
+	return ""
 }
 
 func (c *client) describe(ctx context.Context) (*topicState, error) {
@@ -154,9 +165,13 @@ func (c *client) describe(ctx context.Context) (*topicState, error) {
 	}
 
 	const earliest, latest = -2, -1
+	const readUncommitted, readCommitted = 0, 1
 	state := &topicState{id: topic.TopicID}
-	if state.starts, err = c.listOffsets(ctx, len(topic.Partitions), earliest); err == nil {
-		state.ends, err = c.listOffsets(ctx, len(topic.Partitions), latest)
+	if state.starts, err = c.listOffsets(ctx, len(topic.Partitions), earliest, readCommitted); err == nil {
+		state.written, err = c.listOffsets(ctx, len(topic.Partitions), latest, readUncommitted)
+	}
+	if err == nil {
+		state.ends, err = c.listOffsets(ctx, len(topic.Partitions), latest, readCommitted)
 	}
 	if err != nil {
 		return nil, c.explain(err)
@@ -164,7 +179,7 @@ func (c *client) describe(ctx context.Context) (*topicState, error) {
 	return state, nil
 }
 
-func (c *client) listOffsets(ctx context.Context, partitions int, timestamp int64) ([]int64, error) {
+func (c *client) listOffsets(ctx context.Context, partitions int, timestamp int64, isolation int8) ([]int64, error) {
 	topic := kmsg.ListOffsetsRequestTopic{Topic: c.spec.Topic}
 	for i := range int32(partitions) {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -172,7 +187,7 @@ func (c *client) listOffsets(ctx context.Context, partitions int, timestamp int6
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel, request.Topics = 1, []kmsg.ListOffsetsRequestTopic{topic} // read_committed
+	request.IsolationLevel, request.Topics = isolation, []kmsg.ListOffsetsRequestTopic{topic}
 
 	response, err := request.RequestWith(ctx, c)
 	if err != nil {

@@ -3,15 +3,20 @@ package kafka
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"nekoq/pipelines/connector"
 )
 
+const noEpoch = -1
+
 // position is stored as JSON.
 type position struct {
 	TopicID string  `json:"topic_id,omitempty"`
 	Offsets []int64 `json:"offsets"` // of the next record, by partition
+	// Epochs reveal a partition that was truncated below its offset, even if it has grown again.
+	Epochs []int32 `json:"epochs,omitempty"`
 }
 
 func (p *position) encode() []byte {
@@ -21,7 +26,7 @@ func (p *position) encode() []byte {
 
 func decodePosition(encoded []byte) (p position, err error) {
 	if err := json.Unmarshal(encoded, &p); err != nil {
-		return p, lost("the stored position is not one of a Kafka source")
+		return p, errors.New("the stored position is not one of a Kafka source")
 	}
 	return p, nil
 }
@@ -36,7 +41,8 @@ func (t *topicState) topicID() string {
 // checkIdentity fails if the topic is not the one that a position was taken from.
 func (p *position) checkIdentity(topic string, now *topicState) error {
 	if id := now.topicID(); id != "" && p.TopicID != "" && id != p.TopicID {
-		return lost("the Kafka topic %s was deleted and created again", topic)
+		return connector.Permanent(fmt.Errorf("the Kafka topic %s was deleted and created again, or is that of another cluster; "+
+			"correct the brokers, or start over with `nekoq pipeline reset`", topic))
 	}
 	return nil
 }
@@ -44,11 +50,11 @@ func (p *position) checkIdentity(topic string, now *topicState) error {
 // checkRange fails unless the topic has all records after a position.
 func (p *position) checkRange(topic string, now *topicState) error {
 	if len(p.Offsets) > len(now.ends) {
-		return lost("the Kafka topic %s had %d partitions and now has %d", topic, len(p.Offsets), len(now.ends))
+		return fmt.Errorf("the Kafka topic %s had %d partitions and now has %d", topic, len(p.Offsets), len(now.ends))
 	}
 	for i, offset := range p.Offsets {
 		if offset < now.starts[i] || offset > now.ends[i] {
-			return lost("offset %d is out of range: partition %d of the Kafka topic %s now starts at %d and ends at %d",
+			return fmt.Errorf("offset %d is out of range: partition %d of the Kafka topic %s now starts at %d and ends at %d",
 				offset, i, topic, now.starts[i], now.ends[i])
 		}
 	}
@@ -67,6 +73,18 @@ func (p *position) backlog(t *topicState) (n uint64) {
 	return n
 }
 
-func lost(format string, args ...any) error {
-	return connector.Permanent(fmt.Errorf(format+"; records may have been missed, so start over with `nekoq pipeline reset`", args...))
+// move sets the next offset of a partition, and the leader epoch of the record before it.
+func (p *position) move(partition int32, offset int64, epoch int32) {
+	for len(p.Epochs) <= int(partition) {
+		p.Epochs = append(p.Epochs, noEpoch)
+	}
+	p.Offsets[partition], p.Epochs[partition] = offset, epoch
+}
+
+// epoch returns what a broker should validate an offset with. One that has no topic IDs may be too old for that.
+func (p *position) epoch(partition int) int32 {
+	if partition >= len(p.Epochs) || p.TopicID == "" {
+		return noEpoch
+	}
+	return p.Epochs[partition]
 }

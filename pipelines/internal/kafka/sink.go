@@ -26,7 +26,11 @@ var Sink = connector.SinkDriver{
 // defaultMessageBytes is Kafka's default of max.message.bytes.
 const defaultMessageBytes = 1048588
 
+// noPartition marks a record that the producer has not assigned yet.
+const noPartition = -1
+
 type sink struct {
+	env    connector.Env
 	client *client
 	token  []byte
 	limit  int // bytes of a record batch
@@ -45,15 +49,32 @@ func openSink(ctx context.Context, env connector.Env) (connector.Sink, error) {
 	if _, err := admin.metadata(ctx); err != nil {
 		return nil, err
 	}
-	limit := min(max(admin.maxMessageBytes(ctx), 512), maxBatchBytes) // the client accepts no less
 
-	// The producer is idempotent by default. Delivery is at least once, so a write may be cancelled.
-	producer, err := newClient(env, spec, kgo.DefaultProduceTopic(spec.Topic), kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.AllowIdempotentProduceCancellation(), kgo.ProducerBatchMaxBytes(int32(limit)))
-	if err != nil {
+	s := &sink{env: env, token: strconv.AppendUint(nil, env.Task.Token, 10)}
+	if err := s.adoptLimit(ctx, admin); err != nil {
 		return nil, err
 	}
-	return &sink{client: producer, token: strconv.AppendUint(nil, env.Task.Token, 10), limit: limit}, nil
+	return s, nil
+}
+
+// adoptLimit starts a producer for the topic's max.message.bytes, unless the current one allows as much.
+func (s *sink) adoptLimit(ctx context.Context, admin *client) error {
+	limit := min(max(admin.maxMessageBytes(ctx), 512), maxBatchBytes) // the client accepts no less
+	if limit <= s.limit {
+		return nil
+	}
+
+	// The producer is idempotent by default. Delivery is at least once, so a write may be cancelled.
+	producer, err := newClient(s.env, admin.spec, kgo.DefaultProduceTopic(admin.spec.Topic), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.AllowIdempotentProduceCancellation(), kgo.ProducerBatchMaxBytes(int32(limit)))
+	if err != nil {
+		return err
+	}
+	if s.client != nil {
+		s.client.Close()
+	}
+	s.client, s.limit = producer, limit
+	return nil
 }
 
 // maxMessageBytes returns the topic's limit, or the default if the user may not read it.
@@ -90,6 +111,11 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
 		}
 	}
 	if rejected != nil {
+		// The topic's limit may have been raised. Then the next call judges the records again.
+		before := s.limit
+		if err := s.adoptLimit(ctx, s.client); err != nil || s.limit > before {
+			return 0, err
+		}
 		return 0, rejected
 	}
 
@@ -127,7 +153,7 @@ func (s *sink) produce(ctx context.Context, records []*kgo.Record) (int, error) 
 	defer cancel()
 
 	for _, r := range records {
-		r.Context = ctx // the client would keep that of an earlier attempt
+		r.Context, r.Partition = ctx, noPartition // the client would keep those of an earlier attempt
 	}
 	results := s.client.ProduceSync(ctx, records...)
 	if results.FirstErr() == nil {
@@ -140,7 +166,22 @@ func (s *sink) produce(ctx context.Context, records []*kgo.Record) (int, error) 
 		failures[result.Record] = result.Err
 	}
 	first := slices.IndexFunc(records, func(r *kgo.Record) bool { return failures[r] != nil })
-	return first, s.client.explain(failures[records[first]])
+	err := s.client.explain(failures[records[first]])
+
+	// Other partitions may have their records. One that follows a failure in its partition is repeated, for the order.
+	var written []int
+	failed := map[int32]bool{}
+	for i := first; i < len(records); i++ {
+		if r := records[i]; failures[r] != nil {
+			failed[r.Partition] = true
+		} else if !failed[r.Partition] && !failed[noPartition] {
+			written = append(written, i)
+		}
+	}
+	if written != nil {
+		err = connector.Partial{Written: written, Err: err}
+	}
+	return first, err
 }
 
 func blamesRecord(err error) bool {

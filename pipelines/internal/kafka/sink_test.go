@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
+	"io"
 	"net"
 	"net/http/httptest"
 	"os/exec"
@@ -89,6 +90,44 @@ func TestSinkFindsTheRecordThatABrokerRejects(t *testing.T) {
 		_, err = s.Write(f.ctx, connector.Batch{Records: records[3:]})
 		require.NoError(t, err)
 		f.expect("a", "b", "c")
+	})
+}
+
+func TestSinkAdoptsARaisedLimit(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		s := f.sink()
+		s.(*sink).limit = 512
+		for _, want := range []int{0, 1} {
+			n, err := s.Write(f.ctx, connector.Batch{Records: events(strings.Repeat("x", 1000))})
+			require.NoError(t, err)
+			require.Equal(t, want, n)
+		}
+	})
+}
+
+func TestSinkReportsWhatOtherPartitionsHave(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		for i := range int32(2) {
+			require.NoError(t, f.cluster.MoveTopicPartition("out", i, i))
+		}
+		f.cluster.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			f.cluster.KeepControl()
+			if f.cluster.CurrentNode() == 0 {
+				return nil, nil, false
+			}
+			return nil, io.EOF, true
+		})
+
+		records := events(strings.Split("abcdefghij", "")...)
+		for i := range records {
+			records[i].SetAttribute("subject", string(records[i].Data))
+		}
+		n, err := f.sink().Write(t.Context(), connector.Batch{Records: records})
+		var partial connector.Partial
+		require.ErrorAs(t, err, &partial)
+		require.EqualValues(t, f.cluster.PartitionInfo("out", 0).HighWatermark, n+len(partial.Written))
 	})
 }
 

@@ -43,6 +43,7 @@ const (
 )
 
 type source struct {
+	env             connector.Env
 	admin, consumer *client
 	decompressor    *decompressor
 	decoder         decoder
@@ -61,9 +62,16 @@ type source struct {
 	mu          sync.Mutex
 	latest      *topicState
 	failure     error // of the watcher
+	waiting     string
 	committed   position
 	copying     bool
 	uncommitted []pending
+}
+
+// place is where a record is in the topic.
+type place struct {
+	partition int32
+	offset    int64
 }
 
 // pending is a batch that is not committed yet.
@@ -78,7 +86,7 @@ func openSource(ctx context.Context, env connector.Env, stored []byte, interval 
 		return nil, err
 	}
 
-	s := &source{admin: admin, limit: env.MaxRecords(), follows: env.Task.Spec.Follows(), interval: interval, returned: stored}
+	s := &source{env: env, admin: admin, limit: env.MaxRecords(), follows: env.Task.Spec.Follows(), interval: interval, returned: stored}
 	if err = s.locate(ctx, &env.Task.Spec, stored); err == nil {
 		err = s.consume(env)
 	}
@@ -100,20 +108,27 @@ func (s *source) locate(ctx context.Context, spec *api.Spec, stored []byte) (err
 
 	switch topic := spec.Source.Kafka.Topic; {
 	case len(stored) > 0:
-		if s.next, err = decodePosition(stored); err == nil {
-			err = s.next.checkIdentity(topic, s.initial)
+		if s.next, err = decodePosition(stored); err != nil {
+			return s.lost(err)
 		}
-		if err == nil {
-			err = s.next.checkRange(topic, s.initial)
+		if err := s.next.checkIdentity(topic, s.initial); err != nil {
+			return err
+		}
+		if err := s.next.checkRange(topic, s.initial); err != nil {
+			return s.lost(err)
 		}
 	case spec.Copies():
-		s.next, s.copying = position{s.initial.topicID(), slices.Clone(s.initial.starts)}, true
+		s.next, s.copying = position{TopicID: s.initial.topicID(), Offsets: slices.Clone(s.initial.starts)}, true
 	default:
-		s.next = position{s.initial.topicID(), slices.Clone(s.initial.ends)}
+		s.next = position{TopicID: s.initial.topicID(), Offsets: slices.Clone(s.initial.ends)}
 	}
 
 	s.latest, s.committed = s.initial, position{Offsets: slices.Clone(s.next.Offsets)}
-	return err
+	return nil
+}
+
+func (s *source) lost(cause error) error {
+	return s.env.NeedsReset("%v, so records may have been missed", cause)
 }
 
 func (s *source) consume(env connector.Env) (err error) {
@@ -133,7 +148,7 @@ func (s *source) consume(env connector.Env) (err error) {
 func (s *source) assignment(from int) map[string]map[int32]kgo.Offset {
 	offsets := map[int32]kgo.Offset{}
 	for i := from; i < len(s.next.Offsets); i++ {
-		offsets[int32(i)] = kgo.NoResetOffset().At(s.next.Offsets[i])
+		offsets[int32(i)] = kgo.NoResetOffset().At(s.next.Offsets[i]).WithEpoch(s.next.epoch(i))
 	}
 	return map[string]map[int32]kgo.Offset{s.decoder.topic: offsets}
 }
@@ -145,8 +160,9 @@ func (s *source) watch(ctx context.Context) {
 
 		s.mu.Lock()
 		if failures++; err == nil {
+			s.waiting = state.blockage(s.latest)
 			s.latest, s.failure, failures = state, nil, 0
-		} else if failures >= maxDescribeFailures {
+		} else if s.waiting = "waiting for the brokers: " + err.Error(); failures >= maxDescribeFailures {
 			s.failure = err
 		}
 		s.mu.Unlock()
@@ -166,7 +182,8 @@ func (s *source) adopt() error {
 		state = s.initial
 	}
 	if known := len(s.next.Offsets); known < len(state.starts) {
-		s.next.Offsets = append(s.next.Offsets, state.starts[known:]...)
+		// A new partition is read from 0, so that the fetch fails if retention has deleted its first records.
+		s.next.Offsets = append(s.next.Offsets, make([]int64, len(state.starts)-known)...)
 		s.consumer.AddConsumePartitions(s.assignment(known))
 	}
 	return failure
@@ -178,14 +195,15 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 			return connector.Batch{}, err
 		}
 
-		records, oldest := s.take()
+		records, places, oldest := s.take()
 		if position := s.next.encode(); !bytes.Equal(position, s.returned) {
 			s.mu.Lock()
 			s.uncommitted = append(s.uncommitted, pending{position, oldest})
 			s.mu.Unlock()
 
 			s.returned = position
-			return connector.Batch{Records: records, Position: position}, nil
+			locate := func(i int) string { return fmt.Sprint(places[i].partition, places[i].offset) }
+			return connector.Batch{Records: records, Position: position, Locate: locate}, nil
 		}
 
 		if !s.follows && s.next.backlog(s.initial) == 0 {
@@ -219,7 +237,7 @@ func (s *source) fetch(ctx context.Context) (failure error) {
 		case isTooLarge:
 			s.skipped = append(s.skipped, tooLarge)
 		case isDataLoss, errors.Is(err, kerr.OffsetOutOfRange):
-			failure = lost("partition %d of the Kafka topic %s: %w", partition, topic, err)
+			failure = s.lost(fmt.Errorf("partition %d of the Kafka topic %s: %w", partition, topic, err))
 		case failure == nil:
 			failure = s.consumer.explain(err)
 		}
@@ -231,42 +249,42 @@ func (s *source) fetch(ctx context.Context) (failure error) {
 }
 
 // take converts fetched records, up to the limits of a batch, and returns the oldest timestamp.
-func (s *source) take() (records []connector.Record, oldest time.Time) {
+func (s *source) take() (records []connector.Record, places []place, oldest time.Time) {
 	for size := 0; len(s.fetched) > 0 && len(records) < s.limit && size < api.MaxBatchBytes; {
 		in := s.fetched[0]
 		s.fetched[0], s.fetched = nil, s.fetched[1:]
-		if !s.advance(in.Partition, in.Offset, in.Offset+1) || in.Attrs.IsControl() {
+		if !s.advance(in.Partition, in.Offset, in.Offset+1, in.LeaderEpoch) || in.Attrs.IsControl() {
 			continue
 		}
 
 		out := s.decoder.decode(in)
-		records, size = append(records, out), size+out.Size()
+		records, places, size = append(records, out), append(places, place{in.Partition, in.Offset}), size+out.Size()
 		if oldest.IsZero() || in.Timestamp.Before(oldest) {
 			oldest = in.Timestamp
 		}
 	}
 
 	for ; len(s.fetched) == 0 && len(s.skipped) > 0 && len(records) < s.limit; s.skipped = s.skipped[1:] {
-		if e := s.skipped[0]; s.advance(e.Partition, e.Offset, e.NextOffset) {
-			records = append(records, s.skip(e))
+		if e := s.skipped[0]; s.advance(e.Partition, e.Offset, e.NextOffset, noEpoch) {
+			records, places = append(records, s.skip(e)), append(places, place{e.Partition, e.Offset})
 		}
 	}
-	return records, oldest
+	return records, places, oldest
 }
 
 // advance moves the position past a record, and reports whether that record is to be read.
-func (s *source) advance(partition int32, offset, next int64) bool {
+func (s *source) advance(partition int32, offset, next int64, epoch int32) bool {
 	if !s.follows && offset >= s.initial.ends[partition] {
-		s.next.Offsets[partition] = s.initial.ends[partition]
+		s.next.move(partition, s.initial.ends[partition], noEpoch)
 		return false
 	}
-	s.next.Offsets[partition] = next
+	s.next.move(partition, next, epoch)
 	return true
 }
 
 // skip continues after a record batch that is too large, and returns a bad record in its place.
 func (s *source) skip(e *kgo.ErrDecompressTooLarge) connector.Record {
-	s.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{e.Topic: {e.Partition: {Epoch: -1, Offset: e.NextOffset}}})
+	s.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{e.Topic: {e.Partition: {Epoch: noEpoch, Offset: e.NextOffset}}})
 
 	r := s.decoder.wrap(&kgo.Record{Partition: e.Partition, Offset: e.Offset})
 	r.Err = fmt.Errorf("topic %s, partition %d, offsets %d to %d: the record batch decompresses to more than the limit of %d MiB; produce smaller batches",
@@ -290,7 +308,7 @@ func (s *source) Progress() api.Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	p := api.Progress{Copying: s.copying && s.committed.backlog(s.initial) > 0, Backlog: s.committed.backlog(s.latest)}
+	p := api.Progress{Copying: s.copying && s.committed.backlog(s.initial) > 0, Backlog: s.committed.backlog(s.latest), Waiting: s.waiting}
 	for _, b := range s.uncommitted {
 		if b.oldest.UnixMilli() > 0 {
 			p.Lag = max(p.Lag, operation.Duration(time.Since(b.oldest)))

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -271,4 +272,62 @@ func TestDecompressionIsBounded(t *testing.T) {
 	require.ErrorContains(t, rest[4].Err, "offset 5: the value has 12582912 bytes")
 	require.ErrorContains(t, rest[5].Err, "offsets 6 to 6: the record batch decompresses")
 	require.Equal(t, "last", string(rest[6].Data))
+}
+
+// openAt restarts the source at a position with these JSON members.
+func (f *fixture) openAt(members string) {
+	f.position = fmt.Appendf(nil, `{"topic_id":"%x",%s}`, f.cluster.TopicInfo("in").TopicID, members)
+	require.NoError(f, f.open())
+}
+
+func (f *fixture) requireReadIsLost() {
+	for {
+		b, err := f.source.Read(f.ctx)
+		if require.Empty(f, b.Records); err != nil {
+			f.requireLost(err)
+			return
+		}
+	}
+}
+
+func TestPartitionThatWasTruncatedAndHasGrownAgain(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		f.produce(0, "a")
+		f.expect("a")
+		f.stop()
+		f.cluster.ShufflePartitionLeaders()
+		f.produce(0, "b", "c")
+		f.expect("b", "c")
+
+		f.openAt(`"offsets":[2,0]`) // as earlier releases store it
+		f.expect("c")
+
+		f.openAt(`"offsets":[2,0],"epochs":[0]`) // the first leader had a second record
+		f.requireReadIsLost()
+	})
+}
+
+func TestNewPartitionThatHasLostRecords(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		f.produce(1, "a", "b")
+		require.NoError(t, f.cluster.DeleteRecords("in", 1, 1))
+		f.openAt(`"offsets":[0]`)
+		f.requireReadIsLost()
+	})
+}
+
+func TestOpenTransactionShowsInTheStatus(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "")
+		require.NoError(t, f.open())
+		producer := f.client(kgo.TransactionalID("slow"))
+		require.NoError(t, producer.BeginTransaction())
+		f.send(producer, 1, "a")
+		wait.For(t, "the source waits", func() bool { return strings.Contains(f.source.Progress().Waiting, "offset 0 of Kafka partition 1") })
+
+		require.NoError(t, producer.EndTransaction(f.ctx, kgo.TryCommit))
+		wait.For(t, "the wait ends", func() bool { return f.source.Progress().Waiting == "" })
+	})
 }

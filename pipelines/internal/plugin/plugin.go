@@ -54,15 +54,18 @@ type response struct {
 	Records  []json.RawMessage `json:"records"`
 	Position string            `json:"position"`
 	End      bool              `json:"end"`
+	Waiting  string            `json:"waiting"`
 	Results  []stepResult      `json:"results"`
 
-	Message   string `json:"message"`
-	Index     *int   `json:"index"`
-	Permanent bool   `json:"permanent"`
+	Message    string `json:"message"`
+	Index      *int   `json:"index"`
+	Permanent  bool   `json:"permanent"`
+	NeedsReset bool   `json:"needs_reset"`
 }
 
 // conn is a started plug-in. One goroutine uses it.
 type conn struct {
+	env      *connector.Env
 	name     string
 	process  *process
 	redactor outgoing.Redactor // applied before a text is shortened
@@ -82,7 +85,7 @@ func open(ctx context.Context, env connector.Env, p *api.Plugin, role string, fi
 		Protocol: protocolVersion, Role: role, Pipeline: task.Pipeline, Task: task.Index, Token: task.Token,
 		Mode: cmp.Or(task.Spec.Mode, api.ModeCopyAndFollow), Config: p.Config, Secrets: map[string]string{},
 	}
-	c := &conn{name: p.Name}
+	c := &conn{env: &env, name: p.Name}
 	for name, secret := range p.Secrets {
 		c.redactor.Add(secret.Value)
 		first.Secrets[name] = secret.Value
@@ -131,6 +134,8 @@ func (c *conn) call(ctx context.Context, req request, want string) (*response, e
 		return nil, c.fail("%.200q is not a response (%v): logs belong on standard error", c.redactor.Text(string(line)), err)
 	case r.ID != req.ID:
 		return nil, c.fail("the response to request %d has the id %d: it must repeat the request's id", req.ID, r.ID)
+	case r.Type == "error" && r.NeedsReset:
+		return r, c.env.NeedsReset("%v", c.reported(r.Message))
 	case r.Type == "error" && r.Permanent:
 		return r, connector.Permanent(c.reported(r.Message))
 	case r.Type == "error":

@@ -108,6 +108,7 @@ func openedSink(t *testing.T, env connector.Env) connector.Sink {
 	s, err := Sink.Open(t.Context(), env)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	s.(*sink).limit = api.MaxBatchRecords
 	return s
 }
 
@@ -178,6 +179,9 @@ func TestSink(t *testing.T) {
 	require.False(t, connector.IsPermanent(err))
 	require.Zero(t, n)
 
+	require.Equal(t, 1, s.(*sink).limit, "a request after an error is half as large")
+	s.(*sink).limit = 3
+
 	var rejected connector.Rejected
 	n, err = s.Write(t.Context(), batch)
 	require.ErrorAs(t, err, &rejected)
@@ -192,6 +196,35 @@ func TestSink(t *testing.T) {
 
 	require.NoError(t, s.Close())
 	require.Contains(t, unescaped(log), `"records":[{"data":[1,9007199254740993],`)
+}
+
+func TestRequestsFitTheSpeedOfASink(t *testing.T) {
+	for _, c := range []struct {
+		fixed, each time.Duration
+		want        int
+	}{
+		{time.Millisecond, time.Microsecond, 1000},
+		{0, 50 * time.Millisecond, 22},
+		{3 * time.Second, time.Millisecond, 1000},
+	} {
+		s := sink{limit: 1}
+		for range 10 {
+			s.resize(s.limit, c.fixed+time.Duration(s.limit)*c.each)
+		}
+		require.Equal(t, c.want, s.limit, c)
+	}
+}
+
+func TestSourceSaysWhatItWaitsForAndWhatItHasLost(t *testing.T) {
+	env, _ := scripted(t, ok, `{"type":"records","position":"2","waiting":"for a lock"}`,
+		`{"type":"error","message":"trimmed","needs_reset":true}`)
+	s := openedSource(t, env, []byte("1"))
+	_, err := s.Read(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "plug-in p: for a lock", s.Progress().Waiting)
+
+	_, err = s.Read(t.Context())
+	require.ErrorContains(t, err, "nekoq pipeline reset")
 }
 
 func TestFaultsFailEveryLaterCall(t *testing.T) {

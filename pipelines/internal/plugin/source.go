@@ -31,6 +31,7 @@ type source struct {
 	announce  bool // the starting position is yet to be returned
 	ended     bool
 	committed atomic.Value // string
+	waiting   atomic.Value // string
 }
 
 func openSource(ctx context.Context, env connector.Env, position []byte) (connector.Source, error) {
@@ -72,6 +73,7 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 		if err != nil {
 			return connector.Batch{}, err
 		}
+		s.waiting.Store(r.Waiting)
 		if s.ended = r.End; len(r.Records) > 0 || r.Position != "" && r.Position != s.position {
 			return s.batchOf(r)
 		}
@@ -110,4 +112,9 @@ func (s *source) batchOf(r *response) (connector.Batch, error) {
 // Committed notes the position for the next read request.
 func (s *source) Committed(position []byte) { s.committed.Store(string(position)) }
 
-func (s *source) Progress() api.Progress { return api.Progress{} }
+func (s *source) Progress() (p api.Progress) {
+	if reason, _ := s.waiting.Load().(string); reason != "" {
+		p.Waiting = s.reported(reason).Error()
+	}
+	return p
+}

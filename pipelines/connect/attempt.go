@@ -33,6 +33,7 @@ type attempt struct {
 	committed     uint64 // number of the last batch
 	stored        []byte // the delivery that each commit stores
 	keepsDelivery bool   // the cluster accepts one
+	sinkState     sinkState
 	ledger        ledger // what earlier attempts have committed, and this one has not read yet
 }
 
@@ -119,6 +120,9 @@ func (a *attempt) open(ctx context.Context) error {
 
 	defer a.explainDelay(cmp.Or(source.SlowOpen, "waiting for the source to open")).Stop()
 	opened, err := source.Open(ctx, a.env, position)
+	if connector.IsPermanent(err) && a.sinkState.behind {
+		err = fmt.Errorf("cannot repeat the batches that the sink's database has lost in a restore or a failover: %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
@@ -178,7 +182,15 @@ func (a *attempt) pump(ctx context.Context) error {
 	if a.committed > 0 || a.queue != nil {
 		a.setState(api.Running, "")
 	}
-	for b := range batches {
+	for {
+		b, err := a.nextBatch(batches)
+		if err != nil {
+			return err
+		}
+		if b == nil {
+			break
+		}
+
 		began := time.Now()
 		if err := a.deliver(ctx, b); err != nil {
 			return err

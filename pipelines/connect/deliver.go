@@ -93,8 +93,8 @@ func (d *delivery) retry(ctx context.Context, action func(context.Context) error
 
 // isFinal reports whether only another attempt, from the committed position, can get past an error.
 func isFinal(err error) bool {
-	return connector.IsPermanent(err) || errors.Is(err, connector.ErrFenced) || errors.As(err, &tooLarge{}) ||
-		errors.As(err, &notReady{}) || errs.Has(err, errs.StaleToken) || errs.Has(err, errs.Conflict)
+	return connector.IsPermanent(err) || errors.Is(err, connector.ErrFenced) || errors.Is(err, connector.ErrRestored) ||
+		errors.As(err, &tooLarge{}) || errors.As(err, &notReady{}) || errs.Has(err, errs.StaleToken) || errs.Has(err, errs.Conflict)
 }
 
 func (d *delivery) setAside(rejected connector.Rejected) error {
@@ -137,7 +137,10 @@ func (d *delivery) write(ctx context.Context) error {
 		d.queue.keep(d.queue.oldest().receipts)
 	}
 
-	n, err := d.sink.Write(ctx, connector.Batch{Records: d.good, Position: d.mark})
+	n, err := d.writeSink(ctx, connector.Batch{Records: d.good, Position: d.mark})
+	if err == nil {
+		d.noteMark(d.mark, d.committed+1)
+	}
 	d.good, d.written = d.good[n:], d.written+n
 	return err
 }

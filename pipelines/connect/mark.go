@@ -1,14 +1,23 @@
 package connect
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
+	"regexp"
+	"strings"
+	"time"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/record"
 )
+
+// idleCheckInterval is how often a task without records makes sure that its transactional sink still has the last batch.
+const idleCheckInterval = 5 * time.Second
 
 // mark is what a transactional sink stores as its position. With the batch's number and counts, the
 // next attempt can make the commit to the cluster that a crash prevented.
@@ -34,7 +43,59 @@ func parseMark(stored []byte) (mark, error) {
 	return m, nil
 }
 
-// resumeSink returns the position in a transactional sink, which can be one batch ahead of the cluster.
+// lastWrite is what the cluster stores about a transactional sink, as the checkpoint's delivery. It tells a database
+// that has lost batches from one that the pipeline has never written to.
+type lastWrite struct {
+	Target uint64 // see targetOf
+	Batch  uint64
+}
+
+// lastWriteTag tells a lastWrite from other deliveries.
+const lastWriteTag = "S"
+
+// Fields is the stored form.
+func (w *lastWrite) Fields(c *record.Codec) {
+	c.Uint(&w.Target)
+	c.Uint(&w.Batch)
+}
+
+// parseLastWrite returns zero for any other delivery.
+func parseLastWrite(delivery []byte) lastWrite {
+	if encoded, ok := bytes.CutPrefix(delivery, []byte(lastWriteTag)); ok {
+		if w, err := record.Decode[lastWrite](encoded); err == nil {
+			return w
+		}
+	}
+	return lastWrite{}
+}
+
+var databaseAddress = regexp.MustCompile(`^\w+://([^:@]*)(?:[^/?]*@)?([^?]*).*`)
+
+// targetOf returns a digest of the user, the hosts and the database of an SQL sink. The user can have a table of positions of its own.
+func targetOf(sink *api.Sink) uint64 {
+	h := fnv.New64a()
+	if database := cmp.Or(sink.Postgres, sink.MySQL); database != nil {
+		h.Write([]byte(databaseAddress.ReplaceAllString(strings.TrimSpace(database.URL.Value), "$1@$2")))
+	}
+	return h.Sum64()
+}
+
+// sinkState is what an attempt knows of its transactional sink.
+type sinkState struct {
+	target uint64
+	mark   []byte // that it has stored, or nil
+	behind bool   // the source was opened at an older position than the cluster's
+}
+
+// noteMark records what the sink has stored, for the next commit and the checks of an idle task.
+func (a *attempt) noteMark(stored []byte, batch uint64) {
+	if a.sinkState.mark = stored; a.keepsDelivery {
+		a.stored = append([]byte(lastWriteTag), record.Encode(&lastWrite{Target: a.sinkState.target, Batch: batch})...)
+	}
+}
+
+// resumeSink returns the position in a transactional sink. It can be one batch ahead of the cluster's after a crash,
+// and behind it after a restore.
 func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, error) {
 	sink, ok := a.sink.(connector.TransactionalSink)
 	if !ok {
@@ -44,20 +105,89 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 	if err != nil {
 		return nil, fmt.Errorf("sink: %w", err)
 	}
+	a.sinkState.target = targetOf(&a.env.Task.Spec.Sink)
+	last := parseLastWrite(a.stored)
 	if stored == nil {
-		return position, nil
+		return position, a.acceptNewTarget(last)
 	}
 
 	mark, err := parseMark(stored)
 	if err != nil {
 		return nil, err
 	}
-	if mark.Batch > a.committed {
+	ahead := mark.Batch > a.committed
+	if !ahead && (mark.Batch < last.Batch || a.queue == nil && !bytes.Equal(mark.Position, position)) {
+		a.sinkState.mark, a.sinkState.behind = stored, true
+		return mark.Position, a.acceptReplay()
+	}
+
+	a.noteMark(stored, mark.Batch)
+	switch {
+	case ahead:
 		missed := api.CommitRequest{Counts: mark.Counts}
 		if a.queue == nil {
 			missed.Position = mark.Position
 		}
 		err = a.commit(ctx, missed)
+	case parseLastWrite(a.stored) != last: // after an upgrade or a change of the URL, the next batch may be far off
+		err = a.commit(ctx, api.CommitRequest{})
 	}
 	return mark.Position, err
+}
+
+// acceptNewTarget lets a database without a position start at the cluster's, unless it once had one.
+func (a *attempt) acceptNewTarget(last lastWrite) error {
+	if last.Target == a.sinkState.target {
+		return a.lostWrites("has lost the pipeline's position")
+	}
+	if a.committed > 0 {
+		a.env.Warn(fmt.Errorf("the sink's database has no position of this pipeline, so it gets only the records from now on; "+
+			"to start over, run `nekoq pipeline reset %s`", a.lease.Pipeline))
+	}
+	return nil
+}
+
+// acceptReplay lets a source go back if it would notice that records are gone. A queue has dropped them, files may
+// have been removed, and a plug-in was told that it can forget them.
+func (a *attempt) acceptReplay() error {
+	if source := &a.env.Task.Spec.Source; source.Postgres == nil && source.MySQL == nil && source.Kafka == nil {
+		return a.lostWrites("lacks the last batches, which the source cannot repeat")
+	}
+	a.env.Warn(errors.New("the sink's database lacks the last batches, as after a restore or a failover, so the source goes back to them"))
+	return nil
+}
+
+func (a *attempt) lostWrites(finding string) error {
+	return connector.Permanent(fmt.Errorf("sink: the database %s; it was restored, failed over or replaced. "+
+		"Bring back a current one and restart the pipeline, or start over with `nekoq pipeline reset %s`", finding, a.lease.Pipeline))
+}
+
+// writeSink writes to a transactional sink. After ErrRestored the next attempt decides how to go on, if it can know
+// what was written.
+func (a *attempt) writeSink(ctx context.Context, b connector.Batch) (int, error) {
+	n, err := a.sink.Write(ctx, b)
+	if errors.Is(err, connector.ErrRestored) && !a.keepsDelivery {
+		err = a.env.NeedsReset("%w", err)
+	}
+	return n, err
+}
+
+// nextBatch returns nil after the last batch. While it waits, it checks a transactional sink by storing its mark again.
+func (a *attempt) nextBatch(batches <-chan *batch) (*batch, error) {
+	if a.sinkState.mark == nil {
+		return <-batches, nil
+	}
+	for {
+		select {
+		case b := <-batches:
+			return b, nil
+		case <-time.After(idleCheckInterval):
+		}
+
+		if _, err := a.writeSink(a.reading, connector.Batch{Position: a.sinkState.mark}); isFinal(err) {
+			return nil, fmt.Errorf("sink: %w", err)
+		} else if err != nil && a.reading.Err() == nil {
+			a.status.noteError(fmt.Errorf("sink: %w", err))
+		}
+	}
 }

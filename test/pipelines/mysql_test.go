@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/pipelinestest"
 )
 
@@ -32,4 +34,27 @@ func TestMySQLTableIsReplicatedAndVerified(t *testing.T) {
 	})
 	c.MustNekoq("pipeline", "check", "orders")
 	c.MustNekoq("pipeline", "verify", "orders")
+}
+
+func TestRestoredTargetOfAQueueFailsUntilItIsCurrent(t *testing.T) {
+	t.Parallel()
+	to := pipelinestest.MariaDBDatabase(t)
+	pipelinestest.MariaDBExec(t, to, "CREATE TABLE t (n INT PRIMARY KEY)")
+	c := startLocalSwitch(t)
+	c.startRuntime()
+	c.declareAll("in")
+	c.apply("name: p\nsource: {queue: in}\nsink: {mysql: {url: %q, table: t}}\n", to)
+	for n := 1; n <= 2; n++ {
+		c.publish("in", numbered(n, n)...)
+		c.awaitRead("p", n)
+		pipelinestest.MariaDBExec(t, to, fmt.Sprintf("CREATE TABLE backup%d SELECT * FROM nekoq_positions", n))
+	}
+
+	pipelinestest.MariaDBExec(t, to, "REPLACE nekoq_positions SELECT * FROM backup1")
+	c.publish("in", numbered(3, 3)...)
+	c.await("p", "names the way out", func(p *api.Pipeline) bool { return p.State == api.Failed && strings.Contains(p.Reason, "reset") })
+
+	pipelinestest.MariaDBExec(t, to, "REPLACE nekoq_positions SELECT * FROM backup2")
+	c.MustNekoq("pipeline", "restart", "p")
+	c.awaitRead("p", 3)
 }

@@ -1,0 +1,86 @@
+package connect
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/virtual"
+)
+
+// releasedMark is batch 7 at the position "p7", as the first release stored it.
+const releasedMark = "\x07\x03\x02\x01\x00\x02p7"
+
+// restoredSink has a fixed position, and refuses every batch.
+type restoredSink struct {
+	connector.Sink
+	position []byte
+}
+
+func (s restoredSink) Resume(context.Context) ([]byte, error) { return s.position, nil }
+
+func (restoredSink) Write(context.Context, connector.Batch) (int, error) {
+	return 0, connector.ErrRestored
+}
+
+func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
+	const url = "postgres://user:old@a,b/shop"
+	sinkAt := func(url string) *api.Sink {
+		return &api.Sink{Postgres: &api.DatabaseSink{URL: api.Credential{Value: url}}}
+	}
+	database, file, queue := api.Source{MySQL: &api.DatabaseSource{}}, api.Source{File: &api.FileSource{}}, api.Source{Queue: "q"}
+
+	for name, test := range map[string]struct {
+		source                     api.Source
+		url, stored                string
+		written                    uint64 // the last batch as the cluster knows it
+		position, warning, failure string
+	}{
+		"current":         {source: queue, url: url, stored: releasedMark, written: 7, position: "p7"},
+		"older, database": {source: database, url: url, stored: releasedMark, written: 9, position: "p7", warning: "goes back"},
+		"older, queue":    {source: queue, url: url, stored: releasedMark, written: 9, failure: "cannot repeat"},
+		"older, standby":  {source: queue, url: "postgres://user@b/shop", stored: releasedMark, written: 9, failure: "cannot repeat"},
+		"older, upgraded": {source: file, url: url, stored: releasedMark, failure: "cannot repeat"},
+		"missing":         {source: database, url: "postgresql://user:new@a,b/shop?sslmode=require", written: 9, failure: "has lost"},
+		"another":         {source: database, url: url + "2", written: 9, position: "p9", warning: "from now on"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := &attempt{task: &task{}, sink: restoredSink{position: append([]byte(nil), test.stored...)}, committed: 9, keepsDelivery: true}
+			a.env.Task.Spec = api.Spec{Source: test.source, Sink: *sinkAt(test.url)}
+			if test.source.Queue != "" {
+				a.queue = &queueSource{}
+			}
+			if a.sinkState.target = targetOf(sinkAt(url)); test.written > 0 {
+				a.noteMark(nil, test.written)
+			}
+			warning := ""
+			a.env.OnWarning = func(err error) { warning = err.Error() }
+
+			position, err := a.resumeSink(t.Context(), []byte("p9"))
+			if test.failure != "" {
+				require.ErrorContains(t, err, test.failure)
+				require.True(t, connector.IsPermanent(err))
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, test.position, string(position))
+			require.Contains(t, warning, test.warning)
+			require.Equal(t, test.warning == "", warning == "")
+		})
+	}
+}
+
+func TestIdleTaskNoticesARestoredSink(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		for _, keepsDelivery := range []bool{true, false} {
+			a := &attempt{task: &task{reading: t.Context()}, sink: restoredSink{}, keepsDelivery: keepsDelivery}
+			a.noteMark([]byte(releasedMark), 7)
+			_, err := a.nextBatch(make(chan *batch))
+			require.ErrorIs(t, err, connector.ErrRestored)
+			require.Equal(t, !keepsDelivery, connector.NeedsReset(err))
+		}
+	})
+}

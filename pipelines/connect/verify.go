@@ -48,13 +48,15 @@ func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error)
 	defer inspector.Close()
 
 	expected := func(ctx context.Context, emit func(string, []byte)) error {
-		return replay(ctx, env, source, func(records []connector.Record) error { return inspector.Expect(ctx, records, emit) })
+		return replay(ctx, env, source, inspector, emit)
 	}
 	return compare(ctx, expected, inspector.Scan, func() { sleep.For(ctx, settleTime) })
 }
 
-// replay reads the whole source, and passes on the good records that the steps make of it.
-func replay(ctx context.Context, env connector.Env, driver connector.SourceDriver, next func([]connector.Record) error) error {
+// replay reads the whole source, and emits the entries of the good records that the steps make of it.
+func replay(
+	ctx context.Context, env connector.Env, driver connector.SourceDriver, inspector connector.Inspector, emit func(string, []byte),
+) error {
 	source, err := driver.Open(ctx, env, nil)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
@@ -74,6 +76,9 @@ func replay(ctx context.Context, env connector.Env, driver connector.SourceDrive
 		if err != nil {
 			return fmt.Errorf("source: %w", err)
 		}
+		if from := &env.Task.Spec.Source; from.Postgres != nil || from.MySQL != nil {
+			emitUnreadable(in.Records, emit)
+		}
 		if mayLoop(&env.Task.Spec.Source) {
 			countHops(in.Records)
 		}
@@ -84,9 +89,19 @@ func replay(ctx context.Context, env connector.Env, driver connector.SourceDrive
 				return err
 			}
 			rest = rest[consumed:]
-			if err := next(slices.DeleteFunc(out, func(r connector.Record) bool { return r.Err != nil })); err != nil {
+			good := slices.DeleteFunc(out, func(r connector.Record) bool { return r.Err != nil })
+			if err := inspector.Expect(ctx, good, emit); err != nil {
 				return err
 			}
+		}
+	}
+}
+
+// emitUnreadable names the rows that a database stores and no record can carry, so that they show as missing.
+func emitUnreadable(records []connector.Record, emit func(string, []byte)) {
+	for i := range records {
+		if r := &records[i]; r.Err != nil {
+			emit(fmt.Sprintf("record %s (%v)", describe(r), r.Err), nil)
 		}
 	}
 }

@@ -56,14 +56,7 @@ func newRowDecoder(s server) (d *rowDecoder, err error) {
 	return d, nil
 }
 
-// decode returns the rows of the good records, and the bad records. It reads each table's definition again.
-func (d *rowDecoder) decode(ctx context.Context, c *conn, records []connector.Record) ([]sinkRow, connector.Rejected, error) {
-	changes, malformed := d.Decode(records)
-	rows, rejected, err := d.convert(ctx, c, changes)
-	return rows, append(malformed, rejected...), err
-}
-
-// convert is decode for records that are already parsed.
+// convert returns the rows of the good records, and the bad records. It reads each table's definition again.
 func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Change) ([]sinkRow, connector.Rejected, error) {
 	var rejected connector.Rejected
 	rows, current := make([]sinkRow, 0, len(changes)), map[sqlsink.Name]*table{}

@@ -97,14 +97,7 @@ func (d *rowDecoder) table(ctx context.Context, target sqlsink.Name) (*sinkTable
 	return t, nil
 }
 
-// decode returns the rows of the good records, which are valid until the next call, and the bad records.
-func (d *rowDecoder) decode(ctx context.Context, records []connector.Record) ([]sinkRow, connector.Rejected, error) {
-	changes, malformed := d.Decode(records)
-	rows, rejected, err := d.convert(ctx, changes)
-	return rows, append(malformed, rejected...), err
-}
-
-// convert is decode for records that are already parsed.
+// convert returns the rows of the good records, which are valid until the next call, and the bad records.
 func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ []sinkRow, rejected connector.Rejected, err error) {
 	d.release()
 	var t *sinkTable

@@ -1,25 +1,24 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
+	"nekoq/pipelines/internal/sqlvalue"
 )
 
-// inspector describes rows as the server prints them. Expected values are first cast to the types of
-// their columns. Columns that no record has are not compared.
-type inspector struct {
+// targetReader reads the sink's tables with the source's encoder.
+type targetReader struct {
 	decoder *rowDecoder
-	seen    map[*sinkColumn]bool
-	content []byte
+	encoder encoder
 }
 
 func openInspector(ctx context.Context, env connector.Env) (connector.Inspector, error) {
@@ -32,130 +31,100 @@ func openInspector(ctx context.Context, env connector.Env) (connector.Inspector,
 		return nil, err
 	}
 	d.forget(conn)
-
-	// These are scanned even if the source has no row for them.
-	for _, name := range d.KnownTargets() {
-		if _, err := d.table(ctx, name); err != nil {
-			disconnect(conn)
-			return nil, err
-		}
-	}
-	return &inspector{decoder: d, seen: map[*sinkColumn]bool{}}, nil
+	return sqlsink.NewInspector(ctx, &targetReader{decoder: d}, d.Decoder)
 }
 
-func (in *inspector) Close() error {
-	disconnect(in.decoder.conn)
+func (r *targetReader) Close() error {
+	disconnect(r.decoder.conn)
 	return nil
 }
 
-func (in *inspector) Expect(ctx context.Context, records []connector.Record, emit func(string, []byte)) error {
-	rows, rejected, err := in.decoder.decode(ctx, records)
+func (r *targetReader) Table(ctx context.Context, target sqlsink.Name) (*sqlsink.StoredTable, error) {
+	t, err := r.decoder.table(ctx, target)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, run := range groupRows(rows) {
-		shape := run[0].shape
-		if shape.action != sqlsink.Upsert {
-			return fmt.Errorf("the record %s updates or deletes rows of %s: only a source of whole rows can be verified",
-				records[run[0].index].Attribute("id"), shape.table.name)
-		}
-		if shape.key == nil {
-			return fmt.Errorf("the rows of %s cannot be verified without a primary key that every record has", shape.table.name)
-		}
-		for _, c := range shape.columns {
-			in.seen[c] = c.stored()
-		}
+	columns := slices.Collect(maps.Values(t.columns))
 
-		invalid, err := sqlsink.Bisect(run, func(rows []sinkRow) error { return in.expect(ctx, rows, emit) }, isDataError, sinkRow.reject)
-		if err != nil {
-			return shape.table.wrap(err)
-		}
-		rejected = append(rejected, invalid...)
-	}
-
-	// The sink cannot have these, so they show as missing.
-	for _, r := range rejected {
-		emit(fmt.Sprintf("record %s (%v)", records[r.Index].Attribute("id"), r.Err), nil)
-	}
-	return nil
-}
-
-// expect emits all rows or none.
-func (in *inspector) expect(ctx context.Context, rows []sinkRow, emit func(string, []byte)) error {
-	shape := rows[0].shape
-	params, _ := columnArrays(nil, rows)
-	sql := "SELECT " + shape.list("v.c%[2]d::%[4]s", ", ", nil) + " FROM " + shape.values()
-	result := in.decoder.conn.ExecParams(ctx, sql, params, nil, []int16{pgtype.BinaryFormatCode}, nil).Read()
-	if result.Err != nil {
-		return result.Err
-	}
-
-	order := columnOrder(shape)
-	for _, values := range result.Rows {
-		emit(in.entry(shape, order, values))
-	}
-	return nil
-}
-
-func (in *inspector) Scan(ctx context.Context, emit func(string, []byte)) error {
-	for _, t := range in.decoder.tables {
-		if len(t.key) == 0 {
-			return fmt.Errorf("the rows of %s cannot be verified without a primary key", t.name)
-		}
-		shape := &rowShape{table: t, columns: slices.Clone(t.key)}
-		for i := range t.key {
-			shape.key = append(shape.key, i)
-		}
-		for _, c := range t.columns {
-			if in.seen[c] && !slices.Contains(t.key, c) {
-				shape.columns = append(shape.columns, c)
+	stored := &sqlsink.StoredTable{
+		Name: t.name.String(),
+		Find: func(name string) int { return slices.Index(columns, t.columns[name]) },
+		Scan: func(ctx context.Context, indexes []int, emit func([]change.Field)) error {
+			shape := &rowShape{table: t}
+			for _, i := range indexes {
+				shape.columns = append(shape.columns, columns[i])
 			}
-		}
+			return r.scan(ctx, shape, emit)
+		},
+		Respell: func(ctx context.Context, i int, texts []*[]byte) error {
+			return r.respell(ctx, &rowShape{table: t, columns: columns[i : i+1]}, texts)
+		},
+	}
+	for _, c := range columns {
+		stored.Columns = append(stored.Columns, sqlsink.StoredColumn{Type: c.value, Generated: c.generated})
+	}
+	for _, c := range t.key {
+		stored.Key = append(stored.Key, slices.Index(columns, c))
+	}
+	return stored, nil
+}
 
-		sql := "SELECT " + shape.list("%[1]s", ", ", nil) + " FROM " + t.only()
-		if err := in.scan(in.decoder.conn.ExecParams(ctx, sql, nil, nil, nil, nil), shape, emit); err != nil {
-			return t.wrap(err)
+func (r *targetReader) scan(ctx context.Context, shape *rowShape, emit func([]change.Field)) error {
+	sql := "SELECT " + shape.list("%[1]s", ", ", nil) + " FROM " + shape.table.only()
+	result := r.decoder.conn.ExecParams(ctx, sql, nil, nil, nil, nil)
+	l := &layout{name: shape.table.name}
+	for _, f := range result.FieldDescriptions() {
+		l.columns = append(l.columns, layoutColumn{name: f.Name, format: formatOf(f.DataTypeOID)})
+	}
+
+	var row change.Row
+	values, fields := make(tuple, len(shape.columns)), make([]change.Field, len(shape.columns))
+	for result.NextRow() {
+		if len(result.Values()) != len(values) || len(l.columns) != len(values) {
+			_, _ = result.Close()
+			return errMalformed
 		}
+		for i, value := range result.Values() {
+			values[i] = textDatum(value)
+		}
+		r.encoder.row(&row, l, values, false)
+		for i, c := range l.columns {
+			fields[i] = row.Field(i, c.format.changeType())
+		}
+		emit(fields)
+	}
+
+	if _, err := result.Close(); err != nil {
+		return shape.table.wrap(err)
 	}
 	return nil
 }
 
-func (in *inspector) scan(result *pgconn.ResultReader, shape *rowShape, emit func(string, []byte)) error {
-	order := columnOrder(shape)
-	for result.NextRow() {
-		emit(in.entry(shape, order, result.Values()))
+// zonedTypes keep the time of day or the zone that a cast to the column's own type would drop.
+var zonedTypes = map[sqlvalue.Class]string{sqlvalue.Date: "timestamptz", sqlvalue.Timestamp: "timestamptz", sqlvalue.Time: "timetz"}
+
+// respell has the server read texts for the one column of a shape.
+func (r *targetReader) respell(ctx context.Context, shape *rowShape, texts []*[]byte) error {
+	c := shape.columns[0]
+	sql := fmt.Sprintf("SELECT v.c1::%s FROM %s", cmp.Or(zonedTypes[c.value.Class], c.base), shape.values())
+	rows := make([]sinkRow, len(texts))
+	for i, text := range texts {
+		rows[i] = sinkRow{index: i, shape: shape, cells: [][]byte{*text}}
 	}
-	_, err := result.Close()
+
+	_, err := sqlsink.Bisect(rows, func(rows []sinkRow) error {
+		params, _ := columnArrays(nil, rows)
+		result := r.decoder.conn.ExecParams(ctx, sql, params, nil, []int16{pgtype.BinaryFormatCode}, nil).Read()
+		if result.Err != nil || len(result.Rows) != len(rows) {
+			return cmp.Or(result.Err, errMalformed)
+		}
+		for i, values := range result.Rows {
+			if len(values) != 1 {
+				return errMalformed
+			}
+			*texts[rows[i].index], _ = c.value.CanonicalText(values[0])
+		}
+		return nil
+	}, isDataError, sinkRow.reject)
 	return err
-}
-
-// columnOrder returns the indexes of the columns to compare, sorted by name.
-func columnOrder(shape *rowShape) (order []int) {
-	for i, c := range shape.columns {
-		if c.stored() {
-			order = append(order, i)
-		}
-	}
-	slices.SortFunc(order, func(a, b int) int { return strings.Compare(shape.columns[a].name, shape.columns[b].name) })
-	return order
-}
-
-var escapeEntryKey = strings.NewReplacer("%", "%25", "/", "%2F")
-
-// entry returns a row's key, such as public.orders/7, and its content. NULL equals an absent field.
-func (in *inspector) entry(shape *rowShape, order []int, values [][]byte) (key string, content []byte) {
-	key = shape.table.name.String()
-	for _, i := range shape.key {
-		key += "/" + escapeEntryKey.Replace(string(values[i]))
-	}
-
-	b := in.content[:0]
-	for _, i := range order {
-		if values[i] != nil {
-			b = append(append(b, shape.columns[i].name...), 0)
-			b = append(binary.AppendUvarint(b, uint64(len(values[i]))), values[i]...)
-		}
-	}
-	in.content = b
-	return key, b
 }

@@ -249,7 +249,7 @@ func TestSinkInspectorComparesThroughColumnTypes(t *testing.T) {
 
 	require.Len(t, want, 3)
 	require.Len(t, got, 3)
-	require.Contains(t, got["public.t/1"], "1.50")
+	require.Contains(t, got["public.t/1"], "1.5")
 	require.Equal(t, want["public.t/1"], got["public.t/1"])
 	require.NotEqual(t, want["public.t/2"], got["public.t/2"])
 	require.Contains(t, got, "public.empty/9")

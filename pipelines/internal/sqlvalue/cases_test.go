@@ -1,0 +1,163 @@
+package sqlvalue_test
+
+// A column is written as "TYPE = LITERAL". A target starts with its databases: pg, maria, mysql, or my for
+// the last two. "TYPE ! LITERAL" expects a bad record, and gives what a careless sink would store instead.
+// Each value also goes into a column of its own type.
+type valueCase struct {
+	source  string
+	targets []string
+}
+
+func from(source string, targets ...string) valueCase { return valueCase{source, targets} }
+
+const postgresTypes = `CREATE DOMAIN price AS numeric(5,2); CREATE DOMAIN doc AS jsonb; CREATE DOMAIN blob AS bytea;
+	CREATE TYPE mood AS ENUM ('2', '1'); CREATE TYPE item AS (name text, cost numeric); CREATE TYPE cheap AS (name text, cost price)`
+
+var postgresCases = []valueCase{
+	from(`pg int8 = -9223372036854775807`, `my bigint = -9223372036854775807`, `pg float8 ! -9223372036854775807`, `pg int ! 1`),
+	from(`pg int = -1`, `my int unsigned ! 0`, `pg oid ! 4294967295`, `my bit(64) ! ~0`, `pg numeric(5,2) = -1`, `pg bytea ! '-1'`),
+	from(`pg int = 24`, `my year ! 24`, `my enum('24','1') = '24'`, `pg jsonb = '24'`, `pg interval year ! '24'`),
+	from(`pg numeric = 2.000`, `pg int = 2`, `my int = 2`, `pg money = '2'`, `my text = '2.000'`),
+	from(`pg numeric = 1.005`, `pg price ! 1.005`, `my decimal(5,2) ! 1.005`, `my double(8,2) ! 1.005`, `pg money ! '1.005'`),
+	from(`pg numeric = 1234567.9`, `my float(10,2) ! 1234567.9`, `my double(10,2) = 1234567.9`, `pg int ! 1234568`),
+	from(`pg numeric = 'NaN'`, `pg float8 = 'NaN'`, `my decimal(5,2) ! 0`, `my double ! 0`),
+	from(`pg float4 = 0.1`, `pg float8 = 0.1`, `my double = 0.1`, `my decimal(9,5) = 0.1`, `my float = 0.1`),
+	from(`pg float4 = 3.4028235e38`, `my float = 3.4028234663852886e38`),
+	from(`pg float8 = 1e23`, `my double = 1e23`),
+	from(`pg float8 = 5e-324`, `my double = 5e-324`, `my float ! 0`, `pg float4 ! 0`),
+	from(`pg float8 = '-0'`, `pg float4 = '-0'`, `my double = -0e0`, `my decimal(5,2) = 0`, `pg int = 0`),
+	from(`pg money = '-1234.50'`, `pg numeric = -1234.50`, `my decimal(19,2) = -1234.5`, `my int ! -1235`),
+	from(`pg money = '0.05'`, `my double = 0.05`),
+	from(`pg bool = true`, `my boolean = 1`, `my bit(1) = 1`, `pg int = 1`, `pg bit(1) = '1'`),
+	from(`pg bit(4) = '0110'`, `my bit(8) = 6`, `my int = 6`, `pg int = 6`, `pg varbit = '0110'`, `my text = '0110'`, `my bit(2) ! 3`),
+	from(`pg varbit = ''`, `my bit(8) ! 0`),
+
+	from(`pg bytea = 'abc'`, `pg text = 'abc'`, `my text = 'abc'`, `my binary(3) = 'abc'`, `my binary(4) ! 'abc'`),
+	from(`pg blob = '\xff00'`, `my blob = x'ff00'`, `pg text ! '/wA='`, `my text ! '/wA='`),
+	from(`pg bytea = '\xd76df8'`, `pg int ! 1234`, `my int ! 1234`),
+	from(`pg bytea = ''`, `my blob = ''`, `pg text = ''`),
+	from(`pg text = 'abcd'`, `pg bytea = 'abcd'`, `my blob = 'abcd'`, `pg jsonb ! '"abcd"'`, `my json ! '"abcd"'`),
+	from(`pg text = 'a '`, `pg char(4) ! 'a'`, `my char(4) ! 'a'`, `pg varchar(1) ! 'a'`, `my varchar(1) ! 'a'`, `my enum('a') ! 'a'`),
+	from(`pg char(3) = 'a'`, `pg char(5) = 'a'`, `my char(3) = 'a'`, `my varchar(3) = 'a  '`),
+	from(`pg text = 'É'`, `my text charset latin1 = 'É'`, `my text charset ascii ! '?'`, `my enum('é') ! 'é'`, `my set('e') ! 'e'`),
+	from(`pg text = '😀'`, `my text charset utf16 = '😀'`, `my text charset utf8mb3 ! '?'`, `pg "char" ! 'a'`),
+	from(`pg text = ''`, `pg money ! '0'`, `my int ! 0`, `my set('a') = ''`),
+	from(`pg mood = '1'`, `my enum('2','1') = '1'`, `my enum('a') ! 'a'`, `my set('a') ! 'a'`),
+	from(`pg uuid = '123e4567-e89b-12d3-a456-426614174000'`, `maria uuid = '123e4567e89b12d3a456426614174000'`),
+	from(`pg inet = '::1.2.3.4'`, `maria inet6 = '::102:304'`, `pg cidr = '::1.2.3.4/128'`),
+	from(`pg inet = '192.0.2.1/24'`, `maria inet4 ! '192.0.2.1'`, `pg cidr ! '192.0.2.0/24'`),
+
+	from(`pg doc = 'null'`, `pg json = 'null'`, `my json = 'null'`, `my text = 'null'`, `pg int ! NULL`),
+	from(`pg jsonb = NULL`, `my json = NULL`, `pg text = NULL`),
+	from(`pg json = ' null '`, `my json = ' null '`),
+	from(`pg json = E'{"b": 1e2,\n "a":{"b":"\\u00e9"}}\n'`, `pg jsonb = '{"a":{"b":"é"},"b":100}'`,
+		`my json = '{"b": 1e2,\n "a":{"b":"\\u00e9"}}\n'`),
+	from(`pg json = '[{"a":1,"\u0061":2}]'`, `pg jsonb ! '[{"a":2}]'`, `mysql json ! '[{"a":2}]'`, `maria json = '[{"a":1,"\\u0061":2}]'`),
+	from(`pg jsonb = '18446744073709551617'`, `mysql json ! '18446744073709551617'`, `maria json = '18446744073709551617'`),
+	from(`pg jsonb = '"1"'`, `pg text = '"1"'`, `my text = '"1"'`, `my json = '"1"'`),
+	from(`pg text = '{"a": 1}'`, `pg jsonb = '{"a": 1}'`, `my json = '{"a": 1}'`),
+
+	from(`pg date = '0044-03-15 BC'`, `pg timestamptz = '0044-03-15 00:00Z BC'`, `my date ! '0044-03-15'`),
+	from(`pg timestamptz = '0044-03-15 10:00Z BC'`, `pg timestamp = '0044-03-15 10:00 BC'`, `my datetime ! '0044-03-15 10:00'`),
+	from(`pg timestamp = 'infinity'`, `pg date = 'infinity'`, `my datetime ! '9999-12-31'`),
+	from(`pg timestamp = '10000-01-01 10:00'`, `my datetime ! '1000-01-01'`, `pg time ! '10:00'`, `pg timetz ! '10:00'`),
+	from(`pg timestamptz = '2024-01-01 02:00:00.5+02'`, `my datetime(6) = '2024-01-01 00:00:00.5'`, `my datetime ! '2024-01-01'`,
+		`pg timestamptz(0) ! '2024-01-01'`, `pg date ! '2024-01-01'`, `my date ! '2024-01-01'`),
+	from(`pg date = '2024-02-29'`, `my datetime = '2024-02-29'`, `pg timestamp = '2024-02-29'`, `my time ! 0`),
+	from(`pg time = '24:00'`, `my time = '24:00:00'`, `pg interval = '24 hours'`),
+	from(`pg timetz = '10:00+02'`, `pg time ! '10:00'`, `my time ! '10:00'`),
+	from(`pg interval = '-1 year 2 days -03:04:05.6'`, `pg interval(0) ! '0'`, `pg interval day ! '-1 year 2 days'`, `my time ! 0`),
+	from(`pg interval = '1 day 02:00'`, `pg interval day to hour = '1 day 02:00'`, `pg time ! '02:00'`),
+	from(`pg interval = '839 hours'`, `my time ! '838:59:59'`),
+
+	from(`pg numeric[] = '[0:2]={1.5,NULL,NaN}'`, `pg price[] = '[0:2]={1.5,NULL,NaN}'`, `my text = '[0:2]={1.5,NULL,NaN}'`),
+	from(`pg numeric[] = '{{1},{1.234}}'`, `pg price[] ! '{{1},{1.23}}'`, `pg float4[] = '{{1},{1.234}}'`),
+	from(`pg text[] = '{"NULL","a,\" "}'`, `pg varchar(4)[] = '{"NULL","a,\" "}'`),
+	from(`pg text[] = '{"a, "}'`, `pg varchar(2)[] ! '{"a,"}'`),
+	from(`pg json[] = ARRAY['{"a":1,"a":2}'::json]`, `pg jsonb[] ! ARRAY['{"a":2}'::jsonb]`),
+	from(`pg box[] = '{(1,1),(0,0);(2,2),(0,0)}'`),
+	from(`pg item = ROW('a",b', 1.5)`, `pg cheap = ROW('a",b', 1.5)`),
+	from(`pg item[] = '{"(,1.234)"}'`, `pg cheap[] ! '{"(,1.23)"}'`),
+	from(`pg tsrange = '[2024-01-01 10:00,)'`, `pg tstzrange = '[2024-01-01 10:00Z,)'`, `pg daterange ! '[2024-01-01,)'`),
+	from(`pg tsmultirange = '{[2024-01-01 10:00,)}'`, `pg datemultirange ! '{[2024-01-01,)}'`),
+	from(`pg int4range = 'empty'`, `pg numrange = 'empty'`),
+}
+
+var mysqlCases = []valueCase{
+	from(`my bigint unsigned = ~0`, `pg numeric(20) = 18446744073709551615`, `pg int8 ! -1`, `my bigint ! -1`),
+	from(`my boolean = 1`, `pg bool = true`),
+	from(`my boolean = 2`, `pg bool ! true`),
+	from(`my year = 0`, `pg int2 = 0`),
+	from(`my double(8,2) = 1.59`, `my double(12,4) = 1.59`, `my decimal(8,2) = 1.59`, `pg price = 1.59`, `pg float8 = 1.59`),
+	from(`my double(8,2) = -999999.99`),
+	from(`my double(30,20) = -0.001`),
+	from(`my float(10,2) = 1234567.89`, `pg numeric(10,2) = 1234567.88`, `pg float4 = 1234567.89`, `my float = 1234567.89`),
+	from(`my float(10,2) = 99999999.99`),
+	from(`my float(40,2) = 1e30`),
+	from(`my float(20,10) = 0.1`, `pg float4 = 0.1`),
+	from(`my float = 1.2345678`, `my double = 1.2345678`, `pg numeric = 1.2345678`, `pg float4 = 1.2345678`),
+	from(`mysql double = -0e0`, `pg float8 = '-0'`),
+	from(`my bit(8) = 10`, `pg varbit(8) = '00001010'`, `pg bit(9) = '000001010'`, `pg int = 10`, `pg bit(2) ! '10'`, `my bit(9) = 10`),
+	from(`my bit(11) = 1`, `pg varbit = '00000000001'`, `pg bool = true`),
+	from(`my bit(64) = ~0`, `pg bit(64) = x'ffffffffffffffff'`),
+
+	from(`my binary(3) = 'a'`, `pg bytea = '\x610000'`, `my varbinary(3) = x'610000'`, `my binary(4) ! 'a'`, `pg text ! 'YQAA'`),
+	from(`my varbinary(4) = 'é'`, `pg text = 'é'`, `my text = 'é'`),
+	from(`my varchar(4) = 'abcd'`, `pg bytea = 'abcd'`, `my blob = 'abcd'`),
+	from(`my char(3) = 'a '`, `pg char(3) = 'a'`, `pg text = 'a'`),
+	from(`my text = 'a\0'`, `pg text ! 'a'`),
+	from(`my text charset latin1 = '€'`, `pg text = '€'`, `my text charset utf32 = '€'`),
+	from(`my text charset sjis = '表\\'`, `pg text = '表\'`),
+	from(`my enum('2','1') = '1'`, `pg mood = '1'`, `my enum('1','2') = '1'`, `pg int = 1`),
+	from(`my enum('a','','0') = ''`),
+	from(`my enum('a''\\,\n\t"\Z') = 1`),
+	from(`my enum('a','😀','😁') collate utf8mb4_bin = '😁'`),
+	from(`my enum('a','é') charset binary = 2`),
+	from(`my set('4','2','1') = '1,4'`, `my set('1','2','4') = '1,4'`, `pg text = '4,1'`),
+	from(`my set('4','2','1') = '1'`),
+	from(`maria uuid = '123e4567e89b12d3a456426614174000'`, `pg uuid = '123e4567e89b12d3a456426614174000'`),
+	from(`maria inet6 = '::ffff:1.2.3.4'`, `pg inet = '::ffff:1.2.3.4'`),
+
+	from(`my json = 'null'`, `pg jsonb = 'null'`, `pg text = 'null'`),
+	from(`my json = NULL`, `pg jsonb = NULL`),
+	from(`my json = '"a"'`, `pg json = '"a"'`, `pg text = '"a"'`),
+	from(`maria json = ' {"a": 1, "a": "\\u003c"}'`, `pg json = ' {"a": 1, "a": "\u003c"}'`, `pg jsonb ! '{"a":"<"}'`),
+	from(`mysql json = JSON_ARRAY(~0, 1e-7, 1e15, 1e21, 1e0, -0e0)`),
+	from(`mysql json = JSON_ARRAY(0.9999999999999999e0, 123456.78901234567e0, 1.2345678901234567e-100, 9.088544342689999e0)`),
+	from(`my longtext = '[1, 2]'`, `pg jsonb = '[1,2]'`, `my json = '[1, 2]'`),
+
+	from(`my date = '0000-00-00'`, `my datetime = 0`, `pg date ! NULL`),
+	from(`my datetime = '2024-00-00 01:02:03'`, `pg timestamp ! NULL`),
+	from(`my timestamp null = 0`, `my datetime = 0`, `pg timestamptz ! 'epoch'`),
+	from(`my datetime(6) = '0001-01-01 00:00:00.000001'`, `pg timestamp = '0001-01-01 00:00:00.000001'`, `my timestamp(6) null ! 0`),
+	from(`my time = '-838:59:59'`, `pg interval = '-838:59:59'`, `pg time ! '00:00'`),
+	from(`my time(1) = '-00:00:00.5'`, `pg interval = '-0.5 seconds'`, `my time(6) = '-00:00:00.5'`, `my time ! 0`),
+	from(`my time = '25:00:00'`, `pg time ! '01:00'`),
+}
+
+// jsonCases are the fields of records without types, such as those from CSV files and from steps.
+var jsonCases = []valueCase{
+	from(`"007"`, `pg int = 7`, `my int = 7`, `pg text = '007'`, `my enum('7') ! '7'`),
+	from(`" +1.50"`, `pg price = 1.5`, `my decimal(5,3) = 1.5`, `pg float4 = 1.5`, `my float = 1.5`, `pg money = '1.5'`),
+	from(`"0.12345678901234567890123"`, `my decimal(30,25) = 0.12345678901234567890123`, `pg float8 ! 0.12345678901234567890123`),
+	from(`1e999999999`, `pg int ! 1`, `my decimal(5,2) ! 1`, `my double ! 1`, `pg money ! '1'`),
+	from(`"$1,000.5"`, `pg money = '1000.5'`, `pg numeric ! 1`),
+	from(`"inf"`, `pg float8 = 'Infinity'`),
+	from(`"yes"`, `pg bool = true`, `pg jsonb = '"yes"'`, `my json = '"yes"'`, `pg mood ! '1'`, `pg bytea ! 'yes'`),
+	from(`10`, `pg varbit = '1010'`, `my bit(4) = 10`),
+	from(`"10"`, `pg varbit = '10'`, `my bit(4) = 2`),
+	from(`"YQ=="`, `pg bytea = 'a'`, `my blob = 'a'`, `pg text = 'YQ=='`),
+	from(`"b,a"`, `my set('a','b') = 3`),
+	from(`"123E4567E89B12D3A456426614174000"`, `pg uuid = '123e4567e89b12d3a456426614174000'`),
+	from(`"Jan 5 2024 1:30 PM"`, `pg timestamp = '2024-01-05 13:30'`, `pg date ! '2024-01-05'`),
+	from(`"2024-01-01T01:00:00+02:00"`, `my datetime = '2023-12-31 23:00'`, `pg timestamp ! '2024-01-01 01:00'`),
+	from(`"2024-01-01 10:00:00 EST"`, `pg timestamptz = '2024-01-01 15:00Z'`, `pg timestamp ! '2024-01-01 10:00'`),
+	from(`"2016-12-31T23:59:60Z"`, `pg timestamptz ! '2017-01-01'`, `my datetime ! '2017-01-01'`),
+	from(`"today"`, `pg date ! '2024-01-01'`),
+	from(`"90 minutes"`, `pg interval = '01:30'`, `pg interval hour ! '01:00'`),
+	from(`"1.5 seconds"`, `pg interval(0) ! '2 seconds'`),
+	from(`"[1, 3]"`, `pg int4range = '[1,4)'`),
+	from(`"{ 1.5 , null }"`, `pg price[] = '{1.5,NULL}'`),
+	from(`[[1],[null]]`, `pg int[] = '{{1},{NULL}}'`, `pg jsonb[] = '{[1],[null]}'`, `pg money[] = '{{1},{NULL}}'`),
+	from(`["YQ=="]`, `pg blob[] = '{a}'`),
+}

@@ -45,7 +45,7 @@ func (c *column) appendFloat(b []byte, f float64) []byte {
 	return strconv.AppendFloat(b, f, format, -1, floatBits(c.kind))
 }
 
-// float returns the parameter for a number that fits the column's bits, if it also fits its scale.
+// float returns the parameter for a converted number, if a column with a scale would print it unchanged.
 func (c *column) float(text []byte, source change.Type) (float64, error) {
 	f, err := strconv.ParseFloat(string(bytes.TrimSpace(text)), floatBits(c.kind))
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
@@ -55,12 +55,15 @@ func (c *column) float(text []byte, source change.Type) (float64, error) {
 		return f, nil
 	}
 
-	// An untyped number may have the digits of the stored value, such as 1.5899999999999999.
 	stored := c.stored(f)
 	given, _ := sqlvalue.Plain(text)
 	printed, _ := sqlvalue.Plain(c.appendFloat(nil, stored))
-	if !bytes.Equal(given, printed) && (source != change.Untyped || stored != f) {
-		return 0, sqlvalue.ErrInexact
+	if !bytes.Equal(given, printed) {
+		// An untyped number may have the digits of the stored value, such as 1.5899999999999999.
+		shortest, _ := sqlvalue.Plain(strconv.AppendFloat(nil, stored, 'e', -1, floatBits(c.kind)))
+		if source != change.Untyped || !bytes.Equal(given, shortest) {
+			return 0, sqlvalue.ErrInexact
+		}
 	}
 
 	// The largest value of a FLOAT(10,2) is stored as 100000000, which the server would not take again.

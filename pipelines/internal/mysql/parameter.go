@@ -24,6 +24,8 @@ var valueClasses = map[kind]sqlvalue.Class{
 func (c *column) valueType() *sqlvalue.Type {
 	t := &sqlvalue.Type{Class: valueClasses[c.kind], Scale: max(c.scale, 0)}
 	switch {
+	case t.Class == sqlvalue.Float && c.scale >= 0: // the server prints even a FLOAT(M,D) as a double
+		t.Size = 64
 	case t.Class == sqlvalue.Float:
 		t.Size = floatBits(c.kind)
 	case c.kind == kindText && c.dataType == "char":

@@ -14,6 +14,9 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/mysql"
+	"nekoq/pipelines/internal/postgres"
+	"nekoq/pipelines/internal/tableset"
 )
 
 const (
@@ -28,6 +31,11 @@ const (
 
 // side enumerates the entries of the source or the sink.
 type side func(ctx context.Context, emit func(key string, content []byte)) error
+
+// tableInspector is the inspector of an SQL sink.
+type tableInspector interface {
+	IncludeMatches(ctx context.Context, list func() ([]tableset.Name, error)) error
+}
 
 // verify compares what the source and the steps yield with what the sink has.
 func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error) {
@@ -46,11 +54,33 @@ func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error)
 		return nil, fmt.Errorf("sink: %w", err)
 	}
 	defer inspector.Close()
+	if in, ok := inspector.(tableInspector); ok {
+		if err := in.IncludeMatches(ctx, func() ([]tableset.Name, error) { return sourceTables(ctx, env) }); err != nil {
+			return nil, err
+		}
+	}
 
 	expected := func(ctx context.Context, emit func(string, []byte)) error {
 		return replay(ctx, env, source, inspector, emit)
 	}
 	return compare(ctx, expected, inspector.Scan, func() { sleep.For(ctx, settleTime) })
+}
+
+// sourceTables returns the tables that a database source reads.
+func sourceTables(ctx context.Context, env connector.Env) (names []tableset.Name, err error) {
+	read := postgres.ReadCatalog
+	if env.Task.Spec.Source.MySQL != nil {
+		read = mysql.ReadCatalog
+	}
+	catalog, err := read(ctx, env)
+	if err != nil {
+		return nil, fmt.Errorf("source: %w", err)
+	}
+
+	for _, t := range catalog.Tables {
+		names = append(names, tableset.Name{Schema: t.Schema, Table: t.Name})
+	}
+	return names, nil
 }
 
 // replay reads the whole source, and emits the entries of the good records that the steps make of it.

@@ -3,6 +3,7 @@ package sqlsink
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -75,6 +76,21 @@ func NewInspector(ctx context.Context, reader Reader, decoder *Decoder) (connect
 		}
 	}
 	return in, nil
+}
+
+// IncludeMatches has Scan also read the targets of the tables that a pattern matches, which may have no rows in
+// the source. It calls list for the source's tables only if that is needed.
+func (in *inspector) IncludeMatches(ctx context.Context, list func() ([]Name, error)) error {
+	if s := in.decoder.selection; s == nil || !s.HasPatterns() {
+		return nil
+	}
+	origins, err := list()
+	for _, origin := range origins {
+		if _, err := in.load(ctx, in.decoder.targetOf(origin)); err != nil && !errors.Is(err, errMissingTable) {
+			return err
+		}
+	}
+	return err
 }
 
 func (in *inspector) load(ctx context.Context, target Name) (*inspectedTable, error) {

@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"errors"
 	"fmt"
 
 	"nekoq/pipelines/connector"
@@ -43,11 +44,13 @@ func CascadeError(table fmt.Stringer, foreignKey, fix string) error {
 		"would delete or change rows that the source still has. Fix: %s", table, foreignKey, fix)
 }
 
+var errMissingTable = errors.New("does not exist in the sink's database")
+
 // MissingTable is the error for a target that does not exist.
 func MissingTable(env *connector.Env, table fmt.Stringer) error {
 	hint := ""
 	if source := &env.Task.Spec.Source; source.Postgres != nil || source.MySQL != nil {
 		hint = "; `nekoq pipeline schema " + env.Task.Pipeline + "` prints the statements"
 	}
-	return fmt.Errorf("the table %s does not exist in the sink's database: create the table%s", table, hint)
+	return fmt.Errorf("the table %s %w: create the table%s", table, errMissingTable, hint)
 }

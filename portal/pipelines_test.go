@@ -79,6 +79,16 @@ func TestPipelines(t *testing.T) {
 	page.WaitText("missing from the sink")
 	page.Picture("pipelines-verify")
 
+	server.Do("PUT", "/v1/pipelines/tables", `{"source": {"mysql": {"url": {"value": "mysql://db.invalid/shop"}, "tables": ["orders"]}},
+		"sink": {"topic": "large"}, "labels": {"zone": "moon"}}`)
+	page.Go("/portal/pipelines/tables")
+	page.Click("Recopy …")
+	page.Fill("Table or pattern", "orders")
+	page.Picture("pipelines-recopy")
+	page.Click("Recopy")
+	page.WaitFor("!document.querySelector('dialog[open]')")
+	require.Contains(t, server.Do("GET", "/v1/audit", ""), "recopy")
+
 	checkPages(t, server, map[string]portaltest.Look{"-phone-zh": {Width: 390, Height: 844, Language: "zh"}}, map[string]string{
 		"pipelines": "pipelines", "pipelines-runtimes": "pipelines?show=runtimes", "pipelines-try": "pipelines?show=try", "pipelines-pipeline": "pipelines/large-orders",
 	})

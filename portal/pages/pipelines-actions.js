@@ -2,7 +2,7 @@
 // The actions on one pipeline, and the results of check, verify, schema and delete.
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
-import {Confirm, Dialog, Problem, Table} from '../ui/parts.js';
+import {Confirm, Dialog, Form, Problem, Table} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {callLong} from '../ui/tasks.js';
 import {num, t} from '../ui/text.js';
@@ -40,12 +40,15 @@ export function Actions({pipeline: {name, desired, spec}, reload}) {
 	const schema = () => setDialog(html`<${Report} title=${t`Target schema of ${name}`} load=${() => call('POST', `${path}/schema`, {})}
 		View=${Schema} close=${close} />`);
 	const betweenDatabases = [spec.source, spec.sink].every((end) => 'postgres' in end || 'mysql' in end);
+	const tables = (spec.source.postgres ?? spec.source.mysql)?.tables;
+	const recopy = () => setDialog(html`<${Recopy} name=${name} tables=${tables} close=${close} />`);
 	const remove = () => setDialog(html`<${Delete} name=${name} close=${close} />`);
 
 	return html`<span data-writes class="row push">
 			<button onClick=${check}>${t`Check`}</button>
 			${betweenDatabases && html`<button onClick=${schema}>${t`Target schema`}</button>`}
 			<button onClick=${verify}>${t`Verify …`}</button>
+			${tables && html`<button onClick=${recopy}>${t`Recopy …`}</button>`}
 			${desired === 'stopped' ? html`<button onClick=${start}>${t`Start …`}</button>` : html`
 				<button onClick=${restart}>${t`Restart …`}</button>
 				<button onClick=${stop}>${t`Stop …`}</button>`}
@@ -98,6 +101,19 @@ function Differences({expected, found, differences, more}) {
 			${' '}${t`Records expected: ${num(expected)}. Found in the sink: ${num(found)}.`}</p>
 		${Boolean(differences?.length) && html`<div class="lead"><${Table} label=${t`Difference`} rows=${differences} columns=${columns} /></div>`}
 		${more && html`<p class="soft">${t`More records differ than are listed.`}</p>`}`;
+}
+
+/** @param {{name: string, tables: string[], close: () => void}} props */
+function Recopy({name, tables, close}) {
+	const [table, setTable] = useState('');
+	const submit = () => call('POST', `${pipelinePath(name)}/recopy`, {tables: [table.trim()]});
+
+	return html`<${Form} title=${t`Recopy a table of ${name}`} verb=${t`Recopy`} ready=${Boolean(table.trim())} submit=${submit} close=${close}>
+		<p>${t`The changes of all tables keep flowing meanwhile. Rows that only the sink has are not deleted.`}</p>
+		<label class="field"><span>${t`Table or pattern`}</span>
+			<input class="mono" list="recopy-tables" value=${table} autocomplete="off" spellcheck="false" autofocus
+				onInput=${(/** @type {{target: HTMLInputElement}} */ event) => setTable(event.target.value)} /></label>
+		<datalist id="recopy-tables">${tables.map((value) => html`<option value=${value} />`)}</datalist><//>`;
 }
 
 /**

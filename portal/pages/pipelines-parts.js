@@ -8,7 +8,7 @@ import {fieldOf} from './pipelines-json.js';
 
 /** @import {StateLook} from './hosts-parts.js' */
 /** @typedef {{mean: string, max: string}} Timing */
-/** @typedef {{queue?: string, topic?: string}} Connector A source or a sink. */
+/** @typedef {{queue?: string, topic?: string, postgres?: {tables?: string[]}, mysql?: {tables?: string[]}}} Connector A source or a sink. */
 
 /**
  * @typedef {object} Status
@@ -21,6 +21,7 @@ import {fieldOf} from './pipelines-json.js';
  * @property {string} lag
  * @property {number} [backlog]
  * @property {number} [retained_bytes]
+ * @property {number} [unread_bytes]
  * @property {Timing} [read]
  * @property {Timing} [steps]
  * @property {Timing} [write]

@@ -29,7 +29,7 @@ export function PipelinePage({name, url}) {
 
 /** @param {{pipeline: Pipeline}} props */
 function Overview({pipeline}) {
-	const {counts, backlog, retained_bytes: retained, last_error: error} = pipeline;
+	const {counts, backlog, retained_bytes: retained, unread_bytes: unread, last_error: error} = pipeline;
 	const errorTopic = pipeline.spec.on_error?.topic;
 
 	return html`<div class="halves">
@@ -37,6 +37,7 @@ function Overview({pipeline}) {
 				[t`Records/s`, formatRate(pipeline)],
 				[t`Time lag`, formatLag(pipeline)],
 				[t`Backlog`, backlog && num(backlog)],
+				[t`Unread in files`, unread && bytes(unread)],
 				[t`Retained database log`, retained && bytes(retained)],
 				[t`Last applied by`, pipeline.owner],
 				[t`Last error`, error && error !== pipeline.reason && html`<${LastError} of=${{...pipeline, reason: ''}} />`],

@@ -64,6 +64,8 @@ type delivery struct {
 	written  int
 	reported int    // bad records that are published
 	mark     []byte // last offered to a transactional sink
+
+	errorLimit int // size limit of on_error, once a bad record has exceeded it
 }
 
 // retry repeats an action after an error, and at once after it has set bad records aside.
@@ -82,6 +84,10 @@ func (d *delivery) retry(ctx context.Context, action func(context.Context) error
 			if err := d.setAside(rejected); err != nil {
 				return err
 			}
+			continue
+		}
+		if limit, ok := errors.AsType[errorTopicLimit](err); ok {
+			d.errorLimit = limit.bytes
 			continue
 		}
 		if failures++; failures > sinkRetries || isFinal(err) || !sleep.For(ctx, sinkRetryDelay) {
@@ -162,7 +168,7 @@ func (d *delivery) reportBad(ctx context.Context) error {
 		return nil
 	}
 	var p publication
-	p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:])
+	p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:], d.errorLimit)
 	p.deduplicate(&d.env.Task)
 	if err := d.commit(ctx, api.CommitRequest{}, p.steps()...); err != nil {
 		return p.explain(err)
@@ -182,7 +188,7 @@ func (d *delivery) finish(ctx context.Context) error {
 	var p publication
 	p.addGood(d.spec.Sink.Topic, d.good)
 	if d.reported < len(d.bad) {
-		p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:])
+		p.addBad(d.spec.OnError.Topic, d.attempt.spec.Load(), d.bad[d.reported:], d.errorLimit)
 	}
 
 	request, steps := api.CommitRequest{Counts: d.totals()}, p.steps()

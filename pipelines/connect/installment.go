@@ -17,6 +17,8 @@ type installment struct {
 	api.CommitRequest
 	bad      []connector.Record
 	receipts []string // of a queue's messages that are done
+
+	errorLimit int // size limit of on_error, once a bad record has exceeded it
 }
 
 // commitInstallments commits the task's installments in order. It outlasts a cluster that is down and an on_error
@@ -30,6 +32,10 @@ func (a *attempt) commitInstallments() error {
 			continue
 		}
 
+		if limit, ok := errors.AsType[errorTopicLimit](err); ok {
+			a.installments[0].errorLimit = limit.bytes
+			continue
+		}
 		if !isWorthWaitingFor(err) {
 			return err
 		}
@@ -54,7 +60,7 @@ func (a *attempt) commitInstallment(next *installment) error {
 		if t.Spec.OnError == nil {
 			return failOn(&next.bad[0])
 		}
-		p.addBad(t.Spec.OnError.Topic, t, next.bad)
+		p.addBad(t.Spec.OnError.Topic, t, next.bad, next.errorLimit)
 	}
 	steps := p.steps()
 	if len(next.receipts) > 0 {

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"nekoq/client"
 	mqapi "nekoq/mq/api"
@@ -16,16 +15,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// The headers of a message in on_error.
-const (
-	errorHeader    = "nekoq-error"
-	pipelineHeader = "nekoq-pipeline"
-)
-
 // publication is the publishes of one commit.
 type publication struct {
 	parts []*part
 	open  map[string]*part // the last part of each topic
+
+	errorLimit int
 }
 
 // part is one publish request.
@@ -44,16 +39,15 @@ func (p *publication) addGood(topic string, records []connector.Record) {
 	}
 }
 
-func (p *publication) addBad(topic string, t *api.Task, records []connector.Record) {
+// addBad takes the limit of the last errorTopicLimit, or 0.
+func (p *publication) addBad(topic string, t *api.Task, records []connector.Record, limit int) {
 	redact := redactorOf(t)
 	clear(p.open)
+	p.errorLimit = limit
 	for _, r := range records {
-		others := slices.DeleteFunc(slices.Clone(r.Headers), func(h mqapi.Header) bool {
-			return h.Name == errorHeader || h.Name == pipelineHeader
-		})
-		reason := strings.Join(strings.Fields(redact(r.Err.Error())), " ")
-		r.Headers = append(others, mqapi.Header{Name: errorHeader, Value: reason}, mqapi.Header{Name: pipelineHeader, Value: t.Pipeline})
-		p.add(topic, &r)
+		for _, m := range badMessages(r, redact(r.Err.Error()), t.Pipeline, limit) {
+			p.add(topic, &m)
+		}
 	}
 }
 
@@ -77,7 +71,7 @@ func (p *publication) deduplicate(t *api.Task) {
 		for i := range part.messages {
 			m := &part.messages[i]
 			r := connector.Record{Headers: m.Headers}
-			sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", r.Attribute("source"), r.Attribute("id"), m.Data))
+			sum := sha256.Sum256(fmt.Appendf(nil, "%q %q%s %s", r.Attribute("source"), r.Attribute("id"), m.Headers.Get(partHeader), m.Data))
 			m.ID = fmt.Sprintf("%s-%d-%x", t.ID, t.Epoch, sum[:16])
 		}
 	}
@@ -101,6 +95,9 @@ func (p *publication) explain(err error) error {
 	if step >= len(p.parts) {
 		return err
 	}
+	if step >= 0 && message < 0 { // the limits of a request are checked before its messages are numbered
+		message = slices.IndexFunc(p.parts[step].messages, func(m mqapi.NewMessage) bool { return len(m.Headers) > maxHeaders })
+	}
 
 	switch {
 	case step < 0 || message < 0:
@@ -109,6 +106,9 @@ func (p *publication) explain(err error) error {
 		}
 		return err
 	case p.parts[step].indexes == nil:
+		if limit := sizeLimitIn(err); limit > 0 && limit != p.errorLimit {
+			return errorTopicLimit{err, limit}
+		}
 		r := connector.Record{Headers: p.parts[step].messages[message].Headers}
 		return connector.Permanent(fmt.Errorf("record %s is bad (%s), and on_error does not accept it: %w",
 			describe(&r), r.Headers.Get(errorHeader), err))
@@ -141,4 +141,14 @@ func indexIn(err error, field string) int {
 		}
 	}
 	return -1
+}
+
+// sizeLimitIn returns the size limit that a message has exceeded, or 0.
+func sizeLimitIn(err error) int {
+	for _, d := range errs.From(err).Details {
+		if n, err := strconv.Atoi(d.Limit); err == nil && d.Field == "messages" {
+			return n
+		}
+	}
+	return 0
 }

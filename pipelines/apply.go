@@ -126,7 +126,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	}
 
 	_, err = selectionOf(&resolved.spec.Source)
-	if err := cmp.Or(err, requireProtocol(view, newFeature(c.spec))); err != nil {
+	if err := cmp.Or(err, requireProtocol(view, newFeature(resolved.spec))); err != nil {
 		return err
 	}
 

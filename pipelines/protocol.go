@@ -1,9 +1,6 @@
 package pipelines
 
 import (
-	"slices"
-	"strings"
-
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
@@ -27,15 +24,15 @@ func requireProtocol(view *state.View, feature string) error {
 		feature, table.ProtocolSince, view.ClusterVersion())
 }
 
-// newFeature names an option of a definition that nodes and runtimes of protocol 0 would ignore, or returns "".
+// newFeature names an option of a resolved definition that nodes and runtimes of protocol 0 would ignore, or returns "".
 func newFeature(spec *api.Spec) string {
-	isPattern := func(name string) bool { return strings.Contains(name, "*") && !strings.ContainsAny(name, "\"`") }
+	tables, _ := selectionOf(&spec.Source) // nil if a name is malformed
 	d, f, h := spec.Source.Database(), spec.Source.File, spec.Sink.HTTP
 
 	switch {
 	case d != nil && len(d.ExcludeColumns) > 0:
 		return "exclude_columns"
-	case d != nil && slices.ContainsFunc(d.Tables, isPattern):
+	case tables != nil && tables.HasPatterns():
 		return "a pattern in tables"
 	case f != nil && *f != (api.FileSource{Path: f.Path, Format: f.Format, Delimiter: f.Delimiter}):
 		return "an option of source.file other than path, format and delimiter"

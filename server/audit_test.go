@@ -121,6 +121,8 @@ var audited = []struct {
 	{"pipelines.start", "POST", "/v1/pipelines/copy/start", `{}`, []string{"start pipeline copy"}},
 	{"pipelines.restart", "POST", "/v1/pipelines/copy/restart", `{}`, []string{"restart pipeline copy"}},
 	{"pipelines.reset", "POST", "/v1/pipelines/copy/reset", `{}`, []string{"reset pipeline copy"}},
+	{"pipelines.apply", "PUT", "/v1/pipelines/copy", `{"source":{"mysql":{"url":{"value":"mysql://db.invalid/shop"},"tables":["orders"]}},"sink":{"file":{"path":"out"}},"reset":true}`, []string{"change pipeline copy (reset)"}},
+	{"pipelines.recopy", "POST", "/v1/pipelines/copy/recopy", `{"tables":["orders"]}`, []string{"recopy pipeline copy (orders)"}},
 	{"pipelines.delete", "DELETE", "/v1/pipelines/copy", "", []string{"delete pipeline copy"}},
 
 	{"traces.sampling_set", "PUT", "/v1/traces/sampling", `{"service":"shop","rate":0.5}`, []string{"set_sampling telemetry shop"}},
@@ -161,7 +163,7 @@ var notAudited = map[string]string{
 	"mq.dead_delete": "as mq.purge", "mq.redrive": "as mq.purge", "mq.seek": "as mq.purge",
 	"naming.client_deregister": beats, "naming.heartbeat": beats, "naming.report": beats,
 	"numgen.acquire_worker": ids, "numgen.extend_worker": ids, "numgen.release_worker": ids, "numgen.lease_segment": ids, "numgen.return_segment": ids, "numgen.lease_terms": ids,
-	"pipelines.poll": beats, "pipelines.commit": messages, "pipelines.check": probes, "pipelines.verify": probes, "pipelines.try": probes, "pipelines.probe_result": probes,
+	"pipelines.poll": beats, "pipelines.fail": beats, "pipelines.commit": messages, "pipelines.check": probes, "pipelines.verify": probes, "pipelines.try": probes, "pipelines.probe_result": probes,
 	"pipelines.schema":    probes,
 	"scheduling.backfill": "as scheduling.run", "scheduling.run_complete": runs, "scheduling.run_kill": "as scheduling.run", "scheduling.worker_register": runs, "scheduling.worker_poll": runs, "scheduling.worker_leave": runs,
 	"system.session_open": "clients have one", "system.session_close": "clients have one", "system.task_cancel": "it ends a request", "system.compare_hashes": "it reads",

@@ -219,7 +219,7 @@ var rejectedPrefixes = []string{
 var drainOperations = []string{
 	"hosts.agent_result", "mq.settle", "mq.reply", "mq.finish", "naming.heartbeat",
 	"naming.deregister", "naming.client_deregister", "numgen.release_worker", "numgen.return_segment",
-	"pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive",
+	"pipelines.fail", "pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive",
 	"warehouse.lease_revoke", "warehouse.lock_release", "warehouse.election_release",
 }
 

@@ -113,7 +113,8 @@ func TestWhichChangesNeedANewTokenOrAReset(t *testing.T) {
 		}
 
 		otherTable := strings.Replace(database, "orders", "parcels", 1)
-		failWith(t, errs.FailedPrecond, "apply with reset", s.root, &api.Apply, definition(t, "p", otherTable))
+		s.apply("files", fileCopy)
+		failWith(t, errs.FailedPrecond, "apply with reset", s.root, &api.Apply, definition(t, "files", strings.Replace(fileCopy, `"in"`, `"new"`, 1)))
 		failWith(t, errs.FailedPrecond, "mode: ", s.root, &api.Apply, definition(t, "p", database, `"mode":"follow"`))
 		for _, abandonsSlot := range []string{fileCopy, database + `,"mode":"copy"`, strings.Replace(database, "/shop", "/other", 1)} {
 			failWith(t, errs.FailedPrecond, "delete the pipeline", s.root, &api.Apply, definition(t, "p", abandonsSlot, `"reset":true`))

@@ -181,5 +181,8 @@ func (f *fakeRuntime) commit(t api.Task, number uint64, position string) {
 
 func (f *fakeRuntime) resume(t api.Task) api.Checkpoint {
 	f.t.Helper()
-	return *succeed(f.t, f.client, &api.Resume, f.lease(t))
+	checkpoint := *succeed(f.t, f.client, &api.Resume, f.lease(t))
+	require.True(f.t, checkpoint.KeepsDelivery)
+	checkpoint.KeepsDelivery = false
+	return checkpoint
 }

@@ -38,6 +38,7 @@ func samples() []formats.Command {
 		})
 	}
 
+	lease := api.Lease{Runtime: "runtime", Pipeline: "old", Token: 1019}
 	owners := state.SetClusterVersion(owner.Since)
 	approval := func(user, binding string) Approval {
 		return Approval{Recorded: true, Owner: owner.Owner{User: user, Created: 4, Listener: "http"}, Bindings: []string{binding}}
@@ -70,6 +71,12 @@ func samples() []formats.Command {
 		}}),
 		sample(KindApply, &Apply{Name: "old", Base: 1013, Definition: definition, Approval: approval("bob", "here")}),
 		sample(KindApply, &Apply{Name: "old", Base: 1013, Definition: definition, Approval: approval("bob", "there")}),
+		sample(KindApply, &Apply{Name: "old", Base: 1016, Definition: Definition{Spec: []byte(`{}`), Parallel: 1}, ReplacedTables: []string{"a"}}),
+		sample(KindRecopy, &Recopy{Name: "old", Tables: []string{"a", "b*"}}),
+		sample(KindAssign, &Assign{Moves: []Move{{Pipeline: "old", Revision: 1018, To: holder}}}),
+		sample(KindCommit, &Commit{Lease: lease, Checkpoint: api.Checkpoint{Batch: 1, Delivery: []byte("delivery")}}),
+		sample(KindFail, &Fail{Lease: lease, Revision: 1018, Reason: "gap", NeedsReset: true}),
+		rejected(sample(KindRecopy, &Recopy{Name: "old", Tables: []string{"a"}})),
 	}
 }
 

@@ -1,0 +1,119 @@
+package tableset
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
+)
+
+var catalog = []Name{
+	{"public", "orders_us"}, {"public", "orders_eu"}, {"public", "items"}, {"public", "nekoq_positions"}, {"Sales", "a*b"}, {"Sales", "aab"},
+}
+
+func resolve(t *testing.T, d Dialect, catalog []Name, tables ...string) (*Selection, []Name) {
+	t.Helper()
+	s, err := Parse(&api.DatabaseSource{Tables: tables}, d)
+	require.NoError(t, err)
+	names, err := s.Resolve(catalog)
+	require.NoError(t, err)
+	return s, names
+}
+
+func TestPatterns(t *testing.T) {
+	for _, c := range []struct {
+		dialect Dialect
+		tables  []string
+		want    string
+	}{
+		{Postgres(), []string{"orders_us", "*"}, "[public.orders_us public.items public.orders_eu]"},
+		{Postgres(), []string{"ORD*_*U", "missing"}, "[public.orders_eu public.missing]"},
+		{Postgres(), []string{`"Sales"."a*b"`}, "[Sales.a*b]"},
+		{Postgres(), []string{`*.a*b`}, "[Sales.a*b Sales.aab]"},
+		{Postgres(), []string{"Sales.*", "items*s"}, "[]"},
+		{MySQL("Sales", false), []string{"`a*b`", "A*", "`x.``y`"}, "[Sales.a*b Sales.x.`y]"},
+		{MySQL("sales", true), []string{"AA*", "aab"}, "[Sales.aab]"},
+	} {
+		_, names := resolve(t, c.dialect, catalog, c.tables...)
+		require.Equal(t, c.want, fmt.Sprint(names), "%q", c.tables)
+	}
+
+	for _, malformed := range []string{"", "a.", ".a", "a.b.c", `"a`, `"a"b`, "a b"} {
+		_, err := Parse(&api.DatabaseSource{Tables: []string{malformed}}, Postgres())
+		require.ErrorContains(t, err, "is not a table name")
+	}
+
+	var many []Name
+	for i := range MaxTables + 1 {
+		many = append(many, Name{"public", fmt.Sprint(i)})
+	}
+	s, _ := resolve(t, Postgres(), many[1:], "*")
+	_, err := s.Resolve(many)
+	require.ErrorContains(t, err, "match 1025 tables, and the limit is 1024")
+}
+
+func TestExcludedColumns(t *testing.T) {
+	s, err := Parse(&api.DatabaseSource{Tables: []string{"*.*"}, ExcludeColumns: []string{"*.secret_*", "public.users.password"}}, Postgres())
+	require.NoError(t, err)
+	users, others := Name{"public", "users"}, Name{"other", "users"}
+
+	require.True(t, s.Excludes(users, "password"))
+	require.True(t, s.Excludes(others, "secret_key"))
+	require.False(t, s.Excludes(others, "password"))
+	require.NoError(t, s.CheckColumns(users, []string{"id", "password"}, []string{"id"}))
+	require.ErrorContains(t, s.CheckColumns(users, []string{"id", "renamed"}, []string{"id"}), "matches no column")
+	require.ErrorContains(t, s.CheckColumns(others, []string{"secret_id"}, []string{"secret_id"}), "primary key")
+}
+
+// copies updates a stored plan, and completes its copies.
+func copies(t *testing.T, p *Plan, task api.Task, catalog []Name, tables ...string) (copied []string) {
+	t.Helper()
+	env := &connector.Env{Task: task, OnWarning: func(err error) { copied = append(copied, err.Error()) }}
+	s, names := resolve(t, Postgres(), catalog, tables...)
+
+	for *p, _ = p.Update(env, s, names); p.Copying(); *p = p.Advance() {
+		stored, err := json.Marshal(p)
+		require.NoError(t, err)
+		*p = Plan{}
+		require.NoError(t, json.Unmarshal(stored, p))
+
+		_, changed := p.Update(env, s, names)
+		require.False(t, changed)
+		copied = append(copied, fmt.Sprint(p.Number, " ", names[p.Current()].Table, " ", p.Following))
+	}
+	return copied
+}
+
+func TestPlanCopiesWhatIsNewOrRequested(t *testing.T) {
+	var p Plan
+	var task api.Task
+	require.Equal(t, []string{"0 a false", "1 b false"}, copies(t, &p, task, nil, "a", "b"))
+	require.Equal(t, []string{"2 c true"}, copies(t, &p, task, nil, "c", "b"))
+	require.Equal(t, []string{"3 a true"}, copies(t, &p, task, nil, "a", "b", "c"))
+
+	task.Recopies = []api.TableRecopy{{Table: "b", Revision: 7}, {Table: "d", Revision: 7}}
+	require.Equal(t, []string{`cannot recopy "d": the source reads no such table`, "4 b true"}, copies(t, &p, task, nil, "a", "b", "c"))
+	require.Empty(t, copies(t, &p, task, nil, "a", "b", "c"))
+}
+
+func TestModeFollowCopiesOnlyTablesThatAppear(t *testing.T) {
+	var p Plan
+	task := api.Task{Spec: api.Spec{Mode: api.ModeFollow}}
+	require.Empty(t, copies(t, &p, task, catalog[:1], "orders_*"))
+	require.Equal(t, []string{"0 orders_eu true"}, copies(t, &p, task, catalog, "orders_*", "items"))
+}
+
+func TestPositionWithoutAPlan(t *testing.T) {
+	task := api.Task{InitialTables: []string{"a", "b", "c"}}
+	s, _ := resolve(t, Postgres(), nil, "d", "c", "a")
+
+	for copying, want := range map[int][]string{-1: {"3 d true"}, 1: {"2 c false", "3 d false"}, 0: {"0 a false", "1 c false", "2 d false"}} {
+		p, err := Upgrade(&task, s, copying)
+		require.NoError(t, err)
+		require.Equal(t, want, copies(t, &p, task, nil, "d", "c", "a"))
+	}
+}

@@ -14,7 +14,7 @@ import (
 
 // parserLibrary matches the import paths of interpreters and of parsers whose cost the text controls,
 // including those that nothing imports yet.
-var parserLibrary = regexp.MustCompile(`jq|jsonpath|jmespath|jsonschema|gjson|template|expr|toml|yaml|xml|properties|diff|/hcl(/|$)|cel-go|starlark|lua|goja|regexp2`)
+var parserLibrary = regexp.MustCompile(`jq|jsonpath|jmespath|jsonschema|gjson|template|expr|toml|yaml|xml|properties|diff|/hcl(/|$)|cel-go|starlark|lua|goja|regexp2|tidb`)
 
 // dynamicRegexp stands for compiling a regular expression from something other than constants.
 const dynamicRegexp = "regexp from a variable"
@@ -24,6 +24,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/itchyny/gojq", "pipelines/steps", "the sandbox"},
 	{"github.com/theory/jsonpath", "pipelines/steps", "the limits of steps"},
 	{"github.com/tidwall/gjson", "pipelines", "the depth of a record is checked first"},
+	{"github.com/pingcap/tidb/pkg/parser", "pipelines/internal/mysql/statement", "maxTokens"},
 	{"github.com/santhosh-tekuri/jsonschema", "warehouse/config/internal/schema", "the sandbox"},
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
 	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -18,22 +19,31 @@ import (
 // if the sink stores its position on the same server.
 var idleInterval = 10 * time.Second
 
+// stallInterval is how often a follower that waits for a blocked sink looks whether the server is still up.
+var stallInterval = 2 * time.Second
+
+// logBatch is a run of changes with the position after them.
+type logBatch struct {
+	records  []connector.Record
+	oldest   time.Time // commit time of the first record
+	position logPosition
+	// redefined has the tables that DDL has touched, and whether each needs a copy.
+	redefined map[tableName]bool
+}
+
 // buffer holds the next batch between the follower and Read. The follower waits while it is full.
 type buffer struct {
 	mu      sync.Mutex
 	changed sync.Cond
 
-	limit   int // of records
-	records []connector.Record
-	size    int
-	oldest  time.Time // commit time of the first record
-	err     error
+	limit int // of records
+	logBatch
+	size int
+	err  error
 
-	// The position after the records. Its GTIDs are kept in done, once that is set.
-	position position
-	done     protocol.GTIDSet
-	moved    bool
-	taken    time.Time
+	done  protocol.GTIDSet // the GTIDs of the position, once it is set
+	moved bool
+	taken time.Time
 
 	uncommitted []takenBatch
 }
@@ -43,67 +53,98 @@ type takenBatch struct {
 	oldest   time.Time
 }
 
-func newBuffer(p position, limit int) *buffer {
-	b := &buffer{limit: limit, position: p, taken: time.Now()}
+func newBuffer(p logPosition, limit int) *buffer {
+	b := &buffer{limit: limit, logBatch: logBatch{position: p}, taken: time.Now()}
 	b.changed.L = &b.mu
 	return b
 }
 
-// add appends the next record of a transaction.
-func (b *buffer) add(r connector.Record, tx *transaction) error {
+// add appends the next records of a transaction to one batch. It gives up after stallInterval.
+func (b *buffer) add(out *output, records ...connector.Record) (added bool, err error) {
+	size := 0
+	for i := range records {
+		size += records[i].Size()
+	}
+	full := func() bool {
+		return b.err == nil && len(b.records) > 0 && (len(b.records)+len(records) > b.limit || b.size+size > api.MaxBatchBytes)
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	size := r.Size()
-	for b.err == nil && len(b.records) > 0 && (len(b.records) == b.limit || b.size+size > api.MaxBatchBytes) {
-		b.changed.Wait()
+	if full() {
+		for deadline := time.Now().Add(stallInterval); full() && time.Now().Before(deadline); {
+			b.waitUntil(deadline)
+		}
 	}
-	if b.err != nil {
-		return b.err
+	if full() || b.err != nil {
+		return false, b.err
 	}
 
 	if len(b.records) == 0 {
-		b.oldest = tx.committed
+		b.oldest = out.committed
 		b.changed.Broadcast()
 	}
-	b.records, b.size = append(b.records, r), b.size+size
-	b.position.Open, b.position.Records = tx.gtid, tx.records
-	return nil
+	if b.position.Open == "" {
+		b.enter(out)
+		b.position.Open, b.position.Tables = out.gtid, out.countedTables
+	}
+	b.records, b.size, b.position.Records = append(b.records, records...), b.size+size, out.records
+	return true, nil
+}
+
+func (b *buffer) enter(out *output) {
+	b.position.Anchor.advance(out.anchor)
+	if out.xa != 0 {
+		b.position.noteXA(out.transaction)
+	}
 }
 
 // finish moves the position past a transaction.
-func (b *buffer) finish(gtid string) error {
+func (b *buffer) finish(out *output) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if err := b.done.Update(gtid); err != nil {
+	if err := b.done.Update(out.gtid); err != nil {
 		return err
 	}
-	if b.position.Open == gtid {
-		b.position.Open, b.position.Records = "", 0
+
+	b.enter(out)
+	b.position.Shadowed = b.position.Shadowed || out.shadowed
+	if b.position.Open == out.gtid {
+		b.position.Open, b.position.Records, b.position.Tables = "", 0, nil
 	}
-	if !b.moved {
+	for name, needsCopy := range out.redefined {
+		if b.redefined == nil {
+			b.redefined = map[tableName]bool{}
+		}
+		b.redefined[name] = b.redefined[name] || needsCopy
+	}
+	if !b.moved || b.redefined != nil {
 		b.moved = true
 		b.changed.Broadcast()
 	}
 	return nil
 }
 
-// restart calls check with the current position, and continues with the GTIDs that it returns.
-func (b *buffer) restart(check func(position) (protocol.GTIDSet, error)) (position, protocol.GTIDSet, error) {
-	b.mu.Lock()
-	p := b.current()
-	b.mu.Unlock()
-
-	done, err := check(p)
-	if err != nil {
-		return p, nil, err
-	}
+// extend takes over the anchor of a chunk.
+func (b *buffer) extend(a anchor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.done = done.Clone()
-	return p, done, nil
+	b.position.Anchor.advance(a)
 }
 
-func (b *buffer) current() position {
+// restart returns the position at which a new dump starts, and its GTIDs.
+func (b *buffer) restart() (logPosition, protocol.GTIDSet, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := b.current()
+	done, err := protocol.ParseGTIDSet(p.Flavor, p.GTIDs)
+	if err == nil {
+		b.done = done.Clone()
+	}
+	return p, done, err
+}
+
+func (b *buffer) current() logPosition {
 	p := b.position
 	if b.done != nil {
 		p.GTIDs = b.done.String()
@@ -127,32 +168,43 @@ func (b *buffer) wake() {
 	b.changed.Broadcast()
 }
 
-func (b *buffer) take(ctx context.Context) (connector.Batch, error) {
+// waitUntil waits for a change, or for a deadline unless that is zero.
+func (b *buffer) waitUntil(deadline time.Time) {
+	if !deadline.IsZero() {
+		defer time.AfterFunc(time.Until(deadline), b.wake).Stop()
+	}
+	b.changed.Wait()
+}
+
+// take returns the next batch. It gives up at the deadline, unless that is zero.
+func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, found bool, err error) {
 	defer context.AfterFunc(ctx, b.wake)()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	due := b.taken.Add(idleInterval)
 	defer time.AfterFunc(time.Until(due), b.wake).Stop()
 
-	for len(b.records) == 0 && (!b.moved || time.Now().Before(due)) {
-		if b.err != nil {
-			return connector.Batch{}, b.err
+	for len(b.records) == 0 && b.redefined == nil && (!b.moved || time.Now().Before(due)) {
+		if err := cmp.Or(b.err, ctx.Err()); err != nil || !deadline.IsZero() && !time.Now().Before(deadline) {
+			return logBatch{}, false, err
 		}
-		if ctx.Err() != nil {
-			return connector.Batch{}, ctx.Err()
-		}
-		b.changed.Wait()
+		b.waitUntil(deadline)
 	}
 
-	batch := connector.Batch{Records: b.records, Position: b.current().encode()}
-	if len(b.records) > 0 {
-		b.uncommitted = append(b.uncommitted, takenBatch{batch.Position, b.oldest})
-	} else if len(b.uncommitted) > 0 {
-		b.uncommitted = append(b.uncommitted, takenBatch{batch.Position, time.Now()})
-	}
-	b.records, b.size, b.moved, b.taken = nil, 0, false, time.Now()
+	batch := b.logBatch
+	batch.position = b.current()
+	b.logBatch, b.size, b.moved, b.taken = logBatch{position: b.position}, 0, false, time.Now()
 	b.changed.Broadcast()
-	return batch, nil
+	return batch, true, nil
+}
+
+// track counts a batch towards the lag until it is committed. oldest is zero for a batch without changes.
+func (b *buffer) track(position []byte, oldest time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !oldest.IsZero() || len(b.uncommitted) > 0 {
+		b.uncommitted = append(b.uncommitted, takenBatch{position, cmp.Or(oldest, time.Now())})
+	}
 }
 
 func (b *buffer) committed(position []byte) {

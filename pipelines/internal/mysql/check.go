@@ -27,80 +27,69 @@ func problemError(p api.Problem) error {
 	return errors.New(p.Message + "; to fix it: " + p.Fix)
 }
 
-func checkSource(ctx context.Context, env connector.Env) (problems []api.Problem) {
+func checkSource(ctx context.Context, env connector.Env) []api.Problem {
+	var problems, warnings []api.Problem
 	s, err := newSource(ctx, env)
 	if err == nil {
 		defer s.Close()
 		err = s.session.do(ctx, func(c *conn) (err error) {
-			problems, err = s.inspect(ctx, c)
+			problems, warnings, err = s.inspect(ctx, c, false)
 			return err
 		})
 	}
 	if err != nil {
 		return []api.Problem{{Field: sourceURLField, Message: err.Error()}}
 	}
-	return append(problems, s.cascadeProblems()...)
+	return append(problems, warnings...)
 }
 
-// cascadeProblems do not keep the source from starting, since the parent's rows may never change.
-func (s *source) cascadeProblems() (problems []api.Problem) {
-	for i, t := range s.tables {
-		if t != nil && s.session.env.Task.Spec.Follows() && cascadePattern.MatchString(t.definition) {
-			problems = append(problems, api.Problem{
-				Field:   tableField(i),
-				Message: fmt.Sprintf("table %s has a cascading foreign key, and the binary log may lack the changes that it makes", t),
-				Fix:     "delete or update these rows explicitly, before the rows that they refer to",
-			})
-		}
+// cascadeProblem does not keep the source from starting, since the parent's rows may never change.
+func cascadeProblem(name tableName) api.Problem {
+	return api.Problem{
+		Message: fmt.Sprintf("table %s has a cascading foreign key, and the binary log may lack the changes that it makes", name),
+		Fix:     "delete or update these rows explicitly, before the rows that they refer to",
 	}
-	return problems
 }
 
 var cascadePattern = regexp.MustCompile(`FOREIGN KEY .* ON (DELETE|UPDATE) (CASCADE|SET NULL)`)
 
-func tableField(i int) string { return fmt.Sprintf("source.mysql.tables[%d]", i) }
+// fieldOf returns the first entry of the definition that selects a table.
+func (s *source) fieldOf(name tableName) string {
+	i := slices.IndexFunc(s.env.Task.Spec.Source.MySQL.Tables, func(text string) bool {
+		entry, err := newSelection(&api.DatabaseSource{Tables: []string{text}}, s.session.database, s.selection.foldCase)
+		return err == nil && entry.reads(name)
+	})
+	return fmt.Sprintf("source.mysql.tables[%d]", i)
+}
 
-// inspect loads the tables and returns what keeps the source from starting.
-func (s *source) inspect(ctx context.Context, c *conn) ([]api.Problem, error) {
+// inspect loads the tables. Problems keep the source from starting, and warnings do not.
+func (s *source) inspect(ctx context.Context, c *conn, started bool) (problems, warnings []api.Problem, err error) {
 	row, err := c.queryRow(ctx, 2, "SELECT @@lower_case_table_names, CURRENT_USER()")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	s.foldCase = row[0] != "0"
-	account := quoteAccount(row[1])
+	s.account = quoteAccount(row[1])
+	if s.selection, err = newSelection(s.env.Task.Spec.Source.MySQL, s.session.database, row[0] != "0"); err != nil {
+		return []api.Problem{{Field: "source.mysql", Message: err.Error()}}, nil, nil
+	}
 
-	var problems []api.Problem
-	spec := &s.session.env.Task.Spec
-	s.tables = make([]*table, len(spec.Source.MySQL.Tables))
-	for i, text := range spec.Source.MySQL.Tables {
-		problem, found := api.Problem{}, true
-		name, err := parseTableName(text, s.session.database)
-		if err != nil {
-			problem.Message = err.Error()
-		} else if slices.ContainsFunc(s.tables, func(t *table) bool { return t != nil && s.fold(t.tableName) == s.fold(name) }) {
-			problem.Message = fmt.Sprintf("table %s is listed twice", name)
-		} else if s.tables[i], err = describe(ctx, c, name, nil); err == nil {
-			problem, found = s.tables[i].sourceProblem()
-		} else if c.broken {
-			return nil, err
-		} else {
-			problem = accessProblem(err, name, "SELECT", account)
-		}
-		if found {
-			problem.Field = tableField(i)
-			problems = append(problems, problem)
-		}
+	if problems, warnings, err = s.loadTables(ctx, c, nil, started); err != nil {
+		return nil, nil, err
 	}
-	if !spec.Follows() {
-		return problems, nil
+	if len(s.tables) == 0 {
+		warnings = append(warnings,
+			api.Problem{Field: "source.mysql.tables", Message: "the patterns match no table that the user may read"})
+	}
+	if !s.env.Task.Spec.Follows() {
+		return problems, warnings, nil
 	}
 
 	settings, err := settingProblems(ctx, c)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	access, err := s.logProblems(ctx, c, account)
-	return slices.Concat(problems, settings, access), err
+	access, err := s.logProblems(ctx, c)
+	return slices.Concat(problems, settings, access), warnings, err
 }
 
 func quoteAccount(account string) string {
@@ -215,31 +204,25 @@ func settingProblems(ctx context.Context, c *conn) ([]api.Problem, error) {
 }
 
 // logProblems checks that the account may read the binary log, and that no filter excludes a table.
-func (s *source) logProblems(ctx context.Context, c *conn, account string) ([]api.Problem, error) {
+func (s *source) logProblems(ctx context.Context, c *conn) ([]api.Problem, error) {
 	var problems []api.Problem
 	denied := func(privilege string) {
 		problems = append(problems, api.Problem{
-			Field: sourceURLField, Message: "the user lacks the privilege " + privilege, Fix: "GRANT " + privilege + " ON *.* TO " + account,
+			Field: sourceURLField, Message: "the user lacks the privilege " + privilege,
+			Fix: "GRANT " + privilege + " ON *.* TO " + s.account,
 		})
 	}
 
-	status, err := c.query(ctx, "SHOW MASTER STATUS")
-	if errorCode(err) == protocol.ER_PARSE_ERROR {
-		status, err = c.query(ctx, "SHOW BINARY LOG STATUS")
-	}
+	status, err := logStatus(ctx, c)
 	if isDenied(err) {
 		denied("REPLICATION CLIENT")
 	} else if err != nil {
 		return nil, err
 	}
-	for i, t := range s.tables {
-		if t == nil || len(status) == 0 || len(status[0]) < 4 {
-			continue
-		}
-		listed := func(list string) bool { return slices.Contains(strings.Split(list, ","), s.fold(t.tableName).schema) }
-		if only, ignored := status[0][2], status[0][3]; only != "" && !listed(only) || only == "" && listed(ignored) {
+	for _, t := range s.tables {
+		if isFiltered(status, s.selection.fold(t.tableName).schema) {
 			problems = append(problems, api.Problem{
-				Field: tableField(i), Message: "the binary log leaves out the database " + t.schema,
+				Field: s.fieldOf(t.tableName), Message: "the binary log leaves out the database " + t.schema,
 				Fix: "restart the server with other values for --binlog-do-db and --binlog-ignore-db",
 			})
 		}
@@ -253,6 +236,17 @@ func (s *source) logProblems(ctx context.Context, c *conn, account string) ([]ap
 	return problems, nil
 }
 
+// isFiltered reports whether the result of logStatus excludes a database.
+func isFiltered(status [][]string, database string) bool {
+	if len(status) == 0 || len(status[0]) < 4 {
+		return false
+	}
+	if only := status[0][2]; only != "" {
+		return !slices.Contains(strings.Split(only, ","), database)
+	}
+	return slices.Contains(strings.Split(status[0][3], ","), database)
+}
+
 // probeDump requests the binary log, which also covers privileges that come from roles.
 func (s *source) probeDump(ctx context.Context) error {
 	c, err := s.session.connect(ctx)
@@ -261,11 +255,7 @@ func (s *source) probeDump(ctx context.Context) error {
 	}
 	defer c.close()
 
-	text, err := loggedGTIDs(ctx, c)
-	if err != nil {
-		return err
-	}
-	logged, err := protocol.ParseGTIDSet(c.flavor(), text)
+	logged, err := loggedGTIDs(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -244,7 +244,9 @@ func (c *conn) stream(ctx context.Context, sql string, args []any, each func([]p
 type session struct {
 	server
 	settings string // a statement for each new connection, or ""
-	conn     *conn
+	// verify checks each new connection, if it is set.
+	verify func(context.Context, *conn) error
+	conn   *conn
 }
 
 // do calls f, and once more on a new connection if it fails on an old one. So f must be idempotent.
@@ -261,6 +263,9 @@ func (s *session) do(ctx context.Context, f func(*conn) error) error {
 	s.conn = c
 	if s.settings != "" {
 		_, err = c.exec(ctx, s.settings)
+	}
+	if err == nil && s.verify != nil {
+		err = s.verify(ctx, c)
 	}
 	if err == nil {
 		err = f(c)

@@ -14,12 +14,16 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 	"github.com/klauspost/compress/zstd"
+
+	"nekoq/pipelines/internal/change"
 )
 
 const (
 	// maxEventBytes limits the memory for one event. Servers start a new event after a few KiB of rows,
 	// so a larger one has a single row, or is a compressed transaction.
 	maxEventBytes = 32 << 20
+	// firstOffset is where the first event of a file starts.
+	firstOffset = 4
 
 	heartbeatPeriod = 5 * time.Second
 	silenceTimeout  = time.Minute
@@ -30,33 +34,56 @@ const (
 // The library's BinlogSyncer is not used, because it limits its buffer by the number of events and
 // decodes the rows of all tables.
 func startDump(ctx context.Context, c *conn, after protocol.GTIDSet) error {
-	// A server disconnects a replica when another with the same ID connects. Administrators assign small
-	// IDs, and a random one also keeps two runtimes of one task from disconnecting each other.
-	serverID := rand.Uint32() | 1<<31
-
-	// The server gives up on a reader that is blocked for longer than net_write_timeout.
-	settings := fmt.Sprintf(`SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
-		@master_heartbeat_period = %[1]d, @source_heartbeat_period = %[1]d, net_write_timeout = 600`, heartbeatPeriod)
-	le := binary.LittleEndian
-	command := make([]byte, 4, 64) // room for the packet's header
 	if c.mariaDB {
-		settings += ", @mariadb_slave_capability = 4, @slave_gtid_strict_mode = 1, @slave_connect_state = '" + after.String() + "'"
-		command = le.AppendUint32(append(command, protocol.COM_BINLOG_DUMP), 4) // offset
-		command = le.AppendUint32(le.AppendUint16(command, 0), serverID)        // flags
-	} else {
-		gtids := after.Encode()
-		command = le.AppendUint32(le.AppendUint16(append(command, protocol.COM_BINLOG_DUMP_GTID), 0), serverID) // flags
-		command = le.AppendUint64(le.AppendUint32(command, 0), 4)                                               // no file name; offset
-		command = append(le.AppendUint32(command, uint32(len(gtids))), gtids...)
+		return requestDump(ctx, c, ", @slave_gtid_strict_mode = 1, @slave_connect_state = '"+after.String()+"'",
+			dumpCommand("", firstOffset, 0))
 	}
 
-	if _, err := c.exec(ctx, settings); err != nil {
+	le, gtids := binary.LittleEndian, after.Encode()
+	command := le.AppendUint32(le.AppendUint16([]byte{protocol.COM_BINLOG_DUMP_GTID}, 0), replicaID()) // no flags
+	command = le.AppendUint64(le.AppendUint32(command, 0), firstOffset)                                // no file name
+	return requestDump(ctx, c, "", append(le.AppendUint32(command, uint32(len(gtids))), gtids...))
+}
+
+// dumpFile returns a connection that receives the binary log from an offset in a file to its current end.
+func (s server) dumpFile(ctx context.Context, file string, offset uint32) (*conn, error) {
+	c, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := requestDump(ctx, c, "", dumpCommand(file, offset, replication.BINLOG_DUMP_NON_BLOCK)); err != nil {
+		c.close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func dumpCommand(file string, offset uint32, flags uint16) []byte {
+	le := binary.LittleEndian
+	command := le.AppendUint16(le.AppendUint32([]byte{protocol.COM_BINLOG_DUMP}, offset), flags)
+	return append(le.AppendUint32(command, replicaID()), file...)
+}
+
+// replicaID is random, because a server disconnects a replica when another with the same ID connects.
+// Administrators assign small IDs.
+func replicaID() uint32 { return rand.Uint32() | 1<<31 }
+
+func requestDump(ctx context.Context, c *conn, moreSettings string, command []byte) error {
+	// The server gives up on a reader that is blocked for longer than net_write_timeout.
+	settings := fmt.Sprintf(`SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE', @mariadb_slave_capability = 4,
+		@master_heartbeat_period = %[1]d, @source_heartbeat_period = %[1]d, net_write_timeout = 600`, heartbeatPeriod)
+	if _, err := c.exec(ctx, settings+moreSettings); err != nil {
 		return err
 	}
 	return c.call(ctx, func() error {
 		c.client.ResetSequence()
-		return c.client.WritePacket(command)
+		return c.client.WritePacket(append(make([]byte, 4), command...)) // with room for the packet's header
 	})
+}
+
+// isLogMissing reports whether the server lacks the part of its log that a dump has asked for.
+func isLogMissing(err error) bool {
+	return errorCode(err) == protocol.ER_MASTER_FATAL_ERROR_READING_BINLOG
 }
 
 // event is an event of the binary log with its header. Beyond maxEventBytes, it is truncated.
@@ -71,9 +98,32 @@ func (e event) eventType() replication.EventType { return replication.EventType(
 
 func (e event) size() int { return int(binary.LittleEndian.Uint32(e[9:])) }
 
+func (e event) timestamp() uint32 { return binary.LittleEndian.Uint32(e) }
+
+// end returns the offset after the event, or 0 for an event that the server has made up for the dump.
+func (e event) end() uint32 { return binary.LittleEndian.Uint32(e[13:]) }
+
+func (e event) offset() uint32 { return e.end() - uint32(e.size()) }
+
+func (e event) flags() uint16 { return binary.LittleEndian.Uint16(e[17:]) }
+
 func (e event) truncated() bool { return len(e) < e.size() }
 
 func (e event) body() []byte { return e[replication.EventHeaderSize:] }
+
+// operation returns what a row event does.
+func (e event) operation() (_ change.Op, isRows bool) {
+	switch e.eventType() {
+	case replication.WRITE_ROWS_EVENTv1, replication.WRITE_ROWS_EVENTv2, replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1:
+		return change.Insert, true
+	case replication.UPDATE_ROWS_EVENTv1, replication.UPDATE_ROWS_EVENTv2, replication.MARIADB_UPDATE_ROWS_COMPRESSED_EVENT_V1,
+		replication.PARTIAL_UPDATE_ROWS_EVENT:
+		return change.Update, true
+	case replication.DELETE_ROWS_EVENTv1, replication.DELETE_ROWS_EVENTv2, replication.MARIADB_DELETE_ROWS_COMPRESSED_EVENT_V1:
+		return change.Delete, true
+	}
+	return 0, false
+}
 
 // tableID applies to table maps and row events.
 func (e event) tableID() uint64 { return protocol.FixedLengthInt(e.body()[:6]) }

@@ -18,7 +18,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	idleInterval = 10 * time.Millisecond
+	idleInterval, stallInterval, chunkRetry = 10*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
+	maxHeldBytes = 64 << 10
 	os.Exit(m.Run())
 }
 
@@ -175,6 +176,25 @@ func (r *reader) want(changes ...string) {
 			r.db.Fatalf("record %d (error %v):\n got %s\nwant %s", i, record.Err, got, changes[i])
 		}
 	}
+}
+
+// wantKeys takes records, each given as "TABLE.OPERATION:KEY", or as "TABLE!" if it is bad.
+func (r *reader) wantKeys(want string) []connector.Record {
+	r.db.Helper()
+	records := r.take(len(strings.Fields(want)))
+	var got []string
+	for _, record := range records {
+		name := strings.TrimPrefix(record.Attribute("type"), r.db.name+".")
+		if record.Err != nil {
+			got = append(got, name[:strings.LastIndexByte(name, '.')]+"!")
+		} else {
+			got = append(got, name+":"+record.Attribute("subject"))
+		}
+	}
+	if strings.Join(got, " ") != want {
+		r.db.Fatalf("got the records %s, want %s", got, want)
+	}
+	return records
 }
 
 // wantBad takes one bad record.

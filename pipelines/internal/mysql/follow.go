@@ -1,15 +1,10 @@
 package mysql
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"strconv"
-	"strings"
-	"time"
+	"sync/atomic"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -20,54 +15,70 @@ import (
 	"nekoq/pipelines/internal/change"
 )
 
-// mariaDBPreparedXA is the flag of a GTID event that starts an XA transaction.
-const mariaDBPreparedXA = 64
-
-// follower turns the binary log into records, on a goroutine that takes over the source's connections.
+// follower turns the binary log into records, with a goroutine and connections of its own.
 type follower struct {
-	*source
-	env    connector.Env
-	buffer *buffer
-	stop   func()
-	byName map[tableName]*followedTable
+	env     connector.Env
+	session session
+	encoder encoder
+	buffer  *buffer
+	stop    func()
+	waiting atomic.Value // string
+
+	selection selection
+	databases []string
+	// first is the source's position when the follower started.
+	first    position
+	byName   map[tableName]*followedTable // by folded names
+	prepared preparedSet
+	// warned is set after the warning about changes that are logged as statements.
+	warned bool
 
 	// The state of one connection.
-	parser    *replication.BinlogParser
-	checksums bool
-	start     position
-	tx        transaction
-	advanced  bool
+	start    logPosition
+	out      output
+	advanced bool
 
+	byID          map[uint64]*followedTable // of the current transaction; nil for other tables
 	before, after change.Row
 }
 
-// followedTable is a table of the pipeline with its latest table map.
+// followedTable is a table of the log with its latest table map.
 type followedTable struct {
 	*table
+	selected bool
 	tableMap []byte
 	layout   *layout
 }
 
-type transaction struct {
-	gtid      string // "" between transactions
-	committed time.Time
+// output is a committed transaction whose records are being made.
+type output struct {
+	*transaction
+	anchor    anchor
 	header    mqapi.Header
-	records   uint64
-	// explicit is set if an event ends the transaction. Otherwise it consists of one statement.
-	explicit bool
-	xa       bool
-	tables   map[uint64]*followedTable // by the IDs of table maps; nil for other tables
+	redefined map[tableName]bool
+	shadowed  bool
+
+	// A transaction is numbered to its end by the tables with which its delivery began. If those are no longer
+	// the pipeline's, they are in former. Muted records are numbered, but not delivered.
+	records       uint64
+	countedTables []string
+	former        *selection
+	muted         bool
 }
 
 func follow(s *source) *follower {
 	f := &follower{
-		source: s,
-		env:    s.session.env,
-		buffer: newBuffer(s.position, s.session.env.MaxRecords()),
-		byName: map[tableName]*followedTable{},
+		env:       s.env,
+		buffer:    newBuffer(s.position.logPosition, s.env.MaxRecords()),
+		selection: s.selection,
+		databases: s.databases(),
+		first:     s.position,
+		byName:    map[tableName]*followedTable{},
+		byID:      map[uint64]*followedTable{},
 	}
+	f.session.server, f.encoder.charsets.session.server = s.session.server, s.session.server
 	for _, t := range s.tables {
-		f.byName[s.fold(t.tableName)] = &followedTable{table: t}
+		f.byName[s.selection.fold(t.tableName)] = &followedTable{table: t, selected: true}
 	}
 
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -79,16 +90,11 @@ func follow(s *source) *follower {
 	}
 	go func() {
 		defer close(stopped)
+		defer f.session.close()
+		defer f.encoder.charsets.session.close()
 		f.buffer.fail(f.run(ctx))
 	}()
 	return f
-}
-
-func (s *source) fold(name tableName) tableName {
-	if s.foldCase {
-		return tableName{strings.ToLower(name.schema), strings.ToLower(name.name)}
-	}
-	return name
 }
 
 // run reconnects as long as each connection makes progress, because the server closes a connection that
@@ -111,265 +117,153 @@ func (f *follower) stream(ctx context.Context) error {
 	}
 	defer c.close()
 
-	start, done, err := f.buffer.restart(func(p position) (protocol.GTIDSet, error) { return checkPosition(ctx, f.env, c, p) })
-	if err != nil {
+	var done protocol.GTIDSet
+	if f.start, done, err = f.buffer.restart(); err != nil {
 		return err
 	}
-	f.start, f.tx, f.parser = start, transaction{}, replication.NewBinlogParser()
-	f.parser.SetFlavor(c.flavor())
-	f.parser.SetVerifyChecksum(true)
-	f.parser.SetRenderJSONAsMySQLText(true)
-	f.parser.SetTimestampStringLocation(time.UTC)
+	if err := f.session.recheck(ctx, c, f.start, f.databases); err != nil {
+		return err
+	}
 	if err := startDump(ctx, c, done); err != nil {
 		return err
 	}
 
-	return c.call(ctx, func() error {
-		for {
-			e, err := readEvent(c)
-			if errorCode(err) == protocol.ER_MASTER_FATAL_ERROR_READING_BINLOG {
-				return needsReset(f.env, "the server cannot send its binary log from the pipeline's position, probably because it was purged (%w)", err)
-			}
-			if err != nil {
-				return fmt.Errorf("read the binary log: %w", err)
-			}
-			if err := f.handle(ctx, e); err != nil {
-				return err
-			}
-		}
-	})
+	r := logReader{onEvent: f.hold}
+	r.onEnd = func(tx *transaction) error { return f.commit(ctx, tx, r.last) }
+	switch err = r.read(ctx, c); {
+	case isLogMissing(err):
+		return f.env.NeedsReset(
+			"the server cannot send its binary log from the pipeline's position, probably because it was purged (%w)", err)
+	case errors.Is(err, errUnusableLog):
+		return f.env.NeedsReset("%w", err)
+	}
+	return err
 }
 
-func (f *follower) handle(ctx context.Context, e event) error {
-	switch e.eventType() {
-	case replication.FORMAT_DESCRIPTION_EVENT, replication.GTID_EVENT, replication.GTID_TAGGED_LOG_EVENT, replication.MARIADB_GTID_EVENT,
-		replication.QUERY_EVENT, replication.MARIADB_QUERY_COMPRESSED_EVENT:
-		return f.handleControl(e)
-	case replication.XID_EVENT, replication.XA_PREPARE_LOG_EVENT:
-		return f.finish()
-	case replication.TABLE_MAP_EVENT:
-		return f.handleTableMap(ctx, e)
-
-	case replication.WRITE_ROWS_EVENTv1, replication.WRITE_ROWS_EVENTv2, replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1:
-		return f.handleRows(ctx, e, change.Insert)
-	case replication.UPDATE_ROWS_EVENTv1, replication.UPDATE_ROWS_EVENTv2, replication.MARIADB_UPDATE_ROWS_COMPRESSED_EVENT_V1,
-		replication.PARTIAL_UPDATE_ROWS_EVENT:
-		return f.handleRows(ctx, e, change.Update)
-	case replication.DELETE_ROWS_EVENTv1, replication.DELETE_ROWS_EVENTv2, replication.MARIADB_DELETE_ROWS_COMPRESSED_EVENT_V1:
-		return f.handleRows(ctx, e, change.Delete)
-
-	case replication.TRANSACTION_PAYLOAD_EVENT:
-		if e.truncated() {
-			return needsReset(f.env, "the transaction %s is compressed to %d bytes, and the limit is %d: turn binlog_transaction_compression off",
-				f.tx.gtid, e.size(), maxEventBytes)
-		}
-		return unpack(e, f.checksums, func(inner event) error { return f.handle(ctx, inner) })
-	case replication.EXECUTE_LOAD_QUERY_EVENT:
-		return f.handleLoad(e)
-	case replication.ANONYMOUS_GTID_EVENT:
-		return needsReset(f.env, "the binary log has a transaction without a GTID: keep gtid_mode ON")
-	case replication.INCIDENT_EVENT:
-		return needsReset(f.env, "the server reports that changes are missing from its binary log")
-	}
+func (f *follower) hold(tx *transaction, e event) error {
+	tx.hold(e, f.isRelevant)
 	return nil
 }
 
-func (f *follower) parse(e event) (*replication.BinlogEvent, error) {
-	parsed, err := f.parser.Parse(e)
-	if cause, ok := errors.AsType[*replication.EventError](err); ok {
-		err = fmt.Errorf("%.60s", cause.Err) // the rest quotes rows
-	}
-	if err != nil {
-		return nil, fmt.Errorf("cannot decode the %s of transaction %s: %w", e.eventType(), f.tx.gtid, err)
-	}
-	return parsed, nil
+// isRelevant reports whether an event makes its transaction worth reading again.
+func (f *follower) isRelevant(e event) bool {
+	return e.isQuery() || e.eventType() == replication.TABLE_MAP_EVENT && f.lookUp(e.tableName()).selected
 }
 
-func (f *follower) handleControl(e event) error {
-	parsed, err := f.parse(e)
+// maxLoggedTables limits the memory for the names of tables that the pipeline does not read.
+const maxLoggedTables = 16 << 10
+
+// lookUp returns the state of a table, whether or not the pipeline reads it.
+func (f *follower) lookUp(name tableName) *followedTable {
+	name = f.selection.fold(name)
+	t := f.byName[name]
+	if t == nil {
+		t = &followedTable{table: &table{tableName: name}, selected: f.selection.reads(name)}
+		if t.selected || len(f.byName) < maxLoggedTables {
+			f.byName[name] = t
+		}
+	}
+	return t
+}
+
+// counts reports whether the records of a table are numbered in the current transaction.
+func (f *follower) counts(t *followedTable) bool {
+	if f.out.former != nil {
+		return f.out.former.reads(t.tableName)
+	}
+	return t.selected
+}
+
+// commit delivers what a transaction has committed, and moves the position past it.
+func (f *follower) commit(ctx context.Context, tx *transaction, last event) (err error) {
+	f.out = output{transaction: tx, header: change.Time(tx.committed), anchor: anchor{
+		Server: f.start.Anchor.Server, File: tx.file, End: uint64(last.end()), Offset: last.offset(), Fingerprint: last.fingerprint(),
+	}}
+	if len(f.env.Task.InitialTables) > 0 {
+		f.out.countedTables = f.env.Task.Spec.Source.MySQL.Tables
+	}
+	if tx.gtid == f.start.Open {
+		if f.out.former, err = f.formerSelection(); err != nil {
+			return err
+		}
+	}
+
+	if tx.xa != 0 {
+		err = f.deliverXA(ctx, tx)
+	} else {
+		err = f.deliver(ctx, tx)
+	}
 	if err != nil {
 		return err
 	}
 
-	committed := time.Unix(int64(parsed.Header.Timestamp), 0)
-	switch e := parsed.Event.(type) {
-	case *replication.FormatDescriptionEvent:
-		f.checksums = e.ChecksumAlgorithm == replication.BINLOG_CHECKSUM_ALG_CRC32
-	case *replication.MariadbGTIDEvent:
-		return f.begin(transaction{gtid: e.GTID.String(), committed: committed, explicit: !e.IsStandalone(), xa: e.Flags&mariaDBPreparedXA != 0})
-	case *replication.GTIDEvent:
-		return f.begin(mysqlTransaction(e, committed))
-	case *replication.GtidTaggedLogEvent:
-		return f.begin(mysqlTransaction(&e.GTIDEvent, committed))
-	case *replication.QueryEvent:
-		return f.handleStatement(string(e.Schema), string(e.Query))
-	}
-	return nil
-}
-
-func mysqlTransaction(e *replication.GTIDEvent, committed time.Time) transaction {
-	gtid := formatUUID(e.SID) + ":"
-	if tag := e.Tag.String(); tag != "" {
-		gtid += tag + ":"
-	}
-	if e.OriginalCommitTimestamp != 0 {
-		committed = e.OriginalCommitTime()
-	}
-	return transaction{gtid: gtid + strconv.FormatInt(e.GNO, 10), committed: committed}
-}
-
-func (f *follower) begin(tx transaction) error {
-	if err := f.finish(); err != nil {
-		return err
-	}
-	f.tx = tx
-	f.tx.header, f.tx.tables = change.Time(tx.committed), map[uint64]*followedTable{}
-	return nil
-}
-
-func (f *follower) finish() error {
-	gtid := f.tx.gtid
-	if gtid == "" {
-		return nil
-	}
-	if gtid == f.start.Open {
+	f.advanced, f.start.Shadowed = true, f.start.Shadowed || f.out.shadowed
+	if tx.gtid == f.start.Open {
 		f.start.Open = ""
 	}
-	f.tx, f.advanced = transaction{}, true
-	return f.buffer.finish(gtid)
+	return f.buffer.finish(&f.out)
 }
 
-// emit passes on the transaction's next record, unless it precedes the starting position.
-func (f *follower) emit(build func(id string) connector.Record, bad error) error {
-	f.tx.records++
-	switch {
-	case f.start.Open == "":
-	case f.start.Open != f.tx.gtid:
-		return needsReset(f.env, "the pipeline stopped inside transaction %s, but this server has %s before it", f.start.Open, f.tx.gtid)
-	case f.tx.records <= f.start.Records:
-		return nil
+// formerSelection returns the tables by which the starting position counts, or nil if they never changed.
+func (f *follower) formerSelection() (*selection, error) {
+	tables := f.start.Tables
+	if len(tables) == 0 {
+		tables = f.env.Task.InitialTables
 	}
-
-	f.advanced = true
-	return f.buffer.add(checked(build(f.tx.gtid+":"+strconv.FormatUint(f.tx.records, 10)), bad), &f.tx)
+	if len(tables) == 0 {
+		return nil, nil
+	}
+	former, err := newSelection(&api.DatabaseSource{Tables: tables}, f.session.database, f.selection.foldCase)
+	return &former, err
 }
 
-func (f *follower) emitChange(t *change.Table, op change.Op, before, after *change.Row, bad error) error {
-	return f.emit(func(id string) connector.Record { return t.Record(op, id, before, after, f.tx.header) }, bad)
-}
-
-// handleTableMap decodes only the table maps of the pipeline's tables, so others cannot fail it.
-func (f *follower) handleTableMap(ctx context.Context, e event) error {
-	if f.tx.gtid == "" {
-		return errors.New("the binary log has rows outside a transaction")
-	}
-	t := f.byName[f.fold(e.tableName())]
-	if f.tx.tables[e.tableID()] = t; t == nil {
-		return nil
-	}
-	parsed, err := f.parse(e)
-	if err != nil {
-		return err
-	}
-
-	body := e.body()
-	if f.checksums {
-		body = body[:len(body)-replication.BinlogChecksumLength]
-	}
-	if !bytes.Equal(body, t.tableMap) {
-		if t.layout, err = f.newLayout(ctx, t, parsed.Event.(*replication.TableMapEvent)); err != nil {
-			t.tableMap = nil
-			return err
+func (f *follower) deliver(ctx context.Context, tx *transaction) error {
+	clear(f.byID)
+	return tx.replay(ctx, f.session.server, func(e event, undone bool) error {
+		if op, isRows := e.operation(); isRows {
+			return f.handleRows(ctx, tx.format, e, op, undone)
 		}
-		t.tableMap = body
-	}
-	return nil
-}
-
-var (
-	errXA      = errors.New("the change belongs to an XA transaction, which is logged before it is known to commit; XA is not supported")
-	errPartial = errors.New("the change was logged incompletely: keep binlog_row_image=FULL and binlog_row_value_options empty in all sessions")
-)
-
-func (f *follower) handleRows(ctx context.Context, e event, op change.Op) error {
-	t, ok := f.tx.tables[e.tableID()]
-	if !ok && len(e.body()) > 16 { // an event without rows may end a statement
-		return fmt.Errorf("the transaction %s has rows without a table map", f.tx.gtid)
-	}
-	if t == nil {
-		return nil
-	}
-	if e.truncated() {
-		return f.emitChange(t.layout.changes, op, nil, nil,
-			fmt.Errorf("the change has %d bytes, and the limit is %d", e.size(), api.MaxRecordBytes))
-	}
-	parsed, err := f.parse(e)
-	if err != nil {
-		return err
-	}
-
-	rows := parsed.Event.(*replication.RowsEvent)
-	for i := 0; i < len(rows.Rows); i++ {
-		var before, after *change.Row
-		var badBefore, badAfter error
-		if op != change.Insert {
-			before = &f.before
-			if badBefore, err = f.encodeImage(ctx, t.layout, before, rows, i); err != nil {
-				return err
-			}
+		if e.isQuery() { // even if it is undone, because its table may not be transactional
+			return f.handleStatement(ctx, tx.format, e)
 		}
-		if op == change.Update {
-			i++
-		}
-		if op != change.Delete {
-			after = &f.after
-			if badAfter, err = f.encodeImage(ctx, t.layout, after, rows, i); err != nil {
-				return err
-			}
-		}
-		if err := f.emitRow(t.layout, op, before, after, cmp.Or(badAfter, badBefore)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (f *follower) encodeImage(ctx context.Context, l *layout, row *change.Row, rows *replication.RowsEvent, i int) (bad, err error) {
-	values := rows.Rows[i]
-	partial := len(rows.SkippedColumns[i]) > 0
-	bad, err = f.encoder.encodeRow(ctx, row, l.columns, func(column int) any {
-		v := values[l.indexes[column]]
-		if _, ok := v.(*replication.JsonDiff); ok {
-			v, partial = nil, true
-		}
-		if normalize := l.normalize[column]; normalize != nil && v != nil {
-			return normalize(v)
-		}
-		return v
+		return f.handleTableMap(ctx, tx.format, e)
 	})
-
-	switch {
-	case partial:
-		bad = errPartial
-	case f.tx.xa:
-		bad = errXA
-	}
-	return bad, err
 }
 
-// emitRow turns an update of the primary key into a delete and an insert.
-func (f *follower) emitRow(l *layout, op change.Op, before, after *change.Row, bad error) error {
-	differs := func(column int) bool { return !bytes.Equal(before.Value(column), after.Value(column)) }
-	if op != change.Update || bad == errPartial || !slices.ContainsFunc(l.key, differs) {
-		return f.emitChange(l.changes, op, before, after, bad)
+// next numbers the transaction's next record. It returns its ID, or "" if it is not to be delivered.
+func (f *follower) next() string {
+	if f.out.records++; f.out.muted || f.start.Open == f.out.gtid && f.out.records <= f.start.Records {
+		return ""
 	}
-	err := f.emit(func(id string) connector.Record {
-		r := l.changes.Record(change.Delete, id, before, nil, f.tx.header)
-		change.MarkKeyChange(&r)
-		return r
-	}, bad)
-	if err != nil {
-		return err
+	return f.out.gtid + ":" + strconv.FormatUint(f.out.records, 10)
+}
+
+// emit passes on the records that were numbered last.
+func (f *follower) emit(ctx context.Context, records ...connector.Record) error {
+	if f.start.Open != "" && f.start.Open != f.out.gtid {
+		return f.env.NeedsReset("the pipeline stopped inside transaction %s, but this server has %s before it", f.start.Open, f.out.gtid)
 	}
-	return f.emitChange(l.changes, change.Insert, nil, after, bad)
+	for {
+		if added, err := f.buffer.add(&f.out, records...); added || err != nil {
+			f.advanced = true
+			return err
+		}
+
+		// A server that shuts down refuses queries, and then waits for its dumps. So that must end this one.
+		err := f.session.do(ctx, func(c *conn) error {
+			_, err := c.exec(ctx, "DO 0")
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (f *follower) emitChange(ctx context.Context, t *change.Table, op change.Op, before, after *change.Row, bad error) error {
+	id := f.next()
+	if id == "" {
+		return nil
+	}
+	return f.emit(ctx, checked(t.Record(op, id, before, after, f.out.header), bad))
 }

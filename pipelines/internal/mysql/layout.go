@@ -24,6 +24,10 @@ type layout struct {
 	// what a copy would read.
 	indexes   []int
 	normalize []func(any) any
+
+	// bad makes each change a bad record. If the rows are unreadable, each event becomes one without them.
+	bad        error
+	unreadable bool
 }
 
 var loggedKinds = map[byte]kind{
@@ -37,17 +41,67 @@ var loggedKinds = map[byte]kind{
 	protocol.MYSQL_TYPE_DATETIME2: kindDateTime, protocol.MYSQL_TYPE_TIMESTAMP2: kindTimestamp,
 }
 
+// newLayout checks the table as it was logged, and so after each change of its definition.
 func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replication.TableMapEvent) (*layout, error) {
 	if len(m.ColumnName) == 0 {
-		return nil, needsReset(f.env, "a change of table %s was logged without column names: keep binlog_row_metadata=FULL", t)
-	}
-	if len(m.PrimaryKey) == 0 {
-		return nil, needsReset(f.env, "table %s had no primary key when transaction %s changed it", t, f.tx.gtid)
+		return nil, f.env.NeedsReset("a change of table %s was logged without column names: keep binlog_row_metadata=FULL", t)
 	}
 	if err := f.refresh(ctx, t); err != nil {
 		return nil, err
 	}
 
+	l, err := f.loggedColumns(ctx, t, m)
+	if err == nil && !l.unreadable && t.selected {
+		err = l.exclude(f.selection, t.table)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range m.PrimaryKey {
+		l.key = append(l.key, slices.Index(l.indexes, int(i)))
+	}
+
+	switch {
+	case l.unreadable:
+	case len(l.key) == 0:
+		l.bad = fmt.Errorf("table %s had no primary key at the time of the change: add one%s", t, f.recopyAdvice())
+	case slices.Contains(l.key, -1):
+		l.bad, l.unreadable = cmp.Or(l.bad, fmt.Errorf("table %s had an excluded column in its primary key", t)), true
+	case t.tableType == "SYSTEM VERSIONED":
+		l.bad = fmt.Errorf("table %s is system-versioned, which is not supported", t)
+	}
+	if l.unreadable {
+		l.columns, l.key = nil, nil
+	}
+	l.changes = change.NewTable(f.env.Task.Pipeline, t.schema, t.name, changeColumns(l.columns), l.key)
+	return l, nil
+}
+
+// exclude removes the excluded columns. If one was not logged, it may have had another name, so the columns
+// that the table no longer has are withheld too.
+func (l *layout) exclude(s selection, current *table) error {
+	missing := s.checkColumns(&table{tableName: current.tableName, columns: l.columns}) != nil
+	if err := s.checkColumns(current); missing && err != nil && len(current.columns) > 0 {
+		return err
+	}
+
+	for i, c := range slices.Backward(l.columns) {
+		if !s.Excludes(current.setName(), c.name) {
+			if !missing || current.find(c.name) >= 0 {
+				continue
+			}
+			l.bad = fmt.Errorf("column %s of table %s is withheld, because it may be an excluded column under an earlier name",
+				c.name, current)
+		}
+		l.columns = slices.Delete(l.columns, i, i+1)
+		l.indexes = slices.Delete(l.indexes, i, i+1)
+		l.normalize = slices.Delete(l.normalize, i, i+1)
+	}
+	return nil
+}
+
+// loggedColumns returns a layout that has only its columns.
+func (f *follower) loggedColumns(ctx context.Context, t *followedTable, m *replication.TableMapEvent) (*layout, error) {
 	// The server logs a collation for a VECTOR as for a BLOB, which the library does not expect.
 	for i, loggedType := range m.ColumnType {
 		if loggedType == protocol.MYSQL_TYPE_VECTOR {
@@ -68,7 +122,8 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 
 		c := column{name: name, kind: loggedKinds[m.ColumnType[i]], scale: -1}
 		if c.kind == 0 {
-			return nil, needsReset(f.env, "column %s of table %s was logged with the unsupported type %d", name, t, m.ColumnType[i])
+			bad := fmt.Errorf("column %s of table %s was logged with the unsupported type %d", name, t, m.ColumnType[i])
+			return &layout{bad: bad, unreadable: true}, nil
 		}
 		if id, ok := collations[i]; ok {
 			var err error
@@ -101,22 +156,20 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 		}
 		l.columns, l.indexes, l.normalize = append(l.columns, c), append(l.indexes, i), append(l.normalize, normalize)
 	}
-
-	for _, i := range m.PrimaryKey {
-		l.key = append(l.key, slices.Index(l.indexes, int(i)))
-	}
-	l.changes = change.NewTable(f.env.Task.Pipeline, t.schema, t.name, changeColumns(l.columns), l.key)
 	return l, nil
 }
 
 // refresh reads the table's current definition. Only that tells MariaDB's JSON from text, and its UUID and
 // INET types from BINARY, and has the decimals of a FLOAT(M,D).
 func (f *follower) refresh(ctx context.Context, t *followedTable) error {
+	if !t.selected {
+		return nil
+	}
 	return f.session.do(ctx, func(c *conn) error {
 		current, err := describe(ctx, c, t.tableName, t.table)
 		if err == nil {
 			t.table = current
-		} else if errorCode(err) != protocol.ER_NO_SUCH_TABLE {
+		} else if !isMissing(err) {
 			return err
 		}
 		return nil

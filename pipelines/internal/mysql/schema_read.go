@@ -19,7 +19,7 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 	defer s.Close()
 
 	err = s.session.do(ctx, func(c *conn) error {
-		problems, err := s.inspect(ctx, c)
+		problems, _, err := s.inspect(ctx, c, false)
 		if err != nil {
 			return err
 		}

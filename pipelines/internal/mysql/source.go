@@ -3,36 +3,39 @@ package mysql
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync/atomic"
+	"time"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/internal/change"
 )
 
 // Source copies tables and follows the binary log. It creates nothing on the server.
 var Source = connector.SourceDriver{Open: openSource, Check: checkSource}
 
+// source returns chunks of the tables that wait for their copy, and the batches of its follower.
 type source struct {
 	ctx     context.Context // of the follower
+	env     connector.Env
 	session session
 	encoder encoder
-	tables  []*table
-	// foldCase is set if the server's table names are case-insensitive.
-	foldCase bool
+	account string // quoted
 
-	position position
-	// unannounced is set until a new starting position has been returned.
+	selection selection
+	// tables are those of the plan. One that could not be described has only its name.
+	tables []*table
+
+	// position is that of the last batch. unannounced is set until it has been returned with its plan.
+	position    position
 	unannounced bool
-	cursor      cursor
+	copier
 
 	copying  atomic.Bool
+	waiting  atomic.Value // string
 	follower atomic.Pointer[follower]
 }
 
@@ -41,7 +44,7 @@ func newSource(ctx context.Context, env connector.Env) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{ctx: ctx}
+	s := &source{ctx: ctx, env: env}
 	s.session.server, s.encoder.charsets.session.server = server, server
 	return s, nil
 }
@@ -51,128 +54,118 @@ func openSource(ctx context.Context, env connector.Env, stored []byte) (connecto
 	if err != nil {
 		return nil, err
 	}
-	spec := &env.Task.Spec
 	if s.unannounced = len(stored) == 0; !s.unannounced {
 		if err := json.Unmarshal(stored, &s.position); err != nil {
-			return nil, needsReset(env, "the position is invalid: %w", err)
+			return nil, env.NeedsReset("the position is invalid: %w", err)
 		}
-	} else if spec.Copies() {
-		s.position.Copy = &copyPosition{}
 	}
-
-	err = s.session.do(ctx, func(c *conn) error {
-		problems, err := s.inspect(ctx, c)
-		switch {
-		case err != nil:
-		case len(problems) > 0:
-			err = problemError(problems[0])
-		case spec.Follows() && s.unannounced:
-			s.position.Flavor = c.flavor()
-			s.position.GTIDs, err = visibleGTIDs(ctx, c)
-		case spec.Follows():
-			_, err = checkPosition(ctx, env, c, s.position)
-		}
-		return err
-	})
-	if err != nil {
+	if err := s.session.do(ctx, func(c *conn) error { return s.start(ctx, c, len(stored) > 0) }); err != nil {
 		return nil, err
 	}
 
-	for _, p := range s.cascadeProblems() {
-		env.Logger.Warn("the pipeline may miss changes", "reason", p.Message, "fix", p.Fix)
+	if env.Task.Spec.Follows() {
+		s.session.verify = func(ctx context.Context, c *conn) error {
+			return s.session.recheck(ctx, c, s.position.logPosition, s.databases())
+		}
 	}
-	s.copying.Store(s.position.Copy != nil)
+	s.copying.Store(s.position.Plan.Copying())
 	return s, nil
 }
 
-func (s *source) Read(ctx context.Context) (connector.Batch, error) {
-	switch {
-	case s.unannounced:
-		s.unannounced = false
-		return connector.Batch{Position: s.position.encode()}, nil
-	case s.position.Copy != nil:
-		return s.copyChunk(ctx)
-	case !s.session.env.Task.Spec.Follows():
-		return connector.Batch{}, io.EOF
-	}
-
-	if s.follower.Load() == nil {
-		s.follower.Store(follow(s))
-	}
-	return s.follower.Load().buffer.take(ctx)
-}
-
-func (s *source) copyChunk(ctx context.Context) (connector.Batch, error) {
-	at := *s.position.Copy
-	if at.Table < 0 || at.Table >= len(s.tables) {
-		return connector.Batch{}, needsReset(s.session.env, "the position is in a table that the pipeline does not have")
-	}
-
-	var records []connector.Record
-	err := s.session.do(ctx, func(c *conn) (err error) {
-		records, at, err = s.readChunk(ctx, c, *s.position.Copy)
-		return err
-	})
+// start checks the server and the position, and fits the position to the present tables.
+func (s *source) start(ctx context.Context, c *conn, resumed bool) error {
+	problems, warnings, err := s.inspect(ctx, c, resumed)
 	if err != nil {
-		return connector.Batch{}, err
+		return err
 	}
 
-	if s.position.Copy = &at; at.Table == len(s.tables) {
-		s.position.Copy = nil
-		s.copying.Store(false)
-	}
-	return connector.Batch{Records: records, Position: s.position.encode()}, nil
-}
-
-func (s *source) readChunk(ctx context.Context, c *conn, at copyPosition) (records []connector.Record, next copyPosition, err error) {
-	env := s.session.env
-	for _, sql := range []string{"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "START TRANSACTION READ ONLY"} {
-		if _, err := c.exec(ctx, sql); err != nil {
-			return nil, at, err
+	// A gap comes before other problems, since their fix may remove its evidence.
+	follows := s.env.Task.Spec.Follows()
+	if follows && resumed {
+		err := s.session.checkPosition(ctx, c, s.position.logPosition, s.databases())
+		if err != nil && (len(problems) == 0 || connector.NeedsReset(err)) {
+			return err
 		}
 	}
-	t, err := describe(ctx, c, s.tables[at.Table].tableName, s.tables[at.Table])
-	if err != nil {
-		return nil, at, err
+	if len(problems) > 0 {
+		return problemError(problems[0])
 	}
-	if problem, ok := t.sourceProblem(); ok {
-		return nil, at, problemError(problem)
-	}
-	if at.After != nil && (at.Key != t.keySignature() || len(at.After) != len(t.key)) {
-		return nil, at, needsReset(env, "the primary key of table %s has changed during the copy", t)
-	}
-	s.tables[at.Table], s.cursor.table, s.cursor.after = t, t, at.After
+	s.warn(warnings)
 
-	changes := change.NewTable(env.Task.Pipeline, t.schema, t.name, changeColumns(t.columns), t.key)
-	s.cursor.limit = min(cmp.Or(s.cursor.limit, firstChunkRows), env.MaxRecords())
-	done, err := s.cursor.next(ctx, c, &s.encoder, func(row *change.Row, bad error) int {
-		digest := sha256.Sum256(fmt.Appendf(nil, "%x", s.cursor.after))
-		record := changes.Record(change.Read, fmt.Sprintf("copy:%d:%d:%x", env.Task.Epoch, at.Table, digest[:16]), nil, row)
-		records = append(records, checked(record, bad))
-		return record.Size()
-	})
-	if err != nil {
-		return nil, at, err
+	if follows {
+		if err := s.position.attach(ctx, s.session.server, c); err != nil {
+			return err
+		}
 	}
-	if _, err := c.exec(ctx, "COMMIT"); err != nil {
-		return nil, at, err
+	if resumed {
+		if err := s.position.upgrade(&s.env.Task, s.selection); err != nil {
+			return s.env.NeedsReset("%w", err)
+		}
 	}
-
-	if done {
-		s.cursor = cursor{}
-		return records, copyPosition{Table: at.Table + 1}, nil
-	}
-	return records, copyPosition{Table: at.Table, Key: t.keySignature(), After: s.cursor.after}, nil
+	s.updatePlan()
+	return nil
 }
 
-// keySignature describes what determines the order of the rows.
-func (t *table) keySignature() string {
-	var parts []string
-	for i, index := range t.key {
-		c := &t.columns[index]
-		parts = append(parts, fmt.Sprintf("%s %s %s %t", c.name, c.dataType, c.collation, t.descending[i]))
+// Read copies all tables before it follows the log. Later copies take turns with the log.
+func (s *source) Read(ctx context.Context) (connector.Batch, error) {
+	for !s.unannounced {
+		if s.follower.Load() == nil && s.position.Plan.Following && s.env.Task.Spec.Follows() {
+			s.follower.Store(follow(s))
+		}
+		f, copying := s.follower.Load(), s.position.Plan.Copying()
+
+		switch {
+		case copying && s.nextChunk.IsZero():
+			if records, read, err := s.copyChunk(ctx); err != nil {
+				return connector.Batch{}, err
+			} else if read {
+				return s.batch(records, time.Time{}), nil
+			}
+		case f != nil:
+			if changes, read, err := s.takeChanges(ctx, f); err != nil {
+				return connector.Batch{}, err
+			} else if read {
+				return s.batch(changes.records, changes.oldest), nil
+			}
+		case copying:
+			s.nextChunk = time.Time{}
+		default:
+			return connector.Batch{}, io.EOF
+		}
 	}
-	return strings.Join(parts, ",")
+	return s.batch(nil, time.Time{}), nil
+}
+
+// takeChanges waits for the follower's next batch, but not beyond the time of the next chunk.
+func (s *source) takeChanges(ctx context.Context, f *follower) (changes logBatch, read bool, err error) {
+	if !s.position.Plan.Copying() {
+		s.nextChunk = time.Time{}
+		s.waiting.Store("")
+	}
+	changes, read, err = f.buffer.take(ctx, s.nextChunk)
+	if !time.Now().Before(s.nextChunk) {
+		s.nextChunk = time.Time{}
+	}
+	if !read {
+		return changes, false, err
+	}
+
+	s.position.logPosition = changes.position
+	if len(changes.redefined) > 0 {
+		err = s.review(ctx, changes.redefined)
+	}
+	return changes, true, err
+}
+
+// batch adds the current position to records. oldest is the commit time of the first, if they are changes.
+func (s *source) batch(records []connector.Record, oldest time.Time) connector.Batch {
+	b := connector.Batch{Records: records, Position: s.position.encode()}
+	if f := s.follower.Load(); f != nil {
+		f.buffer.track(b.Position, oldest)
+	}
+	s.unannounced = false
+	s.copying.Store(s.position.Plan.Copying())
+	return b
 }
 
 // checked marks a record as bad if there is a reason or it is too large.
@@ -194,8 +187,10 @@ func (s *source) Committed(position []byte) {
 
 func (s *source) Progress() api.Progress {
 	p := api.Progress{Copying: s.copying.Load()}
+	p.Waiting, _ = s.waiting.Load().(string)
 	if f := s.follower.Load(); f != nil {
-		p.Lag = f.buffer.lag()
+		searching, _ := f.waiting.Load().(string)
+		p.Lag, p.Waiting = f.buffer.lag(), cmp.Or(searching, p.Waiting)
 	}
 	return p
 }

@@ -3,7 +3,6 @@ package mysql
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -165,8 +164,7 @@ func TestPositionAdvancesWithOtherTables(t *testing.T) {
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE other (id INT)")
 	r := db.read(api.ModeFollow, "t")
 	db.exec("INSERT INTO other VALUES (1); CREATE TABLE more (id INT)")
-	variable := map[bool]string{false: "gtid_binlog_pos", true: "gtid_executed"}[db.server.MySQL]
-	for want := db.exec("SELECT @@global." + variable); !strings.Contains(string(r.position), `"`+want+`"`); {
+	for want := db.loggedGTIDs(); !strings.Contains(string(r.position), `"`+want+`"`); {
 		if records := r.batch(); len(records) > 0 {
 			t.Fatalf("got the record %s", records[0].Data)
 		}
@@ -211,6 +209,7 @@ func TestLostPositionNeedsReset(t *testing.T) {
 
 	var ahead position
 	db.must(json.Unmarshal(r.position, &ahead))
+	ahead.Anchor.Server = "another"
 	ahead.GTIDs += "000" // multiplies the last sequence number
 	_, err := Source.Open(db.ctx, r.env, ahead.encode())
 	wantReset(t, err, "behind the pipeline's position")
@@ -226,6 +225,11 @@ func TestLogWithoutColumnNamesNeedsReset(t *testing.T) {
 	r := db.read(api.ModeFollow, "t")
 	db.setGlobal("binlog_row_metadata", "MINIMAL", "FULL")
 	db.exec("INSERT INTO t VALUES (1)")
+	_, err := r.next()
+	wantError(t, err, `binlog_row_metadata is "MINIMAL"`)
+
+	db.exec("SET GLOBAL binlog_row_metadata = FULL")
+	r.reopen()
 	r.wantReset("binlog_row_metadata=FULL")
 }
 
@@ -234,9 +238,6 @@ func TestIncompleteChangesAreBadRecords(t *testing.T) {
 	db.exec("CREATE TABLE t (id INT PRIMARY KEY, v INT, j JSON) PARTITION BY HASH (id) PARTITIONS 2; CREATE TABLE other (id INT PRIMARY KEY)")
 	r := db.read(api.ModeFollow, "t")
 
-	db.exec("XA START 'a'; INSERT INTO other VALUES (1); XA END 'a'; XA PREPARE 'a'; XA COMMIT 'a'")
-	db.exec("XA START 'b'; INSERT INTO t (id) VALUES (1); XA END 'b'; XA PREPARE 'b'; XA ROLLBACK 'b'")
-	r.wantBad("XA")
 	db.exec(`INSERT INTO t VALUES (1, 1, JSON_OBJECT('a', 1, 'b', REPEAT('x', 100)))`)
 	wantSequence(t, r.take(1))
 
@@ -257,19 +258,6 @@ func TestIncompleteChangesAreBadRecords(t *testing.T) {
 	r.wantBad("without logging them")
 	db.exec("DROP TABLE other, t")
 	r.wantBad("without logging them")
-}
-
-func TestLoggedRollbackNeedsReset(t *testing.T) {
-	db := newDatabase(t)
-	if db.server.MySQL {
-		t.Skip("with GTIDs, MySQL rejects such transactions")
-	}
-	db.exec("CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE other (id INT) ENGINE=MyISAM")
-	r := db.read(api.ModeFollow, "t")
-	db.exec("BEGIN; INSERT INTO t VALUES (1); SAVEPOINT a; INSERT INTO t VALUES (9); ROLLBACK TO a; INSERT INTO t VALUES (2); COMMIT")
-	wantSequence(t, r.take(2))
-	db.exec("BEGIN; INSERT INTO t VALUES (3); SAVEPOINT a; INSERT INTO t VALUES (9); INSERT INTO other VALUES (1); ROLLBACK TO a; COMMIT")
-	r.wantReset("rollback")
 }
 
 func TestTransactionsOfOtherOrigins(t *testing.T) {
@@ -296,8 +284,9 @@ func TestCheckSource(t *testing.T) {
 	db := newDatabase(t)
 	db.exec(`CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE keyless (id INT); CREATE VIEW v AS SELECT 1;
 		CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (id) ON DELETE CASCADE)`)
-	wantProblems(t, Source.Check(db.ctx, db.sourceEnv("", "t", "keyless", "v", "t; DROP TABLE t", "a.b.c", db.name+".t", "child")),
-		"ADD PRIMARY KEY", "only base tables", "create the table", "not a table name", "listed twice", "tables[6]: table "+db.name+".child has a cascading")
+	wantProblems(t, Source.Check(db.ctx, db.sourceEnv("", "t", "keyless", "v", "t; DROP TABLE t", db.name+".t", "child")),
+		"ADD PRIMARY KEY", "only base tables", "create the table", "tables[5]: table "+db.name+".child has a cascading")
+	wantProblems(t, Source.Check(db.ctx, db.sourceEnv("", "a.b.c")), "not a table name")
 
 	if !db.server.MySQL {
 		db.exec("CREATE TABLE packed (id INT PRIMARY KEY, v TEXT COMPRESSED); CREATE TABLE versioned (id INT PRIMARY KEY) WITH SYSTEM VERSIONING")
@@ -335,19 +324,11 @@ func TestSourceWarnsOfCascades(t *testing.T) {
 	for mode, want := range map[string]int{api.ModeFollow: 1, api.ModeCopy: 0} {
 		var log strings.Builder
 		r := &reader{db: db, env: db.sourceEnv(mode, "t", "child")}
-		r.env.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		r.env.OnWarning = func(err error) { log.WriteString(err.Error()) }
 		r.reopen()
 		db.must(r.Close())
 		if strings.Count(log.String(), "has a cascading foreign key") != want {
 			t.Errorf("mode %s: got the log %q, want %d warnings", mode, log.String(), want)
 		}
 	}
-}
-
-func TestSourceCompactsJSONButNotText(t *testing.T) {
-	db := newDatabase(t)
-	db.exec("CREATE TABLE t (id INT PRIMARY KEY, j JSON, s LONGTEXT)")
-	r := db.read(api.ModeFollow, "t")
-	db.exec(`INSERT INTO t VALUES (1, '[1,  "a  b"]', '[1,  2]')`)
-	r.want(`t.insert {"key":{"id":1},"before":null,"after":{"id":1,"j":[1,"a  b"],"s":"[1,  2]"}}`)
 }

@@ -1,149 +1,184 @@
 package mysql
 
 import (
-	"encoding/binary"
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	protocol "github.com/go-mysql-org/go-mysql/mysql"
+	"github.com/go-mysql-org/go-mysql/replication"
 
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/mysql/statement"
 )
 
-// tokenPattern matches a comment, a string, an identifier or a dot. The content of an executable comment
-// is code, so only its opening is matched.
-var tokenPattern = regexp.MustCompile(`(?s)/\*M?!\d*|/\*.*?\*/|(?:--\s|#)[^\n]*|'(?:[^'\\]|\\.)*'|` +
-	"(`(?:[^`]|``)*`" + `|"(?:[^"]|"")*"|[\w$[:^ascii:]]+|\.)`)
-
-// maxStatementBytes limits how much of a statement is searched for table names.
-const maxStatementBytes = 64 << 10
-
-// statement has the keywords, identifiers and dots of an SQL statement.
-type statement []string
-
-func tokenize(sql string) statement {
-	var s statement
-	for _, match := range tokenPattern.FindAllStringSubmatch(sql[:min(len(sql), maxStatementBytes)], -1) {
-		if match[1] != "" {
-			s = append(s, match[1])
-		}
-	}
-	if s.startsWith("SET", "STATEMENT") { // MariaDB's SET STATEMENT variable=value FOR statement
-		s = s[s.index("FOR")+1:]
-	}
-	return s
+// unloggedReasons say why the binary log lacks the rows that an effect changes.
+var unloggedReasons = map[statement.Effect]string{
+	statement.Dropped:         "it removes the table's rows without logging them",
+	statement.DroppedIfExists: "it removes the table's rows without logging them",
+	statement.Filled:          "it brings in rows without logging them",
+	statement.Replaced:        "it removes or replaces rows without logging them",
+	statement.Modified:        "it was logged as a statement: keep binlog_format=ROW in all sessions",
+	statement.Unknown:         "it names the table, and is too long to parse or has an unknown syntax",
 }
 
-func (s statement) startsWith(words ...string) bool {
-	return len(s) >= len(words) && slices.EqualFunc(s[:len(words)], words, strings.EqualFold)
-}
-
-// index returns where a sequence of keywords starts, or -1.
-func (s statement) index(words ...string) int {
-	for i := range s {
-		if s[i:].startsWith(words...) {
-			return i
-		}
-	}
-	return -1
-}
-
-// names returns everything that could be the name of a table.
-func (s statement) names(database string) []tableName {
-	var names []tableName
-	for i := 0; i < len(s); i++ {
-		if i+2 < len(s) && s[i+1] == "." {
-			names = append(names, tableName{unquote(s[i]), unquote(s[i+2])})
-			i += 2
-		} else {
-			names = append(names, tableName{database, unquote(s[i])})
-		}
-	}
-	return names
-}
-
-// unloggedRows returns why the binary log lacks rows that the statement changes, and the part of the
-// statement that names their tables.
-func (s statement) unloggedRows() (reason string, tables statement) {
-	for _, verb := range []string{"INSERT", "REPLACE", "UPDATE", "DELETE", "LOAD", "WITH"} {
-		if s.startsWith(verb) {
-			return "it was logged as a statement: keep binlog_format=ROW in all sessions", s
-		}
-	}
-
-	const bulk = "it removes or replaces rows without logging them"
-	switch {
-	case s.startsWith("DROP", "TABLE"):
-		return bulk, s[2:]
-	case s.startsWith("CREATE", "OR", "REPLACE", "TABLE"):
-		return bulk, s[4:].firstName()
-	case s.startsWith("ALTER", "TABLE"):
-		for _, verb := range []string{"TRUNCATE", "DROP", "EXCHANGE"} {
-			if s.index(verb, "PARTITION") > 0 {
-				return bulk, s[2:]
-			}
-		}
-	}
-	return "", nil
-}
-
-func (s statement) firstName() statement {
-	if len(s) >= 3 && s[1] == "." {
-		return s[:3]
-	}
-	return s[:min(len(s), 1)]
-}
-
-func (f *follower) handleStatement(database, sql string) error {
-	if sql == "BEGIN" {
-		f.tx.explicit = true
-		return nil
-	}
-
-	s := tokenize(sql)
-	var err error
-	switch {
-	case s.startsWith("XA", "START"):
-		f.tx.explicit, f.tx.xa = true, true
-	case s.startsWith("ROLLBACK") && f.tx.records > 0:
-		return needsReset(f.env, "the transaction %s was logged with a rollback, because it also changed a non-transactional table", f.tx.gtid)
-	case s.startsWith("COMMIT"), s.startsWith("ROLLBACK") && len(s) == 1:
-		f.tx.explicit = false
-	case s.startsWith("TRUNCATE", "TABLE"):
-		err = f.emitForTables(database, s[2:].firstName(), change.Truncate, nil)
-	case s.startsWith("TRUNCATE"):
-		err = f.emitForTables(database, s[1:].firstName(), change.Truncate, nil)
-	default:
-		if reason, tables := s.unloggedRows(); reason != "" {
-			err = f.emitForTables(database, tables, change.Update, fmt.Errorf("the changes of %.200q are unknown, because %s", sql, reason))
-		}
-	}
-	if err != nil || f.tx.explicit {
+// handleStatement makes at most one record for each table that a statement writes.
+func (f *follower) handleStatement(ctx context.Context, format *logFormat, e event) error {
+	q, err := format.parseQuery(e)
+	if err != nil {
 		return err
 	}
-	return f.finish()
-}
+	writes, err := f.writesOf(ctx, q)
+	if err != nil {
+		return err
+	}
 
-// handleLoad handles a LOAD DATA that was logged as a statement, which the library does not decode.
-func (f *follower) handleLoad(e event) error {
-	const fixedBytes = 26
-	body := e.body()
-	rest := body[fixedBytes+int(binary.LittleEndian.Uint16(body[11:])):] // skips the status variables
-	return f.handleStatement(string(rest[:body[8]]), string(rest[int(body[8])+1:]))
-}
-
-// emitForTables emits a change without rows for each table of the pipeline that is named.
-func (f *follower) emitForTables(database string, s statement, op change.Op, bad error) error {
-	var seen []*followedTable
-	for _, name := range s.names(database) {
-		t := f.byName[f.fold(name)]
-		if t == nil || slices.Contains(seen, t) {
+	subject := fmt.Sprintf("%.200q", q.sql)
+	if len(f.env.Task.Spec.Source.MySQL.ExcludeColumns) > 0 { // the text may have their values
+		subject = "a statement of transaction " + f.out.gtid
+	}
+	reported := map[tableName]bool{}
+	for _, w := range writes {
+		name := tableName{w.Database, w.Table}
+		reason, needsCopy := unloggedReasons[w.Effect], false
+		switch {
+		case reported[name]:
 			continue
+		case w.Effect == statement.Filled && !f.selection.Names(name.setName()):
+			reason, needsCopy = "", true
+		case w.Effect == statement.Converted:
+			f.env.Warn(fmt.Errorf("a column of %s was redefined, which may change values without logging them%s", name, f.recopyAdvice()))
+		case w.Effect == statement.Shadowed:
+			f.out.shadowed = true
+		case w.Effect == statement.Truncated && f.start.Shadowed && e.flags()&replication.LOG_EVENT_THREAD_SPECIFIC_F != 0:
+			reason = "it may apply to a temporary table of the same name: keep binlog_format=ROW in all sessions"
 		}
-		seen = append(seen, t)
-		if err := f.emitChange(change.NewTable(f.env.Task.Pipeline, t.schema, t.name, nil, nil), op, nil, nil, bad); err != nil {
+		if w.Effect != statement.Modified && w.Effect != statement.Truncated {
+			f.redefine(name, needsCopy)
+		}
+
+		if reason != "" {
+			reported[name] = true
+			err = f.emitFor(ctx, name, change.Update,
+				fmt.Errorf("the changes of %s are unknown, because %s%s", subject, reason, f.recopyAdvice()))
+		} else if w.Effect == statement.Truncated {
+			err = f.emitFor(ctx, name, change.Truncate, nil)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// writesOf returns what a statement does to the tables that count.
+func (f *follower) writesOf(ctx context.Context, q loggedQuery) (writes []statement.Write, err error) {
+	sqlMode, collation := q.settings()
+	plain := statement.Session{Database: q.database, SQLMode: sqlMode, MariaDB: f.start.Flavor == protocol.MariaDBFlavor}
+	session := plain
+	if collation != 0 && strings.ContainsFunc(q.sql, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		if session.Charset, err = f.encoder.charsets.ofCollation(ctx, collation); err != nil {
+			return nil, err
+		}
+		session.Decode = func(name string) string {
+			decoded, failure := f.encoder.charsets.decode(ctx, session.Charset, []byte(name))
+			if _, invalid := errors.AsType[invalidValue](failure); !invalid {
+				err = cmp.Or(err, failure)
+			}
+			return cmp.Or(string(decoded), name)
+		}
+	}
+
+	add := func(w statement.Write) {
+		for _, name := range f.tablesOf(w) {
+			if w.Database, w.Table = name.schema, name.name; !slices.Contains(writes, w) {
+				writes = append(writes, w)
+			}
+		}
+	}
+	session.Writes(q.sql, add)
+
+	// A statement that the server spells itself, such as DROP TABLE, may be in UTF-8 whatever its event says.
+	if session.Charset != "" && utf8.ValidString(q.sql) {
+		plain.Writes(q.sql, func(w statement.Write) {
+			if w.Effect != statement.Truncated {
+				add(w)
+			}
+		})
+	}
+	return writes, err
+}
+
+// tablesOf returns the tables that count among those of a write.
+func (f *follower) tablesOf(w statement.Write) []tableName {
+	name := f.selection.fold(tableName{w.Database, w.Table})
+	switch {
+	case w.Table == "" && w.Effect == statement.Dropped:
+		return f.tablesIn(name.schema)
+	case (w.Effect == statement.Unknown || w.Effect == statement.DroppedIfExists) && !f.hasSeen(name):
+		if w.Effect == statement.Unknown && f.selection.reads(name) { // the catalog tells whether it is a new table
+			f.redefine(tableName{anyName, anyName}, false)
+		}
+		return nil
+	}
+	if t := f.lookUp(name); w.Table != "" && f.counts(t) {
+		return []tableName{t.tableName}
+	}
+
+	if w.Effect == statement.Modified && !f.warned && !slices.Contains(systemDatabases, name.schema) {
+		f.warned = true
+		f.env.Warn(fmt.Errorf("the transaction %s was logged as statements, so the pipeline misses what it changes through triggers, "+
+			"views or functions: keep binlog_format=ROW in all sessions", f.out.gtid))
+	}
+	return nil
+}
+
+// hasSeen tells a table from a word that merely matches a pattern.
+func (f *follower) hasSeen(name tableName) bool {
+	return f.byName[name] != nil || f.first.Vanished.Knows(f.selection.Selection, name.setName()) ||
+		f.out.former != nil && f.out.former.Names(name.setName())
+}
+
+// anyName stands for the tables that patterns have matched, which the catalog may no longer have.
+const anyName = "*"
+
+// tablesIn returns the tables of the definition in a database, or in all databases for anyName.
+func (f *follower) tablesIn(database string) (names []tableName) {
+	s := cmp.Or(f.out.former, &f.selection)
+	named, _ := s.Resolve(nil) // fails only with a catalog
+	for _, n := range named {
+		if name := (tableName{n.Schema, n.Table}); database == anyName || s.fold(name).schema == database {
+			names = append(names, name)
+		}
+	}
+	if s.HasPatterns() && (database == anyName || s.CheckTable(quote(database)+".*") == nil) {
+		names = append(names, tableName{database, anyName})
+	}
+	return names
+}
+
+// redefine has the follower and the source read a table's definition again.
+func (f *follower) redefine(name tableName, needsCopy bool) {
+	if f.out.redefined == nil {
+		f.out.redefined = map[tableName]bool{}
+	}
+	name = f.selection.fold(name)
+	f.out.redefined[name] = f.out.redefined[name] || needsCopy
+
+	t := f.lookUp(name)
+	t.tableMap, t.layout = nil, nil
+}
+
+// emitFor emits a change without rows.
+func (f *follower) emitFor(ctx context.Context, name tableName, op change.Op, bad error) error {
+	f.out.muted = name.name != anyName && !f.selection.reads(name)
+	return f.emitChange(ctx, change.NewTable(f.env.Task.Pipeline, name.schema, name.name, nil, nil), op, nil, nil, bad)
+}
+
+func (f *follower) recopyAdvice() string {
+	return "; `nekoq pipeline recopy " + f.env.Task.Pipeline + " TABLE` sends a table's present rows"
 }

@@ -1,0 +1,203 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+)
+
+// logFormat decodes the events of one file of the binary log.
+type logFormat struct {
+	parser    *replication.BinlogParser
+	checksums bool
+}
+
+func newLogFormat(flavor string) *logFormat {
+	parser := replication.NewBinlogParser()
+	parser.SetFlavor(flavor)
+	parser.SetVerifyChecksum(true)
+	parser.SetRenderJSONAsMySQLText(true)
+	parser.SetTimestampStringLocation(time.UTC)
+	return &logFormat{parser: parser}
+}
+
+func (f *logFormat) parse(e event) (replication.Event, error) {
+	parsed, err := f.parser.Parse(e)
+	if _, ok := errors.AsType[*replication.EventError](err); ok {
+		err = errors.New("it is malformed, or has an unsupported type of column") // the library's error quotes rows
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot decode the %s before offset %d of the binary log: %w", e.eventType(), e.end(), err)
+	}
+	return parsed.Event, nil
+}
+
+// body returns an event without its header and checksum.
+func (f *logFormat) body(e event) []byte {
+	if f.checksums && !e.truncated() {
+		e = e[:len(e)-replication.BinlogChecksumLength]
+	}
+	return e.body()
+}
+
+// errUnusableLog marks a part of the binary log that the source cannot get past.
+var errUnusableLog = errors.New("the binary log cannot be followed")
+
+// logReader groups the events of a dump into transactions. A callback may end the reading with io.EOF.
+type logReader struct {
+	// onEvent gets the table maps, rows and statements of a transaction, whose outcome is not known yet.
+	onEvent func(*transaction, event) error
+	onEnd   func(*transaction) error
+	// searching skips what would keep the log from being followed.
+	searching bool
+
+	flavor string
+	format *logFormat
+	file   string
+	last   event
+	tx     *transaction // nil between transactions
+}
+
+func (r *logReader) read(ctx context.Context, c *conn) error {
+	r.flavor, r.format, r.tx = c.flavor(), newLogFormat(c.flavor()), nil
+	return c.call(ctx, func() (err error) {
+		for {
+			if r.last, err = readEvent(c); err != nil {
+				return fmt.Errorf("read the binary log: %w", err)
+			}
+			if err := r.handle(r.last); err != nil && (!r.searching || !errors.Is(err, errUnusableLog)) {
+				return err
+			}
+		}
+	})
+}
+
+// readFrom reads on a connection of its own, until a callback ends the reading.
+func (r *logReader) readFrom(ctx context.Context, s server, file string, offset uint32) error {
+	c, err := s.dumpFile(ctx, file, offset)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+
+	if err := r.read(ctx, c); err != io.EOF { // a wrapped one is a broken connection
+		return err
+	}
+	return nil
+}
+
+func (r *logReader) handle(e event) error {
+	switch e.eventType() {
+	case replication.FORMAT_DESCRIPTION_EVENT:
+		// A transaction that does not end in its file was interrupted by a crash, and rolled back.
+		r.format, r.tx = newLogFormat(r.flavor), nil
+		return r.handleControl(e)
+	case replication.ROTATE_EVENT, replication.GTID_EVENT, replication.GTID_TAGGED_LOG_EVENT, replication.MARIADB_GTID_EVENT:
+		return r.handleControl(e)
+	case replication.XID_EVENT:
+		return r.end()
+	case replication.XA_PREPARE_LOG_EVENT:
+		if onePhase := e.body()[0] != 0; !onePhase && r.tx != nil {
+			r.tx.xa = xaPrepare
+		}
+		return r.end()
+
+	case replication.TRANSACTION_PAYLOAD_EVENT:
+		if e.truncated() {
+			return fmt.Errorf("%w: a transaction is compressed to %d bytes, and the limit is %d: turn binlog_transaction_compression off",
+				errUnusableLog, e.size(), maxEventBytes)
+		}
+		return unpack(e, r.format.checksums, r.handle)
+	case replication.ANONYMOUS_GTID_EVENT:
+		return fmt.Errorf("%w: it has a transaction without a GTID: keep gtid_mode ON", errUnusableLog)
+	case replication.INCIDENT_EVENT:
+		return fmt.Errorf("%w: the server reports that changes are missing from it", errUnusableLog)
+	}
+
+	switch _, rows := e.operation(); {
+	case !rows && !e.isQuery() && e.eventType() != replication.TABLE_MAP_EVENT:
+		return nil
+	case r.tx == nil:
+		return fmt.Errorf("%w: it has a %s outside a transaction", errUnusableLog, e.eventType())
+	case e.isQuery():
+		return r.handleQuery(e)
+	}
+	return r.pass(e)
+}
+
+func (r *logReader) handleControl(e event) error {
+	parsed, err := r.format.parse(e)
+	if err != nil {
+		return err
+	}
+
+	committed := time.Unix(int64(e.timestamp()), 0)
+	switch p := parsed.(type) {
+	case *replication.FormatDescriptionEvent:
+		r.format.checksums = p.ChecksumAlgorithm == replication.BINLOG_CHECKSUM_ALG_CRC32
+	case *replication.RotateEvent:
+		r.file = string(p.NextLogName)
+	case *replication.MariadbGTIDEvent:
+		return r.begin(&transaction{gtid: p.GTID.String(), committed: committed, explicit: !p.IsStandalone()})
+	case *replication.GTIDEvent:
+		return r.begin(mysqlTransaction(p, committed))
+	case *replication.GtidTaggedLogEvent:
+		return r.begin(mysqlTransaction(&p.GTIDEvent, committed))
+	}
+	return nil
+}
+
+func mysqlTransaction(e *replication.GTIDEvent, committed time.Time) *transaction {
+	gtid := formatUUID(e.SID) + ":"
+	if tag := e.Tag.String(); tag != "" {
+		gtid += tag + ":"
+	}
+	if e.OriginalCommitTimestamp != 0 {
+		committed = e.OriginalCommitTime()
+	}
+	return &transaction{gtid: gtid + strconv.FormatInt(e.GNO, 10), committed: committed}
+}
+
+func (r *logReader) handleQuery(e event) error {
+	q, err := r.format.parseQuery(e)
+	if err != nil {
+		return err
+	}
+	handled, err := r.tx.control(q.sql)
+	if err == nil && !handled {
+		err = r.pass(e)
+	}
+	if err != nil || r.tx.explicit {
+		return err
+	}
+	return r.end()
+}
+
+func (r *logReader) begin(tx *transaction) error {
+	previous := r.tx
+	tx.format, tx.file, tx.offset = r.format, r.file, r.last.offset()
+	if r.tx = tx; previous != nil {
+		return fmt.Errorf("%w: the transaction %s has no end", errUnusableLog, previous.gtid)
+	}
+	return nil
+}
+
+func (r *logReader) pass(e event) error {
+	err := r.onEvent(r.tx, e)
+	r.tx.length++
+	return err
+}
+
+func (r *logReader) end() error {
+	tx := r.tx
+	if tx == nil {
+		return nil
+	}
+	r.tx, tx.savepoints = nil, nil
+	return r.onEnd(tx)
+}

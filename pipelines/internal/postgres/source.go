@@ -31,26 +31,6 @@ var Source = connector.SourceDriver{
 	Retained: retainedBySource,
 }
 
-// position is where a source resumes. It is stored as JSON.
-type position struct {
-	// System and Publication identify the server and the publication that the log position belongs to.
-	System      string `json:"system,omitempty"`
-	Publication string `json:"publication,omitempty"`
-
-	// Transactions that commit before LSN are done, and so are the first Rows changes of the one that
-	// commits at LSN. A change's own LSN would not do, because the rows of a COPY share theirs.
-	LSN  lsn    `json:"lsn,omitempty"`
-	Rows uint64 `json:"rows,omitempty"`
-
-	// Copy is set until the copy is complete.
-	Copy *copyPosition `json:"copy,omitempty"`
-}
-
-func (p position) encode() []byte {
-	data, _ := json.Marshal(p) // has no type that can fail
-	return data
-}
-
 // needsReset returns the error for a task that cannot go on without losing changes.
 func needsReset(env connector.Env, format string, args ...any) error {
 	return connector.Permanent(fmt.Errorf("%s; start over with `nekoq pipeline reset %s`", fmt.Sprintf(format, args...), env.Task.Pipeline))

@@ -2,18 +2,23 @@ package postgres
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"nekoq/pipelines/internal/tableset"
 )
+
+// maxColumnNumber is PostgreSQL's limit for a table.
+const maxColumnNumber = 1600
 
 var errNoTable = errors.New("does not exist")
 
 // sourceTable is what the catalog says about a table. It is never changed.
 type sourceTable struct {
-	name tableName
+	name         tableName
+	exclusionErr error // why exclude_columns does not fit the table
 
 	OID         uint32
 	Kind        string // pg_class.relkind
@@ -33,6 +38,12 @@ type sourceColumn struct {
 	Type      uint32
 	TypeName  string // as SQL
 	Generated bool
+	Number    int
+	Altered   uint32 // the transaction that last altered it
+	Filled    bool   // whether it gets a value in rows that give it none
+	Constant  bool   // whether rows from before it was added have such a value without storing it
+
+	excluded bool
 }
 
 // tablePart is a table that stores rows: the table itself, or each of its partitions.
@@ -41,16 +52,25 @@ type tablePart struct {
 	Logged     bool
 	Identity   string
 	KeyIsIndex bool // whether REPLICA IDENTITY USING INDEX names the primary key
+
+	OID, File uint32
+	Counted   bool // whether the statistics say that it has rows
+	// The transactions that created it, that last altered it, and that made it a part of the table.
+	Created, Altered, Attached uint32
+	Command                    uint32 // which attached it, within that transaction
 }
 
-const describeSourceSQL = `
-SELECT json_build_object(
+// describeTablesSQL locks no table, which pg_partition_tree would.
+const describeTablesSQL = `
+SELECT coalesce(json_agg(json_build_object(
+	'Schema', n.nspname, 'Table', c.relname,
 	'OID', c.oid::int8, 'Kind', c.relkind, 'Identity', c.relreplident, 'Deferrable', NOT k.indimmediate,
 	'Readable', has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
 	'Owned', pg_has_role(c.relowner, 'USAGE'), 'RowSecurity', row_security_active(c.oid),
 	'Columns', (
 		SELECT json_agg(json_build_object('Name', attname, 'Type', atttypid::int8,
-			'TypeName', format_type(atttypid, atttypmod), 'Generated', attgenerated <> '') ORDER BY attnum)
+			'TypeName', format_type(atttypid, atttypmod), 'Generated', attgenerated <> '', 'Number', attnum,
+			'Altered', xmin::text::int8, 'Filled', atthasdef OR attnotnull, 'Constant', atthasmissing) ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 	'Key', (
 		SELECT json_agg(attname ORDER BY place)
@@ -58,26 +78,60 @@ SELECT json_build_object(
 		JOIN pg_attribute ON attrelid = c.oid AND attnum = number WHERE place <= k.indnkeyatts),
 	'Ancestors', (SELECT json_agg(relid::oid::int8) FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
 	'Parts', (
+		WITH RECURSIVE tree(oid, xid, command) AS (
+			SELECT c.oid, NULL::xid, NULL::cid
+			UNION ALL
+			SELECT inhrelid, CASE WHEN is_later THEN xid ELSE i.xmin END, CASE WHEN is_later THEN command ELSE i.cmin END
+			FROM tree JOIN pg_inherits i ON inhparent = tree.oid AND c.relkind = 'p',
+				LATERAL (SELECT (xid::text::int8 - i.xmin::text::int8)::bit(32)::int4 > 0) parent(is_later))
 		SELECT json_agg(json_build_object('Name', p.oid::regclass::text, 'Logged', p.relpersistence = 'p', 'Identity', p.relreplident,
-			'KeyIsIndex', EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND indisprimary AND indisreplident)))
-		FROM pg_class p
-		WHERE p.relkind = 'r' AND p.oid IN (SELECT c.oid UNION SELECT relid::oid FROM pg_partition_tree(c.oid))))
-FROM pg_class c
-JOIN pg_namespace n ON n.oid = c.relnamespace
-LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
-WHERE n.nspname = $1 AND c.relname = $2`
+			'KeyIsIndex', EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND indisprimary AND indisreplident),
+			'OID', p.oid::int8, 'File', p.relfilenode::int8, 'Counted', p.reltuples > 0, 'Altered', p.xmin::text::int8,
+			'Created', (SELECT xmin::text::int8 FROM pg_type WHERE oid = p.reltype),
+			'Attached', xid::text::int8, 'Command', command::text::int8) ORDER BY p.oid)
+		FROM tree, LATERAL (SELECT xmin, * FROM pg_class WHERE oid = tree.oid AND relkind = 'r' LIMIT 1) p))), '[]')
+FROM json_to_recordset($1) wanted("Schema" name, "Table" name)
+JOIN pg_namespace n ON n.nspname = "Schema"
+JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = "Table"
+LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary`
 
-// describeSource reads a table's definition. The error is errNoTable if there is none.
-func describeSource(ctx context.Context, db *session, name tableName) (*sourceTable, error) {
-	rows, err := db.query(ctx, describeSourceSQL, name.schema, name.name)
+// describeTables reads the definitions of those tables that exist.
+func describeTables(ctx context.Context, db *session, s *tableset.Selection,
+	names []tableset.Name,
+) (map[tableset.Name]*sourceTable, error) {
+	var rows []struct {
+		tableset.Name
+		sourceTable
+	}
+	if err := db.object(ctx, &rows, describeTablesSQL, jsonText(names)); err != nil {
+		return nil, err
+	}
+
+	tables := map[tableset.Name]*sourceTable{}
+	for _, row := range rows {
+		t, columns := &row.sourceTable, make([]string, len(row.Columns))
+		for i, c := range t.Columns {
+			if c.Number < 1 || c.Number > maxColumnNumber {
+				return nil, errMalformed
+			}
+			columns[i], t.Columns[i].excluded = c.Name, s.Excludes(row.Name, c.Name)
+		}
+		t.name, t.exclusionErr = tableName{row.Schema, row.Table}, s.CheckColumns(row.Name, columns, t.Key)
+		tables[row.Name] = t
+	}
+	return tables, nil
+}
+
+// describeSource reads the definition of a table whose rows are about to be read. The error is errNoTable if there is none.
+func describeSource(ctx context.Context, db *session, s *tableset.Selection, name tableName) (*sourceTable, error) {
+	tables, err := describeTables(ctx, db, s, []tableset.Name{name.inSet()})
 	if err != nil {
 		return nil, err
 	}
-	if len(rows) == 0 {
-		return nil, fmt.Errorf("table %s %w", name, errNoTable)
+	if t := tables[name.inSet()]; t != nil {
+		return t, t.exclusionErr
 	}
-	t := &sourceTable{name: name}
-	return t, json.Unmarshal([]byte(rows[0][0]), t)
+	return nil, fmt.Errorf("table %s %w", name, errNoTable)
 }
 
 // column returns the index of a column, or -1.
@@ -85,9 +139,14 @@ func (t *sourceTable) column(name string) int {
 	return slices.IndexFunc(t.Columns, func(c sourceColumn) bool { return c.Name == name })
 }
 
-// published returns the columns that records have. The log lacks generated ones.
-func (t *sourceTable) published() []sourceColumn {
+// logged returns the columns that the log has.
+func (t *sourceTable) logged() []sourceColumn {
 	return slices.DeleteFunc(slices.Clone(t.Columns), func(c sourceColumn) bool { return c.Generated })
+}
+
+// published returns the columns that records have.
+func (t *sourceTable) published() []sourceColumn {
+	return slices.DeleteFunc(t.logged(), func(c sourceColumn) bool { return c.excluded })
 }
 
 // from returns the table for a FROM clause, with its partitions but without tables that inherit from it.

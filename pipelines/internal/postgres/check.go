@@ -2,8 +2,6 @@ package postgres
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,6 +13,7 @@ const (
 	minSourceVersion = 13 // has publish_via_partition_root
 
 	sourceURLField = "source.postgres.url"
+	fixConnection  = "Check the URL, and that the runtime can reach the server."
 )
 
 // serverFacts is what the source needs to know about the server and the role.
@@ -24,6 +23,7 @@ type serverFacts struct {
 	WALLevel       string
 	Standby        bool
 	MayReplicate   bool
+	HasSlot        bool
 	MayCreate      bool
 	FreeSlots      int // including the pipeline's own
 	FreeSenders    int // likewise
@@ -35,6 +35,7 @@ SELECT json_build_object(
 	'WALLevel', current_setting('wal_level'), 'Standby', pg_is_in_recovery(),
 	'MayReplicate', EXISTS (SELECT FROM pg_roles WHERE rolname = current_user AND (rolsuper OR rolreplication)
 		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER')),
+	'HasSlot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $2),
 	'MayCreate', has_database_privilege(current_database(), 'CREATE'),
 	'FreeSlots', current_setting('max_replication_slots')::int -
 		(SELECT count(*) FROM pg_replication_slots WHERE NOT starts_with(slot_name, $1)),
@@ -45,82 +46,59 @@ func checkSource(ctx context.Context, env connector.Env) []api.Problem {
 	db := &session{env: env}
 	defer db.close()
 
-	_, problems, err := inspectSource(ctx, newSlot(db), true)
+	found, err := inspectSource(ctx, newSlot(db), true)
 	if err != nil {
-		return []api.Problem{{Field: sourceURLField, Message: err.Error(), Fix: "Check the URL, and that the runtime can reach the server."}}
+		return []api.Problem{{Field: sourceURLField, Message: err.Error(), Fix: fixConnection}}
 	}
-	if len(problems) > 0 || !env.Task.Spec.Follows() {
+	problems := append(found.problems, found.skipped...)
+	if len(found.problems) > 0 || !env.Task.Spec.Follows() {
 		return problems
 	}
 
-	conn, err := connectSource(ctx, env, true)
+	conn, err := db.connect(ctx, env, true)
 	if err == nil {
 		disconnect(conn)
-	} else if sqlState(err) != "53300" { // too_many_connections: the pipeline itself has the last WAL sender
+	} else if sqlState(err) != stateTooManyConnections { // the pipeline itself has the last WAL sender
 		problems = append(problems, api.Problem{
 			Field: sourceURLField, Message: "a replication connection failed: " + err.Error(),
 			Fix: "Connect to the server itself rather than to a connection pooler.",
 		})
 	}
-	return problems
+	return append(problems, failoverProblems(ctx, newSlot(db))...)
 }
 
 func problemError(p api.Problem) error { return fmt.Errorf("%s. Fix: %s", p.Message, p.Fix) }
 
 // inspectSource returns the tables and what keeps the source from reading them. Creating the
 // publication takes more privileges than using it, so they are checked only for a first start.
-func inspectSource(ctx context.Context, slot *slot, first bool) (tables []*sourceTable, problems []api.Problem, err error) {
-	spec := &slot.db.env.Task.Spec
-	row, err := slot.db.row(ctx, serverFactsSQL, slot.prefix)
+func inspectSource(ctx context.Context, slot *slot, first bool) (selected, error) {
+	server, err := readServerFacts(ctx, slot)
 	if err != nil {
-		return nil, nil, err
-	}
-	var server serverFacts
-	if err := json.Unmarshal([]byte(row[0]), &server); err != nil {
-		return nil, nil, err
+		return selected{}, err
 	}
 	if server.Version < minSourceVersion {
-		message := fmt.Sprintf("the server has PostgreSQL %d", server.Version)
-		return nil, []api.Problem{{Field: sourceURLField, Message: message, Fix: fmt.Sprintf("Upgrade to %d or later.", minSourceVersion)}}, nil
+		message, fix := fmt.Sprintf("the server has PostgreSQL %d", server.Version), fmt.Sprintf("Upgrade to %d or later.", minSourceVersion)
+		return selected{problems: []api.Problem{{Field: sourceURLField, Message: message, Fix: fix}}}, nil
 	}
-	if spec.Follows() {
-		problems = server.replicationProblems()
+	publication, err := slot.describePublication(ctx)
+	if err != nil {
+		return selected{}, err
 	}
-
-	for i, text := range spec.Source.Postgres.Tables {
-		field := fmt.Sprintf("source.postgres.tables[%d]", i)
-		name, err := parseTableName(text)
-		if err != nil {
-			problems = append(problems, api.Problem{Field: field, Message: err.Error(), Fix: "Correct the name."})
-			continue
-		}
-		table, err := describeSource(ctx, slot.db, name)
-		if errors.Is(err, errNoTable) {
-			problems = append(problems, api.Problem{
-				Field:   field,
-				Message: err.Error(),
-				Fix:     "Create it, or correct the name. One with capitals needs double quotes.",
-			})
-			continue
-		} else if err != nil {
-			return nil, nil, err
-		}
-
-		message, fix := table.readProblem(server, tables)
-		if message == "" && spec.Follows() {
-			message, fix = table.followProblem(server)
-		}
-		if message != "" {
-			problems = append(problems, api.Problem{Field: field, Message: fmt.Sprintf("table %s %s", name, message), Fix: fix})
-		}
-		tables = append(tables, table)
+	found, err := selectTables(ctx, slot.db, server, publication)
+	if err != nil || !slot.env.Task.Spec.Follows() {
+		return found, err
 	}
 
-	if first && spec.Follows() && len(tables) > 0 {
-		more, err := publishProblems(ctx, slot, server, tables)
-		return tables, append(problems, more...), err
+	found.problems = append(server.replicationProblems(), found.problems...)
+	if first && len(found.tables) > 0 {
+		found.problems = append(found.problems, publishProblems(slot, server, publication, found.tables)...)
 	}
-	return tables, problems, nil
+	return found, nil
+}
+
+func readServerFacts(ctx context.Context, slot *slot) (server serverFacts, err error) {
+	err = slot.db.object(ctx, &server, serverFactsSQL, slot.prefix, slot.name)
+	return server, err
 }
 
 func (s serverFacts) replicationProblems() (problems []api.Problem) {
@@ -160,6 +138,8 @@ func (t *sourceTable) readProblem(server serverFacts, earlier []*sourceTable) (m
 		return "has no primary key", "ALTER TABLE " + t.name.quoted() + " ADD PRIMARY KEY (...);"
 	case slices.ContainsFunc(t.Columns, func(c sourceColumn) bool { return c.Generated && slices.Contains(t.Key, c.Name) }):
 		return "has a generated column in its primary key", "Use a primary key of ordinary or identity columns."
+	case t.exclusionErr != nil:
+		return "does not fit " + t.exclusionErr.Error(), "Change exclude_columns."
 	case !t.Readable:
 		return "cannot be read by role " + server.Role,
 			fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %[2]s;", quoteIdentifier(t.name.schema), role, t.name.quoted())
@@ -180,11 +160,11 @@ func (t *sourceTable) followProblem(server serverFacts) (message, fix string) {
 		switch {
 		case !part.Logged:
 			return "is not written to the log", alter + " SET LOGGED;"
-		case part.Identity == "n", part.Identity == "i" && !part.KeyIsIndex:
+		case part.isKeyless():
 			return "has a replica identity other than its primary key or FULL", alter + " REPLICA IDENTITY DEFAULT;"
 		case t.Identity == "f" && part.Identity != "f":
 			return "has REPLICA IDENTITY FULL, but one of its partitions does not", alter + " REPLICA IDENTITY FULL;"
-		case part.Identity == "f" && server.Version >= 18 && len(t.published()) < len(t.Columns):
+		case t.hasGeneratedIdentity(part, server):
 			return "has REPLICA IDENTITY FULL and a generated column, so updates would fail once it is published", alter +
 				" REPLICA IDENTITY DEFAULT;"
 		}
@@ -192,27 +172,51 @@ func (t *sourceTable) followProblem(server serverFacts) (message, fix string) {
 	return "", ""
 }
 
+// lacksIdentity reports whether the table's updates and deletes may fail for as long as it is published.
+func (t *sourceTable) lacksIdentity(server serverFacts) bool {
+	return len(t.Key) == 0 || t.Deferrable || slices.ContainsFunc(t.Parts, func(p tablePart) bool {
+		return p.isKeyless() || t.hasGeneratedIdentity(p, server)
+	})
+}
+
+func (p tablePart) isKeyless() bool { return p.Identity == "n" || p.Identity == "i" && !p.KeyIsIndex }
+
+func (t *sourceTable) hasGeneratedIdentity(p tablePart, server serverFacts) bool {
+	return p.Identity == "f" && server.Version >= 18 && len(t.logged()) < len(t.Columns)
+}
+
 // publishProblems returns the privileges that the role lacks to create the publication, unless an
 // administrator has done so.
-func publishProblems(ctx context.Context, slot *slot, server serverFacts, tables []*sourceTable) ([]api.Problem, error) {
-	existing, err := slot.describePublication(ctx)
-	if err != nil || existing.matches(tables) {
-		return nil, err
+func publishProblems(slot *slot, server serverFacts, existing publicationState, tables []*sourceTable) (problems []api.Problem) {
+	if existing.matches(tables) {
+		return nil
+	}
+	if server.HasSlot { // replacing the publication would need a reset
+		for _, t := range tables {
+			if !existing.has(t) && !(t.Owned && existing.Owned) {
+				problems = append(problems, api.Problem{
+					Field:   sourceTablesField,
+					Message: fmt.Sprintf("role %s must own table %s and the publication to add one to the other", server.Role, t.name),
+					Fix:     "As the owner: BEGIN; " + slot.alterSQL(membership{"ADD", t.from()}) + "; COMMIT;",
+				})
+			}
+		}
+		return problems
 	}
 
 	if i := slices.IndexFunc(tables, func(t *sourceTable) bool { return !t.Owned }); i >= 0 {
 		return []api.Problem{{
-			Field:   "source.postgres.tables",
+			Field:   sourceTablesField,
 			Message: fmt.Sprintf("role %s does not own table %s, so it cannot publish it", server.Role, tables[i].name),
 			Fix:     "As the owner: " + slot.publishSQL(tables) + ";",
-		}}, nil
+		}}
 	}
 	if !server.MayCreate {
 		return []api.Problem{{
 			Field:   sourceURLField,
 			Message: "role " + server.Role + " may not create a publication",
 			Fix:     fmt.Sprintf("GRANT CREATE ON DATABASE %s TO %s;", quoteIdentifier(server.Database), quoteIdentifier(server.Role)),
-		}}, nil
+		}}
 	}
-	return nil, nil
+	return nil
 }

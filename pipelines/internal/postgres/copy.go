@@ -14,6 +14,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/tableset"
 )
 
 // firstChunkRows is small, because the size of a table's rows is not known yet.
@@ -23,20 +24,18 @@ var errColumnsChanged = errors.New("the table's columns keep changing")
 
 // copyPosition is the last row that was copied.
 type copyPosition struct {
-	Table   int      `json:"table"`             // index in the pipeline's tables
+	Table   int      `json:"table"`             // the plan's Number
 	Columns []string `json:"columns,omitempty"` // of the primary key
 	Key     [][]byte `json:"key,omitempty"`     // their values as text; none at the start of a table
-}
-
-func (p *copyPosition) valid(tables int) bool {
-	return 0 <= p.Table && p.Table < tables && len(p.Key) == len(p.Columns)
 }
 
 // copier reads tables in chunks, in the order of their primary keys. Each chunk is one statement, which
 // is complete before its records are returned, so a blocked sink holds no snapshot and no lock.
 type copier struct {
-	db *session
+	db        *session
+	selection *tableset.Selection
 
+	number   int // of the copy
 	table    *sourceTable
 	limit    int // rows of the next chunk
 	idPrefix string
@@ -49,7 +48,7 @@ type copier struct {
 
 // read returns the chunk after a position, and the position after the chunk.
 func (c *copier) read(ctx context.Context, table *sourceTable, at copyPosition) (records []connector.Record, next copyPosition, err error) {
-	if c.table == nil || c.table.name != table.name {
+	if c.table == nil || c.number != at.Table {
 		c.use(table, at.Table)
 	}
 	for range 3 {
@@ -61,7 +60,7 @@ func (c *copier) read(ctx context.Context, table *sourceTable, at copyPosition) 
 			break
 		}
 
-		table, err := describeSource(ctx, c.db, table.name)
+		table, err := describeSource(ctx, c.db, c.selection, table.name)
 		if err != nil {
 			return nil, at, err
 		}
@@ -73,13 +72,15 @@ func (c *copier) read(ctx context.Context, table *sourceTable, at copyPosition) 
 	return records, next, err
 }
 
-func (c *copier) use(table *sourceTable, index int) {
+func (c *copier) use(table *sourceTable, number int) {
 	task := &c.db.env.Task
 	*c = copier{
-		db:       c.db,
-		table:    table,
-		limit:    min(firstChunkRows, c.db.env.MaxRecords()),
-		idPrefix: fmt.Sprintf("%s-%d-r%d-", task.ID, task.Epoch, index),
+		db:        c.db,
+		selection: c.selection,
+		number:    number,
+		table:     table,
+		limit:     min(firstChunkRows, c.db.env.MaxRecords()),
+		idPrefix:  fmt.Sprintf("%s-%d-r%d-", task.ID, task.Epoch, number),
 	}
 	for _, column := range table.published() {
 		c.fields = append(c.fields, table.column(column.Name))

@@ -29,34 +29,28 @@ type changeBatch struct {
 
 // follower cuts a stream's changes into batches.
 type follower struct {
-	stream   *stream
-	decoder  *decoder
-	interval time.Duration
+	stream  *stream
+	decoder *decoder
 
-	returned   position // with the last batch
-	returnedAt time.Time
-	capacity   int   // the last batch's number of records
-	err        error // ends the stream, once the records before it are returned
+	capacity int   // the last batch's number of records
+	err      error // ends the stream, once the records before it are returned
 }
 
-func newFollower(stream *stream, decoder *decoder, interval time.Duration) *follower {
-	return &follower{stream: stream, decoder: decoder, interval: interval, returned: decoder.at, returnedAt: time.Now()}
-}
-
-// read returns the next changes, or none if only the decoder's position has advanced.
-func (f *follower) read(ctx context.Context) (changeBatch, error) {
+// read returns the next changes, or none if there are none within a time.
+func (f *follower) read(ctx context.Context, patience time.Duration) (changeBatch, error) {
 	defer f.stream.interruptOn(ctx)()
 
 	batch := changeBatch{records: make([]connector.Record, 0, f.capacity), maxRecords: f.decoder.db.env.MaxRecords()}
-	err := f.fill(ctx, &batch)
+	err := f.fill(ctx, &batch, patience)
 	if err != nil && len(batch.records) == 0 {
 		return changeBatch{}, err
 	}
-	f.returned, f.returnedAt, f.capacity = f.decoder.at, time.Now(), len(batch.records)
+	f.capacity = len(batch.records)
 	return batch, nil
 }
 
-func (f *follower) fill(ctx context.Context, batch *changeBatch) error {
+func (f *follower) fill(ctx context.Context, batch *changeBatch, patience time.Duration) error {
+	began, waited := time.Now(), false
 	var deadline time.Time // for a batch with records
 	for f.err == nil {
 		if f.decoder.drain(batch) {
@@ -81,19 +75,17 @@ func (f *follower) fill(ctx context.Context, batch *changeBatch) error {
 			if limit = deadline.Sub(now); limit <= 0 || !f.decoder.inTransaction && !f.decoder.backlog {
 				return nil
 			}
-		} else if limit = f.interval - now.Sub(f.returnedAt); limit <= 0 {
-			if f.decoder.at != f.returned {
-				return nil
-			}
-			limit = f.interval
+		} else if limit = patience - now.Sub(began); limit <= 0 && waited {
+			return nil
 		}
 
 		if f.decoder.backlog && f.stream.received < gatherBytes {
 			time.Sleep(gatherTime)
 		}
-		if err := f.stream.wait(ctx, limit); err != nil {
+		if err := f.stream.wait(ctx, max(limit, gatherTime)); err != nil {
 			return err
 		}
+		waited = true
 	}
 	return f.err
 }

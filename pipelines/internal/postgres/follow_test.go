@@ -267,8 +267,9 @@ func TestSourceReadCanBeCancelled(t *testing.T) {
 func TestDecoderRejectsMalformedMessages(t *testing.T) {
 	row := "w" + strings.Repeat("\x00", 24) + "U\x00\x00\x00\x01" + "K\x00\x01t\x00\x00\x00\x011" + "N\x00\x01t\x00\x00\x00\x012"
 	for size := range len(row) + 1 {
-		d := newDecoder(&session{}, nil, position{})
-		d.relations[1] = &relation{layout: newLayout("shop", tableName{"public", "items"}, []layoutColumn{{"id", asNumber, true}})}
+		d := newDecoder(&tracker{db: &session{}}, logPosition{}, &replayCheck{})
+		columns := []layoutColumn{{"id", asNumber, true}}
+		d.relations[1] = &relation{layout: newLayout("shop", tableName{"public", "items"}, columns), logged: columns, kept: []int{0}}
 		if err := d.decode(t.Context(), []byte(row[:size])); size < len(row) {
 			require.ErrorIs(t, err, errMalformed, "%d bytes", size)
 			require.Empty(t, d.pending)

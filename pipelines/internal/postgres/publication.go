@@ -15,16 +15,34 @@ import (
 // publicationState describes the publication. Its OID is empty if it does not exist.
 type publicationState struct {
 	OID      string
-	Complete bool     // whether it has all operations, and partitions under their root's name
-	Tables   []string // those without a row filter or column list, as SQL
+	Complete bool // whether it has all operations, and partitions under their root's name
+	Owned    bool
+	Version  publicationVersion
+	Members  map[uint32]publishedTable // by the table's OID
+}
+
+// publicationVersion changes with a publication's options or owner, but not with its tables.
+type publicationVersion struct {
+	Altered uint32 `json:"altered"` // a transaction
+	Owner   uint32 `json:"owner"`
+}
+
+type publishedTable struct {
+	OID      uint32 // of the entry, so it changes if the table leaves and joins again
+	From     string // as sourceTable.from
+	Filtered bool   // whether it has a row filter or column list
 }
 
 // Only newer servers have the columns prqual and prattrs.
 const publicationSQL = `
-SELECT json_build_object('OID', p.oid, 'Complete', pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot, 'Tables', (
-	SELECT json_agg(format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""')))
-	FROM pg_publication_rel r JOIN pg_class c ON c.oid = prrelid JOIN pg_namespace n ON n.oid = relnamespace
-	WHERE prpubid = p.oid AND to_jsonb(r)->>'prqual' IS NULL AND to_jsonb(r)->>'prattrs' IS NULL))
+SELECT json_build_object('OID', p.oid, 'Complete', pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot,
+	'Owned', pg_has_role(pubowner, 'USAGE'), 'Version', json_build_object('altered', p.xmin::text::int8, 'owner', pubowner::int8),
+	'Members', (
+		SELECT json_object_agg(prrelid, json_build_object('OID', r.oid::int8,
+			'From', format('%s%I.%I', CASE WHEN relkind <> 'p' THEN 'ONLY ' END, nspname, relname),
+			'Filtered', coalesce(to_jsonb(r)->>'prqual', to_jsonb(r)->>'prattrs') IS NOT NULL))
+		FROM pg_publication_rel r JOIN pg_class c ON c.oid = prrelid JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE prpubid = p.oid))
 FROM pg_publication p WHERE pubname = $1`
 
 func (s *slot) describePublication(ctx context.Context) (p publicationState, err error) {
@@ -35,18 +53,14 @@ func (s *slot) describePublication(ctx context.Context) (p publicationState, err
 	return p, err
 }
 
-// missing returns a table whose changes the publication lacks, or nil.
-func (p publicationState) missing(tables []*sourceTable) *sourceTable {
-	for _, t := range tables {
-		if !p.Complete || !slices.Contains(p.Tables, t.name.quoted()) {
-			return t
-		}
-	}
-	return nil
+// has reports whether all rows and columns of a table are published.
+func (p publicationState) has(t *sourceTable) bool {
+	member, ok := p.Members[t.OID]
+	return ok && !member.Filtered
 }
 
 func (p publicationState) matches(tables []*sourceTable) bool {
-	return len(p.Tables) == len(tables) && p.missing(tables) == nil
+	return p.Complete && len(p.Members) == len(tables) && !slices.ContainsFunc(tables, func(t *sourceTable) bool { return !p.has(t) })
 }
 
 func (s *slot) publishSQL(tables []*sourceTable) string {
@@ -54,8 +68,11 @@ func (s *slot) publishSQL(tables []*sourceTable) string {
 	for i, t := range tables {
 		names[i] = t.from()
 	}
-	return fmt.Sprintf("DROP PUBLICATION IF EXISTS %s; CREATE PUBLICATION %[1]s FOR TABLE %s WITH (publish_via_partition_root)",
-		s.publication, strings.Join(names, ", "))
+	list := ""
+	if len(names) > 0 {
+		list = " FOR TABLE " + strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("DROP PUBLICATION IF EXISTS %s; CREATE PUBLICATION %[1]s%s WITH (publish_via_partition_root)", s.publication, list)
 }
 
 // publish creates the publication, unless it is as it should be.
@@ -64,15 +81,19 @@ func (s *slot) publish(ctx context.Context, tables []*sourceTable) error {
 	if err != nil || existing.matches(tables) {
 		return err
 	}
+	return s.execFenced(ctx, "SET LOCAL lock_timeout = 0; "+s.publishSQL(tables), s.env.Task.Epoch)
+}
 
-	// The look at the slots comes after the change, under its locks: a runtime that was suspended
-	// until now must not replace the publication that a successor's slot depends on.
+// execFenced runs statements in a transaction, unless a successor holds a slot, or one exists from an epoch on.
+// The look at the slots comes after the statements, under their locks: a runtime that was suspended until now must
+// not change the publication that a successor depends on.
+func (s *slot) execFenced(ctx context.Context, sql string, epoch uint64) error {
+	isLater := func(state slotState) bool { return state.Epoch >= epoch || tokenOf(state.Holder) > s.env.Task.Token }
 	return s.db.use(ctx, func(conn *pgconn.PgConn) error {
-		err := conn.Exec(ctx, "BEGIN; "+s.publishSQL(tables)).Close()
+		err := conn.Exec(ctx, "BEGIN; "+sql).Close()
 		if err == nil {
 			var slots []slotState
-			slots, err = s.listOn(ctx, conn)
-			if slices.ContainsFunc(slots, func(state slotState) bool { return state.Epoch >= s.env.Task.Epoch }) {
+			if slots, err = s.listOn(ctx, conn); slices.ContainsFunc(slots, isLater) {
 				err = connector.ErrFenced
 			}
 		}
@@ -84,27 +105,45 @@ func (s *slot) publish(ctx context.Context, tables []*sourceTable) error {
 	})
 }
 
-// verifyPublication checks that the publication is still the one of a position, and has all tables.
-func (s *slot) verifyPublication(ctx context.Context, at position, tables []*sourceTable) error {
-	p, err := s.describePublication(ctx)
-	if err != nil {
-		return err
-	}
-	if p.OID == "" || p.OID != at.Publication {
-		return needsReset(s.env, "publication %s was dropped, so changes may be lost", s.publication)
-	}
-	t := p.missing(tables)
-	if t == nil {
-		return nil
-	}
+// membership is a table that joins or leaves the publication.
+type membership struct {
+	action string // ADD or DROP
+	from   string // as sourceTable.from
+}
 
-	// A table that was only renamed can get its name back, without any loss.
-	if _, err := describeSource(ctx, s.db, t.name); err != nil {
-		return err
+// alterSQL locks the table against writers. Of a transaction that spans the change, the server would send only some
+// rows, and not always the same ones, but a position counts them.
+func (s *slot) alterSQL(m membership) string {
+	return fmt.Sprintf("LOCK %s IN SHARE MODE; ALTER PUBLICATION %s %s TABLE %[1]s", m.from, s.publication, m.action)
+}
+
+// alterPublication makes each change that it can, and returns why the server has refused one of the others.
+func (s *slot) alterPublication(ctx context.Context, changes []membership) (refusal, err error) {
+	for _, m := range changes {
+		// The first lock displaces autovacuum and blocks no writer. Writers queue up behind the second.
+		sql := "SET LOCAL synchronous_commit = local; LOCK " + m.from + " IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '200ms'; "
+		switch err := s.execFenced(ctx, sql+s.alterSQL(m), s.env.Task.Epoch+1); {
+		case sqlState(err) == stateLockTimeout:
+			refusal = fmt.Errorf("waiting for the open or prepared transactions that write to %s, to change the publication",
+				strings.TrimPrefix(m.from, "ONLY "))
+		case sqlState(err) != "":
+			refusal = fmt.Errorf("cannot change the publication: %w. As the owner: BEGIN; %s; COMMIT", err, s.alterSQL(m))
+		case err != nil:
+			return nil, err
+		}
 	}
-	if p, err = s.describePublication(ctx); err != nil || p.missing([]*sourceTable{t}) == nil { // it just did
-		return err
+	return refusal, nil
+}
+
+// verifyPublication checks that the publication is still that of a position, and has had all operations ever since.
+func (s *slot) verifyPublication(ctx context.Context, oid string, last publicationVersion) (publicationState, error) {
+	p, err := s.describePublication(ctx)
+	switch {
+	case err != nil:
+	case p.OID == "" || p.OID != oid:
+		err = s.env.NeedsReset("publication %s was dropped, so changes may be lost", s.publication)
+	case !p.Complete, p.Version.Owner == last.Owner && p.Version.Altered != last.Altered:
+		err = s.env.NeedsReset("the options of publication %s were changed, so changes may be lost", s.publication)
 	}
-	return needsReset(s.env, "publication %s lacks changes of table %s, as after the table was dropped and created again",
-		s.publication, t.name)
+	return p, err
 }

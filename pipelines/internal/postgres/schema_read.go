@@ -17,18 +17,18 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 	db := &session{env: env}
 	defer db.close()
 
-	tables, problems, err := inspectSource(ctx, newSlot(db), true)
+	found, err := inspectSource(ctx, newSlot(db), true)
 	if err != nil {
 		return nil, err
 	}
-	if len(problems) > 0 {
-		return nil, problemError(problems[0])
+	if len(found.problems) > 0 {
+		return nil, problemError(found.problems[0])
 	}
 
 	err = db.use(ctx, func(conn *pgconn.PgConn) error {
 		catalog = &ddl.Catalog{Dialect: ddl.PostgreSQL}
 		r := catalogReader{conn: conn, catalog: catalog, types: map[uint32]*catalogType{}}
-		return r.read(ctx, tables)
+		return r.read(ctx, found.tables)
 	})
 	return catalog, err
 }

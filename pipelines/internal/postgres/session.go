@@ -2,10 +2,13 @@ package postgres
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -19,9 +22,12 @@ const pollInterval = 20 * time.Millisecond
 // tokenLabel precedes the fencing token at the end of a source connection's application_name.
 const tokenLabel = " token "
 
+var errOtherServer = errors.New("the server has restarted, or another one has taken its place")
+
 // session is a source's SQL connection, which is opened on demand. It is safe for concurrent use.
 type session struct {
-	env connector.Env
+	env     connector.Env
+	started atomic.Value // when the server of the first connection was started
 
 	mu   sync.Mutex
 	conn *pgconn.PgConn
@@ -38,7 +44,7 @@ func (s *session) use(ctx context.Context, work func(*pgconn.PgConn) error) erro
 		}
 	}
 
-	conn, err := connectSource(ctx, s.env, false)
+	conn, err := s.connect(ctx, s.env, false)
 	if err != nil {
 		return err
 	}
@@ -66,6 +72,15 @@ func (s *session) row(ctx context.Context, sql string, args ...string) ([]string
 	return rows[0], nil
 }
 
+// object runs a statement that returns one JSON value, and decodes that.
+func (s *session) object(ctx context.Context, into any, sql string, args ...string) error {
+	row, err := s.row(ctx, sql, args...)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal([]byte(row[0]), into)
+}
+
 func (s *session) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,8 +89,11 @@ func (s *session) close() {
 	}
 }
 
-// connectSource opens a connection whose application_name shows the task's token to other runtimes.
-func connectSource(ctx context.Context, env connector.Env, replication bool) (*pgconn.PgConn, error) {
+// connect opens a connection whose application_name shows the task's token to other runtimes.
+//
+// All connections must reach the same server process. After a restart, restore or failover the task therefore starts
+// again, and repeats every check.
+func (s *session) connect(ctx context.Context, env connector.Env, replication bool) (*pgconn.PgConn, error) {
 	conn, err := connect(ctx, env, env.Task.Spec.Source.Postgres.URL.Value, replication)
 	if err != nil {
 		return nil, err
@@ -88,11 +106,34 @@ func connectSource(ctx context.Context, env connector.Env, replication bool) (*p
 		// The server would fail on text that is not UTF-8. This way it is one bad record.
 		sql += "; SET client_encoding = SQL_ASCII"
 	}
-	if err := conn.Exec(ctx, sql).Close(); err != nil {
+	if !replication {
+		// A locked table must not hold up the others. The time is long enough for autovacuum to give way.
+		sql += "; SET lock_timeout = '1500ms'; SET jit = off"
+	}
+
+	started, err := lastValue(ctx, conn, sql+"; SELECT pg_postmaster_start_time()")
+	if err == nil && !s.started.CompareAndSwap(nil, started) && s.started.Load() != started {
+		err = errOtherServer
+	}
+	if err != nil {
 		disconnect(conn)
 		return nil, err
 	}
 	return conn, nil
+}
+
+// lastValue runs a simple query whose last statement returns one row, and returns the last column.
+func lastValue(ctx context.Context, conn *pgconn.PgConn, sql string) (string, error) {
+	results, err := conn.Exec(ctx, sql).ReadAll()
+	if err != nil {
+		return "", err
+	}
+	if len(results) > 0 {
+		if rows := results[len(results)-1].Rows; len(rows) == 1 && len(rows[0]) > 0 {
+			return string(rows[0][len(rows[0])-1]), nil
+		}
+	}
+	return "", errMalformed
 }
 
 // tokenOf returns the token in an application_name, or 0.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -20,9 +19,12 @@ const maxEvictions = 1500
 
 // Values of SQLSTATE.
 const (
-	stateUndefinedColumn = "42703"
-	stateUndefinedObject = "42704"
-	stateObjectInUse     = "55006"
+	stateUndefinedColumn    = "42703"
+	stateUndefinedObject    = "42704"
+	stateObjectInUse        = "55006"
+	stateLockTimeout        = "55P03"
+	stateTooManyConnections = "53300"
+	stateCannotConnectNow   = "57P03"
 )
 
 // slot manages a pipeline's publication and replication slots.
@@ -54,14 +56,17 @@ type slotState struct {
 	Retained  uint64
 	PID       int    // of the connection that holds it, or 0
 	Holder    string // application_name of that connection
+
+	LacksFailover bool // whether the server has failover slots, and this is not one
 }
 
 const slotsSQL = `
 SELECT coalesce(json_agg(json_build_object(
 	'Name', slot_name, 'Epoch', substr(slot_name, length($1) + 1)::numeric, 'Confirmed', confirmed_flush_lsn - '0/0',
 	'Lost', wal_status = 'lost', 'Here', database = current_database(), 'Retained', greatest(0, pg_current_wal_lsn() - restart_lsn),
+	'LacksFailover', to_jsonb(s)->>'failover' = 'false',
 	'PID', active_pid, 'Holder', (SELECT application_name FROM pg_stat_activity WHERE pid = active_pid))), '[]')
-FROM pg_replication_slots WHERE slot_name ~ ('^' || $1 || '[0-9]{1,19}$')`
+FROM pg_replication_slots s WHERE slot_name ~ ('^' || $1 || '[0-9]{1,19}$')`
 
 // list returns the slots of all epochs.
 func (s *slot) list(ctx context.Context) (slots []slotState, err error) {
@@ -92,7 +97,7 @@ func (s *slot) current(ctx context.Context) (*slotState, error) {
 		case tokenOf(state.Holder) > s.env.Task.Token:
 			return nil, connector.ErrFenced
 		case state.Epoch > s.env.Task.Epoch:
-			return nil, needsReset(s.env, "replication slot %s belongs to a later reset of the pipeline, as after a restore of NekoQ", state.Name)
+			return nil, s.env.NeedsReset("replication slot %s belongs to a later reset of the pipeline, as after a restore of NekoQ", state.Name)
 		case state.Name == s.name:
 			own = &state
 		}
@@ -130,13 +135,23 @@ func (s *slot) createSlot(ctx context.Context, tables []*sourceTable) error {
 	if err := s.publish(ctx, tables); err != nil {
 		return err
 	}
-	// This waits for the transactions that are writing.
-	_, err := s.db.query(ctx, "SELECT pg_create_logical_replication_slot($1, 'pgoutput')", s.name)
+
+	facts, err := readFailoverFacts(ctx, s)
+	if err != nil {
+		return err
+	}
+	options := ""
+	if facts.Version >= minFailoverVersion {
+		options = ", failover => true"
+	}
+	// This waits for the transactions that are writing or prepared.
+	sql := "SELECT pg_create_logical_replication_slot($1, 'pgoutput'" + options + ") FROM set_config('lock_timeout', '0', true)"
+	_, err = s.db.query(ctx, sql, s.name)
 	return err
 }
 
 func (s *slot) start(ctx context.Context, state *slotState) (position, error) {
-	system, _, err := s.identify(ctx)
+	log, err := s.db.logState(ctx)
 	if err != nil {
 		return position{}, err
 	}
@@ -144,75 +159,69 @@ func (s *slot) start(ctx context.Context, state *slotState) (position, error) {
 	if err != nil {
 		return position{}, err
 	}
-	at := position{System: system, Publication: publication.OID, LSN: state.Confirmed}
-	return at, s.verify(ctx, at)
+	at := position{System: log.System, Timeline: log.Timeline, Publication: publication.OID}
+	at.LSN = state.Confirmed
+	_, err = s.verify(ctx, at)
+	return at, err
 }
 
-// identify returns the system identifier and the end of the log.
-func (s *slot) identify(ctx context.Context) (system string, end lsn, err error) {
-	row, err := s.db.row(ctx, "SELECT system_identifier, pg_current_wal_lsn() - '0/0' FROM pg_control_system()")
-	if err != nil {
-		return "", 0, err
-	}
-	n, err := strconv.ParseUint(row[1], 10, 64)
-	return row[0], lsn(n), err
-}
-
-// verify checks that the slot can deliver every change after a position. The server itself would
-// silently start later.
-func (s *slot) verify(ctx context.Context, at position) error {
-	system, end, err := s.identify(ctx)
-	if err != nil {
-		return err
-	}
+// verify checks that the slot can deliver every change after a position, and returns where the slot is. The server
+// itself would silently start later.
+func (s *slot) verify(ctx context.Context, at position) (lsn, error) {
 	state, err := s.current(ctx)
 	switch {
 	case err != nil:
-		return err
-	case system != at.System:
-		return needsReset(s.env, "the server has the system identifier %s, but the position belongs to %s", system, at.System)
+		return 0, err
 	case state == nil || !state.Here:
-		return needsReset(s.env, "replication slot %s is missing from this database, so changes may be lost", s.name)
+		return 0, cannotResume(s.env, "replication slot %s is missing from this database, so changes may be lost", s.name)
 	case state.Lost:
-		return needsReset(s.env, "the server has invalidated replication slot %s (see max_slot_wal_keep_size), so changes are lost", s.name)
+		return 0, s.env.NeedsReset("the server has invalidated replication slot %s (see max_slot_wal_keep_size), so changes are lost", s.name)
 	case state.Confirmed > at.LSN:
-		return needsReset(s.env, "replication slot %s is at %s, ahead of the position %s, as after a restore of NekoQ or the sink",
+		return 0, cannotResume(s.env, "replication slot %s is at %s, ahead of the position %s, as after a restore of NekoQ or the sink",
 			s.name, state.Confirmed, at.LSN)
-	case end < at.LSN:
-		return needsReset(s.env, "the server's log ends at %s, before the position %s, as after a restore of the database", end, at.LSN)
 	}
-	return nil
+	return state.Confirmed, nil
 }
 
-// stream takes the slot over and starts replication at a position.
-func (s *slot) stream(ctx context.Context, at position, confirmed *atomic.Uint64) (*stream, error) {
-	command := fmt.Sprintf("START_REPLICATION SLOT %s LOGICAL %s (proto_version '1', publication_names '%s')", s.name, at.LSN, s.publication)
+// stream takes the slot over, and starts replication where the slot is. That may be before the position.
+func (s *slot) stream(ctx context.Context, at position) (*stream, *replayCheck, error) {
 	for range maxEvictions {
 		state, err := s.current(ctx)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if state != nil && state.PID != 0 {
 			if err := s.evict(ctx, state); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			continue
 		}
 
-		stream, err := openStream(ctx, s.env, command, confirmed)
+		stream, err := s.acquire(ctx, state)
 		if sqlState(err) == stateObjectInUse {
 			continue
 		}
 		// Now that the slot is held, nobody else can move it. If starting failed, this may say why.
-		if verifyErr := s.verify(ctx, at); verifyErr != nil {
+		start, verifyErr := s.verify(ctx, at)
+		if verifyErr != nil {
 			if err == nil {
 				stream.close()
 			}
-			return nil, verifyErr
+			return nil, nil, verifyErr
 		}
-		return stream, err
+		return stream, newReplayCheck(at, start), err
 	}
-	return nil, s.inUse(s.name)
+	return nil, nil, s.inUse(s.name)
+}
+
+// acquire starts replication, after making the slot a failover slot if it can become one.
+func (s *slot) acquire(ctx context.Context, state *slotState) (*stream, error) {
+	var alter string
+	if state != nil && state.LacksFailover {
+		alter = "ALTER_REPLICATION_SLOT " + s.name + " (FAILOVER true)"
+	}
+	start := fmt.Sprintf("START_REPLICATION SLOT %s LOGICAL 0/0 (proto_version '1', publication_names '%s')", s.name, s.publication)
+	return openStream(ctx, s.db, alter, start)
 }
 
 // evict ends the connection that held a slot when it was listed, and gives it a moment to exit.

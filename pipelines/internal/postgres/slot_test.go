@@ -24,11 +24,22 @@ func TestSourceNeedsAResetIfChangesMayBeLost(t *testing.T) {
 		},
 		"before the position": func(p *position) { p.LSN += 1 << 40 },
 		"system identifier":   func(p *position) { p.System = "1" },
-		"does not fit":        func(p *position) { p.Copy = &copyPosition{Table: 1} },
+		"does not fit":        func(p *position) { p.Plan, p.Copy = nil, &copyPosition{Table: 1} },
 		"was dropped, so": func(*position) {
 			f.exec("DROP PUBLICATION " + publication + "; CREATE PUBLICATION " + publication + " FOR TABLE items WITH (publish_via_partition_root)")
 		},
-		"lacks changes of table public.items": func(*position) { f.exec("ALTER PUBLICATION " + publication + " SET (publish = 'insert')") },
+		"lacks changes of table public.items": func(p *position) {
+			p.Storage = ""
+			f.exec("ALTER PUBLICATION " + publication + " DROP TABLE items")
+		},
+		"row filter":       func(*position) { f.exec("ALTER PUBLICATION " + publication + " SET TABLE items WHERE (id > 5)") },
+		"does not descend": func(p *position) { p.Timeline++ },
+		"log ends":         func(p *position) { p.Copied = p.LSN + 1<<40 },
+		"were changed": func(*position) {
+			f.exec("ALTER PUBLICATION " + publication + " SET (publish = 'insert')")
+			f.exec("ALTER PUBLICATION " + publication + " SET (publish = 'insert, update, delete, truncate')")
+		},
+		"options of publication": func(*position) { f.exec("ALTER PUBLICATION " + publication + " SET (publish = 'insert')") },
 	} {
 		f.env.Task.Epoch++
 		p := decodePosition(t, f.start())
@@ -52,7 +63,9 @@ func TestSourceNoticesAReplacedTable(t *testing.T) {
 	f.expect(insertedItem(1))
 
 	f.exec("DROP TABLE items;" + itemsTable)
-	requireReset(t, f.failure(), "dropped and created again")
+	require.ErrorContains(t, f.take(1)[0].Err, "dropped and created again")
+	f.exec("INSERT INTO items VALUES (2)")
+	f.expect(insertedItem(2))
 }
 
 func TestSourceTakesTheSlotFromAnOldConnection(t *testing.T) {
@@ -146,9 +159,7 @@ func TestSourceRejectsTablesBeforePublishing(t *testing.T) {
 		"computed":        "generated column in its primary key",
 		"indexed":         "ALTER TABLE indexed REPLICA IDENTITY DEFAULT",
 		"root":            "ALTER TABLE leaf REPLICA IDENTITY DEFAULT",
-		"public.ITEMS":    "also listed",
 		"missing":         "does not exist",
-		"items; DROP x":   "is not a table name",
 		`"items""; DROP"`: "does not exist",
 	}
 	if f.value("SELECT current_setting('server_version_num')::int >= 180000") == "t" {
@@ -165,6 +176,10 @@ func TestSourceRejectsTablesBeforePublishing(t *testing.T) {
 		err := f.tryOpen(nil)
 		require.ErrorContains(t, err, want)
 		require.False(t, connector.IsPermanent(err))
+	}
+	for want, tables := range map[string][]string{"also listed": {"root", "leaf"}, "is not a table name": {"items; DROP x"}} {
+		f.env.Task.Spec.Source.Postgres.Tables = tables
+		require.Contains(t, fmt.Sprint(Source.Check(t.Context(), f.env)), want)
 	}
 	require.Empty(t, f.created())
 }

@@ -1,9 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -16,7 +16,7 @@ import (
 )
 
 // idleInterval is how often a source without changes returns a newer position, and checks its slot and
-// publication. Positions cannot be returned as they come: committing one may itself write to the log.
+// tables. Positions cannot be returned as they come: committing one may itself write to the log.
 const idleInterval = 10 * time.Second
 
 // Source reads the rows and changes of tables.
@@ -25,15 +25,10 @@ var Source = connector.SourceDriver{
 		return openSource(ctx, env, position, idleInterval)
 	},
 	SlowOpen: "waiting for PostgreSQL, which creates a replication slot only after the transactions that are writing have ended; " +
-		"list them with SELECT pid, xact_start, query FROM pg_stat_activity WHERE backend_xid IS NOT NULL",
+		"list them with SELECT pid, xact_start, query FROM pg_stat_activity WHERE backend_xid IS NOT NULL, and SELECT * FROM pg_prepared_xacts",
 	Check:    checkSource,
 	Cleanup:  cleanupSource,
 	Retained: retainedBySource,
-}
-
-// needsReset returns the error for a task that cannot go on without losing changes.
-func needsReset(env connector.Env, format string, args ...any) error {
-	return connector.Permanent(fmt.Errorf("%s; start over with `nekoq pipeline reset %s`", fmt.Sprintf(format, args...), env.Task.Pipeline))
 }
 
 // source copies the tables and then follows the slot. It creates the slot before the copy, so the
@@ -42,7 +37,6 @@ type source struct {
 	env      connector.Env
 	db       *session
 	slot     *slot
-	tables   []*sourceTable
 	interval time.Duration
 
 	// ctx ends with Close, or with the error that the monitor has found.
@@ -51,14 +45,19 @@ type source struct {
 	monitor sync.WaitGroup
 
 	// Only Read uses these.
-	at       position
-	started  bool // whether the runtime has a position
-	copier   *copier
-	follower *follower
+	at         position
+	returned   lsn // with the last batch
+	returnedAt time.Time
+	tracker    *tracker
+	copier     *copier
+	follower   *follower
+	chunksTurn bool
+	nextChunk  time.Time
 
 	confirmed atomic.Uint64 // the LSN of the committed position
 	retained  atomic.Uint64
 	copying   atomic.Bool
+	waits     waits
 
 	mu          sync.Mutex
 	uncommitted []pendingBatch
@@ -66,65 +65,26 @@ type source struct {
 
 // pendingBatch is a batch of changes that Read has returned.
 type pendingBatch struct {
-	end    position
+	end    logPosition
 	oldest time.Time // commit time of its first change
 }
 
 func openSource(ctx context.Context, env connector.Env, stored []byte, interval time.Duration) (connector.Source, error) {
 	db := &session{env: env}
-	s := &source{env: env, db: db, slot: newSlot(db), interval: interval, started: len(stored) > 0}
+	s := &source{env: env, db: db, slot: newSlot(db), interval: interval}
+	s.tracker = &tracker{db: db, slot: s.slot, waits: &s.waits, interval: interval}
 	if err := s.prepare(ctx, stored); err != nil {
 		db.close()
 		return nil, err
 	}
 
-	s.copier = &copier{db: db}
-	s.copying.Store(s.at.Copy != nil)
+	s.copier = &copier{db: db, selection: s.tracker.selection}
+	s.copying.Store(s.tracker.plan.Copying())
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	if env.Task.Spec.Follows() {
-		start := s.at
-		s.monitor.Go(func() { s.watch(start) })
+		s.monitor.Go(s.watch)
 	}
 	return s, nil
-}
-
-// prepare finds the tables and the starting position.
-func (s *source) prepare(ctx context.Context, stored []byte) error {
-	spec := &s.env.Task.Spec
-	if s.started {
-		err := json.Unmarshal(stored, &s.at)
-		if err != nil || s.at.Copy != nil && !s.at.Copy.valid(len(spec.Source.Postgres.Tables)) || spec.Follows() && s.at.LSN == 0 {
-			return needsReset(s.env, "the stored position does not fit this source and mode")
-		}
-		s.confirmed.Store(uint64(s.at.LSN))
-		if spec.Follows() {
-			if err := s.slot.verify(ctx, s.at); err != nil {
-				return err
-			}
-		}
-	}
-
-	tables, problems, err := inspectSource(ctx, s.slot, !s.started)
-	if err != nil {
-		return err
-	}
-	if len(problems) > 0 {
-		return problemError(problems[0])
-	}
-	s.tables = tables
-
-	if !s.started && spec.Follows() {
-		if s.at, err = s.slot.create(ctx, tables); err != nil {
-			return err
-		}
-	}
-	if !s.started && spec.Copies() {
-		s.at.Copy = &copyPosition{}
-	}
-	if spec.Follows() {
-		return s.slot.verifyPublication(ctx, s.at, tables)
-	}
-	return nil
 }
 
 // Read implements connector.Source.
@@ -133,63 +93,137 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 
-	var records []connector.Record
-	var err error
-	switch {
-	case s.ctx.Err() != nil:
-		err = s.ctx.Err()
-	case !s.started:
-		s.started = true
-	case s.at.Copy != nil:
-		records, err = s.copy(ctx)
-	case s.env.Task.Spec.Follows():
-		records, err = s.follow(ctx)
-	default:
-		err = io.EOF
-	}
-
+	records, err := s.next(ctx)
 	switch {
 	case err == nil:
+		records = append(records, s.tracker.save(&s.at)...)
+		s.copying.Store(s.tracker.plan.Copying())
+		s.returned, s.returnedAt = s.at.LSN, time.Now()
 		return connector.Batch{Records: records, Position: s.at.encode()}, nil
 	case s.ctx.Err() != nil:
 		err = context.Cause(s.ctx)
 	case isTooLarge(err):
-		err = needsReset(s.env, "a row has more than %d MiB as text, which cannot be read: shorten it", maxMessageBytes>>20)
+		err = cannotResume(s.env, "a row has more than %d MiB as text, which cannot be read: shorten it", maxMessageBytes>>20)
 	}
 	return connector.Batch{}, err
 }
 
+// next returns once there are records, or a position that is worth storing. After the initial copy, chunks and
+// changes take turns.
+func (s *source) next(ctx context.Context) (records []connector.Record, err error) {
+	follows, t := s.env.Task.Spec.Follows(), s.tracker
+	for err == nil && len(records) == 0 {
+		switch pause := time.Until(s.nextChunk); {
+		case s.ctx.Err() != nil, ctx.Err() != nil:
+			return nil, cmp.Or(s.ctx.Err(), ctx.Err())
+		case t.changed:
+			return nil, nil
+		case follows && t.untilDue(s.at.LSN) <= 0:
+			err = t.refresh(ctx, s.at)
+		case t.plan.Copying() && (!follows || !t.plan.Following):
+			records, err = s.copy(ctx)
+		case !follows:
+			return nil, io.EOF
+		case s.at.LSN != s.returned && time.Since(s.returnedAt) >= s.interval:
+			return nil, nil
+		case !t.plan.Copying():
+			s.waits.set(waitCopy, "")
+			records, err = s.follow(ctx, s.interval/10)
+		case s.chunksTurn && pause <= 0:
+			s.chunksTurn = false
+			records, err = s.recopy(ctx)
+		default:
+			records, err = s.follow(ctx, min(max(pause, gatherTime), s.interval/10))
+			s.chunksTurn = err == nil
+		}
+	}
+	return records, err
+}
+
+// copy returns the next chunk, or nothing if its table is locked.
 func (s *source) copy(ctx context.Context) ([]connector.Record, error) {
-	table := s.tables[s.at.Copy.Table]
-	records, next, err := s.copier.read(ctx, table, *s.at.Copy)
+	t := s.tracker
+	table := t.tables[t.plan.Current()]
+	records, next, err := s.copier.read(ctx, table, *s.at.cursor())
+	if sqlState(err) == stateLockTimeout {
+		s.postponeCopy(table, "a lock on it (see pg_locks)", s.interval/2)
+		return nil, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("copy %s: %w", table.name, err)
 	}
+	s.waits.set(waitCopy, "")
 
-	if s.at.Copy = &next; next.Table == len(s.tables) {
-		s.at.Copy = nil
-		s.copying.Store(false)
+	if s.env.Task.Spec.Follows() {
+		log, err := s.db.logState(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.at.Copied = log.End
+	}
+	if *s.at.cursor() = next; next.Table != t.plan.Number {
+		t.plan, t.changed = t.plan.Advance(), true
 	}
 	return records, nil
 }
 
-func (s *source) follow(ctx context.Context) ([]connector.Record, error) {
+// recopy returns the next chunk if that may go between the changes now.
+func (s *source) recopy(ctx context.Context) (_ []connector.Record, err error) {
+	t, d := s.tracker, s.follower.decoder
+	table := t.tables[t.plan.Current()]
+	if d.barrier == nil || d.barrier.number != t.plan.Number {
+		if d.barrier, err = newBarrier(ctx, s.db, table, t.plan.Number); err != nil {
+			return nil, err
+		}
+	}
+
+	obstacle, err := d.barrier.obstacle(ctx, s.db)
+	switch {
+	case err != nil:
+	case obstacle != "":
+		s.postponeCopy(table, obstacle, s.interval/10)
+	case s.at.LSN < d.barrier.start || !d.replay.passed.Load():
+		s.postponeCopy(table, "the changes that were made before it", s.interval/100)
+	default:
+		return s.copy(ctx)
+	}
+	return nil, err
+}
+
+func (s *source) postponeCopy(table *sourceTable, obstacle string, pause time.Duration) {
+	s.waits.set(waitCopy, fmt.Sprintf("the copy of table %s waits for %s", table.name, obstacle))
+	s.nextChunk = time.Now().Add(pause)
+}
+
+// follow returns the next changes, or none if there are none within a time.
+func (s *source) follow(ctx context.Context, patience time.Duration) ([]connector.Record, error) {
 	if s.follower == nil {
-		stream, err := s.slot.stream(ctx, s.at, &s.confirmed)
+		stream, replay, err := s.slot.stream(ctx, s.at)
 		if err != nil {
 			return nil, err
 		}
-		s.follower = newFollower(stream, newDecoder(s.db, s.tables, s.at), s.interval)
+		stream.confirm(s.ctx, func() lsn {
+			if !replay.passed.Load() {
+				return 0
+			}
+			return lsn(s.confirmed.Load())
+		})
+		s.follower = &follower{stream: stream, decoder: newDecoder(s.tracker, s.at.logPosition, replay)}
+	}
+	if !s.tracker.plan.Copying() {
+		s.follower.decoder.barrier = nil
 	}
 
-	changes, err := s.follower.read(ctx)
+	changes, err := s.follower.read(ctx, patience)
 	if err != nil {
 		return nil, err
 	}
-	s.at = s.follower.decoder.at
+	if s.at.logPosition = s.follower.decoder.at; s.at.LSN >= s.at.Copied {
+		s.at.Copied = 0
+	}
 	if len(changes.records) > 0 {
 		s.mu.Lock()
-		s.uncommitted = append(s.uncommitted, pendingBatch{s.at, changes.oldest})
+		s.uncommitted = append(s.uncommitted, pendingBatch{s.at.logPosition, changes.oldest})
 		s.mu.Unlock()
 	}
 	return changes.records, nil
@@ -197,7 +231,7 @@ func (s *source) follow(ctx context.Context) ([]connector.Record, error) {
 
 // Committed implements connector.Source. The stream reports the LSN with its next status message.
 func (s *source) Committed(stored []byte) {
-	var p position
+	var p logPosition
 	if json.Unmarshal(stored, &p) != nil {
 		return
 	}
@@ -215,7 +249,10 @@ func (s *source) Committed(stored []byte) {
 
 // Progress implements connector.Source.
 func (s *source) Progress() api.Progress {
-	progress := api.Progress{Copying: s.copying.Load(), RetainedBytes: s.retained.Load()}
+	progress := api.Progress{Copying: s.copying.Load(), RetainedBytes: s.retained.Load(), Waiting: s.waits.String()}
+	if cause := context.Cause(s.ctx); cause != s.ctx.Err() {
+		progress.Waiting = "waiting for the sink, to start again because " + cause.Error()
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,30 +260,6 @@ func (s *source) Progress() api.Progress {
 		progress.Lag = operation.Duration(max(0, time.Since(s.uncommitted[0].oldest)))
 	}
 	return progress
-}
-
-// watch measures the slot, and fails the source if a table has left the publication. The stream would
-// not say so: a table that was dropped and created again merely seems to have no changes.
-func (s *source) watch(start position) {
-	ticker := time.NewTicker(s.interval)
-	defer ticker.Stop()
-	for {
-		// A runtime of an earlier epoch may have created its slot after this one looked.
-		_ = s.slot.dropBefore(s.ctx, s.env.Task.Epoch)
-		if bytes, err := s.slot.retained(s.ctx); err == nil {
-			s.retained.Store(bytes)
-		}
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-ticker.C:
-		}
-
-		err := s.slot.verifyPublication(s.ctx, start, s.tables)
-		if connector.IsPermanent(err) || errors.Is(err, errNoTable) {
-			s.cancel(err)
-		}
-	}
 }
 
 // Close implements connector.Source.

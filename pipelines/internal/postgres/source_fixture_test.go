@@ -233,3 +233,64 @@ func (f *sourceFixture) asRole() string {
 	f.env.Task.Spec.Source.Postgres.URL.Value = strings.Replace(f.url, "postgres@", role+"@", 1)
 	return role
 }
+
+// awaitSent waits until the server has sent all changes so far.
+func (f *sourceFixture) awaitSent() {
+	end := f.value("SELECT pg_current_wal_flush_lsn()")
+	f.await("SELECT sent_lsn >= '" + end + "' FROM pg_stat_replication WHERE pid = (" + f.slotColumn("active_pid") + ")")
+}
+
+// recopy starts the task again with a request to copy a table.
+func (f *sourceFixture) recopy(table string) {
+	f.env.Task.Recopies = []api.TableRecopy{{Table: table, Revision: f.env.Task.Token}}
+	f.open(f.position)
+}
+
+// setTables starts the task again with other tables.
+func (f *sourceFixture) setTables(tables ...string) {
+	f.close()
+	f.env.Task.Spec.Source.Postgres.Tables = tables
+	f.open(f.position)
+}
+
+// readUntil writes to the log before each read, so that an idle source returns a position.
+func (f *sourceFixture) readUntil(what string, done func() bool) (records []connector.Record) {
+	f.t.Helper()
+	wait.For(f.t, what, func() bool {
+		f.exec("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'test', '')")
+		records = append(records, f.read()...)
+		return done()
+	})
+	return records
+}
+
+func (f *sourceFixture) readUntilWaiting(reason string) []connector.Record {
+	f.t.Helper()
+	return f.readUntil(reason, func() bool { return strings.Contains(f.source.Progress().Waiting, reason) })
+}
+
+// settle reads until the source has dealt with all that has happened so far.
+func (f *sourceFixture) settle() []connector.Record {
+	f.t.Helper()
+	s := f.source.(*source)
+	log, err := s.db.logState(f.t.Context())
+	require.NoError(f.t, err)
+	records := f.readUntil("the end of the log", func() bool { return s.at.LSN >= log.End })
+
+	looked := s.tracker.looked
+	return append(records, f.readUntil("a look at the catalog", func() bool {
+		return !s.tracker.looked.Equal(looked) && len(s.tracker.sightings) == 0 && !s.tracker.plan.Copying()
+	})...)
+}
+
+// summaries returns the type and the subject of each record, or its error.
+func summaries(records []connector.Record) (all []string) {
+	for _, r := range records {
+		if r.Err != nil {
+			all = append(all, r.Err.Error())
+		} else {
+			all = append(all, strings.TrimPrefix(r.Attribute("type"), "public.")+" "+r.Attribute("subject"))
+		}
+	}
+	return all
+}

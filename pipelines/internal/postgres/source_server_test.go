@@ -27,6 +27,7 @@ func TestSourceUnderServerSettings(t *testing.T) {
 
 	t.Run("TLS", func(t *testing.T) { testSourceOverTLS(t, server) })
 	t.Run("synchronous standby", func(t *testing.T) { testKeyChangeBeforeItIsVisible(t, server) })
+	t.Run("recopy", func(t *testing.T) { testRecopyBeforeAChangeIsVisible(t, server) })
 	t.Run("invalidated slot", func(t *testing.T) {
 		f := sourceFixtureAt(t, server, api.ModeFollow, "CREATE TABLE lost (id int PRIMARY KEY)", "lost")
 		start := f.start()
@@ -109,8 +110,9 @@ func testKeyChangeBeforeItIsVisible(t *testing.T, server string) {
 			case <-done:
 				return
 			case <-time.After(10 * time.Millisecond):
-				_, _ = pipelinestest.PostgresQuery(server, `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'
-					AND EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'nekoq%' AND query LIKE '%pg_locks%')`)
+				if strings.Contains(f.source.Progress().Waiting, "synchronous standby") {
+					_, _ = pipelinestest.PostgresQuery(server, releaseCommits)
+				}
 			}
 		}
 	}()
@@ -119,4 +121,34 @@ func testKeyChangeBeforeItIsVisible(t *testing.T, server string) {
 	require.Empty(t, insert.Unchanged)
 	<-released
 	f.configure("synchronous_standby_names", "")
+}
+
+const releaseCommits = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+
+func testRecopyBeforeAChangeIsVisible(t *testing.T, server string) {
+	f := sourceFixtureAt(t, server, api.ModeFollow,
+		"CREATE TABLE late (id int PRIMARY KEY, n int); INSERT INTO late SELECT generate_series(1, 500), 0", "late")
+	defer func() { require.NoError(t, Source.Cleanup(t.Context(), f.env)) }()
+	f.start()
+	f.configure("synchronous_standby_names", "absent")
+	defer f.configure("synchronous_standby_names", "")
+	f.exec("CHECKPOINT")
+	f.env.BatchRecords = 1
+	f.recopy("late")
+	f.take(1)
+
+	f.connect().Exec(t.Context(), "UPDATE late SET n = 1")
+	f.await("SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+	f.awaitSent()
+	wait.For(t, "the first update", func() bool { return f.take(1)[0].Attribute("type") == "public.late.update" })
+	for range 2 { // a task that starts later has not seen the commit
+		require.NotContains(t, attributesOf(f.readUntilWaiting("waits for transaction"), "type"), "public.late.read")
+		f.env.BatchRecords = 0
+		f.open(f.position)
+	}
+
+	f.exec(releaseCommits)
+	for _, r := range f.settle() {
+		require.Equal(t, "1", string(dataOf(t, r).After["n"]))
+	}
 }

@@ -10,13 +10,10 @@ import (
 	"os"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
-
-	"nekoq/pipelines/connector"
 )
 
 const (
@@ -60,23 +57,28 @@ type stream struct {
 	conn      net.Conn
 	socket    *bufferedSocket
 	frontend  *pgproto3.Frontend
-	confirmed *atomic.Uint64
+	confirmed func() lsn
+	interval  time.Duration // between status messages
 
 	silence  time.Duration // limit
 	waited   time.Duration // since bytes last arrived
 	received int           // bytes of the last wait
 
 	closing chan struct{}
+	closed  sync.Once
 	sender  sync.WaitGroup
 }
 
-// openStream connects and runs a START_REPLICATION command.
-func openStream(ctx context.Context, env connector.Env, command string, confirmed *atomic.Uint64) (*stream, error) {
-	conn, timeout, err := dialStream(ctx, env)
+// openStream connects and runs a START_REPLICATION command, after an optional setup command.
+func openStream(ctx context.Context, db *session, setup, command string) (*stream, error) {
+	conn, timeout, err := dialStream(ctx, db, setup)
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{conn: conn, confirmed: confirmed, silence: max(minSilence, 2*timeout), closing: make(chan struct{})}
+	s := &stream{conn: conn, interval: statusInterval, silence: max(minSilence, 2*timeout), closing: make(chan struct{})}
+	if timeout > 0 {
+		s.interval = min(s.interval, timeout/4)
+	}
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
@@ -89,38 +91,42 @@ func openStream(ctx context.Context, env connector.Env, command string, confirme
 		_ = s.conn.Close()
 		return nil, err
 	}
-	interval := statusInterval
-	if timeout > 0 {
-		interval = min(interval, timeout/4)
-	}
-	s.sender.Go(func() { s.sendStatuses(interval) })
 	return s, nil
 }
 
+// confirm starts the status messages, and closes the stream when the context ends. The server ignores an LSN of 0.
+func (s *stream) confirm(ctx context.Context, confirmed func() lsn) {
+	s.confirmed = confirmed
+	s.sender.Go(s.sendStatuses)
+	context.AfterFunc(ctx, s.close)
+}
+
 // dialStream returns an idle replication connection over a bufferedSocket, and its wal_sender_timeout.
-func dialStream(ctx context.Context, env connector.Env) (net.Conn, time.Duration, error) {
-	dial := env.Dial
+func dialStream(ctx context.Context, db *session, setup string) (net.Conn, time.Duration, error) {
+	env := db.env
 	env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
+		conn, err := db.env.Dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
 		return &bufferedSocket{Conn: conn}, nil
 	}
-	conn, err := connectSource(ctx, env, true)
+	conn, err := db.connect(ctx, env, true)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer disconnect(conn) // does nothing after Hijack
 
-	results, err := conn.Exec(ctx, "SELECT setting FROM pg_settings WHERE name = 'wal_sender_timeout'").ReadAll()
+	if setup != "" {
+		if err := conn.Exec(ctx, setup).Close(); err != nil {
+			return nil, 0, err
+		}
+	}
+	setting, err := lastValue(ctx, conn, "SELECT setting FROM pg_settings WHERE name = 'wal_sender_timeout'")
 	if err != nil {
 		return nil, 0, err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 1 {
-		return nil, 0, errMalformed
-	}
-	milliseconds, _ := strconv.ParseInt(string(results[0].Rows[0][0]), 10, 32)
+	milliseconds, _ := strconv.ParseInt(setting, 10, 32)
 
 	if err := conn.SyncConn(ctx); err != nil {
 		return nil, 0, err
@@ -202,8 +208,8 @@ func (s *stream) wait(ctx context.Context, limit time.Duration) error {
 	return ctx.Err()
 }
 
-func (s *stream) sendStatuses(interval time.Duration) {
-	ticker := time.NewTicker(interval)
+func (s *stream) sendStatuses() {
+	ticker := time.NewTicker(s.interval)
 	defer ticker.Stop()
 	for s.sendStatus() == nil { // the receiver notices a broken connection
 		select {
@@ -218,7 +224,7 @@ func (s *stream) sendStatuses(interval time.Duration) {
 func (s *stream) sendStatus() error {
 	status := []byte{'r'}
 	for range 3 { // written, flushed and applied
-		status = binary.BigEndian.AppendUint64(status, s.confirmed.Load())
+		status = binary.BigEndian.AppendUint64(status, uint64(s.confirmed()))
 	}
 	status = binary.BigEndian.AppendUint64(status, uint64(time.Now().UnixMicro()-postgresEpoch))
 	return s.send(&pgproto3.CopyData{Data: append(status, 1)})
@@ -233,13 +239,15 @@ func (s *stream) send(message pgproto3.FrontendMessage) error {
 }
 
 func (s *stream) close() {
-	_ = s.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
-	close(s.closing)
-	s.sender.Wait()
-	if s.sendStatus() == nil {
-		_ = s.send(&pgproto3.Terminate{})
-	}
-	_ = s.conn.Close()
+	s.closed.Do(func() {
+		_ = s.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
+		close(s.closing)
+		s.sender.Wait()
+		if s.confirmed == nil || s.sendStatus() == nil {
+			_ = s.send(&pgproto3.Terminate{})
+		}
+		_ = s.conn.Close()
+	})
 }
 
 // isTooLarge reports whether a message exceeded maxMessageBytes.

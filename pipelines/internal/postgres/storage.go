@@ -1,0 +1,220 @@
+package postgres
+
+import (
+	"bytes"
+	"compress/flate"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strconv"
+)
+
+// maxStorageBytes limits the part of a position that has the tables' storage. A partition takes about 15 bytes.
+const maxStorageBytes = 128 << 10
+
+// storage is how a table was stored when the source last looked. DDL can add, change and remove rows without
+// leaving changes in the log, so the source compares this with the catalog.
+type storage struct {
+	Schema, Name string
+	fingerprint
+	Parts map[uint32]partStorage `json:",omitempty"` // by OID, the partitions that have had rows
+}
+
+// fingerprint changes with every statement that may affect rows without logging them.
+type fingerprint struct {
+	OID      uint32
+	Member   uint32   // the OID of its entry in the publication
+	Columns  []uint32 // by column number, the transaction that last altered it; 0 if it is dropped
+	Files    uint32   `json:",omitempty"` // a checksum of the files that have replaced the original ones
+	Attached uint32   `json:",omitempty"` // a checksum of the partitions
+}
+
+// partStorage has File and Attached as in tablePart, or FirstWrite if only the stream has shown the partition so far.
+type partStorage struct {
+	File       uint32 `json:",omitempty"`
+	Attached   uint32 `json:",omitempty"`
+	FirstWrite uint32 `json:",omitempty"` // a transaction
+	Keyless    bool   `json:",omitempty"` // whether it was written under a replica identity without the primary key
+}
+
+func fingerprintOf(t *sourceTable, member uint32) fingerprint {
+	f := fingerprint{OID: t.OID, Member: member}
+	for _, c := range t.Columns {
+		f.Columns = append(append(f.Columns, make([]uint32, max(0, c.Number-1-len(f.Columns)))...), c.Altered)
+	}
+	for _, p := range t.Parts {
+		f.Files += p.File - p.OID // a table's first file is named after its OID
+		if t.Kind == "p" {
+			f.Attached += p.OID*31 + p.Attached
+		}
+	}
+	return f
+}
+
+func (f fingerprint) equal(other fingerprint) bool { return reflect.DeepEqual(f, other) }
+
+func (s *storage) name() tableName { return tableName{s.Schema, s.Name} }
+
+// isCurrent reports whether there is nothing to examine.
+func (s *storage) isCurrent(now fingerprint) bool {
+	for _, p := range s.Parts {
+		if p.FirstWrite != 0 || p.Keyless {
+			return false
+		}
+	}
+	return s.equal(now)
+}
+
+// readStorage returns the present storage of a table.
+func readStorage(ctx context.Context, db *session, t *sourceTable, now fingerprint) (*storage, error) {
+	s := &storage{Schema: t.name.schema, Name: t.name.name, fingerprint: now, Parts: map[uint32]partStorage{}}
+	if t.Kind != "p" {
+		return s, nil
+	}
+
+	// If a partition is locked, none counts as empty.
+	const sql = "SELECT coalesce(json_agg(relid::oid::int8), '[]') FROM pg_partition_tree($1::oid) WHERE pg_relation_size(relid) = 0"
+	var empty []uint32
+	if err := db.object(ctx, &empty, sql, decimal(t.OID)); err != nil && sqlState(err) != stateLockTimeout {
+		return nil, err
+	}
+	for _, p := range t.Parts {
+		if !slices.Contains(empty, p.OID) {
+			s.Parts[p.OID] = partStorage{File: p.File, Attached: p.Attached}
+		}
+	}
+	return s, nil
+}
+
+// unlogged says what has happened to a table's rows without a change in the log. Each field is a clause, or empty.
+type unlogged struct {
+	removed string // rows may be gone, which a copy cannot repair
+	written string // rows may be new or different
+	filled  string // all rows have a new column's constant default
+}
+
+// compare examines a table whose storage has changed to next, and adds to next the partitions that stay tracked.
+// The stream must have passed the change, because a TRUNCATE of the whole table is logged, but looks like any other.
+func (s *storage) compare(ctx context.Context, db *session, t *sourceTable, next *storage) (found unlogged, err error) {
+	if s.OID != next.OID || s.Member != next.Member {
+		const what = "it was dropped and created again, replaced, or absent from the publication for a time"
+		return unlogged{removed: what, written: what}, nil
+	}
+
+	for _, c := range t.published() {
+		switch added := c.Number > len(s.Columns); {
+		case added && c.Constant:
+			found.filled = "column " + c.Name + " was added with a default"
+		case s.Files == next.Files:
+		case added && c.Filled, !added && s.Columns[c.Number-1] != c.Altered:
+			found.written = "column " + c.Name + " was altered and the table was rewritten"
+		}
+	}
+	if t.Kind == "p" {
+		err = s.comparePartitions(ctx, db, t, next, &found)
+	}
+	return found, err
+}
+
+func (s *storage) comparePartitions(ctx context.Context, db *session, t *sourceTable, next *storage, found *unlogged) error {
+	rewritten, remaining := found.written != "", 0
+	for _, p := range t.Parts {
+		old, tracked := s.Parts[p.OID]
+		_, hasRows := next.Parts[p.OID]
+
+		if hasRows && s.Attached != next.Attached && old.Attached != p.Attached {
+			brought, err := p.hasRows(ctx, db, t, p.beforeAttachment())
+			if err != nil {
+				return err
+			}
+			if brought {
+				found.written = "partition " + p.Name + " was attached with rows"
+			}
+		}
+		if !tracked || old.FirstWrite == 0 && old.Attached != p.Attached {
+			continue
+		}
+
+		remaining++
+		switch truncated, err := old.wasTruncated(ctx, db, t, p, hasRows, rewritten); {
+		case err != nil:
+			return err
+		case truncated:
+			found.removed = "partition " + p.Name + " was truncated, or rewritten without its earlier rows"
+			continue
+		case old.Keyless:
+			found.removed = "partition " + p.Name + " had a replica identity without the primary key"
+		}
+		next.Parts[p.OID] = partStorage{File: p.File, Attached: p.Attached}
+	}
+
+	if remaining < len(s.Parts) {
+		found.removed = "a partition was dropped or detached"
+	}
+	return nil
+}
+
+// wasTruncated tells TRUNCATE from the other statements that replace a file. Those count the rows, and VACUUM FULL
+// and CLUSTER also keep the transaction IDs in them.
+func (old partStorage) wasTruncated(ctx context.Context, db *session, t *sourceTable, p tablePart, hasRows, rewritten bool) (bool, error) {
+	switch {
+	case p.File == old.File, p.File == p.OID:
+		return false, nil
+	case old.FirstWrite != 0 && int32(p.Altered-old.FirstWrite) < 0: // the file is older than the rows
+		return false, nil
+	case !hasRows, old.FirstWrite == 0 && !p.Counted:
+		return true, nil
+	case p.Altered == old.FirstWrite, rewritten && p.Counted:
+		return false, nil
+	}
+	kept, err := p.hasRows(ctx, db, t, olderThan(p.Altered))
+	return !kept, err
+}
+
+// olderThan returns the condition for rows from before a transaction. The age of a frozen row may have wrapped around.
+func olderThan(xid uint32) string {
+	return fmt.Sprintf("age(xmin) NOT BETWEEN 0 AND age('%d'::xid)", xid)
+}
+
+// beforeAttachment returns the condition for rows that were written before the partition was one.
+func (p tablePart) beforeAttachment() string {
+	condition := fmt.Sprintf("xmin = '%d'::xid AND cmin::text::int8 < %d", p.Attached, p.Command)
+	if p.Created != p.Attached {
+		condition += " OR " + olderThan(p.Attached)
+	}
+	return condition
+}
+
+// hasRows reads a partition through its table, because the role may have no privilege on the partition itself.
+func (p tablePart) hasRows(ctx context.Context, db *session, t *sourceTable, condition string) (bool, error) {
+	bounds, err := db.row(ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), 'true')", decimal(p.OID))
+	if err != nil {
+		return false, err
+	}
+	sql := fmt.Sprintf("SELECT FROM %s WHERE tableoid = %d AND %s AND (%s) LIMIT 1", t.from(), p.OID, bounds[0], condition)
+	rows, err := db.query(ctx, sql)
+	return len(rows) > 0, err
+}
+
+func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
+
+// packStorage returns compressed JSON in base64, because every batch stores it.
+func packStorage(tables []*storage) string {
+	var packed bytes.Buffer
+	w, _ := flate.NewWriter(&packed, flate.DefaultCompression) // nothing here can fail
+	_ = json.NewEncoder(w).Encode(tables)
+	_ = w.Close()
+	return base64.StdEncoding.EncodeToString(packed.Bytes())
+}
+
+func unpackStorage(text string) (tables []*storage, ok bool) {
+	packed, err := base64.StdEncoding.DecodeString(text)
+	if err == nil && len(packed) > 0 {
+		err = json.NewDecoder(io.LimitReader(flate.NewReader(bytes.NewReader(packed)), 256*maxStorageBytes)).Decode(&tables)
+	}
+	return tables, err == nil && !slices.Contains(tables, nil)
+}

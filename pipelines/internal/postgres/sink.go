@@ -33,6 +33,7 @@ type sinkSession struct {
 	prepared map[string]string // names of statements by SQL
 	queue    statementQueue
 	buffer   []byte
+	keys     map[uint64]struct{} // for distinctPrefix
 	// copyPause counts the batches that are written without COPY after it met an existing row.
 	copyPause int
 }
@@ -57,7 +58,7 @@ func (d *sinkDatabase) Connect(ctx context.Context) (sqlsink.Session, error) {
 	d.decoder.forget(conn)
 	clear(d.decoder.sourceTriggers)
 
-	s := &sinkSession{sinkDatabase: d, conn: conn, prepared: map[string]string{}}
+	s := &sinkSession{sinkDatabase: d, conn: conn, prepared: map[string]string{}, keys: map[uint64]struct{}{}}
 	if err := s.takeOver(ctx); err != nil {
 		s.Close()
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -49,25 +50,27 @@ func groupRows(rows []sinkRow) [][]sinkRow {
 	return runs
 }
 
+var keySeed = maphash.MakeSeed()
+
 // distinctPrefix returns how many rows from the start have different keys, as one statement requires. A key
-// change stands alone.
-func distinctPrefix(rows []sinkRow) int {
+// change stands alone. Two keys with the same hash only cost another statement.
+func (s *sinkSession) distinctPrefix(rows []sinkRow) int {
 	shape := rows[0].shape
 	if len(rows) == 1 || shape.key == nil || shape.action == sqlsink.Delete {
 		return len(rows)
 	}
 
-	seen := map[string]struct{}{}
+	clear(s.keys)
 	var key []byte
 	for n, row := range rows {
 		key = key[:0]
 		for _, i := range shape.key {
 			key = append(append(key, row.cells[i]...), 0)
 		}
-		if _, ok := seen[string(key)]; ok || row.from != nil {
+		s.keys[maphash.Bytes(keySeed, key)] = struct{}{}
+		if repeated := len(s.keys) == n; repeated || row.from != nil {
 			return max(n, 1)
 		}
-		seen[string(key)] = struct{}{}
 	}
 	return len(rows)
 }
@@ -116,7 +119,7 @@ func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool, f
 func (s *sinkSession) enqueue(ctx context.Context, run []sinkRow) (err error) {
 	shape := run[0].shape
 	for len(run) > 0 && err == nil {
-		rows := run[:distinctPrefix(run)]
+		rows := run[:s.distinctPrefix(run)]
 		run = run[len(rows):]
 		var params [][]byte
 		params, s.buffer = columnArrays(s.buffer[:0], rows)

@@ -38,7 +38,8 @@ func (m *mark) Fields(c *record.Codec) {
 func parseMark(stored []byte) (mark, error) {
 	m, err := record.Decode[mark](stored)
 	if err != nil {
-		return m, connector.Permanent(errors.New("sink: the pipeline's position in the table nekoq_positions is damaged; start over with nekoq pipeline reset"))
+		return m, connector.Permanent(errors.New("sink: the pipeline's position in the table nekoq_positions is damaged; " +
+			"start over with nekoq pipeline reset"))
 	}
 	return m, nil
 }

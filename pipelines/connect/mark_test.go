@@ -48,7 +48,8 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 		"another":         {source: database, url: url + "2", written: 9, position: "p9", warning: "from now on"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := &attempt{task: &task{}, sink: restoredSink{position: append([]byte(nil), test.stored...)}, committed: 9, keepsDelivery: true}
+			sink := restoredSink{position: append([]byte(nil), test.stored...)}
+			a := &attempt{task: &task{}, sink: sink, committed: 9, keepsDelivery: true}
 			a.env.Task.Spec = api.Spec{Source: test.source, Sink: *sinkAt(test.url)}
 			if test.source.Queue != "" {
 				a.queue = &queueSource{}

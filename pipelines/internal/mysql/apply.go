@@ -108,7 +108,8 @@ func (s *sinkSession) upsertAll(ctx context.Context, rows []sinkRow) error {
 		args = append(args, rows[i].values...)
 	}
 	assign := func(c *column) string { return quote(c.name) + " = VALUES(" + quote(c.name) + ")" }
-	_, _, err := s.write(ctx, first, first.insertSQL(len(rows))+" ON DUPLICATE KEY UPDATE "+first.table.join(first.columns, ", ", assign), args)
+	sql := first.insertSQL(len(rows)) + " ON DUPLICATE KEY UPDATE " + first.table.join(first.columns, ", ", assign)
+	_, _, err := s.write(ctx, first, sql, args)
 	return err
 }
 
@@ -140,7 +141,8 @@ func (s *sinkSession) truncate(ctx context.Context, rows []sinkRow) error {
 func (s *sinkSession) applyRow(ctx context.Context, row *sinkRow) error {
 	switch {
 	case row.size > s.maxPacket:
-		return invalidValue(fmt.Sprintf("the row has about %d bytes: raise the server's max_allowed_packet from %d", row.size, s.maxPacket))
+		return invalidValue(fmt.Sprintf("the row has about %d bytes: raise the server's max_allowed_packet from %d",
+			row.size, s.maxPacket))
 	case row.action == sqlsink.Delete:
 		return s.delete(ctx, row)
 	case row.from != nil:

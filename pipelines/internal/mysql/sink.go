@@ -128,8 +128,8 @@ func (s *sinkSession) Lock(ctx context.Context, task int) (stored sqlsink.Positi
 	// Looking for a missing row would lock a gap, in which the inserts of two tasks deadlock.
 	lease := &s.env.Task
 	if !s.owner || task != lease.Index {
-		_, err := s.conn.exec(ctx, `INSERT INTO nekoq_positions (pipeline_id, task, name, epoch, token, position) VALUES (?, ?, ?, 0, 0, '')
-			ON DUPLICATE KEY UPDATE task = task`, lease.ID, task, lease.Pipeline)
+		_, err := s.conn.exec(ctx, `INSERT INTO nekoq_positions (pipeline_id, task, name, epoch, token, position)
+			VALUES (?, ?, ?, 0, 0, '') ON DUPLICATE KEY UPDATE task = task`, lease.ID, task, lease.Pipeline)
 		if err != nil {
 			return stored, err
 		}

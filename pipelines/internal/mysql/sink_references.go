@@ -216,7 +216,8 @@ func (s *sinkSession) forbidCascade(ctx context.Context, row *sinkRow) error {
 	refs, err := s.referencesOf(ctx, row)
 	for _, r := range refs.incoming {
 		if r.onDelete != "" {
-			return sqlsink.CascadeError(row.table, r.name+" of "+r.child.String(), "ALTER TABLE "+r.child.quoted()+" DROP FOREIGN KEY "+r.name)
+			return sqlsink.CascadeError(row.table, r.name+" of "+r.child.String(),
+				"ALTER TABLE "+r.child.quoted()+" DROP FOREIGN KEY "+r.name)
 		}
 	}
 	return err

@@ -91,7 +91,7 @@ func (d *rowDecoder) table(ctx context.Context, target sqlsink.Name) (*sinkTable
 		d.env.Warn(problemError(*t.denied))
 	}
 	if t.filtered {
-		d.env.Warn(fmt.Errorf("the sink cannot update or delete the rows of %s that row-level security hides: give its role BYPASSRLS", name))
+		d.env.Warn(fmt.Errorf("row-level security may hide rows of %s from updates and deletes: give the sink's role BYPASSRLS", name))
 	}
 	d.tables[target] = t
 	return t, nil

@@ -36,8 +36,8 @@ func TestSinkReachesPartitionsButNotInheritingTables(t *testing.T) {
 }
 
 func TestSinkChangesIdentityColumns(t *testing.T) {
-	f := newSinkFixture(t, "", `CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY, note text);
-		INSERT INTO t (note) VALUES ('kept')`)
+	f := newSinkFixture(t, "", `CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+		n int GENERATED ALWAYS AS IDENTITY, note text); INSERT INTO t (note) VALUES ('kept')`)
 	require.NoError(t, f.write(changeRecord("t.update", 1, `"n":5`)))
 	require.Equal(t, "1,5,kept", f.sql("TABLE t"))
 	require.NoError(t, f.write(keyChangeRecords("t", 1, 2, `"n":6`)...))

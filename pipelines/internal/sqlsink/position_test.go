@@ -146,7 +146,8 @@ func TestLostCommitResponseWritesOnce(t *testing.T) {
 func TestFrozenRuntimeDoesNotBlockItsSuccessor(t *testing.T) {
 	onEachEngine(t, oneTable, func(db *target) {
 		if db.mysql { // the server ends the session, which takes a whole lease unless this trigger shortens it
-			db.sql("CREATE TRIGGER hurry BEFORE INSERT ON t FOR EACH ROW SET @@wait_timeout = IF(NEW.id = 1, @@wait_timeout DIV 7, @@wait_timeout)")
+			db.sql(`CREATE TRIGGER hurry BEFORE INSERT ON t FOR EACH ROW
+				SET @@wait_timeout = IF(NEW.id = 1, @@wait_timeout DIV 7, @@wait_timeout)`)
 		}
 		thaw := db.freezeCommit(db.change("t.insert", 1))
 		require.Empty(db, db.restart())

@@ -14,7 +14,9 @@ func TestBadRecordsAreFoundAmongAThousand(t *testing.T) {
 	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY, n int, CONSTRAINT positive CHECK (n > 0))", func(db *target) {
 		db.options.Table = "t"
 		var all, good []connector.Record
-		bad := map[int]string{0: `[]`, 333: `{"id":333,"n":-1}`, 500: `{"id":500,"n":"x"}`, 501: `{"id":501,"m":1}`, 999: `{"id":null,"n":1}`}
+		bad := map[int]string{
+			0: `[]`, 333: `{"id":333,"n":-1}`, 500: `{"id":500,"n":"x"}`, 501: `{"id":501,"m":1}`, 999: `{"id":null,"n":1}`,
+		}
 		for i := range 1000 {
 			if data, ok := bad[i]; ok {
 				all = append(all, record("row", "%s", data))
@@ -48,7 +50,8 @@ func TestRecordsNeedATableOfTheUser(t *testing.T) {
 
 func TestColumnsThatARecordLacksKeepTheirValues(t *testing.T) {
 	onEachEngine(t, `CREATE TABLE t (id int PRIMARY KEY, n int, owner text NOT NULL); INSERT INTO t VALUES (1, 0, 'a'), (2, 0, 'b');
-		CREATE TABLE u (id int PRIMARY KEY, n int, most int DEFAULT 1, CHECK (n <= most)); INSERT INTO u VALUES (1, 0, 9)`, func(db *target) {
+		CREATE TABLE u (id int PRIMARY KEY, n int, most int DEFAULT 1, CHECK (n <= most));
+		INSERT INTO u VALUES (1, 0, 9)`, func(db *target) {
 		c := db.change
 		db.write(c("t.update", 1, `"n":1`), c("t.read", 2, `"n":2`), c("t.read", 2), c("u.update", 1, `"n":5`), c("u.update", 2, `"n":1`))
 		db.rejects([]int{1}, c("t.update", 1, `"n":7`), c("t.update", 3, `"n":7`))
@@ -113,7 +116,7 @@ func TestTruncateSparesTheRowsOfOtherTables(t *testing.T) {
 
 func TestEquallyNamedTablesAreNotMerged(t *testing.T) {
 	onEachEngine(t, oneTable, func(db *target) {
-		db.env.Task.Spec.Source.MySQL = &api.DatabaseSource{URL: api.Credential{Value: "mysql://user@host/eu"}, Tables: []string{"t", "us.t"}}
+		db.env.Task.Spec.Source.MySQL = &api.DatabaseSource{URL: api.Credential{Value: "mysql://u@db/eu"}, Tables: []string{"t", "us.t"}}
 		db.schema = "eu"
 		db.write(db.change("t.insert", 1))
 
@@ -130,7 +133,8 @@ const family = `CREATE TABLE parent (id int PRIMARY KEY, n int CHECK (n >= 0), n
 
 func TestKeyChangeKeepsOtherColumnsAndChildRows(t *testing.T) {
 	onEachEngine(t, family+`INSERT INTO parent VALUES (1, 0, 'kept'); INSERT INTO child VALUES (1, 1);
-		CREATE TABLE t (id int PRIMARY KEY, note text); INSERT INTO t VALUES (1, 'kept'), (2, NULL), (3, NULL), (7, NULL)`, func(db *target) {
+		CREATE TABLE t (id int PRIMARY KEY, note text);
+		INSERT INTO t VALUES (1, 'kept'), (2, NULL), (3, NULL), (7, NULL)`, func(db *target) {
 		db.write(slices.Concat(db.keyChange("parent", 1, 2, `"n":1`), db.keyChange("parent", 2, 3, `"n":2`))...)
 		db.rejects([]int{0, 1}, db.keyChange("parent", 3, 4, `"n":-1`)...)
 		db.fails("would delete or change rows", db.keyChange("parent", 3, 4)[0], db.change("parent.insert", 5))
@@ -138,13 +142,15 @@ func TestKeyChangeKeepsOtherColumnsAndChildRows(t *testing.T) {
 		db.has("child", "1,3")
 
 		// After a copy, the new key may be taken or the old one missing.
-		db.write(slices.Concat(db.keyChange("t", 1, 9), db.keyChange("t", 2, 3), db.keyChange("t", 4, 5), db.keyChange("t", 7, 8, `"note":"x"`))...)
+		db.write(slices.Concat(db.keyChange("t", 1, 9), db.keyChange("t", 2, 3), db.keyChange("t", 4, 5),
+			db.keyChange("t", 7, 8, `"note":"x"`))...)
 		db.has("t", "3,NULL 5,NULL 8,x 9,kept")
 	})
 }
 
 func TestTablesThatReferToEachOtherAreTruncated(t *testing.T) {
-	onEachEngine(t, `CREATE TABLE a (id int PRIMARY KEY, b int); CREATE TABLE b (id int PRIMARY KEY, a int, FOREIGN KEY (a) REFERENCES a (id));
+	onEachEngine(t, `CREATE TABLE a (id int PRIMARY KEY, b int);
+		CREATE TABLE b (id int PRIMARY KEY, a int, FOREIGN KEY (a) REFERENCES a (id));
 		INSERT INTO a VALUES (1, 1); INSERT INTO b VALUES (1, 1); ALTER TABLE a ADD FOREIGN KEY (b) REFERENCES b (id)`, func(db *target) {
 		c := db.change
 		db.rejects([]int{0}, c("a.truncate", 0))

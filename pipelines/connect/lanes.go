@@ -37,6 +37,7 @@ func (a *attempt) openLanes(ctx context.Context, driver connector.SinkDriver) er
 // A truncate concerns all keys, so it is a round of its own.
 func (s *shipment) plan() (rounds [][]lane) {
 	round, laneOf, next := make([]lane, len(s.sinks)), map[string]int{}, 0
+	round[0] = make(lane, 0, len(s.good)/len(round))
 	for input, y := range s.yields {
 		for i := y.from; i < y.to; i++ {
 			switch {

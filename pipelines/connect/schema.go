@@ -37,7 +37,7 @@ func targetSchema(ctx context.Context, env connector.Env) (*api.TargetSchema, er
 		return nil, fmt.Errorf("sink: %w", err)
 	}
 	if len(sql) > api.MaxSchemaBytes {
-		return nil, fmt.Errorf("the SQL has %d bytes, and the limit is %d: split the tables among several pipelines", len(sql), api.MaxSchemaBytes)
+		return nil, fmt.Errorf("the SQL has %d bytes, and the limit is %d: split the tables among pipelines", len(sql), api.MaxSchemaBytes)
 	}
 	return &api.TargetSchema{SQL: sql}, nil
 }

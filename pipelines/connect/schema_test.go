@@ -211,7 +211,10 @@ func TestSchemaNamesWhatCannotBeCreated(t *testing.T) {
 	pg := newDatabase(t, "postgres", `CREATE TABLE a (id int PRIMARY KEY); CREATE SCHEMA s; CREATE TABLE s.a (id text PRIMARY KEY);
 		CREATE TABLE cased (n int PRIMARY KEY, "N" int); CREATE TABLE spaced ("n " int PRIMARY KEY); CREATE TABLE keyless (n int);
 		CREATE TABLE docs (d jsonb PRIMARY KEY);
-		DO $$ BEGIN EXECUTE format('CREATE TABLE huge (id int PRIMARY KEY, g text GENERATED ALWAYS AS (%L) STORED)', repeat('x', 2 << 20)); END $$`)
+		DO $$ BEGIN
+			EXECUTE format('CREATE TABLE huge (id int PRIMARY KEY, g text GENERATED ALWAYS AS (%L) STORED)', repeat('x', 2 << 20));
+			EXECUTE (SELECT format('CREATE TABLE wide (%s PRIMARY KEY)', string_agg('c' || n || ' int', ',')) FROM generate_series(1, 1018) n);
+		END $$`)
 	long := strings.Repeat("n", 64)
 	my := newDatabase(t, "mariadb", "CREATE TABLE box (xmin int PRIMARY KEY); CREATE TABLE "+long+" (id int PRIMARY KEY)")
 
@@ -223,6 +226,7 @@ func TestSchemaNamesWhatCannotBeCreated(t *testing.T) {
 		"primary keys, (id) and (n)": {from: pg, to: pg, tables: []string{"a", "cased"}, sinkTable: "t"},
 		`columns "n" and "N"`:        {from: pg, to: my, tables: []string{"cased"}},
 		`rename the column "n "`:     {from: pg, to: my, tables: []string{"spaced"}},
+		"1018 columns":               {from: pg, to: my, tables: []string{"wide"}},
 		"the JSON column d":          {from: pg, to: my, tables: []string{"docs"}},
 		"the limit is 2097152":       {from: pg, to: pg, tables: []string{"huge"}},
 		`column name "xmin"`:         {from: my, to: pg, tables: []string{"box"}},

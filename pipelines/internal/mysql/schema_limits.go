@@ -10,6 +10,7 @@ import (
 
 // The limits of InnoDB with the row format DYNAMIC and the default page size of 16 KiB.
 const (
+	maxColumns     = 1017
 	maxKeyBytes    = 3072
 	maxRowBytes    = 65535 // without the values of TEXT, BLOB and JSON columns
 	maxInlineBytes = 8126  // the part of a row that stays in its page
@@ -19,6 +20,18 @@ const (
 	recordHeadBytes  = 24  // the header, transaction ID and undo pointer, rounded up
 	blobPointerBytes = 12  // what a TEXT, BLOB or JSON column counts towards maxRowBytes
 )
+
+// checkCounts rejects a table with too many columns.
+func (w *schemaWriter) checkCounts(columns, keyColumns int) error {
+	const maxKeyColumns = 16 // MariaDB allows as many as any source
+	switch {
+	case columns > maxColumns:
+		return fmt.Errorf("it has %d columns, and InnoDB allows %d: list some in exclude_columns", columns, maxColumns)
+	case keyColumns > maxKeyColumns && w.to == ddl.MySQL:
+		return fmt.Errorf("its primary key has %d columns, and MySQL allows %d: use another primary key", keyColumns, maxKeyColumns)
+	}
+	return nil
+}
 
 // isString reports whether the column's length can be changed.
 func (c *targetColumn) isString() bool {

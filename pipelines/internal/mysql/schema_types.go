@@ -39,7 +39,7 @@ func (w *schemaWriter) convert(t *ddl.Table, source ddl.Column) *targetColumn {
 	if c.Native.SQL == "" {
 		switch size := c.Type.Size; {
 		case c.Type.Kind == ddl.Decimal && (size == 0 || size > maxDecimalDigits || c.Type.Scale > maxDecimalScale):
-			t.Note(fmt.Sprintf("stored as text, because DECIMAL has at most %d digits, %d after the point", maxDecimalDigits, maxDecimalScale), c.Name)
+			t.Note(fmt.Sprintf("stored as text, because a value may exceed decimal(%d,%d)", maxDecimalDigits, maxDecimalScale), c.Name)
 			c.Type = ddl.Type{Kind: ddl.Text}
 		case c.Type.Kind == ddl.Bits && size > maxBits:
 			c.Type.Kind = ddl.Text

@@ -100,6 +100,9 @@ func (w *schemaWriter) createTable(name string, t *ddl.Table) error {
 		columns = append(columns, w.convert(t, c))
 	}
 
+	if err := w.checkCounts(len(columns), len(t.Key)); err != nil {
+		return err
+	}
 	if err := checkNames(t, columns); err != nil {
 		return err
 	}

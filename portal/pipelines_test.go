@@ -1,6 +1,7 @@
 package portal_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
+	"nekoq/pipelines/pipelinestest"
 	"nekoq/portal/portaltest"
 )
 
@@ -106,4 +108,19 @@ func TestPipelines(t *testing.T) {
 	page.Click("Delete")
 	page.WaitFor("location.pathname === '/portal/pipelines'")
 	require.NotContains(t, server.Do("GET", "/v1/pipelines", ""), "large-orders")
+}
+
+func TestPipelineSchema(t *testing.T) {
+	t.Parallel()
+	from, to := pipelinestest.PostgresDatabase(t), pipelinestest.PostgresDatabase(t)
+	pipelinestest.PostgresExec(t, from, `CREATE TABLE orders (id bigint PRIMARY KEY, "<b>" text)`)
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/pipelines/shop",
+		fmt.Sprintf(`{"source": {"postgres": {"url": {"value": %q}, "tables": ["orders"]}}, "mode": "copy",
+			"sink": {"postgres": {"url": {"value": %q}}}}`, from, to))
+
+	page := server.Open("/portal/pipelines/shop")
+	page.Click("Target schema")
+	page.WaitText(`"<b>" text,`)
+	page.Picture("pipelines-schema")
 }

@@ -44,6 +44,9 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 	if p.Kind == api.ProbeCleanup {
 		p.needs = needs{labels: p.needs.labels} // it only connects to the source
 	}
+	if p.Kind == api.ProbeSchema {
+		p.needs.feature = schemaFeature
+	}
 	if err := l.addProbe(p); err != nil {
 		return nil, err
 	}

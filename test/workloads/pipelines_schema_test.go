@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	tableSource = `"source":{"postgres":{"url":"postgres://u:orders@source.invalid/shop","tables":["orders"]}}`
-	tableSink   = `"sink":{"mysql":{"url":"mysql://u@target.invalid/shop"}}`
+	tableSource = `"source":{"postgres":{"url":{"value":"postgres://u:orders@source.invalid/shop"},"tables":["orders"]}}`
+	tableSink   = `"sink":{"mysql":{"url":{"value":"mysql://u@target.invalid/shop"}}}`
 )
 
 func TestSchemaNeedsRowsOfTables(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSchemaNeedsRowsOfTables(t *testing.T) {
 		s := startPipelines(t)
 		for _, c := range []struct{ name, definition, want string }{
 			{"a", tableSource + `,"sink":{"topic":"out"}`, "sink: only a postgres or mysql sink"},
-			{"b", `"source":{"topic":"in"},` + tableSink, "source: it is neither"},
+			{"b", `"source":{"file":{"path":"in"}},"sink":{"mysql":{"url":{"value":"mysql://u@target.invalid/shop"},"table":"t"}}`, "neither"},
 			{"c", tableSource + `,"steps":[{"constant":1},{"filter":{"data":[1]}}],` + tableSink, "steps[0]: the step may reshape"},
 		} {
 			s.apply(c.name, c.definition)
@@ -29,11 +29,20 @@ func TestSchemaNeedsRowsOfTables(t *testing.T) {
 	})
 }
 
+func TestSchemaIsKeptFromOlderRuntimes(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		s.apply("p", tableSource+","+tableSink)
+		s.runtime("old").task("p")
+		failWith(t, errs.FailedPrecond, "printing the schema", s.root, &api.GetSchema, &api.Ref{Name: "p"})
+	})
+}
+
 func TestSchemaIsNotRedacted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		s.apply("p", tableSource+`,"steps":[{"constant":1},{"original":true},{"filter":{"type":["a"]}}],`+tableSink)
-		r := s.runtime("r")
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.Protocol })
 		ask := func(result api.ProbeResult) (*api.TargetSchema, error) {
 			response := begin(t, s.root, &api.GetSchema, &api.Ref{Name: "p"})
 			result.Runtime, result.ID = "r", r.probe(api.ProbeSchema).ID

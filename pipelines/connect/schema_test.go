@@ -66,12 +66,13 @@ func (db database) pipe(t *testing.T, script string) {
 type tableCopy struct {
 	from, to  database
 	tables    []string
+	excluded  []string
 	sinkTable string
 }
 
 func (c tableCopy) env() connector.Env {
 	spec := api.Spec{Mode: api.ModeCopy}
-	source := &api.DatabaseSource{URL: api.Credential{Value: string(c.from)}, Tables: c.tables}
+	source := &api.DatabaseSource{URL: api.Credential{Value: string(c.from)}, Tables: c.tables, ExcludeColumns: c.excluded}
 	if spec.Source.MySQL = source; c.from.isPostgres() {
 		spec.Source = api.Source{Postgres: source}
 	}
@@ -171,6 +172,22 @@ func TestSchemaOfGeneratedColumnsAndPartitions(t *testing.T) {
 	target := newDatabase(t, "postgres")
 	tableCopy{from: source, to: target, tables: []string{"t"}}.createAndRun(t)
 	require.Equal(t, [][]string{{"1", "2"}}, target.exec(t, "SELECT * FROM t"))
+}
+
+func TestSchemaFollowsPatternsAndExclusions(t *testing.T) {
+	const create = `CREATE TABLE t1 (pin int NOT NULL, id int PRIMARY KEY, g int GENERATED ALWAYS AS (pin + 1) STORED);
+		CREATE TABLE t2 (id int PRIMARY KEY); CREATE TABLE unlisted (id int); INSERT INTO t1 (pin, id) VALUES (7, 1)`
+
+	for server, want := range map[string][]string{"postgres": {"1"}, "mariadb": {"1", "8"}} {
+		c := tableCopy{from: newDatabase(t, server, create), to: newDatabase(t, server), tables: []string{"t*"}, excluded: []string{"t1.pin"}}
+		require.NotRegexp(t, "pin|unlisted", c.createAndRun(t))
+		require.Equal(t, [][]string{want}, c.to.exec(t, "SELECT * FROM t1"))
+		require.Empty(t, c.to.exec(t, "SELECT * FROM t2"))
+
+		c.tables, c.excluded = []string{"none*"}, nil
+		_, err := targetSchema(wait.Context(t), c.env())
+		require.ErrorContains(t, err, "match")
+	}
 }
 
 func TestSchemaQuotesNames(t *testing.T) {

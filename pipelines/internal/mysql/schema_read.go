@@ -29,7 +29,7 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 
 		catalog = &ddl.Catalog{Dialect: c.dialect()}
 		for _, source := range s.tables {
-			t, err := portableTable(ctx, c, source)
+			t, err := portableTable(ctx, c, s.selection.project(source))
 			if err != nil {
 				return fmt.Errorf("table %s: %w", source, err)
 			}

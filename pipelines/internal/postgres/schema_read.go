@@ -104,7 +104,10 @@ func (r *catalogReader) readTable(ctx context.Context, source *sourceTable) erro
 	if err := r.decode(ctx, catalogColumnsSQL, source.OID, &columns); err != nil {
 		return err
 	}
-	columns = slices.DeleteFunc(columns, func(c catalogColumn) bool { return source.column(c.Name) < 0 })
+	columns = slices.DeleteFunc(columns, func(c catalogColumn) bool {
+		i := source.column(c.Name)
+		return i < 0 || source.Columns[i].excluded
+	})
 
 	t := ddl.Table{Schema: source.name.schema, Name: source.name.name, Key: source.Key}
 	if source.Kind == "p" {

@@ -167,18 +167,17 @@ func (r *catalogReader) portableType(use typeUse) ddl.Type {
 		return t
 	}
 
-	const header = 4 // is added to the modifiers of some types
 	switch use.OID {
 	case pgtype.VarcharOID, pgtype.BPCharOID:
-		t.Size = use.Modifier - header
+		t.Size = use.Modifier - typmodOffset
 	case pgtype.VarbitOID:
 		t.Size = use.Modifier
 	case pgtype.BitOID:
 		t = ddl.Type{Kind: ddl.Bits, Size: use.Modifier}
 	case pgtype.TimeOID, pgtype.TimestampOID, pgtype.TimestamptzOID:
 		t.Scale = use.Modifier
-	case pgtype.NumericOID: // the scale has 11 bits, and may be negative or exceed the precision
-		precision, scale := (use.Modifier-header)>>16, ((use.Modifier-header)&0x7ff^1024)-1024
+	case pgtype.NumericOID: // the scale may be negative or exceed the precision
+		precision, scale := (use.Modifier-typmodOffset)>>16, builtinValueType(pgtype.NumericOID, use.Modifier).Scale
 		t.Scale = max(scale, 0)
 		t.Size = max(precision-scale, 0) + t.Scale
 	}

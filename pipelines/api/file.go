@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"nekoq/services/errs"
+	"nekoq/services/limits"
 	"nekoq/services/operation"
 )
 
@@ -20,6 +20,9 @@ const (
 	FormatJSONL = "jsonl"
 	FormatCSV   = "csv"
 )
+
+// maxMultilineInstructions bounds the time that a regular expression takes for each byte.
+const maxMultilineInstructions = 2000
 
 // FileSource reads files.
 type FileSource struct {
@@ -112,9 +115,11 @@ func (f *FileSource) validateMultiline() error {
 		return err
 	}
 	pattern := cmp.Or(m.Start, m.Continuation, m.End)
-	switch _, err := regexp.Compile(pattern); {
+	switch size, err := limits.RegexpSize(pattern); {
 	case err != nil:
 		return errs.Invalid(field, pattern, fmt.Sprintf("a regular expression in RE2 syntax (%v)", err))
+	case size > maxMultilineInstructions:
+		return errs.Invalid(field, pattern, fmt.Sprintf("at most %d instructions; use fewer or smaller repetitions", maxMultilineInstructions))
 	case f.Format == FormatCSV || f.Delimiter != "":
 		return rejected(field, "a row of CSV spans lines by its quotes; remove multiline, or use format lines or jsonl")
 	case m.MaxLines != 0 && (m.MaxLines < 2 || m.MaxLines > 100_000):

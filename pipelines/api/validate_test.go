@@ -60,6 +60,7 @@ func TestValidate(t *testing.T) {
 		{"source.file.multiline", `"source":{"file":{"path":"a","multiline":{"start":"a","end":"b"}}}`},
 		{"source.file.multiline", `"source":{"file":{"path":"a","multiline":{"start":"("}}}`},
 		{"source.file.multiline", `"source":{"file":{"path":"a","format":"csv","multiline":{"start":"a"}}}`},
+		{"source.file.multiline", `"source":{"file":{"path":"a","multiline":{"start":"(abc|de){1000}"}}}`},
 		{"source.file.multiline.max_lines", `"source":{"file":{"path":"a","multiline":{"start":"a","max_lines":1}}}`},
 		{"source.file.multiline.timeout", `"source":{"file":{"path":"a","multiline":{"start":"a","timeout":"2h"}}}`},
 		{"source.file.move.to", `"source":{"file":{"path":"in/*/*.csv","move":{"to":"in/done"}}}`},

@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -192,6 +193,9 @@ func (s *Service) probeTask(ctx context.Context, name, kind string) (task *api.T
 			return errs.New(errs.FailedPrecond, "pipeline %q is blocked: %s", name, errs.From(err).Message)
 		}
 		task = new(r.task(&e.Pipeline))
+		if kind == api.ProbeVerify && task.Spec.Source.File != nil {
+			task.Position = bytes.Clone(e.Tasks[0].Position)
+		}
 		return nil
 	})
 	return task, err

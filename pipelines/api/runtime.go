@@ -105,6 +105,8 @@ type Task struct {
 	Revision      uint64        `json:"revision,omitempty" doc:"Store revision of the definition."`
 	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables of the source at the start of the epoch, if they have changed since."`
 	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`
+
+	Position []byte `json:"position,omitempty" doc:"Committed position of a file source, in a verification. It determines the IDs of the records."`
 }
 
 // Lease identifies an assignment.

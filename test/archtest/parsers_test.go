@@ -40,6 +40,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/magiconair/properties", "warehouse/config/format", "measureProperties"},
 
 	{dynamicRegexp, "server/consul", "limits.RegexpSize"},
+	{dynamicRegexp, "pipelines/internal/file", "limits.RegexpSize, when the definition is validated"},
 	{dynamicRegexp, "hosts/agent/internal/policy", "only the host's administrator writes the file"},
 	{dynamicRegexp, "deploy/module", "a tool for maintainers"},
 }

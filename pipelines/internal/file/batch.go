@@ -40,7 +40,7 @@ func (r *reader) newBatch(expected int) *batch {
 	if r.Format == formatLines {
 		contentType = textType
 	}
-	template := connector.NewKind("/pipelines/"+r.task.Pipeline, eventType, contentType).Record("", r.name, nil)
+	template := connector.NewKind("/pipelines/"+r.task.Pipeline, eventType, contentType).Record("", r.subject, nil)
 
 	return &batch{
 		name: r.name, seed: r.Origin + uint64(r.Generation), template: template,

@@ -1,28 +1,26 @@
 // Package file reads records from text, JSON Lines and CSV files, and appends records to a JSON
 // Lines file. It reaches only regular files inside the runtime's directory.
 //
+// A source has a tracker with one reader for each file. A scan compares them with a listing of the directories:
+// it follows files that were renamed (recognize.go), copied or compressed (copies.go), and adds new ones (admit.go).
+//
 // Only the runtime imports it. Package connector has the concurrency rules.
 package file
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
-	"nekoq/services/errs"
-)
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
 
-const (
-	// maxFiles limits the files that a pattern matches. Each is kept open and has a mark in the position.
-	maxFiles = 1000
-	// maxOpenFiles includes those that were renamed or removed, and are still being read.
-	maxOpenFiles = 2 * maxFiles
+	"nekoq/services/errs"
 )
 
 var errNoDir = errors.New("the runtime has no directory for files; start it with --dir")
@@ -37,10 +35,58 @@ func checkPath(dir *os.Root, field, name string) error {
 	return nil
 }
 
+// stat returns the path to which a name leads, even if there is no such file.
+func stat(dir *os.Root, name string) (string, fs.FileInfo, error) {
+	info, err := dir.Lstat(name)
+	if isAbsent(err) || err == nil && info.Mode()&fs.ModeSymlink == 0 {
+		return name, info, err
+	}
+
+	name, exists := resolve(dir, name)
+	if !exists {
+		_, err = dir.Lstat(name) // it succeeds for a dangling link
+		return name, nil, cmp.Or(err, fs.ErrNotExist)
+	}
+	info, err = dir.Stat(name)
+	return name, info, err
+}
+
+// resolve replaces the symbolic links in a name, because os.Root refuses absolute ones even if they stay inside it.
+// A name that leads outside is returned as it is. The result is only ever opened through the root.
+func resolve(dir *os.Root, name string) (_ string, exists bool) {
+	base, err := filepath.Abs(dir.Name())
+	if err == nil {
+		base, err = filepath.EvalSymlinks(base)
+	}
+	if err != nil {
+		return name, true
+	}
+
+	target, err := filepath.EvalSymlinks(filepath.Join(base, name))
+	if isAbsent(err) && name != "." {
+		return resolveParent(dir, name), false
+	}
+	if relative, relErr := filepath.Rel(base, target); err == nil && relErr == nil && filepath.IsLocal(relative) {
+		return relative, true
+	}
+	return name, true
+}
+
+func resolveParent(dir *os.Root, name string) string {
+	parent, _ := resolve(dir, path.Dir(name))
+	return path.Join(parent, path.Base(name))
+}
+
+func openDir(dir *os.Root, name string) (*os.File, error) {
+	name, _, _ = stat(dir, name)
+	return dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+}
+
 // openRegular opens a regular file. It neither opens a device nor waits for the other end of a FIFO.
 func openRegular(dir *os.Root, name string, flag int) (*os.File, fs.FileInfo, error) {
 	irregular := fmt.Errorf("%s is not a regular file; use a path that names only regular files", name)
-	if info, err := dir.Stat(name); err == nil && !info.Mode().IsRegular() {
+	name, info, err := stat(dir, name)
+	if err == nil && !info.Mode().IsRegular() {
 		return nil, nil, irregular
 	}
 
@@ -48,7 +94,7 @@ func openRegular(dir *os.Root, name string, flag int) (*os.File, fs.FileInfo, er
 	if err != nil {
 		return nil, nil, err
 	}
-	info, err := f.Stat()
+	info, err = f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = irregular
 	}
@@ -67,71 +113,43 @@ func isAbsent(err error) bool {
 // between the machines that mount a volume.
 func inodeOf(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
-// match is a file that a pattern names.
-type match struct {
-	name string
-	info fs.FileInfo
+// fileID identifies a file on this machine while it exists.
+type fileID struct{ device, inode uint64 }
+
+func idOf(info fs.FileInfo) fileID {
+	return fileID{uint64(info.Sys().(*syscall.Stat_t).Dev), inodeOf(info)}
 }
 
-// glob returns what a pattern matches, other than directories, sorted by name.
-func glob(dir *os.Root, pattern string) ([]match, error) {
-	names, err := expand(dir, pattern)
+func isRemoved(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Nlink == 0 }
+
+func unchanged(a, b fs.FileInfo) bool {
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}
+
+func hashNumbers(numbers ...uint64) uint64 { return xxh3.Hash(appendUint64s(nil, numbers...)) }
+
+func syncDir(dir *os.Root, name string) error {
+	d, err := openDir(dir, name)
 	if err != nil {
-		return nil, err
-	}
-
-	var matches []match
-	for _, name := range names {
-		switch info, err := dir.Stat(name); {
-		case isAbsent(err):
-		case err != nil:
-			return nil, err
-		case info.IsDir():
-		case len(matches) == maxFiles:
-			return nil, fmt.Errorf("%s matches more than %d files; remove those that have been read, or use a narrower pattern", pattern, maxFiles)
-		default:
-			matches = append(matches, match{name, info})
-		}
-	}
-	return matches, nil
-}
-
-// expand resolves the wildcards of a pattern. fs.Glob would hide a directory that cannot be read,
-// and block on a FIFO.
-func expand(dir *os.Root, pattern string) ([]string, error) {
-	names := []string{"."}
-	for part := range strings.SplitSeq(pattern, "/") {
-		var next []string
-		for _, parent := range names {
-			if !strings.ContainsAny(part, `*?[\`) {
-				next = append(next, path.Join(parent, part))
-				continue
-			}
-
-			entries, err := list(dir, parent)
-			if err != nil && !isAbsent(err) {
-				return nil, err
-			}
-			for _, entry := range entries {
-				// As in a shell, wildcards skip hidden files, such as those that rsync is writing.
-				if ok, _ := path.Match(part, entry); ok && (entry[0] != '.' || part[0] == '.') {
-					next = append(next, path.Join(parent, entry))
-				}
-			}
-		}
-		names = next
-	}
-	return names, nil
-}
-
-func list(dir *os.Root, name string) ([]string, error) {
-	d, err := dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if err != nil {
-		return nil, err
+		return err
 	}
 	defer d.Close()
+	return d.Sync()
+}
 
-	names, err := d.Readdirnames(0)
-	slices.Sort(names)
-	return names, err
+// checkWritableDir checks a directory, or else the nearest one above it that exists.
+func checkWritableDir(dir *os.Root, name string) error {
+	f, err := openDir(dir, name)
+	if errors.Is(err, fs.ErrNotExist) && name != "." {
+		return checkWritableDir(dir, path.Dir(name))
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	if err := unix.Faccessat(int(f.Fd()), ".", unix.W_OK|unix.X_OK, 0); err != nil {
+		return fmt.Errorf("the runtime cannot create files in the directory %q: %w", name, err)
+	}
+	return nil
 }

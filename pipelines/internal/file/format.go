@@ -46,7 +46,10 @@ const byteOrderMark = "\uFEFF"
 
 // checkEncoding recognises files that are not UTF-8 text by their first bytes.
 func checkEncoding(head []byte) error {
-	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
+	has := func(offset int, magic string) bool {
+		return bytes.HasPrefix(head[min(offset, len(head)):], []byte(magic))
+	}
+	starts := func(magic string) bool { return has(0, magic) }
 	alternates := func(zero, other int) bool { // as ASCII does in UTF-16
 		return len(head) >= 4 && head[zero] == 0 && head[zero+2] == 0 && head[other] != 0 && head[other+2] != 0
 	}
@@ -54,8 +57,10 @@ func checkEncoding(head []byte) error {
 	switch {
 	case starts("\xff\xfe"), starts("\xfe\xff"), alternates(0, 1), alternates(1, 0):
 		return errors.New("the file is encoded in UTF-16; save it as UTF-8")
-	case starts("\x1f\x8b"), starts("\x28\xb5\x2f\xfd"):
-		return errors.New("the file is compressed; decompress it, or use a pattern that does not match it")
+	case starts("\x1f\x8b"), starts("\x28\xb5\x2f\xfd"), starts("\xfd7zXZ"), starts("\x04\x22\x4d\x18"), starts("BZh") && has(4, "1AY&SY"):
+		return errors.New("the file is compressed, but not just with gzip; decompress or exclude it")
+	case has(257, "ustar\x00"), has(257, "ustar  \x00"):
+		return errors.New("the file is a tar archive; unpack or exclude it")
 	case starts("PK\x03\x04"), starts("\xd0\xcf\x11\xe0"):
 		return errors.New("the file is a workbook or a ZIP archive; save it as CSV in UTF-8")
 	}
@@ -86,6 +91,11 @@ func cutLine(text []byte) (line []byte, n int) {
 		}
 	}
 	return text, 0
+}
+
+func hasLineEnd(text []byte) bool {
+	_, n := cutLine(text)
+	return n > 0
 }
 
 // countLineEnds counts CR, LF and CRLF.
@@ -147,17 +157,22 @@ func parseLine(f format, text []byte, final bool) (e entry) {
 	if e.text, e.n = cutLine(text); e.n == 0 && final {
 		e.n = len(text)
 	}
+	if e.n > 0 {
+		e.decode(f)
+	}
+	return e
+}
 
+// decode checks text or JSON, and sets the data.
+func (e *entry) decode(f format) {
 	e.data = e.text
 	switch {
-	case e.n == 0:
 	case !utf8.Valid(e.text):
 		e.err = errNotUTF8
 	case f == formatJSONL:
-		e.data = bytes.Trim(bytes.TrimPrefix(e.text, []byte(byteOrderMark)), " \t")
+		e.data = bytes.Trim(bytes.TrimPrefix(e.text, []byte(byteOrderMark)), " \t\r\n")
 		if e.blank = len(e.data) == 0; !e.blank {
 			e.err = checkJSON(e.data)
 		}
 	}
-	return e
 }

@@ -11,11 +11,26 @@ import (
 // typicalRecordBytes decides how much is read for a batch. A longer record makes the reader read more.
 const typicalRecordBytes = 256
 
+// ending says what may follow a text.
+type ending uint8
+
+const (
+	growing ending = iota
+	idle           // the timeout of a multi-line record has passed
+	closed         // nothing follows, so a last line needs no line end
+)
+
+// cursor is the state of the parser between two records.
+type cursor struct {
+	progress
+	overflowing bool // the next lines may belong to a multi-line record that has exceeded a limit
+}
+
 // chunk reads up to size bytes. It reports whether they reach the end of the file.
 func (r *reader) chunk(offset, size int64) (text []byte, atEnd bool, err error) {
-	left := max(r.info.Size()-offset, 0)
+	left := max(r.length-offset, 0)
 	text = make([]byte, min(size, left))
-	_, err = r.file.ReadAt(text, offset)
+	_, err = r.content().ReadAt(text, offset)
 	return text, left <= size, err
 }
 
@@ -29,13 +44,13 @@ func (r *reader) start() (first progress, err error) {
 	if err := checkEncoding(head); err != nil {
 		return first, err
 	}
-	if _, n := cutLine(head); n == 0 && atEnd && !r.final {
+	if r.spansLines = hasLineEnd(bytes.TrimSpace(head)); !hasLineEnd(head) && atEnd && r.end != closed {
 		return first, nil
 	}
 
 	end := len(head) - len(bytes.TrimPrefix(head, []byte(byteOrderMark)))
 	if r.Format == formatCSV {
-		switch r.table, err = parseHeader(head, r.task.Spec.Source.File.Delimiter, atEnd && r.final); {
+		switch r.table, err = parseHeader(head, r.task.Spec.Source.File.Delimiter, atEnd && r.end == closed); {
 		case err != nil:
 			return first, fmt.Errorf("in the header: %w", err)
 		case r.table == nil && !atEnd:
@@ -58,15 +73,15 @@ func (p *progress) advance(text []byte, lines int64) {
 }
 
 // parseNext returns the records of the next chunk and the place after them.
-func (r *reader) parseNext(limit int) ([]connector.Record, progress, error) {
-	at := r.At
+func (r *reader) parseNext(limit int) ([]connector.Record, cursor, error) {
+	at := cursor{r.At, r.is(overflowing)}
 	if !r.started {
 		first, err := r.start()
 		if err != nil || !r.started {
 			return nil, at, err
 		}
 		if at.Offset == 0 {
-			at = first
+			at.progress = first
 		}
 	}
 
@@ -75,15 +90,21 @@ func (r *reader) parseNext(limit int) ([]connector.Record, progress, error) {
 		if err != nil {
 			return nil, at, err
 		}
-		records, next := r.parse(text, at, limit, atEnd && r.final)
+		end := growing
+		if atEnd {
+			end = r.end
+		}
+
+		records, next := r.parse(text, at, limit, end)
 		if next.Offset > at.Offset || atEnd && len(text) <= api.MaxRecordBytes {
+			r.spansLines = next.Offset == at.Offset && hasLineEnd(text)
 			return records, next, nil
 		}
 	}
 }
 
 // parse returns the complete records at the start of text, up to the limits of a batch.
-func (r *reader) parse(text []byte, at progress, limit int, final bool) ([]connector.Record, progress) {
+func (r *reader) parse(text []byte, at cursor, limit int, end ending) ([]connector.Record, cursor) {
 	b := r.newBatch(min(len(text)/64+1, limit))
 	for len(text) > 0 && len(b.records) < limit && b.bytes < api.MaxBatchBytes {
 		if at.AfterCR && text[0] == '\n' {
@@ -92,7 +113,7 @@ func (r *reader) parse(text []byte, at progress, limit int, final bool) ([]conne
 			continue
 		}
 
-		e := r.parseEntry(text, final, &at)
+		e := r.parseEntry(text, end, &at)
 		if e.n == 0 {
 			break
 		}
@@ -101,7 +122,7 @@ func (r *reader) parse(text []byte, at progress, limit int, final bool) ([]conne
 		}
 
 		lines := int64(min(e.n-len(e.text), 1))
-		if r.Format == formatCSV {
+		if r.Format == formatCSV || r.joiner != nil {
 			lines += countLineEnds(e.text)
 		}
 		at.advance(text[:e.n], lines)
@@ -114,20 +135,22 @@ func (r *reader) parse(text []byte, at progress, limit int, final bool) ([]conne
 	return b.records, at
 }
 
-// parseEntry reads the first entry of text, and updates at.Skipping.
-func (r *reader) parseEntry(text []byte, final bool, at *progress) (e entry) {
+// parseEntry reads the first entry of text, and updates the flags of the cursor.
+func (r *reader) parseEntry(text []byte, end ending, at *cursor) (e entry) {
 	switch {
 	case at.Skipping:
 		e.blank = true
 	case r.Format == formatCSV:
-		e = r.table.parseRow(text, final)
+		e = r.table.parseRow(text, end == closed)
+	case r.joiner != nil:
+		e = r.joiner.parse(r.Format, text, end, at)
 	default:
-		e = parseLine(r.Format, text, final)
+		e = parseLine(r.Format, text, end == closed)
 	}
 
 	if at.Skipping || e.n == 0 && len(text) > api.MaxRecordBytes {
 		e.text, e.n = cutLine(text)
-		e.err = errTooLong
+		e.err, at.overflowing = errTooLong, r.joiner != nil
 		if e.n > 0 && r.Format == formatCSV {
 			e.err = fmt.Errorf("within the limit of %d MiB, %w", api.MaxRecordBytes>>20, errOpenQuote)
 		}

@@ -3,66 +3,182 @@ package file
 import (
 	"encoding/binary"
 	"errors"
-	"os"
-
-	"github.com/zeebo/xxh3"
+	"slices"
 
 	"nekoq/pipelines/connector"
+	"nekoq/services/record"
 )
 
-// A position is this byte, followed by a mark for each file.
-const positionVersion = 1
+// A position is a version byte, followed by slots of a fixed size. Each file has one slot. The remaining slots start
+// with a zero name and inode, and together hold an extension. Runtimes that do not know the extension take those slots
+// for files that no longer exist, so they can resume the position.
+const (
+	positionVersion = 1
+	slotBytes       = 55
+	slotKeyBytes    = 16
 
-// mark is the progress in one file. Its layout is stored.
+	// These limits let maxTrackedFiles fit into api.MaxPositionBytes.
+	maxLossBytes  = 700
+	maxNamesBytes = 900
+)
+
+// position is the stored state of a source.
+type position struct {
+	marks []mark
+	// watermark is the latest modification time up to which all rotated files are accounted for, or 0 if it is unknown.
+	watermark int64
+	names     []string // of some files with unread bytes, to report their loss
+	loss      string   // see tracker.loss
+}
+
+// mark identifies a file and the progress in it. Its layout is stored.
 type mark struct {
+	slot
+	details
+}
+
+type slot struct {
 	Name       uint64 // hash of the present name
 	Inode      uint64
-	Origin     uint64 // hash of the name under which the file was found
-	Generation uint32 // distinguishes files of one origin, and the contents between truncations
+	Origin     uint64 // with Generation, the seed of the records' IDs
+	Generation uint32 // only older runtimes set it
 	Format     format
-	At         progress
+	At         progress // in the decompressed content
 }
 
 // progress is a place between two records.
 type progress struct {
 	Offset      int64
 	Lines       int64  // line ends before Offset
-	Fingerprint uint64 // of the bytes before Offset
+	Fingerprint uint64 // of the bytes before Offset, unless the file is compressed
 	AfterCR     bool   // an LF at Offset belongs to the previous line end
 	Skipping    bool   // Offset is inside a line that was too long
 }
 
-func encodePosition(marks []mark) []byte {
-	position, _ := binary.Append([]byte{positionVersion}, binary.BigEndian, marks) // cannot fail: marks have a fixed size
-	return position
+// details describe a file as it was last seen. Times are Unix nanoseconds of the file system's clock.
+type details struct {
+	Size     int64
+	Modified int64
+	After    int64 // the watermark before the file had content
+
+	Content   uint32 // fingerprint of the bytes before Size
+	FirstLine uint32 // hash
+	Checksum  uint32 // of the bytes that were read, up to checksumBytes; 0 if unknown
+	Birth     uint32 // hash of the creation time; 0 if unknown
+	Dir       uint32 // see found.dir
+	Path      uint32 // hash of found.path
+	Base      uint32 // hash of the path that it had before any rotation
+	Flags     flags
 }
 
-func decodePosition(position []byte) ([]mark, error) {
-	size := binary.Size(mark{})
-	if position[0] != positionVersion || (len(position)-1)%size != 0 {
-		return nil, connector.Permanent(errors.New("the stored position is not one of a file source; start over with `nekoq pipeline reset`"))
-	}
+type flags uint8
 
-	marks := make([]mark, (len(position)-1)/size)
-	_, err := binary.Decode(position[1:], binary.BigEndian, marks)
-	return marks, err
+const (
+	compressed  flags = 1 << iota
+	finished          // it was complete and has been read to its end
+	ignored           // it was rotated before the pipeline began, and is tracked only to recognise its compressed copy
+	steady            // it has had its name and content since the watermark, so it has not been rotated
+	complete          // it has settled in a drop folder
+	departed          // it no longer matches the pattern
+	overflowing       // see cursor
+)
+
+func (d *details) is(f flags) bool { return d.Flags&f != 0 }
+
+func (d *details) set(f flags, on bool) {
+	if d.Flags &^= f; on {
+		d.Flags |= f
+	}
 }
 
-// fingerprint hashes the first and the last kilobyte before an offset. It returns io.EOF if the file
-// is shorter.
-func fingerprint(f *os.File, offset int64) (uint64, error) {
-	const window = 1024
-	if offset == 0 {
-		return 0, nil
+// appendTo is binary.Append without reflection, because every batch encodes every mark.
+func (s *slot) appendTo(b []byte) []byte {
+	b = appendUint64s(b, s.Name, s.Inode, s.Origin)
+	b = append(binary.BigEndian.AppendUint32(b, s.Generation), byte(s.Format))
+	b = appendUint64s(b, uint64(s.At.Offset), uint64(s.At.Lines), s.At.Fingerprint)
+	return record.AppendBool(record.AppendBool(b, s.At.AfterCR), s.At.Skipping)
+}
+
+func (d *details) appendTo(b []byte) []byte {
+	b = appendUint64s(b, uint64(d.Size), uint64(d.Modified), uint64(d.After))
+	for _, n := range [...]uint32{d.Content, d.FirstLine, d.Checksum, d.Birth, d.Dir, d.Path, d.Base} {
+		b = binary.BigEndian.AppendUint32(b, n)
+	}
+	return append(b, byte(d.Flags))
+}
+
+func appendUint64s(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+func (p *position) encode() []byte {
+	extension := make([]byte, 0, (len(p.marks)+1)*slotBytes)
+	extension = record.AppendBytes(record.AppendUints(extension, uint64(p.watermark), uint64(len(p.names))), p.loss)
+	for _, name := range p.names {
+		extension = record.AppendBytes(extension, name)
 	}
 
-	var buf [2 * window]byte
-	n := min(offset, window)
-	if _, err := f.ReadAt(buf[:n], 0); err != nil {
-		return 0, err
+	b := append(make([]byte, 0, (len(p.marks)+1)*slotBytes*5/2), positionVersion)
+	for i := range p.marks {
+		b, extension = p.marks[i].slot.appendTo(b), p.marks[i].details.appendTo(extension)
 	}
-	if _, err := f.ReadAt(buf[n:2*n], offset-n); err != nil {
-		return 0, err
+	for part := range slices.Chunk(extension, slotBytes-slotKeyBytes) {
+		var padded [slotBytes]byte
+		copy(padded[slotKeyBytes:], part)
+		b = append(b, padded[:]...)
 	}
-	return xxh3.Hash(buf[:2*n]), nil
+	return b
+}
+
+var errPosition = connector.Permanent(errors.New("the stored position is not one of a file source; start over with `nekoq pipeline reset`"))
+
+func decodePosition(stored []byte) (p position, err error) {
+	if stored[0] != positionVersion || (len(stored)-1)%slotBytes != 0 {
+		return p, errPosition
+	}
+
+	var extension []byte
+	for b := range slices.Chunk(stored[1:], slotBytes) {
+		var s slot
+		if _, err := binary.Decode(b, binary.BigEndian, &s); err != nil {
+			return p, errPosition
+		}
+		if s.Name == 0 && s.Inode == 0 {
+			extension = append(extension, b[slotKeyBytes:]...)
+			continue
+		}
+		implied := details{Size: s.At.Offset, Content: uint32(s.At.Fingerprint), Path: uint32(s.Name), Base: uint32(s.Name)}
+		p.marks = append(p.marks, mark{s, implied})
+	}
+	if extension != nil {
+		err = p.decodeExtension(extension)
+	}
+	return p, err
+}
+
+// decodeExtension ignores what follows the known fields.
+func (p *position) decodeExtension(extension []byte) error {
+	in := record.NewReader(extension)
+	p.watermark = int64(in.Uint())
+	p.names = make([]string, in.Count())
+	p.loss = string(in.Bytes())
+	for i := range p.names {
+		p.names[i] = string(in.Bytes())
+	}
+	if in.Failed() {
+		return errPosition
+	}
+
+	rest := in.Rest()
+	for i := range p.marks {
+		n, err := binary.Decode(rest, binary.BigEndian, &p.marks[i].details)
+		if err != nil {
+			return errPosition
+		}
+		rest = rest[n:]
+	}
+	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path"
 	"strings"
-	"syscall"
 	"time"
 	"unicode/utf8"
 
@@ -150,7 +149,7 @@ func (s *sink) create() (*os.File, error) {
 		return f, err
 	}
 
-	if err := s.dir.MkdirAll(path.Dir(s.name), 0o750); err != nil {
+	if err := s.dir.MkdirAll(path.Dir(resolveParent(s.dir, s.name)), 0o750); err != nil {
 		return nil, err
 	}
 	if f, _, err = openRegular(s.dir, s.name, flag|os.O_CREATE); err != nil {
@@ -163,15 +162,6 @@ func (s *sink) create() (*os.File, error) {
 		}
 	}
 	return f, nil
-}
-
-func syncDir(dir *os.Root, name string) error {
-	d, err := dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
 
 // lock polls, because a blocking flock cannot be cancelled.
@@ -239,25 +229,14 @@ func checkSink(_ context.Context, env connector.Env) []api.Problem {
 	return nil
 }
 
-// checkWritable checks the file, or else the nearest directory above it that exists.
+// checkWritable checks the file, or else its directory.
 func (s *sink) checkWritable() error {
 	f, _, err := openRegular(s.dir, s.name, os.O_RDWR)
 	if err == nil {
 		return f.Close()
 	}
-
-	name := s.name
-	for errors.Is(err, os.ErrNotExist) && name != "." {
-		name = path.Dir(name)
-		f, err = s.dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	}
-	if err != nil {
+	if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	defer f.Close()
-
-	if err := unix.Faccessat(int(f.Fd()), ".", unix.W_OK|unix.X_OK, 0); err != nil {
-		return fmt.Errorf("the runtime cannot create files in the directory %q: %w", name, err)
-	}
-	return nil
+	return checkWritableDir(s.dir, path.Dir(s.name))
 }

@@ -1,24 +1,21 @@
 package file
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
-
-	"github.com/zeebo/xxh3"
 
 	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // Source reads the files that a pattern matches.
@@ -28,36 +25,54 @@ const (
 	sourceField = "source.file.path"
 
 	pollInterval = 250 * time.Millisecond
-	// rotationGrace is how long a file stays open after it was renamed or removed and last changed.
-	// Its writer may not have opened the next file yet.
-	rotationGrace = 10 * time.Second
+	// pausePerFile lengthens the interval for very large directories.
+	pausePerFile = 100 * time.Microsecond
 )
 
 // source works in rounds: it scans for files, then reads each up to the size that it had. So a busy
 // file does not starve the others, and a rotated file is finished before its successor.
 type source struct {
-	env         connector.Env
-	pattern     string
-	poll, grace time.Duration
+	status
+	commits      chan struct{} // wakes a Read that waits to move files
+	stopWatching func()
 
-	files    []*reader // in the order in which they were found
-	position []byte    // the last one returned
+	reading sync.Mutex // guards the rest against the watcher
+	tracker
+	round    []turn
+	fruitful bool // the round has had records
+	copying  bool
 
-	copying atomic.Bool
-	behind  atomic.Pointer[time.Time] // when the file being read was changed
+	scanned    time.Time
+	minPause   time.Duration
+	scanFailed bool
+
+	batches uint64            // how many have been made
+	last    []byte            // position of the last one
+	ready   []connector.Batch // made, but not returned yet
 }
 
-func newSource(env connector.Env) (*source, error) {
+func newSource(env connector.Env) (s *source, err error) {
 	spec := env.Task.Spec.Source.File
 	if err := checkPath(env.Dir, sourceField, spec.Path); err != nil {
 		return nil, err
 	}
-
 	pattern := path.Clean(spec.Path)
 	if _, err := path.Match(pattern, ""); err != nil || strings.Contains(pattern, "**") {
 		return nil, errs.Invalid(sourceField, spec.Path, "a pattern with *, ? and [a-z], each within one directory level")
 	}
-	return &source{env: env, pattern: pattern, poll: pollInterval, grace: rotationGrace}, nil
+
+	s = &source{tracker: tracker{env: env, lister: lister{root: env.Dir, spec: spec, pattern: pattern}, rewritten: map[fileID]uint64{}}}
+	if sink := env.Task.Spec.Sink.File; sink != nil {
+		s.lister.sink = path.Clean(sink.Path)
+	}
+	if spec.Move != nil {
+		s.drop = &dropFolder{to: path.Clean(spec.Move.To), settle: cmp.Or(time.Duration(spec.Move.Settle), defaultSettle)}
+		s.commits = make(chan struct{}, 1)
+	}
+	if spec.Multiline != nil {
+		s.joiner, err = newJoiner(spec.Multiline)
+	}
+	return s, err
 }
 
 func openSource(ctx context.Context, env connector.Env, position []byte) (connector.Source, error) {
@@ -66,301 +81,212 @@ func openSource(ctx context.Context, env connector.Env, position []byte) (connec
 		return nil, err
 	}
 
-	if len(position) > 0 {
-		err = s.resume(position)
-	} else {
+	switch {
+	case len(position) > 0:
+		err = s.resume(ctx, position)
+	case env.Task.Token == 0 && s.drop != nil:
+		err = errors.New("files are moved away once they are read, so a pipeline with move cannot be verified")
+	case len(env.Task.Position) > 0:
+		err = s.rewind(ctx, env.Task.Position)
+	default:
 		err = s.begin(ctx)
 	}
 	if err != nil {
 		s.Close()
 		return nil, err
 	}
+
+	s.startRound()
+	s.publish()
+	if env.Task.Spec.Follows() {
+		s.watch(ctx)
+	}
 	return s, nil
+}
+
+func (s *source) resume(ctx context.Context, position []byte) error {
+	if err := s.restore(position); err != nil {
+		return err
+	}
+	s.last = position
+	return s.scan(ctx)
+}
+
+// rewind starts a verification, whose records must have the IDs that the pipeline gave them.
+func (s *source) rewind(ctx context.Context, position []byte) error {
+	if err := s.resume(ctx, position); err != nil {
+		return err
+	}
+	for _, r := range s.files {
+		if r.file != nil {
+			r.At, r.Checksum = progress{}, 0
+			r.set(finished|overflowing, false)
+			r.wake()
+		}
+	}
+	return nil
 }
 
 // begin finds the starting position.
 func (s *source) begin(ctx context.Context) error {
 	spec := &s.env.Task.Spec
-	if err := s.scan(); err != nil {
+	if err := s.scan(ctx); err != nil {
 		return err
 	}
-	if len(s.files) == 0 && !spec.Follows() {
-		return fmt.Errorf("no file in the runtime's directory matches %s", s.pattern)
+	if i := slices.IndexFunc(s.backlog.problems, func(err error) bool { return errors.Is(err, errTooManyFiles) }); i >= 0 {
+		return s.backlog.problems[i]
 	}
-	if spec.Copies() {
-		s.copying.Store(true)
-		return nil
+	if len(s.files) == 0 && len(s.backlog.waits) == 0 && !spec.Follows() {
+		return cmp.Or(s.failure(), fmt.Errorf("no file in the runtime's directory matches %s", s.lister.pattern))
 	}
 
 	// Only reading finds the line number, and the end of the last complete record.
+	s.copying = spec.Copies()
 	for _, r := range s.files {
-		for r.pending && ctx.Err() == nil {
-			if _, err := r.read(api.MaxBatchRecords); err != nil {
+		for !s.copying && r.pending {
+			if r.end = max(r.end, idle); r.is(compressed) {
+				r.end = closed
+			}
+			if _, err := s.readFile(ctx, r, api.MaxBatchRecords); err != nil {
 				return err
 			}
 		}
 	}
-	return ctx.Err()
+	s.emit(&draft{})
+	return nil
 }
 
-// resume finds the file of each mark: by its inode, which survives a rename, or else by its name,
-// which survives a copy to another machine. Either way it must have the bytes that were read.
-func (s *source) resume(position []byte) error {
-	marks, err := decodePosition(position)
-	if err != nil {
-		return err
-	}
-	matches, err := glob(s.env.Dir, s.pattern)
-	if err != nil {
-		return err
-	}
+// watch scans while Read is not called, as when the sink is blocked. An open file can be read even after its removal.
+func (s *source) watch(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	s.stopWatching = func() { cancel(); watcher.Wait() }
 
-	found := make([]*reader, len(marks))
-	claim := func(candidates []match, fits func(*mark, match) bool) {
-		for i := range marks {
-			for _, m := range candidates {
-				if err == nil && found[i] == nil && fits(&marks[i], m) && s.readerOf(m) == nil {
-					found[i], err = s.reopen(marks[i], m)
-				}
+	watcher.Go(func() {
+		for sleep.For(ctx, pollInterval) {
+			s.reading.Lock()
+			if time.Since(s.scanned) >= 2*max(s.minPause, pollInterval) {
+				_ = s.scan(ctx) // an error that lasts fails the next scan of Read
+				s.publish()
 			}
+			s.reading.Unlock()
 		}
-	}
-	sameInode := func(k *mark, m match) bool { return k.Inode == inodeOf(m.info) }
-	sameName := func(k *mark, m match) bool { return k.Name == xxh3.HashString(m.name) }
-
-	claim(matches, sameInode)
-	if slices.Contains(found, nil) {
-		claim(s.neighbours(), sameInode)
-		claim(matches, sameName)
-	}
-
-	// A file that has a mark's name but not its bytes was truncated or replaced.
-	for i, k := range marks {
-		if found[i] == nil {
-			marks[i].At, marks[i].Generation = progress{}, nextGeneration(marks, k.Origin)
-		}
-	}
-	if claim(matches, sameName); err != nil {
-		return err
-	}
-
-	s.files, s.position = slices.DeleteFunc(found, func(r *reader) bool { return r == nil }), position
-	if lost := len(marks) - len(s.files); lost > 0 {
-		s.env.Logger.Warn("files of the stored position no longer exist", "pattern", s.pattern, "files", lost)
-	}
-	return s.scan()
-}
-
-// neighbours returns the files in the pattern's directories, where rotation may have left one.
-func (s *source) neighbours() (files []match) {
-	names, _ := expand(s.env.Dir, path.Join(path.Dir(s.pattern), "*")) // a directory may not be listable
-	for _, name := range names {
-		if info, err := s.env.Dir.Stat(name); err == nil && info.Mode().IsRegular() {
-			files = append(files, match{name, info})
-		}
-	}
-	return files
-}
-
-// reopen tracks a file if it continues a mark.
-func (s *source) reopen(k mark, m match) (*reader, error) {
-	r, err := s.open(k, m.name)
-	if err != nil {
-		return nil, err
-	}
-	if held, err := k.At.holds(r.file); !held || err != nil {
-		r.file.Close()
-		return nil, err
-	}
-	s.files = append(s.files, r)
-	return r, nil
-}
-
-func (s *source) open(k mark, name string) (*reader, error) {
-	f, info, err := openRegular(s.env.Dir, name, os.O_RDONLY)
-	if err != nil {
-		return nil, err
-	}
-
-	r := &reader{mark: k, task: &s.env.Task, file: f, info: info, pending: true, active: time.Now(), final: !s.env.Task.Spec.Follows()}
-	r.Inode = inodeOf(info)
-	r.rename(name)
-	return r, nil
-}
-
-func (s *source) readerOf(m match) *reader {
-	inode := inodeOf(m.info)
-	for _, r := range s.files {
-		if r.Inode == inode && os.SameFile(r.info, m.info) {
-			return r
-		}
-	}
-	return nil
-}
-
-func nextGeneration(marks []mark, origin uint64) (next uint32) {
-	for _, k := range marks {
-		if k.Origin == origin {
-			next = max(next, k.Generation+1)
-		}
-	}
-	return next
-}
-
-// scan starts a round: it opens new files, notes which have changed, and closes those that are gone.
-func (s *source) scan() error {
-	matches, err := glob(s.env.Dir, s.pattern)
-	if err != nil {
-		return err
-	}
-
-	now := time.Now()
-	for _, m := range matches {
-		if r := s.readerOf(m); r == nil {
-			err = s.add(m.name)
-		} else if !r.active.Equal(now) { // else this is a second link to it
-			r.rename(m.name)
-			r.active, r.final = now, !s.env.Task.Spec.Follows()
-		}
-		if err != nil && !isAbsent(err) {
-			return err
-		}
-	}
-
-	for _, r := range s.files {
-		info, err := r.file.Stat()
-		if err != nil {
-			return err
-		}
-		if info.Size() != r.info.Size() || !info.ModTime().Equal(r.info.ModTime()) {
-			r.info, r.pending, r.active = info, true, now
-		}
-	}
-
-	s.files = slices.DeleteFunc(s.files, func(r *reader) bool {
-		switch {
-		case now.Sub(r.active) <= s.grace:
-		case !r.final:
-			r.final, r.pending = true, true
-		case !r.pending:
-			r.file.Close()
-			return true
-		}
-		return false
 	})
-	return nil
 }
 
-func (s *source) add(name string) error {
-	if len(s.files) == maxOpenFiles {
-		return nil // until files that are gone have been closed
+func (s *source) scan(ctx context.Context) error {
+	if s.drop != nil {
+		if err := s.moveCommitted(s.lastCommitted()); err != nil {
+			return err
+		}
 	}
-
-	origin := xxh3.HashString(name)
-	r, err := s.open(mark{
-		Origin:     origin,
-		Generation: nextGeneration(s.marks(), origin),
-		Format:     formatOf(s.env.Task.Spec.Source.File, name),
-	}, name)
-	if err != nil {
-		return err
-	}
-	s.files = append(s.files, r)
-	return nil
+	effort, err := s.update(ctx)
+	s.scanned, s.minPause, s.scanFailed = time.Now(), time.Duration(effort)*pausePerFile, err != nil
+	return err
 }
 
-func (s *source) marks() []mark {
-	marks := make([]mark, len(s.files))
-	for i, r := range s.files {
-		marks[i] = r.mark
+// untilNextScan has a short pause after a round with records, because more may have been written meanwhile.
+func (s *source) untilNextScan() time.Duration {
+	if s.fruitful {
+		return s.minPause - time.Since(s.scanned)
 	}
-	return marks
+	return max(s.minPause, pollInterval) - time.Since(s.scanned)
 }
 
 func (s *source) Read(ctx context.Context) (connector.Batch, error) {
-	if s.position == nil {
-		return s.batch(nil), nil
-	}
-
-	for scanned := false; ; scanned = true {
-		if records, err := s.readRound(ctx); err != nil {
-			return connector.Batch{}, err
-		} else if len(records) > 0 || !bytes.Equal(s.position, encodePosition(s.marks())) {
-			return s.batch(records), nil
+	for {
+		b, pause, err := s.next(ctx)
+		if b.Position != nil || err != nil {
+			return b, err
 		}
-
-		s.copying.Store(false)
-		s.behind.Store(nil)
-		if !s.env.Task.Spec.Follows() {
-			return connector.Batch{}, io.EOF
-		}
-		if scanned && !sleep.For(ctx, s.poll) {
+		select {
+		case <-time.After(pause):
+		case <-s.commits:
+		case <-ctx.Done():
 			return connector.Batch{}, ctx.Err()
 		}
-		if err := s.scan(); err != nil {
-			return connector.Batch{}, err
+	}
+}
+
+// next returns a batch, or else how long to wait for one.
+func (s *source) next(ctx context.Context) (b connector.Batch, pause time.Duration, err error) {
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	defer s.publish()
+
+	if len(s.ready) == 0 && len(s.round) > 0 {
+		err = s.readRound(ctx)
+	}
+	if len(s.ready) == 0 && err == nil {
+		if s.copying = s.copying && s.hasWork(); !s.env.Task.Spec.Follows() && !s.hasWork() {
+			return b, 0, cmp.Or(s.failure(), io.EOF)
+		}
+		if pause := s.untilNextScan(); pause > 0 && s.drop == nil {
+			return b, pause, nil
+		}
+		if err = s.scan(ctx); err == nil {
+			s.startRound()
+			err = s.readRound(ctx)
 		}
 	}
-}
 
-// readRound returns the next records of the round, or none at its end.
-func (s *source) readRound(ctx context.Context) ([]connector.Record, error) {
-	for _, r := range s.files {
-		for r.pending && ctx.Err() == nil {
-			s.behind.Store(new(r.info.ModTime()))
-			if records, err := r.read(s.env.MaxRecords()); len(records) > 0 || err != nil {
-				return records, err
-			}
-		}
+	switch {
+	case len(s.ready) > 0:
+		b = s.ready[0]
+		s.ready = slices.Delete(s.ready, 0, 1)
+		return b, 0, nil
+	case errors.Is(err, errChanged):
+		return b, pollInterval, nil
 	}
-	return nil, ctx.Err()
+	return b, s.untilNextScan(), err
 }
 
-func (s *source) batch(records []connector.Record) connector.Batch {
-	s.position = encodePosition(s.marks())
-	return connector.Batch{Records: records, Position: s.position}
-}
-
-func (*source) Committed([]byte) {}
-
-// Progress reports the age of the file that is being read as the lag, since lines have no time.
-func (s *source) Progress() api.Progress {
-	p := api.Progress{Copying: s.copying.Load()}
-	if changed := s.behind.Load(); changed != nil && !p.Copying {
-		p.Lag = operation.Duration(max(time.Since(*changed), 0))
+// hasWork reports whether the copy goes on after a round.
+func (s *source) hasWork() bool {
+	if s.scanFailed {
+		return true
 	}
-	return p
+	if s.drop == nil {
+		return slices.ContainsFunc(s.files, func(r *reader) bool { return r.truncated })
+	}
+	return len(s.backlog.waits) > 0 || s.backlog.queued > 0 && len(s.files) < maxTrackedFiles ||
+		slices.ContainsFunc(s.files, func(r *reader) bool { return r.problem == nil && (r.file != nil || r.truncated) })
 }
 
-func (s *source) Close() error {
-	for _, r := range s.files {
-		r.file.Close()
+// failure returns the error of a copy that has left files out.
+func (s *source) failure() error {
+	if problems := s.allProblems(); len(problems) > 0 {
+		return errors.New(summarize(problems))
 	}
 	return nil
 }
 
-// checkSource opens each file and reads its header.
-func checkSource(_ context.Context, env connector.Env) (problems []api.Problem) {
-	s, err := newSource(env)
-	if err == nil {
-		defer s.Close()
-		err = s.scan()
+func (s *source) publish() {
+	var behind time.Time
+	if i := slices.IndexFunc(s.files, func(r *reader) bool { return r.pending && r.unread() > 0 }); i >= 0 {
+		behind = time.Unix(0, s.files[i].Modified)
 	}
-	if err != nil {
-		return []api.Problem{{Field: sourceField, Message: err.Error()}}
-	}
-	if len(s.files) == 0 {
-		fix := "Use a path relative to the runtime's directory."
-		if env.Task.Spec.Follows() {
-			fix += " If the path is right, the pipeline waits for the first file."
-		}
-		return []api.Problem{{Field: sourceField, Message: "no file matches " + s.pattern, Fix: fix}}
-	}
+	p := s.progress()
+	p.Copying = s.copying
+	s.show(p, behind)
+}
 
-	for _, r := range s.files {
-		if _, err := r.start(); err != nil {
-			problems = append(problems, api.Problem{Field: sourceField, Message: r.name + ": " + err.Error()})
+func (s *source) Committed(position []byte) {
+	for _, b := range s.commit(position) {
+		if b.loss != "" {
+			s.env.Warn(errors.New(b.loss))
 		}
 	}
-	return problems
+	select {
+	case s.commits <- struct{}{}:
+	default:
+	}
+}
+
+func (s *source) Close() error {
+	if s.stopWatching != nil {
+		s.stopWatching()
+	}
+	s.close()
+	return nil
 }

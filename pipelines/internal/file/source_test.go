@@ -1,120 +1,20 @@
 package file
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/services/testkit/wait"
+	"nekoq/services/testkit/virtual"
 )
-
-// fixture is a runtime's directory, with a source that can be restarted.
-type fixture struct {
-	testing.TB
-	env      connector.Env
-	source   *source
-	position []byte
-}
-
-func newFixture(t testing.TB, pattern, mode string) *fixture {
-	dir, err := os.OpenRoot(t.TempDir())
-	require.NoError(t, err)
-
-	spec := api.Spec{Mode: mode, Source: api.Source{File: &api.FileSource{Path: pattern}}, Sink: api.Sink{File: &api.FileSink{Path: "out/events.jsonl"}}}
-	f := &fixture{TB: t, env: connector.Env{Task: api.Task{Pipeline: "p", Spec: spec}, Dir: dir, Logger: slog.New(slog.DiscardHandler)}}
-	t.Cleanup(func() { f.stop(); dir.Close() })
-	return f
-}
-
-func (f *fixture) path(name string) string { return filepath.Join(f.env.Dir.Name(), name) }
-
-func (f *fixture) append(name, text string) {
-	require.NoError(f, f.env.Dir.MkdirAll(filepath.Dir(name), 0o700))
-	file, err := f.env.Dir.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	require.NoError(f, err)
-	defer file.Close()
-	_, err = file.WriteString(text)
-	require.NoError(f, err)
-}
-
-func (f *fixture) stop() {
-	if f.source != nil {
-		f.source.Close()
-		f.source = nil
-	}
-}
-
-func (f *fixture) open() error {
-	f.stop()
-	s, err := Source.Open(f.Context(), f.env, f.position)
-	if err == nil {
-		f.source = s.(*source)
-		f.source.poll, f.source.grace = time.Millisecond, time.Hour
-	}
-	return err
-}
-
-// read returns at least n records, or all of a copy.
-func (f *fixture) read(n int) (records []connector.Record, err error) {
-	if f.source == nil {
-		if err := f.open(); err != nil {
-			return nil, err
-		}
-	}
-
-	ctx := wait.Context(f)
-	for len(records) < n || !f.env.Task.Spec.Follows() {
-		b, err := f.source.Read(ctx)
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return records, err
-		}
-		require.LessOrEqual(f, len(b.Records), f.env.MaxRecords())
-		require.LessOrEqual(f, len(b.Position), api.MaxPositionBytes)
-		records, f.position = append(records, b.Records...), b.Position
-	}
-	return records, nil
-}
-
-// expect reads records with this data. A text that starts with ! is part of a bad record's error.
-func (f *fixture) expect(want ...string) []connector.Record {
-	f.Helper()
-	records, err := f.read(len(want))
-	require.NoError(f, err)
-
-	var got []string
-	for i, r := range records {
-		switch {
-		case r.Err == nil:
-			got = append(got, string(r.Data))
-		case i < len(want) && want[i] != "" && strings.Contains(r.Err.Error(), want[i][1:]):
-			got = append(got, "!"+want[i][1:])
-		default:
-			got = append(got, "!"+r.Err.Error())
-		}
-	}
-	require.Equal(f, want, got)
-	return records
-}
-
-func ids(records ...connector.Record) (out []string) {
-	for _, r := range records {
-		out = append(out, r.Attribute("id"))
-	}
-	return out
-}
 
 func TestCopy(t *testing.T) {
 	f := newFixture(t, "in/*/*", api.ModeCopy)
@@ -150,30 +50,32 @@ func TestFilesThatBeginAlike(t *testing.T) {
 }
 
 func TestFollowStartsAfterTheLastCompleteRecord(t *testing.T) {
-	f := newFixture(t, "*", api.ModeFollow)
-	f.append("a.csv", "k,v\n1,old\n2,\"half\n")
-	require.NoError(t, f.open())
-	start, err := f.source.Read(t.Context())
-	require.NoError(t, err)
-	require.Empty(t, start.Records)
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "*", api.ModeFollow)
+		f.append("a.csv", "k,v\n1,old\n2,\"half\n")
+		require.NoError(t, f.open())
+		start, err := f.source.Read(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, start.Records)
 
-	f.stop()
-	f.position = start.Position
-	f.append("a.csv", "written\"\r")
-	f.expect(`{"k":"2","v":"half\nwritten"}`)
+		f.stop()
+		f.position = start.Position
+		f.append("a.csv", "written\"\r")
+		f.expect(`{"k":"2","v":"half\nwritten"}`)
 
-	f.append("a.csv", "\n3\n4,not yet")
-	f.expect("!a.csv, line 5: the row has 1 fields")
-	f.append("b.log", "new file\n")
-	f.expect("new file")
-	f.append("a.csv", " complete\n")
-	f.expect(`{"k":"4","v":"not yet complete"}`)
+		f.append("a.csv", "\n3\n4,not yet")
+		f.expect("!a.csv, line 5: the row has 1 fields")
+		f.append("b.log", "new file\n")
+		f.expect("new file")
+		f.append("a.csv", " complete\n")
+		f.expect(`{"k":"4","v":"not yet complete"}`)
+	})
 }
 
 func TestRotation(t *testing.T) {
 	for _, pattern := range []string{"app.log", "app.log*"} {
 		for _, restart := range []bool{false, true} {
-			t.Run(fmt.Sprint(pattern, " restart=", restart), func(t *testing.T) {
+			virtual.Run(t, fmt.Sprint(pattern, " restart=", restart), func(t *testing.T) {
 				f := newFixture(t, pattern, "")
 				pause := func() {
 					if restart {
@@ -181,19 +83,19 @@ func TestRotation(t *testing.T) {
 					}
 				}
 				f.append("app.log", "same\n")
-				first := f.expect("same")
+				first := f.expectOnly("same")
 
 				pause()
 				require.NoError(t, f.env.Dir.Rename("app.log", "app.log.1"))
 				f.append("app.log.1", "late\n")
 				f.append("app.log", "same\nsecond\n")
-				second := f.expect("late", "same", "second")
+				second := f.expectOnly("late", "same", "second")
 
 				// The file is longer than before when the source looks again.
 				pause()
 				require.NoError(t, os.Truncate(f.path("app.log"), 0))
 				f.append("app.log", "same\nthe third file\n")
-				third := f.expect("same", "the third file")
+				third := f.expectOnly("same", "the third file")
 
 				pause()
 				require.NoError(t, os.Truncate(f.path("app.log"), 0))
@@ -211,30 +113,35 @@ func TestRotation(t *testing.T) {
 }
 
 func TestRemovedFileIsFinishedAndClosed(t *testing.T) {
-	f := newFixture(t, "*.log", "")
-	f.append("a.log", "one\nno line end")
-	f.expect("one")
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "*.log", "")
+		f.append("a.log", "one\nno line end")
+		f.expect("one")
 
-	f.source.grace = 0
-	require.NoError(t, f.env.Dir.Remove("a.log"))
-	f.expect("no line end")
-	f.append("b.log", "two\n")
-	f.expect("two")
-	require.Len(t, f.source.files, 1)
+		require.NoError(t, f.env.Dir.Remove("a.log"))
+		f.expect("no line end")
+		f.append("b.log", "two\n")
+		f.expectOnly("two")
+		f.source.reading.Lock()
+		defer f.source.reading.Unlock()
+		require.Len(t, f.source.files, 1)
+	})
 }
 
 func TestPositionMovesToACopyOfTheFiles(t *testing.T) {
-	f, other := newFixture(t, "*.csv", ""), newFixture(t, "*.csv", "")
-	f.append("a.csv", "k;v\n1;a\n")
-	f.expect(`{"k":"1","v":"a"}`)
+	virtual.Test(t, func(t *testing.T) {
+		f, other := newFixture(t, "*.csv", ""), newFixture(t, "*.csv", "")
+		f.append("a.csv", "k;v\n1;a\n")
+		f.expect(`{"k":"1","v":"a"}`)
 
-	f.append("a.csv", "2;b\n")
-	other.append("a.csv", "k;v\n1;a\n2;b\n")
-	other.position = f.position
-	require.Equal(t, ids(f.expect(`{"k":"2","v":"b"}`)...), ids(other.expect(`{"k":"2","v":"b"}`)...))
+		f.append("a.csv", "2;b\n")
+		other.append("a.csv", "k;v\n1;a\n2;b\n")
+		other.position = f.position
+		require.Equal(t, ids(f.expect(`{"k":"2","v":"b"}`)...), ids(other.expect(`{"k":"2","v":"b"}`)...))
 
-	other.position = []byte("{}")
-	require.True(t, connector.IsPermanent(other.open()))
+		other.position = []byte("{}")
+		require.True(t, connector.IsPermanent(other.open()))
+	})
 }
 
 func TestEveryPositionResumes(t *testing.T) {
@@ -260,30 +167,30 @@ func TestEveryPositionResumes(t *testing.T) {
 }
 
 func TestSlowWriterGivesTheSameRecords(t *testing.T) {
-	for name, text := range map[string]string{
-		"a.csv":   "\uFEFFsep=§\r\n\"k\r\n\"§v\r\n\"ä\"\"\r\n\"§\"\"\r\n\r\n\"x\"y§1\r\n2§3\r4\n",
-		"b.csv":   "\"a,b\";c\n1;2\n",
-		"a.jsonl": "\uFEFF12\r\n\r\n\"ä\"\r{\n[]\n",
-		"a.log":   "\uFEFF\r\n\nä\r\rb\r\n",
-	} {
-		whole := newFixture(t, name, api.ModeCopy)
-		whole.append(name, text)
-		want, err := whole.read(1)
-		require.NoError(t, err)
+	virtual.Test(t, func(t *testing.T) {
+		for name, text := range map[string]string{
+			"a.csv":   "\uFEFFsep=§\r\n\"k\r\n\"§v\r\n\"ä\"\"\r\n\"§\"\"\r\n\r\n\"x\"y§1\r\n2§3\r4\n",
+			"b.csv":   "\"a,b\";c\n1;2\n",
+			"a.jsonl": "\uFEFF12\r\n\r\n\"ä\"\r{\n[]\n",
+			"a.log":   "\uFEFF\r\n\nä\r\rb\r\n",
+		} {
+			f := newFixture(t, name, "")
+			f.env.BatchRecords = 1
+			var got []connector.Record
+			for i := range len(text) {
+				f.append(name, text[i:i+1])
+				require.NoError(t, f.open())
+				got = append(got, f.run(0)...)
+			}
 
-		f := newFixture(t, name, "")
-		f.env.BatchRecords = 1
-		var got []connector.Record
-		for i := range len(text) {
-			f.append(name, text[i:i+1])
-			require.NoError(t, f.open())
-			records, err := f.source.readRound(t.Context())
+			f.stop()
+			f.env.Task.Position, f.position, f.env.Task.Spec.Mode, f.env.BatchRecords = f.position, nil, api.ModeCopy, 0
+			want, err := f.read(1)
 			require.NoError(t, err)
-			got, f.position = append(got, records...), f.source.batch(nil).Position
+			require.NotEmpty(t, want)
+			require.Equal(t, want, got, name)
 		}
-		require.NotEmpty(t, want)
-		require.Equal(t, want, got, name)
-	}
+	})
 }
 
 func TestLongLines(t *testing.T) {
@@ -331,9 +238,12 @@ func TestLimitOfFiles(t *testing.T) {
 		f.append(fmt.Sprint(i), "")
 	}
 	f.expect()
-	require.LessOrEqual(t, len(encodePosition(make([]mark, maxOpenFiles))), api.MaxPositionBytes)
 
 	f.append("one more", "")
+	f.stop()
+	_, err := f.read(1)
+	require.ErrorContains(t, err, "so 1 are not read")
+	f.position = nil
 	require.ErrorContains(t, f.open(), "more than 1000 files")
 }
 

@@ -116,7 +116,7 @@ bench: ## speed and memory beside etcd, JetStream, RabbitMQ and other peers, as 
 	$(GO) run -ldflags '$(LDFLAGS)' ./test/bench $(BENCH)
 
 soak: ## simulation seeds, kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)
-	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/pipelines)
+	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/pipelines ./pipelines/internal/file)
 
 lint: export GOGC := 400
 lint: export GOMEMLIMIT := 4GiB

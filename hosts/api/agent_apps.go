@@ -44,6 +44,19 @@ type HostRelease struct {
 	Package *Package          `json:"package,omitempty" doc:"The package for the host's platform."`
 	Env     map[string]string `json:"env,omitempty" doc:"Environment variables with configuration and secrets inserted."`
 	Error   string            `json:"error,omitempty" doc:"Why the host cannot run the release, such as a missing package for its platform. Fails the step or the staging, but stops nothing that runs."`
+
+	Protocol int `json:"protocol,omitempty" doc:"If set, the error applies only to agents that do not know this version of the protocol."`
+}
+
+// Protocol is the newest version of the protocol between nodes and agents.
+const Protocol = 1
+
+// Rejection returns why an agent of this version cannot run the release, or "".
+func (r *HostRelease) Rejection() string {
+	if r.Protocol != 0 && r.Protocol <= Protocol {
+		return ""
+	}
+	return r.Error
 }
 
 // The values of InstanceState.State.

@@ -312,7 +312,7 @@ func (a *agent) sync() {
 	for _, task = range a.tasks {
 		instances = append(instances, a.execute(&task))
 	}
-	if task.Step != a.step && (task.Run == nil || task.Run.Error == "") {
+	if task.Step != a.step && (task.Run == nil || task.Run.Rejection() == "") {
 		if a.step = task.Step; task.Run != nil {
 			a.starts = append(a.starts, task.Run.Env["V"])
 		} else {
@@ -327,15 +327,15 @@ func (a *agent) sync() {
 func (a *agent) execute(task *api.AppTask) api.InstanceReport {
 	r := api.InstanceReport{AppRef: task.AppRef, Incarnation: task.Incarnation, Step: task.Step}
 	if task.Stage != nil {
-		r.Staged, r.StageError = task.Stage.Number, task.Stage.Error
+		r.Staged, r.StageError = task.Stage.Number, task.Stage.Rejection()
 	}
 	switch run := task.Run; {
 	case run == nil:
 		r.State = api.InstanceStopped
-	case run.Error != "" && task.Step == a.step: // it has its own copy
+	case run.Rejection() != "" && task.Step == a.step: // it has its own copy
 		r.State, r.Release, r.StepDone = api.InstanceHealthy, run.Number, true
-	case run.Error != "":
-		r.State, r.StepError = api.InstancePending, run.Error
+	case run.Rejection() != "":
+		r.State, r.StepError = api.InstancePending, run.Rejection()
 	case run.Env["V"] == "bad" || run.Env["V"] == a.broken:
 		r.State, r.Release, r.Restarts, r.StepError = api.InstanceCrashing, run.Number, crashLoopRestarts, "exit status 1"
 	default:

@@ -40,7 +40,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if s.Areas().Levels(r.Area) == nil {
 			return errs.New(errs.NotFound, "area: area %q not found; create it first", r.Area).With(errs.Detail{Field: "area", Value: r.Area})
 		}
-		if err := cmp.Or(s.checkPlatforms(view, r.Area, &spec), s.checkSelector(view, r.AppRef, &spec)); err != nil {
+		if err := cmp.Or(requireProtocol(view, &spec), s.checkPlatforms(view, r.Area, &spec), s.checkSelector(view, r.AppRef, &spec)); err != nil {
 			return err
 		}
 		config, err = s.resolve(ctx, view, r.Area, &spec, func(d auth.Demand) error { return s.Require(ctx, d.Resource, d.Action) })

@@ -13,6 +13,9 @@ import (
 // since is the first cluster version that has these commands.
 const since = 2
 
+// ProtocolSince is the first cluster version in which all nodes know api.Protocol.
+const ProtocolSince = 3
+
 // Areas is the tree of areas as appliers see it.
 type Areas interface {
 	Exists(r state.Reader, area string) bool

@@ -45,8 +45,8 @@ func (a *app) program(r *api.HostRelease) string {
 // prepare does all that can be done for a release while another one runs. It runs beside the app's
 // goroutine, and uses only fields that never change.
 func (a *app) prepare(ctx context.Context, r *api.HostRelease) error {
-	if r.Error != "" {
-		return errors.New(r.Error)
+	if reason := r.Rejection(); reason != "" {
+		return errors.New(reason)
 	}
 	if err := a.m.Allow(a.ref, r.Spec.User); err != nil {
 		return err

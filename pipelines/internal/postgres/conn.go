@@ -174,7 +174,8 @@ func parseHostURL(text, defaultTarget string) (*pgconn.Config, error) {
 	}
 	target, known := cmp.Or(options["target_session_attrs"], defaultTarget), false
 	if config.ValidateConnect, known = sessionTargets[target]; !known {
-		return nil, fmt.Errorf("target_session_attrs is %q: use one of %s", target, strings.Join(slices.Sorted(maps.Keys(sessionTargets)), ", "))
+		return nil, fmt.Errorf("target_session_attrs is %q: use one of %s",
+			target, strings.Join(slices.Sorted(maps.Keys(sessionTargets)), ", "))
 	}
 	if err := configureTLS(config, options["sslmode"], options["sslrootcert"]); err != nil {
 		return nil, err

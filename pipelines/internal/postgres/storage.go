@@ -160,7 +160,9 @@ func (s *storage) comparePartitions(ctx context.Context, db *session, t *sourceT
 
 // wasTruncated tells TRUNCATE from the other statements that replace a file. Those count the rows, and VACUUM FULL
 // and CLUSTER also keep the transaction IDs in them.
-func (old partStorage) wasTruncated(ctx context.Context, db *session, t *sourceTable, p tablePart, hasRows, rewritten bool) (bool, error) {
+func (old partStorage) wasTruncated(
+	ctx context.Context, db *session, t *sourceTable, p tablePart, hasRows, rewritten bool,
+) (bool, error) {
 	switch {
 	case p.File == old.File, p.File == p.OID:
 		return false, nil

@@ -44,17 +44,21 @@ type Change struct {
 type Parser struct {
 	fields []Field
 
-	// The last type, which the next record probably shares.
+	// What the attributes of the last record say. The next record probably shares them.
+	encoded       attributes
 	eventType     string
 	typed         bool
 	op            Op
 	schema, table string
+	types         map[string]Type
+	nulls         map[string]bool
 
-	// What the attributes of the last record say about its values.
-	dataSchema string
-	types      map[string]Type
-	nulls      map[string]bool
+	schemas     map[string]map[string]Type
+	schemaBytes int
 }
+
+// attributes holds the values of the headers that a parser needs.
+type attributes struct{ eventType, schema, nulls string }
 
 // Reset reuses the memory of the changes parsed so far, which become invalid.
 func (p *Parser) Reset() {
@@ -67,14 +71,7 @@ func (p *Parser) Parse(r *connector.Record) (Change, error) {
 	if !utf8.Valid(r.Data) {
 		return Change{}, errNotUTF8
 	}
-	if eventType := r.Attribute("type"); eventType != p.eventType {
-		p.setType(eventType)
-	}
-	if uri := r.Attribute(schemaAttribute); uri != p.dataSchema {
-		p.dataSchema, p.types = uri, parseSchema(uri)
-	}
-	p.nulls = parseNulls(r.Attribute(nullsAttribute))
-
+	p.readAttributes(r)
 	if p.typed {
 		if c, ok := p.envelope(r.Data); ok {
 			return c, nil
@@ -90,6 +87,50 @@ func (p *Parser) Parse(r *connector.Record) (Change, error) {
 		c.Op = Delete
 	}
 	return c, nil
+}
+
+// readAttributes passes over the headers once, and decodes only those that have changed.
+func (p *Parser) readAttributes(r *connector.Record) {
+	is := func(name, want string) bool {
+		return len(name) == len(want) && (name == want || strings.EqualFold(name, want))
+	}
+	var now attributes
+	for _, h := range slices.Backward(r.Headers) { // the first of a name counts
+		switch {
+		case is(h.Name, "ce-type"):
+			now.eventType = h.Value
+		case is(h.Name, "ce-"+schemaAttribute):
+			now.schema = h.Value
+		case is(h.Name, "ce-"+nullsAttribute):
+			now.nulls = h.Value
+		}
+	}
+
+	if now.eventType != p.encoded.eventType {
+		p.setType(r.Attribute("type"))
+	}
+	if now.schema != p.encoded.schema {
+		p.setSchema(r.Attribute(schemaAttribute))
+	}
+	if now.nulls != p.encoded.nulls {
+		p.nulls = parseNulls(r.Attribute(nullsAttribute))
+	}
+	p.encoded = now
+}
+
+// maxSchemaBytes limits the schemas that a parser remembers for tables whose changes alternate.
+const maxSchemaBytes = 64 << 10
+
+func (p *Parser) setSchema(uri string) {
+	var known bool
+	if p.types, known = p.schemas[uri]; known {
+		return
+	}
+	if p.schemaBytes += len(uri); p.schemas == nil || p.schemaBytes > maxSchemaBytes {
+		p.schemas, p.schemaBytes = map[string]map[string]Type{}, len(uri)
+	}
+	p.types = parseSchema(uri)
+	p.schemas[uri] = p.types
 }
 
 func (p *Parser) setType(eventType string) {
@@ -121,7 +162,9 @@ func (p *Parser) envelope(data []byte) (c Change, ok bool) {
 			}
 		case "before":
 			if !s.literal("null") {
-				p.object(&s)
+				for _, more := s.member(true); more; _, more = s.member(false) {
+					s.value()
+				}
 			}
 		case "unchanged":
 			var names []string
@@ -162,7 +205,7 @@ func (p *Parser) field(s *scanner, name []byte) Field {
 	case null && p.nulls[string(name)]:
 		f.Type = Document
 	case p.types == nil:
-	case null:
+	case null, len(p.types) == 0:
 		f.Type = Literal
 	default:
 		f.Type = cmp.Or(p.types[string(name)], Literal)

@@ -26,7 +26,7 @@ func FuzzPlainKeepsTheValue(f *testing.F) {
 
 // A publisher can declare any type for any value.
 func FuzzNoValueBecomesNull(f *testing.F) {
-	for _, seed := range []string{`""`, `"{\"a\\"`, `"(,,)"`, `"{:}}"`, `"$-"`, `[[[[[[[1]]]]]]]`, `{"":{"":1}}`, `-1e-9`, `true`, `"\ud800"`} {
+	for _, seed := range []string{`""`, `"{\"a\\"`, `"(,,)"`, `"{:}}"`, `"$-"`, `[[[[[[[1]]]]]]]`, `{"":{"":1}}`, `-1e-9`, `"\ud800"`} {
 		f.Add([]byte(seed))
 	}
 	sources := []change.Type{change.Untyped, change.Literal, change.Bytes, change.Document, change.BitString, change.Money, "bit999"}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
 	"nekoq/pipelines/steps"
 	"nekoq/services/auth"
@@ -185,11 +186,11 @@ func checkRestored(restored []string, r *resolved, old *table.Entry) error {
 // checkSourceChange rejects a change that would void the position without a reset, or abandon a
 // replication slot, which fills the database's disk.
 func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *change, resolved *api.Spec, old *table.Entry) error {
-	was, now := "", databaseOf(&resolved.Source)
+	moved := false
 	if before, err := s.resolveStored(ctx, view, &old.Pipeline); err == nil {
-		was = databaseOf(&before.spec.Source)
+		was, now := locationsOf(&before.spec.Source), locationsOf(&resolved.Source)
+		moved = len(was) > 0 && len(now) > 0 && !slices.ContainsFunc(was, func(l string) bool { return slices.Contains(now, l) })
 	}
-	moved := was != "" && now != "" && was != now
 
 	if old.HoldsLog && old.Tasks[0].Token != 0 && (moved || !c.HoldsLog) {
 		return errs.New(errs.FailedPrecond, "source: this change would leave the replication slot of pipeline %q behind in PostgreSQL; "+
@@ -214,14 +215,16 @@ func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *ch
 		With(errs.Detail{Field: field, Help: "set reset (nekoq pipeline apply --reset)"})
 }
 
-// databaseOf returns the hosts and the database of a resolved source, or "" if they are not known.
-func databaseOf(source *api.Source) string {
+// locationsOf returns each host of a resolved source with the database, as far as they are known.
+func locationsOf(source *api.Source) (locations []string) {
 	if d := source.Database(); d != nil {
-		if u, ok := parseDatabaseURL(d.URL.Value); ok {
-			return u.location
+		for _, text := range credential.PerHost(d.URL.Value) {
+			if u, ok := parseDatabaseURL(text); ok {
+				locations = append(locations, u.location)
+			}
 		}
 	}
-	return ""
+	return locations
 }
 
 // identityOf returns the parts of a source that its position depends on.
@@ -231,6 +234,9 @@ func identityOf(source api.Source) api.Source {
 	}
 	if source.MySQL != nil {
 		source.MySQL = &api.DatabaseSource{}
+	}
+	if f := source.File; f != nil {
+		source.File = &api.FileSource{Path: f.Path, Format: f.Format, Delimiter: f.Delimiter}
 	}
 	if k := source.Kafka; k != nil {
 		source.Kafka = &api.Kafka{Topic: k.Topic}

@@ -106,7 +106,7 @@ func TestWhichChangesNeedANewTokenOrAReset(t *testing.T) {
 		require.Equal(t, first.Token, assignment.Tasks[0].Token)
 
 		last := first
-		for _, change := range [][2]string{{"hunter2", "hunter3"}, {`"out"`, `"other"`}} {
+		for _, change := range [][2]string{{"hunter2", "hunter3"}, {"db.invalid", "standby.invalid,db.invalid"}, {`"out"`, `"other"`}} {
 			s.apply("p", strings.Replace(database, change[0], change[1], 1))
 			last = r.task("p", after(last))
 			require.Equal(t, "here", string(r.resume(last).Position))

@@ -35,9 +35,11 @@ type Binding struct {
 // credentials of their connector. Its other settings are left out, because only an apply changes them.
 func Bindings(pipeline string, all []Resolved) (bindings []Binding) {
 	addresses := make([]string, len(all))
-	for i := range all {
-		if address := all[i].address(); address != "" {
-			addresses[i] = digest(all[i].Field, address)
+	for i, c := range all {
+		for _, c.Value = range PerHost(c.Value) {
+			if address := c.address(); address != "" {
+				addresses[i] += digest(c.Field, address)
+			}
 		}
 	}
 

@@ -5,6 +5,7 @@
 package credential
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -48,15 +49,34 @@ func roleOf(field string) role {
 
 func (r role) isURL() bool { return r == httpURL || r == databaseURL }
 
+var hostList = regexp.MustCompile(`(?s)^(\s*postgres(?:ql)?://(?:[^/?#]*@)?)([^/?#@]*,[^/?#@]*)([/?#].*)?$`)
+
+// maxHosts is the limit of the PostgreSQL connector.
+const maxHosts = 16
+
+// PerHost turns a PostgreSQL URL with several hosts into one URL for each. Any other text stays as it is.
+func PerHost(text string) (urls []string) {
+	match := hostList.FindStringSubmatch(text)
+	if match == nil || strings.Count(match[2], ",") >= maxHosts {
+		return []string{text}
+	}
+	for host := range strings.SplitSeq(match[2], ",") {
+		urls = append(urls, match[1]+host+match[3])
+	}
+	return urls
+}
+
 // Redactor returns what hides the credentials of a task. Of a URL that comes from no secret, it keeps
 // the parts that responses show.
 func Redactor(t *api.Task) *outgoing.Redactor {
 	r := new(outgoing.Redactor)
 	for field, c := range t.Spec.Credentials() {
-		if roleOf(field).isURL() && !slices.Contains(t.Confidential, field) {
-			r.AddURL(c.Value)
-		} else {
-			r.Add(c.Value)
+		for _, value := range PerHost(c.Value) {
+			if roleOf(field).isURL() && !slices.Contains(t.Confidential, field) {
+				r.AddURL(value)
+			} else {
+				r.Add(value)
+			}
 		}
 	}
 	return r

@@ -123,3 +123,16 @@ func TestDigestsAreStable(t *testing.T) {
 	})
 	require.Equal(t, "1fc128f8c15a16e11bb98279e01c5009", digest(fmt.Sprint(bindings)))
 }
+
+func TestEachHostOfAListIsBoundAndRedacted(t *testing.T) {
+	const field, url = "source.postgres.url", "postgres://ann:hun,ter2@one:5433,[::1],two/shop"
+	bindings := func(url string) []Binding {
+		return Bindings("p", []Resolved{{Field: field, Value: url, Secret: true, Composed: true}})
+	}
+	require.Equal(t, bindings(url), bindings(strings.Replace(url, "hun,ter2", "rotated", 1)))
+	require.NotEqual(t, bindings(url), bindings(strings.Replace(url, "two", "other", 1)))
+
+	task := api.Task{Confidential: []string{field}}
+	task.Spec.Source.Postgres = &api.DatabaseSource{URL: api.Credential{Value: url}}
+	require.Equal(t, "(hidden) and (hidden) refuse (hidden)", Redactor(&task).Text("one and two refuse hun,ter2"))
+}

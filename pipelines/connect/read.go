@@ -127,6 +127,9 @@ func (a *attempt) forward(ctx context.Context, b *batch, chain *liveChain, in []
 		countHops(in)
 	}
 	spec := a.spec.Load()
+	if spec.Spec.OnError == nil {
+		in = warnOfNotices(&a.env, in)
+	}
 	if err := chain.use(ctx, a.env, spec); err != nil {
 		return err
 	}
@@ -219,6 +222,17 @@ func (b *batch) overflow(in []connector.Record, limit int) error {
 		in[i].Err = fmt.Errorf("the steps turn this record into more than %d records or %d MiB", maxCommitRecords, maxCommitBytes>>20)
 	}
 	return nil
+}
+
+// warnOfNotices returns the records that are not notices.
+func warnOfNotices(env *connector.Env, records []connector.Record) []connector.Record {
+	return slices.DeleteFunc(records, func(r connector.Record) bool {
+		notice, isNotice := r.Err.(connector.Notice)
+		if isNotice {
+			env.Warn(notice)
+		}
+		return isNotice
+	})
 }
 
 // mayLoop reports whether a source can read events that a pipeline has written.

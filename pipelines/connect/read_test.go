@@ -79,3 +79,13 @@ func TestBatchesThatWaitForTheirSinksShareTheQuota(t *testing.T) {
 		}
 	})
 }
+
+func TestNoticeBecomesAWarning(t *testing.T) {
+	var warnings []error
+	env := connector.Env{OnWarning: func(err error) { warnings = append(warnings, err) }}
+	notice := connector.Notice{Err: errEnd}
+
+	kept := warnOfNotices(&env, []connector.Record{{Key: "good"}, {Err: notice}, {Err: errEnd}})
+	require.Equal(t, []connector.Record{{Key: "good"}, {Err: errEnd}}, kept)
+	require.Equal(t, []error{notice}, warnings)
+}

@@ -24,6 +24,12 @@ type Record struct {
 	Err error
 }
 
+// Notice is the error of a bad record that reports routine maintenance, such as a dropped partition.
+// Without on_error it becomes a warning, and the pipeline goes on.
+type Notice struct{ Err error }
+
+func (n Notice) Error() string { return n.Err.Error() }
+
 // Kind holds the attributes that many records share, encoded once.
 type Kind struct {
 	key     string

@@ -93,6 +93,7 @@ func readStorage(ctx context.Context, db *session, t *sourceTable, now fingerpri
 // unlogged says what has happened to a table's rows without a change in the log. Each field is a clause, or empty.
 type unlogged struct {
 	removed string // rows may be gone, which a copy cannot repair
+	lost    bool   // ordinary changes may be missing from the stream too
 	written string // rows may be new or different
 	filled  string // all rows have a new column's constant default
 }
@@ -102,7 +103,7 @@ type unlogged struct {
 func (s *storage) compare(ctx context.Context, db *session, t *sourceTable, next *storage) (found unlogged, err error) {
 	if s.OID != next.OID || s.Member != next.Member {
 		const what = "it was dropped and created again, replaced, or absent from the publication for a time"
-		return unlogged{removed: what, written: what}, nil
+		return unlogged{removed: what, written: what, lost: true}, nil
 	}
 
 	for _, c := range t.published() {
@@ -147,7 +148,7 @@ func (s *storage) comparePartitions(ctx context.Context, db *session, t *sourceT
 			found.removed = "partition " + p.Name + " was truncated, or rewritten without its earlier rows"
 			continue
 		case old.Keyless:
-			found.removed = "partition " + p.Name + " had a replica identity without the primary key"
+			found.removed, found.lost = "partition "+p.Name+" had a replica identity without the primary key", true
 		}
 		next.Parts[p.OID] = partStorage{File: p.File, Attached: p.Attached}
 	}

@@ -67,6 +67,7 @@ func TestSourceRepeatsAGapUntilItIsCommittedOrRecopied(t *testing.T) {
 	f.exec("UPDATE items SET name = 'a'; ALTER TABLE items ALTER name TYPE text USING upper(name)")
 	gap := f.take(2)[1]
 	require.ErrorContains(t, gap.Err, "the table was rewritten")
+	require.IsType(t, connector.Notice{}, gap.Err)
 
 	f.open(start)
 	require.Equal(t, gap, f.take(2)[1])

@@ -206,7 +206,7 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	env, name := &t.db.env, s.name()
 	table := t.table(name)
 	if table == nil {
-		t.reportGap(s, "it was dropped or renamed, or can no longer be published")
+		t.gaps = append(t.gaps, t.gap(s, "it was dropped or renamed, or can no longer be published"))
 		t.storage, t.changed = slices.DeleteFunc(t.storage, func(other *storage) bool { return other == s }), true
 		return nil
 	}
@@ -230,14 +230,18 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 			name, found.filled, t.recopyCommand(name)))
 	}
 	if found.removed != "" || found.written != "" && !copies {
-		t.reportGap(s, cmp.Or(found.removed, found.written))
+		gap := t.gap(s, cmp.Or(found.removed, found.written))
+		if !found.lost {
+			gap.Err = connector.Notice{Err: gap.Err}
+		}
+		t.gaps = append(t.gaps, gap)
 	}
 	*s, t.changed = *next, true
 	return nil
 }
 
-// reportGap adds a bad record for rows that have changed without a record.
-func (t *tracker) reportGap(s *storage, what string) {
+// gap returns a bad record for rows that have changed without a record.
+func (t *tracker) gap(s *storage, what string) connector.Record {
 	task, name := &t.db.env.Task, s.name()
 	sum := sha256.Sum256(fmt.Append(nil, *s, what))
 	data, _ := json.Marshal(map[string]string{"table": name.String(), "event": what})
@@ -246,7 +250,7 @@ func (t *tracker) reportGap(s *storage, what string) {
 	record := kind.Record(fmt.Sprintf("%s-%d-g%x", task.ID, task.Epoch, sum[:16]), "", data)
 	record.Err = fmt.Errorf("rows of table %s may have changed or vanished without a record, because %s; "+
 		"remove those rows from the target, and run %s", name, what, t.recopyCommand(name))
-	t.gaps = append(t.gaps, record)
+	return record
 }
 
 func (t *tracker) recopyCommand(name tableName) string {

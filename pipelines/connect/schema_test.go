@@ -184,8 +184,17 @@ func TestSchemaFollowsPatternsAndExclusions(t *testing.T) {
 		require.Equal(t, [][]string{want}, c.to.exec(t, "SELECT * FROM t1"))
 		require.Empty(t, c.to.exec(t, "SELECT * FROM t2"))
 
+		// A pipeline that follows changes goes on without the table that has no key.
+		c.tables = []string{"*"}
+		env := c.env()
+		env.Task.Spec.Mode = api.ModeCopyAndFollow
+		schema, err := targetSchema(wait.Context(t), env)
+		require.NoError(t, err)
+		require.Contains(t, schema.SQL, "-- The source cannot read 1 of the matching tables")
+		require.Equal(t, 2, strings.Count(schema.SQL, "CREATE TABLE"))
+
 		c.tables, c.excluded = []string{"none*"}, nil
-		_, err := targetSchema(wait.Context(t), c.env())
+		_, err = targetSchema(wait.Context(t), c.env())
 		require.ErrorContains(t, err, "match")
 	}
 }

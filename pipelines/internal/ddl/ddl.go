@@ -20,6 +20,8 @@ const (
 type Catalog struct {
 	Dialect Dialect
 	Tables  []Table
+	// Skipped counts the tables that a pattern matches and the source cannot read.
+	Skipped int
 	// Types are the statements that create the user-defined types of the columns in the same dialect, in
 	// the order of their dependencies.
 	Types []string

@@ -6,12 +6,15 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/ddl"
 )
 
-// ReadCatalog describes the tables that the source of a task in mode copy reads.
+// ReadCatalog describes the tables that the source reads. The server need not be ready for replication.
 func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, err error) {
+	maySkip := env.Task.Spec.Follows()
+	env.Task.Spec.Mode = api.ModeCopy
 	s, err := newSource(ctx, env)
 	if err != nil {
 		return nil, err
@@ -19,7 +22,7 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 	defer s.Close()
 
 	err = s.session.do(ctx, func(c *conn) error {
-		problems, _, err := s.inspect(ctx, c, false)
+		problems, _, err := s.inspect(ctx, c, maySkip)
 		if err != nil {
 			return err
 		}
@@ -29,6 +32,10 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 
 		catalog = &ddl.Catalog{Dialect: c.dialect()}
 		for _, source := range s.tables {
+			if _, found := s.selection.problem(source); found {
+				catalog.Skipped++
+				continue
+			}
 			t, err := portableTable(ctx, c, s.selection.project(source))
 			if err != nil {
 				return fmt.Errorf("table %s: %w", source, err)

@@ -12,12 +12,16 @@ import (
 	"nekoq/pipelines/internal/ddl"
 )
 
-// ReadCatalog describes the tables that the source of a task in mode copy reads.
+// ReadCatalog describes the tables that the source reads. The server need not be ready for replication.
 func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, err error) {
 	db := &session{env: env}
 	defer db.close()
 
-	found, err := inspectSource(ctx, newSlot(db), true)
+	server, err := readServerFacts(ctx, newSlot(db))
+	if err != nil {
+		return nil, err
+	}
+	found, err := selectTables(ctx, db, server, publicationState{})
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +30,7 @@ func ReadCatalog(ctx context.Context, env connector.Env) (catalog *ddl.Catalog, 
 	}
 
 	err = db.use(ctx, func(conn *pgconn.PgConn) error {
-		catalog = &ddl.Catalog{Dialect: ddl.PostgreSQL}
+		catalog = &ddl.Catalog{Dialect: ddl.PostgreSQL, Skipped: len(found.skipped)}
 		r := catalogReader{conn: conn, catalog: catalog, types: map[uint32]*catalogType{}}
 		return r.read(ctx, found.tables)
 	})

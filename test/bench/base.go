@@ -18,12 +18,17 @@ import (
 
 // The parts and flags that a comparison with -base honours.
 var (
-	baseParts = []string{"clients", "kv", "etcd", "ids", "mq", basePipelinePart}
+	baseParts = slices.Concat(baseServerParts, basePipelineParts)
 	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows"}
+
+	baseServerParts = []string{"clients", "kv", "etcd", "ids", "mq"}
+	// basePipelineParts always run their peers, so they need a separate run without -only.
+	basePipelineParts = []string{"pipeline-file", "pipeline-queue", "pipeline-changes", "pipeline-replica", "pipeline-copy"}
 )
 
-// basePipelinePart always compares with jq, so it needs a separate run without -only.
-const basePipelinePart = "pipeline-file"
+func (s *settings) selected(parts []string) []string {
+	return slices.DeleteFunc(slices.Clone(parts), func(p string) bool { return !s.parts[p] })
+}
 
 // cost is the CPU time of server and client for one operation, in microseconds. For a part that prints
 // only rates it is the inverse of the rate, which is equivalent on an otherwise idle machine.
@@ -50,9 +55,11 @@ func (s *settings) compareWithBase(ctx context.Context) error {
 		return err
 	}
 
-	if _, err := os.Stat(filepath.Join(tree, "pipelines")); err != nil && s.parts[basePipelinePart] {
-		fmt.Fprintf(os.Stderr, "%s has no pipelines: leaving out the part %s\n", s.base, basePipelinePart)
-		delete(s.parts, basePipelinePart)
+	if _, err := os.Stat(filepath.Join(tree, "pipelines")); err != nil {
+		for _, part := range s.selected(basePipelineParts) {
+			fmt.Fprintf(os.Stderr, "%s has no pipelines: leaving out the part %s\n", s.base, part)
+			delete(s.parts, part)
+		}
 	}
 
 	old, err := buildTree(ctx, "base", tree, s.dir)
@@ -122,13 +129,11 @@ func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
 	}
 
 	var runs [][]string
-	if parts := slices.DeleteFunc(slices.Clone(baseParts), func(p string) bool {
-		return !s.parts[p] || p == basePipelinePart
-	}); len(parts) > 0 {
+	if parts := s.selected(baseServerParts); len(parts) > 0 {
 		runs = append(runs, []string{"-only", "nekoq", "-parts", strings.Join(parts, ",")})
 	}
-	if s.parts[basePipelinePart] {
-		runs = append(runs, []string{"-rows", strconv.Itoa(s.rows), "-parts", basePipelinePart})
+	if parts := s.selected(basePipelineParts); len(parts) > 0 {
+		runs = append(runs, []string{"-rows", strconv.Itoa(s.rows), "-parts", strings.Join(parts, ",")})
 	}
 
 	var out bytes.Buffer
@@ -151,16 +156,19 @@ func joinNumbers(list []int) string {
 }
 
 // parseCosts extracts NekoQ's costs from a load generator's output. It reads the comparison tables (see
-// printHeader), the table of IDs and the table of the file pipeline.
+// printHeader), the table of IDs and those of pipelines.
 func parseCosts(out string) (all []cost) {
-	part := ""
+	part, pipeline := "", ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if title, ok := strings.CutPrefix(line, "## "); ok {
 			name, rest, _ := strings.Cut(title, ", ")
 			nodes, _, _ := strings.Cut(rest, ",")
 			nodes, _, _ = strings.Cut(nodes, ";")
-			part = name + ", " + nodes
+			part, pipeline = name+", "+nodes, ""
+			if name, _, ok := strings.Cut(title, ": CPU time in µs for each of"); ok {
+				pipeline = name
+			}
 			continue
 		}
 
@@ -178,9 +186,11 @@ func parseCosts(out string) (all []cost) {
 		}
 
 		words := strings.Fields(line)
-		if strings.HasPrefix(part, "JSONL file") && len(words) == 6 && words[0] == "nekoq" {
-			if total, err := strconv.ParseFloat(words[5], 64); err == nil {
-				all = append(all, cost{"pipeline: file, filter, template, file; node and runtime for each record", total})
+		if pipeline != "" && len(words) == 6 && words[0] == "nekoq" {
+			micros := func(i int) float64 { n, _ := strconv.ParseFloat(words[i], 64); return n }
+			all = append(all, cost{pipeline + ": node and runtime", micros(3) + micros(4)})
+			if micros(1) > 0 {
+				all = append(all, cost{pipeline + ": with the databases", micros(5)})
 			}
 		}
 		if strings.HasPrefix(part, "ids") && len(words) == 5 {

@@ -123,6 +123,7 @@ func (a *agent) run(ctx context.Context) (err error) {
 		Dir:       journal,
 		Policy:    a.rules,
 		Processor: a.apps.Processor,
+		Confirm:   a.confirmTask,
 		Report:    a.reportResult,
 		Logger:    a.Logger,
 	})
@@ -159,6 +160,10 @@ func (a *agent) clientConfig() (client.Config, error) {
 		creds.Trust = api.Trust{Certificates: string(pem)}
 	}
 	return creds.ClientConfig(a.hardware), nil
+}
+
+func (a *agent) confirmTask(ctx context.Context, task *api.TaskRef) (*api.Permit, error) {
+	return client.Call(ctx, a.client, &api.ConfirmTask, task)
 }
 
 func (a *agent) reportResult(ctx context.Context, result *api.ResultReport) error {

@@ -25,6 +25,10 @@ var (
 		Name: "hosts.agent_result", Method: 0x0823, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Report the outcome of a command",
 		Text: "Succeeds without effect if the host has an outcome already or the command is gone.", Needs: AsAgent[ResultReport],
 	}
+	ConfirmTask = operation.Call[TaskRef, Permit]{
+		Name: "hosts.agent_confirm", Method: 0x0824, NativeOnly: forAgents,
+		Summary: "Ask whether a command may still begin", Needs: AsAgent[TaskRef],
+	}
 )
 
 const forAgents = "agents use the client port"
@@ -100,6 +104,19 @@ type Task struct {
 	TimeLeft operation.Duration `json:"time_left" doc:"Time until the deadline."`
 	Labels   map[string]string  `json:"labels,omitempty" doc:"For an attached cluster: the labels that select its hosts."`
 	Path     []string           `json:"path,omitempty" doc:"For an attached cluster: the IDs of the clusters above its parent that the command passed."`
+}
+
+// TaskRef names a Task.
+type TaskRef struct {
+	ID  uint64 `json:"id,string" doc:"ID of the command."`
+	Key string `json:"key" maxBytes:"64" doc:"Key of the task."`
+}
+
+// Permit tells a host whether work that it was sent may begin now. It may unless Refusal or Wait is set.
+type Permit struct {
+	Refusal  string             `json:"refusal,omitempty" doc:"Why it must not begin."`
+	Wait     bool               `json:"wait,omitempty" doc:"True if the host should ask again later."`
+	TimeLeft operation.Duration `json:"time_left,omitempty" doc:"Time until the deadline of a command."`
 }
 
 // Heartbeat tells that an agent is alive.

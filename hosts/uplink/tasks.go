@@ -8,10 +8,12 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"nekoq/client"
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/permit"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -22,6 +24,9 @@ import (
 
 // hopTime is what each level keeps of the timeout, to report a silent host before its own deadline.
 const hopTime = time.Second
+
+// confirmInterval is how often a cluster asks its parent whether a running command was cancelled.
+const confirmInterval = 500 * time.Millisecond
 
 // parentUser has no credential that could expire, so only the user's present rules count.
 var parentUser = auth.Principal{Name: api.ParentUser, Door: "uplink", Shown: auth.Shown{Revision: math.MaxUint64}}
@@ -54,13 +59,18 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 	}
 	var command uint64
 	err := s.retry(ctx, func() (err error) {
-		request.Timeout = operation.Duration(max(deadline.Sub(s.Clock.Now())-hopTime, time.Nanosecond))
-		command, err = s.dispatch(ctx, &request)
+		command, err = s.dispatch(ctx, task, &request, deadline)
 		return err
 	})
 	if err != nil {
 		return notDispatched(&request, err)
 	}
+
+	var following sync.WaitGroup
+	defer following.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	following.Go(func() { s.cancelWithParent(ctx, task, command) })
 
 	results := map[string]api.Result{}
 	if err := s.retry(ctx, func() error { return s.collect(ctx, command, results) }); err != nil {
@@ -72,10 +82,47 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 	return summarise(slices.Collect(maps.Values(results)))
 }
 
+// confirm waits for the parent's decision whether hosts may begin a task.
+func (s *session) confirm(ctx context.Context, task *api.Task) (*permit.Response, error) {
+	return permit.Await(ctx, func(ctx context.Context) (*api.Permit, error) {
+		return client.Call(ctx, s.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key})
+	})
+}
+
+// cancelWithParent cancels the command of a task once the parent no longer lets hosts begin it.
+func (s *session) cancelWithParent(ctx context.Context, task *api.Task, command uint64) {
+	for s.Sleep(ctx, confirmInterval) {
+		if response, err := s.confirm(ctx, task); err != nil || response.Refusal == "" {
+			continue
+		}
+		if _, err := s.Commands.Cancel(ctx, &api.CommandRequest{Command: command}); err == nil {
+			return
+		}
+	}
+}
+
+// begin dispatches the request of a task with the time that is left, if the parent confirms it.
+func (s *session) begin(ctx context.Context, task *api.Task, r *api.DispatchRequest, deadline time.Time) (*api.Command, error) {
+	response, err := s.confirm(ctx, task)
+	if err != nil {
+		return nil, err
+	}
+	if response.Refusal != "" {
+		return nil, errs.New(errs.FailedPrecond, "%s", response.Refusal)
+	}
+
+	left := deadline.Sub(s.Clock.Now())
+	if !response.Deadline.IsZero() {
+		left = time.Until(response.Deadline)
+	}
+	r.Timeout = operation.Duration(max(left-hopTime, time.Nanosecond))
+	return s.Commands.Dispatch(ctx, r)
+}
+
 // dispatch returns the ID of a request's command. A repeated request may be rejected, for lack of time
 // or permission, although an earlier session has started it.
-func (s *session) dispatch(ctx context.Context, r *api.DispatchRequest) (id uint64, err error) {
-	command, rejection := s.Commands.Dispatch(ctx, r)
+func (s *session) dispatch(ctx context.Context, task *api.Task, r *api.DispatchRequest, deadline time.Time) (id uint64, err error) {
+	command, rejection := s.begin(ctx, task, r, deadline)
 	if rejection == nil {
 		return command.ID, nil
 	}

@@ -55,6 +55,7 @@ import (
 // Commands runs commands on this cluster's hosts, with the permissions of the principal of ctx.
 type Commands interface {
 	Dispatch(ctx context.Context, r *api.DispatchRequest) (*api.Command, error)
+	Cancel(ctx context.Context, r *api.CommandRequest) (*api.Command, error)
 	Follow(ctx context.Context, r *api.CommandRequest) (operation.Source[api.Progress], error)
 }
 

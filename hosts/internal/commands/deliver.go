@@ -97,8 +97,7 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 		return nil, err
 	}
 
-	// The deadline is by the leader's clock, and the state's time is a lower bound of that.
-	now := max(s.Clock.Now().UnixNano(), view.Time())
+	now := s.LeaderTime(view).UnixNano()
 	task := &api.Task{ID: c.ID, Key: c.TaskKey(), Message: spec.Message, TimeLeft: operation.Duration(time.Duration(d.At - now))}
 	task.Input = slices.Clone(task.Input)
 	if host.Cluster {
@@ -107,11 +106,50 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 	return task, nil
 }
 
+// confirm tells the calling host whether it may begin a task now.
+func (s *Service) confirm(ctx context.Context, r *api.TaskRef) (*api.Permit, error) {
+	permit := &api.Permit{Refusal: "the cluster has no such command for this host"}
+	return permit, s.Read(ctx, replica.Linearizable, func(view *state.View) error {
+		host, err := agents.Caller(ctx, view)
+		if err != nil || !table.HasResult(view, r.ID, host.Name) {
+			return err
+		}
+		c, err := table.GetCommand(view, r.ID)
+		if err != nil || c.TaskKey() != r.Key {
+			return err
+		}
+		spec, err := table.GetSpec(view, r.ID)
+		if err != nil {
+			return err
+		}
+		res, err := table.GetResult(view, r.ID, host.Name)
+		if err != nil {
+			return err
+		}
+
+		if s.ownerMay(spec, host.Ref()) {
+			*permit = table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano())
+		} else {
+			permit.Refusal = spec.Owner.User + " may no longer run the command on this host"
+		}
+		return nil
+	})
+}
+
+// wasHalted reports whether a host has not begun a command because it was cancelled or too many hosts had failed.
+func wasHalted(view *state.View, c *table.Command, r *api.ResultReport) bool {
+	if r.Outcome != api.Refused || r.Error == "" {
+		return false
+	}
+	spec, err := table.GetSpec(view, c.ID)
+	return err == nil && r.Error == table.HaltReason(c, spec)
+}
+
 var reportable = []string{api.OK, api.Failed, api.Refused, api.TimedOut, api.Lost}
 
 func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.Empty, error) {
 	var host *table.Host
-	wanted := false
+	var wanted, halted bool
 	find := func(view *state.View) (err error) {
 		if host, err = agents.Caller(ctx, view); err != nil {
 			return err
@@ -121,7 +159,7 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 			return nil
 		}
 		res, err := table.GetResult(view, r.ID, host.Name)
-		wanted = err == nil && table.Accepts(res)
+		wanted, halted = err == nil && table.Accepts(res), wasHalted(view, c, r)
 		return nil
 	}
 	// The task may have come from a node that is ahead of this one.
@@ -137,6 +175,9 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 	if err != nil {
 		return nil, err
 	}
+	if halted {
+		outcome.State, outcome.Code = api.Skipped, ""
+	}
 	if len(r.Children) > 0 && !host.Cluster {
 		return nil, errs.Invalid("children", len(r.Children), "none, because the host is not a cluster")
 	}
@@ -151,7 +192,7 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 	res, err := replica.Submit(ctx, s.Replica, table.KindResult,
 		record.Encode(&table.Report{Command: r.ID, Host: host.Name, Outcome: outcome}))
 	if res.Changed {
-		s.reported.WithLabelValues(r.Outcome).Inc()
+		s.reported.WithLabelValues(outcome.State).Inc()
 	}
 	return &operation.Empty{}, err
 }

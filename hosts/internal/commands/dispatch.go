@@ -62,7 +62,7 @@ func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.Dispatch.Do(s.Dispatch), api.RetryCommand.Do(s.retry), api.CancelCommand.Do(s.Cancel),
 		api.ListCommands.Do(s.list), api.GetCommand.Do(s.Get), api.ListResults.Do(s.listResults), api.FollowCommand.Open(s.Follow),
-		api.GetOutput.Do(s.output), api.ReportResult.Do(s.report),
+		api.GetOutput.Do(s.output), api.ConfirmTask.Do(s.confirm), api.ReportResult.Do(s.report),
 	}
 }
 

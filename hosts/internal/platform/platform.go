@@ -101,3 +101,8 @@ const NodeActor = "internal:hosts"
 
 // AsNode returns a context for what the service does on its own behalf.
 func AsNode(ctx context.Context) context.Context { return replica.AsNode(ctx, "hosts") }
+
+// LeaderTime estimates the time by the leader's clock, which sets deadlines. The state's time is a lower bound of it.
+func (d *Deps) LeaderTime(view *state.View) time.Time {
+	return time.Unix(0, max(d.Clock.Now().UnixNano(), view.Time()))
+}

@@ -82,8 +82,9 @@ type Command struct {
 	Queued, Running   int
 	Done              int // final results
 	Outcomes          map[string]int
-	NextHost          string // the queued results are those from this name on
+	NextHost          string // no result before this name is queued
 	Weight            int    // for retention, in results; large inputs and nested results count as several
+	Cancelled         string // why it was cancelled, if hosts were running then
 }
 
 // Fields is the stored form.
@@ -97,6 +98,9 @@ func (m *Command) Fields(c *record.Codec) {
 	}
 	record.Map(c, &m.Outcomes, record.Int[int])
 	c.String(&m.NextHost)
+	if c.More(m.Cancelled != "") {
+		c.String(&m.Cancelled)
+	}
 }
 
 // TaskKey identifies the command outside the cluster. IDs alone repeat after a restore.

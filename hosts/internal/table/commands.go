@@ -192,7 +192,7 @@ func applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	switch {
 	case p.Running && host.Online:
 		e.finish(res, Outcome{State: api.TimedOut, Error: "the host sent no result by the deadline"})
-	case p.Running && tx.Time() < e.expires():
+	case p.Running && !e.expired():
 		e.wait(res) // the host's journal prevents a second execution
 	default:
 		e.giveUp(res, api.Offline, "the host is offline")
@@ -210,24 +210,28 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.Done+e.Running == e.Total {
+
+	why := cmp.Or(p.Reason, "the command was cancelled")
+	if e.Running > 0 && e.Cancelled == "" && upgraded(tx) {
+		e.Cancelled = why // a host that was sent the command may not have begun it
+	} else if e.Done+e.Running == e.Total {
 		return record.Encode(e.Command), nil
 	}
 
-	if err := e.skipRest(cmp.Or(p.Reason, "the command was cancelled")); err != nil {
+	if err := e.skipRest(why); err != nil {
 		return nil, err
 	}
 	tx.Note(state.Note{Kind: "command", Name: []byte(e.Name), Action: "cancel", Detail: "command " + strconv.FormatUint(e.ID, 10)})
 	return e.advance()
 }
 
-// resumeResults starts the commands that waited for a host.
+// resumeResults continues the commands that waited for a host.
 func resumeResults(tx *state.Tx, host string) error {
 	return eachOpenResult(tx, host, func(e *execution, res *Result) error {
 		if res.State != api.Waiting {
 			return nil
 		}
-		return e.start(res)
+		return e.resume(res)
 	})
 }
 

@@ -1,8 +1,6 @@
 package table
 
 import (
-	"fmt"
-
 	"nekoq/hosts/api"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -24,16 +22,13 @@ func loadExecution(tx *state.Tx, id uint64) (*execution, error) {
 	return &execution{Command: c, spec: spec, tx: tx}, err
 }
 
-// loadOpen returns a running or waiting result with its command, and nil for any other.
+// loadOpen returns a result with its command, and nil if it is final or does not exist.
 func loadOpen(tx *state.Tx, id uint64, host string) (*execution, *Result, error) {
-	if _, open := tx.Get(Open, hostKey(host, id)); !open {
-		return nil, nil, nil
-	}
-	e, err := loadExecution(tx, id)
-	if err != nil {
+	res, err := getRow[Result](tx, Results, resultKey(id, host))
+	if err != nil || res == nil || api.IsFinal(res.State) {
 		return nil, nil, err
 	}
-	res, err := GetResult(tx, id, host)
+	e, err := loadExecution(tx, id)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -42,6 +37,8 @@ func loadOpen(tx *state.Tx, id uint64, host string) (*execution, *Result, error)
 
 // expires is when the command stops waiting for offline hosts.
 func (e *execution) expires() int64 { return e.Created + e.spec.Expire }
+
+func (e *execution) expired() bool { return e.tx.Time() >= e.expires() }
 
 func (e *execution) addWeight(n int) {
 	if n > 0 {
@@ -91,40 +88,39 @@ func (e *execution) start(res *Result) error {
 		return true
 	})
 
-	switch {
-	case host == nil || host.Ref() != res.Host:
-		e.giveUp(res, api.Skipped, "the host was removed or moved to another area")
-	case res.State == api.Queued && open >= maxOpenPerHost:
-		e.finish(res, Outcome{
-			State: api.Refused,
-			Code:  api.CodeNotStarted,
-			Error: fmt.Sprintf("the host has %d unfinished commands, which is the maximum", open),
-		})
-	case res.Started == 0 && host.Maintenance:
-		e.finish(res, Outcome{
-			State: api.Refused,
-			Code:  api.CodeMaintenance,
-			Error: "the host is in maintenance mode; end it with `nekoq host maintenance off " + host.Name + "`",
-		})
-	case host.Online:
+	switch next := decideTurn(res, host, open, e.expired()); next.State {
+	case api.Running:
 		res.Started = e.tx.Time()
 		e.open(res, api.Running, res.Started+e.spec.Timeout)
 		e.Running++
 		WakeAgent(e.tx, host.Name)
-	case e.tx.Time() < e.expires():
+	case api.Waiting:
 		e.wait(res)
 	default:
-		e.giveUp(res, api.Offline, "the host is offline")
+		e.finish(res, next)
 	}
 	return nil
 }
 
-// giveUp ends a result without a report. If the command was sent to the host, it is lost instead.
-func (e *execution) giveUp(res *Result, outcome, why string) {
-	if res.Started != 0 {
-		outcome, why = api.Lost, why+"; the command may have been executed"
+// resume continues a waiting result whose host has come online.
+func (e *execution) resume(res *Result) error {
+	switch next := decideReturn(e.Command, e.spec, e.expired()); {
+	case next == api.Running || !upgraded(e.tx):
+		return e.start(res)
+	case next == api.Queued:
+		res.State, e.NextHost = api.Queued, min(e.NextHost, res.Host.Name)
+		e.Queued++
+		e.put(res)
+		e.tx.Delete(Open, hostKey(res.Host.Name, e.ID))
+	default:
+		e.giveUp(res, api.Offline, "the host was offline until the command expired")
 	}
-	e.finish(res, Outcome{State: outcome, Error: why})
+	return nil
+}
+
+// giveUp ends a result without a report.
+func (e *execution) giveUp(res *Result, outcome, why string) {
+	e.finish(res, unreported(res, outcome, why))
 }
 
 // finish gives a result its one outcome.
@@ -157,7 +153,9 @@ func (e *execution) skipRest(why string) error {
 func (e *execution) startBatch() error {
 	var batch []*Result
 	err := ScanResults(e.tx, e.ID, e.NextHost, func(res *Result) bool {
-		batch = append(batch, res)
+		if res.State == api.Queued {
+			batch = append(batch, res)
+		}
 		return len(batch) < e.spec.BatchSize
 	})
 	if err != nil {
@@ -176,12 +174,18 @@ func (e *execution) startBatch() error {
 // advance starts batches while none is running, and stores and returns the command.
 func (e *execution) advance() (stored []byte, err error) {
 	for e.Running == 0 && e.Queued > 0 {
-		if failed := e.Done - e.Outcomes[api.OK]; e.spec.MaxFailed >= 0 && failed > e.spec.MaxFailed {
-			err = e.skipRest(fmt.Sprintf("more than max_failed = %d hosts did not succeed", e.spec.MaxFailed))
+		if why := HaltReason(e.Command, e.spec); why != "" {
+			err = e.skipRest(why)
 		} else {
 			err = e.startBatch()
 		}
 		if err != nil {
+			return nil, err
+		}
+	}
+
+	if why := HaltReason(e.Command, e.spec); why != "" && e.Done+e.Running < e.Total && upgraded(e.tx) {
+		if err := e.skipRest(why); err != nil {
 			return nil, err
 		}
 	}

@@ -16,6 +16,9 @@ const since = 2
 // ProtocolSince is the first cluster version in which all nodes know api.Protocol.
 const ProtocolSince = 3
 
+// upgraded reports whether appliers may write what nodes below ProtocolSince would not.
+func upgraded(tx *state.Tx) bool { return tx.ClusterVersion() >= ProtocolSince }
+
 // Areas is the tree of areas as appliers see it.
 type Areas interface {
 	Exists(r state.Reader, area string) bool

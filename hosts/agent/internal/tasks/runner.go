@@ -38,6 +38,8 @@ type Options struct {
 	Policy *policy.Policy
 	// Processor finds the app that handles a message type.
 	Processor func(messageType string) (socket string, known, running bool)
+	// Confirm asks the cluster whether a task may begin.
+	Confirm func(context.Context, *api.TaskRef) (*api.Permit, error)
 	// Report sends a result to the cluster.
 	Report func(context.Context, *api.ResultReport) error
 	Logger *slog.Logger
@@ -52,10 +54,12 @@ type Runner struct {
 	waiting     atomic.Int32
 	maintenance atomic.Bool
 
-	ctx     context.Context // its end kills commands and abandons reports
-	cancel  context.CancelFunc
-	closing chan struct{}
-	wg      sync.WaitGroup
+	ctx    context.Context // its end kills commands and abandons reports
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	accepting     context.Context // ends when Close is called
+	stopAccepting context.CancelFunc
 
 	mu sync.Mutex
 	// held has the tasks that the journal cannot answer for: those in progress, with a zero time, and
@@ -78,11 +82,11 @@ func Open(o Options) (*Runner, error) {
 		Options: o,
 		journal: j,
 		slots:   make(chan struct{}, o.Policy.MaxCommands),
-		closing: make(chan struct{}),
 		held:    map[string]time.Time{},
 	}
 	r.reports = make(chan struct{}, maxReports)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.accepting, r.stopAccepting = context.WithCancel(r.ctx)
 	for _, entry := range unreported {
 		if entry.Process != nil && supervise.KillGroup(*entry.Process, idVariable(entry.ID)) {
 			r.Logger.Warn("killed the processes of an interrupted command", "id", entry.ID)
@@ -132,7 +136,7 @@ func (r *Runner) Submit(task api.Task) {
 
 // Close lets tasks in progress finish for the grace period, and then kills them.
 func (r *Runner) Close(grace time.Duration) {
-	close(r.closing)
+	r.stopAccepting()
 	defer time.AfterFunc(grace, r.cancel).Stop()
 	r.wg.Wait()
 	r.cancel()
@@ -164,7 +168,7 @@ type action func(context.Context) *api.ResultReport
 func (r *Runner) handle(ctx context.Context, task *api.Task, maintenance bool) {
 	act, release := r.admit(ctx, task, maintenance)
 	select {
-	case <-r.closing:
+	case <-r.accepting.Done():
 		release()
 		return // the agent's next run receives the task again
 	default:
@@ -235,7 +239,8 @@ func (r *Runner) log(task *api.Task, result *api.ResultReport) {
 	r.Logger.Info("command finished", attrs...)
 }
 
-// admit checks a task and waits for a slot, which release frees. It stops waiting when the runner closes.
+// admit checks a task and waits for a slot, which release frees, and for the cluster's confirmation.
+// It stops waiting when the runner closes.
 func (r *Runner) admit(ctx context.Context, task *api.Task, maintenance bool) (act action, release func()) {
 	refuse := func(code, format string, args ...any) (action, func()) {
 		return func(context.Context) *api.ResultReport { return outcome(api.Refused, code, format, args...) }, func() {}
@@ -268,8 +273,8 @@ func (r *Runner) admit(ctx context.Context, task *api.Task, maintenance bool) (a
 	}
 	select {
 	case r.slots <- struct{}{}:
-		return act, func() { <-r.slots }
-	case <-r.closing:
+		return r.confirmed(task, act), func() { <-r.slots }
+	case <-r.accepting.Done():
 		return refuse(api.CodeNotStarted, "the agent is stopping")
 	case <-ctx.Done():
 		return refuse(api.CodeNotStarted,
@@ -317,7 +322,7 @@ func (r *Runner) report(result *api.ResultReport) bool {
 			return true
 		}
 
-		if !sleep.Unless(r.closing, backoff.Jitter(retry.Next())) {
+		if !sleep.For(r.accepting, backoff.Jitter(retry.Next())) {
 			return false
 		}
 	}

@@ -44,6 +44,7 @@ type host struct {
 	socket      string // of the processor for the type "resize"
 	results     chan *api.ResultReport
 	unreachable atomic.Bool
+	permits     map[string]api.Permit // by key
 	lastID      uint64
 }
 
@@ -61,6 +62,9 @@ func (h *host) open() {
 	h.Runner, err = tasks.Open(tasks.Options{
 		Dir: filepath.Join(h.dir, "journal"), Policy: p, Logger: slog.New(slog.DiscardHandler),
 		Processor: func(kind string) (string, bool, bool) { return h.socket, kind == "resize", h.socket != "" },
+		Confirm: func(_ context.Context, task *api.TaskRef) (*api.Permit, error) {
+			return new(h.permits[task.Key]), nil
+		},
 		Report: func(ctx context.Context, r *api.ResultReport) error {
 			if h.unreachable.Load() || ctx.Err() != nil {
 				return errs.New(errs.Unavailable, "no server responded")
@@ -360,4 +364,15 @@ func TestNextAgentKillsAnInterruptedCommand(t *testing.T) {
 
 	assert.Equal(t, api.Lost, next.next().Outcome)
 	assert.Equal(t, "signal: killed", h.next().Error)
+}
+
+func TestClusterDecidesWhetherATaskBeginsAndWhenItEnds(t *testing.T) {
+	h := newHost(t)
+	cancelled, delayed := h.script("touch began"), h.script("sleep 600")
+	delayed.TimeLeft = operation.Duration(time.Hour)
+	h.permits = map[string]api.Permit{cancelled.Key: {Refusal: "cancelled"}, delayed.Key: {TimeLeft: operation.Duration(time.Millisecond)}}
+
+	require.Equal(t, api.Refused, h.run(cancelled).Outcome)
+	require.NoFileExists(t, filepath.Join(h.dir, "began"))
+	require.Equal(t, api.TimedOut, h.run(delayed).Outcome)
 }

@@ -1,0 +1,80 @@
+package table
+
+import (
+	"fmt"
+
+	"nekoq/hosts/api"
+	"nekoq/services/operation"
+)
+
+// The decisions about commands are pure functions. Appliers store their texts, which must not change.
+
+// HaltReason returns why no further host may begin a command, or "".
+func HaltReason(c *Command, spec *Spec) string {
+	if failed := c.Done - c.Outcomes[api.OK]; c.Cancelled == "" && spec.MaxFailed >= 0 && failed > spec.MaxFailed {
+		return fmt.Sprintf("more than max_failed = %d hosts did not succeed", spec.MaxFailed)
+	}
+	return c.Cancelled
+}
+
+// decideTurn returns the next state of a result whose turn has come. host is nil if it was removed,
+// and has open unfinished commands.
+func decideTurn(res *Result, host *Host, open int, expired bool) Outcome {
+	switch {
+	case host == nil || host.Ref() != res.Host:
+		return unreported(res, api.Skipped, "the host was removed or moved to another area")
+	case res.Started == 0 && res.State == api.Queued && open >= maxOpenPerHost:
+		why := fmt.Sprintf("the host has %d unfinished commands, which is the maximum", open)
+		return Outcome{State: api.Refused, Code: api.CodeNotStarted, Error: why}
+	case res.Started == 0 && host.Maintenance:
+		return Outcome{State: api.Refused, Code: api.CodeMaintenance, Error: inMaintenance(host)}
+	case host.Online:
+		return Outcome{State: api.Running}
+	case !expired:
+		return Outcome{State: api.Waiting}
+	}
+	return unreported(res, api.Offline, "the host is offline")
+}
+
+// decideReturn returns the next state of a waiting result whose host has come online.
+func decideReturn(c *Command, spec *Spec, expired bool) string {
+	switch {
+	case expired:
+		return api.Offline
+	case c.Running >= spec.BatchSize || HaltReason(c, spec) != "":
+		return api.Queued
+	}
+	return api.Running
+}
+
+// DecideBegin returns whether a host that was sent a command may begin it at a time.
+func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api.Permit {
+	left, halt := res.Started+spec.Timeout-now, HaltReason(c, spec)
+	switch {
+	case api.IsFinal(res.State):
+		return api.Permit{Refusal: "the command has ended as " + res.State}
+	case halt != "":
+		return api.Permit{Refusal: halt}
+	case host.Ref() != res.Host:
+		return api.Permit{Refusal: "the host was moved to another area"}
+	case host.Maintenance:
+		return api.Permit{Refusal: inMaintenance(host)}
+	case res.State != api.Running:
+		return api.Permit{Wait: true}
+	case left <= 0:
+		return api.Permit{Refusal: "the command reached the host after its deadline"}
+	}
+	return api.Permit{TimeLeft: operation.Duration(left)}
+}
+
+// unreported returns an outcome without a report. If the command was sent to the host, it is lost instead.
+func unreported(res *Result, outcome, why string) Outcome {
+	if res.Started != 0 {
+		outcome, why = api.Lost, why+"; the command may have been executed"
+	}
+	return Outcome{State: outcome, Error: why}
+}
+
+func inMaintenance(host *Host) string {
+	return "the host is in maintenance mode; end it with `nekoq host maintenance off " + host.Name + "`"
+}

@@ -14,10 +14,13 @@ import (
 	"nekoq/cmd/nekoq/internal/cli"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/configs"
+	"nekoq/internal/reaper"
 	"nekoq/server"
 )
 
-func main() {
+func main() { os.Exit(reaper.Run(run)) }
+
+func run() int {
 	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the
 	// responses and in the node's own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
@@ -35,7 +38,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	os.Exit(cli.Main(ctx, os.Args[1:], env))
+	return cli.Main(ctx, os.Args[1:], env)
 }
 
 func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error {

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package reaper
+
+func run(program func() int) int { return program() }

@@ -117,6 +117,7 @@ func (t *Transport) base() http.RoundTripper {
 // requestFor returns a copy of req that is addressed to target. ok is false for a retry whose body cannot be rewound.
 func requestFor(req *http.Request, target *Target, retry bool) (next *http.Request, ok bool) {
 	next = req.Clone(req.Context())
+	next.Trailer = req.Trailer // the caller fills it while the body is read
 	next.URL.Host = target.Address
 	if next.Host == "" {
 		next.Host = req.URL.Host

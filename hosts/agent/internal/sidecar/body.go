@@ -10,9 +10,23 @@ import (
 // maxBufferedBody is the largest request body that is kept for a retry.
 const maxBufferedBody = 64 << 10
 
-// isStreamed reports whether the body of a request is too large to buffer, or of unknown length.
+// isStreamed reports whether the body of a request is too large to buffer, of unknown length, or
+// sent only when the instance asks for it.
 func isStreamed(req *http.Request) bool {
-	return req.ContentLength < 0 || req.ContentLength > maxBufferedBody
+	return req.ContentLength < 0 || req.ContentLength > maxBufferedBody || expectsContinue(req)
+}
+
+// expectsContinue relies on http.Server to reject any other expectation.
+func expectsContinue(req *http.Request) bool {
+	return req.ContentLength != 0 && req.Header.Get("Expect") != ""
+}
+
+// unfinishedUpload returns the body of an HTTP/1 request if the response has begun before its end.
+func unfinishedUpload(res *http.Response) *streamedBody {
+	if body, ok := res.Request.Body.(*streamedBody); ok && res.ProtoMajor == 1 && !body.eof.Load() {
+		return body
+	}
+	return nil
 }
 
 // bufferBody reads a small body into memory, and sets GetBody.
@@ -36,7 +50,7 @@ func attemptBody(req *http.Request) io.ReadCloser {
 	case req.Body == nil:
 		return nil
 	case isStreamed(req):
-		return &streamedBody{source: req.Body}
+		return &streamedBody{source: req.Body, closed: make(chan struct{}, 1)}
 	}
 	body, _ := req.GetBody() // from memory
 	return body
@@ -55,6 +69,7 @@ type streamedBody struct {
 	source io.ReadCloser
 	state  atomic.Int32
 	eof    atomic.Bool
+	closed chan struct{} // receives when the attempt is done with the body
 }
 
 func (b *streamedBody) Read(p []byte) (int, error) {
@@ -71,6 +86,10 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 }
 
 func (b *streamedBody) Close() error {
+	select {
+	case b.closed <- struct{}{}:
+	default:
+	}
 	if b.release() {
 		return nil
 	}

@@ -87,8 +87,7 @@ func openSidecar(t testing.TB, dir string, c cluster) *Sidecar {
 
 	if virtual.Network(t) != nil {
 		s.store.listenOn = func(port int) (net.Listener, error) { return loopback.For(t).Listen(fmt.Sprint("127.0.0.1:", port)) }
-		dial := loopback.Transport(t).DialContext
-		s.transports.http1.DialContext, s.transports.http2.DialContext = dial, dial
+		s.transports = newTransports(loopback.Transport(t).DialContext)
 	}
 	return s
 }

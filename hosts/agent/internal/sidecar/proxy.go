@@ -5,17 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"net/http/httputil"
 	"net/netip"
 	"net/url"
 	"strings"
-	"sync"
 
 	"nekoq/hosts/agent/internal/relay"
 	"nekoq/services/errs"
 )
-
-const tokenHeader = "X-Token"
 
 // ServeHTTP forwards a request of the app.
 func (r *route) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -33,7 +29,7 @@ func (r *route) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.forward(w, req)
 }
 
-// forwardTraced ends the span with the response. If that breaks off, ReverseProxy panics.
+// forwardTraced ends the span with the response. If that breaks off, forward panics.
 func (r *route) forwardTraced(w http.ResponseWriter, req *http.Request, call *relay.Call) {
 	recorder := &statusRecorder{ResponseWriter: w, status: http.StatusOK}
 	status, grpcStatus := 0, ""
@@ -61,25 +57,13 @@ type statusRecorder struct {
 }
 
 func (s *statusRecorder) WriteHeader(status int) {
-	s.status = status
+	if status >= http.StatusOK {
+		s.status = status
+	}
 	s.ResponseWriter.WriteHeader(status)
 }
 
 func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }
-
-func (r *route) forward(w http.ResponseWriter, req *http.Request) {
-	if err := r.awaitReady(req.Context()); err != nil {
-		writeProblem(w, req, http.StatusServiceUnavailable, err)
-		return
-	}
-
-	if isStreamed(req) {
-		// Otherwise the server discards the rest of an HTTP/1 body when the response begins.
-		_ = http.NewResponseController(w).EnableFullDuplex()
-	}
-	w.Header()["Content-Type"] = nil // do not guess one that the provider has omitted
-	r.proxy.ServeHTTP(w, req)
-}
 
 var crossOrigin = http.NewCrossOriginProtection()
 
@@ -103,51 +87,12 @@ func checkBrowser(req *http.Request) error {
 	return nil
 }
 
-// rewrite adds the token and leaves the rest as the app sent it. That includes Host, so that the
-// provider's redirects lead back to the sidecar.
-func (r *route) rewrite(p *httputil.ProxyRequest) {
-	p.Out.URL.Scheme = "http"
-	p.Out.URL.RawQuery = p.In.URL.RawQuery
-	for _, name := range [...]string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
-		if values := p.In.Header[name]; values != nil {
-			p.Out.Header[name] = values
-		}
-	}
-
-	delete(p.Out.Header, tokenHeader)
-	if token := *r.token.Load(); token != "" {
-		p.Out.Header[tokenHeader] = []string{token}
-	}
-
-	// http.Transport sends a POST again if it finds one of these keys in canonical form.
-	for _, name := range [...]string{"Idempotency-Key", "X-Idempotency-Key"} {
-		if values := p.Out.Header[name]; values != nil {
-			delete(p.Out.Header, name)
-			p.Out.Header[strings.ToLower(name)] = values
-		}
-	}
-
-	// ReverseProxy hides Close, which the HTTP/2 transport needs to interrupt a Read when the
-	// provider ends a stream first.
-	if p.In.ProtoMajor == 2 && p.Out.Body != nil {
-		p.Out.Body = p.In.Body
-	}
-}
-
-// closeIfUploading ends the app's HTTP/1 connection after a response that began before the request
-// ended, because the rest of the body may never be read.
-func closeIfUploading(res *http.Response) error {
-	if body, ok := res.Request.Body.(*streamedBody); ok && res.ProtoMajor == 1 && !body.eof.Load() {
-		res.Header.Set("Connection", "close")
-	}
-	return nil
-}
-
 // proxyError responds to a request for which no instance gave a response.
 func (r *route) proxyError(w http.ResponseWriter, req *http.Request, err error) {
 	r.logger.Debug("a request through the sidecar failed", "method", req.Method, "error", err)
 	if req.ProtoMajor == 1 && isStreamed(req) {
 		w.Header().Set("Connection", "close")
+		appConnOf(req).abandonUpload()
 	}
 
 	if e, ok := errors.AsType[*errs.Error](err); ok {
@@ -201,13 +146,3 @@ func writeProblem(w http.ResponseWriter, req *http.Request, status int, err erro
 		Retryable: e.Retryable(),
 	})
 }
-
-// bufferPool recycles the buffers with which responses are copied.
-type bufferPool struct{ pool sync.Pool }
-
-type buffer = [32 << 10]byte
-
-var buffers = bufferPool{sync.Pool{New: func() any { return new(buffer) }}}
-
-func (p *bufferPool) Get() []byte  { return p.pool.Get().(*buffer)[:] }
-func (p *bufferPool) Put(b []byte) { p.pool.Put((*buffer)(b)) }

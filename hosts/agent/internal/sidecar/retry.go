@@ -1,11 +1,14 @@
 package sidecar
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"nekoq/client/balance"
@@ -25,23 +28,60 @@ const (
 // HTTP version in which it arrived.
 type transports struct{ http1, http2 *http.Transport }
 
-func newTransports() transports {
+func newTransports(dial func(ctx context.Context, network, address string) (net.Conn, error)) transports {
 	http1 := &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DialContext:         dial,
 		MaxIdleConnsPerHost: maxIdleConns, IdleConnTimeout: idleTimeout,
 		DisableCompression: true, MaxResponseHeaderBytes: http.DefaultMaxHeaderBytes,
 	}
 	http2 := http1.Clone()
 	http2.Protocols = new(http.Protocols)
 	http2.Protocols.SetUnencryptedHTTP2(true)
+
+	http1.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return newInstanceConn(conn), nil
+	}
 	return transports{http1, http2}
 }
 
-func (t transports) of(req *http.Request) *http.Transport {
+func (t transports) roundTrip(req *http.Request) (*http.Response, error) {
 	if req.ProtoMajor == 2 {
-		return t.http2
+		return t.http2.RoundTrip(req)
 	}
-	return t.http1
+	if body, ok := req.Body.(*streamedBody); ok {
+		return t.upload(req, body)
+	}
+	return t.http1.RoundTrip(req)
+}
+
+// upload sends an HTTP/1 request with a streamed body, and ties the body to its connection.
+func (t transports) upload(req *http.Request, body *streamedBody) (*http.Response, error) {
+	var current atomic.Pointer[instanceConn]
+	var responded atomic.Bool
+	unwatch := func() bool { return false }
+	defer func() { unwatch() }()
+
+	// http.Transport reports a broken connection only after its read of the body has returned.
+	interrupt := func() {
+		if !responded.Load() && !body.eof.Load() {
+			appConnOf(req).abandonUpload()
+		}
+	}
+	trace := &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) {
+			conn := info.Conn.(*instanceConn)
+			current.Store(conn)
+			conn.upload.Store(req)
+			unwatch = context.AfterFunc(conn.reading, interrupt)
+		},
+		GotFirstResponseByte: func() { responded.Store(true) },
+		WroteRequest:         func(httptrace.WroteRequestInfo) { current.Load().upload.Store(nil) },
+	}
+	return t.http1.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 }
 
 func (t transports) closeIdle() {
@@ -49,10 +89,10 @@ func (t transports) closeIdle() {
 	t.http2.CloseIdleConnections()
 }
 
-// RoundTrip sends a request to an instance. If that accepts no connection, any request goes to the
+// roundTrip sends a request to an instance. If that accepts no connection, any request goes to the
 // next one. A request that was sent is retried only if it is safe, its body was buffered, and the
 // budget allows it.
-func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
+func (r *route) roundTrip(req *http.Request) (*http.Response, error) {
 	if err := bufferBody(req); err != nil {
 		return nil, errs.New(errs.InvalidArgument, "cannot read the request body: %v", err)
 	}
@@ -99,7 +139,7 @@ func (r *route) send(req *http.Request, target *balance.Target) (*http.Response,
 	url.Host = target.Address
 	attempt.URL, attempt.Body = &url, attemptBody(req)
 
-	res, err := r.transports.of(req).RoundTrip(&attempt)
+	res, err := r.transports.roundTrip(&attempt)
 	outcome := classify(&attempt, res, err)
 	if outcome == balance.Worked && res.StatusCode != http.StatusSwitchingProtocols {
 		res.Body = &responseBody{res.Body, target}
@@ -118,10 +158,10 @@ func classify(req *http.Request, res *http.Response, err error) balance.Outcome 
 		return balance.Worked
 	}
 
-	if req.Context().Err() != nil {
-		return balance.Unknown
-	}
 	body, streamed := req.Body.(*streamedBody)
+	if req.Context().Err() != nil && !appConnOf(req).abandoned.Load() {
+		return balance.Unknown // the app has left
+	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && (!streamed || body.release()) {
 		return balance.Refused
 	}

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httputil"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,7 +68,6 @@ type route struct {
 	logger     *slog.Logger
 	transports transports
 	server     *http.Server
-	proxy      *httputil.ReverseProxy
 	budget     budget
 	telemetry  *relay.App
 
@@ -99,17 +97,9 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 	}
 
 	errorLog := slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug)
-	r.proxy = &httputil.ReverseProxy{
-		Rewrite:        r.rewrite,
-		Transport:      r,
-		ModifyResponse: closeIfUploading,
-		ErrorHandler:   r.proxyError,
-		BufferPool:     &buffers,
-		ErrorLog:       errorLog,
-	}
 	r.server = &http.Server{
-		Handler: r, ErrorLog: errorLog, Protocols: new(http.Protocols),
-		BaseContext: func(net.Listener) context.Context { return ctx }, // also ends upgraded connections
+		Handler: r, ErrorLog: errorLog, Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
+		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withAppConn,
 	}
 	r.server.Protocols.SetHTTP1(true)
 	r.server.Protocols.SetUnencryptedHTTP2(true)
@@ -117,7 +107,7 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 	r.tasks.Go(func() { r.followInstances(ctx, s.cluster) })
 	r.tasks.Go(func() { r.renewToken(ctx, s.cluster, s.store) })
 	r.tasks.Go(func() {
-		if err := r.server.Serve(ln); err != http.ErrServerClosed {
+		if err := r.server.Serve(appListener{ln, ctx}); err != http.ErrServerClosed {
 			r.logger.Error("a sidecar port has stopped accepting connections", "url", r.url, "error", err)
 		}
 	})
@@ -126,8 +116,8 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 }
 
 func (r *route) close() {
-	_ = r.server.Close()
 	r.cancel()
+	_ = r.server.Close()
 	r.tasks.Wait()
 }
 

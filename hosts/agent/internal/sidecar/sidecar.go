@@ -65,7 +65,8 @@ func open(dir string, c cluster, logger *slog.Logger) (*Sidecar, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Sidecar{cluster: c, logger: logger, store: store, transports: newTransports(), routes: map[routeKey]*route{}}, nil
+	transports := newTransports((&net.Dialer{Timeout: dialTimeout}).DialContext)
+	return &Sidecar{cluster: c, logger: logger, store: store, transports: transports, routes: map[routeKey]*route{}}, nil
 }
 
 // Serve opens a port for each service in uses, closes the app's other ports, and returns environment

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/proctree"
 	"nekoq/scheduling/internal/table"
 )
 
@@ -32,13 +33,12 @@ func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendere
 	for name, value := range texts.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	killGroupOnCancel(cmd)
 	cmd.WaitDelay = 5 * time.Second
 	secrets := redactorOf(a.spec, texts)
 	out := &lineWriter{bytesLeft: n.cfg.Load().MaxAnswer, write: func(text string) { n.appendLog(a.key, a.run.Attempt, secrets.Text(text)) }}
 	cmd.Stdout, cmd.Stderr = out, out
 
-	err := cmd.Run()
+	err := proctree.Run(cmd, 0)
 	if errors.Is(err, exec.ErrWaitDelay) {
 		err = nil // the program succeeded, but a child process still holds its output pipe
 	}

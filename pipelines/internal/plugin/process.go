@@ -3,6 +3,7 @@ package plugin
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/proctree"
 	"nekoq/pipelines/internal/quota"
 )
 
@@ -33,6 +35,7 @@ var (
 // process exchanges lines with a running program. One goroutine uses it.
 type process struct {
 	cmd            *exec.Cmd
+	tree           *proctree.Tree
 	stdin          io.WriteCloser
 	stdout, stderr *os.File
 
@@ -45,13 +48,14 @@ type process struct {
 	stopOnce sync.Once
 }
 
-// startProcess starts a program in its own process group. Its log passes through redact.
+// startProcess starts a program in its own session. That also keeps a terminal's Ctrl-C from it, so that the
+// runtime can finish its batch. Its log passes through redact.
 func startProcess(path string, logger *slog.Logger, redact func(string) string) (*process, error) {
 	p := &process{
 		cmd:    exec.Command(path),
 		output: make(chan fragment), exited: make(chan struct{}), logged: make(chan struct{}), stopping: make(chan struct{}),
 	}
-	p.cmd.Env, p.cmd.SysProcAttr = environment(), ownGroup()
+	p.cmd.Env = environment()
 	if err := p.start(); err != nil {
 		_, _ = p.stdout.Close(), p.stderr.Close()
 		return nil, err
@@ -62,7 +66,7 @@ func startProcess(path string, logger *slog.Logger, redact func(string) string) 
 	go func() {
 		defer close(p.exited)
 		_ = p.cmd.Wait() // ProcessState has the outcome
-		killGroup(p.cmd.Process)
+		p.tree.Kill()
 	}()
 	return p, nil
 }
@@ -83,7 +87,8 @@ func (p *process) start() (err error) {
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return err
 	}
-	return p.cmd.Start()
+	p.tree, err = proctree.Start(p.cmd, "plugin-"+rand.Text())
+	return err
 }
 
 // environment passes on only what any program needs. The rest may hold the runtime's credentials.
@@ -201,15 +206,14 @@ func (p *process) lastOutput() string {
 	return "; its last output: " + tail
 }
 
-// stop closes standard input, and kills the process group once the program has exited or the grace period
+// stop closes standard input, and kills all processes once the program has exited or the grace period
 // has passed.
 func (p *process) stop(grace time.Duration) {
 	p.stopOnce.Do(func() {
 		close(p.stopping)
 		_ = p.stdin.Close()
 		if !await(p.exited, grace) {
-			killGroup(p.cmd.Process)
-			_ = p.cmd.Process.Kill() // it may have left its group
+			_ = p.cmd.Process.Kill()
 			<-p.exited
 		}
 

@@ -94,7 +94,7 @@ func newApp(m *Manager, s state) *app {
 		area = shortHash(area)
 	}
 	a.dir = filepath.Join(m.Dir, a.ref.Name+"@"+area)
-	a.tag = a.ref.Name + "-" + shortHash(a.dir)
+	a.tag = a.ref.Name + "-" + shortHash(m.Host+a.dir) // an agent in a container may have the same directory
 	a.logger = m.Logger.With("app", a.ref.String())
 
 	a.TelemetryKey = cmp.Or(a.TelemetryKey, rand.Text())

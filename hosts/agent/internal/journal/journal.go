@@ -31,7 +31,7 @@ import (
 const (
 	markerFile    = "complete" // not hidden, so that `rm *` deletes it too
 	processPrefix = "process "
-	maxHeadBytes  = 512 // more than the lines before the result
+	maxHeadBytes  = 8 << 10 // more than the lines before the result
 )
 
 // ErrBegun is the error of Begin for a task that was begun before.

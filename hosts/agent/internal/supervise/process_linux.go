@@ -1,37 +1,24 @@
 package supervise
 
 import (
-	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
-	"sync"
+	"os/exec"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/proctree"
 )
 
-var bootID = sync.OnceValue(func() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return string(bytes.TrimSpace(id))
-})
-
 // Start starts a process in a new session, and in a new cgroup if the agent's is delegated.
-func Start(spec Spec) (*Process, error) { return start(spec, cgroupOf(spec.Tag)) }
-
-func start(spec Spec, cgroup string) (*Process, error) {
-	pid, err := spawn(spec, cgroup)
-	if err != nil && cgroup != "" {
-		_ = unix.Rmdir(cgroup)
-		cgroup = "" // starting in a cgroup needs Linux 5.7
-		pid, err = spawn(spec, cgroup)
-	}
+func Start(spec Spec) (*Process, error) {
+	tree, err := spawn(spec)
 	if errors.Is(err, unix.ENOENT) && unix.Access(spec.Path, unix.F_OK) == nil && unix.Access(spec.Dir, unix.F_OK) == nil {
 		return nil, fmt.Errorf("start %s: the file exists, but its interpreter or dynamic loader is not on this host", spec.Path)
 	}
@@ -39,84 +26,99 @@ func start(spec Spec, cgroup string) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", spec.Path, err)
 	}
 
-	// The PID cannot be reused before the child is reaped.
-	stat, statErr := readStat(pid)
-	pidfd, err := openPidfd(pid)
-	if err = errors.Join(statErr, err); err != nil {
-		_ = pidfd.Close()
-		_ = unix.Kill(-pid, unix.SIGKILL)
-		_, _ = unix.Wait4(pid, nil, 0, nil)
-		return nil, fmt.Errorf("watch the process, which needs Linux 5.4 and /proc: %w", err)
+	p, ok := watch(tree)
+	if !ok {
+		tree.Kill()
+		_, _ = unix.Wait4(tree.Identity().PID, nil, 0, nil)
+		return nil, errors.New("cannot watch the process: that needs Linux 5.4, a free file descriptor, and /proc of the agent's PID namespace")
 	}
-	return watch(Identity{Boot: bootID(), PID: pid, StartTicks: stat.startTicks, Tag: spec.Tag, Cgroup: cgroup}, pidfd), nil
+	return p, nil
 }
 
-func spawn(spec Spec, cgroup string) (int, error) {
-	stdin, err := os.Open(os.DevNull)
-	if err != nil {
-		return 0, err
-	}
-	defer stdin.Close()
-
-	sys := &syscall.SysProcAttr{Setsid: true}
-	if u := spec.User; u.Other() {
-		sys.Credential = &syscall.Credential{Uid: uint32(u.UID), Gid: uint32(u.GID), Groups: u.Groups}
-	}
-	if cgroup != "" {
-		_ = os.Mkdir(cgroup, 0o755) // it may exist; Open reports other failures
-		dir, err := os.Open(cgroup)
-		if err != nil {
-			return 0, err
-		}
-		defer dir.Close()
-		sys.UseCgroupFD, sys.CgroupFD = true, int(dir.Fd())
-	}
-	attr := &syscall.ProcAttr{
-		Dir:   spec.Dir,
-		Env:   append(slices.Clip(spec.Env), tagVariable+"="+spec.Tag),
-		Files: []uintptr{stdin.Fd(), spec.Output.Fd(), spec.Output.Fd()},
-		Sys:   sys,
-	}
-
+func spawn(spec Spec) (*proctree.Tree, error) {
 	// A child that was forked while the program was being unpacked holds it open for writing until
 	// that child calls exec (golang/go#22315).
 	const maxRetries = 12 // about four seconds in all
 	for retries := 0; ; retries++ {
-		pid, err := syscall.ForkExec(spec.Path, spec.Args, attr)
+		cmd := spec.command()
+		tree, err := proctree.Start(cmd, spec.Tag)
+		if err == nil {
+			return tree, cmd.Process.Release()
+		}
 		if !errors.Is(err, syscall.ETXTBSY) || retries == maxRetries {
-			return pid, err
+			return nil, cmp.Or(errors.Unwrap(err), err) // the caller names the path
 		}
 		time.Sleep(backoff.Delay(time.Millisecond, 3*time.Second, retries))
 	}
 }
 
-// Adopt resumes watching a process. It reports false if that process no longer runs.
+func (s Spec) command() *exec.Cmd {
+	cmd := &exec.Cmd{Path: s.Path, Args: s.Args, Dir: s.Dir, Stdout: s.Output, Stderr: s.Output}
+	cmd.Env = append([]string{}, s.Env...) // nil would pass on the agent's environment
+	if u := s.User; u.Other() {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(u.UID), Gid: uint32(u.GID), Groups: u.Groups}}
+	}
+	return cmd
+}
+
+// Adopt resumes watching a process. If that no longer runs, Adopt kills what it has left and reports false.
 func Adopt(id Identity) (*Process, bool) {
-	if id.Boot != bootID() {
+	if id.PID == 0 {
 		return nil, false
 	}
+	tree := proctree.Find(id)
+	p, ok := watch(tree)
+	if !ok {
+		tree.Kill()
+	}
+	return p, ok
+}
+
+// KillStrays kills the processes with a tag. It finds them even if the agent died before recording their leader.
+func KillStrays(ctx context.Context, tag string) error {
+	return proctree.Find(Identity{Tag: tag}).Stop(ctx, syscall.SIGKILL, 0)
+}
+
+// StopWith ends the process and all that it has started: with a signal such as "SIGTERM" and, after the grace
+// period, with SIGKILL. A grace period of zero kills at once. It fails only if ctx ends before the processes do.
+func (p *Process) StopWith(ctx context.Context, signal string, grace time.Duration) error {
+	if err := p.tree.Stop(ctx, unix.SignalNum(signal), grace); err != nil {
+		return err
+	}
+
+	select {
+	case <-p.done:
+		p.Release()
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// MemoryAbove reports whether the process and all that it has started use more than limit bytes.
+func (p *Process) MemoryAbove(limit int64) (used int64, above bool) { return p.tree.MemoryAbove(limit) }
+
+func watch(tree *proctree.Tree) (*Process, bool) {
+	id := tree.Identity()
 	pidfd, err := openPidfd(id.PID)
 	if err != nil {
 		return nil, false
 	}
 
 	// Compare after opening, so that the pidfd is known to refer to the process that was compared.
-	if stat, err := readStat(id.PID); err != nil || stat.startTicks != id.StartTicks {
+	if _, exists := id.Leader(); !exists {
 		_ = pidfd.Close()
 		return nil, false
 	}
-	return watch(id, pidfd), true
-}
 
-func watch(id Identity, pidfd *os.File) *Process {
-	p := &Process{id: id, pidfd: pidfd, done: make(chan struct{})}
+	p := &Process{tree: tree, pidfd: pidfd, done: make(chan struct{})}
 	go func() {
 		_ = awaitExit(pidfd, func(fd int) { // fails after Release
 			p.exit = reap(id, fd)
 			close(p.done)
 		})
 	}()
-	return p
+	return p, true
 }
 
 // reap describes how a process ended, and reaps it if it is a child of the agent.
@@ -129,8 +131,8 @@ func reap(id Identity, pidfd int) string {
 	}
 
 	// /proc has the status until the parent reaps the process. Afterwards the pidfd has it, since Linux 6.15.
-	if stat, err := readStat(id.PID); err == nil && stat.startTicks == id.StartTicks {
-		return describeExit(stat.exit)
+	if status, exists := id.Leader(); exists {
+		return describeExit(status)
 	}
 	info := unix.PidfdInfo{Mask: unix.PIDFD_INFO_EXIT}
 	if unix.IoctlPidfdInfo(pidfd, &info) == nil && info.Mask&unix.PIDFD_INFO_EXIT != 0 {
@@ -174,31 +176,4 @@ func hasExited(pidfd uintptr) bool {
 			return n > 0
 		}
 	}
-}
-
-type procStat struct {
-	startTicks uint64
-	exit       syscall.WaitStatus
-}
-
-func readStat(pid int) (procStat, error) {
-	text, err := readProc(pid, "stat")
-	if err != nil {
-		return procStat{}, err
-	}
-
-	// The fields are numbered as in proc_pid_stat(5). The second may contain spaces and parentheses.
-	const first, startTime, exitCode = 3, 22, 52
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
-	if len(fields) <= exitCode-first {
-		return procStat{}, fmt.Errorf("/proc/%d/stat has too few fields", pid)
-	}
-	ticks, err := strconv.ParseUint(fields[startTime-first], 10, 64)
-	code, _ := strconv.Atoi(fields[exitCode-first])
-	return procStat{startTicks: ticks, exit: syscall.WaitStatus(code)}, err
-}
-
-func readProc(pid int, file string) (string, error) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/" + file)
-	return string(text), err
 }

@@ -19,14 +19,8 @@ func Adopt(Identity) (*Process, bool) { return nil, false }
 // KillStrays finds nothing, since nothing can have been started.
 func KillStrays(context.Context, string) error { return nil }
 
-// Identify fails: it needs Linux.
-func Identify(int) (Identity, error) { return Identity{}, errors.ErrUnsupported }
-
-// KillGroup finds nothing, since nothing can have been identified.
-func KillGroup(Identity, string) bool { return false }
-
-// Stop fails: it needs Linux.
-func (p *Process) Stop(context.Context, time.Duration) error { return errUnsupported }
+// StopWith fails: it needs Linux.
+func (p *Process) StopWith(context.Context, string, time.Duration) error { return errUnsupported }
 
 // MemoryAbove measures nothing: it needs Linux.
 func (p *Process) MemoryAbove(int64) (used int64, above bool) { return 0, false }

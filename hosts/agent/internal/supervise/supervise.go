@@ -1,20 +1,21 @@
 // Package supervise starts processes that outlive the agent, adopts them after a restart of the
-// agent, and ends them together with everything that they started.
+// agent, and ends them together with everything that they started, as package proctree defines it.
 //
 // A process is watched through a pidfd in the runtime's poller, so it costs neither a thread nor a
 // helper process. This needs Linux 5.4. The methods of a Process are called by one goroutine.
 package supervise
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/user"
 	"strconv"
 	"syscall"
-)
+	"time"
 
-// tagVariable is the environment variable that carries Spec.Tag.
-const tagVariable = "NEKOQ_SUPERVISED"
+	"nekoq/internal/proctree"
+)
 
 // Spec describes a process to start.
 type Spec struct {
@@ -25,19 +26,12 @@ type Spec struct {
 	User   User
 	Output *os.File // receives stdout and stderr
 
-	// Tag is unique to the app on this machine and safe as a file name. It names the app's cgroup,
-	// and is inherited through the environment, which finds processes that left the session.
+	// Tag is unique to the app on this machine and safe as a file name. All its processes inherit it.
 	Tag string
 }
 
-// Identity names a process across restarts of the agent. A PID alone does not: it is reused.
-type Identity struct {
-	Boot       string `json:"boot"`
-	PID        int    `json:"pid"`
-	StartTicks uint64 `json:"start_ticks"`
-	Tag        string `json:"tag"`
-	Cgroup     string `json:"cgroup,omitempty"` // directory, if the process has a cgroup of its own
-}
+// Identity names a process across restarts of the agent.
+type Identity = proctree.Identity
 
 // User is an account to run a process as.
 type User struct {
@@ -85,14 +79,14 @@ func LookupUser(name string) (User, error) {
 
 // Process is a started or adopted process. It leads a session.
 type Process struct {
-	id    Identity
+	tree  *proctree.Tree
 	pidfd *os.File
 	done  chan struct{}
 	exit  string
 }
 
 // Identity returns what Adopt needs.
-func (p *Process) Identity() Identity { return p.id }
+func (p *Process) Identity() Identity { return p.tree.Identity() }
 
 // Done is closed when the process has ended. Processes that it started may still run.
 func (p *Process) Done() <-chan struct{} { return p.done }
@@ -102,6 +96,11 @@ func (p *Process) Exit() string { return p.exit }
 
 // Succeeded reports whether the process ended with status 0. It is valid after Done.
 func (p *Process) Succeeded() bool { return p.exit == describeExit(0) }
+
+// Stop is StopWith for SIGTERM.
+func (p *Process) Stop(ctx context.Context, grace time.Duration) error {
+	return p.StopWith(ctx, "SIGTERM", grace)
+}
 
 // Release stops watching the process and leaves it running.
 func (p *Process) Release() { _ = p.pidfd.Close() }

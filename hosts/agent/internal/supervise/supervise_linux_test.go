@@ -58,6 +58,12 @@ func alive(pid string) bool {
 	return err == nil && !strings.Contains(string(stat), ") Z ") && !strings.Contains(string(stat), ") X ")
 }
 
+func statField(t *testing.T, pid, number int) string {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	require.NoError(t, err)
+	return strings.Fields(string(stat))[number-1]
+}
+
 func TestExitStatus(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]string{"exit 0": "exit status 0", "exit 3": "exit status 3", "kill -9 $$": "signal 9 (killed)"} {
@@ -79,11 +85,6 @@ func TestStopEndsChildrenOfAKilledWrapper(t *testing.T) {
 	p := mustStart(t, spec)
 	bystander := mustStart(t, shell(t, "exec sleep 600"))
 	children := awaitWords(t, spec, 3)
-	// A process shows no environment, and so no tag, while it is replacing its program.
-	for _, pid := range children {
-		wait.For(t, "the child to run sleep", func() bool { name, _ := os.ReadFile("/proc/" + pid + "/comm"); return string(name) == "sleep\n" })
-	}
-	wait.For(t, "four processes", func() bool { return len(p.id.members()) == 4 })
 
 	require.NoError(t, unix.Kill(p.Identity().PID, unix.SIGKILL))
 	<-p.Done()
@@ -116,6 +117,7 @@ func TestAdoptChecksBootAndStartTime(t *testing.T) {
 	id := mustStart(t, shell(t, "exec sleep 600")).Identity()
 
 	rebooted, reused := id, id
+	rebooted.Tag, rebooted.Cgroup, reused.Tag, reused.Cgroup = "other", "", "other", ""
 	rebooted.Boot = "another boot"
 	reused.StartTicks--
 	for _, other := range []Identity{rebooted, reused, {}} {
@@ -135,11 +137,13 @@ func TestAdoptAProcessOfAnotherParent(t *testing.T) {
 	parent := mustStart(t, spec)
 	pid, err := strconv.Atoi(awaitWords(t, spec, 1)[0])
 	require.NoError(t, err)
-	stat, err := readStat(pid)
+	id := parent.Identity()
+	wait.For(t, "the parent to run sleep", func() bool { return statField(t, id.PID, 2) == "(sleep)" })
+	id.PID = pid
+	id.StartTicks, err = strconv.ParseUint(statField(t, pid, 22), 10, 64)
 	require.NoError(t, err)
-	wait.For(t, "the parent to run sleep", func() bool { name, _ := readProc(parent.id.PID, "comm"); return name == "sleep\n" })
 
-	p, ok := Adopt(Identity{Boot: bootID(), PID: pid, StartTicks: stat.startTicks, Tag: spec.Tag})
+	p, ok := Adopt(id)
 	require.True(t, ok)
 	defer p.Release()
 	require.NoError(t, os.WriteFile(filepath.Join(spec.Dir, "go"), nil, 0o600))
@@ -166,22 +170,11 @@ func TestStartRetriesTextFileBusy(t *testing.T) {
 	require.Equal(t, "exit status 4", p.Exit())
 }
 
-func TestStartFallsBackWithoutACgroup(t *testing.T) {
-	t.Parallel()
-	notACgroup := filepath.Join(t.TempDir(), "app")
-	p, err := start(shell(t, "exit 0"), notACgroup)
-	require.NoError(t, err)
-	defer p.Release()
-
-	<-p.Done()
-	require.Empty(t, p.Identity().Cgroup)
-	require.NoDirExists(t, notACgroup)
-}
-
 func TestMemoryCountsAllProcesses(t *testing.T) {
 	t.Parallel()
 	// Each dd fills its buffer, and blocks on a pipe that nobody reads.
-	p := mustStart(t, shell(t, `for n in 1 2 3; do dd if=/dev/zero bs=8M count=1 iflag=fullblock | sleep 600 & done; wait`))
+	p := mustStart(t, shell(t, `for how in env setsid "setsid -f env -i"; do
+		$how dd if=/dev/zero bs=8M count=1 iflag=fullblock | sleep 600 & done; wait`))
 	wait.For(t, "the memory to exceed the limit", func() bool { _, above := p.MemoryAbove(20 << 20); return above })
 
 	used, above := p.MemoryAbove(100 << 20)

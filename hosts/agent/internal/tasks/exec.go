@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 
 	"nekoq/hosts/agent/internal/policy"
 	"nekoq/hosts/api"
+	"nekoq/internal/proctree"
 )
 
 const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -27,13 +29,12 @@ const (
 )
 
 // execute runs a command in a session of its own. It returns when the program exits, and leaves alone
-// what the program has started. If ctx ends first, it kills the whole process group.
-func execute(ctx context.Context, command *policy.Command, task *api.Task, started func(pid int)) *api.ResultReport {
+// what the program has started. If ctx ends first, it kills all of these processes.
+func execute(ctx context.Context, command *policy.Command, task *api.Task, started func(proctree.Identity)) *api.ResultReport {
 	cmd := exec.CommandContext(ctx, command.Run[0], slices.Concat(command.Run[1:], task.Args)...)
 	cmd.Dir = "/"
-	cmd.Env = []string{"PATH=" + searchPath, "LANG=C.UTF-8", idVariable(task.ID)}
+	cmd.Env = []string{"PATH=" + searchPath, "LANG=C.UTF-8", "NEKOQ_COMMAND_ID=" + strconv.FormatUint(task.ID, 10)}
 	cmd.SysProcAttr = processAttributes()
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := runAs(cmd, command.User); err != nil {
 		return notStarted(err)
 	}
@@ -60,9 +61,7 @@ func execute(ctx context.Context, command *policy.Command, task *api.Task, start
 	return result
 }
 
-func idVariable(id uint64) string { return "NEKOQ_COMMAND_ID=" + strconv.FormatUint(id, 10) }
-
-func run(cmd *exec.Cmd, started func(pid int)) (api.Output, error) {
+func run(cmd *exec.Cmd, started func(proctree.Identity)) (api.Output, error) {
 	// The parent-death signal is tied to the thread that starts the process.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -78,9 +77,11 @@ func run(cmd *exec.Cmd, started func(pid int)) (api.Output, error) {
 	}
 
 	cmd.Stdout, cmd.Stderr = stdout.writer, stderr.writer
-	if err = cmd.Start(); err == nil {
-		started(cmd.Process.Pid)
+	tree, err := proctree.Start(cmd, "command-"+rand.Text())
+	if err == nil {
+		started(tree.Identity())
 		err = cmd.Wait()
+		tree.Release()
 	}
 
 	out, outTruncated := stdout.finish()

@@ -4,4 +4,4 @@ package tasks
 
 import "syscall"
 
-func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }

@@ -17,9 +17,9 @@ import (
 
 	"nekoq/hosts/agent/internal/journal"
 	"nekoq/hosts/agent/internal/policy"
-	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
+	"nekoq/internal/proctree"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
@@ -88,8 +88,9 @@ func Open(o Options) (*Runner, error) {
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.accepting, r.stopAccepting = context.WithCancel(r.ctx)
 	for _, entry := range unreported {
-		if entry.Process != nil && supervise.KillGroup(*entry.Process, idVariable(entry.ID)) {
-			r.Logger.Warn("killed the processes of an interrupted command", "id", entry.ID)
+		if entry.Process != nil {
+			proctree.Find(*entry.Process).Kill()
+			r.Logger.Warn("killed any remaining processes of an interrupted command", "id", entry.ID)
 		}
 		r.hold(entry.Key)
 		r.wg.Go(func() { r.deliverStored(entry.ID, entry.Key) })
@@ -194,12 +195,8 @@ func (r *Runner) handle(ctx context.Context, task *api.Task, maintenance bool) {
 }
 
 // recordProcess lets the agent's next run kill what a command has started, if this run dies.
-func (r *Runner) recordProcess(task *api.Task, pid int) {
-	process, err := supervise.Identify(pid)
-	if err == nil {
-		err = r.journal.Started(task.Key, process)
-	}
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+func (r *Runner) recordProcess(task *api.Task, id proctree.Identity) {
+	if err := r.journal.Started(task.Key, id); err != nil {
 		r.Logger.Warn("cannot record the process of a command", "id", task.ID, "error", err)
 	}
 }
@@ -260,7 +257,7 @@ func (r *Runner) admit(ctx context.Context, task *api.Task, maintenance bool) (a
 			return refuse(api.CodeNotAllowed, "%v", err)
 		}
 		act = func(ctx context.Context) *api.ResultReport {
-			return execute(ctx, command, task, func(pid int) { r.recordProcess(task, pid) })
+			return execute(ctx, command, task, func(id proctree.Identity) { r.recordProcess(task, id) })
 		}
 	}
 

@@ -139,7 +139,7 @@ func TestNoShellAndACleanEnvironment(t *testing.T) {
 		name, _, _ := strings.Cut(line, "=")
 		names = append(names, name)
 	}
-	assert.Subset(t, []string{"PATH", "LANG", "HOME", "USER", "LOGNAME", "NEKOQ_COMMAND_ID"}, names)
+	assert.Subset(t, []string{"PATH", "LANG", "HOME", "USER", "LOGNAME", "NEKOQ_COMMAND_ID", "NEKOQ_SUPERVISED"}, names)
 	assert.Contains(t, names, "PATH")
 }
 

@@ -16,17 +16,15 @@ import (
 )
 
 // Run runs c and returns a non-zero exit code as an exit.Status, with 128+N for signal N. When c's
-// context ends, its process group gets SIGTERM, and SIGKILL after c.WaitDelay (terminateGroupOnCancel has
+// context ends, all its processes get SIGTERM, and SIGKILL after c.WaitDelay (runTree has
 // the exceptions). On Linux, c also gets SIGTERM if this process dies.
 func Run(c *exec.Cmd) error {
 	// Linux sends the parent-death signal when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	killWithParent(c)
-	awaitGroup := terminateGroupOnCancel(c)
 
-	err := c.Run()
-	awaitGroup()
+	err := runTree(c)
 	if errors.Is(err, exec.ErrWaitDelay) {
 		return nil // the command succeeded, but a background process still holds its output open
 	}

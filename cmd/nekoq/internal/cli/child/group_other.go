@@ -2,13 +2,7 @@
 
 package child
 
-import (
-	"os/exec"
-	"syscall"
-)
+import "os/exec"
 
-// terminateGroupOnCancel signals only the command itself on this platform. Its child processes keep running.
-func terminateGroupOnCancel(c *exec.Cmd) (awaitGroup func()) {
-	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-	return func() {}
-}
+// runTree runs a command. On this platform, its cancellation kills only the command itself.
+func runTree(c *exec.Cmd) error { return c.Run() }

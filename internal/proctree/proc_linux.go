@@ -1,0 +1,92 @@
+package proctree
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+)
+
+var bootID = sync.OnceValue(func() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return string(bytes.TrimSpace(id))
+})
+
+// hasProc reports whether /proc is mounted for the caller's PID namespace. That of another would name foreign processes.
+var hasProc = sync.OnceValue(func() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+})
+
+// process is what /proc/PID/stat said at one moment.
+type process struct {
+	pid, parent, session int
+	startTicks           uint64
+	ended                bool
+	status               syscall.WaitStatus
+}
+
+func (p process) is(other process) bool {
+	return p.pid == other.pid && p.startTicks == other.startTicks
+}
+
+func (p process) isRunning() bool {
+	now, err := readProcess(p.pid)
+	return err == nil && now.is(p) && !now.ended
+}
+
+func readProcess(pid int) (process, error) {
+	text, err := readProc(pid, "stat")
+	if err != nil {
+		return process{}, err
+	}
+
+	// The fields are numbered as in proc_pid_stat(5). The second may contain spaces and parentheses.
+	const state, parent, session, threads, startTime, exitCode = 3, 4, 6, 20, 22, 52
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	if len(fields) <= exitCode-state {
+		return process{}, fmt.Errorf("/proc/%d/stat has too few fields", pid)
+	}
+	number := func(field int) uint64 {
+		n, _ := strconv.ParseUint(fields[field-state], 10, 64)
+		return n
+	}
+
+	return process{
+		pid: pid, parent: int(number(parent)), session: int(number(session)), startTicks: number(startTime),
+		ended:  strings.ContainsAny(fields[0], "ZX") && number(threads) <= 1, // the state is only that of the main thread
+		status: syscall.WaitStatus(number(exitCode)),
+	}, nil
+}
+
+func readProc(pid int, file string) (string, error) {
+	if !hasProc() {
+		return "", errors.ErrUnsupported
+	}
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/" + file)
+	return string(text), err
+}
+
+func listProcesses() []int {
+	proc, err := os.Open("/proc")
+	if err != nil {
+		return nil
+	}
+	defer proc.Close()
+	names, _ := proc.Readdirnames(0)
+	return parsePIDs(names)
+}
+
+func parsePIDs(names []string) []int {
+	pids := make([]int, 0, len(names))
+	for _, name := range names {
+		if pid, err := strconv.Atoi(name); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

@@ -1,0 +1,91 @@
+// Package proctree defines which processes belong to a program that NekoQ has started: an app, a command
+// or a plug-in. Stopping, timeouts, memory limits and the cleanup after a crash all use this definition.
+//
+// On Linux, a process belongs to a program's tree if it
+//
+//   - is in the program's cgroup, which exists if the caller's own cgroup is delegated;
+//   - has inherited the program's tag, in its environment or in a resource limit;
+//   - is in the program's session, unless the session's ID may have been reused; or
+//   - is a child of a member, or in a session that a member leads.
+//
+// No process in the caller's own session belongs to a tree. Other Unix systems have only the process group.
+package proctree
+
+import (
+	"context"
+	"crypto/rand"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	// tagVariable lists the tags of a process. It has several if, say, an app runs the commands of jobs.
+	tagVariable = "NEKOQ_SUPERVISED"
+	// killTimeout limits the wait for a killed process, which can be stuck in the kernel.
+	killTimeout = 5 * time.Second
+)
+
+// Identity names a tree and its leader across restarts of the caller. A PID alone does not: it is reused.
+type Identity struct {
+	Boot       string `json:"boot"`
+	PID        int    `json:"pid"`
+	StartTicks uint64 `json:"start_ticks"`
+	Tag        string `json:"tag"`
+	Cgroup     string `json:"cgroup,omitempty"` // directory, if the tree has a cgroup of its own
+}
+
+// Tree is a program with all the processes that it has started. It is not safe for concurrent use.
+type Tree struct {
+	id Identity
+	tracking
+}
+
+// Start starts cmd as the leader of a new session. If cmd has a context, its end kills the whole tree
+// before cmd.Wait returns. The tag must be unique on this machine, and safe as a file name.
+func Start(cmd *exec.Cmd, tag string) (*Tree, error) { return start(cmd, tag, 0) }
+
+// Run is like cmd.Run, but the end of cmd's context ends the whole tree: with SIGTERM and, after the grace
+// period, with SIGKILL. Otherwise, what the program leaves behind keeps running.
+func Run(cmd *exec.Cmd, grace time.Duration) error {
+	t, err := start(cmd, "run-"+rand.Text(), grace)
+	if err != nil {
+		return err
+	}
+	defer t.Release()
+	return cmd.Wait()
+}
+
+func start(cmd *exec.Cmd, tag string, grace time.Duration) (*Tree, error) {
+	t := &Tree{id: Identity{Tag: tag}}
+	started := make(chan struct{})
+	defer close(started)
+
+	if cmd.Cancel != nil {
+		cmd.Cancel = func() error {
+			<-started
+			t.terminate(grace)
+			return nil
+		}
+	}
+	cmd.Env = append(cmd.Environ(), tagVariable+"="+strings.TrimSpace(os.Getenv(tagVariable)+" "+tag))
+	if err := t.start(cmd); err != nil {
+		t.Release()
+		return nil, err
+	}
+	return t, nil
+}
+
+// Identity returns what Find needs.
+func (t *Tree) Identity() Identity { return t.id }
+
+// Kill kills all processes, and waits a few seconds at most for their end.
+func (t *Tree) Kill() { t.terminate(0) }
+
+func (t *Tree) terminate(grace time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), grace+killTimeout)
+	defer cancel()
+	_ = t.Stop(ctx, syscall.SIGTERM, grace)
+}

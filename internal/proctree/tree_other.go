@@ -1,0 +1,34 @@
+//go:build !linux
+
+package proctree
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+)
+
+type tracking struct{ leader *os.Process }
+
+// Find returns an empty tree, because only Linux can tell whether a PID has been reused.
+func Find(id Identity) *Tree { return &Tree{id: id} }
+
+func (t *Tree) start(cmd *exec.Cmd) error {
+	setSession(cmd)
+	err := cmd.Start()
+	t.leader = cmd.Process
+	return err
+}
+
+// Stop sends a signal to the process group, and kills it after the grace period. It fails if ctx ends first.
+func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
+	if t.leader != nil {
+		stopGroup(ctx, t.leader.Pid, signal, grace)
+	}
+	return ctx.Err()
+}
+
+// Release leaves the remaining processes running.
+func (t *Tree) Release() {}

@@ -51,6 +51,7 @@ type listing struct {
 
 	failedNames map[uint64]bool
 	incomplete  bool // a directory could not be read
+	stale       bool // a directory changed meanwhile, so a renamed file may be missing
 }
 
 type directory struct {
@@ -117,6 +118,7 @@ func (s *lister) list() *listing {
 	}
 	if s.spec.Move == nil {
 		s.addRotated(l)
+		l.stale = !s.isCurrent(l)
 	}
 	s.cache = l.dirs
 	return l
@@ -180,7 +182,7 @@ func (s *lister) readDir(l *listing, name string) (*directory, error) {
 	return d, nil
 }
 
-// isCurrent reports whether no directory has changed since it was listed. Otherwise the listing may lack a renamed file.
+// isCurrent reports whether no directory has changed since it was listed.
 func (s *lister) isCurrent(l *listing) bool {
 	for name, d := range l.dirs {
 		if _, info, err := stat(s.root, name); err != nil || !unchanged(d.info, info) {

@@ -68,7 +68,7 @@ func (s *scan) locate() {
 		}
 
 		isOver := r.is(finished|ignored) || r.problem != nil
-		if !r.listed && isOver && (isRemoved(r.info) || !s.undecided) || r.matched && r.is(ignored) {
+		if !r.listed && isOver && (isRemoved(r.info) || !s.stale) || r.matched && r.is(ignored) {
 			r.detach()
 		} else {
 			s.owners[id] = r
@@ -83,7 +83,7 @@ func (s *scan) dropOrphans() {
 		switch {
 		case r.file != nil:
 			return false
-		case r.restored && s.hides(&r.mark):
+		case r.restored && s.hides(&r.mark), s.stale && s.env.Task.Spec.Follows() && time.Since(r.changed) < rotationGrace:
 			s.undecided = true
 			return false
 		case r.unread() > 0:

@@ -76,7 +76,9 @@ func (t *tracker) restore(stored []byte) error {
 		names[xxh3.HashString(name)] = name
 	}
 	for _, k := range p.marks {
-		t.files = append(t.files, &reader{mark: k, found: found{name: names[k.Name]}, task: &t.env.Task, joiner: t.joiner, restored: true})
+		r := &reader{mark: k, task: &t.env.Task, joiner: t.joiner, restored: true, changed: time.Now()}
+		r.name = names[k.Name]
+		t.files = append(t.files, r)
 	}
 	t.watermark, t.loss = p.watermark, p.loss
 	return nil
@@ -102,12 +104,11 @@ func (t *tracker) update(ctx context.Context) (effort int, err error) {
 			t.refresh(r)
 		}
 		l := t.lister.list()
-		current := t.drop != nil || t.lister.isCurrent(l)
-		if !current && attempt < listAttempts {
+		if l.stale && attempt < listAttempts {
 			continue
 		}
 
-		s := scan{tracker: t, listing: l, ctx: ctx, owners: map[fileID]*reader{}, seen: map[fileID]sighting{}, undecided: !current}
+		s := scan{tracker: t, listing: l, ctx: ctx, owners: map[fileID]*reader{}, seen: map[fileID]sighting{}, undecided: l.stale}
 		if err := s.run(); !errors.Is(err, errChanged) || attempt == scanAttempts {
 			return l.effort(), err
 		}
@@ -129,7 +130,7 @@ func (t *tracker) refresh(r *reader) {
 
 func (t *tracker) markTruncated(r *reader) {
 	r.detach()
-	r.truncated, t.rewritten[idOf(r.info)] = true, r.Origin
+	r.truncated, r.changed, t.rewritten[idOf(r.info)] = true, time.Now(), r.Origin
 }
 
 // report tells the user of bytes that will not be read.

@@ -34,20 +34,12 @@ func fingerprint(content io.ReaderAt, offset int64) (uint64, error) {
 	return xxh3.Hash(buf[:2*n]), nil
 }
 
-// checksum extends the checksum of the bytes before one offset to another. An unknown checksum stays unknown.
-func checksum(content io.ReaderAt, sum uint32, from, to int64) (uint32, error) {
-	if to = min(to, checksumBytes); from >= to || from > 0 && sum == 0 {
-		return sum, nil
+// extendChecksum adds the text at an offset to the checksum of what precedes it. An unknown checksum stays unknown.
+func extendChecksum(sum uint32, offset int64, text []byte) uint32 {
+	if offset >= checksumBytes || offset > 0 && sum == 0 {
+		return sum
 	}
-
-	for buf := make([]byte, min(to-from, 32<<10)); from < to; from += int64(len(buf)) {
-		buf = buf[:min(to-from, int64(len(buf)))]
-		if _, err := content.ReadAt(buf, from); err != nil {
-			return 0, err
-		}
-		sum = crc32.Update(sum, castagnoli, buf)
-	}
-	return sum, nil
+	return crc32.Update(sum, castagnoli, text[:min(int64(len(text)), checksumBytes-offset)])
 }
 
 // checkSeen returns errChanged unless content starts with the bytes that the file had when it was last seen.
@@ -62,8 +54,9 @@ func (k *mark) checkRead(content io.ReaderAt) error {
 	if err := changedUnless(sum == k.At.Fingerprint, err); err != nil || k.Checksum == 0 {
 		return err
 	}
-	crc, err := checksum(content, 0, 0, k.At.Offset)
-	return changedUnless(crc == k.Checksum, err)
+	crc := crc32.New(castagnoli)
+	_, err = io.Copy(crc, io.NewSectionReader(content, 0, min(k.At.Offset, checksumBytes)))
+	return changedUnless(crc.Sum32() == k.Checksum, err)
 }
 
 func changedUnless(same bool, err error) error {

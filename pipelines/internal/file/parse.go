@@ -23,6 +23,7 @@ const (
 // cursor is the state of the parser between two records.
 type cursor struct {
 	progress
+	checksum    uint32
 	overflowing bool // the next lines may belong to a multi-line record that has exceeded a limit
 }
 
@@ -36,8 +37,12 @@ func (r *reader) chunk(offset, size int64) (text []byte, atEnd bool, err error) 
 
 // start checks the encoding and reads the header. It returns the place of the first record, and
 // leaves started unset if more must be written first.
-func (r *reader) start() (first progress, err error) {
-	head, atEnd, err := r.chunk(0, maxHeaderBytes)
+func (r *reader) start() (first cursor, err error) {
+	size := int64(windowBytes)
+	if r.Format == formatCSV {
+		size = maxHeaderBytes
+	}
+	head, atEnd, err := r.chunk(0, size)
 	if err != nil {
 		return first, err
 	}
@@ -62,6 +67,7 @@ func (r *reader) start() (first progress, err error) {
 	}
 
 	r.started = true
+	first.checksum = extendChecksum(0, 0, head[:end])
 	first.advance(head[:end], countLineEnds(head[:end]))
 	return first, nil
 }
@@ -74,14 +80,14 @@ func (p *progress) advance(text []byte, lines int64) {
 
 // parseNext returns the records of the next chunk and the place after them.
 func (r *reader) parseNext(limit int) ([]connector.Record, cursor, error) {
-	at := cursor{r.At, r.is(overflowing)}
+	at := cursor{r.At, r.Checksum, r.is(overflowing)}
 	if !r.started {
 		first, err := r.start()
 		if err != nil || !r.started {
 			return nil, at, err
 		}
 		if at.Offset == 0 {
-			at.progress = first
+			at = first
 		}
 	}
 
@@ -97,6 +103,7 @@ func (r *reader) parseNext(limit int) ([]connector.Record, cursor, error) {
 
 		records, next := r.parse(text, at, limit, end)
 		if next.Offset > at.Offset || atEnd && len(text) <= api.MaxRecordBytes {
+			next.checksum = extendChecksum(at.checksum, at.Offset, text[:next.Offset-at.Offset])
 			r.spansLines = next.Offset == at.Offset && hasLineEnd(text)
 			return records, next, nil
 		}

@@ -24,19 +24,20 @@ const (
 
 // position is the stored state of a source.
 type position struct {
-	marks []mark
+	marks []*mark
 	// watermark is the latest modification time up to which all rotated files are accounted for, or 0 if it is unknown.
 	watermark int64
 	names     []string // of some files with unread bytes, to report their loss
 	loss      string   // see tracker.loss
 }
 
-// mark identifies a file and the progress in it. Its layout is stored.
+// mark identifies a file and the progress in it.
 type mark struct {
 	slot
 	details
 }
 
+// slot is stored in this layout.
 type slot struct {
 	Name       uint64 // hash of the present name
 	Inode      uint64
@@ -99,12 +100,58 @@ func (s *slot) appendTo(b []byte) []byte {
 	return record.AppendBool(record.AppendBool(b, s.At.AfterCR), s.At.Skipping)
 }
 
-func (d *details) appendTo(b []byte) []byte {
-	b = appendUint64s(b, uint64(d.Size), uint64(d.Modified), uint64(d.After))
-	for _, n := range [...]uint32{d.Content, d.FirstLine, d.Checksum, d.Birth, d.Dir, d.Path, d.Base} {
-		b = binary.BigEndian.AppendUint32(b, n)
+// implied returns the details that follow from a slot.
+func (s *slot) implied() details {
+	return details{Size: s.At.Offset, Content: uint32(s.At.Fingerprint), Path: uint32(s.Name), Base: uint32(s.Name)}
+}
+
+func (d *details) hashes() [7]*uint32 {
+	return [...]*uint32{&d.Content, &d.FirstLine, &d.Checksum, &d.Birth, &d.Dir, &d.Path, &d.Base}
+}
+
+// hasAfter is the bit of After in the mask of stored details. The lower bits are those of the hashes.
+const hasAfter = 1 << 7
+
+// appendDetails leaves out what follows from the slot or equals the previous file's value.
+func (k *mark) appendDetails(b []byte, previous *details) []byte {
+	mask := len(b)
+	b = appendUint64s(binary.AppendUvarint(append(b, 0, byte(k.Flags)), uint64(k.Size)), uint64(k.Modified))
+	if k.After != previous.After {
+		b[mask] |= hasAfter
+		b = appendUint64s(b, uint64(k.After))
 	}
-	return append(b, byte(d.Flags))
+
+	implied := k.implied()
+	implied.Dir, implied.FirstLine = previous.Dir, previous.FirstLine
+	expected := implied.hashes()
+	for i, hash := range k.hashes() {
+		if *hash != *expected[i] {
+			b[mask] |= 1 << i
+			b = binary.BigEndian.AppendUint32(b, *hash)
+		}
+	}
+	return b
+}
+
+func (k *mark) readDetails(in *record.Reader, previous *details) {
+	fixed := func(size int) (n uint64) {
+		for range size {
+			n = n<<8 | uint64(in.Byte())
+		}
+		return n
+	}
+
+	mask := in.Byte()
+	k.Flags, k.Size, k.Modified = flags(in.Byte()), int64(in.Uint()), int64(fixed(8))
+	k.After, k.Dir, k.FirstLine = previous.After, previous.Dir, previous.FirstLine
+	if mask&hasAfter != 0 {
+		k.After = int64(fixed(8))
+	}
+	for i, hash := range k.hashes() {
+		if mask&(1<<i) != 0 {
+			*hash = uint32(fixed(4))
+		}
+	}
 }
 
 func appendUint64s(b []byte, numbers ...uint64) []byte {
@@ -115,15 +162,20 @@ func appendUint64s(b []byte, numbers ...uint64) []byte {
 }
 
 func (p *position) encode() []byte {
-	extension := make([]byte, 0, (len(p.marks)+1)*slotBytes)
+	extension := make([]byte, 0, (len(p.marks)+1)*slotBytes*2/3)
 	extension = record.AppendBytes(record.AppendUints(extension, uint64(p.watermark), uint64(len(p.names))), p.loss)
 	for _, name := range p.names {
 		extension = record.AppendBytes(extension, name)
 	}
+	previous := &details{}
+	for _, k := range p.marks {
+		extension, previous = k.appendDetails(extension, previous), &k.details
+	}
 
-	b := append(make([]byte, 0, (len(p.marks)+1)*slotBytes*5/2), positionVersion)
-	for i := range p.marks {
-		b, extension = p.marks[i].slot.appendTo(b), p.marks[i].details.appendTo(extension)
+	slots := len(p.marks) + len(extension)/(slotBytes-slotKeyBytes) + 1
+	b := append(make([]byte, 0, 1+slots*slotBytes), positionVersion)
+	for _, k := range p.marks {
+		b = k.appendTo(b)
 	}
 	for part := range slices.Chunk(extension, slotBytes-slotKeyBytes) {
 		var padded [slotBytes]byte
@@ -150,8 +202,7 @@ func decodePosition(stored []byte) (p position, err error) {
 			extension = append(extension, b[slotKeyBytes:]...)
 			continue
 		}
-		implied := details{Size: s.At.Offset, Content: uint32(s.At.Fingerprint), Path: uint32(s.Name), Base: uint32(s.Name)}
-		p.marks = append(p.marks, mark{s, implied})
+		p.marks = append(p.marks, &mark{s, s.implied()})
 	}
 	if extension != nil {
 		err = p.decodeExtension(extension)
@@ -168,17 +219,14 @@ func (p *position) decodeExtension(extension []byte) error {
 	for i := range p.names {
 		p.names[i] = string(in.Bytes())
 	}
+
+	previous := &details{}
+	for _, k := range p.marks {
+		k.readDetails(&in, previous)
+		previous = &k.details
+	}
 	if in.Failed() {
 		return errPosition
-	}
-
-	rest := in.Rest()
-	for i := range p.marks {
-		n, err := binary.Decode(rest, binary.BigEndian, &p.marks[i].details)
-		if err != nil {
-			return errPosition
-		}
-		rest = rest[n:]
 	}
 	return nil
 }

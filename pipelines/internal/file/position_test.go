@@ -68,6 +68,9 @@ func TestExtensionLooksLikeMissingFiles(t *testing.T) {
 
 func TestLargestPositionFits(t *testing.T) {
 	names := []string{strings.Repeat("n", maxNamesBytes)}
-	p := position{make([]mark, maxTrackedFiles), math.MaxInt64, names, strings.Repeat("l", maxLossBytes)}
+	p := position{nil, math.MaxInt64, names, strings.Repeat("l", maxLossBytes)}
+	for i := range uint32(maxTrackedFiles) {
+		p.marks = append(p.marks, &mark{details: details{1 << 48, 1, int64(i + 1), 1, i + 1, 1, 1, i + 1, 1, 1, 1}})
+	}
 	require.LessOrEqual(t, len(p.encode()), api.MaxPositionBytes)
 }

@@ -148,14 +148,12 @@ func (r *reader) unread() int64 {
 func (r *reader) read(ctx context.Context, limit int) ([]connector.Record, error) {
 	var records []connector.Record
 	var next cursor
-	sum, err := r.Checksum, r.prepare(ctx)
+	err := r.prepare(ctx)
 	if err == nil {
 		records, next, err = r.parseNext(limit)
 	}
 	if err == nil && !r.is(compressed) {
-		if next.Fingerprint, err = fingerprint(r.file, next.Offset); err == nil {
-			sum, err = checksum(r.file, sum, r.At.Offset, next.Offset)
-		}
+		next.Fingerprint, err = fingerprint(r.file, next.Offset)
 	}
 
 	// Checking afterwards also detects a truncation during the read.
@@ -170,7 +168,7 @@ func (r *reader) read(ctx context.Context, limit int) ([]connector.Record, error
 		r.stalled = time.Now()
 	}
 	r.pending = next.Offset > r.At.Offset && next.Offset < r.length
-	r.At, r.Checksum = next.progress, sum
+	r.At, r.Checksum = next.progress, next.checksum
 	r.set(overflowing, next.overflowing)
 	if !r.pending {
 		r.inflater = nil

@@ -76,7 +76,7 @@ func (t *tracker) restore(stored []byte) error {
 		names[xxh3.HashString(name)] = name
 	}
 	for _, k := range p.marks {
-		r := &reader{mark: k, task: &t.env.Task, joiner: t.joiner, restored: true, changed: time.Now()}
+		r := &reader{mark: *k, task: &t.env.Task, joiner: t.joiner, restored: true, changed: time.Now()}
 		r.name = names[k.Name]
 		t.files = append(t.files, r)
 	}
@@ -85,10 +85,10 @@ func (t *tracker) restore(stored []byte) error {
 }
 
 func (t *tracker) position() []byte {
-	p := position{marks: make([]mark, len(t.files)), watermark: t.watermark, loss: t.loss}
+	p := position{marks: make([]*mark, len(t.files)), watermark: t.watermark, loss: t.loss}
 	room := maxNamesBytes
 	for i, r := range t.files {
-		p.marks[i] = r.mark
+		p.marks[i] = &r.mark
 		if size := len(r.name) + 2; size <= room && r.unread() > 0 {
 			p.names, room = append(p.names, r.name), room-size
 		}

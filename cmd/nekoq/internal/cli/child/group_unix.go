@@ -3,6 +3,8 @@
 package child
 
 import (
+	"cmp"
+	"math"
 	"os"
 	"os/exec"
 	"syscall"
@@ -20,7 +22,9 @@ func runTree(c *exec.Cmd) error {
 		c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 		return c.Run()
 	}
-	return proctree.Run(c, c.WaitDelay)
+
+	const unlimited = math.MaxInt64 / 2 // what a WaitDelay of zero means
+	return proctree.Run(c, cmp.Or(c.WaitDelay, unlimited))
 }
 
 // hasTerminal reports whether this process has a controlling terminal.

@@ -14,6 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/configs"
+	"nekoq/internal/proctree"
 	"nekoq/internal/reaper"
 	"nekoq/server"
 )
@@ -21,6 +22,8 @@ import (
 func main() { os.Exit(reaper.Run(run)) }
 
 func run() int {
+	proctree.TagBeforeFork()
+
 	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the
 	// responses and in the node's own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))

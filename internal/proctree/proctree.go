@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -27,6 +28,13 @@ const (
 	// killTimeout limits the wait for a killed process, which can be stuck in the kernel.
 	killTimeout = 5 * time.Second
 )
+
+var tagBeforeFork atomic.Bool
+
+// TagBeforeFork makes a tree include even a daemon that detaches in its program's first instant. For that, this
+// process carries the tag during each start, and a child that other code starts meanwhile inherits it.
+// So only a main package may call it, and only if all its other children stay in its session.
+func TagBeforeFork() { tagBeforeFork.Store(true) }
 
 // Identity names a tree and its leader across restarts of the caller. A PID alone does not: it is reused.
 type Identity struct {

@@ -19,19 +19,28 @@ var limitMu sync.Mutex
 //
 // A daemon sheds its parent, its session, its files and often its environment, but keeps its resource
 // limits. Linux has not enforced this one since 2.4, and shows it to every user.
-//
-// Go cannot set a limit between fork and exec, so the child inherits it from this process. A child that
-// other code starts meanwhile inherits it too, but is no member, because it stays in the caller's session.
+// Setting it fails under a hard limit, which leaves the other signs of membership.
 func startTagged(cmd *exec.Cmd, tag string) error {
 	limitMu.Lock()
 	defer limitMu.Unlock()
 
 	var own unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_LOCKS, &own) == nil {
-		_ = unix.Setrlimit(unix.RLIMIT_LOCKS, &unix.Rlimit{Cur: limitOf(tag), Max: own.Max}) // fails under a hard limit
-		defer func() { _ = unix.Setrlimit(unix.RLIMIT_LOCKS, &own) }()
+	if unix.Getrlimit(unix.RLIMIT_LOCKS, &own) != nil {
+		return cmd.Start()
 	}
-	return cmd.Start()
+	tagged := unix.Rlimit{Cur: limitOf(tag), Max: own.Max}
+
+	// Go cannot set a limit between fork and exec, so the child either inherits it or gets it a moment late.
+	if tagBeforeFork.Load() {
+		_ = unix.Setrlimit(unix.RLIMIT_LOCKS, &tagged)
+		defer func() { _ = unix.Setrlimit(unix.RLIMIT_LOCKS, &own) }()
+		return cmd.Start()
+	}
+	err := cmd.Start()
+	if err == nil {
+		_ = unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_LOCKS, &tagged, nil)
+	}
+	return err
 }
 
 // limitOf returns a limit that is also positive as a signed number.

@@ -16,6 +16,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
+func init() { TagBeforeFork() }
+
 // untagged runs a program without either form of the tag.
 const untagged = "env -i prlimit --locks=unlimited "
 
@@ -162,6 +164,12 @@ func TestOwnSessionIsSpared(t *testing.T) {
 	require.True(t, hasTag(cmd.Process.Pid, tag))
 	require.False(t, hasTag(os.Getpid(), tag))
 	require.Empty(t, Find(Identity{Tag: tag}).members())
+}
+
+func TestEmbeddingProgramTagsAfterTheStart(t *testing.T) {
+	tagBeforeFork.Store(false)
+	defer TagBeforeFork()
+	TestOwnSessionIsSpared(t)
 }
 
 func TestNestedTreeBelongsToTheOuterOne(t *testing.T) {

@@ -173,7 +173,7 @@ func TestStartRetriesTextFileBusy(t *testing.T) {
 func TestMemoryCountsAllProcesses(t *testing.T) {
 	t.Parallel()
 	// Each dd fills its buffer, and blocks on a pipe that nobody reads.
-	p := mustStart(t, shell(t, `for how in env setsid "setsid -f env -i"; do
+	p := mustStart(t, shell(t, `for how in env setsid "setsid env -i"; do
 		$how dd if=/dev/zero bs=8M count=1 iflag=fullblock | sleep 600 & done; wait`))
 	wait.For(t, "the memory to exceed the limit", func() bool { _, above := p.MemoryAbove(20 << 20); return above })
 

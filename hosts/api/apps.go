@@ -87,6 +87,7 @@ type AppSpec struct {
 	Env     map[string]string `json:"env,omitempty" maxCount:"256" maxKeyBytes:"256" maxBytes:"32768" maxTotalBytes:"131072" doc:"Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."`
 	Service *ServiceSpec      `json:"service,omitempty" doc:"Registers the app in discovery."`
 	Restart RestartSpec       `json:"restart,omitzero" doc:"Reasons for a restart, besides the end of the process."`
+	Stop    StopSpec          `json:"stop,omitzero" doc:"How the processes are stopped."`
 	Uses    []string          `json:"uses,omitempty" maxCount:"64" maxBytes:"63" doc:"Services to call through the sidecar. Each gives a variable such as ORDERS_URL."`
 	Handles []string          `json:"handles,omitempty" maxCount:"64" maxBytes:"63" doc:"Message types that the app handles as a processor."`
 	Update  UpdateSpec        `json:"update,omitzero" doc:"How releases are rolled out."`

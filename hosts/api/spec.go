@@ -59,7 +59,7 @@ func (s *AppSpec) WithDefaults() AppSpec {
 func (s *AppSpec) Validate() error {
 	full := s.WithDefaults()
 	return cmp.Or(
-		full.validateHosts(), full.validatePackage(), full.validateProcess(), full.validateEnv(), full.validateService(),
+		full.validateHosts(), full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
 		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(),
 	)
 }

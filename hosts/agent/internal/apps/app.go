@@ -152,6 +152,9 @@ func (a *app) accept() {
 // reconcile does what is due to bring the process in line with the state.
 func (a *app) reconcile() {
 	if a.instance != nil && (a.Removed || a.instance.Generation != a.Generation) {
+		if a.Step.Error != "" {
+			a.publish() // the stop can take long
+		}
 		a.stop()
 	}
 	if a.Removed || a.m.ctx.Err() != nil {

@@ -37,6 +37,7 @@ type record struct {
 	Port       int                `json:"port,omitempty"`
 	Socket     string             `json:"socket,omitempty"`
 	Files      []fileVersion      `json:"files,omitempty"` // of restart.on_change, at the start
+	Stop       api.StopSpec       `json:"stop,omitzero"`
 	Restarts   int                `json:"restarts,omitempty"`
 	Message    string             `json:"message,omitempty"`
 }
@@ -143,6 +144,7 @@ func (a *app) start() {
 
 	i := &instance{health: api.InstanceStarting}
 	i.record = record{Generation: a.Generation, Release: a.Active.Number, Started: time.Now(), Restarts: a.restarts, Message: a.message}
+	i.Stop = a.Active.Spec.Stop
 	if err := a.launch(i); err != nil {
 		a.removeSocket(i)
 		if a.m.ctx.Err() == nil { // Close is no fault of the release
@@ -328,7 +330,7 @@ func (a *app) stop() {
 		a.awaitListing()
 		sleep.For(a.m.ctx, a.m.drain)
 	}
-	a.end(a.m.grace)
+	a.end(a.instance.Stop.GraceOr(a.m.grace))
 }
 
 // end ends all processes of the instance. If Close interrupts it, the next agent adopts them.
@@ -338,7 +340,7 @@ func (a *app) end(grace time.Duration) {
 	a.socket = ""
 	a.m.mu.Unlock()
 
-	if i.process != nil && i.process.Stop(a.m.ctx, grace) != nil {
+	if i.process != nil && i.process.StopWith(a.m.ctx, i.Stop.SignalName(), grace) != nil {
 		return
 	}
 	a.removeSocket(i)
@@ -363,6 +365,9 @@ func (a *app) exited() {
 // restart stops the instance for a fault, and has it started again.
 func (a *app) restart(reason string) {
 	uptime := time.Since(a.instance.Started)
+	a.instance.health, a.message = api.InstanceUnhealthy, reason
+	a.publish() // the stop can take long
+
 	a.stop()
 	a.restarts++
 	a.failed(reason, uptime)

@@ -58,8 +58,8 @@ type Options struct {
 type timings struct {
 	minBackoff, maxBackoff time.Duration // before a restart, and between attempts to reach the cluster
 	stableAfter            time.Duration // uptime that resets the backoff
-	drain                  time.Duration // between deregistration and SIGTERM
-	grace                  time.Duration // between SIGTERM and SIGKILL
+	drain                  time.Duration // between deregistration and the stop signal
+	grace                  time.Duration // the default of stop.grace
 	portWait               time.Duration // for the last process's listener to close
 	inspect                time.Duration // between checks of memory and files
 	coalesce               time.Duration // between a change and its report

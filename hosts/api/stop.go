@@ -1,0 +1,46 @@
+package api
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+)
+
+// StopSpec says how the processes of an app are stopped.
+type StopSpec struct {
+	Signal string              `json:"signal,omitempty" maxBytes:"16" doc:"Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
+	Grace  *operation.Duration `json:"grace,omitempty" doc:"Time between that signal and SIGKILL, up to 24h. Defaults to 10s; 0s kills at once."`
+}
+
+var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGKILL"}
+
+// SignalName returns the full name of the signal, such as SIGTERM.
+func (s StopSpec) SignalName() string {
+	if s.Signal == "" {
+		return "SIGTERM"
+	}
+	return "SIG" + strings.TrimPrefix(strings.ToUpper(s.Signal), "SIG")
+}
+
+// GraceOr returns the grace period, or fallback if none is set.
+func (s StopSpec) GraceOr(fallback time.Duration) time.Duration {
+	if s.Grace == nil {
+		return fallback
+	}
+	return time.Duration(*s.Grace)
+}
+
+func (s *AppSpec) validateStop() error {
+	switch {
+	case len(s.Command) == 0 && s.Stop != StopSpec{}:
+		return errs.Invalid("command", "", "a program to run: stop needs one")
+	case !slices.Contains(stopSignals, s.Stop.SignalName()):
+		return errs.Invalid("stop.signal", s.Stop.Signal, "one of "+strings.Join(stopSignals, ", "))
+	case s.Stop.Grace == nil:
+		return nil
+	}
+	return checkDuration("stop.grace", *s.Stop.Grace, 0, 24*time.Hour)
+}

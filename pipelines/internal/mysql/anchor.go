@@ -108,7 +108,7 @@ func (s server) fingerprintAt(ctx context.Context, file string, offset uint32) (
 
 	err = c.call(ctx, func() error {
 		for {
-			e, err := readEvent(c)
+			e, err := readEvent(c, nil)
 			if err != nil {
 				return err
 			}

@@ -36,7 +36,8 @@ type buffer struct {
 	mu      sync.Mutex
 	changed sync.Cond
 
-	limit int // of records
+	limit     int // of records
+	lastCount int // of records in the previous batch
 	logBatch
 	size int
 	err  error
@@ -81,7 +82,7 @@ func (b *buffer) add(out *output, records ...connector.Record) (added bool, err 
 	}
 
 	if len(b.records) == 0 {
-		b.oldest = out.committed
+		b.records, b.oldest = make([]connector.Record, 0, b.lastCount), out.committed
 		b.changed.Broadcast()
 	}
 	if b.position.Open == "" {
@@ -192,7 +193,7 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	}
 
 	batch := b.logBatch
-	batch.position = b.current()
+	batch.position, b.lastCount = b.current(), len(b.records)
 	b.logBatch, b.size, b.moved, b.taken = logBatch{position: b.position}, 0, false, time.Now()
 	b.changed.Broadcast()
 	return batch, true, nil

@@ -20,21 +20,17 @@ func (f *follower) handleTableMap(ctx context.Context, format *logFormat, e even
 	if f.byID[e.tableID()] = nil; !f.counts(t) {
 		return nil
 	}
-	parsed, err := format.parse(e)
-	if err != nil {
+	m, err := format.parseTableMap(e)
+	if err != nil || isSequence(m.TableMapEvent) {
 		return err
 	}
-	m := parsed.(*replication.TableMapEvent)
-	if isSequence(m) {
-		return nil
-	}
 
-	if body := format.body(e); !bytes.Equal(body, t.tableMap) {
-		if t.layout, err = f.newLayout(ctx, t, m); err != nil {
+	if !bytes.Equal(m.body, t.tableMap) {
+		if t.layout, err = f.newLayout(ctx, t, m.TableMapEvent); err != nil {
 			t.tableMap = nil
 			return err
 		}
-		t.tableMap = body
+		t.tableMap = m.body
 	}
 	f.byID[e.tableID()] = t
 	return nil

@@ -263,7 +263,7 @@ func (s *source) probeDump(ctx context.Context) error {
 		return err
 	}
 	return c.call(ctx, func() error {
-		_, err := readEvent(c)
+		_, err := readEvent(c, nil)
 		return err
 	})
 }

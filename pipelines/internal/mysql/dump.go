@@ -135,11 +135,11 @@ func (e event) tableName() tableName {
 	return tableName{string(schema[1 : 1+int(schema[0])]), string(name[1 : 1+int(name[0])])}
 }
 
-// readEvent must run inside conn.call.
-func readEvent(c *conn) (event, error) {
+// readEvent must run inside conn.call. It reuses the memory of spare, which may be nil.
+func readEvent(c *conn, spare event) (event, error) {
 	c.socket.budget = 2 << 30 // above the largest event, of which only the start is kept
 	c.socket.silence = silenceTimeout
-	var packet event
+	packet := spare[:0]
 	if err := c.client.ReadPacketTo(&packet); err != nil {
 		return nil, err
 	}

@@ -235,7 +235,8 @@ func (f *follower) next() string {
 	if f.out.records++; f.out.muted || f.start.Open == f.out.gtid && f.out.records <= f.start.Records {
 		return ""
 	}
-	return f.out.gtid + ":" + strconv.FormatUint(f.out.records, 10)
+	var digits [20]byte
+	return f.out.gtid + ":" + string(strconv.AppendUint(digits[:0], f.out.records, 10))
 }
 
 // emit passes on the records that were numbered last.

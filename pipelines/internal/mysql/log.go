@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,16 @@ import (
 type logFormat struct {
 	parser    *replication.BinlogParser
 	checksums bool
+	// tableMaps are those that the parser has, by their IDs. The log repeats them for each statement.
+	tableMaps map[uint64]parsedTableMap
 }
+
+type parsedTableMap struct {
+	*replication.TableMapEvent
+	body []byte
+}
+
+const maxTableMaps = 256
 
 func newLogFormat(flavor string) *logFormat {
 	parser := replication.NewBinlogParser()
@@ -23,7 +33,35 @@ func newLogFormat(flavor string) *logFormat {
 	parser.SetVerifyChecksum(true)
 	parser.SetRenderJSONAsMySQLText(true)
 	parser.SetTimestampStringLocation(time.UTC)
-	return &logFormat{parser: parser}
+
+	f := &logFormat{parser: parser, tableMaps: map[uint64]parsedTableMap{}}
+	parser.SetRowsEventDecodeFunc(f.decodeRows)
+	return f
+}
+
+// decodeRows hides the end of a statement, at which the parser forgets its table maps, until it has too many.
+func (f *logFormat) decodeRows(e *replication.RowsEvent, data []byte) error {
+	err := e.Decode(data)
+	if len(f.tableMaps) <= maxTableMaps {
+		e.Flags &^= replication.RowsEventStmtEndFlag
+	} else if e.Flags&replication.RowsEventStmtEndFlag != 0 {
+		clear(f.tableMaps)
+	}
+	return err
+}
+
+func (f *logFormat) parseTableMap(e event) (parsedTableMap, error) {
+	if m := f.tableMaps[e.tableID()]; bytes.Equal(m.body, f.body(e)) {
+		return m, nil
+	}
+	parsed, err := f.parse(e)
+	if err != nil {
+		return parsedTableMap{}, err
+	}
+
+	m := parsedTableMap{parsed.(*replication.TableMapEvent), f.body(e)}
+	f.tableMaps[e.tableID()] = m
+	return m, nil
 }
 
 func (f *logFormat) parse(e event) (replication.Event, error) {
@@ -67,7 +105,10 @@ func (r *logReader) read(ctx context.Context, c *conn) error {
 	r.flavor, r.format, r.tx = c.flavor(), newLogFormat(c.flavor()), nil
 	return c.call(ctx, func() (err error) {
 		for {
-			if r.last, err = readEvent(c); err != nil {
+			if r.tx == nil || !r.tx.released { // the last event may still be in use
+				r.last = nil
+			}
+			if r.last, err = readEvent(c, r.last); err != nil {
 				return fmt.Errorf("read the binary log: %w", err)
 			}
 			if err := r.handle(r.last); err != nil && (!r.searching || !errors.Is(err, errUnusableLog)) {
@@ -181,6 +222,7 @@ func (r *logReader) handleQuery(e event) error {
 func (r *logReader) begin(tx *transaction) error {
 	previous := r.tx
 	tx.format, tx.file, tx.offset = r.format, r.file, r.last.offset()
+	tx.held = make([]event, 0, 2) // a table map and its rows
 	if r.tx = tx; previous != nil {
 		return fmt.Errorf("%w: the transaction %s has no end", errUnusableLog, previous.gtid)
 	}

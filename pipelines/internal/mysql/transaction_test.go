@@ -3,6 +3,7 @@ package mysql
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 
 	"nekoq/pipelines/api"
@@ -97,4 +98,17 @@ func TestKeyChangeStaysInOneBatch(t *testing.T) {
 	db.exec("UPDATE t SET id = -id ORDER BY id")
 	r.wantKeys("t.delete:1 t.insert:-1")
 	r.wantKeys("t.delete:2 t.insert:-2")
+}
+
+func TestMoreTableIDsThanAreCached(t *testing.T) {
+	db := newDatabase(t)
+	db.exec("CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT); CREATE TABLE u LIKE t")
+	r := db.read(api.ModeFollow, "t", "u")
+	db.exec("INSERT INTO u VALUES (1)")
+	r.wantKeys("u.insert:1")
+
+	db.exec(strings.Repeat("INSERT INTO t VALUES (); FLUSH LOCAL TABLES t;", maxTableMaps+1) + "DO 0")
+	wantSequence(t, r.take(maxTableMaps+1))
+	db.exec("INSERT INTO u VALUES (2)")
+	r.wantKeys("u.insert:2")
 }

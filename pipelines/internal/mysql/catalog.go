@@ -98,6 +98,7 @@ type column struct {
 	precision           int    // digits of a number, or the width of a BIT
 	scale               int    // digits after the point, or -1
 	nullable, generated bool
+	inKey               bool
 	value               *sqlvalue.Type
 }
 
@@ -161,11 +162,12 @@ func (t *table) loadEngine(ctx context.Context, c *conn) error {
 
 func (t *table) loadColumns(ctx context.Context, c *conn) error {
 	rows, err := t.catalog(ctx, c, `column_name, data_type, column_type, character_set_name, collation_name, character_octet_length,
-		numeric_scale, datetime_precision, is_nullable, generation_expression, numeric_precision`, "columns", "ORDER BY ordinal_position")
+		numeric_scale, datetime_precision, is_nullable, generation_expression, numeric_precision, column_key`,
+		"columns", "ORDER BY ordinal_position")
 	for _, row := range rows {
 		col := column{
 			name: row[0], kind: kinds[row[1]], dataType: row[1], fullType: row[2], charset: row[3], collation: row[4],
-			scale: -1, nullable: row[8] == "YES", generated: row[9] != "",
+			scale: -1, nullable: row[8] == "YES", generated: row[9] != "", inKey: row[11] == "PRI",
 		}
 		col.length, _ = strconv.Atoi(row[5])
 		col.precision, _ = strconv.Atoi(row[10])

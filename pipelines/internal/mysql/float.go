@@ -55,21 +55,25 @@ func (c *column) float(text []byte, source change.Type) (float64, error) {
 		return f, nil
 	}
 
-	stored := c.stored(f)
+	// The stored value is not always one that the server takes again. The largest FLOAT(10,2) is stored as
+	// 100000000, and 16 decimals can round to their neighbor. A key must equal its parameter to be found.
+	step, bound := math.Pow10(-c.scale), math.Pow10(c.precision-c.scale)
 	given, _ := sqlvalue.Plain(text)
-	printed, _ := sqlvalue.Plain(c.appendFloat(nil, stored))
-	if !bytes.Equal(given, printed) {
-		// An untyped number may have the digits of the stored value, such as 1.5899999999999999.
-		shortest, _ := sqlvalue.Plain(strconv.AppendFloat(nil, stored, 'e', -1, floatBits(c.kind)))
-		if source != change.Untyped || !bytes.Equal(given, shortest) {
-			return 0, sqlvalue.ErrInexact
+	for _, parameter := range [...]float64{c.stored(f), f, f - step/2, f + step/2, f - step, f + step, math.Copysign(bound-step, f)} {
+		stored := c.stored(parameter)
+		if math.Abs(parameter) <= bound-step/2 && (!c.inKey || stored == parameter) && c.readsAs(stored, given, source) {
+			return parameter, nil
 		}
 	}
+	return 0, sqlvalue.ErrInexact
+}
 
-	// The largest value of a FLOAT(10,2) is stored as 100000000, which the server would not take again.
-	limit := math.Copysign(math.Pow10(c.precision-c.scale)-math.Pow10(-c.scale), f)
-	if math.Abs(stored) >= math.Pow10(c.precision-c.scale) && c.stored(limit) == stored {
-		return limit, nil
+// readsAs reports whether a stored value is a number. An untyped one may have the digits of the binary
+// value, such as 1.5899999999999999.
+func (c *column) readsAs(stored float64, number []byte, source change.Type) bool {
+	printed, _ := sqlvalue.Plain(c.appendFloat(nil, stored))
+	if source == change.Untyped && !bytes.Equal(printed, number) {
+		printed, _ = sqlvalue.Plain(strconv.AppendFloat(nil, stored, 'e', -1, floatBits(c.kind)))
 	}
-	return stored, nil
+	return bytes.Equal(printed, number)
 }

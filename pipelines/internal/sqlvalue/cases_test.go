@@ -93,6 +93,7 @@ var mysqlCases = []valueCase{
 	from(`my double(30,20) = -0.001`),
 	from(`my float(10,2) = 1234567.89`, `pg numeric(10,2) = 1234567.88`, `pg float4 = 1234567.89`, `my float = 1234567.89`),
 	from(`my float(10,2) = 99999999.99`),
+	from(`my double(20,16) = -0.34196009192798294e0`),
 	from(`my float(40,2) = 1e30`),
 	from(`my float(20,10) = 0.1`, `pg float4 = 0.1`),
 	from(`my float = 1.2345678`, `my double = 1.2345678`, `pg numeric = 1.2345678`, `pg float4 = 1.2345678`),

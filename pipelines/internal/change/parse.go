@@ -1,7 +1,6 @@
 package change
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -50,10 +49,10 @@ type Parser struct {
 	typed         bool
 	op            Op
 	schema, table string
-	types         map[string]Type
+	types         *rowSchema
 	nulls         map[string]bool
 
-	schemas     map[string]map[string]Type
+	schemas     map[string]*rowSchema
 	schemaBytes int
 }
 
@@ -127,7 +126,7 @@ func (p *Parser) setSchema(uri string) {
 		return
 	}
 	if p.schemaBytes += len(uri); p.schemas == nil || p.schemaBytes > maxSchemaBytes {
-		p.schemas, p.schemaBytes = map[string]map[string]Type{}, len(uri)
+		p.schemas, p.schemaBytes = map[string]*rowSchema{}, len(uri)
 	}
 	p.types = parseSchema(uri)
 	p.schemas[uri] = p.types
@@ -205,10 +204,10 @@ func (p *Parser) field(s *scanner, name []byte) Field {
 	case null && p.nulls[string(name)]:
 		f.Type = Document
 	case p.types == nil:
-	case null, len(p.types) == 0:
+	case null:
 		f.Type = Literal
 	default:
-		f.Type = cmp.Or(p.types[string(name)], Literal)
+		f.Type = p.types.typeOf(name)
 	}
 
 	if f.Type == Document { // a column that stores JSON as text keeps the white space around it

@@ -74,19 +74,37 @@ func formatSchema(columns []Column) string {
 	return strings.TrimSuffix(schemaURI+"?"+types.Encode(), "?")
 }
 
-// parseSchema returns types by column, or nil for a schema that is not ours.
-func parseSchema(uri string) map[string]Type {
+// rowSchema is a parsed schemaAttribute.
+type rowSchema struct {
+	types url.Values
+	// initials marks the first byte of each name in types, which saves most columns the lookup.
+	initials [256]bool
+}
+
+// parseSchema returns nil for a schema that is not ours.
+func parseSchema(uri string) *rowSchema {
 	base, query, _ := strings.Cut(uri, "?")
-	values, err := url.ParseQuery(query)
+	types, err := url.ParseQuery(query)
 	if base != schemaURI || err != nil {
 		return nil
 	}
 
-	types := make(map[string]Type, len(values))
-	for name := range values {
-		types[name] = Type(values.Get(name))
+	s := &rowSchema{types: types}
+	for name := range types {
+		if name != "" {
+			s.initials[name[0]] = true
+		}
 	}
-	return types
+	return s
+}
+
+func (s *rowSchema) typeOf(column []byte) Type {
+	if len(column) > 0 && s.initials[column[0]] {
+		if listed := s.types[string(column)]; listed != nil {
+			return Type(listed[0])
+		}
+	}
+	return Literal
 }
 
 func formatNulls(columns []Column, indexes []int) string {

@@ -25,7 +25,9 @@ func tokens(document []byte) iter.Seq[[]byte] {
 				}
 				end = min(end+1, len(document))
 			case c == '-' || c-'0' <= 9:
-				end = len(document) - len(bytes.TrimLeft(document[end:], "0123456789.eE+-"))
+				for end < len(document) && isInNumber(document[end]) {
+					end++
+				}
 			case c != '{' && c != '}' && c != ':':
 				continue
 			}
@@ -34,6 +36,10 @@ func tokens(document []byte) iter.Seq[[]byte] {
 			}
 		}
 	}
+}
+
+func isInNumber(c byte) bool {
+	return c-'0' <= 9 || c == '.' || c == 'e' || c == 'E' || c == '+' || c == '-'
 }
 
 // checkNames rejects a document in which an object repeats a name.

@@ -20,7 +20,7 @@ var (
 // checkTemporal finds the parts of a date, a time or an interval that the column would drop. It needs no
 // pattern for the text that sources write.
 func (t *Type) checkTemporal(text []byte) error {
-	if bytes.ContainsAny(text, "wyWY") && relativePattern.Match(text) {
+	if isISO := len(text) > 4 && text[4] == '-' && isDigits(text[:4]); !isISO && bytes.ContainsAny(text, "wyWY") && relativePattern.Match(text) {
 		return errors.New("it depends on the time of writing: use a date")
 	}
 	head, clock, hasClock := bytes.Cut(text, []byte(":"))

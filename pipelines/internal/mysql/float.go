@@ -61,7 +61,7 @@ func (c *column) float(text []byte, source change.Type) (float64, error) {
 	given, _ := sqlvalue.Plain(text)
 	for _, parameter := range [...]float64{c.stored(f), f, f - step/2, f + step/2, f - step, f + step, math.Copysign(bound-step, f)} {
 		stored := c.stored(parameter)
-		if math.Abs(parameter) <= bound-step/2 && (!c.inKey || stored == parameter) && c.readsAs(stored, given, source) {
+		if math.Abs(parameter) <= bound-step*0.75 && (!c.inKey || stored == parameter) && c.readsAs(stored, given, source) {
 			return parameter, nil
 		}
 	}

@@ -97,6 +97,10 @@ func (s *scan) continueInEarlyCopy(r *reader, c *candidate) (err error) {
 	if hashFirstLine(head(c.content)) != r.FirstLine {
 		return nil
 	}
+	if other := s.originalOf(c); other != nil && other.Path != other.Base {
+		return nil // it belongs to an older file with the same first line
+	}
+
 	length := c.info.Size()
 	if c.inflater != nil {
 		if length, err = c.inflater.measure(); err != nil {

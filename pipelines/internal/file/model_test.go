@@ -27,6 +27,7 @@ func TestModel(t *testing.T) {
 	for seed := range uint64(16) {
 		runModel(t, seed)
 	}
+	runModel(t, 3628438838) // a log is truncated while an older file with its banner is compressed
 }
 
 // TestModelSoak runs random seeds for the time in NEKOQ_SOAK, or until one fails.

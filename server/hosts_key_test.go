@@ -22,7 +22,7 @@ import (
 var hostKeyOperations = []string{
 	// An agent works with these.
 	"hosts.agent_watch", "hosts.agent_heartbeat", "hosts.agent_result", "apps.agent_report", "apps.agent_log", "apps.agent_token",
-	"hosts.agent_confirm",
+	"hosts.agent_confirm", "apps.agent_confirm", "apps.agent_hook",
 	"system.hello", "system.session_open", "system.session_close",
 
 	// Its apps lend it these.

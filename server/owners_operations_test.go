@@ -45,7 +45,7 @@ var withoutScenario = map[string]string{
 		scheduling: pause run backfill`,
 
 	"a worker, runtime, agent or node reports on work under its own credentials": `
-		apps: agent_report agent_log
+		apps: agent_report agent_log agent_hook
 		hosts: heartbeats agent_enrol agent_heartbeat agent_result
 		packages: node_replicate
 		pipelines: poll commit probe_result

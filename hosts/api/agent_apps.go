@@ -20,6 +20,14 @@ var (
 		Name: "apps.agent_token", Method: 0x0852, NativeOnly: forAgents,
 		Summary: "Get the access token with which an app calls a service", Needs: AsAgent[AppTokenRequest],
 	}
+	ConfirmStep = operation.Call[StepRef, Permit]{
+		Name: "apps.agent_confirm", Method: 0x0853, NativeOnly: forAgents,
+		Summary: "Ask whether a step of a rollout may still begin", Needs: AsAgent[StepRef],
+	}
+	ReportHook = operation.Call[HookReport, Permit]{
+		Name: "apps.agent_hook", Method: 0x0854, Effect: operation.Repeat, NativeOnly: forAgents,
+		Summary: "Claim a before_release command, or report its outcome", Needs: AsAgent[HookReport],
+	}
 )
 
 // AppSet is everything that a host should run. The agent stops and removes apps that are not in it.
@@ -35,6 +43,15 @@ type AppTask struct {
 	Step        uint64       `json:"step,omitempty" doc:"Changes whenever the host should start Run afresh: for a release, a rollback or a restart."`
 	MayUndo     bool         `json:"may_undo,omitempty" doc:"If the step fails, return to the release that ran before it without waiting for the cluster. Otherwise keep trying."`
 	Stage       *HostRelease `json:"stage,omitempty" doc:"Release to check against the allow-list, download and unpack, but not to run."`
+	Hook        bool         `json:"hook,omitempty" doc:"Claim and run the before_release command of Stage."`
+}
+
+// StepRef names the step of an AppTask.
+type StepRef struct {
+	AppRef
+	Incarnation uint64 `json:"incarnation" doc:"That of the task."`
+	Step        uint64 `json:"step" doc:"That of the task."`
+	Running     bool   `json:"running,omitempty" doc:"True if the step would replace a release that runs on the host."`
 }
 
 // HostRelease is a release as one host needs it.

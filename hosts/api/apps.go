@@ -91,6 +91,8 @@ type AppSpec struct {
 	Uses    []string          `json:"uses,omitempty" maxCount:"64" maxBytes:"63" doc:"Services to call through the sidecar. Each gives a variable such as ORDERS_URL."`
 	Handles []string          `json:"handles,omitempty" maxCount:"64" maxBytes:"63" doc:"Message types that the app handles as a processor."`
 	Update  UpdateSpec        `json:"update,omitzero" doc:"How releases are rolled out."`
+
+	BeforeRelease *HookSpec `json:"before_release,omitempty" doc:"A command that runs once before each release, such as a database migration."`
 }
 
 // ServiceSpec registers an app in discovery.
@@ -200,6 +202,8 @@ type Release struct {
 	Pending []string          `json:"pending,omitempty" doc:"Hosts that were offline or in maintenance when it completed. They follow later."`
 	Actor   string            `json:"actor" doc:"Who made it."`
 	Created time.Time         `json:"created" doc:"When it was made."`
+
+	BeforeRelease *HookRun `json:"before_release,omitempty" doc:"The run of its before_release command."`
 }
 
 // Instance is an app on one host.
@@ -232,7 +236,7 @@ type ReleaseList struct {
 // RollbackRequest rolls an app back.
 type RollbackRequest struct {
 	AppRef
-	Release uint64 `json:"release,omitempty" doc:"Number of the release to return to. Defaults to the last completed one during a rollout, and else to the completed one before it."`
+	Release uint64 `json:"release,omitempty" doc:"Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."`
 }
 
 // LogsRequest reads the logs of an app.

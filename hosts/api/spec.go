@@ -40,6 +40,7 @@ var (
 // WithDefaults returns a copy in which unset fields have their defaults. It shares maps and lists with s.
 func (s *AppSpec) WithDefaults() AppSpec {
 	out := *s
+	out.BeforeRelease = s.BeforeRelease.withDefaults()
 	if s.Service != nil {
 		service := *s.Service
 		service.Check.Interval = cmp.Or(service.Check.Interval, operation.Duration(5*time.Second))
@@ -60,7 +61,7 @@ func (s *AppSpec) Validate() error {
 	full := s.WithDefaults()
 	return cmp.Or(
 		full.validateHosts(), full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
-		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(),
+		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(), full.validateHook(),
 	)
 }
 
@@ -90,21 +91,29 @@ func (s *AppSpec) validateProcess() error {
 		return s.validateSidecarOnly()
 	}
 
-	program := s.Command[0]
-	if program == "" || slices.ContainsFunc(s.Command, hasNUL) {
-		return errs.Invalid("command", program, "a program and its arguments, without NUL bytes")
-	}
-	if clean := path.Clean(program); clean == ".." || strings.HasPrefix(clean, "../") {
-		return errs.Invalid("command", program, "a path inside the package, or an absolute path")
-	}
-	if !path.IsAbs(program) && len(s.Package) == 0 {
-		return errs.Invalid("command", program, "an absolute path, because the app has no package")
+	if err := s.validateCommand("command", s.Command); err != nil {
+		return err
 	}
 	if s.User != "" && !userPattern.MatchString(s.User) {
 		return errs.Invalid("user", s.User, "the name of a user on the hosts")
 	}
 	if slices.Contains(s.Handles, "command") {
 		return errs.Invalid("handles", "command", "a message type other than the built-in command")
+	}
+	return nil
+}
+
+// validateCommand checks a program with its arguments, which must not be empty.
+func (s *AppSpec) validateCommand(field string, command []string) error {
+	program := command[0]
+	if program == "" || slices.ContainsFunc(command, hasNUL) {
+		return errs.Invalid(field, program, "a program and its arguments, without NUL bytes")
+	}
+	if clean := path.Clean(program); clean == ".." || strings.HasPrefix(clean, "../") {
+		return errs.Invalid(field, program, "a path inside the package, or an absolute path")
+	}
+	if !path.IsAbs(program) && len(s.Package) == 0 {
+		return errs.Invalid(field, program, "an absolute path, because the app has no package")
 	}
 	return nil
 }

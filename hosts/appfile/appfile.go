@@ -42,7 +42,7 @@ func Parse(name string, b []byte) (*File, error) {
 	}
 
 	// An empty value is usually an unset template variable, and must not select all hosts or the agent's user.
-	for _, field := range []string{"area", "hosts", "user"} {
+	for _, field := range []string{"area", "hosts", "user", "before_release"} {
 		if n := bind.Lookup(doc, field); n != nil && (n.Kind == format.Null || n.Kind == format.Scalar && n.Text == "") {
 			return nil, bind.ErrorAt(name, n.Line, field, "empty; give it a value, or remove it to get the default")
 		}

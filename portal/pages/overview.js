@@ -38,7 +38,7 @@ export default function Overview({url}) {
 // server says: clock_off, clock_behind_ids, versions_differ, insecure, certificate_ends, node_certificate_ends, doors_open
 // server says: owner_not_permitted, jobs_failing, no_worker, service_down, service_protected, naming_not_ready
 // server says: dead_letters, webhook_failing, queue_nearly_full, queue_full, backup_failed, maintenance
-// server says: hosts_offline, app_crash_loop, app_rollout_failed, app_rollback_failing, app_config_blocked
+// server says: hosts_offline, app_crash_loop, app_rollout_failed, app_rollback_failing, app_host_behind, app_config_blocked
 // server says: pipeline_failed, pipeline_pending, pipeline_loses_runtimes, pipeline_exceeds_limits, pipeline_retains_log
 function Notice({notice}) {
 	const remedy = translate(notice.code) === notice.code ? notice.remedy : translate(notice.code);

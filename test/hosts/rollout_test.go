@@ -356,7 +356,7 @@ func (r *rollouts) killOnce(a *agent) {
 	}
 }
 
-func TestHostThatDiesInItsStepFollowsLater(t *testing.T) {
+func TestHostThatDiesInItsStepFailsTheRelease(t *testing.T) {
 	slow.Test(t, "kills processes at each step of a rollout")
 	t.Parallel()
 	r := startRollouts(startLocalSwitch(t, offlineSoon), 2)
@@ -368,11 +368,11 @@ func TestHostThatDiesInItsStepFollowsLater(t *testing.T) {
 		r.agents[0].Kill()
 		r.agents[0].killApps()
 	})
-	app := r.await("the release completes", func(app *api.App) bool { return app.Current == 2 })
-	require.Equal(t, []string{"web1"}, app.Latest.Pending)
+	app := r.await("the release fails", func(app *api.App) bool { return app.State == api.AppRunning })
+	require.Contains(t, app.Latest.Error, "host web1: the host went offline during its trial")
 
 	r.agents[0].start()
-	r.awaitServing(2)
+	r.awaitServing(1)
 }
 
 func TestSecretsAndTokensOfAppsNeedPermissions(t *testing.T) {

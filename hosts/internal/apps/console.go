@@ -26,6 +26,7 @@ const (
 	alertCrashLoop       = "app_crash_loop"
 	alertRolloutFailed   = "app_rollout_failed"
 	alertRollbackFailing = "app_rollback_failing"
+	alertHostBehind      = "app_host_behind"
 	alertConfigBlocked   = "app_config_blocked"
 )
 
@@ -45,7 +46,7 @@ type alertCache struct {
 // Rules returns the alerts about apps.
 func (s *Service) Rules() []console.Rule {
 	rules := []console.Rule{{Code: alertConfigBlocked, Judge: s.blockedNotices}}
-	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing, owner.Code} {
+	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing, alertHostBehind, owner.Code} {
 		rules = append(rules, console.Rule{Code: code, Judge: func(ctx context.Context) []console.Notice {
 			return slices.DeleteFunc(s.notices(ctx), func(n console.Notice) bool {
 				return n.Code != code || code == alertRolloutFailed && s.Clock.Now().Sub(n.Since) > failureAlertFor
@@ -118,6 +119,9 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 		if app.Failure != "" {
 			notices = append(notices, failureNotice(app))
 		}
+		if app.Held {
+			notices = append(notices, behindNotice(view, app)...)
+		}
 
 		a := s.viewOf(view, app)
 		release, err := a.defining()
@@ -137,6 +141,18 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 		return true, err
 	})
 	return notices, err
+}
+
+// behindNotice names the first host that has failed to catch up, if there is one.
+func behindNotice(view *state.View, app *table.App) (notices []console.Notice) {
+	_ = table.ScanPins(view, app.Key, func(host string, pin *table.Pin) { // a damaged row fails every other use of its app
+		if pin.Held && pin.Failure != "" && notices == nil {
+			n := notice(alertHostBehind, app.Key, "Host "+host+" "+keptMessage(pin), "Fix the cause, and restart the app to try again")
+			n.Severity = console.Warn
+			notices = append(notices, n)
+		}
+	})
+	return notices
 }
 
 func failureNotice(app *table.App) console.Notice {

@@ -1,61 +1,90 @@
 package apps
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
 )
 
-// progress is everything that the next step of a rollout depends on.
-type progress struct {
-	table.Rollout
-	canary   int
-	manual   bool
-	batch    int
-	deadline time.Duration
-	members  []member // in the order of their names
-}
+// The functions in this file are pure. model_test.go checks them.
 
-// member is a host that takes part in a rollout.
-type member struct {
-	table.HostID
-	offline, maintenance bool
-	leaving              bool // only the release that it runs now selects it
-
-	staged     bool
-	stageError string
-
-	moved     bool   // it was told to run the release
-	done      bool   // it has completed the step that it was last given
-	stepError string // why that step failed
-	healthy   bool
-	crashLoop string // how it keeps crashing, if it does
-	overdue   bool   // the rollout has waited for it beyond the deadline
-}
-
-func (m *member) available() bool { return !m.offline && !m.maintenance }
-
-// updated reports whether the rollout needs nothing more of the host.
-func (m *member) updated() bool { return m.moved && m.done && m.healthy }
-
-// decision is the next step of a rollout. Without an action it has to wait.
+// decision is the next step for an app. Without an action it has to wait.
 type decision struct {
 	table.Advance
 	waitingFor []member
 	note       string
 }
 
-// decide returns the next step of a rollout. Hosts that are offline or in maintenance take no part:
-// they neither fail a rollout nor hold it up.
+// decide returns the next step for an app.
 func decide(p *progress) decision {
-	active := filter(p.members, func(m *member) bool { return m.available() && !m.leaving })
-	for i := range active {
-		if reason := p.failure(&active[i]); reason != "" && p.Stuck == "" {
-			return decision{Advance: table.Advance{Action: table.AdvanceFail, Reason: "host " + active[i].Name + ": " + reason}}
+	if reason := p.hookLoss(); reason != "" {
+		return act(table.AdvanceLoseHook, nil, reason)
+	}
+
+	// Trials of hosts that are catching up end before a rollout changes others. Only a rollback interrupts them.
+	trials := filter(p.members, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback })
+	for _, m := range trials {
+		if reason := m.stepFailure(); reason != "" {
+			return act(table.AdvanceFailTrial, []member{m}, reason)
 		}
+	}
+	if passed := filter(trials, (*member).settled); len(passed) > 0 {
+		return act(table.AdvancePassTrial, passed, "")
+	}
+
+	switch {
+	case p.Kind == 0:
+		return p.catchUp(trials)
+	case len(trials) > 0:
+		return waitFor(trials)
+	}
+	return p.rollOut()
+}
+
+// hookLoss returns why the running hook will have no outcome, or "".
+func (p *progress) hookLoss() string {
+	if p.hook == nil {
+		return ""
+	}
+
+	switch i := slices.IndexFunc(p.members, func(m member) bool { return m.HostID == p.hook.Host }); {
+	case i < 0:
+		return "the host was removed or left the area"
+	case p.members[i].offline:
+		return "the host went offline"
+	case p.hook.Claim == "" && (p.members[i].maintenance || p.members[i].leaving):
+		return "the host entered maintenance mode or lost its labels"
+	case p.hookOverdue:
+		return "the agent reported no outcome within before_release.timeout"
+	}
+	return ""
+}
+
+// catchUp starts trials on the hosts that have missed a rollout and are back, a batch at a time.
+func (p *progress) catchUp(trials []member) decision {
+	// A host that runs nothing, or is no longer selected, has nothing to try.
+	free := filter(p.members, func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
+	if len(free)+len(p.strayHolds) > 0 {
+		return decision{Advance: table.Advance{Action: table.AdvanceUnhold, Hosts: append(ids(free), p.strayHolds...)}}
+	}
+
+	// A host that the release may have taken down keeps its place in the batch.
+	down := filter(p.members, func(m *member) bool { return m.trialFailed && m.offline && !m.maintenance })
+	due := filter(p.members, func(m *member) bool { return m.held && m.available() && !m.trial && !m.trialFailed })
+	next := pick(due, p.batch-len(trials)-len(down), func(m *member) bool { return m.abandoned })
+	if len(next) == 0 {
+		return waitFor(trials)
+	}
+	return act(table.AdvanceBeginTrial, next, "")
+}
+
+// rollOut returns the next step of a rollout.
+func (p *progress) rollOut() decision {
+	active := filter(p.members, p.takesPart)
+	if reason := p.failure(); reason != "" && p.Stuck == "" {
+		return act(table.AdvanceFail, nil, reason)
 	}
 
 	// A release that no host could try does not become the one that all of them get.
@@ -66,25 +95,22 @@ func decide(p *progress) decision {
 
 	switch p.Phase {
 	case table.PhaseStaging:
-		if unstaged := filter(active, func(m *member) bool { return !m.staged }); len(unstaged) > 0 {
-			return waitFor(unstaged)
-		}
-		if p.canary > 0 && len(active) > 0 {
-			return enter(table.PhaseCanary)
-		}
-		return enter(table.PhaseBatches)
+		return p.stage(active)
 
 	case table.PhaseCanary:
 		if d, finished := p.update(active, p.canary, p.canary); !finished {
 			return d
 		}
-		if p.manual {
+		if p.manual && len(active) > 0 {
 			return enter(table.PhaseAwaitingPromotion)
 		}
 		return enter(table.PhaseBatches)
 
 	case table.PhaseAwaitingPromotion:
-		return decision{waitingFor: filter(active, func(m *member) bool { return m.moved && !m.updated() }), note: "waiting to be promoted"}
+		if reason := p.obstacle(); reason != "" {
+			return decision{waitingFor: filter(active, (*member).busy), note: "cannot be promoted: " + reason}
+		}
+		return decision{note: "waiting to be promoted"}
 	}
 
 	if d, finished := p.update(active, len(active), p.batch); !finished {
@@ -93,56 +119,138 @@ func decide(p *progress) decision {
 	return p.complete()
 }
 
-// failure returns why a host fails the rollout, or "".
-func (p *progress) failure(m *member) string {
+// takesPart reports whether the rollout must update a host. One that is away before its turn follows
+// later. One that goes away afterwards may have been taken down by the release, so it still counts.
+func (p *progress) takesPart(m *member) bool {
 	switch {
-	case !m.moved && m.stageError != "":
-		return m.stageError
-	case m.moved && !m.done && m.stepError != "":
-		return m.stepError
-	case m.moved && m.done && m.crashLoop != "":
-		return m.crashLoop
-	case !m.overdue || m.updated():
-		return ""
-	case m.moved && m.done:
-		return "the instance became unhealthy, and did not recover within update.deadline"
+	case m.leaving, m.behind && p.Kind == table.RolloutRestart:
+		return false
+	case m.available():
+		return true
+	case !m.pinned, p.reverting:
+		return false
 	}
-	return "the agent reported no outcome within update.deadline"
+
+	// Maintenance mode is how an operator excuses a host, but not a canary or a trial.
+	excused := p.Kind == table.RolloutRollback || m.done && p.Phase == table.PhaseBatches
+	return !m.maintenance || !excused
+}
+
+// failure returns why the rollout has failed, or "".
+func (p *progress) failure() string {
+	if len(p.departed) > 0 && p.Phase != table.PhaseBatches {
+		return "host " + p.departed[0] + ": the canary was removed, or is no longer selected"
+	}
+	for i := range p.members {
+		if m := &p.members[i]; p.takesPart(m) && m.failure() != "" {
+			return "host " + m.Name + ": " + m.failure()
+		}
+	}
+	return ""
+}
+
+// obstacle returns why the rollout must not reach another healthy instance now, or "".
+func (p *progress) obstacle() string {
+	if p.reverting {
+		return ""
+	}
+	if reason := p.failure(); reason != "" {
+		return reason
+	}
+
+	for i := range p.members {
+		switch m := &p.members[i]; {
+		case !p.takesPart(m) || !m.busy() || !m.done && p.Phase != table.PhaseAwaitingPromotion:
+		case m.offline:
+			return "host " + m.Name + " is offline"
+		default:
+			return "the instance on host " + m.Name + " is not healthy"
+		}
+	}
+	return ""
+}
+
+// stage waits until all hosts have the package, and then for the hook.
+func (p *progress) stage(active []member) decision {
+	switch unstaged := filter(active, func(m *member) bool { return !m.staged }); {
+	case len(unstaged) > 0:
+		return waitFor(unstaged)
+	case p.hook != nil: // it may be that of a superseded release
+		return decision{note: "before_release is running on " + p.hook.Host.Name}
+	case p.hookDue && len(active) == 0:
+		return decision{note: "waiting for a host to run before_release"}
+	case p.hookDue:
+		return act(table.AdvanceAssignHook, active[:1], "")
+	case p.canary > 0 && len(active) > 0:
+		return enter(table.PhaseCanary)
+	}
+	return enter(table.PhaseBatches)
 }
 
 // update moves hosts until total of them are updated, at most batch at a time.
 func (p *progress) update(active []member, total, batch int) (d decision, finished bool) {
-	busy := filter(active, func(m *member) bool { return m.moved && !m.updated() })
+	busy := filter(active, (*member).busy)
 	rest := filter(active, func(m *member) bool { return !m.moved })
 	wanted := min(total, len(active)) - (len(active) - len(rest))
 	if wanted <= 0 && len(busy) == 0 {
 		return decision{}, true
 	}
 
-	// Unhealthy instances go first. So they fill the batch before a healthy one is taken down.
-	unhealthy := filter(rest, func(m *member) bool { return !m.healthy || p.Kind == table.RolloutRollback && !m.done })
-	queue := slices.Concat(unhealthy, filter(rest, func(m *member) bool { return m.healthy && (p.Kind != table.RolloutRollback || m.done) }))
 	room := min(wanted, batch-len(busy))
-	if p.Kind == table.RolloutRollback { // what the failed release has broken does not wait for its turn
-		room = max(room, len(unhealthy))
+	if p.obstacle() != "" {
+		room = 0
 	}
-
-	next := queue[:max(room, 0)]
+	next := pick(rest, room, func(*member) bool { return p.Kind == table.RolloutRollback })
 	if staged := filter(next, func(m *member) bool { return m.staged }); len(staged) > 0 {
-		return decision{Advance: table.Advance{Action: table.AdvanceMove, Hosts: ids(staged)}, waitingFor: busy}, false
+		return act(table.AdvanceMove, staged, ""), false
 	}
 	return waitFor(slices.Concat(busy, next)), false
 }
 
+// pick chooses up to room hosts. Those that are unhealthy or in mid-step fill the batch before a healthy
+// one is taken down. If the change repairs such a host, it does not wait for its turn.
+func pick(hosts []member, room int, repairs func(*member) bool) []member {
+	urgent := filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) })
+	unsettled := filter(hosts, func(m *member) bool { return !m.settled() && !repairs(m) })
+	queue := slices.Concat(urgent, unsettled, filter(hosts, (*member).settled))
+	return queue[:min(max(room, len(urgent)), len(queue))]
+}
+
+// complete ends the rollout, and holds the hosts that have missed it where they are.
 func (p *progress) complete() decision {
-	d := decision{Advance: table.Advance{Action: table.AdvanceComplete}}
-	for _, m := range filter(p.members, func(m *member) bool { return !m.available() && !(m.moved && m.done) }) {
-		d.Pending = append(d.Pending, m.Name)
-		if m.maintenance {
+	d := act(table.AdvanceComplete, nil, "")
+	for _, m := range p.members {
+		missed := !m.available() && !(m.moved && m.done)
+		if missed {
+			d.Pending = append(d.Pending, m.Name)
+		}
+
+		needsTrial := p.upgraded && m.ran && !m.moved && !m.leaving
+		staysBehind := m.behind && (p.reverting || p.Kind == table.RolloutRestart)
+		if missed && (m.maintenance || needsTrial) || staysBehind {
 			d.Hosts = append(d.Hosts, m.HostID)
 		}
 	}
 	return d
+}
+
+// decideBegin returns whether a host may begin the step that it was last given. running tells whether
+// it has a process that the step would replace.
+func decideBegin(p *progress, m *member, running bool, now time.Time) api.Permit {
+	onTrial := (m.trial || m.pinned) && p.Kind != table.RolloutRollback
+	switch {
+	case onTrial && !m.deadline.IsZero() && now.After(m.deadline):
+		return api.Permit{Refusal: "the host did not begin its step within update.deadline"}
+	case onTrial:
+		return api.Permit{Wait: m.offline || m.pinned && p.obstacle() != ""}
+	case m.abandoned, running && !m.deadline.IsZero():
+		return api.Permit{Refusal: "the rollout ended before the host began its step"}
+	}
+	return api.Permit{}
+}
+
+func act(action table.AdvanceAction, hosts []member, reason string) decision {
+	return decision{Advance: table.Advance{Action: action, Hosts: ids(hosts), Reason: reason}}
 }
 
 func enter(phase table.RolloutPhase) decision {
@@ -151,34 +259,4 @@ func enter(phase table.RolloutPhase) decision {
 
 func waitFor(members []member) decision {
 	return decision{waitingFor: members, note: "waiting for " + names(members)}
-}
-
-func filter(members []member, keep func(*member) bool) (kept []member) {
-	for i := range members {
-		if keep(&members[i]) {
-			kept = append(kept, members[i])
-		}
-	}
-	return kept
-}
-
-func ids(members []member) []table.HostID {
-	out := make([]table.HostID, len(members))
-	for i := range members {
-		out[i] = members[i].HostID
-	}
-	return out
-}
-
-// names lists the first few hosts for a message.
-func names(members []member) string {
-	const shown = 5
-	var list []string
-	for _, m := range members[:min(len(members), shown)] {
-		list = append(list, m.Name)
-	}
-	if len(members) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), len(members)-shown)
-	}
-	return strings.Join(list, ", ")
 }

@@ -34,6 +34,7 @@ func hostsOf(text string) (members []member) {
 		for trait := range strings.SplitSeq(host, "+") {
 			traits[trait](&m)
 		}
+		m.pinned = m.moved
 		members = append(members, m)
 	}
 	return members
@@ -89,8 +90,8 @@ func TestDecide(t *testing.T) {
 		{"canaries start together", canary, "old old old", "move [a b]"},
 		{"and the rest waits", canary, "new moving old", "waiting for b"},
 		{"more canaries than hosts", canary, "new", "batches"},
-		{"a dead canary is replaced", canary, "new moving+offline old", "move [c]"},
-		{"and may come back", canary, "new moving new old", "waiting for b"},
+		{"a silent canary fails", canary, "new moving+offline old", "fail host b: the host went offline during its trial"},
+		{"or holds the release up after its trial", canary, "new new+offline old", "waiting for b"},
 		{"failed canary", canary, "new failed old", "fail host b: exit 1"},
 		{"manual promotion", manual, "new new old", "await"},
 		{"is awaited", awaiting, "new old", "waiting to be promoted"},
@@ -104,8 +105,9 @@ func TestDecide(t *testing.T) {
 		{"but not for ever", pairs, "new+sick+overdue old", "fail host a: the instance became unhealthy, and did not recover within update.deadline"},
 		{"an old crash loop does not fail its fix", pairs, "old looping", "move [b a]"},
 		{"a late host stages first", pairs, "new unstaged", "waiting for b"},
-		{"a host dies in mid-step", pairs, "moving+offline moving old", "move [c]"},
-		{"absent hosts follow later", pairs, "new offline maintenance new+offline leaving", "complete, pending [b c], held [c]"},
+		{"a host dies in mid-step", pairs, "moving+offline moving old", "fail host a: the host went offline during its trial"},
+		{"nothing passes an unhealthy instance", pairs, "new+sick old old", "waiting for a"},
+		{"absent hosts follow later", pairs, "new offline maintenance new+offline+maintenance leaving", "complete, pending [b c], held [c]"},
 		{"no hosts", pairs, "", completed},
 
 		{"a rollback repairs at once", rollback, "old sick unfinished sick", "move [b c d]"},
@@ -113,6 +115,7 @@ func TestDecide(t *testing.T) {
 		{"a failing rollback is recorded", rollback, "failed old", "fail host a: exit 1"},
 		{"once, and takes no healthy host down", stuck, "failed old", "waiting for a"},
 		{"until it recovers", stuck, "new new", completed},
+		{"a rollback stops at a silent host", stuck, "moving+offline old", "waiting for a"},
 		{"a rollback needs no host", rollback, "offline", "complete, pending [a], held []"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -90,7 +90,12 @@ func (s *Service) define(ref api.AppRef, spec *api.AppSpec, config *resolved, re
 		fmt.Fprintf(digest, "\n%s=%s", item, config.hashes[item])
 	}
 	d.Digest = hex.EncodeToString(digest.Sum(nil))
-	return &table.ApplyApp{Area: ref.Area, Name: ref.Name, Definition: d, Hashes: config.hashes}, nil
+
+	payload := &table.ApplyApp{Area: ref.Area, Name: ref.Name, Definition: d, Hashes: config.hashes}
+	if spec.BeforeRelease != nil {
+		payload.HookTimeout = int64(spec.BeforeRelease.Timeout)
+	}
+	return payload, nil
 }
 
 // purposeOf binds encrypted values to their app.
@@ -109,8 +114,8 @@ func (s *Service) openValues(app string, release *table.Release) ([]byte, error)
 	return plain, nil
 }
 
-// environment returns the environment of a release, with the values that it was made with.
-func (s *Service) environment(app string, release *table.Release, spec *api.AppSpec) (map[string]string, error) {
+// configValues returns the configuration values that a release was made with, by GROUP/KEY.
+func (s *Service) configValues(app string, release *table.Release) (map[string]string, error) {
 	plain, err := s.openValues(app, release)
 	if err != nil {
 		return nil, err
@@ -118,6 +123,15 @@ func (s *Service) environment(app string, release *table.Release, spec *api.AppS
 	var values map[string]string
 	if err := json.Unmarshal(plain, &values); err != nil {
 		return nil, fmt.Errorf("the configuration of release %d is damaged", release.Number) // the error may quote a secret
+	}
+	return values, nil
+}
+
+// environment returns the environment of a release, with the values that it was made with.
+func (s *Service) environment(app string, release *table.Release, spec *api.AppSpec) (map[string]string, error) {
+	values, err := s.configValues(app, release)
+	if err != nil {
+		return nil, err
 	}
 	return spec.ExpandEnv(func(item string) (string, error) { return values[item], nil })
 }

@@ -29,7 +29,7 @@ type feed struct {
 type taskVersion struct {
 	app, platform                 string
 	incarnation, run, stage, step uint64
-	mayUndo                       bool
+	mayUndo, hook                 bool
 	blocked                       string // why the release to run is withheld
 }
 
@@ -54,7 +54,7 @@ func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, nex
 
 		apps, placements = append(apps, a), append(placements, p)
 		versions = append(versions, taskVersion{
-			a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo, blocked,
+			a.Key, platformOf(host), a.Incarnation, numberOf(p.run), numberOf(p.stage), p.step, p.mayUndo, p.hook, blocked,
 		})
 		if p.allows(isService) {
 			registered = append(registered, a.Key)
@@ -77,7 +77,7 @@ func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, nex
 	for i, a := range apps {
 		p := placements[i]
 		next.Apps.Apps[i] = api.AppTask{
-			AppRef: refOf(a.App), Incarnation: a.Incarnation, Step: p.step, MayUndo: p.mayUndo,
+			AppRef: refOf(a.App), Incarnation: a.Incarnation, Step: p.step, MayUndo: p.mayUndo, Hook: p.hook,
 			Run: a.forHost(p.run, host, versions[i].blocked, &room), Stage: a.forHost(p.stage, host, "", &room),
 		}
 	}

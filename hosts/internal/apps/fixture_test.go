@@ -20,7 +20,6 @@ import (
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
-	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -62,6 +61,24 @@ type unled struct{ replica.Replica }
 
 func (unled) OnLeader(string, func(context.Context, uint64)) {}
 
+// outdated applies commands itself, because a started replica raises the cluster version.
+type outdated struct {
+	replica.Replica
+	machine *state.Machine
+}
+
+func (o outdated) Propose(_ context.Context, cmd command.Command) (replica.Result, error) {
+	index, _ := o.machine.Applied()
+	results, err := o.machine.ApplyEntry(index+1, local.Term, command.AppendBatch(nil, []command.Command{cmd}))
+	if err != nil {
+		return replica.Result{}, err
+	}
+	if results[0].Err != nil {
+		return replica.Result{}, results[0].Err
+	}
+	return replica.Result{Data: results[0].Data}, nil
+}
+
 type oneNode struct{ operation.Nodes }
 
 func (oneNode) Self() string     { return "n1" }
@@ -97,25 +114,34 @@ func (f *fixture) publish(item, value string, secret bool) {
 
 // newFixture enrols the hosts in prod, with the label role=web.
 func newFixture(t *testing.T, hosts ...string) *fixture {
+	return newFixtureAt(t, state.MaxClusterVersion, hosts...)
+}
+
+func newFixtureAt(t *testing.T, clusterVersion uint32, hosts ...string) *fixture {
+	clock := fakeclock.New(time.Now())
 	reg := state.NewRegistry()
 	table.Register(reg, areaTree{})
 	hub := watch.NewHub(watch.Options{})
 	machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Events: hub, Mode: state.Volatile})
 	require.NoError(t, err)
-	r, err := local.New(local.Options{NodeID: "n1", Machine: machine, Clock: clock.System(), Logger: slog.Default(), Config: local.DefaultConfig()})
+	r, err := local.New(local.Options{NodeID: "n1", Machine: machine, Clock: clock, Logger: slog.Default(), Config: local.DefaultConfig()})
 	require.NoError(t, err)
-	r.Start()
+	var log replica.Replica = outdated{r, machine}
+	if clusterVersion == state.MaxClusterVersion {
+		log = r
+		r.Start()
+	}
 	t.Cleanup(func() {
 		require.NoError(t, r.Shutdown(context.Background()))
 		hub.Close()
 		require.NoError(t, machine.Close())
 	})
-	_, err = r.Propose(t.Context(), state.SetClusterVersion(state.MaxClusterVersion))
+	_, err = log.Propose(t.Context(), state.SetClusterVersion(clusterVersion))
 	require.NoError(t, err)
 
-	f := &fixture{t: t, clock: fakeclock.New(time.Now()), config: map[string]ConfigValue{}}
+	f := &fixture{t: t, clock: clock, config: map[string]ConfigValue{}}
 	f.Service = New(platform.Deps{
-		Replica: unled{r}, Events: hub, Nodes: oneNode{}, Areas: func() platform.Areas { return areaTree{} }, Auth: f,
+		Replica: unled{log}, Events: hub, Nodes: oneNode{}, Areas: func() platform.Areas { return areaTree{} }, Auth: f,
 		Clock: f.clock, Logger: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 	}, Outside{
 		Keys: seal.NewKeyring(seal.NewKey()), LookupConfig: f.lookup, ConfigTopic: watch.TopicConfig, AreaTopic: watch.TopicConfig,

@@ -32,6 +32,7 @@ const (
 // controller drives rollouts and follows configuration for one term.
 type controller struct {
 	*Service
+	elected time.Time
 	// waits has, for each app, since when its rollout waits for each host. A new leader starts
 	// them over, because hosts could not report while there was none.
 	waits map[string]map[wait]time.Time
@@ -39,9 +40,9 @@ type controller struct {
 
 // wait is a host on which a rollout waits.
 type wait struct {
-	host        string
-	step        uint64
-	moved, done bool
+	host          string
+	rollout, step uint64
+	moved, done   bool
 }
 
 // work is what has changed since the leader last looked.
@@ -82,7 +83,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = platform.AsNode(ctx)
 	defer s.alerts.blocked.Clear()
 
-	l := &controller{Service: s, waits: map[string]map[wait]time.Time{}}
+	l := &controller{Service: s, elected: s.Clock.Now(), waits: map[string]map[wait]time.Time{}}
 	pending := &work{rollouts: true, config: true, apps: map[string]bool{}}
 	loop := leader.Loop{Clock: s.Clock, Events: s.Events, Changed: s.Owners.Changed}
 	for _, topic := range []watch.Topic{table.TopicApps, table.TopicHosts, s.outside.ConfigTopic, s.outside.AreaTopic} {
@@ -156,7 +157,7 @@ func (l *controller) plan(ctx context.Context, view *state.View, w *work) (propo
 				p = l.followConfig(ctx, a)
 			}
 		}
-		if p == nil && (app.Rollout != nil || app.Held) && (w.rollouts || touched || waited[app.Key] != nil) {
+		if p == nil && (app.Rollout != nil || app.Held || app.Hook != 0) && (w.rollouts || touched || waited[app.Key] != nil) {
 			if hosts == nil {
 				if hosts, err = allHosts(view); err != nil {
 					return false, err
@@ -175,15 +176,8 @@ func (l *controller) plan(ctx context.Context, view *state.View, w *work) (propo
 	return proposals, err
 }
 
-// advance returns the next step of an app's rollout, nil for none.
+// advance returns the next step for an app, nil for none.
 func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]time.Time) (*proposal, error) {
-	if a.Rollout == nil {
-		return a.unhold(hosts)
-	}
-	if a.isPaused() {
-		return nil, nil
-	}
-
 	instances, err := a.instances(hosts)
 	if err != nil {
 		return nil, err
@@ -194,14 +188,23 @@ func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]ti
 	}
 
 	now := l.Clock.Now()
-	waitOf := func(m *member) wait { return wait{host: m.Name, step: p.Step, moved: m.moved, done: m.done} }
+	waitOf := func(m *member) wait {
+		return wait{host: m.Name, rollout: p.Step, step: m.step, moved: m.moved, done: m.done}
+	}
 	for i := range p.members {
 		since, ok := waited[waitOf(&p.members[i])]
 		p.members[i].overdue = ok && now.Sub(since) > p.deadline+reportGrace
 	}
 
+	p.hookOverdue = p.hook != nil && now.Sub(p.hook.Deadline()) > reportGrace && now.Sub(l.elected) > reportGrace
+
 	d := decide(p)
-	if len(d.waitingFor) > 0 {
+	if a.isPaused() && d.Action != table.AdvanceLoseHook {
+		d = decision{}
+	}
+	if d.Action != 0 && waited != nil {
+		l.waits[a.Key] = waited // until the next decision, which follows the step
+	} else if len(d.waitingFor) > 0 || p.hook != nil {
 		waits := map[wait]time.Time{}
 		for i := range d.waitingFor {
 			w := waitOf(&d.waitingFor[i])
@@ -217,26 +220,7 @@ func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]ti
 
 	d.Key, d.Revision = a.Key, a.Revision
 	outcome := map[table.AdvanceAction]string{table.AdvanceComplete: "completed", table.AdvanceFail: "failed"}[d.Action]
-	return &proposal{app: a.Key, kind: table.KindAppAdvance, payload: &d.Advance, outcome: outcome, reason: d.Reason}, nil
-}
-
-// unhold lets the hosts follow whose maintenance has ended.
-func (a *appView) unhold(hosts []*table.Host) (*proposal, error) {
-	inMaintenance := map[string]bool{}
-	for _, host := range hosts {
-		inMaintenance[host.Name] = host.Maintenance
-	}
-
-	step := &table.Advance{Key: a.Key, Revision: a.Revision, Action: table.AdvanceUnhold}
-	err := table.ScanPins(a.view, a.Key, func(host string, pin *table.Pin) {
-		if pin.Held && !inMaintenance[host] {
-			step.Hosts = append(step.Hosts, table.HostID{Name: host, Enrolment: pin.Enrolment})
-		}
-	})
-	if err != nil || len(step.Hosts) == 0 {
-		return nil, err
-	}
-	return &proposal{app: a.Key, kind: table.KindAppAdvance, payload: step}, nil
+	return &proposal{app: a.Key, kind: d.Action.Kind(), payload: &d.Advance, outcome: outcome, reason: d.Reason}, nil
 }
 
 // followConfig returns a new release if configuration that the app names has changed. What

@@ -139,7 +139,7 @@ func (a *appView) recordRevoked() *proposal {
 // isPaused reports whether the app's rollout waits for a permitted owner. A rollback never does, since
 // that would leave hosts on a failed release.
 func (a *appView) isPaused() bool {
-	if a.Rollout.Kind == table.RolloutRollback {
+	if a.Rollout != nil && a.Rollout.Kind == table.RolloutRollback {
 		return false
 	}
 	release, err := a.defining()

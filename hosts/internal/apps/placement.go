@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"time"
+	"slices"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
@@ -17,10 +17,11 @@ type appView struct {
 	service  *Service
 	view     *state.View
 	releases map[uint64]*table.Release
+	specs    map[uint64]*api.AppSpec
 }
 
 func (s *Service) viewOf(view *state.View, app *table.App) *appView {
-	return &appView{App: app, service: s, view: view, releases: map[uint64]*table.Release{}}
+	return &appView{App: app, service: s, view: view, releases: map[uint64]*table.Release{}, specs: map[uint64]*api.AppSpec{}}
 }
 
 func (s *Service) getApp(view *state.View, key string) (*appView, error) {
@@ -44,6 +45,20 @@ func (a *appView) release(number uint64) (*table.Release, error) {
 	return release, nil
 }
 
+// spec is specOf, but decodes each release at most once. The caller must not change the result.
+func (a *appView) spec(release *table.Release) (*api.AppSpec, error) {
+	if spec := a.specs[release.Number]; spec != nil {
+		return spec, nil
+	}
+	spec, err := specOf(release)
+	if err == nil {
+		a.specs[release.Number] = &spec
+	}
+	return &spec, err
+}
+
+func (a *appView) upgraded() bool { return a.view.ClusterVersion() >= table.ProtocolSince }
+
 // defining returns the release that defines the app now: the one that it runs or is moving to,
 // and else the newest.
 func (a *appView) defining() (*table.Release, error) { return a.release(cmp.Or(a.Target(), a.Latest)) }
@@ -55,8 +70,11 @@ type placement struct {
 
 	run, stage *table.Release
 	current    *table.Release // the completed release, if it selects the host
+	kept       *table.Release // see table.KeptRelease
+	pin        table.Pin      // zero for none
 	step       uint64
 	mayUndo    bool
+	hook       bool // the host is to run the hook of stage
 }
 
 // place returns what the app wants of a host. A host only ever gets releases whose own selector
@@ -93,18 +111,42 @@ func (a *appView) place(host *table.Host) (p placement, err error) {
 		}
 	}
 
-	if r := a.Rollout; r != nil && r.Kind == table.RolloutRelease {
-		if p.mayUndo = p.step == r.Step; !p.mayUndo && !host.Maintenance {
-			p.stage = target
+	if pin != nil {
+		if p.pin = *pin; a.upgraded() {
+			p.kept = selecting(table.KeptRelease(a.view, a.App, host.Name, pin))
 		}
 	}
-	p.selected = p.targeted || p.current != nil || p.run != nil
-	return p, err
+
+	p.mayUndo = a.mayUndo(&p)
+	if r := a.Rollout; r != nil && r.Kind == table.RolloutRelease && p.step != r.Step && !host.Maintenance {
+		p.stage = target
+	}
+
+	// A host keeps the app until its hook has ended, so that no change interrupts a migration.
+	hooked, failure := a.release(a.Hook)
+	hasHook := hooked != nil && hooked.Hook.Host == idOf(host)
+	p.hook = hasHook && p.stage == hooked
+	p.selected = p.targeted || p.current != nil || p.run != nil || hasHook
+	return p, cmp.Or(err, failure)
+}
+
+// mayUndo reports whether a host whose step fails returns to what it ran. It does unless the step is itself a way back.
+func (a *appView) mayUndo(p *placement) bool {
+	switch {
+	case p.run == nil:
+		return false
+	case a.Rollout != nil && p.step == a.Rollout.Step:
+		return a.Rollout.Kind == table.RolloutRelease
+	case p.step != p.pin.Step:
+		return true
+	}
+	return p.run.State != api.ReleaseCompleted || p.kept != nil && p.kept != p.run && !p.pin.Moved.IsZero()
 }
 
 // allows reports whether one of the releases that the host runs, stages or may return to matches.
 func (p *placement) allows(match func(*table.Release) bool) bool {
-	return p.run != nil && match(p.run) || p.stage != nil && match(p.stage) || p.current != nil && match(p.current)
+	releases := []*table.Release{p.run, p.stage, p.current, p.kept}
+	return slices.ContainsFunc(releases, func(r *table.Release) bool { return r != nil && match(r) })
 }
 
 // eachPlacement calls fn for the apps of an area ("" for all) that select a host, until it returns false.
@@ -139,50 +181,6 @@ func (a *appView) instances(hosts []*table.Host) (all []instance, err error) {
 		all = append(all, i)
 	}
 	return all, nil
-}
-
-// progress returns the state of the app's rollout. It must have one.
-func (a *appView) progress(instances []instance) (*progress, error) {
-	release, err := a.release(a.Rollout.Release)
-	if err != nil {
-		return nil, err
-	}
-	spec, err := specOf(release)
-	if err != nil {
-		return nil, err
-	}
-
-	p := &progress{Rollout: *a.Rollout, canary: spec.Update.Canary, manual: spec.Update.Promote == api.PromoteManual}
-	p.deadline = time.Duration(spec.Update.Deadline)
-	targeted := 0
-	for i := range instances {
-		p.members = append(p.members, instances[i].member(a.Rollout))
-		if instances[i].targeted {
-			targeted++
-		}
-	}
-	p.batch, err = api.BatchSize("update.batch", spec.Update.Batch, targeted)
-	return p, err
-}
-
-func (i *instance) member(r *table.Rollout) member {
-	m := member{HostID: idOf(i.host), offline: !i.host.Online, maintenance: i.host.Maintenance, leaving: !i.targeted}
-	m.moved = i.step == r.Step
-	if r.Kind == table.RolloutRollback && !m.moved && i.run != nil && i.run.Number == r.Release {
-		m.moved, m.done, m.healthy = true, true, true // it never left the release, so its state does not matter
-		return m
-	}
-
-	report := i.report
-	m.healthy, m.crashLoop = report.State == api.InstanceHealthy, crashLoop(report)
-	if report.Step == i.step {
-		m.done, m.stepError = report.StepDone, report.StepError
-	}
-	m.staged = r.Kind != table.RolloutRelease || m.moved
-	if !m.staged && report.Staged == r.Release {
-		m.staged, m.stageError = true, report.StageError
-	}
-	return m
 }
 
 // crashLoopRestarts is the number of restarts from which a crashing instance is in a crash loop.

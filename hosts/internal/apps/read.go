@@ -3,6 +3,7 @@ package apps
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -105,8 +106,15 @@ func describeRelease(r *table.Release) (api.Release, error) {
 	spec, err := specOf(r)
 	return api.Release{
 		Number: r.Number, Spec: spec, Config: r.Config, State: r.State, Reason: r.Reason,
-		Error: r.Error, Pending: r.Pending, Actor: r.Actor, Created: r.Created,
+		Error: r.Error, Pending: r.Pending, Actor: r.Actor, Created: r.Created, BeforeRelease: describeHook(r.Hook),
 	}, err
+}
+
+func describeHook(h *table.Hook) *api.HookRun {
+	if h == nil {
+		return nil
+	}
+	return &api.HookRun{State: h.State, Host: h.Host.Name, Started: h.Started, Finished: h.Finished, Error: h.Error, Output: h.Output}
 }
 
 func (a *appView) describe(hosts []*table.Host) (*api.App, error) {
@@ -153,7 +161,15 @@ func (i *instance) describe() api.Instance {
 	if i.run != nil {
 		out.Wanted = i.run.Number
 	}
+	if i.pin.Held && i.pin.Failure != "" {
+		out.Message = keptMessage(&i.pin)
+	}
 	return out
+}
+
+// keptMessage explains why a host that has missed a rollout does not catch up.
+func keptMessage(pin *table.Pin) string {
+	return fmt.Sprintf("keeps release %d, because the current one failed there: %s", pin.Release, pin.Failure)
 }
 
 const stuckRollback = "the rollback is failing, and keeps trying: "

@@ -155,6 +155,41 @@ func TestAbsentHostsAreNamedAndFollowLater(t *testing.T) {
 	f.expect(api.AppRunning, "3", "3", "", "3")
 }
 
+func TestReturningHostKeepsItsReleaseIfTheNewOneFails(t *testing.T) {
+	f := newFixture(t, "a", "b")
+	a := f.agents[0]
+	f.apply(version("1"))
+	a.setOnline(false)
+	f.apply(version("2"))
+
+	a.broken = "2"
+	a.setOnline(true)
+	f.settle()
+	f.expect(api.AppRunning, "1 2 1", "1 2")
+	require.Equal(t, []string{alertHostBehind}, f.alertCodes())
+	f.apply(version("bad"))
+	f.expect(api.AppRunning, "bad 1", "")
+
+	a.broken = ""
+	require.NoError(t, f.do(f.Restart))
+	f.expect(api.AppRunning, "2", "2")
+	require.Empty(t, f.alertCodes())
+}
+
+func TestAbsentHostsFollowDuringAnUpgrade(t *testing.T) {
+	f := newFixtureAt(t, 2, "a", "b", "c")
+	f.apply(version("1"))
+	f.agents[0].setOnline(false)
+	f.agents[1].setMaintenance(true)
+	f.apply(version("2"))
+
+	f.agents[0].setOnline(true)
+	f.agents[1].setMaintenance(false)
+	f.settle()
+	f.expect(api.AppRunning, "1 2", "1 2", "1 2")
+	require.True(t, f.agents[0].tasks[0].MayUndo)
+}
+
 func TestSilentHostFailsTheReleaseAfterItsDeadline(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	f.apply(version("1"))
@@ -257,7 +292,8 @@ func TestHostThatEnrolsAgainInheritsNothing(t *testing.T) {
 
 	f.enrol("a", "prod", "web")
 	f.settle()
-	f.expect(api.AppAwaitingPromotion, "1", "1")
+	f.expect(api.AppRunning, "1", "1")
+	require.Contains(t, f.app().Latest.Error, "host a: the canary was removed")
 	require.Equal(t, 2, f.app().Healthy, "its reports start over")
 }
 

@@ -87,5 +87,6 @@ func (s *Service) Operations() []*operation.Operation {
 		api.PromoteApp.Do(s.Promote), api.RollBackApp.Do(s.RollBack), api.RestartApp.Do(s.Restart), api.StopApp.Do(s.Stop),
 		api.DeleteApp.Do(s.Delete), api.GetAppLogs.Do(s.Logs),
 		api.ReportInstances.Do(s.Report), api.ReportLog.Do(s.ReportLog), api.GetAppToken.Do(s.Token),
+		api.ConfirmStep.Do(s.ConfirmStep), api.ReportHook.Do(s.ReportHook),
 	}
 }

@@ -161,7 +161,7 @@ func (a *appView) rollbackTarget(number uint64) (*table.Release, error) {
 	case a.Rollout != nil && a.Rollout.Kind == table.RolloutRollback: // a second request does not undo the first
 		number = a.Rollout.Release
 	case a.Rollout != nil:
-		number = a.Current
+		number = a.LastGood()
 	default:
 		releases, err := table.Releases(a.view, a.Key)
 		if err != nil {
@@ -239,12 +239,26 @@ func (s *Service) startProcesses(ctx context.Context, kind command.Kind, r *api.
 		if kind == table.KindAppRestart && !app.Stopped {
 			return nil // the same release runs on the same hosts afterwards
 		}
-		return s.requireDelegated(ctx, *r, &release.Definition)
+		if err := s.requireDelegated(ctx, *r, &release.Definition); err != nil || kind != table.KindAppPromote {
+			return err
+		}
+		return app.checkCanaries()
 	})
 	if err != nil {
 		return nil, err
 	}
 	return s.submit(ctx, kind, r.String(), &table.AppName{Key: r.String()})
+}
+
+// checkCanaries rejects a promotion unless all canaries are healthy now. If one fails just afterwards,
+// the rollout itself goes no further.
+func (a *appView) checkCanaries() error {
+	p, err := a.loadProgress()
+	if err != nil || p.Phase != table.PhaseAwaitingPromotion || p.obstacle() == "" {
+		return err
+	}
+	return errs.New(errs.FailedPrecond, "release %d of app %s cannot be promoted: %s; wait for the canary to recover, or roll back",
+		p.Release, a.Key, p.obstacle())
 }
 
 // submit proposes a command, and returns its app afterwards.

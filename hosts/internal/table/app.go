@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"strings"
 	"time"
@@ -54,6 +55,10 @@ type App struct {
 
 	Failure  string // why the last rollout failed
 	FailedAt time.Time
+
+	// Since ProtocolSince.
+	Fallback uint64 // the release of a user's rollback away from Current, until a rollout completes
+	Hook     uint64 // the release whose Hook is running
 }
 
 // Fields is the stored form.
@@ -70,6 +75,18 @@ func (a *App) Fields(c *record.Codec) {
 	c.StringMap(&a.Config)
 	c.String(&a.Failure)
 	c.Time(&a.FailedAt)
+	if c.More(a.Fallback != 0 || a.Hook != 0) {
+		c.Uint(&a.Fallback)
+		c.Uint(&a.Hook)
+	}
+}
+
+// LastGood returns the release to which a failure returns the app: the completed one, unless a user has rolled that back.
+func (a *App) LastGood() uint64 { return cmp.Or(a.Fallback, a.Current) }
+
+// Reverting reports whether the app is undoing a rollout that did not complete.
+func (a *App) Reverting() bool {
+	return a.Rollout != nil && a.Rollout.Kind == RolloutRollback && a.Rollout.Release == a.Current
 }
 
 // Area returns the area of the app.
@@ -141,6 +158,10 @@ type Release struct {
 	// Revoked lists the permissions that hosts need for the release and that its owner has lost. It
 	// takes the place of the owner's rules once that user is deleted or disabled.
 	Revoked []auth.Demand
+
+	// Since ProtocolSince.
+	Previous uint64 // the release that it replaced
+	Hook     *Hook
 }
 
 // Fields is the stored form.
@@ -152,11 +173,17 @@ func (r *Release) Fields(c *record.Codec) {
 	c.String(&r.State)
 	c.String(&r.Error)
 	record.List(c, &r.Pending, (*record.Codec).String)
-	if c.More(!r.Owner.IsZero() || len(r.Revoked) > 0) {
+
+	extended := r.Previous != 0 || r.Hook != nil
+	if c.More(!r.Owner.IsZero() || len(r.Revoked) > 0 || extended) {
 		r.Owner.Fields(c)
 	}
-	if c.More(len(r.Revoked) > 0) {
+	if c.More(len(r.Revoked) > 0 || extended) {
 		record.List(c, &r.Revoked, demandFields)
+	}
+	if c.More(extended) {
+		c.Uint(&r.Previous)
+		record.Optional(c, &r.Hook, record.Struct)
 	}
 }
 
@@ -198,22 +225,6 @@ func demandFields(c *record.Codec, need *auth.Demand) {
 	c.String(&need.Resource.Service)
 	c.String(&need.Resource.Kind)
 	c.String(&need.Resource.Name)
-}
-
-// Pin is a row of AppPins: what one host runs in place of the app's completed release.
-type Pin struct {
-	Enrolment uint64 // Host.Revision; the pin does not apply to a later host of the same name
-	Release   uint64 // 0 for none
-	Step      uint64
-	Held      bool // it ends with the host's maintenance
-}
-
-// Fields is the stored form.
-func (p *Pin) Fields(c *record.Codec) {
-	c.Uint(&p.Enrolment)
-	c.Uint(&p.Release)
-	c.Uint(&p.Step)
-	c.Bool(&p.Held)
 }
 
 // Instance is a row of AppInstances: what a host last reported about an app. See api.InstanceReport.
@@ -309,27 +320,6 @@ func Releases(r state.Reader, app string) (all []Release, err error) {
 		return err == nil
 	})
 	return all, err
-}
-
-// FindPin returns the pin of a host, nil for none.
-func FindPin(r state.Reader, app string, host HostID) (*Pin, error) {
-	pin, err := getRow[Pin](r, AppPins, pairKey(app, host.Name))
-	if pin == nil || pin.Enrolment != host.Enrolment {
-		return nil, err
-	}
-	return pin, err
-}
-
-// ScanPins calls fn for each pin of an app.
-func ScanPins(r state.Reader, app string, fn func(host string, pin *Pin)) (err error) {
-	scanOwned(r, AppPins, app, func(key, row []byte) bool {
-		var pin Pin
-		if pin, err = record.Decode[Pin](row); err == nil {
-			fn(string(key[len(app)+1:]), &pin)
-		}
-		return err == nil
-	})
-	return err
 }
 
 // GetInstance returns what a host last reported about an app. It is empty if there is no report.

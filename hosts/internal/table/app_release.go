@@ -18,15 +18,17 @@ import (
 
 // The commands of apps.
 const (
-	KindAppApply    command.Kind = 0x6020 // ApplyApp; the result is AppApplied
-	KindAppPromote  command.Kind = 0x6021 // AppName
-	KindAppRollBack command.Kind = 0x6022 // RollBackApp
-	KindAppRestart  command.Kind = 0x6023 // AppName
-	KindAppStop     command.Kind = 0x6024 // AppName
-	KindAppDelete   command.Kind = 0x6025 // AppName
-	KindAppAdvance  command.Kind = 0x6026 // Advance
-	KindAppReport   command.Kind = 0x6027 // ReportInstances
-	KindAppRevoke   command.Kind = 0x6028 // RevokeFromRelease
+	KindAppApply     command.Kind = 0x6020 // ApplyApp; the result is AppApplied
+	KindAppPromote   command.Kind = 0x6021 // AppName
+	KindAppRollBack  command.Kind = 0x6022 // RollBackApp
+	KindAppRestart   command.Kind = 0x6023 // AppName
+	KindAppStop      command.Kind = 0x6024 // AppName
+	KindAppDelete    command.Kind = 0x6025 // AppName
+	KindAppAdvance   command.Kind = 0x6026 // Advance
+	KindAppReport    command.Kind = 0x6027 // ReportInstances
+	KindAppRevoke    command.Kind = 0x6028 // RevokeFromRelease
+	KindAppHook      command.Kind = 0x6029 // UpdateHook
+	KindAppAdvanceV3 command.Kind = 0x602a // Advance, with an action of ProtocolSince
 )
 
 func registerApps(reg *state.Registry, areas Areas) {
@@ -45,12 +47,16 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Handle(KindAppAdvance, "app_advance", since, applyAdvance)
 	reg.Handle(KindAppReport, "app_report", since, applyInstanceReport)
 	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, applyRevoke)
+	reg.Handle(KindAppHook, "app_hook", ProtocolSince, applyUpdateHook)
+	reg.Handle(KindAppAdvanceV3, "app_advance_v3", ProtocolSince, applyAdvance)
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
-	reg.Unaudited("only the outcome of a rollout matters later, and the applier records it explicitly", KindAppAdvance)
+	reg.Unaudited("only the outcome of a rollout matters later, and the applier records it explicitly", KindAppAdvance, KindAppAdvanceV3)
+	reg.Unaudited("the release keeps the outcome, and the applier records the start explicitly", KindAppHook)
 	reg.Unaudited("hosts report the state of processes", KindAppReport)
 	reg.Unaudited("it follows from a change of users or roles, which is audited", KindAppRevoke)
+	reg.OnRestored(loseUnfinishedHooks)
 
 	areas.AddUser("apps", func(r state.Reader, area string) (used bool) {
 		_ = ScanApps(r, area, "", func(*App) (bool, error) { used = true; return false, nil })
@@ -62,9 +68,10 @@ func registerApps(reg *state.Registry, areas Areas) {
 type ApplyApp struct {
 	Area, Name string
 	Definition
-	Hashes     map[string]string // of the configuration values, by GROUP/KEY
-	IfRevision uint64            // if not 0, the app must have this revision
-	Owner      owner.Owner
+	Hashes      map[string]string // of the configuration values, by GROUP/KEY
+	IfRevision  uint64            // if not 0, the app must have this revision
+	Owner       owner.Owner
+	HookTimeout int64 // 0 if the definition has no before_release
 }
 
 // Fields is the stored form.
@@ -74,8 +81,11 @@ func (p *ApplyApp) Fields(c *record.Codec) {
 	p.Definition.Fields(c)
 	c.StringMap(&p.Hashes)
 	c.Uint(&p.IfRevision)
-	if c.Since(owner.Since, !p.Owner.IsZero()) {
+	if c.Since(owner.Since, !p.Owner.IsZero() || p.HookTimeout != 0) {
 		p.Owner.Fields(c)
+	}
+	if c.Since(ProtocolSince, p.HookTimeout != 0) {
+		c.Int(&p.HookTimeout)
 	}
 }
 
@@ -114,14 +124,18 @@ func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
 		return nil, err
 	}
 	app.Latest++
-	putRelease(tx, app.Key, &Release{
+	release := &Release{
 		Number:     app.Latest,
 		Actor:      cmd.Actor,
 		Created:    txTime(tx),
 		Definition: p.Definition,
 		State:      api.ReleaseRollingOut,
 		Owner:      p.Owner,
-	})
+	}
+	if p.HookTimeout != 0 {
+		release.Hook = &Hook{State: api.Queued, Timeout: p.HookTimeout}
+	}
+	putRelease(tx, app.Key, release)
 	if err := pruneReleases(tx, app, releases); err != nil {
 		return nil, err
 	}
@@ -191,7 +205,7 @@ func getAppAt(r state.Reader, key string, revision uint64) (*App, error) {
 func (a *App) rememberConfig(hashes map[string]string, releases []Release) bool {
 	config := map[string]string{}
 	for i := range releases {
-		if releases[i].Number != a.Current {
+		if releases[i].Number != a.Current && releases[i].Number != a.Fallback {
 			continue
 		}
 		for _, item := range record.SortedKeys(nil, releases[i].Config) {
@@ -205,11 +219,14 @@ func (a *App) rememberConfig(hashes map[string]string, releases []Release) bool 
 	return changed
 }
 
-// PreviousRelease returns the number of the last completed release before the current one, 0 for none.
+// PreviousRelease returns the number of the release that the current one replaced, 0 for none. If an
+// earlier version has not stored that, it is the last completed one before it.
 func PreviousRelease(app *App, releases []Release) (number uint64) {
 	for i := range releases {
 		if r := &releases[i]; r.Number < app.Current && r.State == api.ReleaseCompleted {
 			number = r.Number
+		} else if r.Number == app.Current && r.Previous != 0 {
+			return r.Previous
 		}
 	}
 	return number
@@ -222,8 +239,8 @@ func pruneReleases(tx *state.Tx, app *App, releases []Release) error {
 		return nil
 	}
 
-	previous := PreviousRelease(app, releases)
-	oldest := releases[slices.IndexFunc(releases, func(r Release) bool { return r.Number != app.Current && r.Number != previous })].Number
+	needed := []uint64{app.Current, PreviousRelease(app, releases), app.Fallback, app.Hook}
+	oldest := releases[slices.IndexFunc(releases, func(r Release) bool { return !slices.Contains(needed, r.Number) })].Number
 	tx.Delete(AppReleases, ReleaseKey(app.Key, oldest))
 	return deletePins(tx, app, func(pin *Pin) bool { return pin.Release == oldest })
 }
@@ -234,8 +251,8 @@ func PackagesInUse(r state.Reader) (all, recent map[string]bool) {
 	all, recent = map[string]bool{}, map[string]bool{}
 	_ = ScanApps(r, "", "", func(app *App) (bool, error) {
 		releases, _ := Releases(r, app.Key) // a damaged row fails every other use of its app
-		isRecent := map[uint64]bool{app.Current: true, app.Target(): true, PreviousRelease(app, releases): true}
-		_ = ScanPins(r, app.Key, func(_ string, pin *Pin) { isRecent[pin.Release] = true })
+		isRecent := map[uint64]bool{app.Current: true, app.Target(): true, app.Fallback: true, PreviousRelease(app, releases): true}
+		_ = ScanPins(r, app.Key, func(_ string, pin *Pin) { isRecent[pin.Release], isRecent[pin.Kept] = true, true })
 
 		for i := range releases {
 			for _, platform := range record.SortedKeys(nil, releases[i].Packages) {
@@ -344,6 +361,9 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	app.rememberConfig(p.Hashes, releases)
 	app.Failure = ""
+	if app.Fallback = 0; p.Release != app.Current && upgraded(tx) {
+		app.Fallback = p.Release
+	}
 	beginRollout(tx, app, RolloutRollback, p.Release)
 	noteApp(tx, app, "rollback", fmt.Sprintf("to release %d", p.Release))
 	publishApp(tx, app)
@@ -381,6 +401,7 @@ func stopApp(tx *state.Tx, app *App) error {
 	}
 
 	app.Stopped, app.Held, app.Failure = true, false, ""
+	app.Current, app.Fallback = app.LastGood(), 0
 	noteApp(tx, app, "stop", "")
 	publishApp(tx, app)
 	return nil
@@ -401,15 +422,6 @@ func deleteApp(tx *state.Tx, app *App) error {
 
 func deleteOwned(tx *state.Tx, t state.TableID, owner string) {
 	deleteRange(tx, t, pairKey(owner, ""), []byte(owner+"\x01"))
-}
-
-// deletePins deletes the pins of an app that match, or all if match is nil.
-func deletePins(tx *state.Tx, app *App, match func(*Pin) bool) error {
-	return ScanPins(tx, app.Key, func(host string, pin *Pin) {
-		if match == nil || match(pin) {
-			tx.Delete(AppPins, pairKey(app.Key, host))
-		}
-	})
 }
 
 func putApp(tx *state.Tx, app *App) {

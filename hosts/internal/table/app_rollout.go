@@ -33,7 +33,14 @@ const (
 	AdvancePhase                             // enter Phase
 	AdvanceComplete                          // end the rollout; Hosts are held where they are
 	AdvanceFail                              // end it for Reason; a rollback goes on
-	AdvanceUnhold                            // after a rollout: let Hosts follow
+	AdvanceUnhold                            // after a rollout: let Hosts follow without a trial
+
+	// Since ProtocolSince.
+	AdvanceBeginTrial // after a rollout: let the held Hosts try the completed release
+	AdvancePassTrial  // they keep it
+	AdvanceFailTrial  // they return to the release that they ran, for Reason
+	AdvanceAssignHook // let the one host in Hosts run the release's Hook
+	AdvanceLoseHook   // end the running Hook for Reason
 )
 
 // Advance is a step that the leader has decided on. It is rejected if the app has changed since,
@@ -59,6 +66,27 @@ func (p *Advance) Fields(c *record.Codec) {
 	record.List(c, &p.Pending, (*record.Codec).String)
 }
 
+// Kind returns the kind of command for an action, so that older nodes never get one that they do not know.
+func (a AdvanceAction) Kind() command.Kind {
+	if a >= AdvanceBeginTrial {
+		return KindAppAdvanceV3
+	}
+	return KindAppAdvance
+}
+
+// fits reports whether an action is possible in the state of an app.
+func (a AdvanceAction) fits(app *App) bool {
+	switch a {
+	case AdvanceUnhold, AdvanceBeginTrial:
+		return app.Rollout == nil
+	case AdvancePassTrial, AdvanceFailTrial:
+		return app.Held
+	case AdvanceLoseHook:
+		return app.Hook != 0
+	}
+	return app.Rollout != nil
+}
+
 func applyAdvance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Advance](cmd.Payload)
 	if err != nil {
@@ -68,16 +96,13 @@ func applyAdvance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if (app.Rollout == nil) != (p.Action == AdvanceUnhold) {
+	if !p.Action.fits(app) {
 		return nil, errs.New(errs.FailedPrecond, "step %d does not fit the state of app %s", p.Action, app.Key)
 	}
 
 	switch p.Action {
 	case AdvanceMove:
-		for _, host := range p.Hosts {
-			putPin(tx, app, host.Name, &Pin{Enrolment: host.Enrolment, Release: app.Rollout.Release, Step: app.Rollout.Step})
-			WakeAgent(tx, host.Name)
-		}
+		err = moveHosts(tx, app, p.Hosts)
 	case AdvancePhase:
 		app.Rollout.Phase = p.Phase
 	case AdvanceComplete:
@@ -88,15 +113,19 @@ func applyAdvance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		WakeAgents(tx)
 	case AdvanceUnhold:
 		err = unhold(tx, app, p.Hosts)
+	case AdvanceBeginTrial, AdvancePassTrial, AdvanceFailTrial:
+		err = catchUp(tx, app, &p)
+	case AdvanceAssignHook:
+		err = assignHook(tx, app, p.Hosts)
+	case AdvanceLoseHook:
+		err = loseHook(tx, app, p.Reason)
 	default:
 		return nil, errs.Invalid("action", p.Action, "a step of a rollout")
 	}
-	putApp(tx, app)
+	if err == nil {
+		putApp(tx, app)
+	}
 	return nil, err
-}
-
-func putPin(tx *state.Tx, app *App, host string, pin *Pin) {
-	tx.Put(AppPins, pairKey(app.Key, host), record.Encode(pin))
 }
 
 func beginRollout(tx *state.Tx, app *App, kind RolloutKind, release uint64) {
@@ -118,6 +147,7 @@ func endRollout(tx *state.Tx, app *App, outcome func(*Release)) error {
 		return fmt.Errorf("the release of a rollout is unreadable: %v", err) // not a rejection: rows were written
 	}
 	outcome(release)
+	skipHook(app, release)
 	putRelease(tx, app.Key, release)
 	return nil
 }
@@ -130,17 +160,11 @@ func supersede(tx *state.Tx, app *App) error {
 func completeRollout(tx *state.Tx, app *App, p *Advance) error {
 	held := make([]*Pin, len(p.Hosts))
 	for i, host := range p.Hosts {
-		pin, err := FindPin(tx, app.Key, host)
+		pin, err := heldPin(tx, app, host)
 		if err != nil {
 			return err
 		}
-		if pin == nil {
-			pin = &Pin{Enrolment: host.Enrolment, Release: app.Current, Step: app.Step}
-			if app.Stopped {
-				pin.Release = 0
-			}
-		}
-		pin.Held, held[i] = true, pin
+		held[i] = pin
 	}
 
 	// A new step restarts an instance. A rollback leaves the hosts alone that had its release already,
@@ -151,6 +175,9 @@ func completeRollout(tx *state.Tx, app *App, p *Advance) error {
 		app.Step = r.Step
 	}
 	err := deletePins(tx, app, func(pin *Pin) bool { return !isRollback || pin.Release != r.Release || pin.Step == app.Step })
+	if err == nil && r.Release != app.Current && upgraded(tx) {
+		err = replaceCurrent(tx, app)
+	}
 	if err != nil {
 		return err
 	}
@@ -161,6 +188,30 @@ func completeRollout(tx *state.Tx, app *App, p *Advance) error {
 	app.Current, app.Stopped, app.Held = r.Release, false, len(held) > 0 || app.Held && isRollback
 	noteApp(tx, app, "complete", fmt.Sprintf("release %d", r.Release))
 	return endRollout(tx, app, func(r *Release) { r.State, r.Pending = api.ReleaseCompleted, p.Pending })
+}
+
+// replaceCurrent prepares for the release of the rollout to become the current one.
+func replaceCurrent(tx *state.Tx, app *App) error {
+	release, err := GetRelease(tx, app.Key, app.Rollout.Release)
+	if err != nil {
+		return fmt.Errorf("the release of a rollout is unreadable: %v", err) // not a rejection: rows were written
+	}
+
+	// Going back leaves Previous alone, so that the next rollback goes further back.
+	if app.Rollout.Kind == RolloutRelease {
+		release.Previous = app.LastGood()
+	} else if release.Number > app.Current {
+		release.Previous = app.Current
+	}
+	if release.Previous != 0 {
+		putRelease(tx, app.Key, release)
+	}
+	app.Fallback, app.Held = 0, false
+
+	// The pins that are left are those of hosts that had the release already.
+	return ScanPins(tx, app.Key, func(host string, pin *Pin) {
+		putPin(tx, app, host, &Pin{Enrolment: pin.Enrolment, Release: pin.Release, Step: pin.Step})
+	})
 }
 
 func failRollout(tx *state.Tx, app *App, reason string) error {
@@ -179,21 +230,12 @@ func failRollout(tx *state.Tx, app *App, reason string) error {
 	case r.Kind == RolloutRestart:
 		app.Failure = "the restart failed: " + reason
 	case app.Current == 0 || app.Stopped:
-		app.Held = false
+		app.Held, app.Current, app.Fallback = false, app.LastGood(), 0
 		return deletePins(tx, app, nil)
 	default:
-		beginRollout(tx, app, RolloutRollback, app.Current)
+		beginRollout(tx, app, RolloutRollback, app.LastGood())
 	}
 	return nil
-}
-
-func unhold(tx *state.Tx, app *App, hosts []HostID) error {
-	for _, host := range hosts {
-		tx.Delete(AppPins, pairKey(app.Key, host.Name))
-		WakeAgent(tx, host.Name)
-	}
-	app.Held = false
-	return ScanPins(tx, app.Key, func(_ string, pin *Pin) { app.Held = app.Held || pin.Held })
 }
 
 // ReportInstances replaces the instances of a host.

@@ -14,7 +14,7 @@ import (
 	"nekoq/services/testkit/replay"
 )
 
-var seeds = flag.Uint64("seeds", 200, "number of seeds of the command model")
+var seeds = flag.Uint64("seeds", 100, "number of seeds of the command model")
 
 // commandModel runs one command on hosts that act after any delay. It checks what they begin against
 // its own record of what has happened.

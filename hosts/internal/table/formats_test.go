@@ -21,6 +21,7 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, uplinkSamples(revision()+2)...)
 	samples = append(samples, packageSamples()...)
 	samples = append(samples, ownerSamples(revision()-4)...) // four of the samples before make none
+	samples = append(samples, protocolSamples(revision()-5)...)
 	formats.Check(t, registerWithEveryArea, samples)
 }
 
@@ -81,4 +82,38 @@ func ownerSamples(revision uint64) []formats.Command {
 		sampleOf(KindCancel, &Cancel{ID: revision + 8, Reason: "reason"}),
 		sampleOf(KindAppRevoke, &RevokeFromRelease{Key: key, Revision: revision + 5, Release: 1, Revoked: []auth.Demand{{Action: auth.Write}}}),
 	}
+}
+
+// protocolSamples set the fields of ProtocolSince, in a state at this revision. Each makes one revision.
+func protocolSamples(revision uint64) (samples []formats.Command) {
+	const key = "prod/migrated"
+	add := func(kind command.Kind, payload record.Fields) uint64 {
+		samples = append(samples, sampleOf(kind, payload))
+		revision++
+		return revision
+	}
+	add(KindInviteCreate, &Invite{ID: "migrated", Area: "prod", UsesLeft: 1, Expires: int64(time.Hour)})
+	host := HostID{Name: "db1", Enrolment: add(KindEnrol, &Enrolment{Invite: "migrated", Name: "db1"})}
+	advance := func(action AdvanceAction, hosts ...HostID) {
+		add(action.Kind(), &Advance{Key: key, Revision: revision, Action: action, Hosts: hosts, Reason: "reason"})
+	}
+
+	incarnation := add(KindAppApply, &ApplyApp{Area: "prod", Name: "migrated", HookTimeout: int64(time.Minute)})
+	advance(AdvanceAssignHook, host)
+	hook := UpdateHook{Key: key, Incarnation: incarnation, Release: 1, Host: host, Claim: "claim"}
+	add(KindAppHook, &hook)
+	hook.Outcome, hook.Error, hook.Output = api.OK, "error", "output"
+	add(KindAppHook, &hook)
+	advance(AdvanceComplete)
+
+	add(KindAppApply, &ApplyApp{Area: "prod", Name: "migrated", Definition: Definition{Digest: "second"}})
+	advance(AdvanceComplete, host)
+	advance(AdvanceBeginTrial, host)
+	advance(AdvanceFailTrial, host)
+	add(KindAppRollBack, &RollBackApp{Key: key, Incarnation: incarnation, Release: 1})
+
+	add(KindPresence, &Presence{Host: host.Name, Online: true})
+	id := add(KindDispatch, &Dispatch{Spec: Spec{BatchSize: 1}, Hosts: []HostRef{{Name: host.Name, Area: "prod", Revision: host.Enrolment}}})
+	add(KindCancel, &Cancel{ID: id})
+	return samples
 }

@@ -95,6 +95,15 @@ func (l *Log) Output(uid int) (*os.File, error) {
 	return os.OpenFile(l.spool.Name(), os.O_WRONLY|os.O_APPEND, 0)
 }
 
+// Append adds the output of another process than the app's.
+func (l *Log) Append(text []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(text) > 0 {
+		l.store(text)
+	}
+}
+
 // Close stops moving output. The app can go on writing.
 func (l *Log) Close() {
 	close(l.stop)

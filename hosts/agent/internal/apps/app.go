@@ -81,6 +81,9 @@ type app struct {
 	preparation *preparation
 	prepareAt   time.Time // of the next attempt
 	deadline    time.Time // for the release of the step to become healthy
+
+	hook   *hook  // nil while no before_release command runs
+	hooked uint64 // the release whose command was last attempted
 }
 
 func newApp(m *Manager, s state) *app {
@@ -110,6 +113,7 @@ func shortHash(text string) string {
 func (a *app) path(elem ...string) string { return filepath.Join(a.dir, filepath.Join(elem...)) }
 
 func (a *app) run() {
+	a.adoptHook()
 	a.adopt()
 	for {
 		a.accept()
@@ -162,9 +166,10 @@ func (a *app) reconcile() {
 	}
 
 	a.prepareNext()
-	if a.Active == nil {
+	a.startHook()
+	if a.Active == nil && a.hook == nil {
 		a.m.sidecar.Remove(a.ref)
-	} else if a.instance == nil && !a.missing && !time.Now().Before(a.startAt) {
+	} else if a.Active != nil && a.instance == nil && !a.missing && !time.Now().Before(a.startAt) {
 		a.start()
 	}
 
@@ -182,6 +187,7 @@ func (a *app) awaitEvent() {
 		checks   <-chan error
 		breaches <-chan breach
 		prepared <-chan error
+		hookDone <-chan struct{}
 	)
 	if i := a.instance; i != nil {
 		checks, breaches = i.checks, i.breaches
@@ -191,6 +197,9 @@ func (a *app) awaitEvent() {
 	}
 	if a.preparation != nil {
 		prepared = a.preparation.result
+	}
+	if a.hook != nil {
+		hookDone = a.hook.done
 	}
 
 	select {
@@ -204,6 +213,8 @@ func (a *app) awaitEvent() {
 		a.breached(b)
 	case err := <-prepared:
 		a.prepared(err)
+	case <-hookDone:
+		a.closeHook()
 	case <-at(a.verdictDue()):
 		a.judgeStep()
 	case <-timerIf(a.instance == nil && a.Active != nil && (!a.missing || a.preparation == nil), a.startAt):
@@ -285,6 +296,7 @@ func (a *app) publish() {
 // release lets go of the app and leaves its process running.
 func (a *app) release() {
 	a.cancelPreparation()
+	a.closeHook()
 	a.telemetry.Close()
 	if i := a.instance; i != nil {
 		i.stopMonitors()
@@ -311,7 +323,7 @@ func (a *app) remove() {
 	}
 
 	var err error
-	for _, name := range []string{releasesDir, logsDir, runDir, processFile, stateFile + ".new", stateFile} {
+	for _, name := range []string{releasesDir, logsDir, runDir, hookDir, processFile, stateFile + ".new", stateFile} {
 		err = errors.Join(err, removeAll(a.path(name)))
 	}
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 // cluster is what apps need of the cluster.
 type cluster interface {
 	Report(ctx context.Context, reports *api.InstanceReports) error
+	ConfirmStep(ctx context.Context, step *api.StepRef) (*api.Permit, error)
+	ReportHook(ctx context.Context, report *api.HookReport) (*api.Permit, error)
 	Download(ctx context.Context, p api.Package, path string) error
 	Register(ctx context.Context, r client.Registration) (deregister func(context.Context) error, err error)
 	Export(ctx context.Context, r *tracesapi.ExportRequest) (*tracesapi.Exported, error)
@@ -21,6 +23,14 @@ type clusterClient struct{ c *client.Client }
 func (c clusterClient) Report(ctx context.Context, reports *api.InstanceReports) error {
 	_, err := client.Call(ctx, c.c, &api.ReportInstances, reports)
 	return err
+}
+
+func (c clusterClient) ConfirmStep(ctx context.Context, step *api.StepRef) (*api.Permit, error) {
+	return client.Call(ctx, c.c, &api.ConfirmStep, step)
+}
+
+func (c clusterClient) ReportHook(ctx context.Context, report *api.HookReport) (*api.Permit, error) {
+	return client.Call(ctx, c.c, &api.ReportHook, report)
 }
 
 func (c clusterClient) Export(ctx context.Context, r *tracesapi.ExportRequest) (*tracesapi.Exported, error) {

@@ -85,6 +85,8 @@ func (a *app) adopt() {
 	current := a.Active != nil && r.Generation == a.Generation
 	if current {
 		a.restarts, a.message = r.Restarts, r.Message
+	} else {
+		a.rewindStep()
 	}
 	a.telemetry.SetRelease(r.Release)
 	if a.Generation > 0 {
@@ -98,6 +100,7 @@ func (a *app) adopt() {
 		_ = supervise.KillStrays(a.m.ctx, a.tag) // fails only after Close
 		if current && r.Process.PID != 0 {
 			a.restarts, a.message = a.restarts+1, "the process ended while the agent was not running"
+			a.failStep(a.message)
 		}
 		return
 	}
@@ -111,7 +114,7 @@ func (a *app) adopt() {
 		a.stop()
 		return
 	}
-	if _, err := a.m.sidecar.Serve(a.ref, a.Active.Spec.Uses, a.telemetry); err != nil {
+	if _, err := a.serveSidecar(a.Active); err != nil {
 		a.restart(err.Error())
 		return
 	}
@@ -172,7 +175,7 @@ func (a *app) launch(i *instance) error {
 	if err := a.m.Allow(a.ref, spec.User); err != nil {
 		return err
 	}
-	urls, err := a.m.sidecar.Serve(a.ref, spec.Uses, a.telemetry)
+	urls, err := a.serveSidecar(a.Active)
 	if err != nil {
 		return err
 	}
@@ -208,7 +211,7 @@ func (a *app) launch(i *instance) error {
 
 	i.Files = fileVersions(spec.Restart.OnChange)
 	i.process, err = supervise.Start(supervise.Spec{
-		Path: a.program(a.Active), Args: spec.Command, Env: a.environment(i, user, urls),
+		Path: a.program(a.Active, spec.Command), Args: spec.Command, Env: a.environment(a.Active, i, user, urls),
 		Dir: a.workDir(a.Active), User: user, Output: output, Tag: a.tag,
 	})
 	if err == nil {
@@ -218,14 +221,14 @@ func (a *app) launch(i *instance) error {
 }
 
 // environment returns the variables of a process. None is inherited from the agent.
-func (a *app) environment(i *instance, user supervise.User, urls map[string]string) []string {
+func (a *app) environment(release *api.HostRelease, i *instance, user supervise.User, urls map[string]string) []string {
 	env := map[string]string{"PATH": defaultPath, "HOME": user.Home, "USER": user.Name, "LOGNAME": user.Name}
-	maps.Copy(env, a.telemetry.Serve(a.Active.Env))
-	maps.Copy(env, a.Active.Env)
+	maps.Copy(env, a.telemetry.Serve(release.Env))
+	maps.Copy(env, release.Env)
 	maps.Copy(env, urls)
 	maps.Copy(env, map[string]string{
 		"NEKOQ_HOST": a.m.Host, "NEKOQ_HOST_ADDRESS": a.m.Address, "NEKOQ_APP": a.ref.Name,
-		"NEKOQ_RELEASE": strconv.FormatUint(i.Release, 10), "NEKOQ_DATA_DIR": a.path(dataDir),
+		"NEKOQ_RELEASE": strconv.FormatUint(release.Number, 10), "NEKOQ_DATA_DIR": a.path(dataDir),
 	})
 	if i.Port != 0 {
 		env["PORT"] = strconv.Itoa(i.Port)

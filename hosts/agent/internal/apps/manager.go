@@ -9,6 +9,7 @@
 //	state.json    the wanted state, with secrets; synced
 //	process.json  the running process; of no use after a reboot, so not synced
 //	logs/         its output, and how much of it the cluster has
+//	before_release/  the record and the output of that command while it runs (hook.go)
 //	releases/     unpacked packages, each private to the app's user
 //	data/, run/   NEKOQ_DATA_DIR and the processor's socket, private to the app's user
 package apps

@@ -35,11 +35,11 @@ func (a *app) workDir(r *api.HostRelease) string {
 	return a.path(releasesDir, packageDir(r))
 }
 
-func (a *app) program(r *api.HostRelease) string {
-	if program := r.Spec.Command[0]; filepath.IsAbs(program) {
-		return program
+func (a *app) program(r *api.HostRelease, command []string) string {
+	if filepath.IsAbs(command[0]) {
+		return command[0]
 	}
-	return filepath.Join(a.workDir(r), r.Spec.Command[0])
+	return filepath.Join(a.workDir(r), command[0])
 }
 
 // prepare does all that can be done for a release while another one runs. It runs beside the app's
@@ -146,6 +146,9 @@ func (a *app) download(ctx context.Context, p api.Package, path string) error {
 // prune deletes the packages that no release needs. No preparation may be running.
 func (a *app) prune() {
 	keep := []string{a.Spare, packageDir(a.Completed), packageDir(a.Active), packageDir(a.Task.Run), packageDir(a.Task.Stage)}
+	if a.hook != nil {
+		keep = append(keep, a.hook.Package)
+	}
 	entries, _ := os.ReadDir(a.path(releasesDir))
 	for _, entry := range entries {
 		if slices.Contains(keep, strings.TrimSuffix(entry.Name(), ".partial")) {

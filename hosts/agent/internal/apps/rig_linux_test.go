@@ -3,6 +3,7 @@ package apps
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -66,6 +67,9 @@ type rig struct {
 	reports     []*api.InstanceReports
 	listed      map[string]client.Registration
 	served      map[api.AppRef][]string
+	refusal     string // of steps and claims
+	hookTimeout time.Duration
+	hookReports []api.HookReport
 	onDelist    func()
 }
 
@@ -138,6 +142,22 @@ func (r *rig) allow(api.AppRef, string) (err error) {
 
 func (r *rig) Report(_ context.Context, reports *api.InstanceReports) error {
 	return r.call(func() error { r.reports = append(r.reports, reports); return nil })
+}
+
+func (r *rig) ConfirmStep(context.Context, *api.StepRef) (permit *api.Permit, _ error) {
+	r.with(func() { permit = &api.Permit{Refusal: r.refusal} })
+	return permit, nil
+}
+
+func (r *rig) ReportHook(ctx context.Context, report *api.HookReport) (*api.Permit, error) {
+	permit := &api.Permit{}
+	return permit, r.call(func() error {
+		if permit.Refusal = r.refusal; r.refusal == "" {
+			permit.TimeLeft = operation.Duration(cmp.Or(r.hookTimeout, time.Hour))
+		}
+		r.hookReports = append(r.hookReports, *report)
+		return ctx.Err()
+	})
 }
 
 func (r *rig) Download(_ context.Context, p api.Package, path string) error {

@@ -3,10 +3,12 @@ package apps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/permit"
 )
 
 // step is the progress of the last step that the cluster asked for. It prepares the release while
@@ -25,6 +27,7 @@ type preparation struct {
 	release *api.HostRelease
 	cancel  context.CancelFunc
 	result  chan error
+	permit  *permit.Response // to switch to the release; set before the result
 }
 
 // job identifies a preparation.
@@ -49,8 +52,8 @@ func (a *app) follow(task api.AppTask) {
 			a.message = ""
 		}
 	case task.Step != a.Step.ID || run.Number != a.Step.Release:
-		// After a failed step the cluster asks for the old release, which may be running already.
-		restored := a.Step.Error != "" && a.Step.Release != run.Number && a.Active != nil && a.Active.Number == run.Number
+		// After a step that failed or never began, the cluster asks for the old release, which may be running already.
+		restored := !a.Step.Switched && a.Step.Release != run.Number && a.Active != nil && a.Active.Number == run.Number
 		a.Step = step{ID: task.Step, Release: run.Number, Switched: restored}
 		a.prepareAt, a.deadline = time.Time{}, time.Time{}
 	}
@@ -103,10 +106,26 @@ func (a *app) prepareNext() {
 	}
 
 	a.prune()
-	ctx, cancel := context.WithTimeout(a.m.ctx, time.Duration(next.release.Spec.Update.Deadline))
+	ctx, cancel := context.WithCancel(a.m.ctx)
 	next.cancel, next.result = cancel, make(chan error, 1)
 	a.preparation = &next
-	go func() { next.result <- a.prepare(ctx, next.release) }()
+	ref := &api.StepRef{AppRef: a.ref, Incarnation: a.Task.Incarnation, Step: next.step, Running: a.Active != nil}
+	go func() { next.result <- a.prepareAndConfirm(ctx, &next, ref) }()
+}
+
+// prepareAndConfirm prepares a release. Before a switch it then asks the cluster, because the step may be long out of date.
+func (a *app) prepareAndConfirm(ctx context.Context, p *preparation, step *api.StepRef) (err error) {
+	limited, cancel := context.WithTimeout(ctx, time.Duration(p.release.Spec.Update.Deadline))
+	defer cancel()
+	if err := a.prepare(limited, p.release); err != nil || p.staging || p.repairing {
+		return err
+	}
+
+	p.permit, err = permit.Await(ctx, func(ctx context.Context) (*api.Permit, error) { return a.m.cluster.ConfirmStep(ctx, step) })
+	if err == nil && p.permit.Refusal != "" {
+		return errors.New(p.permit.Refusal)
+	}
+	return err
 }
 
 func (a *app) wantsStaged(number uint64) bool {
@@ -141,9 +160,18 @@ func (a *app) prepared(err error) {
 	case err != nil:
 		a.prepareAt = time.Now().Add(a.m.maxBackoff)
 		a.recordStepError(err.Error())
+	case p.permit.Stale(): // the next preparation asks again
 	default:
 		a.Step.Switched, a.message = true, ""
 		a.activate(p.release)
+	}
+}
+
+// rewindStep takes back a switch whose process the last agent has not recorded, so that the cluster is asked again.
+func (a *app) rewindStep() {
+	if a.onTrial() && a.Task.MayUndo && a.Completed != nil {
+		a.Step.Switched = false
+		a.activate(a.Completed)
 	}
 }
 

@@ -166,3 +166,30 @@ func TestBlockedReleaseKeepsRunning(t *testing.T) {
 	require.NoError(t, syscall.Kill(old.PID, syscall.SIGKILL))
 	require.EqualValues(t, 1, r.await(replaced(old)).Release)
 }
+
+func TestRefusedStepDoesNotBegin(t *testing.T) {
+	r := newRig(t)
+	good := r.script(1, idle)
+	old := r.deploy(1, good)
+
+	r.with(func() { r.refusal = "too late" })
+	r.apply(api.AppTask{Run: r.script(2, idle), Step: 2, MayUndo: true})
+	require.Equal(t, "too late", r.await(undoneTo(1)).StepError)
+	require.Equal(t, old.PID, r.deploy(3, good).PID)
+}
+
+// A release that takes its machine down must not do so again after each boot.
+func TestRebootDuringATrialUndoesIt(t *testing.T) {
+	r := newRig(t)
+	r.deploy(1, r.script(1, idle))
+	fatal := r.script(2, idle)
+	fatal.Spec.Update.HealthyFor = operation.Duration(time.Hour)
+	r.apply(api.AppTask{Run: fatal, Step: 2, MayUndo: true})
+	pid := r.await(func(s api.InstanceReport) bool { return s.Release == 2 && s.PID != 0 }).PID
+
+	r.m.Close()
+	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+	_, _ = syscall.Wait4(pid, nil, 0, nil) // as init would
+	r.open()
+	r.await(undoneTo(1))
+}

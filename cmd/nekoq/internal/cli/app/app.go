@@ -165,6 +165,10 @@ func printApp(t *output.Table, s *api.App) {
 		t.Row(in.Host, instanceState(in), release, formatNonZero(in.PID),
 			formatNonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
 	}
+
+	if run := s.Latest.BeforeRelease; run != nil {
+		t.Text(fmt.Sprintf("\nrelease %d, %s\n", s.Latest.Number, strings.Join(describeHook(run), "\n")))
+	}
 }
 
 func instanceState(in *api.Instance) string {

@@ -35,7 +35,8 @@ func (a *app) promote() *cobra.Command {
 func (a *app) rollback() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rollback APP", Short: "Return an app to an earlier release", Args: cobra.ExactArgs(1),
-		Long:    "Return an app to an earlier release: during a rollout to the last completed one, and otherwise to the completed one before it.",
+		Long: "Return an app to an earlier release: during a rollout to the last completed one,\n" +
+			"and otherwise to the one that the current release replaced.",
 		Example: "  nekoq app rollback shop --follow\n  nekoq app rollback shop --to 7",
 	}
 	to := cmd.Flags().Uint64("to", 0, "return to the completed release with this `NUMBER`")
@@ -100,6 +101,18 @@ func describeRollout(s *api.App) string {
 	return text
 }
 
+// describeHook returns the state and the output of a before_release command as printable lines.
+func describeHook(run *api.HookRun) []string {
+	lines := []string{"before_release: " + output.Words(run.State)}
+	if run.Host != "" {
+		lines[0] += " on " + run.Host
+	}
+	for line := range strings.Lines(strings.ReplaceAll(run.Output, "\t", "    ")) {
+		lines = append(lines, "  | "+output.Printable([]byte(strings.TrimRight(line, "\r\n")), 0))
+	}
+	return lines
+}
+
 // followRelease waits for the outcome of an app's latest release.
 func (a *app) followRelease(ctx context.Context, apps client.Apps, start *api.App) error {
 	p := a.newProgress(start)
@@ -157,10 +170,15 @@ type progress struct {
 	*app
 	last    api.App
 	printed map[string]string // the last line for each host; the key "" is the rollout
+
+	awaitedHook uint64 // the release whose before_release command has yet to be printed
 }
 
 func (a *app) newProgress(start *api.App) *progress {
 	p := &progress{app: a, last: *start, printed: map[string]string{}}
+	if run := start.Latest.BeforeRelease; run != nil && !api.IsFinal(run.State) {
+		p.awaitedHook = start.Latest.Number
+	}
 	for i := range start.Instances {
 		p.printed[start.Instances[i].Host] = describeInstance(&start.Instances[i])
 	}
@@ -182,6 +200,12 @@ func (p *progress) update(s api.App) {
 	p.last = s
 	for i := range s.Instances {
 		p.printIfChanged(s.Instances[i].Host, describeInstance(&s.Instances[i]))
+	}
+	if run := s.Latest.BeforeRelease; run != nil && api.IsFinal(run.State) && p.awaitedHook == s.Latest.Number {
+		p.awaitedHook = 0
+		for _, line := range describeHook(run) {
+			p.Notef("%s", line)
+		}
 	}
 	// Skip the uninformative state between two steps, in which a rollout waits for nothing.
 	if s.Rollout != nil && (s.Rollout.Note != "" || s.Rollout.Updated > 0) {

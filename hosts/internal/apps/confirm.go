@@ -1,0 +1,142 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"nekoq/hosts/api"
+	"nekoq/hosts/internal/agents"
+	"nekoq/hosts/internal/platform"
+	"nekoq/hosts/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/services/outgoing"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// readForAgent calls fn with the calling host and an app, unless that app was deleted.
+func (s *Service) readForAgent(ctx context.Context, ref api.AppRef, incarnation uint64, fn func(*table.Host, *appView) error) error {
+	return s.Read(ctx, replica.Linearizable, func(view *state.View) error {
+		host, err := agents.Caller(ctx, view)
+		if err != nil {
+			return err
+		}
+		app, err := s.getApp(view, ref.String())
+		if errs.Has(err, errs.NotFound) || err == nil && app.Incarnation != incarnation {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		return fn(host, app)
+	})
+}
+
+// ConfirmStep tells the calling host whether it may begin a step now.
+func (s *Service) ConfirmStep(ctx context.Context, r *api.StepRef) (*api.Permit, error) {
+	permit := &api.Permit{Wait: true} // if the step is no longer the host's, its stream is about to replace it
+	return permit, s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) error {
+		if place, err := app.place(host); err != nil || place.run == nil || place.step != r.Step {
+			return err
+		}
+		p, err := app.loadProgress()
+		if err != nil {
+			return err
+		}
+
+		i := slices.IndexFunc(p.members, func(m member) bool { return m.Name == host.Name })
+		*permit = decideBegin(p, &p.members[i], r.Running, s.LeaderTime(app.view))
+		return nil
+	})
+}
+
+// runningHook returns the hook that is assigned to a host, or nil.
+func (a *appView) runningHook() (*table.Hook, error) {
+	release, err := a.release(a.Hook)
+	if release == nil {
+		return nil, err
+	}
+	return release.Hook, nil
+}
+
+var hookOutcomes = []string{api.OK, api.Failed, api.TimedOut, api.Lost}
+
+// ReportHook claims the before_release command of a release for the calling host, or stores its outcome.
+func (s *Service) ReportHook(ctx context.Context, r *api.HookReport) (*api.Permit, error) {
+	if r.Claim == "" {
+		return nil, errs.Invalid("claim", r.Claim, "a random token")
+	}
+	if r.Outcome != "" && !slices.Contains(hookOutcomes, r.Outcome) {
+		return nil, errs.Invalid("outcome", r.Outcome, "none, or one of "+strings.Join(hookOutcomes, ", "))
+	}
+
+	var update *table.UpdateHook
+	err := s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) (err error) {
+		update, err = app.hookUpdate(host, r)
+		return err
+	})
+	if err == nil && update != nil {
+		_, err = replica.Submit(platform.AsNode(ctx), s.Replica, table.KindAppHook, record.Encode(update))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// Only the stored claim decides, because another one may have reached the log first.
+	permit := &api.Permit{Refusal: "the command has ended, or is not this host's"}
+	return permit, s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) error {
+		hook, err := app.runningHook()
+		if hook != nil && app.Hook == r.Release && hook.Host == idOf(host) && hook.Claim == r.Claim {
+			left := hook.Deadline().Sub(s.LeaderTime(app.view))
+			*permit = api.Permit{Wait: left <= 0, TimeLeft: operation.Duration(left)} // the next claim finds it too late
+		}
+		return err
+	})
+}
+
+// hookUpdate returns the command for a report, or nil if the hook is not running on the host.
+func (a *appView) hookUpdate(host *table.Host, r *api.HookReport) (*table.UpdateHook, error) {
+	hook, err := a.runningHook()
+	if hook == nil || a.Hook != r.Release || hook.Host != idOf(host) {
+		return nil, err
+	}
+	release := a.releases[a.Hook]
+	update := &table.UpdateHook{Key: a.Key, Incarnation: a.Incarnation, Release: r.Release, Host: hook.Host, Claim: r.Claim}
+
+	switch {
+	case r.Outcome != "":
+		secrets, err := a.redactor(release)
+		if err != nil {
+			return nil, err
+		}
+		output := secrets.Text(string(r.Output))
+		update.Outcome, update.Error = r.Outcome, secrets.Text(r.Error)
+		update.Output = strings.ToValidUTF8(output[max(len(output)-api.MaxHookOutputBytes, 0):], "?")
+	case !a.service.LeaderTime(a.view).Before(hook.Deadline()):
+		update.Error = "the host did not begin the command within before_release.timeout"
+	case release.State != api.ReleaseRollingOut:
+		update.Error = "the rollout ended before the command began"
+	case a.checkOwner(release) != nil:
+		update.Error = "the app was blocked before the command began"
+	default:
+		return update, nil
+	}
+	update.Outcome = cmp.Or(update.Outcome, api.Skipped)
+	return update, nil
+}
+
+// redactor hides the configuration values of a release, if any of them is secret.
+func (a *appView) redactor(release *table.Release) (*outgoing.Redactor, error) {
+	secrets := &outgoing.Redactor{}
+	if !release.Sealed {
+		return secrets, nil
+	}
+	values, err := a.service.configValues(a.Key, release)
+	for _, value := range values {
+		secrets.Add(value)
+	}
+	return secrets, err
+}

@@ -1,0 +1,228 @@
+package apps
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"nekoq/hosts/api"
+	"nekoq/hosts/internal/table"
+)
+
+// progress is everything that the next step for an app depends on.
+type progress struct {
+	table.Rollout      // zero if there is none
+	reverting     bool // see table.App.Reverting
+	upgraded      bool // the cluster has table.ProtocolSince
+
+	canary   int
+	manual   bool
+	batch    int
+	deadline time.Duration
+
+	members    []member       // in the order of their names
+	departed   []string       // hosts that were moved, and that the release no longer selects
+	strayHolds []table.HostID // held hosts that the app no longer selects
+
+	hookDue     bool        // the release's hook has yet to be assigned
+	hook        *table.Hook // the running one
+	hookOverdue bool
+}
+
+// member is a host that an app selects.
+type member struct {
+	table.HostID
+	offline, maintenance bool
+	leaving              bool // only the release that it runs now selects it
+
+	staged     bool
+	stageError string
+	moved      bool // it was told to run the rollout's release
+	pinned     bool // and that in its turn, not together with all hosts
+
+	// The step that it was last given.
+	step      uint64
+	deadline  time.Time // to begin it; zero for none
+	idle      bool      // it has no release
+	abandoned bool      // its release has failed or was superseded
+	done      bool
+	stepError string
+	overdue   bool // the leader has waited for it beyond the deadline
+
+	ran       bool // it has reported a running release
+	healthy   bool
+	crashLoop string // how it keeps crashing, if it does
+
+	held, trial, trialFailed bool // see table.Pin
+	behind                   bool // it has a table.KeptRelease
+}
+
+func (m *member) available() bool { return !m.offline && !m.maintenance }
+
+// settled reports whether the host has completed its step, and is known to be healthy now.
+func (m *member) settled() bool { return m.done && m.healthy && !m.offline }
+
+// busy reports whether the host takes a place in the rollout's batch.
+func (m *member) busy() bool { return m.moved && !m.settled() }
+
+const noOutcome = "the agent reported no outcome within update.deadline"
+
+// failure returns why the host fails the rollout, or "".
+func (m *member) failure() string {
+	switch {
+	case m.moved:
+		return m.stepFailure()
+	case m.overdue && !m.staged:
+		return noOutcome
+	}
+	return m.stageError
+}
+
+// stepFailure returns why the host has failed its step, or "".
+func (m *member) stepFailure() string {
+	switch {
+	case !m.done && m.stepError != "":
+		return m.stepError
+	case !m.done && m.offline:
+		return "the host went offline during its trial"
+	case m.done && m.crashLoop != "":
+		return m.crashLoop
+	case !m.overdue || m.settled():
+		return ""
+	case m.offline:
+		return "the host went offline after its update, and did not return within update.deadline"
+	case m.done:
+		return "the instance became unhealthy, and did not recover within update.deadline"
+	}
+	return noOutcome
+}
+
+// loadProgress is progress for all hosts.
+func (a *appView) loadProgress() (*progress, error) {
+	hosts, err := allHosts(a.view)
+	if err != nil {
+		return nil, err
+	}
+	instances, err := a.instances(hosts)
+	if err != nil {
+		return nil, err
+	}
+	return a.progress(instances)
+}
+
+// progress collects the input of decide, except for what is overdue, which only the leader knows.
+func (a *appView) progress(instances []instance) (*progress, error) {
+	release, err := a.defining()
+	if err != nil {
+		return nil, err
+	}
+	spec, err := a.spec(release)
+	if err != nil {
+		return nil, err
+	}
+
+	p := &progress{
+		Rollout: *cmp.Or(a.Rollout, &table.Rollout{}), reverting: a.Reverting(), upgraded: a.upgraded(),
+		canary: spec.Update.Canary, manual: spec.Update.Promote == api.PromoteManual, deadline: time.Duration(spec.Update.Deadline),
+		hookDue: release.Hook != nil && release.Hook.State == api.Queued,
+	}
+	if p.hook, err = a.runningHook(); err != nil {
+		return nil, err
+	}
+
+	targeted, count := map[table.HostID]bool{}, 0
+	for i := range instances {
+		m := instances[i].member(p)
+		if m.deadline, err = a.stepDeadline(&instances[i].placement); err != nil {
+			return nil, err
+		}
+		p.members = append(p.members, m)
+		if targeted[m.HostID] = !m.leaving; !m.leaving {
+			count++
+		}
+	}
+	if p.batch, err = api.BatchSize("update.batch", spec.Update.Batch, count); err != nil {
+		return nil, err
+	}
+
+	return p, table.ScanPins(a.view, a.Key, func(host string, pin *table.Pin) {
+		id := table.HostID{Name: host, Enrolment: pin.Enrolment}
+		if _, selected := targeted[id]; pin.Held && !selected {
+			p.strayHolds = append(p.strayHolds, id)
+		}
+		if p.Kind != 0 && pin.Step == p.Step && !targeted[id] {
+			p.departed = append(p.departed, host)
+		}
+	})
+}
+
+// stepDeadline returns until when a host may begin its step, or zero if that has no limit.
+func (a *appView) stepDeadline(p *placement) (time.Time, error) {
+	if p.pin.Moved.IsZero() || p.pin.Step != p.step {
+		return time.Time{}, nil
+	}
+	spec, err := a.spec(p.run)
+	return p.pin.Moved.Add(time.Duration(spec.Update.Deadline)), err
+}
+
+func (i *instance) member(p *progress) member {
+	report, followsPin := i.report, i.run != nil && i.pin.Step == i.step
+	m := member{
+		HostID: idOf(i.host), offline: !i.host.Online, maintenance: i.host.Maintenance, leaving: !i.targeted,
+		step: i.step, idle: i.run == nil, ran: i.run != nil && report.Release != 0,
+		held: i.pin.Held, trial: i.pin.Trial && followsPin, trialFailed: i.pin.Failure != "", behind: i.kept != nil,
+	}
+	m.abandoned = !m.idle && (i.run.State == api.ReleaseFailed || i.run.State == api.ReleaseSuperseded)
+	m.moved = p.Kind != 0 && i.step == p.Step
+	m.pinned = m.moved && followsPin
+
+	goal := p.Release
+	if p.reverting && m.behind {
+		goal = i.kept.Number
+	}
+	if p.Kind == table.RolloutRollback && !m.moved && numberOf(i.run) == goal {
+		m.moved, m.done, m.healthy = true, true, true // it never left the release, so its state does not matter
+		return m
+	}
+
+	m.healthy, m.crashLoop = report.State == api.InstanceHealthy, crashLoop(report)
+	if report.Step == i.step {
+		m.done, m.stepError = report.StepDone, report.StepError
+	}
+	m.staged = p.Kind != table.RolloutRelease || m.moved
+	if !m.staged && report.Staged == p.Release {
+		m.staged, m.stageError = true, report.StageError
+	}
+	return m
+}
+
+func filter(members []member, keep func(*member) bool) (kept []member) {
+	for i := range members {
+		if keep(&members[i]) {
+			kept = append(kept, members[i])
+		}
+	}
+	return kept
+}
+
+func ids(members []member) []table.HostID {
+	out := make([]table.HostID, len(members))
+	for i := range members {
+		out[i] = members[i].HostID
+	}
+	return out
+}
+
+// names lists the first few hosts for a message.
+func names(members []member) string {
+	const shown = 5
+	var list []string
+	for _, m := range members[:min(len(members), shown)] {
+		list = append(list, m.Name)
+	}
+	if len(members) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), len(members)-shown)
+	}
+	return strings.Join(list, ", ")
+}

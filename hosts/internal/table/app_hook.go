@@ -1,0 +1,176 @@
+package table
+
+import (
+	"fmt"
+	"time"
+
+	"nekoq/hosts/api"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Hook is the one run of a release's before_release command.
+//
+// The leader assigns it to a host. That host's agent claims it with a random token that it keeps only in
+// memory until the start, and the first claim alone is accepted. So no crash or lost disk repeats the command.
+type Hook struct {
+	State             string // api.HookRun.State
+	Timeout           int64
+	Host              HostID
+	Claim             string
+	Started, Finished time.Time // Started is the time of the assignment
+	Error, Output     string
+}
+
+// Fields is the stored form.
+func (h *Hook) Fields(c *record.Codec) {
+	c.String(&h.State)
+	c.Int(&h.Timeout)
+	h.Host.Fields(c)
+	c.String(&h.Claim)
+	c.Time(&h.Started)
+	c.Time(&h.Finished)
+	c.String(&h.Error)
+	c.String(&h.Output)
+}
+
+// Deadline returns when the assigned hook times out.
+func (h *Hook) Deadline() time.Time { return h.Started.Add(time.Duration(h.Timeout)) }
+
+// UpdateHook claims a hook, or with an Outcome ends it. It has no effect unless the hook is running on the host.
+type UpdateHook struct {
+	Key                    string
+	Incarnation, Release   uint64
+	Host                   HostID
+	Claim                  string
+	Outcome, Error, Output string
+}
+
+// Fields is the stored form.
+func (p *UpdateHook) Fields(c *record.Codec) {
+	c.String(&p.Key)
+	c.Uint(&p.Incarnation)
+	c.Uint(&p.Release)
+	p.Host.Fields(c)
+	for _, s := range []*string{&p.Claim, &p.Outcome, &p.Error, &p.Output} {
+		c.String(s)
+	}
+}
+
+func applyUpdateHook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[UpdateHook](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	app, err := getRow[App](tx, Apps, []byte(p.Key))
+	if err != nil || app == nil || app.Incarnation != p.Incarnation || app.Hook != p.Release {
+		return nil, err
+	}
+	release, err := GetRelease(tx, app.Key, p.Release)
+	if err != nil || release.Hook.Host != p.Host {
+		return nil, err
+	}
+
+	switch hook := release.Hook; {
+	case hook.Claim != "" && hook.Claim != p.Claim:
+		err = loseHook(tx, app, "the agent restarted")
+	case p.Outcome != "":
+		hook.Output = p.Output
+		err = endHook(tx, app, release, p.Outcome, p.Error)
+	case hook.Claim == "":
+		hook.Claim = p.Claim
+		putRelease(tx, app.Key, release)
+		noteApp(tx, app, "run", fmt.Sprintf("before_release of release %d on host %s", release.Number, p.Host.Name))
+	default:
+		return nil, nil
+	}
+	putApp(tx, app)
+	return nil, err
+}
+
+func assignHook(tx *state.Tx, app *App, hosts []HostID) error {
+	release, err := GetRelease(tx, app.Key, app.Rollout.Release)
+	if err != nil {
+		return err
+	}
+	if app.Hook != 0 || len(hosts) != 1 || release.Hook == nil || release.Hook.State != api.Queued {
+		return errs.New(errs.FailedPrecond, "release %d of app %s has no command to assign", release.Number, app.Key)
+	}
+
+	app.Hook, release.Hook = release.Number, &Hook{State: api.Running, Timeout: release.Hook.Timeout, Host: hosts[0], Started: txTime(tx)}
+	putRelease(tx, app.Key, release)
+	WakeAgent(tx, hosts[0].Name)
+	return nil
+}
+
+const mayHaveRun = "; the command may have taken effect, and is not repeated"
+
+// loseHook ends the running hook without a report.
+func loseHook(tx *state.Tx, app *App, why string) error {
+	release, err := GetRelease(tx, app.Key, app.Hook)
+	if err != nil {
+		return err
+	}
+	if release.Hook.Claim == "" {
+		return endHook(tx, app, release, api.Skipped, why+"; the command did not begin")
+	}
+	return endHook(tx, app, release, api.Lost, why+mayHaveRun)
+}
+
+// endHook stores the outcome of a hook. Any but ok fails its release, unless that was superseded.
+func endHook(tx *state.Tx, app *App, release *Release, outcome, why string) error {
+	hook := release.Hook
+	app.Hook, hook.State, hook.Error, hook.Finished = 0, outcome, why, txTime(tx)
+	putRelease(tx, app.Key, release)
+	WakeAgents(tx)
+
+	if outcome == api.OK || release.State != api.ReleaseRollingOut {
+		return nil
+	}
+	if why = "before_release: " + why; hook.Host.Name != "" {
+		why = "host " + hook.Host.Name + ": " + why
+	}
+	return failRollout(tx, app, why)
+}
+
+// skipHook ends the hook of a release whose rollout is over, unless it has begun. That one runs to its end.
+func skipHook(app *App, release *Release) {
+	if hook := release.Hook; hook != nil && !api.IsFinal(hook.State) && hook.Claim == "" {
+		if hook.State = api.Skipped; app.Hook == release.Number {
+			app.Hook = 0
+		}
+	}
+}
+
+// loseUnfinishedHooks keeps a restored cluster from repeating a hook that ran after its backup was taken.
+func loseUnfinishedHooks(tx *state.Tx, _ *state.Restoration) error {
+	var apps []*App
+	err := ScanApps(tx, "", "", func(app *App) (bool, error) {
+		if app.Hook != 0 || app.Rollout != nil {
+			apps = append(apps, app)
+		}
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, app := range apps {
+		releases, err := Releases(tx, app.Key)
+		if err != nil {
+			return err
+		}
+		for _, release := range releases {
+			if release.Hook == nil || api.IsFinal(release.Hook.State) {
+				continue
+			}
+			if err := endHook(tx, app, &release, api.Lost, "the cluster was restored from a backup"+mayHaveRun); err != nil {
+				return err
+			}
+			putApp(tx, app)
+		}
+	}
+	return nil
+}

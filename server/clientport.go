@@ -15,27 +15,34 @@ import (
 
 func newClientPort(n *node) *clientport.Listener {
 	door, m := n.inbound.Door(compNative), wiremetrics.New(n.metrics, compNative)
-	s := wire.NewServer(n.clientMux, wire.ServerOptions{
+	s := clientport.New(n.clientMux, wire.ServerOptions{
 		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
 		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
 		After: m.After, Logger: n.log,
-	})
+	}, door)
 	m.Connections(s.Conns)
 
 	// Clients that connected while authentication was disabled must present their credentials once it is enabled.
 	n.access.OnEnabled(func() { s.Reconnect(func(p auth.Principal) bool { return p.Shown.Unasked }) })
-	return clientport.New(s, door)
+	return s
 }
 
 func clientPortComponent(n *node, needs []string) lifecycle.Component {
 	return lifecycle.Component{
-		Name: compNative, Needs: needs, Drain: n.clientPort.Drain, Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
+		Name: compNative, Needs: append([]string{compHTTP}, needs...),
+		Drain: n.clientPort.Drain, Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
 		Start: func(context.Context) error {
 			operation.Serve(n.clientMux, n.newGate(), n.catalog.operations())
 			if n.deps.InProcess || n.cfg.Native.Listen == "" {
 				return nil
 			}
-			return n.clientPort.Listen(n.cfg.Native.Listen)
+			if err := n.clientPort.Listen(n.cfg.Native.Listen); err != nil {
+				return err
+			}
+
+			// The SDKs that use REST connect to the same address as the CLI.
+			n.http.ServeAPI(n.inbound.Door(compNative), n.clientPort.HTTP())
+			return nil
 		},
 	}
 }

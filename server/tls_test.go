@@ -162,6 +162,13 @@ var listenersWithCertificates = map[string]func(s *tlsNode, certs ...tls.Certifi
 		c := s.native("", certs...)
 		return func() error { _, err := c.KV().Get(s.t.Context(), "shop/a"); return err }
 	},
+	"REST on the client port": func(s *tlsNode, certs ...tls.Certificate) func() error {
+		c := s.web(false, certs...)
+		return func() error {
+			_, err := s.ask(c, http.MethodGet, "https://"+s.NativeAddr().String()+"/v1/warehouse/kv/shop/a", "")
+			return err
+		}
+	},
 	"etcd": func(s *tlsNode, certs ...tls.Certificate) func() error {
 		c := s.etcd(certs...)
 		return func() error { _, err := c.Get(s.t.Context(), "shop/a"); return err }
@@ -231,6 +238,7 @@ func TestCertificatesAuthenticateOnEveryListener(t *testing.T) {
 
 	t.Run("plain clients are told", s.rejectsPlaintextClients)
 	t.Run("more clients", s.servesMoreClients)
+	t.Run("client port", s.confinesRESTOnClientPort)
 	t.Run("curl", s.servesCurl)
 	t.Run("WebSocket", s.guardsWebSocket)
 
@@ -242,11 +250,27 @@ func TestCertificatesAuthenticateOnEveryListener(t *testing.T) {
 	}
 }
 
+// The client port must not expose what an operator has confined to the HTTP listener.
+func (s *tlsNode) confinesRESTOnClientPort(t *testing.T) {
+	root := s.native("Basic " + base64.StdEncoding.EncodeToString([]byte("root:secret")))
+	roles := []string{"shop", "intranet"}
+	call(t, root, &access.SetRole, &access.SetRoleRequest{Role: "intranet", Rules: []string{"allow read key/other via http"}})
+	call(t, root, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &roles})
+
+	alice := s.web(false, s.alice)
+	for path, status := range map[string]string{"/v1/warehouse/kv/other": "403 Forbidden", "/portal/": "404 Not Found"} {
+		_, err := s.ask(alice, http.MethodGet, "https://"+s.HTTPAddr().String()+path, "")
+		require.NoError(t, err)
+		_, err = s.ask(alice, http.MethodGet, "https://"+s.NativeAddr().String()+path, "")
+		require.ErrorContains(t, err, status)
+	}
+}
+
 // Clients without TLS hear what is wrong, in the words of each protocol.
 func (s *tlsNode) rejectsPlaintextClients(t *testing.T) {
 	const told = "requires TLS"
 	plain := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	for name, addr := range map[string]net.Addr{"http": s.HTTPAddr(), "consul": s.ConsulAddr(), "etcd": s.EtcdAddr()} {
+	for name, addr := range map[string]net.Addr{"http": s.HTTPAddr(), "native": s.NativeAddr(), "consul": s.ConsulAddr(), "etcd": s.EtcdAddr()} {
 		text, err := s.ask(plain, http.MethodGet, "http://"+addr.String()+"/v1/kv/a", "")
 		require.ErrorContains(t, err, "403", name)
 		require.Contains(t, text, told, name)

@@ -83,6 +83,9 @@ type Door struct {
 	conns    *link.Share
 }
 
+// Name returns the name of the listener, as access rules and rate limits spell it.
+func (d *Door) Name() string { return d.name }
+
 // Door returns the Door of the named listener, such as "http". If g is nil, its shares are unlimited.
 func (g *Guard) Door(name string) *Door {
 	if g == nil {

@@ -25,6 +25,9 @@ import (
 	"nekoq/services/tracecontext"
 )
 
+// listenerKey is the context key of the listener's name, for requests that arrive through ServeAPI.
+type listenerKey struct{}
+
 // wrap adds the steps that all routes share to a handler: request ID, timeout, tracing, limits,
 // authentication, idempotency, metrics and logging. To keep requests cheap, it is one function instead of
 // a middleware chain, starts no goroutine, and uses no timer unless the handler waits.
@@ -36,6 +39,9 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 		r.idHeader[0] = r.id
 		r.respHeader["X-Request-Id"] = r.idHeader[:]
 		r.principal = auth.Principal{Name: "anonymous", Door: "http", Addr: c.Request.RemoteAddr, Request: r.id}
+		if listener, ok := r.parent.Value(listenerKey{}).(string); ok {
+			r.principal.Door = listener
+		}
 
 		if rt.timeout > 0 {
 			r.setTimeout(rt.timeout)

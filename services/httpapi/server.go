@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -87,11 +88,16 @@ type Server struct {
 	specMu sync.Mutex
 	spec   []byte // cached OpenAPI document; nil after a route was added
 
-	mu        sync.Mutex
-	srv       *http.Server
-	listener  net.Listener
-	serveDone chan struct{}
-	failed    chan error
+	mu       sync.Mutex
+	ports    []port
+	listener net.Listener
+	failed   chan error
+}
+
+// port is a running HTTP server.
+type port struct {
+	*http.Server
+	done chan struct{} // closed when it accepts no more connections
 }
 
 // errStopping is the cause with which a drain cancels waiting requests.
@@ -251,11 +257,30 @@ func (s *Server) Start(context.Context) error {
 	}
 
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.listener = l
-	s.serveDone = make(chan struct{})
-	s.srv = &http.Server{
-		Handler:           s.handler,
+	s.mu.Unlock()
+
+	s.servePort(s.connLimits, l, s.handler)
+	s.log.Debug("HTTP listener started", slog.String("listen", l.Addr().String()))
+	return nil
+}
+
+// ServeAPI serves the routes under /v1/ on the port of another listener, with that listener's TLS mode,
+// memory share and access rules, until Drain or Stop. The portal, metrics and profiles stay on http.listen.
+func (s *Server) ServeAPI(door *doors.Door, l net.Listener) {
+	reject := s.newRejectHandler()
+	s.servePort(door, l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, "/v1/") {
+			reject(w, r, errs.New(errs.NotFound, "this port serves only paths under /v1/; for %s use the port of http.listen", truncate(r.URL.Path)))
+			return
+		}
+		s.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), listenerKey{}, door.Name())))
+	}))
+}
+
+func (s *Server) servePort(door *doors.Door, l net.Listener, handler http.Handler) {
+	srv := &http.Server{
+		Handler:           handler,
 		ReadHeaderTimeout: s.cfg.Load().ReadHeaderTimeout,
 		IdleTimeout:       s.cfg.Load().IdleTimeout,
 		// Allow twice the limit, so that moderately oversized headers reach checkHeader and get a problem
@@ -264,15 +289,36 @@ func (s *Server) Start(context.Context) error {
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 
-	go func(srv *http.Server, serveDone chan struct{}) {
-		defer close(serveDone)
-		if err := s.connLimits.ServeHTTP(srv, l, s.newRejectHandler()); !errors.Is(err, http.ErrServerClosed) {
-			s.failed <- errs.New(errs.Internal, "the HTTP listener failed").Wrap(err)
-		}
-	}(s.srv, s.serveDone)
+	done := make(chan struct{})
+	s.mu.Lock()
+	s.ports = append(s.ports, port{srv, done})
+	s.mu.Unlock()
 
-	s.log.Debug("HTTP listener started", slog.String("listen", l.Addr().String()))
-	return nil
+	reject := s.newRejectHandler()
+	go func() {
+		defer close(done)
+		if err := door.ServeHTTP(srv, l, reject); !errors.Is(err, http.ErrServerClosed) {
+			select {
+			case s.failed <- errs.New(errs.Internal, "the HTTP listener failed").Wrap(err):
+			default:
+			}
+		}
+	}()
+}
+
+// eachPort calls fn concurrently for all ports, and joins the errors.
+func (s *Server) eachPort(fn func(port) error) error {
+	s.mu.Lock()
+	ports := s.ports
+	s.mu.Unlock()
+
+	var wg sync.WaitGroup
+	failures := make([]error, len(ports))
+	for i, p := range ports {
+		wg.Go(func() { failures[i] = fn(p) })
+	}
+	wg.Wait()
+	return errors.Join(failures...)
 }
 
 // Drain stops accepting requests, ends long polls and streams with shutting_down, and waits for running
@@ -284,16 +330,9 @@ func (s *Server) Drain(ctx context.Context) error {
 
 	s.draining.Store(true)
 	s.drainCancel(errStopping)
-	s.mu.Lock()
-	srv := s.srv
-	s.mu.Unlock()
 
 	closed := make(chan error, 1)
-	if srv != nil {
-		go func() { closed <- srv.Shutdown(ctx) }()
-	} else {
-		closed <- nil
-	}
+	go func() { closed <- s.eachPort(func(p port) error { return p.Shutdown(ctx) }) }()
 
 	for s.active.Load()+s.waiting.Load() > 0 {
 		select {
@@ -340,19 +379,15 @@ func (s *Server) release(n *atomic.Int64) {
 func (s *Server) Stop(ctx context.Context) error {
 	s.draining.Store(true)
 	s.drainCancel(errStopping)
-	s.mu.Lock()
-	srv, serveDone := s.srv, s.serveDone
-	s.mu.Unlock()
-	if srv == nil {
-		return nil
-	}
-	err := srv.Close()
-	select {
-	case <-serveDone:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return err
+	return s.eachPort(func(p port) error {
+		err := p.Close()
+		select {
+		case <-p.done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
 }
 
 func (s *Server) invalidateSpec() {

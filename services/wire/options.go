@@ -124,6 +124,9 @@ type ServerOptions struct {
 	// Authenticate returns the principal for a connection's token, which may be empty, or rejects the
 	// connection. conn provides the TLS state. If Authenticate is nil, every client is "anonymous".
 	Authenticate func(ctx context.Context, conn net.Conn, token []byte) (auth.Principal, error)
+	// Divert, if set, may take over a connection that speaks another protocol, and reports whether it did.
+	// head holds the bytes that were read from conn.
+	Divert func(conn net.Conn, head []byte) bool
 	// Room is this listener's share of the memory for buffered requests and unsent responses. Nil means no limit.
 	Room *link.Share
 	// Requests is the memory for decoded requests and for responses; nil has no limit.

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -91,6 +92,9 @@ func (sc *serverConn) discardInput() {
 func (sc *serverConn) serve() {
 	defer sc.fr.reserved.Set(0)
 	if err := sc.handshake(); err != nil {
+		if errors.Is(err, errDiverted) {
+			return
+		}
 		sc.srv.log.Debug("connection refused", "door", sc.srv.opts.Door, "peer", sc.conn.RemoteAddr().String(), "error", err)
 		// Send the error to the client, unless it is an I/O error.
 		if _, ok := errors.AsType[*errs.Error](err); ok {
@@ -123,7 +127,7 @@ func (sc *serverConn) handshake() error {
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	_ = sc.conn.SetDeadline(deadline)
-	if err := readPreamble(sc.conn); err != nil {
+	if err := sc.readPreamble(); err != nil {
 		return err
 	}
 	fr, err := sc.fr.next()
@@ -171,6 +175,26 @@ func (sc *serverConn) handshake() error {
 	}
 	sc.fr.limit = int(sc.limits.MaxFrameBytes)
 	return sc.conn.SetDeadline(time.Time{})
+}
+
+// errDiverted ends the handshake of a connection that ServerOptions.Divert has taken over.
+var errDiverted = errors.New("the connection speaks another protocol")
+
+// readPreamble checks the client's preamble, and offers the connection to ServerOptions.Divert if it is invalid.
+func (sc *serverConn) readPreamble() error {
+	head := make([]byte, preambleSize)
+	if _, err := io.ReadFull(sc.conn, head); err != nil {
+		return err
+	}
+
+	err := readPreamble(bytes.NewReader(head))
+	if divert := sc.srv.opts.Divert; err != nil && divert != nil {
+		_ = sc.conn.SetDeadline(time.Time{})
+		if divert(sc.conn, head) {
+			return errDiverted
+		}
+	}
+	return err
 }
 
 // readLoop handles frames until the connection ends. It returns an *errs.Error if the client violated the protocol.

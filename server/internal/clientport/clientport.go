@@ -1,4 +1,4 @@
-// Package clientport is the listener for the Go client, the CLI and agents, which the settings call native.
+// Package clientport is the listener for the SDKs, the CLI and agents, which the settings call native.
 package clientport
 
 import (
@@ -18,6 +18,7 @@ type Listener struct {
 	door   *doors.Door
 	failed chan error
 	ln     atomic.Pointer[net.Listener]
+	http   atomic.Pointer[httpListener]
 
 	mu      sync.Mutex // orders Dial before Drain
 	stopped bool
@@ -25,8 +26,11 @@ type Listener struct {
 }
 
 // New returns a listener that accepts only in-process connections until Listen is called.
-func New(server *wire.Server, door *doors.Door) *Listener {
-	return &Listener{Server: server, door: door, failed: make(chan error, 1)}
+func New(mux *wire.Mux, opts wire.ServerOptions, door *doors.Door) *Listener {
+	l := &Listener{door: door, failed: make(chan error, 1)}
+	opts.Divert = l.divert
+	l.Server = wire.NewServer(mux, opts)
+	return l
 }
 
 // Listen opens the TCP port and serves it in the background.
@@ -37,6 +41,7 @@ func (l *Listener) Listen(address string) error {
 	}
 
 	l.ln.Store(&ln)
+	l.http.Store(&httpListener{addr: ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})})
 	l.wg.Go(func() {
 		if err := l.Serve(ln); err != nil {
 			l.failed <- err

@@ -181,8 +181,8 @@ class Jobs(_Facade[jobs.Jobs]):
 class Client(_Facade[client.Client]):
     """A client that threads can share. Handlers run on threads of its own.
 
-    `endpoints` are the URLs of the nodes' HTTP listeners. The default is NEKOQ_URL, or else
-    http://127.0.0.1:9310. See `nekoq.Options` for the options.
+    `endpoints` are the nodes' client ports or HTTP listeners. The default is NEKOQ_URL,
+    NEKOQ_ENDPOINTS, or else 127.0.0.1:9310. See `nekoq.Options` for the options.
     """
 
     def __init__(

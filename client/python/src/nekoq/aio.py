@@ -23,8 +23,8 @@ __all__ = ["Client", "ConfigListener", "Consumer", "Lock", "Registration", "Watc
 class Client(client.Client):
     """A client for one event loop. Every call can be cancelled.
 
-    `endpoints` are the URLs of the nodes' HTTP listeners. The default is NEKOQ_URL, or else
-    http://127.0.0.1:9310. See `nekoq.Options` for the options.
+    `endpoints` are the nodes' client ports or HTTP listeners. The default is NEKOQ_URL,
+    NEKOQ_ENDPOINTS, or else 127.0.0.1:9310. See `nekoq.Options` for the options.
     """
 
     def __init__(

@@ -49,8 +49,8 @@ class Connection:
             await self._fill()
         if self._buffer.startswith(_CLIENT_PORT_PREAMBLE):
             detail = (
-                "the endpoint is not an HTTP listener, but probably the client port; "
-                "use the port of http.listen, 9310 by default"
+                "the endpoint is the client port of an older server; "
+                "upgrade it, or set NEKOQ_URL to its HTTP listener, port 9310 by default"
             )
             raise UnavailableError("unavailable", detail, retryable=True)
 

@@ -72,11 +72,12 @@ def load(endpoints: str | Sequence[str] | None, options: Options) -> Settings:
 
     ca = options.get("ca") or env("NEKOQ_CA")
     cert = options.get("cert") or env("NEKOQ_CERT")
-    scheme = "https" if ca or cert else "http"
     if endpoints is None:
-        endpoints = env("NEKOQ_URL") or "127.0.0.1:9310"
-    urls = endpoints.split(",") if isinstance(endpoints, str) else endpoints
-    parsed = [_parse_endpoint(url.strip(), scheme) for url in urls]
+        endpoints = _endpoints_of_environment()
+    listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    urls = [url.strip() for url in listed]
+    scheme = "https" if ca or cert or any(url.startswith("tls://") for url in urls) else "http"
+    parsed = [_parse_endpoint(url.removeprefix("tls://"), scheme) for url in urls]
     if not parsed:
         raise ValueError("endpoints is empty; pass a URL such as http://127.0.0.1:9310")
     if (options.get("ca") or options.get("cert")) and not all(e.secure for e in parsed):
@@ -96,6 +97,18 @@ def load(endpoints: str | Sequence[str] | None, options: Options) -> Settings:
         if not 0 < value < math.inf:
             raise ValueError(f"{name} is {value}; it must be positive and finite")
     return Settings(parsed, tls, timeout, limit, options.get("name"), _credentials(options))
+
+
+def _endpoints_of_environment() -> str:
+    env = os.environ.get
+    if endpoints := env("NEKOQ_URL") or env("NEKOQ_ENDPOINTS"):
+        return endpoints
+    # Credentials for the context's cluster must not go to the default address.
+    if (context := env("NEKOQ_CONTEXT")) and context != "default":
+        raise ValueError(
+            f"NEKOQ_CONTEXT is {context!r}, but only the CLI reads contexts; set NEKOQ_ENDPOINTS"
+        )
+    return "127.0.0.1:9310"
 
 
 def _parse_endpoint(text: str, scheme: str) -> Endpoint:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from ..errors import Error
 from .background import Background
-from .encoding import clip, duration, parse_duration
+from .encoding import clip, describe, duration, parse_duration
 from .runtime import Handler, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
 
@@ -26,6 +26,8 @@ _BACKLOG_TIMEOUT = 10.0
 
 class Retry(Exception):  # noqa: N818
     """Raise it in a handler to have the message delivered again after `delay` seconds."""
+
+    delay: float | None = None
 
     def __init__(self, reason: str = "", *, delay: float | None = None) -> None:
         # Checked in the handler, because a delay that the server rejects would stop the consumer.
@@ -85,7 +87,7 @@ _ACK, _RETURN, _EXTEND = _Outcome("ack"), _Outcome("return"), _Outcome("extend")
 
 def _outcome_of(error: Exception) -> _Outcome:
     is_verdict = isinstance(error, Retry | Reject)
-    reason = clip(str(error) if is_verdict else repr(error), _MAX_REASON_BYTES)
+    reason = clip(describe(error, str if is_verdict else repr), _MAX_REASON_BYTES)
     if isinstance(error, Reject):
         return _Outcome("reject", reason=reason)
     if isinstance(error, Retry) and error.delay is not None:

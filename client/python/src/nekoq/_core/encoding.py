@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -57,6 +57,14 @@ def to_base64(value: str | bytes) -> str:
 def clip(text: str, max_bytes: int) -> str:
     """Return the beginning of a text as valid UTF-8."""
     return text[:max_bytes].encode(errors="replace")[:max_bytes].decode(errors="ignore")
+
+
+def describe(value: object, convert: Callable[[object], str] = repr) -> str:
+    """Return the text of one of the application's values, even if its own method fails."""
+    try:
+        return convert(value)
+    except Exception:
+        return f"<{type(value).__name__}>"
 
 
 def present(**members: Any) -> Any:

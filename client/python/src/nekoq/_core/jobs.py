@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ..errors import Error
 from .background import Background
-from .encoding import clip, duration, parse_duration, parse_time
+from .encoding import clip, describe, duration, parse_duration, parse_time
 from .runtime import Handler
 from .transport import Transport, log
 
@@ -232,7 +232,7 @@ class Worker(Background):
             except Exception as error:
                 log.exception("the handler of run %s failed", run.id)
                 run.log(traceback.format_exc())
-                output = repr(error)
+                output = describe(error)
 
         try:
             await run._scope.run(handle())

@@ -13,6 +13,10 @@ Handler: TypeAlias = Callable[[T], object]
 """A function or, with asyncio, also a coroutine function."""
 
 
+class HandlerError(Exception):
+    """Wraps a `BaseException` of a handler, such as `SystemExit`, which would end its loop."""
+
+
 class Stream(Protocol):
     """A connection. Deadlines are in `time.monotonic`; failures and timeouts are `OSError`."""
 
@@ -54,7 +58,7 @@ class Runtime(Protocol):
         """Run work concurrently."""
 
     async def call(self, handler: Handler[T], argument: T) -> object:
-        """Call the application's code."""
+        """Call the application's code. Whatever it raises of its own accord is an `Exception`."""
 
     async def offload(self, function: Callable[[], T]) -> T:
         """Call a function that uses the disk."""

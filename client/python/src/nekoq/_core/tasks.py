@@ -10,9 +10,10 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import cast
 
-from .runtime import Handler, T, Work
+from .runtime import Handler, HandlerError, T, Work
 
 
 class _Waiter:
@@ -35,24 +36,51 @@ class _Waiter:
             timer.cancel()
 
 
+class _Completion(asyncio.Future[None]):
+    """Ends with a task. It passes a cancellation on to the task, and remembers that it did."""
+
+    def __init__(self, task: asyncio.Task[None]) -> None:
+        super().__init__()
+        self.interrupted = False
+        self._task = task
+        task.add_done_callback(lambda _: self.set_result(None))
+
+    def cancel(self, msg: object = None) -> bool:
+        self.interrupted = True
+        return self._task.cancel(msg)
+
+
+_current_scope: ContextVar[_Scope | None] = ContextVar("nekoq_scope", default=None)
+
+
 class _Scope:
     def __init__(self) -> None:
         self._cancelled = False
-        self._task: asyncio.Task[None] | None = None
+        self._completion: _Completion | None = None
+
+    @property
+    def interrupted(self) -> bool:
+        """Whether the scope or its caller was cancelled, as at the end of `asyncio.run`."""
+        return self._completion is not None and self._completion.interrupted
 
     async def run(self, work: Work) -> None:
-        self._task = asyncio.create_task(work)
+        outer = _current_scope.set(self)
+        task = asyncio.create_task(work)
+        _current_scope.reset(outer)
+
+        self._completion = _Completion(task)
         if self._cancelled:
-            self._task.cancel()
+            self._completion.cancel()
         try:
-            await self._task
+            await self._completion
+            task.result()
         except asyncio.CancelledError:
             if not self._cancelled:
                 raise
 
     def cancel(self) -> None:
-        if self._task and not self._cancelled:
-            self._task.cancel()
+        if self._completion and not self._cancelled:
+            self._completion.cancel()
         self._cancelled = True
 
 
@@ -165,8 +193,17 @@ class Tasks:
         task.add_done_callback(self._tasks.discard)
 
     async def call(self, handler: Handler[T], argument: T) -> object:
-        result = handler(argument)
-        return await result if inspect.isawaitable(result) else result
+        scope = _current_scope.get()
+        try:
+            result = handler(argument)
+            return await result if inspect.isawaitable(result) else result
+        except (Exception, KeyboardInterrupt):
+            raise
+        except BaseException as error:
+            # In another context, the garbage collector is closing this coroutine.
+            if scope is None or scope.interrupted or scope is not _current_scope.get():
+                raise
+            raise HandlerError(error) from error
 
     async def offload(self, function: Callable[[], T]) -> T:
         return await asyncio.to_thread(function)

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from .runtime import Handler, T, Work
+from .runtime import Handler, HandlerError, T, Work
 
 _RECEIVE_BYTES = 64 << 10
 
@@ -164,6 +164,10 @@ class Threads:
         outer, _current.scope = _current.scope, None
         try:
             result = handler(argument)
+        except Exception:
+            raise
+        except BaseException as error:
+            raise HandlerError(error) from error
         finally:
             _current.scope = outer
 

@@ -19,6 +19,8 @@ from .transport import LONG_POLL, Backoff, Transport, log
 MAX_BATCH = 1000
 _MAX_AUTO_PREFETCH = 256
 _PREFETCH_SECONDS = 0.25
+_STALL_SECONDS = 1.0
+_UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned message is dropped
 _MAX_REASON_BYTES = 256
 _MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
@@ -127,6 +129,11 @@ class Consumer(Background):
         self._outcomes: dict[Message, _Outcome] = {}  # not yet confirmed by a server
         self._extend_at = math.inf
 
+        self._unstarted: dict[Message, float] = {}  # in order, with the time when they were taken
+        self._last_start = 0.0
+        self._check_at = math.inf  # when to look for messages that have waited too long
+        self._stalled = False  # messages were returned, and no handler has been quick since
+
     async def _open(self) -> Consumer:
         """Start, after a first request has shown that the queue exists and may be read."""
         await self._take(wait=None)
@@ -145,7 +152,7 @@ class Consumer(Background):
             if self._backlog:
                 await self._take_backlog()
             else:
-                await self._state.until(lambda: not self._ready)
+                await self._state.until(lambda: not self._ready and self._wants_more())
                 await self._persist(lambda: self._take(LONG_POLL))
 
     async def _clean_up(self) -> None:
@@ -175,6 +182,8 @@ class Consumer(Background):
 
     def _window(self) -> int:
         """Return how many unhandled messages to hold: few for slow handlers, many for fast ones."""
+        if self._stalled:
+            return self._concurrency
         if self._prefetch:
             return self._prefetch
         each = int(_PREFETCH_SECONDS / self._handler_seconds) if self._handler_seconds else 1
@@ -216,12 +225,38 @@ class Consumer(Background):
                 message, ack_wait = _message(item), parse_duration(item["ack_wait"])
                 self._held[message] = ack_wait
                 self._extend_at = min(self._extend_at, now + ack_wait / 3)
-                if message.order in self._lanes:
-                    self._lanes[message.order].append(message)
-                    continue
-                if message.order:
-                    self._lanes[message.order] = deque()
-                self._ready.append(message)
+                self._enqueue(message, now)
+            if items:
+                self._check_at = min(self._check_at, now + _STALL_SECONDS)
+
+    def _enqueue(self, message: Message, now: float) -> None:
+        self._unstarted[message] = now
+        if message.order in self._lanes:
+            self._lanes[message.order].append(message)
+            return
+        if message.order:
+            self._lanes[message.order] = deque()
+        self._ready.append(message)
+
+    def _return_if_stalled(self, now: float) -> None:
+        """Let other consumers have the messages that wait behind slow handlers."""
+        since = next(iter(self._unstarted.values()), math.inf)
+        if self._prefetch:
+            since = max(since, self._last_start)
+        self._check_at = since + _STALL_SECONDS
+        if now < self._check_at:
+            return
+
+        # All go back together. The server withholds an ordering key while any of it is held.
+        unstarted, self._unstarted = self._unstarted, {}
+        self._stalled, self._check_at = True, math.inf
+        self._ready.clear()
+        self._lanes = {message.order: deque() for message in self._running if message.order}
+        for message in unstarted:
+            if message.receipt.startswith(_UNSTORED_RECEIPT):
+                self._enqueue(message, now)
+            else:
+                self._outcomes[message] = _RETURN
 
     # Handling
 
@@ -234,7 +269,9 @@ class Consumer(Background):
                 if not self._ready:
                     continue
                 message = self._ready.popleft()
+                del self._unstarted[message]
                 self._running.add(message)
+                self._last_start = time.monotonic()
             await self._handle(message)
 
     async def _handle(self, message: Message) -> None:
@@ -254,12 +291,14 @@ class Consumer(Background):
             seconds = time.perf_counter() - started
             with self._state:
                 self._handler_seconds = ((self._handler_seconds or seconds) * 3 + seconds) / 4
+                self._stalled &= seconds >= _STALL_SECONDS
                 if message in self._running:
                     self._finish(message, outcome or _outcome_of(Retry("interrupted")))
 
     def _finish(self, message: Message, outcome: _Outcome) -> None:
         """Record an outcome. A message that will come again takes its successors with it."""
         self._running.discard(message)
+        self._unstarted.pop(message, None)
         self._outcomes[message] = outcome
         if not message.order:
             return
@@ -268,7 +307,9 @@ class Consumer(Background):
         if lane and outcome.action in ("ack", "reject") and not self._stopping:
             self._ready.append(lane.popleft())
         else:
-            self._outcomes.update(dict.fromkeys(self._lanes.pop(message.order), _RETURN))
+            for successor in self._lanes.pop(message.order):
+                del self._unstarted[successor]
+                self._outcomes[successor] = _RETURN
 
     # Reporting
 
@@ -277,6 +318,10 @@ class Consumer(Background):
         backoff = Backoff()
         while True:
             await self._await_report()
+            if (now := time.monotonic()) >= self._check_at:
+                with self._state:
+                    self._return_if_stalled(now)
+
             try:
                 if time.monotonic() >= self._extend_at:
                     await self._extend()
@@ -288,9 +333,11 @@ class Consumer(Background):
                 await sleep(self._runtime, backoff.next(error))
 
     async def _await_report(self) -> None:
-        due = self._extend_at
+        due = min(self._extend_at, self._check_at)
         timeout = None if due == math.inf else due - time.monotonic()
-        await self._state.until(lambda: self._outcomes or self._extend_at < due, timeout)
+        await self._state.until(
+            lambda: self._outcomes or self._extend_at < due or self._check_at < due, timeout
+        )
 
     async def _extend(self) -> None:
         now = time.monotonic()

@@ -108,7 +108,8 @@ class MQ:
         again with the queue's back-off; see also `Retry` and `Reject`.
 
         `prefetch` is how many messages this consumer may hold. By default it holds about a quarter
-        of a second of work. At shutdown, running handlers have `grace` seconds to finish.
+        of a second of work. It returns those that slow handlers keep waiting for a second.
+        At shutdown, running handlers have `grace` seconds to finish.
         """
         if not 1 <= concurrency <= MAX_BATCH:
             raise ValueError(f"concurrency is {concurrency}; use 1 to {MAX_BATCH}")

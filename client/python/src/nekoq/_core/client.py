@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from .background import close_all
 from .config import Config
 from .discovery import Discovery
+from .encoding import decode_body
 from .ids import IDs
 from .jobs import Jobs
 from .kv import KV
@@ -63,9 +64,11 @@ class Client:
         timeout: float | None = None,
     ) -> Any:
         """Call any operation by its OpenAPI ID. `nekoq.api` has the request and response types."""
-        return await self._transport.call(
-            operation, request or {}, key=idempotency_key or True, timeout=timeout
+        transport, key = self._transport, idempotency_key or True
+        response = await transport.request(
+            operation, request or {}, key=key, timeout=timeout, wait_slots=transport.waits
         )
+        return decode_body(response)
 
     async def run_forever(self) -> None:
         """Wait for SIGTERM, SIGINT or `stop`, and then close the client.

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 _QUEUE_WAIT = 5.0
+_POLL_INTERVAL = 2.0
 
 
 class _Lease(Background):
@@ -155,13 +156,19 @@ class Lock:
 
     async def _queue(self, lease: _Lease, deadline: float) -> int | None:
         """Return the fencing token, or None at the deadline or when the lease is lost."""
+        slots, pause = self._transport.waits, 0.0
         while lease.alive:
+            # Without a connection for a long poll, the claim keeps its place and is polled.
+            admitted = await slots.acquire(min(pause, deadline - time.monotonic()))
+            wait = max(0, min(_QUEUE_WAIT, deadline - time.monotonic())) if admitted else 0
+            pause = _POLL_INTERVAL
+
             request = {
                 "name": self.name,
                 "holder": self._holder or self._transport.settings.name,
                 "lease": lease.id,
                 "stay": True,
-                "wait": duration(max(0, min(_QUEUE_WAIT, deadline - time.monotonic()))),
+                "wait": duration(wait),
             }
             try:
                 claim = await self._transport.call(
@@ -171,6 +178,10 @@ class Lock:
                 if error.code == "lease_not_found":
                     break
                 raise
+            finally:
+                if admitted:
+                    slots.release()
+
             if claim["held"] and lease.alive:
                 return int(claim["token"])
             if time.monotonic() >= deadline:

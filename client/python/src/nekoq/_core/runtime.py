@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 import threading
+from collections import OrderedDict
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeAlias, TypeVar
 
@@ -69,6 +70,45 @@ class Runtime(Protocol):
 
 async def sleep(runtime: Runtime, seconds: float) -> None:
     await runtime.waiter().wait(max(seconds, 0))
+
+
+class Semaphore:
+    """Admits a limited number of threads or tasks, in the order of their arrival."""
+
+    def __init__(self, runtime: Runtime, size: int) -> None:
+        self._runtime = runtime
+        self._lock = threading.RLock()
+        self._free = size
+        self._waiting: OrderedDict[Waiter, bool] = OrderedDict()
+
+    async def acquire(self, timeout: float) -> bool:
+        """Return False after the timeout."""
+        with self._lock:
+            if self._free:
+                self._free -= 1
+                return True
+            waiter = self._runtime.waiter()
+            self._waiting[waiter] = True
+
+        try:
+            await waiter.wait(None if timeout > threading.TIMEOUT_MAX else max(timeout, 0))
+        except BaseException:
+            if self._leave_queue(waiter):
+                self.release()
+            raise
+        return self._leave_queue(waiter)
+
+    def _leave_queue(self, waiter: Waiter) -> bool:
+        """Report whether the waiter was admitted."""
+        with self._lock:
+            return not self._waiting.pop(waiter, False)
+
+    def release(self) -> None:
+        with self._lock:
+            if self._waiting:
+                self._waiting.popitem(last=False)[0].wake()
+            else:
+                self._free += 1
 
 
 class Monitor:

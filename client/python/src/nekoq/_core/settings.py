@@ -39,6 +39,8 @@ class Options(TypedDict, total=False):
     """This process in lists of consumers, workers and lock holders. Default: HOST:PID."""
     max_response_bytes: int
     """Default: 256 MiB."""
+    max_connections: int
+    """How many calls are sent at once; others wait within their timeout. Default: 64."""
 
 
 class Endpoint(NamedTuple):
@@ -54,6 +56,7 @@ class Settings:
     tls: ssl.SSLContext | None
     timeout: float
     max_response_bytes: int
+    max_connections: int
     given_name: str | None
     credentials: dict[str, str] = field(repr=False)
     """Nothing, a token, a user and password, or a key and secret."""
@@ -96,7 +99,13 @@ def load(endpoints: str | Sequence[str] | None, options: Options) -> Settings:
     for name, value in (("timeout", timeout), ("max_response_bytes", limit)):
         if not 0 < value < math.inf:
             raise ValueError(f"{name} is {value}; it must be positive and finite")
-    return Settings(parsed, tls, timeout, limit, options.get("name"), _credentials(options))
+
+    connections = options.get("max_connections", 64)
+    if not isinstance(connections, int) or connections < 1:
+        raise ValueError(f"max_connections is {connections!r}; use a whole number, 1 or more")
+    return Settings(
+        parsed, tls, timeout, limit, connections, options.get("name"), _credentials(options)
+    )
 
 
 def _endpoints_of_environment() -> str:

@@ -24,13 +24,15 @@ from ..errors import (
 )
 from .encoding import Request, decode_body, decode_error, encode_request, parse_time
 from .http import Connection, Response
-from .runtime import Monitor, Runtime, sleep
+from .runtime import Monitor, Runtime, Semaphore, sleep
 from .settings import Endpoint, Settings, header_value
 
 log = logging.getLogger("nekoq")
 
 LONG_POLL = "20s"
-_MAX_IDLE_CONNECTIONS = 32
+
+# These have connections of their own, so that a burst of calls cannot cost a lease or a message.
+_UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse-lease-keepalive"}
 
 
 class Backoff:
@@ -79,6 +81,11 @@ class Transport:
         self._idle = {endpoint: deque[Connection]() for endpoint in self.settings.endpoints}
         self._logging_in = False
 
+        limit = self.settings.max_connections
+        self._calls = Semaphore(self.runtime, limit)
+        self._upkeep = Semaphore(self.runtime, limit)
+        self.waits = Semaphore(self.runtime, limit)  # for the application's own long polls
+
     async def call(
         self,
         operation: str,
@@ -97,11 +104,14 @@ class Transport:
         *,
         key: str | bool = True,
         timeout: float | None = None,
+        wait_slots: Semaphore | None = None,
     ) -> Response:
         """Try the nodes in turn until one responds, for `timeout` plus the request's `wait`.
 
         All attempts of a write carry one idempotency key: `key`, or a random one. False omits it
         from a request that is safe to repeat, which saves the server a log entry.
+
+        A long poll counts only against `wait_slots`, because a background loop has one at a time.
         """
         request = encode_request(operation, members)
         headers = ""
@@ -113,10 +123,19 @@ class Transport:
             headers = f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
 
         timeout = self.settings.timeout if timeout is None else timeout
-        return await self._retry(request, headers, timeout, authenticate=True)
+        slots = wait_slots
+        if not request.wait:
+            slots = self._upkeep if operation in _UPKEEP else self._calls
+        return await self._retry(request, headers, timeout, slots, authenticate=True)
 
     async def _retry(
-        self, request: Request, headers: str, timeout: float, *, authenticate: bool
+        self,
+        request: Request,
+        headers: str,
+        timeout: float,
+        slots: Semaphore | None,
+        *,
+        authenticate: bool,
     ) -> Response:
         endpoints = self.settings.endpoints
         deadline = time.monotonic() + timeout + request.wait
@@ -125,10 +144,12 @@ class Transport:
         backoff, uncertain, rejected = Backoff(), False, False
 
         while True:
-            if self.closed:
-                raise ClosedError("canceled", "the client is closed")
+            if slots and not await slots.acquire(deadline - time.monotonic()):
+                raise self._busy_error(uncertain)
             index, token = self._current, ""
             try:
+                if self.closed:
+                    raise ClosedError("canceled", "the client is closed")
                 if authenticate:
                     token = await self._fresh_token(deadline)
                 return await self._attempt(
@@ -155,11 +176,21 @@ class Transport:
                 pause = backoff.next(error)
                 if time.monotonic() + pause >= deadline:
                     if uncertain:
-                        detail = f"the write may have taken effect; the last error was {error}"
-                        raise OutcomeUnknownError("outcome_unknown", detail) from error
+                        raise _outcome_unknown(error) from error
                     raise
                 log.debug("%s %s failed; retrying: %s", request.method, request.target, error)
+            finally:
+                if slots:
+                    slots.release()
             await sleep(self.runtime, pause)
+
+    def _busy_error(self, uncertain: bool) -> Error:
+        detail = (
+            f"all {self.settings.max_connections} connections were busy until the timeout; "
+            "make fewer calls at once, or raise max_connections or timeout"
+        )
+        error = UnavailableError("unavailable", detail, retryable=True)
+        return _outcome_unknown(error) if uncertain else error
 
     async def _attempt(
         self, endpoint: Endpoint, request: Request, headers: str, deadline: float
@@ -185,7 +216,11 @@ class Transport:
             _close_all(idle)  # they are probably broken too
             raise _connection_error(_NoResponseError, endpoint, error) from error
         finally:
-            if connection.reusable and not self.closed and len(idle) < _MAX_IDLE_CONNECTIONS:
+            if (
+                connection.reusable
+                and not self.closed
+                and len(idle) < self.settings.max_connections
+            ):
                 idle.append(connection)
             else:
                 connection.close()
@@ -244,7 +279,7 @@ class Transport:
         credentials = self.settings.credentials
         operation = "auth-login" if "user" in credentials else "auth-access-token"
         request = encode_request(operation, credentials)
-        body = decode_body(await self._retry(request, "", timeout, authenticate=False))
+        body = decode_body(await self._retry(request, "", timeout, None, authenticate=False))
         if "access_token" in body:
             return body["access_token"], body["expires_in"]
         return body["token"], parse_time(body["until"]).timestamp() - time.time()
@@ -258,6 +293,11 @@ class Transport:
         self.closed = True
         for idle in self._idle.values():
             _close_all(idle)
+
+
+def _outcome_unknown(last: Error) -> Error:
+    detail = f"the write may have taken effect; the last error was {last}"
+    return OutcomeUnknownError("outcome_unknown", detail)
 
 
 def _is_uncertain(error: Error) -> bool:

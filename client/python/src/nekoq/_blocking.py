@@ -123,7 +123,7 @@ class Lock(_Facade[locks.Lock]):
 
     @property
     def token(self) -> int:
-        """The fencing token of the latest acquisition. It increases with each holder."""
+        """The fencing token of the caller's acquisition. It increases with each holder."""
         return self._core.token
 
     @property
@@ -132,7 +132,7 @@ class Lock(_Facade[locks.Lock]):
         return self._core.lost
 
     def __enter__(self) -> Self:
-        self.acquire()
+        run(self._core.__aenter__())
         return self
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:

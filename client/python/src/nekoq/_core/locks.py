@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from ..errors import ClosedError, Error, LockLostError, NotFoundError
 from .background import Background
+from .caller import CallerLocal
 from .encoding import duration, parse_duration
 from .runtime import sleep
 from .transport import Transport, log
@@ -80,6 +83,7 @@ class _Lease(Background):
         await self._runtime.call(lambda _: on_lost(), None)
 
     async def _clean_up(self) -> None:
+        self.on_lost = None  # it would keep the lock object alive
         timeout = min(self._ttl, self._transport.settings.timeout)
         with contextlib.suppress(NotFoundError):
             await self._transport.call(
@@ -87,11 +91,25 @@ class _Lease(Background):
             )
 
 
+@dataclass(eq=False)
+class _Hold:
+    """The latest acquisition of one thread or task."""
+
+    lease: _Lease | None = None
+    """None after the release."""
+    token: int = 0
+
+    async def release(self) -> None:
+        lease, self.lease = self.lease, None
+        if lease:
+            await lease.close()
+
+
 class Lock:
     """A lock, or the leadership of an election. It is not reentrant.
 
     A process can stall and outlive its lock, so pass the lock as `holding` to writes of keys, and
-    its `token` to other systems.
+    its `token` to other systems. Threads and tasks can share it: each sees its own acquisition.
     """
 
     def __init__(
@@ -109,25 +127,32 @@ class Lock:
         self._ttl = ttl
         self._holder = holder
         self._on_lost = on_lost
-        self._lease: _Lease | None = None
-        self._token = 0
+        self._holds = CallerLocal[_Hold]()
+        self._in_block: dict[_Hold, None] = {}  # those inside `with`, oldest first
+        self._latest = _Hold()
+
+    @property
+    def _hold(self) -> _Hold:
+        # A thread that never acquired works for a holder. That may be a former one that is still in
+        # its block, so the oldest token is the safe choice.
+        return self._holds.get() or next(iter(self._in_block.copy()), self._latest)
 
     @property
     def token(self) -> int:
-        """The fencing token of the latest acquisition. It increases with each holder."""
-        if not self._token:
-            raise RuntimeError(f"the {self.kind} {self.name!r} has not been acquired")
-        return self._token
+        """The fencing token of the caller's acquisition. It increases with each holder."""
+        if token := self._hold.token:
+            return token
+        raise RuntimeError(f"the {self.kind} {self.name!r} has not been acquired")
 
     @property
     def lost(self) -> bool:
         """Whether it was acquired and not released, but may have passed to another process."""
-        lease = self._lease
+        lease = self._hold.lease
         return lease is not None and not lease.alive
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Wait until it is no longer held. Return False after the timeout."""
-        lease = self._lease
+        lease = self._hold.lease
         return lease is None or await lease.wait_lost(timeout)
 
     async def holder(self) -> str | None:
@@ -135,8 +160,12 @@ class Lock:
         claim = await self._transport.call(f"warehouse-{self.kind}-get", {"name": self.name})
         return claim["holder"] or None
 
-    async def acquire(self, timeout: float | None = None) -> bool:
+    def acquire(self, timeout: float | None = None) -> Coroutine[Any, Any, bool]:
         """Wait in the queue. Return False after the timeout; 0 tries once."""
+        # The caller is identified at once, because asyncio.wait_for may await in another task.
+        return self._acquire(self._holds.setdefault(_Hold()), timeout)
+
+    async def _acquire(self, hold: _Hold, timeout: float | None) -> bool:
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         while True:
             # With a lease of its own, a repeated request finds its first claim.
@@ -149,10 +178,16 @@ class Lock:
                     await lease.close()
 
             if token is not None:
-                self._lease, self._token, lease.on_lost = lease, token, self._on_lost
+                hold.lease, hold.token, self._latest = lease, token, hold
+                if self._on_lost:
+                    lease.on_lost = functools.partial(self._call_as, hold, self._on_lost)
                 return True
             if time.monotonic() >= deadline:
                 return False
+
+    def _call_as(self, hold: _Hold, callback: Callable[[], object]) -> object:
+        self._holds.setdefault(hold)
+        return callback()
 
     async def _queue(self, lease: _Lease, deadline: float) -> int | None:
         """Return the fencing token, or None at the deadline or when the lease is lost."""
@@ -193,16 +228,19 @@ class Lock:
 
     async def release(self) -> None:
         """Release the lock, or resign. If no node responds, it expires after its TTL."""
-        lease, self._lease = self._lease, None
-        if lease:
-            await lease.close()
+        hold = self._hold
+        if hold.token and not hold.lease and self._latest.lease:
+            log.warning("not releasing the %s %r of another thread or task", self.kind, self.name)
+        await hold.release()
 
     async def __aenter__(self) -> Self:
         await self.acquire()
+        self._in_block[self._hold] = None
         return self
 
     async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
-        lost = self.lost
-        await self.release()
+        hold, lost = self._hold, self.lost
+        self._in_block.pop(hold, None)
+        await hold.release()
         if lost and error_type is None:
             raise LockLostError("not_leader", f"the {self.kind} {self.name!r} was lost")

@@ -21,11 +21,17 @@ class Background(ABC):
 
     _serves = False
     """Whether the application exists to run it: it stops first, and its failure is fatal."""
+    _resumes = False
+    """Whether it also runs in the child of a fork, if the runtime allows that."""
 
     def __init__(self, transport: Transport, name: str) -> None:
         self._transport = transport
         self._runtime = transport.runtime
         self._name = name
+        self._warned_of_fork = False
+        self._reset_process_state()
+
+    def _reset_process_state(self) -> None:
         self._pid = os.getpid()
         self._state = Monitor(self._runtime)
         self._scope = self._runtime.scope()
@@ -52,6 +58,7 @@ class Background(ABC):
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Wait for the end, and raise the error that caused it. Return False after the timeout."""
+        self._require_own_process()
         ended = await self._join(timeout)
         if ended and self._error:
             raise self._error
@@ -72,6 +79,33 @@ class Background(ABC):
     def _active(self) -> bool:
         return not self._stopping and self._pid == os.getpid()
 
+    def _forked_in_parent(self) -> None:
+        missed = self._serves or (self._resumes and not self._runtime.survives_fork)
+        if missed and not (self._stopping or self._warned_of_fork):
+            self._warned_of_fork = True
+            log.warning("%s", self._fork_error().detail)
+
+    def _forked_in_child(self) -> None:
+        if self._stopping or self._transport.closing:
+            return
+        if self._resumes and self._runtime.survives_fork:
+            self._reset_process_state()
+            self._start()
+        elif self._serves:
+            self._transport.left_behind = self._fork_error()
+
+    def _require_own_process(self) -> None:
+        self._transport.check_fork()
+        if self._pid != os.getpid() and not self._stopping:
+            raise self._fork_error()
+
+    def _fork_error(self) -> Error:
+        return ClosedError(
+            "canceled",
+            f"after the fork, the {self._name} runs only in the parent, process {self._pid}; "
+            "if a child needs it, start it there",
+        )
+
     async def _join(self, timeout: float | None = None) -> bool:
         return self._pid != os.getpid() or await self._state.until(lambda: self._ended, timeout)
 
@@ -91,7 +125,8 @@ class Background(ABC):
                 self._fail(error)
             finally:
                 self.stop()
-                await self._clean_up()
+                if self._pid == os.getpid():  # a child that exits can finalize inherited tasks
+                    await self._clean_up()
         except Error as error:
             log.warning("%s did not shut down cleanly: %s", self._name, error)
         finally:

@@ -76,6 +76,10 @@ class Client:
         If a consumer or worker fails for good, close the client and raise that error.
         """
         transport = self._transport
+        transport.check_fork()
+        with transport.state:
+            if not any(loop._serves for loop in transport.background):
+                transport.failure = transport.failure or transport.left_behind
 
         async def wait() -> None:
             # A signal that arrives just before a blocking wait begins does not interrupt it.

@@ -143,6 +143,8 @@ class Config:
 class ConfigListener(Background):
     """Holds the newest version of a group, and keeps it while no node responds."""
 
+    _resumes = True
+
     def __init__(
         self,
         transport: Transport,
@@ -152,10 +154,15 @@ class ConfigListener(Background):
         cache: _Cache | None,
     ) -> None:
         super().__init__(transport, f"listener of {query['group']!r}")
-        self.current = current
+        self._current = current
         self._query = query
         self._on_change = on_change
         self._cache = cache
+
+    @property
+    def current(self) -> ConfigValues:
+        self._require_own_process()
+        return self._current
 
     async def _run(self) -> None:
         while True:
@@ -165,7 +172,7 @@ class ConfigListener(Background):
             if self._cache:
                 await self._cache.save(effective)
 
-            previous, self.current = self.current, ConfigValues(effective)
+            previous, self._current = self.current, ConfigValues(effective)
             if self._on_change and previous.hash != self.current.hash:
                 try:
                     await self._runtime.call(self._on_change, self.current)
@@ -175,7 +182,9 @@ class ConfigListener(Background):
     async def _poll(self) -> Any:
         # The revision keeps a node that lags from returning an older version.
         known = {"hash": self.current.hash, "revision": self.current.revision, "wait": LONG_POLL}
-        query = self._query if self.current.cached else self._query | known
+        query = self._query | {"client": self._transport.settings.name}  # a fork changes the name
+        if not self.current.cached:
+            query |= known
         return await self._transport.call("config-effective", query)
 
 

@@ -167,6 +167,7 @@ class Watch(Background):
 
     async def next(self, timeout: float | None = None) -> Event | None:
         """Return the next change, or None after the timeout or when the watch is closed."""
+        self._require_own_process()
         while await self._state.until(lambda: self._events or self._stopping, timeout):
             if self._error:
                 raise self._error

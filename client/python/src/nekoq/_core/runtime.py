@@ -47,6 +47,9 @@ class Scope(Protocol):
 
 
 class Runtime(Protocol):
+    survives_fork: bool
+    """Whether `spawn` works at once in the child of a fork."""
+
     async def connect(
         self, host: str, port: int, tls: ssl.SSLContext | None, deadline: float
     ) -> Stream: ...

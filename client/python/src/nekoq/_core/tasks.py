@@ -160,6 +160,8 @@ class _Stream(asyncio.Protocol):
 
 
 class Tasks:
+    survives_fork = False
+
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()  # the loop holds only weak references
 

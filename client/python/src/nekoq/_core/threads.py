@@ -131,6 +131,8 @@ class _Stream:
 
 
 class Threads:
+    survives_fork = True
+
     async def connect(
         self, host: str, port: int, tls: ssl.SSLContext | None, deadline: float
     ) -> _Stream:

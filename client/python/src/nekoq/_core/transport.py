@@ -55,6 +55,10 @@ class Stoppable(Protocol):
 
     _serves: bool
 
+    def _forked_in_parent(self) -> None: ...
+
+    def _forked_in_child(self) -> None: ...
+
     def stop(self) -> None: ...
 
     async def close(self) -> None: ...
@@ -70,10 +74,19 @@ class Transport:
         self._token = settings.credentials.get("token", "")
         self._logs_in = bool(settings.credentials) and not self._token
         self._renew_at = -math.inf if self._logs_in else math.inf
-        self.reset_process_state()
+        self.left_behind: Error | None = None  # about a loop that stayed in the parent of a fork
+        self._reset_process_state()
         _transports.add(self)
 
-    def reset_process_state(self) -> None:
+    def check_fork(self) -> None:
+        """Recover from a fork. Servers written in C can fork without running Python's hooks."""
+        if self._pid != os.getpid():
+            inherited = self.background
+            self._reset_process_state()
+            for loop in inherited:
+                loop._forked_in_child()
+
+    def _reset_process_state(self) -> None:
         """Start afresh. The child of a fork must not use its parent's connections or leases."""
         self.state = Monitor(self.runtime)
         self.background: set[Stoppable] = set()
@@ -85,6 +98,7 @@ class Transport:
         self._calls = Semaphore(self.runtime, limit)
         self._upkeep = Semaphore(self.runtime, limit)
         self.waits = Semaphore(self.runtime, limit)  # for the application's own long polls
+        self._pid = os.getpid()
 
     async def call(
         self,
@@ -113,6 +127,7 @@ class Transport:
 
         A long poll counts only against `wait_slots`, because a background loop has one at a time.
         """
+        self.check_fork()
         request = encode_request(operation, members)
         headers = ""
         if isinstance(key, str):
@@ -326,10 +341,16 @@ def _close_all(connections: deque[Connection]) -> None:
 _transports: weakref.WeakSet[Transport] = weakref.WeakSet()
 
 
-def _after_fork() -> None:
-    for transport in _transports:
-        transport.reset_process_state()
+def _after_fork_in_parent() -> None:
+    for transport in list(_transports):
+        for loop in transport.background.copy():
+            loop._forked_in_parent()
+
+
+def _after_fork_in_child() -> None:
+    for transport in list(_transports):
+        transport.check_fork()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)

@@ -24,6 +24,7 @@ from .errors import (
     TooLargeError,
     UnauthenticatedError,
     UnavailableError,
+    UnroutedError,
 )
 
 __all__ = [
@@ -56,6 +57,7 @@ __all__ = [
     "TxnResult",
     "UnauthenticatedError",
     "UnavailableError",
+    "UnroutedError",
     "Watch",
     "Worker",
     "aio",

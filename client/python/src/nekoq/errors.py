@@ -57,6 +57,15 @@ class NotFoundError(Error):
     """The resource does not exist."""
 
 
+class UnroutedError(NotFoundError):
+    """Published messages reached no queue. The other messages of their batch are stored."""
+
+    ids: Sequence[str] = ()
+    """The IDs of the whole batch."""
+    indexes: Sequence[int] = ()
+    """The positions of the unrouted messages in the batch."""
+
+
 class ConflictError(Error):
     """The resource exists already, or a condition on its state is false."""
 

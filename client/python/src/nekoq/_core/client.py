@@ -17,6 +17,7 @@ from .mq import MQ
 from .runtime import Runtime
 from .settings import Settings
 from .transport import Transport
+from .unrouted import UnroutedReporter
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -26,10 +27,11 @@ class Client:
     def __init__(self, runtime: Runtime, settings: Settings) -> None:
         self._transport = transport = Transport(runtime, settings)
         self._stopping = False
+        self._unrouted = UnroutedReporter()
         self.ids = IDs(transport)
         self.kv = KV(transport)
         self.config = Config(transport)
-        self.mq = MQ(transport)
+        self.mq = MQ(transport, self._unrouted)
         self.discovery = Discovery(transport)
         self.jobs = Jobs(transport)
 

@@ -11,6 +11,7 @@ from .consumer import MAX_BATCH, Consumer, Message
 from .encoding import duration, present, to_base64
 from .runtime import Handler
 from .transport import Transport
+from .unrouted import OnUnrouted, UnroutedReporter
 
 _DEFAULT_DEDUPE_SECONDS = 120
 
@@ -47,8 +48,9 @@ def _encode(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
 
 
 class MQ:
-    def __init__(self, transport: Transport) -> None:
+    def __init__(self, transport: Transport, unrouted: UnroutedReporter) -> None:
         self._transport = transport
+        self._unrouted = unrouted
 
     async def publish(
         self,
@@ -62,10 +64,17 @@ class MQ:
         ttl: float | None = None,
         delay: float | None = None,
         traceparent: str | None = None,
+        unrouted: OnUnrouted = "warn",
     ) -> str:
-        """Store a message and return its ID. The topic ignores a second one with the same `id`."""
+        """Store a message and return its ID. The topic ignores a second one with the same `id`.
+
+        A message that reaches no queue is logged. With `unrouted="error"` it is an `UnroutedError`.
+        """
         message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
-        return (await self.publish_many(topic, [message], delay=delay, traceparent=traceparent))[0]
+        ids = await self.publish_many(
+            topic, [message], delay=delay, traceparent=traceparent, unrouted=unrouted
+        )
+        return ids[0]
 
     async def publish_many(
         self,
@@ -74,10 +83,14 @@ class MQ:
         *,
         delay: float | None = None,
         traceparent: str | None = None,
+        unrouted: OnUnrouted = "warn",
     ) -> list[str]:
         """Store up to 1,000 messages, all or none, and return their IDs."""
         if isinstance(messages, str | bytes):
             raise TypeError("messages must be a list; use publish for one message")
+        if unrouted not in ("warn", "error", "ignore"):
+            raise ValueError(f"unrouted is {unrouted!r}; use 'warn', 'error' or 'ignore'")
+
         encoded = [
             _encode(one if isinstance(one, NewMessage) else NewMessage(one), traceparent)
             for one in messages
@@ -89,6 +102,7 @@ class MQ:
         # The IDs make a retry safe, and cost the server much less than an idempotency key.
         outlasts_window = self._transport.settings.timeout >= _DEFAULT_DEDUPE_SECONDS
         published = await self._transport.call("mq-publish", request, key=outlasts_window)
+        self._unrouted.report(request, published, unrouted)
         return published["ids"] or [""] * len(encoded)  # an at_most_once topic stores nothing
 
     async def consume(

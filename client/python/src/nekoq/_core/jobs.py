@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from ..errors import Error
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration, parse_time
+from .job_output import encode_output
 from .runtime import Handler
 from .transport import Transport, log
 
@@ -92,7 +93,8 @@ class Jobs:
     ) -> Worker:
         """Call the handler with each run of the queues, in the background.
 
-        What the handler returns is the run's output, up to 32 KiB; an exception fails the run.
+        What the handler returns is the run's output, up to 32 KiB: a string as it is, and other
+        values as JSON. An exception fails the run.
         At shutdown, running handlers have `grace` seconds to finish.
         """
         if concurrency < 1:
@@ -228,7 +230,7 @@ class Worker(Background):
             nonlocal outcome, output
             try:
                 result = await self._runtime.call(self._handler, run)
-                outcome, output = "succeeded", "" if result is None else str(result)
+                outcome, output = "succeeded", encode_output(result)
             except Exception as error:
                 log.exception("the handler of run %s failed", run.id)
                 run.log(traceback.format_exc())

@@ -1,6 +1,6 @@
 """The Python SDK of NekoQ: `Client` blocks, and `aio.Client` is for asyncio."""
 
-from . import aio, api, testing, txn
+from . import aio, api, step, testing, txn
 from ._blocking import Client, ConfigListener, Consumer, Lock, Registration, Watch, Worker
 from ._core.config import ConfigValues
 from ._core.consumer import Message, Reject, Retry
@@ -63,6 +63,7 @@ __all__ = [
     "aio",
     "api",
     "parse_duration",
+    "step",
     "testing",
     "txn",
 ]

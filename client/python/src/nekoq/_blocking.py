@@ -163,6 +163,17 @@ class Config(_Facade[config.Config]):
 
 
 class MQ(_Facade[mq.MQ]):
+    create_topic = _blocking(mq.MQ.create_topic)
+    update_topic = _blocking(mq.MQ.update_topic)
+    get_topic = _blocking(mq.MQ.get_topic)
+    delete_topic = _blocking(mq.MQ.delete_topic)
+    create_queue = _blocking(mq.MQ.create_queue)
+    update_queue = _blocking(mq.MQ.update_queue)
+    get_queue = _blocking(mq.MQ.get_queue)
+    delete_queue = _blocking(mq.MQ.delete_queue)
+    create_group = _blocking(mq.MQ.create_group)
+    bind = _blocking(mq.MQ.bind)
+    unbind = _blocking(mq.MQ.unbind)
     publish = _blocking(mq.MQ.publish)
     publish_many = _blocking(mq.MQ.publish_many)
     consume = _returning(Consumer, _blocking(mq.MQ.consume))
@@ -175,6 +186,11 @@ class Discovery(_Facade[discovery.Discovery]):
 
 
 class Jobs(_Facade[jobs.Jobs]):
+    set = _blocking(jobs.Jobs.set)
+    get = _blocking(jobs.Jobs.get)
+    delete = _blocking(jobs.Jobs.delete)
+    run = _blocking(jobs.Jobs.run)
+    get_run = _blocking(jobs.Jobs.get_run)
     work = _returning(Worker, _blocking(jobs.Jobs.work))
 
 
@@ -199,6 +215,7 @@ class Client(_Facade[client.Client]):
 
     lock = _returning(Lock, _forward(client.Client.lock))
     election = _returning(Lock, _forward(client.Client.election))
+    transact = _blocking(client.Client.transact)
     call = _blocking(client.Client.call)
     run_forever = _blocking(client.Client.run_forever)
     stop = _forward(client.Client.stop)

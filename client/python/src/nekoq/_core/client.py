@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from .._generated import Answer, Step
 from .background import close_all
 from .config import Config
 from .discovery import Discovery
@@ -56,6 +57,17 @@ class Client:
     ) -> Lock:
         """Return a candidacy. It works like a lock: to acquire it is to become the leader."""
         return Lock(self._transport, "election", name, ttl, holder, on_lost)
+
+    async def transact(
+        self, steps: Iterable[Step], *, idempotency_key: str | None = None
+    ) -> Answer:
+        """Apply steps of any services, all or none, and return their answers. See `nekoq.step`."""
+        steps, key = list(steps), idempotency_key or True
+        result: Answer = await self._transport.call("system-txn", {"steps": steps}, key=key)
+        for step, answer in zip(steps, result["answers"], strict=True):
+            if step["do"] in ("mq.publish", "mq.finish"):
+                self._unrouted.report(step["with"], answer, "warn")
+        return result
 
     async def call(
         self,

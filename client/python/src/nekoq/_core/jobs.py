@@ -1,4 +1,4 @@
-"""Job workers: one loop polls for runs, and another reports their logs and results."""
+"""Jobs and their workers: one loop polls for runs, and another reports their logs and results."""
 
 from __future__ import annotations
 
@@ -9,14 +9,19 @@ import traceback
 from collections import deque
 from collections.abc import Mapping, Sequence
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from .._generated import Job, SchedulingJobSetBody
+from .._generated import Run as RunInfo
 from ..errors import Error
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration, parse_time
 from .job_output import encode_output
 from .runtime import Handler
 from .transport import Transport, log
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 _MAX_TEXT_BYTES = 32 << 10  # of one result or log entry
 _MAX_PENDING_CHARS = 1 << 20
@@ -79,6 +84,43 @@ class _Report(NamedTuple):
 class Jobs:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
+
+    async def set(
+        self,
+        name: str,
+        *,
+        area: str | None = None,
+        if_revision: int | None = None,
+        **definition: Unpack[SchedulingJobSetBody],
+    ) -> Job:
+        """Create or replace a job. Durations are strings such as "30s", as in the REST API."""
+        request = {**definition, "job": name, "area": area, "if_revision": if_revision}
+        return cast(Job, await self._transport.call("scheduling-job-set", request))
+
+    async def get(self, name: str, *, area: str | None = None) -> Job:
+        """Return a job's definition and state."""
+        request = {"job": name, "area": area}
+        return cast(Job, await self._transport.call("scheduling-job-get", request))
+
+    async def delete(self, name: str, *, area: str | None = None) -> None:
+        await self._transport.call("scheduling-job-delete", {"job": name, "area": area})
+
+    async def run(
+        self,
+        name: str,
+        *,
+        area: str | None = None,
+        params: Mapping[str, str] | None = None,
+        idempotency_key: str | None = None,
+    ) -> RunInfo:
+        """Start a run now, without waiting for its end. `params` override those of the job."""
+        request = {"job": name, "area": area, "params": dict(params or {})}
+        key = idempotency_key or True
+        return cast(RunInfo, await self._transport.call("scheduling-run", request, key=key))
+
+    async def get_run(self, id: str) -> RunInfo:
+        """Return a run's state, and the last 256 bytes of its output."""
+        return cast(RunInfo, await self._transport.call("scheduling-run-get", {"run": id}))
 
     async def work(
         self,

@@ -75,6 +75,11 @@ def _fence(holding: Fence | None) -> dict[str, Any]:
     return {f"if_{holding.kind}": holding.name, "token": holding.token} if holding else {}
 
 
+def if_holding(holding: Fence | None) -> list[dict[str, Any]]:
+    """Return the member of a transaction that makes it depend on a lock."""
+    return [{holding.kind: holding.name, "token": holding.token}] if holding else []
+
+
 async def _list(transport: Transport, prefix: str) -> tuple[list[Entry], int]:
     """Return all keys with a prefix, and the revision at which they were read."""
     entries: list[Entry] = []
@@ -143,8 +148,7 @@ class KV:
         holding: Fence | None = None,
     ) -> TxnResult:
         """Run `then` if all conditions hold, or else `otherwise`, atomically. See `nekoq.txn`."""
-        held = [{holding.kind: holding.name, "token": holding.token}] if holding else None
-        request = {"if": when, "then": then, "else": otherwise, "if_holding": held}
+        request = {"if": when, "then": then, "else": otherwise, "if_holding": if_holding(holding)}
         result = await self._transport.call("warehouse-txn", request)
         entries = {entry.key: entry for entry in _entries_read(result)}
         return TxnResult(result["succeeded"], result["revision"], entries)

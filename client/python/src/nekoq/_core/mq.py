@@ -10,6 +10,7 @@ from typing import Any
 from .consumer import MAX_BATCH, Consumer, Message
 from .encoding import duration, present, to_base64
 from .runtime import Handler
+from .topology import Topology
 from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter
 
@@ -29,7 +30,7 @@ class NewMessage:
     ttl: float | None = None
 
 
-def _encode(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
+def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
     headers = dict(message.headers or {})
     if traceparent:
         headers.setdefault("traceparent", traceparent)
@@ -47,9 +48,9 @@ def _encode(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
     return encoded
 
 
-class MQ:
+class MQ(Topology):
     def __init__(self, transport: Transport, unrouted: UnroutedReporter) -> None:
-        self._transport = transport
+        super().__init__(transport)
         self._unrouted = unrouted
 
     async def publish(
@@ -92,7 +93,7 @@ class MQ:
             raise ValueError(f"unrouted is {unrouted!r}; use 'warn', 'error' or 'ignore'")
 
         encoded = [
-            _encode(one if isinstance(one, NewMessage) else NewMessage(one), traceparent)
+            encode_message(one if isinstance(one, NewMessage) else NewMessage(one), traceparent)
             for one in messages
         ]
         if not encoded:

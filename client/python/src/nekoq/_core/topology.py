@@ -1,0 +1,82 @@
+"""The definitions of topics, queues, consumer groups and bindings."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Literal, cast
+
+from .._generated import Binding, MqGroup, MqQueueSetBody, MqTopicSetBody, Queue, Topic
+from .transport import Transport
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class Topology:
+    """Settings have the names and types of the REST API, with durations such as "30s"."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    async def create_topic(self, name: str, **settings: Unpack[MqTopicSetBody]) -> Topic:
+        """Create a topic. If it exists with other settings, raise `ConflictError`."""
+        request = {**settings, "topic": name}
+        return cast(Topic, await self._transport.call("mq-topic-set", request))
+
+    async def update_topic(
+        self, name: str, revision: int, **settings: Unpack[MqTopicSetBody]
+    ) -> Topic:
+        """Replace all settings of a topic, which must be at this revision."""
+        request = {**settings, "topic": name, "if_revision": revision}
+        return cast(Topic, await self._transport.call("mq-topic-set", request))
+
+    async def get_topic(self, name: str) -> Topic:
+        """Return a topic's settings and statistics."""
+        return cast(Topic, await self._transport.call("mq-topic-get", {"topic": name}))
+
+    async def delete_topic(self, name: str) -> None:
+        """Delete a topic with its bindings. Queues keep their messages."""
+        await self._transport.call("mq-topic-delete", {"topic": name})
+
+    async def create_queue(self, name: str, **settings: Unpack[MqQueueSetBody]) -> Queue:
+        """Create a queue. If it exists with other settings, raise `ConflictError`."""
+        request = {**settings, "queue": name}
+        return cast(Queue, await self._transport.call("mq-queue-set", request))
+
+    async def update_queue(
+        self, name: str, revision: int, **settings: Unpack[MqQueueSetBody]
+    ) -> Queue:
+        """Replace all settings of a queue, which must be at this revision."""
+        request = {**settings, "queue": name, "if_revision": revision}
+        return cast(Queue, await self._transport.call("mq-queue-set", request))
+
+    async def get_queue(self, name: str) -> Queue:
+        """Return a queue's settings and statistics."""
+        return cast(Queue, await self._transport.call("mq-queue-get", {"queue": name}))
+
+    async def delete_queue(self, name: str) -> None:
+        """Delete a queue with its groups, bindings and messages."""
+        await self._transport.call("mq-queue-delete", {"queue": name})
+
+    async def create_group(self, queue: str, group: str) -> MqGroup:
+        """Create a consumer group, which receives the messages that are published from now on."""
+        request = {"queue": queue, "group": group}
+        return cast(MqGroup, await self._transport.call("mq-group-set", request))
+
+    async def bind(
+        self,
+        topic: str,
+        queue: str,
+        *,
+        key: str | None = None,
+        headers: Mapping[str, str] | None = None,
+        match: Literal["all", "any"] | None = None,
+    ) -> Binding:
+        """Route a topic's messages to a queue: all, or those that match `key` and `headers`."""
+        filters = {"key": key, "headers": dict(headers) if headers else None, "match": match}
+        request = {"topic": topic, "queue": queue, **filters}
+        return cast(Binding, await self._transport.call("mq-bind", request))
+
+    async def unbind(self, topic: str, queue: str, *, key: str | None = None) -> None:
+        """Remove a binding that has no `headers`."""
+        await self._transport.call("mq-unbind", {"topic": topic, "queue": queue, "key": key})

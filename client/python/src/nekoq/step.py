@@ -1,0 +1,62 @@
+"""Steps for `Client.transact`. Any other step is a dictionary with "do" and "with"."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ._core.consumer import Message
+from ._core.encoding import duration, present
+from ._core.kv import Fence, if_holding
+from ._core.mq import NewMessage, encode_message
+from ._generated import Condition, Operation, Step
+
+__all__ = ["ack", "config", "ids", "kv", "publish", "run_job"]
+
+
+def kv(
+    *, when: Sequence[Condition] = (), then: Sequence[Operation] = (), holding: Fence | None = None
+) -> Step:
+    """Run operations of `nekoq.txn`. A false condition or a lost lock aborts the transaction."""
+    request = {"if": when, "then": then, "if_holding": if_holding(holding)}
+    return {"do": "warehouse.txn", "with": request}
+
+
+def publish(
+    topic: str,
+    body: str | bytes,
+    *,
+    key: str | None = None,
+    headers: Mapping[str, str | Sequence[str]] | None = None,
+    id: str | None = None,
+    priority: int | None = None,
+    ttl: float | None = None,
+    delay: float | None = None,
+    traceparent: str | None = None,
+) -> Step:
+    message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
+    encoded = encode_message(message, traceparent)
+    if not id:
+        # A random ID would make a repetition with the same idempotency key a different request.
+        del encoded["id"]
+    request = present(topic=topic, messages=[encoded], delay=duration(delay))
+    return {"do": "mq.publish", "with": request}
+
+
+def ack(queue: str, *messages: Message) -> Step:
+    """Acknowledge messages. If one has passed to another consumer, the transaction is aborted."""
+    receipts = [message.receipt for message in messages]
+    return {"do": "mq.settle", "with": {"queue": queue, "action": "ack", "receipts": receipts}}
+
+
+def config(group: str, key: str, content: str, *, area: str = "default") -> Step:
+    request = {"area": area, "group": group, "key": key, "content": content}
+    return {"do": "config.publish", "with": request}
+
+
+def ids(name: str, count: int = 1) -> Step:
+    """Take IDs. An aborted transaction leaves no gap in a sequence."""
+    return {"do": "numgen.ids", "with": {"name": name, "count": count}}
+
+
+def run_job(name: str, *, area: str | None = None, params: Mapping[str, str] | None = None) -> Step:
+    return {"do": "scheduling.run", "with": present(job=name, area=area, params=dict(params or {}))}

@@ -10,6 +10,7 @@ from ._core.jobs import Run
 from ._core.kv import Entry, Event, TxnResult
 from ._core.mq import NewMessage
 from ._core.settings import Options
+from ._version import __version__
 from .errors import (
     ClosedError,
     ConflictError,
@@ -60,6 +61,7 @@ __all__ = [
     "UnroutedError",
     "Watch",
     "Worker",
+    "__version__",
     "aio",
     "api",
     "parse_duration",

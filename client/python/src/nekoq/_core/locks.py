@@ -133,9 +133,11 @@ class Lock:
 
     @property
     def _hold(self) -> _Hold:
+        if (own := self._holds.get()) and own.token:
+            return own
         # A thread that never acquired works for a holder. That may be a former one that is still in
         # its block, so the oldest token is the safe choice.
-        return self._holds.get() or next(iter(self._in_block.copy()), self._latest)
+        return next(iter(self._in_block.copy()), self._latest)
 
     @property
     def token(self) -> int:
@@ -228,8 +230,8 @@ class Lock:
 
     async def release(self) -> None:
         """Release the lock, or resign. If no node responds, it expires after its TTL."""
-        hold = self._hold
-        if hold.token and not hold.lease and self._latest.lease:
+        hold = self._holds.get() or self._hold  # a failed `acquire` leaves nothing to release
+        if not hold.lease and self._latest.lease:
             log.warning("not releasing the %s %r of another thread or task", self.kind, self.name)
         await hold.release()
 

@@ -95,7 +95,7 @@ func (r *runner) startProxies() string {
 	var endpoints []string
 	for _, n := range r.Nodes {
 		scheme, target := "https://", n.HTTP
-		if strings.TrimPrefix(r.name, "released-") == "go" {
+		if slices.Contains([]string{"go", "released-go", "python"}, r.name) {
 			scheme, target = "", n.Native
 		}
 		link := faultproxy.New(func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", target) })

@@ -41,8 +41,8 @@ def queue_counts(client: nekoq.Client, name: str) -> Any:
 
 
 def start_run(client: nekoq.Client, name: str, **params: str) -> str:
-    client.call("scheduling-job-set", {"job": name, "target": {"worker": {"queue": name}}})
-    return str(client.call("scheduling-run", {"job": name, "params": params})["run"])
+    client.jobs.set(name, target={"worker": {"queue": name}})
+    return client.jobs.run(name, params=params)["run"]
 
 
 class Bridge:

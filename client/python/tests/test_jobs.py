@@ -1,6 +1,8 @@
 import json
 import queue
 import threading
+from datetime import datetime, timezone
+from decimal import Decimal
 from typing import Any
 
 from support import PATIENCE, Proxy, eventually, start_run
@@ -95,3 +97,28 @@ def test_log_backlog_is_bounded(
     proxied.jobs.work(name, handle)
     run = ended(client, start_run(client, name))
     assert "were dropped" in json.dumps(client.call("scheduling-log", {"run": run["run"]}))
+
+
+def test_result_is_json(client: nekoq.Client, name: str) -> None:
+    cycle: list[object] = []
+    cycle.append(cycle)
+    results = {
+        "plain text": "plain text",
+        "": None,
+        "false": False,
+        '{"é<":[1,2.5,null,null]}': {"é<": (1.0, 2.5, None, float("nan"))},
+        '["/w==","1.10","1970-01-01T00:00:00+00:00"]': [
+            b"\xff",
+            Decimal("1.10"),
+            datetime.fromtimestamp(0, timezone.utc),
+        ],
+        "[[...]]": cycle,
+    }
+
+    def output(case: str) -> str:
+        run = start_run(client, name, case=case)
+        eventually(lambda: client.jobs.get_run(run)["state"] == "succeeded")
+        return client.jobs.get_run(run).get("output", "")
+
+    client.jobs.work(name, lambda run: results[run.params["case"]])
+    assert [output(case) for case in results] == list(results)

@@ -193,3 +193,49 @@ def test_blocking_client_does_not_acknowledge_for_a_coroutine(
     with nekoq_client.mq.consume(name, handle):
         eventually(lambda: "use nekoq.aio.Client" in caplog.text)
     assert queue_counts(nekoq_client, name)["acked"] == 0
+
+
+@pytest.mark.parametrize("prefetch", [None, 20])
+def test_slow_handler_returns_the_rest(
+    client: nekoq.Client, name: str, prefetch: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nekoq._core.consumer._STALL_SECONDS", 0.05)
+    make_queue(client, name, order_by="key", ack_wait=LONG, max_deliveries=1)
+    bodies = ["quick", "a1", "b1", "a2", "b2", "a3", "b3"]
+    client.mq.publish_many(name, [nekoq.NewMessage(body, key=body[0]) for body in bodies])
+    stuck, finish, handled = threading.Event(), threading.Event(), list[tuple[str, int]]()
+
+    def handle(message: nekoq.Message) -> None:
+        if message.text == "a1":
+            stuck.set()
+            finish.wait(2 * PATIENCE)
+        handled.append((message.text, message.attempt))
+
+    client.mq.consume(name, handle, prefetch=prefetch)
+    assert stuck.wait(PATIENCE)
+    client.mq.consume(name, handle)
+    eventually(lambda: len(handled) >= 4)
+    finish.set()
+    eventually(lambda: len(handled) == len(bodies))
+    assert handled == [(body, 1) for body in ["quick", "b1", "b2", "b3", "a1", "a2", "a3"]]
+
+
+def test_unstored_messages_are_not_returned(
+    proxied: nekoq.Client, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nekoq._core.consumer._STALL_SECONDS", 0)
+    make_queue(proxied, name)
+    messages = [
+        {"id": n, "receipt": f"direct-{n}", "topic": name, "attempt": 1, "ack_wait": "30ms"}
+        for n in "12"
+    ]
+    head = b"HTTP/1.0 200 OK\r\nContent-Type: application/json\r\n\r\n"
+    proxy.canned = [head + json.dumps({"messages": messages}).encode()]
+    handled = queue.Queue[str]()
+
+    def handle(message: nekoq.Message) -> None:
+        eventually(lambda: proxy.requests("/receipts/extend"))  # it follows the check for a stall
+        handled.put(message.id)
+
+    with proxied.mq.consume(name, handle):
+        assert [handled.get(timeout=PATIENCE) for _ in messages] == ["1", "2"]

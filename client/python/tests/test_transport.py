@@ -9,9 +9,10 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from support import PATIENCE, Connect, Proxy
+from support import PATIENCE, Connect, Proxy, eventually
 
 import nekoq
+from nekoq._core import settings
 from nekoq.testing import LocalSwitch
 
 
@@ -71,7 +72,7 @@ def test_parse_duration() -> None:
     ("endpoints", "options", "complaint"),
     [
         ([], {}, "empty"),
-        ("tls://127.0.0.1:1", {}, "invalid endpoint"),
+        ("ftp://127.0.0.1:1", {}, "invalid endpoint"),
         ("http://127.0.0.1:1/v1", {}, "invalid endpoint"),
         ("http://a:b@127.0.0.1:1", {}, "credentials"),
         ("http://127.0.0.1:1", {"ca": "ca.pem"}, "https"),
@@ -214,3 +215,54 @@ def test_closed_client(client: nekoq.Client) -> None:
     client.close()
     with pytest.raises(nekoq.ClosedError):
         client.kv.get("key")
+
+
+def test_connections_are_bounded(connect: Connect, proxy: Proxy, name: str) -> None:
+    client = connect(proxy.url, max_connections=2)
+    with ThreadPoolExecutor(16) as threads:
+        assert not any(threads.map(client.kv.get, [name] * 32))
+    assert len({seen.port for seen in proxy.seen}) <= 2
+
+
+def test_long_polls_hold_up_nothing_else(connect: Connect, proxy: Proxy, name: str) -> None:
+    client = connect(proxy.url, max_connections=1)
+    poll = {"prefix": name, "revision": client.kv.put(name, ""), "wait": "2m"}
+    with ThreadPoolExecutor() as threads:
+        waiting = threads.submit(client.call, "warehouse-watch", poll)
+        eventually(lambda: proxy.requests("/watch"))
+        with pytest.raises(nekoq.UnavailableError, match="max_connections"):
+            client.call("warehouse-watch", poll | {"wait": "1ms"}, timeout=0.01)
+
+        with client.lock(name, ttl=600), client.kv.watch(name) as watch:
+            client.kv.put(name, "")
+            assert watch.next(PATIENCE) and waiting.result()["events"]
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({"ENDPOINTS": "a:1, [::1]:2", "URL": ""}, [("a", 1, False), ("::1", 2, False)]),
+        ({"ENDPOINTS": "tls://a:1,b:2", "CONTEXT": "prod"}, [("a", 1, True), ("b", 2, True)]),
+        ({"ENDPOINTS": "a:1", "URL": "http://b:2"}, [("b", 2, False)]),
+    ],
+)
+def test_endpoints_of_the_environment(
+    variables: dict[str, str], expected: object, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for variable, value in variables.items():
+        monkeypatch.setenv(f"NEKOQ_{variable}", value)
+    assert [endpoint[:3] for endpoint in settings.load(None, {}).endpoints] == expected
+
+
+def test_context_does_not_select_the_default_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NEKOQ_CONTEXT", "prod")
+    with pytest.raises(ValueError, match="set NEKOQ_ENDPOINTS"):
+        nekoq.Client()
+
+
+def test_client_port_of_an_older_server(
+    proxied: nekoq.Client, proxy: Proxy, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("DEBUG", "nekoq")
+    proxy.canned = [b"NKQW\0\1\0\0"]
+    assert proxied.kv.get(name) is None and "set NEKOQ_URL" in caplog.text

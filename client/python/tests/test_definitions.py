@@ -1,0 +1,86 @@
+"""Topics, queues, jobs and transactions across services."""
+
+import pytest
+from support import eventually, make_queue, queue_counts
+
+import nekoq
+from nekoq import step, txn
+
+
+def test_life_cycle(client: nekoq.Client, name: str) -> None:
+    mq = client.mq
+    for _ in range(2):
+        topic, queue = mq.create_topic(name), mq.create_queue(name, ack_wait="30s")
+        mq.create_group(name, "audit")
+        mq.bind(name, name, key="order.*")
+    with pytest.raises(nekoq.ConflictError):
+        mq.create_queue(name, ack_wait="40s")
+
+    mq.update_topic(name, topic["revision"], description="new")
+    mq.update_queue(name, queue["revision"], ack_wait="40s")
+    assert (mq.get_topic(name)["description"], mq.get_queue(name)["ack_wait"]) == ("new", "40s")
+
+    mq.bind(name, name, headers={"a": "1", "b": "2"}, match="any")
+    mq.unbind(name, name, key="order.*")
+    mq.publish(name, "", headers={"a": "1"}, unrouted="error")
+    with pytest.raises(nekoq.UnroutedError):
+        mq.publish(name, "", key="order.paid", unrouted="error")
+
+    client.jobs.set(name, target={"worker": {"queue": name}}, schedule={"cron": "0 6 * * *"})
+    assert client.jobs.get(name)["schedule"]["cron"] == "0 6 * * *"
+    for delete, get in [
+        (mq.delete_topic, mq.get_topic),
+        (mq.delete_queue, mq.get_queue),
+        (client.jobs.delete, client.jobs.get),
+    ]:
+        delete(name)
+        with pytest.raises(nekoq.NotFoundError):
+            get(name)
+
+
+def test_unrouted(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
+    client.mq.create_topic(name)
+    client.mq.create_queue(name)
+    client.mq.bind(name, name, key="right")
+
+    client.mq.publish(name, "", unrouted="ignore")
+    with pytest.raises(nekoq.UnroutedError) as raised:
+        client.mq.publish_many(name, [nekoq.NewMessage("", key="right"), ""], unrouted="error")
+    assert (raised.value.indexes, len(raised.value.ids), caplog.text) == ([1], 2, "")
+
+    for _ in range(2):
+        client.mq.publish(name, "", key="wrong")
+    client.mq.create_topic(f"{name}-2")
+    client.transact([step.publish(f"{name}-2", "", key="in-step")])
+    first, second = caplog.messages
+    assert "'wrong'" in first and "'in-step'" in second
+
+
+def test_transaction(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
+    make_queue(client, name, ack_wait="10m")
+    client.ids.create(name, "sequence")
+    client.jobs.set(name, target={"worker": {"queue": name}})
+
+    def order(key: str) -> object:
+        steps = [
+            step.ids(name),
+            step.publish(name, b"\xff"),
+            step.config(name, "a", "1"),
+            step.run_job(name),
+            step.kv(when=[txn.missing(name)], then=[txn.put(name, "")], holding=lock),
+        ]
+        return client.transact(steps, idempotency_key=name + key)["answers"][0]["ids"]
+
+    with client.lock(name, ttl=600) as lock:
+        assert order("a") == order("a") == ["1"]
+        with pytest.raises(nekoq.ConflictError):
+            order("b")
+    assert (client.ids.next(name), client.config.get(name)["a"]) == ("2", "1")
+
+    def handle(message: nekoq.Message) -> None:
+        client.transact([step.ack(name, message), step.kv(then=[txn.delete(name)])])
+
+    with client.mq.consume(name, handle):
+        eventually(lambda: client.kv.get(name) is None)
+    counts = queue_counts(client, name)
+    assert (counts["published"], counts["acked"], caplog.text) == (1, 1, "")

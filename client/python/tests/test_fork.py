@@ -1,0 +1,114 @@
+"""What the child of a fork inherits."""
+
+import contextlib
+import http.client
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support import PATIENCE, eventually, make_queue, queue_counts
+
+import nekoq
+from nekoq.testing import LocalSwitch
+
+APPLICATION = """
+import os, nekoq
+client, name, told = nekoq.Client(), os.environ["NAME"], set()
+settings = client.config.listen(name, lambda _: told.add(os.getpid()))
+client.discovery.register(name, 80)
+client.mq.consume(name, lambda _: None)
+client.discovery.lookup(name + "-peer")
+
+def application(_, start_response):
+    client.mq.publish(name, "visit")
+    peers = len(client.discovery.lookup(name + "-peer"))
+    start_response("200 OK", [])
+    return [f"{settings.current['price']} {os.getpid() in told} {peers}".encode()]
+"""
+
+BLOCKING = """
+import os, sys, nekoq
+url, name = sys.argv[1:]
+with nekoq.Client(url) as client:
+    settings, watch = client.config.listen(name), client.kv.watch(name)
+    loops = client.mq.consume(name, id), client.jobs.work(name, id)
+    registration = client.discovery.register(name, 80)
+    if os.fork() == 0:
+        for wait in watch.next, loops[0].wait, loops[1].wait, registration.wait, client.run_forever:
+            try:
+                wait()
+            except nekoq.ClosedError as error:
+                print(error, flush=True)
+        os._exit(0)
+    os.wait()
+    assert client.discovery.lookup(name)
+"""
+
+ASYNCIO = """
+import asyncio, os, sys, nekoq
+url, name = sys.argv[1:]
+async def main():
+    async with nekoq.aio.Client(url) as client:
+        settings = await client.config.listen(name)
+        if os.fork() == 0:
+            try:
+                settings.current
+            except nekoq.ClosedError as error:
+                print(error, flush=True)
+            os._exit(0)
+        os.wait()
+asyncio.run(main())
+"""
+
+
+def test_gunicorn_with_preload(
+    nekoq_server: LocalSwitch,
+    nekoq_client: nekoq.Client,
+    name: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    client = nekoq_client
+    make_queue(client, name)
+    client.config.set(name, "price", "5")
+    (tmp_path / "shop.py").write_text(APPLICATION)
+    monkeypatch.setenv("NEKOQ_ENDPOINTS", nekoq_server.url)
+    monkeypatch.setenv("NAME", name)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port, fd = listener.getsockname()[1], listener.fileno()
+        command = [sys.executable, "-m", "gunicorn", "--preload", f"--bind=fd://{fd}", "shop"]
+        gunicorn = subprocess.Popen(command, cwd=tmp_path, pass_fds=[fd], stderr=subprocess.PIPE)
+
+    def visit() -> bytes:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, PATIENCE)) as web:
+            web.request("GET", "/")
+            return web.getresponse().read()
+
+    try:
+        assert visit() == b"5 False 0"
+        client.config.set(name, "price", "6")
+        client.discovery.register(f"{name}-peer", 80)
+        eventually(lambda: visit() == b"6 True 1")
+        eventually(lambda: queue_counts(client, name)["acked"] >= 2)
+        assert len(client.discovery.lookup(name)) == 1
+    finally:
+        gunicorn.terminate()
+        _, log = gunicorn.communicate(timeout=PATIENCE)
+    for loop in ("consumer", "registration"):
+        assert f"the {loop} of {name!r} runs only in the parent" in log.decode()
+
+
+@pytest.mark.parametrize(
+    ("program", "errors"), [(BLOCKING, 5), (ASYNCIO, 1)], ids=["blocking", "asyncio"]
+)
+def test_child_cannot_rely_on_its_parents_loops(
+    nekoq_server: LocalSwitch, nekoq_client: nekoq.Client, name: str, program: str, errors: int
+) -> None:
+    make_queue(nekoq_client, name)
+    nekoq_client.config.set(name, "price", "5")
+    command = [sys.executable, "-c", program, nekoq_server.url, name]
+    output = subprocess.check_output(command, timeout=PATIENCE)
+    assert output.count(b"runs only in the parent") == errors

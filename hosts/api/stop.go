@@ -11,8 +11,8 @@ import (
 
 // StopSpec says how the processes of an app are stopped.
 type StopSpec struct {
-	Signal string              `json:"signal,omitempty" maxBytes:"16" doc:"Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
-	Grace  *operation.Duration `json:"grace,omitempty" doc:"Time between that signal and SIGKILL, up to 24h. Defaults to 10s; 0s kills at once."`
+	Signal string             `json:"signal,omitempty" maxBytes:"16" doc:"Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
+	Grace  operation.Duration `json:"grace,omitempty" doc:"Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."`
 }
 
 var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGKILL"}
@@ -25,22 +25,14 @@ func (s StopSpec) SignalName() string {
 	return "SIG" + strings.TrimPrefix(strings.ToUpper(s.Signal), "SIG")
 }
 
-// GraceOr returns the grace period, or fallback if none is set.
-func (s StopSpec) GraceOr(fallback time.Duration) time.Duration {
-	if s.Grace == nil {
-		return fallback
-	}
-	return time.Duration(*s.Grace)
-}
-
 func (s *AppSpec) validateStop() error {
 	switch {
 	case len(s.Command) == 0 && s.Stop != StopSpec{}:
 		return errs.Invalid("command", "", "a program to run: stop needs one")
 	case !slices.Contains(stopSignals, s.Stop.SignalName()):
 		return errs.Invalid("stop.signal", s.Stop.Signal, "one of "+strings.Join(stopSignals, ", "))
-	case s.Stop.Grace == nil:
+	case s.Stop.Grace == 0:
 		return nil
 	}
-	return checkDuration("stop.grace", *s.Stop.Grace, 0, 24*time.Hour)
+	return checkDuration("stop.grace", s.Stop.Grace, time.Millisecond, 24*time.Hour)
 }

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -333,7 +334,7 @@ func (a *app) stop() {
 		a.awaitListing()
 		sleep.For(a.m.ctx, a.m.drain)
 	}
-	a.end(a.instance.Stop.GraceOr(a.m.grace))
+	a.end(cmp.Or(time.Duration(a.instance.Stop.Grace), a.m.grace))
 }
 
 // end ends all processes of the instance. If Close interrupts it, the next agent adopts them.

@@ -14,9 +14,9 @@ import (
 func TestStopSignalAndGracePeriod(t *testing.T) {
 	r := newRig(t, func(t *timings) { t.grace = 0 })
 	polite := r.script(1, `exec 2>&-; trap 'sleep 0.1; echo drained; exit' USR1; echo ready; while :; do sleep 0.05; done`)
-	polite.Spec.Stop = api.StopSpec{Signal: "usr1", Grace: new(operation.Duration(time.Hour))}
+	polite.Spec.Stop = api.StopSpec{Signal: "usr1", Grace: operation.Duration(time.Hour)}
 	stubborn := r.script(2, `trap '' TERM; echo ready; exec sleep 600`)
-	stubborn.Spec.Stop.Grace = new(operation.Duration(time.Millisecond))
+	stubborn.Spec.Stop.Grace = operation.Duration(time.Millisecond)
 
 	r.deploy(1, polite)
 	r.awaitLog(1)
@@ -33,7 +33,7 @@ func TestStopSignalAndGracePeriod(t *testing.T) {
 func TestFaultIsReportedDuringTheGracePeriod(t *testing.T) {
 	r := newRig(t)
 	release := r.script(1, "trap '' TERM; dd if=/dev/zero bs=32M count=1 | sleep 600")
-	release.Spec.Restart.Memory, release.Spec.Stop.Grace = "16MiB", new(operation.Duration(time.Hour))
+	release.Spec.Restart.Memory, release.Spec.Stop.Grace = "16MiB", operation.Duration(time.Hour)
 	r.apply(api.AppTask{Step: 1, Run: release})
 
 	s := r.await(func(s api.InstanceReport) bool { return s.State == api.InstanceUnhealthy })

@@ -192,8 +192,16 @@ func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]ti
 		return wait{host: m.Name, rollout: p.Step, step: m.step, moved: m.moved, done: m.done}
 	}
 	for i := range p.members {
-		since, ok := waited[waitOf(&p.members[i])]
-		p.members[i].overdue = ok && now.Sub(since) > p.deadline+reportGrace
+		m := &p.members[i]
+		since, ok := waited[waitOf(m)]
+		late := now.Sub(since) - p.deadline - reportGrace
+		if m.overdue = ok && late > 0; m.overdue && !m.offline {
+			grace, err := a.longestGrace()
+			if err != nil {
+				return nil, err
+			}
+			m.overdue = late > grace
+		}
 	}
 
 	p.hookOverdue = p.hook != nil && now.Sub(p.hook.Deadline()) > reportGrace && now.Sub(l.elected) > reportGrace

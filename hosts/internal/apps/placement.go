@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
@@ -18,6 +19,7 @@ type appView struct {
 	view     *state.View
 	releases map[uint64]*table.Release
 	specs    map[uint64]*api.AppSpec
+	grace    *time.Duration // the result of longestGrace
 }
 
 func (s *Service) viewOf(view *state.View, app *table.App) *appView {

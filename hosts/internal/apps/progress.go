@@ -163,7 +163,33 @@ func (a *appView) stepDeadline(p *placement) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	spec, err := a.spec(p.run)
-	return p.pin.Moved.Add(time.Duration(spec.Update.Deadline)), err
+	if err != nil {
+		return time.Time{}, err
+	}
+	grace, err := a.longestGrace()
+	return p.pin.Moved.Add(time.Duration(spec.Update.Deadline) + grace), err
+}
+
+// longestGrace returns the longest stop.grace of the kept releases. Deadlines allow for it, because
+// a host may be stopping any of them, and does nothing else for the app meanwhile.
+func (a *appView) longestGrace() (longest time.Duration, err error) {
+	if a.grace != nil {
+		return *a.grace, nil
+	}
+	releases, err := table.Releases(a.view, a.Key)
+	if err != nil {
+		return 0, err
+	}
+
+	for i := range releases {
+		spec, err := a.spec(&releases[i])
+		if err != nil {
+			return 0, err
+		}
+		longest = max(longest, time.Duration(spec.Stop.Grace))
+	}
+	a.grace = &longest
+	return longest, nil
 }
 
 func (i *instance) member(p *progress) member {

@@ -14,6 +14,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -206,6 +207,21 @@ func TestSilentHostFailsTheReleaseAfterItsDeadline(t *testing.T) {
 	f.settle()
 	f.expect(api.AppRunning, "1", "1")
 	require.Contains(t, f.app().Latest.Error, "host b: the agent reported no outcome")
+}
+
+func TestDeadlineAllowsForTheGracePeriodOfTheOldRelease(t *testing.T) {
+	f := newFixture(t, "a")
+	f.apply(version("1", func(s *api.AppSpec) { s.Stop.Grace = operation.Duration(time.Hour) }))
+	f.agents[0].silent = true
+	f.apply(version("2"))
+
+	f.clock.Advance(time.Hour)
+	f.settle()
+	require.Equal(t, api.AppRollingOut, f.app().State)
+
+	f.clock.Advance(time.Hour)
+	f.settle()
+	require.Contains(t, f.app().Latest.Error, "the agent reported no outcome")
 }
 
 func TestStaleStepIsRejected(t *testing.T) {

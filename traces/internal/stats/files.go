@@ -66,8 +66,8 @@ type file struct {
 	intact              bool // known not to end in a torn frame, which would hide later frames
 }
 
-func openFiles(dir string, logger *slog.Logger) (*files, error) {
-	f := &files{dir: dir, temporary: dir == "", logger: logger, index: map[bucket]*file{}}
+func openFiles(dir string, account *disk.Account, logger *slog.Logger) (*files, error) {
+	f := &files{dir: dir, temporary: dir == "", disk: account, logger: logger, index: map[bucket]*file{}}
 	if f.temporary {
 		return f, nil
 	}
@@ -76,12 +76,20 @@ func openFiles(dir string, logger *slog.Logger) (*files, error) {
 		return nil, err
 	}
 
+	var journals []journal
 	for _, entry := range entries {
+		if id, ok := strings.CutSuffix(entry.Name(), journalSuffix); ok && entry.Type().IsRegular() {
+			journals = append(journals, journal{id: id})
+		}
 		b, ok := parseFileName(entry.Name())
 		if info, err := entry.Info(); ok && err == nil && info.Mode().IsRegular() {
 			f.index[b] = &file{size: info.Size(), compactedSize: info.Size()}
 			f.bytes.Add(info.Size())
 		}
+	}
+
+	if err := f.replay(journals); err != nil {
+		logger.Warn("cannot recover the latest span metrics", "error", err)
 	}
 	return f, nil
 }

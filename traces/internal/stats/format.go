@@ -28,37 +28,78 @@ func (f frames) add(s series, summary []byte) {
 	if payload == nil {
 		payload = record.AppendBytes(nil, s.service)
 	}
-	payload = record.AppendBool(record.AppendBytes(payload, s.operation), s.request)
-	f[s.service] = record.AppendBytes(payload, summary)
+	f[s.service] = appendEntry(payload, s, summary)
 }
 
-func (f frames) encode() []byte {
-	var data []byte
+func appendEntry(payload []byte, s series, summary []byte) []byte {
+	payload = record.AppendBool(record.AppendBytes(payload, s.operation), s.request)
+	return record.AppendBytes(payload, summary)
+}
+
+func (f frames) encode() (data []byte) {
 	for _, payload := range f {
-		data = binary.LittleEndian.AppendUint32(data, uint32(len(payload)))
-		data = binary.LittleEndian.AppendUint32(data, crc32.Checksum(payload, castagnoli))
-		data = append(data, payload...)
+		data = appendFrame(data, payload)
 	}
 	return data
+}
+
+// byBucket encodes each summary for its minute, hour and day.
+func byBucket(cells Summaries[cell]) map[bucket]frames {
+	buckets := map[bucket]frames{}
+	for key, summary := range cells {
+		encoded := summary.Encode()
+		for _, step := range Steps {
+			b := bucket{step, step.floor(key.minute)}
+			if buckets[b] == nil {
+				buckets[b] = frames{}
+			}
+			buckets[b].add(key.series, encoded)
+		}
+	}
+	return buckets
+}
+
+type frame struct {
+	checksum uint32
+	payload  []byte
+}
+
+func (f frame) intact() bool { return crc32.Checksum(f.payload, castagnoli) == f.checksum }
+
+func appendFrame(data, payload []byte) []byte {
+	data = binary.LittleEndian.AppendUint32(data, uint32(len(payload)))
+	data = binary.LittleEndian.AppendUint32(data, crc32.Checksum(payload, castagnoli))
+	return append(data, payload...)
+}
+
+// cutFrame returns the first frame of data if it is complete. It does not verify the checksum.
+func cutFrame(data []byte) (f frame, rest []byte, ok bool) {
+	if len(data) < headerBytes {
+		return f, nil, false
+	}
+	length, rest := binary.LittleEndian.Uint32(data), data[headerBytes:]
+	if length == 0 || uint64(length) > uint64(len(rest)) {
+		return f, nil, false
+	}
+	return frame{binary.LittleEndian.Uint32(data[4:]), rest[:length]}, rest[length:], true
 }
 
 // decodeFrames visits the encoded summaries of the wanted services up to the first damaged frame,
 // and reports whether there was none.
 func decodeFrames(data []byte, wanted func(service string) bool, visit func(series, []byte) error) (intact bool) {
-	for len(data) >= headerBytes {
-		length, checksum := binary.LittleEndian.Uint32(data), binary.LittleEndian.Uint32(data[4:])
-		if length == 0 || uint64(length) > uint64(len(data)-headerBytes) {
+	for len(data) > 0 {
+		frame, after, ok := cutFrame(data)
+		if !ok {
 			return false
 		}
-		payload := data[headerBytes:][:length]
-		data = data[headerBytes:][length:]
+		data = after
 
-		r := record.NewReader(payload)
+		r := record.NewReader(frame.payload)
 		service := string(r.Bytes())
 		if !wanted(service) {
 			continue
 		}
-		if crc32.Checksum(payload, castagnoli) != checksum {
+		if !frame.intact() {
 			return false
 		}
 
@@ -70,5 +111,5 @@ func decodeFrames(data []byte, wanted func(service string) bool, visit func(seri
 			}
 		}
 	}
-	return len(data) == 0
+	return true
 }

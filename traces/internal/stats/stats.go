@@ -1,8 +1,8 @@
 // Package stats derives metrics from spans: counts, errors and a DDSketch of durations,
 // by service, operation and minute, hour and day.
 //
-// Memory holds only the spans of the last seconds. A flush appends them to the files of their minute,
-// hour and day, and queries read those files. Stats is safe for concurrent use.
+// Memory holds only the spans of the last seconds, and a journal keeps them across a crash. A flush appends
+// them to the files of their minute, hour and day, and queries read those files. Stats is safe for concurrent use.
 package stats
 
 import (
@@ -53,9 +53,11 @@ type Stats struct {
 	failing bool // the last flush failed
 	closed  bool
 
-	mu      sync.Mutex
-	names   *names
-	pending Summaries[cell]
+	mu         sync.Mutex
+	names      *names
+	pending    Summaries[cell]
+	journal    journal // of pending
+	journalErr error   // its first failure, which the next flush reports
 }
 
 // cell is a series in one minute.
@@ -69,15 +71,14 @@ type cell struct {
 func Open(dir string, cfg Config) (*Stats, error) {
 	cfg.Clock = cmp.Or(cfg.Clock, clock.System())
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	files, err := openFiles(dir, cfg.Logger)
+	files, err := openFiles(dir, cfg.Disk, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
 	s := &Stats{cfg: cfg, stop: stop, stopped: make(chan struct{}), files: files, names: newNames(storedLimits), pending: Summaries[cell]{}}
-	s.exported = newExported(s.flush)
-	files.disk = cfg.Disk
+	s.exported, s.journal = newExported(s.flush), newJournal()
 	cfg.Disk.Register(writerName, s)
 	go s.run(ctx)
 	return s, nil
@@ -121,11 +122,13 @@ func (s *Stats) Collector() prometheus.Collector { return s.exported }
 
 // Add counts spans in the minute in which they ended. A span from the future, or one that is older
 // than the oldest minute, has a wrong clock and counts in the current minute.
+// When Add returns, the counts survive a crash of the process.
 func (s *Stats) Add(traces ptrace.Traces) {
 	now := s.cfg.Clock.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	batch := Summaries[cell]{}
 	for _, resource := range traces.ResourceSpans().All() {
 		service := "unknown_service"
 		if name, ok := resource.Resource().Attributes().Get("service.name"); ok {
@@ -134,18 +137,32 @@ func (s *Stats) Add(traces ptrace.Traces) {
 
 		for _, scope := range resource.ScopeSpans().All() {
 			for _, span := range scope.Spans().All() {
-				s.addSpan(service, span, now)
-				if len(s.pending) >= maxPending {
-					s.mu.Unlock()
-					s.flush()
-					s.mu.Lock()
+				if s.addSpan(batch, service, span, now); len(s.pending)+len(batch) >= maxPending {
+					s.commit(batch)
 				}
 			}
 		}
 	}
+	s.commit(batch)
 }
 
-func (s *Stats) addSpan(service string, span ptrace.Span, now time.Time) {
+// commit moves a batch into the journal and the pending summaries. If either is full, it releases mu for a flush.
+func (s *Stats) commit(batch Summaries[cell]) {
+	s.journalErr = cmp.Or(s.journalErr, s.files.appendToJournal(&s.journal, batch))
+	full := len(s.pending)+len(batch) >= maxPending || s.journal.size >= maxJournalBytes
+	for key, summary := range batch {
+		s.pending.absorb(key, summary)
+	}
+	clear(batch)
+
+	if full {
+		s.mu.Unlock()
+		s.flush()
+		s.mu.Lock()
+	}
+}
+
+func (s *Stats) addSpan(batch Summaries[cell], service string, span ptrace.Span, now time.Time) {
 	start, end := span.StartTimestamp(), span.EndTimestamp()
 	duration := min(float64(end-min(start, end)), float64(maxDuration))
 
@@ -156,7 +173,7 @@ func (s *Stats) addSpan(service string, span ptrace.Span, now time.Time) {
 
 	request := span.Kind() == ptrace.SpanKindServer || span.Kind() == ptrace.SpanKindConsumer || span.ParentSpanID().IsEmpty()
 	key := cell{s.names.admit(series{service, cleanName(span.Name()), request}, now), Minute.floor(ended)}
-	s.pending.At(key).add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
+	batch.At(key).add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
 }
 
 func (s *Stats) run(ctx context.Context) {
@@ -192,31 +209,22 @@ func (s *Stats) flush() {
 func (s *Stats) writePending() error {
 	now := s.cfg.Clock.Now()
 	s.mu.Lock()
-	pending := s.pending
-	s.pending = Summaries[cell]{}
+	pending, journal, err := s.pending, s.journal, s.journalErr
+	s.pending, s.journal, s.journalErr = Summaries[cell]{}, newJournal(), nil
 	s.names.expire(now)
 	s.mu.Unlock()
 	if s.closed {
 		return nil
 	}
 
-	total, buckets := Summaries[series]{}, map[bucket]frames{}
+	if len(pending) > 0 {
+		err = cmp.Or(s.files.checkpoint(journal, byBucket(pending)), err)
+	}
+
+	total := Summaries[series]{}
 	for key, summary := range pending {
-		encoded := summary.Encode()
 		total.absorb(key.series, summary)
-		for _, step := range Steps {
-			b := bucket{step, step.floor(key.minute)}
-			if buckets[b] == nil {
-				buckets[b] = frames{}
-			}
-			buckets[b].add(key.series, encoded)
-		}
 	}
 	s.exported.add(total, now)
-
-	var err error
-	for b, frames := range buckets {
-		err = cmp.Or(s.files.append(b, frames.encode()), err)
-	}
 	return cmp.Or(s.files.maintain(now, s.cfg.MaxBytes), err)
 }

@@ -308,7 +308,8 @@ func TestDamageCostsOnlyItsFile(t *testing.T) {
 	}
 	check(intact[:len(intact)-3], 3)
 	check(append(slices.Clone(intact), make([]byte, 64)...), 7)
-	check(slices.Concat(intact[:20], []byte{^intact[20]}, intact[21:]), 1)
+	at := len(f.journal.marker()) + 20
+	check(slices.Concat(intact[:at], []byte{^intact[at]}, intact[at+1:]), 1)
 	check([]byte("not span metrics"), 1)
 	check(nil, 1)
 }

@@ -199,7 +199,7 @@ func TestOTLPOverHTTP(t *testing.T) {
 			{"logs", protobufType, "", []byte("<html>"), 400, "not a valid OTLP request"},
 			{"traces", jsonType, "", []byte(`{"resourceSpans":[`), 400, "not a valid OTLP request"},
 			{"traces", jsonType, "", []byte(`{} {}`), 400, "not a valid OTLP request"},
-			{"traces", jsonType, "", []byte(`{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"W47/95gDgQPSabYzgT/GDA=="}]}]}]}`), 400, "length"},
+			{"traces", jsonType, "", []byte(`{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"W47/95gDgQPSabYzgT/GDA=="}]}]}]}`), 400, "hexadecimal"},
 			{"traces", protobufType, "gzip", valid, 400, "gzip"},
 			{"traces", protobufType, "", huge, 413, "16777216"},
 			{"logs", jsonType, "gzip", gzipped(huge), 413, "after decompression"},

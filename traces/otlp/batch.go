@@ -30,8 +30,7 @@ type Batch interface {
 	// Clean removes the records that are invalid or not allowed, and sets service.name on the rest.
 	Clean(f *Filter)
 	MarshalProto() ([]byte, error)
-
-	unmarshal(f Format, body []byte) error
+	UnmarshalProto(body []byte) error
 }
 
 func newBatch(s Signal) Batch {
@@ -104,13 +103,6 @@ func (SpanBatch) Signal() Signal { return Traces }
 // Len implements Batch.
 func (b SpanBatch) Len() int { return b.Traces().SpanCount() }
 
-func (b SpanBatch) unmarshal(f Format, body []byte) error {
-	if f == JSON {
-		return b.UnmarshalJSON(body)
-	}
-	return b.UnmarshalProto(body)
-}
-
 // Clean implements Batch.
 func (b SpanBatch) Clean(f *Filter) {
 	b.Traces().ResourceSpans().RemoveIf(func(r ptrace.ResourceSpans) bool {
@@ -125,7 +117,7 @@ func (b SpanBatch) Clean(f *Filter) {
 }
 
 var (
-	errNoID     = errors.New("its trace ID or span ID is missing or all zeros")
+	errNoID     = errors.New("its trace ID or span ID is missing, all zeros or of the wrong length")
 	errNoTime   = errors.New("its start or end time is missing or out of range")
 	errReversed = errors.New("it ends before it starts")
 )
@@ -160,13 +152,6 @@ func (LogBatch) Signal() Signal { return Logs }
 
 // Len implements Batch.
 func (b LogBatch) Len() int { return b.Logs().LogRecordCount() }
-
-func (b LogBatch) unmarshal(f Format, body []byte) error {
-	if f == JSON {
-		return b.UnmarshalJSON(body)
-	}
-	return b.UnmarshalProto(body)
-}
 
 // Clean implements Batch. Every field of a log record is optional, so only its service can reject it.
 func (b LogBatch) Clean(f *Filter) {

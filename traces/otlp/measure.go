@@ -1,42 +1,31 @@
 package otlp
 
-import (
-	"bytes"
-	"encoding/json"
+import "nekoq/services/errs"
 
-	"google.golang.org/protobuf/encoding/protowire"
+// maxDecodedBytes limits the structures of a decoded request. An empty span is 2 bytes on the
+// wire and about 200 in memory, so the limit on the body is not enough.
+const maxDecodedBytes = 128 << 20
 
-	"nekoq/services/errs"
-)
+var errTooManyElements = errs.New(errs.TooLarge,
+	"body: has so many spans, records or attributes that it would exceed %d bytes when decoded; send smaller batches", maxDecodedBytes)
 
-const (
-	// maxDecodedBytes limits the structures of a decoded request. An empty span is 2 bytes on the
-	// wire and about 200 in memory, so the limit on the body is not enough.
-	maxDecodedBytes = 128 << 20
-	// maxDepth limits nested messages, or nested objects and arrays. It leaves attribute values at
-	// least 20 levels.
-	maxDepth = 96
-	// jsonElementBytes is the cost of the largest message, since JSON is measured without its schema.
-	jsonElementBytes = 256
-)
+// measurement describes a request in protobuf.
+type measurement struct {
+	cost        int // the estimated memory of the decoded request, apart from its strings
+	needsRepair bool
+}
 
-var (
-	errTooManyElements = errs.New(errs.TooLarge,
-		"body: has so many spans, records or attributes that it would exceed %d bytes when decoded; send smaller batches", maxDecodedBytes)
-	errTooDeep = errs.New(errs.InvalidArgument, "body: nested more than %d levels deep; flatten the attribute values", maxDepth)
-)
+// measure walks a request without allocating.
+func measure(signal Signal, body []byte) (m measurement, err error) {
+	err = m.add(rootOf(signal), body)
+	return m, err
+}
 
-// measure estimates the memory of the decoded request, apart from its strings. It allocates nothing.
-func measure(signal Signal, format Format, body []byte) (cost int, err error) {
-	if format == JSON {
-		return measureJSON(body)
-	}
-
-	root := tracesRequest
+func rootOf(signal Signal) position {
 	if signal == Logs {
-		root = logsRequest
+		return position{message: logsRequest}
 	}
-	return cost, measureMessage(root, body, 1, &cost)
+	return position{message: tracesRequest}
 }
 
 // message is a type of the OTLP schema.
@@ -62,28 +51,33 @@ const (
 	anyValue
 	arrayValue
 	keyValueList
+	traceID
+	spanID
 )
 
 // deprecatedScopes is the field that held spans and records before OTLP 0.15. The decoder still reads it.
 const deprecatedScopes = 1000
 
 // schema has the decoded size of each message, with room for growing slices, and its fields that
-// allocate, by number.
+// allocate or hold an ID, by number.
 var schema = [...]struct {
 	bytes  int
 	fields [16]message
 	opaque bool
 }{
+	scalar:        {opaque: true},
+	traceID:       {opaque: true},
+	spanID:        {opaque: true},
 	tracesRequest: {fields: [16]message{1: resourceSpans}},
 	resourceSpans: {bytes: 192, fields: [16]message{1: resource, 2: scopeSpans}},
 	scopeSpans:    {bytes: 192, fields: [16]message{1: scope, 2: span}},
-	span:          {bytes: 256, fields: [16]message{9: keyValue, 11: event, 13: link}},
+	span:          {bytes: 256, fields: [16]message{1: traceID, 2: spanID, 4: spanID, 9: keyValue, 11: event, 13: link}},
 	event:         {bytes: 96, fields: [16]message{3: keyValue}},
-	link:          {bytes: 112, fields: [16]message{4: keyValue}},
+	link:          {bytes: 112, fields: [16]message{1: traceID, 2: spanID, 4: keyValue}},
 	logsRequest:   {fields: [16]message{1: resourceLogs}},
 	resourceLogs:  {bytes: 192, fields: [16]message{1: resource, 2: scopeLogs}},
 	scopeLogs:     {bytes: 192, fields: [16]message{1: scope, 2: logRecord}},
-	logRecord:     {bytes: 192, fields: [16]message{5: anyValue, 6: keyValue}},
+	logRecord:     {bytes: 192, fields: [16]message{5: anyValue, 6: keyValue, 9: traceID, 10: spanID}},
 	resource:      {fields: [16]message{1: keyValue, 3: entityRef}},
 	entityRef:     {bytes: 112, fields: [16]message{3: entityKey, 4: entityKey}},
 	entityKey:     {bytes: 48, opaque: true},
@@ -94,70 +88,27 @@ var schema = [...]struct {
 	keyValueList:  {bytes: 32, fields: [16]message{1: keyValue}},
 }
 
-func measureMessage(m message, b []byte, depth int, cost *int) error {
-	if *cost += schema[m].bytes; *cost > maxDecodedBytes {
+func (m *measurement) add(p position, b []byte) error {
+	if m.cost += schema[p.message].bytes; m.cost > maxDecodedBytes {
 		return errTooManyElements
 	}
-	if depth > maxDepth {
-		return errTooDeep
+	if p.tooDeep() || p.invalidID(b) {
+		m.needsRepair = true
+		return nil
 	}
 
-	for len(b) > 0 && !schema[m].opaque {
-		number, kind, n := protowire.ConsumeTag(b)
-		if n < 0 || kind == protowire.StartGroupType {
-			return malformed("invalid protobuf tag")
+	for len(b) > 0 && !schema[p.message].opaque {
+		number, content, size, err := nextField(b)
+		if err != nil {
+			return err
 		}
-		b = b[n:]
+		b = b[size:]
 
-		var value []byte
-		if kind == protowire.BytesType {
-			value, n = protowire.ConsumeBytes(b)
-		} else {
-			n = protowire.ConsumeFieldValue(number, kind, b)
-		}
-		if n < 0 {
-			return malformed("truncated or invalid protobuf field")
-		}
-		b = b[n:]
-
-		if number == deprecatedScopes && (m == resourceSpans || m == resourceLogs) {
-			number = 2
-		}
-		if fields := &schema[m].fields; int(number) < len(fields) && fields[number] != scalar {
-			if err := measureMessage(fields[number], value, depth+1, cost); err != nil {
+		if inner := p.field(number); inner.message != scalar {
+			if err := m.add(inner, content); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-func measureJSON(b []byte) (cost int, err error) {
-	// Each element of an array follows one of these bytes. Those within strings count too: after a
-	// value of the wrong type the decoder goes on, and can take the content of a string for an array.
-	cost = (bytes.Count(b, []byte(",")) + bytes.Count(b, []byte("["))) * jsonElementBytes
-	if cost > maxDecodedBytes {
-		return 0, errTooManyElements
-	}
-
-	for i, depth, quoted := 0, 0, false; i < len(b); i++ {
-		switch c := b[i]; {
-		case c == '"':
-			quoted = !quoted
-		case c == '\\':
-			i++
-		case quoted:
-		case c == '}' || c == ']':
-			depth--
-		case c == '{' || c == '[':
-			if depth++; depth > maxDepth {
-				return 0, errTooDeep
-			}
-		}
-	}
-
-	if !json.Valid(b) {
-		return 0, malformed(json.Unmarshal(b, &struct{}{}).Error())
-	}
-	return cost, nil
 }

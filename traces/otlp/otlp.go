@@ -58,19 +58,37 @@ func (r Request) Decode(ctx context.Context) (Batch, error) {
 		return nil, err
 	}
 
-	cost, err := measure(r.Signal, r.Format, body)
+	reserve := func(bytes int) error { return memory.Reserve(ctx, bytes/memory.Copies) }
+	if r.Gzip {
+		if err := reserve(len(body)); err != nil {
+			return nil, err
+		}
+	}
+	if r.Format == JSON {
+		if err := reserve(transcodeGrowth * len(body)); err != nil {
+			return nil, err
+		}
+		if body, err = transcode(r.Signal, body); err != nil {
+			return nil, err
+		}
+	}
+
+	m, err := measure(r.Signal, body)
 	if err != nil {
 		return nil, err
 	}
-	if r.Gzip {
-		cost += len(body)
-	}
-	if err := memory.Reserve(ctx, (cost+len(body))/memory.Copies); err != nil {
+	if err := reserve(m.cost + len(body)); err != nil {
 		return nil, err
+	}
+	if m.needsRepair {
+		if err := reserve(repairGrowth * len(body)); err != nil {
+			return nil, err
+		}
+		body = repair(nil, rootOf(r.Signal), body)
 	}
 
 	batch := newBatch(r.Signal)
-	if err := batch.unmarshal(r.Format, body); err != nil {
+	if err := batch.UnmarshalProto(body); err != nil {
 		return nil, malformed(err.Error())
 	}
 	return batch, nil

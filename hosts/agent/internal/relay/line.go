@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,21 +12,15 @@ import (
 
 	"go.opentelemetry.io/collector/pdata/pcommon"
 	"go.opentelemetry.io/collector/pdata/plog"
+
+	"nekoq/traces/otlp"
 )
 
 // maxPrefixWords is how far into a plain line a level is looked for: after a date, a time and two more words.
 const maxPrefixWords = 5
 
-var levels = map[string]plog.SeverityNumber{
-	"trace": plog.SeverityNumberTrace, "trc": plog.SeverityNumberTrace,
-	"debug": plog.SeverityNumberDebug, "dbg": plog.SeverityNumberDebug,
-	"info": plog.SeverityNumberInfo, "inf": plog.SeverityNumberInfo,
-	"information": plog.SeverityNumberInfo, "notice": plog.SeverityNumberInfo2,
-	"warn": plog.SeverityNumberWarn, "wrn": plog.SeverityNumberWarn, "warning": plog.SeverityNumberWarn,
-	"error": plog.SeverityNumberError, "err": plog.SeverityNumberError, "severe": plog.SeverityNumberError,
-	"fatal": plog.SeverityNumberFatal, "panic": plog.SeverityNumberFatal, "crit": plog.SeverityNumberFatal,
-	"critical": plog.SeverityNumberFatal, "emerg": plog.SeverityNumberFatal,
-}
+// commonWords are names of levels that also begin ordinary lines, so they count only in a level's field.
+var commonWords = []string{"alert", "config", "exception", "fail", "fine", "success", "verbose"}
 
 var colours = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
@@ -92,7 +87,7 @@ func setField(record plog.LogRecord, key, value string) {
 		if name, ok := numericLevels[value]; ok {
 			value = name
 		}
-		if level, ok := levels[strings.ToLower(value)]; ok {
+		if level := otlp.Severity(value); level != plog.SeverityNumberUnspecified {
 			record.SetSeverityNumber(level)
 		}
 	case "time", "ts", "timestamp", "@timestamp":
@@ -122,7 +117,8 @@ func prefixLevel(line string) plog.SeverityNumber {
 		name, _, hasColon := strings.Cut(strings.TrimLeft(word, "[<("), ":")
 		name = strings.TrimRightFunc(name, func(r rune) bool { return !unicode.IsLetter(r) })
 		marked := name == strings.ToUpper(name) || word[0] == '[' || hasColon && words == 0
-		if level, ok := levels[strings.ToLower(name)]; ok && marked {
+		level := otlp.Severity(name)
+		if level != plog.SeverityNumberUnspecified && marked && !slices.Contains(commonWords, strings.ToLower(name)) {
 			return level
 		}
 		if words++; words == maxPrefixWords {

@@ -32,7 +32,7 @@ func (t Traces) Get(ctx context.Context, traceID string) (api.Trace, error) {
 	return value(Call(ctx, t.c, &api.GetTrace, &api.TraceRequest{TraceID: traceID}))
 }
 
-// Find returns recent, slow or failed traces of a service.
+// Find returns recent, slow or failed traces of a service, or the traces with some attributes (see [api.AttributeFilter]).
 func (t Traces) Find(ctx context.Context, r api.FindRequest) (api.TraceList, error) {
 	return value(Call(ctx, t.c, &api.FindTraces, &r))
 }

@@ -137,6 +137,15 @@ func TestAnyNodeServesClusterWideTraceQueries(t *testing.T) {
 			require.True(t, awaitResponse(n, ann, &api.GetTrace, trace).Filtered)
 			require.Len(t, awaitResponse(n, ann, &api.FindTraces, &api.FindRequest{Service: "shop"}).Traces, 1)
 
+			for token, want := range map[string]int{root: 1, ann: 0} {
+				const filter = "service.name=bank"
+				require.Len(t, awaitResponse(n, token, &api.FindTraces, &api.FindRequest{Attributes: filter}).Traces, want)
+				require.Len(t, awaitResponse(n, token, &api.FindLogs, &api.LogsRequest{Attributes: filter}).Records, want)
+			}
+			found := awaitResponse(n, ann, &api.FindTraces, &api.FindRequest{Attributes: "service.name=web"})
+			require.Equal(t, "web", joined(found.Traces, func(m api.TraceMatch) string { return m.Service }))
+			require.True(t, found.Filtered)
+
 			metrics := awaitResponse(n, ann, &api.GetMetrics, &api.MetricsRequest{Service: "shop"})
 			require.Equal(t, []api.NamedFigures{{Name: "order", Figures: metrics.Total}}, metrics.Operations)
 			require.EqualValues(t, 4, metrics.Total.Count)

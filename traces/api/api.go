@@ -45,6 +45,16 @@ type Coverage struct {
 	MissingNodes []string `json:"missing_nodes,omitempty" doc:"Nodes that did not respond. Their share of the data is missing."`
 }
 
+// Origin has the further fields of the resource and the instrumentation scope of a span or log record.
+type Origin struct {
+	ScopeVersion              string      `json:"scope_version,omitempty" doc:"Version of the instrumentation scope."`
+	ScopeAttributes           []Attribute `json:"scope_attributes,omitempty" doc:"Attributes of the instrumentation scope."`
+	ScopeDroppedAttributes    int64       `json:"scope_dropped_attributes,omitempty" doc:"Number of dropped attributes of the scope."`
+	ScopeSchemaURL            string      `json:"scope_schema_url,omitempty" doc:"Schema of the data of the scope."`
+	ResourceDroppedAttributes int64       `json:"resource_dropped_attributes,omitempty" doc:"Number of dropped attributes of the resource."`
+	ResourceSchemaURL         string      `json:"resource_schema_url,omitempty" doc:"Schema of the attributes of the resource."`
+}
+
 // Attribute is one attribute of a span, event, resource or log record.
 type Attribute struct {
 	Key   string `json:"key" doc:"Name of the attribute."`

@@ -25,6 +25,8 @@ type LogsRequest struct {
 	Period
 	After string             `json:"after,omitempty" maxBytes:"4096" doc:"The cursor of the previous response, to follow the logs."`
 	Wait  operation.Duration `json:"wait,omitempty" doc:"With after: how long to wait for a match, up to 1m."`
+
+	Attributes string `json:"attributes,omitempty" maxBytes:"4096" doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a record, with its scope and resource, must all have. A key or value may be a JSON string."`
 }
 
 // Waits implements the deadline of long polls.
@@ -49,4 +51,14 @@ type LogRecord struct {
 	TraceID    string      `json:"trace_id,omitempty" doc:"ID of the trace in which it was written."`
 	SpanID     string      `json:"span_id,omitempty" doc:"ID of the span in which it was written."`
 	Attributes []Attribute `json:"attributes,omitempty" doc:"Attributes of the record."`
+
+	Resource          []Attribute `json:"resource,omitempty" doc:"Attributes of the process that wrote the record."`
+	Scope             string      `json:"scope,omitempty" doc:"Name of the logger, which is the instrumentation scope."`
+	EventName         string      `json:"event_name,omitempty" doc:"Name of the event that the record reports."`
+	SeverityText      string      `json:"severity_text,omitempty" doc:"Severity as the sender names it."`
+	SeverityNumber    int         `json:"severity_number,omitempty" doc:"OTLP severity, from 1 to 24."`
+	ObservedTime      time.Time   `json:"observed_time,omitzero" doc:"When the record was collected, if that differs from its time."`
+	Flags             int64       `json:"flags,omitempty" doc:"OTLP flags. The low 8 bits are the W3C trace flags."`
+	DroppedAttributes int64       `json:"dropped_attributes,omitempty" doc:"Number of attributes that the sender or a limit has dropped."`
+	Origin
 }

@@ -11,6 +11,7 @@ import (
 const betweenNodes = "only nodes call it"
 
 // The operations by which a node returns its own share. Each needs the permission of the query that it serves.
+// A node rejects a request with a field that it does not know, so an older one is missing and never ignores a filter.
 var (
 	nodeTrace = operation.Call[nodeTraceRequest, api.Trace]{
 		Name: "traces.node_trace", Method: 0x0a40, Effect: operation.ReadMuch,
@@ -18,7 +19,8 @@ var (
 		Needs: func(*nodeTraceRequest) []auth.Demand { return needRead("") },
 	}
 	nodeFind = operation.Call[nodeFindRequest, api.TraceList]{
-		Name: "traces.node_find", Method: 0x0a41, Effect: operation.ReadMuch, NativeOnly: betweenNodes, Summary: "Find traces on one node",
+		Name: "traces.node_find", Method: 0x0a41, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Find traces on one node", Partial: true,
 		Needs: func(r *nodeFindRequest) []auth.Demand { return needRead(r.Service) },
 	}
 	nodeTotals = operation.Call[nodeMetricsRequest, totals]{

@@ -95,7 +95,7 @@ func (s *Service) localFind(ctx context.Context, request *nodeFindRequest) (*api
 	if err != nil {
 		return nil, err
 	}
-	matches, incomplete, err := s.Store.Find(ctx, &r)
+	matches, incomplete, err := s.Store.Find(ctx, &r, visible(ctx))
 	return &api.TraceList{Traces: matches, Incomplete: incomplete}, err
 }
 

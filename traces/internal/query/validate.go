@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/services/errs"
@@ -85,15 +86,17 @@ func resolveFind(r api.FindRequest, now time.Time) (_ api.FindRequest, err error
 	switch {
 	case r.Order != api.Newest && r.Order != api.Slowest:
 		return r, errs.Invalid("order", r.Order, "newest or slowest")
+	case r.Service == "" && strings.TrimSpace(r.Attributes) == "":
+		return r, errs.Invalid("service", r.Service, "the name of a service, unless attributes is set")
 	case r.MinDuration < 0:
 		return r, errs.Invalid("min_duration", time.Duration(r.MinDuration).String(), "a duration that is not negative")
 	}
 
 	r.Period, err = resolvePeriod(r.Period, now)
-	return r, cmp.Or(checkService(r.Service), checkLimit(r.Limit), err)
+	return r, cmp.Or(checkLimit(r.Limit), err)
 }
 
-// resolveLogs leaves the level to the store.
+// resolveLogs leaves the level and the attributes to the store.
 func resolveLogs(r api.LogsRequest, now time.Time) (_ api.LogsRequest, err error) {
 	if wait := r.Waits(); wait < 0 || wait > maxWait {
 		return r, errs.Invalid("wait", wait.String(), "a duration from 0s to 1m")

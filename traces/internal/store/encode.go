@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -14,12 +12,14 @@ import (
 	"go.opentelemetry.io/collector/pdata/pcommon"
 	"go.opentelemetry.io/collector/pdata/plog"
 	"go.opentelemetry.io/collector/pdata/ptrace"
+
+	"nekoq/traces/otlp"
 )
 
 // Text beyond these limits is cut and ends with an ellipsis. Further items of lists are dropped.
 const (
 	maxDetailBytes   = 256 << 10 // of a span or log record
-	maxResourceBytes = 16 << 10
+	maxResourceBytes = 16 << 10  // also of a scope
 	maxValueBytes    = 64 << 10
 	maxNameBytes     = 1 << 10
 	maxServiceBytes  = 256
@@ -45,7 +45,7 @@ type encoder struct {
 	scopeDue        bool
 	previous        int64 // time of the previous record
 
-	detail []byte // of the current record or resource
+	detail []byte // of the current record, resource or scope
 	room   int    // left in detail
 }
 
@@ -62,9 +62,9 @@ func (e *encoder) release() {
 
 func (e *encoder) spans(td ptrace.Traces) {
 	for _, rs := range td.ResourceSpans().All() {
-		e.setResource(rs.Resource())
+		e.setResource(rs.Resource(), rs.SchemaUrl())
 		for _, ss := range rs.ScopeSpans().All() {
-			e.setScope(ss.Scope().Name())
+			e.setScope(ss.Scope(), ss.SchemaUrl())
 			for _, span := range ss.Spans().All() {
 				e.span(span)
 			}
@@ -82,74 +82,109 @@ func (e *encoder) span(span ptrace.Span) {
 
 	e.detail, e.room = append(e.detail[:0], byte(span.Kind())), maxDetailBytes
 	e.text(span.Status().Message())
-	e.attributes(span.Attributes())
-	for _, event := range span.Events().All() {
-		if !e.item() {
-			break
-		}
-		e.detail = binary.AppendVarint(e.detail, nanos(event.Timestamp())-r.time)
-		e.text(event.Name())
-		e.attributes(event.Attributes())
+	dropped := e.attributes(span.Attributes(), span.DroppedAttributesCount())
+	events, links := e.events(span.Events(), r.time), e.linkIDs(span.Links())
+
+	e.detail = append(e.detail, byte(span.Status().Code()))
+	e.name(span.TraceState().AsRaw())
+	e.numbers(uint64(span.Flags()), dropped,
+		uint64(span.DroppedEventsCount())+uint64(span.Events().Len()-len(events)),
+		uint64(span.DroppedLinksCount())+uint64(span.Links().Len()-links))
+	e.numbers(events...)
+	for i := range links {
+		link := span.Links().At(i)
+		e.numbers(e.attributes(link.Attributes(), link.DroppedAttributesCount()), uint64(link.Flags()))
+		e.text(link.TraceState().AsRaw())
 	}
-	e.endList()
-	for _, link := range span.Links().All() {
-		if !e.item() {
-			break
-		}
-		traceID, spanID := link.TraceID(), link.SpanID()
-		e.detail = append(append(e.detail, traceID[:]...), spanID[:]...)
-	}
-	e.endList()
 
 	e.record(&r, span.Name())
 }
 
+// events writes the events that fit, and returns the number of dropped attributes of each.
+func (e *encoder) events(events ptrace.SpanEventSlice, start int64) (dropped []uint64) {
+	for _, event := range events.All() {
+		if !e.item() {
+			break
+		}
+		e.detail = binary.AppendVarint(e.detail, nanos(event.Timestamp())-start)
+		e.text(event.Name())
+		dropped = append(dropped, e.attributes(event.Attributes(), event.DroppedAttributesCount()))
+	}
+	e.endList()
+	return dropped
+}
+
+// linkIDs writes the IDs of the links that fit, and returns their number.
+func (e *encoder) linkIDs(links ptrace.SpanLinkSlice) (kept int) {
+	for ; kept < links.Len() && e.item(); kept++ {
+		traceID, spanID := links.At(kept).TraceID(), links.At(kept).SpanID()
+		e.detail = append(append(e.detail, traceID[:]...), spanID[:]...)
+	}
+	e.endList()
+	return kept
+}
+
 func (e *encoder) logs(ld plog.Logs, now time.Time) {
 	for _, rl := range ld.ResourceLogs().All() {
-		e.setResource(rl.Resource())
+		e.setResource(rl.Resource(), rl.SchemaUrl())
 		for _, sl := range rl.ScopeLogs().All() {
+			e.setScope(sl.Scope(), sl.SchemaUrl())
 			for _, l := range sl.LogRecords().All() {
-				e.detail, e.room = e.detail[:0], maxDetailBytes
-				e.text(cmp.Or(l.Body().AsString(), l.EventName()))
-				e.attributes(l.Attributes())
-
-				at := cmp.Or(nanos(l.Timestamp()), nanos(l.ObservedTimestamp()), nanosOf(now))
-				e.record(&record{traceID: l.TraceID(), spanID: l.SpanID(), time: at, level: levelOf(l)}, "")
+				e.log(l, now)
 			}
 		}
 	}
 	e.endPiece()
 }
 
+func (e *encoder) log(l plog.LogRecord, now time.Time) {
+	observed := nanos(l.ObservedTimestamp())
+	at := cmp.Or(nanos(l.Timestamp()), observed, nanosOf(now))
+
+	e.detail, e.room = e.detail[:0], maxDetailBytes
+	e.text(cmp.Or(valueText(l.Body()), l.EventName()))
+	e.numbers(e.attributes(l.Attributes(), l.DroppedAttributesCount()), uint64(l.Flags()), uint64(l.SeverityNumber()))
+	e.name(l.SeverityText())
+	e.detail = binary.AppendVarint(e.detail, cmp.Or(observed, at)-at)
+
+	e.record(&record{traceID: l.TraceID(), spanID: l.SpanID(), time: at, level: levelOf(l)}, l.EventName())
+}
+
 // levelOf uses the severity number, of which OTLP has four for each level, or else the severity text.
 func levelOf(l plog.LogRecord) byte {
-	if n := l.SeverityNumber(); n >= plog.SeverityNumberTrace && n <= plog.SeverityNumberFatal4 {
-		return byte(n+3) / 4
+	n := l.SeverityNumber()
+	if n < plog.SeverityNumberTrace || n > plog.SeverityNumberFatal4 {
+		n = otlp.Severity(l.SeverityText())
 	}
-	name := strings.TrimSuffix(strings.ToLower(l.SeverityText()), "ing") // "warning" is common
-	return byte(max(0, slices.Index(levels, name)))
+	return byte(n+3) / 4
 }
 
 func nanos(t pcommon.Timestamp) int64 { return int64(min(t, math.MaxInt64)) }
 
-func (e *encoder) setResource(resource pcommon.Resource) {
+func (e *encoder) setResource(resource pcommon.Resource, schemaURL string) {
 	e.resource = append(e.resource[:0], tagResource)
 	for _, key := range []string{"service.name", "host.name"} {
 		name := ""
 		if v, ok := resource.Attributes().Get(key); ok {
-			name = v.AsString()
+			name = valueText(v)
 		}
 		e.resource = appendText(e.resource, cut(name, maxServiceBytes))
 	}
 
 	e.detail, e.room = e.detail[:0], maxResourceBytes
-	e.attributes(resource.Attributes())
+	e.numbers(e.attributes(resource.Attributes(), resource.DroppedAttributesCount()))
+	e.name(schemaURL)
 	e.resource, e.resourceDue = appendText(e.resource, e.detail), true
-	e.setScope("")
 }
 
-func (e *encoder) setScope(name string) {
-	e.scope, e.scopeDue = appendText(append(e.scope[:0], tagScope), cut(name, maxNameBytes)), true
+func (e *encoder) setScope(scope pcommon.InstrumentationScope, schemaURL string) {
+	e.detail, e.room = e.detail[:0], maxResourceBytes
+	e.numbers(e.attributes(scope.Attributes(), scope.DroppedAttributesCount()))
+	e.name(schemaURL)
+	e.name(scope.Version())
+
+	e.scope = appendText(append(e.scope[:0], tagScope), e.detail)
+	e.scope, e.scopeDue = appendText(append(e.scope, tagScope), cut(scope.Name(), maxNameBytes)), true
 }
 
 // record writes r with the current detail.
@@ -181,20 +216,24 @@ func (e *encoder) endPiece() {
 	e.start, e.records, e.resourceDue, e.scopeDue = len(e.buf), 0, true, true
 }
 
-func (e *encoder) attributes(attributes pcommon.Map) {
+// attributes writes those that fit. It returns how many are missing, including those that the sender has dropped.
+func (e *encoder) attributes(attributes pcommon.Map, droppedBySender uint32) (dropped uint64) {
+	dropped = uint64(droppedBySender) + uint64(attributes.Len())
 	for key, value := range attributes.All() {
 		if !e.item() {
 			break
 		}
+		dropped--
 		e.text(key)
 		if value.Type() == pcommon.ValueTypeInt { // the same text as below, without an allocation
 			var digits [20]byte
 			e.detail = appendText(e.detail, strconv.AppendInt(digits[:0], value.Int(), 10))
 		} else {
-			e.text(value.AsString())
+			e.text(valueText(value))
 		}
 	}
 	e.endList()
+	return dropped
 }
 
 // item begins an item of a list, if there is room for one.
@@ -207,6 +246,11 @@ func (e *encoder) item() bool {
 }
 
 func (e *encoder) endList() { e.detail = append(e.detail, 0) }
+
+func (e *encoder) numbers(values ...uint64) { e.detail = appendUvarints(e.detail, values...) }
+
+// name writes a short text that needs no room, because a detail has only a few.
+func (e *encoder) name(s string) { e.detail = appendText(e.detail, cut(s, maxNameBytes)) }
 
 func (e *encoder) text(s string) {
 	s = cut(s, min(max(e.room, 0), maxValueBytes))

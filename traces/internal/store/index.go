@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"errors"
 	"maps"
 	"math"
 	"os"
@@ -12,10 +13,10 @@ import (
 )
 
 // An index file is a table of sections (offset, length and checksum, each a uint32) and then the
-// sections: the extent, the compressed summaries, and the buckets of a hash table of trace IDs. So
-// a lookup costs two small reads for each segment, and no memory.
+// sections: the extent, the compressed summaries, the buckets of a hash table of trace IDs, and the
+// attribute filters. So a lookup of a trace costs two small reads for each segment, and no memory.
 //
-// The extent is followed by the shares of the services (evict.go), which older files lack.
+// The extent is followed by the shares of the services (evict.go). Older files lack these, or the filters.
 //
 // A posting in a bucket is a uint64: the high bits of the hash of a trace ID, and in the low bits
 // the offset of a block that has records of the trace.
@@ -24,17 +25,21 @@ const (
 	sectionSummaries = 1
 	sectionBuckets   = 2
 	buckets          = 256
+	sectionFilters   = sectionBuckets + buckets
 	tableEntry       = 12
-	tableBytes       = (sectionBuckets + buckets) * tableEntry
+	tableBytes       = (sectionFilters + 1) * tableEntry
 
 	offsetMask = 1<<26 - 1
 )
 
 // A segment is sealed at these limits whatever its size, to bound the memory of its index.
 const (
-	maxPostings  = 256 << 10
-	maxSummaries = 32 << 10
+	maxPostings    = 256 << 10
+	maxSummaries   = 32 << 10
+	maxFilterBytes = 4 << 20
 )
+
+var errOutdated = errors.New("the index has no attribute filters")
 
 func hashTrace(id [16]byte) uint64 { return xxh3.Hash(id[:]) }
 func bucketOf(hash uint64) int     { return int(hash >> 56) }
@@ -65,12 +70,16 @@ type extent struct {
 
 // index is the index of a segment in memory. Its slices are only appended to.
 type index struct {
-	summaries []summary
-	buckets   [buckets][]uint64
-	postings  int
+	summaries   []summary
+	buckets     [buckets][]uint64
+	postings    int
+	filters     []blockFilter
+	filterBytes int
 }
 
-func (x *index) full() bool { return x.postings >= maxPostings || len(x.summaries) >= maxSummaries }
+func (x *index) full() bool {
+	return x.postings >= maxPostings || len(x.summaries) >= maxSummaries || x.filterBytes >= maxFilterBytes
+}
 
 // summarize returns the summaries of a block, and the hashes of its trace IDs.
 func (st *stream) summarize(offset int64, frameBytes int, b block) (summaries []summary, hashes []uint64) {
@@ -104,7 +113,7 @@ func (st *stream) summarize(offset int64, frameBytes int, b block) (summaries []
 		}
 
 		name, level := r.name, r.level
-		if st.name == "logs" {
+		if st.holdsLogs() {
 			name, level = r.host, r.logLevel()
 		}
 		sum.times = sum.times.union(period{r.time, r.time})
@@ -129,7 +138,7 @@ func (st *stream) summarize(offset int64, frameBytes int, b block) (summaries []
 }
 
 // add enters a block into the index and the extent of the segment.
-func (seg *segment) add(offset int64, b block, summaries []summary, hashes []uint64) {
+func (seg *segment) add(offset int64, b block, summaries []summary, hashes []uint64, filters []blockFilter) {
 	x := seg.index
 	if len(x.summaries) == 0 {
 		seg.times, seg.firstArrived = period{always.to, always.from}, b.arrived
@@ -145,10 +154,18 @@ func (seg *segment) add(offset int64, b block, summaries []summary, hashes []uin
 		*bucket = append(*bucket, hash&^offsetMask|uint64(offset))
 	}
 	x.postings += len(hashes)
+
+	for _, f := range filters {
+		// A segment that was merged, or written without filters, may have more attributes than a section holds.
+		if x.filterBytes > 2*maxFilterBytes {
+			f.bloom = nil
+		}
+		x.filters, x.filterBytes = append(x.filters, f), x.filterBytes+len(f.service)+len(f.bloom)
+	}
 }
 
 func (x *index) encode(e extent) []byte {
-	file := make([]byte, tableBytes, tableBytes+8*x.postings+32*len(x.summaries))
+	file := make([]byte, tableBytes, tableBytes+8*x.postings+40*len(x.summaries)+x.filterBytes)
 	start := len(file)
 	endSection := func(section int) {
 		entry := file[section*tableEntry:]
@@ -180,6 +197,11 @@ func (x *index) encode(e extent) []byte {
 		}
 		endSection(sectionBuckets + i)
 	}
+
+	for _, f := range x.filters {
+		file = appendText(appendUvarints(appendText(file, f.service), uint64(f.offset)), []byte(f.bloom))
+	}
+	endSection(sectionFilters)
 	return file
 }
 
@@ -259,6 +281,23 @@ func readSummaries(path string) (summaries []summary, err error) {
 		summaries = append(summaries, s)
 	}
 	return summaries, nil
+}
+
+// lacksFilters reports whether the first section of a file begins where the table has the entry of the filters.
+func lacksFilters(path string) bool {
+	start, _ := readFile(path, 4)
+	return len(start) == 4 && le.Uint32(start) == sectionFilters*tableEntry
+}
+
+func readFilters(path string) (filters []blockFilter, err error) {
+	if lacksFilters(path) {
+		return nil, errOutdated
+	}
+	data, err := readSection(path, sectionFilters)
+	for d := (decoder{rest: data}); len(d.rest) > 0; {
+		filters = append(filters, blockFilter{serviceBlock{string(d.bytes()), d.number()}, d.bytes()})
+	}
+	return filters, err
 }
 
 func readBucket(path string, bucket int) ([]uint64, error) {

@@ -15,9 +15,6 @@ import (
 	"nekoq/traces/api"
 )
 
-// wordsInWork is how many words of a query cost as much to search for as a block costs to read.
-const wordsInWork = 8
-
 // Logs returns the matching records whose service is visible, and a cursor for what arrives next.
 //
 // Without after, it returns the newest records of the period, oldest first, and reports whether
@@ -38,6 +35,8 @@ func (s *Store) Logs(
 	p := periodOf(req.From, req.To)
 	q := s.newScan(ctx, &s.logs)
 	defer q.close()
+	q.attributes = f.attributes
+
 	var candidates []candidate
 	if req.TraceID != "" {
 		candidates = q.byTrace(p, f.traceID)
@@ -61,6 +60,7 @@ func (s *Store) follow(ctx context.Context, f *logFilter, cursor uint64) ([]api.
 	records, err := longpoll.For(ctx, s.cfg.Clock, time.Duration(f.Wait), func(ctx context.Context) ([]api.LogRecord, longpoll.Wait, error) {
 		q := s.newScan(ctx, &s.logs)
 		defer q.close()
+		q.attributes = f.attributes
 		if cursor > q.head.next() { // the store was lost, and the clock set back
 			cursor = s.logs.opened
 		}
@@ -152,12 +152,13 @@ func (r *record) logLevel() byte { return cmp.Or(r.level, levelInfo) }
 // logFilter applies a request, except for its period.
 type logFilter struct {
 	*api.LogsRequest
-	traceID  [16]byte
-	level    byte
-	hosts    uint64
-	words    [][]byte
-	services visibility
-	text     []byte // reused for each record
+	traceID    [16]byte
+	level      byte
+	hosts      uint64
+	words      [][]byte
+	attributes []api.Attribute
+	services   visibility
+	text       []byte // reused for each record
 }
 
 func newLogFilter(req *api.LogsRequest, visible func(string) bool) (*logFilter, error) {
@@ -181,7 +182,10 @@ func newLogFilter(req *api.LogsRequest, visible func(string) bool) (*logFilter, 
 		}
 		f.traceID = [16]byte(id)
 	}
-	return f, nil
+
+	var err error
+	f.attributes, err = api.ParseAttributeFilter(req.Attributes)
+	return f, err
 }
 
 func (f *logFilter) admits(sum *summary) bool {
@@ -192,7 +196,7 @@ func (f *logFilter) admits(sum *summary) bool {
 func (f *logFilter) matches(q *scan, r *record) bool {
 	return r.logLevel() >= f.level && (f.TraceID == "" || r.traceID == f.traceID) &&
 		(f.Service == "" || string(r.service) == f.Service) && (f.Host == "" || string(r.host) == f.Host) &&
-		f.services.allows(r.service) && f.hasWords(q, r)
+		f.services.allows(r.service) && q.hasAttributes(r) && f.hasWords(q, r)
 }
 
 func (f *logFilter) hasWords(q *scan, r *record) bool {
@@ -208,7 +212,7 @@ func (f *logFilter) hasWords(q *scan, r *record) bool {
 	}
 
 	for _, word := range f.words {
-		q.work -= len(f.text) / wordsInWork
+		q.work -= len(f.text) / searchesInWork
 		if !bytes.Contains(f.text, word) {
 			return false
 		}

@@ -117,6 +117,7 @@ func TestLogFilters(t *testing.T) {
 	assert.Equal(t, []api.LogRecord{{
 		Time: epoch, Service: "bank", Host: "db-1", Level: "error", Body: "1 Payment of ÉMILE failed",
 		TraceID: id, SpanID: "0200000000000000", Attributes: []api.Attribute{{Key: "order", Value: "4711"}},
+		SeverityNumber: 20, Resource: []api.Attribute{{Key: "service.name", Value: "bank"}, {Key: "host.name", Value: "db-1"}},
 	}}, records)
 	assert.Equal(t, []string{"bank", "mail", "shop"}, s.LogServices(epoch, epoch))
 

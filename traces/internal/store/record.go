@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"go.opentelemetry.io/collector/pdata/ptrace"
+
 	"nekoq/services/operation"
 	"nekoq/traces/api"
 )
@@ -17,14 +19,22 @@ import (
 // scope apply to the records after them. Text has its length before it, as a uvarint. Each item
 // of a list begins with the byte 1, and the byte 0 ends the list.
 //
-//	resource     service, host, attributes as text
-//	scope        name
-//	record       trace ID, parent ID, span ID, time (varint, relative to the previous record of
-//	             the resource), duration (uvarint), detail as text, level (byte), name
-//	span detail  kind (byte), status message, attributes, list of events (time relative to the
-//	             span, name, attributes), list of links (trace ID, span ID)
-//	log detail   body, attributes
-//	attributes   list of key and value, both as text
+//	resource         service, host, detail as text
+//	scope            name. If two follow each other, the first has the detail in place of a name.
+//	record           trace ID, parent ID, span ID, time (varint, relative to the previous record of
+//	                 the resource), duration (uvarint), detail as text, level (byte), span or event name
+//	resource detail  attributes | dropped attributes, schema URL
+//	scope detail     attributes, dropped attributes, schema URL, version
+//	span detail      kind (byte), status message, attributes, list of events (time relative to the
+//	                 span, name, attributes), list of links (trace ID, span ID) | status (byte), trace state,
+//	                 flags, dropped attributes, events and links; for each event: dropped attributes;
+//	                 for each link: attributes, dropped attributes, flags, trace state
+//	log detail       body, attributes | dropped attributes, flags, severity number, severity text,
+//	                 observed time (varint, relative to the record)
+//	attributes       list of key and value, both as text
+//
+// Flags and counts are uvarints. The detail of a scope and the fields after a bar are optional: earlier
+// releases skip them, and in their files they read as zeros.
 const (
 	tagResource = 1
 	tagScope    = 2
@@ -44,7 +54,8 @@ var (
 
 // record is a span or a log record. Its slices point into the data of a block.
 type record struct {
-	service, host, resource, scope []byte
+	service, host, resource, scope, scopeDetail []byte
+	resources, scopes                           int // entries so far, by which a reader notices a new one
 
 	seq              uint64
 	end              int // offset after its entry in the block
@@ -59,12 +70,18 @@ type record struct {
 func (b block) all() iter.Seq[*record] {
 	return func(yield func(*record) bool) {
 		r := record{seq: b.first}
-		for d := (decoder{rest: b.data}); len(d.rest) > 0; {
-			switch d.byte() {
+		var tag, previous byte
+		for d := (decoder{rest: b.data}); len(d.rest) > 0; previous = tag {
+			switch tag = d.byte(); tag {
 			case tagResource:
 				r.service, r.host, r.resource, r.time = d.bytes(), d.bytes(), d.bytes(), 0
+				r.resources++
 			case tagScope:
+				if r.scopeDetail = nil; previous == tagScope {
+					r.scopeDetail = r.scope
+				}
 				r.scope = d.bytes()
+				r.scopes++
 			case tagRecord:
 				copy(r.traceID[:], d.take(16))
 				copy(r.parentID[:], d.take(8))
@@ -85,10 +102,10 @@ func (b block) all() iter.Seq[*record] {
 
 // span returns the record as a span, with an estimate of its size in a response.
 func (r *record) span() (api.Span, int) {
-	d, resource := decoder{rest: r.detail}, decoder{rest: r.resource}
+	d := decoder{rest: r.detail}
 	s := api.Span{
 		SpanID: hex.EncodeToString(r.spanID[:]), ParentID: optionalID(r.parentID[:]),
-		Service: d.text(r.service), Name: d.text(r.name), Scope: d.text(r.scope), Resource: resource.attributes(),
+		Service: d.text(r.service), Name: d.text(r.name), Scope: d.text(r.scope),
 		Start: timeOf(r.time), Duration: operation.Duration(r.duration), Error: r.level == levelFailed,
 		Kind: nameOf(kinds, d.byte()), Message: d.text(d.bytes()), Attributes: d.attributes(),
 	}
@@ -98,7 +115,22 @@ func (r *record) span() (api.Span, int) {
 	for d.more() {
 		s.Links = append(s.Links, api.SpanLink{TraceID: hex.EncodeToString(d.take(16)), SpanID: hex.EncodeToString(d.take(8))})
 	}
-	return s, r.size() + len(r.resource) + len(r.scope) + (d.items+resource.items)*itemCost + d.growth + resource.growth
+
+	s.OK, s.TraceState, s.Flags = d.byte() == byte(ptrace.StatusCodeOk), d.text(d.bytes()), d.number()
+	s.DroppedAttributes, s.DroppedEvents, s.DroppedLinks = d.number(), d.number(), d.number()
+	for i := range s.Events {
+		s.Events[i].DroppedAttributes = d.number()
+	}
+	for i := range s.Links {
+		link := &s.Links[i]
+		if attributes := d.attributes(); attributes != nil {
+			link.Attributes = &attributes
+		}
+		link.DroppedAttributes, link.Flags, link.TraceState = d.number(), d.number(), d.text(d.bytes())
+	}
+
+	s.Resource, s.Origin = d.origin(r)
+	return s, r.size() + d.items*itemCost + d.growth
 }
 
 // log returns the record as a log record, with an estimate of its size in a response.
@@ -107,13 +139,30 @@ func (r *record) log() (api.LogRecord, int) {
 	l := api.LogRecord{
 		Time: timeOf(r.time), Service: d.text(r.service), Host: d.text(r.host), Level: nameOf(levels, r.level),
 		TraceID: optionalID(r.traceID[:]), SpanID: optionalID(r.spanID[:]), Body: d.text(d.bytes()), Attributes: d.attributes(),
+		DroppedAttributes: d.number(), Flags: d.number(), SeverityNumber: int(d.number()), SeverityText: d.text(d.bytes()),
+		Scope: d.text(r.scope), EventName: d.text(r.name),
 	}
+	if delay := d.varint(); delay != 0 {
+		l.ObservedTime = timeOf(r.time + delay)
+	}
+
+	l.Resource, l.Origin = d.origin(r)
 	return l, r.size() + d.items*itemCost + d.growth
+}
+
+// origin moves the decoder on to the details of a record's resource and scope.
+func (d *decoder) origin(r *record) (resource []api.Attribute, o api.Origin) {
+	d.rest = r.resource
+	resource, o.ResourceDroppedAttributes, o.ResourceSchemaURL = d.attributes(), d.number(), d.text(d.bytes())
+	d.rest = r.scopeDetail
+	o.ScopeAttributes, o.ScopeDroppedAttributes = d.attributes(), d.number()
+	o.ScopeSchemaURL, o.ScopeVersion = d.text(d.bytes()), d.text(d.bytes())
+	return resource, o
 }
 
 func (r *record) size() int {
 	const fixedFields = 192
-	return fixedFields + len(r.service) + len(r.host) + len(r.name) + len(r.detail)
+	return fixedFields + len(r.service) + len(r.host) + len(r.name) + len(r.detail) + len(r.resource) + len(r.scope) + len(r.scopeDetail)
 }
 
 func nameOf(names []string, i byte) string {
@@ -190,6 +239,8 @@ func (d *decoder) uvarint() uint64 {
 	d.rest = d.rest[n:]
 	return v
 }
+
+func (d *decoder) number() int64 { return int64(d.uvarint()) }
 
 func (d *decoder) varint() int64 {
 	v := d.uvarint()

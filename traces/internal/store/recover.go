@@ -139,46 +139,67 @@ func (s *Store) recoverHead(st *stream) error {
 	return os.Truncate(s.headPath(st), st.head.fileBytes)
 }
 
-// reindex builds the index of a segment from its intact blocks. Without any it returns errDamaged.
+// reindex replaces the index of a segment.
 func (s *Store) reindex(st *stream, seg *segment) error {
+	rebuilt, err := st.readSegment(seg.path)
+	if err == nil {
+		s.replaceIndex(seg, rebuilt)
+	}
+	return err
+}
+
+// readSegment builds the index of a segment from its intact blocks. Without any it returns errDamaged.
+func (st *stream) readSegment(path string) (*segment, error) {
+	seg := &segment{path: path, index: new(index)}
 	file, err := readFile(seg.dataPath(), offsetMask)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	seg.size = int64(len(file))
 
-	rebuilt := segment{path: seg.path, size: int64(len(file)), index: new(index)}
 	var reader blockReader
 	for offset, frame := range frames(file) {
 		if b, err := reader.decompress(frame); err == nil {
 			summaries, hashes := st.summarize(offset, frameHeader+len(frame.data), b)
-			rebuilt.add(offset, b, summaries, hashes)
+			seg.add(offset, b, summaries, hashes, st.filters(offset, b))
 		}
 	}
-	if len(rebuilt.index.summaries) == 0 {
-		return errDamaged
+	if len(seg.index.summaries) == 0 {
+		return nil, errDamaged
 	}
-
-	s.publish(func() { *seg = rebuilt })
-	s.warn("cannot write an index of spans or logs, so it stays in memory", s.writeIndex(seg))
-	return nil
+	return seg, nil
 }
 
-// repair rebuilds an index that a query could not read. It reports whether the segment still exists.
-func (s *Store) repair(st *stream, seg *segment, cause error) (bool, error) {
+func (s *Store) replaceIndex(seg, rebuilt *segment) {
+	s.publish(func() { *seg = *rebuilt })
+	s.warn("cannot write an index of spans or logs, so it stays in memory", s.writeIndex(seg))
+}
+
+// repair rebuilds an index that a scan could not read. It reports whether the segment still exists.
+// Writes go on meanwhile, since a sealed segment does not change during a scan.
+func (s *Store) repair(st *stream, seg *segmentView, cause error) (bool, error) {
+	rebuilt, err := st.readSegment(seg.path)
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	if s.closed || !slices.Contains(st.segments, seg) {
+	if s.closed || !slices.Contains(st.segments, seg.live) {
 		return false, nil
 	}
 
-	s.cfg.Logger.Warn("rebuilding an index of spans or logs", "file", seg.indexPath(), "error", cause)
-	err := s.reindex(st, seg)
+	if isLost(cause) {
+		s.cfg.Logger.Warn("rebuilding an index of spans or logs", "file", seg.indexPath(), "error", cause)
+	}
 	if isLost(err) {
-		s.drop(st, seg)
+		s.drop(st, seg.live)
 		return false, nil
+	}
+	if err == nil {
+		s.replaceIndex(seg.live, rebuilt)
 	}
 	return err == nil, err
 }
+
+func needsRepair(err error) bool { return isLost(err) || errors.Is(err, errOutdated) }
 
 // isLost reports whether err means that data is gone, and not that it is unavailable for now.
 func isLost(err error) bool { return errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) }

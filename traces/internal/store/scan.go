@@ -7,6 +7,8 @@ import (
 	"math"
 	"os"
 	"slices"
+
+	"nekoq/traces/api"
 )
 
 // The work of a query is counted in uncompressed bytes.
@@ -14,6 +16,9 @@ const (
 	maxWork       = 256 << 20
 	summaryWork   = 64
 	candidateWork = 512 // bounds the memory of candidates
+
+	// searchesInWork is how many searches through a text cost as much as reading it from a block.
+	searchesInWork = 8
 )
 
 // rank orders records and blocks. A query wants the highest.
@@ -52,6 +57,8 @@ type scan struct {
 	segments []segmentView
 	head     block
 	grown    <-chan struct{} // closed when the stream holds more than the view
+
+	attributes []api.Attribute // that the records of interest all have
 
 	reader     blockReader
 	work       int  // that is left
@@ -102,10 +109,15 @@ func fromIndex[T any](q *scan, seg *segmentView, inMemory func(*index) []T, inFi
 	}
 
 	part, err := read()
-	if isLost(err) {
+	if needsRepair(err) {
+		q.store.repairMu.Lock()
+		defer q.store.repairMu.Unlock()
+		q.work -= int(seg.size)
+		part, err = read() // another scan may have repaired it meanwhile
+	}
+	if needsRepair(err) {
 		var repaired bool
-		if repaired, err = q.store.repair(q.stream, seg.live, err); repaired {
-			q.work -= int(seg.size)
+		if repaired, err = q.store.repair(q.stream, seg, err); repaired {
 			part, err = read()
 		}
 	}
@@ -128,11 +140,19 @@ func (q *scan) summaries(seg *segmentView, p period, visit func(*summary)) {
 	q.work -= len(list) * summaryWork
 }
 
-// appendCandidates appends the blocks of a segment that have a summary which match accepts, oldest first.
+// appendCandidates appends the blocks of a segment that have a summary which match accepts, and that may
+// have the attributes of the scan, oldest first.
 func (q *scan) appendCandidates(list []candidate, seg *segmentView, p period, match func(*summary) (bound int64, ok bool)) []candidate {
+	var admitted map[serviceBlock]bool
+	if len(q.attributes) > 0 {
+		if admitted = q.blocksWithAttributes(seg); len(admitted) == 0 {
+			return list
+		}
+	}
+
 	q.summaries(seg, p, func(sum *summary) {
 		bound, ok := match(sum)
-		if !ok {
+		if !ok || admitted != nil && !admitted[serviceBlock{sum.service, sum.offset}] {
 			return
 		}
 		if n := len(list) - 1; n >= 0 && list[n].seg == seg && list[n].offset == sum.offset {

@@ -52,7 +52,9 @@ func (s *Store) Trace(ctx context.Context, id [16]byte, visible func(service str
 
 // Find returns the best matching span of each trace, in the order of the request. A span belongs
 // to the period in which it starts. It reports whether there may be better matches.
-func (s *Store) Find(ctx context.Context, req *api.FindRequest) (matches []api.TraceMatch, incomplete bool, err error) {
+func (s *Store) Find(
+	ctx context.Context, req *api.FindRequest, visible func(service string) bool,
+) (matches []api.TraceMatch, incomplete bool, err error) {
 	p, shortest, names := periodOf(req.From, req.To), int64(req.MinDuration), nameFilter(req.Operation)
 	var level byte
 	if req.Failed {
@@ -65,22 +67,33 @@ func (s *Store) Find(ctx context.Context, req *api.FindRequest) (matches []api.T
 		return start
 	}
 
+	services := visibility{check: func(service string) bool {
+		return (req.Service == "" || service == req.Service) && (visible == nil || visible(service))
+	}}
+
 	q := s.newScan(ctx, &s.spans)
 	defer q.close()
+	if q.attributes, err = api.ParseAttributeFilter(req.Attributes); err != nil {
+		return nil, false, err
+	}
 	candidates := q.bySummary(p, func(sum *summary) (int64, bool) {
 		return order(min(sum.times.to, p.to), sum.longest),
-			sum.service == req.Service && sum.level >= level && sum.longest >= shortest && sum.names&names != 0
+			services.allows([]byte(sum.service)) && sum.level >= level && sum.longest >= shortest && sum.names&names != 0
 	})
 
 	best := top[api.TraceMatch]{limit: req.Limit, key: func(m *api.TraceMatch) string { return m.TraceID }}
 	best.search(q, candidates, func(r *record) {
 		at := rank{order(r.time, r.duration), r.seq}
 		if best.wants(at) && p.contains(r.time) && r.level >= level && r.duration >= shortest &&
-			string(r.service) == req.Service && (req.Operation == "" || string(r.name) == req.Operation) {
-			best.add(at, 0, api.TraceMatch{
+			services.allows(r.service) && (req.Operation == "" || string(r.name) == req.Operation) && q.hasAttributes(r) {
+			match := api.TraceMatch{
 				TraceID: hex.EncodeToString(r.traceID[:]), Operation: text(r.name),
 				Start: timeOf(r.time), Duration: operation.Duration(r.duration), Error: r.level == levelFailed,
-			})
+			}
+			if req.Service == "" {
+				match.Service = services.service
+			}
+			best.add(at, 0, match)
 		}
 	})
 	return best.values(), q.incomplete, q.err

@@ -11,7 +11,7 @@
 //	format            the version of everything below
 //	STREAM.head       frames (frame.go) of entries (record.go)
 //	STREAM-FIRST.seg  frames of compressed entries; FIRST is the first sequence number, in hex
-//	STREAM-FIRST.idx  the index (index.go), which is rebuilt if it is missing or damaged
+//	STREAM-FIRST.idx  the index (index.go), which is rebuilt if it is missing, damaged or outdated
 //
 // A batch is written before it is acknowledged, so it survives a crash of the process. It is
 // synced a few seconds later. Damage costs the frames that it touches, and no others.
@@ -54,10 +54,10 @@ type Config struct {
 
 // Store is safe for concurrent use.
 type Store struct {
-	cfg     Config
-	pending atomic.Int64 // bytes of the batches that are being written or wait for it
-	closing chan struct{}
-	syncer  sync.WaitGroup
+	cfg        Config
+	pending    atomic.Int64 // bytes of the batches that are being written or wait for it
+	closing    chan struct{}
+	background sync.WaitGroup
 
 	work         int // that a query may do
 	reportDamage sync.Once
@@ -66,6 +66,9 @@ type Store struct {
 
 	// evictMu is held for reading by scans, so that no records move under them. It is taken before writeMu.
 	evictMu sync.RWMutex
+
+	// repairMu lets one scan at a time rebuild an index. It is taken before writeMu.
+	repairMu sync.Mutex
 
 	// writeMu serialises all changes, and is held during their I/O.
 	writeMu   sync.Mutex
@@ -97,12 +100,13 @@ func Open(dir string, cfg Config) (*Store, error) {
 		return nil, s.fileError(err)
 	}
 	cfg.Disk.Register(writerName, s)
+	s.upgradeIndexes()
 	return s, nil
 }
 
 // Close makes everything durable, and ends the queries that wait.
 func (s *Store) Close() error {
-	defer s.syncer.Wait()
+	defer s.background.Wait()
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	if s.closed {

@@ -207,6 +207,7 @@ func TestTraceIsBounded(t *testing.T) {
 
 	got, _, _ = s.Trace(t.Context(), traceID(3), nil)
 	assert.InDelta(t, maxDetailBytes/itemCost, len(got[0].Events), 5)
+	assert.EqualValues(t, 20_000-len(got[0].Events), got[0].DroppedEvents)
 }
 
 func TestFindAgreesWithAFullScan(t *testing.T) {
@@ -247,7 +248,7 @@ func TestFindAgreesWithAFullScan(t *testing.T) {
 			}
 		}
 
-		got, incomplete, err := s.Find(t.Context(), r)
+		got, incomplete, err := s.Find(t.Context(), r, nil)
 		require.NoError(t, err)
 		require.False(t, incomplete)
 		require.Equal(t, want, got, "%+v", r)
@@ -273,13 +274,13 @@ func TestFindSkipsBlocksDespiteWrongClocks(t *testing.T) {
 
 	for want, r := range map[int]api.FindRequest{10: {Failed: true}, 20: {Order: api.Slowest}, 30: {Service: "bank"}, 40: {Operation: "put"}, 99: {}} {
 		r.Service, r.Limit, r.From, r.To = cmp.Or(r.Service, "shop"), 1, epoch, epoch.Add(time.Hour)
-		got, incomplete, err := s.Find(t.Context(), &r)
+		got, incomplete, err := s.Find(t.Context(), &r, nil)
 		require.NoError(t, err)
 		require.False(t, incomplete, want)
 		require.Equal(t, fmt.Sprintf("%x", traceID(want)), got[0].TraceID)
 	}
 
-	got, incomplete, err := s.Find(t.Context(), &api.FindRequest{Service: "shop", Limit: 50, Period: api.Period{From: epoch, To: epoch.Add(time.Hour)}})
+	got, incomplete, err := s.Find(t.Context(), &api.FindRequest{Service: "shop", Limit: 50, Period: api.Period{From: epoch, To: epoch.Add(time.Hour)}}, nil)
 	require.NoError(t, err)
 	assert.True(t, incomplete)
 	assert.Less(t, len(got), 7)
@@ -330,7 +331,7 @@ func TestBudgetDropsTheOldestFirst(t *testing.T) {
 	assert.LessOrEqual(t, diskBytes(t, dir), int64(budget/4))
 }
 
-func TestRealisticSpansTakeAQuarterOfTheirSize(t *testing.T) {
+func TestRealisticSpansTakeAFifthOfTheirSize(t *testing.T) {
 	dir, shop, size := t.TempDir(), shoptraces.New(1), 0
 	s := open(t, dir, Config{})
 	for range 20 {
@@ -340,7 +341,7 @@ func TestRealisticSpansTakeAQuarterOfTheirSize(t *testing.T) {
 	}
 	require.NoError(t, s.Close())
 	t.Log(size/20/512, "bytes a span in protobuf, on disk", diskBytes(t, dir)/20/512)
-	assert.Less(t, float64(diskBytes(t, dir))/float64(size), 0.25)
+	assert.Less(t, float64(diskBytes(t, dir))/float64(size), 0.2)
 }
 
 func TestMemoryDoesNotGrowWithWhatIsStored(t *testing.T) {
@@ -406,7 +407,7 @@ func TestQueriesRunWhileSegmentsAreDropped(t *testing.T) {
 				assert.NoError(t, s.AddSpans(batch(testSpan{trace: n, note: noise(n, 4<<10)})))
 				_, truncated, err := s.Trace(t.Context(), traceID(n/2), nil)
 				assert.NoError(t, err)
-				_, incomplete, err := s.Find(t.Context(), &api.FindRequest{Service: "shop", Limit: 100})
+				_, incomplete, err := s.Find(t.Context(), &api.FindRequest{Service: "shop", Limit: 100}, nil)
 				assert.NoError(t, err)
 				assert.False(t, truncated || incomplete)
 			}

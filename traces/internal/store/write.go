@@ -30,6 +30,8 @@ type stream struct {
 	grown    chan struct{} // closed at the next batch; nil if no query waits for one
 }
 
+func (st *stream) holdsLogs() bool { return st.name == "logs" }
+
 // head holds the newest records. Its data is only appended to, so queries can share it.
 type head struct {
 	block
@@ -134,11 +136,12 @@ func (s *Store) appendBlock(st *stream, b block) error {
 	}
 
 	summaries, hashes := st.summarize(seg.size, len(s.frame), b)
+	filters := st.filters(seg.size, b)
 	s.publish(func() {
 		if st.active == nil {
 			st.active, st.segments = seg, append(st.segments, seg)
 		}
-		seg.add(seg.size, b, summaries, hashes)
+		seg.add(seg.size, b, summaries, hashes, filters)
 		seg.size, seg.lastArrived = seg.size+int64(len(s.frame)), now
 		st.head = head{block: block{first: b.next()}}
 	})
@@ -198,7 +201,7 @@ func (s *Store) syncSoon() {
 	s.syncDue = true
 
 	timer := s.cfg.Clock.NewTimer(syncDelay)
-	s.syncer.Go(func() {
+	s.background.Go(func() {
 		defer timer.Stop()
 		select {
 		case <-s.closing:

@@ -111,6 +111,19 @@ func TestServiceErrorsLeadToSpanAndLogs(t *testing.T) {
 	}
 	require.Equal(t, 3, portaltest.Eval[int](page, "document.querySelectorAll('.records li').length"))
 	page.Picture("traces-logs")
+	page.ClickOn(".records .source")
+	waitIn(page, "dialog .attributes", "service.name shop")
+	page.Click("Close")
+	page.Fill("Attributes", "service.name=bank")
+	page.ClickOn("form.inline button")
+	page.WaitText("No log records match")
+
+	page.Click("Find traces")
+	page.WaitText("Enter attributes")
+	page.Fill("Attributes", "service.name=pay")
+	page.ClickOn("form.inline button")
+	waitIn(page, "tbody tr", "charge pay")
+	page.Picture("traces-search")
 
 	// From here on, the page's responses lack a node.
 	page.Eval(`window.fetch = ((real) => async (...args) => Response.json({...await (await real(...args)).json(), missing_nodes: ['n3']}))(fetch)`)

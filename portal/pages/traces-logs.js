@@ -2,14 +2,17 @@
 // Log records: search and follow.
 import {html, useEffect, useLayoutEffect, useMemo, useRef, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
-import {Answer, Problem} from '../ui/parts.js';
+import {Answer, Dialog, Problem} from '../ui/parts.js';
 import {language, many, t} from '../ui/text.js';
-import {useFields, usePolled} from './hosts-parts.js';
-import {Choice, linkTo, Omissions, Range, rangeOf, traceLink} from './traces-parts.js';
+import {Facts, useFields, usePolled} from './hosts-parts.js';
+import {Attributes, Choice, linkTo, mono, Omissions, OriginAttributes, Range, rangeOf, traceLink} from './traces-parts.js';
 
 /** @import {InputEvent} from './hosts-parts.js' */
-/** @import {Attribute, Coverage} from './traces-parts.js' */
-/** @typedef {{time: string, service: string, host?: string, level?: string, body: string, trace_id?: string, span_id?: string, attributes?: Attribute[]}} LogRecord */
+/** @import {Attribute, Coverage, Origin} from './traces-parts.js' */
+/**
+ * @typedef {Origin & {time: string, service: string, host?: string, level?: string, body: string, trace_id?: string, span_id?: string,
+ *   attributes?: Attribute[], event_name?: string, severity_text?: string}} LogRecord
+ */
 /** @typedef {Coverage & {records: LogRecord[], cursor: string}} LogList */
 /** @typedef {Record<string, string | null>} Filter */
 
@@ -24,7 +27,8 @@ const timeFormat = new Intl.DateTimeFormat(language, {
 export function Logs({url}) {
 	const [searches, setSearches] = useState(0); // the same search can be repeated
 	const get = (/** @type {string} */ name) => url.searchParams.get(name) ?? '';
-	const words = {service: get('service'), host: get('host'), q: get('q')}, filter = {...words, level: get('level')};
+	const words = {service: get('service'), host: get('host'), q: get('q'), attributes: get('attributes')};
+	const filter = {...words, level: get('level')};
 	const levels = {'': t`All levels`, ...Object.fromEntries(['debug', 'info', 'warn', 'error', 'fatal'].map((level) => [level, `≥ ${level}`]))};
 	const empty = Object.values(filter).some(Boolean) ? t`No log records match in this time range.`
 		: t`No log records in this time range. The output of apps appears here, and so do logs that an OpenTelemetry SDK sends to ${location.origin + logsApi}.`;
@@ -36,18 +40,19 @@ export function Logs({url}) {
 		<${LogRecords} key=${searches} filter=${filter} since=${rangeOf(url)} follow=${get('follow') !== ''} empty=${empty} />`;
 }
 
-/** @param {{words: {service: string, host: string, q: string}, searched: () => void}} props */
+/** @param {{words: {service: string, host: string, q: string, attributes: string}, searched: () => void}} props */
 function Search({words, searched}) {
 	const {fields, input} = useFields(words);
 	const submit = (/** @type {Event} */ e) => {
 		e.preventDefault();
-		setQuery({service: fields.service.trim(), host: fields.host.trim(), q: fields.q.trim()});
+		setQuery({service: fields.service.trim(), host: fields.host.trim(), q: fields.q.trim(), attributes: fields.attributes.trim()});
 		searched();
 	};
 	return html`<form class="inline" onSubmit=${submit}>
 		<input type="search" aria-label=${t`Words`} placeholder=${t`Words`} ...${input('q')} />
 		<input class="narrow" aria-label=${t`Service`} placeholder=${t`Service`} ...${input('service')} />
 		<input class="narrow" aria-label=${t`Host`} placeholder=${t`Host`} ...${input('host')} />
+		<input class="narrow" aria-label=${t`Attributes`} placeholder=${t`attribute=value`} ...${input('attributes')} />
 		<button>${t`Search`}</button></form>`;
 }
 
@@ -85,6 +90,7 @@ function Tail({found, filter, follow, empty}) {
  */
 function Lines({records, firstKey, inTrace}) {
 	const box = useRef(/** @type {HTMLElement | null} */ (null)), atEnd = useRef(true);
+	const [opened, open] = useState(/** @type {LogRecord | null} */ (null));
 	useLayoutEffect(() => {
 		if (box.current && atEnd.current) box.current.scrollTop = box.current.scrollHeight;
 	}, [records]);
@@ -93,18 +99,31 @@ function Lines({records, firstKey, inTrace}) {
 	};
 
 	return html`<ol class="log-lines records mono" tabindex="0" aria-label=${t`Logs`} ref=${box} onScroll=${scrolled}>
-		${records.map((record, i) => html`<${Line} key=${firstKey + i} record=${record} inTrace=${inTrace} />`)}</ol>`;
+		${records.map((record, i) => html`<${Line} key=${firstKey + i} record=${record} inTrace=${inTrace} open=${open} />`)}</ol>
+		${opened && html`<${RecordDetails} record=${opened} close=${() => open(null)} />`}`;
 }
 
-/** @param {{record: LogRecord, inTrace: boolean}} props */
-function Line({record, inTrace}) {
+/** @param {{record: LogRecord, inTrace: boolean, open: (record: LogRecord) => void}} props */
+function Line({record, inTrace, open}) {
 	return useMemo(() => {
 		const source = [record.service, record.host].filter(Boolean).join(' ');
 		const link = record.trace_id && (!inTrace || record.span_id) && traceLink(record.trace_id, record.span_id);
 		return html`<li class=${record.level}><time datetime=${record.time}>${timeFormat.format(new Date(record.time))}</time>
-			<span class="level">${record.level}</span><span class="soft one-line" title=${source}>${source}</span>
+			<span class="level">${record.level}</span>
+			<button class="source" title=${source} onClick=${() => open(record)}>${source}</button>
 			<span><span class="text">${record.body}</span>
 				<span class="soft text">${record.attributes?.map(({key, value}) => ` ${key}=${value}`).join('')}</span>
 				${link && html`<span class="soft"> <a href=${link}>${inTrace ? t`span` : t`trace`}</a></span>`}</span></li>`;
 	}, [record]);
 }
+
+/** @param {{record: LogRecord, close: () => void}} props */
+const RecordDetails = ({record, close}) => html`<${Dialog} label=${t`Log record`} close=${close}>
+	<form method="dialog" class="row"><h1>${t`Log record`}</h1><button class="push">${t`Close`}</button></form>
+	<p class="mono wraps">${record.body}</p>
+	<${Facts} facts=${[
+		[t`Severity`, mono(record.severity_text || record.level)], [t`Logger`, mono(record.scope, record.scope_version)],
+		[t`Event name`, mono(record.event_name)],
+	]} />
+	${Boolean(record.attributes?.length) && html`<${Attributes} title=${t`Attributes`} attributes=${record.attributes} />`}
+	<${OriginAttributes} of=${record} /><//>`;

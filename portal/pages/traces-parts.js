@@ -11,6 +11,7 @@ import {secondsOf} from './pipelines-parts.js';
 /** @typedef {Figures & {name: string}} NamedFigures */
 /** @typedef {{missing_nodes?: string[], incomplete?: boolean, filtered?: boolean}} Coverage */
 /** @typedef {{key: string, value: string}} Attribute */
+/** @typedef {{resource?: Attribute[], scope?: string, scope_version?: string, scope_attributes?: Attribute[]}} Origin */
 
 export const api = '/v1/traces';
 export const base = '/portal/traces';
@@ -55,6 +56,18 @@ export const Omissions = ({of}) => of && html`
 	${Boolean(of.missing_nodes?.length) && html`<p class="note warn">${t`Data may be missing, because these nodes did not respond: ${of.missing_nodes?.join(', ')}`}</p>`}
 	${of.incomplete && html`<p class="note warn">${t`The search stopped before the start of the time range. Narrow it with a filter.`}</p>`}
 	${of.filtered && html`<p class="note">${t`Services that you have no permission to read are hidden.`}</p>`}`;
+
+/** @param {{title: unknown, attributes?: Attribute[]}} props */
+export const Attributes = ({title, attributes = []}) => html`<section class="attributes"><h2 class="wraps">${title}</h2>
+	<dl class="facts mono">${attributes.map(({key, value}) => html`<dt>${key}</dt><dd>${value}</dd>`)}</dl></section>`;
+
+/** @param {{of: Origin}} props */
+export const OriginAttributes = ({of}) => html`
+	${Boolean(of.scope_attributes?.length) && html`<${Attributes} title=${t`Scope attributes`} attributes=${of.scope_attributes} />`}
+	${Boolean(of.resource?.length) && html`<${Attributes} title=${t`Resource attributes`} attributes=${of.resource} />`}`;
+
+/** @param {(string | undefined)[]} words */
+export const mono = (...words) => words.some(Boolean) ? html`<span class="mono">${words.filter(Boolean).join(' ')}</span>` : undefined;
 
 export const HowToSend = () => html`<p>${t`Start a service that uses an OpenTelemetry SDK with these variables. Apps that NekoQ runs already have them.`}</p>
 	<pre class="command mono select-all">${`OTEL_SERVICE_NAME=shop\nOTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf\nOTEL_EXPORTER_OTLP_ENDPOINT=${location.origin}`}</pre>

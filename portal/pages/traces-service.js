@@ -12,7 +12,7 @@ import {api, base, Choice, errorRate, figureCells, formatMs, linkTo, msOf, Omiss
 /** @import {TableColumn} from './hosts-parts.js' */
 /** @import {Metrics} from './traces-charts.js' */
 /** @import {Coverage, NamedFigures} from './traces-parts.js' */
-/** @typedef {{trace_id: string, operation: string, start: string, duration: string, error?: boolean}} Match */
+/** @typedef {{trace_id: string, operation: string, start: string, duration: string, error?: boolean, service?: string}} Match */
 /** @typedef {{default: number, services: {service: string, rate: number}[]}} SamplingList */
 
 /**
@@ -57,11 +57,12 @@ function Operations({operations, selected}) {
  * Matches does not poll, because a search reads stored spans.
  * @param {{title: unknown, query: object, empty: unknown}} props
  */
-function Matches({title, query, empty}) {
-	const response = usePolled(linkTo(api, {...query, limit: 10}), 0);
+export function Matches({title, query, empty}) {
+	const response = usePolled(linkTo(api, {limit: 10, ...query}), 0);
 	/** @type {TableColumn<Match>[]} */
 	const columns = [
 		[t`Operation`, (match) => html`<span class="row"><a class="mono one-line" href=${traceLink(match.trace_id)}>${match.operation || '–'}</a>
+			${match.service && html`<span class="soft one-line">${match.service}</span>`}
 			${match.error && html`<${Badge} is="bad">${t`error`}<//>`}</span>`],
 		[t`Started`, (match) => html`<${When} at=${match.start} />`],
 		[t`Duration`, (match) => formatMs(msOf(match.duration)), 'num'],

@@ -6,10 +6,10 @@ import {Answer, Dialog} from '../ui/parts.js';
 import {many, moment, t} from '../ui/text.js';
 import {Facts, Up, usePolled} from './hosts-parts.js';
 import {LogRecords} from './traces-logs.js';
-import {api, base, formatMs, Omissions, serviceLink, traceLink} from './traces-parts.js';
+import {api, Attributes, base, formatMs, mono, Omissions, OriginAttributes, serviceLink, traceLink} from './traces-parts.js';
 import {arrange, epochMs, Waterfall} from './traces-waterfall.js';
 
-/** @import {Attribute, Coverage} from './traces-parts.js' */
+/** @import {Coverage} from './traces-parts.js' */
 /** @import {Row, Span} from './traces-waterfall.js' */
 /** @typedef {Coverage & {spans: Span[], truncated?: boolean}} Trace */
 
@@ -44,22 +44,19 @@ function Spans({trace, url}) {
 
 /** @param {{row: Row, traceStart: number, close: () => void}} props */
 function SpanDetails({row: {span, offset, length}, traceStart, close}) {
-	const mono = (/** @type {string | undefined} */ text) => text && html`<span class="mono">${text}</span>`;
 	return html`<${Dialog} label=${span.name} close=${close}>
 		<form method="dialog" class="row"><h1 class="mono name">${span.name}</h1><button class="push">${t`Close`}</button></form>
 		${span.error && html`<p class="note bad wraps">${span.message || t`The span failed.`}</p>`}
 		<${Facts} facts=${[
 			[t`Service`, html`<a class="mono" href=${serviceLink(span.service)}>${span.service}</a>`], [t`Kind`, mono(span.kind)],
 			[t`Started`, `${moment(span.start)} (+${formatMs(offset)})`], [t`Duration`, formatMs(length)],
-			[t`Span ID`, mono(span.span_id)], [t`Parent span ID`, mono(span.parent_id)], [t`Instrumentation scope`, mono(span.scope)],
+			[t`Span ID`, mono(span.span_id)], [t`Parent span ID`, mono(span.parent_id)], [t`Trace state`, mono(span.trace_state)],
+			[t`Instrumentation scope`, mono(span.scope, span.scope_version)],
 		]} />
 		${Boolean(span.attributes?.length) && html`<${Attributes} title=${t`Attributes`} attributes=${span.attributes ?? []} />`}
 		${span.events?.map((event) => html`<${Attributes} title=${t`Event ${event.name} at ${formatMs(epochMs(event.time) - traceStart)}`} attributes=${event.attributes} />`)}
 		${Boolean(span.links?.length) && html`<section><h2>${t`Linked spans`}</h2>
-			${span.links?.map((link) => html`<p><a class="mono" href=${traceLink(link.trace_id, link.span_id)}>${link.trace_id} ${link.span_id}</a></p>`)}</section>`}
-		${Boolean(span.resource?.length) && html`<${Attributes} title=${t`Resource attributes`} attributes=${span.resource ?? []} />`}<//>`;
+			${span.links?.map((link) => html`<p><a class="mono" href=${traceLink(link.trace_id, link.span_id)}>${link.trace_id} ${link.span_id}</a>
+				<span class="soft mono wraps">${link.attributes?.map(({key, value}) => ` ${key}=${value}`).join('')}</span></p>`)}</section>`}
+		<${OriginAttributes} of=${span} /><//>`;
 }
-
-/** @param {{title: unknown, attributes?: Attribute[]}} props */
-const Attributes = ({title, attributes = []}) => html`<section class="attributes"><h2 class="wraps">${title}</h2>
-	<dl class="facts mono">${attributes.map(({key, value}) => html`<dt>${key}</dt><dd>${value}</dd>`)}</dl></section>`;

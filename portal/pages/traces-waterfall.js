@@ -21,10 +21,13 @@ import {formatMs, msOf} from './traces-parts.js';
  * @property {boolean} [error]
  * @property {string} [message]
  * @property {string} [scope]
+ * @property {string} [scope_version]
+ * @property {Attribute[]} [scope_attributes]
+ * @property {string} [trace_state]
  * @property {Attribute[]} [attributes]
  * @property {Attribute[]} [resource]
  * @property {{time: string, name: string, attributes?: Attribute[]}[]} [events]
- * @property {{trace_id: string, span_id: string}[]} [links]
+ * @property {{trace_id: string, span_id: string, attributes?: Attribute[]}[]} [links]
  */
 
 /** @typedef {{span: Span, depth: number, offset: number, length: number, hasChildren: boolean}} Row Times are in milliseconds. */

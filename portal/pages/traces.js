@@ -6,6 +6,7 @@ import {t} from '../ui/text.js';
 import {Logs} from './traces-logs.js';
 import {CallMap} from './traces-map.js';
 import {base, linkTo} from './traces-parts.js';
+import {TraceSearch} from './traces-search.js';
 import {ServicePage} from './traces-service.js';
 import {Services} from './traces-services.js';
 import {TracePage} from './traces-trace.js';
@@ -21,6 +22,7 @@ export default function Section({url, rest: [kind, id]}) {
 
 	const tabs = [
 		{name: t`Services`, path: base, Page: Services},
+		{name: t`Find traces`, path: `${base}/search`, Page: TraceSearch},
 		{name: t`Map`, path: `${base}/map`, Page: CallMap},
 		{name: t`Logs`, path: `${base}/logs`, Page: Logs},
 	];

@@ -98,10 +98,24 @@ func TestTraceFlags(t *testing.T) {
 		"trace sampling set shop 10", "trace sampling set shop NaN", "trace sampling set shop", "trace list shop --limit 0",
 		"trace top shop --since 0s", "trace top shop --since soon", "trace top shop --since 1798281785",
 		"trace map --since 1d --until 2d", "trace map --since 1h --until 2h", "logs -f --until 1h",
+		"trace list", "trace list --attr order", "logs --attr =1",
 	} {
 		assert.Equal(t, exit.Usage, s.run(t, command).code, command)
 	}
 	assert.Len(t, s.received(api.SetSampling.Method), 2)
+}
+
+func TestTraceAndLogsByAttribute(t *testing.T) {
+	record := api.LogRecord{Body: "declined", Scope: "Billing", Resource: []api.Attribute{{Key: "pod", Value: "shop 1"}}}
+	s := serveScript(t, script{
+		api.FindTraces.Method: {api.TraceList{Traces: []api.TraceMatch{{Service: "bank"}}}},
+		api.FindLogs.Method:   {api.LogList{Records: []api.LogRecord{record}}},
+	})
+
+	assert.Contains(t, s.run(t, "trace list --attr url=/?a=1,2 --attr b=").out, "bank")
+	assert.JSONEq(t, `{"attributes":"\"url\"=\"/?a=1,2\" \"b\"=\"\"","limit":20}`, s.received(api.FindTraces.Method)[0])
+	assert.Contains(t, s.run(t, "logs --attr a=1 --details").out, `declined otel.scope.name=Billing pod="shop 1"`)
+	assert.JSONEq(t, `{"attributes":"\"a\"=\"1\"","limit":100}`, s.received(api.FindLogs.Method)[0])
 }
 
 func TestLogsFollowKeepsItsCursorAcrossAnOutage(t *testing.T) {

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,19 @@ func checkLimit(limit int) error {
 		return errs.Invalid("--limit", limit, "1 to 1000")
 	}
 	return nil
+}
+
+// attributeFilter converts the values of --attr to the filter of a request.
+func attributeFilter(pairs []string) (string, error) {
+	attributes := make([]api.Attribute, len(pairs))
+	for i, pair := range pairs {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok || key == "" {
+			return "", errs.Invalid("--attr", pair, "KEY=VALUE, such as order.id=4711")
+		}
+		attributes[i] = api.Attribute{Key: key, Value: value}
+	}
+	return api.AttributeFilter(attributes...), nil
 }
 
 // periodFlags are --since and --until.

@@ -30,6 +30,7 @@ They include the output of apps. With -o json, each record is one line.
 A warning on standard error names the nodes that did not respond.`,
 		Example: `  nekoq logs shop --level warn --since 24h
   nekoq logs --grep 'payment declined' -f
+  nekoq logs shop --attr k8s.pod.name=shop-2b41 --details
   nekoq logs --trace 4bf92f3577b34da6a3ce929d0e0e4736`,
 	}
 
@@ -38,6 +39,8 @@ A warning on standard error names the nodes that did not respond.`,
 	f.StringVar(&req.Level, "level", "", "lowest level: "+strings.Join(levels, ", "))
 	f.StringVar(&req.Query, "grep", "", "only records that contain all these `WORDS`, in any case")
 	f.StringVar(&req.TraceID, "trace", "", "only records of the trace with this `ID`, by default of any age")
+	attributes := f.StringArray("attr", nil, "only records with this attribute or resource attribute, as `KEY=VALUE`; repeatable")
+	f.BoolVar(&a.logDetails, "details", false, "also print the event name, logger and resource attributes, which -o json always has")
 	f.IntVar(&req.Limit, "limit", 100, "maximum number of past records, up to 1000")
 	follow := f.BoolP("follow", "f", false, "print new records until interrupted")
 	period := addPeriodFlags(cmd)
@@ -51,6 +54,9 @@ A warning on standard error names the nodes that did not respond.`,
 			return err
 		}
 		if err := checkLimit(req.Limit); err != nil {
+			return err
+		}
+		if req.Attributes, err = attributeFilter(*attributes); err != nil {
 			return err
 		}
 		req.Level = strings.ToLower(req.Level)
@@ -113,7 +119,7 @@ func (a *app) printRecords(records []api.LogRecord) (err error) {
 		if a.Output == "json" {
 			err = a.PrintJSONLine(&records[i])
 		} else {
-			_, err = io.WriteString(a.Stdout, formatRecord(&records[i]))
+			_, err = io.WriteString(a.Stdout, formatRecord(&records[i], a.logDetails))
 		}
 		if err != nil {
 			return err
@@ -124,10 +130,15 @@ func (a *app) printRecords(records []api.LogRecord) (err error) {
 
 // formatRecord formats a log record. It indents the continuation lines of the body, so that they cannot
 // be mistaken for records.
-func formatRecord(r *api.LogRecord) string {
+func formatRecord(r *api.LogRecord, details bool) string {
 	body := strings.ReplaceAll(output.Neutralize(strings.TrimRight(r.Body, "\r\n")), "\n", "\n    ")
 	line := fmt.Sprintf("%s %-5s %s %s %s%s", r.Time.UTC().Format(timeLayout), strings.ToUpper(output.OrDash(r.Level)),
 		quoteIfNeeded(r.Service), quoteIfNeeded(output.OrDash(r.Host)), body, formatAttributes(r.Attributes))
+	if details {
+		names := []api.Attribute{{Key: api.EventNameKey, Value: r.EventName}, {Key: api.ScopeNameKey, Value: r.Scope}}
+		names = slices.DeleteFunc(names, func(a api.Attribute) bool { return a.Value == "" })
+		line += formatAttributes(slices.Concat(names, r.ScopeAttributes, r.Resource))
+	}
 	if r.TraceID != "" {
 		line += " trace=" + r.TraceID
 	}

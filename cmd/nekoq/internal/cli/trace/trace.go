@@ -13,12 +13,16 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/traces/api"
 )
 
 // app builds the commands of this package for one invocation.
-type app struct{ *invocation.State }
+type app struct {
+	*invocation.State
+	logDetails bool // --details
+}
 
 // Command returns "nekoq trace".
 func Command(state *invocation.State) *cobra.Command {
@@ -98,39 +102,61 @@ func showMetrics(t *output.Table, nameHeader, countHeader string, rows []api.Nam
 func (a *app) list() *cobra.Command {
 	var req api.FindRequest
 	cmd := &cobra.Command{
-		Use: "list SERVICE", Short: "List recent, slow or failed traces of a service", Args: cobra.ExactArgs(1),
-		Example: "  nekoq trace list shop --failed\n  nekoq trace list shop --slow --operation 'GET /cart' --since 24h",
+		Use: "list [SERVICE]", Short: "Find traces by service, status, duration or attribute", Args: cobra.MaximumNArgs(1),
+		Long: "List the traces that have a span which matches all the flags. With --attr, the service is optional.",
+		Example: `  nekoq trace list shop --failed
+  nekoq trace list shop --slow --operation 'GET /cart' --since 24h
+  nekoq trace list --attr order.id=4711`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&req.Failed, "failed", false, "only traces in which a span of the service failed")
 	slow := f.Bool("slow", false, "list the slowest traces instead of the newest")
 	f.StringVar(&req.Operation, "operation", "", "only spans with this name")
 	syntax.DurationFlag(f, &req.MinDuration, "min-duration", "only spans that took at least this long")
+	attributes := f.StringArray("attr", nil, "only spans with this attribute or resource attribute, as `KEY=VALUE`; repeatable")
 	f.IntVar(&req.Limit, "limit", 20, "maximum number of traces, up to 1000")
 
-	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) error {
+	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) (err error) {
 		if err := checkLimit(req.Limit); err != nil {
 			return err
 		}
-		req.Service, req.Period = args[0], p
+		if len(args)+len(*attributes) == 0 {
+			return errs.New(errs.InvalidArgument, "name a SERVICE, or search all services with --attr KEY=VALUE")
+		}
+		if req.Service, err = optionalService(args); err != nil {
+			return err
+		}
+		if req.Attributes, err = attributeFilter(*attributes); err != nil {
+			return err
+		}
+		req.Period = p
 		if *slow {
 			req.Order = api.Slowest
 		}
 
 		list, err := traces.Find(ctx, req)
 		a.warnIfIncomplete(list.Coverage, list.Incomplete)
-		return a.PrintResponse(err, list, func(t *output.Table) {
-			t.Row("TRACE", "STARTED", "DURATION", "STATUS", "OPERATION")
-			for _, m := range list.Traces {
-				status := "ok"
-				if m.Error {
-					status = "error"
-				}
-				t.Row(m.TraceID, output.UTC(m.Start), formatDuration(m.Duration), status, m.Operation)
-			}
-		})
+		return a.PrintResponse(err, list, func(t *output.Table) { showMatches(t, list.Traces, req.Service == "") })
 	})
 	return cmd
+}
+
+func showMatches(t *output.Table, matches []api.TraceMatch, withService bool) {
+	row := func(service string, cells ...any) {
+		if withService {
+			cells = append(cells, service)
+		}
+		t.Row(cells...)
+	}
+
+	row("SERVICE", "TRACE", "STARTED", "DURATION", "STATUS", "OPERATION")
+	for _, m := range matches {
+		status := "ok"
+		if m.Error {
+			status = "error"
+		}
+		row(m.Service, m.TraceID, output.UTC(m.Start), formatDuration(m.Duration), status, m.Operation)
+	}
 }
 
 func (a *app) callMap() *cobra.Command {

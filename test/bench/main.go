@@ -116,7 +116,7 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
 	flag.IntVar(&s.spanCount, "spans", 1_000_000,
-		"spans of a round of the part spans; the part trace stores so many, and ten times so many (10000 to 5000000)")
+		"spans of a round of the part spans; the parts trace and span-search store up to ten times so many (10000 to 5000000)")
 
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built from this tree if empty")
 	flag.StringVar(&s.base, "base", "",

@@ -61,6 +61,7 @@ func (s *settings) allParts() []part {
 		{"pipeline-move", s.measureTaskFailover, []string{"nekoq"}},
 		{"pipeline-memory", s.measurePipelineMemory, []string{"nekoq"}},
 		{"spans", s.measureSpanIngestion, []string{"nekoq"}},
+		{"span-search", s.measureAttributeSearch, []string{"nekoq"}},
 		{"trace", s.measureTraceLookup, []string{"nekoq"}},
 		{"spans-puts", s.measurePutsWithSpans, []string{"nekoq"}},
 	}

@@ -139,7 +139,7 @@ func (s *settings) measureSpanIngestion(ctx context.Context) error {
 	fmt.Fprintln(w, "\tnekoq\tbeside\tresult\tgoal")
 	fmt.Fprintf(w, "CPU time of a span\t%.2f µs\tproto.Unmarshal %.2f µs\t%.2f\tat most 1.5\n",
 		medianOf(ours), medianOf(theirs), medianOf(ours)/medianOf(theirs))
-	fmt.Fprintf(w, "disk for a span\t%.0f bytes\tprotobuf %.0f bytes\t%.2f\tat most 0.25\n",
+	fmt.Fprintf(w, "disk for a span\t%.0f bytes\tprotobuf %.0f bytes\t%.2f\tat most 0.2\n",
 		float64(diskBytes)/count, float64(protoBytes)/count, float64(diskBytes)/float64(protoBytes))
 	fmt.Fprintf(w, "worst error of p50, p95 and p99\t%d operations\texact values\t%.2f %%\tat most 2 %%\n", len(durations), 100*worst)
 	return w.Flush()

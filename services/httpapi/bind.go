@@ -44,6 +44,7 @@ type param struct {
 	required        bool
 	isResumePoint   bool        // where a stream resumes; Last-Event-ID overrides it
 	isUnconstrained func() bool // a string that needs no schema validation
+	separator       string      // from the tag join; if set, the values of a repeated parameter are joined with it
 	index           []int
 	schema          *huma.Schema
 }
@@ -130,6 +131,7 @@ func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name s
 		index:         f.Index,
 		required:      inPath || f.Tag.Get("required") == "true",
 		isResumePoint: name == "revision" || f.Tag.Get("resume") == "true",
+		separator:     f.Tag.Get("join"),
 	}
 	p.schema = huma.SchemaFromField(registry, f, b.op.Name+name)
 	_, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -252,6 +254,9 @@ func (b *binding) readParams(c *gin.Context, dst reflect.Value) (violations []er
 			text = Param(c, p.name)
 		} else if c.Request.URL.RawQuery != "" {
 			text, given = c.GetQuery(p.name)
+			if p.separator != "" {
+				text = strings.Join(c.QueryArray(p.name), p.separator)
+			}
 		}
 
 		if p.isResumePoint && b.op.Streams {

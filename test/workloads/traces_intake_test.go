@@ -160,6 +160,13 @@ func TestOTLPOverHTTP(t *testing.T) {
 		assert.Contains(t, r.must("GET", "/v1/logs", ""), "timeless")
 	})
 
+	virtual.Run(t, "repeated attribute filters all apply", func(t *testing.T) {
+		r := startReceiver(t)
+		r.send("shop")
+		assert.Contains(t, r.must("GET", "/v1/traces?attributes=service.name=shop", ""), "work")
+		assert.NotContains(t, r.must("GET", "/v1/traces?attributes=service.name=shop&attributes=order=1", ""), "work")
+	})
+
 	virtual.Run(t, "full success has no partial_success", func(t *testing.T) {
 		r := startReceiver(t)
 		for _, rec := range []*httptest.ResponseRecorder{r.send("shop"), r.send()} {

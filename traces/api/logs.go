@@ -26,7 +26,7 @@ type LogsRequest struct {
 	After string             `json:"after,omitempty" maxBytes:"4096" doc:"The cursor of the previous response, to follow the logs."`
 	Wait  operation.Duration `json:"wait,omitempty" doc:"With after: how long to wait for a match, up to 1m."`
 
-	Attributes string `json:"attributes,omitempty" maxBytes:"4096" doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a record, with its scope and resource, must all have. A key or value may be a JSON string."`
+	Attributes string `json:"attributes,omitempty" maxBytes:"4096" join:" " doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a record, with its scope and resource, must all have. A key or value may be a JSON string."`
 }
 
 // Waits implements the deadline of long polls.

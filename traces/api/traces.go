@@ -98,7 +98,7 @@ type FindRequest struct {
 	Order       string             `json:"order,omitempty" enum:"newest,slowest" doc:"Which traces come first. Defaults to newest."`
 	Limit       int                `json:"limit,omitempty" minimum:"1" maximum:"1000" doc:"Maximum number of traces. Defaults to 20."`
 	Period
-	Attributes string `json:"attributes,omitempty" maxBytes:"4096" doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a span, with its events, scope and resource, must all have. A key or value may be a JSON string."`
+	Attributes string `json:"attributes,omitempty" maxBytes:"4096" join:" " doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a span, with its events, scope and resource, must all have. A key or value may be a JSON string."`
 }
 
 // TraceList is the response to FindTraces.

@@ -62,8 +62,8 @@ func (t *Tree) scan() (candidates, members map[int]process) {
 				continue
 			}
 			p, err := readProcess(pid)
-			if err == nil && (p.session == ownSession || p.session == 0 || p.startTicks < t.id.StartTicks) { // kernel threads have no session
-				continue
+			if err == nil && (p.session == ownSession || p.session == 0 || p.startTicks < t.id.StartTicks) {
+				continue // session 0 is that of kernel threads
 			}
 
 			if again = true; err != nil {

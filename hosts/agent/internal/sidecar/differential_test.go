@@ -304,7 +304,8 @@ func TestTransparentStreams(t *testing.T) {
 func TestDifferences(t *testing.T) {
 	for name, d := range map[string]dialogue{
 		"absolute form, h2c and fields of one hop": func(app, instance *peer) {
-			app.send("GET http://localhost/|%2F" + afterTarget + "Connection: Upgrade, HTTP2-Settings, X-Token\nUpgrade: h2c\nHTTP2-Settings:\n\n")
+			app.send("GET http://localhost/|%2F" + afterTarget +
+				"Connection: Upgrade, HTTP2-Settings, X-Token\nUpgrade: h2c\nHTTP2-Settings:\n\n")
 			require.Equal(app.t, "GET /|%2F HTTP/1.1", instance.head())
 			require.Equal(app.t, textproto.MIMEHeader{"Host": {"localhost"}, tokenHeader: {"token-1"}}, instance.header)
 		},

@@ -30,7 +30,7 @@ func Start(spec Spec) (*Process, error) {
 	if !ok {
 		tree.Kill()
 		_, _ = unix.Wait4(tree.Identity().PID, nil, 0, nil)
-		return nil, errors.New("cannot watch the process: that needs Linux 5.4, a free file descriptor, and /proc of the agent's PID namespace")
+		return nil, errors.New("cannot watch the process: that needs Linux 5.4, a free file descriptor, and this namespace's /proc")
 	}
 	return p, nil
 }

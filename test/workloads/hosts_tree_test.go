@@ -92,6 +92,24 @@ func TestDeepCommandReachesGrandchildren(t *testing.T) {
 	})
 }
 
+func TestCancellationReachesHostsOfGrandchildren(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		root := startHosts(t)
+		paused := startHosts(t).attach(startHosts(t).attach(root, "eu"), "paris").host("paused", "web")
+		command := root.dispatch(reloadOn(everywhere))
+		task := paused.nextTask()
+		refusal := func() string {
+			return succeed(t, paused.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key}).Refusal
+		}
+		require.Empty(t, refusal())
+
+		succeed(t, root.root, &api.CancelCommand, &api.CommandRequest{Command: command})
+		wait.For(t, "the host may no longer begin", func() bool { return refusal() != "" })
+		succeed(t, paused.client, &api.ReportResult, &api.ResultReport{ID: task.ID, Key: task.Key, Outcome: api.Refused, Error: refusal()})
+		require.Equal(t, api.Skipped, root.results(command)["eu/paris/paused"].State)
+	})
+}
+
 // salt#30528
 func TestRootReportsUnresponsiveGrandchild(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

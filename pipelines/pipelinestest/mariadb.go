@@ -124,7 +124,8 @@ func (m *MariaDB) initialize(program, dir string) ([]string, error) {
 	} else {
 		args = append(args, "--innodb-log-file-size=32M", "--debug-no-sync")
 		installer := filepath.Join(filepath.Dir(program), "..", "bin", "mariadb-install-db")
-		err = m.server.prepare(installer, append(args, "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")...)
+		err = m.server.prepare(installer,
+			append(args, "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")...)
 	}
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import math
 import time
@@ -24,6 +25,8 @@ _UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned m
 _MAX_REASON_BYTES = 256
 _MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
+
+_parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
 
 class Retry(Exception):  # noqa: N818
@@ -222,7 +225,7 @@ class Consumer(Background):
         with self._state:
             self._backlog = len(items) == request["max"]
             for item in items:
-                message, ack_wait = _message(item), parse_duration(item["ack_wait"])
+                message, ack_wait = _message(item), _parse_ack_wait(item["ack_wait"])
                 self._held[message] = ack_wait
                 self._extend_at = min(self._extend_at, now + ack_wait / 3)
                 self._enqueue(message, now)

@@ -41,16 +41,13 @@ func Parse(name string, b []byte) (*File, error) {
 		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/apps.md for the fields of an app")
 	}
 
-	// An empty value is usually an unset template variable, and must not select all hosts or the agent's user.
-	for _, field := range []string{"area", "hosts", "user", "before_release"} {
-		if n := bind.Lookup(doc, field); n != nil && (n.Kind == format.Null || n.Kind == format.Scalar && n.Text == "") {
-			return nil, bind.ErrorAt(name, n.Line, field, "empty; give it a value, or remove it to get the default")
-		}
-	}
-
 	var r api.ApplyAppRequest
-	lines, err := bind.Decode(name, normalize(doc), &r, decodeDuration)
+	doc = normalize(doc)
+	lines, err := bind.Decode(name, doc, &r, decodeDuration)
 	if err != nil {
+		return nil, err
+	}
+	if err := rejectEmpty(name, doc, ""); err != nil {
 		return nil, err
 	}
 
@@ -62,6 +59,28 @@ func Parse(name string, b []byte) (*File, error) {
 		return nil, f.Locate(err)
 	}
 	return f, nil
+}
+
+// rejectEmpty rejects a field without a value. That is usually an unset template variable or a wrong
+// indentation, and must not select all hosts or turn a check off.
+func rejectEmpty(name string, block *format.Node, prefix string) error {
+	for _, f := range block.Fields {
+		field := prefix + strings.ToLower(f.Name)
+		empty := f.Value.Kind == format.Null || f.Value.Kind == format.Scalar && f.Value.Text == ""
+		switch {
+		case empty && field == "service":
+			return bind.ErrorAt(name, f.Line, field, "empty; give it a port, write service: {} for a free port, or remove it")
+		case empty:
+			return bind.ErrorAt(name, f.Line, field, "empty; give it a value, or remove it")
+		case slices.Contains([]string{"hosts", "package", "env"}, field): // their entries are data, not options
+			continue
+		}
+
+		if err := rejectEmpty(name, f.Value, field+"."); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // validate checks a definition as the server will, so that a mistake shows before a long upload.

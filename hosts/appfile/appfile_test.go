@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -108,6 +109,35 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 		assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err), want)
 	}
+}
+
+func TestNoEmptyFieldIsIgnored(t *testing.T) {
+	var visit func(block reflect.Type, prefix, text, indent string)
+	visit = func(block reflect.Type, prefix, text, indent string) {
+		if block.Kind() == reflect.Pointer {
+			block = block.Elem()
+		}
+		if block.Kind() != reflect.Struct {
+			return
+		}
+
+		for _, field := range reflect.VisibleFields(block) {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			nested := text + "\n" + indent + name + ": "
+			for _, empty := range []string{"", "null", "~"} {
+				_, err := appfile.Parse("shop.yaml", []byte(nested+empty))
+				assert.ErrorContains(t, err, " "+prefix+name+": empty")
+			}
+			visit(field.Type, prefix+name+".", nested, indent+"  ")
+		}
+	}
+	visit(reflect.TypeFor[api.AppSpec](), "", "name: a", "")
+
+	_, err := appfile.Parse("shop.json", []byte(`{"name": "a", "service": {"check": {"http": ""}}}`))
+	assert.ErrorContains(t, err, "service.check.http: empty")
+
+	f := parse(t, "name: a\ncommand: [/bin/a]\nservice: {}\nuses: []\nx-note:")
+	assert.NotNil(t, f.Spec.Service)
 }
 
 func TestExampleIsValid(t *testing.T) {

@@ -66,7 +66,7 @@ func describePackage(f *os.File) (api.Package, error) {
 	case err != nil:
 		return api.Package{}, errs.File("the package "+f.Name(), err, "")
 	case !info.Mode().IsRegular() || info.Size() == 0:
-		return api.Package{}, errs.Invalid("package", f.Name(), "a tar, tar.gz, tar.zst or zip file that is not empty")
+		return api.Package{}, errs.Invalid("package", f.Name(), "a file that is not empty")
 	case info.Size() > api.MaxPackageBytes:
 		return api.Package{}, errs.New(errs.TooLarge, "package %s has %d bytes; the limit is %d (1 GiB)",
 			f.Name(), info.Size(), api.MaxPackageBytes)

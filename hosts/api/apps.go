@@ -92,6 +92,7 @@ type AppSpec struct {
 	Handles []string          `json:"handles,omitempty" maxCount:"64" maxBytes:"63" doc:"Message types that the app handles as a processor."`
 	Update  UpdateSpec        `json:"update,omitzero" doc:"How releases are rolled out."`
 
+	PackageFile   string    `json:"package_file,omitempty" maxBytes:"1024" doc:"If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."`
 	BeforeRelease *HookSpec `json:"before_release,omitempty" doc:"A command that runs once before each release, such as a database migration."`
 }
 

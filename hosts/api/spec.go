@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math"
 	"net/url"
@@ -83,6 +84,24 @@ func (s *AppSpec) validatePackage() error {
 			return errs.Invalid("package."+platform, s.Package[platform], "the SHA-256 of an uploaded package, in lowercase hexadecimal")
 		}
 	}
+
+	switch {
+	case s.PackageFile == "":
+		return nil
+	case len(s.Package) == 0:
+		return errs.Invalid("package_file", s.PackageFile, "none without package")
+	}
+	return checkReleasePath("package_file", s.PackageFile)
+}
+
+// checkReleasePath checks the path of a file in a release's directory. It allows one spelling for each file.
+func checkReleasePath(field, name string) error {
+	const maxNameBytes = 255
+	isTooLong := func(part string) bool { return len(part) > maxNameBytes }
+	if !fs.ValidPath(name) || name == "." || hasNUL(name) || slices.ContainsFunc(strings.Split(name, "/"), isTooLong) {
+		return errs.Invalid(field, name,
+			fmt.Sprintf(`a relative path inside the release, without "." or "..", and with at most %d bytes between slashes`, maxNameBytes))
+	}
 	return nil
 }
 
@@ -114,6 +133,10 @@ func (s *AppSpec) validateCommand(field string, command []string) error {
 	}
 	if !path.IsAbs(program) && len(s.Package) == 0 {
 		return errs.Invalid(field, program, "an absolute path, because the app has no package")
+	}
+	if !path.IsAbs(program) && s.PackageFile != "" && path.Clean(program) != s.PackageFile {
+		return errs.Invalid(field, program,
+			fmt.Sprintf("an absolute path, or %q, the only file of the package; package_file renames it", s.PackageFile))
 	}
 	return nil
 }

@@ -41,6 +41,7 @@ func TestValidateSpec(t *testing.T) {
 		`"stop": {"signal": "SIGSTOP"}`:                       "stop.signal",
 		`"stop": {"grace": "25h"}`:                            "stop.grace",
 		`"command":[],"uses":["a"],"stop":{"grace": "1s"}`:    "command",
+		`"package_file": "shop"`:                              "package_file",
 		`"handles": ["a", "a"]`:                               "handles",
 		`"handles": ["command"]`:                              "handles",
 		`"update": {"promote": "manual"}`:                     "update.canary",

@@ -224,6 +224,7 @@ func TestUploadReplacesPathsWithHashes(t *testing.T) {
 func TestNothingIsUploadedIfAPackageIsUnusable(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "good/run", "#!/bin/sh", 0o755)
+	write(t, dir, "page.jar", "<html>", 0o644)
 	write(t, dir, "huge.zip", "PK", 0o644)
 	require.NoError(t, os.Truncate(filepath.Join(dir, "huge.zip"), api.MaxPackageBytes+1))
 	for _, name := range []string{"empty", "outward", "pipe"} {
@@ -235,7 +236,7 @@ func TestNothingIsUploadedIfAPackageIsUnusable(t *testing.T) {
 	for path, want := range map[string]string{
 		`""`:        "want the path",
 		"missing":   "no such file or directory; paths are relative to the app file",
-		"good/run":  "is not a tar, tar.gz, tar.zst or zip archive",
+		"page.jar":  "is not a tar, tar.gz, tar.xz, tar.zst or zip archive",
 		"huge.zip":  "the maximum of a package is 1 GiB",
 		"empty":     "is empty",
 		"outward":   "points to ../good/run",
@@ -248,6 +249,43 @@ func TestNothingIsUploadedIfAPackageIsUnusable(t *testing.T) {
 			return api.Package{}, nil
 		})
 		assert.ErrorContains(t, err, "shop.yaml: line 5: package.linux/arm64: ")
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestSingleFilePackages(t *testing.T) {
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		"d/shop": "\x7fELF", "arm": "\x7fELF", "run.sh": "#!/bin/sh", "a.JAR": "PK", "a.zip": "PK", "a.txz": "\xfd7zXZ\x00", "a.js": "1",
+	} {
+		write(t, dir, name, content, 0o644)
+	}
+	upload := func(fields string) (api.AppSpec, error) {
+		discard := func(context.Context, api.AppRef, string) (api.Package, error) { return api.Package{}, nil }
+		return parse(t, "{name: a, "+fields+"}").Upload(t.Context(), dir, discard)
+	}
+
+	for fields, want := range map[string]string{
+		"command: [./shop], package: d/shop":                         "shop",
+		"command: [run.sh], package: run.sh":                         "run.sh",
+		"command: [/java], package: a.JAR":                           "a.JAR",
+		"command: [run], package: a.zip":                             "",
+		"command: [run], package: a.txz":                             "",
+		"command: [/node], package: a.js, package_file: b.js":        "b.js",
+		"command: [bin/a], package: {any: d/shop, linux/arm64: arm}": "bin/a",
+	} {
+		spec, err := upload(fields)
+		assert.NoError(t, err, fields)
+		assert.Equal(t, want, spec.PackageFile, fields)
+	}
+
+	for fields, want := range map[string]string{
+		"command: [java], package: a.JAR":                           "the only file of the package",
+		"command: [a], package: d, package_file: a":                 "is a directory",
+		"command: [shop], package: {any: d, linux/arm64: arm}":      "use one kind",
+		"command: [/env], package: {any: d/shop, linux/arm64: arm}": "different names",
+	} {
+		_, err := upload(fields)
 		assert.ErrorContains(t, err, want)
 	}
 }

@@ -4,17 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"nekoq/hosts/api"
 )
 
-// UploadFunc stores the archive at a path in the cluster, like client.Packages.Upload.
+// UploadFunc stores the file at a path in the cluster, like client.Packages.Upload.
 type UploadFunc func(ctx context.Context, app api.AppRef, path string) (api.Package, error)
 
 // Upload uploads the app's packages and returns its definition with their hashes. Relative paths
@@ -32,10 +30,10 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 	defer func() { _ = os.RemoveAll(scratch) }()
 
 	platforms := slices.Sorted(maps.Keys(spec.Package))
-	archives := make([]string, len(platforms))
+	paths := make([]string, len(platforms))
 	for i, platform := range platforms {
 		packed := filepath.Join(scratch, fmt.Sprintf("%s-%d.tar.gz", f.App.Name, i+1))
-		if archives[i], err = archive(ctx, dir, spec.Package[platform], packed); err != nil {
+		if paths[i], err = f.packagePath(ctx, dir, spec.Package[platform], packed); err != nil {
 			if ctx.Err() != nil {
 				return spec, ctx.Err()
 			}
@@ -43,9 +41,18 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 		}
 	}
 
+	if spec.PackageFile == "" {
+		if spec.PackageFile, err = f.detectPackageFile(platforms, paths); err != nil {
+			return spec, err
+		}
+		if err := validate(spec); err != nil {
+			return spec, f.Locate(err)
+		}
+	}
+
 	spec.Package = map[string]string{}
 	for i, platform := range platforms {
-		p, err := upload(ctx, f.App, archives[i])
+		p, err := upload(ctx, f.App, paths[i])
 		if err != nil {
 			return spec, err
 		}
@@ -54,10 +61,10 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 	return spec, nil
 }
 
-// archive returns the archive for a path of the app file. It packs a directory into the file packed.
-func archive(ctx context.Context, dir, path, packed string) (string, error) {
+// packagePath returns the file to upload for a path of the app file. It packs a directory into the file packed.
+func (f *File) packagePath(ctx context.Context, dir, path, packed string) (string, error) {
 	if path == "" {
-		return "", errors.New("want the path of an archive or a directory")
+		return "", errors.New("want the path of a file or a directory")
 	}
 	if !filepath.IsAbs(path) {
 		path = dir + string(filepath.Separator) + path // filepath.Join would resolve a ".." after a link wrongly
@@ -67,10 +74,16 @@ func archive(ctx context.Context, dir, path, packed string) (string, error) {
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("%s: %w; paths are relative to the app file", path, errors.Unwrap(err))
+	case info.Mode().IsRegular() && info.Size() > api.MaxPackageBytes:
+		return "", fmt.Errorf("%s has %d bytes; the maximum of a package is 1 GiB", path, info.Size())
+	case info.Mode().IsRegular() && info.Size() == 0:
+		return "", fmt.Errorf("%s is empty; build the app first", path)
 	case info.Mode().IsRegular():
-		return path, checkArchive(path, info.Size())
+		return path, nil
 	case !info.IsDir():
 		return "", fmt.Errorf("%s is neither a regular file nor a directory", path)
+	case f.Spec.PackageFile != "":
+		return "", fmt.Errorf("%s is a directory, but package_file needs a single file", path)
 	}
 
 	out, err := os.Create(packed)
@@ -81,30 +94,4 @@ func archive(ctx context.Context, dir, path, packed string) (string, error) {
 		return "", err
 	}
 	return packed, nil
-}
-
-// signatures are the first bytes of gzip, Zstandard (also with a skippable frame) and zip files.
-var signatures = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x50\x2a\x4d\x18", "PK"}
-
-// checkArchive finds the mistakes that need no unpacking. Agents check the content.
-func checkArchive(path string, size int64) error {
-	if size > api.MaxPackageBytes {
-		return fmt.Errorf("%s has %d bytes; the maximum of a package is 1 GiB", path, size)
-	}
-
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = file.Close() }()
-	start, err := io.ReadAll(io.LimitReader(file, 512))
-	if err != nil {
-		return err
-	}
-
-	isTar := len(start) == 512 && string(start[257:262]) == "ustar"
-	if !isTar && !slices.ContainsFunc(signatures, func(s string) bool { return strings.HasPrefix(string(start), s) }) {
-		return fmt.Errorf("%s is not a tar, tar.gz, tar.zst or zip archive; to deploy a single file, name its directory", path)
-	}
-	return nil
 }

@@ -25,7 +25,12 @@ func packageDir(r *api.HostRelease) string {
 	if r == nil || r.Package == nil {
 		return ""
 	}
-	return shortHash(r.Package.Hash + "/" + r.Spec.User)
+
+	key := r.Package.Hash + "/" + r.Spec.User
+	if r.Spec.PackageFile != "" {
+		key += "/" + r.Spec.PackageFile
+	}
+	return shortHash(key)
 }
 
 func (a *app) workDir(r *api.HostRelease) string {
@@ -111,7 +116,7 @@ func (a *app) install(ctx context.Context, r *api.HostRelease, user supervise.Us
 		return fmt.Errorf("download the package: %s", a.describe(err))
 	}
 
-	options := unpack.Options{OS: runtime.GOOS, Arch: runtime.GOARCH, UID: -1, GID: -1}
+	options := unpack.Options{OS: runtime.GOOS, Arch: runtime.GOARCH, UID: -1, GID: -1, SingleFile: r.Spec.PackageFile}
 	if program := r.Spec.Command[0]; !filepath.IsAbs(program) {
 		options.Program = program
 	}

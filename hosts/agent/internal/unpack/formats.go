@@ -11,9 +11,11 @@ import (
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+	"github.com/mikelolasagasti/xz"
 
 	"nekoq/services/errs"
 )
@@ -24,7 +26,27 @@ const (
 	maxTarOverhead = 4 << 10
 	// maxZstdWindow is what the zstd command accepts by default.
 	maxZstdWindow = 128 << 20
+	// maxXZDictionary bounds the memory of the decoder. It is twice what xz -9 uses.
+	maxXZDictionary = 128 << 20
 )
+
+// readPackage adds the package at a path to the tree: as one file if that has a name, and otherwise unpacked.
+func readPackage(source, singleFile string, t *tree) error {
+	f, err := os.Open(source)
+	if err != nil {
+		return errs.File("the package "+source, err, "")
+	}
+	defer func() { _ = f.Close() }()
+	if singleFile == "" {
+		return readArchive(f, t)
+	}
+
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return t.addFile(singleFile, 0o755, time.Time{}, uint64(info.Size()), f)
+}
 
 func readArchive(f *os.File, t *tree) error {
 	in := bufio.NewReaderSize(f, 64<<10)
@@ -36,6 +58,13 @@ func readArchive(f *os.File, t *tree) error {
 
 	case bytes.HasPrefix(magic, []byte("\x1f\x8b")):
 		r, err := gzip.NewReader(in)
+		if err != nil {
+			return damaged(err)
+		}
+		return readTar(r, t)
+
+	case bytes.HasPrefix(magic, []byte("\xfd7zX")):
+		r, err := xz.NewReader(in, maxXZDictionary)
 		if err != nil {
 			return damaged(err)
 		}
@@ -85,7 +114,8 @@ func readTar(r io.Reader, t *tree) error {
 		return damaged(err)
 	}
 	if len(first) < 262 || string(first[257:262]) != "ustar" {
-		return errs.New(errs.InvalidArgument, "the package is not a tar, tar.gz, tar.zst or zip archive with at least one file")
+		return errs.New(errs.InvalidArgument,
+			"the package is not a tar, tar.gz, tar.xz, tar.zst or zip archive with at least one file; for a single file, set package_file")
 	}
 
 	stream := &tarStream{r: in, t: t, left: t.limits.bytes + int64(t.limits.files)*maxTarOverhead}

@@ -1,6 +1,6 @@
 // Package unpack extracts packages into directories.
 //
-// It reads tar, tar.gz, tar.zst and zip, and detects the format from the content. Archives are not
+// It reads tar, tar.gz, tar.xz, tar.zst and zip, and detects the format from the content. Archives are not
 // trusted: nothing is written outside the directory, and no link leads out of it. The package keeps no
 // state; calls for the same directory must not overlap. Only the agent imports it.
 package unpack
@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
+	"github.com/mikelolasagasti/xz"
 
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
@@ -24,7 +25,7 @@ const (
 	MaxFiles = 200_000
 )
 
-// Options say for whom an archive is unpacked.
+// Options say how and for whom an archive is unpacked.
 type Options struct {
 	// OS and Arch are the host's platform, as GOOS and GOARCH name it.
 	OS, Arch string
@@ -33,6 +34,8 @@ type Options struct {
 	Program string
 	// UID and GID own the files; -1 keeps those of the process.
 	UID, GID int
+	// SingleFile, if set, is the path of an executable file that the package becomes instead of being unpacked.
+	SingleFile string
 }
 
 type limits struct {
@@ -77,12 +80,6 @@ func extract(ctx context.Context, archivePath, dir string, o Options, l limits) 
 
 // fill extracts an archive into a new directory, which is private until it is complete.
 func fill(ctx context.Context, archivePath, dir string, o Options, l limits) error {
-	archive, err := os.Open(archivePath)
-	if err != nil {
-		return errs.File("the package "+archivePath, err, "")
-	}
-	defer func() { _ = archive.Close() }()
-
 	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
@@ -93,7 +90,7 @@ func fill(ctx context.Context, archivePath, dir string, o Options, l limits) err
 	defer func() { _ = root.Close() }()
 
 	t := newTree(ctx, root, o, l)
-	if err := readArchive(archive, t); err != nil {
+	if err := readPackage(archivePath, o.SingleFile, t); err != nil {
 		return err
 	}
 	if err := t.checkLinks(); err != nil {
@@ -122,6 +119,13 @@ func damaged(err error) error {
 	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 		return errs.New(errs.TooLarge, "the package needs a zstd window of more than the limit of %d MiB; compress it with --long=27 or less",
 			maxZstdWindow>>20)
+	}
+	if errors.Is(err, xz.ErrMemlimit) {
+		return errs.New(errs.TooLarge, "the package needs an xz dictionary of more than the limit of %d MiB; compress it with -9 or less",
+			maxXZDictionary>>20)
+	}
+	if errors.Is(err, xz.ErrOptions) {
+		return errs.New(errs.InvalidArgument, "the package uses an unsupported xz filter; compress it without options such as --arm64")
 	}
 	return errs.New(errs.Corrupt, "the package is truncated or damaged: %v; build and upload it again", err).Wrap(err)
 }

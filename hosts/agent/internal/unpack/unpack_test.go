@@ -101,7 +101,7 @@ type format func(*testing.T, ...entry) []byte
 
 func forEachFormat(t *testing.T, test func(*testing.T, format)) {
 	t.Parallel()
-	for name, pack := range map[string]format{"tar": tarOf, "tar.gz": tarGzOf, "tar.zst": tarZstOf, "zip": zipOf} {
+	for name, pack := range map[string]format{"tar": tarOf, "tar.gz": tarGzOf, "tar.xz": tarXZOf, "tar.zst": tarZstOf, "zip": zipOf} {
 		t.Run(name, func(t *testing.T) { test(t, pack) })
 	}
 }
@@ -278,7 +278,7 @@ func TestRejectsDamagedContent(t *testing.T) {
 func TestRejectsOtherFormats(t *testing.T) {
 	t.Parallel()
 	for _, content := range [][]byte{nil, []byte("#!/bin/sh\n"), []byte(noise(5000)), gzipped(t, []byte(noise(5000)))} {
-		assertFails(t, content, errs.InvalidArgument, "not a tar, tar.gz, tar.zst or zip")
+		assertFails(t, content, errs.InvalidArgument, "not a tar, tar.gz, tar.xz, tar.zst or zip")
 	}
 }
 

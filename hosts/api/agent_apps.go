@@ -60,6 +60,7 @@ type HostRelease struct {
 	Spec    AppSpec           `json:"spec" doc:"Definition, with defaults filled in."`
 	Package *Package          `json:"package,omitempty" doc:"The package for the host's platform."`
 	Env     map[string]string `json:"env,omitempty" doc:"Environment variables with configuration and secrets inserted."`
+	Files   map[string]string `json:"files,omitempty" doc:"Contents of files by path, with configuration and secrets inserted."`
 	Error   string            `json:"error,omitempty" doc:"Why the host cannot run the release, such as a missing package for its platform. Fails the step or the staging, but stops nothing that runs."`
 
 	Protocol int `json:"protocol,omitempty" doc:"If set, the error applies only to agents that do not know this version of the protocol."`

@@ -92,8 +92,9 @@ type AppSpec struct {
 	Handles []string          `json:"handles,omitempty" maxCount:"64" maxBytes:"63" doc:"Message types that the app handles as a processor."`
 	Update  UpdateSpec        `json:"update,omitzero" doc:"How releases are rolled out."`
 
-	PackageFile   string    `json:"package_file,omitempty" maxBytes:"1024" doc:"If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."`
-	BeforeRelease *HookSpec `json:"before_release,omitempty" doc:"A command that runs once before each release, such as a database migration."`
+	Files         map[string]string `json:"files,omitempty" maxCount:"64" maxKeyBytes:"1024" maxBytes:"131072" maxTotalBytes:"131072" doc:"Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them."`
+	PackageFile   string            `json:"package_file,omitempty" maxBytes:"1024" doc:"If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."`
+	BeforeRelease *HookSpec         `json:"before_release,omitempty" doc:"A command that runs once before each release, such as a database migration."`
 }
 
 // ServiceSpec registers an app in discovery.

@@ -63,6 +63,7 @@ func (s *AppSpec) Validate() error {
 	return cmp.Or(
 		full.validateHosts(), full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
 		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(), full.validateHook(),
+		full.validateFiles(),
 	)
 }
 
@@ -130,6 +131,9 @@ func (s *AppSpec) validateCommand(field string, command []string) error {
 	}
 	if clean := path.Clean(program); clean == ".." || strings.HasPrefix(clean, "../") {
 		return errs.Invalid(field, program, "a path inside the package, or an absolute path")
+	}
+	if _, rendered := s.Files[path.Clean(program)]; rendered && !path.IsAbs(program) {
+		return errs.Invalid(field, program, "an interpreter such as /bin/sh before it, because rendered files are not executable")
 	}
 	if !path.IsAbs(program) && len(s.Package) == 0 {
 		return errs.Invalid(field, program, "an absolute path, because the app has no package")
@@ -295,22 +299,27 @@ func hasNUL(s string) bool { return strings.ContainsRune(s, 0) }
 // ExpandEnv returns the environment with each $$ replaced by a dollar sign, and each ${GROUP/KEY}
 // by what lookup returns for GROUP/KEY.
 func (s *AppSpec) ExpandEnv(lookup func(item string) (string, error)) (map[string]string, error) {
-	if len(s.Env) == 0 {
+	return expand("env", s.Env, MaxEnvBytes, lookup)
+}
+
+// expand replaces the references in the templates of a field. The result has at most limit bytes.
+func expand(field string, templates map[string]string, limit int, lookup func(item string) (string, error)) (map[string]string, error) {
+	if len(templates) == 0 {
 		return nil, nil
 	}
 
-	env, size := make(map[string]string, len(s.Env)), 0
-	for _, name := range slices.Sorted(maps.Keys(s.Env)) {
+	texts, size := make(map[string]string, len(templates)), 0
+	for _, name := range slices.Sorted(maps.Keys(templates)) {
 		var err error
-		size += len(name) + len(s.Env[name])
-		env[name] = referencePattern.ReplaceAllStringFunc(s.Env[name], func(reference string) (value string) {
+		size += len(name) + len(templates[name])
+		texts[name] = referencePattern.ReplaceAllStringFunc(templates[name], func(reference string) (value string) {
 			item := itemPattern.FindStringSubmatch(reference)
 			switch {
-			case err != nil || size > 2*MaxEnvBytes: // the references themselves take at most half
+			case err != nil || size > 2*limit: // the references themselves take at most half
 			case reference == "$$":
 				value = "$"
 			case item == nil:
-				err = errs.Invalid("env."+name, reference, "${GROUP/KEY} for a configuration item, or $$ for a dollar sign")
+				err = errs.Invalid(field+"."+name, reference, "${GROUP/KEY} for a configuration item, or $$ for a dollar sign")
 			default:
 				value, err = lookup(item[1])
 			}
@@ -323,15 +332,15 @@ func (s *AppSpec) ExpandEnv(lookup func(item string) (string, error)) (map[strin
 	}
 
 	total := 0
-	for name, value := range env {
+	for name, value := range texts {
 		total += len(name) + len(value)
 	}
-	if total > MaxEnvBytes || size > 2*MaxEnvBytes {
+	if total > limit || size > 2*limit {
 		return nil, errs.New(errs.TooLarge,
-			"env: exceeds %d bytes with its configuration inserted; let the app read large items itself", MaxEnvBytes).
-			With(errs.Detail{Field: "env", Limit: strconv.Itoa(MaxEnvBytes) + " bytes"})
+			"%s: exceeds %d bytes with its configuration inserted; let the app read large items itself", field, limit).
+			With(errs.Detail{Field: field, Limit: strconv.Itoa(limit) + " bytes"})
 	}
-	return env, nil
+	return texts, nil
 }
 
 var sizeUnits = map[string]float64{

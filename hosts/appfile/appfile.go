@@ -72,7 +72,7 @@ func rejectEmpty(name string, block *format.Node, prefix string) error {
 			return bind.ErrorAt(name, f.Line, field, "empty; give it a port, write service: {} for a free port, or remove it")
 		case empty:
 			return bind.ErrorAt(name, f.Line, field, "empty; give it a value, or remove it")
-		case slices.Contains([]string{"hosts", "package", "env"}, field): // their entries are data, not options
+		case slices.Contains([]string{"hosts", "package", "env", "files"}, field): // their entries are data, not options
 			continue
 		}
 

@@ -43,12 +43,12 @@ func (s *Service) resolve(
 		return allow(d)
 	}
 
-	_, err := spec.ExpandEnv(func(item string) (string, error) {
+	lookup := func(field, item string) (string, error) {
 		if value, ok := r.values[item]; ok {
 			return value, nil
 		}
 		if len(r.values) == maxConfigItems {
-			return "", errs.Invalid("env", "${"+item+"}", fmt.Sprintf("at most %d different configuration items", maxConfigItems))
+			return "", errs.Invalid(field, "${"+item+"}", fmt.Sprintf("at most %d different configuration items", maxConfigItems))
 		}
 
 		group, key, _ := strings.Cut(item, "/")
@@ -57,11 +57,16 @@ func (s *Service) resolve(
 			return "", err
 		}
 		if !utf8.Valid(v.Bytes) || bytes.IndexByte(v.Bytes, 0) >= 0 {
-			return "", errs.Invalid("env", "${"+item+"}", "an item that is UTF-8 text without NUL bytes")
+			return "", errs.Invalid(field, "${"+item+"}", "an item that is UTF-8 text without NUL bytes")
 		}
 		r.values[item], r.hashes[item], r.revisions[item], r.secret = string(v.Bytes), v.Hash, v.Revision, r.secret || v.Secret
 		return r.values[item], nil
-	})
+	}
+
+	_, err := spec.ExpandEnv(func(item string) (string, error) { return lookup("env", item) })
+	if err == nil {
+		_, err = spec.ExpandFiles(func(item string) (string, error) { return lookup("files", item) })
+	}
 	return r, err
 }
 
@@ -127,13 +132,18 @@ func (s *Service) configValues(app string, release *table.Release) (map[string]s
 	return values, nil
 }
 
-// environment returns the environment of a release, with the values that it was made with.
-func (s *Service) environment(app string, release *table.Release, spec *api.AppSpec) (map[string]string, error) {
+// render returns the environment and the files of a release, with the values that it was made with.
+func (s *Service) render(app string, release *table.Release, spec *api.AppSpec) (env, files map[string]string, err error) {
 	values, err := s.configValues(app, release)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return spec.ExpandEnv(func(item string) (string, error) { return values[item], nil })
+
+	lookup := func(item string) (string, error) { return values[item], nil }
+	if env, err = spec.ExpandEnv(lookup); err == nil {
+		files, err = spec.ExpandFiles(lookup)
+	}
+	return env, files, err
 }
 
 // Reseal yields the releases whose secrets an older cluster key encrypted, encrypted with the newest.

@@ -2,6 +2,7 @@ package apps
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -88,6 +89,30 @@ func TestItemThatBecomesSecretNeedsAnAuthor(t *testing.T) {
 	require.Empty(t, f.alertCodes())
 }
 
+func TestFilesFollowConfiguration(t *testing.T) {
+	f := newFixture(t, "a")
+	spec := version("1", func(s *api.AppSpec) { s.Files = map[string]string{"conf": "password=${shop/password}"} })
+	content := func() string { return f.agents[0].tasks[0].Run.Files["conf"] }
+
+	f.publish("shop/password", strings.Repeat("x", api.MaxFilesBytes), true)
+	_, err := f.try(spec)
+	requireCode(t, errs.TooLarge, err)
+
+	f.publish("shop/password", "hunter2", true)
+	f.forbidden = []string{"secret/shop/password"}
+	_, err = f.try(spec)
+	requireCode(t, errs.Forbidden, err)
+
+	f.forbidden = nil
+	f.apply(spec)
+	f.publish("shop/password", "hunter3", true)
+	f.settle()
+	require.Equal(t, "password=hunter3", content())
+	require.NoError(t, f.rollBack(0))
+	require.Equal(t, "password=hunter2", content())
+	require.False(t, f.stores("hunter"))
+}
+
 func TestReseal(t *testing.T) {
 	f := newFixture(t)
 	f.publish("shop/password", "hunter2", true)
@@ -109,7 +134,7 @@ func TestReseal(t *testing.T) {
 	require.Len(t, renewed, 1)
 
 	f.outside.Keys = seal.NewKeyring(newest)
-	env, err := f.environment(shop.String(), &renewed[0], new(version("${shop/password}")))
+	env, _, err := f.render(shop.String(), &renewed[0], new(version("${shop/password}")))
 	require.NoError(t, err)
 	require.Equal(t, "hunter2", env["V"])
 }

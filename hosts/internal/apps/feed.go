@@ -125,7 +125,7 @@ func (a *appView) forHost(release *table.Release, host *table.Host, blocked stri
 	if len(encoded) > *room {
 		return &api.HostRelease{
 			Number: release.Number,
-			Error:  fmt.Sprintf("the definitions of the host's apps exceed %d bytes together; shorten their env, or select fewer apps for this host", maxSetBytes),
+			Error:  fmt.Sprintf("the definitions of the host's apps exceed %d bytes together; shorten their env and files, or select fewer apps for this host", maxSetBytes),
 		}
 	}
 	*room -= len(encoded)
@@ -146,6 +146,6 @@ func (a *appView) fillRelease(out *api.HostRelease, release *table.Release, host
 		}
 		out.Package = &found
 	}
-	out.Env, err = a.service.environment(a.Key, release, &out.Spec)
+	out.Env, out.Files, err = a.service.render(a.Key, release, &out.Spec)
 	return err
 }

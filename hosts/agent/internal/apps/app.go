@@ -42,6 +42,7 @@ type state struct {
 	Handles    []string         `json:"handles,omitempty"`   // of the last active release; a stopped app keeps them
 
 	TelemetryKey string `json:"telemetry_key,omitempty"` // in the app's OTLP endpoint
+	Salt         string `json:"salt,omitempty"`          // keeps the name of a directory from revealing the secrets in its files
 
 	Step       step   `json:"step"`
 	Staged     uint64 `json:"staged,omitempty"`
@@ -100,6 +101,7 @@ func newApp(m *Manager, s state) *app {
 	a.tag = a.ref.Name + "-" + shortHash(m.Host+a.dir) // an agent in a container may have the same directory
 	a.logger = m.Logger.With("app", a.ref.String())
 
+	a.Salt = cmp.Or(a.Salt, rand.Text())
 	a.TelemetryKey = cmp.Or(a.TelemetryKey, rand.Text())
 	a.telemetry = m.relay.Add(a.ref.Name, a.TelemetryKey)
 	return a

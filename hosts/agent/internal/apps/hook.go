@@ -56,7 +56,7 @@ func (a *app) startHook() {
 	}
 
 	report := api.HookReport{AppRef: a.ref, Incarnation: a.Task.Incarnation, Release: release.Number, Claim: rand.Text()}
-	h, ctx := a.newHook(hookRecord{Report: report, Package: packageDir(release), Uses: release.Spec.Uses})
+	h, ctx := a.newHook(hookRecord{Report: report, Package: a.releaseDir(release), Uses: release.Spec.Uses})
 	spec, err := a.hookProcess(release)
 	go func() {
 		if err == nil {
@@ -145,7 +145,7 @@ func (a *app) hookProcess(release *api.HostRelease) (spec supervise.Spec, err er
 	dir, command := a.workDir(release), release.Spec.BeforeRelease.Command
 	if a.Active == nil || len(a.Active.Spec.Command) == 0 || a.Active.Spec.User == release.Spec.User {
 		err = makePrivate(a.path(dataDir), user)
-	} else if release.Package == nil {
+	} else if !hasDir(release) {
 		dir = "/"
 	}
 	env := a.environment(release, &instance{}, user, urls)

@@ -140,7 +140,7 @@ func (a *app) openLog() error {
 
 // start starts the active release.
 func (a *app) start() {
-	if _, err := os.Stat(a.workDir(a.Active)); a.Active.Package != nil && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(a.workDir(a.Active)); hasDir(a.Active) && errors.Is(err, fs.ErrNotExist) {
 		a.logger.Warn("the directory of the release is missing; preparing it again", "release", a.Active.Number)
 		a.missing, a.message = true, "the directory of the release was deleted"
 		return

@@ -2,6 +2,7 @@ package apps
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,25 +20,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// packageDir names the directory of a release's package, or is empty if it has none. Releases with
-// the same package and user share one.
-func packageDir(r *api.HostRelease) string {
-	if r == nil || r.Package == nil {
+// hasDir reports whether a release has a directory. Otherwise it runs in the data directory.
+func hasDir(r *api.HostRelease) bool { return r != nil && (r.Package != nil || len(r.Files) > 0) }
+
+// releaseDir names the directory of a release, or is empty if it has none. Releases with the same
+// package, files and user share one.
+func (a *app) releaseDir(r *api.HostRelease) string {
+	if !hasDir(r) {
 		return ""
 	}
 
-	key := r.Package.Hash + "/" + r.Spec.User
+	key := "/" + r.Spec.User
+	if r.Package != nil {
+		key = r.Package.Hash + key
+	}
 	if r.Spec.PackageFile != "" {
 		key += "/" + r.Spec.PackageFile
+	}
+	if len(r.Files) > 0 {
+		files, _ := json.Marshal(r.Files) // strings always encode
+		key += a.Salt + string(files)
 	}
 	return shortHash(key)
 }
 
 func (a *app) workDir(r *api.HostRelease) string {
-	if r.Package == nil {
+	if !hasDir(r) {
 		return a.path(dataDir)
 	}
-	return a.path(releasesDir, packageDir(r))
+	return a.path(releasesDir, a.releaseDir(r))
 }
 
 func (a *app) program(r *api.HostRelease, command []string) string {
@@ -71,7 +82,7 @@ func (a *app) prepare(ctx context.Context, r *api.HostRelease) error {
 		return err
 	}
 
-	if _, err := os.Stat(a.workDir(r)); r.Package != nil && err != nil {
+	if _, err := os.Stat(a.workDir(r)); hasDir(r) && err != nil {
 		if err := a.install(ctx, r, user); err != nil {
 			return err
 		}
@@ -98,7 +109,7 @@ func (a *app) describe(err error) string {
 	return text
 }
 
-// install downloads and unpacks the package of a release.
+// install downloads and unpacks the package of a release, and adds its rendered files.
 func (a *app) install(ctx context.Context, r *api.HostRelease, user supervise.User) error {
 	// The agent's own directory hides the files until their directory is private.
 	scratch := a.workDir(r) + ".partial"
@@ -111,12 +122,15 @@ func (a *app) install(ctx context.Context, r *api.HostRelease, user supervise.Us
 		}
 	}()
 
-	archive, files := filepath.Join(scratch, "archive"), filepath.Join(scratch, "files")
-	if err := a.download(ctx, *r.Package, archive); err != nil {
-		return fmt.Errorf("download the package: %s", a.describe(err))
+	archive, files := "", filepath.Join(scratch, "files")
+	if r.Package != nil {
+		archive = filepath.Join(scratch, "archive")
+		if err := a.download(ctx, *r.Package, archive); err != nil {
+			return fmt.Errorf("download the package: %s", a.describe(err))
+		}
 	}
 
-	options := unpack.Options{OS: runtime.GOOS, Arch: runtime.GOARCH, UID: -1, GID: -1, SingleFile: r.Spec.PackageFile}
+	options := unpack.Options{OS: runtime.GOOS, Arch: runtime.GOARCH, UID: -1, GID: -1, SingleFile: r.Spec.PackageFile, Files: r.Files}
 	if program := r.Spec.Command[0]; !filepath.IsAbs(program) {
 		options.Program = program
 	}
@@ -150,7 +164,7 @@ func (a *app) download(ctx context.Context, p api.Package, path string) error {
 
 // prune deletes the packages that no release needs. No preparation may be running.
 func (a *app) prune() {
-	keep := []string{a.Spare, packageDir(a.Completed), packageDir(a.Active), packageDir(a.Task.Run), packageDir(a.Task.Stage)}
+	keep := []string{a.Spare, a.releaseDir(a.Completed), a.releaseDir(a.Active), a.releaseDir(a.Task.Run), a.releaseDir(a.Task.Stage)}
 	if a.hook != nil {
 		keep = append(keep, a.hook.Package)
 	}

@@ -73,7 +73,7 @@ func (a *app) activate(release *api.HostRelease) {
 }
 
 func (a *app) setCompleted(release *api.HostRelease) {
-	if old := packageDir(a.Completed); old != "" && old != packageDir(release) {
+	if old := a.releaseDir(a.Completed); old != "" && old != a.releaseDir(release) {
 		a.Spare = old
 	}
 	a.Completed = release

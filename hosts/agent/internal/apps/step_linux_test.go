@@ -85,7 +85,10 @@ func TestDownloadWaitsForTheCluster(t *testing.T) {
 	r.with(func() { r.away = true })
 	release := r.script(1, idle)
 	r.apply(api.AppTask{Stage: release})
-	wait.For(t, "the partial release", func() bool { _, err := os.Stat(r.path(releasesDir, packageDir(release)+".partial")); return err == nil })
+	wait.For(t, "the partial release", func() bool {
+		_, err := os.Stat(r.path(releasesDir, new(app).releaseDir(release)+".partial"))
+		return err == nil
+	})
 
 	r.restartAgent()
 	r.with(func() { r.away = false })

@@ -151,6 +151,19 @@ func (t *tree) addFile(name string, mode fs.FileMode, modified time.Time, size u
 	return errors.Join(err, f.Close())
 }
 
+// addRendered writes a file of the app's definition, which may hold secrets.
+func (t *tree) addRendered(name, content string) error {
+	if t.kinds[name] == fs.ModeDir {
+		return errs.Invalid("files", name, "a path that is not a directory of the package")
+	}
+	for dir := path.Dir(name); dir != path.Dir(dir); dir = path.Dir(dir) {
+		if kind, exists := t.kinds[dir]; exists && kind != fs.ModeDir {
+			return errs.Invalid("files", name, fmt.Sprintf("a path through directories, but %q is a file or link of the package", dir))
+		}
+	}
+	return t.addFile(name, 0o600, time.Time{}, uint64(len(content)), strings.NewReader(content))
+}
+
 func fileMode(archived fs.FileMode) fs.FileMode {
 	mode := 0o600 | archived&0o044
 	if archived&0o111 != 0 {

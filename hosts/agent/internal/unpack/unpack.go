@@ -36,6 +36,8 @@ type Options struct {
 	UID, GID int
 	// SingleFile, if set, is the path of an executable file that the package becomes instead of being unpacked.
 	SingleFile string
+	// Files are contents by path. They get mode 0600, and replace files and links of the archive.
+	Files map[string]string
 }
 
 type limits struct {
@@ -44,6 +46,7 @@ type limits struct {
 }
 
 // Archive extracts an archive into the new directory dir, which appears complete and synced, or not at all.
+// If archivePath is empty, the directory gets only o.Files.
 //
 // Files get mode 0644, or 0755 if they are executable, less any read permission that the archive withholds
 // from group and others. Directories get 0755.
@@ -90,8 +93,15 @@ func fill(ctx context.Context, archivePath, dir string, o Options, l limits) err
 	defer func() { _ = root.Close() }()
 
 	t := newTree(ctx, root, o, l)
-	if err := readPackage(archivePath, o.SingleFile, t); err != nil {
-		return err
+	if archivePath != "" {
+		if err := readPackage(archivePath, o.SingleFile, t); err != nil {
+			return err
+		}
+	}
+	for name, content := range o.Files {
+		if err := t.addRendered(name, content); err != nil {
+			return err
+		}
 	}
 	if err := t.checkLinks(); err != nil {
 		return err

@@ -364,3 +364,21 @@ func TestNamesTheLimitOfTheZstdWindow(t *testing.T) {
 	const frameWith512MiBWindow = "\x28\xb5\x2f\xfd\x00\x98\x01\x00\x00"
 	assertFails(t, []byte(frameWith512MiBWindow), errs.TooLarge, "128 MiB")
 }
+
+func TestRenderedFilesFollowNoLink(t *testing.T) {
+	o, outside := keepOwner, t.TempDir()
+	o.Files = map[string]string{"soft": "secret", "hard": "secret", "new/file": "secret"}
+	dir, err := run(t.Context(), t, tarOf(t, file("public", "text"), symlink("soft", outside+"/a"), hardLink("hard", "public")), o)
+	require.NoError(t, err)
+	assertFile(t, filepath.Join(dir, "public"), "text", 0o644)
+	for name := range o.Files {
+		assertFile(t, filepath.Join(dir, name), "secret", 0o600)
+	}
+
+	for name, want := range map[string]string{"out/a": "file or link", "dir": "not a directory", "../a": "..", outside + "/a": "absolute"} {
+		o.Files = map[string]string{name: "secret"}
+		_, err := run(t.Context(), t, tarOf(t, symlink("out", outside), file("dir/a", "")), o)
+		assert.ErrorContains(t, err, want)
+	}
+	assert.NoFileExists(t, outside+"/a")
+}

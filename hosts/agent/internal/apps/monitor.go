@@ -3,11 +3,8 @@ package apps
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -23,10 +20,6 @@ const (
 	minStartupPause = 20 * time.Millisecond
 	maxStartupPause = 500 * time.Millisecond
 )
-
-// checkTransport uses no proxy and follows no redirect. Each check has its own connection, so that
-// it also tests the listener.
-var checkTransport = &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
 
 // notReadyError is a failed check of an app that may still be starting. It does not count.
 type notReadyError struct{ error }
@@ -123,37 +116,6 @@ func (i *instance) checkHealth(ctx context.Context, address string, spec *api.Ap
 			return
 		}
 	}
-}
-
-func probe(ctx context.Context, address string, check api.CheckSpec) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(check.Timeout))
-	defer cancel()
-
-	if check.HTTP == "" {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	}
-
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+check.HTTP, nil)
-	if err != nil {
-		return err
-	}
-	response, err := checkTransport.RoundTrip(request)
-	if err != nil {
-		// Errors of the parser quote the response, which may hold one of the app's secrets.
-		if !errors.As(err, new(net.Error)) && !errors.Is(err, io.EOF) {
-			err = errors.New("the app sent no valid HTTP response")
-		}
-		return fmt.Errorf("GET %s: %w", check.HTTP, err)
-	}
-	defer response.Body.Close()
-	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("GET %s: status %d", check.HTTP, response.StatusCode)
-	}
-	return nil
 }
 
 // inspect watches the memory and the files of restart.on_change. It polls the files because inotify

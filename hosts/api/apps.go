@@ -108,6 +108,11 @@ type CheckSpec struct {
 	HTTP     string             `json:"http,omitempty" maxBytes:"1024" doc:"Path that must respond with a 2xx status. By default the port must accept a connection."`
 	Interval operation.Duration `json:"interval,omitempty" doc:"Time between checks, 100ms to 1h. Defaults to 5s."`
 	Timeout  operation.Duration `json:"timeout,omitempty" doc:"Time limit of a check, 100ms to 1m. Defaults to 2s."`
+
+	HTTPS string `json:"https,omitempty" maxBytes:"1024" doc:"Like http, but over TLS. The certificate is not verified."`
+	Host  string `json:"host,omitempty" maxBytes:"260" doc:"Host header and TLS server name. The check still connects to the app's own port."`
+	// Command is a pointer so that the struct is comparable.
+	Command *[]string `json:"command,omitempty" maxCount:"256" maxBytes:"4096" maxTotalBytes:"65536" doc:"Program and arguments that must exit with status 0. It runs with the app's user, directory and environment."`
 }
 
 // RestartSpec lists the reasons for a restart.

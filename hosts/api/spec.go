@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"math"
-	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -200,15 +199,7 @@ func (s *AppSpec) validateService() error {
 	if port := s.Service.Port; port < 0 || port > math.MaxUint16 {
 		return errs.Invalid("service.port", port, "1 to 65535, or none for a free port")
 	}
-
-	check := s.Service.Check
-	if _, err := url.ParseRequestURI(check.HTTP); check.HTTP != "" && (err != nil || check.HTTP[0] != '/') {
-		return errs.Invalid("service.check.http", check.HTTP, "a path such as /health")
-	}
-	return cmp.Or(
-		checkDuration("service.check.interval", check.Interval, 100*time.Millisecond, time.Hour),
-		checkDuration("service.check.timeout", check.Timeout, 100*time.Millisecond, time.Minute),
-	)
+	return s.validateCheck(s.Service.Check)
 }
 
 func (s *AppSpec) validateRestart() error {

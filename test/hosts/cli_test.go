@@ -70,3 +70,25 @@ func TestCommandLineDeploysPromotesAndRollsBack(t *testing.T) {
 	assert.Equal(t, 1, code)
 	assert.Contains(t, out, "release 3 failed: host web1")
 }
+
+func TestCommandLineDeploysASingleFileWithRenderedFiles(t *testing.T) {
+	t.Parallel()
+	c := startLocalSwitch(t)
+	c.startAgent("web1")
+
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "shop"), []byte("#!/bin/sh\nexec sleep 3600"), 0o600))
+	apply := func(check string) (string, int) {
+		file := filepath.Join(dir, "shop.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(`{name: shop, package: shop, command: [./shop], files: {etc/price: $$5},
+			update: {healthy_for: 100ms}, service: {check: {timeout: 1m, command: [`+check+`]}}}`), 0o600))
+		return c.Nekoq("app", "apply", "-f", file, "--follow")
+	}
+
+	out, code := apply("/bin/grep, -Fx, $5, etc/price")
+	require.Zero(t, code, out)
+	out, _ = apply("/bin/missing")
+	assert.Contains(t, out, "program /bin/missing does not exist")
+	out, _ = apply("/bin/true" + strings.Repeat(", a", 256))
+	assert.Contains(t, out, "service.check.command")
+}

@@ -47,6 +47,7 @@ type record struct {
 type instance struct {
 	record
 	process *supervise.Process // nil for an app that is only a sidecar
+	urls    map[string]string  // of the sidecar, by variable
 
 	health       string // starting, healthy or unhealthy
 	healthySince time.Time
@@ -96,6 +97,7 @@ func (a *app) adopt() {
 		}
 	}
 
+	_ = supervise.KillStrays(a.m.ctx, a.checkTag()) // fails only after Close
 	process, ok := supervise.Adopt(r.Process)
 	if !ok {
 		_ = supervise.KillStrays(a.m.ctx, a.tag) // fails only after Close
@@ -115,7 +117,7 @@ func (a *app) adopt() {
 		a.stop()
 		return
 	}
-	if _, err := a.serveSidecar(a.Active); err != nil {
+	if a.instance.urls, err = a.serveSidecar(a.Active); err != nil {
 		a.restart(err.Error())
 		return
 	}
@@ -171,13 +173,12 @@ func (a *app) start() {
 	}
 }
 
-func (a *app) launch(i *instance) error {
+func (a *app) launch(i *instance) (err error) {
 	spec := &a.Active.Spec
 	if err := a.m.Allow(a.ref, spec.User); err != nil {
 		return err
 	}
-	urls, err := a.serveSidecar(a.Active)
-	if err != nil {
+	if i.urls, err = a.serveSidecar(a.Active); err != nil {
 		return err
 	}
 	a.telemetry.SetRelease(i.Release)
@@ -212,7 +213,7 @@ func (a *app) launch(i *instance) error {
 
 	i.Files = fileVersions(spec.Restart.OnChange)
 	i.process, err = supervise.Start(supervise.Spec{
-		Path: a.program(a.Active, spec.Command), Args: spec.Command, Env: a.environment(a.Active, i, user, urls),
+		Path: a.program(a.Active, spec.Command), Args: spec.Command, Env: a.environment(a.Active, i, user, i.urls),
 		Dir: a.workDir(a.Active), User: user, Output: output, Tag: a.tag,
 	})
 	if err == nil {

@@ -55,8 +55,8 @@ func (a *app) monitor() {
 
 	switch {
 	case spec.Service != nil:
-		address := a.checkAddress(i.Port)
-		i.monitors.Go(func() { i.checkHealth(ctx, address, spec) })
+		check := a.healthCheck()
+		i.monitors.Go(func() { i.checkHealth(ctx, check, spec) })
 	case a.failures > 1: // without a check, a process in a crash loop must last a moment to count as healthy
 		i.monitors.Go(func() {
 			if sleep.For(ctx, a.m.inspect) {
@@ -92,12 +92,12 @@ func send[T any](ctx context.Context, c chan<- T, value T) {
 
 // checkHealth sends each failed check, and the first of a series of passed ones. Until a check has
 // passed or update.deadline is over, the app is starting and is checked more often.
-func (i *instance) checkHealth(ctx context.Context, address string, spec *api.AppSpec) {
-	check, interval := spec.Service.Check, time.Duration(spec.Service.Check.Interval)
+func (i *instance) checkHealth(ctx context.Context, check func(context.Context) error, spec *api.AppSpec) {
+	interval := time.Duration(spec.Service.Check.Interval)
 	starting, passing := true, false
 	startup := backoff.Backoff{Min: minStartupPause, Max: min(maxStartupPause, interval)}
 	for {
-		err := probe(ctx, address, check)
+		err := check(ctx)
 		if ctx.Err() != nil {
 			return
 		}

@@ -87,8 +87,15 @@ func (a *app) prepare(ctx context.Context, r *api.HostRelease) error {
 			return err
 		}
 	}
-	if err := unpack.CheckProgram(a.workDir(r), r.Spec.Command[0], runtime.GOOS, runtime.GOARCH); err != nil {
-		return errors.New(errs.From(err).Message)
+
+	programs := []string{r.Spec.Command[0]}
+	if service := r.Spec.Service; service != nil && service.Check.Command != nil {
+		programs = append(programs, (*service.Check.Command)[0])
+	}
+	for _, program := range programs {
+		if err := unpack.CheckProgram(a.workDir(r), program, runtime.GOOS, runtime.GOARCH); err != nil {
+			return errors.New(errs.From(err).Message)
+		}
 	}
 	return nil
 }

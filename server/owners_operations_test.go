@@ -41,14 +41,14 @@ var withoutScenario = map[string]string{
 	"it controls stored work, which stays within the permissions of its owner": `
 		alerts: rule_test
 		apps: promote rollback restart stop
-		pipelines: start stop restart reset check verify
+		pipelines: start stop restart reset check verify recopy schema
 		scheduling: pause run backfill`,
 
 	"a worker, runtime, agent or node reports on work under its own credentials": `
 		apps: agent_report agent_log agent_hook
 		hosts: heartbeats agent_enrol agent_heartbeat agent_result
 		packages: node_replicate
-		pipelines: poll commit probe_result
+		pipelines: poll commit probe_result fail
 		scheduling: run_complete worker_register worker_poll worker_leave`,
 
 	"it is one acknowledged write of fixed content, though it may become visible later; producers poll for check-backs": `

@@ -61,6 +61,9 @@ func Parse(name string, b []byte) (*File, error) {
 	return f, nil
 }
 
+// optionalBlocks mean the same when they are empty as when they are absent.
+var optionalBlocks = []string{"env", "files", "uses", "handles", "restart", "restart.on_change", "stop", "update", "service.check"}
+
 // rejectEmpty rejects a field without a value. That is usually an unset template variable or a wrong
 // indentation, and must not select all hosts or turn a check off.
 func rejectEmpty(name string, block *format.Node, prefix string) error {
@@ -70,7 +73,7 @@ func rejectEmpty(name string, block *format.Node, prefix string) error {
 		switch {
 		case empty && field == "service":
 			return bind.ErrorAt(name, f.Line, field, "empty; give it a port, write service: {} for a free port, or remove it")
-		case empty:
+		case empty && !slices.Contains(optionalBlocks, field):
 			return bind.ErrorAt(name, f.Line, field, "empty; give it a value, or remove it")
 		case slices.Contains([]string{"hosts", "package", "env", "files"}, field): // their entries are data, not options
 			continue

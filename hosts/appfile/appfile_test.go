@@ -126,7 +126,11 @@ func TestNoEmptyFieldIsIgnored(t *testing.T) {
 			nested := text + "\n" + indent + name + ": "
 			for _, empty := range []string{"", "null", "~"} {
 				_, err := appfile.Parse("shop.yaml", []byte(nested+empty))
-				assert.ErrorContains(t, err, " "+prefix+name+": empty")
+				if strings.Contains(" env files uses handles restart on_change stop update check ", " "+name+" ") {
+					assert.NotContains(t, fmt.Sprint(err), ": empty")
+				} else {
+					assert.ErrorContains(t, err, " "+prefix+name+": empty")
+				}
 			}
 			visit(field.Type, prefix+name+".", nested, indent+"  ")
 		}

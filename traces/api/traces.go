@@ -91,7 +91,7 @@ const (
 
 // FindRequest selects traces by one of their spans.
 type FindRequest struct {
-	Service     string             `json:"service,omitempty" maxBytes:"256" doc:"Name of the service. With attributes it is optional, and defaults to all that the caller may read."`
+	Service     string             `json:"service,omitempty" maxBytes:"256" doc:"Name of the service. Defaults to all that the caller may read."`
 	Operation   string             `json:"operation,omitempty" maxBytes:"256" doc:"Name of the operation. Defaults to all."`
 	Failed      bool               `json:"failed,omitempty" doc:"Return only spans whose status is an error."`
 	MinDuration operation.Duration `json:"min_duration,omitempty" doc:"Return only spans that took at least this long."`

@@ -331,7 +331,7 @@ func TestInvalidRequests(t *testing.T) {
 	a, _, _ := startCluster(t)
 	for _, c := range []struct{ operation, request, field string }{
 		{"traces.get", `{"trace_id":"12"}`, "trace_id"},
-		{"traces.find", `{}`, "service"},
+		{"traces.find", `{"attributes":"order"}`, "attributes"},
 		{"traces.find", `{"service":"s","order":"best"}`, "order"},
 		{"traces.find", `{"service":"s","limit":1001}`, "limit"},
 		{"traces.find", `{"service":"s","min_duration":"-1s"}`, "min_duration"},

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"nekoq/services/errs"
@@ -86,8 +85,6 @@ func resolveFind(r api.FindRequest, now time.Time) (_ api.FindRequest, err error
 	switch {
 	case r.Order != api.Newest && r.Order != api.Slowest:
 		return r, errs.Invalid("order", r.Order, "newest or slowest")
-	case r.Service == "" && strings.TrimSpace(r.Attributes) == "":
-		return r, errs.Invalid("service", r.Service, "the name of a service, unless attributes is set")
 	case r.MinDuration < 0:
 		return r, errs.Invalid("min_duration", time.Duration(r.MinDuration).String(), "a duration that is not negative")
 	}

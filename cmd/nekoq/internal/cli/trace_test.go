@@ -98,7 +98,7 @@ func TestTraceFlags(t *testing.T) {
 		"trace sampling set shop 10", "trace sampling set shop NaN", "trace sampling set shop", "trace list shop --limit 0",
 		"trace top shop --since 0s", "trace top shop --since soon", "trace top shop --since 1798281785",
 		"trace map --since 1d --until 2d", "trace map --since 1h --until 2h", "logs -f --until 1h",
-		"trace list", "trace list --attr order", "logs --attr =1",
+		"trace list --attr order", "logs --attr =1",
 	} {
 		assert.Equal(t, exit.Usage, s.run(t, command).code, command)
 	}

@@ -13,7 +13,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/traces/api"
 )
@@ -103,7 +102,7 @@ func (a *app) list() *cobra.Command {
 	var req api.FindRequest
 	cmd := &cobra.Command{
 		Use: "list [SERVICE]", Short: "Find traces by service, status, duration or attribute", Args: cobra.MaximumNArgs(1),
-		Long: "List the traces that have a span which matches all the flags. With --attr, the service is optional.",
+		Long: "List the traces that have a span which matches all the flags. Without a service, it searches all that you may read.",
 		Example: `  nekoq trace list shop --failed
   nekoq trace list shop --slow --operation 'GET /cart' --since 24h
   nekoq trace list --attr order.id=4711`,
@@ -119,9 +118,6 @@ func (a *app) list() *cobra.Command {
 	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) (err error) {
 		if err := checkLimit(req.Limit); err != nil {
 			return err
-		}
-		if len(args)+len(*attributes) == 0 {
-			return errs.New(errs.InvalidArgument, "name a SERVICE, or search all services with --attr KEY=VALUE")
 		}
 		if req.Service, err = optionalService(args); err != nil {
 			return err

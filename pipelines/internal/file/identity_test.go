@@ -66,6 +66,21 @@ func TestCopytruncateOfALogWithABanner(t *testing.T) {
 	})
 }
 
+func TestCopytruncateUnderAWriterThatKeepsItsOffset(t *testing.T) {
+	forEachOutage(t, func(f *fixture, pause func()) {
+		f.append("app.log", "one\n")
+		f.expectOnly("one")
+
+		for _, hole := range []int{4, api.MaxRecordBytes + 1} {
+			pause()
+			f.append(fmt.Sprint("app.log.", hole), f.text("app.log"))
+			f.rewrite("app.log", string(make([]byte, hole))+"two\n\x00three\n")
+			f.expectOnly("two", "\x00three")
+		}
+		require.Empty(f, f.warned())
+	})
+}
+
 func TestCopyThatLacksTheLastLines(t *testing.T) {
 	forEachOutage(t, func(f *fixture, pause func()) {
 		f.append("app.log", "one\n")

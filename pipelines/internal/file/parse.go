@@ -147,6 +147,9 @@ func (r *reader) parseEntry(text []byte, end ending, at *cursor) (e entry) {
 	switch {
 	case at.Skipping:
 		e.blank = true
+	case at.Lines == 0 && text[0] == 0: // the hole that a writer without O_APPEND leaves after a truncation
+		hole := text[:len(text)-len(bytes.TrimLeft(text, "\x00"))]
+		return entry{text: hole, n: len(hole), blank: true}
 	case r.Format == formatCSV:
 		e = r.table.parseRow(text, end == closed)
 	case r.joiner != nil:

@@ -51,7 +51,8 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 		case w.Effect == statement.Filled && !f.selection.Names(name.setName()):
 			reason, needsCopy = "", true
 		case w.Effect == statement.Converted:
-			f.env.Warn(fmt.Errorf("a column of %s was redefined, which may change values without logging them%s", name, f.recopyAdvice()))
+			f.env.Warn(fmt.Errorf("a column of %s was added, dropped or redefined, which may change values without logging them%s",
+				name, f.recopyAdvice()))
 		case w.Effect == statement.Shadowed:
 			f.out.shadowed = true
 		case w.Effect == statement.Truncated && f.start.Shadowed && e.flags()&replication.LOG_EVENT_THREAD_SPECIFIC_F != 0:

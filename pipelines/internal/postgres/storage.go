@@ -90,12 +90,13 @@ func readStorage(ctx context.Context, db *session, t *sourceTable, now fingerpri
 	return s, nil
 }
 
-// unlogged says what has happened to a table's rows without a change in the log. Each field is a clause, or empty.
+// unlogged says what has happened to a table's rows without a change in the log. Each string is a clause, or empty.
 type unlogged struct {
 	removed string // rows may be gone, which a copy cannot repair
 	lost    bool   // ordinary changes may be missing from the stream too
 	written string // rows may be new or different
 	filled  string // all rows have a new column's constant default
+	dropped bool   // a column's values are gone, and another column may have its name now
 }
 
 // compare examines a table whose storage has changed to next, and adds to next the partitions that stay tracked.
@@ -106,6 +107,11 @@ func (s *storage) compare(ctx context.Context, db *session, t *sourceTable, next
 		return unlogged{removed: what, written: what, lost: true}, nil
 	}
 
+	for i, altered := range s.Columns {
+		if altered != 0 && (i >= len(next.Columns) || next.Columns[i] == 0) {
+			found.dropped = true
+		}
+	}
 	for _, c := range t.published() {
 		switch added := c.Number > len(s.Columns); {
 		case added && c.Constant:

@@ -74,6 +74,9 @@ func TestSourceRepeatsAGapUntilItIsCommittedOrRecopied(t *testing.T) {
 	f.exec("ALTER TABLE items ADD n int DEFAULT 1")
 	require.Empty(t, f.settle())
 	require.ErrorContains(t, warning, "column n was added with a default")
+	f.exec("ALTER TABLE items DROP n, ADD n int")
+	require.Empty(t, f.settle())
+	require.ErrorContains(t, warning, "a column was dropped")
 
 	// The copy comes after the change from before the rewrite.
 	f.position = start

@@ -225,6 +225,9 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	if found.written != "" && copies {
 		t.plan = t.plan.Recopy(t.selection, name.inSet())
 		env.Warn(fmt.Errorf("copying table %s again, because %s; rows that only the sink has are not deleted", name, found.written))
+	} else if found.dropped {
+		env.Warn(fmt.Errorf("in table %s, a column was dropped, which makes no records; alter the target in the same way, "+
+			"and run %s if columns were also added or renamed", name, t.recopyCommand(name)))
 	} else if found.filled != "" {
 		env.Warn(fmt.Errorf("in table %s, %s, which makes no records; give the target's column the same default, or run %s",
 			name, found.filled, t.recopyCommand(name)))

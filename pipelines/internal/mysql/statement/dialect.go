@@ -107,7 +107,8 @@ func (a *analysis) approximateClause(name *ast.TableName, t tokens) {
 		_, t = t.cut("TABLE")
 		a.write(name, Replaced)
 		a.write(t.tableName(), effect)
-	case t.skip("MODIFY", "CHANGE"):
+	case t.skip("MODIFY", "CHANGE"), t.startsWith("DROP", "COLUMN"),
+		t.startsWith("ADD") && (t.contains("DEFAULT") || t.contains("NOT", "NULL") || t.contains("AS")):
 		a.write(name, Converted)
 	case keepsRows(t):
 		a.write(name, Altered)

@@ -24,7 +24,7 @@ type Effect uint8
 // The effects. From Dropped on, rows change in a way that the binary log does not describe.
 const (
 	Altered         Effect = iota // only its definition changes
-	Converted                     // a column is redefined, which may round or truncate its values
+	Converted                     // a column is redefined, dropped, or added with values
 	Shadowed                      // a temporary table hides it in one session
 	Created                       // it starts empty
 	Truncated                     // it becomes empty
@@ -200,11 +200,26 @@ func (a *analysis) alter(name *ast.TableName, spec *ast.AlterTableSpec) {
 		a.write(spec.NewTable, Replaced)
 	case replacesRows(spec):
 		a.write(name, Replaced)
-	case spec.Tp == ast.AlterTableModifyColumn, spec.Tp == ast.AlterTableChangeColumn:
+	case spec.Tp == ast.AlterTableModifyColumn, spec.Tp == ast.AlterTableChangeColumn, spec.Tp == ast.AlterTableDropColumn,
+		spec.Tp == ast.AlterTableAddColumns && slices.ContainsFunc(spec.NewColumns, startsWithValues):
 		a.write(name, Converted)
 	default:
 		a.write(name, Altered)
 	}
+}
+
+// startsWithValues reports whether a new column may be other than NULL in the rows that exist.
+func startsWithValues(c *ast.ColumnDef) bool {
+	return slices.ContainsFunc(c.Options, func(o *ast.ColumnOption) bool {
+		switch o.Tp {
+		case ast.ColumnOptionNotNull, ast.ColumnOptionPrimaryKey, ast.ColumnOptionAutoIncrement, ast.ColumnOptionGenerated:
+			return true
+		case ast.ColumnOptionDefaultValue:
+			literal, ok := o.Expr.(ast.ValueExpr)
+			return !ok || literal.GetValue() != nil
+		}
+		return false
+	})
 }
 
 func replacesRows(spec *ast.AlterTableSpec) bool {

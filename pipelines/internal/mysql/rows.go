@@ -39,6 +39,13 @@ type rowDecoder struct {
 	*sqlsink.Decoder
 	env    connector.Env
 	tables map[tableName]*table
+	keys   map[sqlsink.Name]*keyedTable
+}
+
+// keyedTable is a definition of a target, with the check of its key.
+type keyedTable struct {
+	*table
+	keyCheck sqlsink.KeyCheck
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
@@ -51,7 +58,7 @@ func newRowDecoder(s server) (d *rowDecoder, err error) {
 			return nil, err
 		}
 	}
-	d = &rowDecoder{env: s.env, tables: map[tableName]*table{}}
+	d = &rowDecoder{env: s.env, tables: map[tableName]*table{}, keys: map[sqlsink.Name]*keyedTable{}}
 	d.Decoder = sqlsink.NewDecoder(&s.env.Task.Spec, sqlsink.Name{Schema: name.schema, Table: name.name}, s.database)
 	return d, nil
 }
@@ -59,18 +66,20 @@ func newRowDecoder(s server) (d *rowDecoder, err error) {
 // convert returns the rows of the good records, and the bad records. It reads each table's definition again.
 func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Change) ([]sinkRow, connector.Rejected, error) {
 	var rejected connector.Rejected
-	rows, current := make([]sinkRow, 0, len(changes)), map[sqlsink.Name]*table{}
+	rows, current := make([]sinkRow, 0, len(changes)), map[sqlsink.Name]*keyedTable{}
 	for i := range changes {
 		target := changes[i].Target
 		t := current[target]
 		if t == nil {
-			var err error
-			if t, err = d.load(ctx, c, tableName{target.Schema, target.Table}); err != nil {
+			loaded, err := d.load(ctx, c, tableName{target.Schema, target.Table})
+			if err != nil {
 				return nil, nil, err
 			}
+			t = d.examineKey(ctx, loaded, &changes[i])
 			current[target] = t
 		}
 
+		t.keyCheck.Compare(&d.env, &changes[i])
 		row, err := t.row(&changes[i])
 		if from := changes[i].From; from != nil && err == nil {
 			row.from = new(sinkRow)
@@ -98,6 +107,23 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table,
 	}
 	d.tables[name] = t
 	return t, nil
+}
+
+// examineKey looks at the key of a change's target, once for each definition.
+func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change) *keyedTable {
+	if known := d.keys[c.Target]; known != nil && known.table == t {
+		return known
+	}
+	if problem := d.collationProblem(ctx, t, c.Origin); problem.Message != "" {
+		d.env.Warn(problemError(problem))
+	}
+
+	keyed := &keyedTable{table: t, keyCheck: sqlsink.KeyCheck{Table: t.String()}}
+	for _, i := range t.key {
+		keyed.keyCheck.Columns = append(keyed.keyCheck.Columns, t.columns[i].name)
+	}
+	d.keys[c.Target] = keyed
+	return keyed
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

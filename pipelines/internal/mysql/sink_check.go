@@ -63,7 +63,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 			problem = accessProblem(err, name, "SELECT, INSERT, UPDATE, DELETE", account)
 		}
 		if problem.Message == "" && env.Task.Spec.Source.Postgres != nil {
-			problem = collationProblem(t)
+			problem = d.collationProblem(ctx, t, sqlsink.Name{})
 		}
 		if problem.Field = sinkTableField; problem.Message != "" {
 			problems = append(problems, problem)
@@ -107,10 +107,10 @@ func probeTable(ctx context.Context, c *conn, name tableName, deletes bool) (*ta
 	return t, api.Problem{}, nil
 }
 
-// collationProblem finds a key that would merge rows which PostgreSQL keeps apart, such as "a" and "A".
-func collationProblem(t *table) api.Problem {
+// collationProblem finds a key that would merge rows which the source keeps apart, such as "a" and "A".
+func (d *rowDecoder) collationProblem(ctx context.Context, t *table, origin sqlsink.Name) api.Problem {
 	for _, i := range t.key {
-		if c := &t.columns[i]; c.kind == kindText && strings.HasSuffix(c.collation, "_ci") {
+		if c := &t.columns[i]; c.ignoresCase() && d.isCaseSensitive(ctx, origin, c.name) {
 			return api.Problem{
 				Message: fmt.Sprintf("the key column %s of table %s is case-insensitive, so rows with different keys may overwrite each other", c.name, t),
 				Fix:     fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE %s_bin NOT NULL", t.quoted(), quote(c.name), c.fullType, c.charset),
@@ -118,6 +118,39 @@ func collationProblem(t *table) api.Problem {
 		}
 	}
 	return api.Problem{}
+}
+
+func (c *column) ignoresCase() bool {
+	return c.kind == kindText && strings.HasSuffix(c.collation, "_ci")
+}
+
+// isCaseSensitive reports whether a column of the source is known to tell "a" from "A". It ignores the errors of the
+// source's server, which the source reports.
+func (d *rowDecoder) isCaseSensitive(ctx context.Context, origin sqlsink.Name, name string) bool {
+	spec := &d.env.Task.Spec.Source
+	if spec.MySQL == nil {
+		return spec.Postgres != nil
+	}
+	c, err := connectToSource(ctx, d.env)
+	if err != nil {
+		return false
+	}
+	defer c.close()
+
+	t := table{tableName: tableName{origin.Schema, origin.Table}}
+	if t.loadColumns(ctx, c) != nil {
+		return false
+	}
+	i := t.find(name)
+	return i >= 0 && (t.columns[i].kind == kindText || t.columns[i].kind == kindBytes) && !t.columns[i].ignoresCase()
+}
+
+func connectToSource(ctx context.Context, env connector.Env) (*conn, error) {
+	source, err := newServer(env, env.Task.Spec.Source.MySQL.URL.Value)
+	if err != nil {
+		return nil, err
+	}
+	return source.connect(ctx)
 }
 
 // permits prepares a statement without running it, which makes the server check privileges.

@@ -96,11 +96,7 @@ func (s *sinkSession) sourceHas(ctx context.Context, database string, refs []ref
 		return false, nil
 	}
 
-	source, err := newServer(s.env, s.env.Task.Spec.Source.MySQL.URL.Value)
-	if err != nil {
-		return false, err
-	}
-	c, err := source.connect(ctx)
+	c, err := connectToSource(ctx, s.env)
 	if err != nil {
 		return false, err
 	}

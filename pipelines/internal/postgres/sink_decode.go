@@ -115,6 +115,7 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 			return nil, nil, t.cascade
 		}
 
+		t.keyCheck.Compare(&d.env, c)
 		if err := d.appendRows(t, c); err != nil {
 			rejected = append(rejected, connector.Rejection{Index: c.Index, Err: t.wrap(err)})
 		}

@@ -28,6 +28,7 @@ type sinkTable struct {
 	// required has the columns without which even the upsert of an existing row may violate a constraint.
 	required []string
 	version  string // see tableVersion
+	keyCheck sqlsink.KeyCheck
 
 	shapes map[string]*rowShape
 	last   [sqlsink.Truncate + 1]*rowShape
@@ -93,9 +94,10 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 		c.value.NullIsJSON = r[5] == "t" && c.value.IsJSON()
 		t.columns[c.name] = c
 		if r[8] == "t" {
-			t.key = append(t.key, c)
+			t.key, t.keyCheck.Columns = append(t.key, c), append(t.keyCheck.Columns, c.name)
 		}
 	}
+	t.keyCheck.Table = name.String()
 	t.partitioned, t.filtered, t.version = found[0][3] == "t", found[0][4] == "t", found[0][5]
 
 	rows, err = query(ctx, conn, describeRequiredColumns, found[0][0])

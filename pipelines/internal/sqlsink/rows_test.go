@@ -196,3 +196,37 @@ func TestForeignKeysOfTheTargetAloneApply(t *testing.T) {
 		db.has("child", "")
 	})
 }
+
+func TestAnotherKeyThanTheSourcesIsReported(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (id int, n int, m int, PRIMARY KEY (n, id))", func(db *target) {
+		const row = `{"key":{%s},"before":null,"after":{"id":1,"n":2,"m":3}}`
+		same := record("public.t.insert", row, `"id":1,"n":2`)
+		db.write(same, db.change("t.truncate", 0))
+		require.Nil(db, db.warning.Load())
+
+		for names, key := range map[string]string{"id": `"id":1`, "id, m": `"id":1,"m":3`, "id, n, m": `"id":1,"n":2,"m":3`} {
+			db.restart()
+			db.write(same, record("public.t.insert", row, key))
+			require.Contains(db, db.warning.Load(), "have the key ("+names+")")
+		}
+	})
+}
+
+func TestKeyThatIgnoresCaseOnlyInTheTargetIsReported(t *testing.T) {
+	const tables = "CREATE TABLE t (id varchar(9) PRIMARY KEY); CREATE TABLE u (id varchar(9) PRIMARY KEY)"
+	onEachEngine(t, tables, func(db *target) {
+		if !db.mysql {
+			return
+		}
+		db.readFrom(tables+" COLLATE utf8mb4_bin", "t", "u")
+		db.write(db.change("t.insert", 1))
+		require.Nil(db, db.warning.Load())
+		db.write(db.change("u.insert", 1))
+		require.Contains(db, db.warning.Load(), "u is case-insensitive")
+
+		db.env.Task.Spec.Source = api.Source{Postgres: &api.DatabaseSource{Tables: []string{"t"}}}
+		db.restart()
+		db.write(db.change("t.insert", 1))
+		require.Contains(db, db.warning.Load(), "t is case-insensitive")
+	})
+}

@@ -78,6 +78,9 @@ func (f *follower) handleRows(ctx context.Context, format *logFormat, e event, o
 		}
 		if op == change.Update {
 			i++
+			for _, unchanged := range rows.SkippedColumns[i] { // so that even the bad record has its key
+				rows.Rows[i][unchanged] = rows.Rows[i-1][unchanged]
+			}
 		}
 		if op != change.Delete {
 			after = &f.after

@@ -242,7 +242,11 @@ func TestIncompleteChangesAreBadRecords(t *testing.T) {
 	wantSequence(t, r.take(1))
 
 	db.exec("SET binlog_row_image = MINIMAL; UPDATE t SET v = 2")
-	r.wantBad("binlog_row_image=FULL")
+	minimal := r.take(1)[0]
+	wantError(t, minimal.Err, "binlog_row_image=FULL")
+	if subject := minimal.Attribute("subject"); subject != "1" {
+		t.Errorf("the subject is %q, want the row's key", subject)
+	}
 	db.exec("SET binlog_format = STATEMENT; UPDATE other SET id = 2; UPDATE t SET v = 3")
 	r.wantBad("binlog_format=ROW")
 	file := filepath.Join(t.TempDir(), "rows.tsv")

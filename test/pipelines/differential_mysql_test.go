@@ -56,7 +56,6 @@ func startMySQLEngine(t *testing.T, start func(...string) (*pipelinestest.MariaD
 			dialect: mysqlDialect{types, primary.MySQL}, connector: "mysql",
 			source: source, reference: replica.URL(name), target: replica.URL("target"),
 			disableForeignKeys: "SET foreign_key_checks = 0",
-			unloggedCascades:   !primary.MySQL,
 			connect:            func(url string) session { return mysqlSession(connectMySQL(t, url)) },
 			alterReference:     func(string) {},
 			checkReplication:   func() { checkReplica(t, monitor) },

@@ -32,11 +32,10 @@ type scenario struct {
 	// The second session may have an unfinished transaction, with locks in one family of tables.
 	lockedFamily, finishSecond string
 
-	followed         []*table
-	stopped          bool
-	copying          bool // whether a copy of tables may be under way
-	copiedForeignKey bool // whether this round has copied the tables of the foreign key
-	marker           int  // the last value written to the table progress
+	followed []*table
+	stopped  bool
+	copying  bool // whether a copy of tables may be under way
+	marker   int  // the last value written to the table progress
 
 	schema, history []string
 	rejected        int
@@ -83,10 +82,6 @@ func (s *scenario) round(step func()) {
 	for range stepsPerRound {
 		step()
 	}
-	if s.copiedForeignKey && s.db.unloggedCascades {
-		s.repairCascades()
-	}
-	s.copiedForeignKey = false
 	s.compare()
 }
 
@@ -99,7 +94,7 @@ func (s *scenario) startPipeline() {
 		return p.State == api.Running || p.State == api.Starting && p.Reason != ""
 	})
 	s.endSecond()
-	s.copying, s.copiedForeignKey = true, true
+	s.copying = true
 }
 
 func (s *scenario) addTable() {
@@ -110,7 +105,6 @@ func (s *scenario) addTable() {
 func (s *scenario) recopyTable() {
 	t := pick(s.g, s.g.tables...)
 	s.executeOnTarget(s.db.disableForeignKeys, "DELETE FROM "+t.name+" WHERE id % 3 = 0", "UPDATE "+t.name+" SET code = -1")
-	s.copiedForeignKey = t.family == "owners"
 	s.copyUnderLoad(t, func() {
 		for _, relative := range s.g.tables {
 			if relative.family == t.family {
@@ -137,16 +131,6 @@ func (s *scenario) markEndOfCopy() {
 	s.executeOnTarget("DELETE FROM progress WHERE marker = 0")
 	s.recopy("progress")
 	s.copying = true
-}
-
-// repairCascades does what the source's warning asks for. If the log lacks cascades, the target runs them itself, and those
-// from the time of a copy can hit rows that were copied after them.
-func (s *scenario) repairCascades() {
-	s.endSecond()
-	s.awaitTarget()
-	s.executeOnTarget("DELETE FROM belongings")
-	s.recopy("belongings")
-	s.markEndOfCopy()
 }
 
 func (s *scenario) recopy(table string) {

@@ -45,7 +45,6 @@ type databases struct {
 	connector                 string
 	source, reference, target string // URLs
 	disableForeignKeys        string // a statement that does so for its session
-	unloggedCascades          bool   // whether the log lacks the rows that foreign keys change
 
 	connect func(url string) session
 	// alterReference repeats DDL of the source, if replication does not.

@@ -46,6 +46,7 @@ type buffer struct {
 	moved bool
 	taken time.Time
 
+	barrier     *barrier
 	uncommitted []takenBatch
 }
 
@@ -66,18 +67,22 @@ func (b *buffer) add(out *output, records ...connector.Record) (added bool, err 
 	for i := range records {
 		size += records[i].Size()
 	}
-	full := func() bool {
+	blocked := func() bool {
+		if b.barrier != nil && b.err == nil && b.position.Open == "" && !b.barrier.admit(out.transaction) {
+			b.changed.Broadcast()
+			return true
+		}
 		return b.err == nil && len(b.records) > 0 && (len(b.records)+len(records) > b.limit || b.size+size > api.MaxBatchBytes)
 	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if full() {
-		for deadline := time.Now().Add(stallInterval); full() && time.Now().Before(deadline); {
+	if blocked() {
+		for deadline := time.Now().Add(stallInterval); blocked() && time.Now().Before(deadline); {
 			b.waitUntil(deadline)
 		}
 	}
-	if full() || b.err != nil {
+	if blocked() || b.err != nil {
 		return false, b.err
 	}
 
@@ -119,11 +124,36 @@ func (b *buffer) finish(out *output) error {
 		}
 		b.redefined[name] = b.redefined[name] || needsCopy
 	}
-	if !b.moved || b.redefined != nil {
+	if !b.moved || b.redefined != nil || b.barrier != nil {
 		b.moved = true
 		b.changed.Broadcast()
 	}
 	return nil
+}
+
+// stopAt sets the barrier, or lifts it if that is nil. It returns how far the follower has come.
+func (b *buffer) stopAt(at *barrier) logPosition {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.barrier = at
+	b.changed.Broadcast()
+	return b.current()
+}
+
+// liftIfReached lifts the barrier if all changes before it have been taken.
+func (b *buffer) liftIfReached() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.atBarrier() {
+		return false
+	}
+	b.barrier = nil
+	b.changed.Broadcast()
+	return true
+}
+
+func (b *buffer) atBarrier() bool {
+	return b.barrier != nil && len(b.records) == 0 && (b.barrier.hit || b.done != nil && b.done.Contain(b.barrier.logged))
 }
 
 // extend takes over the anchor of a chunk.
@@ -141,6 +171,7 @@ func (b *buffer) restart() (logPosition, protocol.GTIDSet, error) {
 	done, err := protocol.ParseGTIDSet(p.Flavor, p.GTIDs)
 	if err == nil {
 		b.done = done.Clone()
+		b.changed.Broadcast()
 	}
 	return p, done, err
 }
@@ -177,7 +208,7 @@ func (b *buffer) waitUntil(deadline time.Time) {
 	b.changed.Wait()
 }
 
-// take returns the next batch. It gives up at the deadline, unless that is zero.
+// take returns the next batch. It gives up at the barrier, and at the deadline unless that is zero.
 func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, found bool, err error) {
 	defer context.AfterFunc(ctx, b.wake)()
 	b.mu.Lock()
@@ -186,7 +217,7 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	defer time.AfterFunc(time.Until(due), b.wake).Stop()
 
 	for len(b.records) == 0 && b.redefined == nil && (!b.moved || time.Now().Before(due)) {
-		if err := cmp.Or(b.err, ctx.Err()); err != nil || !deadline.IsZero() && !time.Now().Before(deadline) {
+		if err := cmp.Or(b.err, ctx.Err()); err != nil || b.atBarrier() || !deadline.IsZero() && !time.Now().Before(deadline) {
 			return logBatch{}, false, err
 		}
 		b.waitUntil(deadline)

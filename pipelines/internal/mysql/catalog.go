@@ -115,6 +115,7 @@ type table struct {
 	descending []bool // for each of them
 	// otherUnique is set if rows with different primary keys can conflict.
 	otherUnique bool
+	foreignKeys []reference
 }
 
 var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
@@ -134,6 +135,7 @@ func describe(ctx context.Context, c *conn, name tableName, known *table) (*tabl
 		return known, nil
 	}
 
+	t.foreignKeys = parseReferences(name, t.definition)
 	for _, load := range []func(context.Context, *conn) error{t.loadEngine, t.loadColumns, t.loadKeys} {
 		if err := load(ctx, c); err != nil {
 			return nil, fmt.Errorf("table %s: %w", name, err)

@@ -47,8 +47,7 @@ func checkSource(ctx context.Context, env connector.Env) []api.Problem {
 func cascadeProblem(name tableName) api.Problem {
 	return api.Problem{
 		Message: fmt.Sprintf("table %s has a cascading foreign key, and the binary log may lack the changes that it makes", name),
-		Fix: "delete or update these rows explicitly, before the rows that they refer to; or give the target the same " +
-			"foreign key, verify it after each copy, and empty and recopy the table if it differs",
+		Fix:     "delete or update these rows explicitly, before the rows that they refer to; or give the target the same foreign key",
 	}
 }
 

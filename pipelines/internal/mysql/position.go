@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
@@ -156,26 +155,18 @@ func (p *logPosition) isVisible(ctx context.Context, c *conn) (bool, error) {
 		return err == nil && visible.Contain(seen), err
 	}
 
-	snapshot, err := snapshotStatus(ctx, c)
-	offset, _ := strconv.ParseUint(snapshot["binlog_snapshot_position"], 10, 64)
-	if err != nil || !p.Anchor.reachedBy(snapshot["binlog_snapshot_file"], offset) {
+	if err := beginSnapshot(ctx, c); err != nil {
+		return false, err
+	}
+	snapshot, err := snapshotPlace(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	if _, err := c.exec(ctx, "COMMIT"); err != nil || !p.Anchor.reachedBy(snapshot.File, snapshot.End) {
 		return false, err
 	}
 	committing, err := anyPrepared(ctx, c, p.committedXIDs) // the position of a snapshot does not wait for XA COMMIT
 	return !committing, err
-}
-
-func snapshotStatus(ctx context.Context, c *conn) (map[string]string, error) {
-	for _, sql := range []string{"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION WITH CONSISTENT SNAPSHOT"} {
-		if _, err := c.exec(ctx, sql); err != nil {
-			return nil, err
-		}
-	}
-	status, err := showMap(ctx, c, "SHOW STATUS LIKE 'binlog_snapshot_%'")
-	if err == nil {
-		_, err = c.exec(ctx, "COMMIT")
-	}
-	return status, err
 }
 
 // checkPosition fails unless the server continues the position's history, and still logs the databases.

@@ -29,19 +29,23 @@ var (
 
 // referencesFrom returns a table's foreign keys. It reads the server's own text of the definition, because MariaDB hides
 // referential_constraints, which has the actions, from an account with privileges only on tables.
-func referencesFrom(ctx context.Context, c *conn, child tableName) (all []reference, err error) {
+func referencesFrom(ctx context.Context, c *conn, child tableName) ([]reference, error) {
 	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+child.quoted())
 	if err != nil {
 		return nil, fmt.Errorf("table %s: %w", child, err)
 	}
-	for _, m := range referencePattern.FindAllStringSubmatch(created[1], -1) {
+	return parseReferences(child, created[1]), nil
+}
+
+func parseReferences(child tableName, definition string) (all []reference) {
+	for _, m := range referencePattern.FindAllStringSubmatch(definition, -1) {
 		parent := tableName{child.schema, unquote(m[4])}
 		if m[3] != "" {
 			parent.schema = unquote(m[3])
 		}
 		all = append(all, reference{m[1], child, parent, m[2], m[5], m[6], m[7]})
 	}
-	return all, nil
+	return all
 }
 
 const referrersSQL = `SELECT DISTINCT table_schema, table_name, constraint_name FROM information_schema.key_column_usage

@@ -106,20 +106,22 @@ func (s *source) start(ctx context.Context, c *conn, resumed bool) error {
 	return nil
 }
 
-// Read copies all tables before it follows the log. Later copies take turns with the log.
+// Read copies tables before it follows the log. From the first that needs a barrier on, and in later copies, they take turns.
 func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 	for !s.unannounced {
-		if s.follower.Load() == nil && s.position.Plan.Following && s.env.Task.Spec.Follows() {
+		if s.follower.Load() == nil && s.env.Task.Spec.Follows() && (s.position.Plan.Following || s.needsBarrier()) {
 			s.follower.Store(follow(s))
 		}
 		f, copying := s.follower.Load(), s.position.Plan.Copying()
 
 		switch {
-		case copying && s.nextChunk.IsZero():
-			if records, read, err := s.copyChunk(ctx); err != nil {
-				return connector.Batch{}, err
-			} else if read {
+		case s.held != nil && (s.held.barrier == nil || f.buffer.liftIfReached()):
+			if records, valid := s.releaseChunk(); valid {
 				return s.batch(records, time.Time{}), nil
+			}
+		case s.held == nil && copying && s.nextChunk.IsZero():
+			if err := s.copyChunk(ctx); err != nil {
+				return connector.Batch{}, err
 			}
 		case f != nil:
 			if changes, read, err := s.takeChanges(ctx, f); err != nil {
@@ -142,8 +144,15 @@ func (s *source) takeChanges(ctx context.Context, f *follower) (changes logBatch
 		s.nextChunk = time.Time{}
 		s.waiting.Store("")
 	}
+	if s.held != nil {
+		s.nextChunk = time.Now().Add(chunkRetry)
+	}
+
 	changes, read, err = f.buffer.take(ctx, s.nextChunk)
 	if !time.Now().Before(s.nextChunk) {
+		if s.held != nil {
+			s.waitToCopy(s.held.table, errLogBehind)
+		}
 		s.nextChunk = time.Time{}
 	}
 	if !read {

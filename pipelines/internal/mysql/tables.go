@@ -182,7 +182,7 @@ func (s *source) loadTables(
 			problems = append(problems, problem)
 		}
 	}
-	s.tables = tables
+	s.tables = s.parentsFirst(tables)
 	return problems, warnings, nil
 }
 

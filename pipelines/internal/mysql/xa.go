@@ -143,13 +143,19 @@ func anyPrepared(ctx context.Context, c *conn, xids []string) (bool, error) {
 	if len(xids) == 0 {
 		return false, nil
 	}
+	prepared, err := preparedXIDs(ctx, c)
+	return slices.ContainsFunc(prepared, func(xid string) bool { return slices.Contains(xids, xid) }), err
+}
+
+// preparedXIDs lists the prepared XA transactions as the log spells them.
+func preparedXIDs(ctx context.Context, c *conn) (xids []string, err error) {
 	rows, err := c.query(ctx, "XA RECOVER")
-	return slices.ContainsFunc(rows, func(row []string) bool {
-		if len(row) < 4 {
-			return false
+	for _, row := range rows {
+		if len(row) >= 4 {
+			length, _ := strconv.ParseUint(row[1], 10, 8)
+			data, split := row[3], min(int(length), len(row[3]))
+			xids = append(xids, fmt.Sprintf("X'%x',X'%x',%s", data[:split], data[split:], row[0]))
 		}
-		length, _ := strconv.ParseUint(row[1], 10, 8)
-		data, split := row[3], min(int(length), len(row[3]))
-		return slices.Contains(xids, fmt.Sprintf("X'%x',X'%x',%s", data[:split], data[split:], row[0]))
-	}), err
+	}
+	return xids, err
 }

@@ -1,0 +1,98 @@
+package mysql
+
+import (
+	"fmt"
+	"testing"
+
+	"nekoq/pipelines/connector"
+)
+
+// replica joins a source to a sink, batch by batch.
+type replica struct {
+	*reader
+	to   *database
+	sink connector.Sink
+}
+
+func newReplica(t *testing.T, schema, rows string, tables ...string) replica {
+	from, to := newDatabase(t), newDatabase(t)
+	schema += "; CREATE TABLE marker (id INT PRIMARY KEY)"
+	from.exec(schema + ";" + rows)
+	to.exec(schema)
+
+	r, env := from.read("", append(tables, "marker")...), to.sinkEnv("")
+	env.Task.Spec.Source = r.env.Task.Spec.Source
+	return replica{r, to, to.openSink(env)}
+}
+
+// copyWhile calls a function after each batch of the copy.
+func (r replica) copyWhile(between func()) {
+	for r.Progress().Copying {
+		r.to.write(r.sink, r.batch()...)
+		between()
+	}
+}
+
+func (r replica) wantSame(query string) {
+	r.db.Helper()
+	r.db.exec("INSERT INTO marker SELECT COUNT(*) FROM marker")
+	for count := "SELECT COUNT(*) FROM marker"; r.to.exec(count) != r.db.exec(count); {
+		r.to.write(r.sink, r.batch()...)
+	}
+	r.to.wantRows(query, r.db.exec(query))
+}
+
+const (
+	petSchema = `CREATE TABLE owners (id INT PRIMARY KEY);
+		CREATE TABLE pets (id INT PRIMARY KEY, owner INT, FOREIGN KEY (owner) REFERENCES owners (id) ON UPDATE CASCADE ON DELETE CASCADE)`
+	petRows = "INSERT INTO owners VALUES (1), (2), (3), (4); INSERT INTO pets VALUES (10, 1), (20, 2), (30, 3), (40, 4)"
+	allPets = "SELECT * FROM pets ORDER BY id"
+)
+
+func TestEarlierCascadesSpareCopiedRows(t *testing.T) {
+	const reuseKey = "DELETE FROM owners WHERE id = 1; UPDATE owners SET id = id - 1 ORDER BY id;"
+	r := newReplica(t, petSchema, petRows, "owners", "pets")
+	r.db.exec(reuseKey + "FLUSH BINARY LOGS")
+	r.copyWhile(r.reopen)
+	r.wantSame(allPets)
+
+	r.db.exec("XA START 'pets';" + reuseKey + "XA END 'pets'; XA PREPARE 'pets'; XA COMMIT 'pets'")
+	r.recopy("pets")
+	r.copyWhile(func() {})
+	r.wantSame(allPets)
+}
+
+func TestCopyEndsUnderConstantCascades(t *testing.T) {
+	r := newReplica(t, petSchema, petRows, "owners", "pets")
+	r.db.exec("INSERT INTO pets SELECT pets.id + a.id * 100 + b.id * 1000, owner FROM pets, owners a, owners b")
+	r.copyWhile(func() { r.db.exec("UPDATE owners SET id = id + 1 ORDER BY id DESC") })
+	r.wantSame(allPets)
+}
+
+func TestCascadesReachGrandchildrenDuringACopy(t *testing.T) {
+	r := newReplica(t,
+		petSchema+"; CREATE TABLE toys (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES pets (id) ON DELETE CASCADE)",
+		petRows+"; INSERT INTO toys SELECT id FROM pets", "toys", "pets", "owners")
+	r.copyWhile(func() { r.db.exec("DELETE FROM owners WHERE id < 4 ORDER BY id LIMIT 1") })
+	r.wantSame("SELECT * FROM toys ORDER BY id")
+}
+
+func TestBarrierDoubtsRecentXACommits(t *testing.T) {
+	logged, err := (&logPosition{Flavor: "mariadb", GTIDs: "0-1-9"}).seen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		offset          uint32
+		xid             string
+		admitted, stale bool
+	}{{99, "done", true, false}, {99, "listed", true, true}, {100, "done", true, true}, {200, "listed", false, false}} {
+		t.Run(fmt.Sprint(c.xid, c.offset), func(t *testing.T) {
+			b := barrier{logged: logged, prepared: []string{"listed"}}
+			b.settled, b.snapshot = anchor{File: "log", End: 100}, anchor{File: "log", End: 200}
+			if got := b.admit(&transaction{file: "log", offset: c.offset, xa: xaCommit, xid: c.xid}); got != c.admitted || b.stale != c.stale {
+				t.Errorf("got admitted %t and stale %t, want %t and %t", got, b.stale, c.admitted, c.stale)
+			}
+		})
+	}
+}

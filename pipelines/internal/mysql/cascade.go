@@ -7,6 +7,9 @@ import (
 	"strconv"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
+
+	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/change"
 )
 
 // cascadingParents returns the tables of the pipeline whose changes set off actions of foreign keys in a table.
@@ -43,6 +46,43 @@ func (s *source) parentsFirst(tables []*table) (ordered []*table) {
 		visit(s.selection.fold(t.tableName))
 	}
 	return ordered
+}
+
+// keyOrigins returns the tables whose changes of keys can cascade into a table's primary key.
+func (s *source) keyOrigins(t *table, found []tableName) []tableName {
+	inKey := func(name string) bool { return slices.Contains(t.key, t.find(unquote(name))) }
+	for _, r := range t.foreignKeys {
+		parent := s.selection.fold(r.parent)
+		if r.onUpdate == "" || slices.Contains(found, parent) || !slices.ContainsFunc(quotedName.FindAllString(r.columns, -1), inKey) {
+			continue
+		}
+		if i := slices.IndexFunc(s.tables, func(t *table) bool { return s.selection.fold(t.tableName) == parent }); i >= 0 {
+			found = s.keyOrigins(s.tables[i], append(found, parent))
+		}
+	}
+	return found
+}
+
+// warnOfMovedRows looks for a change whose cascade can move rows behind the cursor of the copy. Starting that over
+// would never end under constant writes.
+func (s *source) warnOfMovedRows(changes []connector.Record) {
+	if s.position.Copy == nil || s.position.Copy.After == nil {
+		return
+	}
+	t := s.tables[s.position.Plan.Current()]
+	origins := s.keyOrigins(t, nil)
+
+	var parser change.Parser
+	for i := 0; i < len(changes) && len(origins) > 0; i++ {
+		if !change.IsKeyChange(&changes[i]) {
+			continue
+		}
+		if c, err := parser.Parse(&changes[i]); err == nil && slices.Contains(origins, s.selection.fold(tableName{c.Schema, c.Table})) {
+			s.env.Warn(fmt.Errorf("the copy of table %s may lack rows, because a changed key of %s has cascaded into its primary key: "+
+				"run `nekoq pipeline recopy %s %[1]s`", t, c.Table, s.env.Task.Pipeline))
+			return
+		}
+	}
 }
 
 // barrier stops the changes at the snapshot of a chunk. The log may lack the effects of cascades, so the target runs them

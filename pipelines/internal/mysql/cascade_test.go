@@ -77,6 +77,23 @@ func TestCascadesReachGrandchildrenDuringACopy(t *testing.T) {
 	r.wantSame("SELECT * FROM toys ORDER BY id")
 }
 
+func TestCopyWarnsOfCascadesIntoItsKey(t *testing.T) {
+	r := newReplica(t,
+		petSchema+"; CREATE TABLE toys (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES pets (id) ON UPDATE CASCADE)",
+		petRows+"; INSERT INTO toys SELECT id FROM pets", "owners", "pets", "toys")
+	var warning error
+	r.env.BatchRecords, r.env.OnWarning = 2, func(err error) { warning = err }
+	r.reopen()
+	r.take(10) // up to the second toy
+
+	warning = nil
+	r.db.exec("INSERT INTO owners VALUES (8); UPDATE owners SET id = 9 WHERE id = 8; UPDATE pets SET id = 5 WHERE id = 40")
+	r.wantKeys("owners.insert:8 owners.delete:8 owners.insert:9")
+	r.db.must(warning)
+	r.copyWhile(func() {})
+	wantError(t, warning, "nekoq pipeline recopy shop "+r.db.name+".toys")
+}
+
 func TestBarrierDoubtsRecentXACommits(t *testing.T) {
 	logged, err := (&logPosition{Flavor: "mariadb", GTIDs: "0-1-9"}).seen()
 	if err != nil {

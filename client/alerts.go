@@ -9,11 +9,12 @@ import (
 
 // The types of alerts.
 type (
-	Alert     = api.Alert
-	AlertRule = api.Rule
+	Alert        = api.Alert
+	AlertRule    = api.Rule
+	AlertSilence = api.Silence
 )
 
-// Alerts manages alert rules, which notify a webhook or a topic when a condition begins and ends.
+// Alerts manages alert rules, which notify a webhook, a topic or mailboxes when a condition begins and ends.
 type Alerts struct{ c *Client }
 
 // Alerts returns the API of alerts.
@@ -51,4 +52,22 @@ func (a Alerts) TestRule(ctx context.Context, name string) error {
 // List returns the firing alerts and then the resolved ones, newest first.
 func (a Alerts) List(ctx context.Context) (api.AlertList, error) {
 	return value(Call(ctx, a.c, &api.List, &operation.Empty{}))
+}
+
+// SetSilence creates or replaces the silence with this name.
+func (a Alerts) SetSilence(ctx context.Context, name string, silence AlertSilence) (AlertSilence, error) {
+	silence.Name = name
+	return value(Call(ctx, a.c, &api.SetSilence, &silence))
+}
+
+// Silences returns the pending, active and recently expired silences, by name.
+func (a Alerts) Silences(ctx context.Context) ([]AlertSilence, error) {
+	list, err := value(Call(ctx, a.c, &api.ListSilences, &operation.Empty{}))
+	return list.Silences, err
+}
+
+// DeleteSilence ends and deletes a silence.
+func (a Alerts) DeleteSilence(ctx context.Context, name string) error {
+	_, err := Call(ctx, a.c, &api.DeleteSilence, &api.SilenceRef{Name: name})
+	return err
 }

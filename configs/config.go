@@ -38,6 +38,7 @@ import (
 	"nekoq/services/backup"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/email"
 	"nekoq/services/httpapi"
 	"nekoq/services/lease"
 	"nekoq/services/limits"
@@ -99,6 +100,7 @@ type Config struct {
 	Pipelines   pipelines.Config  `koanf:"pipelines" doc:"Pipelines and the built-in runtime."`
 	Traces      traces.Config     `koanf:"traces" doc:"Traces, span metrics and logs that services send by OTLP."`
 	Alerts      alerts.Config     `koanf:"alerts" doc:"Alert rules and their notifications."`
+	SMTP        email.Config      `koanf:"smtp" doc:"The SMTP server through which alerts and jobs send email."`
 	Backup      backup.Config     `koanf:"backup" doc:"Automatic backups."`
 	Portal      portal.Config     `koanf:"portal" doc:"The web portal."`
 	Auth        access.Config     `koanf:"auth" doc:"Authentication: users, roles and tokens."`
@@ -196,6 +198,7 @@ func Default() Config {
 		Pipelines:   pipelines.DefaultConfig(),
 		Traces:      traces.DefaultConfig(),
 		Alerts:      alerts.DefaultConfig(),
+		SMTP:        email.DefaultConfig(),
 		Backup:      backup.DefaultConfig(),
 		Portal:      portal.DefaultConfig(),
 		Outgoing:    outgoing.DefaultConfig(),

@@ -1,7 +1,9 @@
 package pipelines
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"nekoq/pipelines/api"
 	"nekoq/services/alerts"
@@ -12,13 +14,15 @@ import (
 
 // Conditions returns what alert rules can watch in pipelines.
 func (s *Service) Conditions() []alerts.Condition {
-	return []alerts.Condition{{
-		On: alertsapi.PipelineFailed, Measure: s.measureFailures,
-		Needs: func(r *alertsapi.Rule) []auth.Demand { return api.Get.Needs(&api.Ref{Name: r.Target}) },
-	}}
+	needs := func(r *alertsapi.Rule) []auth.Demand { return api.Get.Needs(&api.Ref{Name: r.Target}) }
+	return []alerts.Condition{
+		{On: alertsapi.PipelineFailed, Measure: s.measureFailures, Needs: needs},
+		{On: alertsapi.PipelineStalled, Measure: s.measureStalls, Needs: needs},
+	}
 }
 
-func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+// watchedBy returns the pipelines that a rule watches, with their status.
+func (s *Service) watchedBy(ctx context.Context, r *alertsapi.Rule) ([]*described, error) {
 	var watched []*described
 	err := s.loadEach(ctx, replica.Stale, r.Target, func(d *described) bool {
 		if r.Target == "" || d.Name == r.Target {
@@ -27,9 +31,17 @@ func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alert
 		return r.Target == ""
 	})
 	if err != nil {
-		return alerts.Reading{}, err
+		return nil, err
 	}
 	s.addStatus(ctx, watched...)
+	return watched, nil
+}
+
+func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	watched, err := s.watchedBy(ctx, r)
+	if err != nil {
+		return alerts.Reading{}, err
+	}
 
 	reading := alerts.Reading{Complete: true}
 	for _, d := range watched {
@@ -45,4 +57,42 @@ func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alert
 		reading.Targets = append(reading.Targets, m)
 	}
 	return reading, nil
+}
+
+// measureStalls finds the pipelines with a task that is pending or holds records back.
+func (s *Service) measureStalls(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	watched, err := s.watchedBy(ctx, r)
+	if err != nil {
+		return alerts.Reading{}, err
+	}
+
+	reading := alerts.Reading{Complete: true}
+	for _, d := range watched {
+		m := alerts.Measurement{Target: d.Name, Text: "Pipeline " + d.Name + " is " + d.State}
+		stalled := slices.IndexFunc(d.Tasks, isStalled)
+		switch {
+		case stalled < 0:
+			m.Unknown = d.State == api.Starting || d.State == api.Failed
+		case s.hasEmptyQueue(ctx, d):
+			m.Text = "Pipeline " + d.Name + " has no messages to process"
+		default:
+			task := &d.Tasks[stalled]
+			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" is stalled: "+cmp.Or(task.Waiting, task.Reason)
+		}
+		reading.Targets = append(reading.Targets, m)
+	}
+	return reading, nil
+}
+
+func isStalled(t api.TaskStatus) bool {
+	return t.State == api.Pending || isBusy(t.State) && t.Waiting != "" && t.Waiting != api.WaitingForRate
+}
+
+// hasEmptyQueue reports whether a pipeline follows a queue without messages, so that its runtimes may be scaled to zero.
+func (s *Service) hasEmptyQueue(ctx context.Context, d *described) bool {
+	if api.SourceQueue(d.Name, &d.Spec.Source) == "" || !d.Spec.Follows() {
+		return false
+	}
+	group, _ := s.sourceGroup(ctx, d.Name, &d.Spec.Source) // A queue that cannot be read does not count as empty.
+	return group != nil && group.Waiting+group.Held == 0
 }

@@ -128,10 +128,8 @@ func (s *Service) judgePending(ctx context.Context, d *described) (text, remedy 
 	if d.State != api.Pending || d.pendingSince.IsZero() || s.deps.Clock.Now().Sub(d.pendingSince) < s.cfg.PendingAlertAfter {
 		return "", ""
 	}
-	if api.SourceQueue(d.Name, &d.Spec.Source) != "" && d.Spec.Follows() { // its runtimes may have been scaled to zero
-		if group, _ := s.sourceGroup(ctx, d.Name, &d.Spec.Source); group != nil && group.Waiting+group.Held == 0 {
-			return "", ""
-		}
+	if s.hasEmptyQueue(ctx, d) {
+		return "", ""
 	}
 	return "The pipeline cannot start: " + d.Reason, "Fix the cause, or stop the pipeline"
 }

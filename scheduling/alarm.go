@@ -3,6 +3,7 @@ package scheduling
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -27,9 +28,16 @@ const (
 // and when its job recovers. Only the lack of a successful run has to be found by evaluation.
 func (s *Service) runAlerts(ctx context.Context, _ uint64) {
 	s.alerts.Run(ctx, engine.Source{
-		Evaluate: s.reportMissingJobs, InitialDelay: missingCheckInterval, Interval: missingCheckInterval,
+		Evaluate: s.evaluateAlarms, InitialDelay: missingCheckInterval, Interval: missingCheckInterval,
 		Pending: s.pendingNotices, PendingTopic: table.TopicWork,
 	})
+}
+
+// evaluateAlarms is never idle, because no event announces a new alarm.
+func (s *Service) evaluateAlarms(ctx context.Context) (idle bool) {
+	s.reportMissingJobs(ctx)
+	s.remind(ctx)
+	return false
 }
 
 // pendingNotices returns the oldest notices, each with a delivery for every alarm that it matches. Each
@@ -55,35 +63,68 @@ func (s *Service) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.
 		return nil, err
 	}
 
+	isSilenced, err := s.silences(v, s.clock.Now())
+	if err != nil {
+		return nil, err
+	}
+
 	batches := make([]engine.Batch, len(notices))
-	for i, number := range numbers {
-		batches[i] = s.noticeBatch(v, alarms, number, &notices[i])
+	for i, n := range notices {
+		if batches[i], err = s.noticeBatch(v, alarms, numbers[i], &n, isSilenced(n.Area, n.Name)); err != nil {
+			return nil, err
+		}
 	}
 	return batches, nil
 }
 
-func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64, n *table.Notice) engine.Batch {
-	batch := engine.Batch{Queue: number, Done: func(ctx context.Context) error {
-		return s.submit(ctx, table.KindSent, &table.Sent{Numbers: []uint64{number}})
-	}}
+func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64, n *table.Notice, silenced bool) (engine.Batch, error) {
+	sent := &table.Sent{Numbers: []uint64{number}, Withheld: silenced}
+	batch := engine.Batch{Queue: number, Done: func(ctx context.Context) error { return s.submit(ctx, table.KindSent, sent) }}
+
 	for i := range alarms {
-		if a := &alarms[i]; matchesNotice(a, n) {
+		a := &alarms[i]
+		if !matchesNotice(a, n) {
+			continue
+		}
+		if v.ClusterVersion() >= table.EmailSince {
+			sent.Alarms = append(sent.Alarms, a.Name)
+		}
+
+		withheld, err := isWithheld(v, a, n, silenced)
+		if err != nil {
+			return batch, err
+		}
+		if !withheld {
 			batch.Deliveries = append(batch.Deliveries, s.noticeDelivery(a, describeNotice(v, a, number, n)))
 		}
 	}
-	return batch
+	return batch, nil
+}
+
+func notificationOf(notice *api.Notice) notify.Notification {
+	id := "alarm-" + notice.Alarm + "-" + strconv.FormatUint(notice.Number, 10)
+	body, _ := json.Marshal(notice)
+
+	job, label := notice.Area+"/"+notice.Job, notice.Code
+	if notice.Code == "well" {
+		label = "recovered"
+	} else if notice.Reminder > 0 {
+		label = "still " + label
+	}
+	return notify.Notification{
+		ID: id, RoutingKey: notice.Code, Body: body, Time: notice.Time,
+		Subject: fmt.Sprintf("[%s] %s: job %s", label, notice.Alarm, job),
+		Text:    fmt.Sprintf("%s\n\nJob: %s\nRun: %s\n", notice.Text, job, notice.Run),
+	}
 }
 
 func (s *Service) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
-	id := "alarm-" + a.Name + "-" + strconv.FormatUint(notice.Number, 10)
-	body, _ := json.Marshal(notice)
-
 	return engine.Delivery{
-		Notification: notify.Notification{ID: id, RoutingKey: notice.Code, Body: body},
+		Notification: notificationOf(notice),
 		Receiver:     func(context.Context) (*engine.Receiver, error) { return s.alarmReceiver(a), nil },
 		OnFailure: func(f engine.Failure) (retry bool) {
 			// A forbidden delivery is not retried, because the other alarms of its notice wait behind it.
-			if f.Attempts < maxNoticeAttempts && !errs.Has(f.Err, errs.Forbidden) {
+			if f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden) {
 				return true
 			}
 			s.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
@@ -97,7 +138,7 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 	zone := zoneOfJob(v, n.Job)
 	notice := &api.Notice{
 		Code: "well", Area: n.Area, Job: n.Name, Time: timeOf(n.Time).In(zone),
-		Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number,
+		Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number, Reminder: n.Reminder,
 	}
 
 	for _, t := range troubleCodes {
@@ -124,7 +165,7 @@ func (s *Service) alarmReceiver(a *table.Alarm) *engine.Receiver {
 
 func (s *Service) alarmDestination(a *table.Alarm) (notify.Destination, error) {
 	if a.URL == "" {
-		return notify.Destination{Topic: a.Topic}, nil
+		return notify.Destination{Topic: a.Topic, Email: a.Email}, nil
 	}
 	secret, err := s.keys.OpenText(alarmPurpose(a.Name), a.Secret)
 	if err != nil {

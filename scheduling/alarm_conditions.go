@@ -22,6 +22,10 @@ func watchesAny(a *table.Alarm, conditions uint8) bool {
 // matchesNotice reports whether an alarm sends a notice. It reports consecutive failures once, when they
 // reach its threshold, and a recovery only from a condition that it has reported.
 func matchesNotice(a *table.Alarm, n *table.Notice) bool {
+	if n.Alarm != "" {
+		return n.Alarm == a.Name && watchesJob(a, n.Area, n.Labels)
+	}
+
 	conditions := n.Trouble
 	belowThreshold, alreadyReported := n.Failures < a.Failures, !n.Recovered && n.Failures > a.Failures
 	if belowThreshold || alreadyReported {
@@ -30,9 +34,8 @@ func matchesNotice(a *table.Alarm, n *table.Notice) bool {
 	return watchesAny(a, conditions) && watchesJob(a, n.Area, n.Labels)
 }
 
-// reportMissingJobs queues a notice for each job that has not succeeded for too long. It is never idle,
-// because no event announces a new alarm.
-func (s *Service) reportMissingJobs(ctx context.Context) (idle bool) {
+// reportMissingJobs queues a notice for each job that has not succeeded for too long.
+func (s *Service) reportMissingJobs(ctx context.Context) {
 	var missing table.Missing
 	now := millis(s.clock.Now())
 	err := s.withView(ctx, func(v *state.View) (err error) {
@@ -46,7 +49,6 @@ func (s *Service) reportMissingJobs(ctx context.Context) (idle bool) {
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("jobs: failed to check for jobs without a recent success; will retry", "error", err)
 	}
-	return false
 }
 
 // findMissingJobs returns the jobs whose last success is older than an alarm allows, as many as fit into

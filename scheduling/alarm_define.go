@@ -30,6 +30,8 @@ func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 		Silence:  durationOf(a.Silence),
 		URL:      outgoing.RedactURL(a.URL),
 		Topic:    a.Topic,
+		Email:    a.Email,
+		Repeat:   durationOf(a.Repeat),
 		Changed:  stampToAPI(&a.Stamp),
 	}
 	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
@@ -53,10 +55,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	if err := api.CheckName("alarm", req.Alarm); err != nil {
 		return nil, err
 	}
-	if err := (notify.Destination{URL: req.URL, Topic: req.Topic}).Check(); err != nil {
-		return nil, err
-	}
-	if _, err := signingKeys(req.Secret); err != nil {
+	if err := s.checkAlarmDestination(req); err != nil {
 		return nil, err
 	}
 	if req.Failures < 0 || req.Failures > 1000 {
@@ -64,6 +63,9 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	}
 	if req.Silence < 0 || req.Silence > 0 && time.Duration(req.Silence) < time.Minute {
 		return nil, errs.Invalid("silence", req.Silence, "1m or more")
+	}
+	if repeat := time.Duration(req.Repeat); repeat != 0 && (repeat < time.Minute || repeat > 720*time.Hour) {
+		return nil, errs.Invalid("repeat", req.Repeat, "1m to 720h, or 0s for no reminders")
 	}
 
 	a := table.Alarm{
@@ -74,6 +76,8 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		URL:      req.URL,
 		Secret:   req.Secret,
 		Topic:    req.Topic,
+		Email:    req.Email,
+		Repeat:   uint64(time.Duration(req.Repeat).Milliseconds()),
 	}
 	for _, label := range req.Labels {
 		name, value, ok := strings.Cut(label, "=")
@@ -106,6 +110,20 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	}
 	stored, _, err := replica.SubmitFor[table.Alarm](ctx, s.replica, table.KindSetAlarm, &a)
 	return s.alarmToAPI(&stored), err
+}
+
+func (s *Service) checkAlarmDestination(req *api.Alarm) error {
+	err := notify.Destination{URL: req.URL, Topic: req.Topic, Email: req.Email}.Check()
+	switch {
+	case err != nil:
+	case req.Email == "":
+		_, err = signingKeys(req.Secret)
+	case req.Secret != "":
+		err = errs.New(errs.InvalidArgument, "secret: email does not use this option; remove it").With(errs.Detail{Field: "secret"})
+	default:
+		_, err = s.alerts.Sender.Email.Recipients("email", req.Email)
+	}
+	return err
 }
 
 // ListAlarms returns all alarms.

@@ -29,7 +29,10 @@ func (s *Service) buildDefinition(
 	if err := checkMetadata(spec); err != nil {
 		return nil, err
 	}
-	d := &table.Definition{Area: area, Name: name}
+	if err := s.checkEmail(spec.Email, r.ClusterVersion()); err != nil {
+		return nil, err
+	}
+	d := &table.Definition{Area: area, Name: name, SendsEmail: spec.Email != nil}
 	if err := s.setRules(&d.Rules, area, spec); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
+	"nekoq/services/email"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/notify"
@@ -90,6 +91,8 @@ type Deps struct {
 	Keys       *seal.Keyring // encrypts the secrets of jobs and alarms; nil is an empty keyring
 	// Outgoing restricts the addresses of outbound requests; nil applies the default rules.
 	Outgoing *outgoing.Guard
+	Email    *email.Client         // nil rejects email
+	Silences Silences              // nil silences nothing
 	Clock    clock.Clock           // nil uses the system clock
 	Logger   *slog.Logger          // nil discards
 	Metrics  prometheus.Registerer // nil registers no metrics
@@ -114,6 +117,7 @@ type Service struct {
 	cfg       atomic.Pointer[Config]
 	logs      *runlog.Store
 	alerts    engine.Engine
+	silences  Silences
 
 	schedules   cache[versionKey, *schedule.Schedule]
 	definitions cache[versionKey, *definition]
@@ -158,9 +162,12 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	if s.silences = d.Silences; s.silences == nil {
+		s.silences = noSilences
+	}
 	s.alerts = engine.Engine{
 		Replica: s.replica, Events: s.events, Owners: s.owners, Clock: s.clock,
-		Sender: notify.Sender{Transport: s.transport, Publish: s.publishNotice, Clock: s.clock},
+		Sender: notify.Sender{Transport: s.transport, Publish: s.publishNotice, Email: d.Email, Clock: s.clock},
 	}
 
 	var err error
@@ -180,6 +187,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.batcher.init(s)
 	s.replica.OnLeader("jobs", s.runScheduler)
 	s.replica.OnLeader("job alerts", s.runAlerts)
+	s.replica.OnLeader("job email", s.runMailer)
 	s.serving.Go(func() { s.serveNode(replica.AsNode(s.stopped, "jobs")) })
 	return s, nil
 }

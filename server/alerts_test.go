@@ -247,6 +247,14 @@ func TestAlertPermissions(t *testing.T) {
 		_, err := ann.SetRule(t.Context(), "team-a", api.Rule{On: api.Backlog, Target: "mail", Topic: "ours"})
 		require.NoError(t, err)
 
+		for silence, allowed := range map[api.Silence]bool{
+			{Rule: "team-b*"}: true, {Rule: "team*"}: false, {Rule: "other"}: false, {Target: "mail"}: false, {Job: "*"}: false, {Job: "a"}: false,
+		} {
+			silence.For = operation.Duration(time.Hour)
+			_, err := ann.SetSilence(t.Context(), "team-quiet", silence)
+			require.True(t, allowed && err == nil || !allowed && errs.Has(err, errs.Forbidden), "%+v: %v", silence, err)
+		}
+
 		s.publish("mail")
 		s.publish("pay")
 		s.awaitAlert("team-a", api.Firing, "")

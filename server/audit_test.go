@@ -131,6 +131,8 @@ var audited = []struct {
 	{"mq.topic_set", "PUT", "/v1/mq/topics/alerts", `{}`, []string{"create topic alerts"}},
 	{"alerts.rule_set", "PUT", "/v1/alerts/rules/hosts", `{"on":"host_offline","topic":"alerts"}`, []string{"create alert hosts (host_offline)"}},
 	{"alerts.rule_set", "PUT", "/v1/alerts/rules/hosts", `{"on":"disk","topic":"alerts"}`, []string{"change alert hosts (disk)"}},
+	{"alerts.silence_set", "PUT", "/v1/alerts/silences/s", `{"rule":"hosts","for":"1h"}`, []string{"create alert s (silence rule=hosts)"}},
+	{"alerts.silence_delete", "DELETE", "/v1/alerts/silences/s", "", []string{"delete alert s (silence)"}},
 	{"alerts.rule_delete", "DELETE", "/v1/alerts/rules/hosts", "", []string{"delete alert hosts"}},
 
 	{"auth.user_set", "PUT", "/v1/auth/users/alice", `{"roles":["system:reader"]}`, []string{"create auth users/alice (roles system:reader)"}},

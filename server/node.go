@@ -23,6 +23,7 @@ import (
 	"nekoq/services/console"
 	"nekoq/services/disk"
 	"nekoq/services/doors"
+	"nekoq/services/email"
 	"nekoq/services/errs"
 	"nekoq/services/httpapi"
 	"nekoq/services/lease"
@@ -71,6 +72,7 @@ type node struct {
 	certs    *certs.Manager
 	inbound  *doors.Guard    // the limits that all listeners share
 	outgoing *outgoing.Guard // restricts the addresses that services may connect to
+	email    *email.Client
 
 	http        *httpapi.Server
 	clientPort  *clientport.Listener
@@ -151,6 +153,7 @@ func (n *node) initSecurity() {
 	n.inbound.Requests, n.inbound.Rates = newRequestBudget(n), limits.New(n.cfg.Limits)
 	n.inbound.UseTLS(n.certs.TLS)
 	n.outgoing = outgoing.New(n.cfg.Outgoing)
+	n.email = email.New(n.cfg.SMTP, n.outgoing)
 }
 
 func (n *node) initServices() {

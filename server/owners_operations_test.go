@@ -15,7 +15,7 @@ import (
 // Each line is a service and its operations.
 var withoutScenario = map[string]string{
 	"it takes effect within the request, and what it stores does not act": `
-		alerts: rule_delete
+		alerts: rule_delete silence_set silence_delete
 		apps: delete
 		areas: create update delete
 		auth: account_set account_delete account_register key_create key_delete access_token rotate certificate_create

@@ -17,7 +17,7 @@ var alertsService = service{
 	start: func(_ context.Context, n *node) (running, error) {
 		s := alerts.New(alerts.Deps{
 			Replica: n.replica, Events: n.hub, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
-			Topics: topicsForAlerts{n}, Conditions: n.catalog.alertConditions,
+			Email: n.email, Topics: topicsForAlerts{n}, Conditions: n.catalog.alertConditions,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
 		}, n.cfg.Alerts)
 		return running{

@@ -13,6 +13,7 @@ import (
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
 	"nekoq/server/internal/hostjobs"
+	"nekoq/services/alerts"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -32,7 +33,7 @@ var schedulingService = service{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Folder: n.dir.Path, Disk: n.disk, Nodes: n.cluster, Members: n.cluster.memberIDs,
 			Outside:    scheduling.Outside{Publish: w.publish, Resolve: w.resolve, Hosts: hostRunner},
 			AreaExists: areas.Exists, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing, Clock: n.clock,
-			Logger: n.log, Metrics: n.metrics,
+			Email: n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics,
 		}, n.cfg.Scheduling)
 		if err != nil {
 			return running{}, err

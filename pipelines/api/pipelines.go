@@ -146,6 +146,9 @@ type Status struct {
 	Write Timing `json:"write,omitzero" doc:"Time to write and commit a batch."`
 }
 
+// WaitingForRate is the Progress.Waiting of a task that runs as fast as its definition allows.
+const WaitingForRate = "waiting for the rate limit in sink.http.rate"
+
 // Progress is how far a task is behind its source. Each source fills in what it can know.
 type Progress struct {
 	Copying       bool               `json:"copying,omitempty" doc:"Whether a copy is under way."`

@@ -150,7 +150,7 @@ func (p *pacer) reason() string {
 	case current.Cause != "":
 		return fmt.Sprintf("waiting until %s, because the sink responded with %s", current.Until.UTC().Format(time.RFC3339), current.Cause)
 	case !current.Until.IsZero() && len(p.turn) > 0:
-		return "waiting for the rate limit in sink.http.rate"
+		return api.WaitingForRate
 	}
 	return ""
 }

@@ -6,7 +6,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// Alarm is an alert rule for jobs. It sends a [Notice] to a URL or a topic when a job fails, is late, is
+// Alarm is an alert rule for jobs. It sends a [Notice] to a URL, a topic or mailboxes when a job fails, is late, is
 // skipped or has not succeeded for too long, and again when the job recovers.
 type Alarm struct {
 	Alarm    string             `json:"alarm" maxBytes:"128" doc:"Name of the alert rule."`
@@ -18,6 +18,8 @@ type Alarm struct {
 	URL      string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
 	Secret   string             `json:"secret,omitempty" maxBytes:"4096" doc:"Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic    string             `json:"topic,omitempty" maxBytes:"128" doc:"Topic that receives each notification as a message, with the code as its routing key."`
+	Email    string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
+	Repeat   operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders until the job recovers, 1m to 720h. By default there are none."`
 	Changed
 
 	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
@@ -35,6 +37,8 @@ type Notice struct {
 	Text   string    `json:"text" doc:"Description of the condition, with the end of the run's output."`
 	Alarm  string    `json:"alarm" doc:"Name of the alert rule."`
 	Number uint64    `json:"number" doc:"Increasing sequence number. A notification may be delivered twice with the same number."`
+
+	Reminder uint64 `json:"reminder,omitempty" doc:"Number of the latest reminder, counted from 1."`
 }
 
 // AlarmList holds all alert rules for jobs.
@@ -45,4 +49,17 @@ type AlarmList struct {
 // AlarmRequest names an alert rule.
 type AlarmRequest struct {
 	Alarm string `json:"alarm" maxBytes:"128" doc:"Name of the alert rule."`
+}
+
+// The values of Email.On.
+const (
+	EmailOnOutput  = "output"
+	EmailOnFailure = "failure"
+	EmailAlways    = "always"
+)
+
+// Email sends the output of a job's runs by email, as cron's MAILTO does.
+type Email struct {
+	To string `json:"to" maxBytes:"2048" doc:"Up to 20 comma-separated addresses."`
+	On string `json:"on,omitempty" enum:"output,failure,always" doc:"Runs to send. output (default): those that have any. failure: those that failed, timed out or were lost."`
 }

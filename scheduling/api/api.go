@@ -184,6 +184,7 @@ type JobSpec struct {
 	OnLost      string             `json:"on_lost,omitempty" enum:"retry,fail" doc:"Action if the outcome of an attempt is unknown, because its node or worker disappeared or a request or publish got no response. retry: repeat the attempt, so the work may be done twice. fail: end the run as lost, so the work may be incomplete. Default retry."`
 	Limits      []string           `json:"limits,omitempty" maxCount:"1000" maxBytes:"4096" maxTotalBytes:"131072" doc:"Concurrency limits that the job shares with other jobs."`
 	LateAfter   operation.Duration `json:"late_after,omitempty" doc:"Delay after which a run is reported as late. Default 1m."`
+	Email       *Email             `json:"email,omitempty" doc:"Send the output of runs by email. Requires the smtp settings."`
 	KeepRuns    int                `json:"keep_runs,omitempty" minimum:"1" maximum:"100000" doc:"Minimum number of runs retained in the history. Default 100."`
 }
 

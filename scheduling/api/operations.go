@@ -209,7 +209,11 @@ var (
 
 // onSpec returns the permissions required to write a job definition.
 func onSpec(area, name string, s *JobSpec) []auth.Demand {
-	return append(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target)...)
+	needs := append(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target)...)
+	if s.Email != nil { // Email contains the log.
+		needs = append(needs, onJob(auth.Read, area, name)...)
+	}
+	return needs
 }
 
 // NeedsOfTarget returns the permissions required to give a job the target t. A job acts as NekoQ itself,

@@ -21,6 +21,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/schedule"
+	"nekoq/services/email"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -51,6 +52,7 @@ type parser struct {
 	opts    Options
 	env     environment
 	comment string
+	mailTo  string
 	jobs    []api.NamedSpec
 	skipped []LeftOut
 }
@@ -100,12 +102,8 @@ func (p *parser) parseLine(line string, lineNo int) error {
 	}
 	if v, ok := parseVariable(line); ok {
 		p.env = p.env.with(v)
-		if (v.name == "MAILTO" || v.name == "MAILFROM") && v.value != "" {
-			p.skipped = append(p.skipped, LeftOut{
-				Line: lineNo,
-				Text: line,
-				Why:  v.name + ": output goes to the run's log, not to mail; use an alert rule to report failures",
-			})
+		if why := p.setMailVariable(v.name, v.value); why != "" {
+			p.skipped = append(p.skipped, LeftOut{Line: lineNo, Text: line, Why: why})
 		}
 		return nil
 	}
@@ -123,8 +121,31 @@ func (p *parser) parseLine(line string, lineNo int) error {
 	return p.addJob(e, comment)
 }
 
+// setMailVariable applies MAILTO. It returns an explanation if a variable about mail is not honoured in full.
+func (p *parser) setMailVariable(name, value string) (why string) {
+	if name == "MAILFROM" && value != "" {
+		return "MAILFROM: the sender of all email is the setting smtp.from"
+	}
+	if name != "MAILTO" {
+		return ""
+	}
+
+	var usable, unusable []string
+	for _, address := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
+		if _, err := email.ParseRecipients(name, strings.Join(append(usable, address), ",")); err == nil {
+			usable = append(usable, address)
+		} else {
+			unusable = append(unusable, address)
+		}
+	}
+	if p.mailTo = strings.Join(usable, ","); len(unusable) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("MAILTO: no email goes to %q; use up to 20 full addresses such as ops@example.com", strings.Join(unusable, ","))
+}
+
 // entry is a line with a schedule.
-type entry struct{ cron, user, command string }
+type entry struct{ cron, user, command, mailOn string }
 
 var (
 	userName = regexp.MustCompile(`^\w[\w.@-]*\$?$`)
@@ -150,7 +171,7 @@ func parseEntry(line string, hasUser bool) (e entry, err error) {
 	}
 	first, afterFirst := cutWord(rest)
 	if first == "-n" { // cronie's option to mail only after a failure
-		rest = afterFirst
+		rest, e.mailOn = afterFirst, api.EmailOnFailure
 	}
 	e.command = rest
 
@@ -197,11 +218,17 @@ func (p *parser) addJob(e entry, comment string) error {
 			"the command and its variables have %d bytes, over the limit of %d; move them into a script", size, maxScriptBytes)
 	}
 
+	var mail *api.Email
+	if p.mailTo != "" {
+		mail = &api.Email{To: p.mailTo, On: e.mailOn}
+	}
+
 	p.jobs = append(p.jobs, api.NamedSpec{Area: p.opts.Area, Name: jobName(e, p.opts.Queue), JobSpec: api.JobSpec{
 		Description: truncate(cmp.Or(comment, e.command), api.MaxText),
 		Labels:      maps.Clone(p.opts.Labels),
 		Schedule:    sched,
 		Target:      api.Target{Worker: &api.WorkerTarget{Queue: p.opts.Queue, Input: input}},
+		Email:       mail,
 
 		// As under cron, runs may overlap and have no timeout, and lost or missed runs are not repeated.
 		Concurrency: api.Allow,

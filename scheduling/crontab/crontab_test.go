@@ -44,6 +44,19 @@ func parse(t *testing.T, text string, o crontab.Options) []api.NamedSpec {
 	return jobs
 }
 
+func TestMailTo(t *testing.T) {
+	const text = "@daily a\nMAILTO=a@example.com, root,b@example.com\n@daily b\n@daily -n c\nMAILTO=\"\"\n@daily d\n"
+	jobs, skipped, err := crontab.Parse(text, crontab.Options{})
+	require.NoError(t, err)
+
+	const to = "a@example.com,b@example.com"
+	for i, want := range []*api.Email{nil, {To: to}, {To: to, On: api.EmailOnFailure}, nil} {
+		require.Equal(t, want, jobs[i].Email)
+	}
+	require.Len(t, skipped, 1)
+	require.Contains(t, skipped[0].Why, `"root"`)
+}
+
 func TestParse(t *testing.T) {
 	jobs, left, err := crontab.Parse(machine, crontab.Options{Zone: "America/New_York", Area: "shop"})
 	require.NoError(t, err)
@@ -72,7 +85,7 @@ func TestParse(t *testing.T) {
 	for _, l := range left {
 		invalid[l.Line] = l.Invalid
 	}
-	require.Equal(t, map[int]bool{3: false, 12: false, 14: true}, invalid)
+	require.Equal(t, map[int]bool{12: false, 14: true}, invalid)
 }
 
 // run passes the input of a job to a shell, as a worker does.

@@ -116,7 +116,7 @@ func (s *Service) firingNotices(ctx context.Context) (notices []console.Notice) 
 func (s *Service) deliveryNotices(ctx context.Context) (notices []console.Notice) {
 	for rule := range s.summarize(ctx).failing {
 		notices = append(notices, notice(codeDeliveryFailing, rule, "Notifications cannot be delivered",
-			"Read the error in nekoq alert list, and fix the endpoint or the topic"))
+			"Read the error in nekoq alert list, and fix the endpoint, the topic or the SMTP settings"))
 	}
 	return notices
 }

@@ -3,6 +3,8 @@ package alerts
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"time"
 
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/engine"
@@ -43,13 +45,14 @@ type delivery struct {
 	receiverID uint64
 	sequence   table.Sequence
 	alert      api.Alert
+	queued     time.Time
 	retired    bool // no rule used the receiver at the last attempt
 }
 
 func (s *Service) newDelivery(receiverID uint64, n *table.Notification) engine.Delivery {
-	d := &delivery{Service: s, receiverID: receiverID, sequence: n.Sequence, alert: describeAlert(&n.Alert)}
+	d := &delivery{Service: s, receiverID: receiverID, sequence: n.Sequence, alert: describeAlert(&n.Alert), queued: n.Alert.Queued()}
 	return engine.Delivery{
-		Notification: notificationOf(&d.alert),
+		Notification: notificationOf(&d.alert, d.queued),
 		Receiver:     d.readReceiver,
 		OnFailure:    d.onFailure,
 		OnSuccess:    func() { s.metrics.notifications.WithLabelValues("delivered").Inc() },
@@ -82,11 +85,7 @@ func (d *delivery) onFailure(f engine.Failure) (retry bool) {
 	d.metrics.notifications.WithLabelValues("failed").Inc()
 
 	alert := &d.alert
-	queued := alert.Started
-	if alert.State == api.Resolved {
-		queued = alert.Ended
-	}
-	if d.deps.Clock.Now().Sub(queued) >= d.cfg.RetryFor {
+	if f.Permanent || d.deps.Clock.Now().Sub(d.queued) >= d.cfg.RetryFor {
 		d.metrics.notifications.WithLabelValues("given_up").Inc()
 		d.deps.Logger.Error("gave up on an alert notification", "rule", alert.Rule, "target", alert.Target, "state", alert.State, "error", f.Err)
 		return false
@@ -107,7 +106,20 @@ func (d *delivery) record(ctx context.Context, cause error, retry bool) error {
 	return err
 }
 
-func notificationOf(alert *api.Alert) notify.Notification {
+func notificationOf(alert *api.Alert, queued time.Time) notify.Notification {
 	body, _ := json.Marshal(alert) // It cannot fail, because only finite values are stored.
-	return notify.Notification{ID: "alert-" + alert.Rule + "-" + alert.ID + "-" + alert.State, RoutingKey: alert.State, Body: body}
+	id, label := "alert-"+alert.Rule+"-"+alert.ID+"-"+alert.State, alert.State
+	if alert.State == api.Firing && alert.Reminder > 0 {
+		id, label = fmt.Sprintf("%s-%d", id, alert.Reminder), "still firing"
+	}
+
+	text := fmt.Sprintf("%s\n\nRule: %s (%s)\nTarget: %s\nStarted: %s\n",
+		alert.Text, alert.Rule, alert.On, alert.Target, alert.Started.Format(time.RFC3339))
+	if alert.State == api.Resolved {
+		text += "Ended: " + alert.Ended.Format(time.RFC3339) + "\n"
+	}
+	return notify.Notification{
+		ID: id, RoutingKey: alert.State, Body: body,
+		Time: queued, Subject: fmt.Sprintf("[%s] %s: %s", label, alert.Rule, alert.Text), Text: text,
+	}
 }

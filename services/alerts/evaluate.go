@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -96,11 +97,8 @@ func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker)
 	_ = group.Wait() // The goroutines return no errors.
 }
 
-// evaluate measures one rule, and writes to the log only if an alert fires or is resolved.
+// evaluate updates the alerts of one rule and queues its reminders, unless its owner is blocked.
 func (s *Service) evaluate(ctx context.Context, t *tracker) error {
-	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
-	defer cancel()
-
 	err := s.read(ctx, replica.Stale, func(view *state.View) error {
 		_, receiver, err := table.GetRule(view, t.Name)
 		if err != nil {
@@ -114,6 +112,28 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 	} else if err != nil {
 		return err
 	}
+
+	// An alert keeps firing while its rule cannot be measured, so reminders do not depend on that.
+	return cmp.Or(s.measure(ctx, t), s.remind(ctx, t.Name))
+}
+
+// remind queues the notifications of alerts whose silence has ended or whose reminder is due.
+func (s *Service) remind(ctx context.Context, rule string) error {
+	var due []table.Alert
+	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		due, err = table.ListDue(view, rule, s.deps.Clock.Now())
+		return err
+	})
+	if len(due) > 0 {
+		_, err = replica.Submit(ctx, s.deps.Replica, table.KindRemind, record.Encode(&table.Remind{Rule: rule}))
+	}
+	return err
+}
+
+// measure reads the condition of a rule, and writes to the log only if an alert fires or is resolved.
+func (s *Service) measure(ctx context.Context, t *tracker) error {
+	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
+	defer cancel()
 
 	condition, err := s.condition(t.On)
 	if err != nil {

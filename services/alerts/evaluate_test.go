@@ -103,7 +103,9 @@ func TestNormalize(t *testing.T) {
 		{"secret", api.Rule{On: api.Disk, Secret: "unused"}},
 		{"secret", api.Rule{On: api.Disk, URL: "http://localhost", Secret: "whsec_!"}},
 		{"url", api.Rule{On: api.Disk, URL: "ftp://localhost"}},
-		{"url, topic", api.Rule{On: api.Disk, URL: "http://localhost", Topic: "t"}},
+		{"url, topic, email", api.Rule{On: api.Disk, URL: "http://localhost", Topic: "t"}},
+		{"url, topic, email", api.Rule{On: api.Disk, Email: "a@example.com", Topic: "t"}},
+		{"repeat", api.Rule{On: api.Disk, Repeat: -1}},
 	} {
 		_, err := normalized(c.rule)
 		require.ErrorContains(t, err, "invalid_argument: "+c.field+":", "%+v", c.rule)

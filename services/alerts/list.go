@@ -18,12 +18,16 @@ import (
 // List returns the firing and the resolved alerts of the rules that the caller may read.
 func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList, error) {
 	var firing, resolved []table.Alert
+	var silences table.ActiveSilences
 	var retrying map[table.Sequence]string
 	err := s.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		if firing, err = table.ListAlerts(view, table.Firing); err != nil {
 			return err
 		}
 		if resolved, err = table.ListAlerts(view, table.Resolved); err != nil {
+			return err
+		}
+		if silences, err = table.SilencesAt(view, s.deps.Clock.Now()); err != nil {
 			return err
 		}
 		retrying, err = retryErrors(view)
@@ -45,6 +49,9 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 		}
 
 		alert := describeAlert(&a)
+		if alert.State == api.Firing {
+			alert.SilencedBy = silences.Find(&a)
+		}
 		switch {
 		case a.Muted:
 			alert.DeliveryError = fmt.Sprintf("not sent: the rule had %d pending notifications", api.MaxPending)
@@ -83,14 +90,15 @@ func retryErrors(view *state.View) (map[table.Sequence]string, error) {
 
 func describeAlert(a *table.Alert) api.Alert {
 	alert := api.Alert{
-		ID:      a.ID.String(),
-		State:   api.Firing,
-		Rule:    a.Rule,
-		On:      a.On,
-		Target:  a.Target,
-		Value:   a.Value,
-		Text:    a.Text,
-		Started: a.Started.UTC(),
+		ID:       a.ID.String(),
+		State:    api.Firing,
+		Rule:     a.Rule,
+		On:       a.On,
+		Target:   a.Target,
+		Value:    a.Value,
+		Text:     a.Text,
+		Started:  a.Started.UTC(),
+		Reminder: a.Reminders,
 	}
 	if !a.Ended.IsZero() {
 		alert.State, alert.Ended = api.Resolved, a.Ended.UTC()

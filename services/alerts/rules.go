@@ -85,6 +85,11 @@ func (s *Service) checkReachable(ctx context.Context, r *api.Rule) error {
 	if r.Topic != "" {
 		return s.deps.Topics.Check(ctx, r.Topic)
 	}
+	if r.Email != "" {
+		_, err := s.deps.Email.Recipients("email", r.Email)
+		return err
+	}
+
 	to, err := url.Parse(r.URL)
 	if err != nil {
 		return outgoing.RedactError(err)
@@ -145,6 +150,7 @@ func ruleOf(d *table.Definition) *api.Rule {
 func (s *Service) describeRule(d *table.Definition, to *table.Receiver) *api.Rule {
 	r := ruleOf(d)
 	r.Owner, r.Blocked = to.Owner.User, owner.Reason(s.checkOwner(to))
+	r.Email, r.Repeat = to.Email, operation.Duration(to.Repeat)
 	r.Topic, r.URL = to.Topic, outgoing.Hidden // A URL that cannot be decrypted stays hidden entirely.
 	if plain, err := s.deps.Keys.OpenText(urlPurpose(d.Name), to.URL); err == nil {
 		r.URL = outgoing.RedactURL(plain)
@@ -187,7 +193,7 @@ func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, e
 		ID: rand.Text(), State: api.Test, Rule: rule.Name, On: rule.On, Target: rule.Target,
 		Text: "This is a test of the alert rule " + rule.Name, Started: s.deps.Clock.Now().UTC(),
 	}
-	if err := s.engine.Sender.Send(ctx, to, notificationOf(&alert)); err != nil {
+	if err := s.engine.Sender.Send(ctx, to, notificationOf(&alert, alert.Started)); err != nil {
 		// Clients do not retry this code, so the test stays one attempt.
 		return nil, errs.New(errs.FailedPrecond, "the test notification was not delivered: %s", cmp.Or(ctx.Err(), err))
 	}

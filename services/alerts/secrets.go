@@ -3,6 +3,7 @@ package alerts
 import (
 	"context"
 	"errors"
+	"time"
 
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
@@ -32,7 +33,7 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	if err != nil {
 		return to, err
 	}
-	to.Topic = r.Topic
+	to.Topic, to.Email, to.Repeat = r.Topic, r.Email, time.Duration(r.Repeat)
 	if to.URL, err = s.deps.Keys.SealText(urlPurpose(r.Name), url, stored.URL); err != nil {
 		return to, err
 	}
@@ -49,9 +50,10 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 	return to, err
 }
 
-// decryptDestination returns the URL and signing key of a receiver, or its topic. The engine checks the owner first.
+// decryptDestination returns the URL and signing key of a receiver, its topic or its recipients.
+// The engine checks the owner first.
 func (s *Service) decryptDestination(r *table.Receiver) (to notify.Destination, err error) {
-	to.Topic = r.Topic
+	to.Topic, to.Email = r.Topic, r.Email
 	if to.URL, err = s.deps.Keys.OpenText(urlPurpose(r.Rule), r.URL); err != nil {
 		return to, err
 	}

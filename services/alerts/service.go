@@ -22,6 +22,7 @@ import (
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/email"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/operation"
@@ -50,6 +51,7 @@ type Deps struct {
 	Owners   owner.Checker
 	Keys     *seal.Keyring
 	Outgoing *outgoing.Guard
+	Email    *email.Client
 	Topics   Topics
 	// Conditions returns the conditions of the services that are enabled on this node.
 	Conditions func() []Condition
@@ -78,7 +80,7 @@ func New(d Deps, cfg Config) *Service {
 	transport := d.Outgoing.Transport(&http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: 64 << 10})
 	s := &Service{deps: d, cfg: cfg, engine: engine.Engine{
 		Replica: d.Replica, Events: d.Events, Owners: d.Owners, Clock: d.Clock,
-		Sender: notify.Sender{Transport: transport, Publish: d.Topics.Publish, Clock: d.Clock},
+		Sender: notify.Sender{Transport: transport, Publish: d.Topics.Publish, Email: d.Email, Clock: d.Clock},
 	}}
 
 	s.registerMetrics()
@@ -102,6 +104,7 @@ func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.SetRule.Do(s.SetRule), api.GetRule.Do(s.GetRule), api.ListRules.Do(s.ListRules),
 		api.DeleteRule.Do(s.DeleteRule), api.TestRule.Do(s.TestRule), api.List.Do(s.List),
+		api.SetSilence.Do(s.SetSilence), api.ListSilences.Do(s.ListSilences), api.DeleteSilence.Do(s.DeleteSilence),
 	}
 }
 

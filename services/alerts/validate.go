@@ -17,6 +17,9 @@ import (
 const (
 	defaultWindow = operation.Duration(5 * time.Minute)
 	defaultDisk   = 0.9
+	defaultStall  = operation.Duration(5 * time.Minute)
+	minRepeat     = operation.Duration(time.Second)
+	maxRepeat     = operation.Duration(720 * time.Hour)
 	minWindow     = operation.Duration(time.Minute)
 	maxDuration   = operation.Duration(24 * time.Hour)
 )
@@ -45,16 +48,17 @@ var conditionSpecs = map[string]struct {
 	noTarget   bool       // there are no targets to choose from
 	since      uint32     // the minimum cluster version, if it is above that of alerts
 }{
-	api.ErrorRate:      {service: "traces", above: fraction, usesSpans: true},
-	api.P99:            {service: "traces", above: seconds, usesSpans: true},
-	api.Backlog:        {service: "mq", above: messages},
-	api.DeadLetters:    {service: "mq", above: messages},
-	api.PipelineFailed: {service: "pipelines"},
-	api.HostOffline:    {service: "hosts"},
-	api.Disk:           {service: "hosts", above: fraction},
-	api.CrashLoop:      {service: "hosts", targetsApp: true},
-	api.Rollback:       {service: "hosts", targetsApp: true},
-	api.BackupFailed:   {service: "backup", noTarget: true, since: 3},
+	api.ErrorRate:       {service: "traces", above: fraction, usesSpans: true},
+	api.P99:             {service: "traces", above: seconds, usesSpans: true},
+	api.Backlog:         {service: "mq", above: messages},
+	api.DeadLetters:     {service: "mq", above: messages},
+	api.PipelineFailed:  {service: "pipelines"},
+	api.PipelineStalled: {service: "pipelines", since: 3},
+	api.HostOffline:     {service: "hosts"},
+	api.Disk:            {service: "hosts", above: fraction},
+	api.CrashLoop:       {service: "hosts", targetsApp: true},
+	api.Rollback:        {service: "hosts", targetsApp: true},
+	api.BackupFailed:    {service: "backup", noTarget: true, since: 3},
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -82,6 +86,9 @@ func normalize(r *api.Rule) error {
 	if r.On == api.Disk {
 		r.Above = cmp.Or(r.Above, defaultDisk)
 	}
+	if r.On == api.PipelineStalled { // Every pipeline is pending or waits now and then.
+		r.For = cmp.Or(r.For, defaultStall)
+	}
 	if spec.targetsApp && r.Target != "" && !strings.Contains(r.Target, "/") {
 		r.Target = "default/" + r.Target
 	}
@@ -101,15 +108,23 @@ func normalize(r *api.Rule) error {
 		return errs.Invalid("window", r.Window, "1m to 24h")
 	case r.For < 0 || r.For > maxDuration:
 		return errs.Invalid("for", r.For, "0s to 24h")
+	case r.Repeat != 0 && (r.Repeat < minRepeat || r.Repeat > maxRepeat):
+		return errs.Invalid("repeat", r.Repeat, "1s to 720h, or 0s for no reminders")
 	case strings.HasSuffix(r.Target, "*"):
 		return errs.Invalid("target", r.Target, "one name without wildcards, or no target to watch all")
 	}
+	return checkDestination(r)
+}
 
-	if err := (notify.Destination{URL: r.URL, Topic: r.Topic}).Check(); err != nil {
+func checkDestination(r *api.Rule) error {
+	if err := (notify.Destination{URL: r.URL, Topic: r.Topic, Email: r.Email}).Check(); err != nil {
 		return err
 	}
 	if r.Topic != "" && r.Secret != "" {
 		return errUnused("secret", "a topic")
+	}
+	if r.Email != "" && r.Secret != "" {
+		return errUnused("secret", "email")
 	}
 	_, err := notify.ParseKey("secret", r.Secret)
 	return err

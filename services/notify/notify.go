@@ -1,5 +1,5 @@
-// Package notify sends notifications to a webhook or a topic, and signs requests according to Standard
-// Webhooks. It stores nothing: callers keep pending notifications in their own tables.
+// Package notify sends notifications to a webhook, a topic or mailboxes, and signs requests according to
+// Standard Webhooks. It stores nothing: callers keep pending notifications in their own tables.
 //
 // The alert engine uses the Sender, which is safe for concurrent use. Queue webhooks, HTTP jobs and
 // pipelines use the signatures.
@@ -12,12 +12,14 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 	"nekoq/services/clock"
+	"nekoq/services/email"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
@@ -29,17 +31,18 @@ const (
 	firstRetryDelay, maxRetryDelay = time.Second, 5 * time.Minute
 )
 
-// Destination is a webhook with its signing keys, or a topic.
+// Destination is a webhook with its signing keys, a topic, or email recipients.
 type Destination struct {
 	URL   string
 	Keys  []Key
 	Topic string
+	Email string // comma-separated addresses
 }
 
-// Check rejects a destination that is not exactly one URL or one topic.
+// Check rejects a destination that is not exactly one URL, one topic or one list of recipients.
 func (d Destination) Check() error {
-	if (d.URL == "") == (d.Topic == "") {
-		return errs.New(errs.InvalidArgument, "url, topic: specify exactly one of them").With(errs.Detail{Field: "url"})
+	if len(slices.DeleteFunc([]string{d.URL, d.Topic, d.Email}, func(s string) bool { return s == "" })) != 1 {
+		return errs.New(errs.InvalidArgument, "url, topic, email: specify exactly one of them").With(errs.Detail{Field: "url"})
 	}
 	if to, err := url.Parse(d.URL); d.URL != "" &&
 		(err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(d.URL) > maxURLBytes) {
@@ -48,11 +51,14 @@ func (d Destination) Check() error {
 	return nil
 }
 
-// Notification is one JSON document.
+// Notification is one JSON document, and its plain-text form for email.
 type Notification struct {
 	ID         string // the webhook-id or message ID; the same in every attempt
 	RoutingKey string
 	Body       []byte
+
+	Time          time.Time // when it was queued
+	Subject, Text string
 }
 
 // Sender delivers notifications. Every field is required.
@@ -60,11 +66,16 @@ type Sender struct {
 	// Transport must come from an outgoing.Guard.
 	Transport http.RoundTripper
 	Publish   func(ctx context.Context, topic string, n Notification) error
+	Email     *email.Client
 	Clock     clock.Clock
 }
 
 // Send makes one delivery attempt. Its error contains neither secrets from the URL nor the response body.
 func (s *Sender) Send(ctx context.Context, to Destination, n Notification) error {
+	if to.Email != "" {
+		return s.Email.Send(ctx, to.Email, &email.Message{ID: n.ID, Date: n.Time, Subject: n.Subject, Text: n.Text})
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if to.URL == "" {

@@ -129,6 +129,8 @@ var writesTwice = map[string]string{
 	"scheduling.resultBatcher.submit":                     background,
 	"services/access.Service.Begin":                       background,
 	"services/alerts.Service.adoptRules":                  background,
+	"services/alerts.Service.evaluate":                    background,
+	"scheduling.Service.evaluateAlarms":                   background,
 	"services/audit.Service.maintain":                     background,
 	"internal/idempotency.Store.Expire":                   background,
 	"services/peer.reconciler.initTrust":                  background,

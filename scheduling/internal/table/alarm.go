@@ -11,7 +11,7 @@ import (
 )
 
 // Alarm is a row of Alarms: an alert rule. It selects jobs by Area and Labels, and sends their notices to
-// URL or Topic. Failures is the number of consecutive failed runs that triggers it.
+// URL, Topic or Email. Failures is the number of consecutive failed runs that triggers it.
 type Alarm struct {
 	Name     string
 	Area     string
@@ -24,6 +24,8 @@ type Alarm struct {
 	Topic    string
 	Stamp    Stamp
 	Owner    owner.Owner
+	Email    string
+	Repeat   uint64 // milliseconds between reminders; 0 for none
 }
 
 // Fields defines the stored encoding.
@@ -38,8 +40,14 @@ func (a *Alarm) Fields(c *record.Codec) {
 	c.String(&a.Secret)
 	c.String(&a.Topic)
 	a.Stamp.Fields(c)
-	if c.Since(owner.Since, !a.Owner.IsZero()) {
+
+	hasOptions := a.Email != "" || a.Repeat != 0
+	if c.Since(owner.Since, !a.Owner.IsZero() || hasOptions) {
 		a.Owner.Fields(c)
+	}
+	if c.Since(EmailSince, hasOptions) {
+		c.String(&a.Email)
+		c.Uint(&a.Repeat)
 	}
 }
 
@@ -80,6 +88,9 @@ type Notice struct {
 	Time      uint64
 	Failures  uint64 // consecutive failed runs
 	Text      string
+
+	Alarm    string // set by KindRemind: the only alarm that gets this notice
+	Reminder uint64 // the number of earlier notifications
 }
 
 // Fields defines the stored encoding.
@@ -95,6 +106,10 @@ func (n *Notice) Fields(c *record.Codec) {
 	c.Uint(&n.Time)
 	c.Uint(&n.Failures)
 	c.String(&n.Text)
+	if c.More(n.Alarm != "") {
+		c.String(&n.Alarm)
+		c.Uint(&n.Reminder)
+	}
 }
 
 // reportTrouble records a condition in plan and queues a notice. Every failure is queued; any other
@@ -141,10 +156,20 @@ func (rt *runTx) putNotice(head *Head, n *Notice) {
 }
 
 // Sent is the payload of KindSent. It deletes notices that were delivered or abandoned.
-type Sent struct{ Numbers []uint64 }
+type Sent struct {
+	Numbers  []uint64
+	Alarms   []string // the alarms that they matched
+	Withheld bool     // their job was silenced
+}
 
 // Fields defines the stored encoding.
-func (s *Sent) Fields(c *record.Codec) { record.List(c, &s.Numbers, record.Uint) }
+func (s *Sent) Fields(c *record.Codec) {
+	record.List(c, &s.Numbers, record.Uint)
+	if c.Since(EmailSince, len(s.Alarms) > 0) {
+		record.List(c, &s.Alarms, (*record.Codec).String)
+		c.Bool(&s.Withheld)
+	}
+}
 
 func applySent(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Sent](cmd.Payload)
@@ -152,6 +177,9 @@ func applySent(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	for _, n := range p.Numbers {
+		if err := trackNotice(tx, n, &p); err != nil {
+			return nil, err
+		}
 		tx.Delete(Notices, key64(n))
 	}
 	return nil, nil

@@ -248,6 +248,9 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 	}
 	putEntry(rt.tx, k.Job, head.Rules.KeepRuns, &e)
 	rt.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
+	if head.SendsEmail {
+		queueEmail(rt.tx, k.Job, k.Run, result)
+	}
 
 	plan.LastRun, plan.LastOutcome, plan.LastEnded = k.Run, result.Outcome, rt.now
 	switch result.Outcome {

@@ -132,6 +132,7 @@ type Head struct {
 	Created    uint64 // Unix milliseconds
 	Stamp      Stamp
 	Rules      Rules
+	SendsEmail bool // each finished run gets a row in Emails
 }
 
 // Fields defines the stored encoding.
@@ -142,6 +143,9 @@ func (h *Head) Fields(c *record.Codec) {
 	c.Uint(&h.Created)
 	h.Stamp.Fields(c)
 	h.Rules.Fields(c)
+	if c.More(h.SendsEmail) {
+		c.Bool(&h.SendsEmail)
+	}
 }
 
 // Version is a row of Versions: one version of a job's definition.

@@ -25,6 +25,7 @@ type Definition struct {
 	Definition []byte
 	Rules      Rules
 	IfRevision *uint64 // the required revision; 0 means that the job must not exist
+	SendsEmail bool
 }
 
 // Deletion identifies a job to delete.
@@ -47,8 +48,19 @@ func (s *Set) Fields(c *record.Codec) {
 		c.String(&d.Name)
 		record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
 	})
-	if c.Since(owner.Since, !s.Owner.IsZero()) {
+
+	sendsEmail := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
+	if c.Since(owner.Since, !s.Owner.IsZero() || sendsEmail) {
 		s.Owner.Fields(c)
+	}
+	if c.Since(EmailSince, sendsEmail) {
+		flags := uint64(len(s.Jobs))
+		if c.Uint(&flags); flags != uint64(len(s.Jobs)) {
+			c.Fail("the number of email flags differs from that of the jobs")
+		}
+		for i := range s.Jobs {
+			c.Bool(&s.Jobs[i].SendsEmail)
+		}
 	}
 }
 
@@ -354,6 +366,7 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	}
 
 	head := Head{Area: d.Area, Name: d.Name, Version: old.Version + 1, Created: old.Created, Stamp: stampOf(tx, cmd), Rules: d.Rules}
+	head.SendsEmail = d.SendsEmail
 	if !exists {
 		head.Created, plan.Cursor = rt.now, rt.now
 	}

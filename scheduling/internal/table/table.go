@@ -58,6 +58,9 @@ const (
 	Alarms    state.TableID = 0x10f // name → Alarm
 	Notices   state.TableID = 0x110 // number → Notice that is yet to be sent
 	Numbers   state.TableID = 0x111 // "job", "notice" → the last number
+
+	OpenAlerts state.TableID = 0x112 // job, alarm → OpenAlert
+	Emails     state.TableID = 0x113 // job, run, 0 → Email
 )
 
 // The commands.
@@ -81,7 +84,12 @@ const (
 	KindSent           command.Kind = 0x4016 // deletes notices that were sent
 	KindMissing        command.Kind = 0x4017 // reports jobs without a recent success
 	KindStartTraced    command.Kind = 0x4018 // KindStart with a trace
+	KindRemind         command.Kind = 0x4019 // repeats the notices of open alerts
+	KindEmailed        command.Kind = 0x401a // deletes the Email of a RunKey
 )
+
+// EmailSince is the first cluster version that has email, reminders and silences.
+const EmailSince = 3
 
 // The topics of events.
 const (
@@ -90,6 +98,8 @@ const (
 	TopicWork watch.Topic = watch.Topic(Waiting) // the leader may have runs to dispatch or notices to send
 	TopicHeld watch.Topic = watch.Topic(Held)    // key: holder; data: *HolderEvent
 	TopicRuns watch.Topic = watch.Topic(Runs)    // key: area/name; a run of the job has ended
+
+	TopicEmails watch.Topic = watch.Topic(Emails) // key: job; it has a new Email
 )
 
 // These limits affect the results of commands, so they are the same on every node and not configurable.
@@ -144,6 +154,8 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		{ID: Alarms, Name: "jobs_alarms"},
 		{ID: Notices, Name: "jobs_notices"},
 		{ID: Numbers, Name: "jobs_numbers"},
+		{ID: OpenAlerts, Name: "jobs_open_alerts"},
+		{ID: Emails, Name: "jobs_emails"},
 	} {
 		reg.Table(t.ID, t.Name)
 	}
@@ -177,12 +189,16 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		reg.Handle(k.kind, k.name, 1, k.apply)
 	}
 	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, applyStartTraced)
+	reg.Handle(KindRemind, "jobs_remind", EmailSince, applyRemind)
+	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, applyEmailed)
+	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Alarm](reg, KindSetAlarm)
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
+	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)

@@ -87,5 +87,15 @@ func TestFormats(t *testing.T) {
 			{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil)}, // is taken over
 			{Area: "default", Name: "c", Definition: []byte("{}"), Rules: rulesOf(nil)},
 		}})},
+		{Kind: KindSetAlarm, Payload: record.Encode(&Alarm{Name: "ops", Email: "a@b", Repeat: 60_000})},
+		{Kind: KindMissing, Payload: record.Encode(&Missing{Jobs: []uint32{3}})},
+		{Kind: KindSent, Payload: record.Encode(&Sent{Numbers: []uint64{3}, Alarms: []string{"old", "ops"}, Withheld: true})},
+		{Kind: KindRemind, Payload: record.Encode(&Remind{Due: []AlertKey{{3, "ops"}}, Obsolete: []AlertKey{{3, "old"}}})},
+		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{
+			{Area: "default", Name: "d", Definition: []byte("{}"), Rules: rulesOf(nil), SendsEmail: true},
+		}})},
+		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByHand})},
+		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{4, 1, 0}, Whole: true, Outcome: Killed}}})},
+		{Kind: KindEmailed, Payload: record.Encode(&RunKey{4, 1, 0})},
 	})
 }

@@ -16,7 +16,7 @@ func Describe(s *httpapi.Server) {
 }
 
 var apiTags = []*huma.Tag{
-	{Name: "alerts", Description: "Alerts: rules that notify a webhook or a topic when a condition begins and ends."},
+	{Name: "alerts", Description: "Alerts: rules that notify a webhook, a topic or mailboxes when a condition begins and ends, and silences."},
 	{Name: "apps", Description: "Apps: programs that agents keep running on hosts, and their releases."},
 	{Name: "areas", Description: "Areas: the tree of environments and regions that scopes configuration, services and jobs."},
 	{Name: "audit", Description: "Audit log: who changed what, and when."},

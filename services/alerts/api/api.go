@@ -15,7 +15,7 @@ var (
 	SetRule = operation.Call[Rule, Rule]{
 		Name: "alerts.rule_set", Method: 0x0b00, Effect: operation.Write, Route: "PUT " + route + "/rules/{name}",
 		Summary: "Create or update an alert rule",
-		Text:    "The caller must also be allowed to read what the rule watches, and to publish to its topic. A change of anything but the secret resolves the rule's alerts.",
+		Text:    "The caller must also be allowed to read what the rule watches, and to publish to its topic. A change of anything but secret and repeat resolves the rule's alerts.",
 		Needs:   func(r *Rule) []auth.Demand { return need(auth.Write, r.Name) },
 	}
 	GetRule = operation.Call[Ref, Rule]{
@@ -56,16 +56,17 @@ func readAll(*operation.Empty) []auth.Demand { return need(auth.Read, "") }
 
 // The values of Rule.On.
 const (
-	ErrorRate      = "error_rate"
-	P99            = "p99"
-	Backlog        = "backlog"
-	DeadLetters    = "dead_letters"
-	PipelineFailed = "pipeline_failed"
-	HostOffline    = "host_offline"
-	Disk           = "disk"
-	CrashLoop      = "crash_loop"
-	Rollback       = "rollback"
-	BackupFailed   = "backup_failed"
+	ErrorRate       = "error_rate"
+	P99             = "p99"
+	Backlog         = "backlog"
+	DeadLetters     = "dead_letters"
+	PipelineFailed  = "pipeline_failed"
+	PipelineStalled = "pipeline_stalled"
+	HostOffline     = "host_offline"
+	Disk            = "disk"
+	CrashLoop       = "crash_loop"
+	Rollback        = "rollback"
+	BackupFailed    = "backup_failed"
 )
 
 // Limits of alerts.
@@ -85,15 +86,17 @@ type Ref struct {
 // Rule defines a condition to watch and the destination of its notifications.
 type Rule struct {
 	Ref
-	On        string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
+	On        string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,pipeline_stalled,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
 	Target    string             `json:"target,omitempty" maxBytes:"512" doc:"Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert."`
 	Operation string             `json:"operation,omitempty" maxBytes:"256" doc:"For error_rate and p99: the operation to watch. Defaults to the service's requests."`
 	Above     float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it."`
 	Window    operation.Duration `json:"window,omitempty" doc:"For error_rate and p99: the period that is evaluated, 1m to 24h. Defaults to 5m."`
-	For       operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 0s."`
+	For       operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s."`
 	URL       string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
 	Secret    string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic     string             `json:"topic,omitempty" maxBytes:"128" doc:"Topic that receives each notification as a message, with the state as its routing key."`
+	Email     string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
+	Repeat    operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders while an alert fires, 1s to 720h. By default there are none."`
 
 	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
 	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it is not evaluated, if its owner is gone or lacks a permission."`
@@ -123,6 +126,8 @@ type Alert struct {
 	Text          string    `json:"text" doc:"One sentence for people."`
 	Started       time.Time `json:"started" doc:"Time at which the alert fired."`
 	Ended         time.Time `json:"ended,omitzero" doc:"Time at which it was resolved."`
+	Reminder      uint64    `json:"reminder,omitempty" doc:"Number of the latest reminder, counted from 1."`
+	SilencedBy    string    `json:"silenced_by,omitempty" doc:"In lists: the name of an active silence that matches this firing alert."`
 	DeliveryError string    `json:"delivery_error,omitempty" doc:"Why a notification has not been delivered."`
 }
 

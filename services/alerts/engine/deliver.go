@@ -2,9 +2,11 @@ package engine
 
 import (
 	"context"
+	"errors"
 
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
+	"nekoq/services/email"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/owner"
@@ -28,6 +30,10 @@ type Delivery struct {
 	// Receiver is called before each attempt. It returns nil if the notification is no longer pending.
 	Receiver func(ctx context.Context) (*Receiver, error)
 
+	// Compose, if set, supplies the Notification of each attempt, once the owner has been checked. It returns
+	// nil if there is nothing to send.
+	Compose func(ctx context.Context) (*notify.Notification, error)
+
 	// OnFailure is called after each failed attempt, and decides whether another follows.
 	OnFailure func(Failure) (retry bool)
 
@@ -42,9 +48,10 @@ type Delivery struct {
 
 // Failure describes a failed attempt.
 type Failure struct {
-	Err      error
-	Attempts int  // in this term, including this one
-	Blocked  bool // nothing was sent, because the owner is gone or lacks a permission
+	Err       error
+	Attempts  int  // in this term, including this one
+	Blocked   bool // nothing was sent, because the owner is gone or lacks a permission
+	Permanent bool // the destination has rejected the notification for good
 }
 
 // Receiver is the destination of a rule, and the user on whose behalf it is notified.
@@ -83,7 +90,7 @@ func (e *Engine) deliver(ctx context.Context, d *Delivery) {
 	}
 
 	_ = e.Sender.Retry(ctx, attempt, func(attempts int, err error) bool {
-		retry := d.OnFailure(Failure{Err: err, Attempts: attempts, Blocked: blocked})
+		retry := d.OnFailure(Failure{Err: err, Attempts: attempts, Blocked: blocked, Permanent: errors.Is(err, email.ErrRejected)})
 		e.record(ctx, d, err, retry)
 		return retry
 	})
@@ -98,6 +105,14 @@ func (e *Engine) attempt(ctx context.Context, d *Delivery) (blocked bool, err er
 	to, err := e.Open(receiver)
 	if err != nil {
 		return errs.Has(err, errs.Forbidden), err
+	}
+
+	if d.Compose != nil {
+		composed, err := d.Compose(ctx)
+		if err != nil || composed == nil {
+			return false, err
+		}
+		d.Notification = *composed
 	}
 
 	err = e.send(ctx, to, d)

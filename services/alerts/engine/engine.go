@@ -36,7 +36,7 @@ type Engine struct {
 
 // Source is one kind of alert rule, with its stored notifications.
 type Source struct {
-	// Evaluate checks all rules once, and submits commands that queue notifications. If it reports
+	// Evaluate, if set, checks all rules once, and submits commands that queue notifications. If it reports
 	// that it is idle, the next evaluation waits for an event of RuleTopic and not for the Interval.
 	Evaluate     func(ctx context.Context) (idle bool)
 	InitialDelay time.Duration // before the first evaluation of a term
@@ -54,7 +54,9 @@ func (e *Engine) Run(ctx context.Context, src Source) {
 	var evaluating sync.WaitGroup
 	defer evaluating.Wait()
 
-	evaluating.Go(func() { e.evaluate(ctx, src) })
+	if src.Evaluate != nil {
+		evaluating.Go(func() { e.evaluate(ctx, src) })
+	}
 	e.dispatch(ctx, src)
 }
 

@@ -38,6 +38,11 @@ func applyTransition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	c := newChanges(tx, rule)
+	silences, err := SilencesAt(tx, c.now)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, o := range p.Resolve {
 		alert, err := find[Alert](tx, Firing, firingKey(rule.Name, o.Target))
 		if err != nil {
@@ -49,7 +54,7 @@ func applyTransition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	for _, o := range p.Fire {
 		if _, firing := tx.Get(Firing, firingKey(rule.Name, o.Target)); !firing && c.firing < api.MaxFiring {
-			c.fire(o)
+			c.fire(o, silences)
 		}
 	}
 
@@ -90,8 +95,10 @@ func newChanges(tx *state.Tx, rule *Rule) *changes {
 	}
 }
 
-func (c *changes) fire(o Observation) {
-	alert := &Alert{ID: c.next, Rule: c.rule.Name, On: c.rule.On, Observation: o, Started: c.now, Muted: c.pending >= api.MaxPending}
+func (c *changes) fire(o Observation, silences ActiveSilences) {
+	alert := &Alert{ID: c.next, Rule: c.rule.Name, On: c.rule.On, Observation: o, Started: c.now}
+	alert.Withheld = silences.Find(alert) != ""
+	alert.Muted = !alert.Withheld && c.pending >= api.MaxPending
 	c.tx.Put(Firing, firingKey(alert.Rule, alert.Target), record.Encode(alert))
 	c.firing++
 	c.notify(alert)
@@ -108,7 +115,7 @@ func (c *changes) resolve(alert *Alert, o Observation) {
 }
 
 func (c *changes) notify(alert *Alert) {
-	if !alert.Muted {
+	if !alert.Muted && !alert.Withheld {
 		c.tx.Put(Notifications, notificationKey(c.rule.Receiver, c.next), record.Encode(&Notification{Sequence: c.next, Alert: *alert}))
 		c.pending++
 	}

@@ -25,8 +25,9 @@ type SetRule struct {
 func (s *SetRule) Fields(c *record.Codec) {
 	s.Definition.Fields(c)
 	s.Destination.Fields(c)
-	if c.Since(owner.Since, !s.Owner.IsZero()) {
+	if c.Since(owner.Since, !s.Owner.IsZero() || s.Destination.hasTrailingFields()) {
 		s.Owner.Fields(c)
+		s.Destination.trailingFields(c)
 	}
 }
 
@@ -41,10 +42,11 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	sameReceiver := old != nil && receiver.URL == p.Destination.URL && receiver.Topic == p.Destination.Topic
+	sameReceiver := old != nil && receiver.URL == p.Destination.URL && receiver.Topic == p.Destination.Topic &&
+		receiver.Email == p.Destination.Email
 	sameRule := sameReceiver && old.Definition == p.Definition
 	switch {
-	case sameRule && receiver.Secret == p.Destination.Secret:
+	case sameRule && receiver.Destination == p.Destination:
 		if receiver.Owner.TakeOver(tx, p.Owner, "alert", name) {
 			receiver.Watched = p.Definition
 			tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))

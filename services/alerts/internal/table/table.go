@@ -21,15 +21,19 @@ const (
 	Firing        state.TableID = 0x1d2 // rule, 0, target → Alert
 	Resolved      state.TableID = 0x1d3 // Sequence of the resolution → Alert
 	Notifications state.TableID = 0x1d4 // ID of the receiver, Sequence → Notification
+	Silences      state.TableID = 0x1d5 // name → Silence
 )
 
 // The commands, with their payloads.
 const (
-	KindSetRule    command.Kind = 0x0800 // SetRule
-	KindDeleteRule command.Kind = 0x0801 // DeleteRule
-	KindTransition command.Kind = 0x0802 // Transition
-	KindDelivery   command.Kind = 0x0803 // Delivery
-	KindAdopt      command.Kind = 0x0804 // Adopt
+	KindSetRule       command.Kind = 0x0800 // SetRule
+	KindDeleteRule    command.Kind = 0x0801 // DeleteRule
+	KindTransition    command.Kind = 0x0802 // Transition
+	KindDelivery      command.Kind = 0x0803 // Delivery
+	KindAdopt         command.Kind = 0x0804 // Adopt
+	KindRemind        command.Kind = 0x0805 // Remind
+	KindSetSilence    command.Kind = 0x0806 // Silence
+	KindDeleteSilence command.Kind = 0x0807 // DeleteSilence
 )
 
 // Topic has an event for every change, with the rule's name as key. The data is a bool: whether the
@@ -39,6 +43,9 @@ const Topic = watch.Topic(Rules)
 // since is the first cluster version that has these commands.
 const since = 2
 
+// silencesSince is the first cluster version that has silences, reminders and email.
+const silencesSince = 3
+
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Rules, "alert_rules")
@@ -46,6 +53,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Firing, "alerts_firing")
 	reg.Table(Resolved, "alerts_resolved")
 	reg.Table(Notifications, "alert_notifications")
+	reg.Table(Silences, "alert_silences")
 
 	reg.Handle(KindSetRule, "alert_rule_set", since, applySetRule)
 	state.Payload[SetRule](reg, KindSetRule)
@@ -54,10 +62,15 @@ func Register(reg *state.Registry) {
 
 	reg.Handle(KindTransition, "alert_transition", since, applyTransition)
 	reg.Handle(KindDelivery, "alert_delivery", since, applyDelivery)
-	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery)
+	reg.Handle(KindRemind, "alert_remind", silencesSince, applyRemind)
+	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery, KindRemind)
 
 	reg.Handle(KindAdopt, "alert_rule_adopt", owner.Since, applyAdopt)
 	reg.Unaudited("it repeats what the audit log says", KindAdopt)
+
+	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, applySetSilence)
+	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, applyDeleteSilence)
+	reg.Audited(KindSetSilence, KindDeleteSilence)
 }
 
 // Definition is what a rule watches.
@@ -81,7 +94,7 @@ func (d *Definition) Fields(c *record.Codec) {
 // Rule is a row of Rules.
 type Rule struct {
 	Definition
-	Revision uint64 // of the last change of anything but the secret
+	Revision uint64 // of the last change of the definition or the receiver
 	Receiver uint64
 }
 
@@ -92,14 +105,29 @@ func (r *Rule) Fields(c *record.Codec) {
 	c.Uint(&r.Receiver)
 }
 
-// Destination is a webhook or a topic. URL and Secret are encrypted with the cluster key.
-type Destination struct{ URL, Secret, Topic string }
+// Destination is a webhook, a topic or email recipients. URL and Secret are encrypted with the cluster key.
+type Destination struct {
+	URL, Secret, Topic string
 
-// Fields defines the stored encoding.
+	Email  string
+	Repeat time.Duration // between reminders; 0 for none
+}
+
+// Fields defines the stored encoding of all but the trailingFields.
 func (d *Destination) Fields(c *record.Codec) {
 	c.String(&d.URL)
 	c.String(&d.Secret)
 	c.String(&d.Topic)
+}
+
+func (d *Destination) hasTrailingFields() bool { return d.Email != "" || d.Repeat != 0 }
+
+// trailingFields encodes the fields of cluster version 3, which must come last in the enclosing record.
+func (d *Destination) trailingFields(c *record.Codec) {
+	if c.Since(silencesSince, d.hasTrailingFields()) {
+		c.String(&d.Email)
+		record.Int(c, &d.Repeat)
+	}
 }
 
 // Receiver is a row of Receivers: the destination of one rule, which gets its notifications in order.
@@ -125,6 +153,7 @@ func (r *Receiver) Fields(c *record.Codec) {
 	if c.More(r.IsOwnerRecorded()) {
 		r.Owner.Fields(c)
 		r.Watched.Fields(c)
+		r.trailingFields(c)
 	}
 }
 
@@ -178,6 +207,11 @@ type Alert struct {
 	Muted bool
 	// Undelivered is the last error of a notification that was given up.
 	Undelivered string
+
+	// Withheld is set if the alert fired during a silence, until its first notification is queued.
+	Withheld  bool
+	Reminded  time.Time // when KindRemind last queued a notification
+	Reminders uint64
 }
 
 // Fields defines the stored encoding.
@@ -190,6 +224,22 @@ func (a *Alert) Fields(c *record.Codec) {
 	c.Time(&a.Ended)
 	c.Bool(&a.Muted)
 	c.String(&a.Undelivered)
+	if c.More(a.Withheld || !a.Reminded.IsZero()) {
+		c.Bool(&a.Withheld)
+		c.Time(&a.Reminded)
+		c.Uint(&a.Reminders)
+	}
+}
+
+// Queued returns the time of the alert's latest notification.
+func (a *Alert) Queued() time.Time {
+	switch {
+	case !a.Ended.IsZero():
+		return a.Ended
+	case !a.Reminded.IsZero():
+		return a.Reminded
+	}
+	return a.Started
 }
 
 func firingKey(rule, target string) []byte { return []byte(rule + "\x00" + target) }

@@ -182,6 +182,19 @@ func TestLimitsOfRules(t *testing.T) {
 	rejects("0", "400 destinations")
 }
 
+func TestExpiredSilencesMakeRoom(t *testing.T) {
+	s, later := newStore(t), time.Now().Add(time.Hour)
+	for i := range api.MaxSilences {
+		s.do(KindSetSilence, &Silence{Name: strconv.Itoa(i), Ends: later})
+	}
+	_, err := s.try(KindSetSilence, &Silence{Name: "more", Ends: later})
+	require.ErrorContains(t, err, "500 silences")
+
+	s.do(KindSetSilence, &Silence{Name: "0"})
+	s.do(KindSetSilence, &Silence{Name: "more", Ends: later})
+	require.Equal(t, api.MaxSilences, count(s.view(), Silences, nil, nil))
+}
+
 func TestFormats(t *testing.T) {
 	definition := Definition{Name: "a", On: api.P99, Target: "shop", Operation: "GET /", Above: 0.5, Window: time.Minute, For: time.Second}
 	const ruleRevision = 2
@@ -202,5 +215,11 @@ func TestFormats(t *testing.T) {
 		{Kind: KindAdopt, Payload: record.Encode(&Adopt{Rule: "a"})}, // changes nothing
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "ann", Created: 7}})},
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "bob", Created: 8}})},
+		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Destination: Destination{Email: "a@b", Repeat: 1}})},
+		{Kind: KindSetSilence, Payload: record.Encode(&Silence{Name: "s", Rule: "a", Target: "s*", Job: "*", Ends: time.Unix(1<<32, 0)})},
+		{Kind: KindTransition, Payload: record.Encode(&Transition{Rule: "a", Revision: 12, Fire: []Observation{{"shop", 0.7, "slow"}}})},
+		{Kind: KindDeleteSilence, Payload: record.Encode(&DeleteSilence{Name: "s"})},
+		{Kind: KindRemind, Payload: record.Encode(&Remind{Rule: "a"})},
+		{Kind: KindRemind, Payload: record.Encode(&Remind{Rule: "a"})}, // changes nothing while a notification is pending
 	})
 }

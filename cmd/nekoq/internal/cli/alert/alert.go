@@ -1,4 +1,4 @@
-// Package alert implements "nekoq alert": rules that notify a webhook or a topic, and their alerts.
+// Package alert implements "nekoq alert": rules, their alerts, and silences.
 package alert
 
 import (
@@ -27,14 +27,14 @@ func Command(state *invocation.State) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "alert", Aliases: []string{"alerts"}, Short: "Get notified of errors, backlogs, offline hosts and failed releases",
 		Args: cobra.NoArgs, RunE: syntax.ShowHelp,
-		Long: `A rule watches one condition, and notifies a webhook or a topic once when an alert fires and once
+		Long: `A rule watches one condition, and notifies a webhook, a topic or mailboxes when an alert fires and
 when it is resolved. See docs/alerts.md.`,
 		Example: `  nekoq alert set errors --service shop --error-rate 5% --url https://shop.example/alerts
   nekoq alert test errors
   nekoq alert list`,
 	}
-	cmd.AddCommand(a.set(), a.list(), a.rules(), a.show(), a.test(), a.delete())
-	a.CompleteSubcommands(cmd, ruleNames, "list", "rules")
+	cmd.AddCommand(a.set(), a.list(), a.rules(), a.show(), a.test(), a.delete(), a.silence(), a.silences(), a.unsilence())
+	a.CompleteSubcommands(cmd, ruleNames, "list", "rules", "silences", "unsilence")
 	return cmd
 }
 
@@ -127,7 +127,11 @@ func printRules(t *output.Table, rules ...api.Rule) {
 		if r.Operation != "" {
 			target += " " + r.Operation
 		}
-		t.Row(r.Name, describeCondition(r), target, time.Duration(r.For), cmp.Or(r.URL, "topic "+r.Topic), r.Owner, r.Blocked)
+		destination := cmp.Or(r.URL, r.Email, "topic "+r.Topic)
+		if r.Repeat != 0 {
+			destination += " every " + time.Duration(r.Repeat).String()
+		}
+		t.Row(r.Name, describeCondition(r), target, time.Duration(r.For), destination, r.Owner, r.Blocked)
 	}
 }
 
@@ -152,6 +156,9 @@ func printAlerts(t *output.Table, alerts []api.Alert) {
 	for i := range alerts {
 		a := &alerts[i]
 		text := a.Text
+		if a.SilencedBy != "" {
+			text += " (silenced by " + a.SilencedBy + ")"
+		}
 		if a.DeliveryError != "" {
 			text += " (notification: " + a.DeliveryError + ")"
 		}

@@ -31,6 +31,7 @@ var conditionFlags = []conditionFlag{
 	{"backlog", api.Backlog, "queue", parseCount, "fire when more than `N` messages wait in a queue"},
 	{"dead-letters", api.DeadLetters, "queue", parseCount, "fire when a queue has dead letters; with =`N`, more than N"},
 	{"pipeline-failed", api.PipelineFailed, "pipeline", nil, "fire when a pipeline has failed"},
+	{"pipeline-stalled", api.PipelineStalled, "pipeline", nil, "fire when a pipeline has had no runtime or has waited for 5m, or --for"},
 	{"host-offline", api.HostOffline, "host", nil, "fire when a host is offline, unless it is in maintenance mode"},
 	{"disk", api.Disk, "host", parseDiskPercent, "fire when a host's disk is more than this `PERCENT` full, such as 90%"},
 	{"crash-loop", api.CrashLoop, "app", nil, "fire when an app keeps crashing"},
@@ -44,7 +45,7 @@ func (a *app) set() *cobra.Command {
 	var rule api.Rule
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or replace an alert rule", Args: cobra.ExactArgs(1),
-		Long: `Create or replace an alert rule. It needs one condition, and either --url or --topic. Without a
+		Long: `Create or replace an alert rule. It needs one condition, and --url, --topic or --email. Without a
 target it watches every service, queue, pipeline, host or app, and each has its own alert.`,
 		Example: `  nekoq alert set errors --service shop --error-rate 5% --url https://shop.example/alerts
   nekoq alert set mail --queue mail --backlog 1000 --for 5m --topic alerts
@@ -70,11 +71,14 @@ target it watches every service, queue, pipeline, host or app, and each has its 
 	f.StringVar(&rule.URL, "url", "", "webhook that receives each notification as a POST request")
 	f.StringVar(&rule.Secret, "secret", "", "Standard Webhooks signing key: whsec_ (HMAC) or whsk_ (Ed25519) plus base64, or any other text")
 	f.StringVar(&rule.Topic, "topic", "", "topic that receives each notification as a message")
+	recipients := f.StringArray("email", nil, "`ADDRESS` that receives each notification as an email (repeatable)")
+	syntax.DurationFlag(f, &rule.Repeat, "repeat", "send reminders at this interval while an alert fires")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if err := readCondition(f, &rule); err != nil {
 			return err
 		}
+		rule.Email = strings.Join(*recipients, ",")
 		stored, err := c.Alerts().SetRule(ctx, args[0], rule)
 		return a.PrintResponse(err, stored, func(t *output.Table) { printRules(t, stored) })
 	})

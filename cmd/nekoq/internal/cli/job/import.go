@@ -120,7 +120,7 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 			}
 			stale = nil
 		}
-		if err := a.applyJobs(ctx, c, &req); err != nil {
+		if err := a.applyCrontab(ctx, c, &req); err != nil {
 			return err
 		}
 		if len(jobs) > 0 {
@@ -133,6 +133,25 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		}
 		return nil
 	})
+}
+
+// applyCrontab applies the jobs of a crontab. If the cluster cannot send email, it applies them without
+// MAILTO and says so, as cron runs jobs on a machine without a mail server.
+func (a *app) applyCrontab(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
+	cause := a.applyJobs(ctx, c, req)
+	sendsEmail := slices.ContainsFunc(req.Jobs, func(job api.NamedSpec) bool { return job.Email != nil })
+	if !sendsEmail || !errs.Has(cause, errs.FailedPrecond) && !errs.Has(cause, errs.VersionTooOld) {
+		return cause
+	}
+
+	for i := range req.Jobs {
+		req.Jobs[i].Email = nil
+	}
+	if err := a.applyJobs(ctx, c, req); err != nil {
+		return err
+	}
+	a.Notef("warning: skipped MAILTO; import the crontab again once this is fixed: %s", errs.From(cause).Message)
+	return nil
 }
 
 // importCronJobs converts Kubernetes CronJob manifests to jobs, and applies or prints them. Suspended

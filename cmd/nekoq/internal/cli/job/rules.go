@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -97,27 +98,30 @@ func (a *app) jobAlarms() *cobra.Command {
 				for i := range list.Alarms {
 					alert := &list.Alarms[i]
 					t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "),
-						strings.TrimSpace(alert.URL+" "+alert.Topic), alert.Owner, alert.Blocked)
+						cmp.Or(alert.URL, alert.Topic, alert.Email), alert.Owner, alert.Blocked)
 				}
 			})
 		}),
 	}
 
 	alarm := api.Alarm{}
+	var recipients []string
 	set := &cobra.Command{
 		Use: "set ALARM", Short: "Create or replace an alert", Args: cobra.ExactArgs(1),
 		Long: `Create or replace an alert. It fires when runs fail, are late or are skipped, or when a job has not
 succeeded for too long, and notifies again on recovery.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			alarm.Alarm = args[0]
+			alarm.Alarm, alarm.Email = args[0], strings.Join(recipients, ",")
 			set, err := client.Call(ctx, c, &api.SetAlarm, &alarm)
-			return a.PrintResponse(err, set, func(t *output.Table) { t.Row(set.Alarm + " notifies " + strings.TrimSpace(set.URL+" "+set.Topic)) })
+			return a.PrintResponse(err, set, func(t *output.Table) { t.Row(set.Alarm + " notifies " + cmp.Or(set.URL, set.Topic, set.Email)) })
 		}),
 	}
 	f := set.Flags()
 	f.StringVar(&alarm.URL, "url", "", "URL that receives notifications as POST requests")
 	f.StringVar(&alarm.Secret, "secret", "", "key for signing the notification requests")
 	f.StringVar(&alarm.Topic, "topic", "", "topic that receives notifications as messages")
+	f.StringArrayVar(&recipients, "email", nil, "`ADDRESS` that receives each notification as an email (repeatable)")
+	syntax.DurationFlag(f, &alarm.Repeat, "repeat", "send reminders at this interval until the job recovers")
 	f.Var((*syntax.NameList)(&alarm.On), "on", "comma-separated events to alert on: failed, late, skipped, missing (default: all)")
 	f.IntVar(&alarm.Failures, "failures", 0, "consecutive failed runs that trigger the alert (default 1)")
 	syntax.DurationFlag(f, &alarm.Silence, "silence", "time without a successful run after which a job counts as missing")

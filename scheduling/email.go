@@ -1,0 +1,177 @@
+package scheduling
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/alerts/engine"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/notify"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	maxEmailsInFlight = 64 // including those that wait for a retry
+	maxEmailLogReads  = 2  // Each can hold 8 MiB from every node.
+	maxEmailLogBytes  = 256 << 10
+	emailRetryPeriod  = 24 * time.Hour
+)
+
+// checkEmail validates the email option of a job.
+func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
+	if e == nil {
+		return nil
+	}
+	if clusterVersion < table.EmailSince {
+		return state.ErrVersionTooOld("email", table.EmailSince, clusterVersion)
+	}
+	if _, err := parseEnum("email.on", e.On, api.EmailOnOutput, api.EmailOnFailure, api.EmailAlways); err != nil {
+		return err
+	}
+	_, err := s.alerts.Sender.Email.Recipients("email.to", e.To)
+	return err
+}
+
+// mailer emails the output of runs. Each job is one queue of the alert engine.
+type mailer struct {
+	*Service
+	logReads *semaphore.Weighted
+}
+
+// runMailer sends email for one term of leadership.
+func (s *Service) runMailer(ctx context.Context, _ uint64) {
+	m := &mailer{Service: s, logReads: semaphore.NewWeighted(maxEmailLogReads)}
+	s.alerts.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails})
+}
+
+func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.Batch, err error) {
+	for job := uint32(0); len(busy)+len(batches) < maxEmailsInFlight; {
+		row, found, err := table.NextEmail(v, job)
+		if err != nil || !found {
+			return batches, err
+		}
+		if job = row.Key.Job; busy[uint64(job)] {
+			continue
+		}
+
+		e := &runEmail{mailer: m, Email: row, run: formatRunID(row.Key, false /* isPart */)}
+		batches = append(batches, engine.Batch{
+			Queue:      uint64(job),
+			Deliveries: []engine.Delivery{{Receiver: e.readReceiver, Compose: e.compose, OnFailure: e.onFailure}},
+			Done:       func(ctx context.Context) error { return m.submit(ctx, table.KindEmailed, &row.Key) },
+		})
+	}
+	return batches, nil
+}
+
+// runEmail is the state of one run's email while the engine delivers it.
+type runEmail struct {
+	*mailer
+	table.Email
+	run string
+
+	// These are read from the job's current definition before each attempt.
+	job, description, on string
+}
+
+// readReceiver returns nil if the job is deleted or silenced, or no longer sends email. The read is
+// linearizable, so that a deposed leader sends nothing.
+func (e *runEmail) readReceiver(ctx context.Context) (*engine.Receiver, error) {
+	v, err := e.view(ctx, false /* stale */)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Release()
+
+	head, exists, err := table.ReadHead(v, e.Key.Job)
+	if err != nil || !exists || !table.IsEmailPending(v, e.Key) {
+		return nil, err
+	}
+	if isSilenced, err := e.silences(v, timeOf(e.Result.Ended)); err != nil || isSilenced(head.Area, head.Name) {
+		return nil, err
+	}
+	version, _, err := table.ReadVersion(v, e.Key.Job, head.Version)
+	if err != nil {
+		return nil, err
+	}
+	spec, err := decodeSpec(version.Definition)
+	if err != nil || spec.Email == nil {
+		return nil, err
+	}
+
+	e.job, e.description, e.on = head.Area+"/"+head.Name, spec.Description, cmp.Or(spec.Email.On, api.EmailOnOutput)
+	job := api.JobResource(head.Area, head.Name)
+	return &engine.Receiver{
+		Owner:   version.EffectiveOwner(),
+		Needs:   []auth.Demand{{Action: auth.Read, Resource: job}, {Action: auth.Write, Resource: job}},
+		Decrypt: func() (notify.Destination, error) { return notify.Destination{Email: spec.Email.To}, nil },
+	}, nil
+}
+
+// compose returns the email, or nil if the job does not ask for one after such a run.
+func (e *runEmail) compose(ctx context.Context) (*notify.Notification, error) {
+	if e.on == api.EmailOnFailure && !slices.Contains([]uint8{table.Failed, table.TimedOut, table.Lost}, e.Result.Outcome) {
+		return nil, nil
+	}
+	output, incomplete, err := e.readOutput(ctx)
+	if err != nil || e.on == api.EmailOnOutput && output == "" {
+		return nil, err
+	}
+
+	outcome := stateNames[e.Result.Outcome]
+	text := fmt.Sprintf("%s\n-- \nJob: %s\nRun: %s\nOutcome: %s\n", output, e.job, e.run, outcome)
+	if e.Result.Reason != "" {
+		text += "Reason: " + table.DisplayReason(e.Result.Reason) + "\n"
+	}
+	if !strings.Contains(output+e.Result.Reason, e.Result.Output) {
+		text += "Result: " + e.Result.Output + "\n"
+	}
+	if incomplete {
+		text += "Some output may be missing here; see nekoq job logs " + e.run + "\n"
+	}
+	subject := strings.TrimSuffix(fmt.Sprintf("[%s] Job %s: %s", outcome, e.job, e.description), ": ")
+	return &notify.Notification{ID: "run-" + e.run, Time: timeOf(e.Result.Ended), Subject: subject, Text: text}, nil
+}
+
+// readOutput returns the end of the run's log, or else the output in its result.
+func (e *runEmail) readOutput(ctx context.Context) (output string, incomplete bool, err error) {
+	if err := e.logReads.Acquire(ctx, 1); err != nil {
+		return "", false, err
+	}
+	defer e.logReads.Release(1)
+
+	log, err := e.GetLog(ctx, &api.LogRequest{Run: e.run})
+	if errs.Has(err, errs.NotFound) { // The run has left the history.
+		return e.Result.Output, true, nil
+	} else if err != nil {
+		return "", false, err
+	}
+
+	var text strings.Builder
+	for i := range log.Lines {
+		text.WriteString(log.Lines[i].Text + "\n")
+	}
+	cut := max(text.Len()-maxEmailLogBytes, 0)
+	return cmp.Or(text.String()[cut:], e.Result.Output), cut > 0 || log.Gone || len(log.Lines) >= maxLogLines, nil
+}
+
+func (e *runEmail) onFailure(f engine.Failure) (retry bool) {
+	if f.Blocked || f.Permanent || e.clock.Now().Sub(timeOf(e.Result.Ended)) >= emailRetryPeriod {
+		e.log.Error("jobs: gave up on the email of a run", "job", e.job, "run", e.run, "error", f.Err)
+		return false
+	}
+	if f.Attempts == 1 {
+		e.log.Warn("jobs: failed to send the email of a run; will retry", "job", e.job, "run", e.run, "error", f.Err)
+	}
+	return true
+}

@@ -1,0 +1,57 @@
+package table
+
+import (
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// maxPendingEmails is the number of a job's most recent runs whose email can be pending.
+const maxPendingEmails = 1000
+
+// Email is a row of Emails: a finished run of a job that sends email. The leader decides whether there is
+// something to send, because logs are not part of the state.
+type Email struct {
+	Key    RunKey
+	Result Result
+}
+
+// Fields defines the stored encoding.
+func (e *Email) Fields(c *record.Codec) {
+	e.Key.Fields(c)
+	e.Result.Fields(c)
+}
+
+func queueEmail(tx *state.Tx, job uint32, run uint64, result *Result) {
+	if run > maxPendingEmails {
+		deleteRange(tx, Emails, key32(job), RunKey{Job: job, Run: run - maxPendingEmails + 1}.bytes())
+	}
+	e := Email{Key: RunKey{Job: job, Run: run}, Result: *result}
+	tx.Put(Emails, e.Key.bytes(), record.Encode(&e))
+	tx.Emit(TopicEmails, key32(job), nil)
+}
+
+// NextEmail returns the oldest email of the first job after the given one that has any.
+func NextEmail(r state.Reader, after uint32) (e Email, found bool, err error) {
+	r.Scan(Emails, keyAfter(after), nil, func(_, row []byte) bool {
+		e, err = record.Decode[Email](row)
+		found = true
+		return false
+	})
+	return e, found, err
+}
+
+// IsEmailPending reports whether Emails has a row for a run.
+func IsEmailPending(r state.Reader, k RunKey) bool {
+	_, pending := r.Get(Emails, k.bytes())
+	return pending
+}
+
+func applyEmailed(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	k, err := record.Decode[RunKey](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	tx.Delete(Emails, k.bytes())
+	return nil, nil
+}

@@ -1,0 +1,217 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/configs"
+	pipelines "nekoq/pipelines/api"
+	jobs "nekoq/scheduling/api"
+	"nekoq/services/alerts/api"
+	"nekoq/services/email"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/services/testkit/smtptest"
+	"nekoq/services/testkit/virtual"
+)
+
+const opsAddress = "ops@example.com"
+
+// inbox is an SMTP server that defers all email while it is down.
+type inbox struct {
+	*smtptest.Server
+	t    *testing.T
+	down atomic.Bool
+}
+
+func newInbox(t *testing.T) *inbox {
+	box := &inbox{t: t}
+	box.Server = smtptest.Start(t, smtptest.Options{Reject: func(string) string {
+		if box.down.Load() {
+			return "421 try again later"
+		}
+		return ""
+	}})
+	return box
+}
+
+func (b *inbox) configure(c *configs.Config) {
+	c.SMTP.Address, c.SMTP.From, c.SMTP.TLS = b.Address, "nekoq@example.com", email.NoTLS
+	c.Alerts.Interval, c.Pipelines.HeartbeatInterval = time.Second, time.Second
+}
+
+// expect lets virtual time pass, and requires one new message for each part of a subject.
+func (b *inbox) expect(seconds time.Duration, subjects ...string) []smtptest.Message {
+	b.t.Helper()
+	time.Sleep(seconds * time.Second)
+	messages := b.Take()
+	require.Len(b.t, messages, len(subjects))
+	for i := range messages {
+		require.Contains(b.t, messages[i].Subject, subjects[i])
+	}
+	return messages
+}
+
+func (s *alertSite) silence(d time.Duration, silence api.Silence) {
+	silence.Name, silence.For = "quiet", operation.Duration(d)
+	insist(s, &api.SetSilence, &silence)
+}
+
+// startJob defines the job "dump" with a worker, and returns a function that starts a run.
+func (s *alertSite) startJob(mail *jobs.Email) (run func(output, failure string)) {
+	insist(s, &jobs.SetJob, &jobs.SetJobRequest{Job: "dump", JobSpec: jobs.JobSpec{
+		Email: mail, Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: "q"}}, Params: map[string]string{"output": "", "failure": ""},
+	}})
+	worker := client.JobWorker{Queues: []string{"q"}, Do: func(_ context.Context, run *client.JobRun) error {
+		_, err := io.WriteString(run, run.Params["output"])
+		if failure := run.Params["failure"]; failure != "" {
+			return errors.New(failure)
+		}
+		return err
+	}}
+
+	var working sync.WaitGroup
+	working.Go(func() { _ = s.c.Jobs().Work(s.t.Context(), worker) })
+	s.t.Cleanup(working.Wait)
+	return func(output, failure string) {
+		insist(s, &jobs.RunJob, &jobs.RunJobRequest{Job: "dump", Params: map[string]string{"output": output, "failure": failure}})
+	}
+}
+
+func TestAlertSilences(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		s := startAlertSite(t, box.configure)
+		s.set("full", api.Rule{On: api.Backlog, Email: opsAddress})
+		s.silence(10*time.Second, api.Silence{Target: "db-*"})
+		for _, queue := range []string{"web", "db-1", "db-2"} {
+			s.declare(queue)
+			s.publish(queue)
+		}
+		box.expect(3, "[firing] full: Waiting messages in queue web")
+		for _, alert := range insist(s, &api.List, &operation.Empty{}).Alerts {
+			require.Equal(t, alert.Target != "web", alert.SilencedBy == "quiet")
+		}
+
+		s.purge("db-1")
+		box.expect(3)
+		box.expect(8, "[firing] full: Waiting messages in queue db-2")
+		require.Equal(t, api.SilenceExpired, insist(s, &api.ListSilences, &operation.Empty{}).Silences[0].State)
+
+		s.silence(time.Hour, api.Silence{Rule: "full"})
+		s.set("full", api.Rule{On: api.Backlog, Email: opsAddress, Repeat: operation.Duration(10 * time.Second)})
+		s.purge("web")
+		box.expect(15, "[resolved]")
+		insist(s, &api.DeleteSilence, &api.SilenceRef{Name: "quiet"})
+		box.expect(3, "[still firing]")
+
+		hour := operation.Duration(time.Hour)
+		for _, bad := range []api.Silence{{For: hour}, {Rule: "a"}, {Rule: "a.*", For: hour}, {Job: "a", For: -hour}, {Job: "a", For: 1e4 * hour}} {
+			_, err := s.c.Alerts().SetSilence(t.Context(), "bad", bad)
+			require.True(t, errs.Has(err, errs.InvalidArgument), "%+v: %v", bad, err)
+		}
+	})
+}
+
+func TestAlertRemindersAndJobEmailAcrossALeaderChange(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		c := startCluster(t, evaluateOften, box.configure)
+		s := newAlertSite(t, c.Followers()[0])
+		s.declare("mail")
+		s.set("full", api.Rule{On: api.Backlog, Email: opsAddress, Repeat: operation.Duration(30 * time.Second)})
+		s.publish("mail")
+		first := box.expect(3, "[firing]")
+
+		run := s.startJob(&jobs.Email{To: opsAddress})
+		run("logged on a follower\n", "")
+		require.Contains(t, box.expect(3, "[succeeded]")[0].Text, "logged on a follower\n")
+		box.down.Store(true)
+		run("deferred\n", "")
+		box.expect(3)
+
+		c.Leader().Stop()
+		box.down.Store(false)
+		require.Contains(t, box.expect(16, "[succeeded]")[0].Text, "deferred\n")
+		reminder := box.expect(10, "[still firing]")
+		require.NotEqual(t, first[0].Header.Get("Message-ID"), reminder[0].Header.Get("Message-ID"))
+	})
+}
+
+func TestJobEmail(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		s := startAlertSite(t, box.configure)
+		run := s.startJob(&jobs.Email{To: opsAddress})
+		run("", "")
+		box.expect(2)
+
+		box.down.Store(true)
+		run("größe\n\n42", "")
+		box.expect(2)
+		box.down.Store(false)
+		require.Regexp(t, "^größe\n\n42\n\n-- \n", box.expect(5, "[succeeded] Job default/dump")[0].Text)
+
+		run = s.startJob(&jobs.Email{To: opsAddress, On: jobs.EmailOnFailure})
+		run("fine\n", "")
+		box.expect(2)
+		run("", "no space")
+		require.Contains(t, box.expect(2, "[failed]")[0].Text, "no space")
+
+		s.silence(time.Hour, api.Silence{Job: "*"})
+		run("", "no space")
+		box.expect(2)
+	})
+}
+
+func TestJobAlertsAreSilencedAndRepeated(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		s := startAlertSite(t, box.configure)
+		run := s.startJob(nil)
+		insist(s, &jobs.SetAlarm, &jobs.Alarm{Alarm: "ops", Email: opsAddress, Repeat: operation.Duration(90 * time.Second)})
+		s.silence(70*time.Second, api.Silence{Job: "dump"})
+		for _, failure := range []string{"first", "", "second"} {
+			run("", failure)
+			box.expect(22)
+		}
+		require.Contains(t, box.expect(60, "[failed] ops: job default/dump")[0].Text, "second")
+		box.expect(120, "[still failed]")
+
+		s.silence(10*time.Second, api.Silence{Job: "dump"})
+		run("", "")
+		box.expect(130, "[recovered]")
+	})
+}
+
+func TestAlertOnAPipelineWithoutARuntime(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		s := startAlertSite(t, box.configure)
+		s.declare("in")
+		spec := pipelines.Spec{Source: pipelines.Source{Queue: "in"}, Sink: pipelines.Sink{File: &pipelines.FileSink{Path: "out"}}}
+		insist(s, &pipelines.Apply, &pipelines.ApplyRequest{Ref: pipelines.Ref{Name: "p"}, Spec: spec})
+		s.set("stall", api.Rule{On: api.PipelineStalled, For: operation.Duration(time.Second), Email: opsAddress})
+		box.expect(5) // It is scaled to zero.
+		s.publish("in")
+		box.expect(5, "[firing] stall: Pipeline p is stalled")
+
+		poll := &pipelines.PollRequest{Runtime: pipelines.Runtime{Name: "r", Instance: "1", Files: true}}
+		insist(s, &pipelines.Poll, poll)
+		box.expect(5)
+		poll.Reports = []pipelines.Report{{Pipeline: "p", Token: insist(s, &pipelines.Poll, poll).Tasks[0].Token}}
+		for _, step := range [][2]string{{pipelines.WaitingForRate, "[resolved]"}, {"waiting for the sink", "stalled: waiting for the sink"}} {
+			poll.Reports[0].State, poll.Reports[0].Waiting = pipelines.Running, step[0]
+			insist(s, &pipelines.Poll, poll)
+			box.expect(4, step[1])
+		}
+	})
+}

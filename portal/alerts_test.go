@@ -38,6 +38,16 @@ func TestAlertRules(t *testing.T) {
 	page.CheckAccess()
 	page.Picture("alerts")
 
+	page.Click("Silence …")
+	page.Fill("Comment", "known fault")
+	submit(page)
+	page.Click("Silences")
+	waitIn(page, "tbody tr", "in effect errors "+markup)
+	page.Click("Delete …")
+	submit(page)
+	page.WaitText("No silences.")
+	page.ClickOn(".tabs a")
+
 	page.Click("errors")
 	page.Click("Edit …")
 	page.Fill("Threshold (%)", "60")

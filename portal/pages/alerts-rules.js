@@ -8,7 +8,7 @@ import {t} from '../ui/text.js';
 import {refreshMs, useFields} from './hosts-parts.js';
 
 /** @import {ListColumn} from './hosts-parts.js' */
-/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, owner?: string, blocked?: string}} Rule */
+/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, email?: string, repeat?: string, owner?: string, blocked?: string}} Rule */
 
 /**
  * @typedef {object} Condition
@@ -29,6 +29,7 @@ const conditions = () => ({
 	backlog: {name: t`Queue backlog`, target: t`Queue`, unit: t`messages`},
 	dead_letters: {name: t`Dead letters`, target: t`Queue`, unit: t`messages`},
 	pipeline_failed: {name: t`Failed pipeline`, target: t`Pipeline`},
+	pipeline_stalled: {name: t`Stalled pipeline`, target: t`Pipeline`},
 	host_offline: {name: t`Offline host`, target: t`Host`},
 	disk: {name: t`Disk usage`, target: t`Host`, unit: '%', scale: 100},
 	crash_loop: {name: t`Crash loop`, target: t`App`},
@@ -72,7 +73,7 @@ export function Rules({url}) {
 		monoColumn('name', t`Rule`, (rule) => rule.name),
 		{name: 'condition', head: t`Condition`, value: describe},
 		monoColumn('target', t`Watched item`, (rule) => [rule.target ?? t`(each)`, rule.operation].filter(Boolean).join(' ')),
-		monoColumn('notifies', t`Notifies`, (rule) => rule.url ?? rule.topic ?? ''),
+		monoColumn('notifies', t`Notifies`, (rule) => rule.url ?? rule.topic ?? rule.email ?? ''),
 		{name: 'owner', head: t`Owner`, value: (rule) => rule.owner ?? '', cell: (rule) => html`<${Owner} of=${rule} />`},
 		{name: 'actions', head: html`<span class="hidden">${t`Actions`}</span>`, cell: (rule) => html`<span class="acts" data-writes>
 			<button class="bare" disabled=${test.busy} onClick=${() => sendTest(rule)}>${t`Send test`}</button>
@@ -92,10 +93,10 @@ export function Rules({url}) {
 /** @param {{rule?: Rule, saved: () => void, close: () => void}} props */
 function RuleForm({rule, saved, close}) {
 	const {fields, input} = useFields({
-		name: '', on: 'error_rate', target: '', operation: '', window: '', for: '', url: '', secret: '', topic: '',
-		...rule, above: rule ? String(thresholdOf(rule)) : '', destination: rule?.topic ? 'topic' : 'url',
+		name: '', on: 'error_rate', target: '', operation: '', window: '', for: '', url: '', secret: '', topic: '', email: '', repeat: '',
+		...rule, above: rule ? String(thresholdOf(rule)) : '', destination: rule?.topic ? 'topic' : rule?.email ? 'email' : 'url',
 	});
-	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url';
+	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url', isEmail = fields.destination === 'email';
 
 	const submit = async () => {
 		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked'>} */ field) => fields[field].trim() || undefined;
@@ -103,7 +104,8 @@ function RuleForm({rule, saved, close}) {
 			throw new Error(`${t`A rule named ${name} already exists.`}`);
 		}
 		await call('PUT', rulePath(name), {
-			on: fields.on, target: target ? text('target') : undefined, for: text('for'), ...isWebhook ? {url: text('url'), secret: text('secret')} : {topic: text('topic')},
+			on: fields.on, target: target ? text('target') : undefined, for: text('for'), repeat: text('repeat'),
+			...isWebhook ? {url: text('url'), secret: text('secret')} : isEmail ? {email: text('email')} : {topic: text('topic')},
 			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},
 		});
 		saved();
@@ -117,10 +119,13 @@ function RuleForm({rule, saved, close}) {
 		${unit && html`<${Field} label=${t`Threshold (${unit})`}><input type="number" min="0" step="any" required ...${input('above')} /><//>`}
 		${ofSpans && html`<${Field} label=${t`Operation`} hint=${t`Leave empty for all requests.`}><input class="mono" ...${input('operation')} /><//>
 			<${Field} label=${t`Evaluation window`}><input class="mono" placeholder="5m" ...${input('window')} /><//>`}
-		<${Field} label=${t`Pending period`} hint=${t`How long the condition must hold before the alert fires.`}><input class="mono" placeholder="0s" ...${input('for')} /><//></div>
+		<${Field} label=${t`Pending period`} hint=${t`How long the condition must hold before the alert fires.`}>
+			<input class="mono" placeholder=${fields.on === 'pipeline_stalled' ? '5m' : '0s'} ...${input('for')} /><//>
+		<${Field} label=${t`Reminder interval`} hint=${t`Such as 4h. Leave empty for none.`}><input class="mono" ...${input('repeat')} /><//></div>
 		<${Field} label=${t`Notifies`}><select value=${fields.destination} onChange=${input('destination').onInput}>
-			<option value="url">${t`Webhook`}</option><option value="topic">${t`Topic`}</option></select><//>
+			<option value="url">${t`Webhook`}</option><option value="topic">${t`Topic`}</option><option value="email">${t`Email`}</option></select><//>
 		${isWebhook ? html`<${Field} label=${t`Webhook URL`}><input class="mono" type="url" required ...${input('url')} /><//>
 			<${Field} label=${t`Signing key`} hint=${t`Optional. A Standard Webhooks key, which begins with whsec_.`}><input class="mono" ...${input('secret')} /><//>`
+		: isEmail ? html`<${Field} label=${t`Recipients`} hint=${t`Comma-separated addresses.`}><input required ...${input('email')} /><//>`
 		: html`<${Field} label=${t`Topic`}><input class="mono" required ...${input('topic')} /><//>`}<//>`;
 }

@@ -15,9 +15,11 @@ const things = () => [
 	{kind: 'limit', path: '/limits', field: 'limits', title: t`Concurrency limits`, add: t`New limit …`, about: t`The maximum number of concurrent runs across all jobs that use the limit. The limit named all applies to every job.`,
 		columns: [[t`Maximum`, (l) => num(l.most), 'num'], [t`Running`, (l) => num(l.running ?? 0), 'num']], fields: [['most', t`Maximum concurrent runs`, '', String, Number]]},
 	{kind: 'alarm', path: '/alarms', field: 'alarms', title: t`Alerts`, add: t`New alert …`, about: t`An alert sends a notification when runs fail, are late, skipped or missing, and when the job recovers.`,
-		columns: [[t`Conditions`, (a) => a.on?.join(', ') || t`all`], [t`Destination`, (a) => html`<span class="mono">${a.url || a.topic}</span>`], [t`Owner`, (a) => html`<${Owner} of=${a} />`]],
+		columns: [[t`Conditions`, (a) => a.on?.join(', ') || t`all`], [t`Destination`, (a) => html`<span class="mono">${a.url || a.topic || a.email}</span>`], [t`Owner`, (a) => html`<${Owner} of=${a} />`]],
 		fields: [['on', t`Conditions`, t`failed, late, skipped, missing. Leave empty for all.`, (on) => on.join(', '), lines], ['url', t`URL`, t`Receives each notification as a POST request.`, String, String],
-			['topic', t`Or topic`, t`Receives each notification as a message.`, String, String], ['silence', t`Missing after`, t`A job is missing if it has not succeeded for this long, such as 26h.`, String, String]]},
+			['email', t`Or email`, t`Comma-separated addresses.`, String, String],
+			['topic', t`Or topic`, t`Receives each notification as a message.`, String, String], ['silence', t`Missing after`, t`A job is missing if it has not succeeded for this long, such as 26h.`, String, String],
+			['repeat', t`Reminder interval`, t`Such as 4h. Leave empty for none.`, String, String]]},
 ];
 
 export const Rules = () => things().map((thing) => html`<${Things} key=${thing.kind} of=${thing} />`);

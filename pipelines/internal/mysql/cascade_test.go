@@ -107,7 +107,8 @@ func TestBarrierDoubtsRecentXACommits(t *testing.T) {
 		t.Run(fmt.Sprint(c.xid, c.offset), func(t *testing.T) {
 			b := barrier{logged: logged, prepared: []string{"listed"}}
 			b.settled, b.snapshot = anchor{File: "log", End: 100}, anchor{File: "log", End: 200}
-			if got := b.admit(&transaction{file: "log", offset: c.offset, xa: xaCommit, xid: c.xid}); got != c.admitted || b.stale != c.stale {
+			got := b.admit(&transaction{file: "log", offset: c.offset, xa: xaCommit, xid: c.xid})
+			if got != c.admitted || b.stale != c.stale {
 				t.Errorf("got admitted %t and stale %t, want %t and %t", got, b.stale, c.admitted, c.stale)
 			}
 		})

@@ -73,7 +73,9 @@ func (c *consumer) send(ctx context.Context, r SettleMessages, messages []*deliv
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range messages {
-		delete(c.unsettled, d.m.Receipt)
+		if c.unsettled[d.m.Receipt] == d { // a returned message may be back already
+			delete(c.unsettled, d.m.Receipt)
+		}
 	}
 }
 
@@ -93,7 +95,8 @@ func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) ([]Ref
 	}
 }
 
-// extendLoop extends the ack deadline of each unsettled message when half of its time has passed.
+// extendLoop extends the ack deadline of each unsettled message when half of its time has passed. It also
+// returns stalled messages, so that no extension can follow their return.
 func (c *consumer) extendLoop(ctx context.Context, done <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -107,7 +110,8 @@ func (c *consumer) extendLoop(ctx context.Context, done <-chan struct{}) {
 		for extension, due := range c.dueForRenewal(time.Now()) {
 			c.extendAll(ctx, extension, due)
 		}
-		timer.Reset(c.untilRenewal(time.Now()))
+		now := time.Now()
+		timer.Reset(min(c.returnStalled(now), c.untilRenewal(now)))
 	}
 }
 

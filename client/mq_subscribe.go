@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -30,8 +31,8 @@ type Subscription struct {
 	// of an order_by topic are handled sequentially.
 	Workers int
 	// Prefetch is the maximum number of messages that are received but not yet handled. A value above
-	// Workers speeds up short handlers, but with slow ones it withholds messages from other consumers.
-	// Default Workers.
+	// Workers speeds up short handlers, but withholds messages from other consumers. When no handler has
+	// started for a second, the waiting messages are returned to the queue. Default Workers.
 	Prefetch int
 	// AckWait is how long this consumer may be out of contact before its messages are redelivered. The
 	// default is the queue's ack_wait.
@@ -61,6 +62,7 @@ func RetryAfter(d time.Duration, cause error) error { return &actionError{cause,
 
 const (
 	receiveWait    = 20 * time.Second // duration of one long poll
+	stallTime      = time.Second      // how long messages may wait while no handler starts
 	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
 
@@ -81,35 +83,40 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 
 	c := &consumer{
 		mq: m, sub: s, unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
-		ready: make(chan *delivery, s.Prefetch), capacityFreed: make(chan struct{}, 1),
-		outcomeAdded: make(chan struct{}, 1), received: make(chan struct{}, 1),
+		capacityFreed: make(chan struct{}, 1),
+		outcomeAdded:  make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
+	c.workAdded.L = &c.mu
 	return c.run(ctx)
 }
 
 // consumer is a running subscription. receiveLoop fetches messages, workers handle them, settleLoop
-// reports the outcomes, and extendLoop renews ack deadlines.
+// reports the outcomes, and extendLoop renews ack deadlines and returns stalled messages.
 type consumer struct {
 	mq  MQ
 	sub Subscription
 
-	ready         chan *delivery // feeds the workers; holds Prefetch messages, so sends never block
-	capacityFreed chan struct{}  // wakes receiveLoop
-	outcomeAdded  chan struct{}  // wakes settleLoop
-	received      chan struct{}  // wakes extendLoop
+	workAdded     sync.Cond     // wakes the workers
+	capacityFreed chan struct{} // wakes receiveLoop
+	outcomeAdded  chan struct{} // wakes settleLoop
+	received      chan struct{} // wakes extendLoop
 
-	mu        sync.Mutex
-	unsettled map[string]*delivery   // by receipt
-	unhandled int                    // unsettled messages that have no outcome yet
-	idle      int                    // workers without a message
-	blocked   map[string][]*delivery // messages waiting for a predecessor, by ordering key
-	outcomes  []outcome
-	stopping  bool
+	mu           sync.Mutex
+	unsettled    map[string]*delivery   // by receipt
+	unhandled    int                    // unsettled messages that have no outcome yet
+	running      int                    // workers with a message
+	ready        []*delivery            // messages waiting for a worker
+	blocked      map[string][]*delivery // messages waiting for a predecessor, by ordering key
+	outcomes     []outcome
+	waitingSince time.Time // when a handler last started, or messages began to wait
+	stalled      bool      // messages were returned, and no handler has finished quickly since
+	stopping     bool
 }
 
 // delivery is a message that was received and is not yet settled.
 type delivery struct {
 	m       Message
+	started time.Time          // when a worker took it
 	renewAt time.Time          // when to extend the ack deadline
 	cancel  context.CancelFunc // cancels the handler; nil until it starts
 	lost    bool               // the receipt is no longer valid
@@ -139,7 +146,6 @@ func (c *consumer) run(ctx context.Context) error {
 
 	err := c.receiveLoop(ctx)
 	c.returnQueued()
-	close(c.ready)
 	grace := time.AfterFunc(c.sub.Grace, stopHandling)
 	workers.Wait()
 	grace.Stop()
@@ -187,9 +193,14 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 func (c *consumer) awaitCapacity(ctx context.Context) int {
 	for {
 		c.mu.Lock()
-		free, idle := c.sub.Prefetch-c.unhandled, c.idle > len(c.ready)
+		window := c.sub.Prefetch
+		if c.stalled {
+			window = c.sub.Workers
+		}
+		free, idle := window-c.unhandled, c.running+len(c.ready) < c.sub.Workers
 		c.mu.Unlock()
-		if free > 0 && (idle || 2*free >= c.sub.Prefetch) {
+
+		if free > 0 && (idle || 2*free >= window) {
 			return free
 		}
 		select {
@@ -205,6 +216,9 @@ func (c *consumer) awaitCapacity(ctx context.Context) int {
 func (c *consumer) dispatch(messages []Message) {
 	now := time.Now()
 	c.mu.Lock()
+	if c.unhandled == c.running {
+		c.waitingSince = now
+	}
 	for i := range messages {
 		d := &delivery{m: messages[i]}
 		d.scheduleRenewal(now)
@@ -217,10 +231,15 @@ func (c *consumer) dispatch(messages []Message) {
 			}
 			c.blocked[order] = nil
 		}
-		c.ready <- d
+		c.addReadyLocked(d)
 	}
 	c.mu.Unlock()
 	notify(c.received)
+}
+
+func (c *consumer) addReadyLocked(d *delivery) {
+	c.ready = append(c.ready, d)
+	c.workAdded.Signal()
 }
 
 // scheduleRenewal schedules the next extension for half of the ack wait after now.
@@ -237,20 +256,27 @@ func notify(c chan<- struct{}) {
 }
 
 func (c *consumer) work(ctx context.Context) {
-	for {
-		c.mu.Lock()
-		c.idle++
-		c.mu.Unlock()
-		notify(c.capacityFreed)
-		d, ok := <-c.ready
-		if !ok {
-			return
-		}
-		c.mu.Lock()
-		c.idle--
-		c.mu.Unlock()
+	for d := c.next(); d != nil; d = c.next() {
 		c.handle(ctx, d)
 	}
+}
+
+// next waits for a message to handle. It returns nil when the consumer stops.
+func (c *consumer) next() *delivery {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.ready) == 0 {
+		if c.stopping {
+			return nil
+		}
+		c.workAdded.Wait()
+	}
+
+	d := c.ready[0]
+	c.ready[0], c.ready = nil, c.ready[1:]
+	d.started = time.Now()
+	c.running, c.waitingSince = c.running+1, d.started
+	return d
 }
 
 func (c *consumer) handle(ctx context.Context, d *delivery) {
@@ -283,11 +309,18 @@ func truncate(text string, limit int) string {
 	return strings.ToValidUTF8(text, "")
 }
 
-// finish records the outcome of a message, and unblocks the next one with the same ordering key. If the
-// message will be redelivered, its successors are returned to the queue too, which keeps them in order.
+// finish frees the worker that has handled a message.
 func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.running--
+	c.stalled = c.stalled && time.Since(o.d.started) >= stallTime
+	c.recordLocked(o)
+}
+
+// recordLocked records the outcome of a message, and unblocks the next one with the same ordering key. If the
+// message will be redelivered, its successors are returned to the queue too, which keeps them in order.
+func (c *consumer) recordLocked(o outcome) {
 	c.addOutcomeLocked(o)
 	order := o.d.m.Order
 	if order == "" {
@@ -297,7 +330,7 @@ func (c *consumer) finish(o outcome) {
 	next := c.blocked[order]
 	if len(next) > 0 && !c.stopping && (o.action == api.Ack || o.action == api.Reject) {
 		c.blocked[order] = next[1:]
-		c.ready <- next[0]
+		c.addReadyLocked(next[0])
 		return
 	}
 	delete(c.blocked, order)
@@ -313,17 +346,40 @@ func (c *consumer) addOutcomeLocked(o outcome) {
 	notify(c.capacityFreed)
 }
 
-// returnQueued returns to the queue the messages that no worker has started.
+// returnQueued stops the idle workers, and returns to the queue the messages that none has started.
 func (c *consumer) returnQueued() {
 	c.mu.Lock()
-	c.stopping = true
-	c.mu.Unlock()
-	for {
-		select {
-		case d := <-c.ready:
-			c.finish(outcome{d: d, action: api.Return})
-		default:
-			return
-		}
+	defer c.mu.Unlock()
+	for _, d := range c.ready {
+		c.recordLocked(outcome{d: d, action: api.Return})
 	}
+	c.ready, c.stopping = nil, true
+	c.workAdded.Broadcast()
+}
+
+// returnStalled gives the waiting messages back to the queue if no handler has started for stallTime, so that
+// other consumers can take them. It returns the time until the next check.
+func (c *consumer) returnStalled(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unhandled == c.running {
+		return time.Hour
+	}
+	if left := stallTime - now.Sub(c.waitingSince); left > 0 {
+		return left
+	}
+
+	giveBack := func(d *delivery, record func(outcome)) bool {
+		if strings.HasPrefix(d.m.Receipt, "direct-") { // the server has no copy of an at_most_once message
+			return false
+		}
+		d.lost, c.stalled = true, true
+		record(outcome{d: d, action: api.Return})
+		return true
+	}
+	for order, waiting := range c.blocked {
+		c.blocked[order] = slices.DeleteFunc(waiting, func(d *delivery) bool { return giveBack(d, c.addOutcomeLocked) })
+	}
+	c.ready = slices.DeleteFunc(c.ready, func(d *delivery) bool { return giveBack(d, c.recordLocked) })
+	return stallTime
 }

@@ -89,7 +89,8 @@ type Config struct {
 	BackoffMin, BackoffMax time.Duration
 	// MaxFrameBytes limits the size of one request or response. Default 16 MiB.
 	MaxFrameBytes int64
-	// Logger receives background events, such as endpoints that fail and recover. By default nothing is logged.
+	// Logger receives background events, such as endpoints that fail and recover. By default only panics of
+	// handlers are logged, to [slog.Default].
 	Logger *slog.Logger
 	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
 	// mean that the name is mistyped. The default logs a warning.
@@ -118,7 +119,7 @@ func (c *Config) setDefaults() {
 		c.Name = "go-client"
 	}
 	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
+		c.Logger = noLogger
 	}
 	if c.OnPartialList == nil {
 		c.OnPartialList = c.OnPart
@@ -134,6 +135,17 @@ func (c *Config) setDefaults() {
 			return d.DialContext(ctx, "tcp", endpoint)
 		}
 	}
+}
+
+// noLogger is the default of Config.Logger.
+var noLogger = slog.New(slog.DiscardHandler)
+
+// faultLogger returns the logger for faults that must be visible even if the application has set none.
+func (c *Config) faultLogger() *slog.Logger {
+	if c.Logger == noLogger {
+		return slog.Default()
+	}
+	return c.Logger
 }
 
 func setDefault[T int | int64 | time.Duration](v *T, fallback T) {

@@ -20,7 +20,7 @@ type JobWorker struct {
 	// Area is the area of the queues. Default "default".
 	Area   string
 	Queues []string
-	// Do executes one run. Returning an error fails the run, which is retried if its job says so. ctx is
+	// Do executes one run. An error or a panic fails the run, which is retried if its job says so. ctx is
 	// canceled if the run is killed, times out, or is reassigned because this worker was disconnected.
 	Do func(ctx context.Context, run *JobRun) error
 	// Slots is the maximum number of concurrent runs. Default 1.
@@ -64,6 +64,9 @@ type JobRun struct {
 	result  string
 	log     runLog
 }
+
+// maxResultBytes limits one result, and all results in a report. A report that is too large would end the worker.
+const maxResultBytes = 1 << 20
 
 var errRunEnded = errors.New("the server has ended this run")
 
@@ -258,8 +261,9 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	s.mu.Lock()
 	var logPending map[string]bool
 	req.Log, logPending = s.log.nextBatch()
+	resultBytes := 0
 	for _, done := range s.done[:min(len(s.done), api.MaxReport)] {
-		if logPending[done.Run] {
+		if resultBytes += len(done.Output); logPending[done.Run] || resultBytes > maxResultBytes {
 			break
 		}
 		req.Done = append(req.Done, done)
@@ -323,10 +327,15 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 	}
 }
 
-// execute calls the worker's Do function and queues the result for the next report.
+// execute calls the worker's Do function.
 func (s *workSession) execute(ctx context.Context, run *JobRun) {
 	defer run.cancel(nil)
-	err := s.worker.Do(WithTraceparent(ctx, run.Traceparent, run.Tracestate), run)
+	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
+	s.c.runHandler(func() error { return s.worker.Do(ctx, run) }, func(err error) { s.finish(ctx, run, err) })
+}
+
+// finish queues the result of a run for the next report.
+func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
 	run.flushLog()
 
 	s.mu.Lock()
@@ -338,6 +347,7 @@ func (s *workSession) execute(ctx context.Context, run *JobRun) {
 			done.Outcome = api.Killed
 		}
 	}
+	done.Output = truncate(done.Output, maxResultBytes)
 
 	if s.runs[run.Run] != run {
 		return // superseded by a newer assignment of the same run

@@ -21,7 +21,7 @@ type Subscription struct {
 	// Group is a consumer group of the queue. Each group gets all messages, and its members share them.
 	// Empty selects the queue's default group.
 	Group string
-	// Handle is called for each message. Returning nil acknowledges the message. After an error it is
+	// Handle is called for each message. Returning nil acknowledges the message. After an error or a panic it is
 	// redelivered when the queue's back_off or ack_wait has passed; see also Reject and RetryAfter.
 	//
 	// The ack deadline is extended for as long as Handle runs. ctx is canceled if the message is
@@ -53,12 +53,16 @@ type actionError struct {
 
 func (e *actionError) Unwrap() error { return e.error }
 
+var errNoCause = errors.New("the handler gave no reason")
+
 // Reject returns an error with which a handler reports that the message can never be handled. The message
 // becomes a dead letter.
-func Reject(cause error) error { return &actionError{cause, api.Reject, 0} }
+func Reject(cause error) error { return &actionError{cmp.Or(cause, errNoCause), api.Reject, 0} }
 
 // RetryAfter returns an error with which a handler requests redelivery after d.
-func RetryAfter(d time.Duration, cause error) error { return &actionError{cause, api.Retry, max(d, 0)} }
+func RetryAfter(d time.Duration, cause error) error {
+	return &actionError{cmp.Or(cause, errNoCause), api.Retry, max(d, 0)}
+}
 
 const (
 	receiveWait    = 20 * time.Second // duration of one long poll
@@ -138,7 +142,7 @@ func (c *consumer) run(ctx context.Context) error {
 
 	var workers, background sync.WaitGroup
 	for range c.sub.Workers {
-		workers.Go(func() { c.work(handlerCtx) })
+		workers.Go(func() { c.work(handlerCtx, &workers) })
 	}
 	done := make(chan struct{})
 	background.Go(func() { c.settleLoop(sendCtx, done) })
@@ -255,8 +259,16 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-func (c *consumer) work(ctx context.Context) {
-	for d := c.next(); d != nil; d = c.next() {
+// work handles messages until the consumer stops. If a handler ends the goroutine, another replaces it.
+func (c *consumer) work(ctx context.Context, workers *sync.WaitGroup) {
+	var d *delivery
+	defer func() {
+		if d != nil {
+			workers.Go(func() { c.work(ctx, workers) })
+		}
+	}()
+
+	for d = c.next(); d != nil; d = c.next() {
 		c.handle(ctx, d)
 	}
 }
@@ -288,10 +300,17 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 	lost := d.lost
 	c.mu.Unlock()
 
-	o := outcome{d: d, action: api.Ack}
 	if lost {
-		o.action = api.Return // the server either rejects the receipt or releases the message
-	} else if err := c.sub.Handle(ctx, &d.m); err != nil {
+		c.finish(outcome{d: d, action: api.Return}) // the server either rejects the receipt or releases the message
+		return
+	}
+	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(d, err)) })
+}
+
+// outcomeOf converts the result of a handler, and logs a failure.
+func (c *consumer) outcomeOf(d *delivery, err error) outcome {
+	o := outcome{d: d, action: api.Ack}
+	if err != nil {
 		o.action, o.delay, o.reason = api.Retry, -1, truncate(err.Error(), maxReasonBytes)
 		if e, ok := errors.AsType[*actionError](err); ok {
 			o.action, o.delay = e.action, e.delay
@@ -299,7 +318,7 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue,
 			"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	}
-	c.finish(o)
+	return o
 }
 
 func truncate(text string, limit int) string {

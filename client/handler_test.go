@@ -56,9 +56,9 @@ func startJob(t *testing.T, do func(context.Context, *client.JobRun) error) func
 		run, err := c.Jobs().Run(t.Context(), "", "report", map[string]string{"case": name})
 		require.NoError(t, err)
 		time.Sleep(2 * time.Second)
-		ended, err := client.Call(t.Context(), c, &api.GetRun, &api.RunRequest{Run: run.ID})
+		ended, err := c.Jobs().GetRun(t.Context(), run.ID)
 		require.NoError(t, err)
-		return *ended
+		return ended
 	}
 }
 

@@ -33,6 +33,17 @@ func (j Jobs) Get(ctx context.Context, area, name string) (Job, error) {
 	return value(Call(ctx, j.c, &api.GetJob, &api.JobRequest{Area: area, Job: name}))
 }
 
+// Delete deletes a job.
+func (j Jobs) Delete(ctx context.Context, area, name string) error {
+	_, err := Call(ctx, j.c, &api.DeleteJob, &api.DeleteJobRequest{Area: area, Job: name})
+	return err
+}
+
+// GetRun returns a run with its state and output.
+func (j Jobs) GetRun(ctx context.Context, id string) (JobResult, error) {
+	return value(Call(ctx, j.c, &api.GetRun, &api.RunRequest{Run: id}))
+}
+
 // Run starts a run of a job now. params override the job's own parameters.
 func (j Jobs) Run(ctx context.Context, area, name string, params map[string]string) (JobResult, error) {
 	r := api.RunJobRequest{Area: area, Job: name, Params: params}

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -78,12 +79,35 @@ func (r *JobRun) Progress(percent int) {
 	notify(r.session.reportSoon)
 }
 
-// Result sets the text, up to 256 bytes, that the run history shows for this run. If the run fails, the
-// error replaces it.
+// Result sets the run's output, which is cut after 1 MiB. The run history shows its last 256 bytes. If the run fails,
+// the error replaces it.
 func (r *JobRun) Result(text string) {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.result = text
+}
+
+// ResultJSON sets the run's output in the form that all SDKs use: a string as it is, nil as no output, and any other
+// value as compact JSON. It fails if encoding/json rejects the value, such as NaN or a cycle.
+func (r *JobRun) ResultJSON(v any) error {
+	if text, ok := v.(string); ok {
+		r.Result(text)
+		return nil
+	}
+
+	var encoded strings.Builder
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(v); err != nil {
+		return errs.New(errs.InvalidArgument, "the result has no JSON form: %v; pass a text to Result", err).Wrap(err)
+	}
+
+	text := strings.TrimSuffix(encoded.String(), "\n")
+	if text == "null" {
+		text = ""
+	}
+	r.Result(text)
+	return nil
 }
 
 // Work executes runs from the worker's queues until ctx ends, across lost connections and leader changes.

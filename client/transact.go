@@ -4,6 +4,8 @@ import (
 	"context"
 
 	mqapi "nekoq/mq/api"
+	numgenapi "nekoq/numgen/api"
+	jobsapi "nekoq/scheduling/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/txn/api"
@@ -99,4 +101,14 @@ func ConfigStep(area, group, key string, content []byte) *StepOf[configapi.Publi
 		Address: configapi.Address{Area: area, Group: group, Key: key},
 		Bytes:   content,
 	})
+}
+
+// IDsStep returns a step that generates IDs. A transaction that fails leaves no gap in a sequence.
+func IDsStep(name string, count int) *StepOf[numgenapi.IDsRequest, numgenapi.IDs] {
+	return NewStep(&numgenapi.Issue, &numgenapi.IDsRequest{Name: name, Count: count})
+}
+
+// RunJobStep returns a step that starts a run of a job.
+func RunJobStep(area, name string, params map[string]string) *StepOf[jobsapi.RunJobRequest, JobResult] {
+	return NewStep(&jobsapi.RunJob, &jobsapi.RunJobRequest{Area: area, Job: name, Params: params})
 }

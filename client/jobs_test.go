@@ -1,0 +1,45 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/scheduling/api"
+	"nekoq/services/errs"
+	"nekoq/services/localswitch"
+	"nekoq/services/testkit/virtual"
+)
+
+func TestJobResultAsJSON(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		results := map[string]any{
+			"":         nil,
+			`say "hi"`: `say "hi"`,
+			`{"é<":[true,null,"AQI=",9223372036854775808]}`: map[string]any{"é<": []any{true, nil, []byte{1, 2}, uint64(1 << 63)}},
+		}
+		run := startJob(t, func(_ context.Context, run *client.JobRun) error { return run.ResultJSON(results[run.Params["case"]]) })
+		for want := range results {
+			require.Equal(t, want, run(want).Output)
+		}
+	})
+}
+
+func TestJobAndIDSteps(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, ctx := localswitch.ForTest(t).Client(), t.Context()
+		spec := client.JobSpec{Target: client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}}
+		require.NoError(t, second(c.Jobs().Set(ctx, "", "report", spec)))
+		require.NoError(t, second(c.Numgen().Next(ctx, "orders")))
+
+		ids, run := client.IDsStep("orders", 2), client.RunJobStep("", "report", nil)
+		require.NoError(t, second(c.Transact(ctx, ids, run)))
+		require.NotZero(t, *ids.Answer)
+		require.NoError(t, second(c.Jobs().GetRun(ctx, run.Answer.ID)))
+
+		require.NoError(t, c.Jobs().Delete(ctx, "", "report"))
+		require.Equal(t, errs.NotFound, errs.CodeOf(second(c.Transact(ctx, run))))
+	})
+}

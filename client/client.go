@@ -90,11 +90,14 @@ type Config struct {
 	// MaxFrameBytes limits the size of one request or response. Default 16 MiB.
 	MaxFrameBytes int64
 	// Logger receives background events, such as endpoints that fail and recover. By default only panics of
-	// handlers are logged, to [slog.Default].
+	// handlers and unrouted messages are logged, to [slog.Default].
 	Logger *slog.Logger
 	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
 	// mean that the name is mistyped. The default logs a warning.
 	OnNewGenerator func(name, kind string)
+	// OnUnrouted is called for each published message that reached no queue; see also Published.Unrouted. key is
+	// empty for a prepared message. The default logs a warning, at most once a minute for each topic.
+	OnUnrouted func(topic, key string)
 	// OnPartialList, if set, makes the client accept lists that the server has filtered by the caller's
 	// permissions, and is called for each of them. If it is nil, such a list fails with the code
 	// forbidden, because a program could mistake the hidden items for deleted ones.
@@ -123,6 +126,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.OnPartialList == nil {
 		c.OnPartialList = c.OnPart
+	}
+	if c.OnUnrouted == nil {
+		c.OnUnrouted = c.newUnroutedLog()
 	}
 	if c.OnNewGenerator == nil {
 		c.OnNewGenerator = func(name, kind string) {

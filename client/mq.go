@@ -46,14 +46,17 @@ func NewMessageOf(key string, content []byte) NewMessage {
 }
 
 // Publish atomically stores messages for the queues that are bound to the topic, and returns their IDs in
-// the same order. Concurrent publishes to a topic are batched automatically.
+// the same order. Concurrent publishes to a topic are batched automatically. A message that reaches no queue is
+// not an error: see Published.Unrouted and Config.OnUnrouted.
 func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (Published, error) {
 	return m.Send(ctx, Publication{Topic: topic, Messages: messages})
 }
 
 // Send is like Publish, but accepts options such as a delay, a delivery time or a producer group.
 func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
-	return m.c.publisher.publish(ctx, p.WithTrace(Traceparent(ctx)))
+	published, err := m.c.publisher.publish(ctx, p.WithTrace(Traceparent(ctx)))
+	m.c.reportUnrouted(p.Topic, p.Messages, &published)
+	return published, err
 }
 
 // Cancel cancels a delayed message. It fails with the code not_found if the message was already delivered.
@@ -70,7 +73,9 @@ func (m MQ) Prepare(ctx context.Context, p Publication) (Published, error) {
 
 // Commit publishes prepared messages.
 func (m MQ) Commit(ctx context.Context, topic string, ids ...string) (Published, error) {
-	return value(Call(ctx, m.c, &api.Finish, &api.FinishRequest{Topic: topic, Outcome: "commit", IDs: ids}))
+	published, err := value(Call(ctx, m.c, &api.Finish, &api.FinishRequest{Topic: topic, Outcome: "commit", IDs: ids}))
+	m.c.reportUnrouted(topic, nil, &published)
+	return published, err
 }
 
 // Rollback drops prepared messages.

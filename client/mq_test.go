@@ -3,6 +3,9 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -78,4 +81,26 @@ func TestSlowHandlerReturnsPrefetchedMessages(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUnroutedMessagesAreLogged(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		sw, ctx := startQueue(t, client.TopicSpec{}), t.Context()
+		var log strings.Builder
+		c, err := client.New(client.Config{
+			Endpoints: []string{"in-process"},
+			Dialer:    func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) },
+			Logger:    slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		})
+		require.NoError(t, err)
+
+		for _, key := range []string{"order.new", "first", "repeated"} {
+			require.NoError(t, second(c.MQ().Publish(ctx, "orders", client.NewMessageOf("order.new", nil), client.NewMessageOf(key, nil))))
+		}
+		time.Sleep(time.Minute)
+		require.NoError(t, second(c.Transact(ctx, client.PublishStep("orders", client.NewMessageOf("later", nil)))))
+
+		require.NoError(t, c.Close())
+		require.Regexp(t, `^.* topic=orders key=first\n.* topic=orders key=later\n$`, log.String())
+	})
 }

@@ -70,6 +70,12 @@ func (c *Client) Transact(ctx context.Context, steps ...Step) (revision uint64, 
 		if err := s.decode(resp.Answers[i]); err != nil {
 			return 0, err
 		}
+		switch s := s.(type) {
+		case *StepOf[Publication, Published]:
+			c.reportUnrouted(s.request.Topic, s.request.Messages, s.Answer)
+		case *StepOf[mqapi.FinishRequest, Published]:
+			c.reportUnrouted(s.request.Topic, nil, s.Answer)
+		}
 	}
 	return resp.Revision, nil
 }

@@ -108,6 +108,7 @@ func (w pipelinesWiring) runPipelines(ctx context.Context) error {
 
 	c, err := client.New(client.Config{
 		Endpoints: []string{"in-process"}, NoDiscovery: true, AnyNode: true, Name: compRuntime,
+		OnUnrouted: func(_, _ string) {}, // the topic counts them, and the default would bypass the log of the node
 		Dialer: func(context.Context, string) (net.Conn, error) {
 			return w.clientPort.DialInternal(compRuntime)
 		},

@@ -179,6 +179,7 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 		DialTimeout:   s.dialTimeout(failFast),
 		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout,
 		FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
+		OnUnrouted: func(_, _ string) {}, // commands report it themselves
 		OnNewGenerator: func(name, kind string) {
 			s.Notef("created generator %q of kind %s; if the name was a typo, run: nekoq id delete %s", name, kind, name)
 		},

@@ -112,6 +112,30 @@ func TestLocks(t *testing.T) {
 	})
 }
 
+func TestEachHoldHasItsOwnLeaseAndToken(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, ctx := newStore(t, "a").client("a"), t.Context()
+		for _, hold := range []func(context.Context, string, string, time.Duration) (*client.Lock, error){c.Locks().Hold, c.Elections().Hold} {
+			former, err := hold(ctx, "l", "me", time.Minute)
+			require.NoError(t, err)
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(second(hold(short, "l", "me", time.Minute))))
+			cancel()
+			require.NoError(t, former.Release(ctx))
+
+			current, err := hold(ctx, "l", "me", time.Minute)
+			require.NoError(t, err)
+			require.Equal(t, errs.StaleToken, errs.CodeOf(second(c.KV().Put(ctx, "k", nil, client.WhileHeld(former.FencingToken())))))
+			require.Error(t, former.Release(ctx))
+			require.NoError(t, current.Release(ctx))
+		}
+
+		leases, err := c.Leases().List(ctx)
+		require.NoError(t, err)
+		require.Empty(t, leases)
+	})
+}
+
 // A lock has one holder at a time, whatever happens to the connections, and its tokens increase.
 func TestLockIsMutuallyExclusive(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

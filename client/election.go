@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"nekoq/warehouse/api"
 )
@@ -16,6 +17,11 @@ type Elections Client
 // it to resign.
 func (e *Elections) Campaign(ctx context.Context, s *Session, name, candidate string) (*Lock, error) {
 	return (*Client)(e).awaitClaim(ctx, &api.Elections, s, name, candidate)
+}
+
+// Hold is like Campaign, but each call has its own lease and token; see [Locks.Hold].
+func (e *Elections) Hold(ctx context.Context, name, candidate string, ttl time.Duration) (*Lock, error) {
+	return (*Client)(e).holdClaim(ctx, &api.Elections, name, candidate, ttl)
 }
 
 // Acquire enters an election without waiting, and returns the current leader, which may be the caller.

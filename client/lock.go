@@ -29,6 +29,8 @@ type Lock struct {
 	ops     *api.Claims
 	session *Session
 	c       *Client
+
+	ownsSession bool // Release closes the session
 }
 
 // Locks returns the API of locks.
@@ -37,7 +39,16 @@ func (c *Client) Locks() *Locks { return (*Locks)(c) }
 // Locks provides distributed locks with fencing tokens. Waiters acquire a lock in the order of their arrival.
 type Locks Client
 
+// Hold waits until it gets the lock or ctx ends. Each call has its own lease and token, so it also excludes other
+// goroutines. The lease is renewed until Release, and expires ttl after this process has failed.
+func (l *Locks) Hold(ctx context.Context, name, holder string, ttl time.Duration) (*Lock, error) {
+	return (*Client)(l).holdClaim(ctx, &api.Locks, name, holder, ttl)
+}
+
 // Acquire waits until it gets the lock or ctx ends. The lock is held until it is released or the session ends.
+//
+// The session is the holder: if it has the lock already, Acquire and Try return the same token at once. Goroutines
+// that must exclude each other need a session each, or [Locks.Hold].
 func (l *Locks) Acquire(ctx context.Context, s *Session, name, holder string) (*Lock, error) {
 	return (*Client)(l).awaitClaim(ctx, &api.Locks, s, name, holder)
 }
@@ -82,6 +93,22 @@ func (c *Client) listClaims(ctx context.Context, ops *api.Claims) (all []NamedCl
 		all = append(all, page.Claims...)
 	}
 	return all, nil
+}
+
+// holdClaim is awaitClaim with a session that belongs to the returned lock.
+func (c *Client) holdClaim(ctx context.Context, ops *api.Claims, name, holder string, ttl time.Duration) (*Lock, error) {
+	s, err := c.Leases().Session(ctx, ttl)
+	if err != nil {
+		return nil, err
+	}
+
+	lock, err := c.awaitClaim(ctx, ops, s, name, holder)
+	if err != nil {
+		_ = s.Close(context.WithoutCancel(ctx)) // on failure, the lease expires
+		return nil, err
+	}
+	lock.ownsSession = true
+	return lock, nil
 }
 
 // awaitClaim queues the session for a lock or election, and waits until it is the holder.
@@ -146,5 +173,8 @@ func (l *Lock) Done() <-chan struct{} { return l.session.Done() }
 // Release releases the lock. The error code not_leader means that it was already lost.
 func (l *Lock) Release(ctx context.Context) error {
 	_, err := Call(ctx, l.c, &l.ops.Release, &api.ReleaseRequest{Name: l.name, Lease: l.session.ID(), Token: l.Token})
+	if l.ownsSession {
+		_ = l.session.Close(ctx) // on failure, the lease expires
+	}
 	return err
 }

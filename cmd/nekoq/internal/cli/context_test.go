@@ -101,6 +101,15 @@ func TestContextPrecedence(t *testing.T) {
 	assert.Equal(t, "other:1", o.target("", ""))
 }
 
+func TestCredentialsForNekoqURLDoNotGoToTheDefault(t *testing.T) {
+	o := newOperator(t)
+	const elsewhere = "NEKOQ_URL=https://b:9310 NEKOQ_TOKEN=env"
+	assert.Contains(t, o.target(elsewhere, ""), "set NEKOQ_ENDPOINTS")
+	assert.Equal(t, "b:1 env", o.target(elsewhere+" NEKOQ_ENDPOINTS=b:1", ""))
+	assert.Equal(t, "127.0.0.1:9313 env", o.target("NEKOQ_URL=http://localhost:9310/ NEKOQ_TOKEN=env", ""))
+	assert.Contains(t, o.ok("cluster init --advertise b --data-dir "+t.TempDir()), "NEKOQ_ENDPOINTS=b:9313")
+}
+
 func TestContextCommands(t *testing.T) {
 	o := newOperator(t)
 	o.ok("context set a --endpoints a:1 --token -")

@@ -193,7 +193,7 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 			}
 			contextName := a.SaveCluster(&l.Config, token)
 			out.Context = contextName
-			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, contextName) })
+			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, contextName, l.NativeAdvertise()) })
 		},
 	}
 	n.register(cmd)
@@ -203,7 +203,7 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 	return cmd
 }
 
-func (a *app) printNewCluster(info *nodeInfo, contextName string) {
+func (a *app) printNewCluster(info *nodeInfo, contextName, endpoint string) {
 	out := a.Stdout
 	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
 		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
@@ -222,8 +222,8 @@ func (a *app) printNewCluster(info *nodeInfo, contextName string) {
 	if contextName != "" {
 		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", contextName)
 	}
-	fmt.Fprintln(out,
-		"It also works in the portal. Elsewhere, set NEKOQ_TOKEN and NEKOQ_ENDPOINTS, and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.")
+	fmt.Fprintf(out, "It also works in the portal. For the SDKs, and for the CLI elsewhere, set NEKOQ_ENDPOINTS=%s and NEKOQ_TOKEN,\n"+
+		"and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.\n", endpoint)
 }
 
 // joinTimeout is the default timeout of a join. The cluster may have to elect a leader first.

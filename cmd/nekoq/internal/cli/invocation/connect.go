@@ -14,12 +14,13 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/contextfile"
+	"nekoq/internal/endpoints"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
 // DefaultEndpoint is the client port of a LocalSwitch with default settings.
-const DefaultEndpoint = "127.0.0.1:9313"
+const DefaultEndpoint = endpoints.Default
 
 const endpointSyntax = "host:port, such as " + DefaultEndpoint + " (also set by NEKOQ_ENDPOINTS)"
 

@@ -79,7 +79,10 @@ func (s *State) PrepareLogin() error {
 		s.conn, s.connErr = s.resolve(contextfile.Default)
 	}
 	s.conn.User, s.conn.Token = s.given.User, s.given.Token
-	return s.connErr
+	if s.connErr != nil {
+		return s.connErr
+	}
+	return s.checkFallback(s.conn)
 }
 
 // SaveSession stores a session token in a context and prints the context's name. Unless the user named

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/contextfile"
 	"nekoq/configs"
+	"nekoq/internal/endpoints"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
@@ -115,12 +116,25 @@ func (s *State) resolve(named string) (Connection, error) {
 		conn.CA, conn.DataDir, conn.ClusterID = given.CA, "", ""
 	}
 	conn.CertKey = cmp.Or(given.CertKey, conn.CertKey)
+
+	if given.HasCredentials() {
+		return conn, s.checkFallback(conn)
+	}
 	return conn, nil
 }
 
-// keepTLSPrefix returns a copy of endpoints, with tls:// added to those that have it in contextEndpoints.
-func keepTLSPrefix(endpoints, contextEndpoints []string) []string {
-	out := slices.Clone(endpoints)
+// checkFallback keeps credentials from going to the default endpoint when NEKOQ_URL names another server.
+func (s *State) checkFallback(conn Connection) error {
+	chosen := s.namedContext() != "" || conn.Name != "" || conn.ClusterID != "" || len(s.given.Endpoints) > 0
+	if chosen {
+		return nil
+	}
+	return endpoints.CheckDefault(s.Getenv("NEKOQ_URL", ""))
+}
+
+// keepTLSPrefix returns a copy of given, with tls:// added to those that have it in contextEndpoints.
+func keepTLSPrefix(given, contextEndpoints []string) []string {
+	out := slices.Clone(given)
 	for i, e := range out {
 		if slices.Contains(contextEndpoints, "tls://"+e) {
 			out[i] = "tls://" + e

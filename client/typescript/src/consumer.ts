@@ -13,6 +13,7 @@ import { type Input, LONG_POLL } from "./transport.js";
 const MAX_BATCH = 1000;
 const MAX_AUTO_PREFETCH = 256;
 const PREFETCH_TIME = 250;
+const STALL_TIME = 1000;
 const MAX_BUSY_TIME = 20;
 const MAX_REASON_BYTES = 256;
 const MAX_DELAY = 100 * 365 * 864e5;
@@ -60,6 +61,8 @@ export class Message {
   readonly receipt: string;
   /** @internal */
   readonly ackWait: number;
+  /** @internal */
+  readonly receivedAt = performance.now();
   #lost: AbortController | undefined;
 
   constructor(item: MqMessage) {
@@ -127,6 +130,10 @@ export class Consumer extends Background {
   #workers = 0;
   /** A moving average. */
   #handlerTime = 0;
+  #lastStart = 0;
+  /** Whether messages were returned, and no handler has finished quickly since. */
+  #stalled = false;
+  #stallCheckAt = Infinity;
   #extendAt = Infinity;
 
   /** Every message that is not yet settled. Each is also in one of the four collections below. */
@@ -186,6 +193,7 @@ export class Consumer extends Background {
 
   /** Returns how many unhandled messages to hold: few for slow handlers, many for fast ones. */
   #window(): number {
+    if (this.#stalled) return this.#concurrency;
     const each = this.#handlerTime ? Math.floor(PREFETCH_TIME / this.#handlerTime) : 1;
     return this.#prefetch ?? Math.max(this.#concurrency, Math.min(each * this.#concurrency, MAX_AUTO_PREFETCH));
   }
@@ -210,6 +218,7 @@ export class Consumer extends Background {
       const message = new Message(item);
       this.#held.add(message);
       this.#extendAt = Math.min(this.#extendAt, now + message.ackWait / 3);
+      this.#stallCheckAt = Math.min(this.#stallCheckAt, now + STALL_TIME);
 
       const lane = this.#lanes.get(message.order);
       (lane ?? this.#ready).push(message);
@@ -240,7 +249,7 @@ export class Consumer extends Background {
   }
 
   async #handle(message: Message): Promise<Outcome> {
-    const started = performance.now();
+    const started = (this.#lastStart = performance.now());
     try {
       await this.#handler(message);
       return ACK;
@@ -252,6 +261,7 @@ export class Consumer extends Background {
     } finally {
       const elapsed = performance.now() - started;
       this.#handlerTime = ((this.#handlerTime || elapsed) * 3 + elapsed) / 4;
+      this.#stalled &&= elapsed >= STALL_TIME;
     }
   }
 
@@ -272,9 +282,30 @@ export class Consumer extends Background {
     this.state.notify();
   }
 
+  /** Gives all unstarted messages back once they have waited too long, so that other consumers can take them. */
+  #returnStalled(): void {
+    // The server has no copy of an at_most_once message, whose receipt begins with "direct-".
+    const stays = (message: Message) => this.#running.has(message) || this.#outcomes.has(message) || message.receipt.startsWith("direct-");
+    const waiting = [...this.#held].filter((message) => !stays(message));
+
+    // An explicit prefetch lets messages wait for as long as handlers keep starting.
+    this.#stallCheckAt = Math.max(waiting[0]?.receivedAt ?? Infinity, this.#prefetch ? this.#lastStart : 0) + STALL_TIME;
+    if (performance.now() < this.#stallCheckAt) return;
+    this.#stallCheckAt = Infinity;
+    this.#stalled = true;
+
+    for (const [order, lane] of this.#lanes) this.#lanes.set(order, lane.filter(stays));
+    for (const message of this.#ready.splice(0)) {
+      if (stays(message)) this.#ready.push(message);
+      else this.#finish(message, RETURN);
+    }
+    for (const message of waiting) this.#outcomes.set(message, RETURN);
+  }
+
   /** Sends outcomes and extensions in turn, so that no extension overrides a retry's delay. */
   async #report(): Promise<void> {
     const { signal } = this.#stopReporting;
+    const nextDue = () => Math.min(this.#extendAt, this.#stallCheckAt);
     const step = async () => {
       if (performance.now() >= this.#extendAt) await this.#extend();
       await this.#sendOutcomes();
@@ -282,8 +313,9 @@ export class Consumer extends Background {
 
     try {
       while (!signal.aborted) {
-        const due = this.#extendAt;
-        await this.state.until(() => signal.aborted || this.#outcomes.size > 0 || this.#extendAt < due, due - performance.now());
+        const due = nextDue();
+        await this.state.until(() => signal.aborted || this.#outcomes.size > 0 || nextDue() < due, due - performance.now());
+        if (performance.now() >= this.#stallCheckAt) this.#returnStalled();
         await setImmediate(); // let the outcomes of one batch gather
         await this.persist(step, { signal });
       }

@@ -126,3 +126,18 @@ it("ends runForever when the queue is deleted", async ({ client, name }) => {
   await client.mq.consume(name, () => client.call("mq-queue-delete", { queue: name }), { prefetch: 1 });
   await assert.rejects(client.runForever(), NotFoundError);
 });
+
+it("returns the messages that wait behind a slow handler, and keeps their order", async ({ client, name }) => {
+  await makeQueue(client, name, {}, { order_by: "key" });
+  await client.mq.publishMany(name, ["a1", "b1", "a2", "b2"].map((body) => ({ body, key: body[0] })));
+
+  const seen = [];
+  const handle = async ({ text, attempt }) => {
+    if (text === "a1") await eventually(() => seen.length === 2);
+    seen.push(`${text}/${attempt}`);
+  };
+  await client.mq.consume(name, handle, { prefetch: 100 });
+  await client.mq.consume(name, handle);
+  await acked(client, name, 4);
+  assert.deepEqual(seen, ["b1/1", "b2/1", "a1/1", "a2/1"]);
+});

@@ -108,12 +108,19 @@ const ACK: Outcome = { action: "ack" };
 const RETURN: Outcome = { action: "return" };
 const EXTEND: Outcome = { action: "extend" };
 
-function outcomeOf(error: unknown): Outcome {
-  const reason = clip(error instanceof Retry || error instanceof Reject ? error.message : describe(error), MAX_REASON_BYTES);
-  if (error instanceof Reject) return { action: "reject", reason };
+/** Returns the outcome that a handler has asked for by throwing, if any. */
+function requestedOutcome(error: unknown): Outcome | undefined {
+  try {
+    if (error instanceof Reject) return { action: "reject", reason: clip(error.message, MAX_REASON_BYTES) };
+    return error instanceof Retry ? retry(error.message, error.delay) : undefined;
+  } catch {
+    return undefined; // a getter or a proxy has thrown
+  }
+}
 
+function retry(reason: string, delay?: number): Outcome {
   // A negative delay selects the queue's back-off.
-  return { action: "retry", reason, delay: formatDuration("delay", error instanceof Retry ? error.delay : undefined) ?? "-1s" };
+  return { action: "retry", reason: clip(reason, MAX_REASON_BYTES), delay: formatDuration("delay", delay) ?? "-1s" };
 }
 
 /** Handles messages until it is closed. Then it returns those that it has not started. */
@@ -181,7 +188,7 @@ export class Consumer extends Background {
     await this.state.until(() => this.#running.size === 0, this.#grace);
     for (const message of this.#running) {
       this.warn(`the handler of message ${message.id} outlasted the grace period`);
-      this.#finish(message, outcomeOf(new Retry("the consumer shut down")));
+      this.#finish(message, retry("the consumer shut down"));
       message.lose();
     }
 
@@ -254,10 +261,9 @@ export class Consumer extends Background {
       await this.#handler(message);
       return ACK;
     } catch (error) {
-      if (!(error instanceof Retry || error instanceof Reject)) {
-        this.warn(`the handler of message ${message.id} failed: ${(error instanceof Error && error.stack) || describe(error)}`);
-      }
-      return outcomeOf(error);
+      const requested = requestedOutcome(error);
+      if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
+      return requested ?? retry(describe(error));
     } finally {
       const elapsed = performance.now() - started;
       this.#handlerTime = ((this.#handlerTime || elapsed) * 3 + elapsed) / 4;

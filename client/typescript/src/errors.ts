@@ -99,7 +99,11 @@ export function isTransient(error: unknown): error is NekoQError {
   return error instanceof NekoQError && error.transient;
 }
 
-/** Returns the text of whatever was thrown. */
-export function describe(error: unknown): string {
-  return error instanceof Error ? String(error) : inspect(error);
+/** Returns the text of whatever was thrown. It never throws itself. */
+export function describe(error: unknown, { stack = false } = {}): string {
+  try {
+    return error instanceof Error ? String((stack && error.stack) || error) : inspect(error);
+  } catch {
+    return "an error that cannot be printed";
+  }
 }

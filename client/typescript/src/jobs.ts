@@ -209,7 +209,7 @@ export class Worker extends Background {
       outcome = "failed";
       output = describe(error);
       if (!signal.aborted) this.warn(`the handler of run ${id} failed: ${output}`);
-      if (error instanceof Error) log(error.stack ?? "");
+      log(describe(error, { stack: true }));
     }
 
     // A run that this worker interrupted has no result: the job's on_lost applies.

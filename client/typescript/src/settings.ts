@@ -80,7 +80,13 @@ export function loadSettings(options: ClientOptions): Settings {
     timeout,
     name: options.name ?? `${clip(hostname(), 100)}:${process.pid}`,
     maxResponseBytes,
-    warn: (message) => logger.warn(`nekoq: ${message}`),
+    warn: (message) => {
+      try {
+        logger.warn(`nekoq: ${message}`);
+      } catch {
+        console.warn(`nekoq: ${message}`); // a broken logger must not end a consumer
+      }
+    },
   };
 }
 

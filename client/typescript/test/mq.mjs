@@ -141,3 +141,17 @@ it("returns the messages that wait behind a slow handler, and keeps their order"
   await acked(client, name, 4);
   assert.deepEqual(seen, ["b1/1", "b2/1", "a1/1", "a2/1"]);
 });
+
+it("survives whatever a handler throws", async ({ client, name }) => {
+  const { proxy: revoked, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const unprintable = Object.assign(new Error(), { message: Symbol(), stack: Symbol() });
+  const faults = [undefined, revoked, unprintable, Object.assign(new Reject(), { message: 1 }), AbortSignal.abort().reason];
+  await makeQueue(client, name, { back_off: ["10ms"] });
+  await client.mq.publishMany(name, Object.keys(faults));
+
+  await client.mq.consume(name, ({ text, attempt }) => {
+    if (attempt === 1) throw faults[text];
+  });
+  await acked(client, name, faults.length);
+});

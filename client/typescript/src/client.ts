@@ -54,7 +54,7 @@ export class Client implements AsyncDisposable {
   /** Calls any operation by its OpenAPI ID. */
   async call<Name extends OperationName>(operation: Name, request: Input<Name>, options: CallOptions = {}): Promise<Output<Name>> {
     const { idempotencyKey: key, timeout, signal } = options;
-    return this.#supervisor.transport.call(operation, request ?? {}, { key, timeout, signal });
+    return this.#supervisor.transport.call(operation, request ?? {}, { key, timeout, signal, pollPool: "polls" });
   }
 
   /**

@@ -28,7 +28,7 @@ export class Endpoint {
     this.#url = url;
     this.#address = urlToHttpOptions(url);
     this.#protocol = url.protocol === "https:" ? https : http;
-    this.#agent = new this.#protocol.Agent({ keepAlive: true, maxFreeSockets: 32, secureContext: settings.tls });
+    this.#agent = new this.#protocol.Agent({ keepAlive: true, maxFreeSockets: settings.maxConnections, secureContext: settings.tls });
     this.#maxBytes = settings.maxResponseBytes;
   }
 

@@ -70,6 +70,14 @@ export class Lock {
 
   /** Returns undefined at the deadline, or if the lease expires in the queue. */
   async #attempt(deadline: number, signal: AbortSignal | undefined): Promise<HeldLock | undefined> {
+    // Each waiter on the server takes a connection, so those above the limit wait here.
+    const { slots } = this.#supervisor.transport;
+    const pool = `${this.kind}/${this.name}`;
+    if (!(await slots.acquire(pool, deadline - performance.now(), signal))) return undefined;
+    return this.#waitOnServer(deadline, signal).finally(() => slots.release(pool));
+  }
+
+  async #waitOnServer(deadline: number, signal: AbortSignal | undefined): Promise<HeldLock | undefined> {
     // With a lease of its own, a repeated request finds its first claim.
     const requestedAt = performance.now();
     const lease = await this.#supervisor.transport.call("warehouse-lease-grant", { ttl: this.#ttl }, { key: false, signal });

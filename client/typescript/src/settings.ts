@@ -27,6 +27,8 @@ export interface ClientOptions {
   timeout?: Duration;
   /** This process in lists of consumers, workers and lock holders. Default: HOST:PID. */
   name?: string;
+  /** How many requests are sent at once. Others wait, within their timeout. Default: 64. */
+  maxConnections?: number;
   /** Default: 256 MiB. */
   maxResponseBytes?: number;
   /** Receives what goes wrong in the background. Default: `console`. */
@@ -41,12 +43,13 @@ export interface Settings {
   tls: SecureContext | undefined;
   timeout: number;
   name: string;
+  maxConnections: number;
   maxResponseBytes: number;
   warn: (message: string) => void;
 }
 
 const CREDENTIALS = ["token", "user", "password", "key", "secret"] as const;
-const OPTIONS = ["endpoints", ...CREDENTIALS, "ca", "cert", "certKey", "timeout", "name", "maxResponseBytes", "logger"];
+const OPTIONS = ["endpoints", ...CREDENTIALS, "ca", "cert", "certKey", "timeout", "name", "maxConnections", "maxResponseBytes", "logger"];
 
 /** An empty variable counts as unset. */
 const env = (name: string) => process.env[name] || undefined;
@@ -70,7 +73,8 @@ export function loadSettings(options: ClientOptions): Settings {
 
   const timeout = milliseconds("timeout", options.timeout ?? (env("NEKOQ_TIMEOUT") as Duration | undefined) ?? "30s");
   if (timeout === 0) throw new RangeError("timeout is 0; it must be positive");
-  const { maxResponseBytes = 256 << 20, logger = console } = options;
+  const { maxConnections = 64, maxResponseBytes = 256 << 20, logger = console } = options;
+  checkRange("maxConnections", maxConnections, 1, 65535);
   checkRange("maxResponseBytes", maxResponseBytes, 1, Number.MAX_SAFE_INTEGER);
 
   return {
@@ -79,6 +83,7 @@ export function loadSettings(options: ClientOptions): Settings {
     tls: secure.length > 0 ? loadTLS(ca, cert, certKey) : undefined,
     timeout,
     name: options.name ?? `${clip(hostname(), 100)}:${process.pid}`,
+    maxConnections,
     maxResponseBytes,
     warn: (message) => {
       try {

@@ -8,9 +8,23 @@ import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError
 import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
 import { Endpoint, NoResponseError } from "./http.js";
 import { headerValue, type Settings } from "./settings.js";
+import { Slots } from "./slots.js";
 import { Backoff, type Duration, milliseconds, race, sleep } from "./time.js";
 
 export const LONG_POLL = "20s";
+
+/** These keep messages, locks, runs and instances alive, so they must not wait behind the application's requests. */
+const UPKEEP = new Set<OperationName>([
+  "mq-settle",
+  "naming-heartbeat",
+  "naming-register",
+  "scheduling-worker-poll",
+  "warehouse-lease-keepalive",
+  "warehouse-lease-revoke",
+]);
+
+/** Each pool has `maxConnections` slots. */
+type Pool = "requests" | "upkeep" | "polls";
 
 export type Input<Name extends OperationName> = Operations[Name]["request"];
 export type Output<Name extends OperationName> = Operations[Name]["response"];
@@ -26,9 +40,12 @@ export interface RequestOptions extends Abortable {
   timeout?: Duration;
   /** Whether the process may exit during the request. */
   unref?: boolean;
+  /** The pool of a long poll. A background loop has only one poll at a time, and needs none. */
+  pollPool?: Pool;
 }
 
 export class Transport {
+  readonly slots: Slots;
   readonly #endpoints: Endpoint[];
   readonly #closed = new AbortController();
   #current: number;
@@ -40,6 +57,7 @@ export class Transport {
   #login: Promise<void> | undefined;
 
   constructor(readonly settings: Settings) {
+    this.slots = new Slots(settings.maxConnections);
     this.#endpoints = settings.endpoints.map((url) => new Endpoint(url, settings));
     this.#current = randomInt(this.#endpoints.length);
     this.#token = settings.credentials.token ?? "";
@@ -60,7 +78,9 @@ export class Transport {
     } else if (options.key !== false && request.acceptsKey) {
       request.headers["Idempotency-Key"] = randomUUID();
     }
-    return this.#retry(request, options, true);
+
+    const pool = UPKEEP.has(name) ? "upkeep" : "requests";
+    return this.#retry(request, options, true, request.wait > 0 ? options.pollPool : pool);
   }
 
   close(): void {
@@ -68,7 +88,7 @@ export class Transport {
     for (const endpoint of this.#endpoints) endpoint.close();
   }
 
-  async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean): Promise<HttpResponse> {
+  async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean, pool?: Pool): Promise<HttpResponse> {
     const { signal, unref } = options;
     const timeout = milliseconds("timeout", options.timeout ?? this.settings.timeout);
     const deadline = performance.now() + timeout + request.wait;
@@ -85,11 +105,13 @@ export class Transport {
         if (authenticate && this.#logsIn && Date.now() >= this.#renewAt) await this.#renewToken(deadline, options);
         if (authenticate) token = this.#token;
         if (token) request.headers.Authorization = `Bearer ${token}`;
-        this.#throwIfAborted(signal);
 
-        index = this.#current;
-        const limit = Math.min(attemptTimeout, deadline - performance.now());
-        const response = await (this.#endpoints[index] as Endpoint).exchange(request, limit, signal, unref);
+        const response = await this.#withSlot(pool, deadline, options, () => {
+          this.#throwIfAborted(signal);
+          index = this.#current;
+          const limit = Math.min(attemptTimeout, deadline - performance.now());
+          return (this.#endpoints[index] as Endpoint).exchange(request, limit, signal, unref);
+        });
         if (response.status >= 300) throw decodeError(response);
         if (!request.acceptsHTML && response.headers["content-type"]?.startsWith("text/html")) {
           throw new NoResponseError("unavailable", "the response is an HTML page; check the URL and proxy", { retryable: true });
@@ -116,6 +138,20 @@ export class Transport {
         }
         await sleep(pause, [signal, this.#closed.signal], unref);
       }
+    }
+  }
+
+  async #withSlot<T>(pool: Pool | undefined, deadline: number, { signal, unref }: RequestOptions, send: () => Promise<T>): Promise<T> {
+    if (!pool) return send();
+    if (!(await this.slots.acquire(pool, deadline - performance.now(), signal, unref))) {
+      const detail = `all ${this.slots.size} connections stayed busy; make fewer calls at once, or raise maxConnections or timeout`;
+      throw new UnavailableError("unavailable", detail, { retryable: true });
+    }
+
+    try {
+      return await send();
+    } finally {
+      this.slots.release(pool);
     }
   }
 

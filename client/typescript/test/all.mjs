@@ -1,6 +1,7 @@
 // All tests run in one process, so that they share one LocalSwitch.
 
 import "./config.mjs";
+import "./connections.mjs";
 import "./discovery.mjs";
 import "./jobs.mjs";
 import "./lifecycle.mjs";

@@ -83,8 +83,9 @@ export class Endpoint {
     const detail = `${this.#url.host}: ${cause.message || code}`;
     if (TLS_FAILURE.test(code)) return new TLSError("tls", `${detail}; check the URL, ca and cert`, { cause });
     if (cause.rawPacket?.indexOf(CLIENT_PORT_PREAMBLE) === 0) {
-      const problem = `${this.#url.host} is not an HTTP listener, but probably the client port`;
-      return new UnavailableError("unavailable", `${problem}; use the port of http.listen, 9310 by default`, { retryable: true, cause });
+      const problem = `${this.#url.host} is the client port of an older server`;
+      const advice = "upgrade it, or set NEKOQ_URL to its HTTP listener, port 9310 by default";
+      return new UnavailableError("unavailable", `${problem}; ${advice}`, { retryable: true, cause });
     }
 
     const unsent = NOT_CONNECTED.test(code) || cause.syscall === "connect" || outgoing.socket?.connecting;

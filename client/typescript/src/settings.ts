@@ -7,7 +7,7 @@ import { clip } from "./encoding.js";
 import { type Duration, milliseconds } from "./time.js";
 
 export interface ClientOptions {
-  /** URLs of nodes, as a list or separated by commas. Default: NEKOQ_URL, or else http://127.0.0.1:9310. */
+  /** Addresses or URLs of nodes, as a list or separated by commas. Default: NEKOQ_URL, NEKOQ_ENDPOINTS, or 127.0.0.1:9310. */
   endpoints?: string | readonly string[];
   /** An API token. Default: NEKOQ_TOKEN. */
   token?: string;
@@ -61,9 +61,10 @@ export function loadSettings(options: ClientOptions): Settings {
   if (unknown) throw new TypeError(`unknown option "${unknown}"; the options are ${OPTIONS.join(", ")}`);
 
   const { ca = env("NEKOQ_CA"), cert = env("NEKOQ_CERT"), certKey = env("NEKOQ_CERT_KEY") ?? cert } = options;
-  const urls = options.endpoints ?? env("NEKOQ_URL") ?? "127.0.0.1:9310";
-  const scheme = ca || cert ? "https" : "http";
-  const endpoints = (typeof urls === "string" ? urls.split(",") : urls).map((url) => parseEndpoint(url.trim(), scheme));
+  const given = options.endpoints ?? env("NEKOQ_URL") ?? env("NEKOQ_ENDPOINTS") ?? defaultEndpoint();
+  const urls = (typeof given === "string" ? given.split(",") : given).map((url) => url.trim());
+  const scheme = ca || cert || urls.some((url) => url.startsWith("tls://")) ? "https" : "http";
+  const endpoints = urls.map((url) => parseEndpoint(url, scheme));
   if (endpoints.length === 0) throw new TypeError("endpoints is empty; pass a URL such as http://127.0.0.1:9310");
 
   const secure = endpoints.filter((url) => url.protocol === "https:");
@@ -106,10 +107,17 @@ export function headerValue(name: string, value: string): string {
   return value;
 }
 
+/** Credentials for the cluster of a context must not go to whichever server is the default. */
+function defaultEndpoint(): string {
+  const context = env("NEKOQ_CONTEXT") ?? "default";
+  if (context !== "default") throw new TypeError(`NEKOQ_CONTEXT is "${context}", but only the CLI reads contexts; set NEKOQ_ENDPOINTS`);
+  return "127.0.0.1:9310";
+}
+
 function parseEndpoint(text: string, scheme: string): URL {
   if (text.includes("@")) throw new TypeError("an endpoint cannot contain credentials; pass user and password");
 
-  const full = text.includes("://") ? text : `${scheme}://${text}`;
+  const full = text.includes("://") ? text.replace(/^tls:/, "https:") : `${scheme}://${text}`;
   const url = URL.canParse(full) ? new URL(full) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.href !== `${url.origin}/`) {
     throw new TypeError(`invalid endpoint ${JSON.stringify(text)}; use the form https://HOST:PORT`);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import { StaleTokenError } from "nekoq";
+import { StaleTokenError, TLSError } from "nekoq";
 
 import { eventually, it, LONG, makeQueue, queueCounts } from "./support.mjs";
 
@@ -38,4 +38,26 @@ it("gives each of many holders of one lock object its own token", async ({ conne
     assert.ok(((await client.call("warehouse-lock-get", { name })).waiting ?? []).length <= 2);
   };
   await Promise.all(Array.from({ length: 8 }, () => lock.run(work)));
+});
+
+it("finds the cluster as the CLI does", async ({ connect, proxy, name, defer }) => {
+  const { env } = process;
+  const { host } = new URL(proxy.url);
+  defer(() => (process.env = env));
+
+  process.env = { NEKOQ_CONTEXT: "production", NEKOQ_URL: "" };
+  assert.throws(() => connect(), /set NEKOQ_ENDPOINTS/);
+  process.env.NEKOQ_ENDPOINTS = host;
+  await connect().kv.get(name);
+  process.env.NEKOQ_ENDPOINTS = `${host}, tls://${host}`;
+  await assert.rejects(connect().kv.get(name), TLSError);
+  process.env.NEKOQ_URL = proxy.url;
+  await connect().kv.get(name);
+  assert.equal(proxy.seen.length, 2);
+});
+
+it("recognises the client port of an older server", async ({ connect, proxy, name }) => {
+  proxy.removeAllListeners("request").on("request", ({ socket }) => socket.end("NKQW"));
+  const client = connect(proxy.url, { timeout: 200 });
+  await eventually(() => client.kv.get(name).catch(({ message }) => message.includes("upgrade it")));
 });

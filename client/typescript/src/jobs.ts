@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 
 import { Background, type Stoppable, type Supervisor } from "./background.js";
-import { clip } from "./encoding.js";
+import { clip, formatJSON } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, Polled } from "./generated.js";
 import { checkRange } from "./settings.js";
@@ -204,7 +204,7 @@ export class Worker extends Background {
     let output: string;
     try {
       const result = await this.#handler({ id, job, input, params, attempt, due: new Date(due), shard, shards, token, signal, log, progress });
-      output = typeof result === "string" ? result : (JSON.stringify(result) ?? "");
+      output = this.#outputOf(id, result ?? "");
     } catch (error) {
       outcome = "failed";
       output = describe(error);
@@ -217,6 +217,16 @@ export class Worker extends Background {
       this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome: execution.killed ? "killed" : outcome });
     }
     this.state.notify();
+  }
+
+  /** A result without a JSON form must not fail work that was done. */
+  #outputOf(run: string, result: unknown): string {
+    try {
+      return typeof result === "string" ? result : formatJSON(result);
+    } catch (error) {
+      this.warn(`the result of run ${run} is stored as plain text, because it has no JSON form: ${describe(error)}`);
+      return describe(result);
+    }
   }
 
   #log(execution: Execution, text: string): void {

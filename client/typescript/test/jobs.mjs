@@ -77,3 +77,19 @@ it("bounds the backlog of a log", async ({ client, name }) => {
   await client.jobs.work(name, ({ log }) => log("x".repeat(2 << 20)));
   assert.match(await logOf(client, await ended(client, await startRun(client, name))), /were dropped/);
 });
+
+it("stores results in the form of the other SDKs", async ({ client, name }) => {
+  const cycle = [];
+  cycle.push(cycle);
+  const results = {
+    "": null,
+    '{"é<":[true,null,"AQI=",9223372036854775808]}': new Map([["é<", new Set([true, NaN, Buffer.of(1, 2), 1n << 63n])]]),
+    "<ref *1> [ [Circular *1] ]": cycle,
+  };
+  await client.jobs.work(name, ({ params }) => results[params.want]);
+
+  for (const want of Object.keys(results)) {
+    const { state, output = "" } = await ended(client, await startRun(client, name, { want }));
+    assert.deepEqual([state, output], ["succeeded", want]);
+  }
+});

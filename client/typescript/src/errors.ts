@@ -68,6 +68,19 @@ export class OutcomeUnknownError extends NekoQError {}
 /** The TLS handshake failed, such as for a certificate that is not trusted. */
 export class TLSError extends NekoQError {}
 
+/** Messages reached no queue. The other messages of their batch are stored. */
+export class UnroutedError extends NotFoundError {
+  constructor(
+    detail: string,
+    /** The IDs of all messages of the batch. */
+    readonly ids: readonly string[],
+    /** The positions of the unrouted ones. */
+    readonly indexes: readonly number[],
+  ) {
+    super("not_found", detail);
+  }
+}
+
 /** The client, or one of its loops, is closed. */
 export class ClosedError extends NekoQError {
   constructor(what = "the client") {

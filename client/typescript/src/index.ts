@@ -22,6 +22,7 @@ export {
   TooLargeError,
   UnauthenticatedError,
   UnavailableError,
+  UnroutedError,
 } from "./errors.js";
 export type * as api from "./generated.js";
 export { type OperationName, OPERATIONS } from "./generated.js";

@@ -3,11 +3,14 @@ import { randomUUID } from "node:crypto";
 import type { Supervisor } from "./background.js";
 import { type ConsumeOptions, Consumer, type Message } from "./consumer.js";
 import { type Data, toBuffer } from "./encoding.js";
+import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Duration, formatDuration } from "./time.js";
 import type { Abortable } from "./transport.js";
 
 const DEFAULT_DEDUPE_WINDOW = 120_000;
+const UNROUTED_WARNING_INTERVAL = 60_000;
+const MAX_UNROUTED_TOPICS = 1024;
 
 export interface MessageOptions {
   /** The routing key. */
@@ -27,6 +30,14 @@ export interface PublishOptions extends Abortable {
   delay?: Duration;
   /** A W3C trace context, which consumers receive as a header. */
   traceparent?: string;
+  /** What to do if a message reaches no queue. Default: "warn", at most once a minute for each topic. */
+  unrouted?: "warn" | "error" | "ignore";
+}
+
+/** A publish or, without messages, a commit. */
+export interface Publication {
+  topic: string;
+  messages?: api.NewMessage[];
 }
 
 function encode(body: Data, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
@@ -44,6 +55,8 @@ function encode(body: Data, { key, headers, id, priority, ttl }: MessageOptions,
 /** Topics and queues. */
 export class MQ {
   readonly #supervisor: Supervisor;
+  /** By topic: the time of the last warning about unrouted messages. */
+  readonly #warnedAt = new Map<string, number>();
 
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor;
@@ -74,10 +87,30 @@ export class MQ {
     return new Consumer(this.#supervisor, queue, handler, options).open(options.signal);
   }
 
-  #send(topic: string, messages: api.NewMessage[], { delay, signal }: PublishOptions): Promise<api.Published> {
+  /** @internal Warns or throws if messages reached no queue. */
+  checkRouted({ topic, messages }: Publication, published: api.Published, policy: PublishOptions["unrouted"] = "warn"): void {
+    if (!published.unrouted || policy === "ignore") return;
+    const indexes = published.unrouted_at ?? [];
+    const first = messages?.[indexes[0] ?? 0];
+    const which = first ? `the message with key ${JSON.stringify(first.key ?? "")}` : "a prepared message";
+    const detail = `${which} reached no queue; check the bindings of topic "${topic}"`;
+    if (policy === "error") throw new UnroutedError(detail, published.ids, indexes);
+
+    const now = performance.now();
+    if (now - (this.#warnedAt.get(topic) ?? -Infinity) < UNROUTED_WARNING_INTERVAL) return;
+    if (this.#warnedAt.size >= MAX_UNROUTED_TOPICS) this.#warnedAt.clear();
+    this.#warnedAt.set(topic, now);
+    this.#supervisor.transport.settings.warn(detail);
+  }
+
+  async #send(topic: string, messages: api.NewMessage[], { delay, signal, unrouted = "warn" }: PublishOptions): Promise<api.Published> {
+    if (!["warn", "error", "ignore"].includes(unrouted)) throw new TypeError(`unrouted is "${unrouted}"; use "warn", "error" or "ignore"`);
+
     // The IDs make a retry safe, and cost the server much less than an idempotency key.
     const { transport } = this.#supervisor;
     const key = transport.settings.timeout < DEFAULT_DEDUPE_WINDOW ? false : undefined;
-    return transport.call("mq-publish", { topic, messages, delay: formatDuration("delay", delay) }, { key, signal });
+    const published = await transport.call("mq-publish", { topic, messages, delay: formatDuration("delay", delay) }, { key, signal });
+    this.checkRouted({ topic, messages }, published, unrouted);
+    return published;
   }
 }

@@ -155,3 +155,12 @@ it("survives whatever a handler throws", async ({ client, name }) => {
   });
   await acked(client, name, faults.length);
 });
+
+it("reports messages that reach no queue", async ({ client, name, warnings }) => {
+  await client.call("mq-topic-set", { topic: name });
+  await assert.rejects(client.mq.publishMany(name, ["a", "b"], { unrouted: "error" }), { name: "UnroutedError", indexes: [0, 1] });
+  await assert.rejects(client.mq.publish(name, "", { unrouted: "throw" }), TypeError);
+  await client.mq.publish(name, "", { unrouted: "ignore" });
+  for (const key of ["first", "second"]) await client.mq.publish(name, "", { key });
+  assert.deepEqual(warnings, [`nekoq: the message with key "first" reached no queue; check the bindings of topic "${name}"`]);
+});

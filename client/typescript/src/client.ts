@@ -1,13 +1,14 @@
 import { Supervisor } from "./background.js";
 import { Config } from "./config.js";
 import { Discovery } from "./discovery.js";
-import type { OperationName } from "./generated.js";
+import type { OperationName, Published } from "./generated.js";
 import { IDs } from "./ids.js";
 import { Jobs } from "./jobs.js";
 import { KV } from "./kv.js";
 import { Lock, type LockOptions } from "./locks.js";
-import { MQ } from "./mq.js";
+import { MQ, type Publication } from "./mq.js";
 import { type ClientOptions, loadSettings } from "./settings.js";
+import type { Committed, Step } from "./step.js";
 import type { Duration } from "./time.js";
 import { type Abortable, type Input, type Output, Transport } from "./transport.js";
 
@@ -49,6 +50,16 @@ export class Client implements AsyncDisposable {
   /** Returns a candidacy. It works like a lock: to acquire it is to become the leader. */
   election(name: string, options?: LockOptions): Lock {
     return new Lock(this.#supervisor, "election", name, options);
+  }
+
+  /** Applies steps of any services atomically. If one is rejected, none takes effect. See the module `step`. */
+  async transact<const Steps extends readonly Step[]>(steps: Steps, options?: CallOptions): Promise<Committed<Steps>> {
+    const committed = await this.call("system-txn", { steps: [...steps] }, options);
+    for (const [index, step] of steps.entries()) {
+      const publishes = step.do === "mq.publish" || step.do === "mq.finish";
+      if (publishes) this.mq.checkRouted(step.with as Publication, committed.answers[index] as Published);
+    }
+    return committed as Committed<Steps>;
   }
 
   /** Calls any operation by its OpenAPI ID. */

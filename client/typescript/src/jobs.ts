@@ -5,10 +5,10 @@ import { randomUUID } from "node:crypto";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, formatJSON } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
-import type { Assignment, DoneRun, Polled } from "./generated.js";
+import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, milliseconds, parseDuration } from "./time.js";
-import type { Input, RequestOptions } from "./transport.js";
+import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
 const MAX_TEXT_BYTES = 32 << 10; // of one result or log entry
 const MAX_PENDING_CHARS = 1 << 20;
@@ -16,6 +16,8 @@ const MAX_REPORT_CHARS = 128 << 10;
 const MAX_REPORT_ENTRIES = 1000;
 const MAX_POLL_WAIT = 10_000;
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
+
+type JobOptions<Name extends OperationName> = Omit<Input<Name>, "job"> & Abortable;
 
 export interface WorkOptions extends Stoppable {
   area?: string;
@@ -69,6 +71,28 @@ export class Jobs {
 
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor;
+  }
+
+  /** Creates a job, or replaces its definition. */
+  async set(job: string, { signal, ...spec }: JobOptions<"scheduling-job-set">): Promise<Output<"scheduling-job-set">> {
+    return this.#supervisor.transport.call("scheduling-job-set", { ...spec, job }, { signal });
+  }
+
+  async get(job: string, { signal, ...rest }: JobOptions<"scheduling-job-get"> = {}): Promise<Output<"scheduling-job-get">> {
+    return this.#supervisor.transport.call("scheduling-job-get", { ...rest, job }, { signal });
+  }
+
+  async delete(job: string, { signal, ...rest }: JobOptions<"scheduling-job-delete"> = {}): Promise<Output<"scheduling-job-delete">> {
+    return this.#supervisor.transport.call("scheduling-job-delete", { ...rest, job }, { signal });
+  }
+
+  /** Starts a run now. `params` override the job's own. */
+  async run(job: string, { signal, ...rest }: JobOptions<"scheduling-run"> = {}): Promise<Output<"scheduling-run">> {
+    return this.#supervisor.transport.call("scheduling-run", { ...rest, job }, { signal });
+  }
+
+  async getRun(run: string, { signal }: Abortable = {}): Promise<Output<"scheduling-run-get">> {
+    return this.#supervisor.transport.call("scheduling-run-get", { run }, { signal });
   }
 
   /**

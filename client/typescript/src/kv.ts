@@ -4,7 +4,7 @@ import { hasCode } from "./errors.js";
 import type { Condition, KeyVersion, Operation } from "./generated.js";
 import type { HeldLock } from "./locks.js";
 import { type Duration, formatDuration } from "./time.js";
-import { type Abortable, LONG_POLL, type Output, type Transport } from "./transport.js";
+import { type Abortable, type Input, LONG_POLL, type Output, type Transport } from "./transport.js";
 
 type Item = Pick<KeyVersion, "key" | "value" | "mod_revision">;
 
@@ -62,6 +62,10 @@ export interface TxnResult {
 
 function conditions({ ifRevision, holding }: WriteOptions) {
   return { if_revision: ifRevision, ...(holding && { [`if_${holding.kind}`]: holding.name, token: holding.token }) };
+}
+
+export function encodeTransaction({ when, then, otherwise, holding }: Transaction): Input<"warehouse-txn"> {
+  return { if: when, then, else: otherwise, if_holding: holding && [{ [holding.kind]: holding.name, token: holding.token }] };
 }
 
 function itemsRead(result: Output<"warehouse-txn">): Item[] {
@@ -127,9 +131,8 @@ export class KV {
   }
 
   /** Runs `then` if all conditions hold, or else `otherwise`, atomically. See the module `txn`. */
-  async txn({ when, then, otherwise, holding, signal }: Transaction): Promise<TxnResult> {
-    const held = holding && [{ [holding.kind]: holding.name, token: holding.token }];
-    const result = await this.#transport.call("warehouse-txn", { if: when, then, else: otherwise, if_holding: held }, { signal });
+  async txn(transaction: Transaction): Promise<TxnResult> {
+    const result = await this.#transport.call("warehouse-txn", encodeTransaction(transaction), { signal: transaction.signal });
     const entries = new Map(itemsRead(result).map((item) => [item.key, new Entry(item)]));
     return { succeeded: result.succeeded, revision: result.revision, entries };
   }

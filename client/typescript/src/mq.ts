@@ -6,11 +6,15 @@ import { type Data, toBuffer } from "./encoding.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Duration, formatDuration } from "./time.js";
-import type { Abortable } from "./transport.js";
+import type { Abortable, Input, Output } from "./transport.js";
 
 const DEFAULT_DEDUPE_WINDOW = 120_000;
 const UNROUTED_WARNING_INTERVAL = 60_000;
 const MAX_UNROUTED_TOPICS = 1024;
+
+export type TopicOptions = Omit<Input<"mq-topic-set">, "topic" | "if_revision"> & Abortable;
+export type QueueOptions = Omit<Input<"mq-queue-set">, "queue" | "if_revision"> & Abortable;
+export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 
 export interface MessageOptions {
   /** The routing key. */
@@ -40,7 +44,7 @@ export interface Publication {
   messages?: api.NewMessage[];
 }
 
-function encode(body: Data, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
+export function encodeMessage(body: Data, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
   return {
     text: typeof body === "string" ? body : undefined,
     data: typeof body === "string" ? undefined : toBuffer(body).toString("base64") || undefined,
@@ -62,16 +66,69 @@ export class MQ {
     this.#supervisor = supervisor;
   }
 
+  /** Creates a topic. It also succeeds if the topic exists with the same settings. */
+  async createTopic(topic: string, { signal, ...spec }: TopicOptions = {}): Promise<Output<"mq-topic-set">> {
+    return this.#supervisor.transport.call("mq-topic-set", { ...spec, topic }, { signal });
+  }
+
+  /** Replaces the settings of a topic, which must be at the revision. */
+  async updateTopic(topic: string, revision: number, { signal, ...spec }: TopicOptions): Promise<Output<"mq-topic-set">> {
+    return this.#supervisor.transport.call("mq-topic-set", { ...spec, topic, if_revision: revision }, { signal });
+  }
+
+  async getTopic(topic: string, { signal }: Abortable = {}): Promise<Output<"mq-topic-get">> {
+    return this.#supervisor.transport.call("mq-topic-get", { topic }, { signal });
+  }
+
+  /** Deletes a topic and its bindings. Queues keep their messages. */
+  async deleteTopic(topic: string, { signal }: Abortable = {}): Promise<Output<"mq-topic-delete">> {
+    return this.#supervisor.transport.call("mq-topic-delete", { topic }, { signal });
+  }
+
+  /** Creates a queue. It also succeeds if the queue exists with the same settings. */
+  async createQueue(queue: string, { signal, ...spec }: QueueOptions = {}): Promise<Output<"mq-queue-set">> {
+    return this.#supervisor.transport.call("mq-queue-set", { ...spec, queue }, { signal });
+  }
+
+  /** Replaces the settings of a queue, which must be at the revision. */
+  async updateQueue(queue: string, revision: number, { signal, ...spec }: QueueOptions): Promise<Output<"mq-queue-set">> {
+    return this.#supervisor.transport.call("mq-queue-set", { ...spec, queue, if_revision: revision }, { signal });
+  }
+
+  async getQueue(queue: string, { signal }: Abortable = {}): Promise<Output<"mq-queue-get">> {
+    return this.#supervisor.transport.call("mq-queue-get", { queue }, { signal });
+  }
+
+  /** Deletes a queue with its groups, bindings and messages. */
+  async deleteQueue(queue: string, { signal }: Abortable = {}): Promise<Output<"mq-queue-delete">> {
+    return this.#supervisor.transport.call("mq-queue-delete", { queue }, { signal });
+  }
+
+  /** Creates a consumer group, which receives the messages published from now on. */
+  async createGroup(queue: string, group: string, { signal }: Abortable = {}): Promise<Output<"mq-group-set">> {
+    return this.#supervisor.transport.call("mq-group-set", { queue, group }, { signal });
+  }
+
+  /** Routes a topic's messages to a queue: all, or those that match. */
+  async bind(topic: string, queue: string, { signal, ...filter }: BindOptions = {}): Promise<Output<"mq-bind">> {
+    return this.#supervisor.transport.call("mq-bind", { ...filter, topic, queue }, { signal });
+  }
+
+  /** Removes a binding that has no `headers`. */
+  async unbind(topic: string, queue: string, { signal, ...filter }: Omit<BindOptions, "headers"> = {}): Promise<Output<"mq-unbind">> {
+    return this.#supervisor.transport.call("mq-unbind", { ...filter, topic, queue }, { signal });
+  }
+
   /** Stores a message and returns its ID, which is empty for an at_most_once topic. */
   async publish(topic: string, body: Data, options: MessageOptions & PublishOptions = {}): Promise<string> {
-    return (await this.#send(topic, [encode(body, options, options.traceparent)], options)).ids[0] ?? "";
+    return (await this.#send(topic, [encodeMessage(body, options, options.traceparent)], options)).ids[0] ?? "";
   }
 
   /** Stores up to 1,000 messages, all or none, and returns their IDs. */
   async publishMany(topic: string, messages: readonly (NewMessage | Data)[], options: PublishOptions = {}): Promise<string[]> {
     const encoded = messages.map((one) => {
       const message = typeof one === "string" || one instanceof Uint8Array ? { body: one } : one;
-      return encode(message.body, message, options.traceparent);
+      return encodeMessage(message.body, message, options.traceparent);
     });
     if (encoded.length === 0) return [];
 

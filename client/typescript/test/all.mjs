@@ -8,4 +8,5 @@ import "./lifecycle.mjs";
 import "./mq.mjs";
 import "./security.mjs";
 import "./store.mjs";
+import "./transactions.mjs";
 import "./transport.mjs";

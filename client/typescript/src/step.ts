@@ -1,0 +1,63 @@
+// Steps for Client.transact. Any other step is an object with `do` and `with`.
+
+import type { ConfigSetOptions } from "./config.js";
+import type { Message } from "./consumer.js";
+import type { Data } from "./encoding.js";
+import type * as api from "./generated.js";
+import { encodeTransaction, type Transaction } from "./kv.js";
+import { encodeMessage, type MessageOptions, type PublishOptions } from "./mq.js";
+import { formatDuration } from "./time.js";
+import type { Input, Output } from "./transport.js";
+
+declare const answer: unique symbol;
+
+/** One operation of a transaction. The symbol exists only for the compiler, to carry the type of the response. */
+export interface Step<Answer = unknown> extends api.Step {
+  readonly [answer]?: Answer;
+}
+
+/** The result of a transaction, with the response of each step. */
+export interface Committed<Steps extends readonly Step[]> {
+  revision: number;
+  answers: { [Index in keyof Steps]: Steps[Index] extends Step<infer Answer> ? Answer : never };
+}
+
+/** Runs operations of the module `txn`. A false condition or a lost lock aborts the whole transaction. */
+export function kv(transaction: Pick<Transaction, "when" | "then" | "holding">): Step<Output<"warehouse-txn">> {
+  return { do: "warehouse.txn", with: encodeTransaction(transaction) };
+}
+
+export function publish(
+  topic: string,
+  body: Data,
+  options: MessageOptions & Pick<PublishOptions, "delay" | "traceparent"> = {},
+): Step<api.Published> {
+  if ("unrouted" in options) throw new TypeError("a step has no option unrouted; read unrouted in its answer");
+
+  // A random ID would make a repetition with the same idempotency key a different request.
+  const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
+  return { do: "mq.publish", with: { topic, messages: [message], delay: formatDuration("delay", options.delay) } };
+}
+
+/** Acknowledges messages. If one has passed to another consumer, the transaction is aborted. */
+export function ack(queue: string, ...messages: Message[]): Step<Output<"mq-settle">> {
+  return { do: "mq.settle", with: { queue, action: "ack", receipts: messages.map(({ receipt }) => receipt) } };
+}
+
+export function config(
+  group: string,
+  key: string,
+  content: string,
+  { area = "default", contentType, secret }: Omit<ConfigSetOptions, "signal"> = {},
+): Step<Output<"config-publish">> {
+  return { do: "config.publish", with: { area, group, key, content, content_type: contentType, secret } };
+}
+
+/** Generates IDs. An aborted transaction leaves no gap in a sequence. */
+export function ids(name: string, count = 1): Step<Output<"numgen-ids">> {
+  return { do: "numgen.ids", with: { name, count } };
+}
+
+export function runJob(job: string, options: Omit<Input<"scheduling-run">, "job"> = {}): Step<Output<"scheduling-run">> {
+  return { do: "scheduling.run", with: { ...options, job } };
+}

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+
+import { ConflictError, NotFoundError, step, txn } from "nekoq";
+
+import { it, makeQueue, queueCounts } from "./support.mjs";
+
+it("declares, changes and deletes topics, queues and jobs", async ({ client: { mq, jobs }, name }) => {
+  await mq.updateTopic(name, (await mq.createTopic(name)).revision, { description: "topic" });
+  await mq.updateQueue(name, (await mq.createQueue(name)).revision, { max_deliveries: 2 });
+  await assert.rejects(mq.createQueue(name), ConflictError);
+  await assert.rejects(mq.createQueue(name, { ackWait: "1s" }), /ackWait/);
+  await assert.rejects(mq.createQueue(`${name}-2`, { ack_wait: 5000 }), /ack_wait/);
+  await mq.createGroup(name, "audit");
+  assert.deepEqual([(await mq.getTopic(name)).description, (await mq.getQueue(name)).max_deliveries], ["topic", 2]);
+
+  const publish = () => mq.publish(name, "", { key: "a.b", unrouted: "error" });
+  await mq.bind(name, name, { key: "a.*" }).then(publish);
+  await mq.unbind(name, name, { key: "a.*" });
+  await assert.rejects(publish, /no queue/);
+
+  await jobs.set(name, { target: { worker: { queue: name } } });
+  assert.equal((await jobs.getRun((await jobs.run(name)).run)).job, name);
+  await Promise.all([mq.deleteTopic(name), mq.deleteQueue(name), jobs.delete(name)]);
+  await Promise.all([mq.getTopic(name), mq.getQueue(name), jobs.get(name)].map((read) => assert.rejects(read, NotFoundError)));
+});
+
+it("applies all steps once, or none", async ({ client, name, warnings }) => {
+  await client.mq.createTopic(name);
+  await client.ids.create(name, "sequence");
+  await client.jobs.set(name, { target: { worker: { queue: name } } });
+  const steps = () => [
+    step.ids(name, 2),
+    step.publish(name, Buffer.of(255)),
+    step.config(name, "a", "b"),
+    step.runJob(name),
+    step.kv({ when: [txn.missing(name)], then: [txn.put(name, "")] }),
+  ];
+
+  const first = await client.transact(steps(), { idempotencyKey: name });
+  assert.deepEqual(await client.transact(steps(), { idempotencyKey: name }), first);
+  await assert.rejects(client.transact(steps()), ConflictError);
+  assert.deepEqual([first.answers[0].ids, await client.ids.next(name)], [["1", "2"], "3"]);
+  assert.match(warnings.join(), /reached no queue/);
+});
+
+it("lets a handler acknowledge in a transaction", async ({ client, name, warnings }) => {
+  await makeQueue(client, name);
+  await client.mq.publish(name, "once");
+  const consumer = await client.mq.consume(name, (message) => client.transact([step.ack(name, message)]).finally(() => consumer.stop()));
+  await consumer.wait();
+  assert.deepEqual([(await queueCounts(client, name)).acked, warnings], [1, []]);
+});

@@ -36,3 +36,4 @@ export * as step from "./step.js";
 export { type Duration, parseDuration } from "./time.js";
 export type { Abortable } from "./transport.js";
 export * as txn from "./txn.js";
+export { version } from "./version.js";

@@ -57,8 +57,14 @@ it("type-checks and runs the manual's examples, and exits cleanly at SIGTERM", a
   await symlink(root, join(cwd, "node_modules/nekoq"));
   await symlink(join(root, "node_modules/@types"), join(cwd, "node_modules/@types"));
   await writeFile(join(cwd, "manual.mts"), `${announce}\n${program}\nawait client.lock("closed").holder().catch(() => console.log("closed"));`);
-  const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--target", "es2022", "--lib", "es2022", "--module", "nodenext"];
-  await node([...tsc, "manual.mts"], { cwd }).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+  const required = `import { Client } from "nekoq"; import { LocalSwitch } from "nekoq/testing";
+    new Client({ endpoints: "${server.url}" }).kv.get("missing").then((entry) => console.log(entry?.text, LocalSwitch.name));`;
+  await writeFile(join(cwd, "required.cts"), required);
+  const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--target", "es2022", "--lib", "es2022", "--module", "node16"];
+  await node([...tsc, "manual.mts", "required.cts"], { cwd }).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+
+  const likeOlderNode = process.features.require_module ? ["--no-experimental-require-module"] : [];
+  for (const flags of [[], likeOlderNode]) assert.equal((await node([...flags, "required.cjs"], { cwd })).stdout, "undefined LocalSwitch\n");
 
   const { NEKOQ_BIN: binary } = process.env;
   const env = { ...process.env, NEKOQ_URL: server.url, NEKOQ_BIN: binary?.includes("/") ? resolve(binary) : binary, NO_COLOR: "1" };

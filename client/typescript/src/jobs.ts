@@ -7,7 +7,7 @@ import { clip, formatJSON } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { checkRange } from "./settings.js";
-import { type Duration, formatDuration, milliseconds, parseDuration } from "./time.js";
+import { type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
 const MAX_TEXT_BYTES = 32 << 10; // of one result or log entry
@@ -17,7 +17,7 @@ const MAX_REPORT_ENTRIES = 1000;
 const MAX_POLL_WAIT = 10_000;
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
-type JobOptions<Name extends OperationName> = Omit<Input<Name>, "job"> & Abortable;
+type JobOptions<Name extends OperationName> = Omit<WithDurations<Input<Name>>, "job"> & Abortable;
 
 export interface WorkOptions extends Stoppable {
   area?: string;
@@ -75,7 +75,8 @@ export class Jobs {
 
   /** Creates a job, or replaces its definition. */
   async set(job: string, { signal, ...spec }: JobOptions<"scheduling-job-set">): Promise<Output<"scheduling-job-set">> {
-    return this.#supervisor.transport.call("scheduling-job-set", { ...spec, job }, { signal });
+    const input = formatDurations<Input<"scheduling-job-set">>({ ...spec, job });
+    return this.#supervisor.transport.call("scheduling-job-set", input, { signal });
   }
 
   async get(job: string, { signal, ...rest }: JobOptions<"scheduling-job-get"> = {}): Promise<Output<"scheduling-job-get">> {

@@ -5,15 +5,15 @@ import { type ConsumeOptions, Consumer, type Message } from "./consumer.js";
 import { type Data, toBuffer } from "./encoding.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
-import { type Duration, formatDuration } from "./time.js";
+import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
 
 const DEFAULT_DEDUPE_WINDOW = 120_000;
 const UNROUTED_WARNING_INTERVAL = 60_000;
 const MAX_UNROUTED_TOPICS = 1024;
 
-export type TopicOptions = Omit<Input<"mq-topic-set">, "topic" | "if_revision"> & Abortable;
-export type QueueOptions = Omit<Input<"mq-queue-set">, "queue" | "if_revision"> & Abortable;
+export type TopicOptions = Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision"> & Abortable;
+export type QueueOptions = Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision"> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 
 export interface MessageOptions {
@@ -68,12 +68,14 @@ export class MQ {
 
   /** Creates a topic. It also succeeds if the topic exists with the same settings. */
   async createTopic(topic: string, { signal, ...spec }: TopicOptions = {}): Promise<Output<"mq-topic-set">> {
-    return this.#supervisor.transport.call("mq-topic-set", { ...spec, topic }, { signal });
+    const input = formatDurations<Input<"mq-topic-set">>({ ...spec, topic });
+    return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
   /** Replaces the settings of a topic, which must be at the revision. */
   async updateTopic(topic: string, revision: number, { signal, ...spec }: TopicOptions): Promise<Output<"mq-topic-set">> {
-    return this.#supervisor.transport.call("mq-topic-set", { ...spec, topic, if_revision: revision }, { signal });
+    const input = formatDurations<Input<"mq-topic-set">>({ ...spec, topic, if_revision: revision });
+    return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
   async getTopic(topic: string, { signal }: Abortable = {}): Promise<Output<"mq-topic-get">> {
@@ -87,12 +89,14 @@ export class MQ {
 
   /** Creates a queue. It also succeeds if the queue exists with the same settings. */
   async createQueue(queue: string, { signal, ...spec }: QueueOptions = {}): Promise<Output<"mq-queue-set">> {
-    return this.#supervisor.transport.call("mq-queue-set", { ...spec, queue }, { signal });
+    const input = formatDurations<Input<"mq-queue-set">>({ ...spec, queue });
+    return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 
   /** Replaces the settings of a queue, which must be at the revision. */
   async updateQueue(queue: string, revision: number, { signal, ...spec }: QueueOptions): Promise<Output<"mq-queue-set">> {
-    return this.#supervisor.transport.call("mq-queue-set", { ...spec, queue, if_revision: revision }, { signal });
+    const input = formatDurations<Input<"mq-queue-set">>({ ...spec, queue, if_revision: revision });
+    return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 
   async getQueue(queue: string, { signal }: Abortable = {}): Promise<Output<"mq-queue-get">> {

@@ -35,6 +35,29 @@ export function formatDuration(name: string, value: Duration | undefined): strin
   return value === undefined ? undefined : `${Math.ceil(milliseconds(name, value))}ms`;
 }
 
+/** The members that hold durations in the settings of topics, queues and jobs. */
+const DURATION_SETTINGS = [
+  ...(["dedupe_window", "keep_age", "ttl", "ack_wait", "back_off", "dead_retention"] as const),
+  ...(["every", "after_end", "jitter", "grace", "window", "wait", "max_wait", "timeout", "late_after"] as const),
+];
+
+type OrMilliseconds<T> = T extends string[] ? (string | number)[] : T | number;
+
+/** Settings of the API whose durations may also be milliseconds. */
+export type WithDurations<T> = {
+  [Name in keyof T]: Name extends (typeof DURATION_SETTINGS)[number] ? OrMilliseconds<T[Name]> : WithDurations<T[Name]>;
+};
+
+/** Gives a unit to the durations in settings, because the API would take a number as seconds. */
+export function formatDurations<T>(settings: WithDurations<T>): T {
+  const format = (name: string, value: unknown): unknown => {
+    if (!DURATION_SETTINGS.some((known) => known === name)) return value;
+    if (Array.isArray(value)) return value.map((one) => format(name, one));
+    return typeof value === "number" ? formatDuration(name, value) : value;
+  };
+  return JSON.parse(JSON.stringify(settings, format)) as T;
+}
+
 /** Like setTimeout, which would fire at once for a delay of more than 24 days. */
 export function startTimer(ms: number, callback: () => void): NodeJS.Timeout {
   return setTimeout(callback, Math.max(0, Math.min(Math.ceil(ms), MAX_TIMER)));

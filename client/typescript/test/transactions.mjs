@@ -9,7 +9,7 @@ it("declares, changes and deletes topics, queues and jobs", async ({ client: { m
   await mq.updateQueue(name, (await mq.createQueue(name)).revision, { max_deliveries: 2 });
   await assert.rejects(mq.createQueue(name), ConflictError);
   await assert.rejects(mq.createQueue(name, { ackWait: "1s" }), /ackWait/);
-  await assert.rejects(mq.createQueue(`${name}-2`, { ack_wait: 5000 }), /ack_wait/);
+  assert.deepEqual((await mq.createQueue(`${name}-2`, { back_off: [2000, "3s"] })).back_off, ["2s", "3s"]);
   await mq.createGroup(name, "audit");
   assert.deepEqual([(await mq.getTopic(name)).description, (await mq.getQueue(name)).max_deliveries], ["topic", 2]);
 
@@ -18,7 +18,8 @@ it("declares, changes and deletes topics, queues and jobs", async ({ client: { m
   await mq.unbind(name, name, { key: "a.*" });
   await assert.rejects(publish, /no queue/);
 
-  await jobs.set(name, { target: { worker: { queue: name } } });
+  const job = await jobs.set(name, { target: { worker: { queue: name } }, schedule: { every: 3_600_000 } });
+  assert.equal(job.schedule.every, "1h0m0s");
   assert.equal((await jobs.getRun((await jobs.run(name)).run)).job, name);
   await Promise.all([mq.deleteTopic(name), mq.deleteQueue(name), jobs.delete(name)]);
   await Promise.all([mq.getTopic(name), mq.getQueue(name), jobs.get(name)].map((read) => assert.rejects(read, NotFoundError)));

@@ -13,7 +13,6 @@ import (
 
 	"nekoq/client"
 	"nekoq/scheduling/api"
-	"nekoq/services/localswitch"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -27,7 +26,7 @@ var handlerFaults = map[string]func() error{
 
 func TestConsumerSurvivesItsHandler(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		mq := startQueue(t, client.TopicSpec{}).Client().MQ()
+		mq := startQueue(t, client.TopicSpec{}, client.Config{}).MQ()
 		for name := range handlerFaults {
 			require.NoError(t, second(mq.Publish(t.Context(), "orders", client.NewMessageOf("order.new", []byte(name)))))
 		}
@@ -47,7 +46,7 @@ func TestConsumerSurvivesItsHandler(t *testing.T) {
 
 // startJob starts a server and a worker. It returns a function that runs a job with the parameter "case".
 func startJob(t *testing.T, do func(context.Context, *client.JobRun) error) func(name string) client.JobResult {
-	c := localswitch.ForTest(t).Client()
+	c := startServer(t, client.Config{})
 	spec := client.JobSpec{Target: client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}}
 	require.NoError(t, second(c.Jobs().Set(t.Context(), "", "report", spec)))
 	runUntilCleanup(t, c.Jobs().Work, client.JobWorker{Queues: []string{"work"}, Do: do})

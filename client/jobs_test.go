@@ -9,7 +9,6 @@ import (
 	"nekoq/client"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -29,14 +28,14 @@ func TestJobResultAsJSON(t *testing.T) {
 
 func TestJobAndIDSteps(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c, ctx := localswitch.ForTest(t).Client(), t.Context()
+		c, ctx := startServer(t, client.Config{}), t.Context()
 		spec := client.JobSpec{Target: client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}}
 		require.NoError(t, second(c.Jobs().Set(ctx, "", "report", spec)))
 		require.NoError(t, second(c.Numgen().Next(ctx, "orders")))
 
 		ids, run := client.IDsStep("orders", 2), client.RunJobStep("", "report", nil)
 		require.NoError(t, second(c.Transact(ctx, ids, run)))
-		require.NotZero(t, *ids.Answer)
+		require.Len(t, ids.Answer.Kind.Texts(ids.Answer.Packed, 2), 2)
 		require.NoError(t, second(c.Jobs().GetRun(ctx, run.Answer.ID)))
 
 		require.NoError(t, c.Jobs().Delete(ctx, "", "report"))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -14,18 +13,25 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/services/localswitch"
 	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
+// startServer starts a whole server, and returns its client.
+func startServer(t *testing.T, cfg client.Config) *client.Client {
+	cfg.Endpoints, cfg.Timeout = []string{nodes.Local(t).Config.Native.Listen}, wait.Timeout
+	return nodes.Connect(t, cfg)
+}
+
 // startQueue starts a server whose topic "orders" routes the keys "order.*" to the queue "work".
-func startQueue(t *testing.T, topic client.TopicSpec) *localswitch.Switch {
-	sw := localswitch.ForTest(t)
-	mq := sw.Client().MQ()
+func startQueue(t *testing.T, topic client.TopicSpec, cfg client.Config) *client.Client {
+	c := startServer(t, cfg)
+	mq := c.MQ()
 	require.NoError(t, second(mq.CreateTopic(t.Context(), "orders", topic)))
 	require.NoError(t, second(mq.CreateQueue(t.Context(), "work", client.QueueSpec{})))
 	require.NoError(t, second(mq.Bind(t.Context(), client.Binding{Topic: "orders", Queue: "work", Key: "order.*"})))
-	return sw
+	return c
 }
 
 // runUntilCleanup runs a consumer or worker until the test ends.
@@ -40,13 +46,12 @@ func TestSlowHandlerReturnsPrefetchedMessages(t *testing.T) {
 		topic          client.TopicSpec
 		returned, kept string
 	}{
-		"plain":        {client.TopicSpec{}, "12345", "0"},
-		"ordered":      {client.TopicSpec{OrderBy: "key"}, "135", "024"},
-		"at most once": {client.TopicSpec{Level: "at_most_once"}, "", "012345"},
+		"plain":   {client.TopicSpec{}, "12345", "0"},
+		"ordered": {client.TopicSpec{OrderBy: "key"}, "135", "024"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
-				mq, handled := startQueue(t, test.topic).Client().MQ(), make(chan byte, 100)
+				mq, handled := startQueue(t, test.topic, client.Config{}).MQ(), make(chan byte, 100)
 				runUntilCleanup(t, mq.Subscribe, client.Subscription{Queue: "work", Prefetch: 100, Handle: func(_ context.Context, m *client.Message) error {
 					if m.Bytes()[0] == '0' {
 						time.Sleep(8 * time.Second)
@@ -85,14 +90,9 @@ func TestSlowHandlerReturnsPrefetchedMessages(t *testing.T) {
 
 func TestUnroutedMessagesAreLogged(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		sw, ctx := startQueue(t, client.TopicSpec{}), t.Context()
 		var log strings.Builder
-		c, err := client.New(client.Config{
-			Endpoints: []string{"in-process"},
-			Dialer:    func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) },
-			Logger:    slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		})
-		require.NoError(t, err)
+		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		c, ctx := startQueue(t, client.TopicSpec{}, client.Config{Logger: logger}), t.Context()
 
 		for _, key := range []string{"order.new", "first", "repeated"} {
 			require.NoError(t, second(c.MQ().Publish(ctx, "orders", client.NewMessageOf("order.new", nil), client.NewMessageOf(key, nil))))

@@ -17,7 +17,7 @@ func TestClientPortAsEndpoint(t *testing.T) {
 	const inPython = `import nekoq; print(nekoq.Client().kv.get("greeting").text)`
 	const inTypeScript = `
 import { Client } from "nekoq";
-const client = new Client({ endpoints: process.env.NEKOQ_ENDPOINTS });
+const client = new Client();
 console.log(String((await client.kv.get("greeting")).value));
 await client.close();
 `

@@ -55,11 +55,21 @@ func (k *Kind) With(name, value string) *Kind {
 // The subject may be empty.
 func (k *Kind) Record(id, subject string, data []byte, more ...mqapi.Header) Record {
 	headers := append(make(mqapi.Headers, 0, len(k.headers)+2+len(more)), k.headers...)
-	headers = append(headers, cloudevents.HeaderOf("id", id))
+	headers = append(headers, header("ce-id", id))
 	if subject != "" {
-		headers = append(headers, cloudevents.HeaderOf("subject", subject))
+		headers = append(headers, header("ce-subject", subject))
 	}
 	return Record{Key: k.key, Headers: append(headers, more...), Data: data}
+}
+
+// header is cloudevents.HeaderOf without an allocation for a value that needs no encoding.
+func header(name, value string) mqapi.Header {
+	for _, c := range []byte(value) {
+		if c <= '%' || c >= 0x7f {
+			return cloudevents.HeaderOf(strings.TrimPrefix(name, "ce-"), value)
+		}
+	}
+	return mqapi.Header{Name: name, Value: value}
 }
 
 // RecordOf converts a message. One that is no event gets attributes, as for any consumer of events.

@@ -96,10 +96,7 @@ func (s *scanner) value() []byte {
 
 func (s *scanner) skipString() (escaped bool) {
 	data := s.data
-	for i := s.at + 1; i < len(data); i++ {
-		if !special[data[i]] {
-			continue
-		}
+	for i := SkipPlain(data, s.at+1); i < len(data); i = SkipPlain(data, i+1) {
 		if data[i] == '"' {
 			s.at = i + 1
 			return escaped

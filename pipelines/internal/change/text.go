@@ -3,7 +3,9 @@ package change
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
+	"math/bits"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -20,6 +22,22 @@ var special = func() (table [256]bool) {
 	return table
 }()
 
+// SkipPlain returns the index of the first control character, quote or backslash from i on, or else the text's length.
+func SkipPlain(text []byte, i int) int {
+	const ones, signs = 0x0101010101010101, 0x8080808080808080
+	for ; i+8 <= len(text); i += 8 {
+		// Each subtraction sets the sign of the bytes that it looks for. Its borrows only reach later bytes.
+		w := binary.LittleEndian.Uint64(text[i:])
+		if found := ((w - ones*' ') | ((w ^ ones*'"') - ones) | ((w ^ ones*'\\') - ones)) &^ w & signs; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(text) && !special[text[i]] {
+		i++
+	}
+	return i
+}
+
 // AppendString appends text as a JSON string. If the text is not valid UTF-8, it appends nothing
 // and returns false.
 func AppendString(b, text []byte) (_ []byte, ok bool) {
@@ -30,12 +48,9 @@ func AppendString(b, text []byte) (_ []byte, ok bool) {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
 	start := 0
-	for i, c := range text {
-		if !special[c] {
-			continue
-		}
+	for i := SkipPlain(text, 0); i < len(text); i = SkipPlain(text, i+1) {
 		b, start = append(b, text[start:i]...), i+1
-		switch c {
+		switch c := text[i]; c {
 		case '"', '\\':
 			b = append(b, '\\', c)
 		case '\n':

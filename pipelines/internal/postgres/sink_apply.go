@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
 )
 
@@ -204,8 +205,8 @@ func appendCopyCell(b, cell []byte) []byte {
 		return append(b, `\N`...)
 	}
 	start := 0
-	for i, c := range cell {
-		if letter := copyEscapes[c]; letter != 0 {
+	for i := change.SkipPlain(cell, 0); i < len(cell); i = change.SkipPlain(cell, i+1) {
+		if letter := copyEscapes[cell[i]]; letter != 0 {
 			b, start = append(append(b, cell[start:i]...), '\\', letter), i+1
 		}
 	}

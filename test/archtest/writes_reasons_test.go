@@ -130,7 +130,6 @@ var writesTwice = map[string]string{
 	"services/access.Service.Begin":                       background,
 	"services/alerts.Service.adoptRules":                  background,
 	"services/alerts.Service.evaluate":                    background,
-	"scheduling.Service.evaluateAlarms":                   background,
 	"services/audit.Service.maintain":                     background,
 	"internal/idempotency.Store.Expire":                   background,
 	"services/peer.reconciler.initTrust":                  background,

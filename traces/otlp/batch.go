@@ -68,7 +68,7 @@ func (f *Filter) admit(r pcommon.Resource, records int) bool {
 
 	service, attributes := f.Service, r.Attributes()
 	if v, ok := attributes.Get(serviceKey); ok && service == "" {
-		service = v.AsString()
+		service = ValueText(v, api.MaxServiceBytes)
 	}
 	if service == "" {
 		service = unknownService

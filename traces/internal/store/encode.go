@@ -142,7 +142,7 @@ func (e *encoder) log(l plog.LogRecord, now time.Time) {
 	at := cmp.Or(nanos(l.Timestamp()), observed, nanosOf(now))
 
 	e.detail, e.room = e.detail[:0], maxDetailBytes
-	e.text(cmp.Or(valueText(l.Body()), l.EventName()))
+	e.text(cmp.Or(otlp.ValueText(l.Body(), maxValueBytes), l.EventName()))
 	e.numbers(e.attributes(l.Attributes(), l.DroppedAttributesCount()), uint64(l.Flags()), uint64(l.SeverityNumber()))
 	e.name(l.SeverityText())
 	e.detail = binary.AppendVarint(e.detail, cmp.Or(observed, at)-at)
@@ -166,7 +166,7 @@ func (e *encoder) setResource(resource pcommon.Resource, schemaURL string) {
 	for _, key := range []string{"service.name", "host.name"} {
 		name := ""
 		if v, ok := resource.Attributes().Get(key); ok {
-			name = valueText(v)
+			name = otlp.ValueText(v, maxServiceBytes)
 		}
 		e.resource = appendText(e.resource, cut(name, maxServiceBytes))
 	}
@@ -229,7 +229,7 @@ func (e *encoder) attributes(attributes pcommon.Map, droppedBySender uint32) (dr
 			var digits [20]byte
 			e.detail = appendText(e.detail, strconv.AppendInt(digits[:0], value.Int(), 10))
 		} else {
-			e.text(valueText(value))
+			e.text(otlp.ValueText(value, maxValueBytes))
 		}
 	}
 	e.endList()

@@ -159,7 +159,7 @@ func (e *runEmail) readOutput(ctx context.Context) (output string, incomplete bo
 
 	var text strings.Builder
 	for i := range log.Lines {
-		text.WriteString(log.Lines[i].Text + "\n")
+		text.WriteString(strings.TrimSuffix(log.Lines[i].Text, "\n") + "\n")
 	}
 	cut := max(text.Len()-maxEmailLogBytes, 0)
 	return cmp.Or(text.String()[cut:], e.Result.Output), cut > 0 || log.Gone || len(log.Lines) >= maxLogLines, nil

@@ -155,7 +155,7 @@ func TestJobEmail(t *testing.T) {
 		box.expect(2)
 
 		box.down.Store(true)
-		run("größe\n\n42", "")
+		run("größe\n\n42\n", "")
 		box.expect(2)
 		box.down.Store(false)
 		require.Regexp(t, "^größe\n\n42\n\n-- \n", box.expect(5, "[succeeded] Job default/dump")[0].Text)

@@ -69,6 +69,10 @@ func TestCommandLineDeploysPromotesAndRollsBack(t *testing.T) {
 	out, code = apply("exit 3", "{healthy_for: 2m}")
 	assert.Equal(t, 1, code)
 	assert.Contains(t, out, "release 3 failed: host web1")
+
+	c.MustNekoq("host", "maintenance", "on", "web2")
+	out, _ = apply("exec sleep 3602", "{healthy_for: 100ms}")
+	assert.Contains(t, out, "release 4 is healthy on 1 of 2 hosts; another release still runs on 1")
 }
 
 func TestCommandLineDeploysASingleFileWithRenderedFiles(t *testing.T) {

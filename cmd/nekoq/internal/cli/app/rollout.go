@@ -80,9 +80,26 @@ func (a *app) printState(s *api.App, err error) error {
 		if s.Rollout != nil {
 			t.Row(shortName(s.AppRef) + ": " + describeRollout(s))
 		} else {
-			t.Row(fmt.Sprintf("%s: release %d is healthy on %d of %s", shortName(s.AppRef), s.Current, s.Healthy, output.Count(s.Hosts, "host")))
+			t.Row(shortName(s.AppRef) + ": " + describeCurrent(s))
 		}
 	})
+}
+
+// describeCurrent says on how many hosts the current release is healthy. App.Healthy also counts those
+// that have missed its rollout, and are healthy with another release.
+func describeCurrent(s *api.App) string {
+	behind := 0
+	for i := range s.Instances {
+		if in := &s.Instances[i]; in.Online && in.State == api.InstanceHealthy && in.Release != s.Current {
+			behind++
+		}
+	}
+
+	text := fmt.Sprintf("release %d is healthy on %d of %s", s.Current, s.Healthy-behind, output.Count(s.Hosts, "host"))
+	if behind > 0 {
+		text += fmt.Sprintf(`; another release still runs on %d (see "nekoq app status %s")`, behind, shortName(s.AppRef))
+	}
+	return text
 }
 
 func describeRollout(s *api.App) string {

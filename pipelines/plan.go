@@ -55,7 +55,8 @@ func (n *needs) metBy(r *api.Runtime) bool {
 }
 
 // unmet says which runtime is missing, and how to start it or to equip the built-in one.
-func (n *needs) unmet(builtIn bool) string {
+// It mentions the version only if an outdated runtime is connected.
+func (n *needs) unmet(builtIn, outdated bool) string {
 	var wanted, flags, settings []string
 	for _, name := range slices.Sorted(maps.Keys(n.labels)) {
 		label := name + "=" + n.labels[name]
@@ -74,7 +75,7 @@ func (n *needs) unmet(builtIn bool) string {
 		wanted, flags = append(wanted, "a directory"), append(flags, " --dir DIR")
 		settings = append(settings, "pipelines.runtime_dir")
 	}
-	if n.feature != "" && !builtIn {
+	if n.feature != "" && outdated && !builtIn {
 		wanted = append(wanted, "a version that supports "+n.feature)
 	}
 
@@ -314,9 +315,10 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 		return c, nil
 	}
 
-	suitable := false
+	suitable, outdated := false, false
 	for _, c := range p.candidates {
 		suitable = suitable || c.presence == connected && d.needs.metBy(&c.Runtime)
+		outdated = outdated || c.presence == connected && c.Protocol == 0
 		if c.accepts(d) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
 			best = c
 		}
@@ -329,7 +331,7 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 			"each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one",
 			maxRuntimeTasks, maxRuntimeBytes>>20)
 	}
-	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn))
+	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn, outdated))
 }
 
 // publish hands a plan without moves to the polls.

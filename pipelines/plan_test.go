@@ -22,3 +22,8 @@ func TestUnmetNeedsNameTheSettingsOfTheBuiltInRuntime(t *testing.T) {
 	equipped := needs{labels: map[string]string{"zone": "eu"}, plugins: []string{"a", "b"}}
 	require.Contains(t, reason(equipped, true), "with pipelines.runtime_labels and pipelines.runtime_plugins set")
 }
+
+func TestUnmetNeedsBlameNoVersionWithoutARuntime(t *testing.T) {
+	_, reason := (&plan{}).choose(table.Holder{}, &definition{needs: needs{feature: schemaFeature}})
+	require.ErrorContains(t, reason, "no runtime is connected")
+}

@@ -59,8 +59,11 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		}
 	}
 
-	placed := false
+	placed, outdated := false, false
 	err := l.await(ctx, shareOfDeadline(ctx, q.Wait), func() bool {
+		for _, r := range l.connectedRuntimes() {
+			outdated = outdated || r.Protocol == 0
+		}
 		placed = l.placeProbe(p)
 		return placed
 	})
@@ -68,7 +71,7 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		return nil, err
 	}
 	if !placed {
-		return nil, errs.New(errs.FailedPrecond, "%s", p.needs.unmet(l.deps.BuiltIn))
+		return nil, errs.New(errs.FailedPrecond, "%s", p.needs.unmet(l.deps.BuiltIn, outdated))
 	}
 
 	select {

@@ -5,11 +5,13 @@ import (
 	"archive/zip"
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"runtime"
 	"strings"
 	"time"
 
@@ -64,21 +66,45 @@ func readArchive(f *os.File, t *tree) error {
 		return readTar(r, t)
 
 	case bytes.HasPrefix(magic, []byte("\xfd7zX")):
-		r, err := xz.NewReader(in, maxXZDictionary)
-		if err != nil {
-			return damaged(err)
-		}
-		return readTar(r, t)
+		return withLargeWindow(t.ctx, func() error { return readTarXZ(in, t) })
 
 	case isZstd(magic):
-		r, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxZstdWindow))
-		if err != nil {
-			return damaged(err)
-		}
-		defer r.Close()
-		return readTar(r, t)
+		return withLargeWindow(t.ctx, func() error { return readTarZstd(in, t) })
 	}
 	return readTar(in, t)
+}
+
+// largeWindow is held by the one xz or zstd decoder that may run. Even a tiny package can ask for the largest
+// window, and a host that joins unpacks the packages of all its apps at once.
+var largeWindow = make(chan struct{}, 1)
+
+func withLargeWindow(ctx context.Context, decode func() error) error {
+	select {
+	case largeWindow <- struct{}{}:
+		defer func() { <-largeWindow }()
+	case <-ctx.Done():
+		return errs.From(ctx.Err())
+	}
+
+	defer runtime.GC() // frees this window before the next is allocated
+	return decode()
+}
+
+func readTarXZ(in io.Reader, t *tree) error {
+	r, err := xz.NewReader(in, maxXZDictionary)
+	if err != nil {
+		return damaged(err)
+	}
+	return readTar(r, t)
+}
+
+func readTarZstd(in io.Reader, t *tree) error {
+	r, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxZstdWindow))
+	if err != nil {
+		return damaged(err)
+	}
+	defer r.Close()
+	return readTar(r, t)
 }
 
 // isZstd also accepts a skippable frame, with which the files of pzstd begin.

@@ -43,11 +43,11 @@ func newTree(ctx context.Context, root *os.Root, o Options, l limits) *tree {
 }
 
 func (t *tree) tooManyBytes() error {
-	return errs.New(errs.TooLarge, "the package unpacks to more than the limit of %d bytes", t.limits.bytes)
+	return errs.New(errs.TooLarge, "the package unpacks to more than the limit of %d bytes; keep large data out of it", t.limits.bytes)
 }
 
 func (t *tree) tooManyFiles() error {
-	return errs.New(errs.TooLarge, "the package has more than the limit of %d files", t.limits.files)
+	return errs.New(errs.TooLarge, "the package has more than the limit of %d files; bundle or remove some", t.limits.files)
 }
 
 func cleanPath(name string) (string, error) {

@@ -1,8 +1,8 @@
 // Package unpack extracts packages into directories.
 //
 // It reads tar, tar.gz, tar.xz, tar.zst and zip, and detects the format from the content. Archives are not
-// trusted: nothing is written outside the directory, and no link leads out of it. The package keeps no
-// state; calls for the same directory must not overlap. Only the agent imports it.
+// trusted: nothing is written outside the directory, and no link leads out of it. Calls for tar.xz and
+// tar.zst take turns, and calls for the same directory must not overlap. Only the agent imports it.
 package unpack
 
 import (

@@ -2,12 +2,14 @@ package unpack
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"hash/crc32"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -48,4 +50,24 @@ func TestXZDictionaryIsBounded(t *testing.T) {
 
 	assertFails(t, large, errs.TooLarge, "limit of 128 MiB")
 	assertFails(t, slices.Concat(small, large), errs.TooLarge, "limit of 128 MiB")
+}
+
+func TestFormatsWithLargeWindowsTakeTurns(t *testing.T) {
+	content := file("a", "text")
+	archives := [][]byte{tarXZOf(t, content), tarZstOf(t, content)}
+
+	require.NoError(t, withLargeWindow(t.Context(), func() error {
+		mustUnpack(t, tarGzOf(t, content))
+		for _, archive := range archives {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			_, err := run(ctx, t, archive, Options{UID: -1, GID: -1})
+			cancel()
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+		}
+		return nil
+	}))
+
+	for _, archive := range archives {
+		mustUnpack(t, archive)
+	}
 }

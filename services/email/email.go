@@ -51,10 +51,18 @@ func (c *Client) Recipients(field, list string) ([]string, error) {
 			With(errs.Detail{Field: field})
 	}
 
+	if len(c.cfg.Domains) == 0 {
+		return recipients, nil
+	}
+
 	for _, recipient := range recipients {
 		isDomain := func(domain string) bool { return strings.EqualFold(domain, domainOf(recipient)) }
-		if len(c.cfg.Domains) > 0 && !slices.ContainsFunc(c.cfg.Domains, isDomain) {
+		if !slices.ContainsFunc(c.cfg.Domains, isDomain) {
 			return nil, errs.Invalid(field, recipient, "an address at "+strings.Join(c.cfg.Domains, " or ")+" (smtp.domains)")
+		}
+		// A server may strip its own domain from user%other@own, other!user@own or "user@other"@own, and relay the rest.
+		if strings.ContainsAny(recipient, "%!") || strings.Count(recipient, "@") > 1 {
+			return nil, errs.Invalid(field, recipient, "an address without %, ! or a second @, which can route it outside smtp.domains")
 		}
 	}
 	return recipients, nil

@@ -100,6 +100,9 @@ func TestRecipients(t *testing.T) {
 	for _, list := range []string{"", "root", "group:;", ops + "\r\nDATA", "a@example.org", strings.Repeat(ops+",", 20) + ops} {
 		require.Error(t, send(t, cfg, list), list)
 	}
+	for _, routed := range []string{"a%example.org@example.com", "example.org!a@example.com", `"a@example.org"@example.com`} {
+		require.ErrorContains(t, send(t, cfg, routed), "outside smtp.domains")
+	}
 	require.NoError(t, send(t, cfg, `Ann <"a b"@example.com>, 猫@example.com`))
 	require.Equal(t, []string{`"a b"@example.com`, "猫@example.com"}, server.Take()[0].To)
 
@@ -108,6 +111,11 @@ func TestRecipients(t *testing.T) {
 
 	_, cfg = start(t, smtptest.Options{})
 	require.ErrorIs(t, send(t, cfg, "猫@example.com"), email.ErrRejected)
+}
+
+func TestNamesTheLimitOfReplies(t *testing.T) {
+	_, cfg := start(t, smtptest.Options{Extensions: []string{strings.Repeat("X", 257<<10)}})
+	require.ErrorContains(t, send(t, cfg, ops), "limit of 256 KiB")
 }
 
 func TestNegativeReplies(t *testing.T) {

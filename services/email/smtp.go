@@ -26,7 +26,7 @@ type limitedConn struct {
 func (c limitedConn) Read(p []byte) (int, error) { return c.replies.Read(p) }
 
 // submit sends one message on its own connection.
-func (c *Client) submit(ctx context.Context, from string, to []string, message []byte) error {
+func (c *Client) submit(ctx context.Context, from string, to []string, message []byte) (err error) {
 	conn, err := c.guard.Dial(ctx, "tcp", c.cfg.Address)
 	if err != nil {
 		return err
@@ -34,7 +34,14 @@ func (c *Client) submit(ctx context.Context, from string, to []string, message [
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 
-	session, err := c.greet(limitedConn{conn, io.LimitReader(conn, maxReplyBytes)})
+	replies := &io.LimitedReader{R: conn, N: maxReplyBytes}
+	defer func() {
+		if replies.N == 0 && err != nil && !errors.Is(err, ErrRejected) {
+			err = fmt.Errorf("its replies exceed the limit of %d KiB; check smtp.address", maxReplyBytes>>10)
+		}
+	}()
+
+	session, err := c.greet(limitedConn{conn, replies})
 	if err != nil {
 		return err
 	}

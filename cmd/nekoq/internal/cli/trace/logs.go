@@ -39,7 +39,7 @@ A warning on standard error names the nodes that did not respond.`,
 	f.StringVar(&req.Level, "level", "", "lowest level: "+strings.Join(levels, ", "))
 	f.StringVar(&req.Query, "grep", "", "only records that contain all these `WORDS`, in any case")
 	f.StringVar(&req.TraceID, "trace", "", "only records of the trace with this `ID`, by default of any age")
-	attributes := f.StringArray("attr", nil, "only records with this attribute or resource attribute, as `KEY=VALUE`; repeatable")
+	attributes := f.StringArray("attr", nil, "only records with this attribute or resource attribute, as KEY=VALUE; repeatable")
 	f.BoolVar(&a.logDetails, "details", false, "also print the event name, logger and resource attributes, which -o json always has")
 	f.IntVar(&req.Limit, "limit", 100, "maximum number of past records, up to 1000")
 	follow := f.BoolP("follow", "f", false, "print new records until interrupted")

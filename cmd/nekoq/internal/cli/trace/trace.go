@@ -112,7 +112,7 @@ func (a *app) list() *cobra.Command {
 	slow := f.Bool("slow", false, "list the slowest traces instead of the newest")
 	f.StringVar(&req.Operation, "operation", "", "only spans with this name")
 	syntax.DurationFlag(f, &req.MinDuration, "min-duration", "only spans that took at least this long")
-	attributes := f.StringArray("attr", nil, "only spans with this attribute or resource attribute, as `KEY=VALUE`; repeatable")
+	attributes := f.StringArray("attr", nil, "only spans with this attribute or resource attribute, as KEY=VALUE; repeatable")
 	f.IntVar(&req.Limit, "limit", 20, "maximum number of traces, up to 1000")
 
 	cmd.RunE = a.runWithPeriod(cmd, func(ctx context.Context, traces client.Traces, p api.Period, args []string) (err error) {

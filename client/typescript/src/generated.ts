@@ -172,6 +172,8 @@ export interface Alarm {
   area?: string;
   /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
   blocked?: string;
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
@@ -180,6 +182,8 @@ export interface Alarm {
   on?: string[];
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders until the job recovers, 1m to 720h. By default there are none. */
+  repeat?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -208,8 +212,12 @@ export interface Alert {
   id: string;
   /** Condition of the rule. */
   on: string;
+  /** Number of the latest reminder, counted from 1. */
+  reminder?: number;
   /** Name of the rule. */
   rule: string;
+  /** In lists: the name of an active silence that matches this firing alert. */
+  silenced_by?: string;
   /** Time at which the alert fired. */
   started: string;
   /** Whether the condition still holds. */
@@ -236,16 +244,20 @@ export interface AlertsRule {
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
-  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
+  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
   /** Name of the alert rule. */
   name: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
+  repeat?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -263,14 +275,18 @@ export interface AlertsRuleSetBody {
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
-  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
+  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
+  repeat?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -281,6 +297,27 @@ export interface AlertsRuleSetBody {
   url?: string;
   /** For error_rate and p99: the period that is evaluated, 1m to 24h. Defaults to 5m. */
   window?: string;
+}
+
+export interface AlertsSilenceSetBody {
+  /** In responses: its last author, as listener:principal. */
+  actor?: string;
+  /** Reason for the silence. */
+  comment?: string;
+  /** End of the silence, at most 366 days from now. */
+  ends?: string;
+  /** In requests: the length of the silence, instead of ends. */
+  for?: string;
+  /** Job whose alerts and email to silence, as NAME or AREA/NAME. A final * matches any ending; * alone matches all areas. */
+  job?: string;
+  /** Alert rule to silence. A final * matches any ending. Defaults to * if there is a target. */
+  rule?: string;
+  /** Start of the silence. Defaults to now. */
+  starts?: string;
+  /** In responses: whether it applies now. */
+  state?: "pending" | "active" | "expired";
+  /** Silence only the rule's alerts about this target. A final * matches any ending. */
+  target?: string;
 }
 
 export interface Answer {
@@ -327,20 +364,28 @@ export interface AppList {
 }
 
 export interface AppSpec {
+  /** A command that runs once before each release, such as a database migration. */
+  before_release?: HookSpec;
   /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
   command?: string[];
   /** Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign. */
   env?: Record<string, string>;
+  /** Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them. */
+  files?: Record<string, string>;
   /** Message types that the app handles as a processor. */
   handles?: string[];
   /** The app runs on the hosts in its area or below it that have all of these labels. */
   hosts?: Record<string, string>;
   /** SHA-256 of an uploaded package by platform, such as linux/amd64, or any. */
   package?: Record<string, string>;
+  /** If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar. */
+  package_file?: string;
   /** Reasons for a restart, besides the end of the process. */
   restart?: RestartSpec;
   /** Registers the app in discovery. */
   service?: ServiceSpec;
+  /** How the processes are stopped. */
+  stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
   /** User to run as. Defaults to the agent's user. */
@@ -397,20 +442,28 @@ export interface ApplyRequest {
 }
 
 export interface AppsApplyBody {
+  /** A command that runs once before each release, such as a database migration. */
+  before_release?: HookSpec;
   /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
   command?: string[];
   /** Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign. */
   env?: Record<string, string>;
+  /** Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them. */
+  files?: Record<string, string>;
   /** Message types that the app handles as a processor. */
   handles?: string[];
   /** The app runs on the hosts in its area or below it that have all of these labels. */
   hosts?: Record<string, string>;
   /** SHA-256 of an uploaded package by platform, such as linux/amd64, or any. */
   package?: Record<string, string>;
+  /** If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar. */
+  package_file?: string;
   /** Reasons for a restart, besides the end of the process. */
   restart?: RestartSpec;
   /** Registers the app in discovery. */
   service?: ServiceSpec;
+  /** How the processes are stopped. */
+  stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
   /** User to run as. Defaults to the agent's user. */
@@ -420,7 +473,7 @@ export interface AppsApplyBody {
 }
 
 export interface AppsRollbackBody {
-  /** Number of the release to return to. Defaults to the last completed one during a rollout, and else to the completed one before it. */
+  /** Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced. */
   release?: number;
 }
 
@@ -865,8 +918,14 @@ export interface CheckResult {
 }
 
 export interface CheckSpec {
+  /** Program and arguments that must exit with status 0. It runs with the app's user, directory and environment. */
+  command?: string[];
+  /** Host header and TLS server name. The check still connects to the app's own port. */
+  host?: string;
   /** Path that must respond with a 2xx status. By default the port must accept a connection. */
   http?: string;
+  /** Like http, but over TLS. The certificate is not verified. */
+  https?: string;
   /** Time between checks, 100ms to 1h. Defaults to 5s. */
   interval?: string;
   /** Time limit of a check, 100ms to 1m. Defaults to 2s. */
@@ -997,7 +1056,7 @@ export interface Command {
   input?: string;
   /** Select the hosts that have all of these labels. */
   labels?: Record<string, string>;
-  /** Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
+  /** Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
   max_failed?: number;
   /** Number of hosts by outcome, so far. */
   outcomes: Record<string, number>;
@@ -1286,7 +1345,9 @@ export interface DatabaseSink {
 }
 
 export interface DatabaseSource {
-  /** Tables to read, as TABLE or SCHEMA.TABLE. Each needs a primary key. */
+  /** Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters. */
+  exclude_columns?: string[];
+  /** Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key. */
   tables: string[];
   /** Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database. */
   url: Credential;
@@ -1501,7 +1562,7 @@ export interface DispatchRequest {
   key?: string;
   /** Select the hosts that have all of these labels. */
   labels?: Record<string, string>;
-  /** Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
+  /** Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
   max_failed?: number;
   /** Time limit on each host, 1s to 24h. Defaults to 1m. */
   timeout?: string;
@@ -1516,7 +1577,7 @@ export interface Done {
 export interface DoneRun {
   /** Outcome of the run. Use killed if the worker was asked to cancel it. Default succeeded. */
   outcome?: "succeeded" | "failed" | "killed";
-  /** Output of the run. The history keeps the last 256 bytes, and the log keeps all of it. */
+  /** Output of the run. The history keeps the last 256 bytes; send more as log. */
   output?: string;
   /** ID of the run. */
   run: string;
@@ -1617,6 +1678,13 @@ export interface Effective {
   withheld?: string[];
 }
 
+export interface Email {
+  /** Runs to send. output (default): those that have any. failure: those that failed, timed out or were lost. */
+  on?: "output" | "failure" | "always";
+  /** Up to 20 comma-separated addresses. */
+  to: string;
+}
+
 export interface EnableRequest {
   /** Password for user root, if that user does not exist yet. */
   password?: string;
@@ -1667,6 +1735,13 @@ export interface File {
   name: string;
 }
 
+export interface FileMove {
+  /** How long a file must be unchanged before it is read, 1s to 1h. Default: 10s. */
+  settle?: string;
+  /** Directory for the files that have been read, relative to the runtime's directory and on the same file system. */
+  to: string;
+}
+
 export interface FileSink {
   /** What a line holds: the whole CloudEvent with its id (the default), or only its data. */
   content?: "event" | "data";
@@ -1677,8 +1752,14 @@ export interface FileSink {
 export interface FileSource {
   /** Field separator of CSV files. By default the header line decides. */
   delimiter?: string;
+  /** Patterns of files to leave out. One without a slash is compared with a file's name, and any other with its path. */
+  exclude?: string[];
   /** Format of the files. By default their extension decides. */
   format?: "lines" | "jsonl" | "csv";
+  /** Reads each file once it is complete, and moves it away after the commit of its last record. */
+  move?: FileMove;
+  /** Joins lines into one record, such as those of a stack trace. */
+  multiline?: Multiline;
   /** File or glob pattern, relative to the runtime's directory. */
   path: string;
 }
@@ -1834,12 +1915,18 @@ export interface GroupList {
 export interface HTTPSink {
   /** Send each batch as one request in the CloudEvents batch format, instead of one request for each record. */
   batch?: boolean;
+  /** Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order. */
+  concurrency?: number;
   /** Additional request headers. */
   headers?: Record<string, Credential>;
+  /** Maximum requests per minute of the whole pipeline. Default 0 (no limit). */
+  rate?: number;
   /** Standard Webhooks signing key. */
   secret?: Credential;
   /** Time limit of a request, 100ms to 10m. Defaults to 30s. */
   timeout?: string;
+  /** Also send records of one key concurrently. Requires a concurrency above 1. */
+  unordered?: boolean;
   /** URL to post to. */
   url: Credential;
 }
@@ -1928,6 +2015,28 @@ export interface Holder {
   resting?: boolean;
   /** Time at which the consumer received the message. */
   since: string;
+}
+
+export interface HookRun {
+  /** Explanation of an outcome other than ok. */
+  error?: string;
+  /** When its outcome was recorded. */
+  finished?: string;
+  /** Host that was chosen for it. */
+  host?: string;
+  /** Last 4 KiB of its output, with secrets hidden. The app's log on the host has all of it. */
+  output?: string;
+  /** When it was sent to the host. */
+  started?: string;
+  /** Progress or outcome. A lost command may have taken effect; a skipped one did not begin. */
+  state: "queued" | "running" | "ok" | "failed" | "timed_out" | "lost" | "skipped";
+}
+
+export interface HookSpec {
+  /** Program and arguments. It runs with the package, environment and user of the new release. */
+  command: string[];
+  /** Time limit, 1s to 24h. Defaults to 10m. */
+  timeout?: string;
 }
 
 export interface Host {
@@ -2039,6 +2148,8 @@ export interface HostsInviteRequest {
 export interface HostsRelease {
   /** Who made it. */
   actor: string;
+  /** The run of its before_release command. */
+  before_release?: HookRun;
   /** Version of each configuration item that the definition names. */
   config?: Record<string, number>;
   /** When it was made. */
@@ -2310,6 +2421,8 @@ export interface Job {
   concurrency?: "allow" | "forbid" | "replace" | "queue";
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Send the output of runs by email. Requires the smtp settings. */
+  email?: Email;
   /** Minimum number of runs retained in the history. Default 100. */
   keep_runs?: number;
   /** Labels for selecting jobs, such as team=shop. */
@@ -2397,6 +2510,8 @@ export interface JobSpec {
   concurrency?: "allow" | "forbid" | "replace" | "queue";
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Send the output of runs by email. Requires the smtp settings. */
+  email?: Email;
   /** Minimum number of runs retained in the history. Default 100. */
   keep_runs?: number;
   /** Labels for selecting jobs, such as team=shop. */
@@ -2878,12 +2993,40 @@ export interface LogRecord {
   attributes?: Attribute[];
   /** Text of the record. A structured body is JSON. */
   body: string;
+  /** Number of attributes that the sender or a limit has dropped. */
+  dropped_attributes?: number;
+  /** Name of the event that the record reports. */
+  event_name?: string;
+  /** OTLP flags. The low 8 bits are the W3C trace flags. */
+  flags?: number;
   /** Name of the host. */
   host?: string;
   /** Severity. */
   level?: "trace" | "debug" | "info" | "warn" | "error" | "fatal";
+  /** When the record was collected, if that differs from its time. */
+  observed_time?: string;
+  /** Attributes of the process that wrote the record. */
+  resource?: Attribute[];
+  /** Number of dropped attributes of the resource. */
+  resource_dropped_attributes?: number;
+  /** Schema of the attributes of the resource. */
+  resource_schema_url?: string;
+  /** Name of the logger, which is the instrumentation scope. */
+  scope?: string;
+  /** Attributes of the instrumentation scope. */
+  scope_attributes?: Attribute[];
+  /** Number of dropped attributes of the scope. */
+  scope_dropped_attributes?: number;
+  /** Schema of the data of the scope. */
+  scope_schema_url?: string;
+  /** Version of the instrumentation scope. */
+  scope_version?: string;
   /** Name of the service. */
   service: string;
+  /** OTLP severity, from 1 to 24. */
+  severity_number?: number;
+  /** Severity as the sender names it. */
+  severity_text?: string;
   /** ID of the span in which it was written. */
   span_id?: string;
   /** Time of the record. */
@@ -3387,6 +3530,19 @@ export interface MqWebhookSetBody {
   url: string;
 }
 
+export interface Multiline {
+  /** Regular expression that matches every line of a record but the first. */
+  continuation?: string;
+  /** Regular expression that matches the last line of a record. */
+  end?: string;
+  /** Lines above which a record is bad, 2 to 100,000. Default: 1,000. */
+  max_lines?: number;
+  /** Regular expression that matches the first line of a record. */
+  start?: string;
+  /** How long a file must be unchanged before its last record counts as complete, 1s to 1h. Default: 5s. */
+  timeout?: string;
+}
+
 export interface NATS {
   /** Address that clients connect to. */
   address?: string;
@@ -3480,6 +3636,8 @@ export interface NamedSpec {
   concurrency?: "allow" | "forbid" | "replace" | "queue";
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Send the output of runs by email. Requires the smtp settings. */
+  email?: Email;
   /** Minimum number of runs retained in the history. Default 100. */
   keep_runs?: number;
   /** Labels for selecting jobs, such as team=shop. */
@@ -3865,7 +4023,7 @@ export interface Pending {
 export interface Pipeline {
   /** Records that wait in a queue or Kafka topic. */
   backlog?: number;
-  /** Whether the initial copy is under way. */
+  /** Whether a copy is under way. */
   copying?: boolean;
   /** Totals since the last reset. */
   counts: Counts;
@@ -3887,7 +4045,7 @@ export interface Pipeline {
   rate: number;
   /** Time to read a batch, including the wait for records. */
   read?: Timing;
-  /** Why the state is pending or failed. If it is running, the limit that its steps keep exceeding. */
+  /** Why the state is pending or failed. If it is running, what it waits for, or the limit that its steps keep exceeding. */
   reason?: string;
   /** Bytes of the database's log that the replication slot holds back. */
   retained_bytes?: number;
@@ -3901,6 +4059,10 @@ export interface Pipeline {
   steps?: Timing;
   /** Status of each task. */
   tasks: TaskStatus[];
+  /** Bytes of the source's files that are not committed yet. */
+  unread_bytes?: number;
+  /** What the source or the sink waits for while it holds records back. */
+  waiting?: string;
   /** Time to write and commit a batch. */
   write?: Timing;
 }
@@ -3936,7 +4098,7 @@ export interface PipelinesApplyBody {
   reset?: boolean;
   /** Where records go. */
   sink: Sink;
-  /** Where records come from. Changing it requires a reset. */
+  /** Where records come from. Changing it requires a reset, except for tables, columns and credentials. */
   source: Source;
   /** Steps that each record passes, in order. */
   steps?: PipelinesStep[];
@@ -3961,6 +4123,11 @@ export interface PipelinesProblem {
   fix?: string;
   /** What is wrong. */
   message: string;
+}
+
+export interface PipelinesRecopyBody {
+  /** Tables or patterns, written as in the source's definition. */
+  tables: string[];
 }
 
 export interface PipelinesStep {
@@ -4694,6 +4861,8 @@ export interface RuntimeStatus {
   name: string;
   /** Names of its plug-ins. */
   plugins?: string[];
+  /** Version of the runtime protocol that it uses. */
+  protocol?: number;
   /** Its tasks, as PIPELINE/INDEX. */
   tasks: string[];
 }
@@ -4812,6 +4981,8 @@ export interface SchedulingAlarmSetBody {
   area?: string;
   /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
   blocked?: string;
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
@@ -4820,6 +4991,8 @@ export interface SchedulingAlarmSetBody {
   on?: string[];
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders until the job recovers, 1m to 720h. By default there are none. */
+  repeat?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -4870,6 +5043,8 @@ export interface SchedulingJobSetBody {
   concurrency?: "allow" | "forbid" | "replace" | "queue";
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Send the output of runs by email. Requires the smtp settings. */
+  email?: Email;
   /** Minimum number of runs retained in the history. Default 100. */
   keep_runs?: number;
   /** Labels for selecting jobs, such as team=shop. */
@@ -5233,6 +5408,36 @@ export interface Settled {
   refused?: Refused[];
 }
 
+export interface Silence {
+  /** In responses: its last author, as listener:principal. */
+  actor?: string;
+  /** Reason for the silence. */
+  comment?: string;
+  /** End of the silence, at most 366 days from now. */
+  ends?: string;
+  /** In requests: the length of the silence, instead of ends. */
+  for?: string;
+  /** Job whose alerts and email to silence, as NAME or AREA/NAME. A final * matches any ending; * alone matches all areas. */
+  job?: string;
+  /** Name of the silence. */
+  name: string;
+  /** Alert rule to silence. A final * matches any ending. Defaults to * if there is a target. */
+  rule?: string;
+  /** Start of the silence. Defaults to now. */
+  starts?: string;
+  /** In responses: whether it applies now. */
+  state?: "pending" | "active" | "expired";
+  /** Silence only the rule's alerts about this target. A final * matches any ending. */
+  target?: string;
+}
+
+export interface SilenceList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
+  /** Silences, by name. */
+  silences: Silence[];
+}
+
 export interface Sink {
   /** A JSON Lines file in the runtime's directory, written at least once. */
   file?: FileSink;
@@ -5290,12 +5495,20 @@ export interface SpaceLimit {
 export interface Span {
   /** Attributes of the span. */
   attributes?: Attribute[];
+  /** Number of attributes that the sender or a limit has dropped. */
+  dropped_attributes?: number;
+  /** Number of events that the sender or a limit has dropped. */
+  dropped_events?: number;
+  /** Number of links that the sender or a limit has dropped. */
+  dropped_links?: number;
   /** Duration. */
   duration: string;
   /** Whether the status is an error. */
   error?: boolean;
   /** Events during the span, such as exceptions. */
   events?: SpanEvent[];
+  /** OTLP flags. The low 8 bits are the W3C trace flags. */
+  flags?: number;
   /** Kind of the span. */
   kind: "internal" | "server" | "client" | "producer" | "consumer";
   /** Related spans. */
@@ -5304,23 +5517,41 @@ export interface Span {
   message?: string;
   /** Name of the operation. */
   name: string;
+  /** Whether the sender has set the status to OK. */
+  ok?: boolean;
   /** ID of the parent span. */
   parent_id?: string;
   /** Attributes of the process that sent the span. */
   resource?: Attribute[];
+  /** Number of dropped attributes of the resource. */
+  resource_dropped_attributes?: number;
+  /** Schema of the attributes of the resource. */
+  resource_schema_url?: string;
   /** Name of the instrumentation scope. */
   scope?: string;
+  /** Attributes of the instrumentation scope. */
+  scope_attributes?: Attribute[];
+  /** Number of dropped attributes of the scope. */
+  scope_dropped_attributes?: number;
+  /** Schema of the data of the scope. */
+  scope_schema_url?: string;
+  /** Version of the instrumentation scope. */
+  scope_version?: string;
   /** Name of the service. */
   service: string;
   /** ID of the span. */
   span_id: string;
   /** Start time. */
   start: string;
+  /** W3C trace state. */
+  trace_state?: string;
 }
 
 export interface SpanEvent {
   /** Attributes of the event. */
   attributes?: Attribute[];
+  /** Number of attributes that the sender or a limit has dropped. */
+  dropped_attributes?: number;
   /** Name of the event. */
   name: string;
   /** Time of the event. */
@@ -5328,10 +5559,18 @@ export interface SpanEvent {
 }
 
 export interface SpanLink {
+  /** Attributes of the link. */
+  attributes?: Attribute[];
+  /** Number of attributes that the sender or a limit has dropped. */
+  dropped_attributes?: number;
+  /** OTLP flags. The low 8 bits are the W3C trace flags. */
+  flags?: number;
   /** ID of the other span. */
   span_id: string;
   /** ID of the other trace. */
   trace_id: string;
+  /** W3C trace state. */
+  trace_state?: string;
 }
 
 export interface Spec {
@@ -5345,7 +5584,7 @@ export interface Spec {
   parallel?: number;
   /** Where records go. */
   sink: Sink;
-  /** Where records come from. Changing it requires a reset. */
+  /** Where records come from. Changing it requires a reset, except for tables, columns and credentials. */
   source: Source;
   /** Steps that each record passes, in order. */
   steps?: PipelinesStep[];
@@ -5389,6 +5628,13 @@ export interface Step {
   do: string;
   /** Request of the operation. */
   with?: unknown;
+}
+
+export interface StopSpec {
+  /** Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s. */
+  grace?: string;
+  /** Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional. */
+  signal?: string;
 }
 
 export interface StoredPackage {
@@ -5476,6 +5722,11 @@ export interface TargetGroup {
   targets: string[];
 }
 
+export interface TargetSchema {
+  /** Statements to run in the sink's database. They leave existing tables and types as they are. */
+  sql: string;
+}
+
 export interface Task {
   /** User who started the task, as listener:name. */
   actor: string;
@@ -5515,7 +5766,7 @@ export interface TaskList {
 export interface TaskStatus {
   /** Records that wait in a queue or Kafka topic. */
   backlog?: number;
-  /** Whether the initial copy is under way. */
+  /** Whether a copy is under way. */
   copying?: boolean;
   /** Number of the task, from 0. */
   index: number;
@@ -5529,7 +5780,7 @@ export interface TaskStatus {
   rate: number;
   /** Time to read a batch, including the wait for records. */
   read?: Timing;
-  /** Why the state is pending or failed. If it is running, the limit that its steps keep exceeding. */
+  /** Why the state is pending or failed. If it is running, what it waits for, or the limit that its steps keep exceeding. */
   reason?: string;
   /** Bytes of the database's log that the replication slot holds back. */
   retained_bytes?: number;
@@ -5541,6 +5792,10 @@ export interface TaskStatus {
   steps?: Timing;
   /** Fencing token of the current assignment. */
   token?: number;
+  /** Bytes of the source's files that are not committed yet. */
+  unread_bytes?: number;
+  /** What the source or the sink waits for while it holds records back. */
+  waiting?: string;
   /** Time to write and commit a batch. */
   write?: Timing;
 }
@@ -5645,6 +5900,8 @@ export interface Trace {
 }
 
 export interface TraceList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
   /** Whether the search reached its limit of work before the start of the period. Narrow the query. */
   incomplete?: boolean;
   /** Nodes that did not respond. Their share of the data is missing. */
@@ -5660,6 +5917,8 @@ export interface TraceMatch {
   error?: boolean;
   /** Name of the span. */
   operation: string;
+  /** Service of the span, if the request names none. */
+  service?: string;
   /** Start time of the span. */
   start: string;
   /** ID of the trace. */
@@ -6164,14 +6423,18 @@ export interface AlertsRuleSetInput {
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
-  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 0s. */
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
+  /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
+  repeat?: string;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -6194,26 +6457,73 @@ export interface AlertsRuleTestInput {
 
 export type AlertsRuleTestOutput = undefined;
 
+/** End and delete a silence. */
+export interface AlertsSilenceDeleteInput {
+  /** Name of the silence. */
+  name: string;
+}
+
+export type AlertsSilenceDeleteOutput = undefined;
+
+/** List silences. */
+export type AlertsSilenceListInput = Record<string, never>;
+
+export type AlertsSilenceListOutput = SilenceList;
+
+/** Create or replace a silence. */
+export interface AlertsSilenceSetInput {
+  /** Name of the silence. */
+  name: string;
+  /** In responses: its last author, as listener:principal. */
+  actor?: string;
+  /** Reason for the silence. */
+  comment?: string;
+  /** End of the silence, at most 366 days from now. */
+  ends?: string;
+  /** In requests: the length of the silence, instead of ends. */
+  for?: string;
+  /** Job whose alerts and email to silence, as NAME or AREA/NAME. A final * matches any ending; * alone matches all areas. */
+  job?: string;
+  /** Alert rule to silence. A final * matches any ending. Defaults to * if there is a target. */
+  rule?: string;
+  /** Start of the silence. Defaults to now. */
+  starts?: string;
+  /** In responses: whether it applies now. */
+  state?: "pending" | "active" | "expired";
+  /** Silence only the rule's alerts about this target. A final * matches any ending. */
+  target?: string;
+}
+
+export type AlertsSilenceSetOutput = Silence;
+
 /** Create or update an app. */
 export interface AppsApplyInput {
   /** Area of the app. Defaults to default. */
   area?: string;
   /** Name of the app, which is also its name in discovery. */
   name: string;
+  /** A command that runs once before each release, such as a database migration. */
+  before_release?: HookSpec;
   /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
   command?: string[];
   /** Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign. */
   env?: Record<string, string>;
+  /** Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them. */
+  files?: Record<string, string>;
   /** Message types that the app handles as a processor. */
   handles?: string[];
   /** The app runs on the hosts in its area or below it that have all of these labels. */
   hosts?: Record<string, string>;
   /** SHA-256 of an uploaded package by platform, such as linux/amd64, or any. */
   package?: Record<string, string>;
+  /** If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar. */
+  package_file?: string;
   /** Reasons for a restart, besides the end of the process. */
   restart?: RestartSpec;
   /** Registers the app in discovery. */
   service?: ServiceSpec;
+  /** How the processes are stopped. */
+  stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
   /** User to run as. Defaults to the agent's user. */
@@ -6312,7 +6622,7 @@ export interface AppsRollbackInput {
   area?: string;
   /** Name of the app, which is also its name in discovery. */
   name: string;
-  /** Number of the release to return to. Defaults to the last completed one during a rollout, and else to the completed one before it. */
+  /** Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced. */
   release?: number;
 }
 
@@ -7535,7 +7845,7 @@ export interface HostsDispatchInput {
   key?: string;
   /** Select the hosts that have all of these labels. */
   labels?: Record<string, string>;
-  /** Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
+  /** Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
   max_failed?: number;
   /** Time limit on each host, 1s to 24h. Defaults to 1m. */
   timeout?: string;
@@ -7711,6 +8021,8 @@ export interface LogsFindInput {
   after?: string;
   /** With after: how long to wait for a match, up to 1m. */
   wait?: string;
+  /** Up to 16 KEY=VALUE pairs, separated by spaces, that a record, with its scope and resource, must all have. A key or value may be a JSON string. */
+  attributes?: string;
 }
 
 export type LogsFindOutput = LogList;
@@ -8893,7 +9205,7 @@ export interface PipelinesApplyInput {
   reset?: boolean;
   /** Where records go. */
   sink: Sink;
-  /** Where records come from. Changing it requires a reset. */
+  /** Where records come from. Changing it requires a reset, except for tables, columns and credentials. */
   source: Source;
   /** Steps that each record passes, in order. */
   steps?: PipelinesStep[];
@@ -8943,6 +9255,16 @@ export interface PipelinesListInput {
 
 export type PipelinesListOutput = PipelineList;
 
+/** Copy tables of a pipeline again. */
+export interface PipelinesRecopyInput {
+  /** Name of the pipeline. */
+  name: string;
+  /** Tables or patterns, written as in the source's definition. */
+  tables: string[];
+}
+
+export type PipelinesRecopyOutput = Pipeline;
+
 /** Forget a pipeline's position and start over. */
 export interface PipelinesResetInput {
   /** Name of the pipeline. */
@@ -8963,6 +9285,14 @@ export type PipelinesRestartOutput = Pipeline;
 export type PipelinesRuntimesInput = Record<string, never>;
 
 export type PipelinesRuntimesOutput = RuntimeList;
+
+/** Get the SQL that creates the tables of a pipeline's sink. */
+export interface PipelinesSchemaInput {
+  /** Name of the pipeline. */
+  name: string;
+}
+
+export type PipelinesSchemaOutput = TargetSchema;
 
 /** Start a stopped pipeline. */
 export interface PipelinesStartInput {
@@ -9038,6 +9368,8 @@ export interface SchedulingAlarmSetInput {
   area?: string;
   /** In responses: why it sends no notifications, if its owner is gone or lacks a permission. */
   blocked?: string;
+  /** Up to 20 comma-separated addresses that receive each notification as an email. */
+  email?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
@@ -9046,6 +9378,8 @@ export interface SchedulingAlarmSetInput {
   on?: string[];
   /** In responses: the user who set it last, and whose permissions it needs. */
   owner?: string;
+  /** Interval of reminders until the job recovers, 1m to 720h. By default there are none. */
+  repeat?: string;
   /** Store revision of the last change. */
   revision?: number;
   /** Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key. */
@@ -9203,6 +9537,8 @@ export interface SchedulingJobSetInput {
   concurrency?: "allow" | "forbid" | "replace" | "queue";
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Send the output of runs by email. Requires the smtp settings. */
+  email?: Email;
   /** Minimum number of runs retained in the history. Default 100. */
   keep_runs?: number;
   /** Labels for selecting jobs, such as team=shop. */
@@ -9768,9 +10104,9 @@ export interface SystemWatchInput {
 
 export type SystemWatchOutput = Message;
 
-/** Find recent, slow or failed traces of a service. */
+/** Find traces by service, status, duration or attribute. */
 export interface TracesFindInput {
-  /** Name of the service. */
+  /** Name of the service. Defaults to all that the caller may read. */
   service?: string;
   /** Name of the operation. Defaults to all. */
   operation?: string;
@@ -9788,6 +10124,8 @@ export interface TracesFindInput {
   from?: string;
   /** End of the period. Defaults to now. */
   to?: string;
+  /** Up to 16 KEY=VALUE pairs, separated by spaces, that a span, with its events, scope and resource, must all have. A key or value may be a JSON string. */
+  attributes?: string;
 }
 
 export type TracesFindOutput = TraceList;
@@ -10361,6 +10699,9 @@ export interface Operations {
   "alerts-rule-list": { request: AlertsRuleListInput; response: AlertsRuleListOutput };
   "alerts-rule-set": { request: AlertsRuleSetInput; response: AlertsRuleSetOutput };
   "alerts-rule-test": { request: AlertsRuleTestInput; response: AlertsRuleTestOutput };
+  "alerts-silence-delete": { request: AlertsSilenceDeleteInput; response: AlertsSilenceDeleteOutput };
+  "alerts-silence-list": { request: AlertsSilenceListInput; response: AlertsSilenceListOutput };
+  "alerts-silence-set": { request: AlertsSilenceSetInput; response: AlertsSilenceSetOutput };
   "apps-apply": { request: AppsApplyInput; response: AppsApplyOutput };
   "apps-delete": { request: AppsDeleteInput; response: AppsDeleteOutput };
   "apps-get": { request: AppsGetInput; response: AppsGetOutput };
@@ -10557,9 +10898,11 @@ export interface Operations {
   "pipelines-demand": { request: PipelinesDemandInput; response: PipelinesDemandOutput };
   "pipelines-get": { request: PipelinesGetInput; response: PipelinesGetOutput };
   "pipelines-list": { request: PipelinesListInput; response: PipelinesListOutput };
+  "pipelines-recopy": { request: PipelinesRecopyInput; response: PipelinesRecopyOutput };
   "pipelines-reset": { request: PipelinesResetInput; response: PipelinesResetOutput };
   "pipelines-restart": { request: PipelinesRestartInput; response: PipelinesRestartOutput };
   "pipelines-runtimes": { request: PipelinesRuntimesInput; response: PipelinesRuntimesOutput };
+  "pipelines-schema": { request: PipelinesSchemaInput; response: PipelinesSchemaOutput };
   "pipelines-start": { request: PipelinesStartInput; response: PipelinesStartOutput };
   "pipelines-stop": { request: PipelinesStopInput; response: PipelinesStopOutput };
   "pipelines-try": { request: PipelinesTryInput; response: PipelinesTryOutput };
@@ -10674,6 +11017,9 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "alerts-rule-list": { method: "GET", path: "/v1/alerts/rules", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-rule-set": { method: "PUT", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "alerts-rule-test": { method: "POST", path: "/v1/alerts/rules/{name}/test", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
+  "alerts-silence-delete": { method: "DELETE", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
+  "alerts-silence-list": { method: "GET", path: "/v1/alerts/silences", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "alerts-silence-set": { method: "PUT", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "apps-apply": { method: "PUT", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
   "apps-delete": { method: "DELETE", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
   "apps-get": { method: "GET", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: false, streams: false },
@@ -10788,7 +11134,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "hosts-uplink-attach": { method: "POST", path: "/v1/hosts/uplink", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "hosts-uplink-detach": { method: "DELETE", path: "/v1/hosts/uplink", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "hosts-uplink-get": { method: "GET", path: "/v1/hosts/uplink", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
-  "logs-find": { method: "GET", path: "/v1/logs", pathParams: [], queryParams: ["service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait"], body: null, idempotencyKey: false, streams: false },
+  "logs-find": { method: "GET", path: "/v1/logs", pathParams: [], queryParams: ["service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait", "attributes"], body: null, idempotencyKey: false, streams: false },
   "logs-otlp": { method: "POST", path: "/v1/logs", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "metrics": { method: "GET", path: "/metrics", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "mq-ask": { method: "POST", path: "/v1/mq/queues/{queue}/ask", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -10870,9 +11216,11 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "pipelines-demand": { method: "GET", path: "/v1/pipelines/demand", pathParams: [], queryParams: ["label"], body: null, idempotencyKey: false, streams: false },
   "pipelines-get": { method: "GET", path: "/v1/pipelines/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "pipelines-list": { method: "GET", path: "/v1/pipelines", pathParams: [], queryParams: ["limit", "page_token"], body: null, idempotencyKey: false, streams: false },
+  "pipelines-recopy": { method: "POST", path: "/v1/pipelines/{name}/recopy", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "pipelines-reset": { method: "POST", path: "/v1/pipelines/{name}/reset", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "pipelines-restart": { method: "POST", path: "/v1/pipelines/{name}/restart", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "pipelines-runtimes": { method: "GET", path: "/v1/pipelines/runtimes", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "pipelines-schema": { method: "POST", path: "/v1/pipelines/{name}/schema", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "pipelines-start": { method: "POST", path: "/v1/pipelines/{name}/start", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "pipelines-stop": { method: "POST", path: "/v1/pipelines/{name}/stop", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "pipelines-try": { method: "POST", path: "/v1/pipelines/try", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -10935,7 +11283,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-tasks": { method: "GET", path: "/v1/system/tasks", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-txn": { method: "POST", path: "/v1/txn", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-watch": { method: "GET", path: "/v1/watch", pathParams: [], queryParams: ["of", "revision", "wait"], body: null, idempotencyKey: false, streams: true },
-  "traces-find": { method: "GET", path: "/v1/traces", pathParams: [], queryParams: ["service", "operation", "failed", "min_duration", "order", "limit", "since", "from", "to"], body: null, idempotencyKey: false, streams: false },
+  "traces-find": { method: "GET", path: "/v1/traces", pathParams: [], queryParams: ["service", "operation", "failed", "min_duration", "order", "limit", "since", "from", "to", "attributes"], body: null, idempotencyKey: false, streams: false },
   "traces-get": { method: "GET", path: "/v1/traces/{trace_id}", pathParams: ["trace_id"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "traces-jaeger-sampling": { method: "GET", path: "/sampling", pathParams: [], queryParams: ["service"], body: null, idempotencyKey: false, streams: false },
   "traces-map": { method: "GET", path: "/v1/traces/map", pathParams: [], queryParams: ["since", "from", "to"], body: null, idempotencyKey: false, streams: false },

@@ -185,6 +185,8 @@ class Alarm(TypedDict):
     """Alert only on jobs in this area. Defaults to all areas."""
     blocked: NotRequired[str]
     """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
+    email: NotRequired[str]
+    """Up to 20 comma-separated addresses that receive each notification as an email."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
@@ -193,6 +195,8 @@ class Alarm(TypedDict):
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
     """In responses: the user who set it last, and whose permissions it needs."""
+    repeat: NotRequired[str]
+    """Interval of reminders until the job recovers, 1m to 720h. By default there are none."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -221,8 +225,12 @@ class Alert(TypedDict):
     """ID of the alert, the same when it fires and when it is resolved."""
     on: str
     """Condition of the rule."""
+    reminder: NotRequired[int]
+    """Number of the latest reminder, counted from 1."""
     rule: str
     """Name of the rule."""
+    silenced_by: NotRequired[str]
+    """In lists: the name of an active silence that matches this firing alert."""
     started: str
     """Time at which the alert fired."""
     state: Literal["firing", "resolved", "test"]
@@ -247,11 +255,13 @@ class AlertList(TypedDict):
 AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
+    "email": "NotRequired[str]",
     "for": "NotRequired[str]",
     "name": "str",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
+    "repeat": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -263,15 +273,30 @@ AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
 AlertsRuleSetBody = TypedDict("AlertsRuleSetBody", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
+    "email": "NotRequired[str]",
     "for": "NotRequired[str]",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
+    "repeat": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
     "url": "NotRequired[str]",
     "window": "NotRequired[str]",
+})
+
+
+AlertsSilenceSetBody = TypedDict("AlertsSilenceSetBody", {  # noqa: RUF100, UP013
+    "actor": "NotRequired[str]",
+    "comment": "NotRequired[str]",
+    "ends": "NotRequired[str]",
+    "for": "NotRequired[str]",
+    "job": "NotRequired[str]",
+    "rule": "NotRequired[str]",
+    "starts": "NotRequired[str]",
+    "state": "NotRequired[Literal['pending', 'active', 'expired']]",
+    "target": "NotRequired[str]",
 })
 
 
@@ -319,20 +344,28 @@ class AppList(TypedDict):
 
 
 class AppSpec(TypedDict):
+    before_release: NotRequired[HookSpec]
+    """A command that runs once before each release, such as a database migration."""
     command: NotRequired[list[str]]
     """Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar."""
     env: NotRequired[dict[str, str]]
     """Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."""
+    files: NotRequired[dict[str, str]]
+    """Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them."""
     handles: NotRequired[list[str]]
     """Message types that the app handles as a processor."""
     hosts: NotRequired[dict[str, str]]
     """The app runs on the hosts in its area or below it that have all of these labels."""
     package: NotRequired[dict[str, str]]
     """SHA-256 of an uploaded package by platform, such as linux/amd64, or any."""
+    package_file: NotRequired[str]
+    """If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."""
     restart: NotRequired[RestartSpec]
     """Reasons for a restart, besides the end of the process."""
     service: NotRequired[ServiceSpec]
     """Registers the app in discovery."""
+    stop: NotRequired[StopSpec]
+    """How the processes are stopped."""
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
@@ -389,20 +422,28 @@ class ApplyRequest(TypedDict):
 
 
 class AppsApplyBody(TypedDict):
+    before_release: NotRequired[HookSpec]
+    """A command that runs once before each release, such as a database migration."""
     command: NotRequired[list[str]]
     """Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar."""
     env: NotRequired[dict[str, str]]
     """Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."""
+    files: NotRequired[dict[str, str]]
+    """Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them."""
     handles: NotRequired[list[str]]
     """Message types that the app handles as a processor."""
     hosts: NotRequired[dict[str, str]]
     """The app runs on the hosts in its area or below it that have all of these labels."""
     package: NotRequired[dict[str, str]]
     """SHA-256 of an uploaded package by platform, such as linux/amd64, or any."""
+    package_file: NotRequired[str]
+    """If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."""
     restart: NotRequired[RestartSpec]
     """Reasons for a restart, besides the end of the process."""
     service: NotRequired[ServiceSpec]
     """Registers the app in discovery."""
+    stop: NotRequired[StopSpec]
+    """How the processes are stopped."""
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
@@ -413,7 +454,7 @@ class AppsApplyBody(TypedDict):
 
 class AppsRollbackBody(TypedDict):
     release: NotRequired[int]
-    """Number of the release to return to. Defaults to the last completed one during a rollout, and else to the completed one before it."""
+    """Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."""
 
 
 class Area(TypedDict):
@@ -823,8 +864,14 @@ class CheckResult(TypedDict):
 
 
 class CheckSpec(TypedDict):
+    command: NotRequired[list[str]]
+    """Program and arguments that must exit with status 0. It runs with the app's user, directory and environment."""
+    host: NotRequired[str]
+    """Host header and TLS server name. The check still connects to the app's own port."""
     http: NotRequired[str]
     """Path that must respond with a 2xx status. By default the port must accept a connection."""
+    https: NotRequired[str]
+    """Like http, but over TLS. The certificate is not verified."""
     interval: NotRequired[str]
     """Time between checks, 100ms to 1h. Defaults to 5s."""
     timeout: NotRequired[str]
@@ -956,7 +1003,7 @@ class Command(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
-    """Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
+    """Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
     outcomes: dict[str, int]
     """Number of hosts by outcome, so far."""
     timeout: NotRequired[str]
@@ -1231,8 +1278,10 @@ class DatabaseSink(TypedDict):
 
 
 class DatabaseSource(TypedDict):
+    exclude_columns: NotRequired[list[str]]
+    """Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."""
     tables: list[str]
-    """Tables to read, as TABLE or SCHEMA.TABLE. Each needs a primary key."""
+    """Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."""
     url: Credential
     """Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."""
 
@@ -1437,7 +1486,7 @@ class DispatchRequest(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
-    """Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
+    """Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
     timeout: NotRequired[str]
     """Time limit on each host, 1s to 24h. Defaults to 1m."""
     type: NotRequired[str]
@@ -1452,7 +1501,7 @@ class DoneRun(TypedDict):
     outcome: NotRequired[Literal["succeeded", "failed", "killed"]]
     """Outcome of the run. Use killed if the worker was asked to cancel it. Default succeeded."""
     output: NotRequired[str]
-    """Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."""
+    """Output of the run. The history keeps the last 256 bytes; send more as log."""
     run: str
     """ID of the run."""
     status: NotRequired[int]
@@ -1552,6 +1601,13 @@ class Effective(TypedDict):
     """Secret keys that the caller has no permission to read."""
 
 
+class Email(TypedDict):
+    on: NotRequired[Literal["output", "failure", "always"]]
+    """Runs to send. output (default): those that have any. failure: those that failed, timed out or were lost."""
+    to: str
+    """Up to 20 comma-separated addresses."""
+
+
 class EnableRequest(TypedDict):
     password: NotRequired[str]
     """Password for user root, if that user does not exist yet."""
@@ -1599,6 +1655,13 @@ File = TypedDict("File", {  # noqa: RUF100, UP013
 })
 
 
+class FileMove(TypedDict):
+    settle: NotRequired[str]
+    """How long a file must be unchanged before it is read, 1s to 1h. Default: 10s."""
+    to: str
+    """Directory for the files that have been read, relative to the runtime's directory and on the same file system."""
+
+
 class FileSink(TypedDict):
     content: NotRequired[Literal["event", "data"]]
     """What a line holds: the whole CloudEvent with its id (the default), or only its data."""
@@ -1609,8 +1672,14 @@ class FileSink(TypedDict):
 class FileSource(TypedDict):
     delimiter: NotRequired[str]
     """Field separator of CSV files. By default the header line decides."""
+    exclude: NotRequired[list[str]]
+    """Patterns of files to leave out. One without a slash is compared with a file's name, and any other with its path."""
     format: NotRequired[Literal["lines", "jsonl", "csv"]]
     """Format of the files. By default their extension decides."""
+    move: NotRequired[FileMove]
+    """Reads each file once it is complete, and moves it away after the commit of its last record."""
+    multiline: NotRequired[Multiline]
+    """Joins lines into one record, such as those of a stack trace."""
     path: str
     """File or glob pattern, relative to the runtime's directory."""
 
@@ -1763,12 +1832,18 @@ class GroupList(TypedDict):
 class HTTPSink(TypedDict):
     batch: NotRequired[bool]
     """Send each batch as one request in the CloudEvents batch format, instead of one request for each record."""
+    concurrency: NotRequired[int]
+    """Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."""
     headers: NotRequired[dict[str, Credential]]
     """Additional request headers."""
+    rate: NotRequired[int]
+    """Maximum requests per minute of the whole pipeline. Default 0 (no limit)."""
     secret: NotRequired[Credential]
     """Standard Webhooks signing key."""
     timeout: NotRequired[str]
     """Time limit of a request, 100ms to 10m. Defaults to 30s."""
+    unordered: NotRequired[bool]
+    """Also send records of one key concurrently. Requires a concurrency above 1."""
     url: Credential
     """URL to post to."""
 
@@ -1857,6 +1932,28 @@ class Holder(TypedDict):
     """Whether the consumer requested a retry. The message is redelivered when the remaining time has passed."""
     since: str
     """Time at which the consumer received the message."""
+
+
+class HookRun(TypedDict):
+    error: NotRequired[str]
+    """Explanation of an outcome other than ok."""
+    finished: NotRequired[str]
+    """When its outcome was recorded."""
+    host: NotRequired[str]
+    """Host that was chosen for it."""
+    output: NotRequired[str]
+    """Last 4 KiB of its output, with secrets hidden. The app's log on the host has all of it."""
+    started: NotRequired[str]
+    """When it was sent to the host."""
+    state: Literal["queued", "running", "ok", "failed", "timed_out", "lost", "skipped"]
+    """Progress or outcome. A lost command may have taken effect; a skipped one did not begin."""
+
+
+class HookSpec(TypedDict):
+    command: list[str]
+    """Program and arguments. It runs with the package, environment and user of the new release."""
+    timeout: NotRequired[str]
+    """Time limit, 1s to 24h. Defaults to 10m."""
 
 
 class Host(TypedDict):
@@ -1968,6 +2065,8 @@ class HostsInviteRequest(TypedDict):
 class HostsRelease(TypedDict):
     actor: str
     """Who made it."""
+    before_release: NotRequired[HookRun]
+    """The run of its before_release command."""
     config: NotRequired[dict[str, int]]
     """Version of each configuration item that the definition names."""
     created: str
@@ -2239,6 +2338,8 @@ class Job(TypedDict):
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    email: NotRequired[Email]
+    """Send the output of runs by email. Requires the smtp settings."""
     keep_runs: NotRequired[int]
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
@@ -2326,6 +2427,8 @@ class JobSpec(TypedDict):
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    email: NotRequired[Email]
+    """Send the output of runs by email. Requires the smtp settings."""
     keep_runs: NotRequired[int]
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
@@ -2804,12 +2907,40 @@ class LogRecord(TypedDict):
     """Attributes of the record."""
     body: str
     """Text of the record. A structured body is JSON."""
+    dropped_attributes: NotRequired[int]
+    """Number of attributes that the sender or a limit has dropped."""
+    event_name: NotRequired[str]
+    """Name of the event that the record reports."""
+    flags: NotRequired[int]
+    """OTLP flags. The low 8 bits are the W3C trace flags."""
     host: NotRequired[str]
     """Name of the host."""
     level: NotRequired[Literal["trace", "debug", "info", "warn", "error", "fatal"]]
     """Severity."""
+    observed_time: NotRequired[str]
+    """When the record was collected, if that differs from its time."""
+    resource: NotRequired[list[Attribute]]
+    """Attributes of the process that wrote the record."""
+    resource_dropped_attributes: NotRequired[int]
+    """Number of dropped attributes of the resource."""
+    resource_schema_url: NotRequired[str]
+    """Schema of the attributes of the resource."""
+    scope: NotRequired[str]
+    """Name of the logger, which is the instrumentation scope."""
+    scope_attributes: NotRequired[list[Attribute]]
+    """Attributes of the instrumentation scope."""
+    scope_dropped_attributes: NotRequired[int]
+    """Number of dropped attributes of the scope."""
+    scope_schema_url: NotRequired[str]
+    """Schema of the data of the scope."""
+    scope_version: NotRequired[str]
+    """Version of the instrumentation scope."""
     service: str
     """Name of the service."""
+    severity_number: NotRequired[int]
+    """OTLP severity, from 1 to 24."""
+    severity_text: NotRequired[str]
+    """Severity as the sender names it."""
     span_id: NotRequired[str]
     """ID of the span in which it was written."""
     time: str
@@ -3293,6 +3424,19 @@ class MqWebhookSetBody(TypedDict):
     """URL that receives each message as a POST request. A 2xx response acknowledges the message."""
 
 
+class Multiline(TypedDict):
+    continuation: NotRequired[str]
+    """Regular expression that matches every line of a record but the first."""
+    end: NotRequired[str]
+    """Regular expression that matches the last line of a record."""
+    max_lines: NotRequired[int]
+    """Lines above which a record is bad, 2 to 100,000. Default: 1,000."""
+    start: NotRequired[str]
+    """Regular expression that matches the first line of a record."""
+    timeout: NotRequired[str]
+    """How long a file must be unchanged before its last record counts as complete, 1s to 1h. Default: 5s."""
+
+
 class NATS(TypedDict):
     address: NotRequired[str]
     """Address that clients connect to."""
@@ -3375,6 +3519,8 @@ class NamedSpec(TypedDict):
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    email: NotRequired[Email]
+    """Send the output of runs by email. Requires the smtp settings."""
     keep_runs: NotRequired[int]
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
@@ -3759,7 +3905,7 @@ class Pipeline(TypedDict):
     backlog: NotRequired[int]
     """Records that wait in a queue or Kafka topic."""
     copying: NotRequired[bool]
-    """Whether the initial copy is under way."""
+    """Whether a copy is under way."""
     counts: Counts
     """Totals since the last reset."""
     desired: Literal["running", "stopped"]
@@ -3781,7 +3927,7 @@ class Pipeline(TypedDict):
     read: NotRequired[Timing]
     """Time to read a batch, including the wait for records."""
     reason: NotRequired[str]
-    """Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."""
+    """Why the state is pending or failed. If it is running, what it waits for, or the limit that its steps keep exceeding."""
     retained_bytes: NotRequired[int]
     """Bytes of the database's log that the replication slot holds back."""
     revision: int
@@ -3794,6 +3940,10 @@ class Pipeline(TypedDict):
     """Time that the steps take for a batch."""
     tasks: list[TaskStatus]
     """Status of each task."""
+    unread_bytes: NotRequired[int]
+    """Bytes of the source's files that are not committed yet."""
+    waiting: NotRequired[str]
+    """What the source or the sink waits for while it holds records back."""
     write: NotRequired[Timing]
     """Time to write and commit a batch."""
 
@@ -3830,7 +3980,7 @@ class PipelinesApplyBody(TypedDict):
     sink: Sink
     """Where records go."""
     source: Source
-    """Where records come from. Changing it requires a reset."""
+    """Where records come from. Changing it requires a reset, except for tables, columns and credentials."""
     steps: NotRequired[list[PipelinesStep]]
     """Steps that each record passes, in order."""
 
@@ -3854,6 +4004,11 @@ class PipelinesProblem(TypedDict):
     """How to fix it, such as an SQL statement."""
     message: str
     """What is wrong."""
+
+
+class PipelinesRecopyBody(TypedDict):
+    tables: list[str]
+    """Tables or patterns, written as in the source's definition."""
 
 
 class PipelinesStep(TypedDict):
@@ -4559,6 +4714,8 @@ class RuntimeStatus(TypedDict):
     """Name of the runtime. Several processes may share one."""
     plugins: NotRequired[list[str]]
     """Names of its plug-ins."""
+    protocol: NotRequired[int]
+    """Version of the runtime protocol that it uses."""
     tasks: list[str]
     """Its tasks, as PIPELINE/INDEX."""
 
@@ -4677,6 +4834,8 @@ class SchedulingAlarmSetBody(TypedDict):
     """Alert only on jobs in this area. Defaults to all areas."""
     blocked: NotRequired[str]
     """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
+    email: NotRequired[str]
+    """Up to 20 comma-separated addresses that receive each notification as an email."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
@@ -4685,6 +4844,8 @@ class SchedulingAlarmSetBody(TypedDict):
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
     """In responses: the user who set it last, and whose permissions it needs."""
+    repeat: NotRequired[str]
+    """Interval of reminders until the job recovers, 1m to 720h. By default there are none."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -4732,6 +4893,8 @@ class SchedulingJobSetBody(TypedDict):
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    email: NotRequired[Email]
+    """Send the output of runs by email. Requires the smtp settings."""
     keep_runs: NotRequired[int]
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
@@ -5091,6 +5254,27 @@ class Settled(TypedDict):
     """Receipts that were rejected."""
 
 
+Silence = TypedDict("Silence", {  # noqa: RUF100, UP013
+    "actor": "NotRequired[str]",
+    "comment": "NotRequired[str]",
+    "ends": "NotRequired[str]",
+    "for": "NotRequired[str]",
+    "job": "NotRequired[str]",
+    "name": "str",
+    "rule": "NotRequired[str]",
+    "starts": "NotRequired[str]",
+    "state": "NotRequired[Literal['pending', 'active', 'expired']]",
+    "target": "NotRequired[str]",
+})
+
+
+class SilenceList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
+    silences: list[Silence]
+    """Silences, by name."""
+
+
 class Sink(TypedDict):
     file: NotRequired[FileSink]
     """A JSON Lines file in the runtime's directory, written at least once."""
@@ -5148,12 +5332,20 @@ class SpaceLimit(TypedDict):
 class Span(TypedDict):
     attributes: NotRequired[list[Attribute]]
     """Attributes of the span."""
+    dropped_attributes: NotRequired[int]
+    """Number of attributes that the sender or a limit has dropped."""
+    dropped_events: NotRequired[int]
+    """Number of events that the sender or a limit has dropped."""
+    dropped_links: NotRequired[int]
+    """Number of links that the sender or a limit has dropped."""
     duration: str
     """Duration."""
     error: NotRequired[bool]
     """Whether the status is an error."""
     events: NotRequired[list[SpanEvent]]
     """Events during the span, such as exceptions."""
+    flags: NotRequired[int]
+    """OTLP flags. The low 8 bits are the W3C trace flags."""
     kind: Literal["internal", "server", "client", "producer", "consumer"]
     """Kind of the span."""
     links: NotRequired[list[SpanLink]]
@@ -5162,23 +5354,41 @@ class Span(TypedDict):
     """Message of the status."""
     name: str
     """Name of the operation."""
+    ok: NotRequired[bool]
+    """Whether the sender has set the status to OK."""
     parent_id: NotRequired[str]
     """ID of the parent span."""
     resource: NotRequired[list[Attribute]]
     """Attributes of the process that sent the span."""
+    resource_dropped_attributes: NotRequired[int]
+    """Number of dropped attributes of the resource."""
+    resource_schema_url: NotRequired[str]
+    """Schema of the attributes of the resource."""
     scope: NotRequired[str]
     """Name of the instrumentation scope."""
+    scope_attributes: NotRequired[list[Attribute]]
+    """Attributes of the instrumentation scope."""
+    scope_dropped_attributes: NotRequired[int]
+    """Number of dropped attributes of the scope."""
+    scope_schema_url: NotRequired[str]
+    """Schema of the data of the scope."""
+    scope_version: NotRequired[str]
+    """Version of the instrumentation scope."""
     service: str
     """Name of the service."""
     span_id: str
     """ID of the span."""
     start: str
     """Start time."""
+    trace_state: NotRequired[str]
+    """W3C trace state."""
 
 
 class SpanEvent(TypedDict):
     attributes: NotRequired[list[Attribute]]
     """Attributes of the event."""
+    dropped_attributes: NotRequired[int]
+    """Number of attributes that the sender or a limit has dropped."""
     name: str
     """Name of the event."""
     time: str
@@ -5186,10 +5396,18 @@ class SpanEvent(TypedDict):
 
 
 class SpanLink(TypedDict):
+    attributes: NotRequired[list[Attribute]]
+    """Attributes of the link."""
+    dropped_attributes: NotRequired[int]
+    """Number of attributes that the sender or a limit has dropped."""
+    flags: NotRequired[int]
+    """OTLP flags. The low 8 bits are the W3C trace flags."""
     span_id: str
     """ID of the other span."""
     trace_id: str
     """ID of the other trace."""
+    trace_state: NotRequired[str]
+    """W3C trace state."""
 
 
 class Spec(TypedDict):
@@ -5204,7 +5422,7 @@ class Spec(TypedDict):
     sink: Sink
     """Where records go."""
     source: Source
-    """Where records come from. Changing it requires a reset."""
+    """Where records come from. Changing it requires a reset, except for tables, columns and credentials."""
     steps: NotRequired[list[PipelinesStep]]
     """Steps that each record passes, in order."""
 
@@ -5246,6 +5464,13 @@ Step = TypedDict("Step", {  # noqa: RUF100, UP013
     "do": "str",
     "with": "NotRequired[Any]",
 })
+
+
+class StopSpec(TypedDict):
+    grace: NotRequired[str]
+    """Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."""
+    signal: NotRequired[str]
+    """Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."""
 
 
 class StoredPackage(TypedDict):
@@ -5334,6 +5559,11 @@ class TargetGroup(TypedDict):
     """Address and port of the instance."""
 
 
+class TargetSchema(TypedDict):
+    sql: str
+    """Statements to run in the sink's database. They leave existing tables and types as they are."""
+
+
 class Task(TypedDict):
     actor: str
     """User who started the task, as listener:name."""
@@ -5374,7 +5604,7 @@ class TaskStatus(TypedDict):
     backlog: NotRequired[int]
     """Records that wait in a queue or Kafka topic."""
     copying: NotRequired[bool]
-    """Whether the initial copy is under way."""
+    """Whether a copy is under way."""
     index: int
     """Number of the task, from 0."""
     lag: str
@@ -5388,7 +5618,7 @@ class TaskStatus(TypedDict):
     read: NotRequired[Timing]
     """Time to read a batch, including the wait for records."""
     reason: NotRequired[str]
-    """Why the state is pending or failed. If it is running, the limit that its steps keep exceeding."""
+    """Why the state is pending or failed. If it is running, what it waits for, or the limit that its steps keep exceeding."""
     retained_bytes: NotRequired[int]
     """Bytes of the database's log that the replication slot holds back."""
     runtime: NotRequired[str]
@@ -5399,6 +5629,10 @@ class TaskStatus(TypedDict):
     """Time that the steps take for a batch."""
     token: NotRequired[int]
     """Fencing token of the current assignment."""
+    unread_bytes: NotRequired[int]
+    """Bytes of the source's files that are not committed yet."""
+    waiting: NotRequired[str]
+    """What the source or the sink waits for while it holds records back."""
     write: NotRequired[Timing]
     """Time to write and commit a batch."""
 
@@ -5503,6 +5737,8 @@ class Trace(TypedDict):
 
 
 class TraceList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
     incomplete: NotRequired[bool]
     """Whether the search reached its limit of work before the start of the period. Narrow the query."""
     missing_nodes: NotRequired[list[str]]
@@ -5518,6 +5754,8 @@ class TraceMatch(TypedDict):
     """Whether the span failed."""
     operation: str
     """Name of the span."""
+    service: NotRequired[str]
+    """Service of the span, if the request names none."""
     start: str
     """Start time of the span."""
     trace_id: str
@@ -6017,10 +6255,12 @@ AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "name": "str",
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
+    "email": "NotRequired[str]",
     "for": "NotRequired[str]",
-    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
+    "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
+    "repeat": "NotRequired[str]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -6041,26 +6281,67 @@ class AlertsRuleTestInput(TypedDict):
 AlertsRuleTestOutput: TypeAlias = None
 
 
+class AlertsSilenceDeleteInput(TypedDict):
+    """End and delete a silence."""
+    name: str
+    """Name of the silence."""
+
+
+AlertsSilenceDeleteOutput: TypeAlias = None
+
+
+class AlertsSilenceListInput(TypedDict):
+    """List silences."""
+
+
+AlertsSilenceListOutput: TypeAlias = SilenceList
+
+
+AlertsSilenceSetInput = TypedDict("AlertsSilenceSetInput", {  # noqa: RUF100, UP013
+    "name": "str",
+    "actor": "NotRequired[str]",
+    "comment": "NotRequired[str]",
+    "ends": "NotRequired[str]",
+    "for": "NotRequired[str]",
+    "job": "NotRequired[str]",
+    "rule": "NotRequired[str]",
+    "starts": "NotRequired[str]",
+    "state": "NotRequired[Literal['pending', 'active', 'expired']]",
+    "target": "NotRequired[str]",
+})
+
+
+AlertsSilenceSetOutput: TypeAlias = Silence
+
+
 class AppsApplyInput(TypedDict):
     """Create or update an app."""
     area: NotRequired[str]
     """Area of the app. Defaults to default."""
     name: str
     """Name of the app, which is also its name in discovery."""
+    before_release: NotRequired[HookSpec]
+    """A command that runs once before each release, such as a database migration."""
     command: NotRequired[list[str]]
     """Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar."""
     env: NotRequired[dict[str, str]]
     """Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."""
+    files: NotRequired[dict[str, str]]
+    """Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them."""
     handles: NotRequired[list[str]]
     """Message types that the app handles as a processor."""
     hosts: NotRequired[dict[str, str]]
     """The app runs on the hosts in its area or below it that have all of these labels."""
     package: NotRequired[dict[str, str]]
     """SHA-256 of an uploaded package by platform, such as linux/amd64, or any."""
+    package_file: NotRequired[str]
+    """If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."""
     restart: NotRequired[RestartSpec]
     """Reasons for a restart, besides the end of the process."""
     service: NotRequired[ServiceSpec]
     """Registers the app in discovery."""
+    stop: NotRequired[StopSpec]
+    """How the processes are stopped."""
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
@@ -6168,7 +6449,7 @@ class AppsRollbackInput(TypedDict):
     name: str
     """Name of the app, which is also its name in discovery."""
     release: NotRequired[int]
-    """Number of the release to return to. Defaults to the last completed one during a rollout, and else to the completed one before it."""
+    """Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."""
 
 
 AppsRollbackOutput: TypeAlias = App
@@ -7449,7 +7730,7 @@ class HostsDispatchInput(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
-    """Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
+    """Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
     timeout: NotRequired[str]
     """Time limit on each host, 1s to 24h. Defaults to 1m."""
     type: NotRequired[str]
@@ -7629,6 +7910,7 @@ LogsFindInput = TypedDict("LogsFindInput", {  # noqa: RUF100, UP013
     "to": "NotRequired[str]",
     "after": "NotRequired[str]",
     "wait": "NotRequired[str]",
+    "attributes": "NotRequired[str]",
 })
 
 
@@ -8886,7 +9168,7 @@ class PipelinesApplyInput(TypedDict):
     sink: Sink
     """Where records go."""
     source: Source
-    """Where records come from. Changing it requires a reset."""
+    """Where records come from. Changing it requires a reset, except for tables, columns and credentials."""
     steps: NotRequired[list[PipelinesStep]]
     """Steps that each record passes, in order."""
 
@@ -8941,6 +9223,17 @@ class PipelinesListInput(TypedDict):
 PipelinesListOutput: TypeAlias = PipelineList
 
 
+class PipelinesRecopyInput(TypedDict):
+    """Copy tables of a pipeline again."""
+    name: str
+    """Name of the pipeline."""
+    tables: list[str]
+    """Tables or patterns, written as in the source's definition."""
+
+
+PipelinesRecopyOutput: TypeAlias = Pipeline
+
+
 class PipelinesResetInput(TypedDict):
     """Forget a pipeline's position and start over."""
     name: str
@@ -8964,6 +9257,15 @@ class PipelinesRuntimesInput(TypedDict):
 
 
 PipelinesRuntimesOutput: TypeAlias = RuntimeList
+
+
+class PipelinesSchemaInput(TypedDict):
+    """Get the SQL that creates the tables of a pipeline's sink."""
+    name: str
+    """Name of the pipeline."""
+
+
+PipelinesSchemaOutput: TypeAlias = TargetSchema
 
 
 class PipelinesStartInput(TypedDict):
@@ -9049,6 +9351,8 @@ class SchedulingAlarmSetInput(TypedDict):
     """Alert only on jobs in this area. Defaults to all areas."""
     blocked: NotRequired[str]
     """In responses: why it sends no notifications, if its owner is gone or lacks a permission."""
+    email: NotRequired[str]
+    """Up to 20 comma-separated addresses that receive each notification as an email."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
@@ -9057,6 +9361,8 @@ class SchedulingAlarmSetInput(TypedDict):
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
     """In responses: the user who set it last, and whose permissions it needs."""
+    repeat: NotRequired[str]
+    """Interval of reminders until the job recovers, 1m to 720h. By default there are none."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
@@ -9219,6 +9525,8 @@ class SchedulingJobSetInput(TypedDict):
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    email: NotRequired[Email]
+    """Send the output of runs by email. Requires the smtp settings."""
     keep_runs: NotRequired[int]
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
@@ -9831,6 +10139,7 @@ TracesFindInput = TypedDict("TracesFindInput", {  # noqa: RUF100, UP013
     "since": "NotRequired[str]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
+    "attributes": "NotRequired[str]",
 })
 
 
@@ -10423,6 +10732,9 @@ OPERATIONS: dict[str, OperationInfo] = {
     "alerts-rule-list": OperationInfo("GET", "/v1/alerts/rules", (), (), None, False, False),
     "alerts-rule-set": OperationInfo("PUT", "/v1/alerts/rules/{name}", ("name",), (), "json", True, False),
     "alerts-rule-test": OperationInfo("POST", "/v1/alerts/rules/{name}/test", ("name",), (), None, True, False),
+    "alerts-silence-delete": OperationInfo("DELETE", "/v1/alerts/silences/{name}", ("name",), (), None, True, False),
+    "alerts-silence-list": OperationInfo("GET", "/v1/alerts/silences", (), (), None, False, False),
+    "alerts-silence-set": OperationInfo("PUT", "/v1/alerts/silences/{name}", ("name",), (), "json", True, False),
     "apps-apply": OperationInfo("PUT", "/v1/hosts/apps/{name}", ("name",), ("area",), "json", True, False),
     "apps-delete": OperationInfo("DELETE", "/v1/hosts/apps/{name}", ("name",), ("area",), None, True, False),
     "apps-get": OperationInfo("GET", "/v1/hosts/apps/{name}", ("name",), ("area",), None, False, False),
@@ -10537,7 +10849,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "hosts-uplink-attach": OperationInfo("POST", "/v1/hosts/uplink", (), (), "json", True, False),
     "hosts-uplink-detach": OperationInfo("DELETE", "/v1/hosts/uplink", (), (), None, True, False),
     "hosts-uplink-get": OperationInfo("GET", "/v1/hosts/uplink", (), ("node",), None, False, False),
-    "logs-find": OperationInfo("GET", "/v1/logs", (), ("service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait"), None, False, False),
+    "logs-find": OperationInfo("GET", "/v1/logs", (), ("service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait", "attributes"), None, False, False),
     "logs-otlp": OperationInfo("POST", "/v1/logs", (), (), "json", False, False),
     "metrics": OperationInfo("GET", "/metrics", (), (), None, False, False),
     "mq-ask": OperationInfo("POST", "/v1/mq/queues/{queue}/ask", ("queue",), (), "json", True, False),
@@ -10619,9 +10931,11 @@ OPERATIONS: dict[str, OperationInfo] = {
     "pipelines-demand": OperationInfo("GET", "/v1/pipelines/demand", (), ("label",), None, False, False),
     "pipelines-get": OperationInfo("GET", "/v1/pipelines/{name}", ("name",), (), None, False, False),
     "pipelines-list": OperationInfo("GET", "/v1/pipelines", (), ("limit", "page_token"), None, False, False),
+    "pipelines-recopy": OperationInfo("POST", "/v1/pipelines/{name}/recopy", ("name",), (), "json", True, False),
     "pipelines-reset": OperationInfo("POST", "/v1/pipelines/{name}/reset", ("name",), (), None, True, False),
     "pipelines-restart": OperationInfo("POST", "/v1/pipelines/{name}/restart", ("name",), (), None, True, False),
     "pipelines-runtimes": OperationInfo("GET", "/v1/pipelines/runtimes", (), (), None, False, False),
+    "pipelines-schema": OperationInfo("POST", "/v1/pipelines/{name}/schema", ("name",), (), None, True, False),
     "pipelines-start": OperationInfo("POST", "/v1/pipelines/{name}/start", ("name",), (), None, True, False),
     "pipelines-stop": OperationInfo("POST", "/v1/pipelines/{name}/stop", ("name",), (), None, True, False),
     "pipelines-try": OperationInfo("POST", "/v1/pipelines/try", (), (), "json", True, False),
@@ -10684,7 +10998,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-tasks": OperationInfo("GET", "/v1/system/tasks", (), ("node",), None, False, False),
     "system-txn": OperationInfo("POST", "/v1/txn", (), (), "json", True, False),
     "system-watch": OperationInfo("GET", "/v1/watch", (), ("of", "revision", "wait"), None, False, True),
-    "traces-find": OperationInfo("GET", "/v1/traces", (), ("service", "operation", "failed", "min_duration", "order", "limit", "since", "from", "to"), None, False, False),
+    "traces-find": OperationInfo("GET", "/v1/traces", (), ("service", "operation", "failed", "min_duration", "order", "limit", "since", "from", "to", "attributes"), None, False, False),
     "traces-get": OperationInfo("GET", "/v1/traces/{trace_id}", ("trace_id",), (), None, False, False),
     "traces-jaeger-sampling": OperationInfo("GET", "/sampling", (), ("service",), None, False, False),
     "traces-map": OperationInfo("GET", "/v1/traces/map", (), ("since", "from", "to"), None, False, False),

@@ -22,6 +22,7 @@ var writesTwice = map[string]string{
 	// The first write is taken back if the second is rejected.
 	"mq.Service.setLog":                    "the definition is reverted if JetStream rejects the stream; otherwise the error says that it stays",
 	"server/consul.Door.storeSession":      revokesLease,
+	"client.Client.holdClaim":              revokesLease,
 	"warehouse.Service.Claim":              revokesLease,
 	"warehouse/etcd.Door.Campaign":         revokesLease,
 	"warehouse/etcd.Door.Lock":             revokesLease,
@@ -57,6 +58,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/mq.app.publish":         "input of any length is sent in atomic batches",
 
 	// The result of the first write is later completed or garbage-collected, or is valid on its own.
+	"cmd/nekoq/internal/cli/lock.app.runAndRelease":     "a lock that is not released expires with its lease",
 	"client.Packages.send":                              upload,
 	"hosts/internal/packages.Service.upload":            upload,
 	"cmd/nekoq/internal/cli/app.app.applyFile":          upload,

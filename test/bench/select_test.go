@@ -13,10 +13,10 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 
 	for line, want := range map[string]string{
 		"": "",
-		"-only nekoq -parts " + strings.Join(baseParts[:len(baseParts)-1], ","): "", // as -base runs each side
-		"-base HEAD -parts pipeline-file -rows 1000":                            "",
-		"-base HEAD -rounds 1":            "",
-		"-parts clients -chart chart.svg": "",
+		"-only nekoq -parts " + strings.Join(baseServerParts, ","): "", // as -base runs each side
+		"-base HEAD -parts pipeline-file -rows 1000":               "",
+		"-base HEAD -rounds 1":                                     "",
+		"-parts clients -chart chart.svg":                          "",
 
 		"-parts kv,nope":                      `unknown part "nope"`,
 		"-parts kv mq":                        `unexpected argument "mq"`,

@@ -1,0 +1,114 @@
+package table
+
+import (
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Count is a row of Counts: the counters of a group. A topic's row counts the delayed and prepared
+// messages that no group waits for.
+type Count struct {
+	Messages  uint64 // ready or held
+	Bytes     uint64 // size of the ready, held and delayed messages
+	Held      uint64
+	Delayed   uint64 // not due yet
+	Dead      uint64
+	Published uint64 // this and the following counters are cumulative
+	Taken     uint64
+	Acked     uint64
+	Expired   uint64
+	Dropped   uint64
+	CountV2
+}
+
+// CountV2 holds the counters added in cluster version 2. They omit messages that were prepared, delayed
+// or dead-lettered before the upgrade.
+type CountV2 struct {
+	Prepared, PreparedBytes uint64
+	DelayedListed           uint64 // rows of DelayedFor
+	DeadListed, DeadBytes   uint64 // rows of DeadOrder
+	DeadDropped             uint64 // total dropped by limits or retention; included in Dropped
+	DeadDue                 uint64 // time of the group's dueDead row, 0 for none
+}
+
+func (c *Count) decode(row []byte) error {
+	r := record.NewReader(row)
+	r.Uints(&c.Messages, &c.Bytes, &c.Held, &c.Delayed, &c.Dead, &c.Published, &c.Taken, &c.Acked, &c.Expired, &c.Dropped)
+	if r.Len() > 0 {
+		r.Uints(&c.Prepared, &c.PreparedBytes, &c.DelayedListed, &c.DeadListed, &c.DeadBytes, &c.DeadDropped, &c.DeadDue)
+	}
+	return r.Err("the counters of a consumer group")
+}
+
+// ReadCount returns a group's counters. Held counts only the messages that are in flight or in a retry
+// delay now, whereas the stored counter also includes expired holds.
+func ReadCount(v *state.View, group uint64) Count {
+	count := readCount(v, group)
+	if count.Held > 0 {
+		count.Held = min(count.Held, countTimers(v, group))
+	}
+	return count
+}
+
+// ListNonEmptyGroups returns the numbers of the groups that have messages or dead letters.
+func ListNonEmptyGroups(r state.Reader) (groups []uint64) {
+	r.Scan(Counts, nil, nil, func(key, row []byte) bool {
+		if c := (Count{}); c.decode(row) == nil && c.Messages+c.Delayed+c.Prepared+c.Dead > 0 {
+			groups = append(groups, readGroup(key))
+		}
+		return true
+	})
+	return groups
+}
+
+func readCount(r state.Reader, group uint64) (c Count) {
+	row, ok := r.Get(Counts, groupPrefix(group))
+	if !ok {
+		return c
+	}
+	if err := c.decode(row); err != nil {
+		if _, applying := r.(*state.Tx); applying {
+			panic(err) // corrupt row: the state machine stops the node
+		}
+	}
+	return c
+}
+
+func (c *Count) write(tx *state.Tx, group uint64) {
+	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held,
+		c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
+	if c.CountV2 != (CountV2{}) {
+		row = record.AppendUints(row, c.Prepared, c.PreparedBytes, c.DelayedListed, c.DeadListed, c.DeadBytes, c.DeadDropped, c.DeadDue)
+	}
+	tx.Put(Counts, groupPrefix(group), row)
+}
+
+// countCache holds the counters of the groups that a command changes, in order of first use. Most
+// commands touch one group, and a short linear search is faster than a map.
+type countCache []groupCount
+
+type groupCount struct {
+	group uint64
+	count *Count
+}
+
+func (c *countCache) get(tx *state.Tx, group uint64) *Count {
+	for i := len(*c) - 1; i >= 0; i-- {
+		if (*c)[i].group == group {
+			return (*c)[i].count
+		}
+	}
+	count := readCount(tx, group)
+	*c = append(*c, groupCount{group, &count})
+	return &count
+}
+
+// write stores the counters. If ready is set, it also wakes the consumers that wait on these groups.
+func (c countCache) write(tx *state.Tx, ready bool) {
+	for _, g := range c {
+		g.count.write(tx, g.group)
+		if ready {
+			emitReady(tx, g.group)
+		}
+	}
+}

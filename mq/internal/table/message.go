@@ -1,0 +1,76 @@
+package table
+
+import (
+	"github.com/zeebo/xxh3"
+
+	"nekoq/services/record"
+)
+
+// Message is a message as its producer sent it.
+type Message struct {
+	Key      string // routing key, which bindings match
+	UniqueID string // deduplicates publishes within the topic's window
+	Reply    string // address for a reply
+	Priority uint8
+	TTL      uint64 // milliseconds; 0 selects the queue's TTL
+	Headers  []Header
+	Data     []byte
+}
+
+// Header is a message header. A name may occur several times.
+type Header struct{ Name, Value string }
+
+// EncodeMessage encodes a message. The Raft log and the state use the same encoding.
+func EncodeMessage(m *Message) []byte {
+	size := 24 + len(m.Key) + len(m.UniqueID) + len(m.Reply) + len(m.Data)
+	for _, h := range m.Headers {
+		size += 6 + len(h.Name) + len(h.Value)
+	}
+	b := make([]byte, 0, size)
+	b = record.AppendBytes(b, m.Key)
+	b = record.AppendBytes(b, m.UniqueID)
+	b = record.AppendBytes(b, m.Reply)
+	b = record.AppendUints(append(b, m.Priority), m.TTL, uint64(len(m.Headers)))
+	for _, h := range m.Headers {
+		b = record.AppendBytes(record.AppendBytes(b, h.Name), h.Value)
+	}
+	return append(b, m.Data...)
+}
+
+// DecodeMessage is the inverse of EncodeMessage. The message's Data aliases b.
+func DecodeMessage(b []byte) (m Message, err error) {
+	r := record.NewReader(b)
+	m.Key, m.UniqueID, m.Reply = string(r.Bytes()), string(r.Bytes()), string(r.Bytes())
+	m.Priority, m.TTL = r.Byte(), r.Uint()
+	if n := r.CountOf(2); n > 0 {
+		m.Headers = make([]Header, n)
+		for i := range m.Headers {
+			m.Headers[i] = Header{string(r.Bytes()), string(r.Bytes())}
+		}
+	}
+	m.Data = r.Rest()
+	return m, r.Err("a message")
+}
+
+func (m *Message) header(name string) (values []string) {
+	for _, h := range m.Headers {
+		if h.Name == name {
+			values = append(values, h.Value)
+		}
+	}
+	return values
+}
+
+// orderingHash returns the hash of the message's ordering key, or 0 if it has none. by is the topic's OrderBy.
+func (m *Message) orderingHash(by string) uint64 {
+	text := ""
+	if by == "key" {
+		text = m.Key
+	} else if values := m.header(by[min(len(by), len("header:")):]); by != "" && len(values) > 0 {
+		text = values[0]
+	}
+	if text == "" {
+		return 0
+	}
+	return xxh3.HashString(text) | 1 // never 0, which means unordered
+}

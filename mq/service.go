@@ -22,6 +22,7 @@ import (
 	"nekoq/mq/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/lease"
+	"nekoq/services/lease/leasetable"
 	"nekoq/services/limits"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
@@ -41,6 +42,11 @@ const (
 
 // Register declares the service's tables and commands.
 func Register(reg *state.Registry) { table.Register(reg) }
+
+// RegisterLeases declares the leases on which the connections of the AMQP listener depend.
+func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
+	table.RegisterLeases(reg, leases)
+}
 
 // Deps holds the dependencies of a Service.
 type Deps struct {

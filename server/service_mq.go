@@ -14,6 +14,7 @@ import (
 	"nekoq/server/system"
 	"nekoq/services/errs"
 	"nekoq/services/grpclistener"
+	"nekoq/services/lease/leasetable"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
@@ -26,7 +27,10 @@ const (
 
 var mqService = service{
 	name: "mq", toggle: "mq", needs: []string{compLease},
-	register: func(reg *state.Registry, _ byType) { mq.Register(reg) },
+	register: func(reg *state.Registry, shared byType) {
+		mq.Register(reg)
+		mq.RegisterLeases(reg, mustGet[*leasetable.Owners](shared))
+	},
 	start: func(_ context.Context, n *node) (running, error) {
 		s, err := mq.New(mq.Deps{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,

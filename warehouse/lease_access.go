@@ -83,6 +83,8 @@ func forEachAttached(r state.Reader, id uint64, keyAction auth.Action, fn func(a
 		switch {
 		case owner == leasetable.OwnerScheduling: // a job worker, whose area is not known here
 			return fn(auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "scheduling", Kind: "worker"}})
+		case owner == leasetable.OwnerMQ: // an AMQP listener, whose end deletes the exclusive queues of all its clients
+			return fn(auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "queue"}.StartingWith("")})
 		case owner != leasetable.OwnerWarehouse:
 			return true
 		case !bytes.HasPrefix(key, systemPrefix):

@@ -31,6 +31,12 @@ const (
 	dueFill                             // continue a consumer's backfill
 )
 
+// The kinds of timer for AMQP.
+const (
+	dueLease byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
+	dueQueue                    // delete an unused queue
+)
+
 func dueKey(at uint64, kind byte, key []byte) []byte {
 	b := make([]byte, 0, 9+len(key))
 	return append(append(binary.BigEndian.AppendUint64(b, at), kind), key...)
@@ -149,6 +155,14 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 		return trimAge(r.tx, readGroup(key), r.now), nil
 	case dueStream, dueStreamMessage, dueFill:
 		return r.handleStream(kind, key)
+	case dueLease, dueQueue:
+		if err := r.flush(); err != nil { // both read and write the counters themselves
+			return false, err
+		}
+		if kind == dueQueue {
+			return expireQueue(r.tx, key, r.now)
+		}
+		return releaseLease(r.tx, binary.BigEndian.Uint64(key))
 	case dueOverflow:
 		queue := queueOf(r.tx, readGroup(key))
 		r.markForEviction(&queue, readGroup(key))

@@ -245,4 +245,6 @@ func Register(reg *state.Registry) {
 	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhookWithOptions)
 	reg.Unaudited("the sender records the endpoint's status", KindSetWebhookStatus)
+
+	registerAMQP(reg)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func register(reg *state.Registry) {
-	leasetable.Register(reg)
+	RegisterLeases(reg, leasetable.Register(reg))
 	Register(reg)
 }
 

@@ -85,6 +85,7 @@ func (t *Topic) Fields(c *record.Codec) {
 type Queue struct {
 	QueueSpec
 	Stamp
+	AMQP *AMQPQueue // nil unless an AMQP client has declared it
 }
 
 // QueueSpec is the user's definition of a queue. Durations are in milliseconds, and 0 means none.
@@ -130,8 +131,11 @@ func (s *QueueSpec) fields(c *record.Codec) {
 func (q *Queue) Fields(c *record.Codec) {
 	q.QueueSpec.fields(c)
 	q.Stamp.fields(c)
-	if c.More(q.QueueOptions != QueueOptions{}) {
+	if c.More(q.QueueOptions != QueueOptions{} || q.AMQP != nil) {
 		q.QueueOptions.fields(c)
+	}
+	if c.More(q.AMQP != nil) {
+		record.Optional(c, &q.AMQP, record.Struct[AMQPQueue])
 	}
 }
 

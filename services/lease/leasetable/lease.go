@@ -42,6 +42,7 @@ const (
 	OwnerNaming     Owner = 2
 	OwnerScheduling Owner = 3
 	OwnerNumgen     Owner = 4
+	OwnerMQ         Owner = 5
 )
 
 // Lease is a row of TableLeases.

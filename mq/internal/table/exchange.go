@@ -1,0 +1,5 @@
+package table
+
+import "nekoq/services/state"
+
+func registerExchanges(*state.Registry) {}

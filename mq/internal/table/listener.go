@@ -1,0 +1,117 @@
+package table
+
+import (
+	"encoding/binary"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/lease/leasetable"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// A node's AMQP listener has one lease while it has connections. Their deliveries, consumers and
+// exclusive queues depend on that lease, so the death of the node releases them.
+
+// Listeners is the table of the listeners' leases: node ID → lease ID.
+const Listeners state.TableID = 0x160
+
+// KindOpenListener grants a listener's lease, and ends the previous lease of the same node.
+const KindOpenListener command.Kind = 0x5040
+
+func registerListeners(reg *state.Registry) { reg.Table(Listeners, "mq_listeners") }
+
+// RegisterLeases declares the command and the hook for the listeners' leases.
+func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
+	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
+	reg.Handle(KindOpenListener, "mq_open_listener", AMQPVersion, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		return applyOpenListener(tx, cmd, leases)
+	})
+	reg.Feature("AMQP", KindOpenListener)
+	reg.Unaudited("a node manages its own lease", KindOpenListener)
+}
+
+// Client identifies an AMQP connection in the cluster. The zero value is no connection.
+type Client struct {
+	Lease      uint64 // the lease of the node's listener
+	Connection uint64 // unique within the lease
+}
+
+// Fields defines the stored encoding.
+func (c *Client) Fields(codec *record.Codec) {
+	codec.Uint(&c.Lease)
+	codec.Uint(&c.Connection)
+}
+
+// OpenListener is the payload of KindOpenListener. The result is a Client without a Connection.
+type OpenListener struct {
+	Node string
+	TTL  uint64 // milliseconds
+}
+
+// Fields defines the stored encoding.
+func (o *OpenListener) Fields(c *record.Codec) {
+	c.String(&o.Node)
+	c.Uint(&o.TTL)
+}
+
+func applyOpenListener(tx *state.Tx, cmd *command.Command, leases *leasetable.Owners) ([]byte, error) {
+	p, err := record.Decode[OpenListener](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	grant := leasetable.Grant{TTL: p.TTL, Owner: leasetable.OwnerMQ}
+	if err := leasetable.CheckGrant(tx, grant); err != nil {
+		return nil, err
+	}
+
+	// The clients of a restarted node need their exclusive queues back before the old lease would expire.
+	node := []byte(p.Node)
+	if row, ok := tx.Get(Listeners, node); ok {
+		if err := leases.Revoke(tx, binary.BigEndian.Uint64(row), cmd); err != nil {
+			return nil, err
+		}
+	}
+
+	lease := grant.Apply(tx)
+	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
+	tx.Put(Listeners, node, leaseKey(lease.ID))
+	return record.Encode(&Client{Lease: lease.ID}), nil
+}
+
+func leaseKey(lease uint64) []byte { return binary.BigEndian.AppendUint64(nil, lease) }
+
+// checkLease rejects a command of a listener whose lease has ended, because nothing would release what it acquires.
+func checkLease(r state.Reader, lease uint64) error {
+	if l, ok := leasetable.Find(r, lease); !ok || l.Owner != leasetable.OwnerMQ {
+		return errs.New(errs.SessionExpired, "the node lost contact with the cluster, which released its connections; connect again")
+	}
+	return nil
+}
+
+// onLeasesEnded releases what fits into the command, and leaves the rest to a timer.
+func onLeasesEnded(tx *state.Tx, ends []leasetable.End) error {
+	for _, end := range ends {
+		if row, ok := tx.Get(Listeners, end.Keys[0]); ok && binary.BigEndian.Uint64(row) == end.Lease {
+			tx.DeleteFound(Listeners, end.Keys[0])
+		}
+
+		done, err := releaseLease(tx, end.Lease)
+		if err != nil {
+			return err
+		}
+		if !done {
+			tx.Put(Due, dueKey(wallOf(tx), dueLease, leaseKey(end.Lease)), nil)
+		}
+	}
+	return nil
+}
+
+// releaseLease releases a batch of what depended on an ended lease, and reports whether nothing is left.
+// Deliveries come first, so that the next single active consumer starts with the oldest message.
+func releaseLease(tx *state.Tx, lease uint64) (done bool, err error) {
+	if done, err = releaseHolds(tx, lease); !done || err != nil {
+		return done, err
+	}
+	return releaseClients(tx, lease)
+}

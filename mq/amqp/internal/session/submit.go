@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 
 // retryTimeout bounds the retries of one command while others succeed.
 const retryTimeout = 30 * time.Second
+
+// errStorageFull also matches the error of a follower with a full disk, which wraps that code.
+var errStorageFull = &errs.Error{Code: errs.StorageFull}
 
 func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte) ([]byte, error) {
 	id, ok := l.requests.begin(l.ctx)
@@ -44,7 +48,7 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 			l.lose(err)
 		case failure.Code != errs.OutcomeUnknown && !failure.Retryable():
 			return nil, err
-		case !maybeApplied && (timedOut || failure.Code == errs.StorageFull):
+		case !maybeApplied && (timedOut || errors.Is(err, errStorageFull)):
 			return nil, err
 		case timedOut: // only the end of the lease releases what the command may have acquired
 			l.lose(err)

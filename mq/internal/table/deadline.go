@@ -20,6 +20,9 @@ const (
 	// recheckAfter is how long a node waits before it checks an apparently expired hold again, in case
 	// its own clock is ahead.
 	recheckAfter = 20
+	// leasedTimeLeft stands in for the time left of a leased hold, whose end is not known. Timers that wait
+	// for the end of a hold check again after this time.
+	leasedTimeLeft = 60_000
 )
 
 // instant is a reading of both clocks, in milliseconds.
@@ -50,6 +53,9 @@ func (h *Hold) endAfter(tx *state.Tx, now instant, duration uint64) {
 
 // timeLeft returns the milliseconds until the hold expires, or 0 if it has expired.
 func (h *Hold) timeLeft(now instant) uint64 {
+	if h.Lease != 0 {
+		return leasedTimeLeft
+	}
 	return timer{leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline}.timeLeft(now)
 }
 

@@ -113,16 +113,29 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	s := settleOp{tx: tx, work: workIndexOf(tx), p: &p, now: instantOf(tx), wall: uint64(cmd.Time) / 1e6}
-	result, err := s.run()
+	result, err := settleReceipts(tx, &p, uint64(cmd.Time)/1e6)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.counts.limitDead(tx); err != nil {
-		return nil, err
-	}
-	s.counts.write(tx, s.wakeConsumers)
 	return record.Encode(&result), nil
+}
+
+// settleReceipts applies a Settle that has passed checkSettleSize. It reads and writes the counters itself.
+func settleReceipts(tx *state.Tx, p *Settle, wall uint64) (Settled, error) {
+	s := beginSettle(tx, p, wall)
+	defer s.close()
+
+	var result Settled
+	for i, receipt := range p.Receipts {
+		reason, accepted, err := s.settle(receipt)
+		if err != nil {
+			return result, err
+		}
+		if !accepted {
+			result.Rejected = append(result.Rejected, Rejection{uint64(i), reason})
+		}
+	}
+	return result, s.finish()
 }
 
 // checkSettleSize rejects a command that could copy more than state.MaxAtomicBytes into dead letters.
@@ -171,22 +184,23 @@ type settleOp struct {
 	entry Entry
 }
 
-func (s *settleOp) run() (result Settled, _ error) {
-	s.held, s.messages = s.tx.Lookup(Held), s.tx.Lookup(Messages)
-	defer s.held.Close()
-	defer s.messages.Close()
+func beginSettle(tx *state.Tx, p *Settle, wall uint64) settleOp {
+	return settleOp{tx: tx, work: workIndexOf(tx), p: p, now: instantOf(tx), wall: wall, held: tx.Lookup(Held), messages: tx.Lookup(Messages)}
+}
 
-	for i, receipt := range s.p.Receipts {
-		reason, accepted, err := s.settle(receipt)
-		if err != nil {
-			return result, err
-		}
-		if !accepted {
-			result.Rejected = append(result.Rejected, Rejection{uint64(i), reason})
-		}
-	}
+// finish writes the changes that were cached across messages.
+func (s *settleOp) finish() error {
 	s.stream.finish()
-	return result, nil
+	if err := s.counts.limitDead(s.tx); err != nil {
+		return err
+	}
+	s.counts.write(s.tx, s.wakeConsumers)
+	return nil
+}
+
+func (s *settleOp) close() {
+	s.held.Close()
+	s.messages.Close()
 }
 
 // settle applies the command's action to one receipt. reason is meaningful only if accepted is false.
@@ -300,8 +314,9 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	}
 
 	// After a broken connection, a consumer cannot know whether its acknowledgement arrived. Keep the
-	// hold until the consumer releases it, so that a repeated acknowledgement succeeds.
-	if topic != nil && topic.Level == ExactlyOnce {
+	// hold until the consumer releases it, so that a repeated acknowledgement succeeds. A leased hold ends
+	// with its connection, so nobody could repeat it.
+	if topic != nil && topic.Level == ExactlyOnce && hold.Lease == 0 {
 		hold.Acked, hold.History = true, nil
 		s.tx.Put(Held, key, record.Encode(hold))
 		s.tx.Put(Due, dueKey(s.wall+PreparedFor, dueAckedHold, key), nil)
@@ -332,7 +347,7 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold, wasHeld bool) {
 
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
 	prevUntil := hold.LeaseDeadline
-	hold.LeaseDeadline, hold.WallDeadline = s.now.lease+leasetable.Slack+timeout, 0
+	hold.LeaseDeadline, hold.WallDeadline, hold.Lease = s.now.lease+leasetable.Slack+timeout, 0, 0
 	if hold.LeaseDeadline < prevUntil && s.tx.AtLeastVersion(2) { // waiting consumers would sleep until the old deadline
 		emitReady(s.tx, at.group)
 	}
@@ -354,6 +369,9 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 	hold.recordFailure(reason)
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter
+		if hold.Lease != 0 {
+			reason = "delivered too often"
+		}
 		return s.deadLetter(at, entry, reason)
 	}
 
@@ -367,7 +385,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 
 // requeueAfter makes a held message deliverable again after delay milliseconds.
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
-	hold.Requeued, hold.LeaseDeadline, hold.WallDeadline = true, s.now.lease, 0
+	hold.Requeued, hold.LeaseDeadline, hold.WallDeadline, hold.Lease = true, s.now.lease, 0, 0
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}

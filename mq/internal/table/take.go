@@ -27,6 +27,9 @@ type Hold struct {
 	// In a group with a Consumer, these are the group-wide sequence numbers of the message's latest and
 	// first delivery.
 	Delivery, FirstDelivery uint64
+
+	// Lease is the listener's lease with which the hold ends, instead of at a deadline (leased_holds.go).
+	Lease uint64
 }
 
 // Attempt records a failed delivery.
@@ -55,12 +58,15 @@ func (h *Hold) Fields(c *record.Codec) {
 	c.Uint(&h.Since)
 	c.Bool(&h.Acked)
 	record.List(c, &h.History, record.Struct[Attempt])
-	if c.More(h.WallDeadline != 0 || h.Delivery != 0) {
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0) {
 		c.Uint(&h.WallDeadline)
 	}
-	if c.More(h.Delivery != 0) {
+	if c.More(h.Delivery != 0 || h.Lease != 0) {
 		c.Uint(&h.Delivery)
 		c.Uint(&h.FirstDelivery)
+	}
+	if c.More(h.Lease != 0) {
+		c.Uint(&h.Lease)
 	}
 }
 
@@ -191,6 +197,7 @@ type takeOp struct {
 	queue Queue
 	group uint64
 	count Count
+	lease uint64 // the lease of the new holds; 0 gives them a deadline
 
 	consumer *consumerTake // nil for a group without a Consumer, and in a sweep
 
@@ -354,11 +361,9 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	hold.Attempts++
 	t.recordDelivery(at, hold)
 	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
-	timeout := t.ackTimeout(hold.Attempts)
-	hold.endAfter(t.tx, t.now, timeout)
 	hold.Final = hold.Attempts >= t.maxDeliveries()
+	timeout := t.startHold(location{t.group, at}, hold)
 	t.tx.Put(Held, key, record.Encode(hold))
-	t.addTimer(timerOf(location{t.group, at}, hold))
 	if entry.Order != 0 {
 		t.workerKeys[entry.Order] = true
 		t.work.blocked.Delete(blockedMessage{entry.Order, location{t.group, at}})
@@ -377,6 +382,21 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 		HeldFor:  timeout,
 	})
 	return nil
+}
+
+// startHold sets the end of a new hold and adds it to the index. It returns the acknowledgement timeout,
+// which is 0 under a lease.
+func (t *takeOp) startHold(at location, hold *Hold) (timeout uint64) {
+	if t.lease != 0 {
+		hold.Lease, hold.LeaseDeadline, hold.WallDeadline = t.lease, 0, 0
+		t.work.addLeased(at, hold)
+		return 0
+	}
+
+	timeout = t.ackTimeout(hold.Attempts)
+	hold.endAfter(t.tx, t.now, timeout)
+	t.addTimer(timerOf(at, hold))
+	return timeout
 }
 
 // addTimer adds a timer to the index. It buffers the timer of an unordered message, so that the following

@@ -25,6 +25,10 @@ type workIndex struct {
 	// finalTimers holds the timers of last allowed deliveries, by time. The leader's loop watches them,
 	// because there may be no take to dead-letter their messages.
 	finalTimers *btree.BTreeG[timer]
+	// leased holds the messages that are in flight under a lease, and so have no timer.
+	leased *btree.BTreeG[leasedHold]
+	// leasedCounts holds the number of such messages in each group that has any.
+	leasedCounts *btree.BTreeG[leasedCount]
 	// busy holds the ordering keys that have messages in flight or in a retry delay.
 	busy *btree.BTreeG[busyKey]
 	// blocked holds the messages that wait for their ordering key. The first message of a key may also be in free.
@@ -34,11 +38,11 @@ type workIndex struct {
 	// backlogs counts the messages of recently seen ordering keys. It may lose entries at any time.
 	backlogs map[orderingKey]backlog
 	// cursors holds the scan position for each priority of each group. Every message before a cursor has
-	// a timer, or is in free or blocked.
+	// a timer, or is in leased, free or blocked.
 	cursors *btree.BTreeG[cursor]
 
 	// Path hints help because adjacent timers are usually added and removed together.
-	timersHint, wallTimersHint btree.PathHint
+	timersHint, wallTimersHint, leasedHint btree.PathHint
 
 	// visited counts the rows that takes have read. Only tests look at it.
 	visited int
@@ -127,6 +131,8 @@ func (w *workIndex) clear() {
 	w.finalTimers = newTree(func(a, b timer) bool {
 		return a.leaseDeadline < b.leaseDeadline || a.leaseDeadline == b.leaseDeadline && a.less(b.location)
 	})
+	w.leased = newTree(leasedHold.less)
+	w.leasedCounts = newTree(func(a, b leasedCount) bool { return a.group < b.group })
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
 	w.blocked = newTree(blockedMessage.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
@@ -147,7 +153,11 @@ func (w *workIndex) Rebuild(r state.Reader) {
 			return true
 		}
 		at := location{group: readGroup(k), slot: readSlot(k)}
-		w.addTimer(timerOf(at, &hold))
+		if hold.Lease != 0 {
+			w.addLeased(at, &hold)
+		} else {
+			w.addTimer(timerOf(at, &hold))
+		}
 
 		cur, _ := w.cursors.Get(cursor{group: at.group, rank: at.rank})
 		cur.group, cur.rank, cur.heldUpTo = at.group, at.rank, at.ID // rows come in order
@@ -162,7 +172,10 @@ func (w *workIndex) Change(state.TableID, []byte, []byte) {}
 
 // Freeze returns a copy-on-write snapshot of the trees that views read.
 func (w *workIndex) Freeze() any {
-	return &workIndex{free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy()}
+	return &workIndex{
+		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
+		leasedCounts: w.leasedCounts.Copy(),
+	}
 }
 
 // Save returns a function that restores the index, to roll back a command of several steps.
@@ -170,6 +183,7 @@ func (w *workIndex) Save() func() {
 	saved := workIndex{
 		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		busy: w.busy.Copy(), blocked: w.blocked.Copy(), spans: w.spans.Copy(), cursors: w.cursors.Copy(),
+		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(),
 	}
 	return func() { *w = saved }
 }
@@ -196,6 +210,10 @@ func (w *workIndex) setTimer(t timer) {
 // dropTimer removes a held message from the index. If its timer has already fired, it removes the message
 // from free and blocked instead, and returns false.
 func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
+	if h.Lease != 0 {
+		return w.dropLeased(at, h)
+	}
+
 	var t timer
 	w.timers.AscendHint(timerOf(at, h), func(found timer) bool {
 		t = found
@@ -320,9 +338,9 @@ func (w *workIndex) removeEntry(at location, hash uint64) {
 
 // resetScan makes the next take scan a group from the start, so that replayed messages need not stay in
 // free. The scan finds only messages without a row in Held, so the others remain in free. A group with
-// blocked messages is not reset, to avoid scanning them.
+// blocked or leased messages is not reset, to avoid scanning them.
 func (w *workIndex) resetScan(tx *state.Tx, group uint64) {
-	if _, anyBlocked := w.firstBlocked(orderingKey{group: group}); anyBlocked {
+	if _, anyBlocked := w.firstBlocked(orderingKey{group: group}); anyBlocked || w.countLeased(group) > 0 {
 		return
 	}
 
@@ -438,9 +456,24 @@ func AnyHeld(v *state.View) bool {
 }
 
 // countTimers returns how many messages of a group are in flight or in a retry delay.
-func countTimers(v *state.View, group uint64) (running uint64) {
-	now := instantOf(v)
-	v.Frozen(IndexWork).(*workIndex).timers.Ascend(timer{location: location{group: group}, leaseDeadline: now.lease + 1}, func(t timer) bool {
+func countTimers(v *state.View, group uint64) uint64 {
+	return v.Frozen(IndexWork).(*workIndex).countHeld(group, instantOf(v))
+}
+
+// ReadyMessages returns how many messages of a group are neither in flight nor in a retry delay.
+func ReadyMessages(v *state.View, group uint64) uint64 {
+	count := ReadCount(v, group)
+	return count.Messages - count.Held
+}
+
+// readyMessages is ReadyMessages for an applier that has the group's current counters.
+func readyMessages(tx *state.Tx, group uint64, count *Count) uint64 {
+	return count.Messages - workIndexOf(tx).countHeld(group, instantOf(tx))
+}
+
+func (w *workIndex) countHeld(group uint64, now instant) uint64 {
+	running := w.countLeased(group)
+	w.timers.Ascend(timer{location: location{group: group}, leaseDeadline: now.lease + 1}, func(t timer) bool {
 		if t.group == group && t.timeLeft(now) > 0 {
 			running += uint64(t.preceding) + 1
 		}

@@ -1,0 +1,107 @@
+package table
+
+import (
+	"slices"
+
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// The leader learns of a new message first, so its consumers would win every race for it. When a queue has
+// consumers on several nodes, the nodes with unused credit therefore join a waitlist and take turns. Any
+// node may take the messages for which the others have no credit, so a backlog never waits for a turn.
+
+// Waitlists is the table of the nodes that wait for messages: group → Waitlist.
+const Waitlists state.TableID = 0x16e
+
+// Waitlist is a row of Waitlists. It is sorted by descending priority, and then in the order of the turns.
+type Waitlist []Waiter
+
+// Waiter describes the consumers of one node that have credit.
+type Waiter struct {
+	Lease     uint64
+	Priority  int64
+	Consumers uint64 // a turn lasts for one message per consumer
+	Credit    uint64 // messages
+	Served    uint64 // messages received in the current turn
+}
+
+// Fields defines the stored encoding.
+func (l *Waitlist) Fields(c *record.Codec) {
+	record.List(c, (*[]Waiter)(l), func(c *record.Codec, w *Waiter) {
+		c.Uint(&w.Lease)
+		c.Int(&w.Priority)
+		c.Uint(&w.Consumers)
+		c.Uint(&w.Credit)
+		c.Uint(&w.Served)
+	})
+}
+
+// ReadWaitlist returns the waitlist of a group, which is usually empty.
+func ReadWaitlist(r state.Reader, group uint64) (Waitlist, error) {
+	list, _, err := readRow[Waitlist](r, Waitlists, groupPrefix(group))
+	return list, err
+}
+
+// Index returns the position of a node, or -1.
+func (l Waitlist) Index(lease uint64) int {
+	return slices.IndexFunc(l, func(w Waiter) bool { return w.Lease == lease })
+}
+
+// Share returns how many of the ready messages the node at position i may take.
+func (l Waitlist) Share(i int, ready uint64) uint64 {
+	consumers, reserved := l[i].Consumers, uint64(0)
+	for j, other := range l {
+		if j != i && other.Priority >= l[i].Priority {
+			consumers += other.Consumers
+			reserved += other.Credit
+		}
+	}
+
+	surplus := ready - min(ready, reserved)
+	if i > 0 {
+		return surplus
+	}
+	return max(surplus, (ready*l[i].Consumers+consumers-1)/consumers)
+}
+
+// with returns a copy of the list in which a node has the given credit and has received w.Served more
+// messages. The node keeps its position until its turn is over, and leaves if it has no credit.
+func (l Waitlist) with(w Waiter) Waitlist {
+	l = slices.Clone(l)
+	if i := l.Index(w.Lease); i >= 0 {
+		if w.Served += l[i].Served; w.Served < w.Consumers && w.Priority == l[i].Priority {
+			l[i] = w
+			return l
+		}
+		l = slices.Delete(l, i, i+1)
+	}
+	if w.Consumers == 0 {
+		return l
+	}
+
+	w.Served = 0
+	if lower := slices.IndexFunc(l, func(other Waiter) bool { return other.Priority < w.Priority }); lower >= 0 {
+		return slices.Insert(l, lower, w)
+	}
+	return append(l, w)
+}
+
+// replace stores next if it differs from l, and then wakes the nodes, because their shares have changed.
+func (l Waitlist) replace(tx *state.Tx, group uint64, next Waitlist) {
+	switch {
+	case slices.Equal(l, next):
+		return
+	case len(next) == 0:
+		tx.DeleteFound(Waitlists, groupPrefix(group))
+	default:
+		tx.Put(Waitlists, groupPrefix(group), record.Encode(&next))
+	}
+	emitReady(tx, group)
+}
+
+// leaveWaitlist removes a node that has lost a consumer. If it has others, it joins again.
+func leaveWaitlist(tx *state.Tx, group, lease uint64) {
+	list := mustRead[Waitlist](tx, Waitlists, groupPrefix(group))
+	list.replace(tx, group, list.with(Waiter{Lease: lease}))
+}

@@ -12,10 +12,15 @@ type Message struct {
 	UniqueID string // deduplicates publishes within the topic's window
 	Reply    string // address for a reply
 	Priority uint8
-	TTL      uint64 // milliseconds; 0 selects the queue's TTL
-	Headers  []Header
+	TTL      uint64   // milliseconds; 0 selects the queue's TTL
+	Headers  []Header // empty in an AMQP message; see TextHeaders
 	Data     []byte
+	AMQP     *Envelope // nil unless an AMQP client or a dead-letter exchange has published the message
 }
+
+// extendedMessage takes the place of the priority, which is at most MaxPriority before AMQPVersion. The
+// real priority and an optional Envelope follow it.
+const extendedMessage = 0xff
 
 // Header is a message header. A name may occur several times.
 type Header struct{ Name, Value string }
@@ -26,22 +31,34 @@ func EncodeMessage(m *Message) []byte {
 	for _, h := range m.Headers {
 		size += 6 + len(h.Name) + len(h.Value)
 	}
+	if m.AMQP != nil {
+		size += 16 + len(m.AMQP.Exchange) + len(m.AMQP.Properties)
+	}
+
 	b := make([]byte, 0, size)
 	b = record.AppendBytes(b, m.Key)
 	b = record.AppendBytes(b, m.UniqueID)
 	b = record.AppendBytes(b, m.Reply)
-	b = record.AppendUints(append(b, m.Priority), m.TTL, uint64(len(m.Headers)))
+	if m.AMQP != nil || m.Priority == extendedMessage {
+		b = m.AMQP.append(append(b, extendedMessage, m.Priority))
+	} else {
+		b = append(b, m.Priority)
+	}
+	b = record.AppendUints(b, m.TTL, uint64(len(m.Headers)))
 	for _, h := range m.Headers {
 		b = record.AppendBytes(record.AppendBytes(b, h.Name), h.Value)
 	}
 	return append(b, m.Data...)
 }
 
-// DecodeMessage is the inverse of EncodeMessage. The message's Data aliases b.
+// DecodeMessage is the inverse of EncodeMessage. The message's Data and AMQP properties alias b.
 func DecodeMessage(b []byte) (m Message, err error) {
 	r := record.NewReader(b)
 	m.Key, m.UniqueID, m.Reply = string(r.Bytes()), string(r.Bytes()), string(r.Bytes())
-	m.Priority, m.TTL = r.Byte(), r.Uint()
+	if m.Priority = r.Byte(); m.Priority == extendedMessage {
+		m.Priority, m.AMQP = r.Byte(), readEnvelope(&r)
+	}
+	m.TTL = r.Uint()
 	if n := r.CountOf(2); n > 0 {
 		m.Headers = make([]Header, n)
 		for i := range m.Headers {
@@ -53,7 +70,7 @@ func DecodeMessage(b []byte) (m Message, err error) {
 }
 
 func (m *Message) header(name string) (values []string) {
-	for _, h := range m.Headers {
+	for _, h := range m.TextHeaders() {
 		if h.Name == name {
 			values = append(values, h.Value)
 		}
@@ -63,10 +80,14 @@ func (m *Message) header(name string) (values []string) {
 
 // orderingHash returns the hash of the message's ordering key, or 0 if it has none. by is the topic's OrderBy.
 func (m *Message) orderingHash(by string) uint64 {
+	if by == "" {
+		return 0
+	}
+
 	text := ""
 	if by == "key" {
 		text = m.Key
-	} else if values := m.header(by[min(len(by), len("header:")):]); by != "" && len(values) > 0 {
+	} else if values := m.header(by[min(len(by), len("header:")):]); len(values) > 0 {
 		text = values[0]
 	}
 	if text == "" {

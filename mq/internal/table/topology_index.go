@@ -1,0 +1,317 @@
+package table
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// IndexTopology names the index that holds the whole topology in memory. Its frozen copy in a view is a *Topology.
+const IndexTopology = "mq_topology"
+
+// Topology is all topics, queues, groups and bindings at one revision. It is immutable once
+// frozen and may outlive the view that it came from.
+type Topology struct {
+	topics          *btree.Map[string, *boundTopic]
+	queues          *btree.Map[string, Queue]
+	groups          *btree.Map[string, NamedGroup] // queue, 0, name
+	byNumber        *btree.Map[uint64, string]     // number → key of a group, or name of a topic
+	streamsByPrefix *btree.Map[string, *Stream]    // literalPrefix of a subject, 0, name of its stream
+
+	byQueue    *btree.Map[string, *Binding] // queue, 0, row key
+	direct     *btree.Map[string, *Binding] // the subset of byQueue whose topic is at_most_once
+	alternates *btree.Map[string, string]   // alternate, 0, topic → topic
+}
+
+// NamedGroup is a group with its own name and that of its queue.
+type NamedGroup struct {
+	Queue, Name string
+	Group
+}
+
+// boundTopic is a topic with its bindings. It is copy-on-write: a change creates a new boundTopic that
+// shares most tree nodes.
+type boundTopic struct {
+	Topic
+	exists   bool                         // false while the index has bindings but no row for the topic
+	bindings *btree.Map[string, *Binding] // by row key
+	patterns *btree.Map[string, *Binding] // the bindings for which isExact is false
+	exact    *btree.Map[string, []string] // the exact bindings: routing key → sorted queues
+}
+
+// GetTopic returns the named topic and reports whether it exists.
+func (t *Topology) GetTopic(name string) (Topic, bool) {
+	topic, ok := t.topics.Get(name)
+	if !ok || !topic.exists {
+		return Topic{}, false
+	}
+	return topic.Topic, true
+}
+
+// GetQueue returns the named queue and reports whether it exists.
+func (t *Topology) GetQueue(name string) (Queue, bool) { return t.queues.Get(name) }
+
+// GetGroup returns the named group of a queue and reports whether it exists.
+func (t *Topology) GetGroup(queue, name string) (Group, bool) {
+	g, ok := t.groups.Get(string(GroupKey(queue, name)))
+	return g.Group, ok
+}
+
+// GetGroupByNumber returns the group with the given number and reports whether it still exists.
+func (t *Topology) GetGroupByNumber(number uint64) (NamedGroup, bool) {
+	key, ok := t.byNumber.Get(number)
+	if !ok {
+		return NamedGroup{}, false
+	}
+	return t.groups.Get(key)
+}
+
+// topicByNumber returns a topic that has not been deleted.
+func (t *Topology) topicByNumber(number uint64) (Topic, bool) {
+	name, _ := t.byNumber.Get(number)
+	return t.GetTopic(name)
+}
+
+// AscendTopics calls fn for each topic in name order, starting at from, until fn returns false.
+func (t *Topology) AscendTopics(from string, fn func(name string, topic Topic) bool) {
+	t.topics.Ascend(from, func(name string, topic *boundTopic) bool { return !topic.exists || fn(name, topic.Topic) })
+}
+
+// AscendQueues calls fn for each queue in name order, starting at from, until fn returns false.
+func (t *Topology) AscendQueues(from string, fn func(name string, queue Queue) bool) {
+	t.queues.Ascend(from, fn)
+}
+
+// AscendGroups calls fn for each group, ordered by queue and name, until fn returns false.
+func (t *Topology) AscendGroups(fn func(g NamedGroup) bool) {
+	t.groups.Scan(func(_ string, g NamedGroup) bool { return fn(g) })
+}
+
+// GroupsOf returns the groups of a queue, sorted by name.
+func (t *Topology) GroupsOf(queue string) []NamedGroup { return t.groupsOf(queue) }
+
+func (t *Topology) groupsOf(queue string) []NamedGroup {
+	return slices.Collect(withPrefix(t.groups, queue+"\x00"))
+}
+
+// Bindings returns the bindings of a topic, or of all topics if topic is "".
+func (t *Topology) Bindings(topic string) (all []Binding) {
+	t.topics.Ascend(topic, func(name string, bound *boundTopic) bool {
+		if topic != "" && name != topic {
+			return false
+		}
+		bound.bindings.Scan(func(_ string, b *Binding) bool {
+			all = append(all, *b)
+			return true
+		})
+		return true
+	})
+	return all
+}
+
+// BindingsOfQueue returns the bindings of a queue in the order of their topics.
+func (t *Topology) BindingsOfQueue(queue string) iter.Seq[*Binding] {
+	return withPrefix(t.byQueue, queue+"\x00")
+}
+
+// DirectBindings returns the bindings of a queue to at_most_once topics.
+func (t *Topology) DirectBindings(queue string) iter.Seq[*Binding] {
+	return withPrefix(t.direct, queue+"\x00")
+}
+
+// topicWithAlternate returns the first topic whose alternate is name, or "" if there is none.
+func (t *Topology) topicWithAlternate(name string) string {
+	for topic := range withPrefix(t.alternates, name+"\x00") {
+		return topic
+	}
+	return ""
+}
+
+// withPrefix returns the values whose keys start with prefix, in the order of the keys.
+func withPrefix[V any](tree *btree.Map[string, V], prefix string) iter.Seq[V] {
+	return func(yield func(V) bool) {
+		tree.Ascend(prefix, func(key string, value V) bool { return strings.HasPrefix(key, prefix) && yield(value) })
+	}
+}
+
+// topologyIndex is the state.Index that keeps a Topology in sync with the tables.
+type topologyIndex struct{ Topology }
+
+func newTopology() state.Index {
+	x := &topologyIndex{}
+	x.clear()
+	return x
+}
+
+func (x *topologyIndex) clear() {
+	x.Topology = Topology{
+		topics: btree.NewMap[string, *boundTopic](0), queues: btree.NewMap[string, Queue](0), groups: btree.NewMap[string, NamedGroup](0),
+		byNumber: btree.NewMap[uint64, string](0), streamsByPrefix: btree.NewMap[string, *Stream](0),
+		byQueue: btree.NewMap[string, *Binding](0), direct: btree.NewMap[string, *Binding](0), alternates: btree.NewMap[string, string](0),
+	}
+}
+
+// Rebuild reloads the index from the tables.
+func (x *topologyIndex) Rebuild(r state.Reader) {
+	x.clear()
+	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings)
+}
+
+// Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
+// indexed, and the next command that reads it reports the corruption.
+func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
+	name := string(key)
+	switch t {
+	case Topics:
+		x.changeTopic(name, value)
+	case Queues:
+		if queue, err := record.Decode[Queue](value); value != nil && err == nil {
+			x.queues.Set(name, queue)
+		} else if value == nil {
+			x.queues.Delete(name)
+		}
+	case Groups:
+		if group, err := record.Decode[Group](value); value != nil && err == nil {
+			queue, groupName, _ := strings.Cut(name, "\x00")
+			x.groups.Set(name, NamedGroup{Queue: queue, Name: groupName, Group: group})
+			x.byNumber.Set(group.Number, name)
+		} else if value == nil {
+			old, _ := x.groups.Delete(name)
+			x.byNumber.Delete(old.Number)
+		}
+	case Bindings:
+		x.changeBinding(name, value)
+	}
+}
+
+func (x *topologyIndex) changeTopic(name string, value []byte) {
+	bound := x.copyTopic(name)
+	prev := bound.Topic
+	if value == nil {
+		x.byNumber.Delete(bound.Number)
+		bound.Topic, bound.exists = Topic{}, false
+	} else if topic, err := record.Decode[Topic](value); err == nil {
+		x.byNumber.Set(topic.Number, name)
+		bound.Topic, bound.exists = topic, true
+	}
+	x.storeTopic(name, bound)
+
+	x.reindexStream(prev.Stream, bound.Stream)
+	x.alternates.Delete(prev.Alternate + "\x00" + name)
+	if bound.Alternate != "" {
+		x.alternates.Set(bound.Alternate+"\x00"+name, name)
+	}
+	if prev.Level != bound.Level {
+		bound.bindings.Scan(func(key string, b *Binding) bool {
+			x.indexBinding(key, b, bound.Level)
+			return true
+		})
+	}
+}
+
+func (x *topologyIndex) changeBinding(key string, value []byte) {
+	topic, _, _ := strings.Cut(key, "\x00")
+	bound := x.copyTopic(topic)
+	if old, ok := bound.bindings.Get(key); ok {
+		bound.remove(key, old)
+		x.byQueue.Delete(old.Queue + "\x00" + key)
+		x.direct.Delete(old.Queue + "\x00" + key)
+	}
+	if b, err := record.Decode[Binding](value); value != nil && err == nil {
+		bound.add(key, &b)
+		x.indexBinding(key, &b, bound.Level)
+	}
+	x.storeTopic(topic, bound)
+}
+
+// indexBinding lists a binding under its queue. level is the delivery level of the binding's topic.
+func (x *topologyIndex) indexBinding(key string, b *Binding, level Level) {
+	key = b.Queue + "\x00" + key
+	x.byQueue.Set(key, b)
+	if level == AtMostOnce {
+		x.direct.Set(key, b)
+	} else {
+		x.direct.Delete(key)
+	}
+}
+
+func (t *boundTopic) add(key string, b *Binding) {
+	t.bindings.Set(key, b)
+	if !b.isExact() {
+		t.patterns.Set(key, b)
+		return
+	}
+
+	queues, _ := t.exact.Get(b.Pattern)
+	at, _ := slices.BinarySearch(queues, b.Queue)
+	t.exact.Set(b.Pattern, slices.Concat(queues[:at], []string{b.Queue}, queues[at:]))
+}
+
+func (t *boundTopic) remove(key string, b *Binding) {
+	t.bindings.Delete(key)
+	if !b.isExact() {
+		t.patterns.Delete(key)
+		return
+	}
+
+	queues, _ := t.exact.Get(b.Pattern)
+	if len(queues) == 1 {
+		t.exact.Delete(b.Pattern)
+		return
+	}
+	at, _ := slices.BinarySearch(queues, b.Queue)
+	t.exact.Set(b.Pattern, slices.Concat(queues[:at], queues[at+1:]))
+}
+
+// copyTopic returns a mutable copy of a topic, because views may share the original.
+func (x *topologyIndex) copyTopic(name string) *boundTopic {
+	old, ok := x.topics.Get(name)
+	if !ok {
+		return &boundTopic{
+			bindings: btree.NewMap[string, *Binding](0),
+			patterns: btree.NewMap[string, *Binding](0),
+			exact:    btree.NewMap[string, []string](0),
+		}
+	}
+	return &boundTopic{
+		Topic:    old.Topic,
+		exists:   old.exists,
+		bindings: old.bindings.Copy(),
+		patterns: old.patterns.Copy(),
+		exact:    old.exact.Copy(),
+	}
+}
+
+func (x *topologyIndex) storeTopic(name string, bound *boundTopic) {
+	if !bound.exists && bound.bindings.Len() == 0 {
+		x.topics.Delete(name)
+		return
+	}
+	x.topics.Set(name, bound)
+}
+
+// Save returns a function that restores the index, to roll back a command of several steps.
+func (x *topologyIndex) Save() func() {
+	prev := x.Freeze().(*Topology)
+	return func() { x.Topology = *prev }
+}
+
+// Freeze returns a copy-on-write snapshot for a view.
+func (x *topologyIndex) Freeze() any {
+	return &Topology{
+		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(),
+		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
+		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(),
+	}
+}
+
+// topology returns the topology that a command sees, including its own changes.
+func topology(tx *state.Tx) *Topology { return &tx.Index(IndexTopology).(*topologyIndex).Topology }
+
+// ReadTopology returns the topology of a view.
+func ReadTopology(v *state.View) *Topology { return v.Frozen(IndexTopology).(*Topology) }

@@ -1,6 +1,9 @@
 package table
 
 import (
+	"iter"
+	"slices"
+
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -26,13 +29,7 @@ func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if row, bound := tx.Get(Bindings, b.key()); bound {
 		return row, nil
 	}
-
-	b.stamp(tx, cmd)
-	row := record.Encode(&b)
-	tx.Put(Bindings, b.key(), row)
-	clearConsumerFilters(tx, cmd, &b)
-	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, state.Created, b.Queue)
-	return row, nil
+	return putBinding(tx, cmd, &b), nil
 }
 
 func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -40,15 +37,56 @@ func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if listed := topology(tx).listedAs(&b); listed != nil {
+		b = *listed
+	}
 	row, bound := tx.Get(Bindings, b.key())
 	if !bound {
 		return nil, errs.New(errs.NotFound,
-			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.Queue, b.Topic, b.Pattern).
+			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.destination(), b.Topic, b.Pattern).
 			With(errs.Detail{Field: "key", Value: b.Pattern})
 	}
 
-	tx.Delete(Bindings, b.key())
-	clearConsumerFilters(tx, cmd, &b)
-	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, state.Deleted, b.Queue)
+	removeBinding(tx, cmd, &b)
 	return row, nil
+}
+
+// putBinding stores a new binding and returns its row.
+func putBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
+	b.stamp(tx, cmd)
+	row := record.Encode(b)
+	tx.Put(Bindings, b.key(), row)
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Created)
+	return row
+}
+
+// removeBinding deletes an existing binding at a user's request.
+func removeBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
+	tx.Delete(Bindings, b.key())
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Deleted)
+	autoDeleteExchanges(tx, []string{b.Topic})
+}
+
+func emitBinding(tx *state.Tx, b *Binding, action string) {
+	if b.ToTopic != "" {
+		emitTopology(tx, "binding", b.Topic+" → topic "+b.ToTopic, action)
+		return
+	}
+	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, action, b.Queue)
+}
+
+// unbindQueue deletes the bindings of a queue, and the auto-delete exchanges that have no others.
+func unbindQueue(tx *state.Tx, name string) {
+	autoDeleteExchanges(tx, deleteBindings(tx, topology(tx).BindingsOfQueue(name)))
+}
+
+// deleteBindings deletes the bindings of a destination that is being deleted, and returns their sources.
+func deleteBindings(tx *state.Tx, bindings iter.Seq[*Binding]) (sources []string) {
+	for _, b := range slices.Collect(bindings) {
+		tx.DeleteFound(Bindings, b.key())
+		sources = append(sources, b.Topic)
+	}
+	return slices.Compact(sources)
 }

@@ -1,27 +1,153 @@
 package table
 
-import "slices"
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+)
+
+// DefaultExchange is the name of the exchange that routes a message to the queues that its keys name. It
+// has no row and no bindings.
+const DefaultExchange = ""
+
+// Resolve returns the sorted, distinct names of the queues that receive a message with the given routing
+// keys, following bindings between exchanges and alternates.
+func (t *Topology) Resolve(topic string, keys []string, m *Message) []string {
+	for _, queues := range t.routes(topic, keys, m) {
+		return queues
+	}
+	return nil
+}
+
+// routes returns the topics in a chain of alternates through which a message reaches queues, each with the
+// sorted, distinct names of those queues. A caller continues only if none of them accepts the message.
+func (t *Topology) routes(topic string, keys []string, m *Message) iter.Seq2[string, []string] {
+	return func(yield func(string, []string) bool) {
+		r := router{topology: t, keys: keys, headers: messageHeaders{message: m}, origin: topic}
+		for name, more := topic, true; more; {
+			queues, alternate := r.route(name)
+			if len(queues) > 0 && !yield(name, queues) {
+				return
+			}
+			name, more = alternate, r.visit(alternate)
+		}
+	}
+}
 
 // Route returns the sorted, distinct names of the queues whose bindings to topic match a message. header
 // returns the message's values for a header name.
 func (t *Topology) Route(topic, key string, header func(name string) []string) []string {
-	bound, ok := t.topics.Get(topic)
-	if !ok {
-		return nil
-	}
-	exact, _ := bound.exact.Get(key)
-	if bound.patterns.Len() == 0 {
-		return exact
+	r := router{topology: t, keys: []string{key}, headers: messageHeaders{lookup: header}, origin: topic}
+	queues, _ := r.route(topic)
+	return queues
+}
+
+// router is the search for the queues of one message. It visits each topic once, because bindings between
+// exchanges and their alternates may form cycles.
+type router struct {
+	topology *Topology
+	keys     []string
+	headers  messageHeaders
+
+	origin  string
+	visited map[string]bool // the topics besides origin; nil until needed
+	queues  []string
+	topics  []string // destinations that have yet to be visited
+}
+
+// route returns the queues that the message reaches through the bindings of a topic, and the alternate to try
+// next. As in RabbitMQ, a matching binding to an exchange rules out the alternate, even if it leads to no queue.
+func (r *router) route(topic string) (queues []string, alternate string) {
+	r.queues = nil
+	if alternate = r.match(topic); len(r.topics) > 0 {
+		alternate = ""
 	}
 
-	// A queue's bindings are adjacent, so the rest of them can be skipped after a match.
-	queues, matched := slices.Clone(exact), ""
-	bound.patterns.Scan(func(_ string, b *Binding) bool {
-		if b.Queue != matched && matchesPattern(b.Pattern, key) && b.matchesHeaders(header) {
-			queues, matched = append(queues, b.Queue), b.Queue
+	for ; len(r.topics) > 0; r.topics = r.topics[1:] {
+		if !r.visit(r.topics[0]) {
+			continue
+		}
+		found := len(r.queues) + len(r.topics)
+		if next := r.match(r.topics[0]); len(r.queues)+len(r.topics) == found {
+			r.topics = append(r.topics, next)
+		}
+	}
+
+	slices.Sort(r.queues)
+	return slices.Compact(r.queues), alternate
+}
+
+// visit reports whether name is a topic that the search reaches for the first time.
+func (r *router) visit(name string) bool {
+	if name == "" || name == r.origin || r.visited[name] {
+		return false
+	}
+	if r.visited == nil {
+		r.visited = map[string]bool{}
+	}
+	r.visited[name] = true
+	return true
+}
+
+// match adds the destinations of a topic's matching bindings, and returns the topic's alternate.
+func (r *router) match(name string) (alternate string) {
+	if name == DefaultExchange {
+		for _, key := range r.keys {
+			if _, ok := r.topology.queues.Get(key); ok {
+				r.queues = append(r.queues, key)
+			}
+		}
+		return ""
+	}
+
+	topic, ok := r.topology.topics.Get(name)
+	if !ok {
+		return ""
+	}
+	r.matchUnder(topic.patterns, "", r.keys)
+	for i, key := range r.keys {
+		r.matchUnder(topic.exact, key, r.keys[i:i+1])
+		for start := key; start != "" && topic.patterns.Len() > 0; start = withoutLastWord(start) {
+			r.matchUnder(topic.patterns, start, r.keys[i:i+1])
+		}
+	}
+	return topic.Alternate
+}
+
+// matchUnder tests the bindings that a tree of boundTopic lists under the given literal words.
+func (r *router) matchUnder(tree *btree.Map[string, *Binding], literal string, keys []string) {
+	tree.Ascend(literal, func(entry string, b *Binding) bool {
+		if rest, ok := strings.CutPrefix(entry, literal); !ok || rest >= "\x01" {
+			return false
+		}
+		switch {
+		case !slices.ContainsFunc(keys, b.matchesKey) || !b.matchesHeaders(&r.headers):
+		case b.ToTopic != "":
+			r.topics = append(r.topics, b.ToTopic)
+		default:
+			r.queues = append(r.queues, b.Queue)
 		}
 		return true
 	})
-	slices.Sort(queues)
-	return slices.Compact(queues)
+}
+
+// reachableQueues returns the queues that some message of the given topics could reach.
+func (t *Topology) reachableQueues(topics []string) map[string]bool {
+	queues := map[string]bool{}
+	for r := (router{}); len(topics) > 0; topics = topics[1:] {
+		topic, ok := t.topics.Get(topics[0])
+		if !ok || !r.visit(topics[0]) {
+			continue
+		}
+		for _, b := range topic.bindings.Values() {
+			queues[b.Queue] = true
+		}
+		for _, b := range topic.toTopics.Values() {
+			topics = append(topics, b.ToTopic)
+		}
+		topics = append(topics, topic.Alternate)
+	}
+	return queues
 }

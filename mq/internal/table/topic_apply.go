@@ -2,6 +2,7 @@ package table
 
 import (
 	"reflect"
+	"strings"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -32,7 +33,12 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
 		return nil, notFound("topic", p.Name)
 	}
-	if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
+	if topic.Exchange == nil || p.Spec.Alternate != topic.Alternate {
+		if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
+			return nil, err
+		}
+	}
+	if err := topology(tx).checkAgainstAMQP(p.Name, &Topic{TopicSpec: p.Spec, Stream: topic.Stream}); err != nil {
 		return nil, err
 	}
 	if err := checkAgainstStreams(tx, &p, &topic); err != nil {
@@ -53,7 +59,8 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-// checkAlternates rejects a chain of alternate topics that has a missing topic or leads back to name.
+// checkAlternates rejects a chain of alternate topics that has a missing topic or leads back to name. It
+// stops at an exchange, for which AMQP allows both.
 func checkAlternates(r state.Reader, name, alternate string) error {
 	for next := alternate; next != ""; {
 		if next == name {
@@ -66,6 +73,9 @@ func checkAlternates(r state.Reader, name, alternate string) error {
 		}
 		if !exists {
 			return errs.New(errs.NotFound, "alternate: topic %q not found; create it first", next).With(errs.Detail{Field: "alternate", Value: next})
+		}
+		if topic.Exchange != nil {
+			break
 		}
 		next = topic.Alternate
 	}
@@ -85,20 +95,32 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	queues := topology(tx).queuesBoundTo(p.Name)
-	deleteRange(tx, Bindings, []byte(p.Name+"\x00"), []byte(p.Name+"\x01"))
-	tx.Delete(Topics, []byte(p.Name))
-	tx.Delete(Unrouted, topicKey(topic.Number))
-	tx.Delete(StreamStates, topicKey(topic.Number))
-	tx.Put(Leaving, topicKey(topic.Number), nil) // the leader's loop deletes its retained messages
-	emitTopology(tx, "topic", p.Name, state.Deleted, queues...)
+	autoDeleteExchanges(tx, deleteTopic(tx, p.Name, topic.Number))
 	return record.Encode(&topic), nil
+}
+
+// deleteTopic deletes a topic with the bindings from and to it, and returns the sources of the latter.
+func deleteTopic(tx *state.Tx, name string, number uint64) (sources []string) {
+	queues := topology(tx).queuesBoundTo(name)
+	deleteRange(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"))
+	sources = deleteBindings(tx, topology(tx).bindingsToTopic(name))
+
+	tx.Delete(Topics, []byte(name))
+	tx.Delete(Unrouted, topicKey(number))
+	tx.Delete(StreamStates, topicKey(number))
+	tx.Put(Leaving, topicKey(number), nil) // the leader's loop deletes its retained messages
+	emitTopology(tx, "topic", name, state.Deleted, queues...)
+	return sources
 }
 
 // CheckDeletion returns the reason why an existing topic cannot be deleted, or nil.
 func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	if err := checkChange("topic", p.Name, topic.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
 		return err
+	}
+	if strings.HasPrefix(p.Name, builtinPrefix) {
+		return errs.New(errs.FailedPrecond, "topic %q is a built-in AMQP exchange, which cannot be deleted", p.Name).
+			With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
 		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).

@@ -1,7 +1,8 @@
 package table
 
 import (
-	"strings"
+	"cmp"
+	"crypto/sha256"
 	"time"
 
 	"nekoq/services/record"
@@ -36,14 +37,15 @@ type Topic struct {
 	Number uint64
 	TopicSpec
 	Stamp
-	Stream *Stream // nil unless a JetStream client has defined it
+	Stream   *Stream   // nil unless a JetStream client has defined it
+	Exchange *Exchange // nil unless an AMQP client has declared it
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
 type TopicSpec struct {
 	Level           Level
 	Log             bool   // an event log, whose messages are stored outside the state
-	MaxMessageBytes uint64 // includes the headers
+	MaxMessageBytes uint64 // includes the headers; 0 leaves it to the node's setting
 	DedupeWindow    uint64 // how long a unique ID is remembered
 	OrderBy         string // source of the ordering key: "" (none), "key" or "header:NAME"
 	Alternate       string // the topic that gets messages that match no binding
@@ -76,8 +78,11 @@ func (t *Topic) Fields(c *record.Codec) {
 	c.Uint(&t.Number)
 	t.TopicSpec.fields(c)
 	t.Stamp.fields(c)
-	if c.More(t.Stream != nil) {
+	if c.More(t.Stream != nil || t.Exchange != nil) {
 		record.Optional(c, &t.Stream, record.Struct[Stream])
+	}
+	if c.More(t.Exchange != nil) {
+		record.Optional(c, &t.Exchange, record.Struct[Exchange])
 	}
 }
 
@@ -168,6 +173,9 @@ type Binding struct {
 	Headers      map[string]string
 	AnyHeader    bool // one of Headers is enough
 	Stamp
+
+	ToTopic string       // replaces Queue in a binding between exchanges
+	AMQP    *AMQPBinding // nil unless an AMQP client has made it; then Pattern is the binding key
 }
 
 // Fields defines the stored encoding. Topic, Queue and Pattern are also part of the row key.
@@ -178,15 +186,35 @@ func (b *Binding) Fields(c *record.Codec) {
 	c.StringMap(&b.Headers)
 	c.Bool(&b.AnyHeader)
 	b.Stamp.fields(c)
+	if c.Since(AMQPVersion, b.ToTopic != "" || b.AMQP != nil) {
+		c.String(&b.ToTopic)
+		record.Optional(c, &b.AMQP, record.Struct[AMQPBinding])
+	}
 }
 
 // key returns the binding's row key. Equal bindings have the same key, so binding is idempotent.
 func (b *Binding) key() []byte {
+	if b.AMQP != nil {
+		// No encoded headerMatch starts with 0, so the key differs from that of any other binding.
+		arguments := sha256.Sum256(b.AMQP.Arguments)
+		return []byte(b.keyPrefix() + b.Pattern + "\x00\x00" + string(arguments[:16]))
+	}
+
 	match := ""
 	if len(b.Headers) > 0 {
 		match = string(record.Encode(&headerMatch{b.Headers, b.AnyHeader}))
 	}
-	return []byte(strings.Join([]string{b.Topic, b.Queue, b.Pattern, match}, "\x00"))
+	return []byte(b.keyPrefix() + b.Pattern + "\x00" + match)
+}
+
+func (b *Binding) destination() string { return cmp.Or(b.ToTopic, b.Queue) }
+
+// keyPrefix returns the start of the keys of all bindings with the same source and destination.
+func (b *Binding) keyPrefix() string {
+	if b.ToTopic != "" {
+		return b.Topic + "\x00\x00" + b.ToTopic + "\x00"
+	}
+	return b.Topic + "\x00" + b.Queue + "\x00"
 }
 
 type headerMatch struct {

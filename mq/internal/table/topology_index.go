@@ -25,7 +25,8 @@ type Topology struct {
 
 	byQueue    *btree.Map[string, *Binding] // queue, 0, row key
 	direct     *btree.Map[string, *Binding] // the subset of byQueue whose topic is at_most_once
-	alternates *btree.Map[string, string]   // alternate, 0, topic → topic
+	byToTopic  *btree.Map[string, *Binding] // destination exchange, 0, row key
+	alternates *btree.Map[string, string]   // alternate, 0, topic → topic; without exchanges, whose alternate may be missing
 }
 
 // NamedGroup is a group with its own name and that of its queue.
@@ -39,9 +40,12 @@ type NamedGroup struct {
 type boundTopic struct {
 	Topic
 	exists   bool                         // false while the index has bindings but no row for the topic
-	bindings *btree.Map[string, *Binding] // by row key
-	patterns *btree.Map[string, *Binding] // the bindings for which isExact is false
-	exact    *btree.Map[string, []string] // the exact bindings: routing key → sorted queues
+	bindings *btree.Map[string, *Binding] // the bindings of queues, by row key
+	toTopics *btree.Map[string, *Binding] // the bindings of exchanges, by row key
+
+	// Each binding is also in one of these trees; see routeEntry.
+	exact    *btree.Map[string, *Binding] // routing key, 0, row key
+	patterns *btree.Map[string, *Binding] // the words before the first wildcard, 0, row key
 }
 
 // GetTopic returns the named topic and reports whether it exists.
@@ -105,10 +109,9 @@ func (t *Topology) Bindings(topic string) (all []Binding) {
 		if topic != "" && name != topic {
 			return false
 		}
-		bound.bindings.Scan(func(_ string, b *Binding) bool {
+		for _, b := range slices.Concat(bound.toTopics.Values(), bound.bindings.Values()) {
 			all = append(all, *b)
-			return true
-		})
+		}
 		return true
 	})
 	return all
@@ -117,6 +120,29 @@ func (t *Topology) Bindings(topic string) (all []Binding) {
 // BindingsOfQueue returns the bindings of a queue in the order of their topics.
 func (t *Topology) BindingsOfQueue(queue string) iter.Seq[*Binding] {
 	return withPrefix(t.byQueue, queue+"\x00")
+}
+
+// bindingsToTopic returns the bindings whose destination is the named exchange.
+func (t *Topology) bindingsToTopic(name string) iter.Seq[*Binding] {
+	return withPrefix(t.byToTopic, name+"\x00")
+}
+
+// bindingsBetween returns the bindings with the same source and destination as b.
+func (t *Topology) bindingsBetween(b *Binding) iter.Seq[*Binding] {
+	if b.ToTopic != "" {
+		return withPrefix(t.byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
+	}
+	return withPrefix(t.byQueue, b.Queue+"\x00"+b.keyPrefix())
+}
+
+// hasBinding reports whether a binding that equals b exists.
+func (t *Topology) hasBinding(b *Binding) bool {
+	tree := t.byQueue
+	if b.ToTopic != "" {
+		tree = t.byToTopic
+	}
+	_, ok := tree.Get(b.destination() + "\x00" + string(b.key()))
+	return ok
 }
 
 // DirectBindings returns the bindings of a queue to at_most_once topics.
@@ -153,6 +179,7 @@ func (x *topologyIndex) clear() {
 		topics: btree.NewMap[string, *boundTopic](0), queues: btree.NewMap[string, Queue](0), groups: btree.NewMap[string, NamedGroup](0),
 		byNumber: btree.NewMap[uint64, string](0), streamsByPrefix: btree.NewMap[string, *Stream](0),
 		byQueue: btree.NewMap[string, *Binding](0), direct: btree.NewMap[string, *Binding](0), alternates: btree.NewMap[string, string](0),
+		byToTopic: btree.NewMap[string, *Binding](0),
 	}
 }
 
@@ -163,14 +190,15 @@ func (x *topologyIndex) Rebuild(r state.Reader) {
 }
 
 // Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
-// indexed, and the next command that reads it reports the corruption.
+// indexed, and the next command that reads it reports the corruption. Queues and bindings are decoded from
+// a copy, because their AMQP arguments alias the row.
 func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	name := string(key)
 	switch t {
 	case Topics:
 		x.changeTopic(name, value)
 	case Queues:
-		if queue, err := record.Decode[Queue](value); value != nil && err == nil {
+		if queue, err := record.Decode[Queue](slices.Clone(value)); value != nil && err == nil {
 			x.queues.Set(name, queue)
 		} else if value == nil {
 			x.queues.Delete(name)
@@ -203,7 +231,7 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 
 	x.reindexStream(prev.Stream, bound.Stream)
 	x.alternates.Delete(prev.Alternate + "\x00" + name)
-	if bound.Alternate != "" {
+	if bound.Alternate != "" && bound.Exchange == nil {
 		x.alternates.Set(bound.Alternate+"\x00"+name, name)
 	}
 	if prev.Level != bound.Level {
@@ -217,20 +245,29 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 func (x *topologyIndex) changeBinding(key string, value []byte) {
 	topic, _, _ := strings.Cut(key, "\x00")
 	bound := x.copyTopic(topic)
-	if old, ok := bound.bindings.Get(key); ok {
-		bound.remove(key, old)
+	if old, ok := bound.toTopics.Delete(key); ok {
+		bound.removeRoute(key, old)
+		x.byToTopic.Delete(old.ToTopic + "\x00" + key)
+	}
+	if old, ok := bound.bindings.Delete(key); ok {
+		bound.removeRoute(key, old)
 		x.byQueue.Delete(old.Queue + "\x00" + key)
 		x.direct.Delete(old.Queue + "\x00" + key)
 	}
-	if b, err := record.Decode[Binding](value); value != nil && err == nil {
+	if b, err := record.Decode[Binding](slices.Clone(value)); value != nil && err == nil {
 		bound.add(key, &b)
 		x.indexBinding(key, &b, bound.Level)
 	}
 	x.storeTopic(topic, bound)
 }
 
-// indexBinding lists a binding under its queue. level is the delivery level of the binding's topic.
+// indexBinding lists a binding under its destination. level is the delivery level of the binding's topic.
 func (x *topologyIndex) indexBinding(key string, b *Binding, level Level) {
+	if b.ToTopic != "" {
+		x.byToTopic.Set(b.ToTopic+"\x00"+key, b)
+		return
+	}
+
 	key = b.Queue + "\x00" + key
 	x.byQueue.Set(key, b)
 	if level == AtMostOnce {
@@ -241,32 +278,31 @@ func (x *topologyIndex) indexBinding(key string, b *Binding, level Level) {
 }
 
 func (t *boundTopic) add(key string, b *Binding) {
-	t.bindings.Set(key, b)
-	if !b.isExact() {
-		t.patterns.Set(key, b)
-		return
+	if b.ToTopic != "" {
+		t.toTopics.Set(key, b)
+	} else {
+		t.bindings.Set(key, b)
 	}
-
-	queues, _ := t.exact.Get(b.Pattern)
-	at, _ := slices.BinarySearch(queues, b.Queue)
-	t.exact.Set(b.Pattern, slices.Concat(queues[:at], []string{b.Queue}, queues[at:]))
+	tree, entry := t.routeEntry(key, b)
+	tree.Set(entry, b)
 }
 
-func (t *boundTopic) remove(key string, b *Binding) {
-	t.bindings.Delete(key)
-	if !b.isExact() {
-		t.patterns.Delete(key)
-		return
-	}
-
-	queues, _ := t.exact.Get(b.Pattern)
-	if len(queues) == 1 {
-		t.exact.Delete(b.Pattern)
-		return
-	}
-	at, _ := slices.BinarySearch(queues, b.Queue)
-	t.exact.Set(b.Pattern, slices.Concat(queues[:at], queues[at+1:]))
+func (t *boundTopic) removeRoute(key string, b *Binding) {
+	tree, entry := t.routeEntry(key, b)
+	tree.Delete(entry)
 }
+
+// routeEntry returns where routing finds the binding with the given row key.
+func (t *boundTopic) routeEntry(key string, b *Binding) (tree *btree.Map[string, *Binding], entry string) {
+	literal, exact := b.literal()
+	if exact {
+		return t.exact, literal + "\x00" + key
+	}
+	return t.patterns, literal + "\x00" + key
+}
+
+// hasBindings reports whether the topic is the source of a binding.
+func (t *boundTopic) hasBindings() bool { return t.bindings.Len()+t.toTopics.Len() > 0 }
 
 // copyTopic returns a mutable copy of a topic, because views may share the original.
 func (x *topologyIndex) copyTopic(name string) *boundTopic {
@@ -275,7 +311,8 @@ func (x *topologyIndex) copyTopic(name string) *boundTopic {
 		return &boundTopic{
 			bindings: btree.NewMap[string, *Binding](0),
 			patterns: btree.NewMap[string, *Binding](0),
-			exact:    btree.NewMap[string, []string](0),
+			exact:    btree.NewMap[string, *Binding](0),
+			toTopics: btree.NewMap[string, *Binding](0),
 		}
 	}
 	return &boundTopic{
@@ -284,11 +321,12 @@ func (x *topologyIndex) copyTopic(name string) *boundTopic {
 		bindings: old.bindings.Copy(),
 		patterns: old.patterns.Copy(),
 		exact:    old.exact.Copy(),
+		toTopics: old.toTopics.Copy(),
 	}
 }
 
 func (x *topologyIndex) storeTopic(name string, bound *boundTopic) {
-	if !bound.exists && bound.bindings.Len() == 0 {
+	if !bound.exists && !bound.hasBindings() {
 		x.topics.Delete(name)
 		return
 	}
@@ -306,7 +344,7 @@ func (x *topologyIndex) Freeze() any {
 	return &Topology{
 		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
-		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(),
+		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
 	}
 }
 

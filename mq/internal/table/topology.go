@@ -299,9 +299,11 @@ func (n *Named) Fields(c *record.Codec) {
 
 // TopologyEvent is the data of a TopicTopology event.
 type TopologyEvent struct {
-	Kind    string // topic, queue, group, binding, webhook
-	Name    string
-	Deleted bool
+	Kind      string // topic, queue, group, binding, webhook
+	Name      string
+	Group     string // for a group or webhook, whose Name is that of the queue
+	Deleted   bool
+	Temporary bool // the change concerns only an exclusive or auto-delete queue
 	// Queues lists the affected queues. For a topic, these are the queues that are bound to it, or were
 	// before its deletion.
 	Queues []string

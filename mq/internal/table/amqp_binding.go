@@ -153,7 +153,7 @@ func (p *ChangeBinding) binding(source ExchangeType) *Binding {
 	if source == HeadersExchange {
 		b.Headers = map[string]string{}
 		for name, value := range b.AMQP.conditions() {
-			b.Headers[string(bytes.ToValidUTF8(name, nil))] = string(value.Data)
+			b.Headers[escapeHeaderName(name)] = value.Text()
 		}
 		b.AnyHeader = b.AMQP.matchesAny() && len(b.Headers) > 0
 	}

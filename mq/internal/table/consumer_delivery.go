@@ -1,8 +1,6 @@
 package table
 
 import (
-	"slices"
-
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -87,7 +85,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 	if _, held := tx.Get(Held, at.key(g.Number)); held {
 		return
 	}
-	if ref.Time < startTime || !g.Consumer.accepts(name, &m) || !slices.Contains(topology(tx).Route(name, m.Key, m.header), g.Queue) {
+	if ref.Time < startTime || !g.Consumer.accepts(name, &m) || !topology(tx).RoutesTo(name, &m, g.Queue) {
 		removeFromGroup(tx, g.Number, at)
 		return
 	}

@@ -148,11 +148,14 @@ func (h *messageHeaders) text(name string) []string {
 // has reports whether a header has the wanted value, or any value if null is wanted. The headers of other
 // protocols have no types, so they are compared as text.
 func (h *messageHeaders) has(name []byte, want content.Value) bool {
-	if h.typed == nil {
+	if h.message == nil || h.message.AMQP == nil {
 		values := h.text(string(name))
-		return len(values) > 0 && (want.Type == content.TypeNull || slices.Contains(values, string(want.Data)))
+		return len(values) > 0 && (want.Type == content.TypeNull || slices.Contains(values, want.Text()))
 	}
 
+	if h.typed == nil {
+		h.typed = fieldsByName(h.message.TypedHeaders())
+	}
 	value, ok := h.typed[string(name)]
 	return ok && (want.Type == content.TypeNull || equalValues(want, value))
 }

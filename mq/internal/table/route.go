@@ -36,6 +36,13 @@ func (t *Topology) routes(topic string, keys []string, m *Message) iter.Seq2[str
 	}
 }
 
+// RoutesTo reports whether the bindings of a topic lead a message to a queue. It ignores the topic's alternate.
+func (t *Topology) RoutesTo(topic string, m *Message, queue string) bool {
+	r := router{topology: t, keys: m.RoutingKeys(), headers: messageHeaders{message: m}, origin: topic}
+	queues, _ := r.route(topic)
+	return slices.Contains(queues, queue)
+}
+
 // Route returns the sorted, distinct names of the queues whose bindings to topic match a message. header
 // returns the message's values for a header name.
 func (t *Topology) Route(topic, key string, header func(name string) []string) []string {
@@ -108,6 +115,9 @@ func (r *router) match(name string) (alternate string) {
 	}
 	r.matchUnder(topic.patterns, "", r.keys)
 	for i, key := range r.keys {
+		if slices.Contains(r.keys[:i], key) {
+			continue
+		}
 		r.matchUnder(topic.exact, key, r.keys[i:i+1])
 		for start := key; start != "" && topic.patterns.Len() > 0; start = withoutLastWord(start) {
 			r.matchUnder(topic.patterns, start, r.keys[i:i+1])

@@ -32,8 +32,8 @@ func TestFrozenTopologyKeepsItsRoutes(t *testing.T) {
 
 	for i, want := range [][]string{{"a", "b", "c"}, {"b", "c"}, {"b", "c"}, {"c"}, nil} {
 		x.unbind(bindings[i])
-		require.Equal(t, want, x.Route("t", "k", nil))
-		require.Equal(t, []string{"a", "b", "c"}, frozen.Route("t", "k", nil))
+		require.Equal(t, want, x.Resolve("t", []string{"k"}, &Message{}))
+		require.Equal(t, []string{"a", "b", "c"}, frozen.Resolve("t", []string{"k"}, &Message{}))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -156,8 +155,7 @@ func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
 		set.inSync = set.inSync && !missed
 		for _, e := range events {
 			if change := e.Data.(table.TopologyEvent); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
-				queue, group, _ := strings.Cut(change.Name, "/")
-				changed = append(changed, groupKey{queue, group})
+				changed = append(changed, groupKey{change.Name, change.Group})
 			}
 		}
 	}

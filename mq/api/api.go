@@ -11,19 +11,33 @@ package api
 
 import (
 	"cmp"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
-// MaxName is the maximum length of a topic, queue or consumer group name, in bytes.
-const MaxName = 128
+// Maximum lengths of names, in bytes.
+const (
+	MaxName         = 128 // see CheckName
+	MaxResourceName = 255 // see CheckResourceName
+)
+
+// CheckResourceName validates the name of a topic or queue. Only a name that also passes [CheckName] is
+// available over NATS and MQTT. field names the request field in the error.
+func CheckResourceName(field, name string) error {
+	if name == "" || len(name) > MaxResourceName || !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
+		return errs.Invalid(field, name, "1 to 255 bytes of UTF-8 without NUL")
+	}
+	return nil
+}
 
 const nameRule = "1 to 128 letters, digits, _ or -"
 
-// CheckName validates a topic, queue or consumer group name. Names become tokens of NATS subjects, so
-// they cannot contain dots. field names the request field in the error.
+// CheckName validates a plain name, which can be a token of a NATS subject. Consumer groups, producer
+// groups, at_most_once topics and event logs need one. field names the request field in the error.
 func CheckName(field, name string) error {
 	if name == "" || len(name) > MaxName {
 		return errs.Invalid(field, name, nameRule)

@@ -2,7 +2,6 @@ package table
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"nekoq/services/command"
@@ -35,32 +34,67 @@ func (s *Stamp) stamp(tx *state.Tx, cmd *command.Command) {
 	}
 }
 
-// emitTopology reports a topology change to watchers and to the audit log.
+// emitTopology reports the change of a topic, queue or binding to watchers and to the audit log. It must be
+// called while the row of the affected queue exists, to recognize a temporary one.
 func emitTopology(tx *state.Tx, kind, name, action string, queues ...string) {
-	tx.Emit(TopicTopology, []byte(name), TopologyEvent{Kind: kind, Name: name, Deleted: action == state.Deleted, Queues: queues})
+	n := state.Note{Kind: kind, Name: []byte(name), Action: action}
+	if kind == "binding" {
+		n.Kind, n.Detail = "topic", kind
+	}
 
-	n := state.Note{Kind: "queue", Name: []byte(name), Action: action, Detail: kind}
-	switch {
-	case kind == "topic" || kind == "binding":
-		n.Kind = "topic"
-	case kind == "group" && strings.HasSuffix(name, "/"):
+	temporary := kind != "topic" && len(queues) == 1 && topology(tx).isTemporary(queues[0])
+	if temporary {
+		n = state.Note{}
+	}
+	tx.Emit(TopicTopology, []byte(name), TopologyEvent{
+		Kind: kind, Name: name, Deleted: action == state.Deleted, Queues: queues, Temporary: temporary,
+	})
+	tx.Note(n)
+}
+
+// emitGroup is emitTopology for the kinds "group" and "webhook".
+func emitGroup(tx *state.Tx, kind, queue, group, action string) {
+	event := TopologyEvent{Kind: kind, Name: queue, Group: group, Deleted: action == state.Deleted, Temporary: topology(tx).isTemporary(queue)}
+	if kind == "group" {
+		event.Queues = []string{queue}
+	}
+	tx.Emit(TopicTopology, []byte(queue), event)
+
+	if kind == "group" && group == DefaultGroup {
 		return // the default group is implicit, so it is not audited
 	}
-	if n.Kind == n.Detail {
-		n.Detail = ""
+	n := groupNote(tx, queue, group, action, kind)
+	if !tx.AtLeastVersion(AMQPVersion) {
+		n.Name = []byte(queue + "/" + group)
 	}
 	tx.Note(n)
+}
+
+// isTemporary reports whether a queue is exclusive or auto-delete. Clients may declare one for each request.
+func (t *Topology) isTemporary(queue string) bool {
+	q, _ := t.GetQueue(queue)
+	return q.AMQP != nil && (q.AMQP.AutoDelete || q.AMQP.Owner != Client{})
+}
+
+// groupNote returns the audit record of an action on a group. Once a queue's name can contain a slash, the
+// group is part of the detail and not of the name.
+func groupNote(tx *state.Tx, queue, group, action, detail string) state.Note {
+	switch {
+	case group == DefaultGroup:
+	case !tx.AtLeastVersion(AMQPVersion):
+		queue += "/" + group
+	case detail == "group":
+		detail += " " + group
+	default:
+		detail += ", group " + group
+	}
+	return state.Note{Kind: "queue", Name: []byte(queue), Action: action, Detail: detail}
 }
 
 // auditBulkAction records an action on count messages of a group in the audit log.
 func auditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 	if count > 0 {
-		tx.Note(state.Note{
-			Kind:   "queue",
-			Name:   []byte(strings.TrimSuffix(queue+"/"+group, "/")),
-			Action: action,
-			Detail: fmt.Sprintf("%d messages", count),
-		})
+		tx.Note(groupNote(tx, queue, group, action, fmt.Sprintf("%d messages", count)))
 	}
 }
 

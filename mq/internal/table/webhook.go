@@ -100,7 +100,7 @@ func applySetWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	hook.stamp(tx, cmd)
 	row := record.Encode(&hook)
 	tx.Put(Webhooks, GroupKey(p.Queue, p.Group), row)
-	emitTopology(tx, "webhook", p.Queue+"/"+p.Group, state.SetAction(prev.Revision > 0))
+	emitGroup(tx, "webhook", p.Queue, p.Group, state.SetAction(prev.Revision > 0))
 	return row, nil
 }
 
@@ -145,7 +145,7 @@ func applyDeleteWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	tx.DeleteFound(Webhooks, GroupKey(p.Name, p.Group))
-	emitTopology(tx, "webhook", p.Name+"/"+p.Group, state.Deleted)
+	emitGroup(tx, "webhook", p.Name, p.Group, state.Deleted)
 	return record.Encode(&hook), nil
 }
 

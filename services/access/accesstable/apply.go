@@ -311,11 +311,17 @@ var kindsOfVersion1 = strings.Fields("key lock election lease area config secret
 // checkRules rejects malformed rules, and kinds and listeners that a node of an older release would reject.
 func checkRules(tx *state.Tx, lines []string) error {
 	rules, err := policy.ParseAll("rules", lines)
-	if err != nil || tx.ClusterVersion() >= 2 {
+	if err != nil || tx.ClusterVersion() >= 3 {
 		return err
 	}
 
 	for i := range rules {
+		if slices.Contains(rules[i].Doors, "amqp") {
+			return errs.New(errs.VersionTooOld, "rules: via amqp needs cluster version 3; upgrade all nodes first")
+		}
+		if tx.ClusterVersion() >= 2 {
+			continue
+		}
 		if kind := rules[i].Kind; slices.Contains(policy.Kinds(), kind) && !slices.Contains(kindsOfVersion1, kind) {
 			return errs.New(errs.VersionTooOld, "rules: the kind %s needs cluster version 2; upgrade all nodes first", kind)
 		}

@@ -73,11 +73,14 @@ func actionBit(a auth.Action) Actions {
 }
 
 // Doors lists the listener names that may follow "via" in a rule.
-var Doors = []string{"http", "native", "etcd", "nats", "dns", "consul", "grpc"}
+var Doors = []string{"http", "native", "etcd", "nats", "dns", "consul", "grpc", "amqp"}
 
 // Parse parses a rule. An error names the given request field and the offending word.
 func Parse(field, text string) (Rule, error) {
 	r := Rule{Text: strings.Join(strings.Fields(text), " ")}
+	if strings.Contains(text, `"`) { // white space may be part of a name
+		r.Text = strings.TrimSpace(text)
+	}
 	words, err := splitWords(text)
 	syntaxError := func(at int, want string) error {
 		word := "the end of the rule"
@@ -190,7 +193,7 @@ func (r *Rule) parseResource(word string) string {
 	case isRange:
 		r.Names = Span{from, to}
 	case strings.HasSuffix(names, "*") && !strings.Contains(names[:len(names)-1], "*"):
-		r.Names = PrefixSpan(names[:len(names)-1])
+		r.Names = PrefixSpan(unescape(kind, names[:len(names)-1]))
 		if name, ok := strings.CutSuffix(names, "/*"); ok && r.Deny &&
 			!strings.Contains(name, "/") && isSingle(auth.Resource{Service: kind, Kind: name}) {
 			r.Names.From = name // deny admin system/backup/* denies system/backup
@@ -200,9 +203,20 @@ func (r *Rule) parseResource(word string) string {
 	case names == "":
 		return "a name after the /, or * for all"
 	default:
-		r.Names = NameSpan(names)
+		r.Names = NameSpan(unescape(kind, names))
 	}
 	return ""
+}
+
+var nameEscapes = strings.NewReplacer("%2A", "*", "%2a", "*", "%2E", ".", "%2e", ".", "%25", "%")
+
+// unescape decodes the name or prefix of a topic or queue, which may contain * and "..". In the names of
+// other kinds, such as keys, stored rules rely on a literal %.
+func unescape(kind, name string) string {
+	if kind != "topic" && kind != "queue" {
+		return name
+	}
+	return nameEscapes.Replace(name)
 }
 
 func parseNetwork(text string) (netip.Prefix, bool) {

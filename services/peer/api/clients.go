@@ -13,14 +13,14 @@ var (
 	GetClients = operation.Call[ClientsRequest, ClientList]{
 		Name: "system.clients", Method: wire.MethodClients, Route: "GET /v1/system/clients",
 		Summary: "List connected and blocked clients",
-		Text:    "Lists Go client, etcd, gRPC and NATS connections to all nodes, or to the one given as node. HTTP clients are not listed, because they have no lasting connection.",
+		Text:    "Lists Go client, etcd, gRPC, NATS and AMQP connections to all nodes, or to the one given as node. HTTP clients are not listed, because they have no lasting connection.",
 		Needs:   needsSystem[ClientsRequest](auth.Read, "clients"),
 	}
 	RedirectClients = operation.Call[RedirectRequest, Redirected]{
 		Name: "system.clients_redirect", Method: wire.MethodClientsRedirect,
 		Effect: operation.Repeat, Route: "POST /v1/system/clients/redirect", Noted: "redirect",
 		Summary: "Make clients reconnect, to another node if they know one",
-		Text:    "Requests in progress complete first, except over NATS. Without name and address it applies to all clients, for example before a node is stopped.",
+		Text:    "Requests in progress complete first, except over NATS and AMQP. Without name and address it applies to all clients, for example before a node is stopped.",
 		Needs:   needsSystem[RedirectRequest](auth.Admin, "clients"),
 	}
 	RefuseClients = operation.Call[RefuseRequest, ClientList]{
@@ -38,7 +38,7 @@ type ClientsRequest struct{ operation.OnNode }
 // Client describes a client connection.
 type Client struct {
 	Node    string    `json:"node" doc:"Node to which the client is connected."`
-	Door    string    `json:"door" doc:"Listener of the connection: native, etcd, grpc or nats."`
+	Door    string    `json:"door" doc:"Listener of the connection: native, etcd, grpc, nats or amqp."`
 	Name    string    `json:"name" doc:"User name, or anonymous."`
 	Address string    `json:"address" doc:"Client address."`
 	Since   time.Time `json:"since" doc:"When the client connected."`

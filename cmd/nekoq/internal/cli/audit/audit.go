@@ -36,7 +36,7 @@ func (filter *filterFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&filter.Kind, "kind", "", "filter by resource kind, such as key, config, topic, queue, job, auth or system")
 	f.StringVar(&filter.Name, "name", "", "filter by resource name")
 	f.StringVar(&filter.Prefix, "prefix", "", "filter by resource name prefix")
-	f.StringVar(&filter.Door, "door", "", "filter by listener: http, native, etcd, nats, consul, grpc, or internal for NekoQ itself")
+	f.StringVar(&filter.Door, "door", "", "filter by listener: http, native, etcd, nats, consul, grpc, amqp, or internal for NekoQ itself")
 	f.StringVar(&filter.From, "from", "", "filter by client address")
 	f.StringVar(&filter.since, "since", "", "start of the time range, such as 2h (ago) or 2026-12-31T08:00:00Z")
 	f.StringVar(&filter.until, "until", "", "end of the time range, such as 1h (ago) or 2026-12-31T09:00:00Z")

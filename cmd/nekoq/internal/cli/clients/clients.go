@@ -50,7 +50,7 @@ func printClients(t *output.Table, list *api.ClientList) {
 func (a *app) clientsList() *cobra.Command {
 	var req api.ClientsRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List connected Go, etcd, gRPC and NATS clients, and active blocks", Args: cobra.NoArgs,
+		Use: "list", Short: "List connected Go, etcd, gRPC, NATS and AMQP clients, and active blocks", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			list, err := client.Call(ctx, c, &api.GetClients, &req)
 			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })

@@ -126,7 +126,7 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").
 				With(errs.Detail{Field: "message"})
 		}
-		message, err := encodeMessage(req.Message)
+		message, err := encodeMessage(req.Message, s.rulesOfQueue(req.Queue))
 		if err != nil {
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package mq
 import (
 	"context"
 	"fmt"
+	"net/url"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
@@ -32,6 +33,9 @@ func (s *Service) Subjects() []console.Subject {
 
 func describeTopologyChange(e *watch.Event) (console.NamedChange, bool) {
 	change := e.Data.(table.TopologyEvent)
+	if change.Kind == "group" || change.Kind == "webhook" {
+		change.Name = url.PathEscape(change.Name) + "/" + change.Group
+	}
 	return console.NamedChange{Name: change.Kind + " " + change.Name, Deleted: change.Deleted}, true
 }
 
@@ -56,7 +60,7 @@ func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
 		}
 		if rank := max(q.Match(name), min(q.Match(topic.Description), console.InContents)); rank != console.None {
 			q.Found(console.Found{
-				Name: name, Snippet: topic.Description, Rank: rank, Link: console.Link("messages", "topics/"+name),
+				Name: name, Snippet: topic.Description, Rank: rank, Link: portalLink("topics", name),
 				Needs: api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}),
 			})
 		}
@@ -77,7 +81,7 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 		}
 		if rank := max(q.Match(name), min(q.Match(queue.Description), console.InContents)); rank != console.None {
 			q.Found(console.Found{
-				Name: name, Snippet: queue.Description, Rank: rank, Link: console.Link("messages", "queues/"+name),
+				Name: name, Snippet: queue.Description, Rank: rank, Link: portalLink("queues", name),
 				Needs: api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}),
 			})
 		}
@@ -105,7 +109,7 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 			if snippet, ok := q.MatchContent(w.Message); ok {
 				q.Found(console.Found{
 					Name: formatID(w.ID), Where: "queue " + g.Queue, Snippet: snippet, Rank: console.InContents,
-					Link: console.Link("messages", "queues/"+g.Queue), Needs: api.Peek.Needs(&api.PeekRequest{Queue: g.Queue}),
+					Link: portalLink("queues", g.Queue), Needs: api.Peek.Needs(&api.PeekRequest{Queue: g.Queue}),
 				})
 			}
 			return true
@@ -144,7 +148,7 @@ func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notic
 		}
 
 		notice := console.Notice{
-			Code: "queue_nearly_full", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue,
+			Code: "queue_nearly_full", Severity: console.Warn, Subject: "queue " + g.Queue, Link: portalLink("queues", g.Queue),
 			Text:   fmt.Sprintf("The queue is at %.0f%% of its limit and will reject messages when it is full", 100*usage),
 			Remedy: "Start more consumers, purge unneeded messages (nekoq mq purge), or raise the limit",
 		}
@@ -160,7 +164,7 @@ func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Noti
 	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
 		if count.Dead > 0 {
 			notices = append(notices, console.Notice{
-				Code: "dead_letters", Severity: console.Warn, Subject: "queue " + g.Queue, Link: "/portal/messages/queues/" + g.Queue + "?show=dead",
+				Code: "dead_letters", Severity: console.Warn, Subject: "queue " + g.Queue, Link: portalLink("queues", g.Queue) + "?show=dead",
 				Text: fmt.Sprintf("%d messages could not be delivered", count.Dead), Remedy: "Inspect the dead letters, then redeliver or delete them",
 			})
 		}

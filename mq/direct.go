@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -124,7 +125,8 @@ func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects
 		if recv.subjects[subject] != nil || err != nil {
 			continue // if the NATS listener is down, it calls RenewListening when it starts
 		}
-		unsubscribe, err := network.Listen(subject, "mq."+key.queue+"."+key.group, func(m *api.Message) { s.receiveDirect(key.queue, recv, m) })
+		group := "mq." + streams.Token(key.queue) + "." + key.group
+		unsubscribe, err := network.Listen(subject, group, func(m *api.Message) { s.receiveDirect(key.queue, recv, m) })
 		if err != nil {
 			s.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change",
 				"queue", key.queue, "group", key.group, "subject", subject, "error", err)
@@ -347,7 +349,7 @@ func (s *Service) Reply(_ context.Context, req *api.ReplyRequest) (*api.Replied,
 		return nil, errs.Invalid("reply_to", req.ReplyTo, "the reply_to of a request message")
 	}
 	message := api.NewMessage{Headers: req.Headers, Content: req.Content}
-	if _, err := encodeMessage(&message); err != nil {
+	if _, err := encodeMessage(&message, topicRules); err != nil {
 		return nil, err
 	}
 	network, err := s.natsNetwork()

@@ -3,12 +3,14 @@ package mq
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/services/errs"
 	"nekoq/services/tracecontext"
 )
@@ -130,7 +132,8 @@ func (s *Service) subscribeGroupRequests(resubscribe bool) {
 func (s *Service) deliverGroupRequest(network Network, m *api.Message) {
 	// The subject is $MQ.ASK.queue.group.key.
 	parts := append(strings.SplitN(m.Key, ".", 4), "", "", "")
-	key := groupKey{parts[1], strings.TrimSuffix(parts[2], defaultGroupToken)}
+	queue, _ := url.PathUnescape(parts[1]) // a malformed name matches no group
+	key := groupKey{queue, strings.TrimSuffix(parts[2], defaultGroupToken)}
 	request := *m
 	request.Topic, request.Key = "", parts[3]
 
@@ -164,7 +167,7 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 	}
 	trace := tracecontext.FromContext(ctx)
 	message := api.NewMessage{Key: req.Key, Headers: req.Headers.WithTrace(trace.Parent, trace.State), Content: req.Content}
-	if _, err := encodeMessage(&message); err != nil {
+	if _, err := encodeMessage(&message, topicRules); err != nil {
 		return nil, err
 	}
 	if _, known := s.topology().GetGroup(req.Queue, req.Group); !known {
@@ -177,7 +180,7 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	root := groupRequestRoot + "." + req.Queue + "." + cmp.Or(req.Group, defaultGroupToken)
+	root := groupRequestRoot + "." + streams.Token(req.Queue) + "." + cmp.Or(req.Group, defaultGroupToken)
 	replies, err := network.Request(ctx, root, &message, Everybody)
 	if errs.Has(err, errs.FailedPrecond) {
 		err = errs.New(errs.FailedPrecond, "no consumer is waiting for messages of %s", req.Queue+" "+req.Group).Wrap(err)

@@ -11,6 +11,7 @@ import (
 )
 
 // othersLabel is the label value under which the groups and topics beyond Config.MetricsSeries are summed.
+// So is a queue or topic of that name, because a duplicate series would fail the scrape.
 const othersLabel = "(others)"
 
 // groupMetrics lists the metrics of each consumer group. They come from the replicated state, so only the
@@ -119,10 +120,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 
 // collectGroups exports the first maxSeries groups in name order individually, and the sum of the rest.
 func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, maxSeries int) {
-	seen, rest := 0, make([]uint64, len(groupMetrics))
+	seen, hasRest, rest := 0, false, make([]uint64, len(groupMetrics))
 	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
 		count := table.ReadCount(view, g.Number)
-		if seen++; seen > maxSeries {
+		if seen++; seen > maxSeries || g.Queue == othersLabel {
+			hasRest = true
 			for i, metric := range groupMetrics {
 				rest[i] += metric.value(&count)
 			}
@@ -139,7 +141,7 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		ch <- prometheus.MustNewConstMetric(oldestDesc, prometheus.GaugeValue, age.Seconds(), g.Queue, g.Name)
 		return true
 	})
-	if seen <= maxSeries {
+	if !hasRest {
 		return
 	}
 	for i, metric := range groupMetrics {
@@ -155,7 +157,7 @@ func collectTopics(ch chan<- prometheus.Metric, view *state.View, maxSeries int)
 		if err != nil || unrouted.Messages == 0 {
 			return true
 		}
-		if seen++; seen > maxSeries {
+		if seen++; seen > maxSeries || name == othersLabel {
 			rest += unrouted.Messages
 			return true
 		}

@@ -20,12 +20,13 @@ func toAPIMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message,
 	if err != nil {
 		return nil, err
 	}
+	headers := m.TextHeaders()
 	msg := &api.Message{
 		ID: formatID(id), Topic: entry.Topic, Key: m.Key, UniqueID: m.UniqueID, Priority: int(m.Priority), ReplyTo: m.Reply,
-		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(m.Headers)),
+		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(headers)),
 	}
 	msg.Data = bytes.Clone(msg.Data) // Text is already a copy
-	for i, h := range m.Headers {
+	for i, h := range headers {
 		msg.Headers[i] = api.Header(h)
 	}
 	if entry.Expires > 0 {
@@ -47,7 +48,7 @@ func findGroup(view *state.View, queue, group string) (table.Group, error) {
 			With(errs.Detail{Field: "group"})
 	}
 	if !ok {
-		return g, notFound("group", queue+"/"+group)
+		return g, notFound("group", groupLabel(queue, group))
 	}
 	return g, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
 	"nekoq/services/auth"
@@ -52,7 +54,37 @@ func (s *Service) Prepare(ctx context.Context, req *api.PublishRequest) (*api.Pu
 	return s.publish(ctx, table.KindPrepare, req)
 }
 
+// Enqueue publishes messages straight to a queue, through the default exchange of AMQP.
+func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Published, error) {
+	if err := api.CheckResourceName("queue", req.Queue); err != nil {
+		return nil, err
+	}
+	if err := s.requireAMQPVersion(ctx, "publishing straight to a queue"); err != nil {
+		return nil, err
+	}
+
+	messages := slices.Clone(req.Messages)
+	for i := range messages {
+		m := &messages[i]
+		if m.Key != "" && m.Key != req.Queue {
+			return nil, withMessageNumber(i, errs.Invalid("key", m.Key, "no key: the routing key is the name of the queue"))
+		}
+		if m.ID != "" {
+			return nil, withMessageNumber(i, errs.Invalid("id", m.ID, "no id: only topics deduplicate; retry with an Idempotency-Key"))
+		}
+		m.Key = req.Queue
+	}
+	return s.submitPublish(ctx, table.KindPublish, &api.PublishRequest{Messages: messages})
+}
+
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
+	if req.Topic == "" { // the default exchange needs a permission on the queue, which Enqueue has
+		return nil, notFound("topic", req.Topic)
+	}
+	return s.submitPublish(ctx, kind, req)
+}
+
+func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	trace := tracecontext.FromContext(ctx)
 	req = req.WithTrace(trace.Parent, trace.State)
 	payload, err := s.encodePublish(req)
@@ -110,7 +142,9 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}
-		network.ShowEvent(req.Topic, &req.Messages[i])
+		if table.IsPlainName(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
+			network.ShowEvent(req.Topic, &req.Messages[i])
+		}
 	}
 }
 
@@ -170,8 +204,12 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 	}
 	maxBytes, total := s.maxMessageBytes(req.Topic), 0
 	topic, _ := s.topology().GetTopic(req.Topic)
+	rules := topicRules
+	if req.Topic == "" || topic.Exchange != nil {
+		rules = amqpRules
+	}
 	for i := range req.Messages {
-		message, err := encodeMessage(streams.Resolve(topic.Stream, &req.Messages[i]))
+		message, err := encodeMessage(streams.Resolve(topic.Stream, &req.Messages[i]), rules)
 		if err != nil {
 			return nil, withMessageNumber(i, errs.From(err))
 		}
@@ -200,19 +238,47 @@ func withMessageNumber(index int, err *errs.Error) error {
 // maxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
 func (s *Service) maxMessageBytes(topic string) int {
 	maxBytes := s.cfg.Load().MaxMessageBytes
-	if t, known := s.topology().GetTopic(topic); known {
+	if t, known := s.topology().GetTopic(topic); known && t.MaxMessageBytes > 0 {
 		return int(min(uint64(maxBytes), t.MaxMessageBytes))
 	}
 	return int(maxBytes)
 }
 
-// encodeMessage validates a message and returns its stored encoding.
-func encodeMessage(m *api.NewMessage) ([]byte, error) {
-	if len(m.Key) > maxKeyBytes || strings.ContainsAny(m.Key, " \t\r\n*>") || m.Key != "" && strings.Contains("."+m.Key+".", "..") {
-		return nil, errs.Invalid("key", m.Key, "dot-separated words without spaces, * or >, up to "+itoa(maxKeyBytes)+" bytes")
+// messageRules selects the routing keys and priorities that a destination accepts.
+type messageRules int
+
+const (
+	topicRules messageRules = iota
+	amqpRules               // also whatever basic.publish can carry
+)
+
+// rulesOfQueue returns amqpRules for a queue that an AMQP client has declared.
+func (s *Service) rulesOfQueue(name string) messageRules {
+	if queue, _ := s.topology().GetQueue(name); queue.AMQP != nil {
+		return amqpRules
 	}
-	if m.Priority < 0 || m.Priority > table.MaxPriority {
-		return nil, errs.Invalid("priority", m.Priority, "0 to "+itoa(table.MaxPriority))
+	return topicRules
+}
+
+func (r messageRules) check(m *api.NewMessage) error {
+	maxPriority, anyKey := table.MaxPriority, false
+	if r == amqpRules {
+		maxPriority, anyKey = math.MaxUint8, len(m.Key) <= content.MaxShortString
+	}
+
+	if !anyKey && (len(m.Key) > maxKeyBytes || !streams.IsSubjectKey(m.Key)) {
+		return errs.Invalid("key", m.Key, "dot-separated words without spaces, * or >, up to "+itoa(maxKeyBytes)+" bytes")
+	}
+	if m.Priority < 0 || m.Priority > maxPriority {
+		return errs.Invalid("priority", m.Priority, "0 to "+itoa(maxPriority))
+	}
+	return nil
+}
+
+// encodeMessage validates a message and returns its stored encoding.
+func encodeMessage(m *api.NewMessage, rules messageRules) ([]byte, error) {
+	if err := rules.check(m); err != nil {
+		return nil, err
 	}
 	if m.TTL < 0 {
 		return nil, errs.Invalid("ttl", m.TTL, "0s or more")

@@ -31,7 +31,7 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	if err := memory.CheckHeap(); err != nil {
+	if err := cmp.Or(s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
 		return nil, err
 	}
 
@@ -72,11 +72,8 @@ var levels = map[string]table.Level{
 
 // topicSpec validates a topic's definition and fills in the defaults.
 func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err error) {
-	if err := api.CheckName("topic", req.Topic); err != nil {
+	if err := checkTopicName(req); err != nil {
 		return spec, err
-	}
-	if isInbox(req.Topic + ".") {
-		return spec, errs.Invalid("topic", req.Topic, "another name: _INBOX and _INBOX_ are reserved for replies")
 	}
 	level, known := levels[req.Level]
 	if !known {
@@ -96,7 +93,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 		return spec, errs.Invalid("max_message_bytes", req.MaxMessageBytes, "at most mq.max_message_bytes = "+itoa(maxBytes))
 	}
 	if req.Alternate != "" {
-		if err := api.CheckName("alternate", req.Alternate); err != nil {
+		if err := api.CheckResourceName("alternate", req.Alternate); err != nil {
 			return spec, err
 		}
 	}
@@ -236,6 +233,10 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNameSupported(ctx, req.Queue); err != nil {
+		return nil, err
+	}
+
 	set := table.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if err := s.submitQueue(ctx, &set); err != nil {
 		return nil, err
@@ -256,7 +257,7 @@ func (s *Service) submitQueue(ctx context.Context, set *table.SetQueue) error {
 
 // queueSpec validates a queue's definition and fills in the defaults.
 func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
-	if err := api.CheckName("queue", req.Queue); err != nil {
+	if err := api.CheckResourceName("queue", req.Queue); err != nil {
 		return spec, err
 	}
 	if req.WhenFull != "" && req.WhenFull != "refuse" && req.WhenFull != "drop_oldest" {

@@ -2,7 +2,6 @@ package mq
 
 import (
 	"context"
-	"strings"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
@@ -42,7 +41,7 @@ func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice)
 	// Ignore the error: the leader logs corrupt rows.
 	_ = table.ScanWebhooks(view, func(queue, group string, hook table.Webhook) {
 		if err := s.checkWebhookOwner(queue, &hook); err != nil {
-			notices = append(notices, owner.Notice("webhook "+strings.TrimSuffix(queue+"/"+group, "/"), "/portal/messages/webhooks", err))
+			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err))
 		}
 	})
 	return notices

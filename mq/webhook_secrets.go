@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ import (
 // transformWebhookSecrets replaces each signing key and header value of hook with the result of
 // transform. purpose binds a ciphertext to its webhook and field.
 func transformWebhookSecrets(id groupKey, hook *table.Webhook, transform func(purpose, text string) (string, error)) (err error) {
-	purpose := "webhook/" + id.queue + "/" + id.group
+	purpose := "webhook/" + url.PathEscape(id.queue) + "/" + id.group
 	apply := func(field, text string) string {
 		if err == nil {
 			text, err = transform(purpose+field, text)

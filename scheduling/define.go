@@ -18,6 +18,9 @@ import (
 	"nekoq/services/state"
 )
 
+// maxTopicBytes is the messaging service's limit on the name of a topic.
+const maxTopicBytes = 255
+
 // buildDefinition validates a job and converts it to its stored form. It adds the cost of checking the
 // templates to *work.
 func (s *Service) buildDefinition(
@@ -232,7 +235,7 @@ func setTarget(rules *table.Rules, area string, spec *api.JobSpec) error {
 		}
 		name = host
 	case t.Message != nil:
-		if t.Message.Topic == "" || len(t.Message.Topic) > api.MaxName {
+		if t.Message.Topic == "" || len(t.Message.Topic) > maxTopicBytes {
 			return errs.Invalid("target.message.topic", t.Message.Topic, "the name of a topic")
 		}
 		name = t.Message.Topic

@@ -26,7 +26,7 @@ var (
 
 // ListConsumersRequest names a queue.
 type ListConsumersRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Queue name."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Queue name."`
 	Node  string `json:"node,omitempty" maxBytes:"256" doc:"List only the consumers that wait on this node, and do not count unacknowledged messages. Default: the whole cluster."`
 }
 
@@ -48,11 +48,12 @@ type Consumer struct {
 	Unacknowledged int      `json:"unacknowledged" doc:"Messages that the consumer has received and not yet acknowledged."`
 	Nodes          []string `json:"nodes,omitempty" doc:"Nodes on which the consumer waits for messages."`
 	Addresses      []string `json:"addresses,omitempty" doc:"Client addresses of the consumer, where known. Maximum 10."`
+	AMQP           int      `json:"amqp,omitempty" doc:"Number of AMQP consumers with this name."`
 }
 
 // GetRatesRequest names a consumer group.
 type GetRatesRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Queue name."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Queue name."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Empty for the default group."`
 }
 

@@ -73,7 +73,7 @@ type TopicSpec struct {
 	MaxMessageBytes int64              `json:"max_message_bytes,omitempty" doc:"Maximum size of a message including its headers, in bytes. Defaults to mq.max_message_bytes and cannot exceed it."`
 	DedupeWindow    operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."`
 	OrderBy         string             `json:"order_by,omitempty" maxBytes:"1024" doc:"Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."`
-	Alternate       string             `json:"alternate,omitempty" maxBytes:"128" doc:"Topic that receives the messages that match no binding."`
+	Alternate       string             `json:"alternate,omitempty" maxBytes:"255" doc:"Topic that receives the messages that match no binding."`
 	KeepAge         operation.Duration `json:"keep_age,omitempty" doc:"Retention period of messages for replay, whether or not they were consumed."`
 	KeepBytes       int64              `json:"keep_bytes,omitempty" doc:"Maximum bytes retained for replay."`
 	KeepMessages    int64              `json:"keep_messages,omitempty" doc:"Maximum number of messages retained for replay."`
@@ -88,6 +88,7 @@ type Topic struct {
 	Kept     *Kept     `json:"kept,omitempty" doc:"Messages retained for replay."`
 	Unrouted *Unrouted `json:"unrouted,omitempty" doc:"Messages that were not routed to any queue."`
 	Pending  *Pending  `json:"pending,omitempty" doc:"Delayed and prepared messages that count towards no queue."`
+	Exchange *Exchange `json:"exchange,omitempty" doc:"Declaration of a topic that is an AMQP exchange. An update keeps it."`
 	Changed
 }
 
@@ -116,14 +117,14 @@ type Kept struct {
 
 // SetTopicRequest creates or updates a topic.
 type SetTopicRequest struct {
-	Topic string `json:"topic" maxBytes:"128" doc:"Name of the topic: letters, digits, _ and -."`
+	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic: up to 255 bytes of UTF-8. NATS, MQTT, at_most_once and event logs need up to 128 letters, digits, _ and -."`
 	TopicSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the topic only if it is at this revision. 0 requires that the topic does not exist."`
 }
 
 // GetTopicRequest names the topic to read.
 type GetTopicRequest struct {
-	Topic string `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
@@ -182,7 +183,8 @@ func (s *QueueSpec) DeadLimits() DeadLimits {
 type Queue struct {
 	Name string `json:"name" doc:"Name of the queue."`
 	QueueSpec
-	Groups []Group `json:"groups" doc:"Consumer groups of the queue. The group without a name is the default group."`
+	Groups []Group    `json:"groups" doc:"Consumer groups of the queue. The group without a name is the default group."`
+	AMQP   *AMQPQueue `json:"amqp,omitempty" doc:"Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it."`
 	Changed
 }
 
@@ -217,14 +219,14 @@ type Counts struct {
 
 // SetQueueRequest creates or updates a queue.
 type SetQueueRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue: letters, digits, _ and -."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -."`
 	QueueSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the queue only if it is at this revision. 0 requires that the queue does not exist."`
 }
 
 // GetQueueRequest names the queue to read.
 type GetQueueRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
@@ -243,26 +245,26 @@ type QueueList struct {
 
 // SetGroupRequest creates, pauses or resumes a consumer group.
 type SetGroupRequest struct {
-	Queue  string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue  string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group  string `json:"group" maxBytes:"128" doc:"Name of the consumer group: letters, digits, _ and -."`
 	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it."`
 }
 
 // DeleteGroupRequest deletes a consumer group and its messages.
 type DeleteGroupRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string `json:"group" maxBytes:"128" doc:"Name of the consumer group."`
 }
 
 // DeleteTopicRequest deletes a topic.
 type DeleteTopicRequest struct {
-	Topic      string  `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic      string  `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the topic only if it is at this revision."`
 }
 
 // DeleteQueueRequest deletes a queue.
 type DeleteQueueRequest struct {
-	Queue      string  `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue      string  `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the queue only if it is at this revision."`
 }
 
@@ -273,24 +275,28 @@ type Deleted struct {
 
 // Binding routes the matching messages of a topic to a queue.
 type Binding struct {
-	Topic   string            `json:"topic" maxBytes:"128" doc:"Name of the topic."`
-	Queue   string            `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Topic   string            `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Queue   string            `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Key     string            `json:"key,omitempty" maxBytes:"1024" doc:"Pattern that the routing key must match, such as order.* or order.>. Empty matches every key."`
 	Headers map[string]string `json:"headers,omitempty" maxCount:"256" maxKeyBytes:"1024" maxBytes:"16384" maxTotalBytes:"24576" doc:"Headers that a message must also have."`
 	Match   string            `json:"match,omitempty" enum:"all,any" doc:"Whether a message must match all of the headers or any of them. Default all."`
 	Changed
+
+	ID          string      `json:"id,omitempty" maxBytes:"64" doc:"In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."`
+	Destination string      `json:"destination,omitempty" maxBytes:"255" doc:"Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."`
+	AMQP        AMQPBinding `json:"amqp,omitzero" doc:"In responses: set if the binding matches by the rules of AMQP."`
 }
 
-// UnbindRequest deletes a binding, which it identifies by the fields that it was created with. Its size
-// limits are relaxed, because the binding may predate those of Binding.
+// UnbindRequest deletes a binding, which it identifies by its ID or the fields that it was created with.
+// Its size limits are relaxed, because the binding may predate those of Binding.
 type UnbindRequest struct {
 	Binding `stored:"32768"`
 }
 
 // ListBindingsRequest lists bindings, optionally of one topic or queue.
 type ListBindingsRequest struct {
-	Topic string `json:"topic,omitempty" maxBytes:"128" doc:"Filter by topic."`
-	Queue string `json:"queue,omitempty" maxBytes:"128" doc:"Filter by queue."`
+	Topic string `json:"topic,omitempty" maxBytes:"255" doc:"Filter by topic."`
+	Queue string `json:"queue,omitempty" maxBytes:"255" doc:"Filter by queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 

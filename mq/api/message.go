@@ -101,10 +101,10 @@ func ContentOf(b []byte) Content {
 
 // NewMessage is a message to publish.
 type NewMessage struct {
-	Key      string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key that bindings are matched against: dot-separated words, such as order.created."`
+	Key      string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes."`
 	ID       string             `json:"id,omitempty" maxBytes:"8192" doc:"Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate."`
 	Headers  Headers            `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`
-	Priority int                `json:"priority,omitempty" minimum:"0" maximum:"9" doc:"Priority from 0 to 9. Higher priorities are delivered first."`
+	Priority int                `json:"priority,omitempty" minimum:"0" maximum:"255" doc:"Priority from 0 to 9, or to 255 for an AMQP exchange or queue. Higher priorities are delivered first."`
 	TTL      operation.Duration `json:"ttl,omitempty" doc:"Time to live of the message. It applies if it is shorter than the queue's."`
 	ReplyTo  string             `json:"reply_to,omitempty" maxBytes:"8192" doc:"Subject to send the reply to."`
 	Content
@@ -112,11 +112,17 @@ type NewMessage struct {
 
 // PublishRequest publishes or prepares a batch of messages atomically.
 type PublishRequest struct {
-	Topic    string             `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic    string             `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000."`
 	Producer string             `json:"producer,omitempty" maxBytes:"1024" doc:"Producer group of the caller."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
 	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
+}
+
+// EnqueueRequest publishes a batch of messages straight to a queue, atomically.
+type EnqueueRequest struct {
+	Queue    string       `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Messages []NewMessage `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000, without key and id."`
 }
 
 // Published is the response to a [PublishRequest] or [FinishRequest].
@@ -153,7 +159,7 @@ func (p *Published) Part(first, count int) Published {
 
 // TakeRequest receives messages from a queue.
 type TakeRequest struct {
-	Queue   string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue   string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group   string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Max     int                `json:"max,omitempty" minimum:"1" maximum:"1000" doc:"Maximum number of messages. Default 1."`
 	Wait    operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
@@ -174,11 +180,11 @@ type Taken struct {
 type Message struct {
 	ID        string             `json:"id" doc:"ID of the message, the same in all consumer groups."`
 	Receipt   string             `json:"receipt,omitempty" doc:"Receipt for this delivery, used to ack, retry, extend, reject or release the message."`
-	Topic     string             `json:"topic" doc:"Name of the topic."`
+	Topic     string             `json:"topic" doc:"Name of the topic. Empty if the message was published straight to a queue."`
 	Key       string             `json:"key,omitempty" doc:"Routing key."`
 	UniqueID  string             `json:"unique_id,omitempty" doc:"Deduplication ID set by the producer."`
 	Headers   Headers            `json:"headers,omitempty" doc:"Message headers."`
-	Priority  int                `json:"priority,omitempty" doc:"Priority from 0 to 9."`
+	Priority  int                `json:"priority,omitempty" doc:"Priority of the message."`
 	ReplyTo   string             `json:"reply_to,omitempty" doc:"Subject to send the reply to."`
 	Attempt   uint64             `json:"attempt,omitempty" doc:"Delivery attempt number, starting at 1."`
 	AckWait   operation.Duration `json:"ack_wait,omitempty" doc:"Time within which the message must be acknowledged."`
@@ -192,6 +198,8 @@ type Message struct {
 	Asked     uint64             `json:"asked,omitempty" doc:"Number of times that the producer group was asked for the outcome of a prepared message."`
 	Producer  string             `json:"producer,omitempty" doc:"Producer group of a prepared message."`
 	Content
+
+	Properties json.RawMessage `json:"properties,omitempty" doc:"In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP."`
 }
 
 // Holder describes the consumer that has received a message and not yet acknowledged it.
@@ -227,7 +235,7 @@ const (
 
 // SettleRequest acknowledges, retries or otherwise acts on received messages, which it identifies by their receipts.
 type SettleRequest struct {
-	Queue    string             `json:"queue" maxBytes:"128" doc:"Queue from which the messages were received."`
+	Queue    string             `json:"queue" maxBytes:"255" doc:"Queue from which the messages were received."`
 	Action   string             `json:"action" enum:"ack,retry,return,extend,reject,release" doc:"Action to apply: ack, retry, return, extend, reject or release."`
 	Receipts []string           `json:"receipts" maxCount:"1000" maxBytes:"1024" doc:"Receipts of the messages, from 1 to 1,000."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout."`
@@ -248,7 +256,7 @@ type Refused struct {
 // PeekRequest lists the messages of a consumer group without consuming them.
 type PeekRequest struct {
 	operation.Page
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their key, headers or body."`
 	Held  *bool  `json:"held,omitempty" doc:"If true, return only unacknowledged messages; if false, only the others."`
@@ -263,7 +271,7 @@ type MessageList struct {
 
 // PurgeRequest deletes the messages of a consumer group, except unacknowledged ones.
 type PurgeRequest struct {
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 }
 
@@ -274,9 +282,9 @@ type Moved struct {
 
 // SeekRequest rewinds or advances a consumer group within the retained messages of a topic.
 type SeekRequest struct {
-	Queue string    `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string    `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string    `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	Topic string    `json:"topic" maxBytes:"128" doc:"Topic whose messages to replay."`
+	Topic string    `json:"topic" maxBytes:"255" doc:"Topic whose messages to replay."`
 	ID    string    `json:"id,omitempty" maxBytes:"64" doc:"Start at the message with this ID."`
 	Time  time.Time `json:"time,omitzero" doc:"Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message."`
 }
@@ -284,7 +292,7 @@ type SeekRequest struct {
 // DeadRequest lists dead letters.
 type DeadRequest struct {
 	operation.Page
-	Queue string `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only dead letters that contain all of these words in their reason, key, headers or body."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
@@ -292,7 +300,7 @@ type DeadRequest struct {
 
 // RedriveRequest redelivers dead letters.
 type RedriveRequest struct {
-	Queue   string      `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue   string      `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group   string      `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	IDs     []string    `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to redeliver. Empty selects all."`
 	Rate    float64     `json:"rate,omitempty" doc:"Maximum messages per second. 0 means no limit."`
@@ -301,7 +309,7 @@ type RedriveRequest struct {
 
 // DropDeadRequest deletes dead letters.
 type DropDeadRequest struct {
-	Queue string   `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue string   `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group string   `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	IDs   []string `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to delete. Empty selects all."`
 }
@@ -309,26 +317,26 @@ type DropDeadRequest struct {
 // DelayedRequest lists delayed messages.
 type DelayedRequest struct {
 	operation.Page
-	Topic string `json:"topic,omitempty" maxBytes:"128" doc:"Filter by topic."`
+	Topic string `json:"topic,omitempty" maxBytes:"255" doc:"Filter by topic."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
 // CancelRequest cancels a delayed message.
 type CancelRequest struct {
-	Topic string `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	ID    string `json:"id" maxBytes:"64" doc:"ID of the delayed message."`
 }
 
 // FinishRequest commits or rolls back prepared messages.
 type FinishRequest struct {
-	Topic   string   `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic   string   `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	Outcome string   `json:"outcome" enum:"commit,rollback" doc:"Outcome of the prepared messages: commit or rollback."`
 	IDs     []string `json:"ids" maxCount:"1000" maxBytes:"64" doc:"IDs of the prepared messages."`
 }
 
 // PreparedRequest lists or watches prepared messages, which consumers cannot see until they are committed.
 type PreparedRequest struct {
-	Topic     string `json:"topic" maxBytes:"128" doc:"Name of the topic."`
+	Topic     string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
 	Producer  string `json:"producer,omitempty" maxBytes:"1024" doc:"Filter by producer group."`
 	Asked     bool   `json:"asked,omitempty" doc:"Return only messages whose outcome the producer group has been asked for."`
 	PageToken string `json:"page_token,omitempty" maxBytes:"128" doc:"The next_page_token of the previous page. A page has at most 1,000 messages or 4 MiB."`
@@ -336,7 +344,7 @@ type PreparedRequest struct {
 
 // SubscribeRequest opens a stream that delivers the messages of a queue as they arrive.
 type SubscribeRequest struct {
-	Queue    string             `json:"queue" maxBytes:"128" doc:"Name of the queue."`
+	Queue    string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Prefetch int                `json:"prefetch,omitempty" minimum:"1" maximum:"1000" doc:"Maximum unacknowledged messages for this consumer. Default 32."`
 	AckWait  operation.Duration `json:"ack_wait,omitempty" doc:"Time within which each message must be acknowledged. Defaults to the queue's ack_wait."`

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
@@ -87,7 +89,7 @@ var (
 	}
 	Unbind = operation.Call[UnbindRequest, Deleted]{
 		Name: "mq.unbind", Method: 0x050b, Effect: operation.Write, Route: "DELETE " + route + "/bindings", Summary: "Delete a binding",
-		Text:  "Messages that are already in the queue remain there.",
+		Text:  "Messages that are already in the queue remain there. A binding with headers, or one that an AMQP client created, is identified by its topic, its queue or destination, and its id.",
 		Needs: func(r *UnbindRequest) []auth.Demand { return onBinding(&r.Binding) },
 	}
 	ListBindings = operation.Call[ListBindingsRequest, BindingList]{
@@ -110,6 +112,12 @@ var (
 		Text: "The request body becomes the message body, and each Nekoq-Header-NAME header becomes a message header. " +
 			"CloudEvents are accepted in binary mode, in JSON format (application/cloudevents+json) and as a JSON batch; the event type becomes the routing key.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
+	}
+	Enqueue = operation.Call[EnqueueRequest, Published]{
+		Name: "mq.enqueue", Joins: true, Method: 0x0526, Effect: operation.Write, Status: 201,
+		Route: "POST " + route + "/queues/{queue}/messages", Summary: "Publish messages straight to a queue",
+		Text:  "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. Deduplication and delays need a topic.",
+		Needs: func(r *EnqueueRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
 	}
 	Take = operation.Call[TakeRequest, Taken]{
 		Name: "mq.take", Method: 0x0511, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/take", Summary: "Receive messages",
@@ -228,5 +236,8 @@ func adminAndDelete(on func(auth.Action, string) []auth.Demand, name string) []a
 
 // onBinding returns the permissions required to create or delete a binding.
 func onBinding(b *Binding) []auth.Demand {
+	if b.Destination != "" {
+		return slices.Concat(onTopic(auth.Read, b.Topic), onTopic(auth.Admin, b.Destination), onTopic(auth.Write, b.Destination))
+	}
 	return append(onTopic(auth.Read, b.Topic), onQueue(auth.Admin, b.Queue)...)
 }

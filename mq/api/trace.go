@@ -40,6 +40,12 @@ func (r *PublishRequest) WithTrace(traceparent, tracestate string) *PublishReque
 	return &traced
 }
 
+// WithTrace is like [PublishRequest.WithTrace].
+func (r *EnqueueRequest) WithTrace(traceparent, tracestate string) *EnqueueRequest {
+	p := PublishRequest{Messages: r.Messages}
+	return &EnqueueRequest{Queue: r.Queue, Messages: p.WithTrace(traceparent, tracestate).Messages}
+}
+
 // Trace returns the valid traceparent and tracestate of a message: its headers of these names, or
 // else the attributes of a CloudEvent in binary mode. Both are empty if it has none.
 func (h Headers) Trace() (traceparent, tracestate string) {

@@ -445,6 +445,9 @@ func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects .
 func (r *subjectRules) addTopology(topology *table.Topology) {
 	mayConsume, bound := map[string]bool{}, map[string]bool{}
 	topology.AscendQueues("", func(name string, _ table.Queue) bool {
+		if !topology.InJetStream(name) {
+			return true
+		}
 		read := r.may(auth.Read, "queue", name)
 		r.hasUnreadableQueue = r.hasUnreadableQueue || !read
 		mayConsume[name] = read && r.may(auth.Write, "queue", name)
@@ -452,10 +455,13 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 	})
 
 	topology.AscendTopics("", func(name string, topic table.Topic) bool {
+		if !table.IsPlainName(name) {
+			return true
+		}
 		if !isInbox(name + ".") {
 			r.addTopic(name, topic.Subjects(name))
 		}
-		for _, g := range topology.GroupsBoundTo(name) {
+		for _, g := range topology.ConsumersOf(name) {
 			bound[g.Queue] = true
 			r.set(r.publish, mayConsume[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
 		}
@@ -464,7 +470,7 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 
 	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
 	topology.AscendGroups(func(g table.NamedGroup) bool {
-		if !bound[g.Queue] && !mayConsume[g.Queue] {
+		if !bound[g.Queue] && !mayConsume[g.Queue] && topology.InJetStream(g.Queue) {
 			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
 		}
 		return true

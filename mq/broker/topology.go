@@ -32,7 +32,7 @@ func (d *Door) followTopology() {
 		case missed:
 			d.syncAll()
 		default:
-			d.syncChanged(namesIn(events))
+			d.syncChanged(events)
 		}
 	}
 }
@@ -45,12 +45,24 @@ func (d *Door) syncAll() {
 	}
 }
 
-func (d *Door) syncChanged(topics, queues []string) {
-	d.reauthorizeAffected(topics, queues)
+func (d *Door) syncChanged(events []watch.Event) {
+	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
+		d.reauthorizeAffected(topics, queues)
+	}
 	if b := d.currentBridge(); b != nil {
+		topics, queues := namesIn(events)
 		b.syncTopics(topics...)
 		d.deps.Service.RenewListeningOf(queues)
 	}
+}
+
+// changesNoGrant reports whether an event concerns only topics and queues that NATS clients cannot name.
+func changesNoGrant(e watch.Event) bool {
+	change := e.Data.(table.TopologyEvent)
+	if change.Kind == "topic" {
+		return !table.IsPlainName(change.Name)
+	}
+	return change.Temporary || !slices.ContainsFunc(change.Queues, table.IsPlainName)
 }
 
 // namesIn returns the topics and queues that events affect, each once.
@@ -168,6 +180,8 @@ func (b *bridge) syncTopic(name string) {
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
 func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 	switch {
+	case !table.IsPlainName(name):
+		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
 	case topic.Log && b.broker.external != nil:
@@ -180,7 +194,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.currentBridge(); b != nil {
+	if b := d.currentBridge(); b != nil && table.IsPlainName(name) {
 		b.awaitTopic(ctx, name)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -215,8 +216,8 @@ func Attributes(m *api.Message) api.Headers {
 	return append(api.Headers{
 		{Name: prefix + "specversion", Value: version},
 		{Name: prefix + "id", Value: m.ID},
-		{Name: prefix + "source", Value: "/v1/mq/topics/" + m.Topic},
-		{Name: prefix + "type", Value: encodeValue(cmp.Or(m.Key, "message"))},
+		{Name: prefix + "source", Value: encodeValue("/v1/mq/topics/" + url.PathEscape(m.Topic))},
+		{Name: prefix + "type", Value: encodeValue(cmp.Or(strings.ToValidUTF8(m.Key, "\uFFFD"), "message"))},
 		{Name: prefix + "time", Value: m.Published.UTC().Format(time.RFC3339Nano)},
 	}, headers...)
 }

@@ -41,7 +41,7 @@ func documentSend(s *httpapi.Server, doc *huma.Operation) {
 		param("query", "key", "Routing key that bindings are matched against. For a CloudEvent, it defaults to the event type."),
 		param("query", "id",
 			"Deduplication ID: a message with the same ID within the topic's dedupe_window is ignored. For a CloudEvent, it defaults to the event's source and id. For a batch, it identifies the request, so that every event is stored once."),
-		param("query", "priority", "Priority from 0 to 9. Higher priorities are delivered first."),
+		param("query", "priority", "Priority from 0 to 9, or to 255 for an AMQP exchange. Higher priorities are delivered first."),
 		param("query", "ttl", "Time to live of the message, such as 1h."),
 		param("query", "reply_to", "Subject to send the reply to."),
 		param("query", "producer", "Producer group of the caller."),

@@ -104,7 +104,7 @@ func (s *Spec) Validate() error {
 		}
 	}
 	if s.OnError != nil {
-		if err := mqapi.CheckName("on_error.topic", s.OnError.Topic); err != nil {
+		if err := mqapi.CheckResourceName("on_error.topic", s.OnError.Topic); err != nil {
 			return err
 		}
 	}
@@ -138,11 +138,11 @@ func (s *Source) validate() error {
 	case s.Group != "" && s.Queue == "":
 		return rejected("source.group", "only source.queue has consumer groups; remove it")
 	case s.Group != "":
-		return cmp.Or(mqapi.CheckName("source.queue", s.Queue), mqapi.CheckName("source.group", s.Group))
+		return cmp.Or(mqapi.CheckResourceName("source.queue", s.Queue), mqapi.CheckName("source.group", s.Group))
 	case s.Queue != "":
-		return mqapi.CheckName("source.queue", s.Queue)
+		return mqapi.CheckResourceName("source.queue", s.Queue)
 	case s.Topic != "":
-		return mqapi.CheckName("source.topic", s.Topic)
+		return mqapi.CheckResourceName("source.topic", s.Topic)
 	case s.Postgres != nil:
 		return s.Postgres.validate("source.postgres", postgresSchemes)
 	case s.MySQL != nil:
@@ -163,7 +163,7 @@ func (s *Sink) validate() error {
 	case err != nil:
 		return err
 	case s.Topic != "":
-		return mqapi.CheckName("sink.topic", s.Topic)
+		return mqapi.CheckResourceName("sink.topic", s.Topic)
 	case s.Postgres != nil:
 		return s.Postgres.validate("sink.postgres", postgresSchemes)
 	case s.MySQL != nil:
@@ -193,7 +193,7 @@ func (s *Spec) validateStep(field string, step *Step) error {
 		return rejected(field+".route", "a route needs sink.topic, which receives the records that match no rule")
 	}
 	for i, rule := range step.Route {
-		if err := mqapi.CheckName(fmt.Sprintf("%s.route[%d].topic", field, i), rule.Topic); err != nil {
+		if err := mqapi.CheckResourceName(fmt.Sprintf("%s.route[%d].topic", field, i), rule.Topic); err != nil {
 			return err
 		}
 	}

@@ -248,19 +248,23 @@ func (s *Server) checkHeader(req *http.Request, r *request) error {
 // unescapeParams decodes the path parameters and strips the leading slash from catch-all parameters. gin
 // matches on the raw path, so that an encoded slash in a name is not a separator. Its own decoding is
 // disabled, because it would turn + into a space.
+//
+// Browsers resolve the segments "." and ".." even if they are encoded, so a client may append %00 to them.
 func unescapeParams(c *gin.Context) error {
 	raw := c.Request.URL.RawPath != ""
 	for i := range c.Params {
 		p := &c.Params[i]
-		if len(p.Value) > 0 && p.Value[0] == '/' {
-			p.Value = p.Value[1:]
-		}
+		var isCatchAll bool
+		p.Value, isCatchAll = strings.CutPrefix(p.Value, "/")
 		if raw {
 			v, err := url.PathUnescape(p.Value)
 			if err != nil {
 				return errs.Invalid(p.Key, p.Value, "a correctly percent-encoded path")
 			}
 			p.Value = v
+		}
+		if !isCatchAll && (p.Value == ".\x00" || p.Value == "..\x00") {
+			p.Value = strings.TrimSuffix(p.Value, "\x00")
 		}
 	}
 	return nil

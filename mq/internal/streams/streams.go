@@ -3,10 +3,14 @@
 package streams
 
 import (
+	"cmp"
 	"errors"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
@@ -79,11 +83,30 @@ func Resolve(s *table.Stream, m *api.NewMessage) *api.NewMessage {
 	return &resolved
 }
 
-// Subject returns the subject of a message.
+// Subject returns the subject under which a message is delivered. It percent-encodes what a subject cannot
+// contain, because AMQP allows any bytes in keys and any text in names.
 func Subject(m *api.Message) string {
-	stored := table.Message{Key: m.Key}
+	stored := table.Message{Key: escapeKey(m.Key)}
 	if whole := (api.Header{Name: table.SubjectHeader, Value: m.Key}); slices.Contains(m.Headers, whole) {
 		stored.Headers = []table.Header{table.Header(whole)}
 	}
-	return stored.Subject(m.Topic)
+	return stored.Subject(Token(cmp.Or(m.Topic, "amq.default")))
+}
+
+// Token percent-encodes a non-empty text as one token of a subject. It does not change a plain name.
+func Token(text string) string { return tokenEscapes.Replace(url.QueryEscape(text)) }
+
+var tokenEscapes = strings.NewReplacer(".", "%2E", "+", "%20")
+
+// IsSubjectKey reports whether a routing key is empty or can be the end of a subject.
+func IsSubjectKey(key string) bool {
+	return !strings.ContainsAny(key, " \t\r\n*>") &&
+		!strings.HasPrefix(key, ".") && !strings.HasSuffix(key, ".") && !strings.Contains(key, "..")
+}
+
+func escapeKey(key string) string {
+	if IsSubjectKey(key) && utf8.ValidString(key) && !strings.ContainsFunc(key, unicode.IsControl) {
+		return key
+	}
+	return Token(key)
 }

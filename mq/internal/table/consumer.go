@@ -107,12 +107,21 @@ func (t *Topology) queuesBoundTo(topic string) (queues []string) {
 	return slices.Compact(queues)
 }
 
-// GroupsBoundTo returns the groups of all queues that are bound to a topic. They are the topic's JetStream consumers.
+// GroupsBoundTo returns the groups of all queues that are bound to a topic.
 func (t *Topology) GroupsBoundTo(topic string) (groups []NamedGroup) {
 	for _, queue := range t.queuesBoundTo(topic) {
 		groups = append(groups, t.groupsOf(queue)...)
 	}
 	return groups
+}
+
+// InJetStream reports whether the groups of a queue have consumer names. Those of a temporary queue have
+// none, so that the permissions of NATS clients need not follow it.
+func (t *Topology) InJetStream(queue string) bool { return IsPlainName(queue) && !t.isTemporary(queue) }
+
+// ConsumersOf returns the groups that JetStream clients see as the consumers of a stream.
+func (t *Topology) ConsumersOf(stream string) []NamedGroup {
+	return slices.DeleteFunc(t.GroupsBoundTo(stream), func(g NamedGroup) bool { return !t.InJetStream(g.Queue) })
 }
 
 // BindingsOf returns the bindings of a queue to a topic.
@@ -143,7 +152,7 @@ func (t *Topology) FindConsumer(stream, name string) (NamedGroup, bool) {
 	base, group, _ := strings.Cut(name, ":")
 	for _, queue := range queueNamesFor(stream, base) {
 		g, ok := t.groups.Get(string(GroupKey(queue, group)))
-		if ok && g.ConsumerName(stream) == name && len(t.BindingsOf(stream, queue)) > 0 {
+		if ok && IsPlainName(stream) && t.InJetStream(queue) && g.ConsumerName(stream) == name && len(t.BindingsOf(stream, queue)) > 0 {
 			return g, true
 		}
 	}
@@ -169,7 +178,7 @@ func (t *Topology) QueueFor(stream, name string) string {
 	}
 
 	base, _, _ := strings.Cut(name, ":")
-	names := queueNamesFor(stream, base)
+	names := slices.DeleteFunc(queueNamesFor(stream, base), t.isTemporary)
 	for _, queue := range names {
 		isSibling := func(g NamedGroup) bool { return strings.HasPrefix(g.ConsumerName(stream)+":", base+":") }
 		if len(t.BindingsOf(stream, queue)) > 0 && slices.ContainsFunc(t.groupsOf(queue), isSibling) {

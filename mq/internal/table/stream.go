@@ -80,6 +80,9 @@ func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := topology(tx).checkSubjects(name, p.Stream.Subjects); err != nil {
 		return nil, err
 	}
+	if err := topology(tx).checkAgainstAMQP(name, &Topic{TopicSpec: p.Spec, Stream: &p.Stream}); err != nil {
+		return nil, err
+	}
 
 	if !exists {
 		topic.Number = nextNumber(tx)
@@ -127,10 +130,20 @@ func (m *Message) Subject(topic string) string {
 	return topic + "." + m.Key
 }
 
+// IsPlainName reports whether a topic or queue of that name is available over NATS. Otherwise topic a.b
+// would receive the key b of topic a. It accepts the same names as api.CheckName.
+func IsPlainName(name string) bool {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+	return name != "" && len(name) <= 128 && strings.TrimLeft(name, plain) == ""
+}
+
 // Subjects returns the subjects on which the topic of that name receives messages.
 func (t *Topic) Subjects(name string) []string {
 	if t.Stream != nil {
 		return t.Stream.Subjects
+	}
+	if !IsPlainName(name) {
+		return nil
 	}
 	return []string{name, name + ".>"}
 }
@@ -168,7 +181,7 @@ func FirstToken(subject string) string {
 // TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
 func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	root := FirstToken(subject)
-	if topic, exists := t.topics.Get(root); exists && topic.exists &&
+	if topic, exists := t.topics.Get(root); exists && topic.exists && IsPlainName(root) &&
 		root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
 		return root, true
 	}

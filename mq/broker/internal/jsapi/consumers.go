@@ -317,7 +317,7 @@ func (a *API) listConsumers(
 	}
 
 	err = a.readStream(ctx, r.stream, demandsOn("topic", r.stream, auth.Read), func(s *stream) (err error) {
-		groups := slices.DeleteFunc(s.topology.GroupsBoundTo(s.name), func(g table.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
+		groups := slices.DeleteFunc(s.topology.ConsumersOf(s.name), func(g table.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
 		slices.SortFunc(groups, func(g, h table.NamedGroup) int { return cmp.Compare(g.ConsumerName(s.name), h.ConsumerName(s.name)) })
 
 		groups, page = pageOf(groups, params.Offset, limit)

@@ -163,10 +163,13 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 	}
 	topology := table.ReadTopology(view)
 	topology.AscendTopics("", func(name string, topic table.Topic) bool {
+		if !table.IsPlainName(name) {
+			return true
+		}
 		var kept table.Log
 		kept, err = table.ReadLog(view, topic.Number)
 		info.Streams++
-		info.Consumers += len(topology.GroupsBoundTo(name))
+		info.Consumers += len(topology.ConsumersOf(name))
 		info.Store += kept.Bytes
 		return err == nil
 	})
@@ -196,7 +199,7 @@ type stream struct {
 func streamIn(view *state.View, name string) (s *stream, exists bool) {
 	s = &stream{name: name, view: view, topology: table.ReadTopology(view)}
 	s.Topic, exists = s.topology.GetTopic(name)
-	return s, exists
+	return s, exists && table.IsPlainName(name)
 }
 
 // readStream checks needs, and calls fn with the named stream in a linearizable view. It fails if the

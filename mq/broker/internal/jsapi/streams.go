@@ -224,7 +224,7 @@ func (s *stream) notAStream(field string) error {
 func (s *stream) info() (*server.StreamInfo, error) {
 	info := &server.StreamInfo{Config: s.config(), Created: s.Updated, Domain: Domain, TimeStamp: time.Now().UTC()}
 	st := &info.State
-	st.Consumers = len(s.topology.GroupsBoundTo(s.name))
+	st.Consumers = len(s.topology.ConsumersOf(s.name))
 
 	if !s.Keeps() {
 		queued, last, err := table.ReadQueued(s.view, s.name)

@@ -1,0 +1,35 @@
+package api
+
+import (
+	"encoding/json"
+
+	"nekoq/services/operation"
+)
+
+// Exchange is the part of a topic's definition that only an AMQP client sets.
+type Exchange struct {
+	Type       string `json:"type" doc:"Exchange type: direct, fanout, topic or headers."`
+	Durable    bool   `json:"durable,omitempty" doc:"Whether it was declared durable. Every exchange is replicated and survives restarts."`
+	AutoDelete bool   `json:"auto_delete,omitempty" doc:"Whether it is deleted with its last binding."`
+	Internal   bool   `json:"internal,omitempty" doc:"Whether it receives messages only from other exchanges."`
+}
+
+// AMQPQueue is the part of a queue's definition that only an AMQP client sets.
+type AMQPQueue struct {
+	Durable    bool            `json:"durable,omitempty" doc:"Whether it was declared durable. Every queue is replicated."`
+	Exclusive  bool            `json:"exclusive,omitempty" doc:"Whether it belongs to one connection, and is deleted when that closes."`
+	AutoDelete bool            `json:"auto_delete,omitempty" doc:"Whether it is deleted when its last AMQP consumer leaves."`
+	Arguments  json.RawMessage `json:"arguments,omitempty" doc:"An object with the arguments as declared."`
+
+	MaxLength          *uint64             `json:"max_length,omitempty" doc:"Maximum number of ready messages."`
+	MaxLengthBytes     *uint64             `json:"max_length_bytes,omitempty" doc:"Maximum size of the bodies of the ready messages, in bytes."`
+	Overflow           string              `json:"overflow,omitempty" doc:"Behaviour at these two limits: drop-head, reject-publish or reject-publish-dlx."`
+	MessageTTL         *operation.Duration `json:"message_ttl,omitempty" doc:"Time after which a ready message expires."`
+	DeadLetterExchange *string             `json:"dead_letter_exchange,omitempty" doc:"Exchange that receives the dead letters. Empty is the default exchange."`
+}
+
+// AMQPBinding describes how a binding matches by the rules of AMQP.
+type AMQPBinding struct {
+	Type      string          `json:"type,omitempty" enum:"direct,fanout,topic,headers" doc:"direct matches the key literally, fanout matches every message, topic has the wildcards * and #, and headers matches the arguments."`
+	Arguments json.RawMessage `json:"arguments,omitempty" maxBytes:"1048576" doc:"An object with the arguments of the binding."`
+}

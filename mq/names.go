@@ -1,0 +1,68 @@
+package mq
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/state"
+)
+
+// checkTopicName validates a topic's name for its kind and level.
+func checkTopicName(req *api.SetTopicRequest) error {
+	if err := api.CheckResourceName("topic", req.Topic); err != nil {
+		return err
+	}
+
+	switch plain := table.IsPlainName(req.Topic); {
+	case plain && isInbox(req.Topic+"."):
+		return errs.Invalid("topic", req.Topic, "another name: _INBOX and _INBOX_ are reserved for replies")
+	case !plain && (req.Kind == "log" || req.Level == api.AtMostOnce):
+		return errs.Invalid("topic", req.Topic,
+			"1 to 128 letters, digits, _ or -, because the name of an event log or at_most_once topic is a NATS subject")
+	}
+	return nil
+}
+
+// checkNameSupported rejects a name that a node of an older release would turn into a NATS subject.
+func (s *Service) checkNameSupported(ctx context.Context, name string) error {
+	if table.IsPlainName(name) {
+		return nil
+	}
+	return s.requireAMQPVersion(ctx, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
+}
+
+// requireAMQPVersion rejects a feature until all nodes are upgraded. The version never decreases, so only
+// a rejection needs a linearizable read.
+func (s *Service) requireAMQPVersion(ctx context.Context, feature string) error {
+	var version uint32
+	for _, stale := range []bool{true, false} {
+		view, err := s.view(ctx, stale)
+		if err != nil {
+			return err
+		}
+		version = view.ClusterVersion()
+		view.Release()
+		if version >= table.AMQPVersion {
+			return nil
+		}
+	}
+	return state.ErrVersionTooOld(feature, table.AMQPVersion, version)
+}
+
+// groupLabel names a group as QUEUE/GROUP, or as QUEUE for the default group, with the queue percent-encoded.
+func groupLabel(queue, group string) string {
+	return strings.TrimSuffix(url.PathEscape(queue)+"/"+group, "/")
+}
+
+// portalLink returns the path of the page of one of the "topics" or "queues".
+func portalLink(kind, name string) string {
+	if name == "." || name == ".." {
+		name += "\x00" // keeps browsers from resolving the segment
+	}
+	return "/portal/messages/" + kind + "/" + url.PathEscape(name)
+}

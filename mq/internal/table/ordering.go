@@ -178,17 +178,15 @@ func orderedGroups(r state.Reader) (groups []uint64) {
 	topo := newTopology().(*topologyIndex)
 	topo.Rebuild(r)
 
-	reached := map[string]bool{}
+	var ordered []string
 	topo.AscendTopics("", func(name string, topic Topic) bool {
-		for ordered := topic.OrderBy != ""; ordered && name != ""; name = topic.Alternate {
-			for _, b := range topo.Bindings(name) {
-				reached[b.Queue] = true
-			}
-			topic, _ = topo.GetTopic(name)
+		if topic.OrderBy != "" {
+			ordered = append(ordered, name)
 		}
 		return true
 	})
 
+	reached := topo.reachableQueues(ordered)
 	topo.AscendGroups(func(g NamedGroup) bool {
 		if reached[g.Queue] {
 			groups = append(groups, g.Number)

@@ -212,7 +212,7 @@ type takeOp struct {
 	cursorIndex  int // the element of cursors that is being scanned
 	rows         *state.Cursor
 	next         scannedRow // the scan's lookahead; its row is nil if there is none
-	unheldFrom   slot       // from here to the end of its priority, no message had a hold when the scan began
+	unheldFrom   *slot      // if set: from here to the end of its priority, no message had a hold when the scan began
 
 	scratchHold  Hold  // reused for each delivery to avoid allocations
 	pendingTimer timer // not in the index yet
@@ -348,7 +348,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	key := at.key(t.group)
 	hold, redelivery := &t.scratchHold, false
 	*hold = Hold{}
-	if at.rank != t.unheldFrom.rank || at.less(t.unheldFrom) {
+	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
 		var err error
 		if *hold, redelivery, err = readRow[Hold](t.tx, Held, key); err != nil {
 			return err
@@ -462,9 +462,9 @@ func (t *takeOp) scan() scannedRow {
 		if t.rows == nil {
 			start := slot{cur.rank, cur.next}.key(t.group)
 			end := prefixEnd(start[:prefixBytes+1])
-			t.rows, t.unheldFrom = t.tx.Cursor(Messages, start, end), slot{cur.rank, cur.next}
+			t.rows, t.unheldFrom = t.tx.Cursor(Messages, start, end), &slot{cur.rank, cur.next}
 			t.tx.Scan(Held, start, end, func(_, _ []byte) bool {
-				t.unheldFrom = slot{}
+				t.unheldFrom = nil
 				return false
 			})
 		}
@@ -494,13 +494,13 @@ func (t *takeOp) scan() scannedRow {
 // loadCursors returns the group's cursors. On the first call after a rebuild, it creates a cursor for
 // each priority that has messages.
 func (t *takeOp) loadCursors() []cursor {
-	if _, complete := t.work.cursors.Get(cursor{group: t.group}); !complete {
+	if _, complete := t.work.cursors.Get(cursorMarker(t.group)); !complete {
 		for _, rank := range ranksOf(t.tx, t.group) {
 			if _, present := t.work.cursors.Get(cursor{group: t.group, rank: rank}); !present {
 				t.work.cursors.Set(cursor{group: t.group, rank: rank})
 			}
 		}
-		t.work.cursors.Set(cursor{group: t.group})
+		t.work.cursors.Set(cursorMarker(t.group))
 	}
 	return t.work.cursorsOf(t.group)
 }

@@ -92,8 +92,22 @@ func (t *timer) merge(next timer) bool {
 // heldUpTo may already have holds, so the scan must check Held for them.
 type cursor struct {
 	group          uint64
-	rank           byte // as in slot; 0 is a marker that every priority of the group has a cursor
+	rank           byte // as in slot
+	marker         bool // see cursorMarker
 	next, heldUpTo ID
+}
+
+// cursorMarker returns the entry which records that every priority of a group has a cursor.
+func cursorMarker(group uint64) cursor { return cursor{group: group, marker: true} }
+
+func (c *cursor) less(d *cursor) bool {
+	switch {
+	case c.group != d.group:
+		return c.group < d.group
+	case c.marker != d.marker:
+		return c.marker
+	}
+	return c.rank < d.rank
 }
 
 // isHeld reports whether a row at or after the cursor has a hold.
@@ -136,7 +150,7 @@ func (w *workIndex) clear() {
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
 	w.blocked = newTree(blockedMessage.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
-	w.cursors = newTree(func(a, b cursor) bool { return a.group < b.group || a.group == b.group && a.rank < b.rank })
+	w.cursors = newTree(func(a, b cursor) bool { return a.less(&b) })
 	w.backlogs = nil
 }
 
@@ -302,7 +316,7 @@ func (w *workIndex) firstTimer(group uint64) (first timer, ok bool) {
 func (w *workIndex) addEntry(r state.Reader, at location, hash uint64) {
 	from, ok := w.cursors.Get(cursor{group: at.group, rank: at.rank})
 	if !ok {
-		if _, complete := w.cursors.Get(cursor{group: at.group}); complete {
+		if _, complete := w.cursors.Get(cursorMarker(at.group)); complete {
 			w.cursors.Set(cursor{group: at.group, rank: at.rank, next: at.ID})
 		}
 	}
@@ -375,7 +389,7 @@ func (w *workIndex) dropGroup(group uint64) {
 	for _, cur := range w.cursorsOf(group) {
 		w.cursors.Delete(cur)
 	}
-	w.cursors.Delete(cursor{group: group})
+	w.cursors.Delete(cursorMarker(group))
 	deleteFrom(w.free, location{group: group}, func(p location) bool { return p.group == group })
 	deleteFrom(w.blocked, blockedMessage{location: location{group: group}}, func(b blockedMessage) bool { return b.group == group })
 	deleteFrom(w.spans, span{location: location{group: group}}, func(s span) bool { return s.group == group })
@@ -399,7 +413,7 @@ func deleteFrom[T any](tree *btree.BTreeG[T], first T, belongs func(T) bool) {
 
 // cursorsOf returns the cursors of a group, highest priority first.
 func (w *workIndex) cursorsOf(group uint64) (cursors []cursor) {
-	w.cursors.Ascend(cursor{group: group, rank: 1}, func(c cursor) bool {
+	w.cursors.Ascend(cursor{group: group}, func(c cursor) bool {
 		if c.group != group {
 			return false
 		}

@@ -1,0 +1,105 @@
+package amqp
+
+import (
+	"context"
+
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/services/auth"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+)
+
+// maxAuthorizeAttempts limits how often a command is tried while users or roles keep changing.
+const maxAuthorizeAttempts = 5
+
+func onQueue(action auth.Action, name string) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "queue", Name: name}}
+}
+
+func onExchange(action auth.Action, name string) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}
+}
+
+// authorize checks that the client has all the permissions, and audits a denial.
+func (c *connection) authorize(demands ...auth.Demand) error {
+	if auth.AllowsAll(c.listener.deps.Auth) {
+		return nil
+	}
+	for i, d := range demands {
+		if err := auth.Ask(c.ctx, c.listener.deps.Auth, demands[i:i+1]); err != nil {
+			return c.denial(d.Resource, err)
+		}
+	}
+	return nil
+}
+
+// authorizeAny checks that the client has some permission on a name. on is onQueue or onExchange.
+func (c *connection) authorizeAny(on func(auth.Action, string) auth.Demand, name string) error {
+	demands := []auth.Demand{on(auth.Read, name), on(auth.Write, name), on(auth.Watch, name), on(auth.Delete, name), on(auth.Admin, name)}
+	return c.denial(demands[0].Resource, auth.AskAny(c.ctx, c.listener.deps.Auth, demands))
+}
+
+// denial words a missing permission as RabbitMQ does, and returns other errors unchanged.
+func (c *connection) denial(r auth.Resource, err error) error {
+	if !errs.Has(err, errs.Forbidden) {
+		return err
+	}
+	kind := r.Kind
+	if kind == "topic" {
+		kind = "exchange"
+	}
+	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", describe(kind, r.Name), c.user, errs.From(err).Message)
+}
+
+// guarded calls do, which authorizes a command and submits it with ctx. The command is applied only if
+// users and roles have not changed since; otherwise do is called again.
+func (c *connection) guarded(do func(ctx context.Context) error) error {
+	policy := c.listener.policy
+	if policy == nil {
+		return do(c.ctx)
+	}
+
+	for attempt := 1; ; attempt++ {
+		caller := *c.caller.Load()
+		caller.Guard = policy.Guard()
+		err := do(auth.NewContext(c.ctx, caller))
+		if err == nil || attempt == maxAuthorizeAttempts || !policy.Outdated(err) {
+			return err
+		}
+	}
+}
+
+// submit applies a command exactly once, if the client has the permissions at that moment.
+func (c *connection) submit(kind command.Kind, payload record.Fields, demands ...auth.Demand) (result []byte, err error) {
+	err = c.guarded(func(ctx context.Context) (err error) {
+		if err = c.authorize(demands...); err == nil {
+			result, err = c.session.Submit(ctx, kind, record.Encode(payload))
+		}
+		return err
+	})
+	return result, err
+}
+
+// submitFor is like submit, but decodes the result.
+func submitFor[R any, P record.Pointer[R]](c *connection, kind command.Kind, payload record.Fields, demands ...auth.Demand) (R, error) {
+	result, err := c.submit(kind, payload, demands...)
+	if err != nil {
+		return *new(R), err
+	}
+	return record.Decode[R, P](result)
+}
+
+// follow calls revoked in a new goroutine when the client's current login loses one of the permissions.
+func (c *connection) follow(revoked func(denial error), demands ...auth.Demand) (stop func()) {
+	if c.listener.policy == nil {
+		return func() {}
+	}
+
+	ctx, unfollow := c.listener.policy.Follow(context.WithoutCancel(c.ctx), demands)
+	detach := context.AfterFunc(ctx, func() { revoked(context.Cause(ctx)) })
+	return func() {
+		detach()
+		unfollow()
+	}
+}

@@ -24,6 +24,7 @@ type Nekoq struct {
 	ID                               string
 	HTTP, Native, Cluster, Dir, Etcd string
 	NATS, DNS, Routes                string
+	AMQP                             string // in use only with the setting WithAMQP
 	bin                              string
 	args, settings                   []string
 	starts                           int
@@ -41,6 +42,10 @@ type Options struct {
 	Nodes int      // 1, 3 or 5; 0 selects one LocalSwitch node
 	Set   []string // additional key=value settings for every node
 }
+
+// WithAMQP is a setting that makes each node listen on its AMQP address. It is optional, because earlier
+// releases reject it.
+const WithAMQP = "mq.amqp.listen=ADDRESS"
 
 // StableLeader returns the given settings and Raft timeouts with which a stall of a few seconds starts no
 // election. A failover takes that much longer.
@@ -110,10 +115,11 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 	return node, nil
 }
 
-const portsPerNode = 7
+const portsPerNode = 8
 
 func (n *Nekoq) assignPorts(addrs []string) {
 	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.Routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
+	n.AMQP = addrs[7]
 }
 
 // listenFlags returns the flags that set the addresses of all listeners except the cluster port.
@@ -145,7 +151,13 @@ func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
 }
 
 // Args returns the node's command-line arguments.
-func (n *Nekoq) Args() []string { return append([]string{}, n.args...) }
+func (n *Nekoq) Args() []string {
+	args := slices.Clone(n.args)
+	if i := slices.Index(args, WithAMQP); i >= 0 {
+		args[i] = "mq.amqp.listen=" + n.AMQP
+	}
+	return args
+}
 
 // UseBinary makes the next Start run another build.
 func (n *Nekoq) UseBinary(bin string) { n.bin = bin }
@@ -158,7 +170,7 @@ func (n *Nekoq) Host() string {
 
 // UseHost moves all ports to another IP address. Call it before Enter.
 func (n *Nekoq) UseHost(host string) {
-	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS} {
+	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS, &n.AMQP} {
 		_, port, _ := net.SplitHostPort(*addr)
 		*addr = net.JoinHostPort(host, port)
 	}
@@ -168,7 +180,7 @@ func (n *Nekoq) UseHost(host string) {
 func (n *Nekoq) Start(extraArgs ...string) error {
 	n.starts++
 	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts),
-		nil, n.bin, append(append([]string{}, n.args...), extraArgs...)...)
+		nil, n.bin, append(n.Args(), extraArgs...)...)
 	if err == nil {
 		n.Process = p
 	}

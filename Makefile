@@ -54,7 +54,7 @@ deps: ## install the programs that test-full and lint need (Debian, as root or w
 STATIC := nekoq/test/archtest nekoq/test/release
 # Whole packages that only test-full runs: the built binary and the browser. The longest start first.
 # Single slow tests call services/testkit/slow instead.
-SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk pipelines hosts traces install)
+SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk pipelines hosts amqp traces install)
 # Appliers and parsers start no goroutines, and the tests of their services also run them with the race detector.
 SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
 # These drive a browser, or programs that are built without the race detector.
@@ -116,7 +116,7 @@ bench: ## speed and memory beside etcd, JetStream, RabbitMQ and other peers, as 
 	$(GO) run -ldflags '$(LDFLAGS)' ./test/bench $(BENCH)
 
 soak: ## simulation seeds, kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)
-	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/pipelines ./pipelines/internal/file)
+	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/amqp ./test/pipelines ./pipelines/internal/file)
 
 lint: export GOGC := 400
 lint: export GOMEMLIMIT := 4GiB
@@ -128,6 +128,7 @@ lint: verify-fmt ## static checks: gofumpt, vet, staticcheck, architecture, comp
 	portal/lint
 	client/typescript/lint
 	test/traces/testdata/node/lint
+	test/amqp/testdata/node/lint
 	.ci/lint-python
 	shellcheck $$(git grep -lE '^#!(/usr/bin/env ba|/bin/(ba)?)sh' -- .ci client deploy portal test ':!*.go')
 

@@ -13,7 +13,7 @@ import (
 )
 
 // lead runs while this node is the leader. It handles delayed and expired messages, check-backs for
-// prepared messages, timeouts of last deliveries, and the rows that deletions leave behind.
+// prepared messages, timeouts of last deliveries, dead-letter exchanges, and the rows that deletions leave behind.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	s.setLeader(true)
 	defer s.setLeader(false)
@@ -48,7 +48,7 @@ func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
 	return s.isLeader.Load(), changed
 }
 
-// leadOnce proposes at most one command, and reports whether more work may be ready. next is the time
+// leadOnce proposes the next command, and reports whether more work may be ready. next is the time
 // until the next known deadline, or 0 if there is none.
 func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) {
 	view, err := s.view(ctx, true /* stale */)
@@ -57,6 +57,11 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 	}
 	now := uint64(s.clock.Now().UnixMilli())
 	kind, payload := nextLeaderCommand(view, now)
+	var cleanupKind command.Kind
+	var cleanup record.Fields
+	if table.IsForwarding(view) { // a steady flow of dead letters keeps a timer due, which must not starve the cleanup
+		cleanupKind, cleanup = nextCleanupCommand(view, now)
+	}
 	due, hasDue := table.NextDue(view)
 	_, left, _ := table.NextFinal(view, now)
 	view.Release()
@@ -67,6 +72,9 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 	if payload == nil && hasDue && due <= now && s.lastWarnedDue.Swap(due) != due {
 		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
 			"due", fromUnixMillis(due))
+	}
+	if cleanup != nil {
+		s.proposeAsNode(ctx, cleanupKind, cleanup)
 	}
 	return payload != nil && s.proposeAsNode(ctx, kind, payload), duration(left)
 }
@@ -80,6 +88,10 @@ func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Field
 			return kind, payload
 		}
 	}
+	return nextCleanupCommand(view, now)
+}
+
+func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
 	if table.HasPendingCleanup(view) {
 		return table.KindTrim, &table.Named{}
 	}

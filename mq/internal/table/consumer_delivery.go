@@ -81,7 +81,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 	tx, name := s.tx, g.Consumer.Stream
 	m, ref, _ := s.read(id)
 	tx.Spend(m.headerBytes())
-	at := m.slot(id)
+	at := queue.slotOf(&m, id)
 	if _, held := tx.Get(Held, at.key(g.Number)); held {
 		return
 	}
@@ -101,11 +101,11 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 		ID:    id,
 		Bytes: bodySize(tx, s.topic.Number, id),
 	}
-	putEntry(tx, target{group: g.Number, ttl: queue.TTL, queue: queue}, at, &entry, &m, ref.Time)
+	count := readCount(tx, g.Number)
+	putEntry(tx, target{group: g.Number, queue: queue}, &count, at, &entry, &m, ref.Time)
 	ref.Rows++
 	tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))
 
-	count := readCount(tx, g.Number)
 	count.Published++
 	count.Messages++
 	count.Bytes += entry.Bytes

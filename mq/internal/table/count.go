@@ -19,6 +19,7 @@ type Count struct {
 	Expired   uint64
 	Dropped   uint64
 	CountV2
+	DataBytes uint64 // sum of Entry.DataBytes
 }
 
 // CountV2 holds the counters added in cluster version 2. They omit messages that were prepared, delayed
@@ -36,6 +37,9 @@ func (c *Count) decode(row []byte) error {
 	r.Uints(&c.Messages, &c.Bytes, &c.Held, &c.Delayed, &c.Dead, &c.Published, &c.Taken, &c.Acked, &c.Expired, &c.Dropped)
 	if r.Len() > 0 {
 		r.Uints(&c.Prepared, &c.PreparedBytes, &c.DelayedListed, &c.DeadListed, &c.DeadBytes, &c.DeadDropped, &c.DeadDue)
+	}
+	if r.Len() > 0 {
+		c.DataBytes = r.Uint()
 	}
 	return r.Err("the counters of a consumer group")
 }
@@ -77,15 +81,23 @@ func readCount(r state.Reader, group uint64) (c Count) {
 func (c *Count) write(tx *state.Tx, group uint64) {
 	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held,
 		c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
-	if c.CountV2 != (CountV2{}) {
+	if c.CountV2 != (CountV2{}) || c.DataBytes != 0 {
 		row = record.AppendUints(row, c.Prepared, c.PreparedBytes, c.DelayedListed, c.DeadListed, c.DeadBytes, c.DeadDropped, c.DeadDue)
+	}
+	if c.DataBytes != 0 {
+		row = record.AppendUints(row, c.DataBytes)
 	}
 	tx.Put(Counts, groupPrefix(group), row)
 }
 
 // countCache holds the counters of the groups that a command changes, in order of first use. Most
 // commands touch one group, and a short linear search is faster than a map.
-type countCache []groupCount
+type countCache struct {
+	groups []groupCount
+	others map[uint64]*Count // the groups after the first searchedCounts
+}
+
+const searchedCounts = 16
 
 type groupCount struct {
 	group uint64
@@ -93,19 +105,29 @@ type groupCount struct {
 }
 
 func (c *countCache) get(tx *state.Tx, group uint64) *Count {
-	for i := len(*c) - 1; i >= 0; i-- {
-		if (*c)[i].group == group {
-			return (*c)[i].count
+	for _, g := range c.groups[:min(len(c.groups), searchedCounts)] {
+		if g.group == group {
+			return g.count
 		}
 	}
+	if count, ok := c.others[group]; ok {
+		return count
+	}
+
 	count := readCount(tx, group)
-	*c = append(*c, groupCount{group, &count})
+	if len(c.groups) == searchedCounts {
+		c.others = map[uint64]*Count{}
+	}
+	if c.others != nil {
+		c.others[group] = &count
+	}
+	c.groups = append(c.groups, groupCount{group, &count})
 	return &count
 }
 
 // write stores the counters. If ready is set, it also wakes the consumers that wait on these groups.
-func (c countCache) write(tx *state.Tx, ready bool) {
-	for _, g := range c {
+func (c *countCache) write(tx *state.Tx, ready bool) {
+	for _, g := range c.groups {
 		g.count.write(tx, g.group)
 		if ready {
 			emitReady(tx, g.group)

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"cmp"
+
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -73,7 +75,7 @@ func GetDead(r state.Reader, group uint64, id ID) (DeadLetter, bool, error) {
 }
 
 // deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
-// drops dead letters. The caller must already have removed the message's timer from the work index.
+// drops or forwards dead letters. The caller must already have removed the message's timer from the work index.
 func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
 	key := at.key(group)
 	hold, held, err := readRow[Hold](tx, Held, key)
@@ -81,7 +83,7 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 		return err
 	}
 
-	if queue.DropDead {
+	if queue.DropDead && !queue.forwards() {
 		count.Dropped++
 	} else {
 		letter := DeadLetter{
@@ -91,7 +93,12 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
 			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
 		}
-		if err := putDead(tx, group, count, at.ID, &letter, entry); err != nil {
+		if queue.forwards() {
+			err = putForward(tx, target{group: group, queue: queue}, count, at.ID, &letter, entry, causeOfDeath(reason, &hold))
+		} else {
+			err = putDead(tx, group, count, at.ID, &letter, entry)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -99,16 +106,20 @@ func deadLetterMessage(tx *state.Tx, queue *Queue, group uint64, count *Count, a
 	return nil
 }
 
-// putDead stores a dead letter for the message of entry. From cluster version 2 on, it shares a body that
-// is in Bodies instead of copying it.
-func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter, entry *Entry) (err error) {
+// retain gives the dead letter the message of entry. From cluster version 2 on, it shares a body that is in
+// Bodies instead of copying it.
+func (d *DeadLetter) retain(tx *state.Tx, id ID, entry *Entry) (err error) {
 	if entry.Body != 0 && tx.AtLeastVersion(2) {
-		letter.Body = entry.Body
-		err = retainBody(tx, entry.Body, id)
-	} else {
-		letter.Message, err = entry.readMessage(tx)
+		d.Body = entry.Body
+		return retainBody(tx, entry.Body, id)
 	}
-	if err != nil {
+	d.Message, err = entry.readMessage(tx)
+	return err
+}
+
+// putDead stores a dead letter for the message of entry.
+func putDead(tx *state.Tx, group uint64, count *Count, id ID, letter *DeadLetter, entry *Entry) error {
+	if err := letter.retain(tx, id, entry); err != nil {
 		return err
 	}
 
@@ -270,6 +281,12 @@ func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id ID, le
 	if p.Message != nil {
 		message = p.Message
 	}
+	if to.queue.limitsLength() {
+		m, err := DecodeMessage(message)
+		if err = cmp.Or(err, checkLength(tx, to, count, &m)); err != nil {
+			return err
+		}
+	}
 	messages, bytes := count.Used()
 	return checkFits(tx, to, messages+1, bytes+uint64(len(message)))
 }
@@ -315,7 +332,7 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64,
 	if letter.Body != 0 {
 		entry.Body, entry.ID, entry.Message = letter.Body, id, nil
 	}
-	putEntry(tx, target{group: group, ttl: queue.TTL, queue: queue}, at, &entry, &m, uint64(cmd.Time)/1e6)
+	putEntry(tx, target{group: group, queue: queue}, count, at, &entry, &m, uint64(cmd.Time)/1e6)
 	count.Messages++
 	count.Bytes += entry.Bytes
 	return nil

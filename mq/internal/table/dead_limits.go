@@ -130,8 +130,8 @@ func limitDead(tx *state.Tx, group uint64, count *Count) error {
 	return err
 }
 
-func (c countCache) limitDead(tx *state.Tx) error {
-	for _, g := range c {
+func (c *countCache) limitDead(tx *state.Tx) error {
+	for _, g := range c.groups {
 		if err := limitDead(tx, g.group, g.count); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ const (
 	dueSeen                  // delete a bucket of Seen
 	dueAckedHold             // delete a hold that was acknowledged but never released
 	dueLog                   // trim a topic's retained messages by age
-	dueOverflow              // continue evicting from a drop_oldest group that is over its limit
+	dueOverflow              // continue evicting from a group that is over its limit
 	dueMessage               // expire a message; key: its key in Messages
 	dueDead                  // trim a group's dead letters
 	dueAlias                 // delete a row of Aliases
@@ -33,8 +33,9 @@ const (
 
 // The kinds of timer for AMQP.
 const (
-	dueLease byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
-	dueQueue                    // delete an unused queue
+	dueLease   byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
+	dueQueue                      // delete an unused queue
+	dueForward                    // the forwarding list is not empty; no key
 )
 
 func dueKey(at uint64, kind byte, key []byte) []byte {
@@ -98,10 +99,15 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	evictor := eviction{tx: tx, now: p.Now}
 	for _, group := range due.evictGroups {
 		queue := queueOf(tx, group)
-		if err := evictor.dropOldest(&queue, group); err != nil {
+		if err := evictor.enforce(&queue, group); err != nil {
 			return nil, err
 		}
 	}
+
+	if err := forwardDeadLetters(tx, p.Now); err != nil {
+		return nil, err
+	}
+	moved.More = moved.More || IsForwarding(tx)
 	return record.Encode(&moved), nil
 }
 
@@ -111,7 +117,7 @@ type dueRunner struct {
 	cmd    *command.Command
 	now    uint64
 	counts countCache
-	// evictGroups lists the groups of drop_oldest queues whose limits are enforced at the end of the command.
+	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
 	evictGroups []uint64
 }
 
@@ -121,7 +127,7 @@ func (r *dueRunner) flush() error {
 		return err
 	}
 	r.counts.write(r.tx, true /* ready */)
-	r.counts = nil
+	r.counts = countCache{}
 	return nil
 }
 
@@ -163,6 +169,8 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 			return expireQueue(r.tx, key, r.now)
 		}
 		return releaseLease(r.tx, binary.BigEndian.Uint64(key))
+	case dueForward:
+		return true, nil // the command ends with forwardDeadLetters
 	case dueOverflow:
 		queue := queueOf(r.tx, readGroup(key))
 		r.markForEviction(&queue, readGroup(key))
@@ -264,39 +272,38 @@ func (r *dueRunner) deliverDelayed(id ID) error {
 		return err
 	}
 
-	at := slot{rank: rankOfPriority(d.Priority), ID: id}
 	entry := Entry{Time: d.Time, Order: d.Order, Topic: d.Topic, Bytes: uint64(len(d.Message)), Message: d.Message}
 	groups := d.release(r.tx, &r.counts, id)
 	topic, _ := topology(r.tx).topicByNumber(d.Number)
 	if topic.Stream != nil && topic.Stream.retains(len(groups) > 0 && d.Topic == topic.Stream.Name) {
-		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
+		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		stream := openStream(r.tx, &topic)
 		stream.add(r.now, arrival{id: id, message: &m, kept: true})
 		stream.scheduleCheck(r.now+1, r.now)
 	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(2) {
-		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
-		plan := publishPlan{tx: r.tx, topic: topic, wall: r.now, messages: []routedMessage{{id: id, bytes: d.Message}}}
+		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
+		plan := publishPlan{publishBatch: &publishBatch{tx: r.tx, wall: r.now}, topic: topic, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
 	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.AtLeastVersion(2) {
-		entry.Body, entry.ID, entry.Message = d.Number, at.ID, nil
-		putBody(r.tx, d.Number, at.ID, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
+		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}
 	for _, group := range groups {
 		count := r.counts.get(r.tx, group)
 		count.Messages++
 		count.Bytes += entry.Bytes
 		queue := queueOf(r.tx, group)
-		putEntry(r.tx, target{group: group, ttl: queue.TTL, queue: &queue}, at, &entry, &m, r.now)
+		putEntry(r.tx, target{group: group, queue: &queue}, count, queue.slotOf(&m, id), &entry, &m, r.now)
 		r.markForEviction(&queue, group)
 	}
 	return nil
 }
 
 func (r *dueRunner) markForEviction(queue *Queue, group uint64) {
-	if queue.DropOldest && !slices.Contains(r.evictGroups, group) {
+	if queue.evicts() && !slices.Contains(r.evictGroups, group) {
 		r.evictGroups = append(r.evictGroups, group)
 	}
 }

@@ -21,6 +21,15 @@ type slot struct {
 	ID
 }
 
+// slotOf returns the slot of a message in the queue, which limits its priority.
+func (q *Queue) slotOf(m *Message, id ID) slot {
+	limit := uint8(MaxPriority)
+	if q.AMQP != nil {
+		limit = q.AMQP.MaxPriority
+	}
+	return slot{rankOfPriority(uint64(min(m.Priority, limit))), id}
+}
+
 func (s slot) less(t slot) bool {
 	if s.rank != t.rank {
 		return s.rank < t.rank
@@ -85,12 +94,15 @@ type Entry struct {
 	ID      ID     // the message's ID in Bodies
 	Bytes   uint64 // size of the encoded message
 	Message []byte // the inline message, encoded by EncodeMessage
+
+	DataBytes uint64 // size of the message's Data if the queue has x-max-length-bytes, otherwise 0
 }
 
 const (
 	entryExpires = 1 << iota
 	entryOrdered
 	entryExternalBody
+	entryDataBytes
 )
 
 // maxEncodedSize returns the buffer capacity to reserve for append.
@@ -107,6 +119,9 @@ func (e *Entry) append(b []byte) []byte {
 	if e.Body != 0 {
 		flags |= entryExternalBody
 	}
+	if e.DataBytes != 0 {
+		flags |= entryDataBytes
+	}
 
 	b = record.AppendUints(append(b, flags), e.Time)
 	if e.Expires != 0 {
@@ -114,6 +129,9 @@ func (e *Entry) append(b []byte) []byte {
 	}
 	if e.Order != 0 {
 		b = binary.BigEndian.AppendUint64(b, e.Order)
+	}
+	if e.DataBytes != 0 {
+		b = record.AppendUints(b, e.DataBytes)
 	}
 	b = record.AppendBytes(b, e.Topic)
 	if e.Body != 0 {
@@ -124,7 +142,7 @@ func (e *Entry) append(b []byte) []byte {
 
 func decodeEntry(b []byte) (e Entry, err error) {
 	r := record.NewReader(b)
-	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody)
+	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody | entryDataBytes)
 	e.Time = r.Uint()
 	if flags&entryExpires != 0 {
 		e.Expires = r.Uint()
@@ -133,6 +151,9 @@ func decodeEntry(b []byte) (e Entry, err error) {
 		if hash := r.Take(8); len(hash) == 8 {
 			e.Order = binary.BigEndian.Uint64(hash)
 		}
+	}
+	if flags&entryDataBytes != 0 {
+		e.DataBytes = r.Uint()
 	}
 
 	e.Topic = string(r.Bytes())

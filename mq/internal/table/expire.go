@@ -1,5 +1,11 @@
 package table
 
+import (
+	"cmp"
+
+	"nekoq/services/state"
+)
+
 // expiryStep is the granularity of expiry timers in milliseconds. Times are rounded up, so that one
 // command expires many messages. A take checks the exact time, so no expired message is delivered.
 const expiryStep = 20
@@ -7,6 +13,42 @@ const expiryStep = 20
 // expiryKey returns the key in Due for the expiry of a message.
 func expiryKey(expires uint64, key []byte) []byte {
 	return dueKey((expires+expiryStep-1)/expiryStep*expiryStep, dueMessage, key)
+}
+
+// deliveryGrace is how long a consumer may need to take a new message, in milliseconds. RabbitMQ gives a
+// message to a waiting consumer before a TTL or a length limit applies, but here that takes a second command.
+const deliveryGrace = 250
+
+// timeToLive returns the shortest TTL that applies to a message in a group, or Forever.
+func timeToLive(tx *state.Tx, to target, m *Message) uint64 {
+	ttl := cmp.Or(to.queue.TTL, Forever)
+	if m.TTL > 0 || m.AMQP != nil && m.AMQP.Expires {
+		ttl = min(ttl, m.TTL)
+	}
+	if q := to.queue.AMQP; q != nil && q.MessageTTL != nil {
+		ttl = min(ttl, *q.MessageTTL)
+	}
+
+	if ttl < deliveryGrace && totalPrefetch(tx, to.group) > 0 {
+		return deliveryGrace
+	}
+	return ttl
+}
+
+// expirePromptly expires a new message with a TTL of 0, and wakes the leader for another short one, because
+// AMQP clients expect exact message counts.
+func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
+	if entry.Expires > p.wall || p.topic.Stream != nil { // a stream has yet to count the message
+		p.wakeLeader = p.wakeLeader || entry.Expires < p.wall+dueSoon
+		return
+	}
+
+	count := p.counts.get(p.tx, to.group)
+	count.Expired++
+	err := deadLetterMessage(p.tx, to.queue, to.group, count, at, entry, reasonExpired, p.wall)
+	if err = cmp.Or(err, limitDead(p.tx, to.group, count)); err != nil {
+		panic(err) // corrupt row: the state machine stops the node
+	}
 }
 
 // expire dead-letters a message whose TTL has passed, wherever it is in its group. For a message in
@@ -39,5 +81,5 @@ func (r *dueRunner) expire(key []byte) error {
 
 	queue, count := queueOf(r.tx, at.group), r.counts.get(r.tx, at.group)
 	count.Expired++
-	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, "expired", r.now)
+	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, reasonExpired, r.now)
 }

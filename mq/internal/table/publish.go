@@ -1,7 +1,9 @@
 package table
 
 import (
+	"bytes"
 	"encoding/binary"
+	"math"
 	"slices"
 	"strconv"
 
@@ -84,40 +86,48 @@ func applyPublish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(plan.execute()), nil
 }
 
+// publishBatch is what the plans of one command share. A command has one plan for each topic.
+type publishBatch struct {
+	tx         *state.Tx
+	topo       *Topology
+	wall       uint64
+	counts     countCache
+	lengths    map[uint64]*queueLength // by group, for the queues that reject publishes; allocated on first use
+	settled    map[uint64]uint64       // group → deliveries that the same command settles
+	wakeLeader bool                    // a timer is due soon
+
+	lastQueues  []string
+	lastTargets []target
+}
+
 // publishPlan is a publish that has been routed and checked. Nothing is written until execute.
 type publishPlan struct {
-	tx       *state.Tx
-	wall     uint64
+	*publishBatch
 	due      uint64 // delivery time in Unix milliseconds, 0 for now
 	topic    Topic
 	name     string
 	messages []routedMessage
 	ids      map[string]ID // unique ID → message of this publish; allocated on first use
-	counts   countCache
 	result   Published
 	phase    phase
 	buckets  []uint64 // the buckets of Seen to search; nil until needed
-
-	topo        *Topology
-	lastQueues  []string
-	lastTargets []target
 
 	streamLog *Log // the stream's totals including the messages planned so far; nil until needed
 }
 
 // routedMessage is a message with the groups that receive it.
 type routedMessage struct {
-	bytes   []byte
-	topic   string // the topic whose bindings matched: the published topic or an alternate
-	message Message
-	id      ID
-	targets []target
+	bytes      []byte
+	topic      string // the topic whose bindings matched: the published topic or an alternate
+	message    Message
+	id         ID
+	targets    []target
+	rejectedBy []target // the full groups, if the others get the message anyway
 }
 
 // target is a group that receives a message.
 type target struct {
 	group uint64
-	ttl   uint64 // the queue's TTL
 	queue *Queue
 
 	consumer *Consumer // nil unless the group has a Consumer
@@ -126,37 +136,31 @@ type target struct {
 // planPublish deduplicates and routes the messages, and checks the limits of the stream and the queues
 // that they reach. It writes nothing.
 func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*publishPlan, error) {
-	topo := topology(tx)
-	t, ok := topo.GetTopic(p.Topic)
-	if !ok {
+	if p.Topic == DefaultExchange && phase.prepare {
 		return nil, notFound("topic", p.Topic)
 	}
-	if t.Level == AtMostOnce || t.Log {
-		return nil, errs.New(errs.FailedPrecond,
-			"topic: %q is at_most_once or an event log, so its messages cannot be prepared or stored in queues; if the topic was just changed, publish them again", p.Topic).
-			With(errs.Detail{Field: "topic", Value: p.Topic})
+	batch := &publishBatch{tx: tx, topo: topology(tx), wall: uint64(cmd.Time) / 1e6, counts: phase.released}
+	plan, err := batch.newPlan(p.Topic, p.Producer)
+	if err != nil {
+		return nil, err
 	}
-	if err := t.CheckProducer(p.Topic, p.Producer); err != nil {
+	if err := plan.checkNotInternal(); err != nil {
 		return nil, err
 	}
 
-	plan := &publishPlan{
-		tx: tx, topo: topo, wall: uint64(cmd.Time) / 1e6, topic: t, name: p.Topic, phase: phase, counts: phase.released,
-		messages: make([]routedMessage, 0, len(p.Messages)), result: Published{Revision: tx.Next()},
-	}
+	plan.phase, plan.messages = phase, make([]routedMessage, 0, len(p.Messages))
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
 		plan.due = due
 	}
 	targetCount := 0
-	for i, bytes := range p.Messages {
+	for i, encoded := range p.Messages {
 		if original, aliased := phase.aliased(i); aliased {
 			plan.result.Duplicates = append(plan.result.Duplicates, Duplicate{uint64(i), original})
 			continue
 		}
 
-		m := routedMessage{bytes: bytes, id: ID{plan.result.Revision, uint32(i)}}
-		var err error
-		if m.message, err = DecodeMessage(bytes); err != nil {
+		m := routedMessage{bytes: encoded, id: ID{plan.result.Revision, uint32(i)}}
+		if m.message, err = DecodeMessage(encoded); err != nil {
 			return nil, err
 		}
 		if original, duplicate := plan.findDuplicate(&m.message); duplicate {
@@ -165,6 +169,9 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		}
 
 		plan.route(&m)
+		if p.Topic == DefaultExchange && len(m.targets) == 0 {
+			return nil, notFound("queue", m.message.Key)
+		}
 		if targetCount += len(m.targets); targetCount > MaxTargets {
 			return nil, errs.New(errs.TooLarge,
 				"messages: they are routed to more than %d consumer groups in total; publish fewer per request", MaxTargets).
@@ -176,15 +183,53 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		if err := plan.admit(&m); err != nil {
 			return nil, err
 		}
-		if m.message.UniqueID != "" {
-			if plan.ids == nil {
-				plan.ids = map[string]ID{}
-			}
-			plan.ids[m.message.UniqueID] = m.id
-		}
-		plan.messages = append(plan.messages, m)
+		plan.add(&m)
 	}
 	return plan, nil
+}
+
+// defaultExchangeNumber owns the bodies of the messages of the default exchange, which has no row.
+const defaultExchangeNumber = math.MaxUint32
+
+// newPlan returns an empty plan, or the reason why the producer group cannot publish to the topic.
+func (b *publishBatch) newPlan(topic, producer string) (*publishPlan, error) {
+	t, ok := b.topo.GetTopic(topic)
+	if topic == DefaultExchange && b.tx.AtLeastVersion(AMQPVersion) {
+		t.Number = defaultExchangeNumber
+	} else if !ok {
+		return nil, notFound("topic", topic)
+	}
+
+	if t.Level == AtMostOnce || t.Log {
+		return nil, errs.New(errs.FailedPrecond,
+			"topic: %q is at_most_once or an event log, so its messages cannot be prepared or stored in queues; if the topic was just changed, publish them again", topic).
+			With(errs.Detail{Field: "topic", Value: topic})
+	}
+	if err := t.CheckProducer(topic, producer); err != nil {
+		return nil, err
+	}
+	return &publishPlan{publishBatch: b, topic: t, name: topic, result: Published{Revision: b.tx.Next()}}, nil
+}
+
+func (p *publishPlan) checkNotInternal() error {
+	if p.topic.AsExchange().Internal {
+		return errs.New(errs.Forbidden, "cannot publish to internal %s", DescribeExchange(p.name))
+	}
+	return nil
+}
+
+// add appends a message that has been routed and admitted.
+func (p *publishPlan) add(m *routedMessage) {
+	if len(m.targets)+len(m.rejectedBy) == 0 {
+		p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
+	}
+	if m.message.UniqueID != "" {
+		if p.ids == nil {
+			p.ids = map[string]ID{}
+		}
+		p.ids[m.message.UniqueID] = m.id
+	}
+	p.messages = append(p.messages, *m)
 }
 
 // CheckProducer rejects a producer group that may not publish to the topic.
@@ -201,40 +246,47 @@ func (t *Topic) CheckProducer(name, producer string) error {
 func (p *publishPlan) route(m *routedMessage) {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
-		if len(last.targets) > 0 && last.message.Key == m.message.Key && slices.Equal(last.message.Headers, m.message.Headers) {
+		if len(last.targets) > 0 && len(last.rejectedBy) == 0 && last.message.routesLike(&m.message) {
 			m.topic, m.targets = last.topic, last.targets
 			return
 		}
 	}
 
-	for topic := p.name; topic != ""; {
-		m.topic, m.targets = topic, filterTargets(p.findTargets(p.topo.Route(topic, m.message.Key, m.message.header)), topic, m)
-		if len(m.targets) > 0 {
+	message := m.message // only this copy escapes to the heap
+	for topic, queues := range p.topo.routes(p.name, message.RoutingKeys(), &message) {
+		if m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m); len(m.targets) > 0 {
 			return
 		}
-		next, _ := p.topo.GetTopic(topic)
-		topic = next.Alternate
 	}
-
 	m.topic = p.name
-	p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
+}
+
+// routesLike reports whether two messages agree in everything that bindings can match.
+func (m *Message) routesLike(other *Message) bool {
+	if m.Key != other.Key {
+		return false
+	}
+	if m.AMQP == nil || other.AMQP == nil {
+		return m.AMQP == other.AMQP && slices.Equal(m.Headers, other.Headers)
+	}
+	return bytes.Equal(m.AMQP.Properties, other.AMQP.Properties) && slices.Equal(m.AMQP.BCC, other.AMQP.BCC)
 }
 
 // findTargets returns the groups of the given queues. It caches the last result, because consecutive
 // messages usually reach the same queues.
-func (p *publishPlan) findTargets(queues []string) []target {
-	if slices.Equal(queues, p.lastQueues) {
-		return p.lastTargets
+func (b *publishBatch) findTargets(queues []string) []target {
+	if slices.Equal(queues, b.lastQueues) {
+		return b.lastTargets
 	}
 
 	var targets []target
 	for _, name := range queues {
-		queue, _ := p.topo.GetQueue(name)
-		for _, g := range p.topo.groupsOf(name) {
-			targets = append(targets, target{group: g.Number, ttl: queue.TTL, queue: &queue, consumer: g.Consumer})
+		queue, _ := b.topo.GetQueue(name)
+		for _, g := range b.topo.groupsOf(name) {
+			targets = append(targets, target{group: g.Number, queue: &queue, consumer: g.Consumer})
 		}
 	}
-	p.lastQueues, p.lastTargets = queues, targets
+	b.lastQueues, b.lastTargets = queues, targets
 	return targets
 }
 
@@ -247,15 +299,29 @@ func (p *publishPlan) admit(m *routedMessage) error {
 
 	reserved := p.phase.reserved(int(m.id.Place))
 	for _, to := range m.targets {
-		count := p.counts.get(p.tx, to.group)
-		if !slices.Contains(reserved, to.group) {
-			if err := p.checkCapacity(to, count, size); err != nil {
-				return err
-			}
+		if _, err := p.admitTo(to, m, slices.Contains(reserved, to.group)); err != nil {
+			return err
 		}
-		p.addToCount(count, size)
 	}
 	return nil
+}
+
+// admitTo adds a message to the counters of one group, unless the group is full and has reserved no capacity for it.
+func (p *publishPlan) admitTo(to target, m *routedMessage, reserved bool) (Outcome, error) {
+	size, count := uint64(len(m.bytes)), p.counts.get(p.tx, to.group)
+	length := p.lengthOf(to, count)
+	if !reserved {
+		if err := length.checkFits(p.tx, to, &m.message); err != nil {
+			return OutcomeOverflow, err
+		}
+		if err := p.checkCapacity(to, count, size); err != nil {
+			return OutcomeFull, err
+		}
+	}
+
+	length.add(&m.message)
+	p.addToCount(count, size)
+	return OutcomeRouted, nil
 }
 
 // addToCount counts a message as prepared, delayed or ready.
@@ -275,9 +341,17 @@ func (p *publishPlan) addToCount(count *Count, size uint64) {
 	}
 }
 
-// execute writes the planned messages, and then enforces the limits of drop_oldest queues and of the
-// topic's retention.
+// execute writes the planned messages, and then enforces the limits of the queues that evict messages and
+// of the topic's retention.
 func (p *publishPlan) execute() *Published {
+	p.store()
+	p.counts.write(p.tx, p.due == 0)
+	p.finish(&eviction{tx: p.tx, now: p.wall})
+	return &p.result
+}
+
+// store writes the planned messages, but not the counters.
+func (p *publishPlan) store() {
 	for i := range p.messages {
 		m := &p.messages[i]
 		p.recordUniqueID(m)
@@ -290,15 +364,20 @@ func (p *publishPlan) execute() *Published {
 	if p.due == 0 && p.topic.Stream != nil {
 		p.addToStream()
 	}
-	p.counts.write(p.tx, p.due == 0)
+}
+
+// finish is the part of execute that follows the write of the counters.
+func (p *publishPlan) finish(evictor *eviction) {
 	p.recordUnrouted()
-	p.dropOldest()
+	p.evict(evictor)
 	if p.due == 0 {
 		p.trimLog()
-	} else if p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.AtLeastVersion(2) {
+	} else {
+		p.wakeLeader = p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.AtLeastVersion(2)
+	}
+	if p.wakeLeader {
 		p.tx.Emit(TopicDue, nil, nil)
 	}
-	return &p.result
 }
 
 // keeps reports whether the topic retains m independently of its queues.
@@ -323,13 +402,14 @@ const maxInlineBytes = 3 << 10
 
 // write puts a message into its groups.
 func (p *publishPlan) write(m *routedMessage) {
-	keeps := p.keeps(m)
-	if len(m.targets) == 0 && !keeps {
+	keeps, dead := p.keeps(m), m.deadOnArrival()
+	copies := len(m.targets) + len(dead)
+	if copies == 0 && !keeps {
 		return
 	}
 
 	entry := Entry{Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
-	if len(m.targets) != 1 || keeps || len(m.bytes) > maxInlineBytes {
+	if copies != 1 || keeps || len(m.bytes) > maxInlineBytes {
 		entry.Body, entry.ID, entry.Message = p.topic.Number, m.id, nil
 		putBody(p.tx, entry.Body, m.id, m.bytes, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
 		if keeps && p.topic.Stream == nil {
@@ -337,20 +417,27 @@ func (p *publishPlan) write(m *routedMessage) {
 		}
 	}
 
-	at := slot{rank: rankOfPriority(uint64(m.message.Priority)), ID: m.id}
+	for _, to := range dead {
+		p.deadLetterRejected(to, m, &entry)
+	}
 	for _, to := range m.targets {
-		putEntry(p.tx, to, at, &entry, &m.message, p.wall)
+		at := to.queue.slotOf(&m.message, m.id)
+		putEntry(p.tx, to, p.counts.get(p.tx, to.group), at, &entry, &m.message, p.wall)
+		if entry.Expires != 0 && (to.queue.AMQP != nil || m.message.AMQP != nil) {
+			p.expirePromptly(to, at, &entry)
+		}
 	}
 }
 
-// putEntry writes and indexes the row of a message in one group. It sets entry.Expires from the shorter
-// of the message's and the queue's TTL, and schedules the expiry.
-func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall uint64) {
-	entry.Expires = 0
-	if ttl := m.TTL; ttl > 0 || to.ttl > 0 {
-		if ttl == 0 || to.ttl > 0 && to.ttl < ttl {
-			ttl = to.ttl
-		}
+// putEntry writes and indexes the row of a message in one group, and schedules its expiry. It sets the
+// fields of entry that depend on the queue. Of the counters, it changes only DataBytes.
+func putEntry(tx *state.Tx, to target, count *Count, at slot, entry *Entry, m *Message, wall uint64) {
+	entry.Expires, entry.DataBytes = 0, 0
+	if q := to.queue.AMQP; q != nil && q.MaxLengthBytes != nil {
+		entry.DataBytes = uint64(len(m.Data))
+		count.DataBytes += entry.DataBytes
+	}
+	if ttl := timeToLive(tx, to, m); ttl != Forever {
 		entry.Expires = wall + ttl
 		if tx.AtLeastVersion(2) {
 			tx.Put(Due, expiryKey(entry.Expires, at.key(to.group)), nil)
@@ -367,14 +454,14 @@ func putEntry(tx *state.Tx, to target, at slot, entry *Entry, m *Message, wall u
 // emitReady wakes the consumers that wait for messages of a group.
 func emitReady(tx *state.Tx, group uint64) { tx.Emit(TopicReady, groupPrefix(group), nil) }
 
-// dropOldest enforces the limits of the drop_oldest queues that the publish has reached.
-func (p *publishPlan) dropOldest() {
-	done, evictor := map[uint64]bool{}, eviction{tx: p.tx, now: p.wall}
+// evict enforces the limits of the queues that the publish has reached and that evict messages.
+func (p *publishPlan) evict(evictor *eviction) {
+	done := map[uint64]bool{}
 	for i := range p.messages {
 		for _, to := range p.messages[i].targets {
-			if to.queue.DropOldest && !done[to.group] {
+			if to.queue.evicts() && !done[to.group] {
 				done[to.group] = true
-				if err := evictor.dropOldest(to.queue, to.group); err != nil {
+				if err := evictor.enforce(to.queue, to.group); err != nil {
 					panic(err) // corrupt row: the state machine stops the node
 				}
 			}

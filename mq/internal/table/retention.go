@@ -1,9 +1,6 @@
 package table
 
 import (
-	"slices"
-	"strings"
-
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -194,7 +191,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx:    tx,
 		p:     &p,
 		topic: topic,
-		to:    target{group: group.Number, ttl: queue.TTL, queue: &queue, consumer: group.Consumer},
+		to:    target{group: group.Number, queue: &queue, consumer: group.Consumer},
 		wall:  uint64(cmd.Time) / 1e6,
 		count: readCount(tx, group.Number),
 	}
@@ -205,9 +202,9 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	s.count.write(tx, group.Number)
-	if queue.DropOldest && tx.AtLeastVersion(2) {
+	if queue.evicts() && tx.AtLeastVersion(2) {
 		evictor := eviction{tx: tx, now: s.wall}
-		if err := evictor.dropOldest(&queue, group.Number); err != nil {
+		if err := evictor.enforce(&queue, group.Number); err != nil {
 			return nil, err
 		}
 	}
@@ -216,12 +213,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var n state.Note // only the first command of a replay is audited
 	if p.Until == 0 {
-		n = state.Note{
-			Kind:   "queue",
-			Name:   []byte(strings.TrimSuffix(p.Queue+"/"+p.Group, "/")),
-			Action: "replay",
-			Detail: "from the topic " + p.Topic,
-		}
+		n = groupNote(tx, p.Queue, p.Group, "replay", "from the topic "+p.Topic)
 	}
 	tx.Note(n)
 	return record.Encode(&s.result), nil
@@ -288,17 +280,21 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	}
 	s.tx.Spend(len(body) - len(m.Data)) // decoding has copied the headers
 
-	at := slot{rank: rankOfPriority(uint64(m.Priority)), ID: id}
+	at := s.to.queue.slotOf(&m, id)
 	if !s.to.consumer.accepts(s.p.Topic, &m) {
 		return nil
 	}
 	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present ||
-		!slices.Contains(topology(s.tx).Route(s.p.Topic, m.Key, m.header), s.p.Queue) {
+		!topology(s.tx).RoutesTo(s.p.Topic, &m, s.p.Queue) {
 		return nil
 	}
 
 	if s.tx.AtLeastVersion(2) {
-		if err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body))); err != nil {
+		err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body)))
+		if err == nil && s.to.queue.rejectsPublishes() {
+			err = checkLength(s.tx, s.to, &s.count, &m)
+		}
+		if err != nil {
 			if s.result.More = s.result.Count > 0; s.result.More {
 				return nil // a rejected command must write nothing, so the next one returns the error
 			}
@@ -316,7 +312,7 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 		ID:    id,
 		Bytes: uint64(len(body)),
 	}
-	putEntry(s.tx, s.to, at, &entry, &m, s.wall)
+	putEntry(s.tx, s.to, &s.count, at, &entry, &m, s.wall)
 	ref.Rows++
 	s.tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))
 	s.count.Messages++

@@ -195,6 +195,9 @@ func (s *settleOp) finish() error {
 		return err
 	}
 	s.counts.write(s.tx, s.wakeConsumers)
+	if s.wakeConsumers { // requeued messages count toward x-max-length again
+		return s.counts.dropHeads(s.tx, s.wall)
+	}
 	return nil
 }
 
@@ -421,6 +424,7 @@ func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) 
 	}
 	count.Messages--
 	count.Bytes -= entry.Bytes
+	count.DataBytes -= entry.DataBytes
 }
 
 // queueOf returns a group's queue with its consumer's overrides applied, or the zero Queue if the group was deleted.

@@ -42,6 +42,9 @@ func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 			headers += uint64(len(h.Name) + len(": ") + len(h.Value) + len("\r\n"))
 		}
 	}
+	if m.AMQP != nil {
+		headers += uint64(len(m.AMQP.Properties))
+	}
 
 	const recordOverhead, headerOverhead = 30, 4
 	if headers > 0 {
@@ -278,13 +281,20 @@ func (s *streamTx) remove(id ID) bool {
 
 	if ref.Rows > 0 {
 		for _, g := range s.consumers() {
-			removeFromGroup(s.tx, g.Number, m.slot(id))
+			removeFromGroup(s.tx, g.Number, m.slotIn(s.tx, g.Number, id))
 		}
 	}
 	return true
 }
 
-func (m *Message) slot(id ID) slot { return slot{rankOfPriority(uint64(m.Priority)), id} }
+// slotIn is Queue.slotOf for the queue of a group.
+func (m *Message) slotIn(tx *state.Tx, group uint64, id ID) slot {
+	var queue Queue
+	if m.Priority > 0 {
+		queue = queueOf(tx, group)
+	}
+	return queue.slotOf(m, id)
+}
 
 // removeFromGroup removes a message from a group, even if it is in flight, and counts it as dropped.
 func removeFromGroup(tx *state.Tx, group uint64, at slot) {
@@ -391,7 +401,7 @@ func applyRetention(tx *state.Tx, entry *Entry, retention Retention) {
 // hasInterest reports whether any consumer has the message, or will get it from a running backfill.
 func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	for _, g := range s.consumers() {
-		if _, present := s.tx.Get(Messages, m.slot(id).key(g.Number)); present {
+		if _, present := s.tx.Get(Messages, m.slotIn(s.tx, g.Number, id).key(g.Number)); present {
 			return true
 		}
 		if p := mustRead[Position](s.tx, Positions, groupPrefix(g.Number)); p.isFilling() &&
@@ -455,6 +465,9 @@ func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // headerBytes returns the size of the headers, which approximates the bytes that DecodeMessage copies.
 func (m *Message) headerBytes() (n int) {
+	if m.AMQP != nil {
+		return len(m.AMQP.Properties)
+	}
 	for _, h := range m.Headers {
 		n += len(h.Name) + len(h.Value)
 	}

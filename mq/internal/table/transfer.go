@@ -1,7 +1,11 @@
 package table
 
 import (
+	"cmp"
+	"slices"
+
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -12,7 +16,16 @@ const KindTransfer command.Kind = 0x5050
 // MaxTransfer limits the messages of a Transfer, and also its receipts.
 const MaxTransfer = 10_000
 
-func registerTransfers(*state.Registry) {}
+// targetCost estimates the bytes that a message spends for each group that receives it, without the topic's name.
+const targetCost = 512
+
+func registerTransfers(reg *state.Registry) {
+	reg.Table(Forwards, "mq_forwards")
+	reg.Table(ForwardTotals, "mq_forward_totals")
+	reg.Handle(KindTransfer, "mq_transfer", AMQPVersion, applyTransfer)
+	reg.Feature("AMQP", KindTransfer)
+	reg.Unaudited("operations on individual messages are data traffic", KindTransfer)
+}
 
 // Transfer is the payload of KindTransfer.
 //
@@ -53,3 +66,175 @@ const (
 	OutcomeOverflow         // a queue rejected the message, as its x-overflow asks
 	OutcomeFull             // a queue rejected the message at its max_messages or max_bytes
 )
+
+func applyTransfer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Transfer](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	t := beginTransfer(tx, uint64(cmd.Time)/1e6)
+	t.atomic = p.Atomic
+	if err := t.checkSize(&p); err != nil {
+		return nil, err
+	}
+
+	outcomes := make([]Outcome, 0, len(p.Messages))
+	for i, encoded := range p.Messages {
+		outcome, err := t.publish(encoded)
+		if err != nil && (i == 0 || t.atomic) {
+			return nil, err
+		}
+		if err != nil {
+			break // a rejected command must write nothing, so the next one returns the error
+		}
+		if outcomes = append(outcomes, outcome); t.overBudget() && !t.atomic {
+			break
+		}
+	}
+
+	// Settlements precede evictions, because they give consumers room for the new messages.
+	t.store()
+	for i := range p.Settles {
+		if _, err := settleReceipts(tx, &p.Settles[i], t.wall); err != nil {
+			return nil, err
+		}
+	}
+	t.finish()
+	return record.Encode(&Transferred{Outcomes: outcomes, FullQueue: t.fullQueue}), nil
+}
+
+// transferOp publishes AMQP messages, each to the exchange in its Envelope. Nothing is written until store.
+type transferOp struct {
+	publishBatch
+	atomic bool
+
+	plans      []*publishPlan // in order of first use
+	byExchange map[string]*publishPlan
+	next       ID
+	cost       int // estimate of what store will spend
+	fullQueue  string
+}
+
+func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
+	return &transferOp{
+		publishBatch: publishBatch{tx: tx, topo: topology(tx), wall: wall, settled: map[uint64]uint64{}},
+		byExchange:   map[string]*publishPlan{},
+		next:         ID{Revision: tx.Next()},
+	}
+}
+
+func (t *transferOp) overBudget() bool { return t.cost >= state.CommandBudget }
+
+// checkSize rejects a command with too many messages or receipts, and counts the receipts of each group.
+func (t *transferOp) checkSize(p *Transfer) error {
+	receipts, mayDie := 0, Settle{Action: Reject}
+	for _, s := range p.Settles {
+		receipts += len(s.Receipts)
+		if s.Action != Ack {
+			mayDie.Receipts = append(mayDie.Receipts, s.Receipts...)
+		}
+		for _, r := range s.Receipts {
+			t.settled[r.Group]++
+		}
+	}
+
+	if max(len(p.Messages), receipts) > MaxTransfer {
+		return errs.New(errs.TooLarge, "%d messages and %d acknowledgements exceed the limit of %d each; commit more often",
+			len(p.Messages), receipts, MaxTransfer)
+	}
+	return checkSettleSize(t.tx, &mayDie)
+}
+
+// publish plans a message from a client.
+func (t *transferOp) publish(encoded []byte) (_ Outcome, err error) {
+	m := routedMessage{bytes: encoded}
+	if m.message, err = DecodeMessage(encoded); err != nil || m.message.AMQP == nil {
+		return 0, errs.New(errs.InvalidArgument, "invalid message: it is not encoded as an AMQP message")
+	}
+
+	plan, err := t.route(&m)
+	if err != nil {
+		return 0, err
+	}
+	if err := plan.checkNotInternal(); err != nil {
+		return 0, err
+	}
+	return t.admit(plan, &m)
+}
+
+// route sets the ID and the targets of a message, and returns the plan of its exchange.
+func (t *transferOp) route(m *routedMessage) (_ *publishPlan, err error) {
+	exchange := m.message.AMQP.Exchange
+	plan := t.byExchange[exchange]
+	if plan == nil {
+		if _, ok := t.topo.GetTopic(exchange); !ok && exchange != DefaultExchange {
+			return nil, NoExchange(exchange)
+		}
+		if plan, err = t.newPlan(exchange, "" /* producer */); err != nil {
+			return nil, err
+		}
+		t.plans, t.byExchange[exchange] = append(t.plans, plan), plan
+	}
+
+	m.id, t.next = t.next, t.next.Next()
+	plan.route(m)
+	t.cost += len(m.bytes) + len(m.targets)*(targetCost+len(m.topic))
+	return plan, nil
+}
+
+// admit adds a routed message to its plan, for the groups that have room for it.
+func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome, _ error) {
+	if limit := plan.topic.MaxMessageBytes; limit > 0 && uint64(len(m.bytes)) > limit {
+		return 0, errs.New(errs.TooLarge, "message size %d is larger than configured max size %d; raise max_message_bytes of topic %q",
+			len(m.bytes), limit, plan.name)
+	}
+	if t.cost > state.MaxAtomicBytes {
+		return 0, errs.New(errs.TooLarge,
+			"the messages and their queue entries need %d bytes, over the limit of %d; commit more often, or bind fewer queues",
+			t.cost, state.MaxAtomicBytes)
+	}
+	if err := plan.admitToStream(m); err != nil {
+		return 0, err
+	}
+
+	if len(m.targets) == 0 {
+		outcome = OutcomeUnrouted
+	}
+	for i, to := range m.targets {
+		result, err := plan.admitTo(to, m, false /* reserved */)
+		switch {
+		case err != nil && t.atomic:
+			return 0, err
+		case err != nil:
+			if m.rejectedBy == nil { // other messages share the slice
+				m.targets = slices.Clone(m.targets[:i])
+			}
+			m.rejectedBy = append(m.rejectedBy, to)
+		case m.rejectedBy != nil:
+			m.targets = append(m.targets, to)
+		}
+
+		if outcome = max(outcome, result); result == OutcomeFull {
+			t.fullQueue = cmp.Or(t.fullQueue, queueNameOf(t.tx, to.group))
+		}
+	}
+	plan.add(m)
+	return outcome, nil
+}
+
+// store writes the planned messages and the counters.
+func (t *transferOp) store() {
+	for _, plan := range t.plans {
+		plan.store()
+	}
+	t.counts.write(t.tx, true /* ready */)
+}
+
+// finish enforces the limits of the queues and topics that the messages have reached.
+func (t *transferOp) finish() {
+	evictor := eviction{tx: t.tx, now: t.wall}
+	for _, plan := range t.plans {
+		plan.finish(&evictor)
+	}
+}

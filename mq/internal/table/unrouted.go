@@ -28,7 +28,7 @@ func ReadUnrouted(r state.Reader, topic uint64) (UnroutedStats, error) {
 
 // recordUnrouted counts the messages that reached no queue, which would otherwise leave no trace.
 func (p *publishPlan) recordUnrouted() {
-	if len(p.result.Unrouted) == 0 {
+	if len(p.result.Unrouted) == 0 || p.name == DefaultExchange {
 		return
 	}
 	missed, err := ReadUnrouted(p.tx, p.topic.Number)
@@ -39,7 +39,7 @@ func (p *publishPlan) recordUnrouted() {
 	missed.Messages += uint64(len(p.result.Unrouted))
 	missed.Time = p.wall
 	for i := range p.messages {
-		if m := &p.messages[i]; len(m.targets) == 0 {
+		if m := &p.messages[i]; len(m.targets)+len(m.rejectedBy) == 0 {
 			missed.Key = m.message.Key
 		}
 	}

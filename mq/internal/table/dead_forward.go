@@ -1,0 +1,199 @@
+package table
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// A message that dies in a queue with a dead-letter exchange goes to the end of the forwarding list. KindCome
+// publishes and removes the head of the list in one command, so nothing is lost and no publish is recursive.
+//
+// The list never waits for a destination. A message that cannot be forwarded, where RabbitMQ would drop it,
+// becomes an ordinary dead letter of its queue, with the limits of those.
+const (
+	Forwards      state.TableID = 0x16a // sequence number → forward
+	ForwardTotals state.TableID = 0x16b // forwardTotalsKey → forwardTotals, unless the list is empty
+)
+
+const (
+	forwardTotalsKey = "all"
+
+	maxForwards     = 1_000_000
+	maxForwardBytes = 1 << 30
+)
+
+func (q *Queue) forwards() bool { return q.AMQP != nil && q.AMQP.DeadLetterExchange != nil }
+
+// forward is a row of Forwards. It has what it needs of its queue, which may be deleted first.
+type forward struct {
+	queue    string
+	group    uint64
+	exchange string
+	key      *string // nil keeps the message's routing keys
+	cause    string  // the reason in x-death
+	id       ID
+	letter   DeadLetter
+}
+
+// Fields defines the stored encoding.
+func (f *forward) Fields(c *record.Codec) {
+	c.String(&f.queue)
+	c.Uint(&f.group)
+	c.String(&f.exchange)
+	record.Optional(c, &f.key, (*record.Codec).String)
+	c.String(&f.cause)
+	f.id.Fields(c)
+	f.letter.Fields(c)
+}
+
+type forwardTotals struct{ next, messages, bytes uint64 }
+
+// Fields defines the stored encoding.
+func (t *forwardTotals) Fields(c *record.Codec) {
+	c.Uint(&t.next)
+	c.Uint(&t.messages)
+	c.Uint(&t.bytes)
+}
+
+func readForwardTotals(tx *state.Tx) forwardTotals {
+	return mustRead[forwardTotals](tx, ForwardTotals, []byte(forwardTotalsKey))
+}
+
+// write stores the totals. While the list is not empty, it has a timer that is always due.
+func (t *forwardTotals) write(tx *state.Tx) {
+	timer := dueKey(0, dueForward, nil)
+	if t.messages == 0 {
+		tx.Delete(ForwardTotals, []byte(forwardTotalsKey))
+		tx.Delete(Due, timer)
+		return
+	}
+
+	tx.Put(ForwardTotals, []byte(forwardTotalsKey), record.Encode(t))
+	if _, ok := tx.Get(Due, timer); !ok {
+		tx.Put(Due, timer, nil)
+		tx.Emit(TopicDue, nil, nil)
+	}
+}
+
+func forwardKey(sequence uint64) []byte { return binary.BigEndian.AppendUint64(nil, sequence) }
+
+// IsForwarding reports whether dead letters are waiting to be published to their exchanges.
+func IsForwarding(r state.Reader) bool {
+	_, ok := r.Get(ForwardTotals, []byte(forwardTotalsKey))
+	return ok
+}
+
+// putForward is putDead for a queue with a dead-letter exchange.
+func putForward(tx *state.Tx, from target, count *Count, id ID, letter *DeadLetter, entry *Entry, cause string) error {
+	totals := readForwardTotals(tx)
+	if totals.messages >= maxForwards || totals.bytes >= maxForwardBytes {
+		letter.Reason += "; not forwarded: too many dead letters are waiting"
+		return putDead(tx, from.group, count, id, letter, entry)
+	}
+	if err := letter.retain(tx, id, entry); err != nil {
+		return err
+	}
+
+	q := from.queue.AMQP
+	tx.Put(Forwards, forwardKey(totals.next), record.Encode(&forward{
+		queue: queueNameOf(tx, from.group), group: from.group, exchange: *q.DeadLetterExchange, key: q.DeadLetterKey,
+		cause: cause, id: id, letter: *letter,
+	}))
+	tx.Spend(int(entry.Bytes)) // so that a command expires no more than it can forward
+
+	totals.next++
+	totals.messages++
+	totals.bytes += entry.Bytes
+	totals.write(tx)
+	return nil
+}
+
+// forwardDeadLetters publishes a batch from the head of the list. It has a budget of its own, so that timers
+// and dead letters cannot starve each other.
+func forwardDeadLetters(tx *state.Tx, now uint64) error {
+	totals := readForwardTotals(tx)
+	if totals.messages == 0 {
+		return nil
+	}
+
+	t := beginTransfer(tx, now)
+	for totals.messages > 0 && !t.overBudget() {
+		key := forwardKey(totals.next - totals.messages)
+		f := mustRead[forward](tx, Forwards, key)
+		size, err := t.forward(&f)
+		if err != nil {
+			return err
+		}
+
+		tx.DeleteFound(Forwards, key)
+		f.letter.release(tx, f.id)
+		t.cost += targetCost + int(size)
+		totals.messages--
+		totals.bytes -= size
+	}
+	totals.write(tx) // before the new messages, which may add to the list
+
+	if err := t.counts.limitDead(tx); err != nil {
+		return err
+	}
+	t.store()
+	t.finish()
+	return nil
+}
+
+// forward plans the publish of a dead letter or returns it to its queue, and returns its size.
+func (t *transferOp) forward(f *forward) (size uint64, _ error) {
+	entry := Entry{Body: f.letter.Body, ID: f.id, Message: f.letter.Message}
+	encoded, err := entry.readMessage(t.tx)
+	if err != nil {
+		return 0, err
+	}
+	m, err := DecodeMessage(encoded)
+	if err != nil {
+		return 0, err
+	}
+	entry.Bytes = uint64(len(encoded))
+
+	problem := t.republish(f, &m)
+	if queueNameOf(t.tx, f.group) != f.queue { // the queue was deleted, with its dead letters
+		return entry.Bytes, nil
+	}
+
+	count := t.counts.get(t.tx, f.group)
+	if problem == "" {
+		count.Dropped++
+		return entry.Bytes, nil
+	}
+	f.letter.Reason += "; not forwarded: " + problem
+	return entry.Bytes, putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
+}
+
+// republish plans the publish of a dead letter, and returns why a queue that should get it does not.
+func (t *transferOp) republish(f *forward, original *Message) (problem string) {
+	message, history := f.recordDeath(original)
+	if len(history.Data) > maxDerivedBytes {
+		return "its x-death header is too large"
+	}
+
+	m := routedMessage{message: message, bytes: EncodeMessage(&message)}
+	plan, err := t.route(&m)
+	if err == nil {
+		cycle := queuesInCycle(history)
+		m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool { return cycle[queueNameOf(t.tx, to.group)] })
+		_, err = t.admit(plan, &m)
+	}
+
+	switch {
+	case err != nil && errs.From(err).Code == errs.NotFound:
+		return "the dead-letter exchange does not exist"
+	case err != nil: // the text of an error may change, and so cannot be stored
+		return "the dead-letter exchange does not accept it"
+	case len(m.rejectedBy) > len(m.deadOnArrival()):
+		return "a queue of the dead-letter exchange is full"
+	}
+	return ""
+}

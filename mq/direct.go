@@ -143,19 +143,11 @@ const directReceiptPrefix = "direct-"
 // receiveDirect buffers a message from NATS for the group's consumers. It routes the message first,
 // because a NATS subscription cannot check a binding's headers.
 func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Message) {
-	header := func(name string) (values []string) {
-		for _, h := range m.Headers {
-			if h.Name == name {
-				values = append(values, h.Value)
-			}
-		}
-		return values
+	routed := table.Message{Key: m.Key}
+	for _, h := range m.Headers {
+		routed.Headers = append(routed.Headers, table.Header(h))
 	}
-	bound := false
-	for _, name := range s.topology().Route(m.Topic, m.Key, header) {
-		bound = bound || name == queue
-	}
-	if !bound {
+	if !s.topology().RoutesTo(m.Topic, &routed, queue) {
 		return
 	}
 

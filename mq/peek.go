@@ -100,6 +100,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 			return false
 		}
 		if matchesQuery(req.Query, message) {
+			message.Properties = propertiesJSON(w.Message)
 			list.Messages = append(list.Messages, *message)
 		}
 		return true
@@ -189,6 +190,7 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		}
 		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.History), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
 		if matchesQuery(req.Query, message) {
+			message.Properties = propertiesJSON(d.Message)
 			list.Messages = append(list.Messages, *message)
 		}
 		return true

@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -61,6 +62,8 @@ type Deps struct {
 	Logger   *slog.Logger          // nil discards
 	Metrics  prometheus.Registerer // nil for none
 	Peers    Peers                 // nil for a single node
+	// AMQPAddr returns the address of the AMQP listener, or nil if that is off. It may be nil.
+	AMQPAddr func() net.Addr
 }
 
 // Service is the messaging service of one node.
@@ -68,6 +71,7 @@ type Service struct {
 	replica  replica.Replica
 	events   watch.Source
 	peers    Peers
+	amqpAddr func() net.Addr
 	keys     *seal.Keyring
 	owners   owner.Checker
 	outgoing *outgoing.Guard
@@ -102,6 +106,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[groupKey]*pool{}, receivers: directReceivers{groups: map[groupKey]*directReceiver{}}, members: memberRegistry{groups: map[groupKey]map[string]*member{}}}
+	s.amqpAddr = d.AMQPAddr
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()
@@ -153,7 +158,8 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Prepare.Do(s.Prepare).BodyUpTo(maxBytes * 3 / 2), api.Finish.Do(s.Finish),
 		api.ListPrepared.Do(s.ListPrepared), api.WatchPrepared.Open(s.WatchPrepared),
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),
-		api.GetNATS.Do(s.GetNATS), api.CallTopic.Do(s.Call), api.Ask.Do(s.Ask), api.Reply.Do(s.Reply), api.ReadLog.Do(s.ReadLog),
+		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
+		api.CallTopic.Do(s.Call), api.Ask.Do(s.Ask), api.Reply.Do(s.Reply), api.ReadLog.Do(s.ReadLog),
 		api.SetWebhook.Do(s.SetWebhook), api.ListWebhooks.Do(s.ListWebhooks), api.DeleteWebhook.Do(s.DeleteWebhook),
 	}
 }

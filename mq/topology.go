@@ -14,6 +14,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -110,6 +111,9 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 		return spec, err
 	}
 
+	if current, _ := s.topology().GetTopic(req.Topic); current.Exchange != nil {
+		maxBytes = 0 // an exchange follows the setting
+	}
 	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
 	return table.TopicSpec{
 		Level: level, Log: req.Kind == "log",
@@ -130,7 +134,7 @@ func toAPITopic(name string, t *table.Topic) *api.Topic {
 	}
 	level := [...]string{table.AtLeastOnce: api.AtLeastOnce, table.AtMostOnce: api.AtMostOnce, table.ExactlyOnce: api.ExactlyOnce}[t.Level]
 	return &api.Topic{
-		Name: name, Changed: toAPIChanged(&t.Stamp),
+		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange),
 		TopicSpec: api.TopicSpec{
 			Level: level, Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
@@ -315,7 +319,7 @@ func (s *Service) GetQueue(ctx context.Context, req *api.GetQueueRequest) (*api.
 
 func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
 	queue := &api.Queue{
-		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp),
+		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp), AMQP: toAPIAMQPQueue(q.AMQP),
 		QueueSpec: api.QueueSpec{
 			MaxMessages: int64(q.MaxMessages), MaxBytes: int64(q.MaxBytes), WhenFull: "refuse",
 			TTL: operation.Duration(duration(q.TTL)), AckWait: operation.Duration(duration(q.HeldFor)),
@@ -423,6 +427,13 @@ func (s *Service) DeleteGroup(ctx context.Context, req *api.DeleteGroupRequest) 
 
 // Bind creates a binding, which routes matching messages of a topic to a queue.
 func (s *Service) Bind(ctx context.Context, req *api.Binding) (*api.Binding, error) {
+	if req.Destination != "" || req.AMQP.Type != "" || req.AMQP.Arguments != nil {
+		return nil, errs.New(errs.InvalidArgument, "destination, amqp: only an AMQP client can create such a binding").
+			With(errs.Detail{Field: "amqp"})
+	}
+	if err := checkPattern(req.Key); err != nil {
+		return nil, err
+	}
 	b, err := parseBinding(req)
 	if err != nil {
 		return nil, err
@@ -449,19 +460,34 @@ func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Dele
 	if err != nil {
 		return nil, err
 	}
-	_, res, err := replica.SubmitFor[table.Binding](ctx, s.replica, table.KindUnbind, b)
+
+	kind, payload := table.KindUnbind, record.Fields(b)
+	if req.ID != "" {
+		kind, payload = table.KindUnbindByID, &table.UnbindByID{Topic: b.Topic, Queue: b.Queue, ToTopic: b.ToTopic, ID: req.ID}
+	}
+	_, res, err := replica.SubmitFor[table.Binding](ctx, s.replica, kind, payload)
 	return &api.Deleted{Revision: res.Revision}, err
+}
+
+func checkPattern(key string) error {
+	words := strings.Split(key, ".")
+	for i, word := range words {
+		if key != "" && word == "" || len(word) > 1 && strings.ContainsAny(word, "*>") || word == ">" && i < len(words)-1 {
+			return errs.Invalid("key", key, "dot-separated words, with * for one word and > for all remaining words")
+		}
+	}
+	return nil
 }
 
 func parseBinding(req *api.Binding) (*table.Binding, error) {
 	if req.Match != "" && req.Match != "all" && req.Match != "any" {
 		return nil, errs.Invalid("match", req.Match, "all or any")
 	}
-	words := strings.Split(req.Key, ".")
-	for i, word := range words {
-		if req.Key != "" && word == "" || len(word) > 1 && strings.ContainsAny(word, "*>") || word == ">" && i < len(words)-1 {
-			return nil, errs.Invalid("key", req.Key, "dot-separated words, with * for one word and > for all remaining words")
-		}
+	if req.Destination != "" && req.Queue != "" {
+		return nil, errs.New(errs.InvalidArgument, "queue, destination: specify only one of them").With(errs.Detail{Field: "destination"})
+	}
+	if strings.Contains(req.Topic+req.Queue+req.Destination, "\x00") {
+		return nil, errs.New(errs.InvalidArgument, "topic, queue, destination: a name cannot contain NUL")
 	}
 	if len(req.Key) > maxKeyBytes {
 		return nil, errs.Invalid("key", req.Key, "up to "+itoa(maxKeyBytes)+" bytes")
@@ -469,6 +495,7 @@ func parseBinding(req *api.Binding) (*table.Binding, error) {
 	return &table.Binding{
 		Topic:     req.Topic,
 		Queue:     req.Queue,
+		ToTopic:   req.Destination,
 		Pattern:   req.Key,
 		Headers:   req.Headers,
 		AnyHeader: req.Match == "any" && len(req.Headers) > 0,
@@ -477,6 +504,10 @@ func parseBinding(req *api.Binding) (*table.Binding, error) {
 
 func toAPIBinding(b *table.Binding) *api.Binding {
 	binding := &api.Binding{Topic: b.Topic, Queue: b.Queue, Key: b.Pattern, Headers: b.Headers, Changed: toAPIChanged(&b.Stamp)}
+	binding.ID, binding.Destination = b.ID(), b.ToTopic
+	if b.AMQP != nil {
+		binding.AMQP = api.AMQPBinding{Type: b.AMQP.Type.String(), Arguments: tableJSON(b.AMQP.Arguments)}
+	}
 	if b.AnyHeader {
 		binding.Match = "any"
 	}
@@ -498,7 +529,7 @@ func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest
 		}
 	}
 	slices.SortFunc(list.Bindings, func(a, b api.Binding) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Queue, b.Queue),
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Destination, b.Destination),
 			cmp.Compare(a.Key, b.Key), cmp.Compare(a.Revision, b.Revision))
 	})
 	return list, nil

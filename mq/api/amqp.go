@@ -3,8 +3,27 @@ package api
 import (
 	"encoding/json"
 
+	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
+
+// GetAMQP returns the address of a node's AMQP listener.
+var GetAMQP = operation.Call[AMQPRequest, AMQPListener]{
+	Name: "mq.amqp_get", Method: 0x0535, Route: "GET " + route + "/amqp", Summary: "Get the address of the AMQP listener",
+	Text: "GET /v1/system/clients lists its connections.",
+	Needs: func(*AMQPRequest) []auth.Demand {
+		return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "system", Kind: "clients"}}}
+	},
+}
+
+// AMQPRequest names the node whose AMQP listener to inspect.
+type AMQPRequest struct{ operation.OnNode }
+
+// AMQPListener is the status of a node's AMQP listener.
+type AMQPListener struct {
+	Node    string `json:"node" doc:"ID of the node."`
+	Address string `json:"address,omitempty" doc:"Address that clients connect to. Absent if the listener is off."`
+}
 
 // Exchange is the part of a topic's definition that only an AMQP client sets.
 type Exchange struct {

@@ -206,7 +206,7 @@ type Message struct {
 type Holder struct {
 	Member  string             `json:"member,omitempty" doc:"Name of the consumer."`
 	Since   time.Time          `json:"since" doc:"Time at which the consumer received the message."`
-	Left    operation.Duration `json:"left" doc:"Time remaining until the message can be redelivered."`
+	Left    operation.Duration `json:"left" doc:"Time remaining until the message can be redelivered. 0s for an AMQP consumer, which has no deadline."`
 	Resting bool               `json:"resting,omitempty" doc:"Whether the consumer requested a retry. The message is redelivered when the remaining time has passed."`
 }
 

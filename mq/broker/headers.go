@@ -13,9 +13,6 @@ import (
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
-// headerNameEscapes encodes the characters that would end the name of a header. AMQP allows them.
-var headerNameEscapes = strings.NewReplacer("\r", "%0D", "\n", "%0A", ":", "%3A")
-
 // relayedValue sanitizes a client's header value before an internal connection sends it.
 //
 // The server publishes the trace of a message with the permissions of the sending connection, and
@@ -46,11 +43,11 @@ func encodeHeaders(m *api.Message) []byte {
 		if b == nil {
 			b = []byte("NATS/1.0\r\n")
 		}
-		b = append(append(b, headerNameEscapes.Replace(name)...), ": "...)
+		b = append(append(b, name...), ": "...)
 		b = append(append(b, relayedValue(name, value)...), "\r\n"...)
 	}
 	for _, h := range cloudevents.ToNATS(m.Headers, &m.Content) {
-		if h.Name != table.SubjectHeader && h.Name != "" {
+		if h.Name != table.SubjectHeader {
 			line(h.Name, h.Value)
 		}
 	}

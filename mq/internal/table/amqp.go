@@ -9,6 +9,7 @@ const AMQPVersion = 3
 func registerAMQP(reg *state.Registry) {
 	registerListeners(reg)
 	registerExchanges(reg)
+	registerBindingIDs(reg)
 	registerAMQPQueues(reg)
 	registerTransfers(reg)
 	registerLeasedHolds(reg)

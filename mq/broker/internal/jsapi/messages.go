@@ -87,7 +87,7 @@ func (a *API) GetMessage(ctx context.Context, name string, body []byte) (out *St
 		out = &StoredMessage{Sequence: streams.Sequence(m.ID), Message: api.Message{
 			Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: timeFromMillis(m.Time), Content: api.Content{Data: slices.Clone(m.Data)},
 		}}
-		for _, h := range m.Headers {
+		for _, h := range m.TextHeaders() {
 			out.Headers = append(out.Headers, api.Header(h))
 		}
 		return nil

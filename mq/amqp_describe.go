@@ -1,0 +1,97 @@
+package mq
+
+import (
+	"context"
+	"encoding/json"
+
+	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table"
+	"nekoq/services/operation"
+)
+
+// GetAMQP returns the address of this node's AMQP listener.
+func (s *Service) GetAMQP(context.Context, *api.AMQPRequest) (*api.AMQPListener, error) {
+	listener := &api.AMQPListener{Node: s.replica.NodeID()}
+	if s.amqpAddr == nil {
+		return listener, nil
+	}
+	if addr := s.amqpAddr(); addr != nil {
+		listener.Address = addr.String()
+	}
+	return listener, nil
+}
+
+func toAPIExchange(e *table.Exchange) *api.Exchange {
+	if e == nil {
+		return nil
+	}
+	return &api.Exchange{Type: e.Type.String(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
+}
+
+var overflowNames = map[table.Overflow]string{
+	table.DropHead: "drop-head", table.RejectPublish: "reject-publish", table.RejectPublishDLX: "reject-publish-dlx",
+}
+
+func toAPIAMQPQueue(q *table.AMQPQueue) *api.AMQPQueue {
+	if q == nil {
+		return nil
+	}
+
+	out := &api.AMQPQueue{
+		Durable: q.Durable, Exclusive: q.Owner != table.Client{}, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments),
+		MaxLength: q.MaxLength, MaxLengthBytes: q.MaxLengthBytes, DeadLetterExchange: q.DeadLetterExchange,
+	}
+	if q.MaxLength != nil || q.MaxLengthBytes != nil {
+		out.Overflow = overflowNames[q.Overflow]
+	}
+	if q.MessageTTL != nil {
+		out.MessageTTL = new(operation.Duration(duration(*q.MessageTTL)))
+	}
+	return out
+}
+
+// tableJSON returns t as a JSON object, or nil if it is empty.
+func tableJSON(t content.Table) json.RawMessage {
+	if len(t) == 0 {
+		return nil
+	}
+	return json.RawMessage(content.Nested(t).Text())
+}
+
+var propertyFields = [len(content.Properties{})]struct {
+	name string
+	kind content.Type
+}{
+	content.ContentType:     {"content_type", content.TypeString},
+	content.ContentEncoding: {"content_encoding", content.TypeString},
+	content.Headers:         {"headers", content.TypeTable},
+	content.DeliveryMode:    {"delivery_mode", content.TypeUint8},
+	content.Priority:        {"priority", content.TypeUint8},
+	content.CorrelationID:   {"correlation_id", content.TypeString},
+	content.ReplyTo:         {"reply_to", content.TypeString},
+	content.Expiration:      {"expiration", content.TypeString},
+	content.MessageID:       {"message_id", content.TypeString},
+	content.Time:            {"timestamp", content.TypeTimestamp},
+	content.MessageType:     {"type", content.TypeString},
+	content.UserID:          {"user_id", content.TypeString},
+	content.AppID:           {"app_id", content.TypeString},
+	content.ClusterID:       {"cluster_id", content.TypeString},
+}
+
+// propertiesJSON returns the AMQP properties of a stored message, or nil if it has none.
+func propertiesJSON(stored []byte) json.RawMessage {
+	m, err := table.DecodeMessage(stored)
+	if err != nil || m.AMQP == nil {
+		return nil
+	}
+	properties, _ := content.ParseProperties(m.AMQP.Properties) // validated when they were published
+
+	var t content.Table
+	for i, field := range propertyFields {
+		if properties[i] != nil {
+			t = t.Append(field.name, content.Value{Type: field.kind, Data: properties[i]})
+		}
+	}
+	return tableJSON(t)
+}

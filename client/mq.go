@@ -59,6 +59,13 @@ func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
 	return published, err
 }
 
+// Enqueue atomically stores messages in a queue without a topic, like the default exchange of AMQP. The
+// messages must have no Key or ID.
+func (m MQ) Enqueue(ctx context.Context, queue string, messages ...NewMessage) (Published, error) {
+	r := api.EnqueueRequest{Queue: queue, Messages: messages}
+	return value(Call(ctx, m.c, &api.Enqueue, r.WithTrace(Traceparent(ctx))))
+}
+
 // Cancel cancels a delayed message. It fails with the code not_found if the message was already delivered.
 func (m MQ) Cancel(ctx context.Context, topic, id string) error {
 	_, err := Call(ctx, m.c, &api.Cancel, &api.CancelRequest{Topic: topic, ID: id})
@@ -213,8 +220,13 @@ func (m MQ) Bind(ctx context.Context, b Binding) (Binding, error) {
 	return value(Call(ctx, m.c, &api.Bind, &b))
 }
 
-// Unbind removes a binding. b must be the same as in the call of Bind.
+// Unbind removes a binding. b must be the same as in the call of Bind, or come from Bindings.
 func (m MQ) Unbind(ctx context.Context, b Binding) error {
+	if b.AMQP.Type == "" {
+		b.ID = "" // the other fields identify it in every cluster version
+	} else {
+		b = Binding{Topic: b.Topic, Queue: b.Queue, Destination: b.Destination, ID: b.ID}
+	}
 	_, err := Call(ctx, m.c, &api.Unbind, &api.UnbindRequest{Binding: b})
 	return err
 }

@@ -36,6 +36,9 @@ func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
 	if p, ok := request.(*Publication); ok && p != nil {
 		request = p.WithTrace(Traceparent(ctx))
 	}
+	if r, ok := request.(*mqapi.EnqueueRequest); ok && r != nil {
+		request = r.WithTrace(Traceparent(ctx))
+	}
 	b, err := encodeRequest(request)
 	return api.Step{Do: s.call.Name, With: b}, err
 }

@@ -15,6 +15,8 @@ const MAX_UNROUTED_TOPICS = 1024;
 export type TopicOptions = Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision"> & Abortable;
 export type QueueOptions = Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision"> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
+export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
+export type EnqueueOptions = Omit<MessageOptions, "key" | "id"> & Pick<PublishOptions, "traceparent" | "signal">;
 
 export interface MessageOptions {
   /** The routing key. */
@@ -118,8 +120,8 @@ export class MQ {
     return this.#supervisor.transport.call("mq-bind", { ...filter, topic, queue }, { signal });
   }
 
-  /** Removes a binding that has no `headers`. */
-  async unbind(topic: string, queue: string, { signal, ...filter }: Omit<BindOptions, "headers"> = {}): Promise<Output<"mq-unbind">> {
+  /** Removes a binding by its `key`, or by its `id` if it has `headers`. */
+  async unbind(topic: string, queue: string, { signal, ...filter }: UnbindOptions = {}): Promise<Output<"mq-unbind">> {
     return this.#supervisor.transport.call("mq-unbind", { ...filter, topic, queue }, { signal });
   }
 
@@ -138,6 +140,14 @@ export class MQ {
 
     const { ids } = await this.#send(topic, encoded, options);
     return encoded.map((_, index) => ids[index] ?? "");
+  }
+
+  /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
+  async enqueue(queue: string, body: Data, { signal, traceparent, ...options }: EnqueueOptions = {}): Promise<string> {
+    // Only topics deduplicate; the idempotency key makes a retry safe.
+    const message = { ...encodeMessage(body, options, traceparent), id: undefined };
+    const { ids } = await this.#supervisor.transport.call("mq-enqueue", { queue, messages: [message] }, { signal });
+    return ids[0] ?? "";
   }
 
   /**

@@ -176,6 +176,7 @@ class MQ(_Facade[mq.MQ]):
     unbind = _blocking(mq.MQ.unbind)
     publish = _blocking(mq.MQ.publish)
     publish_many = _blocking(mq.MQ.publish_many)
+    enqueue = _blocking(mq.MQ.enqueue)
     consume = _returning(Consumer, _blocking(mq.MQ.consume))
 
 

@@ -106,6 +106,25 @@ class MQ(Topology):
         self._unrouted.report(request, published, unrouted)
         return published["ids"] or [""] * len(encoded)  # an at_most_once topic stores nothing
 
+    async def enqueue(
+        self,
+        queue: str,
+        body: str | bytes,
+        *,
+        headers: Mapping[str, str | Sequence[str]] | None = None,
+        priority: int | None = None,
+        ttl: float | None = None,
+        traceparent: str | None = None,
+    ) -> str:
+        """Store a message straight in a queue, like AMQP's default exchange, and return its ID."""
+        message = NewMessage(body, headers=headers, priority=priority, ttl=ttl)
+        encoded = encode_message(message, traceparent)
+        del encoded["id"]  # only topics deduplicate; the idempotency key makes a retry safe
+
+        request = {"queue": queue, "messages": [encoded]}
+        published = await self._transport.call("mq-enqueue", request)
+        return str(published["ids"][0])
+
     async def consume(
         self,
         queue: str,

@@ -77,6 +77,9 @@ class Topology:
         request = {"topic": topic, "queue": queue, **filters}
         return cast(Binding, await self._transport.call("mq-bind", request))
 
-    async def unbind(self, topic: str, queue: str, *, key: str | None = None) -> None:
-        """Remove a binding that has no `headers`."""
-        await self._transport.call("mq-unbind", {"topic": topic, "queue": queue, "key": key})
+    async def unbind(
+        self, topic: str, queue: str, *, key: str | None = None, id: str | None = None
+    ) -> None:
+        """Remove a binding by its `key`, or by its `id` if it has `headers`."""
+        request = {"topic": topic, "queue": queue, "key": key, "id": id}
+        await self._transport.call("mq-unbind", request)

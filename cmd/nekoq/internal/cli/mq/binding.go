@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -62,15 +63,22 @@ receives one copy even if several bindings match.`,
 func (a *app) mqUnbind() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "unbind TOPIC QUEUE [KEY]", Short: "Remove a binding", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(topicNames),
-		Long: `Remove a binding, given the same key and headers that created it. The queue keeps its messages.`,
+		Long: `Remove a binding, given the same key and headers that created it, or its ID from "nekoq mq bindings".
+The queue keeps its messages.`,
 	}
+	id := cmd.Flags().String("id", "", "ID of the binding, in place of its key and headers")
+	toTopic := cmd.Flags().Bool("to-topic", false, "the second argument names a topic: remove a binding between AMQP exchanges")
 	parseBinding := addBindingFlags(cmd.Flags())
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		b, err := parseBinding(args)
-		if err == nil {
-			err = c.MQ().Unbind(ctx, b)
+		b.ID = *id
+		if *toTopic {
+			b.Queue, b.Destination = "", b.Queue
 		}
-		return a.PrintResponse(err, map[string]any{"deleted": true}, func(t *output.Table) { t.Row("unbound " + b.Queue + " from " + b.Topic) })
+		if err == nil {
+			_, err = client.Call(ctx, c, &mqapi.Unbind, &mqapi.UnbindRequest{Binding: b})
+		}
+		return a.PrintResponse(err, map[string]any{"deleted": true}, func(t *output.Table) { t.Row("unbound " + args[1] + " from " + b.Topic) })
 	})
 	return cmd
 }
@@ -87,7 +95,7 @@ func (a *app) mqBindings() *cobra.Command {
 }
 
 func showBindings(t *output.Table, bindings []client.Binding) {
-	t.Row("TOPIC", "QUEUE", "KEY", "HEADERS", "BY")
+	t.Row("TOPIC", "QUEUE", "KEY", "HEADERS", "BY", "AMQP", "ID")
 	for _, b := range bindings {
 		headers := ""
 		if len(b.Headers) > 0 {
@@ -96,6 +104,9 @@ func showBindings(t *output.Table, bindings []client.Binding) {
 		if b.Match == "any" {
 			headers = "any of " + headers
 		}
-		t.Row(b.Topic, b.Queue, b.Key, headers, b.Actor)
+		if b.AMQP.Arguments != nil {
+			headers = string(b.AMQP.Arguments)
+		}
+		t.Row(b.Topic, cmp.Or(b.Queue, "topic "+b.Destination), b.Key, headers, b.Actor, b.AMQP.Type, b.ID)
 	}
 }

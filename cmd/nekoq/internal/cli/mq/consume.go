@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -87,7 +88,7 @@ func (a *app) printMessage(m *client.Message, raw bool) error {
 	}
 	text := string(m.Bytes()) + "\n"
 	if !raw {
-		text = fmt.Sprintf("%s %s %s\n", m.ID, output.OrDash(m.Key), output.Printable(m.Bytes(), 0))
+		text = fmt.Sprintf("%s %s %s\n", m.ID, output.OrDash(output.Printable([]byte(m.Key), 0)), output.Printable(m.Bytes(), 0))
 	}
 	_, err := a.Stdout.Write([]byte(text))
 	return err
@@ -98,7 +99,8 @@ func (a *app) printMessage(m *client.Message, raw bool) error {
 func (a *app) runHandler(ctx context.Context, m *client.Message, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(m.Bytes()), a.Stdout, a.Stderr
-	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_MESSAGE_ID="+m.ID, "NEKOQ_MESSAGE_KEY="+m.Key, "NEKOQ_MESSAGE_TOPIC="+m.Topic,
+	key := strings.ReplaceAll(m.Key, "\x00", "%00") // an environment cannot hold NUL
+	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_MESSAGE_ID="+m.ID, "NEKOQ_MESSAGE_KEY="+key, "NEKOQ_MESSAGE_TOPIC="+m.Topic,
 		"NEKOQ_MESSAGE_ATTEMPT="+strconv.FormatUint(m.Attempt, 10))
 	c.WaitDelay = 5 * time.Second
 

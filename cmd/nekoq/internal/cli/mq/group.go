@@ -119,6 +119,8 @@ func (a *app) mqPeek() *cobra.Command {
 			switch {
 			case m.Holder == nil:
 				return ""
+			case m.Holder.Left == 0 && !m.Holder.Resting: // an AMQP consumer has no deadline
+				return fmt.Sprintf("%s, delivery %d", output.OrDash(m.Holder.Member), m.Attempt)
 			case m.Holder.Resting:
 				return fmt.Sprintf("backing off for %s after delivery %d", m.Holder.Left, m.Attempt)
 			}

@@ -3,8 +3,11 @@ package mq
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -44,7 +47,7 @@ func topicNames(ctx context.Context, c *client.Client, prefix string) (names []s
 	for i := range topics {
 		names = append(names, topics[i].Name)
 	}
-	return names
+	return slices.DeleteFunc(names, hasControl)
 }
 
 func queueNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
@@ -52,7 +55,16 @@ func queueNames(ctx context.Context, c *client.Client, prefix string) (names []s
 	for i := range queues {
 		names = append(names, queues[i].Name)
 	}
-	return names
+	return slices.DeleteFunc(names, hasControl)
+}
+
+// hasControl reports whether a name would break the lines of a shell completion, or control the terminal.
+func hasControl(name string) bool { return strings.ContainsFunc(name, unicode.IsControl) }
+
+// describeFlags lists the flags of an AMQP declaration that are set.
+func describeFlags(flags map[string]bool) string {
+	maps.DeleteFunc(flags, func(_ string, set bool) bool { return !set })
+	return strings.Join(slices.Sorted(maps.Keys(flags)), ", ")
 }
 
 // durationList is a flag that holds comma-separated durations, such as 1s,10s,1m.

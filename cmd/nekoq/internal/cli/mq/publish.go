@@ -29,17 +29,21 @@ func (a *app) mqPublish() *cobra.Command {
 		Use: "pub TOPIC [MESSAGE|-]", Aliases: []string{"publish"}, Short: "Publish a message", Args: cobra.RangeArgs(1, 2),
 		Long: `Publish a message to a topic. The content, which may be binary, comes from the argument, from
 standard input (-) or from --file. --lines reads standard input by default, and publishes atomic
-batches of 1,000 messages.`,
+batches of 1,000 messages.
+
+With --queue, the first argument names a queue, which gets the message without a topic or binding,
+as from the default exchange of AMQP.`,
 		Example: `  nekoq mq pub orders 'two apples' --key order.created
   nekoq mq pub orders --file order.json --key order.created --header content-type=application/json
   nekoq mq pub reminders 'call back' --delay 2h
+  nekoq mq pub --queue hello 'Hello World!'
   nekoq mq pub orders --lines < orders.ndjson`,
 	}
 	f := cmd.Flags()
 	f.StringVarP(&message.Key, "key", "k", "", "routing key that bindings match: dot-separated words")
 	f.StringArrayVarP(&headers, "header", "H", nil, "message header, as NAME=VALUE (repeatable)")
 	f.StringVar(&message.ID, "id", "", "message ID; a duplicate within the topic's dedupe window is ignored")
-	f.IntVar(&message.Priority, "priority", 0, "message priority, 0 to 9; higher is delivered first")
+	f.IntVar(&message.Priority, "priority", 0, "message priority, 0 to 9 (255 for an AMQP exchange or queue); higher is delivered first")
 	syntax.DurationFlag(f, &message.TTL, "ttl", "time after which the message expires")
 	f.StringVar(&message.ReplyTo, "reply-to", "", "destination for replies")
 	f.StringVar(&publication.Producer, "producer", "", "producer group of the sender")
@@ -47,6 +51,7 @@ batches of 1,000 messages.`,
 	f.StringVar(&at, "at", "", "delivery time, such as 2026-12-24T18:00:00Z")
 	f.StringVar(&file, "file", "", "read the content from this file; - is standard input")
 	f.BoolVar(&lines, "lines", false, "publish each line as a separate message")
+	toQueue := f.Bool("queue", false, "publish straight to the queue of this name")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		publication.Topic = args[0]
@@ -72,13 +77,13 @@ batches of 1,000 messages.`,
 		if !lines {
 			message.Data = content
 			publication.Messages = []client.NewMessage{message}
-			return a.publish(cmd, publication)
+			return a.publish(cmd, publication, *toQueue)
 		}
 		for line := range bytes.Lines(content) {
 			message.Data = bytes.TrimRight(line, "\r\n")
 			publication.Messages = append(publication.Messages, message)
 		}
-		return a.publish(cmd, publication)
+		return a.publish(cmd, publication, *toQueue)
 	}
 	return cmd
 }
@@ -88,14 +93,18 @@ const maxBatchMessages = 1000
 
 // publish sends the messages in batches, and prints the ID of a single message or the number of messages.
 // Earlier batches stay published if a later one fails.
-func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
+func (a *app) publish(cmd *cobra.Command, p client.Publication, toQueue bool) error {
+	if toQueue && (p.Producer != "" || p.Delay != 0 || !p.At.IsZero()) {
+		return errs.New(errs.InvalidArgument, "--producer, --delay and --at need a topic, and cannot be combined with --queue")
+	}
+
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		remaining, total := p.Messages, client.Published{}
 		for len(remaining) > 0 {
 			batch := p
 			batch.Messages = remaining[:min(len(remaining), maxBatchMessages)]
 			remaining = remaining[len(batch.Messages):]
-			published, err := c.MQ().Send(ctx, batch)
+			published, err := send(ctx, c.MQ(), batch, toQueue)
 			if err != nil && len(total.IDs) > 0 {
 				return fmt.Errorf("after publishing %s: %w", output.Count(len(total.IDs), "message"), err)
 			}
@@ -126,6 +135,14 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 			t.Row(text)
 		})
 	})
+}
+
+// send publishes p. If toQueue is set, p.Topic names a queue.
+func send(ctx context.Context, mq client.MQ, p client.Publication, toQueue bool) (client.Published, error) {
+	if toQueue {
+		return mq.Enqueue(ctx, p.Topic, p.Messages...)
+	}
+	return mq.Send(ctx, p)
 }
 
 func (a *app) mqDelayed() *cobra.Command {

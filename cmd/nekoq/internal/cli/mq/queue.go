@@ -3,6 +3,7 @@ package mq
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	mqapi "nekoq/mq/api"
 )
 
 // addQueueFlags binds flags to the settings in s, with their current values as the defaults.
@@ -92,8 +94,11 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 		if len(q.BackOff) > 0 {
 			t.Row("back-off", (*durationList)(&q.BackOff))
 		}
-		t.Row("dead letters", fmt.Sprintf("after %s: %s", output.Count(q.MaxDeliveries, "delivery"), q.DeadLetters))
+		t.Row("dead letters", describeDeadLetters(q))
 		t.Row("dead letter limits", describeDeadLetterLimits(&q.QueueSpec))
+		if q.AMQP != nil {
+			showAMQPQueue(t, q.AMQP)
+		}
 
 		t.Row("description", q.Description)
 		t.Row("revision", q.Revision)
@@ -104,6 +109,31 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 			showGroups(t, []client.Queue{*q})
 		}
 	})
+}
+
+func showAMQPQueue(t *output.Table, q *mqapi.AMQPQueue) {
+	t.Row("amqp flags", describeFlags(map[string]bool{"durable": q.Durable, "exclusive": q.Exclusive, "auto-delete": q.AutoDelete}))
+	t.Row("amqp arguments", string(q.Arguments))
+	if q.MaxLength != nil {
+		t.Row("amqp limit", output.Count(*q.MaxLength, "ready message")+"; when full: "+q.Overflow)
+	}
+	if q.MaxLengthBytes != nil {
+		t.Row("amqp limit", output.Count(*q.MaxLengthBytes, "ready byte")+"; when full: "+q.Overflow)
+	}
+	if q.MessageTTL != nil {
+		t.Row("amqp message ttl", *q.MessageTTL)
+	}
+}
+
+func describeDeadLetters(q *client.Queue) string {
+	action := q.DeadLetters
+	if q.AMQP != nil && q.AMQP.DeadLetterExchange != nil {
+		action = fmt.Sprintf("publish to exchange %q", *q.AMQP.DeadLetterExchange)
+	}
+	if q.MaxDeliveries >= math.MaxInt32 {
+		return "no delivery limit: " + action
+	}
+	return fmt.Sprintf("after %s: %s", output.Count(q.MaxDeliveries, "delivery"), action)
 }
 
 // describeDeadLetterLimits formats a queue's dead-letter limits, with defaults filled in.

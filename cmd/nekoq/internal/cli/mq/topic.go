@@ -65,7 +65,11 @@ func (a *app) listTopics(ctx context.Context, c *client.Client, prefix string) e
 			if topics[i].Kept != nil {
 				retained = topics[i].Kept.Messages
 			}
-			t.Row(topics[i].Name, topics[i].Level, topics[i].Kind, topics[i].OrderBy, retained, topics[i].Description)
+			kind := topics[i].Kind
+			if e := topics[i].Exchange; e != nil {
+				kind = e.Type
+			}
+			t.Row(topics[i].Name, topics[i].Level, kind, topics[i].OrderBy, retained, topics[i].Description)
 		}
 	})
 }
@@ -75,7 +79,13 @@ func (a *app) showTopic(topic *client.Topic, err error) error {
 		t.Row("name", topic.Name)
 		t.Row("level", topic.Level)
 		t.Row("kind", topic.Kind)
-		t.Row("max message bytes", topic.MaxMessageBytes)
+		if e := topic.Exchange; e != nil {
+			t.Row("exchange type", e.Type)
+			t.Row("exchange flags", describeFlags(map[string]bool{"durable": e.Durable, "auto-delete": e.AutoDelete, "internal": e.Internal}))
+		}
+		if topic.MaxMessageBytes > 0 {
+			t.Row("max message bytes", topic.MaxMessageBytes)
+		}
 		t.Row("dedupe window", topic.DedupeWindow)
 		t.Row("order by", topic.OrderBy)
 		t.Row("alternate", topic.Alternate)

@@ -1,15 +1,17 @@
 // @ts-check
 // The activity of a queue: message rates, consumers and bindings.
 import {html, useMemo} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {Chart} from '../ui/chart.js';
 import {Answer, Table} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
+import {bindingHeaders, bindingKey} from './messages-amqp.js';
 
 /** @typedef {{time: string, published: number, delivered: number, acked: number}} Sample */
-/** @typedef {{group: string, name: string, unacknowledged: number, nodes?: string[], addresses?: string[]}} Consumer */
+/** @typedef {{group: string, name: string, unacknowledged: number, amqp?: number, nodes?: string[], addresses?: string[]}} Consumer */
 /** @typedef {{consumers: Consumer[], truncated?: boolean, unreachable?: string[]}} ConsumerList */
-/** @typedef {{topic: string, key?: string, headers?: Record<string, string>, match?: string}} Binding */
+/** @typedef {import('./messages-amqp.js').Binding} Binding */
 
 /**
  * @template Row
@@ -26,7 +28,7 @@ export function Activity({queue, group}) {
 
 /** @param {{queue: string, group: string}} props */
 function Rates({queue, group}) {
-	const rates = useGet(`/v1/mq/queues/${queue}/rates?group=${encodeURIComponent(group)}`, {every: refreshMs});
+	const rates = useGet(`/v1/mq/queues/${segmentOf(queue)}/rates?group=${encodeURIComponent(group)}`, {every: refreshMs});
 
 	return html`<section><h2>${group ? t`Message rates of ${group}, last 10 minutes` : t`Message rates, last 10 minutes`}</h2>
 		<${Answer} of=${rates}>${(/** @type {{samples: Sample[]}} */ {samples}) => samples.length > 1 ? html`<${RateCharts} samples=${samples} />`
@@ -44,11 +46,12 @@ function RateCharts({samples}) {
 
 /** @param {{queue: string, group: string}} props */
 function Consumers({queue, group}) {
-	const list = useGet(`/v1/mq/queues/${queue}/consumers`, {every: refreshMs});
+	const list = useGet(`/v1/mq/queues/${segmentOf(queue)}/consumers`, {every: refreshMs});
 
 	/** @type {Column<Consumer>[]} */
 	const columns = [
-		[t`Consumer`, (consumer) => consumer.name ? html`<span class="mono">${consumer.name}</span>` : t`(unnamed)`],
+		[t`Consumer`, (consumer) => html`${consumer.name ? html`<span class="mono">${consumer.name}</span>` : t`(unnamed)`}
+			${Boolean(consumer.amqp) && html` <span class="soft">AMQP × ${consumer.amqp}</span>`}`],
 		[t`Address`, (consumer) => consumer.addresses?.length ? consumer.addresses.map((address) => html`<span class="mono">${address}</span> `) : '–'],
 		[t`Node`, (consumer) => consumer.nodes?.join(', ') || '–'],
 		[t`Unacknowledged`, (consumer) => num(consumer.unacknowledged), 'num'],
@@ -66,13 +69,13 @@ function Consumers({queue, group}) {
 
 /** @param {{queue: string}} props */
 function Bindings({queue}) {
-	const list = useGet('/v1/mq/bindings?queue=' + queue, {of: 'messages'});
+	const list = useGet('/v1/mq/bindings?queue=' + encodeURIComponent(queue), {of: 'messages'});
 
 	/** @type {Column<Binding>[]} */
 	const columns = [
-		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${binding.topic}">${binding.topic}</a>`],
-		[t`Routing key`, (binding) => binding.key ? html`<span class="mono">${binding.key}</span>` : t`all`],
-		[t`Headers`, ({headers = {}, match}) => Object.entries(headers).map((pair) => pair.join(': ')).join(`${match === 'any' ? t` or ` : t` and `}`) || '–'],
+		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${segmentOf(binding.topic)}">${binding.topic}</a>`],
+		[t`Routing key`, bindingKey],
+		[t`Headers`, bindingHeaders],
 	];
 
 	/** @param {{bindings: Binding[]}} response */

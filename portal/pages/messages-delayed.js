@@ -1,5 +1,6 @@
 // Delayed: messages that are not due yet, each of which can be cancelled.
 import {html, useState} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {List} from '../ui/list.js';
 import {Confirm, When} from '../ui/parts.js';
 import {call} from '../ui/server.js';
@@ -15,7 +16,7 @@ export function Delayed({url}) {
 		{name: 'content', head: t`Content`, value: contentOf, cell: (m) => html`<span class="mono soft one-line">${contentOf(m)}</span>`},
 		{name: 'id', head: t`ID`, value: (m) => m.id, cell: (m) => html`<span class="mono">${m.id}</span>`},
 	];
-	const cancel = (messages) => Promise.all(messages.map((m) => call('DELETE', `/v1/mq/topics/${m.topic}/delayed/${m.id}`)));
+	const cancel = (messages) => Promise.all(messages.map((m) => call('DELETE', `/v1/mq/topics/${segmentOf(m.topic)}/delayed/${m.id}`)));
 	return html`<${List} url=${url} path="/v1/mq/delayed" field="messages" columns=${columns} idOf=${(m) => m.id} empty=${t`No delayed messages.`}
 			actions=${[{name: t`Cancel …`, danger: true, run: (messages, done) => ask({messages, done})}]} />
 		${asked && html`<${Confirm} danger title=${many(asked.messages.length, 'Cancel 1 message?', 'Cancel {} messages?')} verb=${t`Cancel delivery`}

@@ -1,10 +1,11 @@
 // How messages leave and arrive: webhooks that get them, and the clients that are connected.
 import {html, useState} from '../lib/preact.js';
-import {setQuery} from '../ui/address.js';
+import {segmentOf, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
 import {Answer, Confirm, Field, Form, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
+import {AMQPConnections} from './messages-amqp.js';
 import {headersOf} from './messages-publish.js';
 
 const groupQuery = (w) => w.group ? '?group=' + encodeURIComponent(w.group) : '';
@@ -19,7 +20,7 @@ function statusOf(w) {
 export function Webhooks({url}) {
 	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [enabling, confirmEnable] = useState(null), [round, begin] = useState(0);
 	const columns = [
-		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${w.queue}">${w.queue}</a>`},
+		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${w.queue}</a>`},
 		{name: 'group', head: t`Consumer group`, value: (w) => w.group ?? ''},
 		{name: 'url', head: t`URL`, value: (w) => w.url, cell: (w) => html`<span class="mono">${w.url}</span>`},
 		{name: 'signed', head: t`Signed`, value: (w) => w.signed ? t`yes` : t`no`},
@@ -29,8 +30,8 @@ export function Webhooks({url}) {
 		{name: 'owner', head: t`Owner`, value: (w) => w.owner ?? '–'},
 		{name: 'status', head: t`Status`, value: statusOf, cell: (w) => html`${statusOf(w)} <span class="soft">${w.blocked ?? w.error}</span>`},
 	];
-	const remove = () => Promise.all(doomed.rows.map((w) => call('DELETE', `/v1/mq/queues/${w.queue}/webhook${groupQuery(w)}`))).then(() => { doomed.done(); return {}; });
-	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${queue}/webhook`, {...w, disabled: false})))
+	const remove = () => Promise.all(doomed.rows.map((w) => call('DELETE', `/v1/mq/queues/${segmentOf(w.queue)}/webhook${groupQuery(w)}`))).then(() => { doomed.done(); return {}; });
+	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${segmentOf(queue)}/webhook`, {...w, disabled: false})))
 		.then(() => { enabling.done(); begin(round + 1); return {}; });
 	return html`<p class="row"><span class="soft">${t`Each message is sent as a POST request. A 2xx response acknowledges it.`}</span>
 			<button data-writes class="push" onClick=${() => ask(true)}>${t`New webhook …`}</button></p>
@@ -48,10 +49,10 @@ function NewWebhook({close}) {
 	const [hook, set] = useState({queue: '', group: '', url: '', secret: '', headers: '', origin: ''}), queues = useGet('/v1/mq/queues?limit=1000', {of: 'messages'}).data?.queues ?? [];
 	const groups = queues.find((q) => q.name === hook.queue)?.groups.map((g) => g.name).filter(Boolean) ?? [];
 	const input = (name) => (e) => set({...hook, [name]: e.target.value});
-	const submit = () => call('PUT', `/v1/mq/queues/${hook.queue}/webhook`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
+	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
 	return html`<${Form} title=${t`New webhook`} verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
 		<${Field} label=${t`Queue`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
-			${queues.map((q) => html`<option>${q.name}</option>`)}</select><//>
+			${queues.map((q) => html`<option value=${q.name}>${q.name}</option>`)}</select><//>
 		${groups.length > 0 && html`<${Field} label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
 			${groups.map((name) => html`<option>${name}</option>`)}</select><//>`}
 		<${Field} label=${t`URL`}><input class="mono" type="url" value=${hook.url} placeholder="https://shop.example/hooks" spellcheck="false" onInput=${input('url')} /><//>
@@ -63,7 +64,7 @@ function NewWebhook({close}) {
 			<input class="mono" value=${hook.origin} spellcheck="false" onInput=${input('origin')} /><//><//>`;
 }
 
-// Connections are those of one node's NATS door.
+// Connections are those of one node's NATS and AMQP listeners.
 export function Connections({url}) {
 	const cluster = useGet('/v1/system/cluster', {of: 'cluster'}), nodes = cluster.data?.nodes.map((n) => n.id) ?? [], node = url.searchParams.get('node') ?? '';
 	const door = useGet('/v1/mq/nats' + (node ? '?node=' + encodeURIComponent(node) : ''), {every: 5000});
@@ -71,7 +72,8 @@ export function Connections({url}) {
 			${nodes.map((id) => html`<option>${id}</option>`)}</select><//>`}
 		<${Answer} of=${door}>${(d) => html`
 			<p class="soft">${d.serving ? t`NATS clients connect to ${html`<code>${d.address}</code>`}.` : t`This node is not accepting NATS connections.`}</p>
-			${d.connections.length ? html`<${Clients} all=${d.connections} />` : html`<p class="empty">${t`No connections.`}</p>`}`}<//>`;
+			${d.connections.length ? html`<${Clients} all=${d.connections} />` : html`<p class="empty">${t`No connections.`}</p>`}`}<//>
+		<${AMQPConnections} node=${node} />`;
 }
 
 const Clients = ({all}) => html`<${Table} label=${t`Connections`} rows=${all} columns=${[

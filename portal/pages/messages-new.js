@@ -1,15 +1,15 @@
 // New topics and queues: a name, and what most people choose. The rest has good defaults.
 import {html, useState} from '../lib/preact.js';
-import {go} from '../ui/address.js';
+import {go, segmentOf} from '../ui/address.js';
 import {Field, Form} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
 export function NewTopic({close}) {
 	const [name, type] = useState(''), [level, choose] = useState('at_least_once');
-	const submit = () => call('PUT', '/v1/mq/topics/' + encodeURIComponent(name) + '?if_revision=0', {level}).then((topic) => { go('/portal/messages/topics/' + name); return topic; });
+	const submit = () => call('PUT', '/v1/mq/topics/' + segmentOf(name) + '?if_revision=0', {level}).then((topic) => { go('/portal/messages/topics/' + segmentOf(name)); return topic; });
 	return html`<${Form} title=${t`New topic`} verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${Field} label=${t`Name`} hint=${t`Letters, digits, _ and -, such as orders.`}>
+		<${Field} label=${t`Name`} hint=${t`Such as orders. NATS and MQTT clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
 		<${Field} label=${t`Delivery guarantee`} hint=${t`At least once: a message is redelivered until a consumer acknowledges it.`}>
 			<select value=${level} onChange=${(e) => choose(e.target.value)}><option value="at_least_once">${t`at least once`}</option>
@@ -21,16 +21,16 @@ export function NewQueue({close}) {
 	const [name, type] = useState(''), [topic, choose] = useState(''), [key, filter] = useState('');
 	const topics = useGet('/v1/mq/topics?limit=1000', {of: 'messages'}).data?.topics ?? [];
 	const submit = async () => {
-		const queue = await call('PUT', '/v1/mq/queues/' + encodeURIComponent(name) + '?if_revision=0', {});
+		const queue = await call('PUT', '/v1/mq/queues/' + segmentOf(name) + '?if_revision=0', {});
 		if (topic) await call('POST', '/v1/mq/bindings', {topic, queue: name, key});
-		go('/portal/messages/queues/' + name);
+		go('/portal/messages/queues/' + segmentOf(name));
 		return queue;
 	};
 	return html`<${Form} title=${t`New queue`} verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${Field} label=${t`Name`} hint=${t`Letters, digits, _ and -, such as mail.`}>
+		<${Field} label=${t`Name`} hint=${t`Such as mail. NATS clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
 		<${Field} label=${t`Bind to topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}>
-			<option value="">${t`none`}</option>${topics.map((one) => html`<option>${one.name}</option>`)}</select><//>
+			<option value="">${t`none`}</option>${topics.map((one) => html`<option value=${one.name}>${one.name}</option>`)}</select><//>
 		${topic && html`<${Field} label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
 			<input class="mono" value=${key} placeholder="order.*" onInput=${(e) => filter(e.target.value)} /><//>`}<//>`;
 }

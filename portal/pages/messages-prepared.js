@@ -1,12 +1,13 @@
 // Prepared: messages of a topic that nobody sees until their producer says whether they count.
 import {html, useState} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {Confirm, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {contentOf} from './messages-parts.js';
 
 export function Prepared({topic}) {
-	const path = `/v1/mq/topics/${topic}/prepared`, prepared = useGet(path, {of: 'messages'}), [asked, ask] = useState(null);
+	const path = `/v1/mq/topics/${segmentOf(topic)}/prepared`, prepared = useGet(path, {of: 'messages'}), [asked, ask] = useState(null);
 	if (!prepared.data?.messages?.length) return null;
 	const finish = () => call('POST', `${path}/${asked.how}`, {ids: [asked.message.id]}).then((done) => { prepared.reload(); return done; });
 	return html`<section><h2>${t`Prepared messages awaiting commit`}</h2><${Table} label=${t`Prepared messages`} rows=${prepared.data.messages} columns=${[

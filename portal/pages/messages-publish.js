@@ -1,5 +1,6 @@
-// Publish sends one message, now or later.
+// Publish sends one message, now or later, to a topic or straight to a queue.
 import {html, useState} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -10,26 +11,26 @@ export const headersOf = (text) => Object.fromEntries(text.split('\n').filter((l
 	return [name.trim(), value.join(':').trim()];
 }));
 
-export function Publish({topic: given = '', close}) {
+export function Publish({topic: given = '', queue = '', close}) {
 	const [topic, choose] = useState(given), [key, type] = useState(''), [text, write] = useState(''), [delay, later] = useState(''), [headers, head] = useState('');
 	const topics = useGet('/v1/mq/topics?limit=1000', {of: 'messages'}).data?.topics ?? [], [sent, setSent] = useState(null), {busy, error, run} = useAction();
 	const submit = async (e) => {
 		e.preventDefault();
 		const message = {messages: [{key, text, headers: headersOf(headers)}], ...(delay && {delay})};
-		const answer = await run(() => call('POST', `/v1/mq/topics/${encodeURIComponent(topic)}/messages`, message));
+		const answer = await run(() => call('POST', queue ? `/v1/mq/queues/${segmentOf(queue)}/messages` : `/v1/mq/topics/${segmentOf(topic)}/messages`, message));
 		if (answer) setSent(answer);
 	};
 
 	return html`<${Dialog} kind="box" label=${t`Publish`} close=${close}><form onSubmit=${submit}><h1>${t`Publish a message`}</h1>
-		<${Field} label=${t`Topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
-			${topics.map((one) => html`<option>${one.name}</option>`)}</select><//>
-		<${Field} label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>
+		${!queue && html`<${Field} label=${t`Topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
+			${topics.map((one) => html`<option value=${one.name}>${one.name}</option>`)}</select><//>
+		<${Field} label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} label=${t`Content`}><textarea class="mono" rows="6" value=${text} spellcheck="false" onInput=${(e) => write(e.target.value)}></textarea><//>
 		<${Field} label=${t`Headers`} hint=${t`One per line, such as kind: new.`}><textarea class="mono" rows="2" value=${headers} spellcheck="false" onInput=${(e) => head(e.target.value)}></textarea><//>
-		<${Field} label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>
+		${!queue && html`<${Field} label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>`}
 		${error && html`<${Problem} error=${error} />`}
 		${sent && html`<p class="note" role="status">${sent.unrouted ? t`Published, but no binding matches this routing key, so no queue received it.`
 			: t`Published with ID ${sent.ids[0]}.`}${sent.duplicates > 0 && ' ' + many(sent.duplicates, 'It was a duplicate.', '{} were duplicates.')}</p>`}
 		<p class="row ends"><button type="button" onClick=${close}>${sent ? t`Close` : t`Cancel`}</button>
-			<button class="main" disabled=${busy || !topic}>${sent ? t`Publish again` : t`Publish`}</button></p></form><//>`;
+			<button class="main" disabled=${busy || !(topic || queue)}>${sent ? t`Publish again` : t`Publish`}</button></p></form><//>`;
 }

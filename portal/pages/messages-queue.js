@@ -1,12 +1,14 @@
 // A queue: its groups, the messages that wait, and the dead letters.
 import {html, useState} from '../lib/preact.js';
-import {go, setQuery} from '../ui/address.js';
+import {go, segmentOf, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
 import {Answer, Badge, Confirm, Dialog, Field, Form, Table, Tabs, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
 import {Activity} from './messages-activity.js';
+import {Declaration} from './messages-amqp.js';
 import {Content, contentOf} from './messages-parts.js';
+import {Publish} from './messages-publish.js';
 import {Settings} from './messages-settings.js';
 
 // sumOf adds up the figures of groups.
@@ -17,16 +19,18 @@ export function sumOf(groups) {
 }
 
 export function Queue({name, url}) {
-	const path = '/v1/mq/queues/' + name, queue = useGet(path, {of: 'messages', every: 3000}), [asked, ask] = useState('');
-	const show = url.searchParams.get('show') ?? '', here = '/portal/messages/queues/' + name;
+	const path = '/v1/mq/queues/' + segmentOf(name), queue = useGet(path, {of: 'messages', every: 3000}), [asked, ask] = useState('');
+	const show = url.searchParams.get('show') ?? '', here = '/portal/messages/queues/' + segmentOf(name);
 	const named = url.searchParams.get('group'), tab = (view) => `${here}?${new URLSearchParams({...named && {group: named}, ...view && {show: view}})}`.replace(/\?$/, '');
 	return html`<div class="soft"><a href="/portal/messages">${t`Messages`}</a> / ${t`queues`}</div>
-		<div class="row"><h1 class="mono">${name}</h1>${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('seek')}>${t`Replay …`}</button>
+		<div class="row"><h1 class="mono">${name}</h1>${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
+			<button data-writes onClick=${() => ask('seek')}>${t`Replay …`}</button>
 			<button data-writes onClick=${() => ask('purge')}>${t`Purge …`}</button>
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span>`}</div>
 		<${Answer} of=${queue}>${(q) => {
 			const group = named ?? q.groups[0].name, chosen = q.groups.find((g) => g.name === group) ?? q.groups[0];
-			return html`<${Groups} path=${path} queue=${q} chosen=${chosen} reload=${queue.reload} />
+			return html`${q.amqp && html`<${Declaration} queue=${q.amqp} />`}
+				<${Groups} path=${path} queue=${q} chosen=${chosen} reload=${queue.reload} />
 				<${Activity} queue=${name} group=${chosen.name} />
 				<${Tabs} label=${t`Queue`} at=${tab(show)} tabs=${[[t`Messages`, tab('')],
 					[chosen.dead ? t`Dead letters (${num(chosen.dead)})` : t`Dead letters`, tab('dead')], [t`Settings`, tab('settings')]]} />
@@ -34,7 +38,8 @@ export function Queue({name, url}) {
 					: show === 'dead' ? html`<${DeadLetters} url=${url} path=${path} group=${chosen.name} dead=${chosen.dead} />`
 					: html`<${Waiting} url=${url} path=${path} group=${chosen.name} round=${chosen.published + chosen.acked + chosen.delivered} />`}</section>
 				${asked === 'seek' && html`<${Seek} name=${name} path=${path} group=${chosen} close=${() => ask('')} />`}
-				${asked && asked !== 'seek' && html`<${Question} what=${asked} name=${name} path=${path} group=${chosen} close=${() => ask('')} />`}`;
+				${asked === 'publish' && html`<${Publish} queue=${name} close=${() => ask('')} />`}
+				${['purge', 'delete'].includes(asked) && html`<${Question} what=${asked} name=${name} path=${path} group=${chosen} close=${() => ask('')} />`}`;
 		}}<//>`;
 }
 
@@ -95,11 +100,11 @@ function Mend({message, move, close}) {
 
 // Seek has a group read messages again that its topic has kept.
 function Seek({name, path, group, close}) {
-	const topics = useGet('/v1/mq/bindings?queue=' + name).data?.bindings.map((b) => b.topic) ?? [], [topic, choose] = useState(''), [time, type] = useState('');
+	const topics = useGet('/v1/mq/bindings?queue=' + encodeURIComponent(name)).data?.bindings.map((b) => b.topic) ?? [], [topic, choose] = useState(''), [time, type] = useState('');
 	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()})});
 	return html`<${Form} title=${t`Replay messages`} verb=${t`Replay`} ready=${from} submit=${submit} close=${close}>
 		<p>${t`If the topic retains messages, the consumer group receives them again, including those it has acknowledged.`}</p>
-		<${Field} label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option>${one}</option>`)}</select><//>
+		<${Field} label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option value=${one}>${one}</option>`)}</select><//>
 		<${Field} label=${t`Start time`} hint=${t`Leave empty to start with the oldest retained message.`}><input type="datetime-local" value=${time} onInput=${(e) => type(e.target.value)} /><//><//>`;
 }
 

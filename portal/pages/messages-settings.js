@@ -1,5 +1,6 @@
 // Settings of a queue. What is left empty has the default that stands in the field.
 import {html, useState} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -15,21 +16,22 @@ const numbers = ['max_deliveries', 'max_messages', 'max_bytes', 'dead_max_messag
 
 export function Settings({queue, reload}) {
 	const [changed, change] = useState({}), [saved, setSaved] = useState(false), {busy, error, run} = useAction();
-	const {name, groups, revision, updated, actor, ...now} = queue, [seen, see] = useState(null); // the version over which one began to write
+	const {name, groups, revision, updated, actor, amqp, ...now} = queue, [seen, see] = useState(null); // the version over which one began to write
 	const set = (field, value) => { change({...changed, [field]: value}); see(seen ?? revision); setSaved(false); };
 	const save = async (e) => {
 		e.preventDefault();
 		const next = {...now, ...changed};
 		for (const field in next) if (numbers.includes(field)) next[field] = Number(next[field]) || 0;
 		for (const field in next) if (next[field] === '') delete next[field];
-		if (!await run(() => call('PUT', `/v1/mq/queues/${name}?if_revision=${seen ?? revision}`, next))) return see(null);
+		if (!await run(() => call('PUT', `/v1/mq/queues/${segmentOf(name)}?if_revision=${seen ?? revision}`, next))) return see(null);
 		change({});
 		see(null);
 		setSaved(true);
 		reload();
 	};
 
-	return html`<form onSubmit=${save}>${fields().map(([field, label, usual]) => html`<${Field} label=${label}>
+	return html`<form onSubmit=${save}>${amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
+		${fields().map(([field, label, usual]) => html`<${Field} label=${label}>
 			<input class=${field === 'description' ? '' : 'mono'} value=${changed[field] ?? now[field] ?? ''} placeholder=${usual} onInput=${(e) => set(field, e.target.value)} /><//>`)}
 		<${Field} label=${t`When the queue is full`}><select value=${changed.when_full ?? now.when_full} onChange=${(e) => set('when_full', e.target.value)}>
 			<option value="refuse">${t`reject new messages`}</option><option value="drop_oldest">${t`drop the oldest messages`}</option></select><//>

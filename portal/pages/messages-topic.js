@@ -1,19 +1,21 @@
 // A topic: who gets its messages.
 import {html, useState} from '../lib/preact.js';
-import {go} from '../ui/address.js';
+import {go, segmentOf} from '../ui/address.js';
 import {Answer, Confirm, Field, Form, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {Exchange, bindingHeaders, bindingKey} from './messages-amqp.js';
 import {Prepared} from './messages-prepared.js';
 import {Publish} from './messages-publish.js';
 
 export function Topic({name}) {
-	const topic = useGet('/v1/mq/topics/' + name, {of: 'messages', every: 5000}), bindings = useGet('/v1/mq/bindings?topic=' + name, {of: 'messages'}), [asked, ask] = useState(null);
+	const topic = useGet('/v1/mq/topics/' + segmentOf(name), {of: 'messages', every: 5000}), bindings = useGet('/v1/mq/bindings?topic=' + encodeURIComponent(name), {of: 'messages'}), [asked, ask] = useState(null);
 	return html`<div class="soft"><a href="/portal/messages">${t`Messages`}</a> / <a href="/portal/messages/topics">${t`topics`}</a></div>
 		<div class="row"><h1 class="mono">${name}</h1>${topic.data && html`<span class="push row"><button data-writes onClick=${() => ask({what: 'publish'})}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask({what: 'bind'})}>${t`Bind a queue …`}</button><button data-writes class="danger" onClick=${() => ask({what: 'delete'})}>${t`Delete …`}</button></span>`}</div>
 		<${Answer} of=${topic}>${(d) => html`<p class="soft">${d.description && d.description + ' · '}${t`Changed`} <${When} at=${d.updated} /> ${t`by`} ${d.actor}.
 			${d.kept && many(d.kept.messages, '1 message is retained for replay.', '{} messages are retained for replay.')}</p>`}<//>
+		${topic.data?.exchange && html`<${Exchange} exchange=${topic.data.exchange} alternate=${topic.data.alternate} />`}
 		${topic.data?.unrouted && html`<${Unrouted} of=${topic.data.unrouted} />`}
 		<section><h2>${t`Bindings`}</h2><${Answer} of=${bindings} none=${(d) => !d.bindings.length}
 			empty=${t`No queue is bound to this topic, so no queue receives its messages.`}>${(d) => html`<${Bindings} all=${d.bindings} ask=${ask} />`}<//></section>
@@ -26,9 +28,9 @@ const Unrouted = ({of: {messages, last, key}}) => html`<div class="note warn">${
 	${' '}${key ? t`The last one was published ${html`<${When} at=${last} />`} with routing key ${html`<code>${key}</code>`}.` : t`The last one was published ${html`<${When} at=${last} />`} without a routing key.`}</div>`;
 
 const Bindings = ({all, ask}) => html`<${Table} label=${t`Bindings`} rows=${all} columns=${[
-	[t`Queue`, (b) => html`<a class="mono" href="/portal/messages/queues/${b.queue}">${b.queue}</a>`],
-	[t`Routing key`, (b) => b.key ? html`<span class="mono">${b.key}</span>` : t`all`],
-	[t`Headers`, (b) => Object.entries(b.headers ?? {}).map(([name, value]) => `${name}: ${value}`).join(b.match === 'any' ? t` or ` : t` and `)],
+	[t`Queue`, (b) => b.destination ? html`${t`Topic`} <a class="mono" href="/portal/messages/topics/${segmentOf(b.destination)}">${b.destination}</a>`
+		: html`<a class="mono" href="/portal/messages/queues/${segmentOf(b.queue)}">${b.queue}</a>`],
+	[t`Routing key`, bindingKey], [t`Headers`, bindingHeaders],
 	['', (b) => html`<button data-writes class="bare" onClick=${() => ask({what: 'unbind', binding: b})}>${t`Unbind …`}</button>`, 'num']]} />`;
 
 function Question({name, asked, close}) {
@@ -38,19 +40,17 @@ function Question({name, asked, close}) {
 		case 'publish': return html`<${Publish} topic=${name} close=${close} />`;
 		case 'bind': return html`<${Form} title=${t`Bind a queue`} verb=${t`Bind`} ready=${queue} close=${close} submit=${() => call('POST', '/v1/mq/bindings', {topic: name, queue, key})}>
 			<${Field} label=${t`Queue`}><select value=${queue} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
-				${queues.map((q) => html`<option>${q.name}</option>`)}</select><//>
+				${queues.map((q) => html`<option value=${q.name}>${q.name}</option>`)}</select><//>
 			<${Field} label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
 				<input class="mono" value=${key} placeholder="order.*" onInput=${(e) => type(e.target.value)} /><//><//>`;
-		case 'unbind': return html`<${Confirm} title=${t`Unbind ${asked.binding.queue}?`} verb=${t`Unbind`} close=${close} action=${() => unbind(asked.binding)}>
+		case 'unbind': return html`<${Confirm} title=${t`Unbind ${asked.binding.destination ?? asked.binding.queue}?`} verb=${t`Unbind`} close=${close} action=${() => unbind(asked.binding)}>
 			<p>${t`The queue keeps its messages, but receives no new ones through this binding.`}</p><//>`;
 		case 'delete': return html`<${Confirm} danger title=${t`Delete topic ${name}?`} verb=${t`Delete`} word=${name} close=${close}
-			action=${() => call('DELETE', '/v1/mq/topics/' + name).then((done) => { go('/portal/messages/topics'); return done; })}>
+			action=${() => call('DELETE', '/v1/mq/topics/' + segmentOf(name)).then((done) => { go('/portal/messages/topics'); return done; })}>
 			<p>${t`This also deletes its bindings. Publishing to it will fail.`}</p><//>`;
 	}
 }
 
-function unbind({topic, queue, key, headers, match}) {
-	const query = new URLSearchParams({topic, queue, ...(key && {key}), ...(match && {match})});
-	for (const [name, value] of Object.entries(headers ?? {})) query.append('headers', `${name}=${value}`);
-	return call('DELETE', '/v1/mq/bindings?' + query);
+function unbind({topic, queue, destination, key = '', headers, amqp, id}) {
+	return call('DELETE', '/v1/mq/bindings?' + new URLSearchParams({topic, ...(headers || amqp ? {id} : {key}), ...(destination ? {destination} : {queue})}));
 }

@@ -1,6 +1,6 @@
 // Messages: what waits where, and how it gets there.
 import {html, useState} from '../lib/preact.js';
-import {go} from '../ui/address.js';
+import {go, segmentOf} from '../ui/address.js';
 import {List} from '../ui/list.js';
 import {Answer, Badge, Tabs, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
@@ -47,19 +47,19 @@ function Sentence() {
 function Queues({url}) {
 	const sum = (q, figure) => sumOf(q.groups)[figure];
 	const columns = [
-		{name: 'name', head: t`Queue`, value: (q) => q.name, cell: (q) => html`<a class="mono" href="${base}/queues/${q.name}">${q.name}</a>
+		{name: 'name', head: t`Queue`, value: (q) => q.name, cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${q.name}</a>
 			${q.groups.some((g) => g.paused) && html` <${Badge} is="warn">${t`paused`}<//>`}`},
 		{name: 'waiting', head: t`Ready`, value: (q) => sum(q, 'waiting'), num: true},
 		{name: 'held', head: t`Unacknowledged`, value: (q) => sum(q, 'held'), num: true},
 		{name: 'dead', head: t`Dead letters`, value: (q) => sum(q, 'dead'), num: true,
-			cell: (q) => sum(q, 'dead') ? html`<a href="${base}/queues/${q.name}?show=dead"><${Badge} is="bad">${num(sum(q, 'dead'))}<//></a>` : '–'},
+			cell: (q) => sum(q, 'dead') ? html`<a href="${base}/queues/${segmentOf(q.name)}?show=dead"><${Badge} is="bad">${num(sum(q, 'dead'))}<//></a>` : '–'},
 		{name: 'size', head: t`Size`, value: (q) => sum(q, 'bytes'), cell: (q) => bytes(sum(q, 'bytes')), num: true},
 		{name: 'oldest', head: t`Oldest message`, value: (q) => q.groups.map((g) => g.oldest).filter(Boolean).sort()[0] ?? '',
 			cell: (q) => { const [first] = q.groups.map((g) => g.oldest).filter(Boolean).sort(); return first ? html`<${When} at=${first} />` : '–'; }},
 		{name: 'groups', head: t`Consumer groups`, value: (q) => q.groups.map((g) => g.name).filter(Boolean).join(', ')},
 	];
 	return html`<${List} url=${url} path="/v1/mq/queues" field="queues" of="messages" columns=${columns} idOf=${(q) => q.name}
-		open=${(q) => go(`${base}/queues/${q.name}`)}
+		open=${(q) => go(`${base}/queues/${segmentOf(q.name)}`)}
 		empty=${t`No queues yet. A queue stores messages from the topics it is bound to until consumers acknowledge them.`} />`;
 }
 
@@ -67,12 +67,13 @@ const levelNames = () => ({at_least_once: t`at least once`, at_most_once: t`at m
 
 function Topics({url}) {
 	const columns = [
-		{name: 'name', head: t`Topic`, value: (topic) => topic.name, cell: (topic) => html`<a class="mono" href="${base}/topics/${topic.name}">${topic.name}</a>`},
+		{name: 'name', head: t`Topic`, value: (topic) => topic.name, cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${topic.name}</a>`},
 		{name: 'level', head: t`Delivery guarantee`, value: (topic) => topic.kind === 'log' ? t`event log` : levelNames()[topic.level]},
+		{name: 'exchange', head: t`Exchange type`, value: (topic) => topic.exchange?.type ?? ''},
 		{name: 'kept', head: t`Retained messages`, value: (topic) => topic.kept?.messages ?? 0, num: true},
 		{name: 'description', head: t`Description`, value: (topic) => topic.description ?? ''},
 	];
 	return html`<${List} url=${url} path="/v1/mq/topics" field="topics" of="messages" columns=${columns} idOf=${(topic) => topic.name}
-		open=${(topic) => go(`${base}/topics/${topic.name}`)}
+		open=${(topic) => go(`${base}/topics/${segmentOf(topic.name)}`)}
 		empty=${t`No topics yet. Producers publish to a topic, which routes the messages to its bound queues.`} />`;
 }

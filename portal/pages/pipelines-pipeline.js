@@ -1,6 +1,7 @@
 // @ts-check
 // One pipeline: its status, tasks and definition.
 import {html} from '../lib/preact.js';
+import {segmentOf} from '../ui/address.js';
 import {Answer, Table, Tabs} from '../ui/parts.js';
 import {bytes, num, t} from '../ui/text.js';
 import {Facts, progressMs, State, Up, usePolled} from './hosts-parts.js';
@@ -47,7 +48,7 @@ function Overview({pipeline}) {
 				[t`Written to the sink`, num(counts.written)],
 				[t`Filtered out`, num(counts.filtered)],
 				[t`Bad records`, html`${num(counts.errors)}
-					${errorTopic && html` → <a class="mono" href="/portal/messages/topics/${encodeURIComponent(errorTopic)}">${errorTopic}</a>`}`],
+					${errorTopic && html` → <a class="mono" href="/portal/messages/topics/${segmentOf(errorTopic)}">${errorTopic}</a>`}`],
 			]} /></section></div>
 		<section><h2>${t`Tasks`}</h2><${Tasks} tasks=${pipeline.tasks ?? []} /></section>`;
 }

@@ -43,6 +43,10 @@ export function setQuery(changes, replace = true) {
 // pathOf encodes a key for an address and keeps its slashes, unless browsers would take its parts for steps: a//b, a/../b.
 export const pathOf = (key) => /(^|\/)\.{0,2}(\/|$)/.test(key) ? encodeURIComponent(key) : key.split('/').map(encodeURIComponent).join('/');
 
+// segmentOf encodes a name as one part of a path. Browsers resolve "." and ".." even if they are encoded, so these get
+// the suffix %00, which the server and the shell remove.
+export const segmentOf = (name) => encodeURIComponent(name).replace(/^\.\.?$/, '$&%00');
+
 // A draft is {text, base}: what somebody is writing, and over which revision. Drafts outlive a reload, a lost session, a click
 // elsewhere and a closed tab, so no page has to ask "leave without saving?". Each tab has its own in sessionStorage. The newest
 // one of all tabs is in localStorage too, for the tab that is opened next. Browsers keep some 5 MB of each: only a draft that

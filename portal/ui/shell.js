@@ -36,7 +36,7 @@ function Shell() {
 
 // decodeParts gives null for an address that is no text.
 function decodeParts(parts) {
-	try { return parts.map(decodeURIComponent); } catch { return null; }
+	try { return parts.map((part) => decodeURIComponent(part.replace(/^(\.\.?)%00$/, '$1'))); } catch { return null; }
 }
 
 const Nowhere = () => html`<h1>${t`Page not found`}</h1>

@@ -21,6 +21,7 @@ import (
 
 	"nekoq/hosts"
 	"nekoq/mq"
+	"nekoq/mq/amqp"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
 	"nekoq/naming"
@@ -95,6 +96,7 @@ type Config struct {
 	MQTT        broker.Port       `koanf:"mq.mqtt" doc:"The MQTT 3.1.1 listener. Requires the NATS listener."`
 	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS over WebSocket. Requires the NATS listener."`
 	GRPC        grpcapi.Config    `koanf:"mq.grpc" doc:"The gRPC listener for CloudEvents."`
+	AMQP        amqp.Config       `koanf:"mq.amqp" doc:"The AMQP 0-9-1 listener, for RabbitMQ clients."`
 	Scheduling  scheduling.Config `koanf:"scheduling" doc:"Scheduled jobs."`
 	Hosts       hosts.Config      `koanf:"hosts" doc:"Hosts, commands and apps."`
 	Pipelines   pipelines.Config  `koanf:"pipelines" doc:"Pipelines and the built-in runtime."`
@@ -193,6 +195,7 @@ func Default() Config {
 		MQ:          mq.DefaultConfig(),
 		NATS:        broker.DefaultConfig(),
 		WebSocket:   broker.WebSocket{Origins: []string{}},
+		AMQP:        amqp.Config{Listen: amqp.Auto},
 		Scheduling:  scheduling.DefaultConfig(),
 		Hosts:       hosts.DefaultConfig(),
 		Pipelines:   pipelines.DefaultConfig(),

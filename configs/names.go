@@ -13,7 +13,7 @@ func (c *Config) OwnNames() []string {
 	}
 	for _, listen := range []string{
 		c.HTTP.Listen, c.Native.Listen, c.Etcd.Listen, c.NATS.Listen, c.MQTT.Listen,
-		c.WebSocket.Listen, c.Consul.Listen, c.GRPC.Listen, c.Traces.GRPCListen,
+		c.WebSocket.Listen, c.Consul.Listen, c.GRPC.Listen, c.AMQP.Listen, c.Traces.GRPCListen,
 	} {
 		host, _, err := net.SplitHostPort(listen)
 		if ip := net.ParseIP(host); err == nil && host == "" || ip.IsUnspecified() {

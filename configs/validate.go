@@ -154,6 +154,9 @@ func (c *Config) listeners() []listener {
 	if c.Services.MQ && c.GRPC.Listen != "" {
 		out = append(out, listener{"mq.grpc.listen", c.GRPC.Listen})
 	}
+	if c.Services.MQ && isAddress(c.AMQP.Listen) {
+		out = append(out, listener{"mq.amqp.listen", c.AMQP.Listen})
+	}
 	if c.Services.Traces && c.Traces.GRPCListen != "" {
 		out = append(out, listener{"traces.grpc_listen", c.Traces.GRPCListen})
 	}
@@ -187,6 +190,7 @@ func (c *Config) validatePortNumbers() (out []error) {
 		{"native.listen", c.Native.Listen},
 		{"warehouse.etcd.listen", c.Etcd.Listen},
 		{"mq.grpc.listen", c.GRPC.Listen},
+		{"mq.amqp.listen", c.AMQP.Listen},
 		{"traces.grpc_listen", c.Traces.GRPCListen},
 	}
 	for _, l := range slices.Concat(listeners, c.natsListeners(), c.namingListeners()) {

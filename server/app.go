@@ -167,5 +167,8 @@ func (a *App) NATSAddr() net.Addr { return a.node.catalog.addr(compNATS) }
 // GRPCAddr returns the address of the messaging gRPC listener, or nil if it has no open port.
 func (a *App) GRPCAddr() net.Addr { return a.node.catalog.addr(compGRPC) }
 
+// AMQPAddr returns the address of the AMQP listener, or nil if it has no open port.
+func (a *App) AMQPAddr() net.Addr { return a.node.catalog.addr(compAMQP) }
+
 // OTLPAddr returns the address of the OTLP gRPC listener, or nil if it has no open port.
 func (a *App) OTLPAddr() net.Addr { return a.node.catalog.addr(compOTLP) }

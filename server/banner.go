@@ -118,6 +118,10 @@ func (b banner) listenerLines() (lines []bannerLine) {
 	add("Client port", compNative, b.clientPort.Addr().String(), hasTLS(compNative))
 	add("etcd", "etcd", b.listenerAddress(compEtcd, b.cfg.Etcd.Listen), hasTLS("etcd"))
 	add("Consul", "consul", b.listenerAddress(compConsul, b.cfg.Consul.Listen), hasTLS("consul"))
+	add("AMQP", compAMQP, b.listenerAddress(compAMQP, "" /* configured */), hasTLS(compAMQP))
+	if l, ok := b.catalog.listener(compAMQP).(skippedListener); ok {
+		add("AMQP", compAMQP, l.note, false /* tls */)
+	}
 	add("gRPC", compGRPC, b.listenerAddress(compGRPC, b.cfg.GRPC.Listen), hasTLS(compGRPC))
 	add("OTLP gRPC", "otlp_grpc", b.listenerAddress(compOTLP, b.cfg.Traces.GRPCListen), hasTLS(compGRPC))
 	add("DNS", "dns", b.listenerAddress(compDNS, b.cfg.DNS.Listen), false /* tls */)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"nekoq/mq/amqp"
 	"nekoq/server/internal/clientport"
 	"nekoq/server/internal/format3"
 	"nekoq/services/auth"
@@ -23,7 +24,13 @@ func newClientPort(n *node) *clientport.Listener {
 	m.Connections(s.Conns)
 
 	// Clients that connected while authentication was disabled must present their credentials once it is enabled.
-	n.access.OnEnabled(func() { s.Reconnect(func(p auth.Principal) bool { return p.Shown.Unasked }) })
+	n.access.OnEnabled(func() {
+		unchecked := func(p auth.Principal) bool { return p.Shown.Unasked }
+		s.Reconnect(unchecked)
+		if l := instance[*amqp.Listener](n); l != nil {
+			l.Reconnect(unchecked)
+		}
+	})
 	return s
 }
 

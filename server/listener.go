@@ -35,6 +35,14 @@ type runningListener interface {
 	Failed() <-chan error
 }
 
+// skippedListener stands in for an optional listener whose port is not available.
+type skippedListener struct{ note string }
+
+func (skippedListener) Addr() net.Addr              { return nil }
+func (skippedListener) Drain(context.Context) error { return nil }
+func (skippedListener) Stop(context.Context) error  { return nil }
+func (skippedListener) Failed() <-chan error        { return nil }
+
 func (l listener) component(n *node, needs []string) lifecycle.Component {
 	off := n.disabledBy(l.toggle)
 	if off == "" && (l.address == "" || l.needsPort && n.deps.InProcess) {

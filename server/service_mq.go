@@ -6,6 +6,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/mq"
+	"nekoq/mq/amqp"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
@@ -23,6 +24,7 @@ import (
 const (
 	compNATS = "nats"
 	compGRPC = grpclistener.Name
+	compAMQP = amqp.Name
 )
 
 var mqService = service{
@@ -52,6 +54,10 @@ var mqService = service{
 			start: w.startGRPC, needsPort: true, drainTimeout: grpclistener.DrainTimeout,
 			clients: func() system.Connections { return clientlist.Of(compGRPC, instance[*grpcapi.Listener](n)) },
 		}, {
+			name: compAMQP, setting: "mq.amqp.listen", address: w.amqpAddress(),
+			start: w.startAMQP, needsPort: true, drainTimeout: amqp.DrainTimeout,
+			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
+		}, {
 			name: compNATS, setting: "mq.nats.listen", address: n.cfg.NATS.Listen,
 			start: w.startNATS, needsSockets: true, drainTimeout: n.cfg.NATS.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
@@ -73,6 +79,32 @@ type mqWiring struct{ *node }
 func (w mqWiring) startGRPC(context.Context) (runningListener, error) {
 	deps := grpcapi.Deps{Deps: grpcDeps(w.node), Gate: w.newGate(), Operations: w.catalog.operations(), Metrics: w.metrics}
 	return grpcapi.Start(deps, w.cfg.GRPC)
+}
+
+// amqpAddress resolves amqp.Auto. RabbitMQ may need the port, so clusters and programs that embed a node
+// do not take it unasked.
+func (w mqWiring) amqpAddress() string {
+	switch {
+	case w.cfg.AMQP.Listen != amqp.Auto:
+		return w.cfg.AMQP.Listen
+	case w.isCluster() || w.deps.Loaded == nil:
+		return ""
+	}
+	return "127.0.0.1:5672"
+}
+
+func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
+	l, err := amqp.Start(amqp.Deps{
+		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Peers: w.cluster, Door: w.inbound.Door(compAMQP),
+		Auth: w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes,
+		Logger: w.log, Metrics: w.metrics,
+	}, amqp.Config{Listen: w.amqpAddress()})
+
+	if err != nil && w.cfg.AMQP.Listen == amqp.Auto {
+		return skippedListener{"off, because " + w.amqpAddress() + " is in use; set mq.amqp.listen to another address"}, nil
+	}
+	return l, err
 }
 
 func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {

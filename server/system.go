@@ -59,7 +59,8 @@ func (w systemWiring) start(context.Context) error {
 func (w systemWiring) connections() []system.Connections {
 	all := []system.Connections{clientlist.Of(compNative, w.clientPort)}
 	for _, l := range w.listeners {
-		if l.clients != nil && w.catalog.listener(l.name) != nil {
+		run := w.catalog.listener(l.name)
+		if _, skipped := run.(skippedListener); l.clients != nil && run != nil && !skipped {
 			all = append(all, l.clients())
 		}
 	}

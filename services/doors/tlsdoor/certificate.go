@@ -91,7 +91,7 @@ func (k *Keeper) Mode(listenerName string) string {
 
 // IsOn reports whether any listener uses TLS.
 func (k *Keeper) IsOn() bool {
-	for _, listenerName := range []string{"http", "native", "etcd", "nats", "consul", "grpc"} {
+	for _, listenerName := range []string{"http", "native", "etcd", "nats", "consul", "grpc", "amqp"} {
 		if k.Mode(listenerName) != Off {
 			return true
 		}

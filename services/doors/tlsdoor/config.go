@@ -27,6 +27,7 @@ type Config struct {
 	NATS   string `koanf:"nats" doc:"TLS mode of the NATS, MQTT and WebSocket listeners: off, optional, required or auto. WebSocket clients cannot choose, so optional means required for them."`
 	Consul string `koanf:"consul" doc:"TLS mode of the Consul listener: off, optional, required or auto."`
 	GRPC   string `koanf:"grpc" doc:"TLS mode of the gRPC listeners for CloudEvents and OTLP: off, optional, required or auto."`
+	AMQP   string `koanf:"amqp" doc:"TLS mode of the AMQP listener: off, optional, required or auto."`
 
 	CertFile   string   `koanf:"cert_file" doc:"PEM file with the certificate for all listeners, followed by any intermediate certificates. It is reloaded when it changes. If empty, the cluster CA issues a certificate; a LocalSwitch creates its own CA in its data directory."`
 	KeyFile    string   `koanf:"key_file" doc:"PEM file with the private key for tls.cert_file."`
@@ -44,7 +45,7 @@ type Config struct {
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		HTTP: Auto, Native: Auto, Etcd: Auto, NATS: Auto, Consul: Auto, GRPC: Auto,
+		HTTP: Auto, Native: Auto, Etcd: Auto, NATS: Auto, Consul: Auto, GRPC: Auto, AMQP: Auto,
 		Names: []string{}, MinVersion: "1.2", HandshakeTimeout: 10 * time.Second,
 	}
 }
@@ -62,6 +63,7 @@ func (c Config) Validate() []error {
 		"nats":   c.NATS,
 		"consul": c.Consul,
 		"grpc":   c.GRPC,
+		"amqp":   c.AMQP,
 	} {
 		valid := mode == "" || mode == Auto || mode == Off || mode == Optional || mode == Required
 		bad.Want(valid, field, mode, "off, optional, required or auto")
@@ -101,6 +103,8 @@ func (c Config) ModeOf(listenerName string, secure bool) string {
 		mode = c.Consul
 	case "grpc":
 		mode = c.GRPC
+	case "amqp":
+		mode = c.AMQP
 	}
 
 	if mode != Auto && mode != "" {

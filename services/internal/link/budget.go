@@ -15,7 +15,7 @@ type Budget struct {
 
 // maxShares is the number of shares for which a Budget reserves a part. Together these parts are a
 // quarter of the total.
-const maxShares = 8
+const maxShares = 9
 
 // NewBudget returns a budget of the given size.
 func NewBudget(total int64) *Budget {

@@ -7,13 +7,13 @@ import (
 )
 
 func TestEachShareKeepsItsReservedPart(t *testing.T) {
-	b := NewBudget(1600)
+	b := NewBudget(1800)
 	greedy, modest := b.Share(), b.Share()
 	taken := int64(0)
 	for greedy.Take(10) {
 		taken += 10
 	}
-	require.Equal(t, int64(1250), taken, "its own part, and all that is nobody's")
+	require.Equal(t, int64(1400), taken, "its own part, and all that is nobody's")
 	require.True(t, modest.Take(50), "the other has its own")
 	require.False(t, modest.Take(1))
 
@@ -26,7 +26,7 @@ func TestEachShareKeepsItsReservedPart(t *testing.T) {
 
 	greedy.Return(taken - 50)
 	modest.Return(100)
-	require.True(t, greedy.Take(1250), "all of it came back")
+	require.True(t, greedy.Take(1400), "all of it came back")
 }
 
 func TestSmallReservationsAreNotCounted(t *testing.T) {

@@ -148,18 +148,25 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 	}
 }
 
+// publishLimit is a rate limit with the amount that a publish takes from it.
+type publishLimit struct {
+	rate         *limits.Rate
+	n, perSecond int64
+	setting      string
+}
+
+func (s *Service) publishLimits(messages, size int) [2]publishLimit {
+	cfg := s.cfg.Load()
+	return [...]publishLimit{
+		{&s.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate"},
+		{&s.byteRate, int64(size), cfg.PublishBytes, "mq.publish_bytes_rate"},
+	}
+}
+
 // throttle applies the publish rate limits, so that messages cannot starve other writes. It rejects a
 // publish that would wait too long.
 func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
-	cfg := s.cfg.Load()
-	for _, limiter := range []struct {
-		rate         *limits.Rate
-		n, perSecond int64
-		setting      string
-	}{
-		{&s.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate"},
-		{&s.byteRate, int64(bytes), cfg.PublishBytes, "mq.publish_bytes_rate"},
-	} {
+	for _, limiter := range s.publishLimits(messages, bytes) {
 		if limiter.perSecond == 0 {
 			continue
 		}

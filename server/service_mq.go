@@ -19,6 +19,7 @@ import (
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 const (
@@ -45,6 +46,9 @@ var mqService = service{
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
+			peerCalls: func(mux *wire.Mux) {
+				amqp.ServePeers(mux, func() *amqp.Listener { return instance[*amqp.Listener](n) })
+			},
 		}, nil
 	},
 	listeners: func(n *node) []listener {
@@ -94,13 +98,17 @@ func (w mqWiring) amqpAddress() string {
 }
 
 func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
-	l, err := amqp.Start(amqp.Deps{
-		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Peers: w.cluster, Door: w.inbound.Door(compAMQP),
+	deps := amqp.Deps{
+		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
 		Auth: w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes,
 		Logger: w.log, Metrics: w.metrics,
-	}, amqp.Config{Listen: w.amqpAddress()})
+	}
+	if w.isCluster() {
+		deps.Peers = w.peers
+	}
 
+	l, err := amqp.Start(deps, amqp.Config{Listen: w.amqpAddress()})
 	if err != nil && w.cfg.AMQP.Listen == amqp.Auto {
 		return skippedListener{"off, because " + w.amqpAddress() + " is in use; set mq.amqp.listen to another address"}, nil
 	}

@@ -20,6 +20,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/amqp/internal/replyto"
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
@@ -42,7 +43,7 @@ type Deps struct {
 	Service *mq.Service
 	Replica replica.Replica
 	Events  watch.Source
-	Peers   mq.Peers
+	Peers   replyto.Peers // nil in LocalSwitch
 	Door    *doors.Door
 
 	Auth auth.Authorizer

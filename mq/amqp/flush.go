@@ -1,0 +1,112 @@
+package amqp
+
+import (
+	"context"
+
+	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+)
+
+// maxBatchBytes limits the messages that share a command outside a transaction, so that a flood does not
+// delay other writes.
+const maxBatchBytes = 1 << 20
+
+// flush submits the buffered publishes and settlements, usually in one command. After an error, the
+// channel must close.
+func (ch *channel) flush() error {
+	if ch.transactional() {
+		return nil
+	}
+
+	ch.restoreCredit()
+	defer ch.discardPending()
+	for rest := ch.publishing.pending; len(rest) > 0; {
+		n, err := ch.publishPrefix(rest)
+		ch.sendAcks()
+		if err != nil {
+			// The client may have acknowledged a delivery because it had published the result.
+			ch.rollbackSettles()
+			return err
+		}
+		rest = rest[n:]
+	}
+	return ch.flushSettles()
+}
+
+// publishPrefix publishes as many messages as one command takes, and returns their number.
+func (ch *channel) publishPrefix(pubs []publication) (int, error) {
+	if pubs[0].replyOnly { // it need not wait for the log
+		return ch.reportOutcomes(pubs, table.Transferred{})
+	}
+
+	settles, receipts := ch.pendingSettles(table.MaxSettle)
+	result, err := ch.transfer(pubs, settles)
+	if errs.Has(err, errs.TooLarge) && receipts > 0 { // flushSettles splits them
+		receipts = 0
+		result, err = ch.transfer(pubs, nil)
+	}
+	if errs.Has(err, errs.QuotaExceeded) && ch.publishing.mode == modeConfirm {
+		ch.confirm(false /* accepted */)
+		return 1, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+
+	ch.settled(receipts)
+	return ch.reportOutcomes(pubs, result)
+}
+
+func (ch *channel) flushSettles() error {
+	for limit := table.MaxSettle; ; {
+		settles, receipts := ch.pendingSettles(limit)
+		if receipts == 0 {
+			return nil
+		}
+
+		switch _, err := ch.transfer(nil, settles); {
+		case err == nil:
+			ch.settled(receipts)
+		case errs.Has(err, errs.TooLarge) && receipts > 1: // dead-lettering large messages is expensive
+			limit = receipts / 2
+		default:
+			return err
+		}
+	}
+}
+
+// transfer submits one command, if there is anything to store, and waits for disk space and memory.
+func (ch *channel) transfer(pubs []publication, settles []table.Settle) (result table.Transferred, err error) {
+	t := table.Transfer{Atomic: ch.transactional(), Settles: settles, Messages: make([][]byte, 0, len(pubs))}
+	for i := range pubs {
+		if !pubs[i].replyOnly {
+			t.Messages = append(t.Messages, table.EncodeMessage(&pubs[i].Message))
+		}
+	}
+	if len(t.Messages)+len(t.Settles) == 0 {
+		return result, nil
+	}
+
+	c := ch.conn
+	submit := func(ctx context.Context) (err error) {
+		for i := range pubs { // a permission may have been revoked since basicPublish
+			if err := c.authorizePublish(&pubs[i]); err != nil {
+				return err
+			}
+		}
+		result, err = session.SubmitFor[table.Transferred](ctx, c.session, table.KindTransfer, &t)
+		return err
+	}
+	err = c.awaitResources(func() error {
+		switch {
+		case len(t.Messages) == 0: // settlements free space, so they may use the reserve
+			return submit(replica.Essential(c.ctx))
+		case c.listener.publishing.heap.isFull():
+			return errLowMemory
+		}
+		return c.guarded(submit)
+	})
+	return result, err
+}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"net"
 
 	"nekoq/configs"
 	"nekoq/mq"
@@ -38,6 +39,7 @@ var mqService = service{
 		s, err := mq.New(mq.Deps{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster,
+			AMQPAddr: func() net.Addr { return n.catalog.addr(compAMQP) },
 		}, n.cfg.MQ)
 		if err != nil {
 			return running{}, err

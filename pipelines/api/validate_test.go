@@ -36,7 +36,7 @@ func TestValidate(t *testing.T) {
 		{"source", `"source":{"queue":"q","topic":"t"}`},
 		{"sink", `"sink":{}`},
 		{"source.group", `"source":{"topic":"t","group":"g"}`},
-		{"source.queue", `"source":{"queue":"a.b"}`},
+		{"source.queue", `"source":{"queue":"a\u0000b"}`},
 		{"steps[1]", `"steps":[{"jq":"."},{"jq":".","original":true}]`},
 		{"steps[0].route", `"steps":[{"route":[{"when":{},"topic":"t"}]}],"sink":{"file":{"path":"f"}}`},
 		{"steps[0].route[0].topic", `"steps":[{"route":[{"when":{}}]}]`},

@@ -248,3 +248,22 @@ func BenchmarkAllows(b *testing.B) {
 		}
 	}
 }
+
+func TestNamesOfQueuesHaveEscapes(t *testing.T) {
+	for _, c := range []struct{ kind, names, allowed, denied string }{
+		{"queue", "celery.*", "celery.pidbox", "celery"},
+		{"queue", "a", "a", "a/b"},
+		{"queue", "a%2A", "a*", "ab"},
+		{"topic", "a%2E.c", "a..c", "b"},
+		{"topic", "%2a.*", "*.a", "a.a"},
+		{"queue", "%252A", "%2A", "*"},
+		{"queue", `"a  b"`, "a  b", "a b"},
+		{"key", "a%2A", "a%2A", "a*"},
+	} {
+		rule, err := Parse("rule", "allow read "+c.kind+"/"+c.names)
+		require.NoError(t, err)
+		stored := setOf(t, rule.Text)
+		require.True(t, stored.AlwaysAllows(auth.Read, c.kind, c.allowed), c.names)
+		require.False(t, stored.AlwaysAllows(auth.Read, c.kind, c.denied), c.names)
+	}
+}

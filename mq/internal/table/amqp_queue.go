@@ -1,12 +1,48 @@
 package table
 
 import (
+	"math"
+	"slices"
+
 	"nekoq/mq/internal/content"
+	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
-func registerAMQPQueues(*state.Registry) {}
+// The tables for the queues and consumers of AMQP clients.
+const (
+	AMQPConsumers  state.TableID = 0x164 // group, inverted priority, revision → AMQPConsumer
+	QueueUses      state.TableID = 0x165 // group → QueueUse
+	Owned          state.TableID = 0x166 // what ends with a connection; see ownedQueue
+	RetiredNumbers state.TableID = 0x167 // deleted group whose number must not be reused → nothing
+)
+
+// The commands for the queues and consumers of AMQP clients.
+const (
+	KindDeclareQueue    command.Kind = 0x5048
+	KindDeleteQueueIf   command.Kind = 0x5049
+	KindAddConsumer     command.Kind = 0x504a
+	KindRemoveConsumers command.Kind = 0x504b
+	KindCloseClient     command.Kind = 0x504c
+)
+
+func registerAMQPQueues(reg *state.Registry) {
+	reg.Table(AMQPConsumers, "mq_amqp_consumers")
+	reg.Table(QueueUses, "mq_queue_uses")
+	reg.Table(Owned, "mq_owned")
+	reg.Table(RetiredNumbers, "mq_retired_numbers")
+
+	reg.Handle(KindDeclareQueue, "mq_declare_queue", AMQPVersion, applyDeclareQueue)
+	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", AMQPVersion, applyDeleteQueueIf)
+	reg.Handle(KindAddConsumer, "mq_add_consumer", AMQPVersion, applyAddConsumer)
+	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", AMQPVersion, applyRemoveConsumers)
+	reg.Handle(KindCloseClient, "mq_close_client", AMQPVersion, applyCloseClient)
+	reg.Feature("AMQP", KindDeclareQueue, KindDeleteQueueIf, KindAddConsumer, KindRemoveConsumers, KindCloseClient)
+	reg.Audited(KindDeclareQueue, KindDeleteQueueIf)
+	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
+}
 
 // AMQPQueue is the part of a queue's definition that only queue.declare sets. A nil field is an absent argument.
 type AMQPQueue struct {
@@ -54,9 +90,48 @@ func (q *AMQPQueue) Fields(c *record.Codec) {
 	record.Optional(c, &q.DeadLetterKey, (*record.Codec).String)
 }
 
-// releaseClients removes a batch of the consumers and exclusive queues of an ended lease, and reports
-// whether none is left.
-func releaseClients(*state.Tx, uint64) (done bool, err error) { return true, nil }
+func (q *Queue) exclusive() bool    { return q.AMQP != nil && q.AMQP.Owner != Client{} }
+func (q *Queue) singleActive() bool { return q.AMQP != nil && q.AMQP.SingleActive }
 
-// expireQueue fires a dueQueue timer.
-func expireQueue(*state.Tx, []byte, uint64) (done bool, err error) { return true, nil }
+// Expires returns x-expires in milliseconds, or 0.
+func (q *Queue) Expires() uint64 {
+	if q.AMQP == nil {
+		return 0
+	}
+	return q.AMQP.Expires
+}
+
+// AccessQueue returns a queue, or RabbitMQ's error if it is missing or exclusive to another connection.
+func (t *Topology) AccessQueue(name string, client Client) (Queue, error) {
+	queue, exists := t.GetQueue(name)
+	if !exists {
+		return queue, errs.New(errs.NotFound, "no %s", describeQueue(name))
+	}
+	return queue, queue.CheckOwner(name, client)
+}
+
+// CheckOwner rejects the use of an exclusive queue by another connection or protocol.
+func (q *Queue) CheckOwner(name string, client Client) error {
+	if q.exclusive() && q.AMQP.Owner != client {
+		return Locked(name, "It belongs to the AMQP connection that declared it")
+	}
+	return nil
+}
+
+const lockedField = "exclusive"
+
+// Locked returns the error that AMQP reports as RESOURCE_LOCKED.
+func Locked(queue, reason string) error {
+	return errs.New(errs.Conflict, "cannot obtain exclusive access to locked %s. %s", describeQueue(queue), reason).
+		With(errs.Detail{Field: lockedField, Value: queue})
+}
+
+// IsLocked reports whether err came from Locked.
+func IsLocked(err error) bool {
+	return errs.Has(err, errs.Conflict) && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == lockedField })
+}
+
+func describeQueue(name string) string { return "queue '" + name + "' in vhost '/'" }
+
+// UnlimitedDeliveries is the MaxDeliveries of a queue without x-delivery-limit.
+const UnlimitedDeliveries = math.MaxInt32

@@ -214,48 +214,79 @@ func ranksOf(tx *state.Tx, group uint64) (ranks []byte) {
 	return ranks
 }
 
-// applyTrim deletes a batch of the rows that a deleted group or topic has left behind.
+// scheduleTrim leaves the rows of a deleted group to the leader's loop. An empty queue of an AMQP client is
+// finished at once, so that a temporary queue costs no further command.
+func scheduleTrim(tx *state.Tx, group uint64) {
+	if group >= firstCyclicNumber {
+		count := readCount(tx, group)
+		retireNumber(tx, group, &count)
+		if count.Messages+count.Dead == 0 {
+			finishTrim(tx, group, &count)
+			return
+		}
+	}
+	tx.Put(Leaving, groupPrefix(group), nil)
+}
+
+// maxTrimmed is how many groups and topics one command cleans up since AMQPVersion. With only one, the
+// leader would fall behind clients that delete queues concurrently.
+const maxTrimmed = 100
+
+// applyTrim deletes a batch of the rows that deleted groups and topics have left behind.
 func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if _, err := record.Decode[Named](cmd.Payload); err != nil {
 		return nil, err
 	}
-	var prefix []byte
+	var numbers []uint64
 	tx.Scan(Leaving, nil, nil, func(k, _ []byte) bool {
-		prefix = k
-		return false
+		numbers = append(numbers, readGroup(k))
+		return len(numbers) < maxTrimmed && tx.AtLeastVersion(AMQPVersion)
 	})
-	if prefix == nil {
-		return record.Encode(&BatchResult{}), nil
-	}
 
-	// Groups and topics are numbered from one sequence, so the same steps serve both: the ranges that do
-	// not apply are empty.
-	number := readGroup(prefix)
+	for _, number := range numbers {
+		done, err := trim(tx, number)
+		if err != nil {
+			return nil, err
+		}
+		if !done || tx.OverBudget() {
+			break
+		}
+	}
+	return record.Encode(&BatchResult{More: len(numbers) > 0}), nil // Leaving may have more rows
+}
+
+// trim deletes a batch of the rows of a group or topic, and reports whether none is left. Groups and topics
+// never share a number, so the same steps serve both: the ranges that do not apply are empty.
+func trim(tx *state.Tx, number uint64) (done bool, err error) {
 	count := readCount(tx, number)
 	more, err := dropDeletedGroupMessages(tx, number, &count)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
+
+	prefix := groupPrefix(number)
 	end := prefixEnd(prefix)
 	trimRetained(tx, number, batchLimit(tx), func(*Log, uint64) bool { return true })
-	_, logLeft := tx.Get(Logs, prefix)
-	done := !more && !logLeft
-	if done {
+	if _, logLeft := tx.Get(Logs, prefix); !more && !logLeft {
 		if done, err = dropDead(tx, number); err != nil {
-			return nil, err
+			return false, err
 		}
 	}
 	if !done || !deleteBatch(tx, Seen, prefix, end) ||
 		!deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
 		count.write(tx, number)
-		return record.Encode(&BatchResult{More: true}), nil
+		return false, nil
 	}
 
-	count.unscheduleDead(tx, number)
-	tx.Delete(Counts, prefix)
+	finishTrim(tx, number, &count)
 	tx.DeleteFound(Leaving, prefix)
+	return true, nil
+}
+
+func finishTrim(tx *state.Tx, number uint64, count *Count) {
+	count.unscheduleDead(tx, number)
+	tx.Delete(Counts, groupPrefix(number))
 	workIndexOf(tx).dropGroup(number)
-	return record.Encode(&BatchResult{More: true}), nil // Leaving may have more rows
 }
 
 // dropDeletedGroupMessages deletes a batch of a deleted group's messages, including held ones, and

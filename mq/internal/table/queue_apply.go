@@ -2,9 +2,9 @@ package table
 
 import (
 	"reflect"
-	"slices"
 
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -66,15 +66,22 @@ func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	for _, group := range topology(tx).groupsOf(p.Name) {
-		dropGroup(tx, p.Name, group.Name, group.Number)
-	}
-	for _, b := range slices.Collect(topology(tx).BindingsOfQueue(p.Name)) {
-		tx.DeleteFound(Bindings, b.key())
-	}
-	tx.Delete(Queues, []byte(p.Name))
-	emitTopology(tx, "queue", p.Name, state.Deleted, p.Name)
+	deleteQueue(tx, p.Name)
 	return record.Encode(&queue), nil
+}
+
+// deleteQueue deletes an existing queue with its groups, consumers and bindings.
+func deleteQueue(tx *state.Tx, name string) {
+	for _, group := range topology(tx).groupsOf(name) {
+		dropGroup(tx, name, group.Name, group.Number)
+	}
+	unbindQueue(tx, name)
+	if queue, _ := topology(tx).GetQueue(name); queue.exclusive() {
+		tx.DeleteFound(Owned, queue.AMQP.Owner.queueKey(name))
+	}
+
+	emitTopology(tx, "queue", name, state.Deleted, name)
+	tx.Delete(Queues, []byte(name))
 }
 
 func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -97,7 +104,7 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		group.stamp(tx, cmd)
 		row := record.Encode(&group)
 		tx.Put(Groups, GroupKey(p.Queue, p.Name), row)
-		emitTopology(tx, "group", p.Queue+"/"+p.Name, pauseAction(group.Paused), p.Queue)
+		emitGroup(tx, "group", p.Queue, p.Name, pauseAction(group.Paused))
 		emitReady(tx, group.Number)
 		return row, nil
 	}
@@ -124,6 +131,9 @@ func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if queue, _ := topology(tx).GetQueue(p.Name); queue.AMQP != nil && p.Group == DefaultGroup {
+		return nil, errs.New(errs.Conflict, "queue %q was declared over AMQP and needs its default group; purge or delete the queue instead", p.Name)
+	}
 
 	dropGroup(tx, p.Name, p.Group, group.Number)
 	if len(topology(tx).groupsOf(p.Name)) == 0 {
@@ -133,10 +143,14 @@ func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 func putGroup(tx *state.Tx, cmd *command.Command, queue, name string) Group {
-	group := Group{Number: nextNumber(tx)}
+	return putNumberedGroup(tx, cmd, queue, name, nextNumber(tx))
+}
+
+func putNumberedGroup(tx *state.Tx, cmd *command.Command, queue, name string, number uint64) Group {
+	group := Group{Number: number}
 	group.stamp(tx, cmd)
 	tx.Put(Groups, GroupKey(queue, name), record.Encode(&group))
-	emitTopology(tx, "group", queue+"/"+name, state.Created, queue)
+	emitGroup(tx, "group", queue, name, state.Created)
 	return group
 }
 
@@ -144,12 +158,13 @@ func putGroup(tx *state.Tx, cmd *command.Command, queue, name string) Group {
 func dropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(Groups, GroupKey(queue, name))
 	tx.Delete(Webhooks, GroupKey(queue, name))
-	tx.Put(Leaving, groupPrefix(number), nil)
+	dropConsumers(tx, number)
+	scheduleTrim(tx, number)
 	if _, isConsumer := tx.Get(Positions, groupPrefix(number)); isConsumer {
 		tx.DeleteFound(Positions, groupPrefix(number))
 	}
 	emitReady(tx, number) // wake waiting consumers, so that they notice the deletion
-	emitTopology(tx, "group", queue+"/"+name, state.Deleted, queue)
+	emitGroup(tx, "group", queue, name, state.Deleted)
 }
 
 func pauseAction(paused bool) string {

@@ -1,0 +1,284 @@
+package table
+
+import (
+	"encoding/binary"
+	"math"
+
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// MaxConsumers limits the AMQP consumers of a queue, which one command removes when the queue is deleted.
+const MaxConsumers = 10_000
+
+// ConsumerID identifies an AMQP consumer in the cluster.
+type ConsumerID struct {
+	Client
+	Number uint64 // unique within the connection
+}
+
+// Fields defines the stored encoding.
+func (id *ConsumerID) Fields(c *record.Codec) {
+	id.Client.Fields(c)
+	c.Uint(&id.Number)
+}
+
+// AMQPConsumer is a row of AMQPConsumers.
+type AMQPConsumer struct {
+	ConsumerID
+	Tag       string
+	Exclusive bool
+	Prefetch  uint64 // 0 for no limit
+	Priority  int64
+}
+
+// Fields defines the stored encoding.
+func (a *AMQPConsumer) Fields(c *record.Codec) {
+	a.ConsumerID.Fields(c)
+	c.String(&a.Tag)
+	c.Bool(&a.Exclusive)
+	c.Uint(&a.Prefetch)
+	c.Int(&a.Priority)
+}
+
+// unlimitedPrefetch stands for no limit. MaxConsumers times as much does not overflow.
+const unlimitedPrefetch = 1 << 48
+
+func (a *AMQPConsumer) capacity() uint64 {
+	if a.Prefetch == 0 {
+		return unlimitedPrefetch
+	}
+	return min(a.Prefetch, unlimitedPrefetch)
+}
+
+// QueueUse is a row of QueueUses. It summarizes a group's consumers, so that no command has to scan them.
+type QueueUse struct {
+	Consumers uint64
+	Prefetch  uint64     // total of the consumers that get messages
+	Active    ConsumerID // the exclusive or single active consumer, if any
+	ExpiresAt uint64     // time of the dueQueue timer, 0 for none
+}
+
+// Fields defines the stored encoding.
+func (u *QueueUse) Fields(c *record.Codec) {
+	c.Uint(&u.Consumers)
+	c.Uint(&u.Prefetch)
+	u.Active.Fields(c)
+	c.Uint(&u.ExpiresAt)
+}
+
+func readUse(r state.Reader, group uint64) QueueUse {
+	use, _, err := readRow[QueueUse](r, QueueUses, groupPrefix(group))
+	if _, applying := r.(*state.Tx); applying && err != nil {
+		panic(err) // corrupt row: the state machine stops the node
+	}
+	return use
+}
+
+// write stores the row, and restarts the timer for x-expires, which runs only while there is no consumer.
+func (u QueueUse) write(tx *state.Tx, group, expires uint64) {
+	key := groupPrefix(group)
+	if u.ExpiresAt != 0 {
+		tx.Delete(Due, dueKey(u.ExpiresAt, dueQueue, key))
+		u.ExpiresAt = 0
+	}
+	if expires > 0 && u.Consumers == 0 {
+		u.ExpiresAt = wallOf(tx) + expires
+		tx.Put(Due, dueKey(u.ExpiresAt, dueQueue, key), nil)
+		if expires < dueSoon {
+			tx.Emit(TopicDue, nil, nil)
+		}
+	}
+
+	if u == (QueueUse{}) {
+		tx.Delete(QueueUses, key)
+	} else {
+		tx.Put(QueueUses, key, record.Encode(&u))
+	}
+}
+
+// ConsumerCount returns the number of a group's AMQP consumers on all nodes.
+func ConsumerCount(r state.Reader, group uint64) uint64 { return readUse(r, group).Consumers }
+
+// ActiveConsumer returns a group's exclusive or single active consumer. If there is none, all get messages.
+func ActiveConsumer(r state.Reader, group uint64) (id ConsumerID, ok bool) {
+	id = readUse(r, group).Active
+	return id, id != ConsumerID{}
+}
+
+// ScanConsumers calls fn for a group's AMQP consumers, by priority and then by age, until it returns false.
+func ScanConsumers(r state.Reader, group uint64, fn func(AMQPConsumer) bool) (err error) {
+	prefix := groupPrefix(group)
+	r.Scan(AMQPConsumers, prefix, prefixEnd(prefix), func(_, row []byte) bool {
+		var consumer AMQPConsumer
+		consumer, err = record.Decode[AMQPConsumer](row)
+		return err == nil && fn(consumer)
+	})
+	return err
+}
+
+// AddConsumer is the payload of KindAddConsumer. The result is the queue's default Group.
+type AddConsumer struct {
+	Queue string
+	AMQPConsumer
+}
+
+// Fields defines the stored encoding.
+func (a *AddConsumer) Fields(c *record.Codec) {
+	c.String(&a.Queue)
+	a.AMQPConsumer.Fields(c)
+}
+
+func applyAddConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[AddConsumer](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLease(tx, p.Lease); err != nil {
+		return nil, err
+	}
+	if _, err := topology(tx).AccessQueue(p.Queue, p.Client); err != nil {
+		return nil, err
+	}
+	queue, group, err := findGroup(tx, p.Queue, DefaultGroup)
+	if err != nil {
+		return nil, err
+	}
+	use := readUse(tx, group.Number)
+	if err := p.check(tx, &queue, &use); err != nil {
+		return nil, err
+	}
+
+	key := binary.BigEndian.AppendUint64(groupPrefix(group.Number), math.MaxInt64-uint64(p.Priority))
+	key = binary.BigEndian.AppendUint64(key, tx.Next())
+	tx.Put(AMQPConsumers, key, record.Encode(&p.AMQPConsumer))
+	tx.Put(Owned, p.consumerKey(p.Number), key)
+
+	use.Consumers++
+	if use.Active == (ConsumerID{}) {
+		use.Prefetch += p.capacity()
+		if p.Exclusive || queue.singleActive() {
+			use.Active = p.ConsumerID
+		}
+	}
+	use.write(tx, group.Number, queue.Expires())
+	emitReady(tx, group.Number)
+	return record.Encode(&group), nil
+}
+
+func (a *AddConsumer) check(tx *state.Tx, queue *Queue, use *QueueUse) error {
+	_, exists := tx.Get(Owned, a.consumerKey(a.Number))
+	hasExclusive := use.Active != ConsumerID{} && !queue.singleActive()
+	switch {
+	case exists:
+		return errs.New(errs.AlreadyExists, "the connection already has consumer %d", a.Number)
+	case hasExclusive, a.Exclusive && (use.Consumers > 0 || queue.singleActive()):
+		return errs.New(errs.Forbidden, "%s in exclusive use", describeQueue(a.Queue))
+	case use.Consumers >= MaxConsumers:
+		return errs.New(errs.QuotaExceeded, "%s has reached the limit of %d consumers; cancel some", describeQueue(a.Queue), MaxConsumers)
+	}
+	return nil
+}
+
+// RemoveConsumers is the payload of KindRemoveConsumers, which ignores unknown consumers. The result is a
+// BatchResult; if it has More set, the command must be repeated.
+type RemoveConsumers struct {
+	Client  Client
+	Numbers []uint64
+}
+
+// Fields defines the stored encoding.
+func (r *RemoveConsumers) Fields(c *record.Codec) {
+	r.Client.Fields(c)
+	record.List(c, &r.Numbers, (*record.Codec).Uint)
+}
+
+func applyRemoveConsumers(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[RemoveConsumers](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	var result BatchResult
+	for _, number := range p.Numbers {
+		key, exists := tx.Get(Owned, p.Client.consumerKey(number))
+		if !exists {
+			continue
+		}
+		if result.More = tx.OverBudget(); result.More {
+			break
+		}
+		if err := removeConsumer(tx, key); err != nil {
+			return nil, err
+		}
+		result.Count++
+	}
+	return record.Encode(&result), nil
+}
+
+// removeConsumer deletes a row of AMQPConsumers, and then activates the next consumer or auto-deletes the queue.
+func removeConsumer(tx *state.Tx, key []byte) (err error) {
+	group, consumer := readGroup(key), mustRead[AMQPConsumer](tx, AMQPConsumers, key)
+	queue, use := queueOf(tx, group), readUse(tx, group)
+	if use.Consumers == 1 && queue.AMQP != nil && queue.AMQP.AutoDelete {
+		deleteQueue(tx, queueNameOf(tx, group))
+		return nil
+	}
+
+	consumer.delete(tx, key)
+	use.Consumers--
+	switch use.Active {
+	case ConsumerID{}:
+		use.Prefetch -= consumer.capacity()
+	case consumer.ConsumerID:
+		use.Active, use.Prefetch = ConsumerID{}, 0
+		err = ScanConsumers(tx, group, func(next AMQPConsumer) bool {
+			use.Active, use.Prefetch = next.ConsumerID, next.capacity()
+			return false
+		})
+	}
+	use.write(tx, group, queue.Expires())
+	emitReady(tx, group)
+	return err
+}
+
+func (a *AMQPConsumer) delete(tx *state.Tx, key []byte) {
+	tx.DeleteFound(AMQPConsumers, key)
+	tx.DeleteFound(Owned, a.consumerKey(a.Number))
+	leaveWaitlist(tx, readGroup(key), a.Lease)
+}
+
+// dropConsumers deletes the consumers and the timer of a group that is being deleted.
+func dropConsumers(tx *state.Tx, group uint64) {
+	use := readUse(tx, group)
+	if use == (QueueUse{}) {
+		return
+	}
+
+	prefix := groupPrefix(group)
+	tx.Scan(AMQPConsumers, prefix, prefixEnd(prefix), func(key, row []byte) bool {
+		consumer := intact(record.Decode[AMQPConsumer](row))
+		consumer.delete(tx, key)
+		return true
+	})
+	QueueUse{ExpiresAt: use.ExpiresAt}.write(tx, group, 0 /* expires */)
+}
+
+// admitTake rejects a take that would break a queue's exclusivity, and otherwise counts it as a use of the
+// queue. It may write, so it must be the last check. by is zero for other protocols. The AMQP listener
+// follows ActiveConsumer itself, because RabbitMQ allows basic.get beside such a consumer.
+func admitTake(tx *state.Tx, name string, queue *Queue, group uint64, by Client) error {
+	if err := queue.CheckOwner(name, by); err != nil {
+		return err
+	}
+	if by == (Client{}) {
+		if _, reserved := ActiveConsumer(tx, group); reserved {
+			return errs.New(errs.Conflict, "queue %q has an exclusive or single active AMQP consumer; try again when it has left", name)
+		}
+	}
+
+	renewQueue(tx, name, queue)
+	return nil
+}

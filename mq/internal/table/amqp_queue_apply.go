@@ -1,0 +1,168 @@
+package table
+
+import (
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// MaxQueues is the number of queues at which queue.declare stops creating more. Every node holds all
+// definitions in memory.
+const MaxQueues = 100_000
+
+// DeclareQueue is the payload of KindDeclareQueue, which creates a queue or counts as a use of an existing
+// one. The result is a QueueStatus, whose definition the caller must compare with its own.
+type DeclareQueue struct {
+	Name          string
+	Client        Client
+	Definition    *AMQPQueue // nil for a passive declaration
+	MaxDeliveries uint64
+}
+
+// Fields defines the stored encoding.
+func (d *DeclareQueue) Fields(c *record.Codec) {
+	c.String(&d.Name)
+	d.Client.Fields(c)
+	record.Optional(c, &d.Definition, record.Struct[AMQPQueue])
+	c.Uint(&d.MaxDeliveries)
+}
+
+// QueueStatus describes a queue and its default group.
+type QueueStatus struct {
+	Ready, Consumers uint64
+	Definition       *AMQPQueue // nil for a queue of another protocol
+}
+
+// Fields defines the stored encoding.
+func (s *QueueStatus) Fields(c *record.Codec) {
+	c.Uint(&s.Ready)
+	c.Uint(&s.Consumers)
+	record.Optional(c, &s.Definition, record.Struct[AMQPQueue])
+}
+
+// ReadQueueStatus returns the result of a passive declaration, without counting as a use.
+func ReadQueueStatus(v *state.View, name string, client Client) (QueueStatus, error) {
+	queue, err := ReadTopology(v).AccessQueue(name, client)
+	if err != nil {
+		return QueueStatus{}, err
+	}
+
+	status := QueueStatus{Definition: queue.AMQP}
+	if group, ok := ReadTopology(v).GetGroup(name, DefaultGroup); ok {
+		status.Ready, status.Consumers = ReadyMessages(v, group.Number), ConsumerCount(v, group.Number)
+	}
+	return status, nil
+}
+
+func applyDeclareQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[DeclareQueue](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLease(tx, p.Client.Lease); err != nil {
+		return nil, err
+	}
+	if _, exists := topology(tx).GetQueue(p.Name); !exists && p.Definition != nil {
+		return p.create(tx, cmd)
+	}
+	queue, err := topology(tx).AccessQueue(p.Name, p.Client)
+	if err != nil {
+		return nil, err
+	}
+
+	renewQueue(tx, p.Name, &queue)
+	tx.Note(state.Note{})
+
+	status := QueueStatus{Definition: queue.AMQP}
+	if group, ok := topology(tx).GetGroup(p.Name, DefaultGroup); ok {
+		count := readCount(tx, group.Number)
+		status.Ready, status.Consumers = readyMessages(tx, group.Number, &count), ConsumerCount(tx, group.Number)
+	}
+	return record.Encode(&status), nil
+}
+
+func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	if topology(tx).queues.Len() >= MaxQueues {
+		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", d.Name, MaxQueues)
+	}
+
+	queue := Queue{QueueSpec: QueueSpec{HeldFor: defaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}, AMQP: d.Definition}
+	queue.stamp(tx, cmd)
+	tx.Put(Queues, []byte(d.Name), record.Encode(&queue))
+	if queue.exclusive() {
+		tx.Put(Owned, queue.AMQP.Owner.queueKey(d.Name), nil)
+	}
+	putNumberedGroup(tx, cmd, d.Name, DefaultGroup, nextCyclicNumber(tx))
+	renewQueue(tx, d.Name, &queue)
+	emitTopology(tx, "queue", d.Name, state.Created, d.Name)
+	return record.Encode(&QueueStatus{Definition: queue.AMQP}), nil
+}
+
+// DeleteQueueIf is the payload of KindDeleteQueueIf, which ignores a missing queue. The result is a
+// BatchResult with the number of ready messages. It and the conditions cover all groups of the queue.
+type DeleteQueueIf struct {
+	Name          string
+	Client        Client
+	Unused, Empty bool
+}
+
+// Fields defines the stored encoding.
+func (d *DeleteQueueIf) Fields(c *record.Codec) {
+	c.String(&d.Name)
+	d.Client.Fields(c)
+	c.Bool(&d.Unused)
+	c.Bool(&d.Empty)
+}
+
+func applyDeleteQueueIf(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[DeleteQueueIf](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	queue, exists := topology(tx).GetQueue(p.Name)
+	if !exists {
+		return record.Encode(&BatchResult{}), nil
+	}
+	if err := queue.CheckOwner(p.Name, p.Client); err != nil {
+		return nil, err
+	}
+
+	var ready, waiting uint64
+	var used bool
+	for _, group := range topology(tx).groupsOf(p.Name) {
+		count := readCount(tx, group.Number)
+		ready += readyMessages(tx, group.Number, &count)
+		waiting += count.Delayed + count.Prepared + count.Dead
+		_, hasWebhook := tx.Get(Webhooks, GroupKey(p.Name, group.Name))
+		used = used || hasWebhook || ConsumerCount(tx, group.Number) > 0
+	}
+	switch {
+	case p.Empty && ready+waiting > 0:
+		return nil, errs.New(errs.FailedPrecond, "%s not empty", describeQueue(p.Name))
+	case p.Unused && used:
+		return nil, errs.New(errs.FailedPrecond, "%s in use", describeQueue(p.Name))
+	}
+
+	deleteQueue(tx, p.Name)
+	return record.Encode(&BatchResult{Count: ready}), nil
+}
+
+// renewQueue restarts the timer of a queue with x-expires.
+func renewQueue(tx *state.Tx, name string, queue *Queue) {
+	if queue.Expires() == 0 {
+		return
+	}
+	group, _ := topology(tx).GetGroup(name, DefaultGroup)
+	if use := readUse(tx, group.Number); use.Consumers == 0 {
+		use.write(tx, group.Number, queue.Expires())
+	}
+}
+
+// expireQueue fires a dueQueue timer, unless an earlier timer of the command has removed it.
+func expireQueue(tx *state.Tx, key []byte, now uint64) (done bool, err error) {
+	if at := readUse(tx, readGroup(key)).ExpiresAt; at != 0 && at <= now {
+		deleteQueue(tx, queueNameOf(tx, readGroup(key)))
+	}
+	return true, nil
+}

@@ -142,7 +142,11 @@ func (c *connection) abort(reason error) {
 func (c *connection) finish() {
 	defer c.session.Leave()
 	defer context.AfterFunc(c.reading, func() {
-		sleep.For(c.ctx, finishTimeout)
+		timeout := finishTimeout
+		if context.Cause(c.reading) == errShutdown {
+			timeout = DrainTimeout - closeTimeout
+		}
+		sleep.For(c.ctx, timeout)
 		c.cancel()
 	})()
 
@@ -172,8 +176,8 @@ func (c *connection) cleanUp(hooks ...func()) {
 // close tells the client the reason, and closes the socket. requested says that the client waits for close-ok.
 func (c *connection) close(reason error, requested bool) {
 	defer c.socket.Close()
+	_ = c.socket.SetDeadline(time.Now().Add(closeTimeout))
 	if reason == errDisconnected {
-		_ = c.socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		c.out.close()
 		return
 	}
@@ -191,7 +195,6 @@ func (c *connection) close(reason error, requested bool) {
 		last = append(last, &frame.ConnectionCloseOk{})
 	}
 
-	_ = c.socket.SetDeadline(time.Now().Add(closeTimeout))
 	c.out.close(last...)
 	c.awaitClose()
 }

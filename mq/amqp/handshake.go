@@ -81,6 +81,9 @@ func (c *connection) readProtocolHeader() error {
 		return nil
 	}
 	_, _ = io.WriteString(c.socket, frame.ProtocolHeader)
+	if socket, ok := c.socket.(interface{ CloseWrite() error }); ok && socket.CloseWrite() == nil {
+		_, _ = io.Copy(io.Discard, &c.in) // see awaitClose
+	}
 	return errDisconnected
 }
 

@@ -103,7 +103,8 @@ func (in *input) reserve(n int) error {
 	for {
 		var retry <-chan time.Time
 		in.mu.Lock()
-		hasRoom := in.memory.used-in.incomplete < maxBacklog
+		backlog := in.memory.used - in.incomplete
+		hasRoom := backlog < uncountedBytes || backlog < maxBacklog && in.conn.listener.hasSpareMemory()
 		reserved := hasRoom && in.memory.add(n)
 		in.mu.Unlock()
 

@@ -55,6 +55,7 @@ type Deps struct {
 	Standalone      bool   // the node is a LocalSwitch
 	Version         string // of the server
 	MaxMessageBytes int64
+	MemoryBytes     int64 // the budget of all listeners
 
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer

@@ -51,6 +51,10 @@ func (s *stall) exceeds(d time.Duration) bool {
 	return since != nil && time.Since(*since) > d
 }
 
+// hasSpareMemory reports whether connections may buffer ahead. Beyond a quarter of the budget they hold
+// about one message each, which leaves the rest to large messages and to the other listeners.
+func (l *Listener) hasSpareMemory() bool { return l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4 }
+
 // reclaimMemory closes the stalled connections, at most once a second. It is called when the budget is used up.
 func (l *Listener) reclaimMemory() {
 	if now := time.Now().Unix(); l.lastReclaim.Swap(now) == now {
@@ -59,7 +63,7 @@ func (l *Listener) reclaimMemory() {
 
 	l.running.Go(func() { // the caller may hold locks
 		for _, c := range l.connections() {
-			if c.in.stall.exceeds(maxStall) || c.out.stall.exceeds(maxStall) {
+			if c.in.stall.exceeds(maxStall) || c.publishing.uncommitted.stall.exceeds(maxStall) || c.out.stall.exceeds(maxStall) && c.out.holdsMemory() {
 				c.fail(errStalled)
 			}
 		}

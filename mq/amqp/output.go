@@ -123,10 +123,20 @@ func (o *output) room() (n int, drained <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	if o.closed || o.unwritten >= outputWindow || o.unwritten > o.memory.used {
+	window := outputWindow
+	if !o.conn.listener.hasSpareMemory() {
+		window = uncountedBytes / 2
+	}
+	if o.closed || o.unwritten >= window || o.unwritten > o.memory.used {
 		return 0, o.drainedLocked()
 	}
-	return outputWindow - o.unwritten, nil
+	return window - o.unwritten, nil
+}
+
+func (o *output) holdsMemory() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.unwritten >= uncountedBytes
 }
 
 func (o *output) drainedLocked() <-chan struct{} {

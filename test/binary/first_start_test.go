@@ -108,14 +108,14 @@ func TestFirstStartOfLocalSwitchPrintsABanner(t *testing.T) {
 	t.Parallel()
 	w := newWorkstation(t)
 	var args []string
-	for i, listener := range []string{"http", "native", "warehouse.etcd", "mq.nats", "naming.dns"} {
+	for i, listener := range []string{"http", "native", "warehouse.etcd", "mq.nats", "naming.dns", "mq.amqp"} {
 		args = append(args, "--set", fmt.Sprintf("%s.listen=%s1:%d", listener, w.network, 9310+i))
 	}
 	log := w.serve("local", "Authentication", args...).Logs()
 
 	for _, line := range []string{
 		`NekoQ \S+ \(LocalSwitch\)`, `Portal +http://\S+:9310/portal/`, `HTTP API +\S+:9310`, `Client port +\S+:9311`, `etcd +\S+:9312`,
-		`NATS +\S+:9313`, `DNS +\S+:9314`, `Data directory +\S+/local`, `Authentication +disabled`,
+		`NATS +\S+:9313`, `DNS +\S+:9314`, `AMQP +\S+:9315`, `Data directory +\S+/local`, `Authentication +disabled`,
 	} {
 		require.Regexp(t, `(?m)^ *`+line+`$`, log)
 	}

@@ -13,6 +13,7 @@ const LISTENERS = {
   "native.listen": "127.0.0.1:0",
   "warehouse.etcd.listen": "",
   "naming.dns.listen": "",
+  "mq.amqp.listen": "",
   "mq.nats.listen": "127.0.0.1:0",
 };
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -180,11 +181,27 @@ func (n *Nekoq) UseHost(host string) {
 func (n *Nekoq) Start(extraArgs ...string) error {
 	n.starts++
 	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts),
-		nil, n.bin, append(n.Args(), extraArgs...)...)
+		withoutDefaultAMQP(n.bin), n.bin, append(n.Args(), extraArgs...)...)
 	if err == nil {
 		n.Process = p
 	}
 	return err
+}
+
+var amqpEnv sync.Map // results of withoutDefaultAMQP
+
+// withoutDefaultAMQP returns the environment that keeps a LocalSwitch off port 5672. It is empty for
+// releases that would reject the setting.
+func withoutDefaultAMQP(bin string) (env []string) {
+	if known, ok := amqpEnv.Load(bin); ok {
+		return known.([]string)
+	}
+
+	if settings, _ := exec.Command(bin, "config", "print").Output(); strings.Contains(string(settings), "[mq.amqp]") {
+		env = []string{"NEKOQ_MQ__AMQP__LISTEN="}
+	}
+	amqpEnv.Store(bin, env)
+	return env
 }
 
 // Ready waits up to d until /readyz returns 200. It fails immediately if the process exits.

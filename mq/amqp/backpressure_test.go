@@ -1,0 +1,74 @@
+package amqp_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/services/testkit/virtual"
+)
+
+func TestRateLimitDelaysMethodsWithoutATimeout(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.Limits.Rules = []string{"1/s via amqp"} })
+		r := b.rawSocket().logIn(b.login()).open(frame.ConnectionTuneOk{Heartbeat: 1})
+
+		start := time.Now()
+		r.write(slices.Repeat(encodeMethods(1, publishOfSize("nowhere", 2000)), 40))
+		r.ping()
+		require.InDelta(t, 40, time.Since(start).Seconds(), 2)
+	})
+}
+
+func TestClientThatFloodsWithoutReadingIsPausedAndClosed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		r, bystander := b.raw(), b.raw()
+		returned := publishOfSize("nowhere", 256<<10)
+		returned.Mandatory = true
+
+		require.NoError(t, r.socket.SetWriteDeadline(time.Now().Add(5*time.Second)))
+		written, err := r.socket.Write(slices.Repeat(encodeMethods(1, returned), 64))
+		require.Error(t, err, "the server read all %d bytes", written)
+		bystander.send(1, returned)
+		expect[*frame.BasicReturn](bystander)
+
+		time.Sleep(40 * time.Second)
+		require.Len(t, b.clients(), 1)
+	})
+}
+
+func TestStalledConnectionsYieldTheirMemory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		hoard := func(megabytes uint16) *rawClient {
+			r := b.raw()
+			for i := range megabytes {
+				r.send(i+2, &frame.ChannelOpen{})
+				expect[*frame.ChannelOpenOk](r)
+				r.write(announce(i+2, 1<<20))
+			}
+			return r
+		}
+		hoard(64).expectClose(frame.ResourceError, "publish on fewer channels")
+
+		// A listener can get a little over 99 of the budget's 128 MiB.
+		stalled, r := []*rawClient{hoard(50), hoard(49)}, b.raw()
+		time.Sleep(time.Second)
+		start := time.Now()
+		r.send(1, publishOfSize("nowhere", 1000))
+		r.ping()
+		require.Less(t, time.Since(start), time.Second, "a small message needs no budget")
+
+		r.send(1, publishOfSize("nowhere", 1_000_000))
+		r.ping()
+		require.Less(t, time.Since(start), 6*time.Second)
+		for _, r := range stalled {
+			r.expectClose(frame.ResourceError, "doors.memory_bytes")
+		}
+	})
+}

@@ -1,0 +1,66 @@
+package amqp_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/mq/amqp"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/server"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
+)
+
+func TestOnlyAServedLocalSwitchTakesTheDefaultPort(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		served := func(n *nodes.Node) { n.Deps.Loaded = &configs.Loaded{Config: n.Config} }
+		cluster := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: served})
+		require.Nil(t, cluster.Nodes[0].App.AMQPAddr())
+
+		b := startBroker(t, func(cfg *configs.Config) { cfg.AMQP.Listen = amqp.Auto })
+		require.Nil(t, b.App.AMQPAddr(), "an embedded node")
+		b.Stop()
+
+		served(b.Node)
+		require.Equal(t, "127.0.0.1:5672", b.Start().App.AMQPAddr().String())
+		b.Stop()
+
+		other, err := loopback.For(t).Listen("127.0.0.1:5672")
+		require.NoError(t, err)
+		defer other.Close()
+		b.Deps.Log = &log
+		require.Nil(t, b.Start().WaitReady().App.AMQPAddr())
+		require.Empty(t, b.clients())
+		b.Stop()
+		require.Contains(t, log.String(), "127.0.0.1:5672 is in use")
+
+		b.Config.AMQP.Listen = "127.0.0.1:5672"
+		require.Error(t, b.TryStart(), "an explicit address must be free")
+	})
+}
+
+func TestClientsAreRefusedUntilAllNodesAreUpgraded(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
+		var b *broker
+		for i, id := range []string{"n1", "n2"} { // n3 never reports its version
+			cfg := nodes.Config(t)
+			configure(t, nil)(&cfg)
+			cfg.Mode, cfg.Insecure, cfg.Node.ID = configs.ModeCluster, true, id
+			cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Advertise = addrs[i], addrs[i]
+			cfg.Cluster.Peer.Peers = []string{"n1=" + addrs[0], "n2=" + addrs[1], "n3=" + addrs[2]}
+			b = brokerOn(t, nodes.New(t, cfg, server.Deps{}).Start())
+		}
+		b.WaitReady()
+
+		r := b.rawSocket().logIn(b.login())
+		expect[*frame.ConnectionTune](r)
+		r.send(0, &frame.ConnectionTuneOk{}, &frame.ConnectionOpen{VirtualHost: "/"})
+		r.expectClose(frame.NotImplemented, "cluster version 3 is required for AMQP")
+	})
+}

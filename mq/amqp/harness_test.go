@@ -115,10 +115,13 @@ func (b *broker) socket() net.Conn {
 	socket, err := loopback.For(b.t).Dial(b.t.Context(), b.Config.AMQP.Listen)
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { _ = socket.Close() })
-	if b.tls != nil {
-		return tls.Client(socket, b.tls)
+	if b.tls == nil {
+		return socket
 	}
-	return socket
+
+	secure := tls.Client(socket, b.tls)
+	require.NoError(b.t, secure.Handshake()) // a lazy one holds a mutex, which would stop virtual time
+	return secure
 }
 
 func (b *broker) tryDial(login amqp091.Authentication) (*amqp091.Connection, error) {

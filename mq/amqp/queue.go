@@ -1,23 +1,227 @@
 package amqp
 
-import "nekoq/mq/amqp/internal/frame"
+import (
+	"crypto/rand"
+	"math"
+	"strings"
+	"sync/atomic"
 
-type (
-	connectionQueues struct{}
-	channelQueues    struct{}
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
-// closeQueues runs once, after all channels have closed and before the client gets close-ok.
-func (c *connection) closeQueues() {}
+// generatedPrefix starts the names that the server chooses. Permissions apply to them as to any name.
+const generatedPrefix = "amq.gen-"
 
-func (ch *channel) queueDeclare(m *frame.QueueDeclare) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+type connectionQueues struct {
+	owns atomic.Bool // the connection may have exclusive queues or consumers
+}
+
+type channelQueues struct {
+	last string // the most recently declared queue
+}
+
+// closeQueues runs once, after all channels have closed and before the client gets close-ok.
+func (c *connection) closeQueues() {
+	client := c.session.Client()
+	for more := c.queues.owns.Load(); more; {
+		result, err := session.SubmitFor[table.BatchResult](replica.Essential(c.ctx), c.session, table.KindCloseClient, &client)
+		if err != nil && c.session.Context().Err() == nil { // otherwise they end with the lease
+			c.listener.deps.Logger.Error("amqp: failed to release the queues of a closed connection", "error", err)
+		}
+		more = result.More
+	}
+}
+
+// view returns a linearizable view, which the caller must release.
+func (c *connection) view() (*state.View, error) {
+	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Linearizable)
+	return view, err
+}
+
+// topology returns the topology of a linearizable view.
+func (c *connection) topology() (*table.Topology, error) {
+	view, err := c.view()
+	if err != nil {
+		return nil, err
+	}
+	defer view.Release()
+	return table.ReadTopology(view), nil
+}
+
+// stripNewlines cleans a name as RabbitMQ does in methods that change the topology.
+var stripNewlines = strings.NewReplacer("\r", "", "\n", "").Replace
+
+// queueName resolves the empty name, which stands for the channel's most recently declared queue.
+func (ch *channel) queueName(name string) (string, error) {
+	switch {
+	case name != "":
+		return name, nil
+	case ch.queues.last == "":
+		return "", frame.NotFound.Errorf("no previously declared queue")
+	}
+	return ch.queues.last, nil
+}
+
+func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
+	if isReplyAddress(m.Queue) {
+		return ch.declareReplyAddress(m)
+	}
+
+	var status table.QueueStatus
+	switch m.Queue = stripNewlines(m.Queue); {
+	case m.Passive:
+		status, err = ch.conn.findQueue(m.Queue)
+	case strings.HasPrefix(m.Queue, "amq."):
+		err = frame.AccessRefused.Errorf("queue name '%s' contains reserved prefix 'amq.*'", m.Queue)
+	default:
+		if m.Queue == "" {
+			m.Queue = generatedPrefix + rand.Text()
+		}
+		status, err = ch.conn.declareQueue(m)
+	}
+	if err != nil {
+		return err
+	}
+
+	ch.queues.last = m.Queue
+	return ch.reply(m.NoWait, &frame.QueueDeclareOk{Queue: m.Queue, MessageCount: saturate(status.Ready), ConsumerCount: saturate(status.Consumers)})
+}
+
+func saturate(count uint64) uint32 { return uint32(min(count, math.MaxUint32)) }
+
+func (c *connection) findQueue(name string) (table.QueueStatus, error) {
+	if err := c.authorizeAny(onQueue, name); err != nil {
+		return table.QueueStatus{}, err
+	}
+	return c.useQueue(name)
+}
+
+// useQueue returns the status of a queue. It submits a command only to restart the timer of x-expires.
+func (c *connection) useQueue(name string) (table.QueueStatus, error) {
+	view, err := c.view()
+	if err != nil {
+		return table.QueueStatus{}, err
+	}
+	status, err := table.ReadQueueStatus(view, name, c.session.Client())
+	view.Release()
+
+	if err != nil || status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0 {
+		return status, err
+	}
+	return submitFor[table.QueueStatus](c, table.KindDeclareQueue, &table.DeclareQueue{Name: name, Client: c.session.Client()})
+}
+
+func (c *connection) declareQueue(m *frame.QueueDeclare) (status table.QueueStatus, err error) {
+	if err := api.CheckResourceName("queue", m.Queue); err != nil {
+		return status, err
+	}
+	d, err := parseDeclaration(m, c.session.Client())
+	if err != nil {
+		return status, err
+	}
+
+	if status, err = c.ensureQueue(d); err != nil {
+		return status, err
+	}
+	return status, checkEquivalent(d.Name, d.Definition, status.Definition)
+}
+
+// ensureQueue creates a queue unless it exists.
+func (c *connection) ensureQueue(d *table.DeclareQueue) (status table.QueueStatus, err error) {
+	demands := declarationDemands(d.Name, d.Definition)
+
+	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
+	if _, exists := c.listener.deps.Replica.Current(table.IndexTopology).(*table.Topology).GetQueue(d.Name); exists {
+		if err := c.authorize(demands...); err != nil {
+			return status, err
+		}
+		if status, err = c.useQueue(d.Name); !errs.Has(err, errs.NotFound) {
+			return status, err
+		}
+	}
+
+	if err := memory.CheckHeap(); err != nil {
+		return status, err
+	}
+	if d.Definition.Owner == d.Client {
+		c.queues.owns.Store(true)
+	}
+	return submitFor[table.QueueStatus](c, table.KindDeclareQueue, d, demands...)
+}
+
+// declarationDemands includes the permissions for what the queue will later do on behalf of its creator:
+// delete itself, and publish its dead letters.
+func declarationDemands(name string, q *table.AMQPQueue) []auth.Demand {
+	demands := []auth.Demand{onQueue(auth.Admin, name)}
+	if q.AutoDelete || q.Expires > 0 || q.Owner != (table.Client{}) {
+		demands = append(demands, onQueue(auth.Delete, name))
+	}
+
+	var destination auth.Demand
+	switch {
+	case q.DeadLetterExchange == nil:
+		return demands
+	case *q.DeadLetterExchange != table.DefaultExchange:
+		destination = onExchange(auth.Write, *q.DeadLetterExchange)
+	case q.DeadLetterKey != nil:
+		destination = onQueue(auth.Write, *q.DeadLetterKey)
+	default: // a message's own routing key can name any queue
+		destination = onQueue(auth.Write, "")
+		destination.Resource = destination.Resource.StartingWith("")
+	}
+	return append(demands, onQueue(auth.Read, name), destination)
 }
 
 func (ch *channel) queueDelete(m *frame.QueueDelete) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	name, err := ch.queueName(stripNewlines(m.Queue))
+	if err != nil {
+		return err
+	}
+
+	deletion := &table.DeleteQueueIf{Name: name, Client: ch.conn.session.Client(), Unused: m.IfUnused, Empty: m.IfEmpty}
+	result, err := submitFor[table.BatchResult](ch.conn, table.KindDeleteQueueIf, deletion, onQueue(auth.Admin, name), onQueue(auth.Delete, name))
+	if err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.QueueDeleteOk{MessageCount: saturate(result.Count)})
 }
 
 func (ch *channel) queuePurge(m *frame.QueuePurge) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	name, err := ch.queueName(m.Queue)
+	if err != nil {
+		return err
+	}
+	purged, err := ch.conn.purgeQueue(name)
+	if err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.QueuePurgeOk{MessageCount: saturate(purged)})
+}
+
+// purgeQueue deletes the ready messages in batches. It spares later ones, so that producers cannot prolong it.
+func (c *connection) purgeQueue(name string) (purged uint64, err error) {
+	demand := onQueue(auth.Delete, name)
+	if err := c.authorize(demand); err != nil {
+		return 0, err
+	}
+	view, err := c.view()
+	if err != nil {
+		return 0, err
+	}
+	purge := &table.Purge{Queue: name, Before: table.ID{Revision: view.Revision() + 1}}
+	_, err = table.ReadTopology(view).AccessQueue(name, c.session.Client())
+	view.Release()
+
+	for result := (table.BatchResult{More: true}); result.More && err == nil; purged += result.Count {
+		result, err = submitFor[table.BatchResult](c, table.KindPurge, purge, demand)
+	}
+	return purged, err
 }

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"math"
+
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -10,6 +12,10 @@ import (
 // MaxQueues is the number of queues at which queue.declare stops creating more. Every node holds all
 // definitions in memory.
 const MaxQueues = 100_000
+
+// declaredMaxBytes keeps one queue from filling the disk, like the default of other protocols. It comes on top
+// of x-max-length-bytes, which counts neither properties nor messages in flight.
+const declaredMaxBytes = 1 << 30
 
 // DeclareQueue is the payload of KindDeclareQueue, which creates a queue or counts as a use of an existing
 // one. The result is a QueueStatus, whose definition the caller must compare with its own.
@@ -87,7 +93,12 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", d.Name, MaxQueues)
 	}
 
-	queue := Queue{QueueSpec: QueueSpec{HeldFor: defaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}, AMQP: d.Definition}
+	spec := QueueSpec{MaxBytes: declaredMaxBytes, HeldFor: defaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}
+	if limit := d.Definition.MaxLengthBytes; limit != nil {
+		spec.MaxBytes = min(spec.MaxBytes+*limit, math.MaxInt64)
+	}
+
+	queue := Queue{QueueSpec: spec, AMQP: d.Definition}
 	queue.stamp(tx, cmd)
 	tx.Put(Queues, []byte(d.Name), record.Encode(&queue))
 	if queue.exclusive() {

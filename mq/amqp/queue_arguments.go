@@ -1,0 +1,256 @@
+package amqp
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table"
+)
+
+const (
+	// maxQueueArguments limits the encoded arguments of a queue, which every node keeps in memory.
+	maxQueueArguments = 4 << 10
+	// maxQueueMillis is RabbitMQ's limit for x-expires and x-message-ttl: ten years.
+	maxQueueMillis = 10 * 365 * 24 * 3600 * 1000
+)
+
+// queueArguments are RabbitMQ's arguments of queue.declare, with their validation. A redeclaration must repeat
+// them. All others belong to the application, and are stored but not compared.
+var queueArguments = []struct {
+	name  string
+	check func(content.Value) error
+}{
+	{"x-expires", integerIn(1, maxQueueMillis)},
+	{"x-message-ttl", integerIn(0, maxQueueMillis)},
+	{"x-dead-letter-exchange", checkShortString},
+	{"x-dead-letter-routing-key", checkShortString},
+	{"x-dead-letter-strategy", oneOf("at-most-once", "at-least-once")}, // forwarding is atomic, which satisfies both
+	{"x-max-length", integerIn(0, math.MaxInt64)},
+	{"x-max-length-bytes", integerIn(0, math.MaxInt64)},
+	{"x-max-priority", integerIn(0, math.MaxUint8)},
+	{"x-overflow", oneOf(overflowNames...)},
+	{"x-single-active-consumer", checkBool},
+	{"x-queue-type", oneOf("classic", "quorum")},
+	{"x-delivery-limit", integerIn(math.MinInt64, math.MaxInt64)}, // negative for no limit
+
+	// Hints for placement and storage have no effect, because every node stores every queue on disk.
+	{"x-max-in-memory-length", integerIn(0, math.MaxInt64)},
+	{"x-max-in-memory-bytes", integerIn(0, math.MaxInt64)},
+	{"x-queue-mode", oneOf("default", "lazy")},
+	{"x-queue-version", integerIn(1, 2)},
+	{"x-quorum-initial-group-size", integerIn(1, math.MaxInt64)},
+	{"x-initial-cluster-size", integerIn(1, math.MaxInt64)},
+	{"x-queue-leader-locator", oneOf("client-local", "balanced", "random", "least-leaders")},
+
+	{"x-consumer-timeout", unsupported("a consumer keeps a message until its channel closes")},
+	{"x-delayed-retry-type", oneOf("disabled")},
+	{"x-message-deduplication", unsupported("it belongs to a plugin")},
+	{"x-max-age", unsupported("it belongs to streams")},
+	{"x-stream-max-segment-size-bytes", unsupported("it belongs to streams")},
+	{"x-stream-filter-size-bytes", unsupported("it belongs to streams")},
+}
+
+var overflowNames = []string{table.DropHead: "drop-head", table.RejectPublish: "reject-publish", table.RejectPublishDLX: "reject-publish-dlx"}
+
+func integerIn(lowest, highest int64) func(content.Value) error {
+	return func(v content.Value) error {
+		switch n, ok := v.AsInt(); {
+		case !ok:
+			return fmt.Errorf("expected an integer, got type %q", v.Type)
+		case n < lowest:
+			return fmt.Errorf("%d is below the minimum of %d", n, lowest)
+		case n > highest:
+			return fmt.Errorf("%d is above the maximum of %d", n, highest)
+		}
+		return nil
+	}
+}
+
+func oneOf(values ...string) func(content.Value) error {
+	return func(v content.Value) error {
+		if s, _ := v.AsString(); !slices.Contains(values, s) {
+			return fmt.Errorf("expected %s, got %s", strings.Join(values, " or "), formatArgument(v))
+		}
+		return nil
+	}
+}
+
+func checkShortString(v content.Value) error {
+	if v.Type != content.TypeString || len(v.Data) > content.MaxShortString {
+		return fmt.Errorf("expected a string of at most %d bytes, got %d bytes of type %q", content.MaxShortString, len(v.Data), v.Type)
+	}
+	return nil
+}
+
+func checkBool(v content.Value) error {
+	if v.Type != content.TypeBool {
+		return fmt.Errorf("expected a boolean, got type %q", v.Type)
+	}
+	return nil
+}
+
+func unsupported(reason string) func(content.Value) error {
+	return func(content.Value) error { return errors.New("not supported, because " + reason + "; remove it") }
+}
+
+// parseDeclaration validates a queue.declare that is not passive, and returns its command.
+func parseDeclaration(m *frame.QueueDeclare, client table.Client) (*table.DeclareQueue, error) {
+	if err := cmp.Or(checkQueueArguments(m.Queue, m.Arguments), checkQuorumProperties(m)); err != nil {
+		return nil, err
+	}
+
+	args := m.Arguments
+	q := &table.AMQPQueue{
+		Durable:            m.Durable && !m.Exclusive,
+		AutoDelete:         m.AutoDelete,
+		Arguments:          args,
+		MessageTTL:         uintArgument(args, "x-message-ttl"),
+		Expires:            orZero(uintArgument(args, "x-expires")),
+		MaxLength:          uintArgument(args, "x-max-length"),
+		MaxLengthBytes:     uintArgument(args, "x-max-length-bytes"),
+		MaxPriority:        uint8(orZero(uintArgument(args, "x-max-priority"))),
+		DeadLetterExchange: stringArgument(args, "x-dead-letter-exchange"),
+		DeadLetterKey:      stringArgument(args, "x-dead-letter-routing-key"),
+	}
+	if m.Exclusive {
+		q.Owner = client
+	}
+	if overflow := stringArgument(args, "x-overflow"); overflow != nil {
+		q.Overflow = table.Overflow(slices.Index(overflowNames, *overflow))
+	}
+	if value, ok := args.Get("x-single-active-consumer"); ok {
+		q.SingleActive, _ = value.AsBool()
+	}
+
+	d := &table.DeclareQueue{Name: m.Queue, Client: client, Definition: q, MaxDeliveries: table.UnlimitedDeliveries}
+	if limit := uintArgument(args, "x-delivery-limit"); limit != nil {
+		d.MaxDeliveries = min(*limit+1, d.MaxDeliveries) // RabbitMQ does not count the first delivery
+	}
+	return d, nil
+}
+
+func checkQueueArguments(queue string, args content.Table) error {
+	if len(args) > maxQueueArguments {
+		return frame.PreconditionFailed.Errorf("the queue's arguments have %d bytes, over the limit of %d; remove some", len(args), maxQueueArguments)
+	}
+	invalid := func(name, problem string) error {
+		return frame.PreconditionFailed.Errorf("invalid arg '%s' for %s: %s", name, describe("queue", queue), problem)
+	}
+
+	for _, argument := range queueArguments {
+		if value, ok := args.Get(argument.name); ok {
+			if err := argument.check(value); err != nil {
+				return invalid(argument.name, err.Error())
+			}
+		}
+	}
+
+	switch exchange := stringArgument(args, "x-dead-letter-exchange"); {
+	case exchange == nil && stringArgument(args, "x-dead-letter-routing-key") != nil:
+		return invalid("x-dead-letter-routing-key", "routing_key_but_no_dlx_defined")
+	case exchange != nil && *exchange != table.DefaultExchange:
+		return api.CheckResourceName("x-dead-letter-exchange", *exchange)
+	}
+	return nil
+}
+
+// checkQuorumProperties rejects a temporary quorum queue, as RabbitMQ does.
+func checkQuorumProperties(m *frame.QueueDeclare) error {
+	var property string
+	switch {
+	case orZero(stringArgument(m.Arguments, "x-queue-type")) != "quorum":
+		return nil
+	case m.AutoDelete:
+		property = "auto-delete"
+	case m.Exclusive:
+		property = "exclusive-owner"
+	case !m.Durable:
+		property = "non-durable"
+	default:
+		return nil
+	}
+	return frame.PreconditionFailed.Errorf("invalid property '%s' for %s", property, describe("queue", m.Queue))
+}
+
+// uintArgument returns nil for an absent or negative argument.
+func uintArgument(args content.Table, name string) *uint64 {
+	value, _ := args.Get(name)
+	if n, ok := value.AsInt(); ok && n >= 0 {
+		return new(uint64(n))
+	}
+	return nil
+}
+
+func stringArgument(args content.Table, name string) *string {
+	value, _ := args.Get(name)
+	if s, ok := value.AsString(); ok {
+		return &s
+	}
+	return nil
+}
+
+func orZero[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// checkEquivalent compares a declaration with the existing queue. current is nil for a queue of another
+// protocol, which counts as a durable queue of either type without other arguments.
+func checkEquivalent(queue string, received, current *table.AMQPQueue) error {
+	if current == nil {
+		current = &table.AMQPQueue{Durable: true}
+		if queueType, ok := received.Arguments.Get("x-queue-type"); ok {
+			current.Arguments = current.Arguments.Append("x-queue-type", queueType)
+		}
+	}
+	if received.Owner != current.Owner {
+		return table.Locked(queue, "The exclusive property differs from that of the original declaration")
+	}
+
+	compare := func(name string, received, current content.Value) error {
+		if r, c := formatArgument(received), formatArgument(current); r != c {
+			return frame.PreconditionFailed.Errorf("inequivalent arg '%s' for %s: received %s but current is %s", name, describe("queue", queue), r, c)
+		}
+		return nil
+	}
+	err := cmp.Or(
+		compare("durable", content.Bool(received.Durable), content.Bool(current.Durable)),
+		compare("auto_delete", content.Bool(received.AutoDelete), content.Bool(current.AutoDelete)),
+	)
+	for _, a := range queueArguments {
+		err = cmp.Or(err, compare(a.name, argumentOrDefault(received.Arguments, a.name), argumentOrDefault(current.Arguments, a.name)))
+	}
+	return err
+}
+
+func argumentOrDefault(args content.Table, name string) content.Value {
+	value, ok := args.Get(name)
+	if !ok && name == "x-queue-type" {
+		return content.String("classic")
+	}
+	return value
+}
+
+// formatArgument gives equal integers the same text, whatever their width.
+func formatArgument(v content.Value) string {
+	if n, ok := v.AsInt(); ok {
+		return "'" + strconv.FormatInt(n, 10) + "'"
+	}
+	if b, ok := v.AsBool(); ok {
+		return "'" + strconv.FormatBool(b) + "'"
+	}
+	if s, ok := v.AsString(); ok {
+		return "'" + s + "'"
+	}
+	return "none"
+}

@@ -75,7 +75,7 @@ func (b *Binding) matchesHeaders(headers *messageHeaders) bool {
 		return true
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Headers)) {
-		if slices.Contains(headers.text(name), b.Headers[name]) == b.AnyHeader {
+		if slices.Contains(headers.message.header(name), b.Headers[name]) == b.AnyHeader {
 			return b.AnyHeader // one match decides "any", and one mismatch decides "all"
 		}
 	}
@@ -134,22 +134,14 @@ func (b *AMQPBinding) matchesHeaders(headers *messageHeaders) bool {
 // messageHeaders looks up the headers of the message that is being routed.
 type messageHeaders struct {
 	message *Message
-	lookup  func(name string) []string // replaces message
-	typed   map[string]content.Value   // nil until needed
-}
-
-func (h *messageHeaders) text(name string) []string {
-	if h.message == nil {
-		return h.lookup(name)
-	}
-	return h.message.header(name)
+	typed   map[string]content.Value // nil until needed
 }
 
 // has reports whether a header has the wanted value, or any value if null is wanted. The headers of other
 // protocols have no types, so they are compared as text.
 func (h *messageHeaders) has(name []byte, want content.Value) bool {
-	if h.message == nil || h.message.AMQP == nil {
-		values := h.text(string(name))
+	if h.message.AMQP == nil {
+		values := h.message.header(string(name))
 		return len(values) > 0 && (want.Type == content.TypeNull || slices.Contains(values, want.Text()))
 	}
 

@@ -43,14 +43,6 @@ func (t *Topology) RoutesTo(topic string, m *Message, queue string) bool {
 	return slices.Contains(queues, queue)
 }
 
-// Route returns the sorted, distinct names of the queues whose bindings to topic match a message. header
-// returns the message's values for a header name.
-func (t *Topology) Route(topic, key string, header func(name string) []string) []string {
-	r := router{topology: t, keys: []string{key}, headers: messageHeaders{lookup: header}, origin: topic}
-	queues, _ := r.route(topic)
-	return queues
-}
-
 // router is the search for the queues of one message. It visits each topic once, because bindings between
 // exchanges and their alternates may form cycles.
 type router struct {

@@ -1,27 +1,204 @@
 package amqp
 
-import "nekoq/mq/amqp/internal/frame"
+import (
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/record"
+)
 
-func (ch *channel) exchangeDeclare(m *frame.ExchangeDeclare) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// maxBindingArguments limits the encoded arguments of a binding, which every node keeps in memory.
+const maxBindingArguments = 4 << 10
+
+var errDefaultExchange = frame.AccessRefused.Errorf("operation not permitted on the default exchange")
+
+func (ch *channel) exchangeDeclare(m *frame.ExchangeDeclare) (err error) {
+	switch name := stripNewlines(m.Exchange); {
+	case name == table.DefaultExchange:
+		err = errDefaultExchange
+	case m.Passive:
+		err = ch.conn.findExchange(name)
+	default:
+		err = ch.conn.declareExchange(name, m)
+	}
+	if err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.ExchangeDeclareOk{})
+}
+
+func (c *connection) findExchange(name string) error {
+	if err := c.authorizeAny(onExchange, name); err != nil {
+		return err
+	}
+	topology, err := c.topology()
+	if err != nil {
+		return err
+	}
+	if _, exists := topology.GetTopic(name); !exists {
+		return table.NoExchange(name)
+	}
+	return nil
+}
+
+func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) error {
+	kind, known := table.ParseExchangeType(m.Type)
+	if !known {
+		return frame.CommandInvalid.Errorf("unknown exchange type '%s'; use direct, fanout, topic or headers", m.Type)
+	}
+	if err := api.CheckResourceName("exchange", name); err != nil {
+		return err
+	}
+	if name == "_INBOX" || name == "_INBOX_" {
+		return errs.Invalid("exchange", name, "another name: _INBOX and _INBOX_ are reserved for replies")
+	}
+	alternate, err := alternateOf(name, m.Arguments)
+	if err != nil {
+		return err
+	}
+
+	demands := []auth.Demand{onExchange(auth.Admin, name)}
+	if m.AutoDelete {
+		demands = append(demands, onExchange(auth.Delete, name))
+	}
+	if alternate != "" {
+		demands = append(demands, onExchange(auth.Write, alternate))
+	}
+	exchange := table.Exchange{Type: kind, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Alternate: alternate}
+	return c.ensure(table.KindDeclareExchange, &table.DeclareExchange{Name: name, Exchange: exchange}, demands...)
+}
+
+// alternateOf returns the only argument that has an effect on the four types of exchanges. As in RabbitMQ,
+// the default exchange is the same as no alternate.
+func alternateOf(exchange string, arguments content.Table) (string, error) {
+	const argument = "alternate-exchange"
+	value, present := arguments.Get(argument)
+	name, isString := value.AsString()
+	switch {
+	case present && !isString:
+		return "", frame.PreconditionFailed.Errorf("invalid type %q for arg '%s' in %s; use a string", value.Type, argument, describe("exchange", exchange))
+	case !present || name == table.DefaultExchange:
+		return "", nil
+	}
+	return name, api.CheckResourceName(argument, name)
 }
 
 func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	name := stripNewlines(m.Exchange)
+	if name == table.DefaultExchange {
+		return errDefaultExchange
+	}
+
+	deletion := &table.DeleteExchange{Name: name, IfUnused: m.IfUnused}
+	if _, err := ch.conn.submit(table.KindDeleteExchange, deletion, onExchange(auth.Admin, name), onExchange(auth.Delete, name)); err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.ExchangeDeleteOk{})
 }
 
 func (ch *channel) exchangeBind(m *frame.ExchangeBind) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	b := &table.ChangeBinding{Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
+	if err := ch.changeExchangeBinding(b); err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.ExchangeBindOk{})
 }
 
 func (ch *channel) exchangeUnbind(m *frame.ExchangeUnbind) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	b := &table.ChangeBinding{Remove: true, Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
+	if err := ch.changeExchangeBinding(b); err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.ExchangeUnbindOk{})
 }
 
 func (ch *channel) queueBind(m *frame.QueueBind) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	b := &table.ChangeBinding{Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
+	if err := ch.changeQueueBinding(b); err != nil {
+		return err
+	}
+	return ch.reply(m.NoWait, &frame.QueueBindOk{})
 }
 
 func (ch *channel) queueUnbind(m *frame.QueueUnbind) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	b := &table.ChangeBinding{Remove: true, Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
+	if err := ch.changeQueueBinding(b); err != nil {
+		return err
+	}
+	return ch.reply(false /* noWait */, &frame.QueueUnbindOk{})
+}
+
+// changeExchangeBinding also demands write permission, because the binding publishes to its destination.
+func (ch *channel) changeExchangeBinding(b *table.ChangeBinding) error {
+	if b.ToTopic = stripNewlines(b.ToTopic); b.ToTopic == table.DefaultExchange {
+		return errDefaultExchange
+	}
+	return ch.conn.changeBinding(b, onExchange(auth.Admin, b.ToTopic), onExchange(auth.Write, b.ToTopic))
+}
+
+// changeQueueBinding takes the name of the channel's last queue for an empty queue, and then also for an empty key.
+func (ch *channel) changeQueueBinding(b *table.ChangeBinding) error {
+	queue, err := ch.queueName(stripNewlines(b.Queue))
+	if err != nil {
+		return err
+	}
+	if b.Queue == "" && b.Key == "" {
+		b.Key = queue
+	}
+	b.Queue = queue
+	return ch.conn.changeBinding(b, onQueue(auth.Admin, queue))
+}
+
+func (c *connection) changeBinding(b *table.ChangeBinding, onDestination ...auth.Demand) error {
+	if b.Topic = stripNewlines(b.Topic); b.Topic == table.DefaultExchange {
+		return errDefaultExchange
+	}
+	if len(b.Arguments) > maxBindingArguments {
+		return frame.PreconditionFailed.Errorf("the binding's arguments have %d bytes, over the limit of %d; match fewer or shorter headers",
+			len(b.Arguments), maxBindingArguments)
+	}
+
+	b.Client = c.session.Client()
+	demands := append(onDestination, onExchange(auth.Read, b.Topic))
+	if b.Remove {
+		_, err := c.submit(table.KindChangeBinding, b, demands...)
+		return err
+	}
+	return c.ensure(table.KindChangeBinding, b, demands...)
+}
+
+// addition is the payload of a command that adds an object to the topology unless it exists.
+type addition interface {
+	record.Fields
+	Check(*table.Topology) (changes bool, err error)
+}
+
+// ensure submits a command only if it would change the topology, because clients repeat their declarations
+// on every connection, and some before every publish.
+func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Demand) error {
+	if err := c.authorize(demands...); err != nil {
+		return err
+	}
+
+	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
+	if changes, _ := a.Check(c.listener.deps.Replica.Current(table.IndexTopology).(*table.Topology)); !changes {
+		topology, err := c.topology()
+		if err != nil {
+			return err
+		}
+		if changes, err := a.Check(topology); !changes {
+			return err
+		}
+	}
+
+	if err := memory.CheckHeap(); err != nil {
+		return err
+	}
+	_, err := c.submit(kind, a, demands...)
+	return err
 }

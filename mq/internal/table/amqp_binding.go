@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -124,23 +125,20 @@ func applyChangeBinding(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func (p *ChangeBinding) plan(t *Topology) ([]*Binding, error) {
 	source, _ := t.GetTopic(p.Topic)
 	b := p.binding(source.AsExchange().Type)
-	if !p.Remove {
-		if err := t.checkEndpoints(b); err != nil {
-			return nil, err
-		}
-		if err := b.AMQP.checkMatch(); err != nil {
-			return nil, err
-		}
-	}
-	if queue, _ := t.GetQueue(p.Queue); queue.AMQP != nil && queue.AMQP.Owner != (Client{}) && queue.AMQP.Owner != p.Client {
-		return nil, errs.New(errs.Conflict, "cannot obtain exclusive access to locked queue '%s' in vhost '/'", p.Queue)
-	}
 
 	bindings := []*Binding{b}
 	if p.Remove && len(p.Arguments) == 0 { // another protocol may have bound the same key
 		bindings = append(bindings, &Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key})
 	}
-	return slices.DeleteFunc(bindings, func(b *Binding) bool { return t.hasBinding(b) != p.Remove }), nil
+	bindings = slices.DeleteFunc(bindings, func(b *Binding) bool { return t.hasBinding(b) != p.Remove })
+	if p.Remove && len(bindings) == 0 {
+		return nil, nil
+	}
+
+	if err := cmp.Or(t.checkEndpoints(b, p.Client), b.AMQP.checkMatch()); err != nil {
+		return nil, err
+	}
+	return bindings, nil
 }
 
 // binding returns the row for a source of the given type. Its Headers and AnyHeader only show the conditions
@@ -186,14 +184,14 @@ func fieldsByName(t content.Table) map[string]content.Value {
 }
 
 // checkEndpoints rejects an AMQP binding whose source or destination is missing or cannot have it.
-func (t *Topology) checkEndpoints(b *Binding) error {
+func (t *Topology) checkEndpoints(b *Binding, client Client) error {
 	source, exists := t.GetTopic(b.Topic)
 	if !exists {
 		return NoExchange(b.Topic)
 	}
 	if b.ToTopic == "" {
-		if _, exists := t.GetQueue(b.Queue); !exists {
-			return errs.New(errs.NotFound, "no queue '%s' in vhost '/'", b.Queue)
+		if _, err := t.AccessQueue(b.Queue, client); err != nil {
+			return err
 		}
 		return source.checkServesAMQP(b.Topic)
 	}

@@ -154,6 +154,9 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := admitTake(tx, p.Queue, &queue, group.Number, Client{}); err != nil {
+		return nil, err
+	}
 	if group.Paused {
 		return record.Encode(&Taken{Group: group.Number, Paused: true}), nil
 	}
@@ -245,6 +248,30 @@ func (t *takeOp) ackTimeout(attempt uint64) uint64 {
 
 // run serves the workers in order. With nil workers it is a sweep.
 func (t *takeOp) run(workers []Worker) error {
+	return t.runWith(func() error { return t.serveInOrder(workers) })
+}
+
+func (t *takeOp) serveInOrder(workers []Worker) error {
+	if workers == nil {
+		_, err := t.serve(0)
+		return err
+	}
+
+	for i := range workers {
+		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
+		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
+		if t.consumer != nil {
+			t.consumer.resume = nil
+		}
+		if more, err := t.serve(uint64(i)); !more || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runWith calls serve between the steps that every take and sweep needs.
+func (t *takeOp) runWith(serve func() error) error {
 	before := t.count
 	defer t.end()
 
@@ -259,23 +286,10 @@ func (t *takeOp) run(workers []Worker) error {
 		}
 	}
 
-	if workers == nil {
-		if _, err := t.serve(0); err != nil {
-			return err
-		}
+	if err := serve(); err != nil {
+		return err
 	}
-	for i := range workers {
-		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
-		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
-		if t.consumer != nil {
-			t.consumer.resume = nil
-		}
-		if more, err := t.serve(uint64(i)); err != nil {
-			return err
-		} else if !more {
-			break
-		}
-	}
+
 	t.consumer.storePosition(t.tx, t.group)
 	t.taken.More = t.overBudget() || len(t.taken.Slots) == MaxTake
 	if t.count != before {

@@ -27,14 +27,15 @@ type Waiter struct {
 }
 
 // Fields defines the stored encoding.
-func (l *Waitlist) Fields(c *record.Codec) {
-	record.List(c, (*[]Waiter)(l), func(c *record.Codec, w *Waiter) {
-		c.Uint(&w.Lease)
-		c.Int(&w.Priority)
-		c.Uint(&w.Consumers)
-		c.Uint(&w.Credit)
-		c.Uint(&w.Served)
-	})
+func (l *Waitlist) Fields(c *record.Codec) { record.List(c, (*[]Waiter)(l), record.Struct[Waiter]) }
+
+// Fields defines the stored encoding.
+func (w *Waiter) Fields(c *record.Codec) {
+	c.Uint(&w.Lease)
+	c.Int(&w.Priority)
+	c.Uint(&w.Consumers)
+	c.Uint(&w.Credit)
+	c.Uint(&w.Served)
 }
 
 // ReadWaitlist returns the waitlist of a group, which is usually empty.
@@ -46,6 +47,15 @@ func ReadWaitlist(r state.Reader, group uint64) (Waitlist, error) {
 // Index returns the position of a node, or -1.
 func (l Waitlist) Index(lease uint64) int {
 	return slices.IndexFunc(l, func(w Waiter) bool { return w.Lease == lease })
+}
+
+// IsCurrent reports whether a node's entry is close enough to w that it need not be updated before its next take.
+func (l Waitlist) IsCurrent(w Waiter) bool {
+	i := l.Index(w.Lease)
+	if i < 0 {
+		return w.Consumers == 0
+	}
+	return w.Consumers > 0 && w.Consumers <= l[i].Consumers && w.Priority == l[i].Priority
 }
 
 // Share returns how many of the ready messages the node at position i may take.

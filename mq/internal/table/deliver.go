@@ -1,0 +1,164 @@
+package table
+
+import (
+	"slices"
+
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// KindDeliver is the take of AMQP: its holds end with a lease, and it serves consumers in round robin.
+const KindDeliver command.Kind = 0x5054
+
+// Deliver is the payload of KindDeliver, which takes from the default group of a queue.
+type Deliver struct {
+	Queue     string
+	Client    Client // only basic.get sets the Connection
+	Group     uint64 // the group in which the consumers were registered; 0 for basic.get
+	Receivers []Receiver
+
+	// Waiter is the node's entry for the waitlist, before this take. One without consumers leaves the
+	// list, and nil ignores it.
+	Waiter *Waiter
+	// Overtake removes the nodes that are ahead in the waitlist, because they have missed their turn.
+	Overtake bool
+}
+
+// Receiver is a consumer's request, or a basic.get, within a Deliver.
+type Receiver struct {
+	Name        string
+	MaxMessages uint64
+	MaxBytes    uint64 // the last message may exceed it
+}
+
+// Fields defines the stored encoding.
+func (d *Deliver) Fields(c *record.Codec) {
+	c.String(&d.Queue)
+	d.Client.Fields(c)
+	c.Uint(&d.Group)
+	record.List(c, &d.Receivers, func(c *record.Codec, r *Receiver) {
+		c.String(&r.Name)
+		c.Uint(&r.MaxMessages)
+		c.Uint(&r.MaxBytes)
+	})
+	record.Optional(c, &d.Waiter, record.Struct[Waiter])
+	c.Bool(&d.Overtake)
+}
+
+// Delivered is the result of KindDeliver. The Worker of a slot is an index into Deliver.Receivers.
+type Delivered struct {
+	Taken
+	Ready   uint64 // messages left in the queue
+	Drained bool   // another take is pointless until the group changes
+}
+
+// Fields defines the stored encoding.
+func (d *Delivered) Fields(c *record.Codec) {
+	d.Taken.Fields(c)
+	c.Uint(&d.Ready)
+	c.Bool(&d.Drained)
+}
+
+func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Deliver](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLease(tx, p.Client.Lease); err != nil {
+		return nil, err
+	}
+	queue, group, err := findGroup(tx, p.Queue, DefaultGroup)
+	if p.Group != 0 && p.Group != group.Number { // the consumers were deleted with their queue
+		return record.Encode(&Delivered{Drained: true}), nil
+	}
+	if err == nil && p.Group == 0 {
+		err = admitTake(tx, p.Queue, &queue, group.Number, p.Client)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if group.Paused {
+		return record.Encode(&Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}), nil
+	}
+	if !group.Consumer.expireBeforeTake(tx, uint64(cmd.Time)/1e6) {
+		return record.Encode(&Delivered{Taken: Taken{Group: group.Number, More: true}}), nil
+	}
+
+	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
+	t.begin()
+	t.lease, t.consumer = p.Client.Lease, beginConsumerTake(tx, &group)
+
+	var result Delivered
+	err = t.runWith(func() (err error) {
+		result.Drained, err = t.serveInTurn(&p)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	result.Taken, result.Ready = t.taken, readyMessages(tx, t.group, &t.count)
+	result.Drained = (result.Drained || result.Ready == 0) && !result.More
+	return record.Encode(&result), nil
+}
+
+// serveInTurn serves the receivers with the node's share of the messages, and updates the waitlist.
+func (t *takeOp) serveInTurn(p *Deliver) (drained bool, err error) {
+	share := readyMessages(t.tx, t.group, &t.count)
+	if p.Waiter == nil {
+		return t.serveRoundRobin(p.Receivers, share)
+	}
+
+	waiter, stored := *p.Waiter, mustRead[Waitlist](t.tx, Waitlists, groupPrefix(t.group))
+	list := stored.with(waiter)
+	competing := list
+	if i := list.Index(waiter.Lease); i >= 0 {
+		if p.Overtake {
+			competing, i = list[i:], 0
+		}
+		share = competing.Share(i, share)
+	}
+
+	drained, err = t.serveRoundRobin(p.Receivers, share)
+	if waiter.Served = uint64(len(t.taken.Slots)); waiter.Served > 0 { // otherwise nobody has missed a message
+		waiter.Credit -= min(waiter.Credit, waiter.Served)
+		waiter.Consumers = min(waiter.Consumers, waiter.Credit)
+		list = competing.with(waiter)
+	}
+	stored.replace(t.tx, t.group, list)
+	return drained, err
+}
+
+// serveRoundRobin delivers up to limit messages, one to each receiver at a time. It uses up the receivers' limits.
+func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bool, err error) {
+	var waiting []int
+	for i, r := range receivers {
+		if r.MaxMessages > 0 {
+			waiting = append(waiting, i)
+		}
+	}
+
+	t.worker, t.workerKeys = &Worker{MaxMessages: 1}, map[uint64]bool{}
+	for previous := -1; len(waiting) > 0; {
+		for _, i := range waiting {
+			if uint64(len(t.taken.Slots)) == limit {
+				return false, nil
+			}
+			if i != previous { // an ordering key stays with one receiver
+				clear(t.workerKeys)
+			}
+
+			r := &receivers[i]
+			t.worker.Name, t.bytes, previous = r.Name, 0, i
+			if more, err := t.serve(uint64(i)); !more || err != nil {
+				return true, err
+			}
+			r.MaxMessages--
+			r.MaxBytes -= min(r.MaxBytes, t.bytes)
+		}
+		waiting = slices.DeleteFunc(waiting, func(i int) bool { return receivers[i].MaxMessages == 0 || receivers[i].MaxBytes == 0 })
+	}
+	return false, nil
+}

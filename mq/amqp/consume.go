@@ -1,50 +1,247 @@
 package amqp
 
-import "nekoq/mq/amqp/internal/frame"
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
 
-type (
-	listenerConsuming   struct{}
-	connectionConsuming struct{}
-	channelConsuming    struct{}
+	"github.com/tidwall/btree"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/replica"
 )
 
-func (l *Listener) startConsuming() {}
+const maxConsumersPerConnection = 10_000
 
-// closeConsuming runs once on the worker, before the client gets channel.close or close-ok.
-func (ch *channel) closeConsuming() {}
-
-func (ch *channel) basicAck(m *frame.BasicAck) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+type connectionConsuming struct {
+	lastNumber atomic.Uint64
+	consumers  atomic.Int64
 }
 
-func (ch *channel) basicNack(m *frame.BasicNack) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// channelConsuming holds a channel's consumers and deliveries. The lock order is the dispatcher's lock, mu,
+// and the mutex of the connection's output.
+type channelConsuming struct {
+	// Only the worker uses these fields.
+	prefetch uint16 // for new consumers
+	settling []settlement
+
+	mu        sync.Mutex
+	consumers map[string]*consumer // by tag; only the worker changes it
+	window    window               // shared by the consumers
+	lastTag   uint64
+	unacked   btree.Map[uint64, delivery] // by delivery tag
 }
 
-func (ch *channel) basicReject(m *frame.BasicReject) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+func consumeDemands(queue string) []auth.Demand {
+	return []auth.Demand{onQueue(auth.Read, queue), onQueue(auth.Write, queue)}
 }
 
-func (ch *channel) basicQos(m *frame.BasicQos) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// submitToConsume applies a command if the client may consume from the queue. It works on a full disk too.
+func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kind, payload record.Fields, queue string) (result R, err error) {
+	err = c.guarded(func(ctx context.Context) (err error) {
+		if err = c.authorize(consumeDemands(queue)...); err != nil {
+			return err
+		}
+		for b := range c.listener.localTopology().DirectBindings(queue) {
+			return frame.PreconditionFailed.Errorf("%s is bound to the at_most_once topic '%s', whose messages AMQP does not deliver",
+				describe("queue", queue), b.Topic)
+		}
+		result, err = session.SubmitFor[R, P](replica.Essential(ctx), c.session, kind, payload)
+		return err
+	})
+
+	if errs.Has(err, errs.NotFound) {
+		return result, notFound("queue", queue)
+	}
+	if errs.Has(err, errs.InvalidArgument) {
+		if _, hasDefault := c.listener.localTopology().GetGroup(queue, table.DefaultGroup); !hasDefault {
+			err = frame.PreconditionFailed.Errorf("%s has only named consumer groups, which AMQP cannot select; use a queue for each group",
+				describe("queue", queue))
+		}
+	}
+	return result, err
 }
 
-func (ch *channel) basicConsume(m *frame.BasicConsume) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// localTopology returns this node's topology, which may be stale.
+func (l *Listener) localTopology() *table.Topology {
+	topology, _ := l.deps.Replica.Current(table.IndexTopology).(*table.Topology)
+	return topology
 }
 
+// basicConsume ignores no-local, as RabbitMQ does.
+func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
+	s := &ch.consuming
+	c := &consumer{ch: ch, tag: m.ConsumerTag, noAck: m.NoAck, prefetch: s.prefetch, window: window{limit: s.prefetch}}
+	if c.tag == "" {
+		c.tag = "amq.ctag-" + rand.Text()
+	}
+	if s.consumers[c.tag] != nil || ch.hasReplyConsumer(c.tag) {
+		return frame.NotAllowed.Errorf("attempt to reuse consumer tag '%s'", c.tag)
+	}
+	if m.Queue == replyQueue {
+		return ch.consumeReplies(c.tag, m)
+	}
+	if c.queue, err = ch.queueName(m.Queue); err != nil {
+		return err
+	}
+	if err := c.setArguments(m.Arguments); err != nil {
+		return err
+	}
+
+	group, err := c.register(m.Exclusive)
+	if err != nil {
+		return err
+	}
+	c.ctx, c.stop = context.WithCancel(ch.conn.reading)
+	c.dispatcher = ch.conn.listener.acquireDispatcher(ch.conn.session, c.queue, group)
+	c.followPermissions()
+	s.pinPrefetch()
+	s.add(c)
+
+	_ = ch.reply(m.NoWait, &frame.BasicConsumeOk{ConsumerTag: c.tag})
+	c.dispatcher.add(c)
+	return nil
+}
+
+func (s *channelConsuming) add(c *consumer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.consumers == nil {
+		s.consumers = map[string]*consumer{}
+	}
+	s.consumers[c.tag] = c
+}
+
+// setArguments ignores the arguments that mean nothing to RabbitMQ either.
+func (c *consumer) setArguments(arguments content.Table) error {
+	for name, value := range arguments.All() {
+		problem := "NekoQ does not support it"
+		switch string(name) {
+		case "x-priority":
+			if priority, ok := value.AsInt(); ok {
+				c.priority = priority
+				continue
+			}
+			problem = "expected integer"
+		case "x-stream-offset", "x-stream-filter", "x-stream-match-unfiltered", "x-credit", "x-consumer-timeout":
+		default:
+			continue
+		}
+		return frame.PreconditionFailed.Errorf("invalid arg '%s' for %s: %s", name, describe("queue", c.queue), problem)
+	}
+	return nil
+}
+
+// register adds the consumer to the replicated state, and returns the number of its queue's group.
+func (c *consumer) register(exclusive bool) (_ uint64, err error) {
+	conn := c.ch.conn
+	defer func() {
+		if err != nil {
+			conn.consuming.consumers.Add(-1)
+		}
+	}()
+	if conn.consuming.consumers.Add(1) > maxConsumersPerConnection {
+		return 0, frame.NotAllowed.Errorf("reached maximum (%d) of consumers per connection; open another one", maxConsumersPerConnection)
+	}
+
+	c.id = table.ConsumerID{Client: conn.session.Client(), Number: conn.consuming.lastNumber.Add(1)}
+	row := table.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
+	if !c.noAck {
+		row.Prefetch = uint64(cmp.Or(c.prefetch, c.ch.consuming.window.limit))
+	}
+	group, err := submitToConsume[table.Group](conn, table.KindAddConsumer, &table.AddConsumer{Queue: c.queue, AMQPConsumer: row}, c.queue)
+	return group.Number, err
+}
+
+// followPermissions closes the channel when the client may no longer consume from the queue.
+func (c *consumer) followPermissions() {
+	conn, demands := c.ch.conn, consumeDemands(c.queue)
+	unfollow := conn.follow(func(error) {
+		if err := conn.authorize(demands...); err != nil {
+			c.fail(err)
+		} else { // the client has replaced the credential that expired
+			c.followPermissions()
+		}
+	}, demands...)
+	context.AfterFunc(c.ctx, unfollow)
+}
+
+// basicCancel leaves the consumer's deliveries with the channel.
 func (ch *channel) basicCancel(m *frame.BasicCancel) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+	ch.cancelReplies(m.ConsumerTag)
+	if c := ch.consuming.consumers[m.ConsumerTag]; c != nil {
+		ch.consuming.stop(c)
+		c.dispatcher.remove(c)
+		ch.conn.unregister(c.id.Number)
+	}
+	return ch.reply(m.NoWait, &frame.BasicCancelOk{ConsumerTag: m.ConsumerTag})
 }
 
-func (ch *channel) basicGet(m *frame.BasicGet) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// cancelFromServer ends a consumer that was deleted with its queue.
+func (c *consumer) cancelFromServer() {
+	if c.ctx.Err() != nil {
+		return
+	}
+	c.stop()
+
+	c.ch.post(func() error {
+		if c.ch.consuming.consumers[c.tag] != c { // the client was faster
+			return nil
+		}
+		c.ch.consuming.stop(c)
+		c.dispatcher.remove(c)
+		if c.ch.conn.capabilities.cancelNotify {
+			c.ch.send(&frame.BasicCancel{ConsumerTag: c.tag, NoWait: true})
+		}
+		return nil
+	})
 }
 
-func (ch *channel) basicRecover(m *frame.BasicRecover) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// closeConsuming runs once on the worker, before the client gets channel.close or close-ok. It requeues
+// first, so that the next single active consumer starts with the oldest message.
+func (ch *channel) closeConsuming() {
+	consumers := slices.Collect(maps.Values(ch.consuming.consumers))
+	for _, c := range consumers {
+		ch.consuming.stop(c)
+	}
+	ch.requeueUnacked(0)
+
+	var numbers []uint64
+	for _, c := range consumers {
+		c.dispatcher.remove(c)
+		numbers = append(numbers, c.id.Number)
+	}
+	ch.conn.unregister(numbers...)
 }
 
-func (ch *channel) basicRecoverAsync(m *frame.BasicRecoverAsync) error {
-	return frame.NotImplemented.Errorf("%s", frame.IDOf(m))
+// stop takes a consumer off the channel. No delivery follows.
+func (s *channelConsuming) stop(c *consumer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	c.stop()
+	delete(s.consumers, c.tag)
+	c.ch.conn.consuming.consumers.Add(-1)
+}
+
+// unregister removes consumers from the replicated state. Like endHolds, it retries until the lease ends.
+func (c *connection) unregister(numbers ...uint64) {
+	remove := table.RemoveConsumers{Client: c.session.Client(), Numbers: numbers}
+	for more := len(numbers) > 0; more; {
+		result, err := session.SubmitFor[table.BatchResult](replica.Essential(c.ctx), c.session, table.KindRemoveConsumers, &remove)
+		more = result.More || err != nil && sleep.For(c.session.Context(), commandRetryDelay)
+	}
 }

@@ -1,0 +1,90 @@
+package amqp
+
+import (
+	"context"
+	"sync/atomic"
+
+	"nekoq/mq/internal/table"
+)
+
+// consumer is the subscription that basic.consume starts.
+type consumer struct {
+	ch         *channel
+	dispatcher *dispatcher
+	id         table.ConsumerID
+	tag, queue string
+	noAck      bool
+	priority   int64
+	prefetch   uint16 // the limit with which it started
+
+	ctx     context.Context // ends when the consumer must get no more messages
+	stop    context.CancelFunc
+	window  window      // guarded by channelConsuming.mu
+	blocked atomic.Bool // a goroutine waits for room in the connection's output
+
+	// The dispatcher's lock guards these fields.
+	lastServed uint64
+	reserved   int         // credit for the take in progress, or for unsent
+	unsent     table.Taken // taken for the consumer, which gets no more until they are sent
+}
+
+// fail stops the deliveries at once, and closes the channel.
+func (c *consumer) fail(err error) {
+	if c.ctx.Err() == nil {
+		c.stop()
+		c.ch.fail(err)
+	}
+}
+
+// room returns how many bytes the connection takes. If that is 0, the dispatcher is woken when it changes.
+func (c *consumer) room() int {
+	n, drained := c.ch.conn.out.room()
+	if n == 0 && c.blocked.CompareAndSwap(false, true) {
+		go func() {
+			select {
+			case <-drained:
+			case <-c.ctx.Done():
+			}
+			c.blocked.Store(false)
+			c.dispatcher.wake()
+		}()
+	}
+	return n
+}
+
+// offer sends a taken message, and reports whether the consumer could receive it now.
+func (c *consumer) offer(slot table.Delivery, receipt table.Receipt, entry *table.Entry, stored []byte) bool {
+	if len(c.unsent.Slots) > 0 || c.room() == 0 {
+		return false
+	}
+	m, err := c.ch.conn.toDeliver(c.queue, slot, entry, stored)
+	if err != nil {
+		c.fail(err)
+		return false
+	}
+
+	s := &c.ch.consuming
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.ctx.Err() != nil {
+		return false
+	}
+
+	m.ConsumerTag, m.DeliveryTag = c.tag, s.nextTagLocked(delivery{c.queue, receipt, c}, c.noAck)
+	if !c.ch.send(&m) {
+		s.unacked.Delete(m.DeliveryTag)
+		return false
+	}
+	c.reserved--
+	return true
+}
+
+func (c *consumer) postpone(taken *table.Taken, slot table.Delivery) {
+	c.unsent = table.Taken{Group: taken.Group, Token: taken.Token, Slots: append(c.unsent.Slots, slot)}
+}
+
+// trimReservation restores the credit for the messages that a take did not find.
+func (c *consumer) trimReservation() {
+	c.unreserve(c.reserved - len(c.unsent.Slots))
+	c.reserved = len(c.unsent.Slots)
+}

@@ -1,0 +1,145 @@
+package amqp
+
+import (
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table"
+	"nekoq/services/replica"
+)
+
+// contentHeaderOverhead is the size of a header frame without its properties.
+const contentHeaderOverhead = frame.Overhead + 12
+
+// countsDeliveries reports whether the redeliveries of a queue carry the header x-delivery-count.
+func countsDeliveries(queue *table.Queue) bool {
+	if queue.AMQP == nil {
+		return true // it always has a delivery limit
+	}
+	_, limited := queue.AMQP.Arguments.Get("x-delivery-limit")
+	argument, _ := queue.AMQP.Arguments.Get("x-queue-type")
+	queueType, _ := argument.AsString()
+	return limited || queueType == "quorum"
+}
+
+// toDeliver converts a taken message. The result has no tags, and aliases stored.
+func (c *connection) toDeliver(queue string, slot table.Delivery, entry *table.Entry, stored []byte) (frame.BasicDeliver, error) {
+	m := frame.BasicDeliver{Redelivered: slot.Attempt > 1}
+	message, err := table.DecodeMessage(stored)
+	if err != nil {
+		return m, err
+	}
+	m.Exchange, m.RoutingKey, m.Properties = message.ToAMQP(entry.Topic)
+	m.Body = message.Data
+
+	if m.Redelivered {
+		if q, _ := c.listener.localTopology().GetQueue(queue); countsDeliveries(&q) {
+			p, _ := content.ParseProperties(m.Properties) // validated by the publish
+			p[content.Headers] = p.Headers().With("x-delivery-count", content.Int(int64(slot.Attempt-1)))
+			m.Properties = p.Append(nil)
+		}
+	}
+
+	// Unlike a body, properties cannot be split into frames.
+	if size := contentHeaderOverhead + len(m.Properties); size > c.out.frameSize {
+		return m, frame.PreconditionFailed.Errorf("message properties need a frame of %d bytes, but frame_max is %d; "+
+			"raise it, or remove the message from %s", size, c.out.frameSize, describe("queue", queue))
+	}
+	return m, nil
+}
+
+func receiptOf(taken *table.Taken, slot table.Delivery) table.Receipt {
+	return table.Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token}
+}
+
+// nextTagLocked numbers a delivery, and keeps it until it is settled. The caller sends it before unlocking.
+func (s *channelConsuming) nextTagLocked(d delivery, noAck bool) uint64 {
+	s.lastTag++
+	if !noAck {
+		s.unacked.Load(s.lastTag, d)
+	}
+	return s.lastTag
+}
+
+// deliverDirect sends a message that is in no queue and needs no acknowledgement. Any goroutine may call it.
+func (ch *channel) deliverDirect(m *frame.BasicDeliver, properties, body []byte) {
+	s := &ch.consuming
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	m.DeliveryTag, m.Properties, m.Body = s.nextTagLocked(delivery{}, true /* noAck */), properties, body
+	ch.send(m)
+}
+
+func (ch *channel) basicGet(m *frame.BasicGet) error {
+	c := ch.conn
+	queue, err := ch.queueName(m.Queue)
+	if err != nil {
+		return err
+	}
+	if ch.consuming.countUnacked() >= maxUnacked {
+		return frame.PreconditionFailed.Errorf("the channel has reached the limit of %d unacknowledged messages; acknowledge some", maxUnacked)
+	}
+
+	get := table.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []table.Receiver{{Name: "basic.get", MaxMessages: 1}}}
+	for {
+		got, err := submitToConsume[table.Delivered](c, table.KindDeliver, &get, queue)
+		if err != nil {
+			return err
+		}
+		if len(got.Slots) == 0 && !got.More {
+			ch.send(&frame.BasicGetEmpty{})
+			return nil
+		}
+		if len(got.Slots) == 0 {
+			continue
+		}
+
+		sent, err := ch.sendGetOk(queue, &got, m.NoAck)
+		if receipts := []table.Receipt{receiptOf(&got.Taken, got.Slots[0])}; err != nil {
+			c.listener.endHolds(c.session, table.Return, receipts)
+		} else if m.NoAck {
+			c.listener.endHolds(c.session, table.Ack, receipts)
+		}
+		if sent || err != nil {
+			return err
+		}
+	}
+}
+
+func (s *channelConsuming) countUnacked() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unacked.Len() + len(s.settling)
+}
+
+// sendGetOk sends nothing if the message was removed after the take.
+func (ch *channel) sendGetOk(queue string, got *table.Delivered, noAck bool) (sent bool, err error) {
+	c, s := ch.conn, &ch.consuming
+	if !c.out.awaitReader() { // other channels may have filled the output during the take
+		return false, errNotReading
+	}
+	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
+	if err != nil {
+		return false, err
+	}
+	defer view.Release()
+
+	err = table.ScanTaken(view, got.Group, got.Slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+		m, err := c.toDeliver(queue, slot, entry, stored)
+		if err != nil {
+			return err
+		}
+
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		sent = ch.send(&frame.BasicGetOk{
+			DeliveryTag: s.nextTagLocked(delivery{queue: queue, receipt: receiptOf(&got.Taken, slot)}, noAck),
+			Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey, MessageCount: uint32(got.Ready), Content: m.Content,
+		})
+		if !sent {
+			return errNotReading
+		}
+		return nil
+	})
+	return sent, err
+}

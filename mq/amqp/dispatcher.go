@@ -1,0 +1,382 @@
+package amqp
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/services/watch"
+)
+
+// turnTimeout is how long ready messages wait for the node whose turn it is.
+const turnTimeout = 100 * time.Millisecond
+
+// listenerConsuming holds the dispatchers of the queues that have consumers on this node.
+type listenerConsuming struct {
+	mu          sync.Mutex
+	dispatchers map[dispatcherKey]*dispatcher
+}
+
+type dispatcherKey struct {
+	lease, group uint64
+	queue        string
+}
+
+// dispatcher takes the messages of one queue for all its consumers on this node, one command at a time.
+type dispatcher struct {
+	dispatcherKey
+	listener *Listener
+	session  *session.Session // any session of the lease
+	refs     int              // guarded by listenerConsuming.mu
+	woken    chan struct{}
+	closed   chan struct{}
+
+	// busy is a lock for the remaining fields. It is held during a take, and is granted in order.
+	busy      chan struct{}
+	events    *watch.Follower
+	timer     *time.Timer
+	consumers []*consumer // by descending priority, and then least recently served first
+	sequence  uint64      // the source of consumer.lastServed
+	drained   bool        // the ready messages wait for their ordering keys
+	recheckAt time.Time   // when a hold with a deadline may end
+	turn      awaitedTurn
+	acking    sync.WaitGroup // the command that removes the messages of no-ack consumers
+}
+
+// awaitedTurn measures how long ready messages have waited for another node.
+type awaitedTurn struct {
+	since time.Time
+	taken uint64 // the group's count of deliveries at that time
+}
+
+func (l *Listener) startConsuming() { l.consuming.dispatchers = map[dispatcherKey]*dispatcher{} }
+
+// acquireDispatcher returns the dispatcher of a queue, which runs until each caller has released it.
+func (l *Listener) acquireDispatcher(s *session.Session, queue string, group uint64) *dispatcher {
+	l.consuming.mu.Lock()
+	defer l.consuming.mu.Unlock()
+
+	key := dispatcherKey{s.Client().Lease, group, queue}
+	d := l.consuming.dispatchers[key]
+	if d == nil {
+		d = &dispatcher{
+			dispatcherKey: key, listener: l, session: s,
+			woken: make(chan struct{}, 1), closed: make(chan struct{}), busy: make(chan struct{}, 1),
+		}
+		d.events = watch.FollowNotify(l.deps.Events, watch.Filter{Topic: table.TopicReady, Start: table.GroupPrefix(group)}, 1, d.wake)
+		d.timer = time.NewTimer(0)
+		l.consuming.dispatchers[key] = d
+		l.running.Go(d.run)
+	}
+	d.refs++
+	return d
+}
+
+func (d *dispatcher) release() {
+	all := &d.listener.consuming
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	if d.refs--; d.refs == 0 {
+		delete(all.dispatchers, d.dispatcherKey)
+		close(d.closed)
+	}
+}
+
+func (d *dispatcher) lock()   { d.busy <- struct{}{} }
+func (d *dispatcher) unlock() { <-d.busy }
+
+func (d *dispatcher) wake() {
+	select {
+	case d.woken <- struct{}{}:
+	default:
+	}
+}
+
+func (d *dispatcher) run() {
+	defer d.events.Close()
+	for {
+		select {
+		case <-d.woken:
+		case <-d.timer.C:
+		case <-d.closed:
+			return
+		case <-d.listener.ctx.Done():
+			return
+		}
+
+		d.lock()
+		d.dispatch()
+		d.unlock()
+	}
+}
+
+// add starts to serve a consumer. It gets the waiting messages before its channel's next method runs.
+func (d *dispatcher) add(c *consumer) {
+	d.lock()
+	defer d.unlock()
+
+	d.sequence++
+	c.lastServed = d.sequence
+	d.consumers, d.drained = append(d.consumers, c), false
+	d.sortConsumers()
+	d.dispatch()
+}
+
+// remove waits for a take that may include the stopped consumer, and returns what it has not received to the queue.
+func (d *dispatcher) remove(c *consumer) {
+	defer d.release()
+	d.lock()
+	defer d.unlock()
+
+	d.consumers = slices.DeleteFunc(d.consumers, func(other *consumer) bool { return other == c })
+	var receipts []table.Receipt
+	for _, slot := range c.unsent.Slots {
+		receipts = append(receipts, receiptOf(&c.unsent, slot))
+	}
+	d.listener.endHolds(d.session, table.Return, receipts)
+	c.unreserve(c.reserved)
+	d.acking.Wait()
+}
+
+func (d *dispatcher) sortConsumers() {
+	slices.SortFunc(d.consumers, func(a, b *consumer) int {
+		return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.lastServed, b.lastServed))
+	})
+}
+
+// dispatch submits at most one take. If that fails for good, the consumers' channels get the error.
+func (d *dispatcher) dispatch() {
+	err := protect(d.takeAndSend)
+	switch {
+	case err == nil || d.session.Context().Err() != nil:
+	case errs.From(err).Retryable() || errs.Has(err, errs.StorageFull):
+		d.timer.Reset(commandRetryDelay)
+	default:
+		for _, c := range d.consumers {
+			c.fail(err)
+		}
+	}
+}
+
+func (d *dispatcher) takeAndSend() error {
+	for _, c := range d.consumers {
+		if err := d.resume(c); err != nil {
+			return err
+		}
+	}
+
+	take, receivers, err := d.plan()
+	if take == nil {
+		return err
+	}
+	defer func() {
+		for _, c := range receivers {
+			c.trimReservation()
+		}
+	}()
+
+	result, err := session.SubmitFor[table.Delivered](d.listener.asNode(), d.session, table.KindDeliver, take)
+	if err != nil {
+		return err
+	}
+	d.drained = result.Drained
+	defer d.wake()
+
+	for _, slot := range result.Slots {
+		d.sequence++
+		receivers[slot.Worker].lastServed = d.sequence
+	}
+	d.sortConsumers()
+	return d.send(&result.Taken, func(slot table.Delivery) *consumer { return receivers[slot.Worker] })
+}
+
+// plan returns the next take, with credit reserved for it, or nil if there is nothing to do now.
+func (d *dispatcher) plan() (*table.Deliver, []*consumer, error) {
+	events, missed, _ := d.events.Poll() // before the view, so that no change is missed; fails only when the node stops
+	d.drained = d.drained && len(events) == 0 && !missed
+
+	view, _, err := d.listener.deps.Replica.View(d.listener.ctx, replica.Stale)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer view.Release()
+
+	group, _ := table.ReadTopology(view).GetGroup(d.queue, table.DefaultGroup)
+	if group.Number != d.group {
+		for _, c := range d.consumers {
+			c.cancelFromServer()
+		}
+		return nil, nil, nil
+	}
+	if group.Paused {
+		return nil, nil, nil
+	}
+	list, err := table.ReadWaitlist(view, d.group)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	candidates, waiter, shared := d.findCandidates(view)
+	take := &table.Deliver{Queue: d.queue, Group: d.group, Client: table.Client{Lease: d.lease}}
+	position := list.Index(d.lease)
+	if shared || position >= 0 {
+		take.Waiter = &waiter
+	}
+
+	ready := uint64(0)
+	if len(candidates) > 0 {
+		ready = d.countReady(view)
+	}
+	if ready == 0 || position <= 0 || list.Share(position, ready) > 0 {
+		d.turn = awaitedTurn{}
+	} else if take.Overtake = d.awaitTurn(view); !take.Overtake {
+		ready = 0
+	}
+
+	receivers := assign(take, candidates, ready)
+	if len(receivers) == 0 && (take.Waiter == nil || list.IsCurrent(waiter)) {
+		return nil, nil, nil
+	}
+	return take, receivers, nil
+}
+
+// findCandidates returns the consumers of the highest priority that can take a message, and their entry for
+// the waitlist. shared says that they compete with consumers on other nodes.
+func (d *dispatcher) findCandidates(view *state.View) (candidates []*consumer, waiter table.Waiter, shared bool) {
+	active, single := table.ActiveConsumer(view, d.group)
+
+	waiter.Lease = d.lease
+	for _, c := range d.consumers {
+		if len(candidates) > 0 && c.priority < waiter.Priority {
+			break
+		}
+		if single && c.id != active || c.ctx.Err() != nil || len(c.unsent.Slots) > 0 {
+			continue
+		}
+		if credit := c.credit(); credit > 0 && c.room() > 0 {
+			candidates = append(candidates, c)
+			waiter.Priority = c.priority
+			waiter.Consumers++
+			waiter.Credit = min(waiter.Credit+uint64(credit), table.MaxTake)
+		}
+	}
+	waiter.Consumers = min(waiter.Consumers, waiter.Credit)
+	return candidates, waiter, !single && table.ConsumerCount(view, d.group) > uint64(len(d.consumers))
+}
+
+// countReady returns how many messages a take may find. The holds of other protocols end without an
+// event, so it sets the timer for them.
+func (d *dispatcher) countReady(view *state.View) uint64 {
+	now := time.Now()
+	if !d.recheckAt.IsZero() && !now.Before(d.recheckAt) {
+		d.drained = false
+	}
+
+	deliverable, recheckIn := table.Deliverable(view, d.group, uint64(now.UnixMilli()))
+	d.recheckAt = time.Time{}
+	if wait := time.Duration(recheckIn) * time.Millisecond; wait > 0 {
+		d.recheckAt = now.Add(wait)
+		d.timer.Reset(wait)
+	}
+
+	if !deliverable || d.drained {
+		return 0
+	}
+	return max(table.ReadyMessages(view, d.group), 1)
+}
+
+// awaitTurn reports whether the nodes ahead have taken nothing for turnTimeout, and otherwise sets the timer.
+func (d *dispatcher) awaitTurn(view *state.View) (overdue bool) {
+	if taken := table.ReadCount(view, d.group).Taken; d.turn.since.IsZero() || d.turn.taken != taken {
+		d.turn = awaitedTurn{time.Now(), taken}
+	}
+
+	left := turnTimeout - time.Since(d.turn.since)
+	if left > 0 {
+		d.timer.Reset(left)
+	}
+	return left <= 0
+}
+
+// assign reserves credit for the ready messages in round robin, and adds the consumers that got any to the take.
+func assign(take *table.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
+	for left := min(ready, table.MaxTake); left > 0 && len(candidates) > 0; {
+		next := candidates[:0]
+		for _, c := range candidates {
+			if left == 0 || !c.reserve() {
+				continue
+			}
+			if c.reserved++; c.reserved == 1 {
+				receivers = append(receivers, c)
+			}
+			next, left = append(next, c), left-1
+		}
+		candidates = next
+	}
+
+	for _, c := range receivers {
+		take.Receivers = append(take.Receivers, table.Receiver{Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room())})
+	}
+	return receivers
+}
+
+// resume sends the messages that a consumer's connection had no room for.
+func (d *dispatcher) resume(c *consumer) error {
+	if len(c.unsent.Slots) == 0 || c.ctx.Err() != nil || c.room() == 0 {
+		return nil
+	}
+	defer c.trimReservation()
+
+	taken := c.unsent
+	c.unsent = table.Taken{}
+	return d.send(&taken, func(table.Delivery) *consumer { return c })
+}
+
+// send passes taken messages to their consumers. What cannot be sent now is added to consumer.unsent,
+// where it needs no memory for its content.
+func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *consumer) error {
+	var sentWithoutAck []table.Receipt
+	unread := taken.Slots
+	defer func() {
+		for _, slot := range unread {
+			receiver(slot).postpone(taken, slot)
+		}
+		d.ack(sentWithoutAck)
+	}()
+
+	view, _, err := d.listener.deps.Replica.View(d.listener.ctx, replica.Stale) // this node has applied the take
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+
+	err = table.ScanTaken(view, taken.Group, taken.Slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+		c, receipt := receiver(slot), receiptOf(taken, slot)
+		if !c.offer(slot, receipt, entry, stored) {
+			c.postpone(taken, slot)
+		} else if c.noAck {
+			sentWithoutAck = append(sentWithoutAck, receipt)
+		}
+		unread = unread[slices.Index(unread, slot)+1:]
+		return nil
+	})
+	if err == nil {
+		unread = nil // they were removed from the queue
+	}
+	return err
+}
+
+// ack removes messages in the background, during the next take.
+func (d *dispatcher) ack(receipts []table.Receipt) {
+	if len(receipts) > 0 {
+		d.acking.Wait()
+		d.acking.Go(func() { d.listener.endHolds(d.session, table.Ack, receipts) })
+	}
+}

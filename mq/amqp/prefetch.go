@@ -1,0 +1,123 @@
+package amqp
+
+import (
+	"cmp"
+
+	"nekoq/mq/amqp/internal/frame"
+)
+
+// maxUnacked limits the unacknowledged deliveries of a channel without a prefetch limit.
+const maxUnacked = 1_000_000
+
+// window counts the messages that are unacknowledged or being taken, for a consumer or a channel.
+type window struct {
+	limit uint16 // 0 for none
+	used  int
+}
+
+func (w *window) credit() int { return max(0, cmp.Or(int(w.limit), maxUnacked)-w.used) }
+
+// basicQos differs from RabbitMQ in that a limit per consumer also applies to the running consumers. Celery
+// relies on that with any other broker. See also pinPrefetch.
+func (ch *channel) basicQos(m *frame.BasicQos) error {
+	if m.PrefetchSize != 0 {
+		return frame.NotImplemented.Errorf("prefetch_size!=0 (%d)", m.PrefetchSize)
+	}
+
+	s := &ch.consuming
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if m.Global {
+		s.window.limit = m.PrefetchCount
+	} else {
+		s.window.limit, s.prefetch = 0, m.PrefetchCount
+		for _, c := range s.consumers {
+			c.window.limit = m.PrefetchCount
+		}
+	}
+	ch.send(&frame.BasicQosOk{})
+	s.wakeAllLocked()
+	return nil
+}
+
+// pinPrefetch gives the consumers the limits with which they started. When basic.consume follows
+// basic.qos, the limit was meant for the new consumer only.
+func (s *channelConsuming) pinPrefetch() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, c := range s.consumers {
+		if c.window.limit != c.prefetch {
+			c.window.limit = c.prefetch
+			c.dispatcher.wake()
+		}
+	}
+}
+
+func (s *channelConsuming) wakeAllLocked() {
+	for _, c := range s.consumers {
+		c.dispatcher.wake()
+	}
+}
+
+// credit returns how many more messages the consumer may get.
+func (c *consumer) credit() int {
+	c.ch.consuming.mu.Lock()
+	defer c.ch.consuming.mu.Unlock()
+	return c.creditLocked()
+}
+
+func (c *consumer) creditLocked() int {
+	if c.noAck {
+		return maxUnacked
+	}
+	return min(c.window.credit(), c.ch.consuming.window.credit())
+}
+
+// reserve uses the credit for one message, and reports whether there was any.
+func (c *consumer) reserve() bool {
+	c.ch.consuming.mu.Lock()
+	defer c.ch.consuming.mu.Unlock()
+
+	if c.creditLocked() == 0 {
+		return false
+	}
+	c.useLocked(1)
+	return true
+}
+
+// unreserve restores the credit for messages that the consumer did not get.
+func (c *consumer) unreserve(messages int) {
+	c.ch.consuming.mu.Lock()
+	defer c.ch.consuming.mu.Unlock()
+	c.useLocked(-messages)
+}
+
+func (c *consumer) useLocked(messages int) {
+	if c.noAck {
+		return
+	}
+
+	s := &c.ch.consuming
+	wasFull := s.window.credit() == 0
+	c.window.used += messages
+	s.window.used += messages
+	if wasFull && s.window.credit() > 0 {
+		s.wakeAllLocked()
+	}
+}
+
+// restore gives back the credit that the settled deliveries still use.
+func (s *channelConsuming) restore(settlements []settlement) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for i := range settlements {
+		if c := settlements[i].consumer; c != nil {
+			settlements[i].consumer = nil
+			c.useLocked(-1)
+			c.dispatcher.wake()
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package amqp
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+)
+
+// commandRetryDelay is the pause after a failed command that no client waits for.
+const commandRetryDelay = 200 * time.Millisecond
+
+// delivery is a message that was sent to the client and is not settled yet.
+type delivery struct {
+	queue    string
+	receipt  table.Receipt
+	consumer *consumer // whose credit it uses; nil for basic.get, and once the credit is restored
+}
+
+// settlement is a decision of the client that has not been applied yet.
+type settlement struct {
+	delivery
+	tag    uint64
+	action table.Action
+}
+
+func (ch *channel) basicAck(m *frame.BasicAck) error {
+	return ch.settle(m.DeliveryTag, m.Multiple, table.Ack)
+}
+
+func (ch *channel) basicNack(m *frame.BasicNack) error {
+	return ch.settle(m.DeliveryTag, m.Multiple, rejectAction(m.Requeue))
+}
+
+func (ch *channel) basicReject(m *frame.BasicReject) error {
+	return ch.settle(m.DeliveryTag, false /* multiple */, rejectAction(m.Requeue))
+}
+
+func rejectAction(requeue bool) table.Action {
+	if requeue {
+		return table.Retry
+	}
+	return table.Reject
+}
+
+// settle buffers a decision for the next flush or commit. With multiple, tag 0 stands for all deliveries.
+func (ch *channel) settle(tag uint64, multiple bool, action table.Action) error {
+	s := &ch.consuming
+	start := len(s.settling)
+	if !s.beginSettling(tag, multiple, action) {
+		return frame.PreconditionFailed.Errorf("unknown delivery tag %d", tag)
+	}
+
+	for i := start; i < len(s.settling); i++ {
+		if i > 0 && s.settling[i].queue == s.settling[i-1].queue {
+			continue
+		}
+		if err := ch.conn.authorize(onQueue(auth.Write, s.settling[i].queue)); err != nil {
+			s.unsettle(start)
+			return err
+		}
+	}
+	return nil
+}
+
+// beginSettling moves deliveries from unacked to settling, and reports whether the tag is known.
+func (s *channelConsuming) beginSettling(tag uint64, multiple bool, action table.Action) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if !multiple {
+		d, known := s.unacked.Delete(tag)
+		if known {
+			s.settling = append(s.settling, settlement{d, tag, action})
+		}
+		return known
+	}
+
+	if _, known := s.unacked.Get(tag); !known && tag != 0 {
+		return false
+	}
+	for s.unacked.Len() > 0 {
+		oldest, d, _ := s.unacked.PopMin()
+		s.settling = append(s.settling, settlement{d, oldest, action})
+		if oldest == tag {
+			break
+		}
+	}
+	return true
+}
+
+// unsettle moves the settlements from index start on back to unacked.
+func (s *channelConsuming) unsettle(start int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, undone := range s.settling[start:] {
+		s.unacked.Set(undone.tag, undone.delivery)
+	}
+	s.settling = s.settling[:start]
+}
+
+// rollbackSettles makes the deliveries of all buffered settlements unacknowledged again.
+func (ch *channel) rollbackSettles() { ch.consuming.unsettle(0) }
+
+// restoreCredit lets the next take overlap with the command for the buffered settlements. It stops at a
+// requeue, because later messages must not overtake that one.
+func (ch *channel) restoreCredit() {
+	settling := ch.consuming.settling
+	if i := slices.IndexFunc(settling, func(s settlement) bool { return s.action == table.Retry }); i >= 0 {
+		settling = settling[:i]
+	}
+	ch.consuming.restore(settling)
+}
+
+// pendingSettles returns the oldest buffered settlements, which stay buffered until settled is called.
+func (ch *channel) pendingSettles(maxReceipts int) (settles []table.Settle, receipts int) {
+	receipts = min(maxReceipts, len(ch.consuming.settling))
+	return groupByAction(ch.consuming.settling[:receipts]), receipts
+}
+
+func groupByAction(settlements []settlement) (settles []table.Settle) {
+	for _, s := range settlements {
+		i := slices.IndexFunc(settles, func(group table.Settle) bool { return group.Action == s.action })
+		if i < 0 {
+			i, settles = len(settles), append(settles, table.Settle{Action: s.action, Receipts: make([]table.Receipt, 0, len(settlements))})
+		}
+		settles[i].Receipts = append(settles[i].Receipts, s.receipt)
+	}
+	return settles
+}
+
+// settled drops the oldest buffered settlements, which have been applied.
+func (ch *channel) settled(receipts int) {
+	s := &ch.consuming
+	s.restore(s.settling[:receipts])
+	if s.settling = s.settling[receipts:]; len(s.settling) == 0 {
+		s.settling = nil
+	}
+}
+
+func (ch *channel) basicRecover(m *frame.BasicRecover) error {
+	if err := ch.basicRecoverAsync(&frame.BasicRecoverAsync{Requeue: m.Requeue}); err != nil {
+		return err
+	}
+	ch.send(&frame.BasicRecoverOk{})
+	return nil
+}
+
+func (ch *channel) basicRecoverAsync(m *frame.BasicRecoverAsync) error {
+	if !m.Requeue {
+		return frame.NotImplemented.Errorf("requeue=false")
+	}
+	ch.requeueUnacked(len(ch.consuming.settling)) // an open transaction keeps its settlements
+	return nil
+}
+
+// requeueUnacked requeues all unacknowledged deliveries, and applies the buffered settlements from index start on.
+func (ch *channel) requeueUnacked(start int) {
+	s := &ch.consuming
+	s.beginSettling(0, true /* multiple */, table.Retry)
+	for _, settle := range groupByAction(s.settling[start:]) {
+		ch.conn.listener.endHolds(ch.conn.session, settle.Action, settle.Receipts)
+	}
+
+	s.restore(s.settling[start:])
+	s.settling = slices.Clone(s.settling[:start])
+}
+
+// endHolds settles messages on the node's behalf. Only the end of the lease would release them otherwise,
+// so it retries until then.
+func (l *Listener) endHolds(s *session.Session, action table.Action, receipts []table.Receipt) {
+	for batch := table.MaxSettle; len(receipts) > 0; {
+		settle := table.Settle{Action: action, Receipts: receipts[:min(batch, len(receipts))]}
+		_, err := s.Submit(l.asNode(), table.KindSettle, record.Encode(&settle))
+		if err == nil {
+			receipts = receipts[len(settle.Receipts):]
+			continue
+		}
+
+		if !sleep.For(s.Context(), commandRetryDelay) {
+			return
+		}
+		l.deps.Logger.Warn("amqp: failed to settle messages; will retry", "messages", len(receipts), "error", err)
+		batch = (batch + 1) / 2 // the command may have been too large
+	}
+}
+
+// asNode returns the context for takes and settlements. They work on a full disk too, since they free space.
+func (l *Listener) asNode() context.Context { return replica.Essential(replica.AsNode(l.ctx, Name)) }

@@ -249,6 +249,9 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 
 var errStopping = errs.New(errs.ShuttingDown, "the server is shutting down; try another node")
 
+// minRenewInterval limits the commands with which waiting consumers keep a queue with x-expires alive.
+const minRenewInterval = 100 * time.Millisecond
+
 // serve delivers the available messages, and sends an empty result to the waiters whose deadline has
 // passed. It returns how long the pool may sleep if no event arrives.
 func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn time.Duration, err error) {
@@ -258,7 +261,10 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn tim
 	}
 
 	// For an unknown group, submit the command anyway: the applier returns the right error.
-	if ready || !found || p.anyNonBlocking(waiting) {
+	// A queue with x-expires needs the command too, as proof that it is in use.
+	queue, _ := p.s.topology().GetQueue(p.key.queue)
+	expires := duration(queue.Expires())
+	if ready || !found || expires > 0 || p.anyNonBlocking(waiting) {
 		if more, err := p.take(waiting); err != nil || more {
 			return 0, err
 		}
@@ -268,6 +274,10 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn tim
 				return 0, err
 			}
 		}
+	}
+
+	if expires > 0 {
+		recheckIn = min(recheckIn, max(expires/3, minRenewInterval))
 	}
 
 	now := p.s.clock.Now()

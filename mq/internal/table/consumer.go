@@ -325,6 +325,10 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 // and is unused, so that a new named group may replace it.
 func (t *Topology) unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
 	defaultGroup, present := t.GetGroup(queue, DefaultGroup)
+	if q, _ := t.GetQueue(queue); q.AMQP != nil || ConsumerCount(tx, defaultGroup.Number) > 0 {
+		return defaultGroup.Number, false // AMQP clients cannot name another group
+	}
+
 	count := readCount(tx, defaultGroup.Number)
 	return defaultGroup.Number, present && defaultGroup.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }

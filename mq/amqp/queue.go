@@ -5,7 +5,9 @@ import (
 	"math"
 	"strings"
 	"sync/atomic"
+	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/api"
@@ -30,13 +32,14 @@ type channelQueues struct {
 
 // closeQueues runs once, after all channels have closed and before the client gets close-ok.
 func (c *connection) closeQueues() {
-	client := c.session.Client()
+	client, lease := c.session.Client(), c.session.Context()
 	for more := c.queues.owns.Load(); more; {
 		result, err := session.SubmitFor[table.BatchResult](replica.Essential(c.ctx), c.session, table.KindCloseClient, &client)
-		if err != nil && c.session.Context().Err() == nil { // otherwise they end with the lease
-			c.listener.deps.Logger.Error("amqp: failed to release the queues of a closed connection", "error", err)
-		}
 		more = result.More
+		if err != nil && lease.Err() == nil { // otherwise they end with the lease
+			c.listener.deps.Logger.Error("amqp: failed to release the queues of a closed connection", "error", err)
+			more = errs.From(err).Retryable() && sleep.For(lease, time.Second)
+		}
 	}
 }
 

@@ -39,6 +39,7 @@ type settings struct {
 	leases   int
 
 	messageCount, backlogSize, queueCount, backupMiB int
+	idleConnections, idleBacklog                     int
 
 	burstJobs, idleJobs, kills int
 	steadyDuration             time.Duration
@@ -95,7 +96,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the part clients have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,scale,naming,jobs,ledger,jobpeers,trust,backup,package,sdk-python,sdk-typescript,noisy",
+		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -107,7 +108,9 @@ func parseFlags() (*settings, error) {
 		"messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
 	flag.IntVar(&s.backlogSize, "backlog", 30_000,
 		"messages that the consumers of the part clients drain in a round (1000 to 1000000, in hundreds)")
-	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part scale (1 to 100000)")
+	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the parts scale and amqp-queues (1 to 100000)")
+	flag.IntVar(&s.idleConnections, "idle-connections", 2000, "connections of the part amqp-memory (0 to 10000)")
+	flag.IntVar(&s.idleBacklog, "idle-backlog", 1_000_000, "messages of the part amqp-memory (0 to 3000000, in hundreds)")
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
 	flag.IntVar(&s.burstJobs, "burst-jobs", 10_000, "jobs that are due in the same second (1 to 100000)")
 	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
@@ -124,7 +127,7 @@ func parseFlags() (*settings, error) {
 	flag.StringVar(&s.etcd, "etcd", "",
 		"the etcd server to compare with; if empty, "+etcdVersion+" is built once into the user's cache directory")
 	flag.StringVar(&s.nats, "nats", "", "the nats-server to compare with; if empty, the version that NekoQ embeds is built")
-	flag.StringVar(&s.rabbitmq, "rabbitmq", "/usr/lib/rabbitmq/bin/rabbitmq-server",
+	flag.StringVar(&s.rabbitmq, "rabbitmq", process.RabbitMQScript,
 		"RabbitMQ's own start script; the one that Debian puts on the PATH changes the user")
 	flag.StringVar(&s.only, "only", "",
 		"run one side only, by its name in the tables, such as nekoq, etcd or jetstream; every selected part must have it")
@@ -163,6 +166,9 @@ func parseFlags() (*settings, error) {
 	}
 	if s.backlogSize < 1000 || s.backlogSize > 1_000_000 || s.backlogSize%100 != 0 {
 		return nil, fmt.Errorf("-backlog must be a multiple of 100 from 1000 to 1000000")
+	}
+	if s.idleConnections < 0 || s.idleConnections > 10_000 || s.idleBacklog < 0 || s.idleBacklog > 3_000_000 || s.idleBacklog%100 != 0 {
+		return nil, fmt.Errorf("-idle-connections must be 0 to 10000, and -idle-backlog a multiple of 100 up to 3000000")
 	}
 	if s.backupMiB < 1 || s.backupMiB > 1<<16 {
 		return nil, fmt.Errorf("-backup-mib must be 1 to 65536")
@@ -365,10 +371,10 @@ func (s *settings) startBareGin(addr string) (*process.Process, error) {
 }
 
 // startCluster starts NekoQ in the subdirectory name. With zero nodes it starts a LocalSwitch.
-func (s *settings) startCluster(ctx context.Context, name string, nodes int) (*nekoqSide, error) {
+func (s *settings) startCluster(ctx context.Context, name string, nodes int, set ...string) (*nekoqSide, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	return startNekoq(ctx, process.Options{Bin: s.nekoq, Dir: dir, Nodes: nodes, Set: s.set})
+	return startNekoq(ctx, process.Options{Bin: s.nekoq, Dir: dir, Nodes: nodes, Set: append(set, s.set...)})
 }

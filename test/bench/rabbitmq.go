@@ -5,11 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -24,65 +20,53 @@ func (s *settings) compareWithRabbitMQ(ctx context.Context) error {
 	})
 }
 
-// rabbitQueue is a cluster with a quorum queue. The node at which a queue is declared leads it, so
-// the clients of the first node talk to the leader.
+// amqpQueue is a set of amqp091-go clients of the quorum queue "orders", at RabbitMQ or NekoQ.
+type amqpQueue struct {
+	addrs []string // the first node leads the queue
+	procs []*process.Process
+	stop  func() // ends the cluster
+
+	ackEvery int // deliveries for each acknowledgement
+	conns    []*amqp.Connection
+	channels []*amqp.Channel
+}
+
+// rabbitQueue is a RabbitMQ cluster. The node at which a queue is declared leads it.
 type rabbitQueue struct {
-	script, dir, cookie string
-
-	epmd     *process.Process // Erlang's name server, private to this cluster
-	epmdPort string
-
-	addrs, erlangAddrs []string
-	procs              []*process.Process
-	conns              []*amqp.Connection
-	channels           []*amqp.Channel
+	*amqpQueue
+	cluster *process.RabbitMQ
 }
 
 func (s *settings) startRabbitMQ(ctx context.Context, nodes int) (queueServer, error) {
-	if _, err := exec.LookPath(s.rabbitmq); err != nil {
-		return nil, fmt.Errorf("%w: run .ci/deps bench, or give -rabbitmq", err)
-	}
+	return s.startRabbitQueue(ctx, nodes)
+}
 
-	addrs, err := process.FreePorts(2*nodes + 1)
+func (s *settings) startRabbitQueue(ctx context.Context, nodes int) (rabbitQueue, error) {
+	dir, err := os.MkdirTemp(s.dir, "rabbitmq-")
 	if err != nil {
-		return nil, err
+		return rabbitQueue{}, err
 	}
-	q := &rabbitQueue{
-		script: s.rabbitmq, cookie: rand.Text(), procs: make([]*process.Process, nodes),
-		addrs: addrs[:nodes], erlangAddrs: addrs[nodes : 2*nodes], epmdPort: portOf(addrs[2*nodes]),
-	}
-	if q.dir, err = os.MkdirTemp(s.dir, "rabbitmq-"); err != nil {
-		return nil, err
+	cluster, err := process.StartRabbitMQ(ctx, s.rabbitmq, dir, nodes)
+	if err != nil {
+		return rabbitQueue{}, err
 	}
 
-	if err := q.startCluster(ctx); err != nil {
+	q := &amqpQueue{addrs: cluster.Addrs, procs: cluster.Nodes, ackEvery: 100, stop: func() {
+		cluster.Kill()
+		_ = os.RemoveAll(dir)
+	}}
+	if err := q.connect(ctx); err != nil {
 		q.close()
-		return nil, err
+		return rabbitQueue{}, err
 	}
 	s.recordPeer(fmt.Sprintf("RabbitMQ %s", q.conns[0].Properties["version"]))
-	return q, nil
+	return rabbitQueue{q, cluster}, nil
 }
 
-func portOf(addr string) string {
-	_, port, _ := net.SplitHostPort(addr)
-	return port
-}
-
-func (q *rabbitQueue) startCluster(ctx context.Context) (err error) {
-	if err := os.WriteFile(filepath.Join(q.dir, ".erlang.cookie"), []byte(q.cookie), 0o400); err != nil {
-		return err
-	}
-	if q.epmd, err = process.Start(q.dir, "epmd", nil, "epmd", "-address", "127.0.0.1", "-port", q.epmdPort); err != nil {
-		return err
-	}
-	for i := range q.procs {
-		if err := q.startNode(ctx, i); err != nil {
-			return err
-		}
-	}
-
+// connect opens the channels and declares the queue.
+func (q *amqpQueue) connect(ctx context.Context) error {
 	for range batchClients {
-		channel, err := q.openChannel(0)
+		channel, err := q.awaitChannel(ctx, 0)
 		if err != nil {
 			return err
 		}
@@ -94,7 +78,7 @@ func (q *rabbitQueue) startCluster(ctx context.Context) (err error) {
 
 	// Check that every node knows the queue, because a node that fails to join silently runs alone.
 	for i := range q.procs {
-		channel, err := q.openChannel(i)
+		channel, err := q.awaitChannel(ctx, i)
 		if err != nil {
 			return err
 		}
@@ -105,44 +89,17 @@ func (q *rabbitQueue) startCluster(ctx context.Context) (err error) {
 	return nil
 }
 
-// startNode starts node i and waits until it accepts connections. Later nodes join the first.
-func (q *rabbitQueue) startNode(ctx context.Context, i int) (err error) {
-	name := fmt.Sprintf("rabbit%d", i+1)
-	base := filepath.Join(q.dir, name)
-	config := []string{"listeners.tcp.1 = " + q.addrs[i], "queue_leader_locator = client-local"}
-	if i > 0 {
-		config = append(config, "cluster_formation.peer_discovery_backend = classic_config",
-			"cluster_formation.classic_config.nodes.1 = rabbit1@localhost", "cluster_formation.classic_config.nodes.2 = "+name+"@localhost")
-	}
-	if err := os.WriteFile(base+".conf", []byte(strings.Join(config, "\n")+"\n"), 0o644); err != nil {
-		return err
-	}
-
-	q.procs[i], err = process.Start(q.dir, name, []string{
-		"HOME=" + q.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + q.epmdPort, "ERL_CRASH_DUMP_SECONDS=0",
-		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + portOf(q.erlangAddrs[i]),
-		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
-		"RABBITMQ_MNESIA_BASE=" + base, "RABBITMQ_LOG_BASE=" + base, "RABBITMQ_LOGS=-",
-		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
-		"RABBITMQ_ALLOW_INPUT=1",
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {127,0,0,1}",
-	}, q.script)
-	if err != nil {
-		return err
-	}
-
-	err = process.Until(ctx, 2*time.Minute, func(context.Context) error {
-		_, err := q.openChannel(i)
+// awaitChannel is openChannel for a node that may still be starting.
+func (q *amqpQueue) awaitChannel(ctx context.Context, node int) (channel *amqp.Channel, err error) {
+	err = process.Until(ctx, time.Minute, func(context.Context) (err error) {
+		channel, err = q.openChannel(node)
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", name, err, q.procs[i].Logs())
-	}
-	return nil
+	return channel, err
 }
 
 // openChannel opens a new connection and returns a channel with publisher confirms.
-func (q *rabbitQueue) openChannel(node int) (*amqp.Channel, error) {
+func (q *amqpQueue) openChannel(node int) (*amqp.Channel, error) {
 	conn, err := amqp.Dial("amqp://" + q.addrs[node])
 	if err != nil {
 		return nil, err
@@ -156,7 +113,7 @@ func (q *rabbitQueue) openChannel(node int) (*amqp.Channel, error) {
 	return channel, channel.Confirm(false)
 }
 
-func (q *rabbitQueue) declareQueue(channel *amqp.Channel, name string) error {
+func (q *amqpQueue) declareQueue(channel *amqp.Channel, name string) error {
 	_, err := channel.QueueDeclare(name, true, false, false, false, amqp.Table{
 		"x-queue-type":                "quorum",
 		"x-quorum-initial-group-size": len(q.procs),
@@ -164,18 +121,18 @@ func (q *rabbitQueue) declareQueue(channel *amqp.Channel, name string) error {
 	return err
 }
 
-func (q *rabbitQueue) publishOne(ctx context.Context, worker, _ int) error {
+func (q *amqpQueue) publishOne(ctx context.Context, worker, _ int) error {
 	return publishConfirmed(ctx, q.channels[worker%batchClients], "orders", 1)
 }
 
-func (q *rabbitQueue) dialProducer(context.Context) (producer, error) {
+func (q *amqpQueue) dialProducer(context.Context) (producer, error) {
 	channel, err := q.openChannel(0)
 	conn := q.conns[len(q.conns)-1]
 	publish := func(ctx context.Context) error { return publishConfirmed(ctx, channel, "orders", 1) }
 	return producer{publish, func() { _ = conn.Close() }}, err
 }
 
-func (q *rabbitQueue) publishHundred(ctx context.Context, worker, _ int) error {
+func (q *amqpQueue) publishHundred(ctx context.Context, worker, _ int) error {
 	return publishConfirmed(ctx, q.channels[worker%batchClients], "orders", 100)
 }
 
@@ -198,9 +155,8 @@ func publishConfirmed(ctx context.Context, channel *amqp.Channel, queue string, 
 	return nil
 }
 
-// drainQueue uses push consumers, which are RabbitMQ's fast path, and acknowledges 100 messages with one
-// frame. The prefetch keeps the next 100 in flight.
-func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
+// drainQueue uses push consumers, which are RabbitMQ's fast path, with a prefetch of 200.
+func (q *amqpQueue) drainQueue(ctx context.Context, count int) (err error) {
 	const consumer = "bench"
 	var deliveries [batchClients]<-chan amqp.Delivery
 	for i, channel := range q.channels {
@@ -222,11 +178,11 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 			if !open {
 				return 0, amqp.ErrClosed
 			}
-			last[worker], unacked[worker] = delivery.DeliveryTag, (unacked[worker]+1)%100
+			last[worker], unacked[worker] = delivery.DeliveryTag, (unacked[worker]+1)%q.ackEvery
 			if unacked[worker] > 0 {
 				return 1, nil
 			}
-			return 1, delivery.Ack(true /* multiple */)
+			return 1, delivery.Ack(q.ackEvery > 1 /* multiple */)
 		}
 	})
 	if err != nil {
@@ -243,10 +199,10 @@ func (q *rabbitQueue) drainQueue(ctx context.Context, count int) (err error) {
 
 // killQueueLeader declares a new queue on the first node and kills that node, because AMQP does not
 // report the leader of an existing queue.
-func (q *rabbitQueue) killQueueLeader(ctx context.Context) (time.Duration, error) {
+func (q rabbitQueue) killQueueLeader(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	leader, err := q.openChannel(0)
+	leader, err := q.awaitChannel(ctx, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -275,15 +231,14 @@ func (q *rabbitQueue) killQueueLeader(ctx context.Context) (time.Duration, error
 	if err != nil {
 		return 0, err
 	}
-	return took, q.startNode(ctx, 0)
+	return took, q.cluster.StartNode(ctx, 0)
 }
 
-func (q *rabbitQueue) cpu() time.Duration { return totalCPU(q.procs) }
+func (q *amqpQueue) cpu() time.Duration { return totalCPU(q.procs) }
 
-func (q *rabbitQueue) close() {
-	killAll(append(q.procs, q.epmd))
+func (q *amqpQueue) close() {
+	q.stop()
 	for _, conn := range q.conns {
 		_ = conn.Close()
 	}
-	_ = os.RemoveAll(q.dir)
 }

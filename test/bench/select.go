@@ -36,6 +36,8 @@ func (s *settings) allParts() []part {
 		{"mq", s.compareWithJetStream, []string{"nekoq", "jetstream"}},
 		{"nats", s.measureCoreNATS, []string{"nekoq", "nats"}},
 		{"rabbitmq", s.compareWithRabbitMQ, []string{"nekoq", "rabbitmq"}},
+		{"amqp-memory", s.measureAMQPMemory, []string{"nekoq", "rabbitmq"}},
+		{"amqp-queues", s.measureTemporaryQueues, []string{"nekoq"}},
 		{"scale", s.measureQueueScale, []string{"nekoq"}},
 		{"naming", s.measureDiscovery, []string{"nekoq", "gin"}},
 		{"jobs", s.measureJobs, []string{"nekoq"}},

@@ -15,6 +15,9 @@ import (
 const (
 	// DefaultDeadMessages limits the dead letters of each group if the queue sets no message limit.
 	DefaultDeadMessages = 1_000_000
+	// defaultUnforwardedBytes limits the dead letters that a dead-letter exchange has not accepted. Their
+	// queue's owner expects them to be gone.
+	defaultUnforwardedBytes = 256 << 20
 	// DefaultDeadRetention is how long dead letters are kept by default, in milliseconds.
 	DefaultDeadRetention = 14 * 24 * 3600 * 1000
 	// Forever is the retention that keeps dead letters of any age. As a time it means never.
@@ -23,9 +26,12 @@ const (
 
 // deadOverLimit reports whether a group's dead letters exceed the queue's limits. These default to the
 // limits for live messages, but are counted separately.
-func (s *QueueSpec) deadOverLimit(count *Count) bool {
-	maxBytes := cmp.Or(s.DeadMaxBytes, s.MaxBytes)
-	return count.DeadListed > cmp.Or(s.DeadMaxMessages, s.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
+func (q *Queue) deadOverLimit(count *Count) bool {
+	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
+	if maxBytes == 0 && q.forwards() {
+		maxBytes = defaultUnforwardedBytes
+	}
+	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.

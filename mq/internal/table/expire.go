@@ -29,7 +29,7 @@ func timeToLive(tx *state.Tx, to target, m *Message) uint64 {
 		ttl = min(ttl, *q.MessageTTL)
 	}
 
-	if ttl < deliveryGrace && totalPrefetch(tx, to.group) > 0 {
+	if ttl < deliveryGrace && ConsumerCount(tx, to.group) > 0 {
 		return deliveryGrace
 	}
 	return ttl

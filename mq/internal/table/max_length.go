@@ -2,7 +2,6 @@ package table
 
 import (
 	"cmp"
-	"math"
 	"strconv"
 
 	"nekoq/services/errs"
@@ -47,13 +46,14 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 	if l.bytes > 0 {
 		l.bytes -= heldDataBytes(tx, group)
 	}
-	if l.credit = remaining(totalPrefetch(tx, group), remaining(count.Messages-l.messages, settled)); l.credit == 0 || l.messages == 0 {
+	prefetch, held := readUse(tx, group).Prefetch, remaining(count.Messages-l.messages, settled)
+	if l.credit = remaining(prefetch, held); l.credit == 0 || l.messages == 0 {
 		return l
 	}
 
 	scanReady(tx, group, func(_ slot, entry *Entry, _ *Hold) bool {
 		l.recent = entry.Time+deliveryGrace > wallOf(tx)
-		if !l.recent && l.credit > math.MaxUint32 { // a consumer without a limit has stalled
+		if !l.recent && prefetch >= unlimitedPrefetch { // a consumer without a limit has stalled
 			l.credit = 0
 			return false
 		}
@@ -63,9 +63,6 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 	})
 	return l
 }
-
-// totalPrefetch returns how many messages the AMQP consumers of a group may hold.
-func totalPrefetch(*state.Tx, uint64) uint64 { return 0 }
 
 // heldDataBytes returns the part of Count.DataBytes that is in flight or in a retry delay.
 func heldDataBytes(tx *state.Tx, group uint64) (bytes uint64) {

@@ -378,6 +378,11 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 		return s.deadLetter(at, entry, reason)
 	}
 
+	if hold.Lease != 0 && entry.Expires != 0 && entry.Expires <= s.wall && groupExists(s.tx, at.group) {
+		s.count(at.group).Expired++ // at once, because AMQP clients expect exact message counts
+		return s.deadLetter(at, entry, reasonExpired)
+	}
+
 	delay := s.p.Delay
 	if delay == ByQueue {
 		delay = s.queueAckTimeout(at, hold)

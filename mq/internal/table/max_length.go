@@ -247,11 +247,14 @@ func (e *eviction) dropHead(queue *Queue, group uint64) (err error) {
 	return err
 }
 
-// dropHeads calls dropHead for each group. The counters must have been written.
+// dropHeads calls dropHead for each group, or leaves that to the leader's loop. The counters must have been written.
 func (c *countCache) dropHeads(tx *state.Tx, now uint64) error {
 	evictor := eviction{tx: tx, now: now}
 	for _, g := range c.groups {
-		if err := evictor.dropHead(new(queueOf(tx, g.group)), g.group); err != nil {
+		queue := queueOf(tx, g.group)
+		if queue.dropsHead() && tx.OverBudget() {
+			tx.Put(Due, dueKey(now, dueOverflow, groupPrefix(g.group)), nil)
+		} else if err := evictor.dropHead(&queue, g.group); err != nil {
 			return err
 		}
 	}

@@ -180,6 +180,7 @@ func (t *transferOp) route(m *routedMessage) (_ *publishPlan, err error) {
 	m.id, t.next = t.next, t.next.Next()
 	plan.route(m)
 	t.cost += len(m.bytes) + len(m.targets)*(targetCost+len(m.topic))
+	t.cost += (len(m.message.AMQP.CC) + len(m.message.AMQP.BCC)) * targetCost // each key is routed
 	return plan, nil
 }
 

@@ -256,7 +256,7 @@ func TestSingleActiveConsumerHandsOverInOrder(t *testing.T) {
 func TestLostPermissionEndsConsumer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		token := b.addUser("ann", "read queue/q", "write queue/q")
+		token := b.addUser("ann", "allow read,write queue/q")
 		ch, conn := b.queueOfNumbers(2, nil), b.dialAs("ann", token)
 		getter := openChannel(t, conn)
 		held, _, err := getter.Get("q", false)
@@ -265,7 +265,7 @@ func TestLostPermissionEndsConsumer(t *testing.T) {
 		closed := s.NotifyClose(make(chan *amqp091.Error, 1))
 		require.Equal(t, "2", s.got())
 
-		b.setRules("ann", "read queue/q")
+		b.setRules("ann", "allow read queue/q")
 		requireException(t, wait.Receive(t, "channel.close", closed), 403, "access to queue 'q'")
 		closed = getter.NotifyClose(make(chan *amqp091.Error, 1))
 		require.NoError(t, held.Ack(false))

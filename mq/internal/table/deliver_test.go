@@ -148,10 +148,10 @@ func TestReplayOfLeasedHolds(t *testing.T) {
 			p.Topic = "t"
 			q.apply(KindPublish, p.Encode())
 		case 3, 4, 5:
-			waiter := Waiter{Lease: nodes[n].Lease, Consumers: r.Uint64N(3), Credit: 5}
+			waiter := Waiter{Lease: nodes[n].Lease, Consumers: r.Uint64N(3), Credit: 2}
 			held = append(held, receiptsOf(q.deliver(Deliver{Client: nodes[n], Waiter: &waiter, Overtake: r.IntN(4) == 0}, 2, 3).Taken)...)
 		case 6, 7:
-			some := r.IntN(len(held) + 1)
+			some := r.IntN(2) * r.IntN(len(held)+1)
 			q.apply(KindSettle, record.Encode(&Settle{Action: Action(r.IntN(6)), Receipts: held[some:]}))
 			held = held[:some]
 		case 8:

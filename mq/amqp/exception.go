@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/table"
 	"nekoq/services/errs"
 )
 
@@ -26,8 +27,13 @@ func exceptionOf(err error, m frame.Method) *frame.Exception {
 	if e, ok := errors.AsType[*frame.Exception](err); ok {
 		return &frame.Exception{Code: e.Code, Text: e.Text, Method: cmp.Or(e.Method, frame.IDOf(m))}
 	}
+
 	e := errs.From(err)
-	return &frame.Exception{Code: replyCode(e.Code), Text: e.Message, Method: frame.IDOf(m)}
+	code := replyCode(e.Code)
+	if table.IsLocked(err) {
+		code = frame.ResourceLocked
+	}
+	return &frame.Exception{Code: code, Text: e.Message, Method: frame.IDOf(m)}
 }
 
 func replyCode(code errs.Code) frame.Code {

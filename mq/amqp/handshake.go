@@ -42,7 +42,7 @@ func (l *Listener) serverProperties() content.Table {
 	var supported content.Table
 	for _, name := range []string{
 		"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
-		"connection.blocked", "authentication_failure_close", "per_consumer_qos", "direct_reply_to",
+		"connection.blocked", "authentication_failure_close", "per_consumer_qos", "direct_reply_to", "consumer_priorities",
 	} {
 		supported = supported.Append(name, content.Bool(true))
 	}

@@ -112,12 +112,14 @@ func TestTLSAndClientCertificates(t *testing.T) {
 		plain.write([]byte(frame.ProtocolHeader))
 		plain.expectClose(frame.AccessRefused, "amqps://")
 
-		for user, want := range map[string]error{"ann": nil, "nobody": amqp091.ErrCredentials} {
+		external := func(user string) error {
 			own, _ := ca.User(user)
 			b.tls = &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", Certificates: []tls.Certificate{own}}
 			_, err := b.tryDial(&amqp091.ExternalAuth{})
-			require.ErrorIs(t, err, want)
+			return err
 		}
+		require.NoError(t, external("ann"))
+		requireException(t, external("nobody"), 403, "")
 		require.Contains(t, b.clients(), "ann")
 
 		b.tls = &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost"}

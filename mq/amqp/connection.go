@@ -144,7 +144,7 @@ func (c *connection) finish() {
 	defer context.AfterFunc(c.reading, func() {
 		timeout := finishTimeout
 		if context.Cause(c.reading) == errShutdown {
-			timeout = DrainTimeout - closeTimeout
+			timeout = shutdownGrace - closeTimeout
 		}
 		sleep.For(c.ctx, timeout)
 		c.cancel()

@@ -234,6 +234,9 @@ func TestLostLeaseAndShutdownCloseConnections(t *testing.T) {
 		r.expectClose(frame.ConnectionForced, "lost contact with the cluster")
 
 		r = stopped.raw()
+		r.send(1, &frame.QueueDeclare{Exclusive: true})
+		expect[*frame.QueueDeclareOk](r)
+		c.Isolate(stopped.Node) // the shutdown cannot delete the queue
 		stopped.Stop()
 		r.expectClose(frame.ConnectionForced, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'")
 	})

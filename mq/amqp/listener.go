@@ -31,10 +31,14 @@ import (
 // Name identifies the listener in TLS settings, rules, the audit log and the list of clients.
 const Name = "amqp"
 
-// DrainTimeout is how long connections get to close during shutdown.
-const DrainTimeout = 5 * time.Second
+// DrainTimeout bounds Drain, which closes the connections and then revokes the node's lease.
+const DrainTimeout = shutdownGrace + 3*time.Second
 
-const acceptRetryDelay = 100 * time.Millisecond
+const (
+	// shutdownGrace is how long connections get to close.
+	shutdownGrace    = 5 * time.Second
+	acceptRetryDelay = 100 * time.Millisecond
+)
 
 var errShutdown = frame.ConnectionForced.Errorf("broker forced connection closure with reason 'shutdown'")
 
@@ -174,7 +178,7 @@ func (l *Listener) Drain(ctx context.Context) error {
 		c.fail(errShutdown)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, DrainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		for _, c := range l.connections() {

@@ -134,16 +134,8 @@ func (s *Service) Rules() []console.Rule {
 
 func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notice) {
 	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
-		usage := 0.0
-		messages, bytes := count.Used()
-		if queue.MaxMessages > 0 {
-			usage = float64(messages) / float64(queue.MaxMessages)
-		}
-		if queue.MaxBytes > 0 {
-			usage = max(usage, float64(bytes)/float64(queue.MaxBytes))
-		}
-
-		if usage < nearlyFullRatio || queue.DropOldest {
+		usage := usageOfRejectingLimits(&queue, &count)
+		if usage < nearlyFullRatio {
 			return
 		}
 
@@ -158,6 +150,33 @@ func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notic
 		notices = append(notices, notice)
 	})
 	return notices
+}
+
+// usageOfRejectingLimits returns the highest fraction that a group uses of a limit at which publishes are rejected.
+func usageOfRejectingLimits(queue *table.Queue, count *table.Count) (usage float64) {
+	consider := func(used, limit uint64) {
+		if limit > 0 {
+			usage = max(usage, float64(used)/float64(limit))
+		}
+	}
+
+	if !queue.DropOldest {
+		messages, bytes := count.Used()
+		consider(messages, queue.MaxMessages)
+		consider(bytes, queue.MaxBytes)
+	}
+
+	q := queue.AMQP
+	if q == nil || q.Overflow == table.DropHead {
+		return usage
+	}
+	if q.MaxLength != nil {
+		consider(count.Messages-count.Held, *q.MaxLength)
+	}
+	if q.MaxLengthBytes != nil && count.Held == 0 { // DataBytes includes unacknowledged messages, and the limit does not
+		consider(count.DataBytes, *q.MaxLengthBytes)
+	}
+	return usage
 }
 
 func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Notice) {

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/services/operation"
+	"nekoq/services/state"
 )
 
 const (
@@ -28,6 +29,7 @@ func (set consumerSet) add(c api.Consumer) {
 	key := [2]string{c.Group, c.Name}
 	old := set[key]
 	c.Waiting += old.Waiting
+	c.AMQP += old.AMQP
 	c.Unacknowledged += old.Unacknowledged
 	c.Nodes = union(old.Nodes, c.Nodes)
 	c.Addresses = union(old.Addresses, c.Addresses)
@@ -43,7 +45,8 @@ func union(a, b []string) []string {
 }
 
 // ListConsumers lists the consumers of a queue. It collects waiting consumers from every node, because
-// only their own node knows them, and reads unacknowledged messages from the replicated state.
+// only their own node knows them, and reads AMQP consumers and unacknowledged messages from the
+// replicated state.
 func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
 	if _, ok := s.topology().GetQueue(req.Queue); !ok {
 		return nil, notFound("queue", req.Queue)
@@ -53,7 +56,7 @@ func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersReque
 	s.addLocalConsumers(req.Queue, set)
 	if req.Node == "" {
 		s.addRemoteConsumers(ctx, req.Queue, set, list)
-		if err := s.addUnacknowledged(ctx, req.Queue, set, list); err != nil {
+		if err := s.addReplicated(ctx, req.Queue, set, list); err != nil {
 			return nil, err
 		}
 	}
@@ -117,7 +120,7 @@ func (s *Service) addRemoteConsumers(ctx context.Context, queue string, set cons
 	slices.Sort(list.Unreachable)
 }
 
-func (s *Service) addUnacknowledged(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
+func (s *Service) addReplicated(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
 	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return err
@@ -137,7 +140,7 @@ func (s *Service) addUnacknowledged(ctx context.Context, queue string, set consu
 			}
 			return true
 		})
-		if err != nil {
+		if err := cmp.Or(err, addAMQPConsumers(view, &g, set, list)); err != nil {
 			return err
 		}
 
@@ -146,6 +149,18 @@ func (s *Service) addUnacknowledged(ctx context.Context, queue string, set consu
 		}
 	}
 	return nil
+}
+
+func addAMQPConsumers(view *state.View, g *table.NamedGroup, set consumerSet, list *api.ConsumerList) error {
+	nodes, scanned := table.ListenerNodes(view), 0
+	return table.ScanConsumers(view, g.Number, func(c table.AMQPConsumer) bool {
+		if scanned++; scanned > maxListedConsumers {
+			list.Truncated = true
+			return false
+		}
+		set.add(api.Consumer{Group: g.Name, Name: c.Tag, AMQP: 1, Nodes: []string{nodes[c.Lease]}})
+		return true
+	})
 }
 
 // Peers reaches the other nodes of a cluster.

@@ -241,6 +241,12 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 		return nil, err
 	}
 
+	if req.IfRevision != nil && *req.IfRevision != 0 {
+		if err := s.applyAMQPDefaults(ctx, req, &spec); err != nil {
+			return nil, err
+		}
+	}
+
 	set := table.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if err := s.submitQueue(ctx, &set); err != nil {
 		return nil, err

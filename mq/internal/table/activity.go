@@ -1,6 +1,8 @@
 package table
 
 import (
+	"encoding/binary"
+
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -18,6 +20,16 @@ func ReadTotals(r state.Reader) map[uint64]Totals {
 		return true
 	})
 	return all
+}
+
+// ListenerNodes returns the node of each lease of an AMQP listener.
+func ListenerNodes(r state.Reader) map[uint64]string {
+	nodes := map[uint64]string{}
+	r.Scan(Listeners, nil, nil, func(node, lease []byte) bool {
+		nodes[binary.BigEndian.Uint64(lease)] = string(node)
+		return true
+	})
+	return nodes
 }
 
 // ScanHolds calls fn for each delivery record of a group until it returns false. unacknowledged

@@ -81,7 +81,7 @@ func (a *app) listQueues(ctx context.Context, c *client.Client, prefix string) e
 func (a *app) showQueue(q *client.Queue, err error) error {
 	return a.PrintResponse(err, q, func(t *output.Table) {
 		t.Row("name", q.Name)
-		limits := output.Count(q.MaxBytes, "byte")
+		limits := describeMaxBytes(q.MaxBytes)
 		if q.MaxMessages > 0 {
 			limits = output.Count(q.MaxMessages, "message") + ", " + limits
 		}
@@ -109,6 +109,13 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 			showGroups(t, []client.Queue{*q})
 		}
 	})
+}
+
+func describeMaxBytes(limit int64) string {
+	if limit == 0 {
+		return "any size"
+	}
+	return output.Count(limit, "byte")
 }
 
 func showAMQPQueue(t *output.Table, q *mqapi.AMQPQueue) {
@@ -143,7 +150,7 @@ func describeDeadLetterLimits(s *client.QueueSpec) string {
 	if limits.Retention > 0 {
 		age = "kept for " + limits.Retention.String()
 	}
-	return output.Count(limits.MaxMessages, "message") + ", " + output.Count(limits.MaxBytes, "byte") + "; " + age
+	return output.Count(limits.MaxMessages, "message") + ", " + describeMaxBytes(limits.MaxBytes) + "; " + age
 }
 
 func (a *app) queueCreate() *cobra.Command {

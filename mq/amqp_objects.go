@@ -51,6 +51,27 @@ func toAPIAMQPQueue(q *table.AMQPQueue) *api.AMQPQueue {
 	return out
 }
 
+// applyAMQPDefaults keeps an update from giving a declared queue the default limits of other queues.
+func (s *Service) applyAMQPDefaults(ctx context.Context, req *api.SetQueueRequest, spec *table.QueueSpec) error {
+	topology, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return err
+	}
+	current, _ := topology.GetQueue(req.Queue)
+	if current.AMQP == nil {
+		return nil
+	}
+
+	spec.MaxBytes = uint64(req.MaxBytes)
+	if req.MaxDeliveries == 0 {
+		spec.MaxDeliveries = current.MaxDeliveries
+	}
+	if req.DeadLetters == "" {
+		spec.DropDead = current.DropDead
+	}
+	return nil
+}
+
 // tableJSON returns t as a JSON object, or nil if it is empty.
 func tableJSON(t content.Table) json.RawMessage {
 	if len(t) == 0 {

@@ -76,6 +76,7 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, leases *leasetable.Ow
 	lease := grant.Apply(tx)
 	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
 	tx.Put(Listeners, node, leaseKey(lease.ID))
+	declareBuiltinExchanges(tx, cmd)
 	return record.Encode(&Client{Lease: lease.ID}), nil
 }
 

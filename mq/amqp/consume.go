@@ -166,17 +166,16 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 	return group.Number, err
 }
 
-// followPermissions closes the channel when the client may no longer consume from the queue.
+// followPermissions closes the channel when the client may no longer consume from the queue. After a
+// denial it checks again, because the client may have replaced the credential that expired.
 func (c *consumer) followPermissions() {
 	conn, demands := c.ch.conn, consumeDemands(c.queue)
-	unfollow := conn.follow(func(error) {
-		if err := conn.authorize(demands...); err != nil {
-			c.fail(err)
-		} else { // the client has replaced the credential that expired
-			c.followPermissions()
-		}
-	}, demands...)
+	unfollow := conn.follow(func(error) { c.followPermissions() }, demands...)
 	context.AfterFunc(c.ctx, unfollow)
+
+	if err := conn.authorize(demands...); err != nil {
+		c.fail(err)
+	}
 }
 
 // basicCancel leaves the consumer's deliveries with the channel.

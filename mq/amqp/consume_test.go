@@ -188,7 +188,8 @@ func TestConsumeRejections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		b.queueOfNumbers(0, nil)
-		b.subscribeWithPrefetch(0, nil)
+		_, err := b.subscribeWithPrefetch(0, nil).QueueDeclare("private", false, false, true /* exclusive */, false, nil)
+		require.NoError(t, err)
 		call(b, &api.SetQueue, &api.SetQueueRequest{Queue: "grouped"})
 		call(b, &api.SetGroup, &api.SetGroupRequest{Queue: "grouped", Group: "g"})
 		call(b, &api.SetQueue, &api.SetQueueRequest{Queue: "direct"})
@@ -202,6 +203,7 @@ func TestConsumeRejections(t *testing.T) {
 			text  string
 		}{
 			{"missing", nil, 404, "NOT_FOUND - no queue 'missing' in vhost '/'"},
+			{"private", nil, 405, "cannot obtain exclusive access"},
 			{"q", nil, 403, "in exclusive use"},
 			{"q", amqp091.Table{"x-priority": "high"}, 406, "invalid arg 'x-priority'"},
 			{"q", amqp091.Table{"x-stream-offset": "first"}, 406, "invalid arg 'x-stream-offset'"},
@@ -211,6 +213,9 @@ func TestConsumeRejections(t *testing.T) {
 			_, err := b.channel().Consume(c.queue, "", false, true /* exclusive */, false, false, c.args)
 			requireException(t, err, c.code, c.text)
 		}
+
+		_, _, err = b.channel().Get("private", true)
+		requireException(t, err, 405, "cannot obtain exclusive access")
 
 		consume := &frame.BasicConsume{Queue: "q", ConsumerTag: "c", NoWait: true}
 		r := b.raw()

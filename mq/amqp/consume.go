@@ -34,8 +34,9 @@ type connectionConsuming struct {
 // and the mutex of the connection's output.
 type channelConsuming struct {
 	// Only the worker uses these fields.
-	prefetch uint16 // for new consumers
-	settling []settlement
+	prefetch   uint16 // for new consumers
+	settling   []settlement
+	handedOver []<-chan struct{} // see handOverAcks
 
 	mu        sync.Mutex
 	consumers map[string]*consumer // by tag; only the worker changes it

@@ -36,6 +36,7 @@ type dispatcher struct {
 	refs     int              // guarded by listenerConsuming.mu
 	woken    chan struct{}
 	closed   chan struct{}
+	acks     ackBuffer
 
 	// busy is a lock for the remaining fields. It is held during a take, and is granted in order.
 	busy      chan struct{}
@@ -46,7 +47,6 @@ type dispatcher struct {
 	drained   bool        // the ready messages wait for their ordering keys
 	recheckAt time.Time   // when a hold with a deadline may end
 	turn      awaitedTurn
-	acking    sync.WaitGroup // the command that removes the messages of no-ack consumers
 }
 
 // awaitedTurn measures how long ready messages have waited for another node.
@@ -142,7 +142,11 @@ func (d *dispatcher) remove(c *consumer) {
 	}
 	d.listener.endHolds(d.session, table.Return, receipts)
 	c.unreserve(c.reserved)
-	d.acking.Wait()
+	d.acks.drain(d.ack)
+}
+
+func (d *dispatcher) ack(receipts []table.Receipt) {
+	d.listener.endHolds(d.session, table.Ack, receipts)
 }
 
 func (d *dispatcher) sortConsumers() {
@@ -154,8 +158,13 @@ func (d *dispatcher) sortConsumers() {
 // dispatch submits at most one take. If that fails for good, the consumers' channels get the error.
 func (d *dispatcher) dispatch() {
 	err := protect(d.takeAndSend)
+	if err == nil {
+		return
+	}
+
+	d.acks.drain(d.ack)
 	switch {
-	case err == nil || d.session.Context().Err() != nil:
+	case d.session.Context().Err() != nil:
 	case errs.From(err).Retryable() || errs.Has(err, errs.StorageFull):
 		d.timer.Reset(commandRetryDelay)
 	default:
@@ -172,8 +181,12 @@ func (d *dispatcher) takeAndSend() error {
 		}
 	}
 
+	hasAcks := !d.acks.isEmpty() // later ones may bring credit that the plan misses
 	take, receivers, err := d.plan()
 	if take == nil {
+		if hasAcks {
+			d.acks.drain(d.ack)
+		}
 		return err
 	}
 	defer func() {
@@ -182,7 +195,7 @@ func (d *dispatcher) takeAndSend() error {
 		}
 	}()
 
-	result, err := session.SubmitFor[table.Delivered](d.listener.asNode(), d.session, table.KindDeliver, take)
+	result, err := d.submit(take)
 	if err != nil {
 		return err
 	}
@@ -195,6 +208,18 @@ func (d *dispatcher) takeAndSend() error {
 	}
 	d.sortConsumers()
 	return d.send(&result.Taken, func(slot table.Delivery) *consumer { return receivers[slot.Worker] })
+}
+
+// submit applies a take and the buffered acknowledgements, in one command if they fit.
+func (d *dispatcher) submit(take *table.Deliver) (result table.Delivered, err error) {
+	d.acks.drain(func(receipts []table.Receipt) {
+		take.Acks = receipts[:min(len(receipts), table.MaxSettle)]
+		if result, err = session.SubmitFor[table.Delivered](d.listener.asNode(), d.session, table.KindDeliver, take); err == nil {
+			receipts = receipts[len(take.Acks):]
+		}
+		d.ack(receipts)
+	})
+	return result, err
 }
 
 // plan returns the next take, with credit reserved for it, or nil if there is nothing to do now.
@@ -342,13 +367,11 @@ func (d *dispatcher) resume(c *consumer) error {
 // send passes taken messages to their consumers. What cannot be sent now is added to consumer.unsent,
 // where it needs no memory for its content.
 func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *consumer) error {
-	var sentWithoutAck []table.Receipt
 	unread := taken.Slots
 	defer func() {
 		for _, slot := range unread {
 			receiver(slot).postpone(taken, slot)
 		}
-		d.ack(sentWithoutAck)
 	}()
 
 	view, _, err := d.listener.deps.Replica.View(d.listener.ctx, replica.Stale) // this node has applied the take
@@ -362,7 +385,8 @@ func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *con
 		if !c.offer(slot, receipt, entry, stored) {
 			c.postpone(taken, slot)
 		} else if c.noAck {
-			sentWithoutAck = append(sentWithoutAck, receipt)
+			d.acks.add(receipt)
+			d.wake()
 		}
 		unread = unread[slices.Index(unread, slot)+1:]
 		return nil
@@ -371,12 +395,4 @@ func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *con
 		unread = nil // they were removed from the queue
 	}
 	return err
-}
-
-// ack removes messages in the background, during the next take.
-func (d *dispatcher) ack(receipts []table.Receipt) {
-	if len(receipts) > 0 {
-		d.acking.Wait()
-		d.acking.Go(func() { d.listener.endHolds(d.session, table.Ack, receipts) })
-	}
 }

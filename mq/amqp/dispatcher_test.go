@@ -1,12 +1,16 @@
 package amqp_test
 
 import (
+	"errors"
+	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/amqp/internal/frame"
@@ -108,4 +112,89 @@ func TestDeathOfTheLeaderReturnsOnlyItsDeliveries(t *testing.T) {
 		require.Equal(t, "5*", heir.got())
 		c.Heal()
 	})
+}
+
+// An acknowledgement waits for at most the command in progress, and shares the next one with the take for its credit.
+func TestTakesOverlapWithSettlements(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const prefetch, windows, commit = 50, 20, 10 * time.Millisecond
+		c := startCluster(t)
+		leader := brokerOn(t, c.Leader())
+		leader.queueOfNumbers(prefetch*windows, nil)
+		c.Slow(leader.Node, commit/2)
+
+		s := leader.subscribeWithPrefetch(prefetch, nil)
+		start := time.Now()
+		for i := range prefetch * windows {
+			d := wait.Receive(t, "a delivery", s.deliveries)
+			require.Equal(t, strconv.Itoa(i+1), string(d.Body))
+			time.Sleep(10 * time.Microsecond)
+			require.NoError(t, d.Ack(false))
+		}
+
+		commitsPerWindow := float64(time.Since(start)) / float64(commit) / windows
+		t.Logf("%.2f commits for each window", commitsPerWindow)
+		require.Less(t, commitsPerWindow, 2.5)
+	})
+}
+
+func TestConsumersThatComeAndGoLoseNothing(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const messages = 200
+		c := startCluster(t)
+		ch := brokerOn(t, c.Leader()).queueOfNumbers(0, nil)
+		c.Slow(c.Leader(), time.Millisecond)
+
+		acked := make(chan string, 2*messages)
+		var clients sync.WaitGroup
+		for i := range 6 {
+			conn, r := brokerOn(t, c.Nodes[i%3]).dial(), rand.New(rand.NewPCG(1, uint64(i)))
+			clients.Go(func() {
+				for range 5 {
+					assert.NoError(t, consumeBriefly(conn, r, acked))
+				}
+			})
+		}
+		var want []string
+		for i := range messages {
+			want = append(want, strconv.Itoa(i))
+			publishBodies(t, ch, "", "q", want[i])
+			time.Sleep(time.Millisecond / 2)
+		}
+		clients.Wait()
+		close(acked)
+
+		require.NotEmpty(t, acked)
+		got := strings.Fields(strings.ReplaceAll(subscribeTo(t, ch, "", nil).got(), "*", ""))
+		for body := range acked {
+			got = append(got, body)
+		}
+		require.ElementsMatch(t, want, got)
+	})
+}
+
+// consumeBriefly acknowledges or requeues a few messages, and closes its channel with others in flight.
+func consumeBriefly(conn *amqp091.Connection, r *rand.Rand, acked chan<- string) error {
+	ch, err := conn.Channel()
+	if err == nil {
+		err = ch.Qos(r.IntN(4), 0, r.IntN(2) == 0)
+	}
+	if err != nil {
+		return err
+	}
+
+	deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
+	for left := r.IntN(20); left > 0 && err == nil; left-- {
+		select {
+		case d := <-deliveries:
+			if r.IntN(4) == 0 {
+				err = d.Reject(true)
+			} else {
+				err = d.Ack(false)
+				acked <- string(d.Body)
+			}
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return errors.Join(err, ch.Close())
 }

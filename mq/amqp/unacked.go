@@ -113,6 +113,10 @@ func (ch *channel) rollbackSettles() { ch.consuming.unsettle(0) }
 // restoreCredit lets the next take overlap with the command for the buffered settlements. It stops at a
 // requeue, because later messages must not overtake that one.
 func (ch *channel) restoreCredit() {
+	if len(ch.publishing.pending) == 0 { // otherwise the acknowledgements must not take effect before the publishes
+		ch.consuming.handOverAcks()
+	}
+
 	settling := ch.consuming.settling
 	if i := slices.IndexFunc(settling, func(s settlement) bool { return s.action == table.Retry }); i >= 0 {
 		settling = settling[:i]

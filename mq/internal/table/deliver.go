@@ -17,6 +17,7 @@ type Deliver struct {
 	Client    Client // only basic.get sets the Connection
 	Group     uint64 // the group in which the consumers were registered; 0 for basic.get
 	Receivers []Receiver
+	Acks      []Receipt // earlier deliveries of the group, which are acknowledged first
 
 	// Waiter is the node's entry for the waitlist, before this take. One without consumers leaves the
 	// list, and nil ignores it.
@@ -42,6 +43,7 @@ func (d *Deliver) Fields(c *record.Codec) {
 		c.Uint(&r.MaxMessages)
 		c.Uint(&r.MaxBytes)
 	})
+	record.List(c, &d.Acks, record.Struct[Receipt])
 	record.Optional(c, &d.Waiter, record.Struct[Waiter])
 	c.Bool(&d.Overtake)
 }
@@ -79,6 +81,9 @@ func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
+	if _, err := settleReceipts(tx, &Settle{Action: Ack, Receipts: p.Acks}, uint64(cmd.Time)/1e6); err != nil {
+		return nil, err
+	}
 	if group.Paused {
 		return record.Encode(&Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}), nil
 	}

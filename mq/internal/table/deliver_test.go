@@ -81,8 +81,9 @@ func TestLeasedHoldsEndOnlyWithTheirLease(t *testing.T) {
 
 func TestLeasedHoldsLeaveNoRows(t *testing.T) {
 	for name, end := range map[string]func(*leasedQueue, []Receipt){
-		"acknowledged": func(q *leasedQueue, r []Receipt) { q.do(KindSettle, &Settle{Receipts: r}) },
-		"expired":      func(q *leasedQueue, _ []Receipt) { q.open("a") },
+		"acknowledged":           func(q *leasedQueue, r []Receipt) { q.do(KindSettle, &Settle{Receipts: r}) },
+		"acknowledged in a take": func(q *leasedQueue, r []Receipt) { q.deliver(Deliver{Client: q.open("b"), Acks: r}) },
+		"expired":                func(q *leasedQueue, _ []Receipt) { q.open("a") },
 		"deleted": func(q *leasedQueue, _ []Receipt) {
 			q.do(KindDeleteQueue, &Named{Name: "q"})
 			q.open("a")

@@ -96,6 +96,7 @@ type publishBatch struct {
 	settled    map[uint64]uint64       // group → deliveries that the same command settles
 	wakeLeader bool                    // a timer is due soon
 
+	routing     Message // a copy of the message being routed, which would otherwise escape to the heap
 	lastQueues  []string
 	lastTargets []target
 }
@@ -252,8 +253,8 @@ func (p *publishPlan) route(m *routedMessage) {
 		}
 	}
 
-	message := m.message // only this copy escapes to the heap
-	for topic, queues := range p.topo.routes(p.name, message.RoutingKeys(), &message) {
+	p.routing = m.message
+	for topic, queues := range p.topo.routes(p.name, p.routing.RoutingKeys(), &p.routing) {
 		if m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m); len(m.targets) > 0 {
 			return
 		}

@@ -3,7 +3,6 @@ package simulation
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -66,9 +65,9 @@ func (l *eventLog) successes(workload string, start time.Duration) (times []time
 	return times
 }
 
-func (l *eventLog) summary() string {
+func (l *eventLog) summary(workloads []string) string {
 	text := fmt.Sprintf("successful operations in %s:", now().Round(time.Second))
-	for _, name := range slices.Sorted(maps.Keys(workloads)) {
+	for _, name := range workloads {
 		text += fmt.Sprintf(" %s=%d", name, len(l.successes(name, 0)))
 	}
 	all := l.format(func(e event) bool { return e.kind == detail })

@@ -58,13 +58,17 @@ type fault struct {
 // that they cause, and the longest outlast leases.
 func newSchedule(r *rand.Rand) (schedule []fault) {
 	for _, i := range r.Perm(len(faultClasses)) {
-		f := fault{faultClass: faultClasses[i], length: between(r, 500*time.Millisecond, 4*time.Second), rand: rand.New(rand.NewPCG(r.Uint64(), 0))}
-		if f.target == leaderOrFollower {
-			f.target = pick(r, leader, leader, follower)
-		}
-		schedule = append(schedule, f)
+		schedule = append(schedule, newFault(r, faultClasses[i]))
 	}
 	return schedule
+}
+
+func newFault(r *rand.Rand, class faultClass) fault {
+	f := fault{faultClass: class, length: between(r, 500*time.Millisecond, 4*time.Second), rand: rand.New(rand.NewPCG(r.Uint64(), 0))}
+	if f.target == leaderOrFollower {
+		f.target = pick(r, leader, leader, follower)
+	}
+	return f
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }

@@ -16,6 +16,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,6 +28,7 @@ import (
 	"nekoq/client"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -34,6 +36,7 @@ import (
 
 // Each function starts the clients of a workload, and returns the check that follows the last fault.
 var workloads = map[string]func(*workload) (check func()){
+	"amqp":      startAMQP,
 	"commands":  startCommands,
 	"discovery": startDiscovery,
 	"ids":       startIDs,
@@ -48,17 +51,29 @@ var workloads = map[string]func(*workload) (check func()){
 	"writes":    startWrites,
 }
 
-// TestSimulation runs three fixed seeds, or the one in NEKOQ_SEED.
+// scenario selects the workloads and the faults of a run.
+type scenario struct {
+	workloads []string
+	schedule  func(*rand.Rand) []fault
+}
+
+var everything = scenario{slices.Sorted(maps.Keys(workloads)), newSchedule}
+
 func TestSimulation(t *testing.T) {
-	seeds := []uint64{1, 2, 3}
-	if text := os.Getenv("NEKOQ_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		require.NoError(t, err, "NEKOQ_SEED")
-		seeds = []uint64{seed}
+	for _, seed := range seeds(t, 1, 2, 3) {
+		simulate(t, seed, everything)
 	}
-	for _, seed := range seeds {
-		simulate(t, seed)
+}
+
+// seeds returns the seed in NEKOQ_SEED, or else the fixed ones.
+func seeds(t *testing.T, fixed ...uint64) []uint64 {
+	text := os.Getenv("NEKOQ_SEED")
+	if text == "" {
+		return fixed
 	}
+	seed, err := strconv.ParseUint(text, 10, 64)
+	require.NoError(t, err, "NEKOQ_SEED")
+	return []uint64{seed}
 }
 
 // TestSimulationSoak runs random seeds for the time in NEKOQ_SOAK, or until one fails.
@@ -68,7 +83,7 @@ func TestSimulationSoak(t *testing.T) {
 		t.Skip("make soak runs it")
 	}
 	for start := time.Now(); time.Since(start) < soak && !t.Failed(); {
-		simulate(t, uint64(rand.Uint32()))
+		simulate(t, uint64(rand.Uint32()), everything)
 	}
 }
 
@@ -79,11 +94,12 @@ const (
 
 // simulation is the run of one seed.
 type simulation struct {
-	t       *testing.T
-	seed    uint64
-	cluster *nodes.Cluster
-	admin   *client.Client // for setup and checks; no fault affects its links
-	history *eventLog
+	t        *testing.T
+	seed     uint64
+	scenario scenario
+	cluster  *nodes.Cluster
+	admin    *client.Client // for setup and checks; no fault affects its links
+	history  *eventLog
 
 	// members is the cluster as clients see it. A new node takes the index of the one that it replaces.
 	members     [clusterSize]atomic.Pointer[nodes.Node]
@@ -95,14 +111,15 @@ type simulation struct {
 	load, services sync.WaitGroup // see actor.repeat and actor.serve
 }
 
-func simulate(t *testing.T, seed uint64) {
+func simulate(t *testing.T, seed uint64, scenario scenario) {
+	test := strings.TrimSuffix(t.Name(), "Soak")
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-		s := &simulation{seed: seed, history: &eventLog{}}
+		s := &simulation{seed: seed, scenario: scenario, history: &eventLog{}}
 		defer func() {
 			if t.Failed() {
 				s.history.print(t)
 				t.Logf("Seed %d failed. It fixes the faults, but not the order of goroutines, so run it several times:\n"+
-					"NEKOQ_SEED=%[1]d make test PACKAGES=./test/simulation TESTFLAGS='-run TestSimulation -count 20 -failfast'", seed)
+					"NEKOQ_SEED=%[1]d make test PACKAGES=./test/simulation TESTFLAGS='-run %s -count 20 -failfast'", seed, test)
 			}
 		}()
 		virtual.Test(t, s.run)
@@ -110,8 +127,9 @@ func simulate(t *testing.T, seed uint64) {
 }
 
 func (s *simulation) run(t *testing.T) {
+	s.t = t
 	s.cluster = nodes.NewCluster(t, nodes.Options{Nodes: clusterSize, Secure: true, Setup: s.configure})
-	s.t, s.admin = t, s.cluster.Client()
+	s.admin = s.cluster.Client()
 	for i, n := range s.cluster.Nodes {
 		s.members[i].Store(n)
 	}
@@ -119,7 +137,7 @@ func (s *simulation) run(t *testing.T) {
 	t.Cleanup(s.stopLoad)
 
 	var running []*workload
-	for _, name := range slices.Sorted(maps.Keys(workloads)) {
+	for _, name := range s.scenario.workloads {
 		w := &workload{TB: t, simulation: s, name: name}
 		w.check = workloads[name](w)
 		running = append(running, w)
@@ -127,7 +145,7 @@ func (s *simulation) run(t *testing.T) {
 
 	// Every workload must get further between any two faults, so that no check passes for lack of operations.
 	awaitProgress(running)
-	for _, f := range newSchedule(s.random("schedule")) {
+	for _, f := range s.scenario.schedule(s.random("schedule")) {
 		s.inject(f)
 		awaitProgress(running)
 	}
@@ -142,7 +160,7 @@ func (s *simulation) run(t *testing.T) {
 	for _, n := range hashes.Nodes {
 		assert.Equal(t, api.HashEqual, n.Verdict, "state hashes: %+v", hashes.Nodes)
 	}
-	t.Log(s.history.summary())
+	t.Log(s.history.summary(s.scenario.workloads))
 }
 
 // configure keeps Raft's default timeouts. It shortens the log and the leases of services, so that a fault of
@@ -151,6 +169,7 @@ func (s *simulation) configure(n *nodes.Node) {
 	n.Deps.Log = nodeLog{s.history, n.ID()}
 
 	cfg := &n.Config
+	cfg.AMQP.Listen = loopback.Addr(s.t)
 	cfg.Cluster.Raft.SnapshotLogBytes, cfg.Cluster.Raft.TrailingLogBytes = snapshotBytes, 0
 	cfg.Cluster.Raft.SegmentBytes, cfg.Cluster.Raft.CacheBytes = 64<<10, 64<<10
 	cfg.Pipelines.HeartbeatInterval, cfg.Pipelines.Lease = time.Second, 3*time.Second

@@ -129,6 +129,9 @@ func (ch *channel) run(t task) {
 	default:
 		ch.flushOrRaise()
 	}
+	if _, isAck := t.method.(*frame.BasicAck); !isAck {
+		ch.awaitAcks()
+	}
 	if ch.closed {
 		return
 	}

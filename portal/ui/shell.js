@@ -89,7 +89,7 @@ function Fresh() {
 // Foot: how fresh the page is, what runs, and the calls behind the page.
 function Foot() {
 	const {paths} = useLastCalls(), [copied, setCopied] = useState(false);
-	const curl = paths.map((path) => `curl '${location.origin}${path}'`).join('\n');
+	const curl = paths.map((path) => `curl '${location.origin}${path.replaceAll("'", '%27')}'`).join('\n');
 	const copy = async () => {
 		await navigator.clipboard.writeText(curl);
 		setCopied(true);

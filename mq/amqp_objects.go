@@ -62,7 +62,9 @@ func (s *Service) applyAMQPDefaults(ctx context.Context, req *api.SetQueueReques
 		return nil
 	}
 
-	spec.MaxBytes = uint64(req.MaxBytes)
+	if req.MaxBytes == 0 {
+		spec.MaxBytes = current.MaxBytes
+	}
 	if req.MaxDeliveries == 0 {
 		spec.MaxDeliveries = current.MaxDeliveries
 	}

@@ -5,9 +5,9 @@ import {Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
-const fields = (amqp) => [
+const fields = () => [
 	['ack_wait', t`Acknowledgement timeout`, '5s'], ['max_deliveries', t`Maximum delivery attempts`, '16'],
-	['ttl', t`Message TTL`, t`never`], ['max_messages', t`Maximum messages`, t`no limit`], ['max_bytes', t`Maximum bytes`, amqp ? t`no limit` : '1073741824'],
+	['ttl', t`Message TTL`, t`never`], ['max_messages', t`Maximum messages`, t`no limit`], ['max_bytes', t`Maximum bytes`, '1073741824'],
 	['dead_max_messages', t`Maximum dead letters`, t`same as maximum messages, or 1000000`], ['dead_max_bytes', t`Maximum bytes of dead letters`, t`same as maximum bytes`],
 	['dead_retention', t`Dead letter retention`, '336h'],
 	['description', t`Description`, ''],
@@ -31,7 +31,7 @@ export function Settings({queue, reload}) {
 	};
 
 	return html`<form onSubmit=${save}>${amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
-		${fields(amqp).map(([field, label, usual]) => html`<${Field} label=${label}>
+		${fields().map(([field, label, usual]) => html`<${Field} label=${label}>
 			<input class=${field === 'description' ? '' : 'mono'} value=${changed[field] ?? now[field] ?? ''} placeholder=${usual} onInput=${(e) => set(field, e.target.value)} /><//>`)}
 		<${Field} label=${t`When the queue is full`}><select value=${changed.when_full ?? now.when_full} onChange=${(e) => set('when_full', e.target.value)}>
 			<option value="refuse">${t`reject new messages`}</option><option value="drop_oldest">${t`drop the oldest messages`}</option></select><//>

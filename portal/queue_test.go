@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -79,4 +80,20 @@ func TestQueueShowsRatesConsumersAndBindings(t *testing.T) {
 	page.WaitFor(`document.querySelectorAll('.list tbody tr').length === 9`)
 	require.Empty(t, portaltest.Eval[[]string](page, `[...document.querySelectorAll('.list td:first-child .mono')]
 		.filter((e) => e.getBoundingClientRect().height > 30).map((e) => e.innerText)`))
+}
+
+func TestQueueNamesStayText(t *testing.T) {
+	t.Parallel()
+	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler { return h })
+	for _, name := range []string{"a/b?c#d%2F <b>", ".."} { // the newer one is listed first
+		path := "/v1/mq/queues/" + url.PathEscape(name)
+		server.Do("PUT", path, "{}")
+		server.Do("POST", path+"/messages", `{"messages": [{"text": "Hello World"}]}`)
+
+		page := server.Open("/portal/messages", portaltest.Look{Width: 900, Height: 900})
+		page.WaitFor(`document.querySelector('.list a.mono') !== null`)
+		portaltest.Eval[bool](page, `(document.querySelector('.list a.mono').click(), true)`)
+		page.WaitFor(`document.body.innerText.includes('Hello World')`)
+		require.Equal(t, name, portaltest.Eval[string](page, `document.querySelector('h1.mono').textContent`))
+	}
 }

@@ -53,7 +53,7 @@ var withoutScenario = map[string]string{
 
 	"it is one acknowledged write of fixed content, though it may become visible later; producers poll for check-backs": `
 		config: publish publish_drafts import
-		mq: publish send prepare`,
+		mq: publish send enqueue prepare`,
 
 	"it routes messages within the cluster, where each reader is authorised; a blocked route would lose the messages of others": `
 		mq: topic_set queue_set bind`,

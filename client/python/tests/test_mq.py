@@ -28,6 +28,18 @@ def test_round_trip(client: nekoq.Client, name: str) -> None:
     assert queue_counts(client, name)["acked"] == 4
 
 
+def test_enqueue_to_any_name(client: nekoq.Client, name: str) -> None:
+    for target in ("..", f"{name}/a b?c#%2F"):
+        client.mq.create_queue(target, ack_wait=LONG)
+        sent = client.mq.enqueue(target, "hello")
+
+        received = queue.Queue[nekoq.Message]()
+        with client.mq.consume(target, received.put):
+            message = received.get(timeout=PATIENCE)
+        assert (message.id, message.key) == (sent, target)
+        client.mq.delete_queue(target)
+
+
 def test_other_kinds_of_topic(nekoq_client: nekoq.Client, name: str) -> None:
     nekoq_client.call("mq-topic-set", {"topic": f"{name}-log", "kind": "log"})
     nekoq_client.call("mq-topic-set", {"topic": name, "level": "at_most_once"})

@@ -21,6 +21,16 @@ it("delivers text, bytes and headers", async ({ client, name }) => {
   assert.deepEqual([messages[0].key, messages[0].headers, messages[3].json()], ["a.b", { traceparent }, [1]]);
 });
 
+it("enqueues once to a queue with any name", async ({ client, proxied, proxy, name }) => {
+  const queue = `${name}/../a b?c#%2F`;
+  await client.mq.createQueue(queue);
+  proxy.lose = ["/messages"];
+  const id = await proxied.mq.enqueue(queue, "hello");
+
+  const { messages } = await client.call("mq-peek", { queue });
+  assert.deepEqual(messages.map((message) => [message.id, message.key]), [[id, queue]]);
+});
+
 it("reports mistakes in a consumer at once", async ({ client, name }) => {
   await assert.rejects(client.mq.consume(name, () => {}), NotFoundError);
   await assert.rejects(client.mq.consume(name, () => {}, { concurrency: 0 }), /concurrency is 0/);

@@ -148,6 +148,14 @@ func TestNewRulesWaitForClusterVersion2(t *testing.T) {
 	}
 }
 
+func TestViaAMQPWaitsForClusterVersion3(t *testing.T) {
+	role := command.Command{Kind: KindRoleSet, Payload: record.Encode(&RoleRules{Name: "r", Rules: []string{"allow read queue via amqp"}})}
+	results := replay.Check(t, Register, []command.Command{state.SetClusterVersion(2), role, state.SetClusterVersion(3), role}).Results
+	if !errs.Has(results[1].Err, errs.VersionTooOld) || results[3].Err != nil {
+		t.Errorf("before the upgrade: %v; after it: %v", results[1].Err, results[3].Err)
+	}
+}
+
 func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 	reg := state.NewRegistry()
 	Register(reg)

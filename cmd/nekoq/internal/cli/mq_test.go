@@ -110,3 +110,16 @@ func TestPublishReportsLinesDroppedAsDuplicates(t *testing.T) {
 	require.Zero(t, r.code, r.errOut)
 	require.Contains(t, r.errOut, "dropped 1 duplicate")
 }
+
+func TestQueueWithControlCharactersInItsName(t *testing.T) {
+	const name = "a/b.\x1b[2J"
+	s := mqTerminal(t)
+	require.NotContains(t, s.mq("", "queues", "create", name), "\x1b")
+	s.mq("", "pub", "--queue", name, "hello")
+	require.Contains(t, s.mq("", "sub", name, "-n", "1"), `"a/b.\x1b[2J" hello`)
+	require.Contains(t, s.run("", "mq", "pub", "--queue", name, "x", "--delay", "1s").errOut, "need a topic")
+
+	cells := strings.Fields(s.mq("", "bind", "orders", name, "-H", "region=eu"))
+	s.mq("", "unbind", "orders", name, "--id", cells[len(cells)-1])
+	require.NotContains(t, s.mq("", "bindings"), "region")
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/table"
 	"nekoq/services/replica"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -197,4 +198,22 @@ func consumeBriefly(conn *amqp091.Connection, r *rand.Rand, acked chan<- string)
 		}
 	}
 	return errors.Join(err, ch.Close())
+}
+
+func TestMethodsActAfterEarlierAcks(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		leader := brokerOn(t, c.Leader())
+		leader.queueOfNumbers(1, nil)
+		s := leader.subscribeWithPrefetch(1, nil)
+		require.Equal(t, "1", s.got())
+		c.Slow(leader.Node, 10*time.Millisecond)
+
+		require.NoError(t, s.last.Ack(false))
+		require.NoError(t, s.Qos(1, 0, false)) // it needs no command
+		view, _, err := leader.App.Replica().View(t.Context(), replica.Stale)
+		require.NoError(t, err)
+		defer view.Release()
+		require.Empty(t, table.ListNonEmptyGroups(view))
+	})
 }

@@ -19,8 +19,8 @@ import (
 // The leader is killed repeatedly while clients write unique values and permissions keep changing.
 func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 	parallelUnlessSoaking(t)
-	c := startCluster(t, 3)
-	stopChanges := c.alternatePermissions()
+	c := startCluster(t, 3, process.WithAMQP)
+	stopChanges, requireConfirmed := c.alternatePermissions(), c.publishWithConfirms()
 	stop, h := c.writers(64), c.record("hot", 6)
 	end := time.Now().Add(soak(t, 25*time.Second))
 	kills := 0
@@ -40,6 +40,7 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 	h.requireLinearizable(t)
 	c.allReady()
 	a.requireOnAllNodes(c)
+	requireConfirmed()
 	c.requireEqualHashes()
 	require.GreaterOrEqual(t, kills, 5)
 }
@@ -66,11 +67,11 @@ func TestSoakFrozenLeader(t *testing.T) {
 	c.requireEqualHashes()
 }
 
-// All three nodes are repeatedly killed at once, and no acknowledged write is lost.
+// All three nodes are repeatedly killed at once, and no acknowledged write or confirmed message is lost.
 func TestSoakAllKilledAtOnce(t *testing.T) {
 	parallelUnlessSoaking(t)
-	c := startCluster(t, 3)
-	stop := c.writers(32)
+	c := startCluster(t, 3, process.WithAMQP)
+	stop, requireConfirmed := c.writers(32), c.publishWithConfirms()
 	for range 3 {
 		pause(t.Context(), 1500*time.Millisecond)
 		for _, n := range c.nodes {
@@ -84,6 +85,7 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 	pause(t.Context(), time.Second)
 	a := stop()
 	a.requireOnAllNodes(c)
+	requireConfirmed()
 	c.requireEqualHashes()
 }
 

@@ -34,7 +34,8 @@ func TestAMQPSurvives50KillsAndPartitions(t *testing.T) {
 		for _, i := range r.Perm(50) {
 			f := newFault(r, classes[i%len(classes)])
 			if i < len(classes) {
-				f.length = 9 * time.Second // outlasts the lease of a listener
+				// The clients reconnect and hold deliveries, and then the fault outlasts their listener's lease.
+				f.calm, f.length = 4*time.Second, 10*time.Second
 			}
 			faults = append(faults, f)
 		}
@@ -181,7 +182,7 @@ func subscribe(ch *amqp.Channel, prefetch int) (<-chan amqp.Delivery, error) {
 	return ch.Consume(amqpQueue, "", false, false, false, false, nil)
 }
 
-// visit keeps temporary queues and one delivery for long enough to meet a fault, and releases neither.
+// visit keeps temporary queues and one delivery briefly or through several faults, and releases neither.
 func (f *amqpFlow) visit(a *actor, ch *amqp.Channel, unique string) error {
 	queues, err := f.declareTemporary(ch, temporaryPrefix+unique)
 	if err != nil {
@@ -193,7 +194,7 @@ func (f *amqpFlow) visit(a *actor, ch *amqp.Channel, unique string) error {
 	}
 
 	held := &hold{}
-	for end := now() + between(a.rand, time.Second, 25*time.Second); now() < end && !f.w.stopping.Load(); {
+	for end := now() + pick(a.rand, 2*time.Second, time.Minute); now() < end && !f.w.stopping.Load(); {
 		select {
 		case d, open := <-deliveries:
 			if open {

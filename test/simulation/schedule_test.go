@@ -49,6 +49,7 @@ var faultClasses = []faultClass{
 
 type fault struct {
 	faultClass
+	calm   time.Duration // before it begins
 	length time.Duration
 	rand   *rand.Rand
 	node   *nodes.Node // chosen when the fault begins, since roles change
@@ -75,6 +76,7 @@ func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 // inject runs a fault and repairs it.
 func (s *simulation) inject(f fault) {
+	time.Sleep(f.calm)
 	switch f.target {
 	case leader:
 		f.node = s.cluster.Leader()

@@ -8,7 +8,6 @@ import (
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table"
 	"nekoq/services/auth"
-	"nekoq/services/replica"
 )
 
 type listenerPublishing struct {
@@ -134,20 +133,18 @@ func (c *connection) checkPublishesTo(exchange string) error {
 	if err := c.authorize(onExchange(auth.Write, exchange)); err != nil {
 		return err
 	}
-	if c.listener.checkDestination(exchange) == nil {
+	if checkDestination(c.listener.localTopology(), exchange) == nil {
 		return nil
 	}
 
-	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Linearizable)
+	topology, err := c.topology()
 	if err != nil {
 		return err
 	}
-	view.Release()
-	return c.listener.checkDestination(exchange)
+	return checkDestination(topology, exchange)
 }
 
-func (l *Listener) checkDestination(name string) error {
-	topology := l.deps.Replica.Current(table.IndexTopology).(*table.Topology)
+func checkDestination(topology *table.Topology, name string) error {
 	switch topic, exists := topology.GetTopic(name); {
 	case !exists:
 		return notFound("exchange", name)

@@ -23,12 +23,13 @@ type RabbitMQ struct {
 
 	script, dir string
 	erlangAddrs []string
+	env         []string
 	epmd        *Process // Erlang's name server
 	epmdPort    string
 }
 
-// StartRabbitMQ starts a cluster that keeps its files in dir.
-func StartRabbitMQ(ctx context.Context, script, dir string, nodes int) (*RabbitMQ, error) {
+// StartRabbitMQ starts a cluster that keeps its files in dir. The nodes get env as additional variables.
+func StartRabbitMQ(ctx context.Context, script, dir string, nodes int, env ...string) (*RabbitMQ, error) {
 	if _, err := exec.LookPath(script); err != nil {
 		return nil, fmt.Errorf("%w: install rabbitmq-server with .ci/deps", err)
 	}
@@ -38,7 +39,7 @@ func StartRabbitMQ(ctx context.Context, script, dir string, nodes int) (*RabbitM
 	}
 	r := &RabbitMQ{
 		Addrs: addrs[:nodes], Nodes: make([]*Process, nodes),
-		script: script, dir: dir, erlangAddrs: addrs[nodes : 2*nodes], epmdPort: portOf(addrs[2*nodes]),
+		script: script, dir: dir, env: env, erlangAddrs: addrs[nodes : 2*nodes], epmdPort: portOf(addrs[2*nodes]),
 	}
 
 	if err := os.WriteFile(filepath.Join(dir, ".erlang.cookie"), []byte(rand.Text()), 0o400); err != nil {
@@ -73,7 +74,7 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 		return err
 	}
 
-	r.Nodes[i], err = Start(r.dir, name, []string{
+	r.Nodes[i], err = Start(r.dir, name, append([]string{
 		"HOME=" + r.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + r.epmdPort, "ERL_CRASH_DUMP_SECONDS=0",
 		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
 		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
@@ -81,7 +82,7 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
 		"RABBITMQ_ALLOW_INPUT=1",
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {127,0,0,1}",
-	}, r.script)
+	}, r.env...), r.script)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 
@@ -241,7 +242,10 @@ func removeConsumer(tx *state.Tx, key []byte) (err error) {
 	}
 	use.write(tx, group, queue.Expires())
 	emitReady(tx, group)
-	return err
+
+	// The queue may have spared messages for this consumer.
+	evictor := eviction{tx: tx, now: wallOf(tx)}
+	return cmp.Or(err, evictor.dropHead(&queue, group))
 }
 
 func (a *AMQPConsumer) delete(tx *state.Tx, key []byte) {

@@ -230,6 +230,9 @@ func TestLengthLimitsSpareWhatConsumersWillTake(t *testing.T) {
 	b.drain()
 	b.expect("stalled", "d")
 	require.Zero(t, b.Rows(Due))
+
+	b.do(KindRemoveConsumers, &RemoveConsumers{Client: b.client, Numbers: []uint64{1}})
+	b.expect("limited", "d")
 }
 
 func TestDeadLettersThatCannotBeForwardedStayWithTheirQueue(t *testing.T) {

@@ -345,25 +345,22 @@ func (p *publishPlan) addToCount(count *Count, size uint64) {
 // execute writes the planned messages, and then enforces the limits of the queues that evict messages and
 // of the topic's retention.
 func (p *publishPlan) execute() *Published {
-	p.store()
+	for i := range p.messages {
+		p.store(&p.messages[i])
+	}
+	p.addToStream()
 	p.counts.write(p.tx, p.due == 0)
 	p.finish(&eviction{tx: p.tx, now: p.wall})
 	return &p.result
 }
 
-// store writes the planned messages, but not the counters.
-func (p *publishPlan) store() {
-	for i := range p.messages {
-		m := &p.messages[i]
-		p.recordUniqueID(m)
-		if p.due > 0 {
-			p.storeDelayed(m)
-		} else {
-			p.write(m)
-		}
-	}
-	if p.due == 0 && p.topic.Stream != nil {
-		p.addToStream()
+// store writes a planned message, but not the counters.
+func (p *publishPlan) store(m *routedMessage) {
+	p.recordUniqueID(m)
+	if p.due > 0 {
+		p.storeDelayed(m)
+	} else {
+		p.write(m)
 	}
 }
 
@@ -390,6 +387,10 @@ func (p *publishPlan) keeps(m *routedMessage) bool {
 }
 
 func (p *publishPlan) addToStream() {
+	if p.due > 0 || p.topic.Stream == nil {
+		return
+	}
+
 	arrivals := make([]arrival, len(p.messages))
 	for i := range p.messages {
 		m := &p.messages[i]

@@ -111,9 +111,16 @@ type transferOp struct {
 
 	plans      []*publishPlan // in order of first use
 	byExchange map[string]*publishPlan
+	admitted   []plannedMessage // in order of publication
 	next       ID
 	cost       int // estimate of what store will spend
 	fullQueue  string
+}
+
+// plannedMessage is plan.messages[index].
+type plannedMessage struct {
+	plan  *publishPlan
+	index int
 }
 
 func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
@@ -220,14 +227,18 @@ func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome
 			t.fullQueue = cmp.Or(t.fullQueue, queueNameOf(t.tx, to.group))
 		}
 	}
+	t.admitted = append(t.admitted, plannedMessage{plan, len(plan.messages)})
 	plan.add(m)
 	return outcome, nil
 }
 
-// store writes the planned messages and the counters.
+// store writes the planned messages and the counters. The order matters for those that die on arrival.
 func (t *transferOp) store() {
+	for _, m := range t.admitted {
+		m.plan.store(&m.plan.messages[m.index])
+	}
 	for _, plan := range t.plans {
-		plan.store()
+		plan.addToStream()
 	}
 	t.counts.write(t.tx, true /* ready */)
 }

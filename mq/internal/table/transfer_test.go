@@ -208,6 +208,16 @@ func TestLengthLimitsCountReadyMessages(t *testing.T) {
 	}
 }
 
+func TestMessagesThatDieOnArrivalKeepTheirOrderAcrossExchanges(t *testing.T) {
+	b := newTransferBroker(t)
+	b.queue("instant", deadLetteringTo("r", AMQPQueue{MessageTTL: new(uint64(0))}))
+	b.bindToAll("instant")
+
+	b.transfer(plainBodies("", "instant", "a"), plainBodies("all", "", "b"), plainBodies("", "instant", "c"))
+	b.drain()
+	b.expect("r", "a", "b", "c")
+}
+
 func TestLengthLimitsSpareWhatConsumersWillTake(t *testing.T) {
 	b := newTransferBroker(t)
 	b.queue("limited", AMQPQueue{MaxLength: new(uint64(1))})

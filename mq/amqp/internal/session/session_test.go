@@ -15,6 +15,7 @@ import (
 	leases "nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/replica"
+	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/virtual"
@@ -27,9 +28,12 @@ const (
 	tallies   state.TableID = 0x17f
 )
 
-func start(t *testing.T) *cluster.Cluster {
+func start(t *testing.T) *cluster.Cluster { return startWithDisks(t, nil) }
+
+func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *cluster.Cluster {
 	c := cluster.New(t, cluster.Options{
-		Nodes: 3,
+		Nodes: 3, FreeBytes: freeBytes,
+		Config: func(_ string, c *raftnode.Config) { c.DiskReserveBytes, c.DiskCheckInterval = 1<<20, 100*time.Millisecond },
 		Register: func(reg *state.Registry) {
 			table.Register(reg)
 			table.RegisterLeases(reg, leases.Register(reg))
@@ -122,6 +126,24 @@ func TestAnIsolatedNodeGivesUpBeforeItsLeaseExpires(t *testing.T) {
 			return err
 		})
 		require.True(t, hasLease(t, leader, s))
+	})
+}
+
+func TestAFollowerWithAFullDiskLosesItsLease(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var full sync.Map
+		node := startWithDisks(t, func(id string) (int64, error) {
+			if _, isFull := full.Load(id); isFull {
+				return 0, nil
+			}
+			return 1 << 40, nil
+		}).Followers()[0]
+		_, s := join(t, node)
+
+		full.Store(node.ID, true)
+		time.Sleep(2 * time.Second)
+		_, err := s.Submit(replica.Essential(t.Context()), kindTally, []byte("a"))
+		require.True(t, errs.Has(err, errs.SessionExpired), err)
 	})
 }
 

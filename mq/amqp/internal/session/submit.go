@@ -37,7 +37,7 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 	for start, maybeApplied := time.Now(), false; ; {
 		res, err := replica.Submit(ctx, l.Replica, kind, payload)
 		if err == nil {
-			return res.Data, nil
+			return res.Data, l.awaitApplied(res.Revision)
 		}
 
 		failure, timedOut := errs.From(err), time.Since(start) > retryTimeout
@@ -56,6 +56,20 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 
 		if !sleep.For(ctx, delay.Next()) {
 			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// awaitApplied waits until this node's state has a revision. A follower with a full disk forwards essential
+// commands without waiting for that, and would take messages that it cannot read. If it stays behind, its
+// renewals wait here too, so it loses the lease and its clients move to another node.
+func (l *lease) awaitApplied(revision uint64) error {
+	for {
+		if _, applied := l.Replica.Written(); applied >= revision {
+			return nil
+		}
+		if !sleep.For(l.ctx, 5*time.Millisecond) {
+			return context.Cause(l.ctx)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 type Config struct {
 	MaxMessageBytes int64         `koanf:"max_message_bytes" doc:"Maximum size of a message including its headers, in bytes."`
 	MaxPublishBytes int64         `koanf:"max_publish_bytes" doc:"Maximum total size of the messages in one publish request, in bytes."`
-	PublishRate     int64         `koanf:"publish_rate" live:"true" doc:"Maximum messages per second that this node stores, so that a flood of messages cannot slow down key writes. Excess publishes wait up to half a second and are then rejected with too_many_requests. 0 means no limit."`
-	PublishBytes    int64         `koanf:"publish_bytes_rate" live:"true" doc:"Maximum message bytes per second that this node stores. Excess publishes wait up to half a second and are then rejected with too_many_requests. 0 means no limit."`
+	PublishRate     int64         `koanf:"publish_rate" live:"true" doc:"Maximum messages per second that this node stores, so that a flood of messages cannot slow down key writes. Excess publishes wait up to half a second and are then rejected with too_many_requests; AMQP publishes keep waiting. 0 means no limit."`
+	PublishBytes    int64         `koanf:"publish_bytes_rate" live:"true" doc:"Maximum message bytes per second that this node stores. Excess publishes wait up to half a second and are then rejected with too_many_requests; AMQP publishes keep waiting. 0 means no limit."`
 	MaxWait         time.Duration `koanf:"max_wait" doc:"Maximum time that a request may wait for messages."`
 	Tick            time.Duration `koanf:"tick" doc:"Interval at which the leader checks for new delays and TTLs. A delay or TTL shorter than this may be handled late by the difference."`
 	MetricsSeries   int           `koanf:"metrics_series" doc:"Maximum consumer groups, and maximum topics, that have their own series in /metrics, in name order. The rest are summed under the name (others)."`

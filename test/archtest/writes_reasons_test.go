@@ -13,7 +13,7 @@ const (
 	offline        = "it works on a stopped node, which does not start on unfinished work"
 	retry          = "it writes again only if the attempt before had no effect"
 	readOnlyTxn    = "the earlier transactions only read"
-	conversation   = "each delivery, report or heartbeat stands alone"
+	conversation   = "each message, delivery, report or heartbeat stands alone"
 	background     = "it is background work, which the next round completes"
 )
 
@@ -31,6 +31,7 @@ var writesTwice = map[string]string{
 	"services/backup.Files.Restore":        "it works in a directory of its own, which a failure removes",
 
 	// Everything is checked first, and an error says what was done.
+	"mq/amqp.connection.purgeQueue":                     inParts,
 	"mq.Service.Seek":                                   inParts,
 	"mq.Service.commitParts":                            inParts,
 	"mq.Service.submitInBatches":                        inParts,
@@ -71,6 +72,7 @@ var writesTwice = map[string]string{
 	"services/access.Service.logInExternal":             "the first write copies what the identity provider says of the user",
 	"naming.Service.registerForHost":                    "it fails only if it has registered nothing",
 	"numgen.Service.Append":                             "a generator is created on first use, after the request has been checked",
+	"mq/amqp/internal/session.grant":                    "the lease is empty, and expires if the client session cannot be opened",
 	"mq/broker.Door.prepareForMQTT":                     "the first write sets up a stream that all MQTT clients share",
 	"mq/broker.bridge.claimClientID":                    "the first write sets up a stream that all MQTT clients share",
 	"warehouse/etcd.Door.MemberRemove":                  "the first write records that the member has started, which is true either way",
@@ -93,6 +95,7 @@ var writesTwice = map[string]string{
 	// Only one write takes effect.
 	"cmd/nekoq/internal/cli/auth.app.logInByDevice": retry,
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
+	"mq/amqp/internal/session.Manager.Join":         retry,
 	"mq/broker.setExternalStream":                   retry,
 	"services/peer.Service.changeSecurityAsLeader":  retry,
 	"services/reseal.ChangeRow":                     retry,
@@ -119,6 +122,13 @@ var writesTwice = map[string]string{
 	"hosts/uplink.session.sendHeartbeats":                 conversation,
 	"hosts/uplink.session.serve":                          conversation,
 	"mq.subscription.Next":                                conversation,
+	"mq/amqp.channel.basicCancel":                         conversation,
+	"mq/amqp.channel.basicGet":                            conversation,
+	"mq/amqp.channel.basicPublish":                        conversation,
+	"mq/amqp.channel.flush":                               conversation,
+	"mq/amqp.channel.flushSettles":                        conversation,
+	"mq/amqp.connection.handshake":                        conversation,
+	"mq/amqp.connection.read":                             conversation,
 	"mq/grpcapi.service.deliver":                          conversation,
 	"scheduling.Service.Poll":                             conversation,
 	"services/lease.Service.renew":                        conversation,

@@ -3,6 +3,7 @@ package table
 import (
 	"testing"
 
+	"nekoq/mq/internal/content"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -21,7 +22,7 @@ func TestFormats(t *testing.T) {
 	named := EncodeMessage(&Message{UniqueID: "u2"})
 	twice := Publish{Topic: "orders", Producer: "shop", Messages: [][]byte{named, named}}
 	first := ID{Revision: 8}
-	formats.Check(t, register, []formats.Command{
+	formats.Check(t, register, append([]formats.Command{
 		{Kind: KindSetTopic, Payload: record.Encode(&SetTopic{Name: "orders", Spec: TopicSpec{
 			Level: ExactlyOnce, MaxMessageBytes: 1000, DedupeWindow: 2000, OrderBy: "header:kind", KeepAge: 3000, KeepBytes: 4000, KeepMessages: 5,
 			Producers: []string{"shop"}, Description: "sales",
@@ -91,5 +92,43 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: KindSetWebhookWithOptions, Payload: record.Encode(&SetWebhook{Queue: "calls", Webhook: Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	})
+	}, amqpSamples()...))
+}
+
+func amqpSamples() []formats.Command {
+	client := Client{Lease: 1<<62 | 48<<10, Connection: 2} // the lease that revision 48 grants
+	arguments := content.Table{}.Append("team", content.Int(1))
+	binding := Binding{Topic: "orders", Queue: "calls"}
+	return []formats.Command{
+		{Kind: KindOpenListener, Payload: record.Encode(&OpenListener{Node: "n1", TTL: 5000})},
+		{Kind: KindDeclareExchange, Payload: record.Encode(&DeclareExchange{"by.header", Exchange{
+			Type: HeadersExchange, Durable: true, AutoDelete: true, Internal: true, Alternate: "other",
+		}})},
+		{Kind: KindChangeBinding, Payload: record.Encode(&ChangeBinding{Client: client, Topic: "by.header", Queue: "calls", Key: "k", Arguments: arguments})},
+		{Kind: KindChangeBinding, Payload: record.Encode(&ChangeBinding{Topic: "orders", ToTopic: "by.header", Key: "#"})},
+		{Kind: KindDeleteExchange, Payload: record.Encode(&DeleteExchange{Name: "by.header"})},
+		{Kind: KindBind, Payload: record.Encode(&binding)},
+		{Kind: KindUnbindByID, Payload: record.Encode(&UnbindByID{Topic: "orders", Queue: "calls", ID: binding.ID()})},
+		{Kind: KindDeclareQueue, Payload: record.Encode(&DeclareQueue{Name: "jobs.a", Client: client, MaxDeliveries: 3, Definition: &AMQPQueue{
+			Durable: true, Arguments: arguments, MessageTTL: new(uint64(4000)), Expires: 500_000, MaxLength: new(uint64(6)), MaxLengthBytes: new(uint64(700)),
+			Overflow: RejectPublishDLX, MaxPriority: 8, SingleActive: true, DeadLetterExchange: new("dead"), DeadLetterKey: new("key"),
+		}})},
+		{Kind: KindDeclareQueue, Payload: record.Encode(&DeclareQueue{Name: "own", Client: client, Definition: &AMQPQueue{AutoDelete: true, Owner: client}})},
+		{Kind: KindAddConsumer, Payload: record.Encode(&AddConsumer{"jobs.a", AMQPConsumer{ConsumerID: ConsumerID{client, 3}, Tag: "a", Prefetch: 4, Priority: -5}})},
+		{Kind: KindAddConsumer, Payload: record.Encode(&AddConsumer{"own", AMQPConsumer{ConsumerID: ConsumerID{client, 4}, Exclusive: true}})},
+		{Kind: KindRemoveConsumers, Payload: record.Encode(&RemoveConsumers{client, []uint64{3}})},
+		{Kind: KindDeleteQueueIf, Payload: record.Encode(&DeleteQueueIf{Name: "jobs.a", Client: client, Unused: true})},
+		{Kind: KindDeclareQueue, Payload: record.Encode(declarationOf(client, "tiny", deadLetteringTo("calls", AMQPQueue{MaxLengthBytes: new(uint64(1))})))},
+		{Kind: KindTransfer, Payload: record.Encode(&Transfer{
+			Atomic: true, Settles: []Settle{{Queue: "tiny"}},
+			Messages: encodeBodies("", "tiny", propertiesWithHeader("BCC", content.Array(content.String("k"))), "a", "b"),
+		})},
+		{Kind: KindCome, Payload: record.Encode(&FireTimers{Now: 1_800_000_100_000})}, // forwards a dead letter
+		{Kind: KindDeliver, Payload: record.Encode(&Deliver{
+			Queue: "tiny", Client: client, Receivers: []Receiver{{Name: "c", MaxMessages: 2, MaxBytes: 3000}},
+			Acks: []Receipt{{Group: 5, ID: ID{8, 1}, Token: 9}}, Waiter: &Waiter{Lease: client.Lease, Priority: -1, Consumers: 2, Credit: 9}, Overtake: true,
+		})},
+		{Kind: KindCloseClient, Payload: record.Encode(&client)},
+		{Kind: KindOpenListener, Payload: record.Encode(&OpenListener{Node: "n1", TTL: 5000})}, // releases the delivery
+	}
 }

@@ -33,7 +33,9 @@ func start(t *testing.T) *cluster.Cluster { return startWithDisks(t, nil) }
 func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *cluster.Cluster {
 	c := cluster.New(t, cluster.Options{
 		Nodes: 3, FreeBytes: freeBytes,
-		Config: func(_ string, c *raftnode.Config) { c.DiskReserveBytes, c.DiskCheckInterval = 1<<20, 100*time.Millisecond },
+		Config: func(_ string, c *raftnode.Config) {
+			c.DiskReserveBytes, c.DiskCheckInterval = 1<<20, 100*time.Millisecond
+		},
 		Register: func(reg *state.Registry) {
 			table.Register(reg)
 			table.RegisterLeases(reg, leases.Register(reg))

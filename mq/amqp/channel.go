@@ -3,11 +3,15 @@ package amqp
 import (
 	"context"
 	"sync"
+	"time"
 
 	"nekoq/mq/amqp/internal/frame"
 )
 
-// channel runs its methods in order on a worker goroutine, which exists only while the inbox is not empty.
+// workerLinger is how long a worker waits for more methods. A new goroutine for each would grow its stack each time.
+const workerLinger = 100 * time.Millisecond
+
+// channel runs its methods in order on a worker goroutine, which exists only while the channel is in use.
 type channel struct {
 	conn   *connection
 	number uint16
@@ -19,7 +23,7 @@ type channel struct {
 
 	inboxMu sync.Mutex
 	inbox   []task
-	working bool
+	arrived chan struct{} // wakes the worker; nil without one
 
 	// closed says that the channel has released its resources, and discards methods and output. The worker
 	// sets it under the mutex of the connection's output.
@@ -90,24 +94,43 @@ func (ch *channel) enqueue(t task) {
 	defer ch.inboxMu.Unlock()
 
 	ch.inbox = append(ch.inbox, t)
-	if !ch.working {
-		ch.working = true
+	if ch.arrived == nil {
+		ch.arrived = make(chan struct{}, 1)
 		go ch.work()
+	}
+	if len(ch.inbox) == 1 {
+		signal(ch.arrived)
 	}
 }
 
-// takeInbox empties the inbox. If it returns nil, the worker must exit.
-func (ch *channel) takeInbox() (tasks []task) {
+// signal wakes the receiver of a channel with a buffer of one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// takeInbox waits for tasks and empties the inbox. If it returns nil, the worker must exit.
+func (ch *channel) takeInbox(idle *time.Timer) (tasks []task) {
+	idle.Reset(workerLinger)
+	select {
+	case <-ch.arrived:
+	case <-idle.C:
+	}
+
 	ch.inboxMu.Lock()
 	defer ch.inboxMu.Unlock()
-
-	tasks, ch.inbox, ch.working = ch.inbox, nil, ch.inbox != nil
+	if tasks, ch.inbox = ch.inbox, nil; tasks == nil {
+		ch.arrived = nil
+	}
 	return tasks
 }
 
 // work flushes once for all publishes and settlements that arrived during the previous flush.
 func (ch *channel) work() {
-	for tasks := ch.takeInbox(); tasks != nil; tasks = ch.takeInbox() {
+	idle := time.NewTimer(workerLinger)
+	for tasks := ch.takeInbox(idle); tasks != nil; tasks = ch.takeInbox(idle) {
 		cost := 0
 		for _, t := range tasks {
 			cost += t.cost

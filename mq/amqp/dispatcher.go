@@ -92,12 +92,7 @@ func (d *dispatcher) release() {
 func (d *dispatcher) lock()   { d.busy <- struct{}{} }
 func (d *dispatcher) unlock() { <-d.busy }
 
-func (d *dispatcher) wake() {
-	select {
-	case d.woken <- struct{}{}:
-	default:
-	}
-}
+func (d *dispatcher) wake() { signal(d.woken) }
 
 func (d *dispatcher) run() {
 	defer d.events.Close()

@@ -130,11 +130,7 @@ func (in *input) release(n int) {
 	in.mu.Lock()
 	in.memory.add(-n)
 	in.mu.Unlock()
-
-	select {
-	case in.freed <- struct{}{}:
-	default:
-	}
+	signal(in.freed)
 }
 
 // addIncomplete records that n reserved bytes began to belong to an incomplete message, or ceased to.

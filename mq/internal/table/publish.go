@@ -283,7 +283,7 @@ func (b *publishBatch) findTargets(queues []string) []target {
 	var targets []target
 	for _, name := range queues {
 		queue, _ := b.topo.GetQueue(name)
-		for _, g := range b.topo.groupsOf(name) {
+		for g := range withPrefix(b.topo.groups, name+"\x00") {
 			targets = append(targets, target{group: g.Number, queue: &queue, consumer: g.Consumer})
 		}
 	}

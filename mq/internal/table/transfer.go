@@ -109,9 +109,9 @@ type transferOp struct {
 	publishBatch
 	atomic bool
 
-	plans      []*publishPlan // in order of first use
-	byExchange map[string]*publishPlan
-	admitted   []plannedMessage // in order of publication
+	plans      []*publishPlan          // in order of first use
+	byExchange map[string]*publishPlan // the plans after the first, which is usually the only one
+	admitted   []plannedMessage        // in order of publication
 	next       ID
 	cost       int // estimate of what store will spend
 	fullQueue  string
@@ -124,17 +124,17 @@ type plannedMessage struct {
 }
 
 func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
-	return &transferOp{
-		publishBatch: publishBatch{tx: tx, topo: topology(tx), wall: wall, settled: map[uint64]uint64{}},
-		byExchange:   map[string]*publishPlan{},
-		next:         ID{Revision: tx.Next()},
-	}
+	return &transferOp{publishBatch: publishBatch{tx: tx, topo: topology(tx), wall: wall}, next: ID{Revision: tx.Next()}}
 }
 
 func (t *transferOp) overBudget() bool { return t.cost >= state.CommandBudget }
 
 // checkSize rejects a command with too many messages or receipts, and counts the receipts of each group.
 func (t *transferOp) checkSize(p *Transfer) error {
+	if len(p.Settles) > 0 {
+		t.settled = map[uint64]uint64{}
+	}
+
 	receipts, mayDie := 0, Settle{Action: Reject}
 	for _, s := range p.Settles {
 		receipts += len(s.Receipts)
@@ -170,18 +170,38 @@ func (t *transferOp) publish(encoded []byte) (_ Outcome, err error) {
 	return t.admit(plan, &m)
 }
 
+// planFor returns the plan of an exchange, and creates it on first use.
+func (t *transferOp) planFor(exchange string) (*publishPlan, error) {
+	if len(t.plans) > 0 && t.plans[0].name == exchange {
+		return t.plans[0], nil
+	}
+	if plan := t.byExchange[exchange]; plan != nil {
+		return plan, nil
+	}
+
+	plan, err := t.newPlan(exchange, "" /* producer */)
+	if errs.Has(err, errs.NotFound) {
+		return nil, NoExchange(exchange)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	switch t.plans = append(t.plans, plan); len(t.plans) {
+	case 1:
+	case 2:
+		t.byExchange = map[string]*publishPlan{exchange: plan}
+	default:
+		t.byExchange[exchange] = plan
+	}
+	return plan, nil
+}
+
 // route sets the ID and the targets of a message, and returns the plan of its exchange.
-func (t *transferOp) route(m *routedMessage) (_ *publishPlan, err error) {
-	exchange := m.message.AMQP.Exchange
-	plan := t.byExchange[exchange]
-	if plan == nil {
-		if _, ok := t.topo.GetTopic(exchange); !ok && exchange != DefaultExchange {
-			return nil, NoExchange(exchange)
-		}
-		if plan, err = t.newPlan(exchange, "" /* producer */); err != nil {
-			return nil, err
-		}
-		t.plans, t.byExchange[exchange] = append(t.plans, plan), plan
+func (t *transferOp) route(m *routedMessage) (*publishPlan, error) {
+	plan, err := t.planFor(m.message.AMQP.Exchange)
+	if err != nil {
+		return nil, err
 	}
 
 	m.id, t.next = t.next, t.next.Next()

@@ -102,7 +102,8 @@ func (w mqWiring) amqpAddress() string {
 func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	deps := amqp.Deps{
 		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
-		Auth: w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Admit: func() error { return w.maintenance.Admit("mq.") },
+		Auth:  w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 		Logger: w.log, Metrics: w.metrics,
 	}

@@ -139,6 +139,9 @@ func (c *connection) open() error {
 		return exceptionOf(frame.NotAllowed.Errorf("vhost %s not found; NekoQ has only the vhost '%s'", m.VirtualHost, virtualHost), m)
 	}
 
+	if err := c.listener.deps.Admit(); err != nil {
+		return c.exception(err, m)
+	}
 	if c.session, err = c.listener.sessions.Join(c.reading); err != nil {
 		return c.exception(err, m)
 	}

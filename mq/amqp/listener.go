@@ -49,6 +49,7 @@ type Deps struct {
 	Events  watch.Source
 	Peers   replyto.Peers // nil in LocalSwitch
 	Door    *doors.Door
+	Admit   func() error // fails while the node is in maintenance
 
 	Auth auth.Authorizer
 	// Identify authenticates the value of an Authorization header.

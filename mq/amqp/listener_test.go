@@ -3,6 +3,7 @@ package amqp_test
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -10,6 +11,7 @@ import (
 	"nekoq/mq/amqp"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/server"
+	maintenance "nekoq/services/maintenance/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -62,5 +64,27 @@ func TestClientsAreRefusedUntilAllNodesAreUpgraded(t *testing.T) {
 		expect[*frame.ConnectionTune](r)
 		r.send(0, &frame.ConnectionTuneOk{}, &frame.ConnectionOpen{VirtualHost: "/"})
 		r.expectClose(frame.NotImplemented, "cluster version 3 is required for AMQP")
+	})
+}
+
+func TestMaintenanceRejectsOnlyNewConnections(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := brokerOn(t, startCluster(t).Nodes[0])
+		setMaintenance := func(on bool) {
+			call(b, &maintenance.Set, &maintenance.SetRequest{ID: b.Config.Node.ID, On: on})
+			time.Sleep(15 * time.Second) // longer than the listener's lease
+		}
+		ch := b.channel()
+
+		setMaintenance(true)
+		r := b.rawSocket().logIn(b.login())
+		expect[*frame.ConnectionTune](r)
+		r.send(0, &frame.ConnectionTuneOk{}, &frame.ConnectionOpen{VirtualHost: "/"})
+		r.expectClose(frame.ConnectionForced, "is in maintenance")
+		declareQueue(t, ch, "work", nil)
+		publishBodies(t, ch, "", "work", "a")
+
+		setMaintenance(false)
+		require.Equal(t, []string{"a"}, drainQueue(t, b.channel(), "work"))
 	})
 }

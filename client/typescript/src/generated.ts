@@ -66,6 +66,41 @@ export type ErrorCode =
   | "not_ready"
   | "idempotency_key_reused";
 
+export interface AMQPBinding {
+  /** An object with the arguments of the binding. */
+  arguments?: unknown;
+  /** direct matches the key literally, fanout matches every message, topic has the wildcards * and #, and headers matches the arguments. */
+  type?: "direct" | "fanout" | "topic" | "headers";
+}
+
+export interface AMQPListener {
+  /** Address that clients connect to. Absent if the listener is off. */
+  address?: string;
+  /** ID of the node. */
+  node: string;
+}
+
+export interface AMQPQueue {
+  /** An object with the arguments as declared. */
+  arguments?: unknown;
+  /** Whether it is deleted when its last AMQP consumer leaves. */
+  auto_delete?: boolean;
+  /** Exchange that receives the dead letters. Empty is the default exchange. */
+  dead_letter_exchange?: string;
+  /** Whether it was declared durable. Every queue is replicated. */
+  durable?: boolean;
+  /** Whether it belongs to one connection, and is deleted when that closes. */
+  exclusive?: boolean;
+  /** Maximum number of ready messages. */
+  max_length?: number;
+  /** Maximum size of the bodies of the ready messages, in bytes. */
+  max_length_bytes?: number;
+  /** Time after which a ready message expires. */
+  message_ttl?: string;
+  /** Behaviour at these two limits: drop-head, reject-publish or reject-publish-dlx. */
+  overflow?: string;
+}
+
 export interface AccessKey {
   /** Who created the key. */
   actor?: string;
@@ -741,8 +776,14 @@ export interface BegunTask {
 export interface Binding {
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: set if the binding matches by the rules of AMQP. */
+  amqp?: AMQPBinding;
+  /** Topic that receives the messages in place of a queue. Only AMQP clients create such bindings. */
+  destination?: string;
   /** Headers that a message must also have. */
   headers?: Record<string, string>;
+  /** In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match. */
+  id?: string;
   /** Pattern that the routing key must match, such as order.* or order.>. Empty matches every key. */
   key?: string;
   /** Whether a message must match all of the headers or any of them. Default all. */
@@ -978,7 +1019,7 @@ export interface ClaimList {
 export interface Client {
   /** Client address. */
   address: string;
-  /** Listener of the connection: native, etcd, grpc or nats. */
+  /** Listener of the connection: native, etcd, grpc, nats or amqp. */
   door: string;
   /** User name, or anonymous. */
   name: string;
@@ -1221,6 +1262,8 @@ export interface ConfigSettingsBody {
 export interface Consumer {
   /** Client addresses of the consumer, where known. Maximum 10. */
   addresses?: string[];
+  /** Number of AMQP consumers with this name. */
+  amqp?: number;
   /** Consumer group. Empty for the default group. */
   group: string;
   /** Name that the consumer sends as member. Empty for consumers without a name. */
@@ -1690,6 +1733,17 @@ export interface EnableRequest {
   password?: string;
 }
 
+export interface Exchange {
+  /** Whether it is deleted with its last binding. */
+  auto_delete?: boolean;
+  /** Whether it was declared durable. Every exchange is replicated and survives restarts. */
+  durable?: boolean;
+  /** Whether it receives messages only from other exchanges. */
+  internal?: boolean;
+  /** Exchange type: direct, fanout, topic or headers. */
+  type: string;
+}
+
 export interface Facts {
   /** Address under which the host's apps are registered in discovery. */
   address?: string;
@@ -2007,7 +2061,7 @@ export interface HistoryList {
 }
 
 export interface Holder {
-  /** Time remaining until the message can be redelivered. */
+  /** Time remaining until the message can be redelivered. 0s for an AMQP consumer, which has no deadline. */
   left: string;
   /** Name of the consumer. */
   member?: string;
@@ -3266,6 +3320,11 @@ export interface MqDeleted {
   revision: number;
 }
 
+export interface MqEnqueueBody {
+  /** Messages to publish, from 1 to 1,000, without key and id. */
+  messages: NewMessage[];
+}
+
 export interface MqFinishBody {
   /** IDs of the prepared messages. */
   ids: string[];
@@ -3348,10 +3407,12 @@ export interface MqMessage {
   order?: string;
   /** Earlier failed delivery attempts. */
   past?: Attempt[];
-  /** Priority from 0 to 9. */
+  /** Priority of the message. */
   priority?: number;
   /** Producer group of a prepared message. */
   producer?: string;
+  /** In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP. */
+  properties?: unknown;
   /** Time at which the message was published. */
   published?: string;
   /** Receipt for this delivery, used to ack, retry, extend, reject or release the message. */
@@ -3360,7 +3421,7 @@ export interface MqMessage {
   reply_to?: string;
   /** Message body, if it is valid UTF-8. */
   text?: string;
-  /** Name of the topic. */
+  /** Name of the topic. Empty if the message was published straight to a queue. */
   topic: string;
   /** Deduplication ID set by the producer. */
   unique_id?: string;
@@ -3739,9 +3800,9 @@ export interface NewMessage {
   headers?: Record<string, string | string[]>;
   /** Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate. */
   id?: string;
-  /** Routing key that bindings are matched against: dot-separated words, such as order.created. */
+  /** Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes. */
   key?: string;
-  /** Priority from 0 to 9. Higher priorities are delivered first. */
+  /** Priority from 0 to 9, or to 255 for an AMQP exchange or queue. Higher priorities are delivered first. */
   priority?: number;
   /** Subject to send the reply to. */
   reply_to?: string;
@@ -4320,6 +4381,8 @@ export interface Queue {
   ack_wait?: string;
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it. */
+  amqp?: AMQPQueue;
   /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
@@ -5847,6 +5910,8 @@ export interface Topic {
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Declaration of a topic that is an AMQP exchange. An update keeps it. */
+  exchange?: Exchange;
   /** Retention period of messages for replay, whether or not they were consumed. */
   keep_age?: string;
   /** Maximum bytes retained for replay. */
@@ -8037,6 +8102,14 @@ export type MetricsInput = Record<string, never>;
 
 export type MetricsOutput = string;
 
+/** Get the address of the AMQP listener. */
+export interface MqAmqpGetInput {
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+}
+
+export type MqAmqpGetOutput = AMQPListener;
+
 /** Send a request to all consumers of a group and gather the replies. */
 export interface MqAskInput {
   /** Name of the queue. */
@@ -8061,8 +8134,14 @@ export type MqAskOutput = CallAnswer;
 export interface MqBindInput {
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: set if the binding matches by the rules of AMQP. */
+  amqp?: AMQPBinding;
+  /** Topic that receives the messages in place of a queue. Only AMQP clients create such bindings. */
+  destination?: string;
   /** Headers that a message must also have. */
   headers?: Record<string, string>;
+  /** In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match. */
+  id?: string;
   /** Pattern that the routing key must match, such as order.* or order.>. Empty matches every key. */
   key?: string;
   /** Whether a message must match all of the headers or any of them. Default all. */
@@ -8180,6 +8259,16 @@ export interface MqDelayedListInput {
 }
 
 export type MqDelayedListOutput = MessageList;
+
+/** Publish messages straight to a queue. */
+export interface MqEnqueueInput {
+  /** Name of the queue. */
+  queue: string;
+  /** Messages to publish, from 1 to 1,000, without key and id. */
+  messages: NewMessage[];
+}
+
+export type MqEnqueueOutput = Published;
 
 /** Commit or roll back prepared messages. */
 export interface MqFinishInput {
@@ -8377,7 +8466,7 @@ export type MqQueueListOutput = QueueList;
 
 /** Create or update a queue. */
 export interface MqQueueSetInput {
-  /** Name of the queue: letters, digits, _ and -. */
+  /** Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -. */
   queue: string;
   /** Update the queue only if it is at this revision. 0 requires that the queue does not exist. */
   if_revision?: number;
@@ -8473,7 +8562,7 @@ export interface MqSendInput {
   key?: string;
   /** Deduplication ID: a message with the same ID within the topic's dedupe_window is ignored. For a CloudEvent, it defaults to the event's source and id. For a batch, it identifies the request, so that every event is stored once. */
   id?: string;
-  /** Priority from 0 to 9. Higher priorities are delivered first. */
+  /** Priority from 0 to 9, or to 255 for an AMQP exchange. Higher priorities are delivered first. */
   priority?: string;
   /** Time to live of the message, such as 1h. */
   ttl?: string;
@@ -8585,7 +8674,7 @@ export type MqTopicListOutput = TopicList;
 
 /** Create or update a topic. */
 export interface MqTopicSetInput {
-  /** Name of the topic: letters, digits, _ and -. */
+  /** Name of the topic: up to 255 bytes of UTF-8. NATS, MQTT, at_most_once and event logs need up to 128 letters, digits, _ and -. */
   topic: string;
   /** Update the topic only if it is at this revision. 0 requires that the topic does not exist. */
   if_revision?: number;
@@ -8631,6 +8720,10 @@ export interface MqUnbindInput {
   updated?: string;
   /** Author of the last change, as listener:principal. */
   actor?: string;
+  /** In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match. */
+  id?: string;
+  /** Topic that receives the messages in place of a queue. Only AMQP clients create such bindings. */
+  destination?: string;
 }
 
 export type MqUnbindOutput = MqDeleted;
@@ -10819,6 +10912,7 @@ export interface Operations {
   "logs-find": { request: LogsFindInput; response: LogsFindOutput };
   "logs-otlp": { request: LogsOtlpInput; response: LogsOtlpOutput };
   "metrics": { request: MetricsInput; response: MetricsOutput };
+  "mq-amqp-get": { request: MqAmqpGetInput; response: MqAmqpGetOutput };
   "mq-ask": { request: MqAskInput; response: MqAskOutput };
   "mq-bind": { request: MqBindInput; response: MqBindOutput };
   "mq-binding-list": { request: MqBindingListInput; response: MqBindingListOutput };
@@ -10828,6 +10922,7 @@ export interface Operations {
   "mq-dead-delete": { request: MqDeadDeleteInput; response: MqDeadDeleteOutput };
   "mq-dead-list": { request: MqDeadListInput; response: MqDeadListOutput };
   "mq-delayed-list": { request: MqDelayedListInput; response: MqDelayedListOutput };
+  "mq-enqueue": { request: MqEnqueueInput; response: MqEnqueueOutput };
   "mq-finish": { request: MqFinishInput; response: MqFinishOutput };
   "mq-group-delete": { request: MqGroupDeleteInput; response: MqGroupDeleteOutput };
   "mq-group-set": { request: MqGroupSetInput; response: MqGroupSetOutput };
@@ -11137,6 +11232,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "logs-find": { method: "GET", path: "/v1/logs", pathParams: [], queryParams: ["service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait", "attributes"], body: null, idempotencyKey: false, streams: false },
   "logs-otlp": { method: "POST", path: "/v1/logs", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "metrics": { method: "GET", path: "/metrics", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "mq-amqp-get": { method: "GET", path: "/v1/mq/amqp", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-ask": { method: "POST", path: "/v1/mq/queues/{queue}/ask", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-bind": { method: "POST", path: "/v1/mq/bindings", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-binding-list": { method: "GET", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
@@ -11146,6 +11242,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-dead-delete": { method: "POST", path: "/v1/mq/queues/{queue}/dead/delete", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-dead-list": { method: "GET", path: "/v1/mq/queues/{queue}/dead", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-delayed-list": { method: "GET", path: "/v1/mq/delayed", pathParams: [], queryParams: ["limit", "page_token", "topic", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-enqueue": { method: "POST", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-finish": { method: "POST", path: "/v1/mq/topics/{topic}/prepared/{outcome}", pathParams: ["topic", "outcome"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-group-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "mq-group-set": { method: "PUT", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -11173,7 +11270,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-topic-get": { method: "GET", path: "/v1/mq/topics/{topic}", pathParams: ["topic"], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-topic-list": { method: "GET", path: "/v1/mq/topics", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-topic-set": { method: "PUT", path: "/v1/mq/topics/{topic}", pathParams: ["topic"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
-  "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor"], body: null, idempotencyKey: true, streams: false },
+  "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue"], body: null, idempotencyKey: false, streams: false },
   "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },

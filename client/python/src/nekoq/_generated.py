@@ -79,6 +79,41 @@ ErrorCode: TypeAlias = Literal[
 ]
 
 
+class AMQPBinding(TypedDict):
+    arguments: NotRequired[Any]
+    """An object with the arguments of the binding."""
+    type: NotRequired[Literal["direct", "fanout", "topic", "headers"]]
+    """direct matches the key literally, fanout matches every message, topic has the wildcards * and #, and headers matches the arguments."""
+
+
+class AMQPListener(TypedDict):
+    address: NotRequired[str]
+    """Address that clients connect to. Absent if the listener is off."""
+    node: str
+    """ID of the node."""
+
+
+class AMQPQueue(TypedDict):
+    arguments: NotRequired[Any]
+    """An object with the arguments as declared."""
+    auto_delete: NotRequired[bool]
+    """Whether it is deleted when its last AMQP consumer leaves."""
+    dead_letter_exchange: NotRequired[str]
+    """Exchange that receives the dead letters. Empty is the default exchange."""
+    durable: NotRequired[bool]
+    """Whether it was declared durable. Every queue is replicated."""
+    exclusive: NotRequired[bool]
+    """Whether it belongs to one connection, and is deleted when that closes."""
+    max_length: NotRequired[int]
+    """Maximum number of ready messages."""
+    max_length_bytes: NotRequired[int]
+    """Maximum size of the bodies of the ready messages, in bytes."""
+    message_ttl: NotRequired[str]
+    """Time after which a ready message expires."""
+    overflow: NotRequired[str]
+    """Behaviour at these two limits: drop-head, reject-publish or reject-publish-dlx."""
+
+
 class AccessKey(TypedDict):
     actor: NotRequired[str]
     """Who created the key."""
@@ -690,8 +725,14 @@ class BegunTask(TypedDict):
 class Binding(TypedDict):
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    amqp: NotRequired[AMQPBinding]
+    """In responses: set if the binding matches by the rules of AMQP."""
+    destination: NotRequired[str]
+    """Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."""
     headers: NotRequired[dict[str, str]]
     """Headers that a message must also have."""
+    id: NotRequired[str]
+    """In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."""
     key: NotRequired[str]
     """Pattern that the routing key must match, such as order.* or order.>. Empty matches every key."""
     match: NotRequired[Literal["all", "any"]]
@@ -925,7 +966,7 @@ class Client(TypedDict):
     address: str
     """Client address."""
     door: str
-    """Listener of the connection: native, etcd, grpc or nats."""
+    """Listener of the connection: native, etcd, grpc, nats or amqp."""
     name: str
     """User name, or anonymous."""
     node: str
@@ -1158,6 +1199,8 @@ class ConfigSettingsBody(TypedDict):
 class Consumer(TypedDict):
     addresses: NotRequired[list[str]]
     """Client addresses of the consumer, where known. Maximum 10."""
+    amqp: NotRequired[int]
+    """Number of AMQP consumers with this name."""
     group: str
     """Consumer group. Empty for the default group."""
     name: str
@@ -1613,6 +1656,17 @@ class EnableRequest(TypedDict):
     """Password for user root, if that user does not exist yet."""
 
 
+class Exchange(TypedDict):
+    auto_delete: NotRequired[bool]
+    """Whether it is deleted with its last binding."""
+    durable: NotRequired[bool]
+    """Whether it was declared durable. Every exchange is replicated and survives restarts."""
+    internal: NotRequired[bool]
+    """Whether it receives messages only from other exchanges."""
+    type: str
+    """Exchange type: direct, fanout, topic or headers."""
+
+
 class Facts(TypedDict):
     address: NotRequired[str]
     """Address under which the host's apps are registered in discovery."""
@@ -1925,7 +1979,7 @@ class HistoryList(TypedDict):
 
 class Holder(TypedDict):
     left: str
-    """Time remaining until the message can be redelivered."""
+    """Time remaining until the message can be redelivered. 0s for an AMQP consumer, which has no deadline."""
     member: NotRequired[str]
     """Name of the consumer."""
     resting: NotRequired[bool]
@@ -3180,6 +3234,11 @@ class MqDeleted(TypedDict):
     """Store revision of the deletion."""
 
 
+class MqEnqueueBody(TypedDict):
+    messages: list[NewMessage]
+    """Messages to publish, from 1 to 1,000, without key and id."""
+
+
 class MqFinishBody(TypedDict):
     ids: list[str]
     """IDs of the prepared messages."""
@@ -3243,9 +3302,11 @@ class MqMessage(TypedDict):
     past: NotRequired[list[Attempt]]
     """Earlier failed delivery attempts."""
     priority: NotRequired[int]
-    """Priority from 0 to 9."""
+    """Priority of the message."""
     producer: NotRequired[str]
     """Producer group of a prepared message."""
+    properties: NotRequired[Any]
+    """In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP."""
     published: NotRequired[str]
     """Time at which the message was published."""
     receipt: NotRequired[str]
@@ -3255,7 +3316,7 @@ class MqMessage(TypedDict):
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
     topic: str
-    """Name of the topic."""
+    """Name of the topic. Empty if the message was published straight to a queue."""
     unique_id: NotRequired[str]
     """Deduplication ID set by the producer."""
 
@@ -3623,9 +3684,9 @@ class NewMessage(TypedDict):
     id: NotRequired[str]
     """Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate."""
     key: NotRequired[str]
-    """Routing key that bindings are matched against: dot-separated words, such as order.created."""
+    """Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes."""
     priority: NotRequired[int]
-    """Priority from 0 to 9. Higher priorities are delivered first."""
+    """Priority from 0 to 9, or to 255 for an AMQP exchange or queue. Higher priorities are delivered first."""
     reply_to: NotRequired[str]
     """Subject to send the reply to."""
     text: NotRequired[str]
@@ -4196,6 +4257,8 @@ class Queue(TypedDict):
     """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    amqp: NotRequired[AMQPQueue]
+    """Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it."""
     back_off: NotRequired[list[str]]
     """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
@@ -5684,6 +5747,8 @@ class Topic(TypedDict):
     """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    exchange: NotRequired[Exchange]
+    """Declaration of a topic that is an AMQP exchange. An update keeps it."""
     keep_age: NotRequired[str]
     """Retention period of messages for replay, whether or not they were consumed."""
     keep_bytes: NotRequired[int]
@@ -7931,6 +7996,15 @@ class MetricsInput(TypedDict):
 MetricsOutput: TypeAlias = str
 
 
+class MqAmqpGetInput(TypedDict):
+    """Get the address of the AMQP listener."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+
+
+MqAmqpGetOutput: TypeAlias = AMQPListener
+
+
 class MqAskInput(TypedDict):
     """Send a request to all consumers of a group and gather the replies."""
     queue: str
@@ -7956,8 +8030,14 @@ class MqBindInput(TypedDict):
     """Bind a queue to a topic."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    amqp: NotRequired[AMQPBinding]
+    """In responses: set if the binding matches by the rules of AMQP."""
+    destination: NotRequired[str]
+    """Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."""
     headers: NotRequired[dict[str, str]]
     """Headers that a message must also have."""
+    id: NotRequired[str]
+    """In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."""
     key: NotRequired[str]
     """Pattern that the routing key must match, such as order.* or order.>. Empty matches every key."""
     match: NotRequired[Literal["all", "any"]]
@@ -8082,6 +8162,17 @@ class MqDelayedListInput(TypedDict):
 
 
 MqDelayedListOutput: TypeAlias = MessageList
+
+
+class MqEnqueueInput(TypedDict):
+    """Publish messages straight to a queue."""
+    queue: str
+    """Name of the queue."""
+    messages: list[NewMessage]
+    """Messages to publish, from 1 to 1,000, without key and id."""
+
+
+MqEnqueueOutput: TypeAlias = Published
 
 
 class MqFinishInput(TypedDict):
@@ -8289,7 +8380,7 @@ MqQueueListOutput: TypeAlias = QueueList
 class MqQueueSetInput(TypedDict):
     """Create or update a queue."""
     queue: str
-    """Name of the queue: letters, digits, _ and -."""
+    """Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -."""
     if_revision: NotRequired[int]
     """Update the queue only if it is at this revision. 0 requires that the queue does not exist."""
     ack_wait: NotRequired[str]
@@ -8390,7 +8481,7 @@ class MqSendInput(TypedDict):
     id: NotRequired[str]
     """Deduplication ID: a message with the same ID within the topic's dedupe_window is ignored. For a CloudEvent, it defaults to the event's source and id. For a batch, it identifies the request, so that every event is stored once."""
     priority: NotRequired[str]
-    """Priority from 0 to 9. Higher priorities are delivered first."""
+    """Priority from 0 to 9, or to 255 for an AMQP exchange. Higher priorities are delivered first."""
     ttl: NotRequired[str]
     """Time to live of the message, such as 1h."""
     reply_to: NotRequired[str]
@@ -8509,7 +8600,7 @@ MqTopicListOutput: TypeAlias = TopicList
 class MqTopicSetInput(TypedDict):
     """Create or update a topic."""
     topic: str
-    """Name of the topic: letters, digits, _ and -."""
+    """Name of the topic: up to 255 bytes of UTF-8. NATS, MQTT, at_most_once and event logs need up to 128 letters, digits, _ and -."""
     if_revision: NotRequired[int]
     """Update the topic only if it is at this revision. 0 requires that the topic does not exist."""
     alternate: NotRequired[str]
@@ -8555,6 +8646,10 @@ class MqUnbindInput(TypedDict):
     """Time of the last change."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
+    id: NotRequired[str]
+    """In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."""
+    destination: NotRequired[str]
+    """Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."""
 
 
 MqUnbindOutput: TypeAlias = MqDeleted
@@ -10852,6 +10947,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "logs-find": OperationInfo("GET", "/v1/logs", (), ("service", "host", "level", "q", "trace_id", "limit", "since", "from", "to", "after", "wait", "attributes"), None, False, False),
     "logs-otlp": OperationInfo("POST", "/v1/logs", (), (), "json", False, False),
     "metrics": OperationInfo("GET", "/metrics", (), (), None, False, False),
+    "mq-amqp-get": OperationInfo("GET", "/v1/mq/amqp", (), ("node",), None, False, False),
     "mq-ask": OperationInfo("POST", "/v1/mq/queues/{queue}/ask", ("queue",), (), "json", True, False),
     "mq-bind": OperationInfo("POST", "/v1/mq/bindings", (), (), "json", True, False),
     "mq-binding-list": OperationInfo("GET", "/v1/mq/bindings", (), ("topic", "queue", "stale", "consistency"), None, False, False),
@@ -10861,6 +10957,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-dead-delete": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/delete", ("queue",), (), "json", True, False),
     "mq-dead-list": OperationInfo("GET", "/v1/mq/queues/{queue}/dead", ("queue",), ("limit", "page_token", "group", "q", "stale", "consistency"), None, False, False),
     "mq-delayed-list": OperationInfo("GET", "/v1/mq/delayed", (), ("limit", "page_token", "topic", "stale", "consistency"), None, False, False),
+    "mq-enqueue": OperationInfo("POST", "/v1/mq/queues/{queue}/messages", ("queue",), (), "json", True, False),
     "mq-finish": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared/{outcome}", ("topic", "outcome"), (), "json", True, False),
     "mq-group-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), None, True, False),
     "mq-group-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), "json", True, False),
@@ -10888,7 +10985,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-topic-get": OperationInfo("GET", "/v1/mq/topics/{topic}", ("topic",), ("stale", "consistency"), None, False, False),
     "mq-topic-list": OperationInfo("GET", "/v1/mq/topics", (), ("limit", "page_token", "prefix", "stale", "consistency"), None, False, False),
     "mq-topic-set": OperationInfo("PUT", "/v1/mq/topics/{topic}", ("topic",), ("if_revision",), "json", True, False),
-    "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor"), None, True, False),
+    "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"), None, True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue",), None, False, False),
     "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), (), "json", True, False),

@@ -130,5 +130,7 @@ func amqpSamples() []formats.Command {
 		})},
 		{Kind: KindCloseClient, Payload: record.Encode(&client)},
 		{Kind: KindOpenListener, Payload: record.Encode(&OpenListener{Node: "n1", TTL: 5000})}, // releases the delivery
+		{Kind: KindPublish, Payload: (&Publish{After: 60_000, Messages: [][]byte{EncodeMessage(&Message{Key: "tiny"})}}).Encode()},
+		{Kind: KindDeleteQueue, Payload: record.Encode(&Named{Name: "tiny"})}, // the delayed message retires its number
 	}
 }

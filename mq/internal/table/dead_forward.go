@@ -182,8 +182,9 @@ func (t *transferOp) republish(f *forward, original *Message) (problem string) {
 	m := routedMessage{message: message, bytes: EncodeMessage(&message)}
 	plan, err := t.route(&m)
 	if err == nil {
-		cycle := queuesInCycle(history)
-		m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool { return cycle[queueNameOf(t.tx, to.group)] })
+		m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
+			return slices.Contains(message.AMQP.DiedIn, queueNameOf(t.tx, to.group))
+		})
 		_, err = t.admit(plan, &m)
 	}
 

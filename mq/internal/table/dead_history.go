@@ -60,6 +60,9 @@ func (f *forward) recordDeath(m *Message) (_ Message, history content.Value) {
 	} else {
 		next.Key, next.AMQP.CC, next.AMQP.BCC = m.Key, old.CC, old.BCC
 	}
+	if f.cause != reasonRejected {
+		next.AMQP.DiedIn = append(slices.Clip(old.DiedIn), f.queue)
+	}
 	return next, history
 }
 
@@ -100,20 +103,6 @@ func addDeath(history content.Value, death content.Table) content.Value {
 		}
 	}
 	return content.Array(slices.Insert(others, 0, content.Nested(death))...)
-}
-
-// queuesInCycle returns the queues in which a message has died since a consumer last rejected it. It must not
-// return to them, because it would circulate forever.
-func queuesInCycle(history content.Value) map[string]bool {
-	queues := map[string]bool{}
-	for item := range history.Items() {
-		death, _ := item.AsTable()
-		if stringField(death, "reason") == reasonRejected {
-			break
-		}
-		queues[stringField(death, "queue")] = true
-	}
-	return queues
 }
 
 func stringField(t content.Table, name string) string {

@@ -23,6 +23,10 @@ type Envelope struct {
 	Expires    bool     // Message.TTL applies even if it is 0
 	CC, BCC    []string // additional routing keys
 
+	// DiedIn lists the queues in which the message has died since a client last published or rejected it. It must
+	// not return to them, or it would circulate forever. Clients copy x-death, so that header cannot tell.
+	DiedIn []string
+
 	text []Header // caches TextHeaders
 }
 
@@ -34,10 +38,10 @@ func (e *Envelope) append(b []byte) []byte {
 
 	b = record.AppendBytes(record.AppendBytes(b, e.Exchange), e.Properties)
 	b = record.AppendBool(b, e.Expires)
-	for _, keys := range [][]string{e.CC, e.BCC} {
-		b = record.AppendUints(b, uint64(len(keys)))
-		for _, key := range keys {
-			b = record.AppendBytes(b, key)
+	for _, list := range [][]string{e.CC, e.BCC, e.DiedIn} {
+		b = record.AppendUints(b, uint64(len(list)))
+		for _, item := range list {
+			b = record.AppendBytes(b, item)
 		}
 	}
 	return b
@@ -49,9 +53,9 @@ func readEnvelope(r *record.Reader) *Envelope {
 	}
 
 	e := &Envelope{Exchange: string(r.Bytes()), Properties: r.Bytes(), Expires: r.Bool()}
-	for _, keys := range []*[]string{&e.CC, &e.BCC} {
+	for _, list := range []*[]string{&e.CC, &e.BCC, &e.DiedIn} {
 		for range r.Count() {
-			*keys = append(*keys, string(r.Bytes()))
+			*list = append(*list, string(r.Bytes()))
 		}
 	}
 	return e

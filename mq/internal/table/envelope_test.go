@@ -135,8 +135,8 @@ func FuzzAMQPMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
-		dead, history := (&forward{queue: "q", cause: reasonExpired}).recordDeath(&m)
-		require.True(t, queuesInCycle(history)["q"])
+		dead, _ := (&forward{queue: "q", cause: reasonExpired}).recordDeath(&m)
+		require.Contains(t, dead.AMQP.DiedIn, "q")
 		require.NoError(t, dead.TypedHeaders().Validate())
 		for _, h := range dead.TextHeaders() {
 			require.True(t, httpguts.ValidHeaderFieldName(h.Name) && httpguts.ValidHeaderFieldValue(h.Value), "%q", h)

@@ -23,7 +23,7 @@ const (
 )
 
 // queueArguments are RabbitMQ's arguments of queue.declare, with their validation. A redeclaration must repeat
-// them. All others belong to the application, and are stored but not compared.
+// them, except for uncomparedArguments. All others belong to the application, and are stored but not compared.
 var queueArguments = []struct {
 	name  string
 	check func(content.Value) error
@@ -56,6 +56,12 @@ var queueArguments = []struct {
 	{"x-max-age", unsupported("it belongs to streams")},
 	{"x-stream-max-segment-size-bytes", unsupported("it belongs to streams")},
 	{"x-stream-filter-size-bytes", unsupported("it belongs to streams")},
+}
+
+// uncomparedArguments may differ in a redeclaration, as for RabbitMQ's classic queues. The first value stays.
+var uncomparedArguments = []string{
+	"x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes",
+	"x-quorum-initial-group-size", "x-initial-cluster-size", "x-queue-leader-locator",
 }
 
 var overflowNames = []string{table.DropHead: "drop-head", table.RejectPublish: "reject-publish", table.RejectPublishDLX: "reject-publish-dlx"}
@@ -228,6 +234,9 @@ func checkEquivalent(queue string, received, current *table.AMQPQueue) error {
 		compare("auto_delete", content.Bool(received.AutoDelete), content.Bool(current.AutoDelete)),
 	)
 	for _, a := range queueArguments {
+		if slices.Contains(uncomparedArguments, a.name) {
+			continue
+		}
 		err = cmp.Or(err, compare(a.name, argumentOrDefault(received.Arguments, a.name), argumentOrDefault(current.Arguments, a.name)))
 	}
 	return err

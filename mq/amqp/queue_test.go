@@ -81,7 +81,7 @@ func TestRedeclaringAQueueIsARead(t *testing.T) {
 
 		before := logIndex()
 		for range 20 {
-			declareQueue(t, ch, "q", amqp091.Table{"x-max-length": int16(9), "x-queue-type": "classic", "team": "a"})
+			declareQueue(t, ch, "q", amqp091.Table{"x-max-length": int16(9), "x-queue-type": "classic", "x-queue-leader-locator": "balanced", "team": "a"})
 		}
 		require.Less(t, logIndex()-before, uint64(5), "only background work may write")
 		publishBodies(t, ch, "amq.direct", "k", "still bound")

@@ -38,11 +38,12 @@ type channelConsuming struct {
 	settling   []settlement
 	handedOver []<-chan struct{} // see handOverAcks
 
-	mu        sync.Mutex
-	consumers map[string]*consumer // by tag; only the worker changes it
-	window    window               // shared by the consumers
-	lastTag   uint64
-	unacked   btree.Map[uint64, delivery] // by delivery tag
+	mu             sync.Mutex
+	consumers      map[string]*consumer // by tag; only the worker changes it
+	window         window               // shared by the consumers
+	lastTag        uint64
+	unacked        btree.Map[uint64, delivery] // by delivery tag
+	checkScheduled bool                        // checkDeadlines will run
 }
 
 func consumeDemands(queue string) []auth.Demand {
@@ -105,6 +106,7 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	if err != nil {
 		return err
 	}
+	c.ackTimeout = ch.conn.listener.ackTimeout(c.queue, m.Arguments)
 	c.ctx, c.stop = context.WithCancel(ch.conn.reading)
 	c.dispatcher = ch.conn.listener.acquireDispatcher(ch.conn.session, c.queue, group)
 	c.followPermissions()
@@ -137,7 +139,13 @@ func (c *consumer) setArguments(arguments content.Table) error {
 				continue
 			}
 			problem = "expected integer"
-		case "x-stream-offset", "x-stream-filter", "x-stream-match-unfiltered", "x-credit", "x-consumer-timeout":
+		case consumerTimeout:
+			err := checkConsumerTimeout(value)
+			if err == nil {
+				continue
+			}
+			problem = err.Error()
+		case "x-stream-offset", "x-stream-filter", "x-stream-match-unfiltered", "x-credit":
 		default:
 			continue
 		}

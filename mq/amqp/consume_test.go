@@ -137,6 +137,31 @@ func TestPrefetchOfLaterConsumerIsItsOwn(t *testing.T) {
 	})
 }
 
+func TestConsumerTimeoutClosesTheChannel(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		getter := b.queueOfNumbers(4, amqp091.Table{"x-consumer-timeout": 30_000})
+		closed := getter.NotifyClose(make(chan *amqp091.Error, 1))
+		_, _, err := getter.Get("q", false)
+		require.NoError(t, err)
+		stuck := b.subscribeWithPrefetch(1, nil)
+		require.Equal(t, "2", stuck.got())
+		patient := b.subscribeWithPrefetch(1, amqp091.Table{"x-consumer-timeout": 90_000})
+		require.Equal(t, "3", patient.got())
+		prompt := b.subscribeWithPrefetch(1, nil)
+		require.Equal(t, "4", prompt.got())
+		require.NoError(t, prompt.last.Ack(false))
+		require.NoError(t, prompt.Cancel("c", false))
+
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"end", ""}, []string{stuck.got(), patient.got()})
+		requireException(t, <-closed, 406, "delivery acknowledgement on channel 1 timed out")
+		time.Sleep(time.Minute)
+		require.Equal(t, "end", patient.got())
+		require.Equal(t, []string{"1", "2", "3"}, drainQueue(t, prompt.Channel, "q"))
+	})
+}
+
 func TestGlobalPrefetchSpansQueues(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ch := startBroker(t).queueOfNumbers(2, nil)

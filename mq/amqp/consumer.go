@@ -3,6 +3,7 @@ package amqp
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"nekoq/mq/internal/table"
 )
@@ -15,6 +16,7 @@ type consumer struct {
 	tag, queue string
 	noAck      bool
 	priority   int64
+	ackTimeout time.Duration
 	prefetch   uint16 // the limit with which it started
 
 	ctx     context.Context // ends when the consumer must get no more messages
@@ -70,7 +72,7 @@ func (c *consumer) offer(slot table.Delivery, receipt table.Receipt, entry *tabl
 		return false
 	}
 
-	m.ConsumerTag, m.DeliveryTag = c.tag, s.nextTagLocked(delivery{c.queue, receipt, c}, c.noAck)
+	m.ConsumerTag, m.DeliveryTag = c.tag, s.nextTagLocked(delivery{c.queue, receipt, c, c.ch.deadlineLocked(c.ackTimeout)}, c.noAck)
 	if !c.ch.send(&m) {
 		s.unacked.Delete(m.DeliveryTag)
 		return false

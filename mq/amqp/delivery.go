@@ -132,8 +132,9 @@ func (ch *channel) sendGetOk(queue string, got *table.Delivered, noAck bool) (se
 
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		d := delivery{queue: queue, receipt: receiptOf(&got.Taken, slot), deadline: ch.deadlineLocked(c.listener.ackTimeout(queue, nil))}
 		sent = ch.send(&frame.BasicGetOk{
-			DeliveryTag: s.nextTagLocked(delivery{queue: queue, receipt: receiptOf(&got.Taken, slot)}, noAck),
+			DeliveryTag: s.nextTagLocked(d, noAck),
 			Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey, MessageCount: uint32(got.Ready), Content: m.Content,
 		})
 		if !sent {

@@ -38,6 +38,7 @@ var queueArguments = []struct {
 	{"x-max-priority", integerIn(0, math.MaxUint8)},
 	{"x-overflow", oneOf(overflowNames...)},
 	{"x-single-active-consumer", checkBool},
+	{consumerTimeout, checkConsumerTimeout},
 	{"x-queue-type", oneOf("classic", "quorum")},
 	{"x-delivery-limit", integerIn(math.MinInt64, math.MaxInt64)}, // negative for no limit
 
@@ -50,7 +51,6 @@ var queueArguments = []struct {
 	{"x-initial-cluster-size", integerIn(1, math.MaxInt64)},
 	{"x-queue-leader-locator", oneOf("client-local", "balanced", "random", "least-leaders")},
 
-	{"x-consumer-timeout", unsupported("a consumer keeps a message until its channel closes")},
 	{"x-delayed-retry-type", oneOf("disabled")},
 	{"x-message-deduplication", unsupported("it belongs to a plugin")},
 	{"x-max-age", unsupported("it belongs to streams")},
@@ -60,7 +60,7 @@ var queueArguments = []struct {
 
 // uncomparedArguments may differ in a redeclaration, as for RabbitMQ's classic queues. The first value stays.
 var uncomparedArguments = []string{
-	"x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes",
+	consumerTimeout, "x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes",
 	"x-quorum-initial-group-size", "x-initial-cluster-size", "x-queue-leader-locator",
 }
 

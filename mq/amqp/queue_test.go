@@ -48,7 +48,7 @@ func TestQueueArgumentsAreRejectedByName(t *testing.T) {
 			"x-expires": {0, "1", int64(1) << 50}, "x-message-ttl": {-1, 1.5, nil}, "x-max-length": {-1}, "x-max-length-bytes": {true},
 			"x-max-priority": {256}, "x-overflow": {"drop-tail", 1}, "x-single-active-consumer": {1}, "x-queue-type": {"stream"},
 			"x-dead-letter-exchange": {1, "a\x00", strings.Repeat("x", 256)}, "x-dead-letter-routing-key": {"alone"},
-			"x-dead-letter-strategy": {"twice"}, "x-delivery-limit": {"1"}, "x-consumer-timeout": {60_000}, "x-max-age": {"1D"},
+			"x-dead-letter-strategy": {"twice"}, "x-delivery-limit": {"1"}, "x-consumer-timeout": {0, "1"}, "x-max-age": {"1D"},
 		} {
 			for _, value := range values {
 				requireException(t, declaration{name: "q", args: amqp091.Table{name: value}}.on(b.channel()), 406, name)

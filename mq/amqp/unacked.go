@@ -22,6 +22,7 @@ type delivery struct {
 	queue    string
 	receipt  table.Receipt
 	consumer *consumer // whose credit it uses; nil for basic.get, and once the credit is restored
+	deadline time.Time // zero without x-consumer-timeout
 }
 
 // settlement is a decision of the client that has not been applied yet.

@@ -134,7 +134,7 @@ var differences = []struct {
 		return ch.call("queue.delete", table{"queue": "q", "if-empty": true}).number("code")
 	}},
 	{"Argument of the other queue type", 406, 0, replyCode("queue.declare", table{"queue": "q", "arguments": table{"x-delivery-limit": 1}})},
-	{"`x-consumer-timeout`", 0, 406, replyCode("queue.declare", table{"queue": "q", "arguments": table{"x-consumer-timeout": hour}})},
+	{"`x-consumer-timeout`", 0, 406, replyCode("queue.declare", table{"queue": "q", "arguments": table{"x-consumer-timeout": 0}})},
 	{"`x-last-death-*` headers", false, true, func(ch *channel) any {
 		ch.declare("dead", nil)
 		ch.declare("q", deadLettersTo("dead").with("x-max-length", 0))

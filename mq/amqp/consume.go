@@ -85,7 +85,7 @@ func (l *Listener) localTopology() *table.Topology {
 // basicConsume ignores no-local, as RabbitMQ does.
 func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	s := &ch.consuming
-	c := &consumer{ch: ch, tag: m.ConsumerTag, noAck: m.NoAck, prefetch: s.prefetch, window: window{limit: s.prefetch}}
+	c := &consumer{ch: ch, tag: m.ConsumerTag, noAck: m.NoAck, window: window{limit: s.prefetch}}
 	if c.tag == "" {
 		c.tag = "amq.ctag-" + rand.Text()
 	}
@@ -110,7 +110,6 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	c.ctx, c.stop = context.WithCancel(ch.conn.reading)
 	c.dispatcher = ch.conn.listener.acquireDispatcher(ch.conn.session, c.queue, group)
 	c.followPermissions()
-	s.pinPrefetch()
 	s.add(c)
 
 	_ = ch.reply(m.NoWait, &frame.BasicConsumeOk{ConsumerTag: c.tag})
@@ -169,7 +168,7 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 	c.id = table.ConsumerID{Client: conn.session.Client(), Number: conn.consuming.lastNumber.Add(1)}
 	row := table.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
 	if !c.noAck {
-		row.Prefetch = uint64(cmp.Or(c.prefetch, c.ch.consuming.window.limit))
+		row.Prefetch = uint64(cmp.Or(c.window.limit, c.ch.consuming.window.limit))
 	}
 	group, err := submitToConsume[table.Group](conn, table.KindAddConsumer, &table.AddConsumer{Queue: c.queue, AMQPConsumer: row}, c.queue)
 	return group.Number, err

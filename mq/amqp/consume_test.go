@@ -108,10 +108,18 @@ func TestSettlementsRestoreCredit(t *testing.T) {
 	})
 }
 
-func TestRunningConsumerGetsNewPrefetch(t *testing.T) {
+func TestCeleryConsumerGetsNewPrefetch(t *testing.T) {
 	for _, global := range []bool{false, true} {
 		virtual.Run(t, "global="+strconv.FormatBool(global), func(t *testing.T) {
-			ch := startBroker(t).queueOfNumbers(9, nil)
+			b := startBroker(t)
+			declareQueue(t, b.queueOfNumbers(9, nil), "added", nil)
+			conn, err := amqp091.Open(b.socket(), amqp091.Config{
+				SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/",
+				Properties: amqp091.Table{"product": "py-amqp"},
+			})
+			require.NoError(t, err)
+
+			ch := openChannel(t, conn)
 			require.NoError(t, ch.Qos(1, 0, global))
 			s := subscribeTo(t, ch, "", nil)
 			require.Equal(t, "1", s.got())
@@ -119,6 +127,7 @@ func TestRunningConsumerGetsNewPrefetch(t *testing.T) {
 			require.NoError(t, ch.Qos(3, 0, global))
 			require.Equal(t, "2 3", s.got())
 			require.NoError(t, ch.Qos(2, 0, global))
+			require.NoError(t, errorOf(ch.Consume("added", "", false, false, false, false, nil)))
 			require.NoError(t, ch.Ack(2, true))
 			require.Equal(t, "4", s.got())
 		})
@@ -128,12 +137,11 @@ func TestRunningConsumerGetsNewPrefetch(t *testing.T) {
 func TestPrefetchOfLaterConsumerIsItsOwn(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		ch, first := b.queueOfNumbers(0, nil), b.subscribeWithPrefetch(1, nil)
+		b.queueOfNumbers(5, nil)
+		first := b.subscribeWithPrefetch(1, nil)
 		require.NoError(t, first.Qos(3, 0, false))
-		second := subscribeTo(t, first.Channel, "", nil)
-
-		publishBodies(t, ch, "", "q", "1", "2", "3", "4", "5")
-		require.Equal(t, []string{"1", "2 3 4"}, []string{first.got(), second.got()})
+		require.Equal(t, "1", first.got())
+		require.Equal(t, "2 3 4", subscribeTo(t, first.Channel, "", nil).got())
 	})
 }
 

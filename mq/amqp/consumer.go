@@ -17,7 +17,6 @@ type consumer struct {
 	noAck      bool
 	priority   int64
 	ackTimeout time.Duration
-	prefetch   uint16 // the limit with which it started
 
 	ctx     context.Context // ends when the consumer must get no more messages
 	stop    context.CancelFunc

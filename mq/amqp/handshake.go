@@ -21,10 +21,11 @@ const (
 	heartbeatSeconds = 60
 )
 
-// capabilities are the optional methods that a client understands.
+// capabilities say what a client understands and expects.
 type capabilities struct {
 	blocked      bool // connection.blocked
 	cancelNotify bool // basic.cancel from the server
+	pyAMQP       bool // the library under Celery; see basicQos
 }
 
 func capabilitiesOf(clientProperties content.Table) capabilities {
@@ -35,7 +36,10 @@ func capabilitiesOf(clientProperties content.Table) capabilities {
 		on, _ := value.AsBool()
 		return on
 	}
-	return capabilities{blocked: has("connection.blocked"), cancelNotify: has("consumer_cancel_notify")}
+
+	field, _ = clientProperties.Get("product")
+	product, _ := field.AsString()
+	return capabilities{blocked: has("connection.blocked"), cancelNotify: has("consumer_cancel_notify"), pyAMQP: product == "py-amqp"}
 }
 
 func (l *Listener) serverProperties() content.Table {

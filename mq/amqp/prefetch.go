@@ -17,8 +17,8 @@ type window struct {
 
 func (w *window) credit() int { return max(0, cmp.Or(int(w.limit), maxUnacked)-w.used) }
 
-// basicQos differs from RabbitMQ in that a limit per consumer also applies to the running consumers. Celery
-// relies on that with any other broker. See also pinPrefetch.
+// basicQos applies a limit per consumer to later consumers, as RabbitMQ does. For py-amqp it also changes the
+// running ones: Celery raises the limit for each countdown, and sets global only if the product is RabbitMQ.
 func (ch *channel) basicQos(m *frame.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return frame.NotImplemented.Errorf("prefetch_size!=0 (%d)", m.PrefetchSize)
@@ -32,27 +32,15 @@ func (ch *channel) basicQos(m *frame.BasicQos) error {
 		s.window.limit = m.PrefetchCount
 	} else {
 		s.window.limit, s.prefetch = 0, m.PrefetchCount
-		for _, c := range s.consumers {
-			c.window.limit = m.PrefetchCount
+		if ch.conn.capabilities.pyAMQP {
+			for _, c := range s.consumers {
+				c.window.limit = m.PrefetchCount
+			}
 		}
 	}
 	ch.send(&frame.BasicQosOk{})
 	s.wakeAllLocked()
 	return nil
-}
-
-// pinPrefetch gives the consumers the limits with which they started. When basic.consume follows
-// basic.qos, the limit was meant for the new consumer only.
-func (s *channelConsuming) pinPrefetch() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	for _, c := range s.consumers {
-		if c.window.limit != c.prefetch {
-			c.window.limit = c.prefetch
-			c.dispatcher.wake()
-		}
-	}
 }
 
 func (s *channelConsuming) wakeAllLocked() {

@@ -20,12 +20,6 @@ var differences = []struct {
 	{"Message size", 0, 406, func(ch *channel) any {
 		return ch.call("basic.publish", table{"key": "missing", "body": strings.Repeat("x", 1<<20)}).number("code")
 	}},
-	{"`basic.qos` without `global`", "basic.get-ok", "basic.deliver", func(ch *channel) any {
-		ch.busyConsumer(nil)
-		ch.publish("q", "b")
-		ch.must("basic.qos", table{"count": 2})
-		return ch.deliveryOrGet("q").name
-	}},
 	{"Full queue in a transaction", "basic.get-ok", "basic.get-empty", func(ch *channel) any {
 		ch.declare("q", nil)
 		ch.declare("full", table{"x-max-length": 0, "x-overflow": "reject-publish"})

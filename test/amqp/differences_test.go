@@ -136,6 +136,16 @@ var differences = []struct {
 		ch.publish("q", "a")
 		return ch.event().nested("headers").has("x-last-death-reason")
 	}},
+	{"Republished `x-death`", "marker", "retry", func(ch *channel) any {
+		ch.declare("dead", nil)
+		ch.consume("dead", nil)
+		ch.declare("second", deadLettersTo("dead").with("x-max-length", 0))
+		ch.declare("first", deadLettersTo("second").with("x-max-length", 0))
+		ch.publish("first", "a")
+		ch.must("basic.publish", table{"key": "first", "body": "retry", "headers": ch.event().nested("headers")})
+		ch.publish("first", "marker")
+		return ch.event().text("body")
+	}},
 	{"Direct reply with `mandatory`", "basic.return", "basic.ack", func(ch *channel) any {
 		ch.declare("q", nil)
 		ch.consume(replyQueue, table{"no-ack": true})

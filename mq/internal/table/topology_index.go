@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -174,12 +175,18 @@ func newTopology() state.Index {
 	return x
 }
 
+// newTopologyTree returns a tree with small nodes, because each change copies a path of nodes that a view may share.
+func newTopologyTree[K cmp.Ordered, V any]() *btree.Map[K, V] {
+	const degree = 6
+	return btree.NewMap[K, V](degree)
+}
+
 func (x *topologyIndex) clear() {
 	x.Topology = Topology{
-		topics: btree.NewMap[string, *boundTopic](0), queues: btree.NewMap[string, Queue](0), groups: btree.NewMap[string, NamedGroup](0),
-		byNumber: btree.NewMap[uint64, string](0), streamsByPrefix: btree.NewMap[string, *Stream](0),
-		byQueue: btree.NewMap[string, *Binding](0), direct: btree.NewMap[string, *Binding](0), alternates: btree.NewMap[string, string](0),
-		byToTopic: btree.NewMap[string, *Binding](0),
+		topics: newTopologyTree[string, *boundTopic](), queues: newTopologyTree[string, Queue](), groups: newTopologyTree[string, NamedGroup](),
+		byNumber: newTopologyTree[uint64, string](), streamsByPrefix: newTopologyTree[string, *Stream](),
+		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
+		byToTopic: newTopologyTree[string, *Binding](),
 	}
 }
 
@@ -309,10 +316,10 @@ func (x *topologyIndex) copyTopic(name string) *boundTopic {
 	old, ok := x.topics.Get(name)
 	if !ok {
 		return &boundTopic{
-			bindings: btree.NewMap[string, *Binding](0),
-			patterns: btree.NewMap[string, *Binding](0),
-			exact:    btree.NewMap[string, *Binding](0),
-			toTopics: btree.NewMap[string, *Binding](0),
+			bindings: newTopologyTree[string, *Binding](),
+			patterns: newTopologyTree[string, *Binding](),
+			exact:    newTopologyTree[string, *Binding](),
+			toTopics: newTopologyTree[string, *Binding](),
 		}
 	}
 	return &boundTopic{

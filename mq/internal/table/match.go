@@ -26,6 +26,21 @@ func (b *Binding) matchesKey(key string) bool {
 	}
 }
 
+// matchSteps estimates the most steps that it takes to match a message with the given routing keys.
+func (b *Binding) matchSteps(keys []string) int {
+	if b.AMQP != nil && b.AMQP.Type == HeadersExchange {
+		return lookupSteps + len(b.AMQP.Arguments)
+	}
+
+	passes := len(keys)
+	if strings.Contains(b.Pattern, "#") { // the rest of the pattern is tried at each word
+		for _, key := range keys {
+			passes += strings.Count(key, ".")
+		}
+	}
+	return lookupSteps*(1+len(b.Headers)) + passes*(1+strings.Count(b.Pattern, "."))
+}
+
 // literal returns the words with which every matching routing key starts, and reports whether they are the
 // whole key.
 func (b *Binding) literal() (words string, exact bool) {

@@ -96,9 +96,10 @@ type publishBatch struct {
 	settled    map[uint64]uint64       // group → deliveries that the same command settles
 	wakeLeader bool                    // a timer is due soon
 
-	routing     Message // a copy of the message being routed, which would otherwise escape to the heap
-	lastQueues  []string
-	lastTargets []target
+	routing      Message // a copy of the message being routed, which would otherwise escape to the heap
+	routingSteps int
+	lastQueues   []string
+	lastTargets  []target
 }
 
 // publishPlan is a publish that has been routed and checked. Nothing is written until execute.
@@ -169,7 +170,9 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 			continue
 		}
 
-		plan.route(&m)
+		if err := plan.route(&m); err != nil {
+			return nil, err
+		}
 		if p.Topic == DefaultExchange && len(m.targets) == 0 {
 			return nil, notFound("queue", m.message.Key)
 		}
@@ -244,22 +247,32 @@ func (t *Topic) CheckProducer(name, producer string) error {
 }
 
 // route sets the groups that receive m. While there are none, it follows the chain of alternate topics.
-func (p *publishPlan) route(m *routedMessage) {
+func (p *publishPlan) route(m *routedMessage) error {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
 		if len(last.targets) > 0 && len(last.rejectedBy) == 0 && last.message.routesLike(&m.message) {
 			m.topic, m.targets = last.topic, last.targets
-			return
+			return nil
 		}
 	}
 
 	p.routing = m.message
-	for topic, queues := range p.topo.routes(p.name, p.routing.RoutingKeys(), &p.routing) {
+	r := p.topo.newRouter(p.name, p.routing.RoutingKeys(), &p.routing, maxRoutingSteps)
+	for topic, queues := range r.routes() {
 		if m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m); len(m.targets) > 0 {
-			return
+			break
 		}
 	}
-	m.topic = p.name
+	if len(m.targets) == 0 {
+		m.topic = p.name
+	}
+
+	p.tx.Spend(r.steps)
+	if p.routingSteps += r.steps; r.steps > maxRoutingSteps || p.routingSteps > state.MaxAtomicBytes {
+		return errs.New(errs.TooLarge, "routing through %q exceeds the limit of %d comparisons for a message or %d for a batch; "+
+			"use fewer routing keys, wildcard or header bindings, or messages", p.name, maxRoutingSteps, state.MaxAtomicBytes)
+	}
+	return nil
 }
 
 // routesLike reports whether two messages agree in everything that bindings can match.

@@ -2,6 +2,7 @@ package table
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,10 +13,18 @@ import (
 // has no row and no bindings.
 const DefaultExchange = ""
 
+// Routing runs in the applier, where it delays every other write, so it has a budget. A step is about one
+// comparison of two words, and counts as one byte of the command's budget.
+const (
+	maxRoutingSteps = 8 << 20 // for one message
+	lookupSteps     = 8       // to find a binding or a topic
+)
+
 // Resolve returns the sorted, distinct names of the queues that receive a message with the given routing
 // keys, following bindings between exchanges and alternates.
 func (t *Topology) Resolve(topic string, keys []string, m *Message) []string {
-	for _, queues := range t.routes(topic, keys, m) {
+	r := t.newRouter(topic, keys, m, math.MaxInt)
+	for _, queues := range r.routes() {
 		return queues
 	}
 	return nil
@@ -23,10 +32,9 @@ func (t *Topology) Resolve(topic string, keys []string, m *Message) []string {
 
 // routes returns the topics in a chain of alternates through which a message reaches queues, each with the
 // sorted, distinct names of those queues. A caller continues only if none of them accepts the message.
-func (t *Topology) routes(topic string, keys []string, m *Message) iter.Seq2[string, []string] {
+func (r *router) routes() iter.Seq2[string, []string] {
 	return func(yield func(string, []string) bool) {
-		r := router{topology: t, keys: keys, headers: messageHeaders{message: m}, origin: topic}
-		for name, more := topic, true; more; {
+		for name, more := r.origin, true; more; {
 			queues, alternate := r.route(name)
 			if len(queues) > 0 && !yield(name, queues) {
 				return
@@ -38,7 +46,7 @@ func (t *Topology) routes(topic string, keys []string, m *Message) iter.Seq2[str
 
 // RoutesTo reports whether the bindings of a topic lead a message to a queue. It ignores the topic's alternate.
 func (t *Topology) RoutesTo(topic string, m *Message, queue string) bool {
-	r := router{topology: t, keys: m.RoutingKeys(), headers: messageHeaders{message: m}, origin: topic}
+	r := t.newRouter(topic, m.RoutingKeys(), m, math.MaxInt)
 	queues, _ := r.route(topic)
 	return slices.Contains(queues, queue)
 }
@@ -54,6 +62,21 @@ type router struct {
 	visited map[string]bool // the topics besides origin; nil until needed
 	queues  []string
 	topics  []string // destinations that have yet to be visited
+
+	steps, maxSteps int // beyond maxSteps the search stops, and its result is incomplete
+}
+
+func (t *Topology) newRouter(topic string, keys []string, m *Message, maxSteps int) router {
+	return router{topology: t, keys: keys, headers: messageHeaders{message: m}, origin: topic, maxSteps: maxSteps}
+}
+
+// spend reports whether the search may take more steps. They are free unless AMQP made the message or the
+// object, because other publishes must have the same results as in older releases.
+func (r *router) spend(steps int, amqpObject bool) bool {
+	if amqpObject || r.headers.message.AMQP != nil {
+		r.steps += steps
+	}
+	return r.steps <= r.maxSteps
 }
 
 // route returns the queues that the message reaches through the bindings of a topic, and the alternate to try
@@ -107,6 +130,9 @@ func (r *router) match(name string) (alternate string) {
 	}
 	r.matchUnder(topic.patterns, "", r.keys)
 	for i, key := range r.keys {
+		if !r.spend(lookupSteps+i+len(key), topic.Exchange != nil) {
+			return ""
+		}
 		if slices.Contains(r.keys[:i], key) {
 			continue
 		}
@@ -125,6 +151,8 @@ func (r *router) matchUnder(tree *btree.Map[string, *Binding], literal string, k
 			return false
 		}
 		switch {
+		case !r.spend(b.matchSteps(keys), b.AMQP != nil):
+			return false
 		case !slices.ContainsFunc(keys, b.matchesKey) || !b.matchesHeaders(&r.headers):
 		case b.ToTopic != "":
 			r.topics = append(r.topics, b.ToTopic)

@@ -127,7 +127,7 @@ func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
 	return &transferOp{publishBatch: publishBatch{tx: tx, topo: topology(tx), wall: wall}, next: ID{Revision: tx.Next()}}
 }
 
-func (t *transferOp) overBudget() bool { return t.cost >= state.CommandBudget }
+func (t *transferOp) overBudget() bool { return t.cost+t.routingSteps >= state.CommandBudget }
 
 // checkSize rejects a command with too many messages or receipts, and counts the receipts of each group.
 func (t *transferOp) checkSize(p *Transfer) error {
@@ -205,7 +205,9 @@ func (t *transferOp) route(m *routedMessage) (*publishPlan, error) {
 	}
 
 	m.id, t.next = t.next, t.next.Next()
-	plan.route(m)
+	if err := plan.route(m); err != nil {
+		return nil, err
+	}
 	t.cost += len(m.bytes) + len(m.targets)*(targetCost+len(m.topic))
 	t.cost += (len(m.message.AMQP.CC) + len(m.message.AMQP.BCC)) * targetCost // each key is routed
 	return plan, nil

@@ -42,22 +42,24 @@ func TestClientThatFloodsWithoutReadingIsPausedAndClosed(t *testing.T) {
 	})
 }
 
+// hoard returns a connection that holds memory with unfinished messages.
+func (b *broker) hoard(megabytes uint16) *rawClient {
+	r := b.raw()
+	for i := range megabytes {
+		r.send(i+2, &frame.ChannelOpen{})
+		expect[*frame.ChannelOpenOk](r)
+		r.write(announce(i+2, 1<<20))
+	}
+	return r
+}
+
 func TestStalledConnectionsYieldTheirMemory(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		hoard := func(megabytes uint16) *rawClient {
-			r := b.raw()
-			for i := range megabytes {
-				r.send(i+2, &frame.ChannelOpen{})
-				expect[*frame.ChannelOpenOk](r)
-				r.write(announce(i+2, 1<<20))
-			}
-			return r
-		}
-		hoard(64).expectClose(frame.ResourceError, "publish on fewer channels")
+		b.hoard(64).expectClose(frame.ResourceError, "publish on fewer channels")
 
 		// A listener can get a little over 99 of the budget's 128 MiB.
-		stalled, r := []*rawClient{hoard(50), hoard(49)}, b.raw()
+		stalled, r := []*rawClient{b.hoard(50), b.hoard(49)}, b.raw()
 		time.Sleep(time.Second)
 		start := time.Now()
 		r.send(1, publishOfSize("nowhere", 1000))
@@ -70,5 +72,27 @@ func TestStalledConnectionsYieldTheirMemory(t *testing.T) {
 		for _, r := range stalled {
 			r.expectClose(frame.ResourceError, "doors.memory_bytes")
 		}
+	})
+}
+
+func TestLargeDeliveriesWaitForMemory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		declareQueue(t, b.channel(), "q", nil)
+		consumer, getter := b.raw(), b.raw()
+		getter.send(1, publishOfSize("q", 1_000_000), publishOfSize("q", 1_000_000))
+		getter.ping()
+
+		b.hoard(50)
+		b.hoard(49)
+		time.Sleep(time.Second)
+		start := time.Now()
+		getter.send(1, &frame.BasicGet{Queue: "q"})
+		time.Sleep(time.Second)
+		consumer.send(1, &frame.BasicConsume{Queue: "q", NoWait: true})
+
+		expect[*frame.BasicDeliver](consumer)
+		require.Greater(t, time.Since(start), 3*time.Second, "the stalled connections had the memory")
+		expect[*frame.BasicGetOk](getter)
 	})
 }

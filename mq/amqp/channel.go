@@ -60,6 +60,9 @@ func (c *connection) openChannel(number uint16, previous *channel) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err := checkHeapFor("channel", len(c.channels)); err != nil {
+		return err
+	}
 	c.channels[number] = &channel{conn: c, number: number, done: make(chan struct{})}
 	c.listener.metrics.channels.Inc()
 	c.out.send(number, &frame.ChannelOpenOk{})

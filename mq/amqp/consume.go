@@ -102,6 +102,9 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 		return err
 	}
 
+	if err := checkHeapFor("consumer", int(ch.conn.consuming.consumers.Load())); err != nil {
+		return err
+	}
 	group, err := c.register(m.Exclusive)
 	if err != nil {
 		return err

@@ -8,6 +8,9 @@ import (
 	"nekoq/mq/internal/table"
 )
 
+// starvedRetryDelay is how long a delivery waits before it asks for memory again.
+const starvedRetryDelay = 250 * time.Millisecond
+
 // consumer is the subscription that basic.consume starts.
 type consumer struct {
 	ch         *channel
@@ -22,6 +25,7 @@ type consumer struct {
 	stop    context.CancelFunc
 	window  window      // guarded by channelConsuming.mu
 	blocked atomic.Bool // a goroutine waits for room in the connection's output
+	starved atomic.Bool // a timer runs, because the budget lacked memory for a delivery
 
 	// The dispatcher's lock guards these fields.
 	lastServed uint64
@@ -53,9 +57,21 @@ func (c *consumer) room() int {
 	return n
 }
 
+// affords reports whether there is memory to send n bytes. If not, the dispatcher is woken later.
+func (c *consumer) affords(n int) bool {
+	ok := c.ch.conn.out.affords(n)
+	if !ok && c.starved.CompareAndSwap(false, true) {
+		time.AfterFunc(starvedRetryDelay, func() {
+			c.starved.Store(false)
+			c.dispatcher.wake()
+		})
+	}
+	return ok
+}
+
 // offer sends a taken message, and reports whether the consumer could receive it now.
 func (c *consumer) offer(slot table.Delivery, receipt table.Receipt, entry *table.Entry, stored []byte) bool {
-	if len(c.unsent.Slots) > 0 || c.room() == 0 {
+	if len(c.unsent.Slots) > 0 || c.room() == 0 || !c.affords(len(stored)) {
 		return false
 	}
 	m, err := c.ch.conn.toDeliver(c.queue, slot, entry, stored)

@@ -94,7 +94,11 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 			continue
 		}
 
-		sent, err := ch.sendGetOk(queue, &got, m.NoAck)
+		var sent bool
+		err = c.awaitResources(func() (err error) {
+			sent, err = ch.sendGetOk(queue, &got, m.NoAck)
+			return err
+		})
 		if receipts := []table.Receipt{receiptOf(&got.Taken, got.Slots[0])}; err != nil {
 			c.listener.endHolds(c.session, table.Return, receipts)
 		} else if m.NoAck {
@@ -125,6 +129,9 @@ func (ch *channel) sendGetOk(queue string, got *table.Delivered, noAck bool) (se
 	defer view.Release()
 
 	err = table.ScanTaken(view, got.Group, got.Slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+		if !c.out.affords(len(stored)) {
+			return errLowMemory
+		}
 		m, err := c.toDeliver(queue, slot, entry, stored)
 		if err != nil {
 			return err

@@ -104,6 +104,7 @@ func (ch *channel) transfer(pubs []publication, settles []table.Settle) (result 
 		case len(t.Messages) == 0: // settlements free space, so they may use the reserve
 			return submit(replica.Essential(c.ctx))
 		case c.listener.publishing.heap.isFull():
+			c.listener.reclaimMemory()
 			return errLowMemory
 		}
 		return c.guarded(submit)

@@ -6,6 +6,8 @@ import (
 
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/services/doors"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	memoryRetryDelay = 20 * time.Millisecond
 	// maxStall is how long a connection may hold memory without progress while others need it.
 	maxStall = 5 * time.Second
+	// uncheckedObjects is how many channels and consumers a connection gets on a full heap, so that it can drain queues.
+	uncheckedObjects = 16
 )
 
 var errStalled = frame.ResourceError.Errorf(
@@ -55,7 +59,18 @@ func (s *stall) exceeds(d time.Duration) bool {
 // about one message each, which leaves the rest to large messages and to the other listeners.
 func (l *Listener) hasSpareMemory() bool { return l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4 }
 
-// reclaimMemory closes the stalled connections, at most once a second. It is called when the budget is used up.
+// checkHeapFor rejects another channel or consumer, which the budget does not count, while the heap is full.
+func checkHeapFor(object string, existing int) error {
+	if existing < uncheckedObjects {
+		return nil
+	}
+	if err := memory.CheckHeap(); err != nil {
+		return frame.ResourceError.Errorf("cannot add a %s: %s", object, errs.From(err).Message)
+	}
+	return nil
+}
+
+// reclaimMemory closes the stalled connections, at most once a second. It is called when memory is used up.
 func (l *Listener) reclaimMemory() {
 	if now := time.Now().Unix(); l.lastReclaim.Swap(now) == now {
 		return

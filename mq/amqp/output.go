@@ -133,6 +133,21 @@ func (o *output) room() (n int, drained <-chan struct{}) {
 	return window - o.unwritten, nil
 }
 
+// affords reports whether the budget has memory for a message of n bytes. It reserves nothing.
+func (o *output) affords(n int) bool {
+	if n < uncountedBytes {
+		return true
+	}
+
+	probe := reservation{door: o.memory.door}
+	if !probe.add(n) {
+		o.conn.listener.reclaimMemory()
+		return false
+	}
+	probe.add(-n)
+	return true
+}
+
 func (o *output) holdsMemory() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -102,7 +102,9 @@ func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // deleteTopic deletes a topic with the bindings from and to it, and returns the sources of the latter.
 func deleteTopic(tx *state.Tx, name string, number uint64) (sources []string) {
 	queues := topology(tx).queuesBoundTo(name)
-	deleteRange(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"))
+	if bound, ok := topology(tx).topics.Get(name); !ok || bound.hasBindings() { // a scan makes the next write copy tree nodes
+		deleteRange(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"))
+	}
 	sources = deleteBindings(tx, topology(tx).bindingsToTopic(name))
 
 	tx.Delete(Topics, []byte(name))

@@ -167,7 +167,10 @@ func withPrefix[V any](tree *btree.Map[string, V], prefix string) iter.Seq[V] {
 }
 
 // topologyIndex is the state.Index that keeps a Topology in sync with the tables.
-type topologyIndex struct{ Topology }
+type topologyIndex struct {
+	Topology
+	unshared *boundTopic // copied since the last Freeze, so its bindings can change in place
+}
 
 func newTopology() state.Index {
 	x := &topologyIndex{}
@@ -251,7 +254,12 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 
 func (x *topologyIndex) changeBinding(key string, value []byte) {
 	topic, _, _ := strings.Cut(key, "\x00")
-	bound := x.copyTopic(topic)
+	bound, ok := x.topics.Get(topic)
+	if !ok || bound != x.unshared {
+		bound = x.copyTopic(topic)
+		x.unshared = bound
+	}
+
 	if old, ok := bound.toTopics.Delete(key); ok {
 		bound.removeRoute(key, old)
 		x.byToTopic.Delete(old.ToTopic + "\x00" + key)
@@ -348,6 +356,7 @@ func (x *topologyIndex) Save() func() {
 
 // Freeze returns a copy-on-write snapshot for a view.
 func (x *topologyIndex) Freeze() any {
+	x.unshared = nil
 	return &Topology{
 		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),

@@ -93,6 +93,7 @@ func TestLargeDeliveriesWaitForMemory(t *testing.T) {
 
 		expect[*frame.BasicDeliver](consumer)
 		require.Greater(t, time.Since(start), 3*time.Second, "the stalled connections had the memory")
+		expect[*frame.ConnectionBlocked](getter)
 		expect[*frame.BasicGetOk](getter)
 	})
 }

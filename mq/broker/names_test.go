@@ -63,7 +63,8 @@ func TestWideNamesOverREST(t *testing.T) {
 
 	n.httpOK("PUT", "/v1/mq/queues/a", "")
 	n.httpOK("PUT", "/v1/mq/queues/a/groups/b", "")
-	require.Len(t, call(n, &audit.List, &audit.ListRequest{Filter: audit.Filter{Kind: "queue", Name: "a/b"}}).Lines, 1)
+	lines := call(n, &audit.List, &audit.ListRequest{Filter: audit.Filter{Kind: "queue", Name: "a/b"}}).Lines
+	require.Len(t, lines, 2, "the queue a/b, and the group b of the queue a")
 
 	b := call(n, &api.Bind, &api.Binding{Topic: "a.b", Queue: "a", Headers: map[string]string{"region": "eu"}})
 	_, err := client.Call(t.Context(), n.client, &api.Unbind, &api.UnbindRequest{Binding: api.Binding{Topic: "a.b", Queue: "a.b", ID: b.ID}})

@@ -213,7 +213,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var n state.Note // only the first command of a replay is audited
 	if p.Until == 0 {
-		n = groupNote(tx, p.Queue, p.Group, "replay", "from the topic "+p.Topic)
+		n = groupNote(p.Queue, p.Group, "replay", "from the topic "+p.Topic)
 	}
 	tx.Note(n)
 	return record.Encode(&s.result), nil

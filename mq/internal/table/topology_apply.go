@@ -63,9 +63,9 @@ func emitGroup(tx *state.Tx, kind, queue, group, action string) {
 	if kind == "group" && group == DefaultGroup {
 		return // the default group is implicit, so it is not audited
 	}
-	n := groupNote(tx, queue, group, action, kind)
-	if !tx.AtLeastVersion(AMQPVersion) {
-		n.Name = []byte(queue + "/" + group)
+	n := groupNote(queue, group, action, kind)
+	if IsPlainName(queue) {
+		n.Name = []byte(queue + "/" + group) // also for the default group
 	}
 	tx.Note(n)
 }
@@ -73,15 +73,15 @@ func emitGroup(tx *state.Tx, kind, queue, group, action string) {
 // isTemporary reports whether a queue is exclusive or auto-delete. Clients may declare one for each request.
 func (t *Topology) isTemporary(queue string) bool {
 	q, _ := t.GetQueue(queue)
-	return q.AMQP != nil && (q.AMQP.AutoDelete || q.AMQP.Owner != Client{})
+	return q.exclusive() || q.AMQP != nil && q.AMQP.AutoDelete
 }
 
-// groupNote returns the audit record of an action on a group. Once a queue's name can contain a slash, the
-// group is part of the detail and not of the name.
-func groupNote(tx *state.Tx, queue, group, action, detail string) state.Note {
+// groupNote returns the audit record of an action on a group. Its name is QUEUE/GROUP if the queue has a plain
+// name. Any other name may contain a slash, so the group is then part of the detail.
+func groupNote(queue, group, action, detail string) state.Note {
 	switch {
 	case group == DefaultGroup:
-	case !tx.AtLeastVersion(AMQPVersion):
+	case IsPlainName(queue):
 		queue += "/" + group
 	case detail == "group":
 		detail += " " + group
@@ -94,7 +94,7 @@ func groupNote(tx *state.Tx, queue, group, action, detail string) state.Note {
 // auditBulkAction records an action on count messages of a group in the audit log.
 func auditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 	if count > 0 {
-		tx.Note(groupNote(tx, queue, group, action, fmt.Sprintf("%d messages", count)))
+		tx.Note(groupNote(queue, group, action, fmt.Sprintf("%d messages", count)))
 	}
 }
 

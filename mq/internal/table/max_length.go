@@ -186,9 +186,13 @@ func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Ent
 
 	priority := uint64(255 - to.queue.slotOf(&m.message, m.id).rank)
 	letter := DeadLetter{Reason: reasonMaxLength, Time: p.wall, Priority: priority, Topic: entry.Topic, Sent: p.wall}
-	err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength)
-	if err = cmp.Or(err, limitDead(p.tx, to.group, count)); err != nil {
+	if err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength); err != nil {
 		panic(err) // corrupt row: the state machine stops the node
+	}
+
+	// Trimming now could delete the shared body before the next group has retained it.
+	if to.queue.deadOverLimit(count) {
+		count.scheduleDead(p.tx, to.group, p.wall)
 	}
 }
 

@@ -272,6 +272,24 @@ func TestDeadLettersThatCannotBeForwardedStayWithTheirQueue(t *testing.T) {
 	b.deleteQueues()
 }
 
+func TestRejectedMessageKeepsItsBodyWhenTheForwardingListIsFull(t *testing.T) {
+	const size = 4 << 20
+	b := newTransferBroker(t)
+	for i := range maxForwardBytes / size {
+		b.queue(fmt.Sprint(i), deadLetteringTo("r", AMQPQueue{MaxLength: new(uint64(0)), Overflow: RejectPublishDLX}))
+		b.bindToAll(fmt.Sprint(i))
+	}
+	b.do(KindSetQueue, &SetQueue{Name: "0", Change: true, Spec: QueueSpec{MaxBytes: 1}})
+	b.transfer(plainBodies("all", "", strings.Repeat("x", size)))
+
+	b.transfer(plainBodies("all", "", "a"))
+	b.do(KindCome, &FireTimers{Now: b.Now})
+	_, trimmed := b.contents("0")
+	require.Empty(t, trimmed)
+	_, kept := b.contents("1")
+	require.Equal(t, []string{"maxlen; not forwarded: too many dead letters are waiting"}, kept)
+}
+
 func TestDeadLetterCyclesEnd(t *testing.T) {
 	b := newTransferBroker(t)
 	b.queue("a", AMQPQueue{MaxLength: new(uint64(0)), DeadLetterExchange: new("all")})

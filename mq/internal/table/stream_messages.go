@@ -56,6 +56,11 @@ func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 
 // admitToStream counts a message toward the limits of its stream.
 func (p *publishPlan) admitToStream(m *routedMessage) error {
+	if m.message.AMQP != nil && !p.topic.canNumber(m.id) {
+		return errs.New(errs.TooLarge,
+			"topic %q retains messages, so they must be among the first %d of a transaction; commit more often", p.name, MaxPublish)
+	}
+
 	s := p.topic.Stream
 	if s == nil {
 		return nil
@@ -476,3 +481,7 @@ func (m *Message) headerBytes() (n int) {
 
 // Next returns the smallest ID after i.
 func (i ID) Next() ID { return ID{i.Revision, i.Place + 1} }
+
+// canNumber reports whether a message of the topic may have the ID. JetStream clients address retained
+// messages by sequence numbers, which have room for MaxPublish messages in each revision.
+func (t *Topic) canNumber(id ID) bool { return id.Place < MaxPublish || !t.Keeps() }

@@ -290,6 +290,23 @@ func TestRejectedMessageKeepsItsBodyWhenTheForwardingListIsFull(t *testing.T) {
 	require.Equal(t, []string{"maxlen; not forwarded: too many dead letters are waiting"}, kept)
 }
 
+func TestRetainedMessagesFitIntoSequenceNumbers(t *testing.T) {
+	const n = MaxPublish + 1
+	b := newTransferBroker(t)
+	b.do(KindSetStream, &SetStream{Spec: TopicSpec{KeepMessages: 2 * n}, Stream: Stream{Name: "S", Subjects: []string{"S.>"}}})
+
+	messages := slices.Repeat(plainBodies("S", "k", "a"), n)
+	b.rejects(KindTransfer, &Transfer{Messages: messages, Atomic: true}, "commit more often")
+	require.Len(t, b.transfer(messages).Outcomes, MaxPublish)
+
+	b.queue("instant", AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("S")})
+	b.transfer(slices.Repeat(plainBodies("", "instant", "a"), n))
+	b.do(KindCome, &FireTimers{Now: b.Now})
+	require.Equal(t, 1, b.Rows(Forwards))
+	b.drain()
+	require.Equal(t, MaxPublish+n, b.Rows(Bodies))
+}
+
 func TestDeadLetterCyclesEnd(t *testing.T) {
 	b := newTransferBroker(t)
 	b.queue("a", AMQPQueue{MaxLength: new(uint64(0)), DeadLetterExchange: new("all")})

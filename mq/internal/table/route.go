@@ -20,16 +20,6 @@ const (
 	lookupSteps     = 8       // to find a binding or a topic
 )
 
-// Resolve returns the sorted, distinct names of the queues that receive a message with the given routing
-// keys, following bindings between exchanges and alternates.
-func (t *Topology) Resolve(topic string, keys []string, m *Message) []string {
-	r := t.newRouter(topic, keys, m, math.MaxInt)
-	for _, queues := range r.routes() {
-		return queues
-	}
-	return nil
-}
-
 // routes returns the topics in a chain of alternates through which a message reaches queues, each with the
 // sorted, distinct names of those queues. A caller continues only if none of them accepts the message.
 func (r *router) routes() iter.Seq2[string, []string] {

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -161,4 +162,14 @@ func TestRoutingHasABudget(t *testing.T) {
 	bind(100, 150)
 	b.rejects(KindTransfer, &Transfer{Messages: costly}, "limit of 8388608 comparisons")
 	require.Len(t, b.transfer(plainBodies("x", "k", "cheap"), costly).Outcomes, 1)
+}
+
+// Resolve returns the sorted, distinct names of the queues that receive a message with the given routing
+// keys, following bindings between exchanges and alternates.
+func (t *Topology) Resolve(topic string, keys []string, m *Message) []string {
+	r := t.newRouter(topic, keys, m, math.MaxInt)
+	for _, queues := range r.routes() {
+		return queues
+	}
+	return nil
 }

@@ -15,9 +15,6 @@ import (
 const (
 	// DefaultDeadMessages limits the dead letters of each group if the queue sets no message limit.
 	DefaultDeadMessages = 1_000_000
-	// defaultUnforwardedBytes limits the dead letters that a dead-letter exchange has not accepted. Their
-	// queue's owner expects them to be gone.
-	defaultUnforwardedBytes = 256 << 20
 	// DefaultDeadRetention is how long dead letters are kept by default, in milliseconds.
 	DefaultDeadRetention = 14 * 24 * 3600 * 1000
 	// Forever is the retention that keeps dead letters of any age. As a time it means never.
@@ -28,9 +25,6 @@ const (
 // limits for live messages, but are counted separately.
 func (q *Queue) deadOverLimit(count *Count) bool {
 	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
-	if maxBytes == 0 && q.forwards() {
-		maxBytes = defaultUnforwardedBytes
-	}
 	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
 }
 

@@ -472,6 +472,9 @@ func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Dele
 		kind, payload = table.KindUnbindByID, &table.UnbindByID{Topic: b.Topic, Queue: b.Queue, ToTopic: b.ToTopic, ID: req.ID}
 	}
 	_, res, err := replica.SubmitFor[table.Binding](ctx, s.replica, kind, payload)
+	if errs.Has(err, errs.NotFound) && req.ID == "" { // checked last, because the key of an AMQP binding need not be a pattern
+		err = cmp.Or(checkPattern(req.Key), err)
+	}
 	return &api.Deleted{Revision: res.Revision}, err
 }
 

@@ -54,6 +54,8 @@ func browser(t testing.TB) context.Context {
 			"Translate,InitialWebUI,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIReloadButton"),
 		chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("disable-quic", true), chromedp.Flag("font-render-hinting", "none"),
 		chromedp.Flag("force-device-scale-factor", "1"), chromedp.Flag("hide-scrollbars", true), chromedp.Flag("lang", "en"),
+		// Chromium blocks this one of the ports that package ports reserves.
+		chromedp.Flag("explicitly-allowed-ports", "10080"),
 		chromedp.Flag("ignore-certificate-errors", true)) // test servers have their own CA
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // the sandbox does not work as root

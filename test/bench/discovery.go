@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -20,15 +18,14 @@ import (
 )
 
 // measureDiscovery compares a query with a bare gin handler. On three nodes it then measures notification
-// of many watchers, the effect of heartbeats on puts, the registration rate, memory, and the catch-up of
-// a restarted node.
+// of many watchers, the effect of heartbeats on puts, and the registration rate.
 func (s *settings) measureDiscovery(ctx context.Context) error {
 	if s.opSelected("query") {
 		if err := s.measureDiscoveryQuery(ctx); err != nil {
 			return fmt.Errorf("query: %w", err)
 		}
 	}
-	if !slices.ContainsFunc([]string{"followers", "puts", "register", "million"}, s.opSelected) {
+	if !slices.ContainsFunc([]string{"followers", "puts", "register"}, s.opSelected) {
 		return nil
 	}
 
@@ -49,7 +46,6 @@ func (s *settings) measureDiscovery(ctx context.Context) error {
 		{"followers", s.measureDiscoveryWatchers},
 		{"puts", s.measurePutsWithHeartbeats},
 		{"register", s.measureRegistrations},
-		{"million", s.measureManyInstances},
 	} {
 		if !s.opSelected(part.name) {
 			continue
@@ -88,11 +84,13 @@ func podRegistration(service, i int) api.Registration {
 
 var podTags = []string{"main", "v2"}
 
+func podClient(batch int) string { return fmt.Sprint("process-", batch) }
+
 // registerPods registers the instances numbered [from, to). Each batch has its own client ID.
 func (s *nekoqSide) registerPods(ctx context.Context, from, to, batch, services int) error {
 	return parallelForN(ctx, 64, from/batch, to/batch, func(ctx context.Context, b int) error {
 		r := &api.RegisterRequest{
-			Client: fmt.Sprint("process-", b),
+			Client: podClient(b),
 			Times:  api.Times{UnhealthyAfter: operation.Duration(24 * time.Hour), RemoveAfter: operation.Duration(48 * time.Hour)},
 		}
 		r.Instances = make([]api.Registration, 0, batch)
@@ -106,20 +104,17 @@ func (s *nekoqSide) registerPods(ctx context.Context, from, to, batch, services 
 
 // instanceCount returns the number of instances in a node's registry, according to its metrics.
 func instanceCount(ctx context.Context, n *process.Nekoq) (int, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/metrics", nil)
+	return readGauge(ctx, n, "nekoq_naming_instances")
+}
+
+// readGauge returns the value of a node's metric that has no labels.
+func readGauge(ctx context.Context, n *process.Nekoq, name string) (int, error) {
+	b, err := n.Get(ctx, "/metrics")
 	if err != nil {
 		return 0, err
 	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	b, err := io.ReadAll(res.Body)
-	if err != nil {
-		return 0, err
-	}
-	_, rest, _ := strings.Cut(string(b), "\nnekoq_naming_instances ")
+
+	_, rest, _ := strings.Cut(string(b), "\n"+name+" ")
 	var v float64
 	_, err = fmt.Sscan(rest, &v)
 	return int(v), err
@@ -166,51 +161,6 @@ func (s *settings) measureRegistrations(ctx context.Context, neko *nekoqSide) er
 			float64((neko.cpu()-cpu).Microseconds())/float64(x.count))
 		next += x.count
 	}
-	return nil
-}
-
-// measureManyInstances registers s.keys instances, prints the nodes' memory, and times the catch-up of a
-// restarted node.
-func (s *settings) measureManyInstances(ctx context.Context, neko *nekoqSide) error {
-	count := s.keys
-	began, cpu := time.Now(), neko.cpu()
-	if err := neko.registerPods(ctx, 0, count, 50, 10_000); err != nil {
-		return err
-	}
-	if err := awaitInstanceCount(ctx, neko.nodes, count); err != nil {
-		return err
-	}
-	fmt.Printf("\n## %d instances on each of three nodes\n\nListed by all after %v, with %.1f µs of the servers' processor time each\n",
-		count, time.Since(began).Round(time.Millisecond), float64((neko.cpu()-cpu).Microseconds())/float64(count))
-	pause(ctx, time.Minute)
-	fmt.Print("Memory a minute after the last registration, not backed by files:")
-	for _, n := range neko.nodes {
-		_, anon := n.Memory()
-		fmt.Printf(" %d MiB", anon>>20)
-	}
-
-	last := neko.nodes[2]
-	last.Stop()
-	began = time.Now()
-	if err := last.Start("--set", "telemetry.log_level=warn"); err != nil {
-		return err
-	}
-	if err := process.Until(ctx, time.Minute, func(ctx context.Context) error {
-		return httpReady(ctx, "http://"+last.HTTP+"/healthz")
-	}); err != nil {
-		return err
-	}
-	up := time.Since(began)
-	if err := awaitDiscoveryReady(ctx, last); err != nil {
-		return err
-	}
-	ready := time.Since(began)
-	got, err := instanceCount(ctx, last)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("\nA node that starts empty: process up after %v, ready with %d instances after %v, with %v of its own processor time\n",
-		up.Round(time.Millisecond), got, ready.Round(time.Millisecond), last.CPU())
 	return nil
 }
 

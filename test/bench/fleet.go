@@ -10,11 +10,11 @@ import (
 	"os/signal"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"nekoq/client"
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
@@ -46,11 +46,9 @@ type fleet struct {
 	agents []*process.Process
 }
 
-// startFleet starts a cluster without hosts. set lists additional key=value settings for the nodes.
-func (s *settings) startFleet(ctx context.Context, name string, nodes int, set ...string) (*fleet, error) {
-	extended := *s
-	extended.set = slices.Concat([]string{"naming.ready_after=1s"}, set, s.set) // a new cluster has no registry to wait for
-	neko, err := extended.startCluster(ctx, name, nodes)
+// startFleet starts a cluster without hosts.
+func (s *settings) startFleet(ctx context.Context, name string, nodes int) (*fleet, error) {
+	neko, err := s.startCluster(ctx, name, nodes, "naming.ready_after=1s") // a new cluster has no registry to wait for
 	if err != nil {
 		return nil, err
 	}
@@ -88,18 +86,22 @@ func (f *fleet) addHosts(ctx context.Context, role string, n int) error {
 
 func (f *fleet) awaitOnline(ctx context.Context, want int) error {
 	return process.Until(ctx, time.Minute, func(ctx context.Context) error {
-		hosts, err := f.c.Hosts().List(ctx, "")
-		online := 0
-		for _, h := range hosts {
-			if h.Online {
-				online++
-			}
-		}
+		online, err := countOnline(ctx, f.c)
 		if err == nil && online != want {
 			err = fmt.Errorf("%d of %d hosts are online", online, want)
 		}
 		return err
 	})
+}
+
+func countOnline(ctx context.Context, c *client.Client) (online int, err error) {
+	hosts, err := c.Hosts().List(ctx, "")
+	for _, h := range hosts {
+		if h.Online {
+			online++
+		}
+	}
+	return online, err
 }
 
 // startRelease starts a release on the hosts of a role.

@@ -18,7 +18,7 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// measureJobs measures the delay of runs in a burst and under steady load, and the cost of idle jobs.
+// measureJobs measures the delay of runs in a burst, under steady load, and after a restart with many idle jobs.
 // Each benchmark gets a new cluster.
 func (s *settings) measureJobs(ctx context.Context) error {
 	for _, nodes := range s.nodes {
@@ -31,7 +31,7 @@ func (s *settings) measureJobs(ctx context.Context) error {
 			{"burst, HTTP", httpTarget, s.measureJobBurst},
 			{"pace, worker", workerTarget, s.measureSteadyJobs},
 			{"pace, HTTP", httpTarget, s.measureSteadyJobs},
-			{"idle", httpTarget, s.measureIdleJobs},
+			{"idle", httpTarget, s.measureOverdueRestart},
 		} {
 			if !s.opSelected(part.name) {
 				continue
@@ -241,34 +241,22 @@ func (s *nekoqSide) diskUsage() (sum int64) {
 	return sum
 }
 
-// measureIdleJobs prints the CPU, memory and disk use of jobs that are not due.
-func (s *settings) measureIdleJobs(ctx context.Context, c *jobCluster) error {
-	describeCost := func() string {
-		cpu, began := c.cpu(), time.Now()
-		pause(ctx, 10*time.Second)
-		return fmt.Sprintf("%.2f %% of a core for all nodes, %s", 100*(c.cpu()-cpu).Seconds()/time.Since(began).Seconds(), c.describeFootprint())
-	}
-	pause(ctx, 2*time.Second)
-	fmt.Printf("\nno jobs: %s\n", describeCost())
-
-	began := time.Now()
-	month := began.AddDate(0, 6, 0).Month()
-	err := c.applyJobs(ctx, "idle", s.idleJobs, func(i int) api.JobSpec {
-		return api.JobSpec{Schedule: &api.Schedule{Cron: fmt.Sprintf("%d %d 1 %d *", i%60, i/60%24, month)}, Target: c.target}
+// applyIdleJobs creates n cron jobs that are not due for months.
+func (s *nekoqSide) applyIdleJobs(ctx context.Context, name string, n int) error {
+	month := time.Now().AddDate(0, 6, 0).Month()
+	target := api.Target{Worker: &api.WorkerTarget{Queue: "idle"}}
+	return s.applyJobs(ctx, name, n, func(i int) api.JobSpec {
+		return api.JobSpec{Schedule: &api.Schedule{Cron: fmt.Sprintf("%d %d 1 %d *", i%60, i/60%24, month)}, Target: target}
 	})
-	if err != nil {
-		return err
-	}
-	createTime := time.Since(began)
-
-	pause(ctx, time.Minute) // let the writes reach the state file
-	fmt.Printf("%d idle jobs, made in %s: %s\n", s.idleJobs, createTime.Round(time.Millisecond), describeCost())
-	return c.measureOverdueRestart(ctx)
 }
 
-// measureOverdueRestart lets a job become due while all nodes are down, and prints how soon after their
-// start it runs.
-func (c *jobCluster) measureOverdueRestart(ctx context.Context) error {
+// measureOverdueRestart lets a job among s.idleJobs others become due while all nodes are down, and prints
+// how soon after their start it runs.
+func (s *settings) measureOverdueRestart(ctx context.Context, c *jobCluster) error {
+	if err := c.applyIdleJobs(ctx, "idle", s.idleJobs); err != nil {
+		return err
+	}
+
 	due := time.Now().Add(5 * time.Second)
 	err := c.applyJobs(ctx, "overdue", 1, func(int) api.JobSpec { return api.JobSpec{Schedule: &api.Schedule{At: due}, Target: c.target} })
 	if err != nil {
@@ -295,8 +283,8 @@ func (c *jobCluster) measureOverdueRestart(ctx context.Context) error {
 	}
 
 	ran := due.Add(c.recorder.drain()[0]).Sub(began)
-	fmt.Printf("restart: ready after %s, a job that was due ran after %s; %s\n",
-		ready.Round(time.Millisecond), ran.Round(time.Millisecond), c.describeFootprint())
+	fmt.Printf("\nrestart with %d idle jobs: ready after %s, a job that was due ran after %s; %s\n",
+		s.idleJobs, ready.Round(time.Millisecond), ran.Round(time.Millisecond), c.describeFootprint())
 	return nil
 }
 

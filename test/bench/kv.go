@@ -240,11 +240,7 @@ func (s *settings) measureManyKeysOfSide(ctx context.Context, name, format strin
 	value := bytes.Repeat([]byte("v"), 256)
 	began, cpu := time.Now(), db.cpu()
 	err := parallelFor(ctx, 0, s.keys, func(ctx context.Context, i int) error {
-		n := i
-		if s.scatter { // a bijection on uint32, so keys are unique but unordered
-			n = int(uint32(i) * 2654435761)
-		}
-		return db.put(ctx, i, fmt.Sprintf("m/%010d", n), value)
+		return db.put(ctx, i, s.numberedKey(i), value)
 	})
 	if err != nil {
 		return err
@@ -265,6 +261,16 @@ func (s *settings) measureManyKeysOfSide(ctx context.Context, name, format strin
 		fmt.Sprintf("%.1f", float64(cpu.Microseconds())/float64(s.keys)), fmt.Sprint(peak), loaded, later,
 		d.Round(time.Millisecond), memory())
 	return nil
+}
+
+const numberedPrefix = "m/"
+
+// numberedKey returns the key with which a store is filled in step i.
+func (s *settings) numberedKey(i int) string {
+	if s.scatter { // a bijection on uint32, so keys are unique but unordered
+		i = int(uint32(i) * 2654435761)
+	}
+	return fmt.Sprintf("%s%010d", numberedPrefix, i)
 }
 
 // parallelFor calls f for every number in [from, to) from 512 goroutines, and returns the first error.

@@ -44,6 +44,8 @@ type settings struct {
 	burstJobs, idleJobs, kills int
 	steadyDuration             time.Duration
 
+	capacityScale float64
+
 	rows, transactionRows int
 	spanCount             int
 
@@ -96,19 +98,19 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the part clients have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
 		"runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
 
-	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the parts million, migrate and cut-over, and instances of the part naming (1 to 100000000)")
+	flag.IntVar(&s.keys, "keys", 1_000_000, "keys of the parts million, migrate and cut-over (1 to 100000000)")
 	flag.IntVar(&s.leases, "leases", 100_000, "leases of the part expiry (100 to 1000000)")
 	flag.IntVar(&s.messageCount, "messages", 100_000,
 		"messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
 	flag.IntVar(&s.backlogSize, "backlog", 30_000,
 		"messages that the consumers of the part clients drain in a round (1000 to 1000000, in hundreds)")
-	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the parts scale and amqp-queues (1 to 100000)")
+	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part amqp-queues (1 to 100000)")
 	flag.IntVar(&s.idleConnections, "idle-connections", 2000, "connections of the part amqp-memory (0 to 10000)")
 	flag.IntVar(&s.idleBacklog, "idle-backlog", 1_000_000, "messages of the part amqp-memory (0 to 3000000, in hundreds)")
 	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
@@ -118,6 +120,7 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
 	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
+	flag.Float64Var(&s.capacityScale, "capacity-scale", 1, "factor for all sizes of the parts capacity and agents (0.01 to 10)")
 	flag.IntVar(&s.spanCount, "spans", 1_000_000,
 		"spans of a round of the part spans; the parts trace and span-search store up to ten times so many (10000 to 5000000)")
 
@@ -138,14 +141,14 @@ func parseFlags() (*settings, error) {
 		})
 	flag.IntVar(&s.etcdConnections, "etcd-connections", 16,
 		"most connections of etcd's client (1 to 256): the part kv uses the best of 1, 4, 16 and so on up to it, other parts all")
-	flag.BoolVar(&s.scatter, "scatter", false, "put the keys of the part million in no order")
+	flag.BoolVar(&s.scatter, "scatter", false, "put the keys of the parts million and capacity in no order")
 	flag.Func("set", "key=value for every NekoQ node, such as cluster.log_store=bolt; may be repeated", func(v string) error {
 		s.set = append(s.set, v)
 		return nil
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file")
 	flag.StringVar(&s.serverProfile, "server-profile", "",
-		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the part clients")
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients and capacity")
 	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()
@@ -203,7 +206,7 @@ func parseFlags() (*settings, error) {
 		}
 	}
 
-	if err := cmp.Or(s.selectParts(*parts), s.checkBase(), s.checkClients(), s.checkOnly()); err != nil {
+	if err := cmp.Or(s.selectParts(*parts), s.checkBase(), s.checkClients(), s.checkCapacity(), s.checkOnly()); err != nil {
 		return nil, err
 	}
 	return &s, nil

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -15,15 +14,14 @@ import (
 	"nekoq/services/operation"
 )
 
-// measureQueueScale measures a burst of delayed messages, many idle queues and a large backlog, each on a
-// new cluster.
+// measureQueueScale measures a burst of delayed messages and a large backlog, each on a new cluster.
 func (s *settings) measureQueueScale(ctx context.Context) error {
 	for _, nodes := range s.nodes {
 		fmt.Printf("\n## Many messages, %d node(s); synced on a majority before they are answered\n\n", nodes)
 		for _, part := range []struct {
 			name string
 			run  func(context.Context, *nekoqSide) error
-		}{{"due", s.measureDelayedBurst}, {"idle", s.measureIdleQueues}, {"backlog", s.measureBacklog}} {
+		}{{"due", s.measureDelayedBurst}, {"backlog", s.measureBacklog}} {
 			if !s.opSelected(part.name) {
 				continue
 			}
@@ -150,45 +148,6 @@ func (s *settings) measureDelayedBurst(ctx context.Context, neko *nekoqSide) err
 	fmt.Printf("%d messages due at once: first %.2f s late, half %.2f s, last %.2f s; puts before p50/p99/max %s, beside %s\n",
 		n, delays[0].Seconds(), delays[n/2].Seconds(), delays[n-1].Seconds(), formatPercentiles(before), formatPercentiles(during))
 	return nil
-}
-
-// measureIdleQueues creates s.queueCount queues, and prints the nodes' idle CPU use and the restart time.
-func (s *settings) measureIdleQueues(ctx context.Context, neko *nekoqSide) error {
-	const workers = 64
-	began := time.Now()
-	errs := make(chan error, workers)
-	for w := range workers {
-		go func() {
-			var err error
-			for i := w; i < s.queueCount && err == nil; i += workers {
-				err = neko.createTopicAndQueue(ctx, "q"+strconv.Itoa(i), client.QueueSpec{})
-			}
-			errs <- err
-		}()
-	}
-	for range workers {
-		if err := <-errs; err != nil {
-			return err
-		}
-	}
-	createTime := time.Since(began)
-
-	pause(ctx, 10*time.Second) // let the nodes flush the new rows and release memory
-	const idle = 20 * time.Second
-	before := make([]time.Duration, len(neko.nodes))
-	for i, n := range neko.nodes {
-		before[i] = n.CPU()
-	}
-	pause(ctx, idle)
-	percent := make([]float64, len(neko.nodes))
-	for i, n := range neko.nodes {
-		percent[i] = 100 * (n.CPU() - before[i]).Seconds() / idle.Seconds()
-	}
-
-	took, err := neko.restart(ctx)
-	fmt.Printf("%d topics with a queue each: made in %.1f s; idle %.1f %% of a core on each node; ready %.2f s after a restart\n",
-		s.queueCount, createTime.Seconds(), percent, took.Seconds())
-	return err
 }
 
 // measureBacklog fills a queue without consumers with s.messageCount messages of 1 KiB, and prints the

@@ -32,6 +32,7 @@ func (s *settings) allParts() []part {
 		{"failover", s.measureFailover, []string{"nekoq"}},
 		{"start", s.measureStartup, []string{"nekoq"}},
 		{"million", s.measureManyKeys, []string{"nekoq", "etcd"}},
+		{"capacity", s.measureCapacity, []string{"nekoq"}},
 		{"expiry", s.measureExpiry, []string{"nekoq", "etcd"}},
 		{"mq", s.compareWithJetStream, []string{"nekoq", "jetstream"}},
 		{"nats", s.measureCoreNATS, []string{"nekoq", "nats"}},
@@ -130,7 +131,7 @@ func (s *settings) checkBase() (err error) {
 
 // checkClients validates the flags of the "clients" part, so that a mistake is reported before anything is measured.
 func (s *settings) checkClients() error {
-	writesFiles := s.chart != "" || s.serverProfile != ""
+	writesFiles := s.chart != "" || s.serverProfile != "" && !s.parts["capacity"]
 	switch {
 	case writesFiles && !s.parts["clients"]:
 		return errors.New("-chart and -server-profile need the part clients: add it to -parts")

@@ -18,6 +18,12 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		"-base HEAD -rounds 1":                                     "",
 		"-parts clients -chart chart.svg":                          "",
 
+		"-parts capacity -match keys -capacity-scale 0.1 -server-profile p": "",
+
+		"-parts capacity -match nothing": "the kinds are [keys watchers",
+		"-capacity-scale NaN":            "-capacity-scale must be",
+		"-parts kv -capacity-scale 2":    "needs the part capacity",
+
 		"-parts kv,nope":                      `unknown part "nope"`,
 		"-parts kv mq":                        `unexpected argument "mq"`,
 		"-keys 0":                             "-keys must be",

@@ -1,0 +1,252 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"nekoq/client"
+	"nekoq/services/testkit/process"
+)
+
+const (
+	// growthFactor is the ratio of the large size to the usual one.
+	growthFactor = 10
+	// flushPause lets the nodes flush their state and release memory after a load.
+	flushPause = 4 * time.Second
+	// idleWindow is the longest interval at which an idle client causes work: that of progress notifications.
+	idleWindow = 10 * time.Second
+	// capacityTimeout bounds all measurements of one size at -capacity-scale 1 and below.
+	capacityTimeout = 10 * time.Minute
+	// defaultReadyAfter restores the one default that package process changes in a cluster.
+	defaultReadyAfter = "naming.ready_after=15s"
+)
+
+// capacityCluster is a three-node cluster that is filled with items of one kind.
+type capacityCluster struct {
+	*nekoqSide
+	settings *settings
+	kind     capacityKind
+	size     int
+
+	emptyCores float64 // what an empty cluster uses, which is no cost of loading
+
+	// clients runs the watchers, heartbeats and agents until clientsCtx ends. An error ends the benchmark.
+	clients     *errgroup.Group
+	clientsCtx  context.Context
+	watchEvents atomic.Int64
+}
+
+// measureCapacity prints what each kind of item that -match selects costs at its usual size, and at ten times that.
+func (s *settings) measureCapacity(ctx context.Context) error {
+	return s.printCapacity(ctx, s.selectedKinds()...)
+}
+
+// measureIdleAgents is measureCapacity for hosts alone.
+func (s *settings) measureIdleAgents(ctx context.Context) error {
+	return s.printCapacity(ctx, hostsKind)
+}
+
+func (s *settings) selectedKinds() []capacityKind {
+	return slices.DeleteFunc(capacityKinds(), func(k capacityKind) bool { return !s.opSelected(k.name) })
+}
+
+// checkCapacity validates the flags of the "capacity" part.
+func (s *settings) checkCapacity() error {
+	switch {
+	case !(s.capacityScale >= 0.01 && s.capacityScale <= 10):
+		return errors.New("-capacity-scale must be 0.01 to 10")
+	case s.capacityScale != 1 && !s.parts["capacity"] && !s.parts["agents"]:
+		return errors.New("-capacity-scale needs the part capacity or agents: add it to -parts")
+	case s.parts["capacity"] && len(s.parts) == 1 && len(s.selectedKinds()) == 0:
+		return fmt.Errorf("no kind of the part capacity passes -match; the kinds are %v", capacityKinds())
+	}
+	return nil
+}
+
+// printCapacity measures an empty cluster, and then a new cluster for each kind.
+func (s *settings) printCapacity(ctx context.Context, kinds ...capacityKind) error {
+	if len(kinds) == 0 {
+		return nil
+	}
+
+	fmt.Print(capacityHeader)
+	empty, err := s.growCluster(ctx, emptyKind, 0, 0)
+	if err != nil {
+		return err
+	}
+
+	var findings []string
+	for _, kind := range kinds {
+		usual := kind.scaledSize(s.capacityScale)
+		rows, err := s.growCluster(ctx, kind, empty[0].idleCores, usual, growthFactor*usual)
+		if err != nil {
+			return err
+		}
+		for _, cost := range superlinearCosts(empty[0], rows[0], rows[1]) {
+			findings = append(findings, cost+" of "+kind.name)
+		}
+	}
+
+	printGrowth(findings)
+	return nil
+}
+
+// growCluster starts a cluster, fills it to each of the ascending sizes, and prints a row for each.
+func (s *settings) growCluster(ctx context.Context, kind capacityKind, emptyCores float64, sizes ...int) (rows []capacityRow, err error) {
+	neko, err := s.startCluster(ctx, "capacity-"+kind.name, 3, defaultReadyAfter)
+	if err != nil {
+		return nil, err
+	}
+	defer neko.close()
+
+	ctx, cancel := context.WithCancel(ctx)
+	c := &capacityCluster{nekoqSide: neko, settings: s, kind: kind, emptyCores: emptyCores}
+	c.clients, c.clientsCtx = errgroup.WithContext(ctx)
+	defer func() {
+		cancel()
+		err = errors.Join(c.clients.Wait(), err)
+	}()
+
+	for _, size := range sizes {
+		row, err := c.measure(c.clientsCtx, size)
+		if err != nil {
+			return nil, fmt.Errorf("%s, size %d: %w", kind, size, err)
+		}
+		row.print(kind.name)
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+// measure fills the cluster to size, and measures all its costs.
+func (c *capacityCluster) measure(ctx context.Context, size int) (row capacityRow, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, c.settings.capacityScale)*float64(capacityTimeout)))
+	defer cancel()
+	row.size, row.added = size, size-c.size
+
+	began, cpu := time.Now(), c.cpu()
+	if err := c.fill(ctx, size); err != nil {
+		return row, fmt.Errorf("load: %w", err)
+	}
+	loadTime, loadCPU := time.Since(began), c.cpu()-cpu
+
+	if row.idleCores, row.idleEntries, err = c.measureIdle(ctx); err != nil {
+		return row, fmt.Errorf("idle: %w", err)
+	}
+	row.loadCPU = max(0, loadCPU-time.Duration(c.emptyCores*float64(loadTime)))
+	for _, n := range c.nodes {
+		_, anon := n.Memory()
+		row.memory = max(row.memory, anon)
+	}
+
+	if row.restart, err = c.restartFollower(ctx); err != nil {
+		return row, fmt.Errorf("restart: %w", err)
+	}
+	if row.join, err = c.joinNode(ctx); err != nil {
+		return row, fmt.Errorf("join: %w", err)
+	}
+	return row, nil
+}
+
+func (c *capacityCluster) fill(ctx context.Context, size int) error {
+	from := c.size
+	c.size = size
+
+	stopProfile := c.profile(ctx, "load")
+	err := c.kind.add(c, ctx, from, size)
+	pause(ctx, flushPause)
+	return errors.Join(err, stopProfile())
+}
+
+// measureIdle returns the cores that all nodes use during idleWindow, and the log entries that they write.
+func (c *capacityCluster) measureIdle(ctx context.Context) (cores float64, entries uint64, err error) {
+	before, err := c.c.Node(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+
+	stopProfile := c.profile(ctx, "idle")
+	began, cpu := time.Now(), c.cpu()
+	pause(ctx, idleWindow)
+	cores = (c.cpu() - cpu).Seconds() / time.Since(began).Seconds()
+
+	after, err := c.c.Node(ctx)
+	return cores, after.AppliedIndex - before.AppliedIndex, errors.Join(err, stopProfile())
+}
+
+func (c *capacityCluster) profile(ctx context.Context, phase string) (stop func() error) {
+	return c.settings.serverProfiler(ctx, c.nekoqSide, fmt.Sprintf("%s %d %s", c.kind, c.size, phase))()
+}
+
+func (c *capacityCluster) restartFollower(ctx context.Context) (startCost, error) {
+	leader, err := c.leader(ctx)
+	if err != nil {
+		return startCost{}, err
+	}
+
+	follower := c.nodes[(slices.Index(c.nodes, leader)+1)%len(c.nodes)]
+	follower.Terminate()
+	return c.timeStart(ctx, follower)
+}
+
+// joinNode adds a fourth node with an empty data directory, and removes it again.
+func (c *capacityCluster) joinNode(ctx context.Context) (startCost, error) {
+	options := process.Options{Bin: c.settings.nekoq, Dir: c.dir, Set: append([]string{defaultReadyAfter}, c.settings.set...)}
+	node, err := process.JoinNekoq(options, fmt.Sprint("new", c.size), c.nodes)
+	if err != nil {
+		return startCost{}, err
+	}
+	defer func() {
+		if node.Process != nil {
+			node.Kill()
+		}
+		_ = os.RemoveAll(node.Dir)
+	}()
+
+	cost, err := c.timeStart(ctx, node)
+	if err != nil {
+		return cost, err
+	}
+	_, err = c.c.RemoveMember(ctx, node.ID, false)
+	return cost, err
+}
+
+// timeStart starts a node, and measures until it is ready and has served a linearizable read. It then checks
+// that the node has all items.
+func (c *capacityCluster) timeStart(ctx context.Context, node *process.Nekoq) (cost startCost, err error) {
+	direct, err := dialNode(node)
+	if err != nil {
+		return cost, err
+	}
+	defer direct.Close()
+
+	began := time.Now()
+	if err := node.Start("--set", "telemetry.log_level=warn"); err != nil {
+		return cost, err
+	}
+	if err := node.Ready(ctx, capacityTimeout); err != nil {
+		return cost, err
+	}
+	if _, err := direct.KV().Read(ctx, "any"); err != nil {
+		return cost, err
+	}
+	cost = startCost{elapsed: time.Since(began), cpu: node.CPU()}
+
+	count, err := c.kind.count(c, ctx, direct)
+	if err == nil && count != c.size {
+		err = fmt.Errorf("node %s has %d of %d items", node.ID, count, c.size)
+	}
+	return cost, err
+}
+
+// dialNode returns a client that uses no other node.
+func dialNode(n *process.Nekoq) (*client.Client, error) {
+	return client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, AnyNode: true, Timeout: time.Minute})
+}

@@ -29,6 +29,7 @@ type Nekoq struct {
 	bin                              string
 	args, settings                   []string
 	starts                           int
+	host                             Host
 	*Process
 
 	// TLS and Token are what clients need for a node of a secure cluster; see Enter.
@@ -42,6 +43,7 @@ type Options struct {
 	Dir   string   // holds the logs, and a data directory for each node
 	Nodes int      // 1, 3 or 5; 0 selects one LocalSwitch node
 	Set   []string // additional key=value settings for every node
+	Hosts Hosts    // where the nodes of NewNekoq run
 }
 
 // WithAMQP is a setting that makes each node listen on its AMQP address. It is optional, because earlier
@@ -67,9 +69,10 @@ func NewNekoq(o Options) ([]*Nekoq, error) {
 	for i := range n {
 		id := fmt.Sprintf("n%d", i+1)
 		nodes = append(nodes, &Nekoq{
-			ID: id, bin: o.Bin, settings: o.Set, Dir: filepath.Join(o.Dir, id),
+			ID: id, bin: o.Bin, settings: o.Set, Dir: filepath.Join(o.Dir, id), host: o.Hosts.Of(i),
 		})
 		nodes[i].assignPorts(addrs[portsPerNode*i:])
+		nodes[i].UseHost(nodes[i].host.ip())
 		peers = append(peers, fmt.Sprintf("%q", id+"="+nodes[i].Cluster))
 	}
 
@@ -180,7 +183,7 @@ func (n *Nekoq) UseHost(host string) {
 // Start starts the node's process.
 func (n *Nekoq) Start(extraArgs ...string) error {
 	n.starts++
-	p, err := Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts),
+	p, err := n.host.Start(filepath.Dir(n.Dir), fmt.Sprintf("%s.%d", n.ID, n.starts),
 		defaultEnv(n.bin), n.bin, append(n.Args(), extraArgs...)...)
 	if err == nil {
 		n.Process = p

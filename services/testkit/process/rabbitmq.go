@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -8,7 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"nekoq/services/testkit/wait"
 )
@@ -16,22 +20,34 @@ import (
 // RabbitMQScript is Debian's start script. Unlike the wrapper on the PATH, it does not change the user.
 const RabbitMQScript = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 
-// RabbitMQ is a cluster that listens only on loopback, and shares nothing with other Erlang nodes.
+// RabbitMQ is a cluster that listens only on its hosts, and shares nothing with other Erlang nodes.
 type RabbitMQ struct {
 	Addrs      []string // the AMQP address of each node
 	Nodes      []*Process
 	Management string // the address of the management API, if it runs
 
-	script, dir string
+	options     RabbitMQOptions
 	erlangAddrs []string
-	env         []string
-	epmd        *Process // Erlang's name server
-	epmdPort    string
+	epmds       map[Host]*Process // Erlang's name servers
+	epmdAddr    string
+}
+
+// RabbitMQOptions configures a RabbitMQ cluster.
+type RabbitMQOptions struct {
+	Script, Dir string
+	Nodes       int
+	Hosts       Hosts
+	TLS         bool     // clients must use TLS; Config names the certificate
+	Config      []string // additional lines of rabbitmq.conf
+	ErlangFlags string
+
+	env        []string
+	management string
 }
 
 // StartRabbitMQ starts a cluster that keeps its files in dir. The nodes get env as additional variables.
 func StartRabbitMQ(ctx context.Context, script, dir string, nodes int, env ...string) (*RabbitMQ, error) {
-	return startRabbitMQ(ctx, script, dir, nodes, "", env)
+	return RabbitMQOptions{Script: script, Dir: dir, Nodes: nodes, env: env}.Start(ctx)
 }
 
 // StartManagedRabbitMQ starts one node with the management plug-in.
@@ -40,66 +56,106 @@ func StartManagedRabbitMQ(ctx context.Context, dir string, env ...string) (*Rabb
 	if err != nil {
 		return nil, err
 	}
-	return startRabbitMQ(ctx, RabbitMQScript, dir, 1, addrs[0], append(env, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management"))
+	env = append(env, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management")
+	return RabbitMQOptions{Script: RabbitMQScript, Dir: dir, Nodes: 1, env: env, management: addrs[0]}.Start(ctx)
 }
 
-func startRabbitMQ(ctx context.Context, script, dir string, nodes int, management string, env []string) (*RabbitMQ, error) {
-	if _, err := exec.LookPath(script); err != nil {
+// Start starts the cluster, and waits until all nodes accept connections.
+func (o RabbitMQOptions) Start(ctx context.Context) (*RabbitMQ, error) {
+	if _, err := exec.LookPath(o.Script); err != nil {
 		return nil, fmt.Errorf("%w: install rabbitmq-server with .ci/deps", err)
 	}
-	addrs, err := FreePorts(2*nodes + 1)
+	addrs, err := FreePorts(2*o.Nodes + 1)
 	if err != nil {
 		return nil, err
 	}
 	r := &RabbitMQ{
-		Addrs: addrs[:nodes], Nodes: make([]*Process, nodes), Management: management,
-		script: script, dir: dir, env: env, erlangAddrs: addrs[nodes : 2*nodes], epmdPort: portOf(addrs[2*nodes]),
+		Nodes: make([]*Process, o.Nodes), Management: o.management,
+		options: o, erlangAddrs: addrs[o.Nodes : 2*o.Nodes], epmds: map[Host]*Process{}, epmdAddr: addrs[2*o.Nodes],
+	}
+	for i := range o.Nodes {
+		r.Addrs = append(r.Addrs, o.Hosts.Of(i).Addr(addrs[i]))
 	}
 
-	if err := os.WriteFile(filepath.Join(dir, ".erlang.cookie"), []byte(rand.Text()), 0o400); err != nil {
+	if err := os.WriteFile(filepath.Join(o.Dir, ".erlang.cookie"), []byte(rand.Text()), 0o400); err != nil {
 		return nil, err
 	}
-	if r.epmd, err = Start(dir, "epmd", nil, "epmd", "-address", "127.0.0.1", "-port", r.epmdPort); err != nil {
-		return nil, err
-	}
-
-	// A node that finds no name server starts one as a daemon, which would outlive the cluster.
-	err = r.epmd.waitForListener(ctx, net.JoinHostPort("127.0.0.1", r.epmdPort))
-	for i := 0; i < nodes && err == nil; i++ {
-		err = r.StartNode(ctx, i)
-	}
-	if err != nil {
+	if err := r.startNodes(ctx); err != nil {
 		r.Kill()
 		return nil, err
 	}
 	return r, nil
 }
 
-// StartNode starts node i and waits until it accepts connections. Later nodes join the first.
-func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
-	name := fmt.Sprintf("rabbit%d", i+1)
-	base := filepath.Join(r.dir, name)
-	config := []string{"listeners.tcp.1 = " + r.Addrs[i], "queue_leader_locator = client-local"}
+func (r *RabbitMQ) startNodes(ctx context.Context) error {
+	// A node that finds no name server starts one as a daemon, which would outlive the cluster.
+	for i := range r.Nodes {
+		host := r.options.Hosts.Of(i)
+		if r.epmds[host] != nil {
+			continue
+		}
+		epmd, err := host.Start(r.options.Dir, fmt.Sprintf("epmd%d", i+1), nil, "epmd", "-address", host.ip(), "-port", portOf(r.epmdAddr))
+		if err != nil {
+			return err
+		}
+		r.epmds[host] = epmd
+		if err := epmd.waitForListener(ctx, host.Addr(r.epmdAddr)); err != nil {
+			return err
+		}
+	}
+
+	if err := r.StartNode(ctx, 0); err != nil {
+		return err
+	}
+	var joining errgroup.Group
+	for i := 1; i < len(r.Nodes); i++ {
+		joining.Go(func() error { return r.StartNode(ctx, i) })
+	}
+	return joining.Wait()
+}
+
+func (r *RabbitMQ) nodeName(i int) string {
+	return fmt.Sprintf("rabbit%d@%s", i+1, cmp.Or(r.options.Hosts.Of(i).IP, "localhost"))
+}
+
+// config returns the rabbitmq.conf of node i.
+func (r *RabbitMQ) config(i int) []byte {
+	config := append([]string{"queue_leader_locator = client-local"}, r.options.Config...)
+	if r.options.TLS {
+		config = append(config, "listeners.tcp = none", "listeners.ssl.1 = "+r.Addrs[i])
+	} else {
+		config = append(config, "listeners.tcp.1 = "+r.Addrs[i])
+	}
+	if r.options.Hosts != nil {
+		config = append(config, "loopback_users = none")
+	}
 	if host, port, err := net.SplitHostPort(r.Management); err == nil {
 		config = append(config, "management.tcp.ip = "+host, "management.tcp.port = "+port)
 	}
 	if i > 0 {
 		config = append(config, "cluster_formation.peer_discovery_backend = classic_config",
-			"cluster_formation.classic_config.nodes.1 = rabbit1@localhost", "cluster_formation.classic_config.nodes.2 = "+name+"@localhost")
+			"cluster_formation.classic_config.nodes.1 = "+r.nodeName(0), "cluster_formation.classic_config.nodes.2 = "+r.nodeName(i))
 	}
-	if err := os.WriteFile(base+".conf", []byte(strings.Join(config, "\n")+"\n"), 0o644); err != nil {
+	return []byte(strings.Join(config, "\n") + "\n")
+}
+
+// StartNode starts node i and waits until it accepts connections. Later nodes join the first.
+func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
+	o, host, name := r.options, r.options.Hosts.Of(i), fmt.Sprintf("rabbit%d", i+1)
+	base := filepath.Join(o.Dir, name)
+	if err := os.WriteFile(base+".conf", r.config(i), 0o600); err != nil {
 		return err
 	}
 
-	r.Nodes[i], err = Start(r.dir, name, append([]string{
-		"HOME=" + r.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + r.epmdPort, "ERL_CRASH_DUMP_SECONDS=0",
-		"RABBITMQ_NODENAME=" + name + "@localhost", "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
+	r.Nodes[i], err = host.Start(o.Dir, name, append([]string{
+		"HOME=" + o.Dir, "ERL_EPMD_ADDRESS=" + host.ip(), "ERL_EPMD_PORT=" + portOf(r.epmdAddr), "ERL_CRASH_DUMP_SECONDS=0",
+		"RABBITMQ_NODENAME=" + r.nodeName(i), "RABBITMQ_USE_LONGNAME=" + strconv.FormatBool(host.IP != ""), "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
 		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
 		"RABBITMQ_MNESIA_BASE=" + base, "RABBITMQ_LOG_BASE=" + base, "RABBITMQ_LOGS=-",
 		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
 		"RABBITMQ_ALLOW_INPUT=1",
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {127,0,0,1}",
-	}, r.env...), r.script)
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {" + strings.ReplaceAll(host.ip(), ".", ",") + "} " + o.ErlangFlags,
+	}, o.env...), o.Script)
 	if err != nil {
 		return err
 	}
@@ -113,7 +169,9 @@ func (r *RabbitMQ) Kill() {
 			node.Kill()
 		}
 	}
-	r.epmd.Kill()
+	for _, epmd := range r.epmds {
+		epmd.Kill()
+	}
 }
 
 func (p *Process) waitForListener(ctx context.Context, addr string) error {

@@ -2,15 +2,12 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-
-	"nekoq/services/testkit/process"
 )
 
 var amqpPeer = clientPeer{
@@ -19,38 +16,18 @@ var amqpPeer = clientPeer{
 		"A producer waits for each confirm, which follows a sync on a majority. A consumer has a prefetch of 200 and acknowledges each message.",
 }
 
-// startAMQP starts a cluster of the named side. neko is nil for RabbitMQ.
-func (s *settings) startAMQP(ctx context.Context, side string, nodes int) (q *amqpQueue, neko *nekoqSide, err error) {
-	if side != "nekoq" {
-		rabbit, err := s.startRabbitQueue(ctx, nodes)
-		return rabbit.amqpQueue, nil, err
+// startAMQP starts a cluster of the named side.
+func (s *settings) startAMQP(ctx context.Context, side string, nodes int) (*amqpQueue, error) {
+	d := newDeployment(side, nodes, plainShape)
+	if err := s.deploy(ctx, d, amqpPeer); err != nil {
+		d.stop()
+		return nil, err
 	}
-
-	if neko, err = s.startCluster(ctx, "amqp-"+rand.Text(), nodes, process.WithAMQP); err != nil {
-		return nil, nil, err
-	}
-	leader, err := neko.leader(ctx)
-	if err != nil {
-		neko.close()
-		return nil, nil, err
-	}
-
-	q = &amqpQueue{addrs: []string{leader.AMQP}, stop: neko.close}
-	for _, n := range neko.nodes {
-		q.procs = append(q.procs, n.Process)
-		if n != leader {
-			q.addrs = append(q.addrs, n.AMQP)
-		}
-	}
-	if err := q.connect(ctx); err != nil {
-		q.close()
-		return nil, nil, err
-	}
-	return q, neko, nil
+	return d.intoAMQPQueue(ctx)
 }
 
-func (s *settings) startAMQPPublishWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
-	q, neko, err := s.startAMQP(ctx, side, row.nodes)
+func (s *settings) amqpPublishWorkload(ctx context.Context, row clientRow, d *deployment) (*workload, error) {
+	q, err := d.openAMQPQueue(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +40,7 @@ func (s *settings) startAMQPPublishWorkload(ctx context.Context, row clientRow, 
 	}
 
 	publish := func(ctx context.Context, worker, _ int) error { return producers[worker].publish(ctx) }
-	return &workload{nekoq: neko, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+	return &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		m, err := runObservedLoad(ctx, row.clients, s.duration, publish, q.cpu, observe)
 		if err != nil {
 			return m, err
@@ -71,19 +48,19 @@ func (s *settings) startAMQPPublishWorkload(ctx context.Context, row clientRow, 
 
 		// Every round starts with an empty queue, and without the background writes of the other side.
 		_, err = q.channels[0].QueuePurge("orders", false /* noWait */)
-		pause(ctx, time.Second)
+		pause(ctx, s.duration/2)
 		return m, err
 	}}, nil
 }
 
-func (s *settings) startAMQPConsumeWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
-	q, neko, err := s.startAMQP(ctx, side, row.nodes)
+func (s *settings) amqpConsumeWorkload(ctx context.Context, row clientRow, d *deployment) (*workload, error) {
+	q, err := d.openAMQPQueue(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	q.ackEvery = 1
-	return &workload{nekoq: neko, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+	return &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		m, err := fillAndDrain(ctx, q, s.backlogSize/100, observe)
 		m.ops = s.backlogSize
 		return m, err
@@ -121,7 +98,7 @@ type memoryUse struct{ resident, anonymous float64 }
 func (s *settings) loadIdleCluster(ctx context.Context, side string) (use memoryUse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Minute)
 	defer cancel()
-	q, _, err := s.startAMQP(ctx, side, 3)
+	q, err := s.startAMQP(ctx, side, 3)
 	if err != nil {
 		return use, err
 	}
@@ -163,7 +140,7 @@ func (s *settings) measureTemporaryQueues(ctx context.Context) error {
 	var names [2]string
 	var clusters [2]*amqpQueue
 	for i, queues := range []int{s.queueCount, s.queueCount / 10} {
-		q, _, err := s.startAMQP(ctx, "nekoq", 3)
+		q, err := s.startAMQP(ctx, "nekoq", 3)
 		if err != nil {
 			return err
 		}

@@ -2,22 +2,27 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"nekoq/client"
 )
 
-// clientRow is one row of the "clients" part: a typical workload, run through a standard client library.
+// clientRow is one row of the parts "clients", "secure" and "zones": a typical workload, run through a standard client library.
 type clientRow struct {
 	work           string
 	clients, nodes int
-	// start starts a new cluster of the named side and connects the row's clients.
-	start func(ctx context.Context, row clientRow, side string) (*workload, error)
-	peer  clientPeer
+	connect        connector
+	peer           clientPeer
 }
+
+// A connector connects the clients of a row to one side.
+type connector func(context.Context, clientRow, *deployment) (*workload, error)
 
 // clientPeer is the product that a row compares with.
 type clientPeer struct {
@@ -40,27 +45,35 @@ func plural(n int, noun string) string {
 // workload is one side of a row, ready to be measured.
 type workload struct {
 	measure func(context.Context, observer) (measurement, error)
-	nekoq   *nekoqSide // nil for a peer
 	close   func()
 }
 
 // clientResult holds the runs of a row. A side that -only excludes has none.
 type clientResult struct {
 	clientRow
+	shape        string
 	ours, theirs []measurement
+}
+
+func (r *clientResult) add(side string, m measurement) {
+	if side == "nekoq" {
+		r.ours = append(r.ours, m)
+	} else {
+		r.theirs = append(r.theirs, m)
+	}
 }
 
 func (s *settings) clientRows() []clientRow {
 	return []clientRow{
-		{"nats.go publish", 1, 1, s.startNATSPublishWorkload, jetStreamPeer},
-		{"nats.go publish", 1, 3, s.startNATSPublishWorkload, jetStreamPeer},
-		{"nats.go publish", 64, 3, s.startNATSPublishWorkload, jetStreamPeer},
-		{"nats.go publish", 256, 3, s.startNATSPublishWorkload, jetStreamPeer},
-		{"nats.go consume", batchClients, 3, s.startNATSConsumeWorkload, jetStreamPeer},
-		{takeHundred, batchClients, 3, s.startDrainWorkload, rabbitMQPeer},
-		{"amqp publish", 1, 3, s.startAMQPPublishWorkload, amqpPeer},
-		{"amqp publish", 64, 3, s.startAMQPPublishWorkload, amqpPeer},
-		{"amqp consume", batchClients, 3, s.startAMQPConsumeWorkload, amqpPeer},
+		{"nats.go publish", 1, 1, s.natsPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 1, 3, s.natsPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 64, 3, s.natsPublishWorkload, jetStreamPeer},
+		{"nats.go publish", 256, 3, s.natsPublishWorkload, jetStreamPeer},
+		{"nats.go consume", batchClients, 3, s.natsConsumeWorkload, jetStreamPeer},
+		{takeHundred, batchClients, 3, s.drainWorkload, rabbitMQPeer},
+		{"amqp publish", 1, 3, s.amqpPublishWorkload, amqpPeer},
+		{"amqp publish", 64, 3, s.amqpPublishWorkload, amqpPeer},
+		{"amqp consume", batchClients, 3, s.amqpConsumeWorkload, amqpPeer},
 		{"etcd put", 64, 1, s.etcdWorkload(etcdPut), etcdPeer},
 		{"etcd put", 1000, 1, s.etcdWorkload(etcdPut), etcdPeer},
 		{"etcd get", 64, 1, s.etcdWorkload(etcdGet()), etcdPeer},
@@ -70,15 +83,18 @@ func (s *settings) clientRows() []clientRow {
 
 // selectedRows returns the rows that pass -match, -nodes and -only.
 func (s *settings) selectedRows() []clientRow {
-	return slices.DeleteFunc(s.clientRows(), func(r clientRow) bool {
-		return !s.opSelected(r.name()) || !slices.Contains(s.nodes, r.nodes) || !s.sideSelected("nekoq") && !s.sideSelected(r.peer.side)
-	})
+	return slices.DeleteFunc(s.filterRows(s.clientRows()), func(r clientRow) bool { return !slices.Contains(s.nodes, r.nodes) })
+}
+
+// filterRows returns the rows that pass -match and -only.
+func (s *settings) filterRows(rows []clientRow) []clientRow {
+	return slices.DeleteFunc(rows, func(r clientRow) bool { return !s.opSelected(r.name()) || len(s.sidesOf(r)) == 0 })
 }
 
 const clientRowFormat = "| %-40s | %7s | %-9s | %7s | %9s | %9s | %9s | %9s | %5s | %9s | %13s |\n"
 
-// measureStandardClients measures NekoQ through the clients that users already have. Each row gets new
-// clusters, so it gives the same result alone as after other rows.
+// measureStandardClients measures NekoQ through the clients that users already have. If the part
+// "secure" is selected, it measures secure clusters in the same rounds, and prints a second table.
 func (s *settings) measureStandardClients(ctx context.Context) error {
 	rows := s.selectedRows()
 	if len(rows) == 0 {
@@ -86,59 +102,43 @@ func (s *settings) measureStandardClients(ctx context.Context) error {
 		return nil
 	}
 
+	shapes := []shape{plainShape}
+	if s.parts["secure"] {
+		security, err := newSecurity(s.dir)
+		if err != nil {
+			return err
+		}
+		shapes = append(shapes, shape{name: "secure", security: security})
+	}
+
 	fmt.Printf("\n## Standard clients, 256 B values\n\n")
 	fmt.Printf(clientRowFormat, "operation", "clients", "side", "ops/s", "p50",
 		"p99", "server µs", "client µs", "ratio", "ceiling/s", "ceiling ratio")
 	fmt.Println(strings.Repeat("|---", 11) + "|")
 
-	var results []clientResult
-	for _, row := range rows {
-		result, err := s.measureRow(ctx, row)
-		if err != nil {
-			return fmt.Errorf("%s: %w", row.name(), err)
-		}
-		result.print()
-		results = append(results, result)
-	}
-
-	if err := s.printClientNotes(ctx, rows); err != nil {
+	var plain []clientResult
+	var all [][]clientResult
+	err := s.measureRows(ctx, rows, shapes, func(results []clientResult) {
+		results[0].print()
+		plain, all = append(plain, results[0]), append(all, results)
+	})
+	if ctx.Err() != nil {
 		return err
 	}
-	if s.chart == "" {
-		return nil
-	}
-	return writeChart(s.chart, results)
-}
+	err = errors.Join(err, s.printClientNotes(ctx, rows))
 
-func (s *settings) measureRow(ctx context.Context, row clientRow) (clientResult, error) {
-	names := [2]string{"nekoq", row.peer.side}
-	var sides [2]*workload
-	for i, name := range names {
-		if !s.sideSelected(name) {
-			continue
+	if s.parts["secure"] {
+		fmt.Printf("\n## Standard clients with TLS and authentication, 256 B values\n\n")
+		printShapeHeader(shapes)
+		for _, results := range all {
+			printShapes(results)
 		}
-		w, err := row.start(ctx, row, name)
-		if err != nil {
-			return clientResult{}, fmt.Errorf("%s: %w", name, err)
-		}
-		defer w.close()
-		sides[i] = w
+		fmt.Printf("\n- %s\n", secureMethod)
 	}
-
-	var runs [2][]measurement
-	for range s.rounds {
-		for i, w := range sides {
-			if w == nil {
-				continue
-			}
-			r, err := w.measure(ctx, s.serverProfiler(ctx, w.nekoq, row.name()))
-			if err != nil {
-				return clientResult{}, fmt.Errorf("%s: %w", names[i], err)
-			}
-			runs[i] = append(runs[i], r)
-		}
+	if s.chart != "" && len(plain) > 0 {
+		err = errors.Join(err, writeChart(s.chart, plain))
 	}
-	return clientResult{row, runs[0], runs[1]}, nil
+	return err
 }
 
 // ceiling returns the rate at which the clients alone would use all cores.
@@ -200,22 +200,30 @@ var rabbitMQPeer = clientPeer{
 		"RabbitMQ pushes from a quorum queue, with a prefetch of 200, and does not confirm acks.",
 }
 
-// startDrainWorkload sets up a workload that drains a queue in batches of 100 messages.
-func (s *settings) startDrainWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
-	start := s.startRabbitMQ
-	if side == "nekoq" {
-		start = s.startQueue
+// drainWorkload sets up a workload that drains a queue in batches of 100 messages.
+func (s *settings) drainWorkload(ctx context.Context, _ clientRow, d *deployment) (*workload, error) {
+	drain := func(q drainable, disconnect func()) *workload {
+		return &workload{close: disconnect, measure: func(ctx context.Context, observe observer) (measurement, error) {
+			return fillAndDrain(ctx, q, s.backlogSize/100, observe)
+		}}
 	}
-	q, err := start(ctx, row.nodes)
+	if d.nekoq == nil {
+		q, err := d.openAMQPQueue(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return drain(q, q.close), nil
+	}
+
+	if err := d.nekoq.createTopicAndQueue(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
+		return nil, err
+	}
+	user, err := d.nekoq.dial(d.login.password)
 	if err != nil {
 		return nil, err
 	}
-
-	w := &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
-		return fillAndDrain(ctx, q, s.backlogSize/100, observe)
-	}}
-	if ours, ok := q.(nekoqQueue); ok {
-		w.nekoq = ours.nekoqSide
-	}
-	return w, nil
+	return drain(nekoqQueue{&nekoqSide{nodes: d.nekoq.nodes, c: user}}, func() {
+		_ = user.Close()
+		_ = d.nekoq.c.MQ().DeleteQueue(ctx, "orders") // the AMQP rows declare their own
+	}), nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"time"
 )
 
 var etcdPeer = clientPeer{
@@ -10,42 +11,32 @@ var etcdPeer = clientPeer{
 		"Gets are linearizable. A transaction compares a key's version and puts it.",
 }
 
-// etcdWorkload returns the start function of a workload that repeats call on existing keys.
-func (s *settings) etcdWorkload(call etcdCall) func(context.Context, clientRow, string) (*workload, error) {
-	return func(ctx context.Context, row clientRow, side string) (*workload, error) {
-		w, server, err := s.startEtcdAPI(ctx, side, row.nodes)
+// etcdWorkload returns the connector of a workload that repeats call on existing keys.
+func (s *settings) etcdWorkload(call etcdCall) connector {
+	return func(_ context.Context, row clientRow, d *deployment) (*workload, error) {
+		server, err := d.login.dialEtcdAPI(d.side, d.addrs, min(row.clients, s.etcdConnections), d.cpu)
 		if err != nil {
 			return nil, err
 		}
-		if err := server.fillKeySpace(ctx); err != nil {
-			w.close()
-			return nil, err
-		}
-
-		w.measure = func(ctx context.Context, observe observer) (measurement, error) {
-			return runObservedLoad(ctx, row.clients, s.duration, server.sideFor(call).op, server.cpu, observe)
-		}
-		return w, nil
+		return &workload{close: server.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+			return runObservedLoad(ctx, row.clients, s.duration, server.sideFor(call).op, d.cpu, observe)
+		}}, nil
 	}
 }
 
-func (s *settings) startEtcdAPI(ctx context.Context, side string, nodes int) (*workload, *etcdAPISide, error) {
-	if side != "nekoq" {
-		etcd, err := s.startEtcd(ctx, nodes)
-		if err != nil {
-			return nil, nil, err
-		}
-		return &workload{close: etcd.close}, &etcdAPISide{name: side, clients: etcd.clients, cpu: etcd.cpu}, nil
+func (d *deployment) fillKeySpace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	server, err := d.login.dialEtcdAPI(d.side, d.addrs, 1, d.cpu)
+	if err != nil {
+		return err
 	}
+	defer server.close()
 
-	neko, err := s.startCluster(ctx, "clients", nodes)
-	if err != nil {
-		return nil, nil, err
+	if d.shape.security != nil {
+		if err := server.checkRestricted(ctx); err != nil {
+			return err
+		}
 	}
-	server, err := dialEtcdAPI(side, neko.etcdAddrs(), s.etcdConnections, neko.cpu)
-	if err != nil {
-		neko.close()
-		return nil, nil, err
-	}
-	return &workload{nekoq: neko, close: func() { server.close(); neko.close() }}, server, nil
+	return server.fillKeySpace(ctx)
 }

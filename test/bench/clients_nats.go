@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/services/testkit/process"
@@ -26,9 +28,7 @@ const (
 
 // workQueue is a stream with one durable consumer, served by NekoQ or by JetStream.
 type workQueue struct {
-	nekoq       *nekoqSide // nil for JetStream
-	serverCPU   func() time.Duration
-	stopServers func()
+	*deployment
 
 	// Both slices have one element per connection.
 	publishers []jetstream.JetStream
@@ -37,33 +37,16 @@ type workQueue struct {
 	acked uint64 // over all rounds
 }
 
-// startWorkQueue starts a side's servers and connects its clients. The clients of the two sides differ
-// only in the addresses and the JetStream domain.
-func (s *settings) startWorkQueue(ctx context.Context, side string, nodes, connections int) (*workQueue, error) {
-	var (
-		q      workQueue
-		urls   []string
-		prefix = jetstream.DefaultAPIPrefix
-	)
-	if side == "nekoq" {
-		neko, err := s.startCluster(ctx, "clients", nodes)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range neko.nodes {
-			urls = append(urls, n.NATS)
-		}
-		q.nekoq, q.serverCPU, q.stopServers, prefix = neko, neko.cpu, neko.close, "$JS.mq.API."
-	} else {
-		cluster, err := s.startNATS(ctx, nodes)
-		if err != nil {
-			return nil, err
-		}
-		q.serverCPU, q.stopServers, urls = cluster.cpu, cluster.close, cluster.urls
+// openWorkQueue connects clients, which are spread over the nodes. Those of the two sides differ only in the
+// addresses and the JetStream domain.
+func (d *deployment) openWorkQueue(ctx context.Context, connections int) (*workQueue, error) {
+	q, prefix := workQueue{deployment: d}, jetstream.DefaultAPIPrefix
+	if d.side == "nekoq" {
+		prefix = "$JS.mq.API."
 	}
 
 	for i := range connections {
-		if err := q.connect(ctx, urls[i%nodes], prefix, nodes); err != nil {
+		if err := q.connect(ctx, d.addrs[i%len(d.addrs)], prefix); err != nil {
 			q.close()
 			return nil, err
 		}
@@ -72,8 +55,12 @@ func (s *settings) startWorkQueue(ctx context.Context, side string, nodes, conne
 }
 
 // connect adds a connection. The first one creates the stream and the consumer.
-func (q *workQueue) connect(ctx context.Context, url, apiPrefix string, replicas int) error {
-	conn, err := dialNATS(ctx, url)
+func (q *workQueue) connect(ctx context.Context, url, apiPrefix string) error {
+	var options []nats.Option
+	if q.login.tls != nil {
+		options = []nats.Option{nats.Secure(q.login.tls), nats.UserInfo(q.login.user, q.login.password)}
+	}
+	conn, err := dialNATS(ctx, url, options...)
 	if err != nil {
 		return err
 	}
@@ -92,7 +79,7 @@ func (q *workQueue) connect(ctx context.Context, url, apiPrefix string, replicas
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		if len(q.consumers) == 0 {
-			if err := createWorkQueue(ctx, js, replicas); err != nil {
+			if err := createWorkQueue(ctx, js, q.nodes); err != nil {
 				return err
 			}
 		}
@@ -118,42 +105,67 @@ func createWorkQueue(ctx context.Context, js jetstream.JetStream, replicas int) 
 	return err
 }
 
-func (q *workQueue) cpu() time.Duration { return q.serverCPU() }
+// leadAtFirst moves the leaders of the work queue's stream and consumer.
+func (c *natsCluster) leadAtFirst(ctx context.Context) error {
+	js, err := c.dialJetStream(ctx, c.names[0])
+	if err != nil {
+		return err
+	}
+	defer js.Conn().Close()
+	stream, err := js.Stream(ctx, workStream)
+	if err != nil {
+		return err
+	}
+	consumer, err := stream.Consumer(ctx, workConsumer)
+	if err != nil {
+		return err
+	}
+
+	for subject, group := range map[string]*jetstream.ClusterInfo{
+		"$JS.API.STREAM.LEADER.STEPDOWN." + workStream:                        stream.CachedInfo().Cluster,
+		"$JS.API.CONSUMER.LEADER.STEPDOWN." + workStream + "." + workConsumer: consumer.CachedInfo().Cluster,
+	} {
+		if leaderName(group) != c.names[0] {
+			_, err := js.Conn().RequestWithContext(ctx, subject, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, c.names[0]))
+			return errors.Join(errOtherLeader, err)
+		}
+	}
+	return nil
+}
 
 func (q *workQueue) close() {
 	for _, js := range q.publishers {
 		js.Conn().Close()
 	}
-	q.stopServers()
 }
 
-// startNATSPublishWorkload sets up producers that each wait for a message's PubAck before they send the next.
-func (s *settings) startNATSPublishWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
-	q, err := s.startWorkQueue(ctx, side, row.nodes, max(row.clients, row.nodes))
+// natsPublishWorkload sets up producers that each wait for a message's PubAck before they send the next.
+func (s *settings) natsPublishWorkload(ctx context.Context, row clientRow, d *deployment) (*workload, error) {
+	q, err := d.openWorkQueue(ctx, max(row.clients, len(d.addrs)))
 	if err != nil {
 		return nil, err
 	}
 
 	publish := func(ctx context.Context, worker, n int) error {
 		if row.clients == 1 {
-			worker = n % row.nodes // rotate, so that the result does not depend on which node leads
+			worker = n % len(d.addrs) // rotate, so that the result does not depend on which node leads
 		}
 		_, err := q.publishers[worker].Publish(ctx, jetStreamSubject, messageBody)
 		return err
 	}
-	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+	return &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		return runObservedLoad(ctx, row.clients, s.duration, publish, q.cpu, observe)
 	}}, nil
 }
 
-// startNATSConsumeWorkload sets up a workload that drains a backlog with Consume. An operation is one message.
-func (s *settings) startNATSConsumeWorkload(ctx context.Context, row clientRow, side string) (*workload, error) {
-	q, err := s.startWorkQueue(ctx, side, row.nodes, row.clients)
+// natsConsumeWorkload sets up a workload that drains a backlog with Consume. An operation is one message.
+func (s *settings) natsConsumeWorkload(ctx context.Context, row clientRow, d *deployment) (*workload, error) {
+	q, err := d.openWorkQueue(ctx, row.clients)
 	if err != nil {
 		return nil, err
 	}
 
-	return &workload{nekoq: q.nekoq, close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
+	return &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		r, err := fillAndDrain(ctx, q, s.backlogSize/100, observe)
 		r.ops *= 100
 		return r, err

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"nekoq/services/testkit/process"
 )
@@ -21,6 +20,7 @@ type etcdSide struct {
 	dir           string
 	procs         []*process.Process
 	args          [][]string
+	hosts         process.Hosts
 	bin           string
 	clients       []*clientv3.Client
 	activeClients int // how many of the clients share the load
@@ -30,49 +30,54 @@ func (s *settings) startEtcd(ctx context.Context, nodes int) (*etcdSide, error) 
 	if err := s.findEtcd(ctx); err != nil {
 		return nil, err
 	}
-	return startEtcd(ctx, s.etcd, s.etcdConnections, nodes)
+	return startEtcd(ctx, s.etcd, s.etcdConnections, nodes, plainShape)
 }
 
-func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, error) {
+func startEtcd(ctx context.Context, bin string, conns, nodes int, sh shape) (*etcdSide, error) {
 	dir, err := os.MkdirTemp("", "bench-etcd-")
 	if err != nil {
 		return nil, err
 	}
-	s := &etcdSide{dir: dir, bin: bin}
+	s := &etcdSide{dir: dir, bin: bin, hosts: sh.hosts()}
 	addrs, err := process.FreePorts(2 * nodes)
 	if err != nil {
 		return nil, err
 	}
 
-	var initial, endpoints []string
+	scheme, anonymous := "http://", login{}
+	if sh.security != nil {
+		scheme, anonymous.tls = "https://", sh.security.login.tls
+	}
+	var initial, peers, endpoints []string
 	for i := range nodes {
-		initial = append(initial, fmt.Sprintf("e%d=http://%s", i+1, addrs[2*i]))
-		endpoints = append(endpoints, "http://"+addrs[2*i+1])
+		peers = append(peers, scheme+s.hosts.Of(i).Addr(addrs[2*i]))
+		endpoints = append(endpoints, scheme+s.hosts.Of(i).Addr(addrs[2*i+1]))
+		initial = append(initial, fmt.Sprintf("e%d=%s", i+1, peers[i]))
 	}
 
 	for i := range nodes {
 		s.args = append(s.args, []string{
 			"--name", fmt.Sprintf("e%d", i+1), "--data-dir", filepath.Join(dir, fmt.Sprintf("e%d", i+1)),
-			"--listen-peer-urls", "http://" + addrs[2*i], "--initial-advertise-peer-urls", "http://" + addrs[2*i],
-			"--listen-client-urls", "http://" + addrs[2*i+1], "--advertise-client-urls", "http://" + addrs[2*i+1],
+			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
+			"--listen-client-urls", endpoints[i], "--advertise-client-urls", endpoints[i],
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new",
 			"--quota-backend-bytes", "8589934592", "--log-level", "error",
 		})
+		if sh.security != nil {
+			s.args[i] = append(s.args[i], sh.security.etcdFlags()...)
+		}
 	}
 	if err := s.startNodes(); err != nil {
 		s.close()
 		return nil, err
 	}
 
-	for range conns {
-		c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
-		if err != nil {
-			s.close()
-			return nil, err
-		}
-		s.clients = append(s.clients, c)
+	api, err := anonymous.dialEtcdAPI("etcd", endpoints, conns, s.cpu)
+	if err != nil {
+		s.close()
+		return nil, err
 	}
-	s.activeClients = len(s.clients)
+	s.clients, s.activeClients = api.clients, conns
 
 	if err := s.awaitReady(ctx); err != nil {
 		s.close()
@@ -83,7 +88,7 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int) (*etcdSide, er
 
 func (s *etcdSide) startNodes() error {
 	for i, a := range s.args {
-		p, err := process.Start(s.dir, fmt.Sprintf("etcd%d", i+1), []string{"ETCD_UNSUPPORTED_ARCH="}, s.bin, a...)
+		p, err := s.hosts.Of(i).Start(s.dir, fmt.Sprintf("etcd%d", i+1), []string{"ETCD_UNSUPPORTED_ARCH="}, s.bin, a...)
 		if err != nil {
 			return err
 		}

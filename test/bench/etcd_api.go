@@ -23,9 +23,15 @@ type etcdAPISide struct {
 }
 
 func dialEtcdAPI(name string, addrs []string, conns int, cpu func() time.Duration) (*etcdAPISide, error) {
+	return login{}.dialEtcdAPI(name, addrs, conns, cpu)
+}
+
+func (l login) dialEtcdAPI(name string, addrs []string, conns int, cpu func() time.Duration) (*etcdAPISide, error) {
 	s := &etcdAPISide{name: name, cpu: cpu, addr: addrs[0]}
 	for range conns {
-		c, err := clientv3.New(clientv3.Config{Endpoints: addrs, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+		c, err := clientv3.New(clientv3.Config{
+			Endpoints: addrs, TLS: l.tls, Username: l.user, Password: l.password, DialTimeout: 30 * time.Second, Logger: zap.NewNop(),
+		})
 		if err != nil {
 			s.close()
 			return nil, err

@@ -30,6 +30,7 @@ func (s *settings) compareWithJetStream(ctx context.Context) error {
 type natsCluster struct {
 	bin, dir    string
 	names, urls []string
+	hosts       process.Hosts
 	procs       []*process.Process
 	conns       []*nats.Conn
 }
@@ -40,26 +41,35 @@ func (s *settings) startNATS(ctx context.Context, nodes int) (*natsCluster, erro
 	if err := s.findNATS(ctx); err != nil {
 		return nil, err
 	}
+	return s.startShapedNATS(nodes, plainShape)
+}
+
+func (s *settings) startShapedNATS(nodes int, sh shape) (*natsCluster, error) {
 	addrs, err := process.FreePorts(2 * nodes)
 	if err != nil {
 		return nil, err
 	}
-	c := &natsCluster{bin: s.nats, procs: make([]*process.Process, nodes)}
+	c := &natsCluster{bin: s.nats, hosts: sh.hosts(), procs: make([]*process.Process, nodes)}
 	if c.dir, err = os.MkdirTemp(s.dir, "nats-"); err != nil {
 		return nil, err
 	}
 
 	var routes []string
 	for i := range nodes {
+		addrs[2*i], addrs[2*i+1] = c.hosts.Of(i).Addr(addrs[2*i]), c.hosts.Of(i).Addr(addrs[2*i+1])
 		c.names, c.urls = append(c.names, fmt.Sprintf("js%d", i+1)), append(c.urls, addrs[2*i])
 		routes = append(routes, fmt.Sprintf("%q", "nats://"+addrs[2*i+1]))
 	}
 
+	var secureServer, secureRoutes string
+	if sh.security != nil {
+		secureServer, secureRoutes = sh.security.natsConfig()
+	}
 	for i, name := range c.names {
-		config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\n",
+		config := secureServer + fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\n",
 			name, addrs[2*i], filepath.Join(c.dir, name))
 		if nodes > 1 {
-			config += fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s] }\n", addrs[2*i+1], strings.Join(routes, ", "))
+			config += fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s]\n%s}\n", addrs[2*i+1], strings.Join(routes, ", "), secureRoutes)
 		}
 		if err = os.WriteFile(filepath.Join(c.dir, name+".conf"), []byte(config), 0o644); err == nil {
 			err = c.startNode(i)
@@ -73,14 +83,14 @@ func (s *settings) startNATS(ctx context.Context, nodes int) (*natsCluster, erro
 }
 
 func (c *natsCluster) startNode(i int) (err error) {
-	c.procs[i], err = process.Start(c.dir, c.names[i], nil, c.bin, "-c", filepath.Join(c.dir, c.names[i]+".conf"))
+	c.procs[i], err = c.hosts.Of(i).Start(c.dir, c.names[i], nil, c.bin, "-c", filepath.Join(c.dir, c.names[i]+".conf"))
 	return err
 }
 
 // dialNATS retries until the server accepts a connection.
-func dialNATS(ctx context.Context, url string) (conn *nats.Conn, err error) {
+func dialNATS(ctx context.Context, url string, options ...nats.Option) (conn *nats.Conn, err error) {
 	err = process.Until(ctx, 30*time.Second, func(context.Context) (err error) {
-		conn, err = nats.Connect(url)
+		conn, err = nats.Connect(url, options...)
 		return err
 	})
 	return conn, err

@@ -3,8 +3,8 @@
 // between the sides of a comparison. The output gives ratios of medians, and states what each side syncs
 // to disk before it responds.
 //
-// The command starts every server itself, on loopback and in temporary directories, and limits the
-// clients and duration of every load. `make bench` runs it.
+// The command starts every server itself, on loopback or in private network namespaces and in temporary
+// directories, and limits the clients and duration of every load. `make bench` runs it.
 package main
 
 import (
@@ -19,6 +19,7 @@ import (
 	"runtime/pprof"
 	"strconv"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -27,6 +28,9 @@ import (
 
 // ginEnv is the environment variable that makes this program run serveGin at the given address.
 const ginEnv = "NEKOQ_BENCH_GIN"
+
+// ownProgram is the path with which this program starts itself in another role.
+const ownProgram = "/proc/self/exe"
 
 // settings holds the command-line flags, which parseFlags describes, and the state shared by all benchmarks.
 type settings struct {
@@ -60,6 +64,7 @@ type settings struct {
 	etcdConnections int
 	match           *regexp.Regexp // nil selects every operation
 	dir             string
+	inZones         bool // this is the child process of measureZones
 
 	peers []string // products and versions of the peers that have run
 
@@ -77,11 +82,19 @@ func main() {
 		exitOnError(serveApp(version))
 		return
 	}
+	if os.Getenv(delayLineEnv) != "" {
+		exitOnError(runDelayLine())
+		return
+	}
+
 	s, err := parseFlags()
 	if err != nil {
 		exitOnError(err)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	if os.Getenv(zonesEnv) != "" {
+		s.inZones, s.parts = true, map[string]bool{"zones": true}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	exitOnError(s.runParts(ctx))
 }
@@ -95,10 +108,10 @@ func exitOnError(err error) {
 
 func parseFlags() (*settings, error) {
 	var s settings
-	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the part clients have their own")
+	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,zones,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -109,7 +122,7 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.messageCount, "messages", 100_000,
 		"messages of the part scale, and of a queue that is filled to be taken (10000 to 100000000)")
 	flag.IntVar(&s.backlogSize, "backlog", 30_000,
-		"messages that the consumers of the part clients drain in a round (1000 to 1000000, in hundreds)")
+		"messages that the consumers of the parts clients, secure and zones drain in a round (1000 to 1000000, in hundreds)")
 	flag.IntVar(&s.queueCount, "queues", 10_000, "queues of the part amqp-queues (1 to 100000)")
 	flag.IntVar(&s.idleConnections, "idle-connections", 2000, "connections of the part amqp-memory (0 to 10000)")
 	flag.IntVar(&s.idleBacklog, "idle-backlog", 1_000_000, "messages of the part amqp-memory (0 to 3000000, in hundreds)")
@@ -146,9 +159,9 @@ func parseFlags() (*settings, error) {
 		s.set = append(s.set, v)
 		return nil
 	})
-	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file")
+	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file; the part zones adds .zones to the name")
 	flag.StringVar(&s.serverProfile, "server-profile", "",
-		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients and capacity")
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones and capacity")
 	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()
@@ -230,8 +243,10 @@ func (s *settings) runParts(ctx context.Context) error {
 		return s.compareWithBase(ctx)
 	}
 
-	fmt.Printf("%s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n",
-		s.duration, s.rounds, legend, loadAverage())
+	if !s.inZones {
+		fmt.Printf("%s a run, %d runs a side, alternating; ratios of medians.\n%s\nLoad average at the start: %s\n",
+			s.duration, s.rounds, legend, loadAverage())
+	}
 
 	if s.serverProfile != "" {
 		if err := os.MkdirAll(s.serverProfile, 0o755); err != nil {
@@ -250,20 +265,29 @@ func (s *settings) runParts(ctx context.Context) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
+	return s.runSelected(ctx)
+}
 
+// runSelected runs the selected parts. It continues after a part has failed.
+func (s *settings) runSelected(ctx context.Context) error {
+	var failed []string
 	for _, part := range s.allParts() {
-		if !s.parts[part.name] {
+		if !s.parts[part.name] || ctx.Err() != nil {
 			continue
 		}
 		if err := part.run(ctx); err != nil {
-			return fmt.Errorf("%s: %w", part.name, err)
+			fmt.Fprintf(os.Stderr, "bench: %s: %v\n", part.name, err)
+			failed = append(failed, part.name)
 		}
 	}
 
 	if len(s.peers) > 0 {
 		fmt.Printf("\nPeers: %s.\n", strings.Join(s.peers, "; "))
 	}
-	return nil
+	if len(failed) > 0 {
+		return fmt.Errorf("failed parts: %s", strings.Join(failed, ", "))
+	}
+	return ctx.Err()
 }
 
 // loadAverage returns the system's load average, which shows whether other work may disturb the results.

@@ -19,21 +19,30 @@ type nekoqSide struct {
 }
 
 func startNekoq(ctx context.Context, o process.Options) (*nekoqSide, error) {
+	return startNekoqWith(ctx, o, (*nekoqSide).startNodes)
+}
+
+func startNekoqWith(ctx context.Context, o process.Options, start func(*nekoqSide, context.Context) error) (*nekoqSide, error) {
 	nodes, err := process.NewNekoq(o)
 	if err != nil {
 		return nil, err
 	}
 	s := &nekoqSide{dir: o.Dir, nodes: nodes}
-	if err := s.startNodes(ctx); err != nil {
+	if err := start(s, ctx); err != nil {
 		s.close()
 		return nil, err
 	}
-	s.c, err = client.New(client.Config{Endpoints: process.Endpoints(nodes), Timeout: 20 * time.Second})
+	s.c, err = s.dial(nodes[0].Token)
 	if err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
+}
+
+// dial returns a new client. The token is empty while authentication is off.
+func (s *nekoqSide) dial(token string) (*client.Client, error) {
+	return client.New(client.Config{Endpoints: process.Endpoints(s.nodes), TLS: s.nodes[0].TLS, Token: token, Timeout: 20 * time.Second})
 }
 
 func (s *nekoqSide) startNodes(ctx context.Context) error {

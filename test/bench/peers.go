@@ -8,12 +8,25 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"nekoq/services/testkit/process"
 )
 
 // etcdVersion is the default version to compare with. Debian and conda-forge only have 3.4.
 const etcdVersion = "v3.7.1"
+
+// findPeer locates or builds the program of a peer, unless -only excludes it.
+func (s *settings) findPeer(ctx context.Context, peer clientPeer) error {
+	switch {
+	case !s.sideSelected(peer.side):
+	case peer == etcdPeer:
+		return s.findEtcd(ctx)
+	case peer == jetStreamPeer:
+		return s.findNATS(ctx)
+	}
+	return nil
+}
 
 // findEtcd sets s.etcd to the path of the etcd binary. Without -etcd it uses etcdVersion, which is built
 // on first use.
@@ -55,8 +68,12 @@ func (s *settings) recordPeerProgram(ctx context.Context, program string) error 
 	return nil
 }
 
+var peersMu sync.Mutex // guards settings.peers while clusters start concurrently
+
 // recordPeer adds a product and its version to the last line of the output.
 func (s *settings) recordPeer(version string) {
+	peersMu.Lock()
+	defer peersMu.Unlock()
 	if !slices.Contains(s.peers, version) {
 		s.peers = append(s.peers, version)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"nekoq/services/testkit/process"
 )
 
 // An observer is called when the measured interval of a run begins, and stop is called when it ends.
@@ -31,7 +34,7 @@ func (s *settings) serverProfiler(ctx context.Context, neko *nekoqSide, row stri
 		profileCtx, cancel := context.WithCancel(ctx)
 		results := make(chan error, len(neko.nodes))
 		for _, n := range neko.nodes {
-			go func() { results <- saveProfile(profileCtx, n.HTTP, prefix+"."+n.ID+".pprof") }()
+			go func() { results <- saveProfile(profileCtx, n, prefix+"."+n.ID+".pprof") }()
 		}
 
 		return func() (err error) {
@@ -44,20 +47,27 @@ func (s *settings) serverProfiler(ctx context.Context, neko *nekoqSide, row stri
 	}
 }
 
-// saveProfile profiles the server at addr until ctx ends. The pprof handler wants the duration in
+// saveProfile profiles a node until ctx ends. The pprof handler wants the duration in
 // advance, but it also stops, and still responds, when the client closes its sending side.
-func saveProfile(ctx context.Context, addr, path string) error {
+func saveProfile(ctx context.Context, node *process.Nekoq, path string) error {
+	addr := node.HTTP
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if _, err := fmt.Fprintf(conn, "GET /debug/pprof/profile?seconds=600 HTTP/1.1\r\nHost: %s\r\n\r\n", addr); err != nil {
+
+	request := "GET /debug/pprof/profile?seconds=600 HTTP/1.1\r\nHost: " + addr + "\r\n"
+	if node.TLS != nil {
+		conn = tls.Client(conn, &tls.Config{RootCAs: node.TLS.RootCAs, ServerName: node.Host()})
+		request += "Authorization: Bearer " + node.Token + "\r\n"
+	}
+	if _, err := io.WriteString(conn, request+"\r\n"); err != nil {
 		return err
 	}
 
 	<-ctx.Done()
-	if err := errors.Join(conn.(*net.TCPConn).CloseWrite(), conn.SetReadDeadline(time.Now().Add(time.Minute))); err != nil {
+	if err := errors.Join(conn.(interface{ CloseWrite() error }).CloseWrite(), conn.SetReadDeadline(time.Now().Add(time.Minute))); err != nil {
 		return err
 	}
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)

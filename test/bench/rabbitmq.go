@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -22,9 +21,10 @@ func (s *settings) compareWithRabbitMQ(ctx context.Context) error {
 
 // amqpQueue is a set of amqp091-go clients of the quorum queue "orders", at RabbitMQ or NekoQ.
 type amqpQueue struct {
-	addrs []string // the first node leads the queue
+	addrs []string // producers and consumers use the first
+	login login
 	procs []*process.Process
-	stop  func() // ends the cluster
+	stop  func() // ends the cluster, if the queue owns it
 
 	ackEvery int // deliveries for each acknowledgement
 	conns    []*amqp.Connection
@@ -38,29 +38,34 @@ type rabbitQueue struct {
 }
 
 func (s *settings) startRabbitMQ(ctx context.Context, nodes int) (queueServer, error) {
-	return s.startRabbitQueue(ctx, nodes)
+	d := newDeployment(amqpPeer.side, nodes, plainShape)
+	cluster, err := s.deployRabbitMQ(ctx, d)
+	if err != nil {
+		d.stop()
+		return nil, err
+	}
+	q, err := d.intoAMQPQueue(ctx)
+	return rabbitQueue{q, cluster}, err
 }
 
-func (s *settings) startRabbitQueue(ctx context.Context, nodes int) (rabbitQueue, error) {
-	dir, err := os.MkdirTemp(s.dir, "rabbitmq-")
+// intoAMQPQueue is like openAMQPQueue, but the cluster ends with the queue.
+func (d *deployment) intoAMQPQueue(ctx context.Context) (*amqpQueue, error) {
+	q, err := d.openAMQPQueue(ctx)
 	if err != nil {
-		return rabbitQueue{}, err
+		d.stop()
+		return nil, err
 	}
-	cluster, err := process.StartRabbitMQ(ctx, s.rabbitmq, dir, nodes)
-	if err != nil {
-		return rabbitQueue{}, err
-	}
+	q.stop = d.stop
+	return q, nil
+}
 
-	q := &amqpQueue{addrs: cluster.Addrs, procs: cluster.Nodes, ackEvery: 100, stop: func() {
-		cluster.Kill()
-		_ = os.RemoveAll(dir)
-	}}
+func (d *deployment) openAMQPQueue(ctx context.Context) (*amqpQueue, error) {
+	q := &amqpQueue{addrs: d.addrs, login: d.login, procs: d.procs, ackEvery: 100, stop: func() {}}
 	if err := q.connect(ctx); err != nil {
 		q.close()
-		return rabbitQueue{}, err
+		return nil, err
 	}
-	s.recordPeer(fmt.Sprintf("RabbitMQ %s", q.conns[0].Properties["version"]))
-	return rabbitQueue{q, cluster}, nil
+	return q, nil
 }
 
 // connect opens the channels and declares the queue.
@@ -77,7 +82,7 @@ func (q *amqpQueue) connect(ctx context.Context) error {
 	}
 
 	// Check that every node knows the queue, because a node that fails to join silently runs alone.
-	for i := range q.procs {
+	for i := range q.addrs {
 		channel, err := q.awaitChannel(ctx, i)
 		if err != nil {
 			return err
@@ -100,7 +105,11 @@ func (q *amqpQueue) awaitChannel(ctx context.Context, node int) (channel *amqp.C
 
 // openChannel opens a new connection and returns a channel with publisher confirms.
 func (q *amqpQueue) openChannel(node int) (*amqp.Channel, error) {
-	conn, err := amqp.Dial("amqp://" + q.addrs[node])
+	url := "amqp://" + q.addrs[node]
+	if q.login.tls != nil {
+		url = fmt.Sprintf("amqps://%s:%s@%s", q.login.user, q.login.password, q.addrs[node])
+	}
+	conn, err := amqp.DialTLS(url, q.login.tls.Clone())
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +247,8 @@ func (q *amqpQueue) cpu() time.Duration { return totalCPU(q.procs) }
 
 func (q *amqpQueue) close() {
 	q.stop()
+	deadline := time.Now().Add(5 * time.Second)
 	for _, conn := range q.conns {
-		_ = conn.Close()
+		_ = conn.CloseDeadline(deadline)
 	}
 }

@@ -90,15 +90,22 @@ func (s *securedSide) enableAuthentication(ctx context.Context) (err error) {
 
 // createUser creates a user with the role of the same name, and returns a client that sends the user's token.
 func (s *securedSide) createUser(ctx context.Context, name string) (*client.Client, error) {
-	if _, err := client.Call(ctx, s.c, &api.SetUser,
-		&api.SetUserRequest{User: name, Password: new(rand.Text()), Roles: &[]string{name}}); err != nil {
-		return nil, err
-	}
-	token, err := client.Call(ctx, s.c, &api.CreateToken, &api.CreateTokenRequest{User: name})
+	token, err := s.createUserWithToken(ctx, name, rand.Text())
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Config{Endpoints: process.Endpoints(s.nodes), Token: token.Text, Timeout: 20 * time.Second})
+	return s.dial(token)
+}
+
+func (s *nekoqSide) createUserWithToken(ctx context.Context, name, password string) (string, error) {
+	if _, err := client.Call(ctx, s.c, &api.SetUser, &api.SetUserRequest{User: name, Password: &password, Roles: &[]string{name}}); err != nil {
+		return "", err
+	}
+	token, err := client.Call(ctx, s.c, &api.CreateToken, &api.CreateTokenRequest{User: name})
+	if err != nil {
+		return "", err
+	}
+	return token.Text, nil
 }
 
 func (s *securedSide) setRules(ctx context.Context, rules []string) error {

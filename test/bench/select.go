@@ -22,6 +22,8 @@ type part struct {
 func (s *settings) allParts() []part {
 	return []part{
 		{"clients", s.measureStandardClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
+		{"secure", s.measureSecureClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
+		{"zones", s.measureZones, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"kv", s.measureKV, []string{"nekoq", "etcd"}},
 		{"tls", s.measureClientTLS, []string{"plain", "TLS"}},
 		{"peers", s.measurePeerTLS, []string{"plain", "TLS"}},
@@ -129,25 +131,26 @@ func (s *settings) checkBase() (err error) {
 	return err
 }
 
-// checkClients validates the flags of the "clients" part, so that a mistake is reported before anything is measured.
+// checkClients validates the flags of the parts that have rows, so that a mistake is reported before any measurement.
 func (s *settings) checkClients() error {
-	writesFiles := s.chart != "" || s.serverProfile != "" && !s.parts["capacity"]
+	standard := s.parts["clients"] || s.parts["secure"]
 	switch {
-	case writesFiles && !s.parts["clients"]:
-		return errors.New("-chart and -server-profile need the part clients: add it to -parts")
+	case s.chart != "" && !standard:
+		return errors.New("-chart needs the part clients: add it to -parts")
+	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["capacity"]:
+		return errors.New("-server-profile needs the part clients, secure, zones or capacity: add one to -parts")
 	case s.chart != "" && s.only != "":
 		return fmt.Errorf("-chart needs both sides: leave out -only %s", s.only)
 	case s.serverProfile != "" && !s.sideSelected("nekoq"):
 		return fmt.Errorf("-server-profile needs the side nekoq: leave out -only %s", s.only)
 	}
 
-	needsRows := writesFiles || s.parts["clients"] && len(s.parts) == 1
-	if needsRows && len(s.selectedRows()) == 0 {
-		var names []string
-		for _, row := range s.clientRows() {
-			names = append(names, fmt.Sprintf("%s (sides nekoq and %s)", row.name(), row.peer.side))
-		}
-		return fmt.Errorf("no row of the part clients passes -match, -nodes and -only; the rows are:\n  %s", strings.Join(names, "\n  "))
+	needsRows := s.serverProfile != "" && !s.parts["capacity"] || len(s.parts) == 1
+	if standard && (needsRows || s.chart != "") && len(s.selectedRows()) == 0 {
+		return fmt.Errorf("no row of the part clients passes -match, -nodes and -only; the rows are:%s", listRows(s.clientRows()))
+	}
+	if s.parts["zones"] && !standard && needsRows && len(s.filterRows(s.zoneRows())) == 0 {
+		return fmt.Errorf("no row of the part zones passes -match and -only; the rows are:%s", listRows(s.zoneRows()))
 	}
 
 	if s.chart != "" {
@@ -157,4 +160,12 @@ func (s *settings) checkClients() error {
 		}
 	}
 	return nil
+}
+
+func listRows(rows []clientRow) string {
+	var list strings.Builder
+	for _, row := range rows {
+		fmt.Fprintf(&list, "\n  %s (sides nekoq and %s)", row.name(), row.peer.side)
+	}
+	return list.String()
 }

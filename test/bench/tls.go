@@ -5,28 +5,22 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"nekoq/client"
-	"nekoq/services/clock"
-	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/testkit/process"
 )
 
 // measureClientTLS compares the client port with and without TLS, on one server that accepts both.
 func (s *settings) measureClientTLS(ctx context.Context) error {
-	files, roots, err := makeCertificate(ctx, filepath.Join(s.dir, "certificate"))
+	cert, err := makeCertificate(s.dir)
 	if err != nil {
 		return err
 	}
 	tlsSettings := *s
-	tlsSettings.set = append(slices.Clone(s.set), "tls.native=optional", "tls.cert_file="+files[0], "tls.key_file="+files[1])
+	tlsSettings.set = append(slices.Clone(s.set), "tls.native=optional", "tls.cert_file="+cert.certFile, "tls.key_file="+cert.keyFile)
 	neko, err := tlsSettings.startCluster(ctx, "tls", 1)
 	if err != nil {
 		return err
@@ -43,7 +37,7 @@ func (s *settings) measureClientTLS(ctx context.Context) error {
 			if connPerClient && clients == 1 {
 				continue
 			}
-			if err := s.compareTLS(ctx, neko, roots, clients, connPerClient, value); err != nil {
+			if err := s.compareTLS(ctx, neko, cert.roots, clients, connPerClient, value); err != nil {
 				return err
 			}
 		}
@@ -92,32 +86,4 @@ func (s *settings) compareTLS(
 	return errors.Join(
 		s.compare(ctx, "put, "+label, clients, side{"plain", put(plain), neko.cpu}, side{"TLS", put(secured), neko.cpu}),
 		s.compare(ctx, "get, "+label, clients, side{"plain", get(plain), neko.cpu}, side{"TLS", get(secured), neko.cpu}))
-}
-
-// makeCertificate writes a certificate and its key to dir. It returns their paths, and a pool with the CA
-// that signed the certificate.
-func makeCertificate(ctx context.Context, dir string) (files [2]string, roots *x509.CertPool, err error) {
-	ca, _, err := tlsdoor.OpenOwn(dir, clock.System())
-	if err != nil {
-		return files, nil, err
-	}
-	pair, err := ca.IssueDoor(ctx, []string{"127.0.0.1"})
-	if err != nil {
-		return files, nil, err
-	}
-
-	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
-	if err != nil {
-		return files, nil, err
-	}
-	for i, block := range []*pem.Block{{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, {Type: "PRIVATE KEY", Bytes: key}} {
-		files[i] = filepath.Join(dir, fmt.Sprintf("door%d.pem", i))
-		if err := os.WriteFile(files[i], pem.EncodeToMemory(block), 0o600); err != nil {
-			return files, nil, err
-		}
-	}
-
-	roots = x509.NewCertPool()
-	roots.AddCert(ca.Bundle()[0])
-	return files, roots, nil
 }

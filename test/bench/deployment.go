@@ -69,9 +69,6 @@ func (s *settings) deploy(ctx context.Context, d *deployment, peer clientPeer) (
 	case amqpPeer.side:
 		_, err = s.deployRabbitMQ(ctx, d)
 	}
-	if err == nil && peer == etcdPeer {
-		err = d.fillKeySpace(ctx)
-	}
 	if err != nil {
 		return fmt.Errorf("start %s, %s: %w", d.side, d.shape.name, err)
 	}

@@ -282,15 +282,22 @@ func publishHundredAsync(ctx context.Context, js jetstream.JetStream) (err error
 	}
 
 	for _, ack := range acks {
-		select {
-		case <-ack.Ok():
-		case err := <-ack.Err():
+		if err := awaitPubAck(ctx, ack); err != nil {
 			return err
-		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
 	return nil
+}
+
+func awaitPubAck(ctx context.Context, ack jetstream.PubAckFuture) error {
+	select {
+	case <-ack.Ok():
+		return nil
+	case err := <-ack.Err():
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (q *jetStreamQueue) drainQueue(ctx context.Context, count int) error {

@@ -3,8 +3,8 @@
 // between the sides of a comparison. The output gives ratios of medians, and states what each side syncs
 // to disk before it responds.
 //
-// The command starts every server itself, on loopback or in private network namespaces and in temporary
-// directories, and limits the clients and duration of every load. `make bench` runs it.
+// The command starts every server itself, in temporary directories and on loopback or in private network
+// namespaces. It limits the clients and duration of every load. `make bench` runs it.
 package main
 
 import (
@@ -82,6 +82,10 @@ func main() {
 		exitOnError(serveApp(version))
 		return
 	}
+	if addrs := os.Getenv(proberEnv); addrs != "" {
+		exitOnError(runProber(strings.Split(addrs, ",")))
+		return
+	}
 	if os.Getenv(delayLineEnv) != "" {
 		exitOnError(runDelayLine())
 		return
@@ -111,7 +115,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,zones,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -161,7 +165,7 @@ func parseFlags() (*settings, error) {
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file; the part zones adds .zones to the name")
 	flag.StringVar(&s.serverProfile, "server-profile", "",
-		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones and capacity")
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones, isolation and capacity")
 	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()

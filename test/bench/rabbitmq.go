@@ -157,9 +157,16 @@ func publishConfirmed(ctx context.Context, channel *amqp.Channel, queue string, 
 	}
 
 	for _, confirm := range confirms {
-		if stored, err := confirm.WaitContext(ctx); !stored {
-			return errors.Join(errors.New("a message was not confirmed"), err)
+		if err := awaitConfirm(ctx, confirm); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func awaitConfirm(ctx context.Context, confirm *amqp.DeferredConfirmation) error {
+	if stored, err := confirm.WaitContext(ctx); !stored {
+		return errors.Join(errors.New("a message was not confirmed"), err)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ func (s *settings) allParts() []part {
 		{"clients", s.measureStandardClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"secure", s.measureSecureClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"zones", s.measureZones, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
+		{"isolation", s.measureIsolation, []string{"nekoq", "etcd"}},
 		{"kv", s.measureKV, []string{"nekoq", "etcd"}},
 		{"tls", s.measureClientTLS, []string{"plain", "TLS"}},
 		{"peers", s.measurePeerTLS, []string{"plain", "TLS"}},
@@ -137,8 +138,8 @@ func (s *settings) checkClients() error {
 	switch {
 	case s.chart != "" && !standard:
 		return errors.New("-chart needs the part clients: add it to -parts")
-	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["capacity"]:
-		return errors.New("-server-profile needs the part clients, secure, zones or capacity: add one to -parts")
+	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["isolation"] && !s.parts["capacity"]:
+		return errors.New("-server-profile needs the part clients, secure, zones, isolation or capacity: add one to -parts")
 	case s.chart != "" && s.only != "":
 		return fmt.Errorf("-chart needs both sides: leave out -only %s", s.only)
 	case s.serverProfile != "" && !s.sideSelected("nekoq"):
@@ -151,6 +152,13 @@ func (s *settings) checkClients() error {
 	}
 	if s.parts["zones"] && !standard && needsRows && len(s.filterRows(s.zoneRows())) == 0 {
 		return fmt.Errorf("no row of the part zones passes -match and -only; the rows are:%s", listRows(s.zoneRows()))
+	}
+	if s.parts["isolation"] && len(s.parts) == 1 && !s.hasFloods() {
+		var names []string
+		for _, f := range floods() {
+			names = append(names, f.name)
+		}
+		return fmt.Errorf("no row of the part isolation passes -match and -only; the side etcd has only those of nats.go:\n  %s", strings.Join(names, "\n  "))
 	}
 
 	if s.chart != "" {

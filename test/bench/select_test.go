@@ -36,6 +36,7 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		"-chart chart.svg -only nekoq":        "-chart needs both sides",
 		"-chart chart.svg -parts kv":          "needs the part clients",
 		"-parts zones -match nothing":         "no row of the part zones",
+		"-parts isolation -match nothing":     "no row of the part isolation",
 		"-parts secure -match nothing":        "no row",
 		"-parts kv -server-profile profiles":  "-server-profile needs the part",
 		"-chart chart.svg -match nothing":     "no row",

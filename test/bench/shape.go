@@ -138,7 +138,12 @@ func (s *settings) deployMissing(ctx context.Context, row clientRow, shapes []sh
 			if clusters[sh.cluster(side)] == nil {
 				d := newDeployment(side, row.nodes, sh)
 				clusters[sh.cluster(side)] = d
-				group.Go(func() error { return s.deploy(ctx, d, row.peer) })
+				group.Go(func() error {
+					if err := s.deploy(ctx, d, row.peer); err != nil || row.peer != etcdPeer {
+						return err
+					}
+					return d.fillKeySpace(ctx)
+				})
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 // Package mq is the messaging service. Topics route messages to queues, and consumer groups receive them from there.
 //
 // The package validates requests and converts between the API and the stored formats (internal/table). It
-// also serves waiting consumers (take.go), fires timers on the leader (leader.go) and sends webhooks.
+// also serves waiting consumers (pool.go), fires timers on the leader (leader.go) and sends webhooks.
 // Queues are part of the replicated state, so a message is as durable as a key. The messages of
 // at_most_once topics (direct.go) and event logs (event_log.go) go through the NATS listener instead.
 //

@@ -2,12 +2,11 @@ package session
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"sync"
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/internal/requests"
 	"nekoq/mq/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -32,7 +31,7 @@ type lease struct {
 	Deps
 	id       uint64
 	granted  time.Time // before the command was proposed
-	requests *window
+	requests *requests.Window
 	ctx      context.Context
 	end      context.CancelCauseFunc
 
@@ -59,18 +58,12 @@ func grant(ctx context.Context, m *Manager) (*lease, error) {
 		return nil, err
 	}
 
-	var secret [8]byte
-	_, _ = rand.Read(secret[:]) // never fails
-	opened, err := r.Propose(ctx, state.OpenSession(binary.BigEndian.Uint64(secret[:])))
-	if err != nil {
-		return nil, err
-	}
-	session, err := state.SessionID(opened.Data)
+	window, err := requests.Open(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 
-	l := &lease{Deps: m.deps, id: client.Lease, granted: now, requests: newWindow(session), lastLeft: now}
+	l := &lease{Deps: m.deps, id: client.Lease, granted: now, requests: window, lastLeft: now}
 	l.ctx, l.end = context.WithCancelCause(m.ctx)
 	return l, nil
 }
@@ -153,5 +146,5 @@ func (l *lease) revoke() {
 	defer cancel()
 
 	_, _ = replica.Submit(ctx, l.Replica, leasetable.KindRevoke, leasetable.EncodeID(l.id))
-	_, _ = l.Replica.Propose(ctx, state.CloseSession(l.requests.session))
+	_, _ = l.Replica.Propose(ctx, state.CloseSession(l.requests.Session()))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/requests"
 	"nekoq/mq/internal/table"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -83,7 +84,7 @@ func TestCommandsApplyOnceWhenResponsesAreLost(t *testing.T) {
 		var writers sync.WaitGroup
 		for writer := range byte(16) {
 			writers.Go(func() {
-				for n := 1; n <= 2*windowSize/16; n++ {
+				for n := 1; n <= 2*requests.WindowSize/16; n++ {
 					row, err := s.Submit(t.Context(), kindTally, []byte{writer})
 					if !assert.NoError(t, err) || !assert.Len(t, row, n) {
 						return

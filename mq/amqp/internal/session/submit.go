@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -12,7 +11,6 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // retryTimeout bounds the retries of one command while others succeed.
@@ -22,11 +20,11 @@ const retryTimeout = 30 * time.Second
 var errStorageFull = &errs.Error{Code: errs.StorageFull}
 
 func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte) ([]byte, error) {
-	id, ok := l.requests.begin(l.ctx)
+	id, ok := l.requests.Begin(l.ctx)
 	if !ok {
 		return nil, context.Cause(l.ctx)
 	}
-	defer l.requests.finish(id)
+	defer l.requests.Finish(id)
 
 	ctx := command.NewContext(auth.NewContext(l.ctx, auth.FromContext(caller)), id)
 	if replica.IsEssential(caller) {
@@ -71,48 +69,5 @@ func (l *lease) awaitApplied(revision uint64) error {
 		if !sleep.For(l.ctx, 5*time.Millisecond) {
 			return context.Cause(l.ctx)
 		}
-	}
-}
-
-// windowSize limits the distance from the oldest unfinished command to the newest.
-const windowSize = state.MaxSessionResults / 2
-
-// window numbers the commands of a client session, and tells the state which results it may discard.
-type window struct {
-	session uint64
-	slots   chan struct{} // one element for each number from oldest to next
-
-	mu           sync.Mutex
-	oldest, next uint64
-	finished     [windowSize]bool
-}
-
-func newWindow(session uint64) *window {
-	return &window{session: session, slots: make(chan struct{}, windowSize), oldest: 1, next: 1}
-}
-
-// begin waits for room in the window. It returns false if ctx ends first.
-func (w *window) begin(ctx context.Context) (command.RequestID, bool) {
-	select {
-	case w.slots <- struct{}{}:
-	case <-ctx.Done():
-		return command.RequestID{}, false
-	}
-
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.next++
-	return command.RequestID{Session: w.session, Seq: w.next - 1, Acked: w.oldest}, true
-}
-
-func (w *window) finish(id command.RequestID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-
-	w.finished[id.Seq%windowSize] = true
-	for w.finished[w.oldest%windowSize] {
-		w.finished[w.oldest%windowSize] = false
-		w.oldest++
-		<-w.slots
 	}
 }

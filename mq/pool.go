@@ -8,7 +8,7 @@ import (
 
 	"nekoq/mq/internal/table"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
+	"nekoq/services/record"
 	"nekoq/services/watch"
 )
 
@@ -259,9 +259,7 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 	for _, w := range waiting {
 		command.Workers = append(command.Workers, w.worker)
 	}
-	ctx, cancel := context.WithTimeout(p.s.stopCtx, 10*time.Second)
-	defer cancel()
-	taken, _, err := replica.SubmitFor[table.Taken](replica.AsNode(ctx, "mq"), p.s.replica, table.KindTake, &command)
+	taken, err := p.submit(&command)
 	if err != nil {
 		return false, err
 	}
@@ -289,6 +287,22 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 		}
 	}
 	return taken.More, nil
+}
+
+// submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
+// for the result, because it must return the messages.
+func (p *pool) submit(take *table.Take) (table.Taken, error) {
+	result, err := p.s.submitOnce(table.KindTake, record.Encode(take), func(err error) bool {
+		p.fail(p.activeWaiters(), err)
+		return true
+	})
+	switch {
+	case err == nil:
+		return record.Decode[table.Taken](result)
+	case p.s.stopCtx.Err() != nil:
+		return table.Taken{}, errStopping
+	}
+	return table.Taken{}, err
 }
 
 func (p *pool) fail(waiting []*waiter, err error) {

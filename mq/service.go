@@ -90,6 +90,7 @@ type Service struct {
 
 	mu          sync.Mutex
 	pools       map[groupKey]*pool
+	client      clientSession
 	stopCtx     context.Context // cancelled by Drain
 	stop        context.CancelFunc
 	running     sync.WaitGroup
@@ -118,6 +119,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[groupKey]*pool{}, receivers: directReceivers{groups: map[groupKey]*directReceiver{}}, members: memberRegistry{groups: map[groupKey]map[string]*member{}}}
 	s.amqpAddr, s.amqpConsumers, s.nativeClients = d.AMQPAddr, d.AMQPConsumers, d.NativeClients
 	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
+	s.client.opening = make(chan struct{}, 1)
 	s.cfg.Store(&cfg)
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()

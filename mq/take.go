@@ -13,7 +13,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
-	"nekoq/services/replica"
+	"nekoq/services/record"
 )
 
 // maxTakeBytes limits the total size of the messages in one response. A single message may exceed it.
@@ -106,9 +106,7 @@ func (s *Service) returnMessages(queue string, d delivery) {
 	for _, item := range d.messages {
 		settle.Receipts = append(settle.Receipts, table.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 	}
-	ctx, cancel := context.WithTimeout(s.stopCtx, 10*time.Second)
-	defer cancel()
-	if _, _, err := replica.SubmitFor[table.Settled](replica.AsNode(ctx, "mq"), s.replica, table.KindSettle, &settle); err != nil {
+	if _, err := s.submitOnce(table.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
 		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(d.messages), "error", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,9 +14,12 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease"
 	"nekoq/services/operation"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/virtual"
@@ -28,6 +32,26 @@ type group struct {
 	*cluster.Cluster
 	mu    sync.Mutex
 	nodes map[string]*mq.Service
+
+	takes, takeBytes atomic.Int64 // of the proposed take commands
+}
+
+// somePeers tells a service that it is not alone.
+type somePeers struct{ mq.Peers }
+
+func (somePeers) Others() []string { return []string{"other"} }
+
+type takeCounter struct {
+	replica.Replica
+	group *group
+}
+
+func (c takeCounter) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
+	if cmd.Kind == table.KindTake {
+		c.group.takes.Add(1)
+		c.group.takeBytes.Add(int64(len(cmd.Payload)))
+	}
+	return c.Replica.Propose(ctx, cmd)
 }
 
 func startGroup(t testing.TB) *group {
@@ -40,7 +64,7 @@ func startGroup(t testing.TB) *group {
 		Before: func(m *cluster.Member) {
 			leases, err := lease.New(lease.Deps{Replica: m.Replica}, lease.DefaultConfig())
 			require.NoError(t, err)
-			s, err := mq.New(mq.Deps{Replica: m.Replica, Events: hubs.Of(m.ID), Leases: leases}, mq.DefaultConfig())
+			s, err := mq.New(mq.Deps{Replica: takeCounter{m.Replica, g}, Events: hubs.Of(m.ID), Leases: leases, Peers: somePeers{}}, mq.DefaultConfig())
 			require.NoError(t, err)
 			g.mu.Lock()
 			defer g.mu.Unlock()
@@ -55,6 +79,11 @@ func (g *group) of(m *cluster.Member) *mq.Service {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.nodes[m.ID]
+}
+
+func (g *group) submit(t *testing.T, cmd command.Command) {
+	_, err := g.WaitLeader().Replica.Propose(t.Context(), cmd)
+	require.NoError(t, err)
 }
 
 // checkEqual compares the states at the last entry that all nodes have applied: the lease clock
@@ -94,6 +123,7 @@ func TestNoMessageIsLostUnderFaults(t *testing.T) {
 		g := startGroup(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
 		defer cancel()
+		g.submit(t, state.SetClusterVersion(table.RotationVersion))
 		wait.NoError(t, "the queue is bound", func() error {
 			s := g.of(g.WaitLeader())
 			_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{OrderBy: "key", DedupeWindow: operation.Duration(time.Hour)}})

@@ -16,9 +16,15 @@ import (
 // command for all of them, so a thousand idle consumers cost no more than one. Service.mu must be locked
 // before mu.
 type pool struct {
-	s    *Service
-	key  groupKey
-	wake chan struct{} // signalled when a waiter joins
+	s     *Service
+	key   groupKey
+	wake  chan struct{} // signalled when a waiter joins
+	ready chan struct{} // signalled by events
+
+	// Only the pool's goroutine uses these.
+	group  uint64
+	events *watch.Follower
+	turns  turns
 
 	mu      sync.Mutex
 	waiters []*waiter
@@ -33,6 +39,10 @@ type waiter struct {
 	worker   table.Worker
 	deadline time.Time // zero for a non-blocking call
 	result   chan delivery
+
+	// Only the pool uses these; see turns.anyPassedOver.
+	seen           bool
+	takenElsewhere uint64
 
 	mu      sync.Mutex
 	claimed bool // see claim
@@ -71,7 +81,7 @@ func (s *Service) joinPool(key groupKey, w *waiter) {
 	}
 	p, ok := s.pools[key]
 	if !ok {
-		p = &pool{s: s, key: key, wake: make(chan struct{}, 1)}
+		p = &pool{s: s, key: key, wake: make(chan struct{}, 1), ready: make(chan struct{}, 1)}
 		s.pools[key] = p
 		s.running.Go(p.run)
 	}
@@ -93,14 +103,7 @@ const poolIdleTimeout = 5 * time.Second
 
 // run serves the waiters until the pool has been idle for poolIdleTimeout or the service stops.
 func (p *pool) run() {
-	ready := make(chan struct{}, 1)
-	var sub *watch.Follower
-	var group uint64
-	defer func() {
-		if sub != nil {
-			sub.Close()
-		}
-	}()
+	defer p.unsubscribe()
 
 	for {
 		waiting := p.activeWaiters()
@@ -111,32 +114,34 @@ func (p *pool) run() {
 			continue
 		}
 
-		// Subscribe before reading the group's state, so that no event is missed.
-		number, found := p.groupNumber()
-		if found && (sub == nil || number != group) {
-			if sub != nil {
-				sub.Close()
-			}
-			group = number
-			sub = watch.FollowNotify(p.s.events, watch.Filter{Topic: table.TopicReady, Start: table.GroupPrefix(group)}, 1, func() { signal(ready) })
-		}
-		if sub != nil {
-			_, _, _ = sub.Poll() // renews a subscription that has lagged; fails only when the node stops
-		}
-
-		recheckIn, err := p.serve(waiting, group, found)
+		recheckIn, err := p.serve(waiting)
 		if err != nil {
 			p.fail(waiting, err)
 			continue
 		}
-		p.wait(ready, recheckIn)
+		p.wait(recheckIn)
 	}
 }
 
-// groupNumber looks up the group in this node's topology. The number changes if the group is recreated.
-func (p *pool) groupNumber() (uint64, bool) {
-	g, ok := p.s.topology().GetGroup(p.key.queue, p.key.group)
-	return g.Number, ok
+// subscribe follows the events of the group, whose number changes if it is recreated. It must precede a
+// read of the group's state, so that no event is missed.
+func (p *pool) subscribe() (found bool) {
+	g, found := p.s.topology().GetGroup(p.key.queue, p.key.group)
+	if found && (p.events == nil || g.Number != p.group) {
+		p.unsubscribe()
+		p.group, p.turns = g.Number, turns{node: p.s.replica.NodeID()}
+		p.events = watch.FollowNotify(p.s.events, watch.Filter{Topic: table.TopicReady, Start: table.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
+	}
+	if p.events != nil {
+		_, _, _ = p.events.Poll() // renews a subscription that has lagged; fails only when the node stops
+	}
+	return found
+}
+
+func (p *pool) unsubscribe() {
+	if p.events != nil {
+		p.events.Close()
+	}
 }
 
 // activeWaiters removes the claimed waiters from the pool and returns a copy of the rest.
@@ -154,13 +159,21 @@ func (p *pool) activeWaiters() []*waiter {
 	return append([]*waiter(nil), active...)
 }
 
-// awaitWaiter blocks until a waiter joins. After poolIdleTimeout or at shutdown, it unregisters the pool
-// and returns false.
+// awaitWaiter blocks until a waiter joins or the node's turn may have come. After poolIdleTimeout or at
+// shutdown, it unregisters the pool and returns false.
 func (p *pool) awaitWaiter() (keepRunning bool) {
+	var ready <-chan struct{}
+	if p.turns.entry != 0 {
+		p.yieldTurn()
+		ready = p.ready
+	}
+
 	timer := time.NewTimer(poolIdleTimeout)
 	defer timer.Stop()
 	select {
 	case <-p.wake:
+		return true
+	case <-ready:
 		return true
 	case <-timer.C:
 	case <-p.s.stopCtx.Done():
@@ -182,6 +195,16 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 	return false
 }
 
+// yieldTurn leaves the rotation if messages wait for this node, which has no waiter. If that fails, the
+// other nodes skip it.
+func (p *pool) yieldTurn() {
+	p.subscribe()
+	g, err := p.readGroup()
+	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.s.clock.Now()) == 0 && g.ready {
+		_, _ = p.take(nil, nil, table.TurnChange{Turn: table.Turn{Node: p.turns.node}})
+	}
+}
+
 var errStopping = errs.New(errs.ShuttingDown, "the server is shutting down; try another node")
 
 // minRenewInterval limits the commands with which waiting consumers keep a queue with x-expires alive.
@@ -189,8 +212,9 @@ const minRenewInterval = 100 * time.Millisecond
 
 // serve delivers the available messages, and sends an empty result to the waiters whose deadline has
 // passed. It returns how long the pool may sleep if no event arrives.
-func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn time.Duration, err error) {
-	ready, recheckIn, err := p.checkReady(group)
+func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
+	found := p.subscribe()
+	next, err := p.plan(waiting)
 	if err != nil {
 		return 0, err
 	}
@@ -199,18 +223,27 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn tim
 	// A queue with x-expires needs the command too, as proof that it is in use.
 	queue, _ := p.s.topology().GetQueue(p.key.queue)
 	expires := duration(queue.Expires())
-	if ready || !found || expires > 0 || p.anyNonBlocking(waiting) {
-		if more, err := p.take(waiting); err != nil || more {
+	if next.ready && next.quota > 0 || next.turn.Join || !found || expires > 0 || p.anyNonBlocking(waiting) {
+		if more, err := p.take(waiting, next.workers(waiting), next.turn); err != nil || more {
 			return 0, err
 		}
-		// A take emits no event, so read again when the new holds expire, for the remaining waiters.
-		if slices.ContainsFunc(waiting, (*waiter).isWaiting) {
-			if _, recheckIn, err = p.checkReady(group); err != nil {
-				return 0, err
-			}
+		if !slices.ContainsFunc(waiting, (*waiter).isWaiting) {
+			return 0, nil
+		}
+
+		// A take may emit no event, so read again when the new holds expire, and whether another node was faster.
+		skipped := next.turn.Skip
+		if next, err = p.plan(waiting); err != nil {
+			return 0, err
+		}
+		if next.turn.Join || next.turn.Skip != skipped {
+			next.recheckIn = 0
+		} else if skipped != 0 { // there was nothing to take, so the other node is not late
+			p.turns.awaited = awaitedTurn{}
 		}
 	}
 
+	recheckIn = next.recheckIn
 	if expires > 0 {
 		recheckIn = min(recheckIn, max(expires/3, minRenewInterval))
 	}
@@ -226,19 +259,76 @@ func (p *pool) serve(waiting []*waiter, group uint64, found bool) (recheckIn tim
 	return recheckIn, nil
 }
 
-// checkReady reports whether a group may have deliverable messages, and when to check again.
-func (p *pool) checkReady(group uint64) (ready bool, recheckIn time.Duration, err error) {
+// groupState is what this node's state, which may be stale, says about a group.
+type groupState struct {
+	table.Supply
+	ready     bool          // there may be deliverable messages
+	rotates   bool          // takes can change the rotation
+	recheckIn time.Duration // when to read again if no event arrives
+}
+
+func (p *pool) readGroup() (groupState, error) {
 	view, err := p.s.view(p.s.stopCtx, true /* stale */)
 	if err != nil {
-		return false, 0, err
+		return groupState{}, err
 	}
 	defer view.Release()
 
-	ready, holdMillis := table.Deliverable(view, group, uint64(p.s.clock.Now().UnixMilli()))
-	if g, _ := table.ReadTopology(view).GetGroupByNumber(group); holdMillis == 0 || g.Paused { // resuming a group emits an event
-		return ready, time.Minute, nil
+	ready, holdMillis := table.Deliverable(view, p.group, uint64(p.s.clock.Now().UnixMilli()))
+	g := groupState{ready: ready, recheckIn: time.Minute}
+	group, found := table.ReadTopology(view).GetGroupByNumber(p.group)
+	if !found || group.Paused { // resuming a group emits an event
+		return g, nil
 	}
-	return ready, duration(holdMillis), nil
+
+	if holdMillis > 0 {
+		g.recheckIn = duration(holdMillis)
+	}
+	g.rotates = view.ClusterVersion() >= table.RotationVersion
+	g.Supply, err = table.ReadSupply(view, &group.Group)
+	return g, err
+}
+
+// takePlan describes the take that a pool may submit now.
+type takePlan struct {
+	groupState
+	quota uint64 // messages
+	turn  table.TurnChange
+}
+
+func (p *pool) plan(waiting []*waiter) (takePlan, error) {
+	g, err := p.readGroup()
+	if err != nil || !g.rotates {
+		return takePlan{groupState: g, quota: noQuota}, err
+	}
+
+	now := p.s.clock.Now()
+	quota, turn, overdueIn := p.turns.plan(&g, waiting, now)
+	if overdueIn > 0 {
+		g.recheckIn = min(g.recheckIn, overdueIn)
+	}
+	if slices.ContainsFunc(waiting, func(w *waiter) bool { return !w.deadline.After(now) }) {
+		quota = noQuota // it has no time to wait for a turn
+	}
+	return takePlan{g, quota, turn}, nil
+}
+
+// spareWorkers is how many waiters a take includes for redeliveries and for messages that arrive meanwhile.
+const spareWorkers = 16
+
+// workers returns the requests of the first waiters. It omits those that are unlikely to get a message, so
+// that idle consumers do not enlarge the log.
+func (t *takePlan) workers(waiting []*waiter) (workers []table.Worker) {
+	quota := t.quota
+	for _, w := range waiting[:min(uint64(len(waiting)), 2*t.Available+spareWorkers)] {
+		if quota == 0 {
+			break
+		}
+		worker := w.worker
+		worker.MaxMessages = min(worker.MaxMessages, quota)
+		workers, quota = append(workers, worker), quota-worker.MaxMessages
+	}
+	return workers
 }
 
 // anyNonBlocking reports whether any waiter needs an immediate result. This node's state may be stale, so
@@ -252,17 +342,14 @@ func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 	return false
 }
 
-// take submits one KindTake command for all waiters and distributes the messages. more reports that the
-// command hit a limit, so that another is needed before any waiter may get an empty result.
-func (p *pool) take(waiting []*waiter) (more bool, err error) {
-	command := table.Take{Queue: p.key.queue, Group: p.key.group}
-	for _, w := range waiting {
-		command.Workers = append(command.Workers, w.worker)
-	}
-	taken, err := p.submit(&command)
+// take submits one KindTake command with the requests of the first waiters, and distributes the messages.
+// more reports that messages may remain, so that no waiter may get an empty result yet.
+func (p *pool) take(waiting []*waiter, workers []table.Worker, turn table.TurnChange) (more bool, err error) {
+	taken, err := p.submit(&table.Take{Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn})
 	if err != nil {
 		return false, err
 	}
+	p.turns.record(&turn, &taken)
 
 	messages := taken.Slots
 	for i, w := range waiting {
@@ -286,7 +373,9 @@ func (p *pool) take(waiting []*waiter) (more bool, err error) {
 			go p.s.returnMessages(p.key.queue, d)
 		}
 	}
-	return taken.More, nil
+
+	servedLast := len(taken.Slots) > 0 && taken.Slots[len(taken.Slots)-1].Worker == uint64(len(workers)-1)
+	return taken.More || servedLast && len(workers) < len(waiting), nil
 }
 
 // submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
@@ -313,11 +402,11 @@ func (p *pool) fail(waiting []*waiter, err error) {
 	}
 }
 
-func (p *pool) wait(ready <-chan struct{}, timeout time.Duration) {
+func (p *pool) wait(timeout time.Duration) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-ready:
+	case <-p.ready:
 	case <-p.wake:
 	case <-timer.C:
 	case <-p.s.stopCtx.Done():

@@ -93,7 +93,16 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: KindSetWebhookWithOptions, Payload: record.Encode(&SetWebhook{Queue: "calls", Webhook: Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples()))
+}
+
+func rotationSamples() []formats.Command {
+	change := TurnChange{Turn: Turn{Node: "n1", Consumers: 2, Credit: 30}, Join: true, Rejoin: true, Skip: 4}
+	return []formats.Command{
+		{Kind: KindSetQueue, Payload: record.Encode(&SetQueue{Name: "shared"})},
+		{Kind: KindTake, Payload: record.Encode(&Take{Queue: "shared", Turn: change})},
+		{Kind: KindDeleteQueue, Payload: record.Encode(&Named{Name: "shared"})},
+	}
 }
 
 func amqpSamples() []formats.Command {

@@ -159,6 +159,7 @@ func dropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(Groups, GroupKey(queue, name))
 	tx.Delete(Webhooks, GroupKey(queue, name))
 	dropConsumers(tx, number)
+	dropRotation(tx, number)
 	scheduleTrim(tx, number)
 	if _, isConsumer := tx.Get(Positions, groupPrefix(number)); isConsumer {
 		tx.DeleteFound(Positions, groupPrefix(number))

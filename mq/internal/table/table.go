@@ -187,6 +187,7 @@ func Register(reg *state.Registry) {
 		{ID: StreamStates, Name: "mq_stream_states"},
 		{ID: SubjectCounts, Name: "mq_subject_counts"},
 		{ID: Positions, Name: "mq_positions"},
+		{ID: Rotations, Name: "mq_rotations"},
 	} {
 		reg.Table(t.ID, t.Name)
 	}
@@ -230,6 +231,7 @@ func Register(reg *state.Registry) {
 		KindDeleteGroup, KindBind, KindUnbind, KindSetWebhook, KindDeleteWebhook, KindRedrive, KindPurge, KindSeek)
 	reg.Unaudited("operations on individual messages are data traffic", KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel)
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)
+	state.Payload[Take](reg, KindTake)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 

@@ -82,6 +82,7 @@ func readGroup(key []byte) uint64 { return uint64(binary.BigEndian.Uint32(key)) 
 type Take struct {
 	Queue, Group string
 	Workers      []Worker
+	Turn         TurnChange // ignored without a Node
 }
 
 // Worker is one consumer's request within a Take.
@@ -102,6 +103,9 @@ func (t *Take) Fields(c *record.Codec) {
 		c.Uint(&w.MaxBytes)
 		c.Uint(&w.HeldFor)
 	})
+	if c.Since(RotationVersion, t.Turn.Node != "") {
+		t.Turn.Fields(c)
+	}
 }
 
 // Taken is the result of KindTake.
@@ -170,6 +174,7 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err := t.run(p.Workers); err != nil {
 		return nil, err
 	}
+	p.Turn.apply(tx, &t.taken)
 	return record.Encode(&t.taken), nil
 }
 

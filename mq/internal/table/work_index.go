@@ -187,7 +187,7 @@ func (w *workIndex) Change(state.TableID, []byte, []byte) {}
 // Freeze returns a copy-on-write snapshot of the trees that views read.
 func (w *workIndex) Freeze() any {
 	return &workIndex{
-		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
+		free: w.free.Copy(), blocked: w.blocked.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		leasedCounts: w.leasedCounts.Copy(),
 	}
 }
@@ -429,7 +429,8 @@ func (w *workIndex) cursorsOf(group uint64) (cursors []cursor) {
 func Deliverable(v *state.View, group, wall uint64) (ready bool, recheckIn uint64) {
 	w := v.Frozen(IndexWork).(*workIndex)
 	count := readCount(v, group)
-	ready = count.Messages > count.Held
+	g, _ := ReadTopology(v).GetGroupByNumber(group)
+	ready = count.Messages > count.Held && (g.Consumer == nil || !g.Consumer.atMaxAckPending(&count))
 	w.free.Ascend(location{group: group}, func(p location) bool {
 		ready = ready || p.group == group
 		return false

@@ -30,7 +30,7 @@ func (r *Registry) recordConflict(old *entry, client string) {
 // replacedBy returns a client that has replaced one of the versions and still has a session, or "".
 func (r *Registry) replacedBy(versions []Version) string {
 	for _, v := range versions {
-		if client, ok := r.sessions.conflicts.byVersion[v.hash()]; ok && r.sessions.byClient[client] != 0 {
+		if client, ok := r.sessions.conflicts.byVersion[v.hash()]; ok && r.sessions.slotOf(client) != 0 {
 			return client
 		}
 	}

@@ -93,6 +93,7 @@ func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 		for _, r := range all[1:] {
 			require.Equal(rt, listAll(all[0]), listAll(r))
 			require.Equal(rt, all[0].Digest(), r.Digest())
+			require.Len(rt, instancesOf(r, "", false), len(listAll(r)))
 		}
 		if last := all[4]; len(listAll(last)) > 0 {
 			before := last.Digest()

@@ -72,7 +72,7 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 		r.notifyChanged(s.name)
 	}
 	if wasAlive {
-		r.leaveSession(s, &old)
+		r.leaveSession(s, &old, isAlive && e.slot == old.slot)
 		r.heads.release(old.head)
 	}
 }
@@ -156,7 +156,7 @@ func (r *Registry) releaseEntry(s *set, old *entry) {
 	if r.heads.list[old.head].hasChecks {
 		s.checked--
 	}
-	r.leaveSession(s, old)
+	r.leaveSession(s, old, false /* replaced */)
 	r.heads.release(old.head)
 	if old.kind == kindInstance {
 		s.live--

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -166,7 +167,7 @@ func (r *Registry) Summaries() []*Summary {
 
 func (r *Registry) summarize(s *set) *Summary {
 	sum := &Summary{Area: s.area, DisplayName: s.displayName}
-	offlineByHead := map[uint32]bool{}
+	offlineByHead, tags := map[uint32]bool{}, map[string]bool{}
 	for i := range s.entries {
 		e := &s.entries[i]
 		if e.kind != kindInstance || !r.isVisible(e) {
@@ -180,9 +181,7 @@ func (r *Registry) summarize(s *set) *Summary {
 			offlineByHead[e.head] = offline
 			sum.Checked = sum.Checked || h.checked
 			for _, tag := range h.tags {
-				if at, found := slices.BinarySearch(sum.Tags, tag); !found {
-					sum.Tags = slices.Insert(sum.Tags, at, tag)
-				}
+				tags[tag] = true
 			}
 		}
 
@@ -193,6 +192,8 @@ func (r *Registry) summarize(s *set) *Summary {
 			sum.Healthy++
 		}
 	}
+
+	sum.Tags = slices.Sorted(maps.Keys(tags))
 	return sum
 }
 
@@ -211,17 +212,27 @@ func (r *Registry) EachClientInstance(client string, exact bool, f func(area, se
 	}
 
 	if exact {
-		if slot := r.sessions.byClient[client]; slot != 0 {
+		if slot := r.sessions.slotOf(client); slot != 0 {
 			each(client, slot)
 		}
 		return
 	}
 
-	for name, slot := range r.sessions.byClient {
-		if strings.HasPrefix(name, client) {
+	r.sessions.byClient.Ascend(client, func(name string, slot uint32) bool {
+		matches := strings.HasPrefix(name, client)
+		if matches {
 			each(name, slot)
 		}
-	}
+		return matches
+	})
+}
+
+// HasChecks reports whether a service has instances with checks in an area.
+func (r *Registry) HasChecks(n *Name, area string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s := n.find(area)
+	return s != nil && s.checked > 0
 }
 
 // EachChecked calls f for each area and service that has instances with checks. The lock is not held while f runs.

@@ -129,7 +129,7 @@ type HeartbeatResult struct {
 func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.byClient[client]
+	slot := r.sessions.slotOf(client)
 	if slot == 0 {
 		slot = r.ownClientSlot(client)
 	}
@@ -246,7 +246,7 @@ func (r *Registry) EachServiceOf(client string, f func(area, service string)) {
 	r.lock()
 	defer r.mu.Unlock()
 
-	slot := r.sessions.byClient[client]
+	slot := r.sessions.slotOf(client)
 	if slot == 0 {
 		slot = r.ownClientSlot(client)
 	}
@@ -258,13 +258,12 @@ func (r *Registry) EachServiceOf(client string, f func(area, service string)) {
 // ServiceName names a service in an area.
 type ServiceName struct{ Area, Service string }
 
-// ServicesOf returns the services in which a client has registered instances. It does not walk the
-// instances, so it includes services that the client has left since.
+// ServicesOf returns the services in which a client has instances. It does not walk the instances.
 func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 	r.lock()
 	defer r.mu.Unlock()
 
-	slot := r.sessions.byClient[client]
+	slot := r.sessions.slotOf(client)
 	if slot == 0 {
 		slot = r.ownClientSlot(client)
 	}
@@ -272,11 +271,9 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 		return nil
 	}
 
-	sess := &r.sessions.list[slot]
-	for _, number := range append([]uint32{sess.firstSet}, sess.moreSets...) {
-		if s := r.sets[number]; s != nil {
-			names = append(names, ServiceName{s.area, s.displayName})
-		}
+	for number := r.sessions.nextSet(slot, 0); number != 0; number = r.sessions.nextSet(slot, number) {
+		s := r.sets[number]
+		names = append(names, ServiceName{s.area, s.displayName})
 	}
 	return names
 }
@@ -285,7 +282,7 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 func (r *Registry) DeregisterClient(client string) (chunk []byte, removed int) {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.byClient[client]
+	slot := r.sessions.slotOf(client)
 	if slot == 0 {
 		slot = r.ownClientSlot(client)
 	}

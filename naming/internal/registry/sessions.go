@@ -1,16 +1,18 @@
 package registry
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/tidwall/btree"
 )
 
 // sessions tracks the clients whose heartbeats keep instances alive. A heartbeat stores one timestamp,
 // and Sweep scans all timestamps for timeouts. The scan takes 2 ms for a million sessions; a heap or
 // timer wheel would make every heartbeat more expensive.
 type sessions struct {
-	byClient map[string]uint32 // client → slot
-	list     []session         // by slot; 0 is unused
+	byClient btree.Map[string, uint32] // client → slot
+	members  *btree.BTreeG[member]
+	list     []session // by slot; 0 is unused
 	free     []uint32
 	used     int
 
@@ -22,11 +24,9 @@ type sessions struct {
 
 // session is the state of one client.
 type session struct {
-	client   string // empty for an instance that is its own client
-	firstSet uint32 // with moreSets, the sets in which the client has registered instances
-	moreSets []uint32
-	live     uint32 // live instances
-	remote   uint32 // live instances homed on another node
+	client string // empty for an instance that is its own client
+	live   uint32 // live instances
+	remote uint32 // live instances homed on another node
 	// versionSum is the sum of the hashes of the instances' versions. A heartbeat lists all versions, so
 	// one comparison shows whether this node and the client agree.
 	versionSum uint64
@@ -34,14 +34,48 @@ type session struct {
 	timedOut bool
 }
 
+// member links a session to one of its live instances.
+type member struct {
+	slot, set uint32
+	id        string
+}
+
+func (m member) less(other member) bool {
+	if m.slot != other.slot {
+		return m.slot < other.slot
+	}
+	if m.set != other.set {
+		return m.set < other.set
+	}
+	return m.id < other.id
+}
+
 func (ss *sessions) init() {
-	ss.byClient, ss.list, ss.lastHeartbeat, ss.timeout = map[string]uint32{}, make([]session, 1), make([]uint32, 1), []uint32{never}
+	ss.list, ss.lastHeartbeat, ss.timeout = make([]session, 1), make([]uint32, 1), []uint32{never}
+	ss.members = btree.NewBTreeGOptions(member.less, btree.Options{NoLocks: true})
+}
+
+// slotOf returns the slot of a client's session, or 0.
+func (ss *sessions) slotOf(client string) uint32 {
+	slot, _ := ss.byClient.Get(client)
+	return slot
+}
+
+// nextSet returns the lowest number above after of a set in which a session has instances, or 0.
+func (ss *sessions) nextSet(slot, after uint32) (number uint32) {
+	ss.members.Ascend(member{slot: slot, set: after + 1}, func(m member) bool {
+		if m.slot == slot {
+			number = m.set
+		}
+		return false
+	})
+	return number
 }
 
 // openSession returns the slot of a client's session. It creates a session if the client has none or is "".
 func (r *Registry) openSession(client string) uint32 {
 	ss := &r.sessions
-	if slot := ss.byClient[client]; slot != 0 {
+	if slot := ss.slotOf(client); slot != 0 {
 		return slot
 	}
 
@@ -60,7 +94,7 @@ func (r *Registry) openSession(client string) uint32 {
 	ss.list[slot] = session{client: client}
 	ss.lastHeartbeat[slot], ss.timeout[slot] = r.now.tenths, never
 	if client != "" {
-		ss.byClient[client] = slot
+		ss.byClient.Set(client, slot)
 	}
 	ss.used++
 	return slot
@@ -70,7 +104,7 @@ func (r *Registry) closeSessionIfEmpty(slot uint32) {
 	ss := &r.sessions
 	if s := &ss.list[slot]; slot != 0 && s.live == 0 {
 		if s.client != "" {
-			delete(ss.byClient, s.client)
+			ss.byClient.Delete(s.client)
 		}
 		*s = session{}
 		ss.timeout[slot] = never
@@ -90,13 +124,7 @@ func (r *Registry) joinSession(s *set, e *entry) {
 	if e.status() == Critical {
 		sess.timedOut = true
 	}
-	switch {
-	case sess.firstSet == s.number || slices.Contains(sess.moreSets, s.number):
-	case sess.firstSet == 0:
-		sess.firstSet = s.number
-	default:
-		sess.moreSets = append(sess.moreSets, s.number)
-	}
+	r.sessions.members.Set(member{e.slot, s.number, e.id()})
 
 	if e.home != self {
 		sess.remote++
@@ -107,10 +135,15 @@ func (r *Registry) joinSession(s *set, e *entry) {
 }
 
 // leaveSession removes an instance from its session, and closes the session if it was the last.
-func (r *Registry) leaveSession(s *set, e *entry) {
+// replaced means that a newer entry of the instance has joined the same session.
+func (r *Registry) leaveSession(s *set, e *entry, replaced bool) {
 	if e.kind != kindInstance {
 		return
 	}
+	if !replaced {
+		r.sessions.members.Delete(member{e.slot, s.number, e.id()})
+	}
+
 	sess := &r.sessions.list[e.slot]
 	sess.live--
 	sess.versionSum -= r.version(e).hash()
@@ -124,17 +157,17 @@ func (r *Registry) leaveSession(s *set, e *entry) {
 
 // eachInSession calls f for every live instance of a session. f may replace the entry with put.
 func (r *Registry) eachInSession(slot uint32, f func(s *set, i int)) {
-	sess := &r.sessions.list[slot]
-	sets := append(append(make([]uint32, 0, 8), sess.firstSet), sess.moreSets...)
-	for _, number := range sets {
-		s := r.sets[number]
-		if s == nil {
-			continue // the set has been dropped
+	members := make([]member, 0, 8)
+	r.sessions.members.Ascend(member{slot: slot}, func(m member) bool {
+		if m.slot == slot {
+			members = append(members, m)
 		}
-		for i := range s.entries {
-			if e := &s.entries[i]; e.slot == slot && !e.dead && e.kind == kindInstance {
-				f(s, i)
-			}
-		}
+		return m.slot == slot
+	})
+
+	for _, m := range members {
+		s := r.sets[m.set]
+		i, _ := s.seek(m.id, kindInstance)
+		f(s, i)
 	}
 }

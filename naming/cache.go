@@ -2,7 +2,6 @@ package naming
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +22,7 @@ type responseCache struct {
 	mu       sync.Mutex
 	byFilter map[string]*cachedResponse // by filterKey
 	lastGood map[string]*lastGoodList   // by area; only with a protection threshold
+	counts   map[string]healthCounts    // by area
 
 	notifier notifier
 }
@@ -32,21 +32,29 @@ const maxFilters = 64
 
 // cachedResponse is the response to one filter.
 type cachedResponse struct {
-	change, epoch uint64 // Name.Change and Registry.Epoch when the response was built
-	directory     *table.Directory
-	expires       int64 // Unix nanoseconds; 0 means never
-	index         uint64
-	hash          uint64
-	resp          *api.Instances // nil after eviction, which keeps only index and hash
-	size          int64
-	used          atomic.Bool
+	version serviceVersion
+	expires int64 // Unix nanoseconds; 0 means never
+	index   uint64
+	hash    uint64
+	resp    *api.Instances // nil after eviction, which keeps only index and hash
+	size    int64
+	used    atomic.Bool
+}
+
+// serviceVersion changes whenever the instances of a service may have changed.
+type serviceVersion struct {
+	change, epoch uint64 // Name.Change and Registry.Epoch
+	rows          *table.Rows
+}
+
+func (s *Service) versionOf(n *registry.Name, d *table.Directory) serviceVersion {
+	return serviceVersion{n.Change(), s.registry.Epoch(), d.Rows(n.Lower())}
 }
 
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
-	return entry != nil && entry.resp != nil && entry.change == n.Change() &&
-		entry.epoch == s.registry.Epoch() && entry.directory == s.directory() &&
+	return entry != nil && entry.resp != nil && entry.version == s.versionOf(n, s.directory()) &&
 		(entry.expires == 0 || entry.expires > s.clock.Now().UnixNano())
 }
 
@@ -87,7 +95,7 @@ func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, 
 func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
 	// Read the change counters before the data, so that a concurrent change invalidates the response.
 	d := s.directory()
-	entry := &cachedResponse{change: n.Change(), epoch: s.registry.Epoch(), directory: d}
+	entry := &cachedResponse{version: s.versionOf(n, d)}
 	entry.used.Store(true)
 	area := areaOrRoot(filter.Area)
 	resolvedArea := s.nearestArea(n, n.Lower(), s.searchAreas(area, filter.Exact), d)
@@ -278,7 +286,7 @@ func (s *Service) applyProtection(
 	g := cache.lastGood[area]
 	if g != nil {
 		g.list = slices.DeleteFunc(slices.Clone(g.list), func(c candidate) bool {
-			present := slices.ContainsFunc(list, func(x candidate) bool { return x.ID == c.ID })
+			_, present := searchByID(list, c.ID)
 			return !present && (c.Persistent || s.registry.WasDeregistered(area, n.Lower(), c.ID))
 		})
 	}
@@ -304,14 +312,13 @@ func (s *Service) applyProtection(
 	s.protectionDeadlines.add(n.Lower(), end)
 	merged := slices.Clone(list)
 	for _, c := range g.list {
-		at := slices.IndexFunc(merged, func(x candidate) bool { return x.ID == c.ID })
-		if at < 0 {
+		if at, present := searchByID(list, c.ID); !present {
 			merged = append(merged, c)
 		} else if !merged[at].isHealthy() {
 			merged[at].Status, merged[at].Reason = c.Status, "protected: "+merged[at].Reason
 		}
 	}
-	slices.SortFunc(merged, func(entry, b candidate) int { return strings.Compare(entry.ID, b.ID) })
+	sortByID(merged)
 	return merged, true, end.UnixNano()
 }
 

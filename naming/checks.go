@@ -65,44 +65,56 @@ func (s *Service) runChecks() {
 	defer ticker.Stop()
 
 	var planned time.Time
-	for {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	for now := s.clock.Now(); s.ctx.Err() == nil; {
+		c.runUntilTick(s.ctx, now, ticker.C(), s.runCheck)
 
-		now := s.clock.Now()
-		if now.Sub(planned) >= checkPlanInterval && s.Ready(s.ctx) == nil {
+		if now = s.clock.Now(); now.Sub(planned) >= checkPlanInterval && s.Ready(s.ctx) == nil {
 			planned = now
 			s.planChecks(c, now)
-		}
-
-		for _, t := range c.tasks {
-			if t.next.After(now) || len(c.slots) == cap(c.slots) || t.running.Swap(true) {
-				continue
-			}
-
-			// Jitter of ±5% spreads the checks over time.
-			spec := t.spec
-			interval := time.Duration(spec.check.Interval)
-			t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))
-			c.slots <- struct{}{}
-			c.wg.Go(func() {
-				defer func() { <-c.slots }()
-				defer t.running.Store(false)
-				s.runCheck(c, t, &spec)
-			})
 		}
 	}
 }
 
-// checkPlan caches which of a service's checks this node runs. It is valid until the service, the
-// replicated state or the set of live nodes changes.
+// runUntilTick starts the checks that are due as workers become free. It returns at the next tick.
+func (c *checkScheduler) runUntilTick(
+	ctx context.Context, now time.Time, tick <-chan time.Time, run func(*checkScheduler, *checkTask, *checkSpec),
+) {
+	for _, t := range c.tasks {
+		if t.next.After(now) || t.running.Load() {
+			continue
+		}
+		select {
+		case c.slots <- struct{}{}:
+		case <-tick:
+			return
+		case <-ctx.Done():
+			return
+		}
+
+		// Jitter of ±5% spreads the checks over time.
+		spec := t.spec
+		interval := time.Duration(spec.check.Interval)
+		t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))
+		t.running.Store(true)
+		c.wg.Go(func() {
+			defer func() { <-c.slots }()
+			defer t.running.Store(false)
+			run(c, t, &spec)
+		})
+	}
+
+	select {
+	case <-tick:
+	case <-ctx.Done():
+	}
+}
+
+// checkPlan caches which of a service's checks this node runs. It is valid until the service or
+// the set of live nodes changes.
 type checkPlan struct {
-	change, epoch, live uint64
-	directory           *table.Directory
-	keys                []checkKey
+	version serviceVersion
+	live    uint64
+	keys    []checkKey
 }
 
 // planChecks creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
@@ -111,12 +123,12 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
 	s.eachCheckedService(d, func(area, lower string) {
 		name := s.registry.Find(lower)
-		next := checkPlan{epoch: s.registry.Epoch(), live: cluster.LiveHash, directory: d}
+		next := checkPlan{live: cluster.LiveHash}
 		if name != nil {
-			next.change = name.Change()
+			next.version = s.versionOf(name, d)
 		}
 		old, known := c.plans[[2]string{area, lower}]
-		if known && old.change == next.change && old.epoch == next.epoch && old.live == next.live && old.directory == d {
+		if known && name != nil && old.version == next.version && old.live == next.live {
 			for _, key := range old.keys {
 				wanted[key] = true
 			}

@@ -111,8 +111,7 @@ func (s *Service) serviceDownNotices(ctx context.Context) (found []console.Notic
 	if s.Ready(ctx) != nil {
 		return nil // the registry is incomplete
 	}
-	services, _ := s.allServices("") // includes services with only persistent instances
-	s.recountHealthy(services)
+	services := slices.Clone(s.listingOf("").recounted().Services) // includes services with only persistent instances
 
 	// Services without instances come last, so that they cannot displace an outage.
 	services = slices.DeleteFunc(services, func(x api.Service) bool { return x.Healthy > 0 || x.Name == consulNodes })

@@ -2,7 +2,6 @@ package naming
 
 import (
 	"context"
-	"strings"
 
 	"nekoq/naming/api"
 	"nekoq/naming/internal/table"
@@ -32,15 +31,11 @@ func (s *Service) ReadGroup(ctx context.Context, g Group) (list []api.Instance, 
 	}
 	view.Release()
 
-	d, suffix := s.directory(), "@"+g.ID
+	d := s.directory()
 	if head := d.Instance(g.Area, g.Service, g.ID); head != nil {
 		list, revision = append(list, apiInstance(g.Area, head)), head.Revision
 	}
-	d.AllInstances(func(area, _ string, x *table.Instance) {
-		if area == g.Area && strings.HasSuffix(x.ID, suffix) {
-			list = append(list, apiInstance(area, x))
-		}
-	})
+	d.Members(g.Area, g.ID, func(x *table.Instance) { list = append(list, apiInstance(g.Area, x)) })
 	return list, revision, nil
 }
 

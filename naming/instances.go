@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -23,7 +24,6 @@ type candidate struct {
 // with check results and overrides applied. name is nil if the registry does not know the service.
 func (s *Service) collectInstances(name *registry.Name, lower, area string, d *table.Directory) (displayName string, list []candidate) {
 	displayName = lower
-	definition := d.Service(area, lower)
 	if name != nil {
 		entries := s.registry.List(name, area)
 		if entries.Len() > 0 {
@@ -36,30 +36,46 @@ func (s *Service) collectInstances(name *registry.Name, lower, area string, d *t
 	}
 
 	// A persistent instance shadows an ephemeral one with the same ID.
+	ephemeral := len(list)
 	d.Instances(area, lower, func(x *table.Instance) {
 		c := s.readPersistent(area, lower, x)
-		at, ok := slices.BinarySearchFunc(list, x.ID, func(c candidate, id string) int { return strings.Compare(c.ID, id) })
-		if ok {
+		if at, ok := searchByID(list[:ephemeral], x.ID); ok {
 			list[at] = c
 			return
 		}
 		if len(list) == 0 {
 			displayName = x.Service
 		}
-		list = slices.Insert(list, at, c)
+		list = append(list, c)
 	})
+	if ephemeral > 0 && len(list) > ephemeral {
+		sortByID(list)
+	}
 
+	definition := d.Service(area, lower)
 	for i := range list {
-		c := &list[i]
-		c.Service = displayName
-		if definition != nil && definition.Check != nil && len(c.Checks) == 0 {
-			c.Checks = []api.Check{apiCheck(definition.Check)}
-			addResults(&c.Instance, s.registry.Results(area, lower, c.ID))
-		}
-		aggregateHealth(&c.Instance)
-		s.applyOverride(c, area, lower, d)
+		list[i].Service = displayName
+		s.evaluate(&list[i], lower, definition, d)
 	}
 	return displayName, list
+}
+
+func sortByID(list []candidate) {
+	slices.SortFunc(list, func(a, b candidate) int { return strings.Compare(a.ID, b.ID) })
+}
+
+func searchByID(sorted []candidate, id string) (at int, found bool) {
+	return sort.Find(len(sorted), func(i int) int { return strings.Compare(id, sorted[i].ID) })
+}
+
+// evaluate applies an instance's check results and override. definition may be nil.
+func (s *Service) evaluate(c *candidate, lower string, definition *table.Service, d *table.Directory) {
+	if definition != nil && definition.Check != nil && len(c.Checks) == 0 {
+		c.Checks = []api.Check{apiCheck(definition.Check)}
+		addResults(&c.Instance, s.registry.Results(c.Area, lower, c.ID))
+	}
+	aggregateHealth(&c.Instance)
+	s.applyOverride(c, c.Area, lower, d)
 }
 
 func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
+	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -24,6 +26,19 @@ type serviceList struct {
 
 	mu     sync.Mutex
 	byArea map[string]*cachedResponse // only index and hash are set
+
+	// listings holds the lists by area, as of these values of Service.changes and Service.directory.
+	listingsMu sync.Mutex
+	listings   map[string]*listing
+	changes    uint64
+	directory  *table.Directory
+}
+
+// listing is an immutable list of services, which pages and watchers share.
+type listing struct {
+	services  []api.Service
+	index     uint64
+	recounted func() *api.ServiceList // see recountHealthy
 }
 
 func (l *serviceList) init() { l.byArea = map[string]*cachedResponse{} }
@@ -32,22 +47,47 @@ func (l *serviceList) init() { l.byArea = map[string]*cachedResponse{} }
 const maxAreas = 1000
 
 // allServices returns the services of an area, sorted by name and area, and the index of that list. An
-// empty area selects all areas.
+// empty area selects all areas. The list is shared and must not be modified.
 func (s *Service) allServices(area string) ([]api.Service, uint64) {
-	d := s.directory()
-	var list []api.Service
-	for _, x := range s.registry.Summaries() {
-		if area == "" || x.Area == area {
-			list = append(list, api.Service{Name: x.DisplayName, Area: x.Area, Instances: x.Instances, Healthy: x.Healthy, Offline: x.Offline, Tags: x.Tags})
+	l := s.listingOf(area)
+	return l.services, l.index
+}
+
+// listingOf returns a listing that includes all changes before the call.
+func (s *Service) listingOf(area string) *listing {
+	l, changes := &s.list, s.changes.Load() // before the lock, so that callers who wait for it share one build
+	l.listingsMu.Lock()
+	defer l.listingsMu.Unlock()
+
+	if d := s.directory(); l.changes < changes || l.directory != d || len(l.listings) > maxAreas {
+		l.listings, l.changes, l.directory = map[string]*listing{}, s.changes.Load(), d
+	}
+	if l.listings[area] == nil {
+		services, index := s.buildServices(area, l.directory)
+		l.listings[area] = &listing{services, index, sync.OnceValue(func() *api.ServiceList {
+			list := &api.ServiceList{Services: append([]api.Service{}, services...), Index: index}
+			s.recountHealthy(list.Services)
+			return list
+		})}
+	}
+	return l.listings[area]
+}
+
+func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service, uint64) {
+	byName := map[[2]string]*api.Service{}
+	add := func(inArea, lower, displayName string) *api.Service {
+		key := [2]string{lower, inArea}
+		if byName[key] == nil {
+			byName[key] = &api.Service{Name: displayName, Area: inArea}
 		}
+		return byName[key]
 	}
 
-	add := func(inArea, lower, displayName string) *api.Service {
-		at, ok := slices.BinarySearchFunc(list, [2]string{lower, inArea}, compareService)
-		if !ok {
-			list = slices.Insert(list, at, api.Service{Name: displayName, Area: inArea})
+	for _, x := range s.registry.Summaries() {
+		if area == "" || x.Area == area {
+			svc := add(x.Area, strings.ToLower(x.DisplayName), x.DisplayName)
+			svc.Instances, svc.Healthy, svc.Offline, svc.Tags = x.Instances, x.Healthy, x.Offline, slices.Clone(x.Tags)
 		}
-		return &list[at]
 	}
 	d.AllInstances(func(inArea, lower string, x *table.Instance) {
 		if area != "" && area != inArea {
@@ -56,12 +96,7 @@ func (s *Service) allServices(area string) ([]api.Service, uint64) {
 		svc := add(inArea, lower, x.Service)
 		svc.Instances++
 		svc.Healthy++
-		svc.Tags = slices.Clone(svc.Tags) // the registry's slice is shared
-		for _, tag := range x.Tags {
-			if i, found := slices.BinarySearch(svc.Tags, tag); !found {
-				svc.Tags = slices.Insert(svc.Tags, i, tag)
-			}
-		}
+		svc.Tags = append(svc.Tags, x.Tags...)
 	})
 	d.AllServices(func(inArea, lower string, x *table.Service) {
 		if area == "" || area == inArea {
@@ -70,9 +105,14 @@ func (s *Service) allServices(area string) ([]api.Service, uint64) {
 	})
 
 	// The index covers only names, areas and tags, because the instance counts change constantly.
-	h := xxhash.New()
-	for i := range list {
-		b, _ := json.Marshal([]any{strings.ToLower(list[i].Name), list[i].Area, list[i].Tags})
+	list, h := make([]api.Service, 0, len(byName)), xxhash.New()
+	for _, key := range slices.SortedFunc(maps.Keys(byName), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		svc := byName[key]
+		slices.Sort(svc.Tags)
+		svc.Tags = slices.Compact(svc.Tags)
+		list = append(list, *svc)
+
+		b, _ := json.Marshal([]any{key[0], svc.Area, svc.Tags})
 		_, _ = h.Write(b)
 	}
 	return list, s.list.indexOf(s, area, h.Sum64())
@@ -134,28 +174,56 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 // recountHealthy corrects the counts of the services that have checks, overrides or persistent instances.
 // allServices considers only registrations and heartbeats.
 func (s *Service) recountHealthy(list []api.Service) {
-	d, checked := s.directory(), map[[2]string]bool{}
-	s.registry.EachChecked(func(area, lower string) { checked[[2]string{area, lower}] = true })
+	d := s.directory()
 	for i := range list {
 		x := &list[i]
 		lower := strings.ToLower(x.Name)
-		inexact := x.Check != nil || checked[[2]string{x.Area, lower}]
-		d.Instances(x.Area, lower, func(*table.Instance) { inexact = true })
-		d.Edits(x.Area, lower, func(string, *table.Edit) { inexact = true })
-		if !inexact {
-			continue
-		}
-
-		_, instances := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
-		x.Instances, x.Healthy, x.Offline = len(instances), 0, 0
-		for j := range instances {
-			if !instances[j].acceptsTraffic() {
-				x.Offline++
-			} else if instances[j].isHealthy() {
-				x.Healthy++
-			}
+		n, rows := s.registry.Find(lower), d.Rows(lower)
+		if x.Check != nil || rows != nil && rows.Instances+rows.Edits > 0 || n != nil && s.registry.HasChecks(n, x.Area) {
+			counts := s.cachedCounts(n, lower, x.Area, d)
+			x.Instances, x.Healthy, x.Offline = counts.instances, counts.healthy, counts.offline
 		}
 	}
+}
+
+// healthCounts counts the instances of a service in one area.
+type healthCounts struct {
+	version                     serviceVersion
+	instances, healthy, offline int
+}
+
+// cachedCounts is countInstances with a cache. n is nil if the registry does not know the service.
+func (s *Service) cachedCounts(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
+	if n == nil {
+		return s.countInstances(nil, lower, area, d)
+	}
+	cache := cacheOf(n)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+
+	counts := cache.counts[area]
+	if version := s.versionOf(n, d); counts.version != version {
+		if cache.counts == nil || len(cache.counts) > maxAreas {
+			cache.counts = map[string]healthCounts{}
+		}
+		counts = s.countInstances(n, lower, area, d)
+		counts.version = version
+		cache.counts[area] = counts
+	}
+	return counts
+}
+
+func (s *Service) countInstances(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
+	_, list := s.collectInstances(n, lower, area, d)
+	counts := healthCounts{instances: len(list)}
+	for i := range list {
+		if !list[i].acceptsTraffic() {
+			counts.offline++
+		} else if list[i].isHealthy() {
+			counts.healthy++
+		}
+	}
+	return counts
 }
 
 // listWatcher is the stream source of WatchList.
@@ -185,31 +253,18 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	}
 	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
 		changed := w.s.list.notifier.next()
-		list := w.list()
-		if list.Index == w.index {
+		list := w.s.listingOf(w.area)
+		if list.index == w.index {
 			wait, err := w.s.waitFor(changed)
 			return nil, wait, err
 		}
-		w.index = list.Index
-		w.s.recountHealthy(list.Services)
-		return list, nil, nil
+		w.index = list.index
+		return list.recounted(), nil, nil
 	})
 }
 
-// Present returns the current list.
-func (w *listWatcher) Present() *api.ServiceList {
-	list := w.list()
-	w.s.recountHealthy(list.Services)
-	return list
-}
-
-func (w *listWatcher) list() *api.ServiceList {
-	list, index := w.s.allServices(w.area)
-	if list == nil {
-		list = []api.Service{}
-	}
-	return &api.ServiceList{Services: list, Index: index}
-}
+// Present returns the current list, which is shared. It returns the same pointer until something changes.
+func (w *listWatcher) Present() *api.ServiceList { return w.s.listingOf(w.area).recounted() }
 
 // Close ends the watch.
 func (w *listWatcher) Close() {

@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"context"
 	"strings"
 
 	"nekoq/naming/api"
@@ -29,4 +30,22 @@ func (s *Service) ClientInstances(client string, exact bool) []api.RegisteredIns
 		out = append(out, api.RegisteredInstance{Service: service, Area: area, ID: id, Client: client})
 	})
 	return out
+}
+
+// QueryInstance returns one instance as Query lists it, or nil. It ignores the protection threshold, and
+// checks no permissions.
+func (s *Service) QueryInstance(ctx context.Context, ref *api.RegisteredInstance) (*api.Instance, error) {
+	if err := s.Ready(ctx); err != nil {
+		return nil, err
+	}
+	lower := strings.ToLower(ref.Service)
+	in, exists := s.findInstance(ref.Area, lower, ref.ID)
+	if !exists {
+		return nil, nil
+	}
+
+	c, d := candidate{Instance: in}, s.directory()
+	s.evaluate(&c, lower, d.Service(ref.Area, lower), d)
+	c.Results = redactResults(c.Results)
+	return &c.Instance, nil
 }

@@ -261,8 +261,9 @@ func (s *Service) classifyOverrides() *table.SweepEdits {
 	p := &table.SweepEdits{}
 	d := s.directory()
 	cutoff := s.clock.Now().Add(-s.cfg.Load().EditsKept).UnixNano()
+	addresses := map[[2]string]map[string]bool{}
 	d.AllEdits(func(name table.Name, e *table.Edit) {
-		matches := s.overrideHasInstance(name, d)
+		matches := s.overrideHasInstance(name, d, addresses)
 		switch {
 		case matches && e.Unmatched != 0:
 			p.Found = append(p.Found, name)
@@ -277,19 +278,22 @@ func (s *Service) classifyOverrides() *table.SweepEdits {
 }
 
 // overrideHasInstance reports whether name.ID is the ID, or the address and port, of an instance.
-func (s *Service) overrideHasInstance(name table.Name, d *table.Directory) bool {
+// It caches the latter in addresses, by area and service.
+func (s *Service) overrideHasInstance(name table.Name, d *table.Directory, addresses map[[2]string]map[string]bool) bool {
 	if _, ok := s.findInstance(name.Area, name.Service, name.ID); ok {
 		return true
 	}
 	if !strings.Contains(name.ID, ":") {
 		return false
 	}
-	n := s.registry.Find(name.Service)
-	_, list := s.collectInstances(n, name.Service, name.Area, d)
-	for i := range list {
-		if hostPort(&list[i].InstanceSpec) == name.ID {
-			return true
+
+	service := [2]string{name.Area, name.Service}
+	if addresses[service] == nil {
+		addresses[service] = map[string]bool{}
+		_, list := s.collectInstances(s.registry.Find(name.Service), name.Service, name.Area, d)
+		for i := range list {
+			addresses[service][hostPort(&list[i].InstanceSpec)] = true
 		}
 	}
-	return false
+	return addresses[service][name.ID]
 }

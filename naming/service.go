@@ -228,12 +228,12 @@ func (s *Service) followState(changes *watch.Follower) {
 			continue
 		}
 
-		s.pinPersistent()
 		for i := range events {
 			area, lower, _ := strings.Cut(string(events[i].Key), "\x00")
 			if moved, ok := events[i].Data.(table.InstanceEvent); ok {
 				s.registry.AddHistoryEvent(area, lower, moved.ID, moved.Status, "by "+moved.Actor)
 			}
+			s.pin(lower)
 			s.registry.Touch(lower)
 		}
 		s.followed.advance(events[len(events)-1].Revision)
@@ -243,18 +243,23 @@ func (s *Service) followState(changes *watch.Follower) {
 // pinPersistent keeps the services with persistent instances in the registry, so that their responses are
 // cached and can be watched even without ephemeral instances.
 func (s *Service) pinPersistent() {
-	wanted := map[string]bool{}
-	s.directory().AllInstances(func(_, lower string, _ *table.Instance) { wanted[lower] = true })
-	for lower := range wanted {
-		if s.pinned[lower] == nil {
-			s.pinned[lower] = s.registry.Hold(lower)
-		}
+	for lower := range s.pinned {
+		s.pin(lower)
 	}
-	for lower, name := range s.pinned {
-		if !wanted[lower] {
-			s.registry.Release(name)
-			delete(s.pinned, lower)
-		}
+	for _, lower := range s.directory().Names() {
+		s.pin(lower)
+	}
+}
+
+// pin is pinPersistent for one service.
+func (s *Service) pin(lower string) {
+	rows, name := s.directory().Rows(lower), s.pinned[lower]
+	switch wanted := rows != nil && rows.Instances > 0; {
+	case wanted && name == nil:
+		s.pinned[lower] = s.registry.Hold(lower)
+	case !wanted && name != nil:
+		s.registry.Release(name)
+		delete(s.pinned, lower)
 	}
 }
 

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/tidwall/btree"
@@ -17,7 +18,22 @@ type Directory struct {
 	services  *btree.Map[string, *Service]
 	edits     *btree.Map[string, *Edit]
 	instances *btree.Map[string, *Instance]
+
+	rows     *btree.Map[string, *Rows]     // by service
+	bySuffix *btree.Map[string, *Instance] // the instances with "@" in their ID, by suffixKey, service and ID
 }
+
+// Rows counts the rows of one service in all areas.
+type Rows struct{ Definitions, Edits, Instances int }
+
+// Rows returns nil if a service has no rows. Otherwise the pointer changes whenever one of them does.
+func (d *Directory) Rows(lower string) *Rows {
+	rows, _ := d.rows.Get(lower)
+	return rows
+}
+
+// Names returns the services that have rows, in lower case.
+func (d *Directory) Names() []string { return d.rows.Keys() }
 
 // Service returns the definition of a service, or nil.
 func (d *Directory) Service(area, lower string) *Service {
@@ -43,6 +59,20 @@ func (d *Directory) HasEdits() bool { return d.edits.Len() > 0 }
 // Instances calls f for each persistent instance of a service in an area, in ID order.
 func (d *Directory) Instances(area, lower string, f func(x *Instance)) {
 	scanPrefix(d.instances, area+"\x00"+lower+"\x00", func(_ string, x *Instance) { f(x) })
+}
+
+// Members calls f for each persistent instance in an area whose ID ends with "@" and head.
+func (d *Directory) Members(area, head string, f func(x *Instance)) {
+	scanPrefix(d.bySuffix, suffixKey(area, head), func(_ string, x *Instance) {
+		if strings.HasSuffix(x.ID, "@"+head) {
+			f(x)
+		}
+	})
+}
+
+// suffixKey joins an area and the part of an ID after its last "@".
+func suffixKey(area, id string) string {
+	return area + "\x00" + id[strings.LastIndexByte(id, '@')+1:] + "\x00"
 }
 
 // Edits calls f for each override of a service in an area, in ID order.
@@ -99,7 +129,10 @@ func newIndex() *index {
 }
 
 func (x *index) clear() {
-	x.d = Directory{btree.NewMap[string, *Service](0), btree.NewMap[string, *Edit](0), btree.NewMap[string, *Instance](0)}
+	x.d = Directory{
+		services: btree.NewMap[string, *Service](0), edits: btree.NewMap[string, *Edit](0), instances: btree.NewMap[string, *Instance](0),
+		rows: btree.NewMap[string, *Rows](0), bySuffix: btree.NewMap[string, *Instance](0),
+	}
 }
 
 // Rebuild reloads the index from the tables.
@@ -110,26 +143,44 @@ func (x *index) Rebuild(r state.Reader) {
 
 // Change updates the index for one row. A nil value means that the row was deleted.
 func (x *index) Change(t state.TableID, key, value []byte) {
+	name := string(key)
+	area, rest, _ := strings.Cut(name, "\x00")
+	lower, id, _ := strings.Cut(rest, "\x00")
+	rows := *cmp.Or(x.d.Rows(lower), &Rows{})
+
 	switch t {
 	case Services:
-		updateRow[Service](x.d.services, key, value)
+		rows.Definitions += updateRow(x.d.services, name, value)
 	case Edits:
-		updateRow[Edit](x.d.edits, key, value)
+		rows.Edits += updateRow(x.d.edits, name, value)
 	case Instances:
-		updateRow[Instance](x.d.instances, key, value)
+		rows.Instances += updateRow(x.d.instances, name, value)
+		if strings.Contains(id, "@") {
+			instance, exists := x.d.instances.Get(name)
+			setOrDelete(x.d.bySuffix, suffixKey(area, id)+rest, instance, exists)
+		}
+	}
+	setOrDelete(x.d.rows, lower, &rows, rows != Rows{})
+}
+
+func setOrDelete[T any](m *btree.Map[string, T], key string, value T, set bool) {
+	if set {
+		m.Set(key, value)
+	} else {
+		m.Delete(key)
 	}
 }
 
-// updateRow stores or deletes a row in m. It ignores a value that cannot be decoded; the next applier
-// that decodes the row reports the corruption.
-func updateRow[T any, P record.Pointer[T]](m *btree.Map[string, *T], key, value []byte) {
+// updateRow stores or deletes a row in m, and returns the change in the number of rows. It ignores a value
+// that cannot be decoded; the next applier that decodes the row reports the corruption.
+func updateRow[T any, P record.Pointer[T]](m *btree.Map[string, *T], key string, value []byte) int {
+	before := m.Len()
 	if value == nil {
-		m.Delete(string(key))
-		return
+		m.Delete(key)
+	} else if row, err := record.Decode[T, P](value); err == nil {
+		m.Set(key, &row)
 	}
-	if row, err := record.Decode[T, P](value); err == nil {
-		m.Set(string(key), &row)
-	}
+	return m.Len() - before
 }
 
 // Save returns a function that rolls the index back to its current state, for commands with several steps.
@@ -140,5 +191,5 @@ func (x *index) Save() func() {
 
 // Freeze returns a copy-on-write snapshot, as a *Directory.
 func (x *index) Freeze() any {
-	return &Directory{x.d.services.Copy(), x.d.edits.Copy(), x.d.instances.Copy()}
+	return &Directory{x.d.services.Copy(), x.d.edits.Copy(), x.d.instances.Copy(), x.d.rows.Copy(), x.d.bySuffix.Copy()}
 }

@@ -2,6 +2,7 @@ package consul
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,7 +12,9 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"nekoq/naming/api"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // AgentHeader is the header that names a request's agent. It is for callers that cannot be distinguished
@@ -116,12 +119,38 @@ func unknownService(r *request, id string) error {
 		id, r.agent.name, AgentHeader)
 }
 
+// queryInstance takes Deps.Instance through the gate, with the limits and permissions of a query.
+var queryInstance = operation.Call[api.RegisteredInstance, api.Instances]{
+	Name: api.Query.Name, Method: api.Query.Method, Effect: operation.Read,
+	NativeOnly: "it is on no port: only the Consul listener calls it",
+	Needs:      func(ref *api.RegisteredInstance) []auth.Demand { return api.Query.Needs(queryFor(ref)) },
+}
+
+func queryFor(ref *api.RegisteredInstance) *api.QueryRequest {
+	return &api.QueryRequest{Service: ref.Service, Filter: api.Filter{Area: ref.Area, Exact: true, Disabled: true}}
+}
+
+// bindQueryInstance returns a query whose response includes the given instance, if it exists.
+func (s *Door) bindQueryInstance() call[api.RegisteredInstance, api.Instances] {
+	if s.deps.Instance == nil {
+		return func(ctx context.Context, ref *api.RegisteredInstance) (*api.Instances, error) {
+			return s.calls.query(ctx, queryFor(ref))
+		}
+	}
+
+	op := queryInstance.Do(func(ctx context.Context, ref *api.RegisteredInstance) (*api.Instances, error) {
+		in, err := s.deps.Instance(ctx, ref)
+		if in == nil {
+			return &api.Instances{}, err
+		}
+		return &api.Instances{Instances: []api.Instance{*in}}, nil
+	})
+	return bindCall(s.deps.Gate, &queryInstance, []*operation.Operation{op}, s.cfg.RequestTimeout)
+}
+
 // loadInstance returns the instance that ref names, or nil if it no longer exists.
 func (s *Door) loadInstance(r *request, ref *api.RegisteredInstance) (*api.Instance, error) {
-	found, err := s.calls.query(r.Context(), &api.QueryRequest{
-		Service: ref.Service,
-		Filter:  api.Filter{Area: ref.Area, Exact: true, Disabled: true},
-	})
+	found, err := s.queryInstance(r.Context(), ref)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
@@ -186,17 +188,25 @@ func (s *Door) listServices(r *request) error {
 
 	// Clients expect a new instance to raise the index. The watch reports only names and tags, so the
 	// numbers of instances are polled.
+	var list *api.ServiceList
 	wait := func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, pollInterval)
-		defer cancel()
+		for ctx.Err() == nil {
+			poll, cancel := context.WithTimeout(ctx, pollInterval)
+			_, err := src.Next(poll)
+			timedOut := poll.Err() != nil
+			cancel()
 
-		if _, err := src.Next(ctx); ctx.Err() == nil {
-			return err
+			if !timedOut {
+				return err
+			}
+			if state.Present() != list {
+				break
+			}
 		}
 		return nil
 	}
 	read := func() (catalogResult, error) {
-		list := state.Present()
+		list = state.Present()
 		tags, instances := tagsByName(list.Services), map[string]int{}
 		for i := range list.Services {
 			instances[list.Services[i].Name] = list.Services[i].Instances
@@ -219,7 +229,7 @@ func tagsByName(list []api.Service) map[string][]string {
 // filterServices returns the names and tags of the services with an instance that matches the request's
 // filter and node-meta parameters.
 func (s *Door) filterServices(ctx context.Context, r *request, area string) (any, error) {
-	all, err := s.allEntries(ctx)
+	all, _, err := s.allEntries(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +263,8 @@ func (s *Door) filterServices(ctx context.Context, r *request, area string) (any
 type catalogCache struct {
 	mu        clock.Mutex
 	list      []entry
-	principal auth.Principal // the caller whose permissions the list reflects
+	byNode    map[string][]entry // by node name in lower case
+	principal auth.Principal     // the caller whose permissions the list reflects
 	expiry    time.Time
 
 	writes        atomic.Uint64 // counts the changes that came through this listener
@@ -277,35 +288,35 @@ const maxCatalogEntries = 100_000
 // allEntries returns the instances of all services that the caller may list. The result is cached for
 // minCacheTTL, or for a hundred times as long as it took to build if that is longer. The caller must not
 // modify it.
-func (s *Door) allEntries(ctx context.Context) ([]entry, error) {
+func (s *Door) allEntries(ctx context.Context) (list []entry, byNode map[string][]entry, err error) {
 	s.catalog.mu.Lock()
 	defer s.catalog.mu.Unlock()
 	start, principal := s.clock.Now(), s.cachePrincipal(ctx)
 	writes := s.catalog.writes.Load()
 	if start.Before(s.catalog.expiry) && s.catalog.principal == principal &&
 		(s.catalog.writesAtBuild == writes || len(s.catalog.list) > maxFreshEntries) {
-		return s.catalog.list, nil
+		return s.catalog.list, s.catalog.byNode, nil
 	}
 
 	var out []entry
 	for page := (api.ListRequest{}); ; {
 		services, err := s.calls.list(ctx, &page)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, x := range services.Services {
 			if err := ctx.Err(); err != nil {
-				return nil, errs.From(err)
+				return nil, nil, errs.From(err)
 			}
 			if len(out)+x.Instances > maxCatalogEntries {
-				return nil, errs.New(errs.Unimplemented,
+				return nil, nil, errs.New(errs.Unimplemented,
 					"more than %d instances, too many for an endpoint that covers all services; query each service at health/service/NAME",
 					maxCatalogEntries)
 			}
 			filter := api.Filter{Area: x.Area, Exact: true, Disabled: x.Name == nodeService}
 			found, err := s.calls.query(ctx, &api.QueryRequest{Service: x.Name, Filter: filter})
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			for i := range found.Instances {
 				e := s.toEntry(&found.Instances[i])
@@ -319,9 +330,20 @@ func (s *Door) allEntries(ctx context.Context) ([]entry, error) {
 		page = api.ListRequest{}
 		page.PageToken = services.NextPageToken
 	}
+
+	s.catalog.byNode = indexByNodeName(out)
 	elapsed := s.clock.Now().Sub(start)
 	s.catalog.list, s.catalog.principal, s.catalog.writesAtBuild, s.catalog.expiry = out, principal, writes, start.Add(max(minCacheTTL, 100*elapsed))
-	return out, nil
+	return out, s.catalog.byNode, nil
+}
+
+func indexByNodeName(list []entry) map[string][]entry {
+	byNode := map[string][]entry{}
+	for _, e := range list {
+		name := strings.ToLower(e.Node.Node)
+		byNode[name] = append(byNode[name], e)
+	}
+	return byNode
 }
 
 // cachePrincipal returns the principal for which the catalog is cached. With authentication disabled, all
@@ -339,11 +361,11 @@ const minCacheTTL = 500 * time.Millisecond
 // entriesByNode returns the instances in the request's datacenter, grouped by catalog node and sorted by
 // node name. It applies the parameters node-meta and near.
 func (s *Door) entriesByNode(ctx context.Context, r *request) ([][]entry, error) {
-	all, err := s.allEntries(ctx)
-	if err != nil {
-		return nil, err
-	}
+	all, _, err := s.allEntries(ctx)
+	return s.groupByNode(r, all), err
+}
 
+func (s *Door) groupByNode(r *request, all []entry) [][]entry {
 	indexByNode, out := map[string]int{}, [][]entry{}
 	for _, e := range all {
 		if e.Node.Datacenter != s.datacenter(r.area) || !r.matchesNode(e.Node) {
@@ -365,7 +387,7 @@ func (s *Door) entriesByNode(ctx context.Context, r *request) ([][]entry, error)
 
 	slices.SortFunc(out, func(a, b []entry) int { return strings.Compare(a[0].Node.Node, b[0].Node.Node) })
 	sortByDistance(r, out, func(entries []entry) string { return entries[0].Node.Node })
-	return out, nil
+	return out
 }
 
 func (s *Door) listNodes(r *request) error {
@@ -384,8 +406,12 @@ func (s *Door) listNodes(r *request) error {
 
 // nodeEntries returns the instances of the catalog node whose name or ID is in the path.
 func (s *Door) nodeEntries(ctx context.Context, r *request) ([]entry, error) {
-	nodeGroups, err := s.entriesByNode(ctx, r)
-	for _, m := range nodeGroups {
+	list, byNode, err := s.allEntries(ctx)
+	if uuid.Validate(r.pathArg) != nil { // it cannot be an ID
+		list = byNode[strings.ToLower(r.pathArg)]
+	}
+
+	for _, m := range s.groupByNode(r, list) {
 		if n := m[0].Node; strings.EqualFold(n.Node, r.pathArg) || n.ID == r.pathArg {
 			return m, nil
 		}

@@ -53,7 +53,9 @@ type Deps struct {
 	// Clients returns the instances of the discovery clients whose IDs start with client or, if exact is
 	// set, equal it.
 	Clients func(client string, exact bool) []api.RegisteredInstance
-	Groups  Groups // nil disables catalog/register and catalog/deregister
+	// Instance returns one instance, or nil. If the function is nil, the whole service is queried instead.
+	Instance func(ctx context.Context, ref *api.RegisteredInstance) (*api.Instance, error)
+	Groups   Groups // nil disables catalog/register and catalog/deregister
 	// HasArea reports whether an area exists; nil accepts every name.
 	HasArea func(area string) bool
 	Members func() []Member
@@ -83,6 +85,8 @@ type Door struct {
 	requests   *prometheus.CounterVec
 	agentLocks [64]sync.Mutex // see lockAgent
 
+	queryInstance call[api.RegisteredInstance, api.Instances]
+
 	changeGroup call[naming.GroupChange, operation.Empty]
 	nodeLocks   [64]clock.Mutex // spare the requests at this listener from conflicts over an external node
 
@@ -110,6 +114,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 	}
 	s := &Door{deps: d, cfg: cfg, clock: d.Clock, calls: newCalls(d.Gate, d.Operations, cfg.RequestTimeout), failed: make(chan error, 1)}
 	s.requests = newRequestCounter(d.Metrics)
+	s.queryInstance = s.bindQueryInstance()
 	s.changeGroup = bindGroups(d.Gate, d.Groups)
 	s.indexes = catalogIndexes{byQuery: map[uint64]queryIndex{}, floor: indexAt(d.Clock.Now())}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -512,6 +512,13 @@ const memoryRetryDelay = 50 * time.Millisecond
 func (w *Watcher) readHistory(ctx context.Context, v state.Reader, m table.Meta, b *api.WatchBatch) (last uint64, err error) {
 	last = m.Revision
 
+	// The log holds the changes of all keys. A fraction of its cost often shows that none concerns this watch.
+	if maxRows := int(min(last-w.next, maxCatchUpRows) / 4); maxRows > 1 && w.next > m.Compact {
+		if unchanged, err := table.IsUnchanged(v, w.req.Start, w.end, w.next, maxRows); unchanged || err != nil {
+			return last, err
+		}
+	}
+
 	maxBytes, rowsLeft := w.s.cfg.Load().WatchBatchBytes, maxCatchUpRows
 	prevRev, size := uint64(0), batchSize{account: memory.FromContext(ctx)}
 	want := func(l *table.LogRow) bool { return !w.excludesKind(l.Kind) && w.matchesKey(l.Key) }

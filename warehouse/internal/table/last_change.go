@@ -32,6 +32,25 @@ func LastChange(r state.Reader, start, end []byte, after uint64) (uint64, error)
 	return after, err
 }
 
+// IsUnchanged reports whether no key in [start, end) was put or deleted at revision from or later, which
+// must be above the compact revision. It gives up and returns false after maxRows keys or checkpoints.
+func IsUnchanged(r state.Reader, start, end []byte, from uint64, maxRows int) (unchanged bool, err error) {
+	unchanged, rows := true, 0
+	state.ReadHeads(r, true /* heads */).Scan(TableKV, start, end, func(_, row []byte) bool {
+		var mod uint64
+		mod, _, _, err = decodeRevisions(row)
+		rows++
+		unchanged = err == nil && mod < from && rows < maxRows
+		return unchanged
+	})
+	if !unchanged {
+		return false, err
+	}
+
+	last, complete, err := lastCheckpointIn(r, start, end, maxRows)
+	return err == nil && complete && last < from, err
+}
+
 // lastCheckpointIn returns the last revision that wrote a checkpoint in [start, end), as every deletion
 // does. complete is false if it stopped after maxRows.
 func lastCheckpointIn(r state.Reader, start, end []byte, maxRows int) (rev uint64, complete bool, err error) {

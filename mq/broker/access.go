@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"net"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -362,7 +363,13 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	} else {
 		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
-	r.addTopology(a.deps.Service.Streams().Topology())
+	if topology := a.deps.Service.Streams().Topology(); r.defaultAllow || a.policy == nil {
+		r.addTopology(topology)
+	} else {
+		r.addVisible(topology, func(action auth.Action, kind string) []auth.Names {
+			return a.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
+		})
+	}
 
 	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
 	// nothing cannot send the calls that make changes.
@@ -475,6 +482,47 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 		}
 		return true
 	})
+}
+
+// addVisible is addTopology for a list without deny rules. It visits only the names in the ranges that
+// see returns, so its cost does not grow with the topics and queues of other users.
+func (r *subjectRules) addVisible(topology *table.Topology, see func(auth.Action, string) []auth.Names) {
+	added := map[string]bool{}
+	for _, names := range slices.Concat(see(auth.Read, "topic"), see(auth.Write, "topic"), see(auth.Admin, "topic")) {
+		topology.AscendTopics(names.From, func(name string, topic table.Topic) bool {
+			inRange := names.To == "" || name < names.To
+			if inRange && !added[name] && table.IsPlainName(name) && !isInbox(name+".") {
+				added[name] = true
+				r.addTopic(name, topic.Subjects(name))
+			}
+			return inRange
+		})
+	}
+
+	for _, names := range see(auth.Read, "queue") {
+		topology.AscendQueues(names.From, func(name string, _ table.Queue) bool {
+			inRange := names.To == "" || name < names.To
+			if inRange && topology.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Write, "queue", name) {
+				r.allowPulls(topology, name)
+			}
+			return inRange
+		})
+	}
+}
+
+// allowPulls allows consuming a queue through each topic that it is bound to.
+func (r *subjectRules) allowPulls(topology *table.Topology, queue string) {
+	previous := ""
+	for b := range topology.BindingsOfQueue(queue) { // sorted by topic
+		if _, exists := topology.GetTopic(b.Topic); !exists || b.Topic == previous || !table.IsPlainName(b.Topic) {
+			continue
+		}
+		previous = b.Topic
+
+		for _, g := range topology.GroupsOf(queue) {
+			r.set(r.publish, true /* allowed */, subjectsToPull(b.Topic, g.ConsumerName(b.Topic))...)
+		}
+	}
 }
 
 // subjectsToPull returns the subjects on which a client pulls and acknowledges the messages of a consumer

@@ -5,11 +5,13 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
@@ -25,32 +27,86 @@ func (s *Service) readForAgent(ctx context.Context, ref api.AppRef, incarnation 
 		if err != nil {
 			return err
 		}
-		app, err := s.getApp(view, ref.String())
-		if errs.Has(err, errs.NotFound) || err == nil && app.Incarnation != incarnation {
-			return nil
-		} else if err != nil {
+		app, err := s.getIncarnation(view, ref, incarnation)
+		if app == nil {
 			return err
 		}
 		return fn(host, app)
 	})
 }
 
+// getIncarnation returns an app, or nil if it was deleted.
+func (s *Service) getIncarnation(view *state.View, ref api.AppRef, incarnation uint64) (*appView, error) {
+	app, err := s.getApp(view, ref.String())
+	if errs.Has(err, errs.NotFound) || err == nil && app.Incarnation != incarnation {
+		return nil, nil
+	}
+	return app, err
+}
+
 // ConfirmStep tells the calling host whether it may begin a step now.
 func (s *Service) ConfirmStep(ctx context.Context, r *api.StepRef) (*api.Permit, error) {
-	permit := &api.Permit{Wait: true} // if the step is no longer the host's, its stream is about to replace it
-	return permit, s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) error {
-		if place, err := app.place(host); err != nil || place.run == nil || place.step != r.Step {
+	var (
+		caller *table.Host
+		index  uint64
+		now    time.Time
+	)
+	wait := &api.Permit{Wait: true} // if the step is no longer the host's, its stream is about to replace it
+	err := s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) error {
+		place, err := app.place(host)
+		if place.run != nil && place.step == r.Step {
+			caller, index, now = host, app.view.Index(), s.LeaderTime(app.view)
+		}
+		return err
+	})
+	if err != nil || caller == nil {
+		return wait, err
+	}
+
+	p, err := s.progressSince(ctx, r, index)
+	if p == nil {
+		return wait, err
+	}
+	for i := range p.members {
+		if m := &p.members[i]; m.HostID == idOf(caller) && !m.idle && m.step == r.Step {
+			return new(decideBegin(p, m, r.Running, now)), nil
+		}
+	}
+	return wait, nil
+}
+
+// progressCache lets the hosts that confirm a step at the same time share one scan of all hosts.
+type progressCache struct {
+	mu          clock.Mutex
+	app         api.AppRef
+	incarnation uint64
+	index       uint64 // of the log entry after which progress was read
+	progress    *progress
+}
+
+// progressSince returns the progress of an app as of an applied log index or later, or nil if the app was
+// deleted. The result is shared and must not be modified.
+func (s *Service) progressSince(ctx context.Context, r *api.StepRef, index uint64) (*progress, error) {
+	c := &s.lastProgress
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.progress != nil && c.app == r.AppRef && c.incarnation == r.Incarnation && c.index >= index {
+		return c.progress, nil
+	}
+
+	c.progress = nil
+	err := s.Read(ctx, replica.Stale, func(view *state.View) error {
+		app, err := s.getIncarnation(view, r.AppRef, r.Incarnation)
+		if app == nil {
 			return err
 		}
 		p, err := app.loadProgress()
-		if err != nil {
-			return err
+		if err == nil {
+			c.app, c.incarnation, c.index, c.progress = r.AppRef, r.Incarnation, view.Index(), p
 		}
-
-		i := slices.IndexFunc(p.members, func(m member) bool { return m.Name == host.Name })
-		*permit = decideBegin(p, &p.members[i], r.Running, s.LeaderTime(app.view))
-		return nil
+		return err
 	})
+	return c.progress, err
 }
 
 // runningHook returns the hook that is assigned to a host, or nil.

@@ -111,10 +111,19 @@ func (s *Service) HostMay(view *state.View, host *table.Host, action auth.Action
 		return s.hostHas(view, host, area, func(a *appView, p *placement) bool { return p.allows(a.lends(demand)) })
 	case onService(auth.Write, area, service):
 		// This suffices to deregister. To list an instance, discovery also calls CheckInstance.
-		return s.hostHas(view, host, area, func(a *appView, p *placement) bool { return a.Key == r.Name && p.allows(isService) }) ||
-			s.departures.has(idOf(host), r.Name, s.Clock.Now())
+		return s.hostServes(view, host, r.Name) || s.departures.has(idOf(host), r.Name, s.Clock.Now())
 	}
 	return false
+}
+
+// hostServes reports whether a host has a release of an app that is a service.
+func (s *Service) hostServes(view *state.View, host *table.Host, key string) bool {
+	app, err := s.getApp(view, key)
+	if err != nil {
+		return false
+	}
+	p, err := app.place(host)
+	return err == nil && p.selected && p.allows(isService)
 }
 
 // CheckInstance returns a forbidden error unless a host may be listed in discovery for an app.
@@ -177,6 +186,7 @@ const deregisterWithin = time.Minute
 type departures struct {
 	mu    sync.Mutex
 	until map[departure]time.Time
+	swept time.Time
 }
 
 type departure struct {
@@ -190,7 +200,10 @@ func (d *departures) add(host table.HostID, app string, now time.Time) {
 	if d.until == nil {
 		d.until = map[departure]time.Time{}
 	}
-	maps.DeleteFunc(d.until, func(_ departure, until time.Time) bool { return until.Before(now) })
+	if now.Sub(d.swept) > deregisterWithin {
+		d.swept = now
+		maps.DeleteFunc(d.until, func(_ departure, until time.Time) bool { return until.Before(now) })
+	}
 	d.until[departure{host, app}] = now.Add(deregisterWithin)
 }
 

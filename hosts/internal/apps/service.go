@@ -53,10 +53,11 @@ type Service struct {
 	outside Outside
 	streams Streams
 
-	queries    logQueries
-	departures departures
-	alerts     alertCache
-	rollouts   *prometheus.CounterVec
+	queries      logQueries
+	departures   departures
+	lastProgress progressCache
+	alerts       alertCache
+	rollouts     *prometheus.CounterVec
 }
 
 // New returns the service. It must be called before the replica starts.

@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"net/url"
 	"slices"
+	"time"
 
 	"nekoq/cmd/nekoq/internal/migrate/accounts"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
 
@@ -79,13 +81,37 @@ type aclVersion struct {
 	ModifyIndex          uint64
 }
 
+// Consul gives a new legacy token its accessor ID in the background, and the token cannot be read without one.
+const (
+	accessorTimeout      = 30 * time.Second
+	accessorPollInterval = 500 * time.Millisecond
+)
+
+// listVersions returns a list once all its entries have an ID.
+func listVersions(ctx context.Context, c *client, path string) ([]aclVersion, uint64, error) {
+	for deadline := time.Now().Add(accessorTimeout); time.Now().Before(deadline); {
+		var versions []aclVersion
+		index, err := c.get(ctx, path, &versions)
+		if err != nil || !slices.ContainsFunc(versions, func(v aclVersion) bool { return v.AccessorID == "" && v.ID == "" }) {
+			return versions, index, err
+		}
+		if !sleep.For(ctx, accessorPollInterval) {
+			return nil, 0, errs.From(ctx.Err())
+		}
+	}
+
+	return nil, 0, errs.New(errs.FailedPrecond,
+		"a legacy token in Consul still has no accessor ID after %v; run the command again when `consul acl token list` shows one for every token",
+		accessorTimeout)
+}
+
 // aclCache holds tokens or policies. Lists omit their secrets and rules, so each one takes a request.
 type aclCache[T any] map[aclVersion]json.RawMessage
 
 // read returns the objects of a list. It requests only those that have changed since the last call.
 func (cache *aclCache[T]) read(ctx context.Context, c *client, listPath, objectPath string) (objects []T, index uint64, err error) {
-	var versions []aclVersion
-	if index, err = c.get(ctx, listPath, &versions); err != nil {
+	versions, index, err := listVersions(ctx, c, listPath)
+	if err != nil {
 		return nil, 0, err
 	}
 

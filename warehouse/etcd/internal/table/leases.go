@@ -2,6 +2,7 @@ package table
 
 import (
 	"net/netip"
+	"slices"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/command"
@@ -54,12 +55,20 @@ func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 // requires. It is true for a lease that does not exist. If a service other than the key-value store has
 // attached anything to the lease, it is true only for root.
 func MayWriteLease(r *accesstable.Rights, from netip.Addr, v state.Reader, id uint64) bool {
-	allowed := true
-	if !r.Root {
-		leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
-			allowed = o == leasetable.OwnerWarehouse && r.MayWrite(key, nil, from)
-			return allowed
-		})
+	if r.Root {
+		return true
 	}
+
+	// Every put with the lease gets here. Usually one permission covers all its keys, which saves reading them.
+	least, greatest, ok := leasetable.KeyRange(v, id, leasetable.OwnerWarehouse)
+	if ok && r.MayWrite(least, append(slices.Clip(greatest), 0), from) {
+		return true
+	}
+
+	allowed := true
+	leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
+		allowed = o == leasetable.OwnerWarehouse && r.MayWrite(key, nil, from)
+		return allowed
+	})
 	return allowed
 }

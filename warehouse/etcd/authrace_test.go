@@ -5,12 +5,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
 	"nekoq/server"
+	access "nekoq/services/access/api"
 	"nekoq/services/auth"
 	"nekoq/services/testkit/wait"
 )
@@ -150,4 +152,30 @@ func TestAuthEnabledDuringWrite(t *testing.T) {
 		}
 		must(root.AuthDisable(ctx))
 	}
+}
+
+// A grant leaves no lease if its token or its user is deleted after it was authorized.
+func TestCredentialRevokedDuringGrant(t *testing.T) {
+	n, m := interposed(t)
+	root, _ := guarded(t, n)
+	c, ctx, must := pb.NewLeaseClient(wire(t, n.EtcdAddr().String())), wait.Context(t), succeeds(t)
+	logIn := func(user, password string) string {
+		res, err := root.Authenticate(ctx, user, password)
+		must(res, err)
+		return res.Token
+	}
+
+	native := nativeAs(t, n, logIn("root", "secret"))
+	token := callNative(t, native, &access.CreateToken, &access.CreateTokenRequest{})
+	m.next("root", func() { callNative(t, native, &access.DeleteToken, &access.TokenRequest{ID: token.ID}) })
+	_, err := c.LeaseGrant(showToken(t, token.Text), &pb.LeaseGrantRequest{TTL: 3600})
+	wants(t, "deleted token", err, rpctypes.ErrGRPCInvalidAuthToken)
+
+	m.next("alice", func() { must(root.UserDelete(ctx, "alice")) })
+	_, err = c.LeaseGrant(showToken(t, logIn("alice", "pw")), &pb.LeaseGrantRequest{TTL: 3600})
+	wants(t, "deleted user", err, rpctypes.ErrGRPCInvalidAuthToken)
+
+	left, err := root.Leases(ctx)
+	require.NoError(t, err)
+	require.Empty(t, left.Leases)
 }

@@ -32,37 +32,61 @@ const (
 
 // LeaseGrant implements etcd's Lease.
 func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	acc, err := s.requireLeaseUser(ctx)
-	if err != nil {
-		return nil, err
+	var l warehouse.Leased
+	acc, err := s.resolveAccess(ctx, false /* final */)
+	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
+		if err == nil {
+			err = s.authorizeLeases(ctx, acc)
+		}
+		if err == nil {
+			err = checkGrant(r)
+		}
+		if err == nil {
+			l, err = s.store.GrantLease(withAuthGuard(ctx, &acc), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
+		}
 	}
-
-	if r.TTL > maxTTL {
-		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
-	}
-	if r.ID < 0 {
-		return nil, status.Errorf(codes.InvalidArgument,
-			"etcdserver: lease ID: %d is not valid: use 1 to %d, or 0 to let the server choose", r.ID, math.MaxInt64)
-	}
-
-	l, err := s.store.GrantLease(withUser(ctx, acc.user), uint64(r.ID), time.Duration(max(r.TTL, minTTL))*time.Second)
 	if err != nil {
 		return nil, grpcError(ctx, err, leaseExists, leaseTTLTooLarge)
+	}
+
+	// The guard covers users and roles, but not tokens. Having applied the grant, this node knows of every
+	// revocation before it.
+	if s.checkToken(&acc) != nil {
+		if _, err := s.store.RevokeLease(withUser(ctx, acc.user), l.ID); err != nil {
+			s.log.Debug("etcd: failed to revoke the lease of an invalid token; it remains until it expires", "error", err)
+		}
+		return nil, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return &pb.LeaseGrantResponse{Header: s.header(l.Revision), ID: int64(l.ID), TTL: ceilSeconds(l.TTL)}, nil
 }
 
-// requireLeaseUser rejects anonymous callers if authentication is enabled, and asks the authorizer for
-// write permission on leases.
+func checkGrant(r *pb.LeaseGrantRequest) error {
+	switch {
+	case r.TTL > maxTTL:
+		return rpctypes.ErrGRPCLeaseTTLTooLarge
+	case r.ID < 0:
+		return status.Errorf(codes.InvalidArgument,
+			"etcdserver: lease ID: %d is not valid: use 1 to %d, or 0 to let the server choose", r.ID, math.MaxInt64)
+	}
+	return nil
+}
+
+// requireLeaseUser is authorizeLeases with the latest users and roles.
 func (s *Door) requireLeaseUser(ctx context.Context) (access, error) {
 	acc, err := s.resolveAccess(ctx, true /* final */)
 	if err != nil {
 		return acc, err
 	}
+	return acc, s.authorizeLeases(ctx, acc)
+}
+
+// authorizeLeases rejects anonymous callers if authentication is enabled, and asks the authorizer for
+// write permission on leases.
+func (s *Door) authorizeLeases(ctx context.Context, acc access) error {
 	if acc.authEnabled && acc.user == "" {
-		return acc, rpctypes.ErrGRPCUserEmpty
+		return rpctypes.ErrGRPCUserEmpty
 	}
-	return acc, s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
+	return s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
 }
 
 // LeaseRevoke implements etcd's Lease. The caller must be allowed to delete every key attached to the lease.

@@ -121,8 +121,14 @@ func (s *Service) BesideEtcd() auth.Authorizer {
 
 type etcdAuthorizer struct{ s *Service }
 
+// IsOff reports whether Allow has nothing to check, because the listener authenticates its clients.
+func (a etcdAuthorizer) IsOff() bool {
+	d := a.s.directory()
+	return d != nil && d.Enabled
+}
+
 func (a etcdAuthorizer) Allow(_ context.Context, p auth.Principal, _ auth.Action, _ auth.Resource) error {
-	if d := a.s.directory(); d != nil && d.Enabled {
+	if a.IsOff() {
 		return nil
 	}
 	return a.s.authorizeWhileDisabled(p)

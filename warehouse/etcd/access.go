@@ -227,10 +227,21 @@ func tokenOf(ctx context.Context) (token string, found bool) {
 	return "", false
 }
 
+// authorizerAllowsAll reports whether Deps.Auth allows everything at present, so that calls to it can be skipped.
+func (s *Door) authorizerAllowsAll() bool {
+	switch a := s.deps.Auth.(type) {
+	case auth.AllowAll:
+		return true
+	case interface{ IsOff() bool }:
+		return a.IsOff()
+	}
+	return false
+}
+
 // authorize checks the required permissions with Deps.Auth, the server-wide authorizer. That check is in
 // addition to the etcd-style checks of the access type.
 func (s *Door) authorize(ctx context.Context, user string, required ...auth.Demand) error {
-	if s.allowAll {
+	if s.authorizerAllowsAll() {
 		return nil
 	}
 	p := *principalOf(ctx)
@@ -242,7 +253,7 @@ func (s *Door) authorize(ctx context.Context, user string, required ...auth.Dema
 
 // authorizeKeys is authorize for a key range. It avoids building the permission if the authorizer allows everything.
 func (s *Door) authorizeKeys(ctx context.Context, user string, action auth.Action, key, end []byte) error {
-	if s.allowAll {
+	if s.authorizerAllowsAll() {
 		return nil
 	}
 	return s.authorize(ctx, user, api.OnKeys(action, api.Span{Key: key, End: end}))

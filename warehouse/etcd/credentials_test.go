@@ -180,6 +180,19 @@ func TestPasswordClientsSurviveKeyRotation(t *testing.T) {
 	})
 }
 
+func TestUsedTokenEndsWithItsSigningKey(t *testing.T) {
+	n := node(t)
+	root, kv := enableAuthOnClientPort(t, n), pb.NewKVClient(wire(t, n.EtcdAddr().String()))
+	login, err := client(t, n).Authenticate(t.Context(), "root", "secret")
+	require.NoError(t, err)
+	ctx, put := showToken(t, login.Token), &pb.PutRequest{Key: []byte("k")}
+	succeeds(t)(kv.Put(ctx, put))
+
+	callNative(t, root, &access.RotateSigningKey, &access.RotateRequest{Now: true})
+	_, err = kv.Put(ctx, put)
+	wants(t, "put", err, rpctypes.ErrGRPCInvalidAuthToken)
+}
+
 func TestServiceAccountsLogIn(t *testing.T) {
 	n := node(t)
 	root, c := enableAuthOnClientPort(t, n), client(t, n)

@@ -129,7 +129,6 @@ type Door struct {
 	clock          clock.Clock
 	log            *slog.Logger
 	metrics        *metrics
-	allowAll       bool // Deps.Auth allows everything, so calls to it can be skipped
 	memberIDCache  atomic.Pointer[cachedMemberID]
 	clusterIDCache atomic.Uint64 // 0 while unknown
 
@@ -146,7 +145,7 @@ type Door struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	tokenExpiries tokenExpiries
+	logins loginCache
 }
 
 // New returns a listener. Start opens its port.
@@ -170,9 +169,8 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("etcd")
 	}
 
-	_, allowAll := d.Auth.(auth.AllowAll)
 	s := &Door{
-		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger, allowAll: allowAll,
+		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger,
 		failed: make(chan error, 1), snapshots: make(chan struct{}, maxSnapshots),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -20,34 +20,50 @@ import (
 // has a signed initial expiry, which every node honours. A node at which the token is used extends that
 // expiry in its own memory.
 
-// tokenExpiries holds the extended expiry of each token that was used at this node.
-type tokenExpiries struct {
+// login is a token from Authenticate whose signature has been verified.
+type login struct {
+	user       string
+	credential auth.Shown
+	expiry     time.Time // the signed expiry, or a later one if the token was used
+}
+
+// loginCache holds the logins that were used at this node, by token.
+type loginCache struct {
 	mu         sync.Mutex
-	expiry     map[string]time.Time
+	logins     map[string]login
 	lastPruned time.Time
 }
 
-// maxTokenExpiries bounds the memory of tokenExpiries. Further tokens keep their signed expiry.
-const maxTokenExpiries = 100_000
+// maxCachedLogins bounds the memory of loginCache. Further tokens keep their signed expiry.
+const maxCachedLogins = 100_000
 
-// renew reports whether token is still valid and, if so, extends its expiry to now + ttl.
-func (t *tokenExpiries) renew(token string, signedExpiry, now time.Time, ttl time.Duration) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	expiry, known := t.expiry[token]
-	if !now.Before(signedExpiry) && !now.Before(expiry) {
+func (c *loginCache) get(token string) (login, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l, ok := c.logins[token]
+	return l, ok
+}
+
+// renew reports whether l has not expired and, if so, stores it with an expiry of at least now + ttl.
+func (c *loginCache) renew(token string, l login, now time.Time, ttl time.Duration) bool {
+	if !now.Before(l.expiry) {
 		return false
 	}
+	if extended := now.Add(ttl); extended.After(l.expiry) {
+		l.expiry = extended
+	}
 
-	if now.Sub(t.lastPruned).Abs() > time.Minute {
-		maps.DeleteFunc(t.expiry, func(_ string, expiry time.Time) bool { return expiry.Before(now) })
-		t.lastPruned = now
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.lastPruned).Abs() > time.Minute {
+		maps.DeleteFunc(c.logins, func(_ string, l login) bool { return l.expiry.Before(now) })
+		c.lastPruned = now
 	}
-	if t.expiry == nil {
-		t.expiry = map[string]time.Time{}
+	if c.logins == nil {
+		c.logins = map[string]login{}
 	}
-	if known || len(t.expiry) < maxTokenExpiries {
-		t.expiry[token] = now.Add(ttl)
+	if _, known := c.logins[token]; known || len(c.logins) < maxCachedLogins {
+		c.logins[token] = l
 	}
 	return true
 }
@@ -56,23 +72,28 @@ func (t *tokenExpiries) renew(token string, signedExpiry, now time.Time, ttl tim
 // token on any node, because Patroni does not log in again for keep-alives, and would demote its primary.
 type keepAliveKey struct{}
 
-// identifyToken is like Directory.Identify, but applies the sliding expiry to tokens that Authenticate issued.
+// identifyToken is like Directory.Identify, but applies the sliding expiry to tokens that Authenticate
+// issued. It verifies the signature of such a token once, and all else for each request.
 func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
-	now := s.clock.Now()
-	session, isSession := credentials.Open(s.sessionKey(users), credentials.ForDoors, token, time.Time{})
-	loginMethod, _ := credentials.SplitBy(session.By)
-	if !isSession || loginMethod != "" && loginMethod != credentials.ByKey {
-		permissions, credential, ok := users.Identify(token, s.sessionKey(users), now)
-		if loginMethod == credentials.ByUser { // this token only passes a certificate's user on from the gateway
-			credential.Until, credential.SessionKey = 0, 0
+	now, key := s.clock.Now(), s.sessionKey(users)
+	keyID := credentials.SessionKeyID(key)
+
+	l, cached := s.logins.get(token)
+	if !cached || l.credential.SessionKey != keyID {
+		session, isSession := credentials.Open(key, credentials.ForDoors, token, time.Time{})
+		loginMethod, _ := credentials.SplitBy(session.By)
+		if !isSession || loginMethod != "" && loginMethod != credentials.ByKey {
+			permissions, credential, ok := users.Identify(token, key, now)
+			if loginMethod == credentials.ByUser { // this token only passes a certificate's user on from the gateway
+				credential.Until, credential.SessionKey = 0, 0
+			}
+			return permissions, credential, ok
 		}
-		return permissions, credential, ok
+		l = login{session.User, auth.Shown{Revision: session.Revision, By: session.By, SessionKey: keyID}, session.Until}
 	}
 
-	credential := auth.Shown{Revision: session.Revision, By: session.By, SessionKey: credentials.SessionKeyID(s.sessionKey(users))}
-	permissions, ok := users.Again(session.User, credential, now)
-	return permissions, credential, ok &&
-		(s.tokenExpiries.renew(token, session.Until, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+	permissions, ok := users.Again(l.user, l.credential, now)
+	return permissions, l.credential, ok && (s.logins.renew(token, l, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
 }
 
 // endsWithToken reports whether the caller's streams end when its credential becomes invalid. That is so

@@ -147,7 +147,7 @@ func appendLeases(out []uint64, r *pb.TxnRequest) []uint64 {
 
 // authorizeTxn checks the comparisons and both branches, because it is not yet known which branch will run.
 func (s *Door) authorizeTxn(ctx context.Context, acc access, r *pb.TxnRequest) error {
-	if !acc.authEnabled && s.allowAll {
+	if !acc.authEnabled && s.authorizerAllowsAll() {
 		return nil
 	}
 

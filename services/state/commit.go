@@ -152,8 +152,7 @@ func (m *Machine) rotateOverlay() *batch {
 // empty overlay. The caller holds mu.
 func (m *Machine) detachOverlay() *batch {
 	m.sessions.materialize(m.active, m.reg.slot(tableSessions))
-	rows := m.active.allTrees()
-	b := &batch{rows: rows, meta: m.meta, seq: m.seq, bytes: m.active.bytes}
+	b := &batch{rows: m.active.trees, meta: m.meta, seq: m.seq, bytes: m.active.bytes}
 	m.active = newOverlay(len(m.reg.tables))
 	return b
 }
@@ -321,13 +320,12 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 
 		// Fill pages completely if the rows are appended to the table, as in a queue or a history.
 		bucket.FillPercent = fillPercent
-		first, _ := asBTree(t).Min()
-		if last, _ := c.Last(); last != nil && bytes.Compare(first.key, last) >= 0 {
+		if last, _ := c.Last(); last != nil && bytes.Compare(t.firstKey(), last) >= 0 {
 			bucket.FillPercent = 1
 		}
 
 		var err error
-		asBTree(t).Scan(func(r row) bool {
+		t.scan(func(r row) bool {
 			if n++; n%256 == 0 {
 				runtime.Gosched() // yield to requests, which are more urgent than the commit
 			}

@@ -52,10 +52,9 @@ func mergeBatches(batches []*batch) *batch {
 			if merged.rows[slot] == nil {
 				merged.rows[slot] = newTree()
 			}
-			asBTree(t).Scan(func(r row) bool {
-				asBTree(merged.rows[slot]).Set(r)
-				return true
-			})
+			for r := range t.scan {
+				merged.rows[slot].set(r)
+			}
 		}
 	}
 	return merged

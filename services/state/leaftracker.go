@@ -64,7 +64,7 @@ func (s *leafTracker) countLeaves(b *base, rows layer) leafCounts {
 func (s *leafTracker) addLeaves(file *pages.Tree, slot int, t *tree) (revisited int) {
 	var end []byte // upper bound of the previous row's leaf; nil is the end of the table
 	started := false
-	asBTree(t).Scan(func(r row) bool {
+	t.scan(func(r row) bool {
 		if started && (end == nil || bytes.Compare(r.key, end) < 0) {
 			return true
 		}

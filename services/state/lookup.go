@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 
-	"github.com/tidwall/btree"
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -11,9 +10,9 @@ import (
 // the previous one ended, so for ascending keys it costs a third of Tx.Get. It must be closed before the
 // applier returns.
 type Lookup struct {
-	tx    *Tx
-	slot  int
-	hints [2]btree.PathHint // for the active and the flushing overlay
+	tx       *Tx
+	slot     int
+	flushing treeCursor
 
 	cursor     *bolt.Cursor
 	key, value []byte // the raw row at the cursor; nil at the end of the table
@@ -24,13 +23,12 @@ func (tx *Tx) Lookup(t TableID) *Lookup { return &Lookup{tx: tx, slot: tx.m.reg.
 
 // Get returns the value of key, like Tx.Get.
 func (l *Lookup) Get(key []byte) ([]byte, bool) {
-	for i, t := range [2]*tree{l.tx.active.tree(l.slot), l.tx.base.flushing[l.slot]} {
-		if t == nil {
-			continue
-		}
-		if r, ok := asBTree(t).GetHint(row{key: key}, &l.hints[i]); ok {
-			return r.value, r.value != nil
-		}
+	value, found := l.tx.active.get(l.slot, key)
+	if t := l.tx.base.flushing[l.slot]; !found && t != nil {
+		value, found = l.flushing.get(t, key)
+	}
+	if found {
+		return value, value != nil
 	}
 
 	b := l.tx.base.base

@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 
-	"github.com/tidwall/btree"
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -16,13 +15,18 @@ type stack struct {
 
 func (s *stack) get(slot int, key []byte) ([]byte, bool) {
 	if t := s.active[slot]; t != nil {
-		if r, ok := asBTree(t).Get(row{key: key}); ok {
-			return r.value, r.value != nil
+		if value, found := t.get(key); found {
+			return value, value != nil
 		}
 	}
+	return s.getOlder(slot, key)
+}
+
+// getOlder is get without the active overlay.
+func (s *stack) getOlder(slot int, key []byte) ([]byte, bool) {
 	if t := s.flushing[slot]; t != nil {
-		if r, ok := asBTree(t).Get(row{key: key}); ok {
-			return r.value, r.value != nil
+		if value, found := t.get(key); found {
+			return value, value != nil
 		}
 	}
 	return s.base.getRow(slot, key)
@@ -31,28 +35,24 @@ func (s *stack) get(slot int, key []byte) ([]byte, bool) {
 // source is one sorted input of a merge: an iterator over an overlay's tree or, if cursor is set, over a
 // bbolt bucket.
 type source struct {
-	iter   btree.IterG[row]
+	tree   *tree
+	iter   treeCursor
 	cursor *bolt.Cursor
 	row    row
 	valid  bool
 }
 
 func (s *source) seekTree(t *tree, start, end []byte, reverse bool) {
-	s.iter.Init(asBTree(t), false)
+	s.tree = t
 	switch {
-	case !reverse && start == nil:
-		s.valid = s.iter.First()
 	case !reverse:
-		s.valid = s.iter.Seek(row{key: start})
-	case end != nil && s.iter.Seek(row{key: end}):
-		s.valid = s.iter.Prev()
+		s.iter.find(t, start)
+	case end != nil:
+		s.iter.find(t, end)
 	default:
-		s.valid = s.iter.Last()
+		s.iter.seekEnd(t)
 	}
-
-	if s.valid {
-		s.row = s.iter.Item()
-	}
+	s.advance(reverse)
 }
 
 func (s *source) seekBucket(c *bolt.Cursor, start, end []byte, reverse bool) {
@@ -97,9 +97,8 @@ func (s *source) seekKey(key []byte) {
 		s.valid = s.row.key != nil
 		return
 	}
-	if s.valid = s.iter.Seek(row{key: key}); s.valid {
-		s.row = s.iter.Item()
-	}
+	s.iter.find(s.tree, key)
+	s.advance(false /* reverse */)
 }
 
 func (s *source) advance(reverse bool) {
@@ -114,12 +113,9 @@ func (s *source) advance(reverse bool) {
 	}
 
 	if reverse {
-		s.valid = s.iter.Prev()
+		s.row, s.valid = s.iter.previous(s.tree)
 	} else {
-		s.valid = s.iter.Next()
-	}
-	if s.valid {
-		s.row = s.iter.Item()
+		s.row, s.valid = s.iter.next(s.tree)
 	}
 }
 
@@ -155,7 +151,7 @@ func (m *merge) open(table tableLayers, start, end []byte, reverse bool) {
 	m.cancel, m.rowsSinceCheck = table.cancel, cancelCheckRows-1 // check at the first row, in case of many short scans
 
 	for _, t := range [2]*tree{table.active, table.flushing} {
-		if t != nil && asBTree(t).Len() > 0 {
+		if t != nil && t.len > 0 {
 			m.src[m.n].seekTree(t, start, end, reverse)
 			m.n++
 		}
@@ -232,10 +228,7 @@ func (m *merge) scan(fn func(k, v []byte) bool) {
 // Cursor iterates over a range of rows in key order. Unlike Scan, it lets the caller interleave several
 // tables and skip rows. It is not safe for concurrent use, is valid as long as the slices of its Reader,
 // and must be closed.
-type Cursor struct {
-	// m is a *merge. The interface and go:noinline hide its generic iterators from importers: see tree.
-	m any
-}
+type Cursor struct{ m *merge }
 
 func newCursor(table tableLayers, start, end []byte) *Cursor {
 	both := new(struct { // one allocation
@@ -248,22 +241,16 @@ func newCursor(table tableLayers, start, end []byte) *Cursor {
 }
 
 // Next returns the next row. ok is false at the end.
-//
-//go:noinline
 func (c *Cursor) Next() (key, value []byte, ok bool) {
-	r, ok := c.m.(*merge).nextRow()
+	r, ok := c.m.nextRow()
 	return r.key, r.value, ok
 }
 
 // Seek skips the rows before key. It never moves backwards.
-//
-//go:noinline
-func (c *Cursor) Seek(key []byte) { c.m.(*merge).skipTo(key) }
+func (c *Cursor) Seek(key []byte) { c.m.skipTo(key) }
 
 // Close releases the cursor.
-//
-//go:noinline
-func (c *Cursor) Close() { c.m.(*merge).close() }
+func (c *Cursor) Close() { c.m.close() }
 
 // pickFirst returns the index of the source whose row is next in scan order, preferring the newest source
 // for equal keys. It returns -1 if all sources are exhausted.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWritesAfterAnUndoKeepABufferedRow(t *testing.T) {
+func TestWritesAfterAnUndoKeepAnOverwrittenRow(t *testing.T) {
 	for next, want := range map[string]map[string]string{
 		"a": {"a": "next"},
 		"b": {"a": "second", "b": "next"},
@@ -21,7 +21,7 @@ func TestWritesAfterAnUndoKeepABufferedRow(t *testing.T) {
 		o.put(0, []byte(next), []byte("next"))
 
 		got := map[string]string{}
-		for _, r := range asBTree(o.publish()[0]).Items() {
+		for r := range o.publish()[0].scan {
 			got[string(r.key)] = string(r.value)
 		}
 		require.Equal(t, want, got)

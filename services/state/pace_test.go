@@ -121,7 +121,7 @@ func TestCountLeaves(t *testing.T) {
 		rows := make(layer, len(v.gen().reg.tables))
 		tr := newTree()
 		for _, k := range keys {
-			asBTree(tr).Set(row{key: []byte(k)})
+			tr.set(row{key: []byte(k)})
 		}
 		rows[v.gen().reg.slot(tblKV)] = tr
 		return s.countLeaves(v.gen().base, rows)

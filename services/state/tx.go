@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"strconv"
 
 	"github.com/zeebo/xxh3"
@@ -32,11 +31,10 @@ func (tx *Tx) Get(t TableID, key []byte) ([]byte, bool) {
 }
 
 func (tx *Tx) get(slot int, key []byte) ([]byte, bool) {
-	if buffered := &tx.active.buffered[slot]; buffered.key != nil && bytes.Equal(buffered.key, key) {
-		return buffered.value, buffered.value != nil
+	if value, found := tx.active.get(slot, key); found {
+		return value, value != nil
 	}
-	s := stack{active: tx.active.trees, flushing: tx.base.flushing, base: tx.base.base}
-	return s.get(slot, key)
+	return tx.base.getOlder(slot, key)
 }
 
 // Scan calls fn for start <= key < end in key order until it returns false. fn may write; the scan still
@@ -63,9 +61,9 @@ func (tx *Tx) scan(t TableID, start, end []byte, reverse bool, fn func(k, v []by
 
 func (tx *Tx) layers(t TableID) tableLayers {
 	slot := tx.m.reg.slot(t)
-	active := tx.active.tree(slot)
+	active := tx.active.trees[slot]
 	if active != nil {
-		active = active.clone() // so that the command's writes do not move the nodes under the iterator
+		active = active.snapshot() // so that the command's writes do not move the nodes under the iterator
 	}
 	return tableLayers{active: active, flushing: tx.base.flushing[slot], base: tx.base.base, slot: slot}
 }

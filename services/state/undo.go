@@ -14,26 +14,13 @@ import (
 // undoRow holds the row that one change to an overlay replaced.
 type undoRow struct {
 	row
-	slot  int32
-	place undoPlace
+	slot    int32
+	existed bool // otherwise only the key is set
 }
-
-// undoPlace says where the replaced row was stored.
-type undoPlace uint8
-
-const (
-	wasAbsent undoPlace = iota // the tree lacked the key
-	wasInTree
-	wasBuffered
-)
 
 // maxRetainedJournalRows is the largest journal capacity that is reused by the next command. It covers
 // 1,000 acknowledgements in a stream, which change just over 4,000 rows.
 const maxRetainedJournalRows = 8192
-
-func (o *overlay) recordUndo(slot int, place undoPlace, r row) {
-	o.journal = append(o.journal, undoRow{r, int32(slot), place})
-}
 
 // resetJournal makes all changes so far final.
 func (o *overlay) resetJournal() {
@@ -46,16 +33,10 @@ func (o *overlay) resetJournal() {
 // rewind reverts the changes after the first n of the journal.
 func (o *overlay) rewind(n int) {
 	for _, u := range slices.Backward(o.journal[n:]) {
-		switch u.place {
-		case wasAbsent:
-			asBTree(o.trees[u.slot]).Delete(u.row)
-		case wasInTree:
-			asBTree(o.trees[u.slot]).Set(u.row)
-		case wasBuffered:
-			o.buffered[u.slot] = u.row
-			if u.key != nil { // put assumes that a buffered row has the greatest key
-				o.maxKey[u.slot] = u.key
-			}
+		if u.existed {
+			o.trees[u.slot].set(u.row)
+		} else {
+			o.trees[u.slot].remove(u.key)
 		}
 	}
 	clear(o.journal[n:])

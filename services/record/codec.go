@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"reflect"
@@ -44,6 +45,38 @@ func Decode[T any, P Pointer[T]](b []byte) (T, error) {
 	return *new(T), c.decodeError((*T)(nil))
 }
 
+// Encoder encodes many records without the allocation that each call of Append makes.
+type Encoder struct{ codec Codec }
+
+// Append appends the encoding of v to b.
+func (e *Encoder) Append(b []byte, v Fields) []byte {
+	e.codec.out, e.codec.writing = b, true
+	v.Fields(&e.codec)
+	return e.codec.out
+}
+
+// Decoder decodes many similar records. It allocates nothing for a record that equals the previous one,
+// nor for a string that equals the previous string.
+type Decoder[T any, P Pointer[T]] struct {
+	codec Codec
+	value T
+}
+
+// Decode is like the function Decode, but the results may share memory with each other, and b must not
+// change afterwards.
+func (d *Decoder[T, P]) Decode(b []byte) (T, error) {
+	c := &d.codec
+	if len(b) == 0 || !bytes.Equal(b, c.in.b) {
+		c.in, c.shared, d.value = Reader{b: b}, "", *new(T)
+		P(&d.value).Fields(c)
+	}
+
+	if c.in.failure == "" && c.in.Len() == 0 {
+		return d.value, nil
+	}
+	return *new(T), c.decodeError((*T)(nil))
+}
+
 // decodeError returns the decoding error, if any, labelled with the type that v points to.
 func (c *Codec) decodeError(v any) error {
 	t := reflect.TypeOf(v).Elem()
@@ -58,6 +91,7 @@ type Codec struct {
 	out     []byte
 	in      Reader
 	shared  string // a copy of the record, set by ShareStrings
+	last    string // the string decoded last
 }
 
 // ShareStrings makes all strings decoded from now on substrings of one copy of the record. That saves
@@ -201,10 +235,11 @@ func String[T ~string](c *Codec, v *T) {
 }
 
 func (c *Codec) readString() string {
-	b := c.in.Bytes()
 	if c.shared == "" {
-		return string(b)
+		c.last = c.in.StringLike(c.last)
+		return c.last
 	}
+	b := c.in.Bytes()
 	return c.shared[c.in.pos-len(b) : c.in.pos]
 }
 

@@ -170,6 +170,14 @@ func (r *Reader) Bytes() []byte {
 	return r.Take(n)
 }
 
+// StringLike reads a length-prefixed string. It does not allocate if the string equals likely.
+func (r *Reader) StringLike(likely string) string {
+	if b := r.Bytes(); string(b) != likely {
+		return string(b)
+	}
+	return likely
+}
+
 // Take reads n bytes without a length prefix.
 func (r *Reader) Take(n uint64) []byte {
 	if n > uint64(len(r.b)-r.pos) {

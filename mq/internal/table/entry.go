@@ -53,6 +53,7 @@ const (
 	prefixBytes   = 4
 	idBytes       = 12
 	entryKeyBytes = prefixBytes + 1 + idBytes
+	bodyKeyBytes  = prefixBytes + idBytes
 )
 
 // groupPrefix returns the key prefix of a group's rows, and topicKey that of a topic's rows. They cannot
@@ -81,7 +82,11 @@ func (s slot) appendKey(b []byte, group uint64) []byte {
 func readSlot(key []byte) slot { return slot{rank: key[prefixBytes], ID: readID(key[prefixBytes+1:])} }
 
 func bodyKey(topic uint64, id ID) []byte {
-	return id.append(binary.BigEndian.AppendUint32(make([]byte, 0, prefixBytes+idBytes), uint32(topic)))
+	return appendBodyKey(make([]byte, 0, bodyKeyBytes), topic, id)
+}
+
+func appendBodyKey(b []byte, topic uint64, id ID) []byte {
+	return id.append(binary.BigEndian.AppendUint32(b, uint32(topic)))
 }
 
 // Entry is a row of Messages: one message in one group. The message is stored either inline or in Bodies.
@@ -141,6 +146,13 @@ func (e *Entry) append(b []byte) []byte {
 }
 
 func decodeEntry(b []byte) (e Entry, err error) {
+	err = e.decode(b)
+	return e, err
+}
+
+// decode overwrites e. It allocates only if the topic changes.
+func (e *Entry) decode(b []byte) error {
+	*e = Entry{Topic: e.Topic}
 	r := record.NewReader(b)
 	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody | entryDataBytes)
 	e.Time = r.Uint()
@@ -156,7 +168,7 @@ func decodeEntry(b []byte) (e Entry, err error) {
 		e.DataBytes = r.Uint()
 	}
 
-	e.Topic = string(r.Bytes())
+	e.Topic = r.StringLike(e.Topic)
 	if flags&entryExternalBody != 0 {
 		var place uint64
 		r.Uints(&e.Body, &e.ID.Revision, &place, &e.Bytes)
@@ -166,7 +178,7 @@ func decodeEntry(b []byte) (e Entry, err error) {
 		e.Bytes = uint64(len(e.Message))
 	}
 
-	return e, r.Err("a queue entry")
+	return r.Err("a queue entry")
 }
 
 // readMessage returns the entry's encoded message, from Bodies if it is not inline.

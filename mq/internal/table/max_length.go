@@ -83,13 +83,13 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 	held := tx.Lookup(Held)
 	defer held.Close()
 
-	var holds decodeCache[Hold, *Hold]
+	var holds record.Decoder[Hold, *Hold]
 	prefix, now := groupPrefix(group), instantOf(tx)
 	tx.Scan(Messages, prefix, prefixEnd(prefix), func(key, value []byte) bool {
 		tx.Spend(len(key))
 		var hold *Hold
 		if row, ok := held.Get(key); ok {
-			if hold = new(intact(holds.decode(row))); hold.timeLeft(now) > 0 {
+			if hold = new(intact(holds.Decode(row))); hold.timeLeft(now) > 0 {
 				return true
 			}
 		}

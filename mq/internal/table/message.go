@@ -1,6 +1,8 @@
 package table
 
 import (
+	"slices"
+
 	"github.com/zeebo/xxh3"
 
 	"nekoq/services/record"
@@ -53,20 +55,43 @@ func EncodeMessage(m *Message) []byte {
 
 // DecodeMessage is the inverse of EncodeMessage. The message's Data and AMQP properties alias b.
 func DecodeMessage(b []byte) (m Message, err error) {
+	err = m.decode(b)
+	return m, err
+}
+
+// decode overwrites m. It keeps the strings and headers that stay the same, so copies of m may share them.
+func (m *Message) decode(b []byte) error {
 	r := record.NewReader(b)
-	m.Key, m.UniqueID, m.Reply = string(r.Bytes()), string(r.Bytes()), string(r.Bytes())
-	if m.Priority = r.Byte(); m.Priority == extendedMessage {
+	m.Key, m.UniqueID, m.Reply = r.StringLike(m.Key), string(r.Bytes()), r.StringLike(m.Reply)
+	if m.Priority, m.AMQP = r.Byte(), nil; m.Priority == extendedMessage {
 		m.Priority, m.AMQP = r.Byte(), readEnvelope(&r)
 	}
 	m.TTL = r.Uint()
-	if n := r.CountOf(2); n > 0 {
-		m.Headers = make([]Header, n)
-		for i := range m.Headers {
-			m.Headers[i] = Header{string(r.Bytes()), string(r.Bytes())}
+	m.Headers = readHeaders(&r, m.Headers)
+	m.Data = r.Rest()
+	return r.Err("a message")
+}
+
+// readHeaders returns likely if it equals the headers that r has next. It never modifies likely.
+func readHeaders(r *record.Reader, likely []Header) []Header {
+	n := r.CountOf(2)
+	if n == 0 {
+		return nil
+	}
+
+	headers, shared := likely, len(likely) == n
+	if !shared {
+		headers = make([]Header, n)
+	}
+	for i, old := range headers {
+		if h := (Header{r.StringLike(old.Name), r.StringLike(old.Value)}); h != old {
+			if shared {
+				headers, shared = slices.Clip(slices.Clone(headers)), false
+			}
+			headers[i] = h
 		}
 	}
-	m.Data = r.Rest()
-	return m, r.Err("a message")
+	return headers
 }
 
 func (m *Message) header(name string) (values []string) {

@@ -100,6 +100,9 @@ type publishBatch struct {
 	routingSteps int
 	lastQueues   []string
 	lastTargets  []target
+	lastRef      Ref
+	lastRefRow   []byte
+	arena        arena
 }
 
 // publishPlan is a publish that has been routed and checked. Nothing is written until execute.
@@ -155,14 +158,15 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		plan.due = due
 	}
 	targetCount := 0
+	var m routedMessage
 	for i, encoded := range p.Messages {
 		if original, aliased := phase.aliased(i); aliased {
 			plan.result.Duplicates = append(plan.result.Duplicates, Duplicate{uint64(i), original})
 			continue
 		}
 
-		m := routedMessage{bytes: encoded, id: ID{plan.result.Revision, uint32(i)}}
-		if m.message, err = DecodeMessage(encoded); err != nil {
+		m = routedMessage{bytes: encoded, message: m.message, id: ID{plan.result.Revision, uint32(i)}}
+		if err := m.message.decode(encoded); err != nil {
 			return nil, err
 		}
 		if original, duplicate := plan.findDuplicate(&m.message); duplicate {
@@ -426,7 +430,7 @@ func (p *publishPlan) write(m *routedMessage) {
 	entry := Entry{Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
 	if copies != 1 || keeps || len(m.bytes) > maxInlineBytes {
 		entry.Body, entry.ID, entry.Message = p.topic.Number, m.id, nil
-		putBody(p.tx, entry.Body, m.id, m.bytes, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
+		p.putBody(m, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
 		if keeps && p.topic.Stream == nil {
 			p.appendToLog(m)
 		}
@@ -442,6 +446,18 @@ func (p *publishPlan) write(m *routedMessage) {
 			p.expirePromptly(to, at, &entry)
 		}
 	}
+}
+
+// putBody is like the function putBody. Consecutive messages with the same references share their encoding.
+func (p *publishPlan) putBody(m *routedMessage, ref Ref) {
+	if p.lastRefRow == nil || ref != p.lastRef {
+		p.lastRef = ref
+		p.lastRefRow = slices.Clip(record.Encode(&p.lastRef))
+	}
+
+	key := p.arena.bodyKey(p.topic.Number, m.id)
+	p.tx.Put(Bodies, key, m.bytes)
+	p.tx.Put(Refs, key, p.lastRefRow)
 }
 
 // putEntry writes and indexes the row of a message in one group, and schedules its expiry. It sets the

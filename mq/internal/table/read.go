@@ -88,18 +88,19 @@ func ScanTaken(r state.Reader, group uint64, slots []Delivery, fn func(s Deliver
 	defer bodies.close()
 
 	var entry Entry
+	key := make([]byte, 0, entryKeyBytes)
 	for _, s := range slots {
-		row, present := messages.get(slot{rankOfPriority(s.Priority), s.ID}.key(group))
+		row, present := messages.get(slot{rankOfPriority(s.Priority), s.ID}.appendKey(key, group))
 		if !present {
 			continue
 		}
-		if entry, err = decodeEntry(row); err != nil {
+		if err = entry.decode(row); err != nil {
 			return err
 		}
 
 		message := entry.Message
 		if entry.Body != 0 {
-			if message, present = bodies.get(bodyKey(entry.Body, entry.ID)); !present {
+			if message, present = bodies.get(appendBodyKey(key, entry.Body, entry.ID)); !present {
 				return missingBody(entry.Body, entry.ID)
 			}
 		}
@@ -119,7 +120,7 @@ type sequentialReader struct {
 
 func (s *sequentialReader) get(key []byte) (value []byte, ok bool) {
 	if s.rows == nil {
-		s.rows = s.r.Cursor(s.table, key, nil)
+		s.rows = s.r.Cursor(s.table, bytes.Clone(key), nil) // the caller may reuse key
 	}
 	s.rows.Seek(key)
 	if found, value, _ := s.rows.Next(); bytes.Equal(found, key) {

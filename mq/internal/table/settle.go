@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 	"strconv"
@@ -173,10 +172,12 @@ type settleOp struct {
 	wakeConsumers bool // a message may have become deliverable
 
 	held, messages *state.Lookup
+	arena          arena
+	acked          timer // a run of acknowledged messages whose timers are still in the index
 
 	// These are cached, because consecutive receipts usually share them.
 	group  NamedGroup
-	holds  decodeCache[Hold, *Hold]
+	holds  record.Decoder[Hold, *Hold]
 	topic  *boundTopic // the topic of entry; nil if it was deleted
 	stream *streamAcks // pending changes to the topic's stream, or nil
 
@@ -190,6 +191,7 @@ func beginSettle(tx *state.Tx, p *Settle, wall uint64) settleOp {
 
 // finish writes the changes that were cached across messages.
 func (s *settleOp) finish() error {
+	s.work.dropRun(s.acked)
 	s.stream.finish()
 	if err := s.counts.limitDead(s.tx); err != nil {
 		return err
@@ -216,7 +218,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 		return Gone, false, nil
 	}
 	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
-	key := at.key(r.Group)
+	key := s.arena.entryKey(at)
 	hold, err := s.readHold(key)
 	if hold == nil {
 		return Gone, false, err
@@ -238,7 +240,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	if err != nil {
 		return 0, false, err
 	}
-	wasHeld := s.work.dropTimer(at, hold)
+	s.dropTimer(at, hold)
 	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && g.Consumer.atMaxAckPending(s.count(r.Group))
 	switch s.p.Action {
 	case Ack:
@@ -246,7 +248,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	case Reject:
 		return 0, true, s.reject(at, key, hold, entry)
 	case Extend:
-		s.extend(at, key, hold, wasHeld)
+		s.extend(at, key, hold)
 	case Retry:
 		return 0, true, s.retry(at, key, hold, entry)
 	case Return:
@@ -257,31 +259,27 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	return 0, true, nil
 }
 
+// dropTimer removes a message's timer from the index. It buffers those of plain acknowledgements, so that
+// consecutive messages change their shared timer once.
+func (s *settleOp) dropTimer(at location, hold *Hold) {
+	if s.p.Action != Ack || hold.Lease != 0 || hold.Order != 0 || hold.Final {
+		s.work.dropTimer(at, hold)
+	} else if next := timerOf(at, hold); !s.acked.merge(next) {
+		s.work.dropRun(s.acked)
+		s.acked = next
+	}
+}
+
 // readHold returns the hold stored under key, or nil. As with readEntry, the result is valid until the next call.
 func (s *settleOp) readHold(key []byte) (_ *Hold, err error) {
 	row, ok := s.held.Get(key)
 	if !ok {
 		return nil, nil
 	}
-	if s.hold, err = s.holds.decode(row); err != nil {
+	if s.hold, err = s.holds.Decode(row); err != nil {
 		return nil, err
 	}
 	return &s.hold, nil
-}
-
-// decodeCache decodes rows, and reuses the last result when a row equals the previous row.
-type decodeCache[T any, P record.Pointer[T]] struct {
-	row   []byte
-	value T
-	err   error
-}
-
-func (m *decodeCache[T, P]) decode(row []byte) (T, error) {
-	if m.row == nil || !bytes.Equal(row, m.row) {
-		m.row = row
-		m.value, m.err = record.Decode[T, P](row)
-	}
-	return m.value, m.err
 }
 
 func (s *settleOp) readEntry(key []byte) (*Entry, error) {
@@ -289,13 +287,13 @@ func (s *settleOp) readEntry(key []byte) (*Entry, error) {
 	if !ok {
 		return nil, errs.Damaged("an unacknowledged message", "it is missing from its consumer group")
 	}
-	entry, err := decodeEntry(row)
-	if entry.Topic != s.entry.Topic {
+	previousTopic := s.entry.Topic
+	err := s.entry.decode(row)
+	if s.entry.Topic != previousTopic {
 		s.stream.finish()
 		s.stream = nil
-		s.topic, _ = topology(s.tx).topics.Get(entry.Topic)
+		s.topic, _ = topology(s.tx).topics.Get(s.entry.Topic)
 	}
-	s.entry = entry
 	return &s.entry, err
 }
 
@@ -342,7 +340,7 @@ func (s *settleOp) deadLetter(at location, entry *Entry, reason string) error {
 	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
 }
 
-func (s *settleOp) extend(at location, key []byte, hold *Hold, wasHeld bool) {
+func (s *settleOp) extend(at location, key []byte, hold *Hold) {
 	timeout := s.p.Delay
 	if timeout == 0 {
 		timeout = s.queueAckTimeout(at, hold)

@@ -10,7 +10,9 @@ import (
 type streamAcks struct {
 	*streamTx
 	refs, bodies *state.Lookup
-	lastRef      decodeCache[Ref, *Ref]
+	lastRef      record.Decoder[Ref, *Ref]
+	lastMessage  Message
+	arena        arena
 
 	log          Log
 	released     bool
@@ -27,12 +29,12 @@ func beginStreamAcks(tx *state.Tx, topic *Topic) *streamAcks {
 // ack drops an acknowledged entry's reference to its body. It also drops the stream's reference if the
 // retention policy allows that.
 func (a *streamAcks) ack(entry *Entry) error {
-	key := bodyKey(entry.Body, entry.ID)
+	key := a.arena.bodyKey(entry.Body, entry.ID)
 	row, present := a.refs.Get(key)
 	if !present {
 		return nil
 	}
-	ref, err := a.lastRef.decode(row)
+	ref, err := a.lastRef.Decode(row)
 	if err != nil {
 		return err
 	}
@@ -40,12 +42,12 @@ func (a *streamAcks) ack(entry *Entry) error {
 	ref.Rows--
 	if retention := a.topic.Stream.Retention; ref.Kept && retention != RetainLimits {
 		body, _ := a.bodies.Get(key)
-		m, err := DecodeMessage(body)
-		if err != nil {
+		m := &a.lastMessage
+		if err := m.decode(body); err != nil {
 			return err
 		}
-		if ref.Kept = retention == RetainInterest && a.hasInterest(entry.ID, &m); !ref.Kept {
-			a.countRemoval(entry.ID, &m)
+		if ref.Kept = retention == RetainInterest && a.hasInterest(entry.ID, m); !ref.Kept {
+			a.countRemoval(entry.ID, m)
 		}
 	}
 

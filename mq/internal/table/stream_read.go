@@ -103,10 +103,12 @@ func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers [
 	holds := sequentialReader{r: r, table: Held}
 	defer holds.close()
 
+	var decoder record.Decoder[Hold, *Hold]
+	key := make([]byte, 0, entryKeyBytes)
 	numbers = make([]uint64, len(receipts))
 	for i, m := range receipts {
-		if row, held := holds.get(slot{rankOfPriority(m.Priority), m.ID}.key(group)); held {
-			hold, _ := record.Decode[Hold](row) // the next command reports a damaged row
+		if row, held := holds.get(slot{rankOfPriority(m.Priority), m.ID}.appendKey(key, group)); held {
+			hold, _ := decoder.Decode(row) // the next command reports a damaged row
 			numbers[i] = hold.Delivery
 		}
 	}

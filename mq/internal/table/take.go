@@ -222,8 +222,14 @@ type takeOp struct {
 	next         scannedRow // the scan's lookahead; its row is nil if there is none
 	unheldFrom   *slot      // if set: from here to the end of its priority, no message had a hold when the scan began
 
-	scratchHold  Hold  // reused for each delivery to avoid allocations
 	pendingTimer timer // not in the index yet
+
+	// These avoid allocations for each delivery.
+	scratchEntry Entry
+	scratchHold  Hold
+	scratchRow   []byte
+	encoder      record.Encoder
+	arena        arena
 }
 
 type scannedRow struct {
@@ -320,8 +326,8 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 			return false, nil
 		}
 
-		entry, err := decodeEntry(row)
-		if err != nil {
+		entry := &t.scratchEntry
+		if err := entry.decode(row); err != nil {
 			return false, err
 		}
 		if t.blockIfKeyBusy(at, entry.Order) { // before the expiry check, because another node's index may skip this message
@@ -329,7 +335,7 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 		}
 
 		if entry.Expires != 0 && entry.Expires <= t.wall {
-			if err := t.expire(at, &entry); err != nil {
+			if err := t.expire(at, entry); err != nil {
 				return false, err
 			}
 			continue
@@ -341,7 +347,7 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 			return t.worker != nil, nil
 		}
 
-		if err := t.deliver(at, &entry, worker); err != nil {
+		if err := t.deliver(at, entry, worker); err != nil {
 			return false, err
 		}
 		delivered++
@@ -364,7 +370,7 @@ func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
 
 // deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
 func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
-	key := at.key(t.group)
+	key := t.arena.entryKey(location{t.group, at})
 	hold, redelivery := &t.scratchHold, false
 	*hold = Hold{}
 	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
@@ -382,7 +388,8 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
 	hold.Final = hold.Attempts >= t.maxDeliveries()
 	timeout := t.startHold(location{t.group, at}, hold)
-	t.tx.Put(Held, key, record.Encode(hold))
+	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)
+	t.tx.Put(Held, key, t.arena.clone(t.scratchRow))
 	if entry.Order != 0 {
 		t.workerKeys[entry.Order] = true
 		t.work.blocked.Delete(blockedMessage{entry.Order, location{t.group, at}})

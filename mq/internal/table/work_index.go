@@ -228,21 +228,47 @@ func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
 		return w.dropLeased(at, h)
 	}
 
-	var t timer
-	w.timers.AscendHint(timerOf(at, h), func(found timer) bool {
-		t = found
-		wasHeld = t.group == at.group && t.leaseDeadline == h.LeaseDeadline &&
-			t.rank == at.rank && t.Revision == at.Revision && t.Place-at.Place <= t.preceding
-		return false
-	}, &w.timersHint)
-	if !wasHeld {
+	t := timerOf(at, h)
+	if w.cutTimer(t, 1) == 0 {
 		w.drop(at, h.Order)
 		return false
 	}
+	if h.Final {
+		w.finalTimers.Delete(t)
+	}
+	w.releaseKey(orderingKey{at.group, h.Order})
+	return true
+}
 
-	// Split a shared timer, so that the messages before and after this one keep their deadline.
-	after := t.Place - at.Place
-	before := t.preceding - after
+// dropRun removes the timers that remain of the messages that run covers. run may be zero. Unlike dropTimer,
+// it leaves the other trees alone.
+func (w *workIndex) dropRun(run timer) {
+	if run == (timer{}) {
+		return
+	}
+	end := run.Place + 1
+	for run.Place -= run.preceding; run.Place != end; {
+		run.Place += max(1, w.cutTimer(run, end-run.Place))
+	}
+}
+
+// cutTimer takes up to limit consecutive messages out of one timer, and returns their number. at has the
+// location and the deadline of the first.
+func (w *workIndex) cutTimer(at timer, limit uint32) (cut uint32) {
+	var t timer
+	w.timers.AscendHint(at, func(found timer) bool {
+		t = found
+		return false
+	}, &w.timersHint)
+	if t.group != at.group || t.leaseDeadline != at.leaseDeadline ||
+		t.rank != at.rank || t.Revision != at.Revision || t.Place-at.Place > t.preceding {
+		return 0
+	}
+
+	// Split a shared timer, so that the messages before and after these keep their deadline.
+	rest := t.Place - at.Place + 1
+	cut = min(limit, rest)
+	before, after := t.preceding+1-rest, rest-cut
 	if after > 0 {
 		t.preceding = after - 1
 		w.setTimer(t)
@@ -254,12 +280,7 @@ func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
 		t.Place, t.preceding = at.Place-1, before-1
 		w.setTimer(t)
 	}
-
-	if h.Final {
-		w.finalTimers.Delete(t)
-	}
-	w.releaseKey(orderingKey{at.group, h.Order})
-	return true
+	return cut
 }
 
 // drop removes a message without a timer from free and blocked. It unblocks the next message of the

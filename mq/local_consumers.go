@@ -9,12 +9,6 @@ import (
 	"nekoq/services/auth"
 )
 
-// InboxLocator is a Network that can find the clients of pull requests.
-type InboxLocator interface {
-	// LocateInboxes returns the node and address of each inbox's client, and omits those that have disconnected.
-	LocateInboxes(ctx context.Context, inboxes []string) map[string]api.ConsumerClient
-}
-
 // localConsumer is a consumer that this node serves.
 type localConsumer struct {
 	groupKey
@@ -27,7 +21,7 @@ func (s *Service) localConsumers(ctx context.Context, wanted map[string]bool) (a
 	if all, truncated, err = s.listedSessions(ctx, wanted); err != nil {
 		return nil, false, err
 	}
-	all = s.locateNATSClients(ctx, all)
+	all = s.mergeNATSPulls(all)
 
 	if s.amqpConsumers != nil {
 		s.amqpConsumers(func(queue, tag string, client api.ConsumerClient) {
@@ -86,32 +80,30 @@ func (s *Service) connectionCheck() func(origin) bool {
 	return func(o origin) bool { return o.protocol != protocolNative || connected[o.address] }
 }
 
-// locateNATSClients replaces the inboxes among the consumers with one consumer for each group and connection.
-func (s *Service) locateNATSClients(ctx context.Context, all []localConsumer) (located []localConsumer) {
-	var inboxes []string
-	for _, c := range all {
-		if c.Protocol == protocolNATS {
-			inboxes = append(inboxes, c.Address)
-		}
-	}
-
-	var clients map[string]api.ConsumerClient
-	network, _ := s.natsNetwork() // a stopped listener has no clients
-	if locator, ok := network.(InboxLocator); ok && len(inboxes) > 0 {
-		clients = locator.LocateInboxes(ctx, inboxes)
-	}
-
+// mergeNATSPulls replaces the pulls among the consumers with one consumer for each group and open connection.
+func (s *Service) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
 	held := map[localConsumer]int{}
 	for _, c := range all {
 		if c.Protocol != protocolNATS {
-			located = append(located, c)
-		} else if client, connected := clients[c.Address]; connected {
-			held[localConsumer{c.groupKey, c.name, client}] += c.Unacknowledged
+			merged = append(merged, c)
+			continue
+		}
+		n := c.Unacknowledged
+		c.Unacknowledged = 0
+		held[c] += n
+	}
+
+	network, _ := s.natsNetwork() // a stopped listener has no clients
+	listener, ok := network.(interface{ ClientAddresses() map[string]bool })
+	if !ok || len(held) == 0 {
+		return merged
+	}
+
+	connected := listener.ClientAddresses()
+	for c, n := range held {
+		if c.Unacknowledged = n; c.Address == "" || connected[c.Address] {
+			merged = append(merged, c)
 		}
 	}
-	for c, n := range held {
-		c.Protocol, c.Unacknowledged = protocolNATS, n
-		located = append(located, c)
-	}
-	return located
+	return merged
 }

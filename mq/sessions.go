@@ -21,7 +21,7 @@ const (
 	protocolPipeline = "pipeline"
 )
 
-// origin is where a consumer's requests come from. The address of a NATS consumer is its inbox.
+// origin is where a consumer's requests come from.
 type origin struct{ protocol, address string }
 
 func originOf(ctx context.Context) origin {

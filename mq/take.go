@@ -36,9 +36,9 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, e
 	return taken, err
 }
 
-// Pull is Take for the NATS client that subscribes to inbox.
-func (s *Service) Pull(ctx context.Context, inbox string, req *api.TakeRequest) (*api.Taken, error) {
-	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, origin{protocolNATS, inbox})
+// Pull is Take for the NATS client at an address, which is "" if it is unknown.
+func (s *Service) Pull(ctx context.Context, address string, req *api.TakeRequest) (*api.Taken, error) {
+	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, origin{protocolNATS, address})
 	defer s.sessions.close(c, time.Time{})
 	return s.take(ctx, c, req)
 }

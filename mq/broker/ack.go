@@ -6,9 +6,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
@@ -34,10 +33,11 @@ func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 
 // parseAckSubject extracts the receipt and the consumer from a subject built by ackSubject.
 func parseAckSubject(subject string) (receipt string, id consumerID, ok bool) {
-	receipt, rest, _ := strings.Cut(strings.TrimPrefix(subject, ackPrefix), ".")
+	rest, hasPrefix := strings.CutPrefix(subject, ackPrefix)
+	receipt, rest, _ = strings.Cut(rest, ".")
 	id.stream, rest, _ = strings.Cut(rest, ".")
 	id.consumer, _, _ = strings.Cut(rest, ".")
-	return receipt, id, strings.Count(subject, ".") == ackTokens-1
+	return receipt, id, hasPrefix && strings.Count(subject, ".") == ackTokens-1
 }
 
 const ackTokens = 12
@@ -79,23 +79,41 @@ func parseAck(body []byte) (s ackRequest, ok bool) {
 	return s, true
 }
 
-// settle applies acknowledgements. It batches those that have the same consumer, action, reason and delay.
-func (b *bridge) settle(msgs []*nats.Msg) {
+// settle applies acknowledgements, those of different consumers concurrently.
+func (b *bridge) settle(msgs []inbound) {
+	byConsumer := map[consumerID][]inbound{}
+	for _, m := range msgs {
+		if _, id, isAck := parseAckSubject(m.Subject); isAck {
+			byConsumer[id] = append(byConsumer[id], m)
+		} else {
+			b.replyNoResponders(m)
+		}
+	}
+
+	var wg sync.WaitGroup
+	for id, msgs := range byConsumer {
+		wg.Go(func() { b.settleConsumer(id, msgs) })
+	}
+	wg.Wait()
+}
+
+// settleConsumer batches the acknowledgements that have the same action, reason and delay.
+func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
 	type batchKey struct {
-		consumerID
 		action, reason string
 		delay          time.Duration
 	}
+	c, _ := b.api.ConfirmConsumer(b.ctx, id.stream, id.consumer) // nil after an error
+
 	var order []batchKey
-	batches := map[batchKey][]*nats.Msg{}
+	batches := map[batchKey][]inbound{}
 	for _, m := range msgs {
-		_, id, isAck := parseAckSubject(m.Subject)
 		s, ok := parseAck(m.Data)
-		if !isAck || !ok {
+		if c == nil || !ok {
 			b.replyNoResponders(m)
 			continue
 		}
-		k := batchKey{id, s.action, s.reason, s.delay}
+		k := batchKey{s.action, s.reason, s.delay}
 		if batches[k] == nil {
 			order = append(order, k)
 		}
@@ -103,18 +121,10 @@ func (b *bridge) settle(msgs []*nats.Msg) {
 	}
 
 	for _, k := range order {
-		c := b.api.FindConsumer(k.stream, k.consumer)
-		if c == nil {
-			for _, m := range batches[k] {
-				b.replyNoResponders(m)
-			}
-			continue
-		}
-
 		req := &api.SettleRequest{Queue: c.Queue, Action: k.action, Reason: k.reason, Delay: operation.Duration(k.delay)}
-		for _, m := range batches[k] {
-			receipt, _, _ := parseAckSubject(m.Subject)
-			req.Receipts = append(req.Receipts, receipt)
+		req.Receipts = make([]string, len(batches[k]))
+		for i, m := range batches[k] {
+			req.Receipts[i], _, _ = parseAckSubject(m.Subject)
 		}
 		b.settleBatch(req, batches[k])
 	}
@@ -123,13 +133,16 @@ func (b *bridge) settle(msgs []*nats.Msg) {
 // settleBatch settles messages and responds to the clients that wait for confirmation. A rejected receipt
 // gets the status "no responders": client libraries report that as an error immediately, but treat any
 // other response as success.
-func (b *bridge) settleBatch(req *api.SettleRequest, msgs []*nats.Msg) {
+func (b *bridge) settleBatch(req *api.SettleRequest, msgs []inbound) {
 	settled, err := b.service.Settle(b.ctx, req)
+	if errs.Has(err, errs.OutcomeUnknown) { // the leader has changed; a receipt settles only its own delivery
+		settled, err = b.service.Settle(b.ctx, req)
+	}
 	if err != nil && len(msgs) > 1 && errs.Has(err, errs.InvalidArgument) { // a receipt is malformed, so retry each separately
 		for i, m := range msgs {
 			single := *req
 			single.Receipts = req.Receipts[i : i+1]
-			b.settleBatch(&single, []*nats.Msg{m})
+			b.settleBatch(&single, []inbound{m})
 		}
 		return
 	}
@@ -147,16 +160,16 @@ func (b *bridge) settleBatch(req *api.SettleRequest, msgs []*nats.Msg) {
 		}
 		if s, _ := parseAck(m.Data); s.next != nil && m.Reply != "" {
 			_, id, _ := parseAckSubject(m.Subject)
-			b.queuePull(id.stream, id.consumer, m.Reply, s.next)
+			b.queuePull(id, m, s.next)
 		} else if m.Reply != "" {
-			_ = b.conn.Publish(m.Reply, nil) // fails only if the connection is closed
+			b.reply(m, nil)
 		}
 	}
 }
 
 // replyNoResponders sends the status 503 to the reply subject of m, if there is one.
-func (b *bridge) replyNoResponders(m *nats.Msg) {
+func (b *bridge) replyNoResponders(m inbound) {
 	if m.Reply != "" && b.leaf != nil {
-		b.sendStatus(m.Reply, statusNoResponders)
+		b.sendStatus(m.from, m.Reply, statusNoResponders)
 	}
 }

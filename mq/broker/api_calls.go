@@ -21,7 +21,7 @@ import (
 // therefore imports the JetStream API of the domain mq from its system account, and serves its own
 // clients there. Their calls can then be authorized and audited as on any other listener.
 
-// importedCalls lists all subjects of that API except pull requests, which the leader serves.
+// importedCalls lists all subjects of that API except pull requests (pulls.go).
 var importedCalls = []string{
 	"INFO", "STREAM.>", "DIRECT.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>", "CONSUMER.INFO.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.>",
 	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.RESET.>", "CONSUMER.LEADER.>", rejectedCall,
@@ -77,9 +77,6 @@ func (b *bridge) serveCalls() (err error) {
 	if _, err := b.systemConn.Subscribe(waitingSubject, b.serveWaiting); err != nil {
 		return err
 	}
-	if _, err := b.systemConn.Subscribe(locateSubject, b.serveLocate); err != nil {
-		return err
-	}
 	if _, err := b.systemConn.Subscribe(pauseSubject, func(m *nats.Msg) { b.broker.throttle.pause(string(m.Data), pauseTime) }); err != nil {
 		return err
 	}
@@ -87,6 +84,33 @@ func (b *bridge) serveCalls() (err error) {
 		return err
 	}
 	return b.systemConn.Flush()
+}
+
+// askNodes returns the responses of all nodes to a request in the system account, and after a timeout
+// those that have arrived. It asks nobody if this node is the only one.
+func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
+	nodes := b.server.SystemAccount().Interest(subject)
+	if nodes <= 1 {
+		return nil, nil
+	}
+
+	inbox, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = inbox.Unsubscribe() }() // fails only if the connection is closed
+	if err := b.systemConn.PublishRequest(subject, inbox.Subject, request); err != nil {
+		return nil, err
+	}
+
+	for range nodes {
+		response, err := inbox.NextMsg(timeout)
+		if err != nil {
+			return responses, err
+		}
+		responses = append(responses, response.Data)
+	}
+	return responses, nil
 }
 
 func (b *bridge) serveCall(m *nats.Msg) {

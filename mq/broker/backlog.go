@@ -18,7 +18,7 @@ import (
 // NATS has no flow control: a subscription of the bridge buffers messages that the state machine cannot
 // accept yet, and drops them when its buffer is full. A node with a backlog therefore notifies all nodes,
 // which stop reading from the clients that publish to that subject. TCP passes the backpressure on to
-// those clients.
+// those clients. Messages that the listener hands over need none of this, because their reader blocks.
 
 const (
 	pauseSubject = "$NEKOQ.PAUSE" // in the system account

@@ -38,6 +38,7 @@ func (n *node) stored(queue string) float64 {
 func (n *node) burst(subject string, count, size int) {
 	n.t.Helper()
 	nc, data := n.connect(), make([]byte, size)
+	routeThroughServer(n.t, nc, subject)
 	for range count {
 		require.NoError(n.t, nc.Publish(subject, data))
 	}
@@ -71,6 +72,7 @@ func TestBurstThrottlesPublisher(t *testing.T) {
 	resume := server.Find[*broker.Door](leader.app).StallTopic("orders")
 	defer resume()
 	nc, sent := follower.connect(), make(chan int, 1)
+	routeThroughServer(t, nc, "orders.new")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	go func() {

@@ -3,9 +3,12 @@ package broker
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -33,6 +36,9 @@ type bridge struct {
 	api          *jsapi.API
 	streams      *streams.Store
 	dropWarnings logLimit
+
+	subscriptions *server.Sublist // of all nodes' clients
+	draining      atomic.Bool     // the listener hands over no more messages
 
 	backlogs backlogTracker
 	retained retainedIndex
@@ -66,6 +72,7 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 		pulls:    map[consumerID]pullQueues{},
 	}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
+	b.subscriptions = *privateField[*server.Sublist](srv.GlobalAccount(), "sl")
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
@@ -149,6 +156,34 @@ func (b *bridge) topicOf(subject string) string {
 	return topic
 }
 
+// batcherOf returns the batcher of a topic, or nil.
+func (b *bridge) batcherOf(topic string) *batcher {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.topics[topic]
+}
+
+// flushBatchers waits until the publishes and acknowledgements that have arrived are handled.
+func (b *bridge) flushBatchers() {
+	b.mu.Lock()
+	batchers := append(slices.Collect(maps.Values(b.topics)), b.acks)
+	b.mu.Unlock()
+
+	for _, q := range batchers {
+		q.flush()
+	}
+}
+
+const drainTimeout = 2 * time.Second
+
+// drain stores the messages that have arrived, as far as drainTimeout allows, and cancels all other work.
+func (b *bridge) drain() {
+	b.draining.Store(true)
+	defer time.AfterFunc(drainTimeout, b.cancel).Stop()
+	b.flushBatchers()
+	b.cancel()
+}
+
 // start runs f in a goroutine that close waits for. It does nothing if the bridge is closed.
 func (b *bridge) start(f func()) {
 	b.mu.Lock()
@@ -165,10 +200,11 @@ func (b *bridge) isConnected() bool {
 
 // close closes the connections and waits for the bridge's goroutines.
 func (b *bridge) close() {
+	b.drain()
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
-	b.cancel()
+
 	b.conn.Close()
 	if b.systemConn != nil {
 		b.systemConn.Close()

@@ -3,7 +3,7 @@
 //
 // The package manages the server with its ports and routes (server.go, cluster.go, proxy.go), the
 // clients' permissions on subjects (access.go, filter.go), and the bridge from subjects to topics and
-// queues (bridge.go). Topics and queues are part of the replicated state and belong to package mq;
+// queues (bridge.go, handoff.go). Topics and queues are part of the replicated state and belong to package mq;
 // JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs, MQTT
 // state and the streams that clients create outside that domain.
 //
@@ -288,9 +288,13 @@ func (d *Door) currentBridge() *bridge {
 	return d.bridge
 }
 
-// Drain detaches the broker from the service and cancels its background work. Connections stay open until Stop.
+// Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
+// background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {
 	d.deps.Service.Attach(nil)
+	if b := d.currentBridge(); b != nil {
+		b.drain()
+	}
 	d.cancel()
 	return nil
 }
@@ -342,12 +346,23 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.addressOf(c),
+			ID: c.Cid, Address: d.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))),
 			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}
 	return out, nil
+}
+
+// ClientAddresses returns the addresses of all connected clients.
+func (d *Door) ClientAddresses() map[string]bool {
+	addresses := map[string]bool{}
+	if status, err := d.status(math.MaxInt32); err == nil {
+		for i := range status.Connections {
+			addresses[status.Connections[i].Address] = true
+		}
+	}
+	return addresses
 }
 
 // Disconnect closes the client connections for which match returns true, and returns their

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
@@ -31,6 +32,7 @@ const (
 const (
 	// interestPoll is how often a waiting pull checks that its inbox still has a subscriber.
 	interestPoll = 5 * time.Second
+	retryDelay   = 100 * time.Millisecond
 	minHeartbeat = 10 * time.Millisecond
 	// maxTake limits the messages taken by one command. A larger pull needs several commands.
 	maxTake = 500
@@ -51,18 +53,11 @@ func (b *bridge) servePull(p *pull) (status string) {
 	}
 
 	for limitsBytes := p.MaxBytes > 0; ; {
-		wait := p.nextWait()
-		taken, err := b.service.Pull(b.ctx, p.inbox, &api.TakeRequest{
-			Queue:  c.Queue,
-			Group:  c.Group,
-			Max:    min(p.Batch, maxTake),
-			Wait:   operation.Duration(wait),
-			Member: "nats",
-		})
+		taken, err := b.takeFor(p, c)
 		if err != nil {
 			return b.statusOf(err)
 		}
-		if !b.hasSubscriber(p.inbox) {
+		if !b.hasSubscriber(p) {
 			b.requeue(c.Queue, taken.Messages)
 			return ""
 		}
@@ -82,13 +77,33 @@ func (b *bridge) servePull(p *pull) (status string) {
 		case sent > 0:
 		case p.isImmediate():
 			return statusNoMessages
-		case p.Expires != 0 && !time.Now().Before(p.deadline):
+		case p.hasExpired():
 			return statusTimeout
 		case p.Heartbeat > 0:
-			b.sendStatus(p.inbox, statusHeartbeat)
+			b.sendStatus(p.from, p.inbox, statusHeartbeat)
 		}
 	}
 }
+
+// takeFor waits for the next messages of a pull. It retries through an election, because some client
+// libraries do not pull again after an error until they miss their heartbeats.
+func (b *bridge) takeFor(p *pull, c *jsapi.Consumer) (*api.Taken, error) {
+	for {
+		taken, err := b.service.Pull(b.ctx, p.from.address(), &api.TakeRequest{
+			Queue: c.Queue, Group: c.Group, Member: "nats", Max: min(p.Batch, maxTake), Wait: operation.Duration(p.nextWait()),
+		})
+		if !isTransient(err) || p.isImmediate() || !sleep.For(b.ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
+			return taken, err
+		}
+	}
+}
+
+// isTransient reports whether a request failed, but may succeed later on this node.
+func isTransient(err error) bool {
+	return errs.Has(err, errs.OutcomeUnknown) || err != nil && errs.From(err).Retryable() && !errs.Has(err, errs.ShuttingDown)
+}
+
+func (p *pull) hasExpired() bool { return p.Expires != 0 && !time.Now().Before(p.deadline) }
 
 // isImmediate reports whether the pull must not wait for messages. A pull with both no_wait and expires
 // waits only for its first message.
@@ -109,20 +124,20 @@ func (p *pull) nextWait() time.Duration {
 	return wait
 }
 
-// hasSubscriber reports whether an inbox has a subscriber on any node.
-func (b *bridge) hasSubscriber(inbox string) bool {
-	return b.server.GlobalAccount().Interest(inbox) > 0
+// hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
+func (b *bridge) hasSubscriber(p *pull) bool {
+	return p.from.subscribes(p.inbox) || b.subscriptions.HasInterest(p.inbox)
 }
 
-// awaitSubscriber waits briefly for a subscription to inbox, because a pull from another node can arrive
-// before its subscription.
-func (b *bridge) awaitSubscriber(inbox string) bool {
+// awaitSubscriber waits briefly for the subscription of a pull, which can arrive later if either has
+// crossed a route or the WebSocket proxy.
+func (b *bridge) awaitSubscriber(p *pull) bool {
 	const attempts, pause = 200, 10 * time.Millisecond
 	for range attempts {
 		if !sleep.For(b.ctx, pause) {
 			return false
 		}
-		if b.hasSubscriber(inbox) {
+		if b.hasSubscriber(p) {
 			return true
 		}
 	}
@@ -163,7 +178,7 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 		if m.Attempt == 1 {
 			pending--
 		}
-		d := delivery{inbox: p.inbox, subject: streams.Subject(m), data: m.Bytes(), ack: ackSubject(p, m, sequences[i], pending)}
+		d := delivery{subject: streams.Subject(m), data: m.Bytes(), ack: ackSubject(p, m, sequences[i], pending)}
 		if c.Config.HeadersOnly {
 			m.Headers, d.data = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.data))}), nil
 		}
@@ -179,8 +194,27 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 	}
 
 	p.Batch, p.delivered = p.Batch-len(out), true
-	b.send(out...)
+	b.sendPaced(p, out)
 	return len(out)
+}
+
+// sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
+// does not make it a slow consumer.
+func (b *bridge) sendPaced(p *pull, deliveries []delivery) {
+	const chunkBytes, maxPendingBytes = 256 << 10, 512 << 10
+
+	for len(deliveries) > 0 {
+		delay := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
+		for p.from.subscribes(p.inbox) && p.from.pendingBytes() > maxPendingBytes && sleep.For(b.ctx, delay.Next()) {
+		}
+
+		n := 0
+		for size := 0; n < len(deliveries) && size < chunkBytes; n++ {
+			size += len(deliveries[n].headers) + len(deliveries[n].data)
+		}
+		b.send(p.from, p.inbox, deliveries[:n]...)
+		deliveries = deliveries[n:]
+	}
 }
 
 // endPull sends the final status of a pull, with the number of requested messages and bytes that were not delivered.
@@ -189,15 +223,19 @@ func (b *bridge) endPull(p *pull, status string) {
 		status += "\r\n" + server.JSPullRequestPendingMsgs + ": " + strconv.Itoa(p.Batch) +
 			"\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
 	}
-	b.sendStatus(p.inbox, status)
+	b.sendStatus(p.from, p.inbox, status)
 }
 
-func (b *bridge) sendStatus(inbox, status string) {
-	b.send(delivery{inbox: inbox, headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
+func (b *bridge) sendStatus(requester *localClient, inbox, status string) {
+	b.send(requester, inbox, delivery{headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
 }
 
-func (b *bridge) send(deliveries ...delivery) {
-	if err := b.leaf.send(deliveries...); err != nil && b.ctx.Err() == nil {
+// send writes messages to the requester if the inbox is its own, and passes them to the server otherwise.
+func (b *bridge) send(requester *localClient, inbox string, deliveries ...delivery) {
+	if requester.send(inbox, deliveries...) {
+		return
+	}
+	if err := b.leaf.send(inbox, deliveries...); err != nil && !b.draining.Load() && b.ctx.Err() == nil {
 		b.broker.fail(errs.New(errs.Internal, "the NATS listener lost its connection to the embedded server: %v", err).Wrap(err))
 	}
 }

@@ -59,7 +59,7 @@ func TestEveryNodeListsConsumersWithTheirAddresses(t *testing.T) {
 	require.NoError(t, err)
 	follow(api.ConsumerClient{Protocol: "http", Address: socket.LocalAddr().String(), Node: "n2"}, func() {}, func() { _ = socket.Close() })
 
-	// At least one of the two is not on the leader, which serves the pulls. Fetch unsubscribes after its batch.
+	// At least one of the two is not on the leader. Fetch unsubscribes after its batch.
 	for i, node := range []string{"n1", "n2"} {
 		nc := three[i].connect(nats.CustomInboxPrefix("_INBOX." + node))
 		js, err := jetstream.NewWithDomain(nc, "mq", patientAPI)

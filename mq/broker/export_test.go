@@ -84,7 +84,7 @@ func (d *Door) StallTopic(topic string) (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	handle := l.handle
-	l.handle = func(all []*nats.Msg) {
+	l.handle = func(all []inbound) {
 		<-resumed
 		handle(all)
 	}
@@ -123,4 +123,15 @@ func (d *Door) SyncsEachWrite() bool { return d.currentServer().JetStreamConfig(
 func (d *Door) PrivateMQTTPort() int {
 	vars, _ := d.currentServer().Varz(nil)
 	return vars.MQTT.Port
+}
+
+// RoutedMessages returns how many messages have reached the bridge through the server.
+func (d *Door) RoutedMessages() uint64 { return d.currentBridge().conn.Stats().InMsgs }
+
+// IsBatcherFull reports whether further publishes to a topic must wait.
+func (d *Door) IsBatcherFull(topic string) bool {
+	q := d.currentBridge().batcherOf(topic)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) == maxBatchMessages
 }

@@ -112,7 +112,7 @@ func (d *Door) createMissingLogs() {
 
 // forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
 // relays its responses.
-func (b *bridge) forwardToExternal(msgs []*nats.Msg) {
+func (b *bridge) forwardToExternal(msgs []inbound) {
 	js, err := b.broker.external.jetStream()
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {

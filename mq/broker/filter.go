@@ -12,15 +12,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"nekoq/services/memory"
 )
 
 // filter reads the NATS protocol that a client sends, and enforces what nats-server's permissions cannot
 // express: inboxes are private, and a client may direct a response only to a subject that it could
-// publish to.
+// publish to. It replaces a forbidden operation with one that the server rejects with its usual error.
 //
-// The filter never writes to the client. It replaces a forbidden operation with one that the server
-// rejects with its usual error. While authentication is off, it parses nothing after CONNECT.
+// It also removes the operations that its handoff takes.
 type filter struct {
 	source     io.Reader
 	inboxes    *inboxSet
@@ -28,14 +29,17 @@ type filter struct {
 	checkHeap  func() error
 	throttle   func(input []byte, closed <-chan struct{})
 
-	grant    atomic.Pointer[grant] // nil passes everything
+	grant    atomic.Pointer[grant] // nil allows everything
 	admitted chan struct{}         // closed when CONNECT was accepted
 	closed   chan struct{}
 	closing  sync.Once
 	forget   atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
+	handoff     handoff // its client is set before admitted is closed
 	state       filterState
+	readBytes   int    // the size of the next read
+	unwanted    string // the last subject of the current read that the handoff did not want
 	in, out     bytes.Buffer
 	payloadLeft int   // bytes of the current message that are still to be passed on
 	err         error // returned once out is drained
@@ -47,7 +51,7 @@ const (
 	beforeConnect filterState = iota
 	awaitingAdmission
 	filtering
-	passing
+	passing // after a line that the filter cannot parse, while authentication is off
 )
 
 // A queue group, a reply prefix and an operation that nats-server rejects regardless of permissions.
@@ -60,18 +64,21 @@ const (
 // maxLineBytes is above the server's limit for a protocol line, so that the server reports the error.
 const maxLineBytes = 8 << 10
 
+const minReadBytes, maxReadBytes = 512, 64 << 10
+
 func (d *Door) newFilter(source io.Reader) *filter {
 	return &filter{
 		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes),
-		checkHeap: d.checkHeap, throttle: d.throttleInput,
+		checkHeap: d.checkHeap, throttle: d.throttleInput, handoff: handoff{broker: d}, readBytes: minReadBytes,
 		admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
 
 // admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(g *grant) {
+func (f *filter) admit(client *localClient, g *grant) {
 	if !f.isAdmitted() {
+		f.handoff.client = client
 		f.grant.Store(g)
 		close(f.admitted)
 	}
@@ -112,19 +119,33 @@ func (f *filter) Read(p []byte) (int, error) {
 
 		for f.step() {
 		}
-		if f.out.Len() > 0 || f.err != nil {
+		if f.out.Len() > 0 || f.err != nil || f.state == passing {
 			continue
 		}
-
-		shrink(&f.in, len(p))
-		shrink(&f.out, len(p))
-		n, err := f.readSource(p)
-		if n == 0 {
+		if n, err := f.fill(); n == 0 {
 			return 0, err
 		}
-		f.in.Write(p[:n])
 	}
 	return f.out.Read(p)
+}
+
+// fill reads more input. The size of its reads follows the client's rate.
+func (f *filter) fill() (int, error) {
+	shrink(&f.in, f.readBytes)
+	shrink(&f.out, f.readBytes)
+	f.in.Grow(f.readBytes)
+
+	space := f.in.AvailableBuffer()[:f.readBytes]
+	n, err := f.readSource(space)
+	f.in.Write(space[:n])
+	f.unwanted = ""
+
+	if n == f.readBytes {
+		f.readBytes = min(2*n, maxReadBytes)
+	} else if n < f.readBytes/4 {
+		f.readBytes = max(f.readBytes/2, minReadBytes)
+	}
+	return n, err
 }
 
 // readSource reads from the client and applies throttling. A large read while the heap is full ends the
@@ -166,9 +187,6 @@ func (f *filter) awaitAdmission() {
 	select {
 	case <-f.admitted:
 		f.state = filtering
-		if f.grant.Load() == nil {
-			f.state = passing
-		}
 	case <-f.closed:
 		f.err = net.ErrClosed
 	}
@@ -208,12 +226,24 @@ func (f *filter) step() bool {
 	case isOperation(fields, "SUB", 2):
 		return f.subscribe(line, fields[1:])
 	case isOperation(fields, "UNSUB", 1):
+		f.handoff.client.unsubscribe(string(fields[1]))
 		f.inboxes.unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)
 		return f.pass(line)
 	case isOperation(fields, "PING", 0), isOperation(fields, "PONG", 0):
 		return f.pass(line)
 	}
-	return f.endWith([]byte(rejectedOperation))
+	return f.unparsable()
+}
+
+// unparsable handles a line that the server might read differently from the filter.
+func (f *filter) unparsable() bool {
+	if f.grant.Load() != nil {
+		return f.endWith([]byte(rejectedOperation))
+	}
+
+	f.handoff.end()
+	f.state = passing
+	return false
 }
 
 func (f *filter) pass(line []byte) bool {
@@ -240,7 +270,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	headerBytes, size := parseSize(headerField), parseSize(sizeField)
 	switch {
 	case headerBytes < 0 || size < headerBytes:
-		return f.endWith([]byte(rejectedOperation))
+		return f.unparsable()
 	case size > f.maxPayload:
 		return f.endWith(line)
 	}
@@ -249,11 +279,12 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	if len(subjects) == 2 {
 		reply = subjects[1]
 	}
-	if reply != nil && !f.inboxes.has(reply) && !f.maySendTo(string(reply)) {
+	enforced := f.grant.Load() != nil
+	if enforced && reply != nil && !f.inboxes.has(reply) && !f.maySendTo(string(reply)) {
 		return f.rejectReply(line, subjects[0], reply, headerField, size)
 	}
 
-	if isCallWithDestinations(subjects[0]) {
+	if enforced && isCallWithDestinations(subjects[0]) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}
@@ -264,6 +295,36 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 	}
 
+	return f.offer(line, subjects[0], reply, headerBytes, size)
+}
+
+// offer passes a message to the handoff, or else to the server.
+func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
+	if string(subjectField) == f.unwanted || len(line) > server.MAX_CONTROL_LINE_SIZE {
+		return f.passMessage(line, size)
+	}
+	subject := string(subjectField)
+	topic, wanted := f.handoff.wants(subject)
+	if !wanted {
+		f.unwanted = subject
+		return f.passMessage(line, size)
+	}
+
+	// The server reads again only after it has processed all earlier output, such as a subscription.
+	end := len(line) + size + len("\r\n")
+	if f.out.Len() > 0 || f.in.Len() < end {
+		return false
+	}
+
+	body, wellFormed := bytes.CutSuffix(f.in.Bytes()[len(line):end], []byte("\r\n"))
+	if !wellFormed || !f.handoff.take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:]) {
+		return f.passMessage(line, size)
+	}
+	f.in.Next(end)
+	return true
+}
+
+func (f *filter) passMessage(line []byte, size int) bool {
 	f.payloadLeft = size + len("\r\n")
 	return f.pass(line)
 }
@@ -300,6 +361,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 
 	allowed := true
 	switch {
+	case g == nil:
 	case len(args) == 3 && string(args[1]) == bridgeGroup:
 		allowed = false // a member of the bridge's group would intercept messages for queues
 	case strings.HasPrefix(subject, defaultInboxes):
@@ -322,6 +384,9 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 
 	if !allowed {
 		return f.replace(len(line), "SUB %s %s %s\r\n", subject, rejectedGroup, sid)
+	}
+	if len(args) == 2 { // the server chooses among the members of a group
+		f.handoff.client.subscribe(subject, sid)
 	}
 	return f.pass(line)
 }

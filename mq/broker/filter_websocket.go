@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// filteredWebSocket wraps a WebSocket client's connection while authentication or MQTT is on. Read returns the
-// upgrade request, followed by the filter's output in new frames.
+// filteredWebSocket wraps a WebSocket client's connection. Read returns the upgrade request, followed
+// by the filter's output in new frames.
 type filteredWebSocket struct {
 	net.Conn
 	tls    *tls.Conn // nil without TLS
@@ -61,6 +61,7 @@ func (d *Door) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	}
 
 	w.filter, w.mqtt = d.newFilter(&w.frames), d.newMQTTFilter(&w.frames)
+	w.filter.handoff.proxied = true
 	return w, request.Write(&w.out)
 }
 

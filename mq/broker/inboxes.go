@@ -48,12 +48,12 @@ func (c inboxClaim) token() string {
 	return token
 }
 
-// key returns the subject without a final wildcard *.
-func (c inboxClaim) key() string {
-	if strings.HasSuffix(c.Subject, ".*") {
-		return strings.TrimSuffix(c.Subject, "*")
+// inboxKey returns the subject of a subscription without a final wildcard *.
+func inboxKey(subject string) string {
+	if strings.HasSuffix(subject, ".*") {
+		return strings.TrimSuffix(subject, "*")
 	}
-	return c.Subject
+	return subject
 }
 
 // inboxRegistry counts the claims of this node's clients.
@@ -165,28 +165,13 @@ func (d *Door) queryConflict(c inboxClaim) (bool, error) {
 	if b == nil {
 		return false, errNotStarted
 	}
-	nodes := b.server.SystemAccount().Interest(conflictSubject)
-	if nodes <= 1 {
-		return false, nil
-	}
 
-	responses, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
-	if err != nil {
-		return false, err
+	request, _ := json.Marshal(c) // strings always encode
+	responses, err := b.askNodes(conflictSubject, request, conflictTimeout)
+	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
+		return true, nil
 	}
-	defer func() { _ = responses.Unsubscribe() }() // fails only if the connection is closed
-	request, _ := json.Marshal(c)                  // strings always encode
-	if err := b.systemConn.PublishRequest(conflictSubject, responses.Subject, request); err != nil {
-		return false, err
-	}
-
-	for range nodes {
-		response, err := responses.NextMsg(conflictTimeout)
-		if err != nil || len(response.Data) > 0 {
-			return err == nil, err
-		}
-	}
-	return false, nil
+	return false, err
 }
 
 // inboxSet holds the claims of one connection.
@@ -195,7 +180,7 @@ type inboxSet struct {
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim // nil after close
-	subjects map[string]int        // the number of claims by inboxClaim.key
+	subjects map[string]int        // the number of claims by inboxKey
 	expiring []string              // IDs of auto-unsubscribing subscriptions, oldest first
 	denied   []string              // subjects that another user had claimed, oldest first
 }
@@ -236,7 +221,7 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 	}
 	s.release(sid)
 	s.bySID[sid] = c
-	s.subjects[c.key()]++
+	s.subjects[inboxKey(c.Subject)]++
 	s.denied = slices.DeleteFunc(s.denied, func(denied string) bool { return denied == subject })
 	return true, nil
 }
@@ -271,7 +256,7 @@ func (s *inboxSet) unsubscribe(sid string, deferred bool) {
 func (s *inboxSet) release(sid string) {
 	if c, claimed := s.bySID[sid]; claimed {
 		delete(s.bySID, sid)
-		decrement(s.subjects, c.key())
+		decrement(s.subjects, inboxKey(c.Subject))
 		s.broker.inboxes.remove(c)
 	}
 }

@@ -20,18 +20,18 @@ import (
 )
 
 // publish stores messages in a topic, in as few commands as maxCommandBytes allows.
-func (b *bridge) publish(topic string, msgs []*nats.Msg) {
-	req := &api.PublishRequest{Topic: topic}
-	var sources []*nats.Msg
+func (b *bridge) publish(topic string, msgs []inbound) {
+	req := &api.PublishRequest{Topic: topic, Messages: make([]api.NewMessage, 0, len(msgs))}
+	sources := make([]inbound, 0, len(msgs))
 	size := 0
 	for i, m := range msgs {
-		message, err := b.newMessage(topic, m)
+		message, err := b.newMessage(topic, m.Msg)
 		if err != nil {
 			b.ackPublish(topic, m, nil, 0, err)
 			continue
 		}
 
-		if size += m.Size(); size > maxCommandBytes && len(sources) > 0 {
+		if size += m.size(); size > maxCommandBytes && len(sources) > 0 {
 			b.publishBatch(req, sources)
 			b.publish(topic, msgs[i:])
 			return
@@ -50,7 +50,7 @@ const maxCommandBytes = 1 << 20
 // publishBatch submits req and responds to sources, the NATS messages that it was built from. If the
 // batch is rejected, it retries each message separately, so that one bad message does not fail the
 // others.
-func (b *bridge) publishBatch(req *api.PublishRequest, sources []*nats.Msg) {
+func (b *bridge) publishBatch(req *api.PublishRequest, sources []inbound) {
 	published, err := b.service.Publish(b.ctx, req)
 	if err != nil && len(sources) > 1 && isRejection(err) {
 		for i, m := range sources {
@@ -156,7 +156,7 @@ type pubAck struct {
 
 // ackPublish responds to m with err, or with the result at index in published. A failed message without a
 // reply subject is counted as dropped.
-func (b *bridge) ackPublish(topic string, m *nats.Msg, published *api.Published, index int, err error) {
+func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, index int, err error) {
 	if m.Reply == "" {
 		if err != nil {
 			b.broker.metrics.drop(droppedRejected, m.Subject, 1, err)
@@ -173,14 +173,17 @@ func (b *bridge) ackPublish(topic string, m *nats.Msg, published *api.Published,
 	b.respond(m, ack)
 }
 
-func (b *bridge) respond(m *nats.Msg, resp any) { b.respondOn(b.conn, m, resp) }
+func (b *bridge) respond(m inbound, ack pubAck) {
+	body, _ := json.Marshal(&ack) // strings and numbers always encode
+	b.reply(m, body)
+}
 
-func (b *bridge) respondOn(conn *nats.Conn, m *nats.Msg, resp any) {
-	body, err := json.Marshal(resp)
-	if err == nil {
-		err = conn.Publish(m.Reply, body)
+// reply sends data to the reply subject of m.
+func (b *bridge) reply(m inbound, data []byte) {
+	if m.from.send(m.Reply, delivery{data: data}) {
+		return
 	}
-	if err != nil && b.ctx.Err() == nil {
+	if err := b.conn.Publish(m.Reply, data); err != nil && b.ctx.Err() == nil {
 		b.broker.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// Messages that the listener has not handed to the bridge (handoff.go) arrive through the server: those of
+// MQTT clients and of older nodes, and those that have other subscribers too.
+//
 // The bridges of all nodes subscribe in one queue group, so that exactly one node receives each message
 // for a topic or queue. But nats-server picks a random group member for each message, which would reorder
 // a client's messages. So the leader's bridge subscribes as a client, and the others as leaf nodes. Leaf
@@ -101,39 +104,48 @@ func (d *Door) followLeader() {
 	}
 }
 
-// receive dispatches a publish, an acknowledgement or a pull request. If the message's batcher is full
-// and wait is true, it blocks, and the client library or the server buffers later messages. If wait is
-// false, it rejects the message.
+// inbound is a publish, an acknowledgement or a pull request.
+type inbound struct {
+	*nats.Msg
+	headerBytes int
+	from        *localClient // nil if the message came through the server
+}
+
+func (m inbound) size() int { return len(m.Subject) + len(m.Reply) + m.headerBytes + len(m.Data) }
+
+// receive dispatches a message of the bridge's subscriptions.
 func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
-	topic := b.topicOf(m.Subject)
-	if isInMQTTStream(m, headerBytes) && b.service.IsStored(topic) {
+	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytes}, wait)
+}
+
+// dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
+func (b *bridge) dispatch(topic string, m inbound, wait bool) {
+	if isInMQTTStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
 		b.broker.wakeMQTTRelay()
 		return
 	}
 
-	if b.dropServerResponse(m) || isStoredEventCopy(m) && b.service.IsStored(topic) {
+	if b.dropServerResponse(m.Msg) || isStoredEventCopy(m.Msg) && b.service.IsStored(topic) {
 		return
 	}
-
-	// The bridge responds with its own unrestricted permissions, so it must not respond into a topic, a
-	// bucket or an API.
-	if root, _ := cutTopic(m.Reply); strings.HasPrefix(root, "$") || b.service.IsTopic(root) || b.topicOf(m.Reply) != "" {
+	if m.Reply != "" && !b.mayRespondTo(m.Reply) {
 		m.Reply = ""
 	}
 
-	b.mu.Lock()
-	queue := b.topics[topic]
-	if strings.HasPrefix(m.Subject, ackPrefix) {
-		queue = b.acks
-	}
-	b.mu.Unlock()
-
-	if strings.HasPrefix(m.Subject, nextPrefix) {
-		consumer := strings.Split(strings.TrimPrefix(m.Subject, nextPrefix), ".")
-		if len(consumer) == 2 && m.Reply != "" {
-			b.queuePull(consumer[0], consumer[1], m.Reply, m.Data)
+	if names, isPull := strings.CutPrefix(m.Subject, nextPrefix); isPull {
+		if id := strings.Split(names, "."); len(id) == 2 && m.Reply != "" {
+			b.queuePull(consumerID{id[0], id[1]}, m, m.Data)
 		}
 		return
+	}
+
+	queue := b.acks
+	if !strings.HasPrefix(m.Subject, ackPrefix) {
+		queue = b.batcherOf(topic)
+	}
+	if queue == nil && m.from != nil { // followTopology has not seen the topic yet
+		b.syncTopic(topic)
+		queue = b.batcherOf(topic)
 	}
 
 	if queue != nil && queue.add(m, wait) {
@@ -143,4 +155,10 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 		b.broker.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
 	b.replyNoResponders(m) // client libraries retry on this status
+}
+
+// mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.
+func (b *bridge) mayRespondTo(reply string) bool {
+	root, _ := cutTopic(reply)
+	return !strings.HasPrefix(root, "$") && !b.service.IsTopic(root) && b.topicOf(reply) == ""
 }

@@ -210,6 +210,7 @@ func TestQueuesAreReachedWithoutALeader(t *testing.T) {
 	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	js := n.queues()
+	routeThroughServer(t, js.Conn(), "orders.>")
 	n.publish(js, &nats.Msg{Subject: "orders.0000"})
 	server.Find[*broker.Door](n.app).SetLeading(false)
 

@@ -185,7 +185,6 @@ func (l *leaf) write(line string) error {
 
 // delivery is a message for a client's inbox.
 type delivery struct {
-	inbox   string
 	subject string // the subject that the client sees; "" means the inbox
 	ack     string // the acknowledgement subject; required if subject is set
 	headers []byte // in wire format, starting with NATS/1.0; may be nil
@@ -193,7 +192,7 @@ type delivery struct {
 }
 
 // send writes messages in order.
-func (l *leaf) send(deliveries ...delivery) error {
+func (l *leaf) send(inbox string, deliveries ...delivery) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -204,7 +203,7 @@ func (l *leaf) send(deliveries ...delivery) error {
 			verb = "HMSG "
 		}
 		_, _ = l.w.WriteString(verb)
-		_, _ = l.w.WriteString(d.inbox)
+		_, _ = l.w.WriteString(inbox)
 		if d.ack != "" {
 			_, _ = l.w.WriteString(" " + d.ack + "@" + d.subject)
 		}

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"io"
 	"net"
-	"reflect"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/services/doors/tlsdoor"
-	"nekoq/services/errs"
 )
 
 // listenForClients opens the NATS port and hands it to a server that has not started yet.
@@ -22,17 +20,16 @@ import (
 // would avoid the private field, but add four goroutine switches to every request and its reply. If a new
 // version drops the field, the start fails.
 func (d *Door) listenForClients(srv *server.Server) error {
-	field := reflect.ValueOf(srv).Elem().FieldByName("listener")
-	if !field.IsValid() || field.Type() != reflect.TypeFor[net.Listener]() {
-		return errs.New(errs.Internal,
-			"nats-server %s does not accept a custom listener; build with the version in NekoQ's go.mod", server.VERSION)
+	field := privateField[net.Listener](srv, "listener")
+	if field == nil {
+		return errServerVersion
 	}
 
 	listener, err := d.deps.Door.ListenToForward("mq.nats.listen", d.cfg.Listen, 0)
 	if err != nil {
 		return err
 	}
-	*(*net.Listener)(field.Addr().UnsafePointer()) = &clientListener{Listener: listener, broker: d}
+	*field = &clientListener{Listener: listener, broker: d}
 	return nil
 }
 

@@ -19,8 +19,8 @@ type origin struct {
 	privatePort bool
 }
 
-// bypassesFilter reports whether a client from outside reaches the server unfiltered: at the
-// server's loopback port for WebSocket, or on a connection that was opened with authentication off.
+// bypassesFilter reports whether a client from outside reaches the server unfiltered, at the
+// server's loopback port for WebSocket.
 func (o *origin) bypassesFilter() bool { return o.filter == nil && !o.mqtt && !o.inProcess }
 
 // originOf returns the origin of a client on any of the ports.

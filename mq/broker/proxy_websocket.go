@@ -52,22 +52,19 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 		clientID.Store(id)
 		d.web.addresses.Store(id, remoteAddr)
 	}
-	c := &proxiedConn{Conn: conn, onAuth: recordAddress}
-	if d.access.isEnforced() || d.deps.MQTT.Listen != "" {
-		filtered, err := d.filterWebSocket(prepend(greeting, conn))
-		if err != nil {
-			return
-		}
-		defer filtered.filter.close()
 
-		c.Conn, greeting = filtered, nil
-		if d.tls != nil {
-			c.innerTLS = &tls.Config{InsecureSkipVerify: true} // the server is in this process
-		}
+	filtered, err := d.filterWebSocket(prepend(greeting, conn))
+	if err != nil {
+		return
 	}
+	defer filtered.filter.close()
 
+	c := &proxiedConn{Conn: filtered, onAuth: recordAddress}
+	if d.tls != nil {
+		c.innerTLS = &tls.Config{InsecureSkipVerify: true} // the server is in this process
+	}
 	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
-	d.web.forward(c, greeting, serverAddr)
+	d.web.forward(c, nil /* greeting */, serverAddr)
 
 	sleep.For(ctx, lingerTime)
 	d.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/json"
 	"time"
 
@@ -20,6 +19,7 @@ type pull struct {
 	consumerID
 
 	inbox     string
+	from      *localClient
 	deadline  time.Time // applies only if Expires is set
 	delivered bool
 }
@@ -29,15 +29,15 @@ type pullQueues map[string][]*pull
 
 // queuePull parses a pull request and queues it behind earlier ones for the same inbox. If they were
 // served concurrently, their messages would arrive out of order.
-func (b *bridge) queuePull(stream, consumer, inbox string, body []byte) {
+func (b *bridge) queuePull(id consumerID, m inbound, body []byte) {
 	req, status := jsapi.ParsePull(body)
-	p := &pull{Pull: req, consumerID: consumerID{stream, consumer}, inbox: inbox, deadline: time.Now().Add(req.Expires)}
+	p := &pull{Pull: req, consumerID: id, inbox: m.Reply, from: m.from, deadline: time.Now().Add(req.Expires)}
 	if status != "" {
 		b.endPull(p, lineBreaks.Replace(status))
 		return
 	}
 	maxWaiting := server.JSWaitQueueDefaultMax
-	if c := b.api.FindConsumer(stream, consumer); c != nil {
+	if c := b.api.FindConsumer(id.stream, id.consumer); c != nil {
 		maxWaiting = c.Config.MaxWaiting
 	}
 
@@ -47,7 +47,7 @@ func (b *bridge) queuePull(stream, consumer, inbox string, body []byte) {
 }
 
 // addPull queues p, and starts serving it if it is the first for its inbox. It returns false if the
-// consumer already has maxWaiting pulls with subscribers.
+// consumer already has maxWaiting pulls with subscribers on this node.
 func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,9 +70,9 @@ func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 }
 
 // count returns the number of pulls. If isSubscribed is not nil, it skips inboxes without a subscriber.
-func (q pullQueues) count(isSubscribed func(inbox string) bool) (n int) {
-	for inbox, pulls := range q {
-		if isSubscribed == nil || isSubscribed(inbox) {
+func (q pullQueues) count(isSubscribed func(*pull) bool) (n int) {
+	for _, pulls := range q {
+		if isSubscribed == nil || isSubscribed(pulls[0]) {
 			n += len(pulls)
 		}
 	}
@@ -83,7 +83,7 @@ func (q pullQueues) count(isSubscribed func(inbox string) bool) (n int) {
 func (b *bridge) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if b.hasSubscriber(p.inbox) || first && b.awaitSubscriber(p.inbox) {
+		if b.hasSubscriber(p) || first && b.awaitSubscriber(p) {
 			status = b.servePull(p)
 		}
 
@@ -111,30 +111,28 @@ func (b *bridge) removePull(p *pull) (next *pull) {
 }
 
 const (
-	// waitingSubject is where nodes ask the leader, which serves the pulls, how many are waiting on a
-	// stream. It is in the system account.
+	// waitingSubject is where nodes ask each other how many pulls are waiting on a stream. It is in the
+	// system account.
 	waitingSubject = "$NEKOQ.waiting"
-	waitingTimeout = time.Second
+	waitingTimeout = 250 * time.Millisecond
 )
 
-// countWaiting returns the number of waiting pulls for each consumer of a stream. If the leader does not
-// respond, it counts only this node's pulls.
-func (b *bridge) countWaiting(ctx context.Context, stream string) map[string]int {
-	counts := b.countLocalWaiting(stream)
-	if isLeader, _ := b.service.Leads(); isLeader {
-		return counts
+// countWaiting returns the number of waiting pulls for each consumer of a stream, on the nodes that respond in time.
+func (b *bridge) countWaiting(stream string) map[string]int {
+	responses, _ := b.askNodes(waitingSubject, []byte(stream), waitingTimeout)
+	if len(responses) == 0 {
+		return b.countLocalWaiting(stream)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
-	defer cancel()
-	var remote map[string]int
-	if response, err := b.systemConn.RequestWithContext(ctx, waitingSubject, []byte(stream)); err == nil &&
-		json.Unmarshal(response.Data, &remote) == nil {
-		for consumer, n := range remote {
-			counts[consumer] += n
+	total := map[string]int{}
+	for _, response := range responses {
+		var counts map[string]int
+		_ = json.Unmarshal(response, &counts) // written by serveWaiting
+		for consumer, n := range counts {
+			total[consumer] += n
 		}
 	}
-	return counts
+	return total
 }
 
 func (b *bridge) countLocalWaiting(stream string) map[string]int {
@@ -150,7 +148,6 @@ func (b *bridge) countLocalWaiting(stream string) map[string]int {
 }
 
 func (b *bridge) serveWaiting(m *nats.Msg) {
-	if isLeader, _ := b.service.Leads(); isLeader {
-		b.respondOn(b.systemConn, m, b.countLocalWaiting(string(m.Data)))
-	}
+	response, _ := json.Marshal(b.countLocalWaiting(string(m.Data))) // strings and numbers always encode
+	_ = m.Respond(response)                                          // fails only if the connection is closed
 }

@@ -35,11 +35,12 @@ func (d *Door) startServer(routes []*url.URL) error {
 		return errs.New(errs.Unavailable, "the NATS listener cannot start: %v", err).Wrap(err)
 	}
 
-	if !d.deps.InProcess {
-		if err := d.listenForClients(srv); err != nil {
-			srv.Shutdown()
-			return err
-		}
+	if err = checkPrivateFields(srv); err == nil && !d.deps.InProcess {
+		err = d.listenForClients(srv)
+	}
+	if err != nil {
+		srv.Shutdown()
+		return err
 	}
 
 	// The server reports a failed start as a fatal log line, before Start returns.

@@ -178,7 +178,7 @@ func (b *bridge) syncTopic(name string) {
 }
 
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
-func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
+func (b *bridge) handlerOf(name string, topic *table.Topic) func([]inbound) {
 	switch {
 	case !table.IsPlainName(name):
 		return nil
@@ -189,7 +189,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]*nats.Msg) {
 	case topic.Log || topic.Level == table.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself
 	}
-	return func(msgs []*nats.Msg) { b.publish(name, msgs) }
+	return func(msgs []inbound) { b.publish(name, msgs) }
 }
 
 // AwaitTopic implements mq.Network.

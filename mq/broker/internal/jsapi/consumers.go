@@ -195,7 +195,7 @@ func (a *API) consumerInfo(ctx context.Context, r *request) (any, error) {
 		return err
 	})
 	if err == nil {
-		info.NumWaiting = a.Waiting(ctx, r.stream)[r.consumer]
+		info.NumWaiting = a.Waiting(r.stream)[r.consumer]
 	}
 	return info, err
 }
@@ -300,7 +300,7 @@ func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 
-	waiting := a.Waiting(ctx, r.stream)
+	waiting := a.Waiting(r.stream)
 	for _, info := range response.Consumers {
 		info.NumWaiting = waiting[info.Name]
 	}

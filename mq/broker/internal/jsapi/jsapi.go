@@ -36,7 +36,7 @@ type Deps struct {
 	// Nodes returns the size of the cluster.
 	Nodes func() int
 	// Waiting returns how many pulls wait for each consumer of a stream.
-	Waiting func(ctx context.Context, stream string) map[string]int
+	Waiting func(stream string) map[string]int
 	// EncodeHeaders returns the headers of a message in the NATS wire format.
 	EncodeHeaders func(*api.Message) []byte
 	// Changed is called after a stream or consumer was changed. It updates subscriptions and permissions,

@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// localClient is a NATS client of this node, to whose inboxes the bridge can write. A nil localClient
+// stands for an unknown sender, and has no inboxes.
+type localClient struct {
+	serverClient
+	addr             string
+	verbose, headers bool // options of CONNECT
+
+	inboxMu  sync.Mutex
+	sids     map[string]string // subscription IDs by inboxKey; nil if subscriptions are not followed
+	keyOfSID map[string]string
+}
+
+func newLocalClient(conn server.ClientAuthentication, addr string) *localClient {
+	options := conn.GetOpts()
+	c := &localClient{serverClient: newServerClient(conn), addr: addr, verbose: options.Verbose, headers: options.Headers}
+	if c.headers { // otherwise the server must remove them from deliveries
+		c.sids, c.keyOfSID = map[string]string{}, map[string]string{}
+	}
+	return c
+}
+
+func (c *localClient) address() string {
+	if c == nil {
+		return ""
+	}
+	return c.addr
+}
+
+// subscribe records a subscription if it is for an inbox.
+func (c *localClient) subscribe(subject, sid string) {
+	c.inboxMu.Lock()
+	defer c.inboxMu.Unlock()
+	if c.sids != nil && c.keyOfSID[sid] == "" && isInbox(subject) && server.IsValidSubject(subject) {
+		c.sids[inboxKey(subject)], c.keyOfSID[sid] = sid, inboxKey(subject)
+	}
+}
+
+// unsubscribe leaves a subscription to the server, which ends it now or counts its remaining messages.
+func (c *localClient) unsubscribe(sid string) {
+	c.inboxMu.Lock()
+	defer c.inboxMu.Unlock()
+	delete(c.sids, c.keyOfSID[sid])
+	delete(c.keyOfSID, sid)
+}
+
+// forgetInboxes leaves all subscriptions to the server.
+func (c *localClient) forgetInboxes() {
+	c.inboxMu.Lock()
+	defer c.inboxMu.Unlock()
+	c.sids, c.keyOfSID = nil, nil
+}
+
+// sidOf returns the ID of the subscription that receives an inbox, or "". The caller holds inboxMu.
+func (c *localClient) sidOf(inbox string) string {
+	if c.isClosed() {
+		return "" // the client may have reconnected with the same inbox
+	}
+	return cmp.Or(c.sids[inbox], c.sids[inbox[:strings.LastIndexByte(inbox, '.')+1]])
+}
+
+func (c *localClient) subscribes(inbox string) bool {
+	if c == nil {
+		return false
+	}
+
+	c.inboxMu.Lock()
+	defer c.inboxMu.Unlock()
+	return c.sidOf(inbox) != ""
+}
+
+// send writes messages to an inbox of the client. It returns false if the server must deliver them.
+func (c *localClient) send(inbox string, deliveries ...delivery) bool {
+	if c == nil {
+		return false
+	}
+
+	// The lock keeps deliveries from following the PONG with which a client confirms its UNSUB.
+	c.inboxMu.Lock()
+	defer c.inboxMu.Unlock()
+	sid := c.sidOf(inbox)
+	if sid == "" {
+		return false
+	}
+
+	buffer := outputBuffers.Get().(*[]byte)
+	defer outputBuffers.Put(buffer)
+	*buffer = (*buffer)[:0]
+	for i := range deliveries {
+		*buffer = deliveries[i].appendTo(*buffer, inbox, sid)
+	}
+	c.write(*buffer, len(deliveries))
+	return true
+}
+
+var outputBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// appendTo appends the delivery as an MSG or HMSG operation of the client protocol.
+func (d *delivery) appendTo(b []byte, inbox, sid string) []byte {
+	if d.headers != nil {
+		b = append(b, 'H')
+	}
+	for _, field := range [...]string{"MSG", cmp.Or(d.subject, inbox), sid, d.ack} {
+		if field != "" {
+			b = append(append(b, field...), ' ')
+		}
+	}
+	if d.headers != nil {
+		b = append(strconv.AppendInt(b, int64(len(d.headers)), 10), ' ')
+	}
+	b = append(strconv.AppendInt(b, int64(len(d.headers)+len(d.data)), 10), "\r\n"...)
+
+	return append(append(append(b, d.headers...), d.data...), "\r\n"...)
+}

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"bytes"
+	"maps"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// handoff passes one connection's publishes to topics, pulls and acknowledgements straight to this node's
+// bridge, which saves their way through the server, a route and an internal client (intake.go). What the
+// server would reject is left to it, so that clients get its errors.
+//
+// A publish that others subscribe to goes through the server as well. So do the connection's later
+// publishes to that topic, because they could overtake it.
+//
+// Only the connection's reading goroutine uses a handoff.
+type handoff struct {
+	broker *Door
+	client *localClient
+	// proxied says that the server gets the input with a delay. Publishes then stay in the input, or they
+	// could miss a subscription that precedes them.
+	proxied bool
+
+	bridge *bridge
+	routed map[string]bool // the topics whose publishes go through the server
+}
+
+// wants reports whether messages for a subject should be offered to take. topic is "" for a pull or an
+// acknowledgement.
+func (h *handoff) wants(subject string) (topic string, wanted bool) {
+	if h.bridge == nil || h.bridge.draining.Load() {
+		h.bridge = h.broker.currentBridge()
+	}
+
+	switch {
+	case h.bridge == nil || isInbox(subject):
+		return "", false
+	case strings.HasPrefix(subject, ackPrefix), strings.HasPrefix(subject, nextPrefix):
+		return "", true
+	case h.proxied:
+		return "", false
+	}
+
+	topic = h.bridge.topicOf(subject)
+	return topic, topic != "" && !h.routed[topic] && h.bridge.service.IsStored(topic)
+}
+
+// take handles a message, or returns false if the server must. It blocks while the message's batcher is
+// full. The server must have processed the connection's earlier operations.
+func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool {
+	if !server.IsValidPublishSubject(subject) || !h.client.mayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
+		return false
+	}
+
+	b := h.bridge
+	if b.draining.Load() || isReservedReply(reply) || bytes.Contains(headers, []byte(server.MsgTraceDest)) ||
+		topic != "" && hasOtherSubscribers(b.subscriptions, subject) {
+		h.route(topic)
+		return false
+	}
+
+	h.client.countInbound()
+	if h.client.verbose {
+		h.client.write([]byte("+OK\r\n"), 0)
+	}
+
+	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
+	if len(headers) > 0 {
+		m.Header, _ = nats.DecodeHeadersMsg(headers) // like nats.Conn, drop a client's malformed headers
+	}
+	b.dispatch(topic, inbound{Msg: m, headerBytes: len(headers), from: h.client}, true /* wait */)
+	return true
+}
+
+// route leaves the connection's publishes to a topic to the server, once its earlier ones are stored.
+func (h *handoff) route(topic string) {
+	if topic == "" {
+		return
+	}
+	h.bridge.batcherOf(topic).flush()
+
+	if n := len(h.routed); n == 0 {
+		h.routed = map[string]bool{}
+	} else if n&(n-1) == 0 { // whenever the set has doubled
+		maps.DeleteFunc(h.routed, func(topic string, _ bool) bool { return !h.bridge.service.IsTopic(topic) })
+	}
+	h.routed[topic] = true
+}
+
+// end leaves all further operations of the connection to the server.
+func (h *handoff) end() {
+	h.client.forgetInboxes()
+	if h.bridge != nil {
+		h.bridge.flushBatchers()
+	}
+}
+
+// isReservedReply reports whether the server may reject a reply subject.
+func isReservedReply(reply string) bool {
+	return strings.HasPrefix(reply, "$") || strings.HasPrefix(reply, rejectedReplyPrefix) || strings.HasPrefix(reply, "_GR_.")
+}
+
+// permissionSubject returns a subject that needs the same permission. All acknowledgements of a consumer
+// get the same one (see subjectsToPull), so that the server finds the result in its cache.
+func permissionSubject(subject string) string {
+	if _, id, isAck := parseAckSubject(subject); isAck {
+		return ackPrefix + "_." + id.stream + "." + id.consumer + "._"
+	}
+	return subject
+}

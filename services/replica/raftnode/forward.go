@@ -171,11 +171,16 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace fu
 		return dst, nil
 	}
 
+	// The follower must learn of the commit before it can respond.
+	if p := n.pipelines.get(callingNode(ctx)); p != nil {
+		p.forwarded.Add(1)
+		defer p.forwarded.Add(-1)
+	}
+
 	start := len(dst)
 	n.proposeForwarded(ctx, cmds, func(res replica.Result, err error) {
 		dst = appendOutcome(dst, res, err)
 	})
-	n.fsm.hints.release(0) // the follower must learn of the commit before it can respond
 
 	// Store a large response for the follower to fetch in chunks.
 	if size := len(dst) - start; size <= responseChunkBytes {

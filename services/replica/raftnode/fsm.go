@@ -19,13 +19,13 @@ import (
 // fsm passes committed entries to the state machine without decoding them. It delivers the results of
 // entries proposed by this node directly to the waiting callers, which saves two goroutine switches.
 type fsm struct {
-	machine *state.Machine
-	snaps   *snapshotStore
-	m       *metrics
-	fail    func(error)
-	hints   *hints
-	halted  atomic.Bool // no further entries are applied
-	replay  replayMarker
+	machine  *state.Machine
+	snaps    *snapshotStore
+	m        *metrics
+	fail     func(error)
+	onCommit func(index uint64) // called before entries up to index are applied
+	halted   atomic.Bool        // no further entries are applied
+	replay   replayMarker
 
 	mu       sync.Mutex
 	inflight map[*byte]*inflightEntry // keyed by the address of the entry's first byte
@@ -59,6 +59,8 @@ func (f *fsm) untrack(entry []byte) {
 
 // ApplyBatch implements raft.BatchingFSM.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
+	f.onCommit(logs[len(logs)-1].Index)
+
 	out := make([]any, len(logs))
 	for i, l := range logs {
 		out[i] = f.Apply(l)
@@ -104,14 +106,7 @@ func (f *fsm) finishProposals(l *raft.Log, results []state.Result) {
 
 	f.mu.Lock()
 	pending := f.inflight[&l.Data[0]]
-	delete(f.inflight, &l.Data[0]) // untrack runs only after the whole ApplyBatch, too late for the check below
-	last := len(f.inflight) == 0
 	f.mu.Unlock()
-
-	// Followers learn of a commit with the next entry. If none is in flight, send them a hint.
-	if pending != nil && last && f.hints != nil {
-		f.hints.announceCommit(l.Index, l.Term)
-	}
 
 	if pending == nil || len(results) != len(pending.batch) || pending.finished.Swap(true) {
 		return

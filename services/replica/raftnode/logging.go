@@ -32,8 +32,8 @@ func slogLevel(l hclog.Level) slog.Level {
 }
 
 // missingPrevLogMessage is raft's warning about a request whose previous entry the follower does not have
-// yet. Hints (hints.go) often cause it, so it is demoted to avoid flooding the log under load. If a
-// follower really lags, the leader logs that.
+// yet. Every request in a pipeline causes it after one was rejected, so it is demoted. If a follower really
+// lags, the leader logs that.
 const missingPrevLogMessage = "failed to get previous log"
 
 // isFirstCatchUp reports whether the log message is about a follower with an empty log, which is normal

@@ -28,7 +28,7 @@ import (
 type logStore struct {
 	beforeWrite  func()                      // test hook that runs before each write
 	onFirstEntry func() error                // called after a write to an empty log, before it is acknowledged
-	onWrite      func(first *raft.Log)       // optional; called when a write has passed all checks and is about to start
+	onWrite      func([]*raft.Log)           // optional; called when a write has passed all checks and is about to start
 	snapshot     func() (index, term uint64) // returns the newest snapshot's position, or zeros
 
 	skipped map[entryID]bool // see skip.go; fixed once the node is open
@@ -264,7 +264,7 @@ func (s *logStore) append(logs []*raft.Log) error {
 	}
 
 	if s.onWrite != nil {
-		s.onWrite(logs[0])
+		s.onWrite(logs)
 	}
 	if s.beforeWrite != nil {
 		s.beforeWrite()

@@ -72,6 +72,7 @@ type Node struct {
 	queue     *group.Queue // commands for the next entry, on the leader
 	forward   *group.Queue // commands to forward, on a follower
 	responses responseStore
+	pipelines *pipelines
 	leader    *leaderView
 	loops     onleader.Set
 
@@ -314,22 +315,8 @@ func (n *Node) setUpTransport() *transport {
 		trans.enableLoopback(n.ctx, n.helpers.Go)
 	}
 
-	trans.early.send, trans.early.run = trans.NetworkTransport.AppendEntries, n.helpers.Go
-	n.logs.onWrite = func(first *raft.Log) {
-		// If earlier entries are still uncommitted, it is better to let raft send them all together.
-		if r := n.raft.Load(); r != nil && first.Type == raft.LogCommand && r.CommitIndex() == first.Index-1 {
-			trans.early.start(first)
-		}
-	}
-
-	n.fsm.hints = newHints(n.ctx, n.helpers.Go, n.id)
-	n.fsm.hints.send, n.fsm.hints.leads = trans.sendHint, n.leads
-	n.fsm.hints.servers = func() []raft.Server {
-		if r := n.raft.Load(); r != nil {
-			return r.GetConfiguration().Configuration().Servers
-		}
-		return nil
-	}
+	n.pipelines, trans.pipelines.node = trans.pipelines, n
+	n.logs.onWrite, n.fsm.onCommit = n.pipelines.noteWrite, n.pipelines.noteCommit
 
 	// raft's main loop does not respond to heartbeats while it installs a snapshot.
 	n.snaps.onInstall = func(installing bool) {

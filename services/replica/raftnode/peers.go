@@ -4,6 +4,9 @@ import (
 	"context"
 	"net"
 
+	"github.com/hashicorp/raft"
+
+	"nekoq/services/auth"
 	"nekoq/services/wire"
 )
 
@@ -19,6 +22,9 @@ type Peers interface {
 	// is returned unchanged.
 	Call(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error)
 }
+
+// callingNode returns the node whose call is being served. The cluster port makes it the principal.
+func callingNode(ctx context.Context) raft.ServerID { return raft.ServerID(auth.FromContext(ctx).Name) }
 
 // The RPC methods of this package, which owns the range 0x0f00-0x0f1f.
 const (

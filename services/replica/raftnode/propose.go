@@ -258,7 +258,6 @@ func (n *Node) runProposer() {
 
 		pending := &inflightEntry{batch: batch}
 		n.fsm.track(entry, pending)
-		n.fsm.hints.noteProposal()
 		start := time.Now()
 		err := n.await(n.raft.Load().Apply(entry, 0))
 		if err == nil {
@@ -289,7 +288,7 @@ func entryError(err error) error {
 	case errors.Is(err, errPartialWrite):
 		return group.Unknown(err)
 	case errs.Has(err, errs.StorageFull), errs.Has(err, errs.Unavailable):
-		// Rejected before anything was written, and therefore before anything was sent (early.go).
+		// Rejected before anything was written, and therefore before anything was sent (pipelines.go).
 		return errs.From(err)
 	default:
 		// ErrLeadershipLost, errors of the log store, shutdown.

@@ -266,7 +266,9 @@ func (n *Node) serveReadIndex(ctx context.Context, req, dst []byte) ([]byte, err
 		return nil, err
 	}
 
-	n.fsm.hints.release(index)
+	if p := n.pipelines.get(callingNode(ctx)); p != nil {
+		p.hint(index)
+	}
 	return binary.BigEndian.AppendUint64(dst, index), nil
 }
 

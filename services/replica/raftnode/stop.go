@@ -47,7 +47,6 @@ func (n *Node) Shutdown(ctx context.Context) error {
 				if err := r.Shutdown().Error(); err != nil {
 					n.log.Warn("Raft shutdown failed", "error", err)
 				}
-				n.fsm.hints.stop()
 			}
 			close(n.raftStopped)
 

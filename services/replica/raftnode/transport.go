@@ -3,9 +3,9 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,17 +14,12 @@ import (
 	"nekoq/services/clock"
 )
 
-// transport wraps hashicorp/raft's network transport. Further changes to its behaviour are in early.go,
-// hints.go, placeholders.go, reachability.go, resend.go and solevoter.go.
+// transport wraps hashicorp/raft's network transport. Further changes to its behaviour are in
+// pipelines.go, placeholders.go, reachability.go, resend.go and solevoter.go.
 //
 // The heartbeat fast path is disabled. It handles heartbeats on the connection's goroutine, where one
 // with a newer term races with raft's main loop (hashicorp/raft issue 695), so that two nodes may commit
 // different entries.
-//
-// Replication is not pipelined: each follower has one request in flight, and the next carries the entries
-// that arrived meanwhile. raft's pipeline can hang for the rest of a term and block the shutdown, because
-// its sender waits for the decoder, which waits for a reader that exited when a follower rejected an
-// entry. Entries are batches already, so no throughput is lost.
 //
 // Requests are limited in bytes, whereas raft only counts entries. The concrete type is embedded to
 // expose RequestPreVote, without which raft disables pre-vote.
@@ -33,9 +28,8 @@ type transport struct {
 	maxBytes          int64
 	maxHeartbeatDelay time.Duration // see alignHeartbeat
 	reachability      *reachability
-	early             *earlySends
-	inbox             chan raft.RPC // all RPCs for raft; nil without enableLoopback
-	leaderHeader      atomic.Pointer[leaderHeader]
+	pipelines         *pipelines
+	inbox             chan raft.RPC          // all RPCs for raft; nil without enableLoopback
 	backtracked       sync.Map               // raft.ServerID → term; see allowBacktrack
 	waitToResend      func(term uint64) bool // Node.waitToResend; nil disables resending
 }
@@ -47,20 +41,28 @@ var (
 )
 
 func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *transport {
-	return &transport{
+	t := &transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:                  &streamLayer{ln: peers.RaftListener(), peers: peers, addr: raftAddr(addr), open: map[net.Conn]struct{}{}},
 			MaxPool:                 4,
-			MaxRPCsInFlight:         1, // no pipelining
+			MaxRPCsInFlight:         2 * maxWindow, // a hint may follow each request
 			Timeout:                 cfg.TransportTimeout,
 			Logger:                  log,
 			MsgpackUseNewTimeFormat: true,
 		}),
 		reachability:      &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
-		early:             newEarlySends(),
 		maxBytes:          cfg.MaxAppendBytes,
 		maxHeartbeatDelay: cfg.LeaderLease / 7,
 	}
+	t.pipelines = newPipelines(t.NetworkTransport)
+	return t
+}
+
+// AppendEntriesPipeline disables raft's own pipelining. It can hang for the rest of a term and block the
+// shutdown, because its sender waits for the decoder, which waits for a reader that exited when a
+// follower rejected an entry.
+func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // SetHeartbeatHandler does nothing, which disables raft's heartbeat fast path.
@@ -98,28 +100,49 @@ func (t *transport) AppendEntries(
 	if refersToPlaceholder(req) {
 		return errTruncatedTail
 	}
+	if len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 {
+		return t.sendHeartbeat(id, target, req, resp)
+	}
+
+	to := raft.Server{ID: id, Address: target}
+	if t.pipelines.respond(to, req, resp) {
+		return nil
+	}
+
 	t.limitBytes(req)
-	t.rememberHeader(req)
-
-	isHeartbeat := len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0
-	if isHeartbeat {
-		t.alignHeartbeat()
+	err := t.sendUntilStored(id, target, req, resp)
+	if err == nil && resp.Success {
+		t.pipelines.start(to, req)
+		return nil
 	}
 
-	var err error
-	if isHeartbeat || !t.early.takeResponse(id, req, resp) {
-		err = t.sendUntilStored(id, target, req, resp)
-	}
-	if !isHeartbeat && err == nil && resp.Success {
-		t.early.noteAccepted(raft.Server{ID: id, Address: target}, req)
-	}
-	switch {
-	case isHeartbeat && err == nil:
-		t.reachability.noteHeartbeat(id)
-	case !isHeartbeat && err != nil:
+	t.pipelines.stop(id)
+	if err != nil {
 		t.reachability.waitUntilReachable(id, req.Term)
 	}
 	return err
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *transport) InstallSnapshot(
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	t.pipelines.stop(id) // the snapshot replaces the log that the pipeline was extending
+	return t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
+}
+
+func (t *transport) sendHeartbeat(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	t.alignHeartbeat()
+	start := time.Now()
+	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
+		return err
+	}
+
+	t.reachability.noteHeartbeat(id)
+	t.pipelines.noteRoundTrip(id, time.Since(start))
+	return nil
 }
 
 // alignHeartbeat delays a heartbeat until the next process-wide tick (clock.UntilBeat), if that is near.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/testkit/faultproxy"
@@ -146,7 +147,11 @@ func newPort(n *network, id string) (*port, error) {
 
 // serve starts accepting connections, and routes peer calls to mux.
 func (p *port) serve(mux *wire.Mux) {
-	p.server = wire.NewServer(mux, wire.ServerOptions{})
+	p.server = wire.NewServer(mux, wire.ServerOptions{
+		Authenticate: func(_ context.Context, _ net.Conn, nodeID []byte) (auth.Principal, error) {
+			return auth.Principal{Name: string(nodeID), Door: "peer"}, nil
+		},
+	})
 	p.net.mu.Lock()
 	p.net.ports[p.id] = p
 	p.net.mu.Unlock()
@@ -265,7 +270,7 @@ func (p *port) handshake(ctx context.Context, id string) (*wire.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.NewConn(ctx, nc, wire.Options{})
+	return wire.NewConn(ctx, nc, wire.Options{Token: []byte(p.id)})
 }
 
 // close closes the port without waiting for calls to complete.

@@ -1,0 +1,132 @@
+package raftnode_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/replica"
+	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
+)
+
+const (
+	roundTrip    = 2 * time.Millisecond
+	farRoundTrip = 40 * time.Millisecond
+	syncTime     = 300 * time.Microsecond
+	commitTime   = roundTrip + syncTime
+)
+
+// zones is a cluster whose nodes are roundTrip apart, except for one follower at farRoundTrip.
+type zones struct {
+	t                 *testing.T
+	leader, near, far *cluster.Member
+}
+
+func newZones(t *testing.T, opts cluster.Options) zones {
+	opts.Memory = true
+	c := cluster.New(t, opts)
+	z := zones{t, c.WaitLeader(), c.Followers()[0], c.Followers()[1]}
+	for _, m := range c.Members {
+		c.Slow(m, roundTrip/2)
+		m.SlowDisk(syncTime)
+	}
+	c.Slow(z.far, farRoundTrip/2)
+
+	// Open all connections, and let heartbeats measure the links.
+	for _, m := range c.Members {
+		z.write(m)()
+		z.read(m, replica.Linearizable)()
+	}
+	time.Sleep(300 * time.Millisecond)
+	return z
+}
+
+func forZones(t *testing.T, test func(t *testing.T, z zones, nodes int)) {
+	for _, nodes := range []int{3, 5} {
+		virtual.Run(t, fmt.Sprint(nodes, " nodes"), func(t *testing.T) { test(t, newZones(t, cluster.Options{Nodes: nodes}), nodes) })
+	}
+}
+
+func (z zones) write(m *cluster.Member) func() {
+	ctx := wait.Context(z.t)
+	return func() { m.Put(ctx, "k", "v") }
+}
+
+func (z zones) read(m *cluster.Member, c replica.Consistency) func() {
+	ctx := wait.Context(z.t)
+	return func() {
+		if _, err := m.Get(ctx, "k", c); err != nil {
+			z.t.Error(err)
+		}
+	}
+}
+
+// slowest calls op count times, each after a pause, and returns its longest duration.
+func slowest(count int, pause time.Duration, op func()) (longest time.Duration) {
+	for range count {
+		time.Sleep(pause)
+		start := time.Now()
+		op()
+		longest = max(longest, time.Since(start))
+	}
+	return longest
+}
+
+// repeat calls op in a loop until stop is called.
+func repeat(callers int, op func()) (stop func()) {
+	var running sync.WaitGroup
+	done := make(chan struct{})
+	for range callers {
+		running.Go(func() {
+			for {
+				select {
+				case <-done:
+					return
+				default:
+					op()
+				}
+			}
+		})
+	}
+	return func() {
+		close(done)
+		running.Wait()
+	}
+}
+
+// The pauses make writes meet hints, heartbeats and raft's empty requests.
+func TestLoneWriteTakesOneRoundTripAndOneSync(t *testing.T) {
+	forZones(t, func(t *testing.T, z zones, _ int) {
+		for _, pause := range []time.Duration{0, time.Millisecond, 3 * time.Millisecond, 250 * time.Millisecond} {
+			require.Equal(t, commitTime, slowest(8, pause, z.write(z.leader)), "on the leader, every %s", pause)
+			require.Equal(t, roundTrip+commitTime, slowest(8, pause, z.write(z.near)), "on a follower, every %s", pause)
+		}
+	})
+}
+
+func TestWriteDoesNotWaitForTheEntryInFlight(t *testing.T) {
+	forZones(t, func(t *testing.T, z zones, _ int) {
+		defer repeat(1, z.write(z.leader))()
+
+		// It may meet the other writer's sync, when it is written and when it is committed.
+		const most = commitTime + 2*syncTime
+		require.LessOrEqual(t, slowest(20, 700*time.Microsecond, z.write(z.leader)), most)
+		require.LessOrEqual(t, slowest(3, time.Millisecond, z.write(z.far)), farRoundTrip+most+roundTrip)
+	})
+}
+
+func TestFarFollowerDelaysNoRead(t *testing.T) {
+	forZones(t, func(t *testing.T, z zones, nodes int) {
+		defer repeat(1, z.write(z.leader))()
+
+		require.Equal(t, roundTrip, slowest(10, time.Millisecond, z.read(z.leader, replica.Linearizable)))
+		require.Zero(t, slowest(10, time.Millisecond, z.read(z.leader, replica.Recent)))
+		require.LessOrEqual(t, slowest(10, time.Millisecond, z.read(z.near, replica.Recent)), roundTrip+syncTime)
+		require.LessOrEqual(t, slowest(10, time.Millisecond, z.read(z.near, replica.Linearizable)), 2*roundTrip+syncTime)
+	})
+}

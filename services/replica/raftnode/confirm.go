@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,20 @@ func (n *Node) confirmAsSoleVoter() (index uint64, ok bool) {
 		return 0, false
 	}
 	return index, n.voterSet(term).sole() && n.leads(term)
+}
+
+// confirmWithCaller is the fast path of confirmLeadership for the reads of a follower that makes a
+// majority together with this node. The follower took callerTerm after it closed its batch of reads, so
+// its request is already the confirmation that a round would ask it for.
+func (n *Node) confirmWithCaller(caller string, callerTerm uint64) (index uint64, ok bool) {
+	index, term, err := n.readIndex()
+	if err != nil || term != callerTerm {
+		return 0, false
+	}
+
+	set := n.voterSet(term)
+	isMajority := len(set.ids) <= 3 && set.self && caller != n.id && slices.Contains(set.ids, caller)
+	return index, isMajority && n.leads(term)
 }
 
 // leads reports whether this node is currently the leader of term.

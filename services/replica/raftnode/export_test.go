@@ -16,3 +16,9 @@ func (n *Node) ServeForwarded(ctx context.Context, cmds []command.Command, repor
 	}
 	return err
 }
+
+// ConfirmsWith reports whether a read index request from caller needs no round.
+func (n *Node) ConfirmsWith(caller string, term uint64) bool {
+	_, ok := n.confirmWithCaller(caller, term)
+	return ok
+}

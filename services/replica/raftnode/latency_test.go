@@ -127,6 +127,22 @@ func TestFarFollowerDelaysNoRead(t *testing.T) {
 		require.Equal(t, roundTrip, slowest(10, time.Millisecond, z.read(z.leader, replica.Linearizable)))
 		require.Zero(t, slowest(10, time.Millisecond, z.read(z.leader, replica.Recent)))
 		require.LessOrEqual(t, slowest(10, time.Millisecond, z.read(z.near, replica.Recent)), roundTrip+syncTime)
-		require.LessOrEqual(t, slowest(10, time.Millisecond, z.read(z.near, replica.Linearizable)), 2*roundTrip+syncTime)
+
+		// Among three voters, the follower and the leader are a majority.
+		want := map[int]time.Duration{3: roundTrip, 5: 2 * roundTrip}[nodes]
+		require.InDelta(t, want, slowest(10, time.Millisecond, z.read(z.near, replica.Linearizable)), float64(syncTime))
+	})
+}
+
+func TestOnlyAVoterOfTheSameTermConfirmsItsOwnRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		leader, voter := c.WaitLeader(), c.Followers()[0].ID
+		_, term := leader.Replica.Leader()
+
+		require.True(t, leader.Replica.ConfirmsWith(voter, term))
+		require.False(t, leader.Replica.ConfirmsWith(voter, term+1))
+		require.False(t, leader.Replica.ConfirmsWith("no voter", term))
+		require.False(t, leader.Replica.ConfirmsWith(leader.ID, term))
 	})
 }

@@ -223,8 +223,11 @@ func (n *Node) readIndex() (index, term uint64, err error) {
 // recentIndexRequest is the body of MethodReadIndex for a Recent read.
 var recentIndexRequest = []byte{1}
 
-// fetchLinearizableIndex runs one read round on a follower.
-func (n *Node) fetchLinearizableIndex() (uint64, error) { return n.fetchReadIndex(nil) }
+// fetchLinearizableIndex runs one read round on a follower. The request holds this node's term (8 bytes),
+// which older leaders ignore.
+func (n *Node) fetchLinearizableIndex() (uint64, error) {
+	return n.fetchReadIndex(binary.BigEndian.AppendUint64(nil, n.raft.Load().CurrentTerm()))
+}
 
 func (n *Node) fetchRecentIndex() (uint64, error) { return n.fetchReadIndex(recentIndexRequest) }
 
@@ -253,12 +256,7 @@ func (n *Node) serveReadIndex(ctx context.Context, req, dst []byte) ([]byte, err
 		return nil, errs.New(errs.NoLeader, "node %s is not the leader", n.id)
 	}
 
-	c := replica.Linearizable
-	if bytes.Equal(req, recentIndexRequest) {
-		c = replica.Recent
-	}
-
-	index, err := n.leaderIndex(ctx, c)
+	index, err := n.indexForFollower(ctx, req)
 	if errors.Is(err, errNotAccepted) {
 		return nil, errs.New(errs.NoLeader, "node %s is not ready to serve as the leader yet", n.id)
 	}
@@ -270,6 +268,20 @@ func (n *Node) serveReadIndex(ctx context.Context, req, dst []byte) ([]byte, err
 		p.hint(index)
 	}
 	return binary.BigEndian.AppendUint64(dst, index), nil
+}
+
+// indexForFollower returns the index that the reads behind a MethodReadIndex request must wait for.
+func (n *Node) indexForFollower(ctx context.Context, req []byte) (uint64, error) {
+	if bytes.Equal(req, recentIndexRequest) {
+		return n.leaderIndex(ctx, replica.Recent)
+	}
+
+	if len(req) == 8 {
+		if index, ok := n.confirmWithCaller(string(callingNode(ctx)), binary.BigEndian.Uint64(req)); ok {
+			return index, nil
+		}
+	}
+	return n.leaderIndex(ctx, replica.Linearizable)
 }
 
 var _ = []wire.Unary{(*Node)(nil).serveConfirmTerm, (*Node)(nil).serveReadIndex, (*Node)(nil).serveForward}

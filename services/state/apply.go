@@ -74,6 +74,10 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 	return results, nil
 }
 
+// LastWork returns the bytes that each command of the last applied entry spent, as counted for
+// CommandBudget. Only the goroutine that calls ApplyEntry may call it.
+func (m *Machine) LastWork() []int64 { return m.work }
+
 // applyBatch applies entry to the active overlay. The caller holds mu.
 func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result, err error) {
 	g := m.acquireGeneration() // pins the flushing overlay and the file's transaction against concurrent commits
@@ -99,7 +103,7 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 	if err != nil {
 		return nil, err
 	}
-	results = make([]Result, 0, n)
+	results, m.work = make([]Result, 0, n), make([]int64, n)
 	start := m.tx.meter.total
 	err = command.ParseBatch(entry, func(cmd *command.Command) error {
 		if m.tx.entryFull(start) {
@@ -108,7 +112,9 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 		}
 
 		current = cmd
+		before := m.tx.meter.total
 		r, err := m.applyCommand(cmd)
+		m.work[len(results)] = m.tx.meter.total - before
 		results = append(results, r)
 		return err
 	})

@@ -116,6 +116,7 @@ type Machine struct {
 	check            *contentCheck // the most recently started check
 	pendingCheck     *contentCheck // requested by a command of the current entry
 	partiallyApplied bool          // an entry failed halfway, so the apply state must not be published
+	work             []int64       // see LastWork
 	dirtyTables      []bool        // by slot: has writes that Written does not report yet
 
 	appliedVersion atomic.Uint32 // version, for readers that do not hold mu

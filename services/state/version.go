@@ -73,6 +73,20 @@ func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) 
 	return nil
 }
 
+// ServiceOf returns the start of the range of kinds that cmd belongs to; see command.Kind. It looks
+// through guards and idempotency keys. A transaction belongs to the service of its first step.
+func (m *Machine) ServiceOf(cmd *command.Command) command.Kind {
+	step := Step{cmd.Kind, cmd.Payload}
+	for h := m.reg.kinds[step.Kind]; h != nil; h = m.reg.kinds[step.Kind] {
+		nested, err := h.nestedCommands(step.Payload)
+		if err != nil || len(nested) == 0 {
+			break
+		}
+		step = nested[0]
+	}
+	return step.Kind &^ 0xff
+}
+
 // nestedCommands returns the commands under a guard, under an idempotency key, or in a transaction.
 func (h *kind) nestedCommands(payload []byte) ([]Step, error) {
 	switch {

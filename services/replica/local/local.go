@@ -30,8 +30,8 @@ const Term = 1
 
 // Config bounds the queue of waiting commands.
 type Config struct {
-	MaxPending      int   `koanf:"max_pending_commands" doc:"Maximum number of commands waiting to be written; more are rejected with too_many_requests."`
-	MaxPendingBytes int64 `koanf:"max_pending_bytes" doc:"Maximum total size of commands waiting to be written, in bytes; more are rejected with too_many_requests."`
+	MaxPending      int   `koanf:"max_pending_commands" doc:"Maximum number of commands waiting to be written; more are rejected with too_many_requests, unless their service holds less than a sixteenth of it."`
+	MaxPendingBytes int64 `koanf:"max_pending_bytes" doc:"Maximum total size of commands waiting to be written, in bytes; more are rejected with too_many_requests, unless their service holds less than a sixteenth of it."`
 }
 
 // DefaultConfig returns limits that suit about ten thousand concurrent clients.
@@ -83,7 +83,9 @@ func New(opts Options) (*Replica, error) {
 	}
 	return &Replica{
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
-		queue:   group.New(opts.Config.MaxPending, opts.Config.MaxPendingBytes, 0),
+		queue: group.New(group.Options{
+			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1, Service: opts.Machine.ServiceOf,
+		}),
 		metrics: m,
 		stopped: make(chan struct{}), failed: make(chan struct{}),
 	}, nil
@@ -151,17 +153,11 @@ func (r *Replica) Err() error {
 // runWriter applies batches of queued commands until the queue is closed or the state machine halts.
 func (r *Replica) runWriter() {
 	defer close(r.stopped)
-	var (
-		batcher group.Batcher
-		batch   []*group.Proposal
-		entry   []byte
-		ok      bool
-	)
 	now := func() int64 { return r.clock.Now().UnixNano() }
 
 	for {
-		batch, entry, ok = batcher.Take(r.queue, batch, now)
-		if !ok {
+		batch := r.queue.Take(now)
+		if batch == nil {
 			return
 		}
 
@@ -171,9 +167,9 @@ func (r *Replica) runWriter() {
 		index, _ := r.machine.Applied()
 		index++
 		start := time.Now()
-		results, err := r.machine.ApplyEntry(index, Term, entry)
-		if err == nil && len(results) != len(batch) {
-			err = errs.New(errs.Internal, "%d results for %d commands", len(results), len(batch))
+		results, err := r.machine.ApplyEntry(index, Term, batch.Data)
+		if err == nil && len(results) != batch.Len() {
+			err = errs.New(errs.Internal, "%d results for %d commands", len(results), batch.Len())
 		}
 
 		if err != nil {
@@ -183,17 +179,21 @@ func (r *Replica) runWriter() {
 			continue
 		}
 
-		r.metrics.commands.Observe(float64(len(batch)))
+		r.metrics.commands.Observe(float64(batch.Len()))
 		r.metrics.commit.Observe(time.Since(start).Seconds())
-		for i, p := range batch {
-			p.Finish(ResultOf(index, &results[i]))
+
+		outcomes := make([]group.Outcome, len(results))
+		for i := range results {
+			res, err := ResultOf(index, &results[i])
+			outcomes[i] = group.Outcome{Result: res, Err: err, Work: r.machine.LastWork()[i]}
 		}
+		batch.Finish(outcomes)
 	}
 }
 
 // failBatch fails every proposal of a batch that could not be applied. It reports whether the state
 // machine is still usable.
-func (r *Replica) failBatch(batch []*group.Proposal, err error) bool {
+func (r *Replica) failBatch(batch *group.Batch, err error) bool {
 	alive := true
 	select {
 	case <-r.machine.Done():
@@ -208,9 +208,7 @@ func (r *Replica) failBatch(batch []*group.Proposal, err error) bool {
 		r.log.Error("the state machine has halted", "error", err)
 		batchErr = group.Unknown(err)
 	}
-	for _, p := range batch {
-		p.Finish(replica.Result{}, batchErr)
-	}
+	batch.Fail(batchErr)
 
 	if !alive {
 		r.fail(err)
@@ -250,8 +248,7 @@ func ResultOf(index uint64, s *state.Result) (replica.Result, error) {
 
 // Propose implements replica.Proposer.
 func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
-	res, _, err := r.queue.Do(ctx, &cmd)
-	return res, err
+	return r.queue.Do(ctx, &cmd)
 }
 
 // Current implements replica.Viewer.

@@ -16,9 +16,9 @@ type Config struct {
 	MaxAppendEntries   int           `koanf:"max_append_entries" doc:"Maximum number of log entries in one message to a follower, 1 to 1024."`
 	MaxAppendBytes     int64         `koanf:"max_append_bytes" doc:"Maximum size of the log entries in one message to a follower, in bytes. A single larger entry is sent alone."`
 	MaxInflight        int           `koanf:"max_inflight_entries" doc:"Maximum number of log entries that the leader has in flight, 1 to 16. Further commands wait and are batched into the next entry."`
-	EntryWait          time.Duration `koanf:"entry_wait" doc:"Maximum time that commands wait to be batched into the next log entry, 0 to 1s. Applies while an entry with several commands is in flight and fewer than 64 are waiting. 0 disables the wait."`
-	MaxPending         int           `koanf:"max_pending_commands" doc:"Maximum number of commands waiting for a log entry; more are rejected with too_many_requests."`
-	MaxPendingBytes    int64         `koanf:"max_pending_bytes" doc:"Maximum total size of commands waiting for a log entry, in bytes; more are rejected with too_many_requests."`
+	EntryWait          time.Duration `koanf:"entry_wait" doc:"Maximum time that commands wait to be batched into the next log entry, 0 to 1s. The wait adapts to the load, and applies only to a service with at least three concurrent writes. 0 disables the wait."`
+	MaxPending         int           `koanf:"max_pending_commands" doc:"Maximum number of commands waiting for a log entry; more are rejected with too_many_requests, unless their service holds less than a sixteenth of it."`
+	MaxPendingBytes    int64         `koanf:"max_pending_bytes" doc:"Maximum total size of commands waiting for a log entry, in bytes; more are rejected with too_many_requests, unless their service holds less than a sixteenth of it."`
 	LeaderPatience     time.Duration `koanf:"leader_patience" doc:"How long a request without an earlier deadline waits for a leader before it fails with no_leader."`
 	CacheBytes         int64         `koanf:"log_cache_bytes" doc:"Size of the in-memory cache of recent log entries for followers, in bytes."`
 	SegmentBytes       int64         `koanf:"wal_segment_bytes" doc:"Size of each preallocated segment file of the wal log store, in bytes."`
@@ -43,8 +43,7 @@ const (
 //
 // raft-wal is the default log store because an append costs a third less CPU than a bbolt commit, and its
 // latency varies less. Four entries in flight measured best; eight gained nothing. An entry costs each
-// node about 20 thread switches regardless of its size, so EntryWait lets small entries fill. It doubles
-// their size at 64 clients, and never delays the commands of one or two clients.
+// node about 20 thread switches regardless of its size, so EntryWait lets small entries fill.
 func DefaultConfig() Config {
 	return Config{
 		LogStore:           LogStoreWAL,

@@ -35,36 +35,28 @@ const maxForwardsInFlight = 4
 
 // runForward sends queued commands to the leader in batches until the queue is closed.
 func (n *Node) runForward() {
-	var (
-		batcher group.Batcher
-		batch   []*group.Proposal
-		frame   []byte
-		ok      bool
-	)
 	for {
-		batch, frame, ok = batcher.Take(n.forward, batch, func() int64 { return 0 })
-		if !ok {
+		batch := n.forward.Take(func() int64 { return 0 })
+		if batch == nil {
 			return
 		}
 
-		n.m.forwarded.Add(float64(len(batch)))
+		n.m.forwarded.Add(float64(batch.Len()))
 
-		leader, resp, err := n.callLeader(MethodForward, frame)
+		leader, resp, err := n.callLeader(MethodForward, batch.Data)
 		switch {
 		case err == nil:
 			if resp, err = n.fetchFullResponse(leader, resp); err == nil {
 				err = finishAll(batch, resp, n.awaitLocalApply)
 			}
-		case len(batch) == 1 && len(frame) > command.MaxBatchBytes && errs.Has(err, errs.TooLarge):
+		case batch.Len() == 1 && len(batch.Data) > command.MaxBatchBytes && errs.Has(err, errs.TooLarge):
 			// The command itself exceeds the frame limit, since large responses are chunked. Keep the error.
 		default:
 			err = classifyCallError(err)
 		}
 
 		if err != nil {
-			for _, p := range batch {
-				p.Finish(replica.Result{}, err)
-			}
+			batch.Fail(err)
 		}
 	}
 }
@@ -227,31 +219,27 @@ func appendBytes[T ~string | ~[]byte](dst []byte, s T) []byte {
 // finishAll decodes the leader's response, calls await with the highest index in it, and finishes each
 // proposal. An error from await replaces successful outcomes only; rejections are final. If finishAll
 // returns an error, it has finished no proposal.
-func finishAll(batch []*group.Proposal, resp []byte, await func(index uint64) error) error {
-	type outcome struct {
-		res replica.Result
-		err error
-	}
-
-	outs := make([]outcome, len(batch))
+func finishAll(batch *group.Batch, resp []byte, await func(index uint64) error) error {
+	outs := make([]group.Outcome, batch.Len())
 	r := outcomeReader{record.NewReader(resp)}
 	last := uint64(0)
 	for i := range outs {
-		outs[i].res, outs[i].err = r.next()
-		last = max(last, outs[i].res.Index)
+		outs[i].Result, outs[i].Err = r.next()
+		last = max(last, outs[i].Result.Index)
 	}
 	if r.Failed() || r.Len() > 0 {
-		return group.Unknown(fmt.Errorf("the leader's response to %d commands cannot be decoded", len(batch)))
+		return group.Unknown(fmt.Errorf("the leader's response to %d commands cannot be decoded", batch.Len()))
 	}
 
-	awaitErr := await(last)
-
-	for i, p := range batch {
-		if awaitErr != nil && outs[i].err == nil {
-			outs[i] = outcome{err: awaitErr}
+	if err := await(last); err != nil {
+		for i := range outs {
+			if outs[i].Err == nil {
+				outs[i] = group.Outcome{Err: err}
+			}
 		}
-		p.Finish(outs[i].res, outs[i].err)
 	}
+
+	batch.Finish(outs)
 	return nil
 }
 

@@ -46,7 +46,7 @@ func TestCallErrorsSayWhetherSomethingWasSent(t *testing.T) {
 			require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err))
 		}
 	}
-	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(finishAll(make([]*group.Proposal, 1), []byte{9}, nil)))
+	require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(finishAll(new(group.Batch), []byte{9}, nil)))
 }
 
 // The error of a retry never hides that an earlier attempt may have been applied.

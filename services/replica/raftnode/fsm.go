@@ -28,14 +28,7 @@ type fsm struct {
 	replay   replayMarker
 
 	mu       sync.Mutex
-	inflight map[*byte]*inflightEntry // keyed by the address of the entry's first byte
-}
-
-// inflightEntry is an entry that this node has proposed but not yet applied. The goroutine that sets
-// finished must finish its proposals.
-type inflightEntry struct {
-	batch    []*group.Proposal
-	finished atomic.Bool
+	inflight map[*byte]*group.Batch // proposed by this node; keyed by the address of the entry's first byte
 }
 
 var (
@@ -45,15 +38,15 @@ var (
 
 var errHalted = errors.New("the state machine has halted")
 
-func (f *fsm) track(entry []byte, pending *inflightEntry) {
+func (f *fsm) track(batch *group.Batch) {
 	f.mu.Lock()
-	f.inflight[&entry[0]] = pending
+	f.inflight[&batch.Data[0]] = batch
 	f.mu.Unlock()
 }
 
-func (f *fsm) untrack(entry []byte) {
+func (f *fsm) untrack(batch *group.Batch) {
 	f.mu.Lock()
-	delete(f.inflight, &entry[0])
+	delete(f.inflight, &batch.Data[0])
 	f.mu.Unlock()
 }
 
@@ -105,20 +98,21 @@ func (f *fsm) finishProposals(l *raft.Log, results []state.Result) {
 	}
 
 	f.mu.Lock()
-	pending := f.inflight[&l.Data[0]]
+	batch := f.inflight[&l.Data[0]]
 	f.mu.Unlock()
 
-	if pending == nil || len(results) != len(pending.batch) || pending.finished.Swap(true) {
+	if batch == nil || len(results) != batch.Len() {
 		return
 	}
 
-	for i, p := range pending.batch {
-		if r := &results[i]; r.Err != nil {
-			p.Finish(replica.Result{Index: l.Index}, r.Err)
-		} else {
-			p.Finish(replica.Result{Index: l.Index, Revision: r.Revision, Changed: r.Changed, Data: r.Data}, nil)
+	outcomes := make([]group.Outcome, len(results))
+	for i, r := range results {
+		outcomes[i] = group.Outcome{Result: replica.Result{Index: l.Index}, Err: r.Err, Work: f.machine.LastWork()[i]}
+		if r.Err == nil {
+			outcomes[i].Result = replica.Result{Index: l.Index, Revision: r.Revision, Changed: r.Changed, Data: r.Data}
 		}
 	}
+	batch.Finish(outcomes)
 }
 
 // StoreConfiguration implements raft.ConfigurationStore. Because fsm is a BatchingFSM, raft normally

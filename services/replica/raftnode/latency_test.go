@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/command"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -131,6 +133,34 @@ func TestFarFollowerDelaysNoRead(t *testing.T) {
 		// Among three voters, the follower and the leader are a majority.
 		want := map[int]time.Duration{3: roundTrip, 5: 2 * roundTrip}[nodes]
 		require.InDelta(t, want, slowest(10, time.Millisecond, z.read(z.near, replica.Linearizable)), float64(syncTime))
+	})
+}
+
+// The flood's commands are small, and only applying them shows their cost.
+func TestFloodOfAnotherServiceAtMostTriplesAWrite(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const kindBulk, kindGuard command.Kind = 0x7e00, 0x7ff8 // the guard is in the range of the writes
+		z := newZones(t, cluster.Options{
+			State: state.Config{FlushInterval: time.Hour}, // a flush would wait for the lock of the sleeping applier
+			Register: func(reg *state.Registry) {
+				reg.HandleGuard(kindGuard, "test.guard", 1, func(*state.Tx, []byte) error { return nil })
+				reg.Handle(kindBulk, "test.bulk", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
+					tx.Spend(64 << 10)
+					time.Sleep(300 * time.Microsecond)
+					return nil, nil
+				})
+			},
+		})
+
+		ctx, bulk := wait.Context(t), (&command.Guard{Kind: kindGuard}).Over(command.Command{Kind: kindBulk})
+		defer time.Sleep(2 * farRoundTrip) // until the far follower has applied the flood
+		for _, m := range []*cluster.Member{z.leader, z.near} {
+			defer repeat(100, func() { _, _ = m.Replica.Propose(ctx, bulk) })()
+		}
+		time.Sleep(150 * time.Millisecond)
+
+		require.LessOrEqual(t, slowest(10, time.Millisecond, z.write(z.leader)), 3*commitTime)
+		require.LessOrEqual(t, slowest(10, time.Millisecond, z.write(z.near)), 3*(roundTrip+commitTime))
 	})
 }
 

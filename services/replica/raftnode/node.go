@@ -119,12 +119,11 @@ func New(opts Options) (*Node, error) {
 		id: opts.NodeID, addr: opts.Addr, dir: dir, cfg: opts.Config,
 		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger,
 		hclog: &hclogger{log: opts.Logger}, m: newMetrics(),
-		queue:    group.New(opts.Config.MaxPending, opts.Config.MaxPendingBytes, opts.Config.EntryWait),
-		forward:  group.New(opts.Config.MaxPending, opts.Config.MaxPendingBytes, opts.Config.EntryWait),
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
 		unregister: func() {},
 	}
 
+	n.queue, n.forward = newQueues(opts.Config, opts.Machine)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.leader = newLeaderView(n.ctx)
 	n.confirmers.peers = map[string]*confirmer{}
@@ -158,6 +157,18 @@ func New(opts Options) (*Node, error) {
 	}
 
 	return n, nil
+}
+
+// newQueues returns the queues of the commands for the log and of those for the leader.
+func newQueues(cfg Config, machine *state.Machine) (log, forward *group.Queue) {
+	opts := group.Options{
+		MaxCount: cfg.MaxPending, MaxBytes: cfg.MaxPendingBytes, MaxDelay: cfg.EntryWait, Slots: cfg.MaxInflight, Service: machine.ServiceOf,
+	}
+	log = group.New(opts)
+
+	// The leader responds to a batch as a whole, so a service must not share one with a busier service.
+	opts.Slots, opts.Separate = maxForwardsInFlight, true
+	return log, group.New(opts)
 }
 
 // Register adds this package's RPC handlers to the mux of the cluster port.

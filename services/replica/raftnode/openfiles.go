@@ -11,6 +11,7 @@ import (
 
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
+	"nekoq/services/replica/internal/group"
 )
 
 // openFiles opens the vote file, the snapshot record and the log, and checks that they are consistent.
@@ -27,7 +28,7 @@ func (n *Node) openFiles() (err error) {
 		return err
 	}
 
-	n.fsm = &fsm{machine: n.machine, snaps: n.snaps, m: n.m, fail: n.fail, inflight: map[*byte]*inflightEntry{}}
+	n.fsm = &fsm{machine: n.machine, snaps: n.snaps, m: n.m, fail: n.fail, inflight: map[*byte]*group.Batch{}}
 	engine, err := n.findLog()
 	if err != nil {
 		return err

@@ -205,7 +205,7 @@ func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.R
 			"node %s is out of disk space and lags behind the others; nothing was written: try another node", n.id).Wrap(storageErr)
 	}
 
-	res, _, err := n.forward.Do(ctx, cmd)
+	res, err := n.forward.Do(ctx, cmd)
 	if errs.Has(err, errs.StorageFull) && replica.IsEssential(ctx) { // the rejected attempt wrote nothing
 		return n.forwardEssential(ctx, cmd)
 	}
@@ -223,8 +223,7 @@ func (n *Node) proposeAsLeader(ctx context.Context, cmd *command.Command) (repli
 		return replica.Result{}, err
 	}
 
-	res, _, err := n.queue.Do(ctx, cmd)
-	return res, err
+	return n.queue.Do(ctx, cmd)
 }
 
 // checkWritable returns an error if free space is below the reserve or the state cannot be written.
@@ -239,41 +238,26 @@ func (n *Node) checkWritable() error {
 // Config.MaxInflight of these goroutines run concurrently. While all of them are waiting for raft,
 // commands accumulate for the next entry.
 func (n *Node) runProposer() {
-	var (
-		batcher group.Batcher
-		batch   []*group.Proposal
-		entry   []byte
-		ok      bool
-	)
-
 	now := func() int64 { return n.clock.Now().UnixNano() }
 	for {
-		batch, entry, ok = batcher.Take(n.queue, batch, now)
-		if !ok {
+		batch := n.queue.Take(now)
+		if batch == nil {
 			return
 		}
 
-		n.m.perEntry.Observe(float64(len(batch)))
+		n.m.perEntry.Observe(float64(batch.Len()))
 		n.m.entries.Inc()
 
-		pending := &inflightEntry{batch: batch}
-		n.fsm.track(entry, pending)
+		n.fsm.track(batch)
 		start := time.Now()
-		err := n.await(n.raft.Load().Apply(entry, 0))
+		err := n.await(n.raft.Load().Apply(batch.Data, 0))
 		if err == nil {
 			n.m.commit.Observe(time.Since(start).Seconds())
 		}
-		n.fsm.untrack(entry)
+		n.fsm.untrack(batch)
 
-		if pending.finished.Swap(true) {
-			// fsm finishes the proposals and may still be reading the slice, so do not reuse it.
-			batch = nil
-			continue
-		}
-
-		err = entryError(err)
-		for _, p := range batch {
-			p.Finish(replica.Result{}, err)
+		if !batch.Finished() { // fsm finishes the batches that it applies
+			batch.Fail(entryError(err))
 		}
 	}
 }

@@ -1,7 +1,8 @@
 // Package group implements group commit: proposals wait in a bounded queue, and those that are waiting
-// share the next log entry.
+// share the next batch, which becomes a log entry or a request to the leader. schedule.go decides when a
+// batch leaves and what it holds.
 //
-// A proposal passes atomically from its caller to the goroutine that builds entries. A caller whose
+// A proposal passes atomically from its caller to the goroutine that builds batches. A caller whose
 // deadline expires therefore knows for certain whether its command was withdrawn or is in flight. A Queue
 // is safe for concurrent use.
 package group
@@ -29,90 +30,68 @@ const (
 	abandoned              // withdrawn by the caller
 )
 
-// Proposal is a command that is queued or in flight.
-type Proposal struct {
-	Cmd     command.Command
-	size    int
+// proposal is a command that is queued or in flight.
+type proposal struct {
+	cmd     command.Command
+	size    int64
+	service command.Kind
+	lane    *lane
+	next    *proposal // in its lane
+	cost    int64     // estimated when it is taken
 	state   atomic.Int32
-	batcher *Batcher
+	batch   *Batch
 	done    chan struct{}
-	res     replica.Result
-	err     error
+	outcome Outcome
 }
 
-// Finish delivers the outcome to the proposer. It must be called exactly once for each proposal that Take returned.
-func (p *Proposal) Finish(res replica.Result, err error) {
-	p.res, p.err = res, err
+func (p *proposal) finish(o Outcome) {
+	p.outcome = o
 	p.done <- struct{}{}
 }
 
+// Options holds the arguments of New.
+type Options struct {
+	// MaxCount and MaxBytes limit the waiting commands. See also reserveShare.
+	MaxCount int
+	MaxBytes int64
+	// MaxDelay limits how long a command waits for a fuller batch.
+	MaxDelay time.Duration
+	// Slots is the number of goroutines that call Take, each of which has one batch in flight at a time.
+	Slots int
+	// Service returns the same value for all commands of one service.
+	Service func(*command.Command) command.Kind
+	// Separate gives each service its own batches.
+	Separate bool
+}
+
+// reserveShare is the part of the queue's limits that a service may use even if others have filled the queue.
+const reserveShare = 16
+
 // Queue holds the waiting proposals.
 type Queue struct {
-	maxCount int
-	maxBytes int64
-	maxDelay time.Duration
-	pool     sync.Pool // of *Proposal; not global, because a channel cannot leave its synctest bubble
+	opts Options
+	pool sync.Pool // of *proposal; not global, because a channel cannot leave its synctest bubble
 
-	mu           sync.Mutex
-	cond         sync.Cond
-	items        []*Proposal // ring buffer
-	head         int
-	count        int
-	bytes        int64
-	closeErr     error
-	inflight     int         // entries whose batchers have not called Take again
-	lastBatchLen int         // number of commands in the last entry
-	delayExpired bool        // the queued commands have waited for maxDelay
-	timer        *time.Timer // sets delayExpired
-	armed        bool
+	mu       sync.Mutex
+	cond     sync.Cond
+	lanes    []*lane // the lane that was served least recently comes first
+	count    int
+	bytes    int64
+	closeErr error
+	inflight int // unfinished batches
+	latency  latency
+	timer    *time.Timer // ends the wait for a fuller batch
+	timerDue time.Time   // zero if the timer is not running
 }
 
-const (
-	// While an entry is in flight, the next one is released early once this many commands or bytes are queued.
-	flushCommands = 64
-	flushBytes    = 64 << 10
-	// Commands are not delayed if the last entry had fewer than minBatchForDelay: two alternating clients
-	// would only wait for each other.
-	minBatchForDelay = 2
-)
-
-// New returns a queue that holds at most maxCount commands and maxBytes bytes. While an entry is in
-// flight, a small batch waits up to maxDelay for it to complete. An entry costs much more than a command,
-// and more commands arrive during the wait.
-func New(maxCount int, maxBytes int64, maxDelay time.Duration) *Queue {
-	q := &Queue{maxCount: maxCount, maxBytes: maxBytes, maxDelay: maxDelay, items: make([]*Proposal, 64)}
+// New returns an empty queue.
+func New(opts Options) *Queue {
+	q := &Queue{opts: opts}
 	q.cond.L = &q.mu
-	q.pool.New = func() any { return &Proposal{done: make(chan struct{}, 1)} }
+	q.pool.New = func() any { return &proposal{done: make(chan struct{}, 1)} }
+	q.timer = time.AfterFunc(time.Hour, q.onTimer)
+	q.timer.Stop()
 	return q
-}
-
-// wakeLocked wakes a batcher if a batch is ready. If commands are being delayed, it arms the timer that releases them.
-func (q *Queue) wakeLocked() {
-	switch {
-	case q.readyLocked():
-		q.cond.Signal()
-	case q.count > 0 && !q.armed:
-		q.armed = true
-		if q.timer == nil {
-			q.timer = time.AfterFunc(q.maxDelay, q.onDelayExpired)
-		} else {
-			q.timer.Reset(q.maxDelay)
-		}
-	}
-}
-
-// readyLocked reports whether the queued commands should be taken now.
-func (q *Queue) readyLocked() bool {
-	return q.count > 0 && (q.inflight == 0 || q.lastBatchLen < minBatchForDelay || q.delayExpired || q.maxDelay <= 0 || q.closeErr != nil ||
-		q.count >= flushCommands || q.bytes >= flushBytes)
-}
-
-func (q *Queue) onDelayExpired() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.armed = false
-	q.delayExpired = q.count > 0
-	q.wakeLocked()
 }
 
 // Len returns the number of waiting commands.
@@ -139,90 +118,108 @@ func Check(cmd *command.Command) error {
 	return nil
 }
 
-// Do queues cmd and waits for its outcome. sent reports whether the command may have been put into an
-// entry. If ctx ends while the command is still queued, the error is deadline_exceeded or canceled and
-// sent is false; if it ends later, the error is outcome_unknown. Do does not use cmd's memory after it
-// returns.
-func (q *Queue) Do(ctx context.Context, cmd *command.Command) (res replica.Result, sent bool, err error) {
-	if err := Check(cmd); err != nil {
-		return res, false, err
-	}
-	if err := ctx.Err(); err != nil {
-		return res, false, errs.From(err)
-	}
-
-	p := q.pool.Get().(*Proposal)
-	p.Cmd, p.size = *cmd, command.Size(cmd)
-	p.state.Store(waiting)
-	if err := q.push(p); err != nil {
-		q.recycle(p)
-		return res, false, err
-	}
-
-	select {
-	case <-p.done:
-		return q.collectOutcome(p)
-	case <-ctx.Done():
-	}
-
-	if p.state.CompareAndSwap(waiting, abandoned) {
-		return res, false, errs.From(ctx.Err())
-	}
-	// The batcher may still be copying the payload from the caller's memory.
-	p.batcher.waitEncoded()
-
-	select {
-	case <-p.done:
-		return q.collectOutcome(p)
-	default:
-		return res, true, Unknown(ctx.Err())
-	}
-}
-
 // Unknown returns the outcome_unknown error, for a write that may or may not take effect.
 func Unknown(cause error) error {
 	return errs.New(errs.OutcomeUnknown, "the write was sent, but its outcome is unknown").Wrap(cause)
 }
 
-// collectOutcome returns the outcome of a finished proposal and recycles the proposal.
-func (q *Queue) collectOutcome(p *Proposal) (replica.Result, bool, error) {
-	res, err := p.res, p.err
-	q.recycle(p)
-	return res, true, err
+// Do queues cmd and waits for its outcome. If ctx ends while the command is still queued, the error is
+// deadline_exceeded or canceled; if it ends later, the error is outcome_unknown. Do does not use cmd's
+// memory after it returns.
+func (q *Queue) Do(ctx context.Context, cmd *command.Command) (replica.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return replica.Result{}, errs.From(err)
+	}
+
+	p := q.newProposal(cmd)
+	q.push(p)
+	return q.await(ctx, p)
 }
 
-func (q *Queue) recycle(p *Proposal) {
-	p.Cmd, p.res, p.err, p.batcher = command.Command{}, replica.Result{}, nil, nil
-	q.pool.Put(p)
+// DoAll is like Do, but queues cmds together, so that they can share a batch. It calls report with each
+// outcome in order.
+func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) {
+	all := make([]*proposal, len(cmds))
+	for i := range cmds {
+		all[i] = q.newProposal(&cmds[i])
+	}
+
+	q.push(all...)
+	for _, p := range all {
+		report(q.await(ctx, p))
+	}
 }
 
-func (q *Queue) push(p *Proposal) error {
+func (q *Queue) newProposal(cmd *command.Command) *proposal {
+	p := q.pool.Get().(*proposal)
+	p.cmd, p.size = *cmd, int64(command.Size(cmd))
+	p.service = q.opts.Service(&p.cmd)
+	return p
+}
+
+// push queues proposals, and finishes those that it rejects.
+func (q *Queue) push(proposals ...*proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	err := q.addLocked(p)
-	if err == nil {
-		q.wakeLocked()
+
+	now := time.Now()
+	for _, p := range proposals {
+		if err := q.addLocked(p, now); err != nil {
+			p.finish(Outcome{Err: err})
+		}
 	}
-	return err
+	q.wakeLocked(now)
 }
 
-func (q *Queue) addLocked(p *Proposal) error {
+func (q *Queue) addLocked(p *proposal, now time.Time) error {
+	if err := Check(&p.cmd); err != nil {
+		return err
+	}
 	if q.closeErr != nil {
 		return q.closeErr
 	}
-	if q.count >= q.maxCount || (q.bytes+int64(p.size) > q.maxBytes && q.count > 0) {
+
+	l := q.laneLocked(p.service)
+	full := q.count >= q.opts.MaxCount || (q.bytes+p.size > q.opts.MaxBytes && q.count > 0)
+	if full && (l.count >= q.opts.MaxCount/reserveShare || l.bytes+p.size > q.opts.MaxBytes/reserveShare) {
 		return errs.New(errs.TooManyRequests, "%d commands (%d bytes) are already waiting to be written", q.count, q.bytes)
 	}
-	if q.count == len(q.items) {
-		grown := make([]*Proposal, 2*len(q.items))
-		n := copy(grown, q.items[q.head:])
-		copy(grown[n:], q.items[:q.head])
-		q.items, q.head = grown, 0
-	}
-	q.items[(q.head+q.count)%len(q.items)] = p
+
+	l.push(p, now)
 	q.count++
-	q.bytes += int64(p.size)
+	q.bytes += p.size
 	return nil
+}
+
+// popLocked removes the oldest proposal of l.
+func (q *Queue) popLocked(l *lane) *proposal {
+	p := l.pop()
+	q.count--
+	q.bytes -= p.size
+	return p
+}
+
+// await returns the outcome of a pushed proposal, and recycles the proposal if it is finished.
+func (q *Queue) await(ctx context.Context, p *proposal) (replica.Result, error) {
+	select {
+	case <-p.done:
+	case <-ctx.Done():
+		if p.state.CompareAndSwap(waiting, abandoned) {
+			return replica.Result{}, errs.From(ctx.Err())
+		}
+		p.batch.encoding.Wait() // Take may still be copying the payload from the caller's memory
+
+		select {
+		case <-p.done:
+		default:
+			return replica.Result{}, Unknown(ctx.Err())
+		}
+	}
+
+	o := p.outcome
+	*p = proposal{done: p.done}
+	q.pool.Put(p)
+	return o.Result, o.Err
 }
 
 // Close makes the queue reject new commands with err. Take still returns the commands that are already queued.
@@ -237,161 +234,11 @@ func (q *Queue) Close(err error) {
 
 // FailWaiting fails all queued proposals with err.
 func (q *Queue) FailWaiting(err error) {
-	var b Batcher
-	for {
-		q.mu.Lock()
-		if q.count == 0 {
-			q.mu.Unlock()
-			return
-		}
-		batch := q.takeLocked(&b, nil)
-		q.mu.Unlock()
-		for _, p := range batch {
-			p.Finish(replica.Result{}, err)
-		}
-	}
-}
-
-// Batcher builds log entries from a queue. Each consuming goroutine needs its own.
-type Batcher struct {
-	encodeMu sync.Mutex // held while commands are copied into an entry
-	cmds     []command.Command
-	inflight bool // its last entry is in flight; guarded by Queue.mu
-}
-
-// waitEncoded blocks until the batcher has finished encoding its current entry.
-func (b *Batcher) waitEncoded() {
-	b.encodeMu.Lock()
-	defer b.encodeMu.Unlock()
-}
-
-// Take blocks until a batch is ready, dequeues as many commands as fit into one entry, and encodes them
-// with the timestamp from now. ok is false when the queue is closed and empty. entry is newly allocated,
-// and batch reuses buf. The entry counts as in flight until the next call of Take.
-func (b *Batcher) Take(q *Queue, buf []*Proposal, now func() int64) (batch []*Proposal, entry []byte, ok bool) {
-	for {
-		q.mu.Lock()
-		if b.inflight {
-			b.inflight = false
-			q.inflight--
-		}
-		for !q.readyLocked() && q.closeErr == nil {
-			q.cond.Wait()
-		}
-
-		if q.count == 0 {
-			q.mu.Unlock()
-			return nil, nil, false
-		}
-
-		b.encodeMu.Lock()
-		batch, q.delayExpired = q.takeLocked(b, buf[:0]), false
-		if b.inflight = len(batch) > 0; b.inflight {
-			q.inflight++
-			q.lastBatchLen = len(batch)
-		}
-		q.wakeLocked() // another batcher gets the commands that did not fit
-		q.mu.Unlock()
-		if b.inflight {
-			break
-		}
-		b.encodeMu.Unlock()
-	}
-
-	// All commands of an entry get the same timestamp.
-	defer b.encodeMu.Unlock()
-	stamp, size := now(), 32
-	b.cmds = b.cmds[:0]
-	for _, p := range batch {
-		p.Cmd.Time = stamp
-		b.cmds = append(b.cmds, p.Cmd)
-		size += p.size
-	}
-
-	entry = command.AppendBatch(make([]byte, 0, size), b.cmds)
-	clear(b.cmds)
-
-	for _, p := range batch {
-		p.Cmd.Payload = nil
-	}
-	return batch, entry, true
-}
-
-// takeLocked moves proposals to batch up to the limits of one entry, and drops abandoned ones.
-func (q *Queue) takeLocked(b *Batcher, batch []*Proposal) []*Proposal {
-	bytes := 0
-	for q.count > 0 && len(batch) < command.MaxBatchCommands {
-		p := q.items[q.head]
-		if len(batch) > 0 && bytes+p.size > command.MaxBatchBytes {
-			break
-		}
-		q.items[q.head] = nil
-		q.head = (q.head + 1) % len(q.items)
-		q.count--
-		q.bytes -= int64(p.size)
-		p.batcher = b
-		if p.state.CompareAndSwap(waiting, taken) {
-			batch = append(batch, p)
-			bytes += p.size
-		}
-	}
-	return batch
-}
-
-// DoAll queues cmds together, so that they can share an entry, and calls report with each outcome in
-// order. The caller must never modify the memory of cmds afterwards. Cancellation works as in Do.
-func (q *Queue) DoAll(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) {
-	type queued struct {
-		p   *Proposal
-		err error
-	}
-
-	all := make([]queued, len(cmds))
-	for i := range cmds {
-		if err := Check(&cmds[i]); err != nil {
-			all[i].err = err
-			continue
-		}
-		p := q.pool.Get().(*Proposal)
-		p.Cmd, p.size = cmds[i], command.Size(&cmds[i])
-		p.state.Store(waiting)
-		all[i].p = p
-	}
-
-	// Queue all commands in one critical section, so that no batcher splits them needlessly.
 	q.mu.Lock()
-	for i := range all {
-		w := &all[i]
-		if w.err == nil {
-			if w.err = q.addLocked(w.p); w.err != nil {
-				q.recycle(w.p)
-			}
+	defer q.mu.Unlock()
+	for _, l := range q.lanes {
+		for l.count > 0 {
+			q.popLocked(l).finish(Outcome{Err: err})
 		}
-	}
-	q.wakeLocked()
-	q.mu.Unlock()
-
-	for _, w := range all {
-		if w.err != nil {
-			report(replica.Result{}, w.err)
-			continue
-		}
-		select {
-		case <-w.p.done:
-		case <-ctx.Done():
-			if w.p.state.CompareAndSwap(waiting, abandoned) {
-				report(replica.Result{}, errs.From(ctx.Err()))
-				continue
-			}
-			select {
-			case <-w.p.done:
-			default:
-				report(replica.Result{}, Unknown(ctx.Err()))
-				continue
-			}
-		}
-
-		res, _, err := q.collectOutcome(w.p)
-		report(res, err)
 	}
 }

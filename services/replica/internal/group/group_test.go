@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -18,215 +17,128 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// batchers build entries as a replica does. Each command's result is the number of commands in its entry.
-func batchers(t *testing.T, q *Queue, n int) {
-	var wg sync.WaitGroup
-	for range n {
-		wg.Go(func() {
-			var (
-				batcher Batcher
-				batch   []*Proposal
-				ok      bool
-			)
-			for {
-				if batch, _, ok = batcher.Take(q, batch, func() int64 { return 1 }); !ok {
-					return
-				}
-				size := uint64(len(batch))
-				for _, p := range batch {
-					p.Finish(replica.Result{Index: size}, nil)
-				}
-			}
-		})
+// In these tests each kind is a service.
+const (
+	messages command.Kind = iota + 1
+	keys
+)
+
+func options(slots int) Options {
+	return Options{
+		MaxCount: 10_000, MaxBytes: 1 << 30, MaxDelay: 3 * time.Millisecond, Slots: slots,
+		Service: func(c *command.Command) command.Kind { return c.Kind },
 	}
-	t.Cleanup(func() {
-		q.Close(errs.New(errs.ShuttingDown, "closed"))
-		wg.Wait()
-	})
 }
 
-func commands(n, size int) []command.Command {
+func commands(kind command.Kind, n, size int) []command.Command {
 	all := make([]command.Command, n)
 	for i := range all {
-		all[i] = command.Command{Kind: 1, Payload: make([]byte, size)}
+		all[i] = command.Command{Kind: kind, Payload: make([]byte, size)}
 	}
 	return all
 }
 
-// Commands that are queued together share an entry, however many batchers are waiting.
-func TestDoAllSharesAnEntry(t *testing.T) {
-	q := New(10_000, 1<<30, 0)
-	batchers(t, q, 8)
-	for range 200 {
-		var got []uint64
-		q.DoAll(context.Background(), commands(16, 10), func(res replica.Result, err error) {
-			require.NoError(t, err)
-			got = append(got, res.Index)
-		})
-		require.Equal(t, []uint64{16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16, 16}, got)
-	}
+// testLog consumes a queue as a replica does. Each command's result has the size of its batch as its index.
+type testLog struct {
+	*Queue
+	running sync.WaitGroup
 }
 
-// Commands that overflow one entry go into the next ones, although the batchers were signaled only once.
-func TestDoAllFillsSeveralEntries(t *testing.T) {
-	q := New(10_000, 1<<30, 0)
-	batchers(t, q, 2)
-	n := 0
-	q.DoAll(context.Background(), commands(2*command.MaxBatchCommands+1, 10), func(res replica.Result, err error) {
-		require.NoError(t, err)
-		n++
+// newTestLog starts a log that calls commit for each batch. A command's work is its Seq.
+func newTestLog(t *testing.T, opts Options, commit func(b *Batch)) *testLog {
+	l := &testLog{Queue: New(opts)}
+	stamp := func() int64 { return 1 }
+	for range opts.Slots {
+		l.running.Go(func() {
+			for b := l.Take(stamp); b != nil; b = l.Take(stamp) {
+				commit(b)
+
+				var outcomes []Outcome
+				for _, p := range b.proposals {
+					outcomes = append(outcomes, Outcome{Result: replica.Result{Index: uint64(b.Len())}, Work: int64(p.cmd.Seq)})
+				}
+				b.Finish(outcomes)
+			}
+		})
+	}
+
+	t.Cleanup(func() {
+		l.Close(errs.New(errs.ShuttingDown, "closed"))
+		l.running.Wait()
 	})
-	require.Equal(t, 2*command.MaxBatchCommands+1, n)
+	return l
+}
+
+func takes(d time.Duration) func(*Batch) { return func(*Batch) { time.Sleep(d) } }
+
+// queue adds commands without waiting for their outcomes.
+func (l *testLog) queue(cmds []command.Command) {
+	l.running.Go(func() { l.DoAll(context.Background(), cmds, func(replica.Result, error) {}) })
+	synctest.Wait()
+}
+
+// write proposes a small command, and returns its latency and the size of its batch.
+func (l *testLog) write(t *testing.T, kind command.Kind) (time.Duration, int) {
+	start := time.Now()
+	res, err := l.Do(t.Context(), &command.Command{Kind: kind})
+	require.NoError(t, err)
+	return time.Since(start), int(res.Index)
+}
+
+// Commands that are queued together share a batch, and those that overflow it go into the next ones.
+func TestDoAllFillsBatches(t *testing.T) {
+	l := newTestLog(t, options(8), takes(0))
+	sizes := map[uint64]int{}
+	l.DoAll(t.Context(), commands(keys, 2*command.MaxBatchCommands+16, 10), func(res replica.Result, err error) {
+		require.NoError(t, err)
+		sizes[res.Index]++
+	})
+	require.Equal(t, map[uint64]int{command.MaxBatchCommands: 2 * command.MaxBatchCommands, 16: 16}, sizes)
 }
 
 // A nearly full queue accepts the commands that fit and rejects the rest. An invalid command does not
 // affect the others.
 func TestDoAllRejectsCommandsIndividually(t *testing.T) {
-	q := New(2, 1<<30, 0)
-	cmds := commands(4, 10)
+	opts := options(1)
+	opts.MaxCount = 2
+	cmds := commands(keys, 4, 10)
 	cmds[1].Kind = 0
-	started := make(chan struct{})
-	var told []string
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		close(started)
-		q.DoAll(context.Background(), cmds, func(_ replica.Result, err error) { told = append(told, fmt.Sprint(errs.CodeOf(err))) })
-	}()
-	<-started
-	batchers(t, q, 0)
-	var batcher Batcher
-	batch, _, ok := batcher.Take(q, nil, func() int64 { return 1 })
-	require.True(t, ok)
-	require.Len(t, batch, 2)
-	for _, p := range batch {
-		p.Finish(replica.Result{}, nil)
-	}
-	<-done
-	require.Equal(t, []string{fmt.Sprint(errs.CodeOf(nil)), string(errs.Internal), fmt.Sprint(errs.CodeOf(nil)), string(errs.TooManyRequests)}, told)
+
+	var codes []errs.Code
+	newTestLog(t, opts, takes(0)).DoAll(t.Context(), cmds, func(_ replica.Result, err error) { codes = append(codes, errs.CodeOf(err)) })
+	require.Equal(t, []errs.Code{errs.CodeOf(nil), errs.Internal, errs.CodeOf(nil), errs.TooManyRequests}, codes)
 }
 
-// entries lets batchers form entries that end when the test says so.
-type entries struct {
-	q     *Queue
-	taken chan int // commands of each entry, as it goes
-	end   chan struct{}
-	wg    sync.WaitGroup
+func TestExpiredCommandIsWithdrawnOrUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTestLog(t, options(1), takes(time.Second))
+		for _, want := range []errs.Code{errs.OutcomeUnknown, errs.DeadlineExceeded} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, err := l.Do(ctx, &command.Command{Kind: keys})
+			cancel()
+			require.Equal(t, want, errs.CodeOf(err))
+		}
+
+		_, size := l.write(t, keys)
+		require.Equal(t, 1, size, "the withdrawn command is in no batch")
+	})
 }
 
-func newEntries(hold time.Duration, batchers int) *entries {
-	e := &entries{q: New(10_000, 1<<30, hold), taken: make(chan int, 100), end: make(chan struct{})}
-	for range batchers {
-		e.wg.Go(func() {
-			var (
-				batcher Batcher
-				batch   []*Proposal
-				ok      bool
-			)
-			for {
-				if batch, _, ok = batcher.Take(e.q, batch, func() int64 { return 1 }); !ok {
-					return
-				}
-				e.taken <- len(batch)
-				<-e.end
-				for _, p := range batch {
-					p.Finish(replica.Result{}, nil)
-				}
-			}
+func TestFullQueueAcceptsOtherServices(t *testing.T) {
+	for name, size := range map[string]int{"count": 1, "bytes": 10_000} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				opts := options(1)
+				opts.MaxCount, opts.MaxBytes = 200, 1<<20
+				l := newTestLog(t, opts, takes(time.Second))
+				l.queue(commands(messages, 1, size))
+				l.queue(commands(messages, 300, size))
+
+				_, err := l.Do(t.Context(), &commands(messages, 1, size)[0])
+				require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+				_, err = l.Do(t.Context(), &commands(keys, 1, size)[0])
+				require.NoError(t, err)
+			})
 		})
 	}
-	return e
-}
-
-// put queues n commands one after the other, as clients of their own.
-func (e *entries) put(n int) {
-	for range n {
-		e.wg.Go(func() { _, _, _ = e.q.Do(context.Background(), &command.Command{Kind: 1}) })
-	}
-	synctest.Wait()
-}
-
-func (e *entries) together(n int) {
-	e.wg.Go(func() { e.q.DoAll(context.Background(), commands(n, 1), func(replica.Result, error) {}) })
-	synctest.Wait()
-}
-
-// sizes returns the sizes of the entries taken since the last call.
-func (e *entries) sizes() []int {
-	out := []int{}
-	for len(e.taken) > 0 {
-		out = append(out, <-e.taken)
-	}
-	return out
-}
-
-func (e *entries) finish() {
-	e.end <- struct{}{}
-	synctest.Wait()
-}
-
-func (e *entries) close() {
-	e.q.Close(errs.New(errs.ShuttingDown, "closed"))
-	close(e.end)
-	e.wg.Wait()
-}
-
-func TestSmallBatchWaitsForEntryInFlight(t *testing.T) {
-	const hold = 3 * time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
-		e := newEntries(hold, 4)
-		defer e.close()
-		e.together(2)
-		require.Equal(t, []int{2}, e.sizes())
-		e.put(5)
-		require.Empty(t, e.sizes(), "they wait")
-		e.finish()
-		require.Equal(t, []int{5}, e.sizes(), "its end lets them go together")
-
-		e.put(3)
-		time.Sleep(hold - time.Nanosecond)
-		synctest.Wait()
-		require.Empty(t, e.sizes())
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
-		require.Equal(t, []int{3}, e.sizes(), "or their timeout")
-
-		e.put(flushCommands - 1)
-		require.Empty(t, e.sizes())
-		e.put(1)
-		require.Equal(t, []int{flushCommands}, e.sizes(), "or that they are many")
-
-		e.wg.Go(func() { _, _, _ = e.q.Do(context.Background(), &commands(1, flushBytes)[0]) })
-		synctest.Wait()
-		require.Equal(t, []int{1}, e.sizes(), "or large")
-	})
-}
-
-func TestTwoClientsDoNotWaitForEachOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e := newEntries(time.Second, 4)
-		defer e.close()
-		for range 4 {
-			e.put(1)
-			require.Equal(t, []int{1}, e.sizes())
-		}
-		e.put(2)
-		require.Empty(t, e.sizes(), "all batchers are out")
-		e.finish()
-		require.Equal(t, []int{2}, e.sizes())
-	})
-}
-
-// Closing the queue releases delayed commands immediately.
-func TestCloseEndsTheWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e := newEntries(time.Hour, 4)
-		defer e.close()
-		e.together(2)
-		e.put(3)
-		require.Equal(t, []int{2}, e.sizes())
-		e.q.Close(errs.New(errs.ShuttingDown, "closed"))
-		synctest.Wait()
-		require.Equal(t, []int{3}, e.sizes())
-	})
 }

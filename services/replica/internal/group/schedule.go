@@ -1,0 +1,183 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"nekoq/services/command"
+)
+
+// A batch costs far more than a command, so commands may wait for a fuller one.
+const (
+	// A service with this many commands or bytes waiting has a full batch.
+	fullCommands = 64
+	fullBytes    = 64 << 10
+	// Fewer than minWriters concurrent writers would only wait for each other.
+	minWriters = 3
+)
+
+// A command is applied after everything that is already in flight. While several services write, each
+// therefore has a budget of work in flight.
+const (
+	// budgetPerMillisecond is the budget in bytes for each millisecond of the base latency.
+	budgetPerMillisecond = 128 << 10
+	// activeFor is how long a service counts as writing after its last command.
+	activeFor = 10 * time.Second
+)
+
+// latency tracks how long batches take.
+type latency struct {
+	mean time.Duration
+	base time.Duration // without load: the round trips and the sync
+}
+
+func (t *latency) observe(d time.Duration, small bool) {
+	if t.mean == 0 {
+		t.mean, t.base = d, d
+	}
+
+	t.mean += (d - t.mean) / 8
+	if d < t.base {
+		t.base = d
+	} else if small {
+		t.base += (d - t.base) / 256 // the network or the disk may have become slower
+	}
+}
+
+// wakeLocked wakes a goroutine in Take if a batch is due.
+func (q *Queue) wakeLocked(now time.Time) {
+	if q.inflight < q.opts.Slots && q.dueLocked(now) != nil {
+		q.cond.Signal()
+	}
+}
+
+// dueLocked returns the first lane whose commands should leave now. If there is none, it sets the timer for the next.
+func (q *Queue) dueLocked(now time.Time) *lane {
+	for _, l := range q.lanes {
+		if !q.mayTakeLocked(l, now) {
+			continue
+		}
+		if l.inflight > 0 && q.inflight >= q.opts.Slots-1 && q.contendedLocked(l, now) {
+			continue // the last slot is for a service that has nothing in flight
+		}
+
+		due := q.dueTimeLocked(l)
+		if !due.After(now) {
+			return l
+		}
+		if q.timerDue.IsZero() || due.Before(q.timerDue) {
+			q.timerDue = due
+			q.timer.Reset(due.Sub(now))
+		}
+	}
+	return nil
+}
+
+func (q *Queue) onTimer() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.timerDue = time.Time{}
+	q.wakeLocked(time.Now())
+}
+
+// dueTimeLocked returns when the commands of l stop waiting for others, or the zero time if they need not wait.
+func (q *Queue) dueTimeLocked(l *lane) time.Time {
+	// Half of the writers are enough: the others prepare their commands while this batch is synced.
+	writers := max(l.writers, l.count+l.inflight)
+	enough := min(max(writers/2, minWriters), fullCommands)
+	if writers < minWriters || l.count >= enough || l.bytes >= fullBytes || q.closeErr != nil {
+		return time.Time{}
+	}
+
+	// Latency above the base is spent queuing for processors or disks, which fewer batches relieve.
+	queuing := 2 * (q.latency.mean - q.latency.base)
+	wait := max(l.lastTaken.Sub(l.waitingSince), l.lastFinished.Sub(l.waitingSince), -time.Hour) + queuing
+
+	// Spread the slots over the latency, or the first few commands of a burst would occupy them all.
+	if l.inflight > 0 && writers > q.opts.Slots {
+		wait = max(wait, l.lastTaken.Sub(l.waitingSince)+q.latency.mean/time.Duration(q.opts.Slots))
+	}
+	return l.waitingSince.Add(min(wait, q.opts.MaxDelay))
+}
+
+// contendedLocked reports whether l must leave room for another service. A closed queue drains freely.
+func (q *Queue) contendedLocked(l *lane, now time.Time) bool {
+	return q.closeErr == nil && slices.ContainsFunc(q.lanes, func(other *lane) bool {
+		return other != l && (other.count > 0 || now.Sub(other.lastTaken) < activeFor)
+	})
+}
+
+// mayTakeLocked reports whether l has a command that fits into its budget. A single command always does.
+func (q *Queue) mayTakeLocked(l *lane, now time.Time) bool {
+	if l.count == 0 {
+		return false
+	}
+	budget := budgetPerMillisecond * max(q.latency.base.Milliseconds(), 1)
+	return l.inflight == 0 || l.inflightCost+l.nextCost() <= budget || !q.contendedLocked(l, now)
+}
+
+// fillLocked moves commands to b: one from each lane in turn, beginning with due.
+func (q *Queue) fillLocked(b *Batch, due *lane) {
+	i := slices.Index(q.lanes, due)
+	q.lanes = append(slices.Delete(q.lanes, i, i+1), due)
+	others := q.lanes[:len(q.lanes)-1]
+	if q.opts.Separate {
+		others = nil
+	}
+
+	for more := true; more; {
+		more = q.moveLocked(b, due)
+		for _, l := range others {
+			more = q.moveLocked(b, l) || more
+		}
+	}
+
+	q.timer.Stop()
+	q.timerDue = time.Time{}
+}
+
+// moveLocked moves the oldest command of l to b, or drops it if it was withdrawn. It returns false if
+// there is none or it does not fit.
+func (q *Queue) moveLocked(b *Batch, l *lane) bool {
+	if !q.mayTakeLocked(l, b.began) || b.Len() == command.MaxBatchCommands || b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes {
+		return false
+	}
+
+	cost := l.nextCost()
+	p := q.popLocked(l)
+	p.batch, p.cost = b, cost
+	if p.state.CompareAndSwap(waiting, taken) {
+		b.proposals = append(b.proposals, p)
+		b.bytes += p.size
+		l.inflight++
+		l.inflightCost += cost
+		l.lastTaken = b.began
+	}
+	return true
+}
+
+// noteFinished releases the slot and the budgets of b, and updates the estimates.
+func (q *Queue) noteFinished(b *Batch, outcomes []Outcome) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	now := time.Now()
+	for _, p := range b.proposals {
+		p.lane.writers, p.lane.lastFinished = p.lane.count+p.lane.inflight, now
+	}
+
+	var cost int64
+	for i, p := range b.proposals {
+		l := p.lane
+		l.inflight--
+		l.inflightCost -= p.cost
+		l.extraWork += (max(outcomes[i].Work-p.size, 0) - l.extraWork) / 8
+		cost += p.cost
+	}
+	if outcomes[0].Result.Index != 0 { // the time of a batch that failed says nothing about the log
+		q.latency.observe(now.Sub(b.began), cost < fullBytes)
+	}
+
+	q.inflight--
+	q.wakeLocked(now)
+}

@@ -129,6 +129,8 @@ func (n *Node) leaderIndex(ctx context.Context, c replica.Consistency) (uint64, 
 // recentIndex returns the index for a Recent read without a new round, if a successful round began within
 // RecentBound. Anything that another leader has committed is newer than that round. At half the bound it
 // starts the next round in the background.
+//
+// The applied index is enough, because no write is acknowledged before the leader has applied it.
 func (n *Node) recentIndex() (uint64, bool) {
 	last := n.confirmed.Load()
 	if last == nil {
@@ -136,8 +138,9 @@ func (n *Node) recentIndex() (uint64, bool) {
 	}
 
 	age := time.Since(last.began)
-	index, term, err := n.readIndex()
-	if err != nil || age > replica.RecentBound || term != last.term || !n.leads(term) {
+	term, serving := n.leader.serving()
+	index, _ := n.machine.Applied()
+	if !serving || age > replica.RecentBound || term != last.term || !n.leads(term) {
 		return 0, false
 	}
 

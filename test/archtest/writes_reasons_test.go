@@ -97,7 +97,6 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/auth.app.logInByDevice": retry,
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
 	"mq.Service.submitOnce":                         "the client session deduplicates the retries",
-	"mq.clientSession.open":                         "an unused client session expires",
 	"mq/amqp/internal/session.Manager.Join":         retry,
 	"mq/broker.setExternalStream":                   retry,
 	"services/peer.Service.changeSecurityAsLeader":  retry,

@@ -152,7 +152,9 @@ func (c *security) configureRabbitMQ(o *process.RabbitMQOptions) error {
 	o.Config = []string{
 		"ssl_options.cacertfile = " + c.caFile, "ssl_options.certfile = " + c.certFile, "ssl_options.keyfile = " + c.keyFile,
 		"default_user = " + c.login.user, "default_pass = " + c.login.password, "default_user_tags.administrator = false",
-		"default_permissions.configure = ^orders$", "default_permissions.read = ^orders$", "default_permissions.write = ^amq.default$",
+	}
+	for _, action := range []string{"configure", "read", "write"} {
+		o.Config = append(o.Config, "default_permissions."+action+" = ^(orders|amq.default)$")
 	}
 
 	path := filepath.Join(o.Dir, "distribution.config")

@@ -152,6 +152,7 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 		"RABBITMQ_NODENAME=" + r.nodeName(i), "RABBITMQ_USE_LONGNAME=" + strconv.FormatBool(host.IP != ""), "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
 		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
 		"RABBITMQ_MNESIA_BASE=" + base, "RABBITMQ_LOG_BASE=" + base, "RABBITMQ_LOGS=-",
+		"RABBITMQ_SCHEDULER_BIND_TYPE=u", // by default, all nodes of a machine bind their first scheduler to the same core
 		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
 		"RABBITMQ_ALLOW_INPUT=1",
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {" + strings.ReplaceAll(host.ip(), ".", ",") + "} " + o.ErlangFlags,

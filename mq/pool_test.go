@@ -26,6 +26,7 @@ import (
 const (
 	hop      = time.Millisecond // the delay between two nodes
 	prompt   = 20 * hop         // a delivery that takes longer has waited for a timeout
+	handling = 10 * hop         // from a delivery to its acknowledgement
 	longWait = operation.Duration(20 * time.Second)
 )
 
@@ -100,7 +101,10 @@ func (q *sharedQueue) consume(batch int, nodes ...*cluster.Member) (stop func())
 					ack.Receipts = append(ack.Receipts, message.Receipt)
 				}
 				if len(ack.Receipts) > 0 {
-					running.Go(func() { _, _ = s.Settle(ctx, ack) })
+					running.Go(func() {
+						time.Sleep(handling)
+						_, _ = s.Settle(ctx, ack)
+					})
 				}
 			}
 		})
@@ -248,7 +252,7 @@ func TestNoNodeStarvesInABacklog(t *testing.T) {
 				for _, m := range q.Members {
 					require.GreaterOrEqual(t, shareOf(m, nodes), c.messages/10)
 				}
-				require.Less(t, time.Since(start), 60*prompt, "60 takes and their acknowledgements")
+				require.Less(t, time.Since(start), 60*(prompt+handling), "60 takes and their acknowledgements")
 			})
 		})
 	}

@@ -19,6 +19,7 @@ type batcher struct {
 	waiting []inbound
 	bytes   int // the total size of waiting
 	running bool
+	awaited int // the number of messages that linger waits for, or 0
 
 	added, handled int // numbers of messages
 }
@@ -32,12 +33,14 @@ const (
 func newBatcher(b *bridge, handle func([]inbound)) *batcher {
 	q := &batcher{bridge: b, handle: handle}
 	q.changed = sync.NewCond(&q.mu)
-	q.release = context.AfterFunc(b.ctx, func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.changed.Broadcast()
-	})
+	q.release = context.AfterFunc(b.ctx, q.wake)
 	return q
+}
+
+func (q *batcher) wake() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.changed.Broadcast()
 }
 
 // add enqueues a message. If the queue is full, it blocks when wait is true, and returns false otherwise.
@@ -53,6 +56,9 @@ func (q *batcher) add(m inbound, wait bool) bool {
 
 	q.waiting, q.bytes = append(q.waiting, m), q.bytes+m.size()
 	q.added++
+	if q.awaited > 0 && !q.needsMore() {
+		q.changed.Broadcast()
+	}
 	if !q.running {
 		q.running = true
 		q.bridge.start(q.run)
@@ -85,21 +91,51 @@ func (q *batcher) flush() {
 }
 
 func (q *batcher) run() {
-	var msgs []inbound
-	for {
-		q.mu.Lock()
-		q.handled += len(msgs)
-		clear(msgs)
-		msgs, q.waiting, q.bytes = q.waiting, msgs[:0], 0
-		if q.running = len(msgs) > 0; !q.running {
-			q.waiting = nil
-		}
-		q.changed.Broadcast()
-		q.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 
-		if len(msgs) == 0 {
-			return
-		}
+	for len(q.waiting) > 0 {
+		msgs := q.waiting
+		q.waiting, q.bytes = make([]inbound, 0, len(msgs)), 0
+		q.changed.Broadcast()
+
+		q.mu.Unlock()
+		start := time.Now()
 		q.handle(msgs)
+		q.mu.Lock()
+
+		q.handled += len(msgs)
+		q.changed.Broadcast()
+		q.linger(msgs, min(time.Since(start)/2, maxLinger))
 	}
+	q.waiting, q.running = nil, false
 }
+
+const (
+	maxLinger        = 3 * time.Millisecond
+	minLingerSenders = 8
+	fullBatchBytes   = 64 << 10
+)
+
+// linger waits until most senders that have just got a response have sent their next message. Otherwise
+// they would just miss the next batch, and each message would wait for two. A few senders never wait.
+func (q *batcher) linger(handled []inbound, timeout time.Duration) {
+	senders := len(q.waiting)
+	for _, m := range handled {
+		if m.Reply != "" {
+			senders++
+		}
+	}
+	if senders < minLingerSenders {
+		return
+	}
+
+	deadline := time.Now().Add(timeout)
+	defer time.AfterFunc(timeout, q.wake).Stop()
+	for q.awaited = min(senders*4/5, maxBatchMessages); q.needsMore() && time.Now().Before(deadline); {
+		q.changed.Wait()
+	}
+	q.awaited = 0
+}
+
+func (q *batcher) needsMore() bool { return len(q.waiting) < q.awaited && q.bytes < fullBatchBytes }

@@ -1,0 +1,62 @@
+package broker
+
+import (
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
+)
+
+const commitTime, thinkTime = 4 * time.Millisecond, 100 * time.Microsecond
+
+// timePerMessage returns the mean virtual time for a message of senders that wait for each response.
+func timePerMessage(t *testing.T, senders int) (mean time.Duration) {
+	const rounds = 50
+	synctest.Test(t, func(t *testing.T) {
+		responses := map[string]chan struct{}{}
+		for i := range senders {
+			responses[strconv.Itoa(i)] = make(chan struct{}, 1)
+		}
+
+		b := &bridge{ctx: t.Context()}
+		defer b.wg.Wait()
+		q := newBatcher(b, func(msgs []inbound) {
+			time.Sleep(commitTime)
+			for _, m := range msgs {
+				responses[m.Reply] <- struct{}{}
+			}
+		})
+
+		var wg sync.WaitGroup
+		var total atomic.Int64
+		start := time.Now()
+		for i := range senders {
+			wg.Go(func() {
+				inbox := strconv.Itoa(i)
+				time.Sleep(time.Duration(i) * time.Microsecond)
+				for range rounds {
+					time.Sleep(thinkTime)
+					q.add(inbound{Msg: &nats.Msg{Reply: inbox}}, true /* wait */)
+					<-responses[inbox]
+				}
+				total.Add(int64(time.Since(start)))
+			})
+		}
+		wg.Wait()
+		mean = time.Duration(total.Load()) / time.Duration(senders*rounds)
+	})
+	return mean
+}
+
+func TestLoneSenderNeverWaitsForABatch(t *testing.T) {
+	require.Equal(t, commitTime+thinkTime, timePerMessage(t, 1))
+}
+
+func TestConcurrentSendersShareABatch(t *testing.T) {
+	require.Less(t, timePerMessage(t, 32), commitTime*3/2, "two groups that alternate take two commits")
+}

@@ -39,7 +39,7 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int, sh shape) (*et
 		return nil, err
 	}
 	s := &etcdSide{dir: dir, bin: bin, hosts: sh.hosts()}
-	addrs, err := process.FreePorts(2 * nodes)
+	addrs, err := process.FreePorts(3 * nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +65,8 @@ func startEtcd(ctx context.Context, bin string, conns, nodes int, sh shape) (*et
 		})
 		if sh.security != nil {
 			s.args[i] = append(s.args[i], sh.security.etcdFlags()...)
+			// On a TLS port that it shares with HTTP, etcd serves gRPC through net/http, which is much slower.
+			s.args[i] = append(s.args[i], "--listen-client-http-urls", scheme+s.hosts.Of(i).Addr(addrs[2*nodes+i]))
 		}
 	}
 	if err := s.startNodes(); err != nil {

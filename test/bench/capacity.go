@@ -19,9 +19,7 @@ const (
 	// growthFactor is the ratio of the large size to the usual one.
 	growthFactor = 10
 	// flushPause lets the nodes flush their state and release memory after a load.
-	flushPause = 4 * time.Second
-	// idleWindow is the longest interval at which an idle client causes work: that of progress notifications.
-	idleWindow = 10 * time.Second
+	flushPause = 6 * time.Second
 	// capacityTimeout bounds all measurements of one size at -capacity-scale 1 and below.
 	capacityTimeout = 10 * time.Minute
 	// defaultReadyAfter restores the one default that package process changes in a cluster.
@@ -70,7 +68,7 @@ func (s *settings) checkCapacity() error {
 	return nil
 }
 
-// printCapacity measures an empty cluster, and then a new cluster for each kind.
+// printCapacity measures an empty cluster, and then a new cluster for each kind, even after one has failed.
 func (s *settings) printCapacity(ctx context.Context, kinds ...capacityKind) error {
 	if len(kinds) == 0 {
 		return nil
@@ -83,11 +81,17 @@ func (s *settings) printCapacity(ctx context.Context, kinds ...capacityKind) err
 	}
 
 	var findings []string
+	var failures error
 	for _, kind := range kinds {
 		usual := kind.scaledSize(s.capacityScale)
 		rows, err := s.growCluster(ctx, kind, empty[0].idleCores, usual, growthFactor*usual)
+		if ctx.Err() != nil {
+			return errors.Join(failures, ctx.Err())
+		}
 		if err != nil {
-			return err
+			fmt.Printf("| %s | failed |\n", kind)
+			failures = errors.Join(failures, err)
+			continue
 		}
 		for _, cost := range superlinearCosts(empty[0], rows[0], rows[1]) {
 			findings = append(findings, cost+" of "+kind.name)
@@ -95,7 +99,7 @@ func (s *settings) printCapacity(ctx context.Context, kinds ...capacityKind) err
 	}
 
 	printGrowth(findings)
-	return nil
+	return failures
 }
 
 // growCluster starts a cluster, fills it to each of the ascending sizes, and prints a row for each.
@@ -165,8 +169,8 @@ func (c *capacityCluster) fill(ctx context.Context, size int) error {
 	return errors.Join(err, stopProfile())
 }
 
-// measureIdle returns the cores that all nodes use during idleWindow, and the log entries that they write.
-func (c *capacityCluster) measureIdle(ctx context.Context) (cores float64, entries uint64, err error) {
+// measureIdle returns the cores that all nodes use while idle, and the log entries that they write in a second.
+func (c *capacityCluster) measureIdle(ctx context.Context) (cores, entries float64, err error) {
 	before, err := c.c.Node(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -174,11 +178,12 @@ func (c *capacityCluster) measureIdle(ctx context.Context) (cores float64, entri
 
 	stopProfile := c.profile(ctx, "idle")
 	began, cpu := time.Now(), c.cpu()
-	pause(ctx, idleWindow)
-	cores = (c.cpu() - cpu).Seconds() / time.Since(began).Seconds()
+	pause(ctx, time.Duration(c.kind.idleSeconds)*time.Second)
+	seconds := time.Since(began).Seconds()
+	cores = (c.cpu() - cpu).Seconds() / seconds
 
 	after, err := c.c.Node(ctx)
-	return cores, after.AppliedIndex - before.AppliedIndex, errors.Join(err, stopProfile())
+	return cores, float64(after.AppliedIndex-before.AppliedIndex) / seconds, errors.Join(err, stopProfile())
 }
 
 func (c *capacityCluster) profile(ctx context.Context, phase string) (stop func() error) {
@@ -248,5 +253,7 @@ func (c *capacityCluster) timeStart(ctx context.Context, node *process.Nekoq) (c
 
 // dialNode returns a client that uses no other node.
 func dialNode(n *process.Nekoq) (*client.Client, error) {
-	return client.New(client.Config{Endpoints: []string{n.Native}, NoDiscovery: true, AnyNode: true, Timeout: time.Minute})
+	return client.New(client.Config{
+		Endpoints: []string{n.Native}, NoDiscovery: true, AnyNode: true, Timeout: time.Minute, DialTimeout: 10 * time.Second,
+	})
 }

@@ -21,6 +21,9 @@ type capacityKind struct {
 	usual int // the size at -capacity-scale 1
 	batch int // sizes are multiples of it
 
+	// idleSeconds is how long idle costs are measured: a multiple of the interval of heartbeats or progress notifications.
+	idleSeconds int
+
 	// add adds the items numbered [from, to).
 	add func(c *capacityCluster, ctx context.Context, from, to int) error
 	// count returns the number of working items, as seen through a node that has just become ready.
@@ -37,20 +40,20 @@ const (
 )
 
 var (
-	emptyKind = capacityKind{"empty", 0, 1, (*capacityCluster).addKeys, (*capacityCluster).countKeys}
-	hostsKind = capacityKind{"hosts", 100, 1, (*capacityCluster).addAgents, (*capacityCluster).countAgents}
+	emptyKind = capacityKind{"empty", 0, 1, 5, (*capacityCluster).addKeys, (*capacityCluster).countKeys}
+	hostsKind = capacityKind{"hosts", 100, 1, 6, (*capacityCluster).addAgents, (*capacityCluster).countAgents}
 )
 
 func capacityKinds() []capacityKind {
 	return []capacityKind{
-		{"keys", 100_000, keysPerTxn, (*capacityCluster).addKeys, (*capacityCluster).countKeys},
-		{"watchers", 10_000, watchesPerClient, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
+		{"keys", 100_000, keysPerTxn, 5, (*capacityCluster).addKeys, (*capacityCluster).countKeys},
+		{"watchers", 10_000, watchesPerClient, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
 		// A connection has one watch, so that it reconnects by itself and can be checked.
-		{"connections", 1000, 1, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
-		{"instances", 10_000, instancesPerService, (*capacityCluster).addInstances, (*capacityCluster).countInstances},
-		{"queues", 1000, 1, (*capacityCluster).addQueues, (*capacityCluster).countQueues},
-		{"backlog", 100_000, 100, (*capacityCluster).addMessages, (*capacityCluster).countMessages},
-		{"jobs", 10_000, 1, (*capacityCluster).addJobs, (*capacityCluster).countJobs},
+		{"connections", 1000, 1, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
+		{"instances", 10_000, instancesPerService, 5, (*capacityCluster).addInstances, (*capacityCluster).countInstances},
+		{"queues", 1000, 1, 5, (*capacityCluster).addQueues, (*capacityCluster).countQueues},
+		{"backlog", 100_000, 100, 5, (*capacityCluster).addMessages, (*capacityCluster).countMessages},
+		{"jobs", 10_000, 1, 5, (*capacityCluster).addJobs, (*capacityCluster).countJobs},
 		hostsKind,
 	}
 }

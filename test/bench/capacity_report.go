@@ -22,7 +22,7 @@ type capacityRow struct {
 	loadCPU       time.Duration // for the added items
 	memory        int64
 	idleCores     float64
-	idleEntries   uint64
+	idleEntries   float64 // a second
 	restart, join startCost
 }
 
@@ -38,7 +38,7 @@ func (r capacityRow) print(kind string) {
 	if r.added > 0 {
 		perItem = fmt.Sprintf("%d µs", r.loadCPU.Microseconds()/int64(r.added))
 	}
-	fmt.Printf("| %s | %d | %d MiB | %.1f %% | %d | %s | %s | %s |\n",
+	fmt.Printf("| %s | %d | %d MiB | %.1f %% | %.1f/s | %s | %s | %s |\n",
 		kind, r.size, r.memory>>20, 100*r.idleCores, r.idleEntries, r.restart, r.join, perItem)
 }
 
@@ -54,7 +54,7 @@ func superlinearCosts(empty, usual, large capacityRow) (names []string) {
 	}{
 		{"memory", float64(empty.memory), float64(usual.memory), float64(large.memory), 8 << 20},
 		{"idle CPU", empty.idleCores, usual.idleCores, large.idleCores, 0.01},
-		{"idle log entries", float64(empty.idleEntries), float64(usual.idleEntries), float64(large.idleEntries), 1},
+		{"idle log entries", empty.idleEntries, usual.idleEntries, large.idleEntries, 1},
 		{"restart time", empty.restart.elapsed.Seconds(), usual.restart.elapsed.Seconds(), large.restart.elapsed.Seconds(), 0.3},
 		{"join time", empty.join.elapsed.Seconds(), usual.join.elapsed.Seconds(), large.join.elapsed.Seconds(), 0.5},
 		{"CPU to load", 0, usual.loadCPU.Seconds(), (usual.loadCPU + large.loadCPU).Seconds(), 0.1},
@@ -68,7 +68,7 @@ func superlinearCosts(empty, usual, large capacityRow) (names []string) {
 
 func printGrowth(findings []string) {
 	if len(findings) == 0 {
-		fmt.Println("\nNo cost grew more than the size.")
+		fmt.Println("\nNo measured cost grew more than the size.")
 		return
 	}
 	fmt.Printf("\n**Grew more than the size:** %s.\n", strings.Join(findings, "; "))

@@ -11,7 +11,7 @@ func TestSuperlinearCosts(t *testing.T) {
 	row := func(units, loaded int) capacityRow {
 		start := startCost{elapsed: time.Duration(100+units) * time.Second}
 		return capacityRow{
-			memory: int64(100+units) << 24, idleCores: float64(100+units) / 50, idleEntries: uint64(100 + units),
+			memory: int64(100+units) << 24, idleCores: float64(100+units) / 50, idleEntries: float64(100 + units),
 			restart: start, join: start, loadCPU: time.Duration(loaded) * time.Second,
 		}
 	}

@@ -50,7 +50,7 @@ func superlinearCosts(empty, usual, large capacityRow) (names []string) {
 	for _, cost := range []struct {
 		name                string
 		empty, usual, large float64
-		resolution          float64 // a smaller difference from the empty cluster is noise
+		noise               float64 // by how much a small cost differs between runs
 	}{
 		{"memory", float64(empty.memory), float64(usual.memory), float64(large.memory), 8 << 20},
 		{"idle CPU", empty.idleCores, usual.idleCores, large.idleCores, 0.01},
@@ -59,7 +59,7 @@ func superlinearCosts(empty, usual, large capacityRow) (names []string) {
 		{"join time", empty.join.elapsed.Seconds(), usual.join.elapsed.Seconds(), large.join.elapsed.Seconds(), 0.5},
 		{"CPU to load", 0, usual.loadCPU.Seconds(), (usual.loadCPU + large.loadCPU).Seconds(), 0.1},
 	} {
-		if cost.large-cost.empty > tolerance*growthFactor*max(cost.usual-cost.empty, cost.resolution) {
+		if cost.large-cost.empty > tolerance*growthFactor*(max(cost.usual-cost.empty, 0)+cost.noise) {
 			names = append(names, cost.name)
 		}
 	}

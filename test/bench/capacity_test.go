@@ -23,9 +23,9 @@ func TestSuperlinearCosts(t *testing.T) {
 		"constant":  {row(0, 0), row(0, 0), nil},
 		"noise":     {row(-1, 0), row(1, 1), nil},
 		"linear":    {row(1, 1), row(10, 9), nil},
-		"slow load": {row(1, 1), row(10, 12), []string{"CPU to load"}},
+		"slow load": {row(1, 1), row(10, 14), []string{"CPU to load"}},
 		"hidden by fixed costs": {
-			row(1, 1), row(20, 9),
+			row(1, 1), row(30, 9),
 			[]string{"memory", "idle CPU", "idle log entries", "restart time", "join time"},
 		},
 	} {

@@ -166,8 +166,7 @@ func newQueues(cfg Config, machine *state.Machine) (log, forward *group.Queue) {
 	}
 	log = group.New(opts)
 
-	// The leader responds to a batch as a whole, so a service must not share one with a busier service.
-	opts.Slots, opts.Separate = maxForwardsInFlight, true
+	opts.Slots, opts.Forwards = maxForwardsInFlight, true
 	return log, group.New(opts)
 }
 

@@ -60,8 +60,9 @@ type Options struct {
 	Slots int
 	// Service returns the same value for all commands of one service.
 	Service func(*command.Command) command.Kind
-	// Separate gives each service its own batches.
-	Separate bool
+	// Forwards means that batches go to the leader's queue. The leader responds to a batch as a whole, so
+	// each service gets its own.
+	Forwards bool
 }
 
 // reserveShare is the part of the queue's limits that a service may use even if others have filled the queue.
@@ -228,6 +229,9 @@ func (q *Queue) Close(err error) {
 	defer q.mu.Unlock()
 	if q.closeErr == nil {
 		q.closeErr = err
+	}
+	for _, l := range q.lanes {
+		l.pausedUntil = time.Time{}
 	}
 	q.cond.Broadcast()
 }

@@ -16,11 +16,14 @@ type lane struct {
 	inflight     int   // commands in unfinished batches
 	inflightCost int64 // their total cost
 	extraWork    int64 // moving average of how far a command's work exceeds its size
-	writers      int   // commands that were waiting or in flight when its last batch finished
+	writers      int   // the recent peak of commands waiting or in flight
+	writersAge   int   // batches since that peak
+	bulk         bool  // see bulkCost
 
 	waitingSince time.Time // when it last ceased to be empty
 	lastTaken    time.Time
 	lastFinished time.Time
+	pausedUntil  time.Time
 }
 
 // laneLocked returns the lane of a service, and creates it on first use.
@@ -59,3 +62,19 @@ func (l *lane) pop() *proposal {
 
 // nextCost estimates the bytes that the oldest proposal will cost to replicate and apply.
 func (l *lane) nextCost() int64 { return l.head.size + l.extraWork }
+
+// peakBatches is for how many batches a peak of writers is remembered. At any one moment, some writers
+// are between two commands.
+const peakBatches = 8
+
+// measureLoad is called when a batch of the lane finishes, while its commands still count as in flight.
+func (l *lane) measureLoad(now time.Time) {
+	outstanding := l.count + l.inflight
+	l.writersAge++
+	if outstanding >= l.writers || outstanding == 1 || l.writersAge > peakBatches {
+		l.writers, l.writersAge = outstanding, 0
+	}
+
+	l.bulk = outstanding > 1 && l.inflightCost+l.bytes >= bulkCost
+	l.lastFinished = now
+}

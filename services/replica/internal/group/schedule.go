@@ -14,6 +14,11 @@ const (
 	fullBytes    = 64 << 10
 	// Fewer than minWriters concurrent writers would only wait for each other.
 	minWriters = 3
+	// A batch waits for all of up to fewWriters, such as the listeners of the nodes. Of more, half are
+	// enough: the others prepare their commands while it is synced.
+	fewWriters = 5
+	// waitFactor times the queuing time limits the wait.
+	waitFactor = 3
 )
 
 // A command is applied after everything that is already in flight. While several services write, each
@@ -25,24 +30,15 @@ const (
 	activeFor = 10 * time.Second
 )
 
-// latency tracks how long batches take.
-type latency struct {
-	mean time.Duration
-	base time.Duration // without load: the round trips and the sync
-}
-
-func (t *latency) observe(d time.Duration, small bool) {
-	if t.mean == 0 {
-		t.mean, t.base = d, d
-	}
-
-	t.mean += (d - t.mean) / 8
-	if d < t.base {
-		t.base = d
-	} else if small {
-		t.base += (d - t.base) / 256 // the network or the disk may have become slower
-	}
-}
+// A flood also delays others by saturating processors and disks. While a light service writes steadily, a
+// bulk service therefore yields: it has half the budget, and pauses after a batch that was slow.
+const (
+	bulkCost  = 16 << 10 // a service is bulk if several writers have this much work outstanding, and otherwise light
+	steadyFor = 100 * time.Millisecond
+	// The pause is pauseFactor times what the batch took beyond twice the base latency.
+	pauseFactor = 3
+	maxPause    = 50 * time.Millisecond
+)
 
 // wakeLocked wakes a goroutine in Take if a batch is due.
 func (q *Queue) wakeLocked(now time.Time) {
@@ -61,7 +57,7 @@ func (q *Queue) dueLocked(now time.Time) *lane {
 			continue // the last slot is for a service that has nothing in flight
 		}
 
-		due := q.dueTimeLocked(l)
+		due := later(q.dueTimeLocked(l), l.pausedUntil)
 		if !due.After(now) {
 			return l
 		}
@@ -82,22 +78,38 @@ func (q *Queue) onTimer() {
 
 // dueTimeLocked returns when the commands of l stop waiting for others, or the zero time if they need not wait.
 func (q *Queue) dueTimeLocked(l *lane) time.Time {
-	// Half of the writers are enough: the others prepare their commands while this batch is synced.
 	writers := max(l.writers, l.count+l.inflight)
-	enough := min(max(writers/2, minWriters), fullCommands)
+	enough := min(max(writers/2, fewWriters), writers, fullCommands)
 	if writers < minWriters || l.count >= enough || l.bytes >= fullBytes || q.closeErr != nil {
 		return time.Time{}
 	}
 
-	// Latency above the base is spent queuing for processors or disks, which fewer batches relieve.
-	queuing := 2 * (q.latency.mean - q.latency.base)
-	wait := max(l.lastTaken.Sub(l.waitingSince), l.lastFinished.Sub(l.waitingSince), -time.Hour) + queuing
+	// Writers return when a batch finishes, so the wait counts from the lane's last batch.
+	due := later(l.lastTaken, l.lastFinished).Add(waitFactor * q.latency.queuing())
 
 	// Spread the slots over the latency, or the first few commands of a burst would occupy them all.
 	if l.inflight > 0 && writers > q.opts.Slots {
-		wait = max(wait, l.lastTaken.Sub(l.waitingSince)+q.latency.mean/time.Duration(q.opts.Slots))
+		due = later(due, l.lastTaken.Add(q.latency.mean/time.Duration(q.opts.Slots)))
 	}
-	return l.waitingSince.Add(min(wait, q.opts.MaxDelay))
+
+	if limit := l.waitingSince.Add(q.opts.MaxDelay); due.After(limit) {
+		return limit
+	}
+	return due
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// yieldsLocked reports whether l is bulk while a light service writes steadily. Only the log's own queue yields.
+func (q *Queue) yieldsLocked(l *lane, now time.Time) bool {
+	return l.bulk && !q.opts.Forwards && q.closeErr == nil && slices.ContainsFunc(q.lanes, func(other *lane) bool {
+		return !other.bulk && now.Sub(other.lastFinished) < steadyFor
+	})
 }
 
 // contendedLocked reports whether l must leave room for another service. A closed queue drains freely.
@@ -112,7 +124,11 @@ func (q *Queue) mayTakeLocked(l *lane, now time.Time) bool {
 	if l.count == 0 {
 		return false
 	}
+
 	budget := budgetPerMillisecond * max(q.latency.base.Milliseconds(), 1)
+	if q.yieldsLocked(l, now) {
+		budget /= 2
+	}
 	return l.inflight == 0 || l.inflightCost+l.nextCost() <= budget || !q.contendedLocked(l, now)
 }
 
@@ -121,7 +137,7 @@ func (q *Queue) fillLocked(b *Batch, due *lane) {
 	i := slices.Index(q.lanes, due)
 	q.lanes = append(slices.Delete(q.lanes, i, i+1), due)
 	others := q.lanes[:len(q.lanes)-1]
-	if q.opts.Separate {
+	if q.opts.Forwards {
 		others = nil
 	}
 
@@ -139,7 +155,10 @@ func (q *Queue) fillLocked(b *Batch, due *lane) {
 // moveLocked moves the oldest command of l to b, or drops it if it was withdrawn. It returns false if
 // there is none or it does not fit.
 func (q *Queue) moveLocked(b *Batch, l *lane) bool {
-	if !q.mayTakeLocked(l, b.began) || b.Len() == command.MaxBatchCommands || b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes {
+	if !q.mayTakeLocked(l, b.began) || l.pausedUntil.After(b.began) {
+		return false
+	}
+	if b.Len() == command.MaxBatchCommands || b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes {
 		return false
 	}
 
@@ -162,20 +181,28 @@ func (q *Queue) noteFinished(b *Batch, outcomes []Outcome) {
 	defer q.mu.Unlock()
 
 	now := time.Now()
-	for _, p := range b.proposals {
-		p.lane.writers, p.lane.lastFinished = p.lane.count+p.lane.inflight, now
+	var pause time.Duration
+	if outcomes[0].Result.Index != 0 { // the time of a batch that failed says nothing about the log
+		took := now.Sub(b.began)
+		q.latency.observe(took, now)
+		pause = min(pauseFactor*(took-2*q.latency.base), maxPause)
 	}
 
-	var cost int64
+	for _, l := range q.lanes {
+		if !slices.ContainsFunc(b.proposals, func(p *proposal) bool { return p.lane == l }) {
+			continue
+		}
+		l.measureLoad(now)
+		if q.yieldsLocked(l, now) {
+			l.pausedUntil = now.Add(pause)
+		}
+	}
+
 	for i, p := range b.proposals {
 		l := p.lane
 		l.inflight--
 		l.inflightCost -= p.cost
 		l.extraWork += (max(outcomes[i].Work-p.size, 0) - l.extraWork) / 8
-		cost += p.cost
-	}
-	if outcomes[0].Result.Index != 0 { // the time of a batch that failed says nothing about the log
-		q.latency.observe(now.Sub(b.began), cost < fullBytes)
 	}
 
 	q.inflight--

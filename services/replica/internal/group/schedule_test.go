@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,11 +149,11 @@ func TestBudgetEndsWhenOtherServicesAreIdle(t *testing.T) {
 	})
 }
 
-func TestServicesShareABatchUnlessSeparate(t *testing.T) {
-	for separate, want := range map[bool]int{false: 6, true: 1} {
+func TestServicesShareABatchUnlessForwarded(t *testing.T) {
+	for forwards, want := range map[bool]int{false: 6, true: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			opts := options(1)
-			opts.Separate = separate
+			opts.Forwards = forwards
 			l := newTestLog(t, opts, takes(time.Second))
 			l.queue(commands(messages, 1, 1))
 			l.queue(commands(messages, 5, 1))
@@ -162,4 +163,50 @@ func TestServicesShareABatchUnlessSeparate(t *testing.T) {
 			require.Equal(t, want, size)
 		})
 	}
+}
+
+func TestFloodYieldsOnlyWhileItIsSlowAndOthersWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		apply          time.Duration
+		others, yields bool
+	}{
+		"slow beside others": {5 * time.Millisecond, true, true},
+		"slow alone":         {5 * time.Millisecond, false, false},
+		"fast beside others": {time.Millisecond, true, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var busy atomic.Int64
+			l := newTestLog(t, options(4), func(b *Batch) {
+				time.Sleep(time.Millisecond)
+				if len(b.Data) > bulkCost {
+					time.Sleep(c.apply)
+					busy.Add(int64(time.Millisecond + c.apply))
+				}
+			})
+			l.write(t, keys)
+			if c.others {
+				l.load(1, command.Command{Kind: keys}, func(int) { time.Sleep(10 * time.Millisecond) })
+			}
+			l.load(4, commands(messages, 1, 100<<10)[0], func(int) {})
+
+			const period = 200 * time.Millisecond
+			busy.Store(0)
+			time.Sleep(period)
+			want := map[bool]float64{true: 1.0 / 3, false: 1}[c.yields]
+			require.InDelta(t, want, float64(busy.Load())/float64(period), 0.1, name)
+		})
+	}
+}
+
+func TestBaseLatencyFollowsASlowerNetwork(t *testing.T) {
+	var l latency
+	start := time.Now()
+	l.observe(time.Millisecond, start)
+
+	const slower = 40 * time.Millisecond
+	for elapsed := slower; elapsed < 3*baseWindow; elapsed += slower {
+		l.observe(slower, start.Add(elapsed))
+	}
+	require.Equal(t, slower, l.base)
+	require.Zero(t, l.queuing())
 }

@@ -33,14 +33,19 @@ func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 
 // parseAckSubject extracts the receipt and the consumer from a subject built by ackSubject.
 func parseAckSubject(subject string) (receipt string, id consumerID, ok bool) {
-	rest, hasPrefix := strings.CutPrefix(subject, ackPrefix)
-	receipt, rest, _ = strings.Cut(rest, ".")
+	receipt, rest, _ := strings.Cut(strings.TrimPrefix(subject, ackPrefix), ".")
 	id.stream, rest, _ = strings.Cut(rest, ".")
 	id.consumer, _, _ = strings.Cut(rest, ".")
-	return receipt, id, hasPrefix && strings.Count(subject, ".") == ackTokens-1
+	return receipt, id, isAckSubject(subject)
 }
 
-const ackTokens = 12
+// ackPattern matches the subjects of ackSubject. Those of an ordinary stream that is named like the domain
+// have the same prefix, but fewer tokens.
+const ackPattern = ackPrefix + "*.*.*.*.*.*.*.*.*"
+
+func isAckSubject(subject string) bool {
+	return strings.HasPrefix(subject, ackPrefix) && strings.Count(subject, ".") == strings.Count(ackPattern, ".")
+}
 
 // ackRequest is a parsed acknowledgement.
 type ackRequest struct {
@@ -83,11 +88,8 @@ func parseAck(body []byte) (s ackRequest, ok bool) {
 func (b *bridge) settle(msgs []inbound) {
 	byConsumer := map[consumerID][]inbound{}
 	for _, m := range msgs {
-		if _, id, isAck := parseAckSubject(m.Subject); isAck {
-			byConsumer[id] = append(byConsumer[id], m)
-		} else {
-			b.replyNoResponders(m)
-		}
+		_, id, _ := parseAckSubject(m.Subject)
+		byConsumer[id] = append(byConsumer[id], m)
 	}
 
 	var wg sync.WaitGroup

@@ -119,7 +119,7 @@ func (b *bridge) subscribe() error {
 		}
 
 		b.mu.Lock()
-		err = errors.Join(b.listen(nextPrefix+">"), b.listen(ackPrefix+">"))
+		err = errors.Join(b.listen(nextPrefix+">"), b.listen(ackPattern))
 		b.mu.Unlock()
 		if err != nil {
 			return err

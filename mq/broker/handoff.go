@@ -38,7 +38,7 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 	switch {
 	case h.bridge == nil || isInbox(subject):
 		return "", false
-	case strings.HasPrefix(subject, ackPrefix), strings.HasPrefix(subject, nextPrefix):
+	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix):
 		return "", true
 	case h.proxied:
 		return "", false

@@ -238,3 +238,17 @@ func TestPullOnAFollowerSurvivesALeaderChange(t *testing.T) {
 		require.NotNil(t, wait.Receive(t, "a message for the first pull", batch.Messages()))
 	}
 }
+
+func TestOrdinaryStreamNamedLikeTheDomainGetsItsAcknowledgements(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	js, err := jetstream.New(n.connect(), jetstream.WithDefaultTimeout(wait.Timeout))
+	require.NoError(t, err)
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: broker.Domain, Subjects: []string{"jobs"}})
+	require.NoError(t, err)
+	work, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "work"})
+	require.NoError(t, err)
+
+	n.publish(js, &nats.Msg{Subject: "jobs"})
+	require.NoError(t, fetchOne(t, work).DoubleAck(t.Context()))
+}

@@ -140,7 +140,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 	}
 
 	queue := b.acks
-	if !strings.HasPrefix(m.Subject, ackPrefix) {
+	if !isAckSubject(m.Subject) {
 		queue = b.batcherOf(topic)
 	}
 	if queue == nil && m.from != nil { // followTopology has not seen the topic yet

@@ -38,7 +38,9 @@ type bridge struct {
 	dropWarnings logLimit
 
 	subscriptions *server.Sublist // of all nodes' clients
-	draining      atomic.Bool     // the listener hands over no more messages
+
+	drainMu  sync.RWMutex // locked for reading during each handoff
+	draining bool         // the listener hands over no more messages
 
 	backlogs backlogTracker
 	retained retainedIndex
@@ -176,10 +178,13 @@ func (b *bridge) flushBatchers() {
 
 const drainTimeout = 2 * time.Second
 
-// drain stores the messages that have arrived, as far as drainTimeout allows, and cancels all other work.
-func (b *bridge) drain() {
-	b.draining.Store(true)
-	defer time.AfterFunc(drainTimeout, b.cancel).Stop()
+// drain stores the messages that have arrived, as far as the timeout allows, and cancels all other work.
+func (b *bridge) drain(timeout time.Duration) {
+	defer time.AfterFunc(timeout, b.cancel).Stop()
+	b.drainMu.Lock()
+	b.draining = true
+	b.drainMu.Unlock()
+
 	b.flushBatchers()
 	b.cancel()
 }
@@ -200,7 +205,7 @@ func (b *bridge) isConnected() bool {
 
 // close closes the connections and waits for the bridge's goroutines.
 func (b *bridge) close() {
-	b.drain()
+	b.drain(drainTimeout)
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()

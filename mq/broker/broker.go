@@ -293,7 +293,7 @@ func (d *Door) currentBridge() *bridge {
 func (d *Door) Drain(context.Context) error {
 	d.deps.Service.Attach(nil)
 	if b := d.currentBridge(); b != nil {
-		b.drain()
+		b.drain(drainTimeout)
 	}
 	d.cancel()
 	return nil

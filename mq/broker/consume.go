@@ -235,8 +235,8 @@ func (b *bridge) send(requester *localClient, inbox string, deliveries ...delive
 	if requester.send(inbox, deliveries...) {
 		return
 	}
-	if err := b.leaf.send(inbox, deliveries...); err != nil && !b.draining.Load() && b.ctx.Err() == nil {
-		b.broker.fail(errs.New(errs.Internal, "the NATS listener lost its connection to the embedded server: %v", err).Wrap(err))
+	if err := b.leaf.send(inbox, deliveries...); err != nil {
+		b.leaf.close() // superviseBridge reconnects, and the messages are redelivered after ack_wait
 	}
 }
 

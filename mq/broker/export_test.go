@@ -2,9 +2,11 @@ package broker
 
 import (
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/wait"
 )
@@ -134,4 +136,34 @@ func (d *Door) IsBatcherFull(topic string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) == maxBatchMessages
+}
+
+// ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
+func (d *Door) ReplaceBridge(t testing.TB) {
+	old := d.currentBridge()
+	b, err := openBridge(d, old.server)
+	require.NoError(t, err)
+	d.mu.Lock()
+	d.bridge = b
+	d.mu.Unlock()
+
+	d.wg.Go(func() {
+		old.drain(wait.Timeout)
+		old.close()
+	})
+	wait.For(t, "the old bridge drains", func() bool {
+		if !old.drainMu.TryRLock() {
+			return true
+		}
+		defer old.drainMu.RUnlock()
+		return old.draining
+	})
+}
+
+// FailDelivery makes a write to the server fail. isReplaced reports whether there is a new bridge since.
+func (d *Door) FailDelivery() (isReplaced func() bool) {
+	b := d.currentBridge()
+	_ = b.leaf.conn.SetWriteDeadline(time.Unix(1, 0))
+	b.sendStatus(nil, "_INBOX.gone", statusHeartbeat)
+	return func() bool { return d.currentBridge() != b }
 }

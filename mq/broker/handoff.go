@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"strings"
 
@@ -31,7 +32,7 @@ type handoff struct {
 // wants reports whether messages for a subject should be offered to take. topic is "" for a pull or an
 // acknowledgement.
 func (h *handoff) wants(subject string) (topic string, wanted bool) {
-	if h.bridge == nil || h.bridge.draining.Load() {
+	if h.bridge == nil {
 		h.bridge = h.broker.currentBridge()
 	}
 
@@ -55,8 +56,9 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 		return false
 	}
 
-	b := h.bridge
-	if b.draining.Load() || isReservedReply(reply) || bytes.Contains(headers, []byte(server.MsgTraceDest)) ||
+	b := h.lockBridge()
+	defer b.drainMu.RUnlock()
+	if b.draining || isReservedReply(reply) || bytes.Contains(headers, []byte(server.MsgTraceDest)) ||
 		topic != "" && hasOtherSubscribers(b.subscriptions, subject) {
 		h.route(topic)
 		return false
@@ -73,6 +75,23 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 	}
 	b.dispatch(topic, inbound{Msg: m, headerBytes: len(headers), from: h.client}, true /* wait */)
 	return true
+}
+
+// lockBridge returns the bridge with drainMu locked for reading. It moves on to a replacement only when
+// the old bridge has stored the connection's earlier messages.
+func (h *handoff) lockBridge() *bridge {
+	for {
+		b := h.bridge
+		if b.drainMu.RLock(); !b.draining {
+			return b
+		}
+		if h.bridge = cmp.Or(h.broker.currentBridge(), b); h.bridge == b {
+			return b
+		}
+
+		b.drainMu.RUnlock()
+		b.flushBatchers()
+	}
 }
 
 // route leaves the connection's publishes to a topic to the server, once its earlier ones are stored.

@@ -252,3 +252,38 @@ func TestOrdinaryStreamNamedLikeTheDomainGetsItsAcknowledgements(t *testing.T) {
 	n.publish(js, &nats.Msg{Subject: "jobs"})
 	require.NoError(t, fetchOne(t, work).DoubleAck(t.Context()))
 }
+
+func TestReplacedBridgeKeepsThePublishesOfAThrottledClientInOrder(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	d := server.Find[*broker.Door](n.app)
+	resume := d.StallTopic("orders")
+	defer resume()
+
+	nc, texts := n.connect(), numbers(2100)
+	for _, text := range texts {
+		require.NoError(t, nc.Publish("orders", []byte(text)))
+	}
+	wait.For(t, "the batcher is full", func() bool { return d.IsBatcherFull("orders") })
+	d.ReplaceBridge(t)
+
+	resume()
+	wait.For(t, "all is stored", func() bool { return int(n.stored("work")) == len(texts) })
+	var stored []string
+	for range 3 {
+		for _, m := range call(n, &api.Take, &api.TakeRequest{Queue: "work", Max: len(texts) / 3}).Messages {
+			stored = append(stored, string(m.Bytes()))
+		}
+	}
+	require.Equal(t, texts, stored)
+}
+
+func TestFailedDeliveryReplacesTheBridge(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+
+	wait.For(t, "the bridge is replaced", server.Find[*broker.Door](n.app).FailDelivery())
+	n.publish(n.queues(), &nats.Msg{Subject: "orders"})
+}

@@ -176,3 +176,20 @@ func TestOnlyAVoterOfTheSameTermConfirmsItsOwnRead(t *testing.T) {
 		require.False(t, leader.Replica.ConfirmsWith(leader.ID, term))
 	})
 }
+
+// Heartbeats wait for the follower's syncs, which must not be taken for distance.
+func TestFollowerWithASlowDiskLagsByFewSyncs(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const slowSync = 50 * time.Millisecond
+		c := cluster.New(t, cluster.Options{Memory: true})
+		z := zones{t: t, leader: c.WaitLeader(), near: c.Followers()[0]}
+		time.Sleep(300 * time.Millisecond) // heartbeats measure the links
+
+		z.leader.SlowDisk(5 * time.Millisecond)
+		z.near.SlowDisk(slowSync)
+		defer time.Sleep(time.Second) // until the follower has caught up
+		defer repeat(1, z.write(z.leader))()
+
+		require.LessOrEqual(t, slowest(5, 200*time.Millisecond, z.read(z.near, replica.Linearizable)), 5*slowSync)
+	})
+}

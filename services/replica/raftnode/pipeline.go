@@ -33,6 +33,7 @@ type pipeline struct {
 	stored    atomic.Uint64 // the last index that the follower has acknowledged
 	inflight  atomic.Int64  // unanswered requests with entries
 	window    atomic.Int64
+	measured  atomic.Bool  // a heartbeat has set window
 	forwarded atomic.Int64 // batches from the follower that wait for their commit
 
 	mu         sync.Mutex

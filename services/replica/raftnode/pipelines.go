@@ -115,10 +115,17 @@ func (s *pipelines) respond(to raft.Server, req *raft.AppendEntriesRequest, resp
 	return ok
 }
 
-// noteRoundTrip adapts a follower's window to the duration of a heartbeat.
+// noteRoundTrip adapts a follower's window to the duration of a heartbeat. A heartbeat also waits for the
+// follower's sync, and a slow disk needs fewer requests, not more. So the shortest one counts while it is busy.
 func (s *pipelines) noteRoundTrip(id raft.ServerID, d time.Duration) {
-	if p := s.get(id); p != nil {
-		p.window.Store(min(minWindow+int64(d/roundTripPerSlot), maxWindow))
+	p := s.get(id)
+	if p == nil {
+		return
+	}
+
+	window := min(minWindow+int64(d/roundTripPerSlot), maxWindow)
+	if !p.measured.Swap(true) || p.inflight.Load() == 0 || window < p.window.Load() {
+		p.window.Store(window)
 	}
 }
 

@@ -54,7 +54,7 @@ func (s *pipelines) get(id raft.ServerID) *pipeline {
 // start opens a pipeline to a follower that has accepted req, once its log has reached the current term.
 func (s *pipelines) start(to raft.Server, req *raft.AppendEntriesRequest) {
 	last := lastEntry(req)
-	if s.node == nil || s.node.raft.Load() == nil || last.term != req.Term {
+	if s.node == nil || s.node.ctx.Err() != nil || s.node.raft.Load() == nil || last.term != req.Term {
 		return
 	}
 

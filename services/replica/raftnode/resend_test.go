@@ -53,12 +53,13 @@ func TestEntriesThatCouldNotBeWrittenAreSentAgain(t *testing.T) {
 				}
 			})
 			req := &raft.AppendEntriesRequest{
-				Term: 9, PrevLogEntry: 4, PrevLogTerm: 9, Entries: entries(5, 7, 9),
+				Term: 9, PrevLogEntry: 4, PrevLogTerm: 9, Entries: entries(5, 7, 9), LeaderCommitIndex: 20,
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a"), Addr: []byte("a")},
 			}
 			var resp raft.AppendEntriesResponse
 			require.NoError(t, a.AppendEntries("b", raft.ServerAddress(addr), req, &resp))
 			require.Equal(t, c.success, resp.Success)
+			require.Equal(t, uint64(7), req.LeaderCommitIndex, "a request commits nothing beyond its entries")
 			wg.Wait()
 		})
 	}

@@ -109,7 +109,10 @@ func (t *transport) AppendEntries(
 		return nil
 	}
 
+	// A follower commits up to the end of its own log, which may differ from the leader's after req.
 	t.limitBytes(req)
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastEntry(req).index)
+
 	err := t.sendUntilStored(id, target, req, resp)
 	if err == nil && resp.Success {
 		t.pipelines.start(to, req)

@@ -128,7 +128,7 @@ func TestFloodDelaysOtherServicesLittle(t *testing.T) {
 					for range 20 {
 						time.Sleep(700 * time.Microsecond)
 						latency, _ := l.write(t, keys)
-						require.LessOrEqual(t, latency, 3*idle)
+						require.LessOrEqual(t, latency, 2*(idle+(budgetPerMillisecond+1024)*perByte), "the batch in flight and its own")
 					}
 				})
 			})

@@ -136,7 +136,7 @@ func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
 // gets the status "no responders": client libraries report that as an error immediately, but treat any
 // other response as success.
 func (b *bridge) settleBatch(req *api.SettleRequest, msgs []inbound) {
-	settled, err := b.service.Settle(b.ctx, req)
+	settled, err := retryOverload(b.ctx, b.service.Settle, req)
 	if errs.Has(err, errs.OutcomeUnknown) { // the leader has changed; a receipt settles only its own delivery
 		settled, err = b.service.Settle(b.ctx, req)
 	}

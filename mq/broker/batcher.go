@@ -102,6 +102,7 @@ func (q *batcher) run() {
 		q.mu.Unlock()
 		start := time.Now()
 		q.handle(msgs)
+		q.bridge.unreserve(msgs)
 		q.mu.Lock()
 
 		q.handled += len(msgs)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/errs"
 )
 
 const commitTime, thinkTime = 4 * time.Millisecond, 100 * time.Microsecond
@@ -59,4 +62,22 @@ func TestLoneSenderNeverWaitsForABatch(t *testing.T) {
 
 func TestConcurrentSendersShareABatch(t *testing.T) {
 	require.Less(t, timePerMessage(t, 32), commitTime*3/2, "two groups that alternate take two commits")
+}
+
+func TestOverloadIsRetriedForALimitedTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		overloadedUntil := func(_ context.Context, end time.Time) (stored bool, _ error) {
+			if time.Now().Before(end) {
+				return false, errs.New(errs.TooManyRequests, "busy")
+			}
+			return true, nil
+		}
+
+		stored, err := retryOverload(t.Context(), overloadedUntil, time.Now().Add(overloadTimeout/2))
+		require.NoError(t, err)
+		require.True(t, stored)
+
+		_, err = retryOverload(t.Context(), overloadedUntil, time.Now().Add(2*overloadTimeout))
+		require.True(t, errs.Has(err, errs.TooManyRequests))
+	})
 }

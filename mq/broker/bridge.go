@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/semaphore"
 
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/jsapi"
@@ -41,6 +42,9 @@ type bridge struct {
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
+
+	queued    *semaphore.Weighted // bytes of local clients' messages in all batchers
+	maxQueued int64
 
 	backlogs backlogTracker
 	retained retainedIndex
@@ -75,6 +79,8 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 	}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
 	b.subscriptions = *privateField[*server.Sublist](srv.GlobalAccount(), "sl")
+	b.maxQueued = d.maxPending()
+	b.queued = semaphore.NewWeighted(b.maxQueued)
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
 
@@ -52,8 +54,13 @@ func (b *bridge) servePull(p *pull) (status string) {
 		return status
 	}
 
-	for limitsBytes := p.MaxBytes > 0; ; {
-		taken, err := b.takeFor(p, c)
+	// A batch counts towards the node's memory for requests until the client has read most of it.
+	account := &memory.Account{Budget: b.broker.deps.Door.Requests}
+	defer account.Close()
+	ctx := memory.NewContext(b.ctx, account)
+
+	for limitsBytes := p.MaxBytes > 0; ; account.Release() {
+		taken, err := b.takeFor(ctx, p, c)
 		if err != nil {
 			return b.statusOf(err)
 		}
@@ -87,12 +94,12 @@ func (b *bridge) servePull(p *pull) (status string) {
 
 // takeFor waits for the next messages of a pull. It retries through an election, because some client
 // libraries do not pull again after an error until they miss their heartbeats.
-func (b *bridge) takeFor(p *pull, c *jsapi.Consumer) (*api.Taken, error) {
+func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
 	for {
-		taken, err := b.service.Pull(b.ctx, p.from.address(), &api.TakeRequest{
+		taken, err := b.service.Pull(ctx, p.from.address(), &api.TakeRequest{
 			Queue: c.Queue, Group: c.Group, Member: "nats", Max: min(p.Batch, maxTake), Wait: operation.Duration(p.nextWait()),
 		})
-		if !isTransient(err) || p.isImmediate() || !sleep.For(b.ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
+		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
 			return taken, err
 		}
 	}
@@ -201,19 +208,29 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 // sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
 // does not make it a slow consumer.
 func (b *bridge) sendPaced(p *pull, deliveries []delivery) {
-	const chunkBytes, maxPendingBytes = 256 << 10, 512 << 10
-
 	for len(deliveries) > 0 {
-		delay := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
-		for p.from.subscribes(p.inbox) && p.from.pendingBytes() > maxPendingBytes && sleep.For(b.ctx, delay.Next()) {
-		}
-
 		n := 0
-		for size := 0; n < len(deliveries) && size < chunkBytes; n++ {
+		for size := 0; n < len(deliveries) && size < maxUnreadBytes; n++ {
 			size += len(deliveries[n].headers) + len(deliveries[n].data)
 		}
+
+		b.awaitReader(p)
 		b.send(p.from, p.inbox, deliveries[:n]...)
 		deliveries = deliveries[n:]
+	}
+	b.awaitReader(p)
+}
+
+const maxUnreadBytes = 256 << 10
+
+// awaitReader waits while more than maxUnreadBytes are buffered for a local client. The server disconnects
+// one that stops reading.
+func (b *bridge) awaitReader(p *pull) {
+	delay := backoff.Backoff{Min: 200 * time.Microsecond, Max: 50 * time.Millisecond}
+	for p.from.subscribes(p.inbox) && p.from.pendingBytes() > maxUnreadBytes {
+		if !sleep.For(b.ctx, delay.Next()) {
+			return
+		}
 	}
 }
 

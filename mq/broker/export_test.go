@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/memory"
 	"nekoq/services/testkit/wait"
 )
 
@@ -166,4 +167,17 @@ func (d *Door) FailDelivery() (isReplaced func() bool) {
 	_ = b.leaf.conn.SetWriteDeadline(time.Unix(1, 0))
 	b.sendStatus(nil, "_INBOX.gone", statusHeartbeat)
 	return func() bool { return d.currentBridge() != b }
+}
+
+// RequestMemory returns the node's memory budget for requests.
+func (d *Door) RequestMemory() *memory.Budget { return d.deps.Door.Requests }
+
+// IsQueueMemoryFree reports whether no message holds a share of the batchers' common limit.
+func (d *Door) IsQueueMemoryFree() bool {
+	b := d.currentBridge()
+	free := b.queued.TryAcquire(b.maxQueued)
+	if free {
+		b.queued.Release(b.maxQueued)
+	}
+	return free
 }

@@ -199,10 +199,12 @@ func TestFullBatcherThrottlesAndLosesNothing(t *testing.T) {
 	wait.For(t, "the batcher is full", func() bool { return d.IsBatcherFull("orders") })
 	_, err := n.connect().Request("other", nil, wait.Timeout)
 	require.ErrorIs(t, err, nats.ErrNoResponders, "other connections go on")
+	require.False(t, d.IsQueueMemoryFree())
 
 	resume()
 	wait.For(t, "all is stored", func() bool { return n.stored("work") == 2500 })
 	require.Zero(t, n.metric(droppedBacklog))
+	wait.For(t, "the memory is released", d.IsQueueMemoryFree)
 }
 
 func TestPullOnAFollowerSurvivesALeaderChange(t *testing.T) {
@@ -286,4 +288,25 @@ func TestFailedDeliveryReplacesTheBridge(t *testing.T) {
 
 	wait.For(t, "the bridge is replaced", server.Find[*broker.Door](n.app).FailDelivery())
 	n.publish(n.queues(), &nats.Msg{Subject: "orders"})
+}
+
+func TestUnreadDeliveriesCountTowardsRequestMemory(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	js := n.queues()
+	for range 32 {
+		n.publish(js, &nats.Msg{Subject: "orders", Data: make([]byte, 768<<10)})
+	}
+	isReserved := func() bool {
+		used, _ := server.Find[*broker.Door](n.app).RequestMemory().Usage()
+		return used > 0
+	}
+
+	c := n.dialRaw(`{"verbose":false,"headers":true}`)
+	c.send("SUB _INBOX.a 1", "PUB $JS.mq.API.CONSUMER.MSG.NEXT.orders.work _INBOX.a 3", "999")
+	wait.For(t, "the pull holds memory", isReserved)
+
+	require.NoError(t, c.conn.Close())
+	wait.For(t, "the memory is released", func() bool { return !isReserved() })
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/cloudevents"
@@ -51,17 +54,39 @@ const maxCommandBytes = 1 << 20
 // batch is rejected, it retries each message separately, so that one bad message does not fail the
 // others.
 func (b *bridge) publishBatch(req *api.PublishRequest, sources []inbound) {
-	published, err := b.service.Publish(b.ctx, req)
+	published, err := b.submitPublish(req, sources)
 	if err != nil && len(sources) > 1 && isRejection(err) {
 		for i, m := range sources {
 			single := &api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i : i+1]}
-			published, err := b.service.Publish(b.ctx, single)
+			published, err := b.submitPublish(single, sources[i:i+1])
 			b.ackPublish(req.Topic, m, published, 0, err)
 		}
 		return
 	}
 	for i, m := range sources {
 		b.ackPublish(req.Topic, m, published, i, err)
+	}
+}
+
+// submitPublish stores messages. It retries during an overload if a sender expects no response, and so
+// cannot retry itself.
+func (b *bridge) submitPublish(req *api.PublishRequest, sources []inbound) (*api.Published, error) {
+	if slices.ContainsFunc(sources, func(m inbound) bool { return m.Reply == "" }) {
+		return retryOverload(b.ctx, b.service.Publish, req)
+	}
+	return b.service.Publish(b.ctx, req)
+}
+
+const overloadTimeout = 10 * time.Second
+
+// retryOverload repeats a call for up to overloadTimeout while it fails with too_many_requests.
+func retryOverload[Req, Resp any](ctx context.Context, call func(context.Context, Req) (Resp, error), req Req) (Resp, error) {
+	delay := backoff.Backoff{Min: 5 * time.Millisecond, Max: retryDelay}
+	for start := time.Now(); ; {
+		resp, err := call(ctx, req)
+		if !errs.Has(err, errs.TooManyRequests) || time.Since(start) > overloadTimeout || !sleep.For(ctx, delay.Next()) {
+			return resp, err
+		}
 	}
 }
 
@@ -163,6 +188,10 @@ func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, i
 		}
 		return
 	}
+	if errs.Has(err, errs.Canceled) {
+		err = errs.New(errs.ShuttingDown, "the NATS listener is stopping, and has not stored the message; try another node")
+	}
+
 	ack := pubAck{Stream: topic, Domain: Domain}
 	if err != nil {
 		ack.Error = jsapi.ErrorOf(err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 )
@@ -109,9 +110,14 @@ type inbound struct {
 	*nats.Msg
 	headerBytes int
 	from        *localClient // nil if the message came through the server
+	reserved    int64        // its share of bridge.queued
 }
 
-func (m inbound) size() int { return len(m.Subject) + len(m.Reply) + m.headerBytes + len(m.Data) }
+// size estimates the memory of the message.
+func (m inbound) size() int {
+	const overhead = 128 // of the message, and of each decoded header
+	return len(m.Subject) + len(m.Reply) + m.headerBytes + len(m.Data) + overhead*(1+len(m.Header))
+}
 
 // receive dispatches a message of the bridge's subscriptions.
 func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
@@ -148,6 +154,9 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		queue = b.batcherOf(topic)
 	}
 
+	if queue != nil && m.from != nil {
+		m.reserved = b.reserve(m.size())
+	}
 	if queue != nil && queue.add(m, wait) {
 		return
 	}
@@ -155,6 +164,32 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		b.broker.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
 	b.replyNoResponders(m) // client libraries retry on this status
+}
+
+// reserve throttles a local client while the batchers of all topics together are full. It returns the
+// share that the batcher releases.
+func (b *bridge) reserve(size int) int64 {
+	share := min(int64(size), b.maxQueued)
+	if b.queued.TryAcquire(share) {
+		return share
+	}
+
+	start := time.Now()
+	if b.queued.Acquire(b.ctx, share) != nil {
+		return 0
+	}
+	b.broker.metrics.throttled.Add(time.Since(start).Seconds())
+	return share
+}
+
+func (b *bridge) unreserve(msgs []inbound) {
+	var shares int64
+	for _, m := range msgs {
+		shares += m.reserved
+	}
+	if shares > 0 {
+		b.queued.Release(shares)
+	}
 }
 
 // mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.

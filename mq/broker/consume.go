@@ -133,6 +133,10 @@ func (p *pull) nextWait() time.Duration {
 
 // hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
 func (b *bridge) hasSubscriber(p *pull) bool {
+	// A client that loses a permission is disconnected, and could come back with the same inbox.
+	if p.from != nil && p.from.isClosed() && b.broker.access.isEnforced() {
+		return false
+	}
 	return p.from.subscribes(p.inbox) || b.subscriptions.HasInterest(p.inbox)
 }
 

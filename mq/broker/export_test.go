@@ -181,3 +181,11 @@ func (d *Door) IsQueueMemoryFree() bool {
 	}
 	return free
 }
+
+// HasPulls reports whether this node serves a pull.
+func (d *Door) HasPulls() bool {
+	b := d.currentBridge()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.pulls) > 0
+}

@@ -300,7 +300,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 
 // offer passes a message to the handoff, or else to the server.
 func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
-	if string(subjectField) == f.unwanted || len(line) > server.MAX_CONTROL_LINE_SIZE {
+	if string(subjectField) == f.unwanted || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
 		return f.passMessage(line, size)
 	}
 	subject := string(subjectField)

@@ -58,8 +58,8 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 
 	b := h.lockBridge()
 	defer b.drainMu.RUnlock()
-	if b.draining || isReservedReply(reply) || bytes.Contains(headers, []byte(server.MsgTraceDest)) ||
-		topic != "" && hasOtherSubscribers(b.subscriptions, subject) {
+	if b.draining || isReservedReply(reply) ||
+		topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || hasOtherSubscribers(b.subscriptions, subject)) {
 		h.route(topic)
 		return false
 	}

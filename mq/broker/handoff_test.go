@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/server"
+	access "nekoq/services/access/api"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -309,4 +310,26 @@ func TestUnreadDeliveriesCountTowardsRequestMemory(t *testing.T) {
 
 	require.NoError(t, c.conn.Close())
 	wait.For(t, "the memory is released", func() bool { return !isReserved() })
+}
+
+func TestPullEndsWithItsPermission(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	n.enableAuth()
+	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow read,write queue/work")
+	d := server.Find[*broker.Door](n.app)
+
+	before := connectAs(t, url, token, nats.NoReconnect())
+	subscribe(t, before, "_INBOX.kept", "")
+	require.NoError(t, before.PublishRequest("$JS.mq.API.CONSUMER.MSG.NEXT.orders.work", "_INBOX.kept", nil))
+	wait.For(t, "the pull waits", d.HasPulls)
+
+	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow write topic/orders"}})
+	wait.For(t, "the client is disconnected", before.IsClosed)
+	subscribe(t, connectAs(t, url, token), "_INBOX.kept", "")
+
+	call(n, &api.Publish, publication("orders", "secret"))
+	wait.For(t, "the pull ends", func() bool { return !d.HasPulls() })
+	require.Len(t, call(n, &api.Take, &api.TakeRequest{Queue: "work"}).Messages, 1, "nobody has received it")
 }

@@ -43,6 +43,8 @@ func ErrorOf(err error) *server.ApiError {
 		out.Code, out.ErrCode = 404, uint16(server.JSStreamNotFoundErr)
 	case errs.InvalidArgument, errs.FailedPrecond, errs.TooLarge, errs.AlreadyExists, errs.Conflict:
 		out.Code, out.ErrCode = 400, uint16(server.JSBadRequestErr)
+	case errs.OutcomeUnknown:
+		out.Code = 500 // nats.js 2 reports 503 like "no responders", which would mean that nothing was stored
 	case errs.QuotaExceeded:
 		out.ErrCode = uint16(server.JSStreamStoreFailedF)
 	case errs.Forbidden, errs.Unauthenticated:

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -265,7 +264,9 @@ func (m *Machine) writeTx(db *bolt.DB, b *batch) (err error) {
 		touched = m.leafTracker.countLeaves(m.base, b.rows)
 	}
 
-	if err = m.putRows(tx, b); err == nil {
+	throttle := commitThrottle{m: m, resumed: time.Now()}
+	defer throttle.syncInSteps(db)()
+	if err = m.putRows(tx, b, throttle.yield); err == nil {
 		if hook := m.opts.Faults.AfterWrite; hook != nil {
 			err = hook()
 		}
@@ -295,7 +296,9 @@ func (m *Machine) adaptFlushBytes(rowBytes, pageBytes int64, touched leafCounts,
 		return
 	}
 
-	next := min(m.pacer.nextFlushBytes(rowBytes, pageBytes, touched, pageSize), 4*m.flushThreshold.Load(), m.cfg.FlushBytes)
+	// The threshold falls in steps. If the overlay were suddenly above maxLag, applying would stop for a whole commit.
+	next := max(m.pacer.nextFlushBytes(rowBytes, pageBytes, touched, pageSize), m.activeBytes.Load()*3/4)
+	next = min(next, 4*m.flushThreshold.Load(), m.cfg.FlushBytes)
 	m.flushThreshold.Store(max(next, min(minFlushBytes, m.cfg.FlushBytes)))
 }
 
@@ -307,7 +310,7 @@ func (m *Machine) initialFlushBytes() int64 { return m.cfg.FlushBytes / 4 }
 func (m *Machine) maxLag() int64 { return min(m.cfg.MaxLagBytes, 2*m.flushThreshold.Load()) }
 
 // putRows writes the rows of b in key order, deletes those that have tombstones, and stores the log position.
-func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
+func (m *Machine) putRows(tx *bolt.Tx, b *batch, yield func()) error {
 	n := 0
 	w := rowWriter{blockBytes: int(min(b.bytes, maxBlockBytes))}
 	for i, t := range b.rows {
@@ -327,7 +330,7 @@ func (m *Machine) putRows(tx *bolt.Tx, b *batch) error {
 		var err error
 		t.scan(func(r row) bool {
 			if n++; n%256 == 0 {
-				runtime.Gosched() // yield to requests, which are more urgent than the commit
+				yield()
 			}
 			if r.value != nil {
 				err = w.put(bucket, r.key, r.value)
@@ -376,6 +379,13 @@ func (m *Machine) waitForCommitter() error {
 // Flush commits and syncs everything applied so far. If the disk is full, it returns storage_full after
 // the next attempt, and the applied changes stay in memory.
 func (m *Machine) Flush(ctx context.Context) error {
+	m.flushWaiters.Add(1)
+	defer m.flushWaiters.Add(-1)
+	return m.FlushThrottled(ctx)
+}
+
+// FlushThrottled is Flush for background work: the commit still yields to requests.
+func (m *Machine) FlushThrottled(ctx context.Context) error {
 	m.mu.Lock()
 	targetSeq := m.seq
 	m.mu.Unlock()

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"runtime"
 
 	bolt "go.etcd.io/bbolt"
 )
@@ -27,7 +28,7 @@ func (c *fileCopy) replay(commits []*batch) error {
 		}
 
 		b := mergeBatches(commits[:n])
-		if err := c.h.db.Update(func(tx *bolt.Tx) error { return c.m.putRows(tx, b) }); err != nil {
+		if err := c.h.db.Update(func(tx *bolt.Tx) error { return c.m.putRows(tx, b, runtime.Gosched) }); err != nil {
 			return err
 		}
 		commits = commits[n:]

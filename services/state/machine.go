@@ -150,6 +150,7 @@ type Machine struct {
 	activeBytes    atomic.Int64
 	flushThreshold atomic.Int64 // overlay bytes that trigger a commit, at most cfg.FlushBytes
 	flushingBytes  atomic.Int64
+	flushWaiters   atomic.Int64 // calls of Flush
 	openViews      atomic.Int64
 	sessionCount   atomic.Int64 // len(sessions.byID)
 	pacer          pacer        // guarded by commitMu

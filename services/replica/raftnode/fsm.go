@@ -121,28 +121,32 @@ func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	f.saveConfiguration(index, raft.EncodeConfiguration(c))
 }
 
-// Snapshot makes everything applied so far durable. It is quick, because Node.snapshot flushes just
-// before it requests a snapshot.
+// Snapshot only notes the applied index, because no entry is applied while it runs.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted.Load() {
 		return nil, errHalted
 	}
 
-	if err := f.machine.Flush(context.Background()); err != nil {
-		return nil, err
-	}
-	return virtualSnapshot(f.machine.Durable()), nil
+	index, _ := f.machine.Applied()
+	return virtualSnapshot{f.machine, index}, nil
 }
 
-// virtualSnapshot is a snapshot without data. Its value is the durable index of the state file.
-type virtualSnapshot uint64
+// virtualSnapshot is a snapshot without data. It exists once the state file has reached index.
+type virtualSnapshot struct {
+	machine *state.Machine
+	index   uint64
+}
 
 func (v virtualSnapshot) Persist(to raft.SnapshotSink) error {
 	s, ok := to.(*snapshotSink)
 	if !ok {
 		return errs.New(errs.Internal, "snapshot sink belongs to another store: %T", to)
 	}
-	s.setStateIndex(uint64(v))
+
+	if err := v.machine.FlushThrottled(context.Background()); err != nil {
+		return err
+	}
+	s.setStateIndex(v.index)
 	return s.Close()
 }
 

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -37,14 +38,8 @@ func (n *Node) runSnapshots(r *raft.Raft) {
 // snapshot makes the state durable and lets raft compact the log.
 func (n *Node) snapshot(r *raft.Raft) error {
 	start := time.Now()
-
-	// Flush here first, so that the flush in fsm.Snapshot blocks raft's apply goroutine only briefly.
-	if err := n.machine.Flush(n.ctx); err != nil {
-		return err
-	}
-
 	if err := n.await(r.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		return err
+		return cmp.Or(n.machine.Storage(), err) // raft keeps only the text of an error
 	}
 
 	if m := n.snaps.newestMeta(); m != nil {

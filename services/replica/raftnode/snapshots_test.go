@@ -1,10 +1,15 @@
 package raftnode
 
 import (
+	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/command"
+	"nekoq/services/state"
 )
 
 func TestConcurrentSnapshotsKeepTheNewest(t *testing.T) {
@@ -23,4 +28,25 @@ func TestConcurrentSnapshotsKeepTheNewest(t *testing.T) {
 		require.Equal(t, newest, reopened.newestMeta().Index)
 		require.Equal(t, newest, store.newestMeta().Index)
 	}
+}
+
+func TestSnapshotFlushesOutsideTheApplyGoroutine(t *testing.T) {
+	cfg := state.DefaultConfig()
+	cfg.FlushInterval = time.Minute
+	machine, err := state.Open(state.Options{
+		Path: filepath.Join(t.TempDir(), "state.db"), Registry: state.NewRegistry(), Mode: state.Logged, Config: cfg,
+	})
+	require.NoError(t, err)
+	defer machine.Close()
+	_, err = machine.ApplyEntry(7, 1, command.AppendBatch(nil, []command.Command{state.OpenSession(1)}))
+	require.NoError(t, err)
+
+	snapshot, err := (&fsm{machine: machine}).Snapshot()
+	require.NoError(t, err)
+	require.Zero(t, machine.Durable())
+
+	store := &snapshotStore{dir: t.TempDir()}
+	require.NoError(t, snapshot.Persist(&snapshotSink{store: store, meta: &snapshotMeta{Index: 7}}))
+	require.EqualValues(t, 7, machine.Durable())
+	require.EqualValues(t, 7, store.newestMeta().StateIndex)
 }

@@ -34,6 +34,10 @@ func newLeaderView(nodeCtx context.Context) *leaderView {
 	return v
 }
 
+// supersededGrace lets a leader that has handed over respond to the writes in flight. Canceling them at
+// once would make their outcome unknown.
+const supersededGrace = 200 * time.Millisecond
+
 // setLeader records the leader of term; id is empty if none is known. Calls to the previous leader are
 // canceled only once a new one is known, because losing contact does not prove that it was replaced.
 func (v *leaderView) setLeader(id string, term uint64) {
@@ -44,7 +48,7 @@ func (v *leaderView) setLeader(id string, term uint64) {
 	}
 
 	if id != "" && (id != v.lastKnownID || term != v.term) {
-		v.cancel()
+		time.AfterFunc(supersededGrace, v.cancel)
 		v.ctx, v.cancel = context.WithCancel(v.nodeCtx)
 		v.lastKnownID, v.term = id, term
 	}
@@ -61,7 +65,7 @@ func (v *leaderView) notifyWatchers() {
 // current returns the leader's ID, or "" if none is known.
 func (v *leaderView) current() string { return *v.currentID.Load() }
 
-// epoch returns the leader's ID and a context that is canceled when that leader is superseded.
+// epoch returns the leader's ID and a context that is canceled soon after that leader is superseded.
 func (v *leaderView) epoch() (string, context.Context) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

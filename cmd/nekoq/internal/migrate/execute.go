@@ -160,15 +160,23 @@ func (r *Run) whileOwner(ctx context.Context, step func(context.Context, *Run) e
 	defer cancel(nil)
 
 	token := r.Record.Token
+	checkOwner := func() {
+		ctx, stop := context.WithTimeout(ctx, ownerCheckTimeout)
+		defer stop()
+		if record, err := r.ReadRecord(ctx); err == nil && (record == nil || record.Token != token) {
+			cancel(errTakenOver)
+		}
+	}
 	go func() {
 		for sleep.For(ctx, takeoverInterval) {
-			if record, err := r.ReadRecord(ctx); err == nil && (record == nil || record.Token != token) {
-				cancel(errTakenOver)
-			}
+			checkOwner()
 		}
 	}()
 
 	err := step(ctx, r)
+	if err != nil && r.phase() == api.Copying { // the cause may be a successor's freeze
+		checkOwner()
+	}
 	if err != nil && errors.Is(context.Cause(ctx), errTakenOver) {
 		return errTakenOver
 	}

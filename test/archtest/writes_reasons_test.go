@@ -27,6 +27,7 @@ var writesTwice = map[string]string{
 	"warehouse/etcd.Door.Campaign":         revokesLease,
 	"warehouse/etcd.Door.Lock":             revokesLease,
 	"cmd/nekoq/internal/cli/lock.app.hold": revokesLease,
+	"warehouse/etcd.Door.LeaseGrant":       "it retries only an attempt without effect, and revokes the empty lease of an invalid token",
 	"warehouse/etcd.Door.MemberAdd":        "the second write takes the first back",
 	"services/backup.Files.Restore":        "it works in a directory of its own, which a failure removes",
 

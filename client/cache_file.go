@@ -26,7 +26,8 @@ func replaceFile(path string, content []byte) (err error) {
 	if err == nil {
 		err = tmp.Sync()
 	}
-	if cerr := tmp.Close(); err == nil {
+	cerr := tmp.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err == nil {

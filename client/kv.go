@@ -46,7 +46,8 @@ func (k *KV) Put(ctx context.Context, key string, value []byte, opts ...KVOption
 		case optIf:
 			r.If = api.If(o.number)
 		case optTTL:
-			if r.TTL = uint64(o.duration.Milliseconds()); o.duration < time.Second {
+			r.TTL = uint64(o.duration.Milliseconds())
+			if o.duration < time.Second {
 				return res, errs.Invalid("ttl", o.duration, "1s to 9000000000s")
 			}
 		case optLease:

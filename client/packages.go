@@ -93,8 +93,9 @@ func (p Packages) send(ctx context.Context, app api.AppRef, pkg api.Package, f *
 			return errs.New(errs.Conflict, "the server has %d bytes of a package of %d bytes", upload.Offset, pkg.Size)
 		}
 
+		part.Offset = upload.Offset
 		// Pin the upload to a node only once that node holds data, because a new client soon switches to the leader.
-		if part.Offset = upload.Offset; upload.Offset > 0 {
+		if upload.Offset > 0 {
 			part.Node = upload.Node
 		}
 		part.Data = buf[:min(pkg.Size-part.Offset, api.PartBytes)]

@@ -125,7 +125,8 @@ func (ss *sessions) open(c *Client, o *opening) {
 	}
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	if o.err = err; err == nil {
+	o.err = err
+	if err == nil {
 		s := &session{owner: ss, id: binary.BigEndian.Uint64(resp), next: 1}
 		s.oldestPending.Store(1)
 		ss.list = append(ss.list, s)

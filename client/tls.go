@@ -21,14 +21,16 @@ func (c *Config) stripSchemes() error {
 	endpoints := make([]string, len(c.Endpoints))
 	for i, e := range c.Endpoints {
 		addr, hasScheme := strings.CutPrefix(e, tlsScheme)
-		if endpoints[i], useTLS = addr, useTLS || hasScheme; !hasScheme {
+		endpoints[i], useTLS = addr, useTLS || hasScheme
+		if !hasScheme {
 			plain = e
 		}
 	}
 	if useTLS && plain != "" {
 		return errs.Invalid("Endpoints", plain, "the prefix tls:// on all endpoints or on none")
 	}
-	if c.Endpoints = endpoints; useTLS && c.TLS == nil {
+	c.Endpoints = endpoints
+	if useTLS && c.TLS == nil {
 		c.TLS = &tls.Config{}
 	}
 	return nil

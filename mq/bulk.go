@@ -165,7 +165,8 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs [
 		verb = "deleted"
 	}
 
-	if redrive.IDs = ids; len(ids) > 0 {
+	redrive.IDs = ids
+	if len(ids) > 0 {
 		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
 		// redriven messages are dead-lettered again.
 		return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {

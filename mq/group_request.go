@@ -95,7 +95,8 @@ func (m *memberRegistry) sweep(now time.Time) {
 				delete(group, name)
 			}
 		}
-		if m.count += len(group); len(group) == 0 {
+		m.count += len(group)
+		if len(group) == 0 {
 			delete(m.groups, key)
 		}
 	}
@@ -120,7 +121,8 @@ func (s *Service) subscribeGroupRequests(resubscribe bool) {
 		return
 	}
 	_, err = network.Listen(groupRequestRoot+".>", "", func(m *api.Message) { s.deliverGroupRequest(network, m) })
-	if s.members.listening = err == nil; err != nil {
+	s.members.listening = err == nil
+	if err != nil {
 		s.log.Warn("mq: failed to subscribe to group requests; consumers on this node will not receive them until the bindings change", "error", err)
 	}
 }

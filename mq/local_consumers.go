@@ -101,7 +101,8 @@ func (s *Service) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
 
 	connected := listener.ClientAddresses()
 	for c, n := range held {
-		if c.Unacknowledged = n; c.Address == "" || connected[c.Address] {
+		c.Unacknowledged = n
+		if c.Address == "" || connected[c.Address] {
 			merged = append(merged, c)
 		}
 	}

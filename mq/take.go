@@ -117,7 +117,8 @@ func (s *Service) returnMessages(queue string, d delivery) {
 // overtakes them.
 func (s *Service) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
 	taken, err := s.readDelivery(ctx, d)
-	switch assigned := *d; {
+	assigned := *d
+	switch {
 	case err == nil:
 		memory.FromContext(ctx).OnDiscard(func() { s.returnMessages(queue, assigned) })
 	case ctx.Err() != nil:

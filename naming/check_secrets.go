@@ -22,7 +22,8 @@ func redactCheck(c api.Check) api.Check {
 
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
-		if headers[name] = values; outgoing.IsSecretName(name) {
+		headers[name] = values
+		if outgoing.IsSecretName(name) {
 			headers[name] = []string{outgoing.Hidden}
 		}
 	}

@@ -209,7 +209,8 @@ func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assign
 
 	var a *api.Assignment
 	err = l.await(ctx, l.cfg.HeartbeatInterval, func() bool {
-		if a = nil; r.planned == r.presence {
+		a = nil
+		if r.planned == r.presence {
 			a = l.assignment(r)
 		}
 		return a != nil && (q.Leaving || a.Version != q.Version)

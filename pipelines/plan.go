@@ -300,8 +300,11 @@ func (p *plan) place(e *table.Entry, index int, d *definition) {
 	if to, reason := p.choose(t.Holder, d); to != nil {
 		to.add(&e.Pipeline, d, index, 0) // the plan is made again after its moves
 		move.To, move.Secrets = table.Holder{Runtime: to.Name, Instance: to.Instance}, d.fingerprint
-	} else if p.blocked[e.Name] = reason; !t.Assigned() {
-		return
+	} else {
+		p.blocked[e.Name] = reason
+		if !t.Assigned() {
+			return
+		}
 	}
 	p.moves = append(p.moves, move)
 }

@@ -291,7 +291,8 @@ func (s *Service) demandOf(ctx context.Context, d *described) (demand api.Demand
 	if group == nil {
 		return api.Demand{}, err
 	}
-	if demand.Backlog = group.Held; !group.Paused {
+	demand.Backlog = group.Held
+	if !group.Paused {
 		demand.Backlog += group.Waiting
 	}
 	if d.Spec.Follows() { // a copy needs a runtime to find out that it is complete

@@ -96,7 +96,8 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 				bit = t.bit
 			}
 		}
-		if a.On |= bit; bit == 0 {
+		a.On |= bit
+		if bit == 0 {
 			return nil, errs.Invalid("on", code, "failed, late, skipped or missing")
 		}
 	}

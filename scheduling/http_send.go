@@ -103,7 +103,8 @@ func (x *exchange) checkRedirect(next *http.Request, via []*http.Request) error 
 	x.responded.Store(false)
 
 	first := via[0]
-	if next.Host = ""; next.URL.Host == first.URL.Host {
+	next.Host = ""
+	if next.URL.Host == first.URL.Host {
 		next.Host = first.Host
 	}
 	outgoing.ConfineSecrets(next, via)

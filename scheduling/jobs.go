@@ -277,7 +277,8 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 		}
 
 		out, err := s.jobToAPI(view, runs, job, head, plan)
-		if decodeErr = err; err != nil {
+		decodeErr = err
+		if err != nil {
 			return false
 		}
 		page.Jobs, last = append(page.Jobs, *out), slices.Clone(key)
@@ -314,7 +315,8 @@ func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*
 			return false
 		}
 		spec, err := decodeRedactedSpec(stored.Definition)
-		if decodeErr = err; err != nil {
+		decodeErr = err
+		if err != nil {
 			return false
 		}
 		page.Versions = append(page.Versions, api.Version{Version: number, Spec: *spec, Changed: stampToAPI(&stored.Stamp)})
@@ -390,7 +392,8 @@ func (s *Service) Pause(ctx context.Context, req *api.PauseRequest) (*api.Paused
 		if err != nil {
 			return nil, err
 		}
-		if jobs = []uint32{job}; req.Below {
+		jobs = []uint32{job}
+		if req.Below {
 			jobs = withDependents(view, job)
 			if err := s.authorizeJobWrites(ctx, view, jobs[1:]); err != nil {
 				return nil, err

@@ -36,7 +36,8 @@ func (s *Service) acceptContext() (context.Context, context.CancelFunc) {
 	m := &s.maintenance
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.stop = stop; m.on {
+	m.stop = stop
+	if m.on {
 		stop()
 	}
 	return ctx, stop

@@ -22,7 +22,8 @@ const (
 func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered, release func(), err error) {
 	if a.definition != nil {
 		small := smallBudget()
-		if texts, err := a.renderAll(small); small.exceeded == nil {
+		texts, err := a.renderAll(small)
+		if small.exceeded == nil {
 			return texts, func() {}, err
 		}
 	}
@@ -44,14 +45,15 @@ func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered
 // may poll at once, and a run must not fail for lack of memory, so large runs are rendered one at a time.
 func (s *Service) renderForWorker(a *assignment) (*rendered, *budget, error) {
 	b := smallBudget()
-	if texts, err := a.renderAll(b); b.exceeded == nil {
+	texts, err := a.renderAll(b)
+	if b.exceeded == nil {
 		return texts, b, err
 	}
 
 	s.largeInputs.Lock()
 	defer s.largeInputs.Unlock()
 	b = runBudget()
-	texts, err := a.renderAll(b)
+	texts, err = a.renderAll(b)
 	return texts, b, err
 }
 
@@ -59,7 +61,8 @@ func (s *Service) renderForWorker(a *assignment) (*rendered, *budget, error) {
 // that this took.
 func (a *assignment) renderSample(ctx context.Context) (work int, err error) {
 	b := smallBudget()
-	if _, err := a.renderAll(b); b.exceeded == nil {
+	_, err = a.renderAll(b)
+	if b.exceeded == nil {
 		return b.work + b.output, err
 	}
 

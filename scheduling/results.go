@@ -110,7 +110,8 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 	statuses, err := b.submit(items)
 
 	for _, r := range batch {
-		if r.err = err; err == nil {
+		r.err = err
+		if err == nil {
 			r.statuses, statuses = statuses[:len(r.items)], statuses[len(r.items):]
 		}
 		close(r.done)

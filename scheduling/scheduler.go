@@ -307,7 +307,8 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 				if len(picks) > 0 {
 					payload.Items = append(payload.Items, table.DispatchItem{Key: k, Picks: picks})
 				}
-				if scanBudget--; len(picks) == 0 && !route.hasFreeSlot(lane) {
+				scanBudget--
+				if len(picks) == 0 && !route.hasFreeSlot(lane) {
 					scanBudget = min(scanBudget, 100)
 				}
 				return len(payload.Items) < table.MaxGive && scanBudget > 0

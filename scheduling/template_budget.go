@@ -66,8 +66,9 @@ func (b *budget) addWork(n int) error {
 			b.maxWork, b.maxWork/itemCost)
 	}
 
+	now := time.Now()
 	// Limit the time as well, because comparisons can be slow without having a large result.
-	if now := time.Now(); b.deadline.IsZero() {
+	if b.deadline.IsZero() {
 		b.deadline = now.Add(maxRenderTime)
 	} else if now.After(b.deadline) {
 		return b.exceed("the templates of a run exceed the limit of %s in total; use fewer or simpler ones", maxRenderTime)
@@ -148,7 +149,8 @@ func (c *compiler) meter(nodes ...parse.Node) (err error) {
 			}
 		case *parse.ActionNode:
 			method := insertMethod(n.Pipe)
-			if err = c.meter(n.Pipe); method != "" {
+			err = c.meter(n.Pipe)
+			if method != "" {
 				n.Pipe.Cmds = append(n.Pipe.Cmds, commandNode(n.Pos, methodNode(n.Pos, method)))
 			}
 		case *parse.IdentifierNode:

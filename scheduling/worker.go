@@ -404,7 +404,8 @@ func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
 			if err != nil {
 				return nil, err
 			}
-			if ws.resync = missed; missed {
+			ws.resync = missed
+			if missed {
 				continue
 			}
 			if err := ws.applyEvents(events, resp); err != nil {

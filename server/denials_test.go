@@ -124,7 +124,8 @@ func TestDenyRulesApplyOnEveryListener(t *testing.T) {
 		require.NoError(t, err)
 		refusal := callNative(t, conn, o, req)
 		partly := o.Partial && !errs.Has(refusal, errs.Forbidden) // its request names more than a
-		if r.refused++; partly {
+		r.refused++
+		if partly {
 			r.refused, r.partly = r.refused-1, r.partly+1
 		}
 		assert.True(t, partly || errs.Has(refusal, errs.Forbidden), "%s over the native door: %v", o.Name, refusal)
@@ -171,7 +172,8 @@ func checkSection(t *testing.T, path, name, want string) {
 	before, rest, ok := strings.Cut(string(b), begin)
 	_, after, ended := strings.Cut(rest, end)
 	require.True(t, ok && ended, "%s has no section %s", path, name)
-	if whole := before + begin + want + end + after; *update {
+	whole := before + begin + want + end + after
+	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(whole), 0o644))
 	} else {
 		require.Equal(t, whole, string(b), "the table is out of date: run make fix-golden")

@@ -66,7 +66,8 @@ func checkRateLimit(t *testing.T, a *server.App) {
 			res, err := httpClient.Get(url)
 			require.NoError(t, err)
 			res.Body.Close()
-			if counts[res.StatusCode]++; res.StatusCode == http.StatusTooManyRequests {
+			counts[res.StatusCode]++
+			if res.StatusCode == http.StatusTooManyRequests {
 				require.Equal(t, "1", res.Header.Get("Retry-After"))
 			}
 		}

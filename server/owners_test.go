@@ -256,7 +256,8 @@ func (s *ownerSite) settle() { time.Sleep(5 * time.Second) }
 func (s *ownerSite) expect(work storedWork, user, denial string) {
 	s.t.Helper()
 	s.settle()
-	if before := s.effects.Load(); work.provoke != nil {
+	before := s.effects.Load()
+	if work.provoke != nil {
 		work.provoke(s)
 		s.settle()
 		require.Equal(s.t, denial == "", s.effects.Load() > before, "whether it acts while %q %s", user, cmp.Or(denial, "is permitted"))

@@ -270,7 +270,8 @@ func (n *permissionNode) request(t *testing.T, row documented) any {
 				field = field.Elem()
 			}
 		}
-		if fillValue(field); field.Kind() == reflect.Bool {
+		fillValue(field)
+		if field.Kind() == reflect.Bool {
 			field.SetBool(true)
 		}
 	}

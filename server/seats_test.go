@@ -115,7 +115,8 @@ func TestExampleService(t *testing.T) {
 			seat, err := bookings.Next(ctx)
 			require.NoError(t, err)
 			require.Equal(t, name, seat.Name)
-			if last = seat.Revision; name == "Cleo" {
+			last = seat.Revision
+			if name == "Cleo" {
 				_, err = book("A", "Dan")
 				require.NoError(t, err)
 			}

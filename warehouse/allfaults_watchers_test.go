@@ -55,7 +55,8 @@ func (r *run) compact() {
 	for n := 0; !r.stopped(); n++ {
 		ctx, cancel := r.op()
 		var err error
-		if at := r.least(); n%8 == 7 {
+		at := r.least()
+		if n%8 == 7 {
 			_, err = r.kv(n).CompactTo(ctx, at, true) // waits for the space
 		} else {
 			_, err = r.kv(n).Compact(ctx, at)

@@ -125,7 +125,8 @@ func (v *view) leaseDetail(id uint64) (d api.LeaseDetail, err error) {
 			name, _ := claimName(elections, key)
 			d.Elections = append(d.Elections, name)
 		case !bytes.HasPrefix(key, systemPrefix):
-			if d.KeyCount++; len(d.Keys) < maxSampleKeys {
+			d.KeyCount++
+			if len(d.Keys) < maxSampleKeys {
 				d.Keys = append(d.Keys, string(key))
 			}
 		}

@@ -129,7 +129,8 @@ func removeCaller(c *api.Claim, holder string, granted bool) {
 			c.Waiting = slices.Delete(c.Waiting, i, i+1)
 		}
 	}
-	if c.Own = 0; granted {
+	c.Own = 0
+	if granted {
 		c.Lease = 0 // the lease was revoked
 	}
 }

@@ -54,7 +54,8 @@ func (a *agent) stayConnected(ctx context.Context) {
 		default:
 			a.Logger.Warn("no connection to the cluster; apps keep running, and the agent keeps trying", "node", a.link.Node(), "reason", err)
 		}
-		if logged = code; rejected {
+		logged = code
+		if rejected {
 			limit = maxRejectedReconnect
 		}
 

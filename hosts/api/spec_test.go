@@ -64,7 +64,8 @@ func TestValidateSpec(t *testing.T) {
 	} {
 		spec := api.AppSpec{Command: []string{"/bin/shop"}}
 		require.NoError(t, json.Unmarshal([]byte("{"+fields+"}"), &spec))
-		if err := spec.Validate(); mistake == "" {
+		err := spec.Validate()
+		if mistake == "" {
 			require.NoError(t, err, fields)
 		} else {
 			require.ErrorContains(t, err, mistake+":", fields)

@@ -48,7 +48,8 @@ func TestShrinkKeepsFailuresLongest(t *testing.T) {
 		hosts, outputs := map[string]int{}, map[string]int{}
 		for _, r := range kept[0].Children {
 			require.Equal(t, r.Stdout == "", r.More)
-			if hosts[r.State]++; r.Stdout != "" {
+			hosts[r.State]++
+			if r.Stdout != "" {
 				outputs[r.State]++
 			}
 		}

@@ -56,7 +56,8 @@ func (p *Pair) Entries(holder *Session) []Entry {
 
 	meta, lease := Meta{Flags: p.Flags, Locks: p.LockIndex}, uint64(0)
 	if holder != nil {
-		if meta.SetHolder(holder); meta.Delay == DeleteWithSession {
+		meta.SetHolder(holder)
+		if meta.Delay == DeleteWithSession {
 			lease = holder.Lease()
 		}
 	}

@@ -58,7 +58,8 @@ func (t *Tree) scan() (candidates, members map[int]process) {
 		pids, inCgroup := listProcesses(), cgroupMembers(t.id.Cgroup)
 		for _, pid := range pids {
 			skip := listed[pid] || t.outsiders[pid]
-			if listed[pid] = true; skip {
+			listed[pid] = true
+			if skip {
 				continue
 			}
 			p, err := readProcess(pid)
@@ -66,7 +67,8 @@ func (t *Tree) scan() (candidates, members map[int]process) {
 				continue // session 0 is that of kernel threads
 			}
 
-			if again = true; err != nil {
+			again = true
+			if err != nil {
 				continue
 			}
 			candidates[pid] = p

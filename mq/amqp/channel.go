@@ -124,7 +124,8 @@ func (ch *channel) takeInbox(idle *time.Timer) (tasks []task) {
 
 	ch.inboxMu.Lock()
 	defer ch.inboxMu.Unlock()
-	if tasks, ch.inbox = ch.inbox, nil; tasks == nil {
+	tasks, ch.inbox = ch.inbox, nil
+	if tasks == nil {
 		ch.arrived = nil
 	}
 	return tasks

@@ -99,7 +99,8 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 			sent, err = ch.sendGetOk(queue, &got, m.NoAck)
 			return err
 		})
-		if receipts := []table.Receipt{receiptOf(&got.Taken, got.Slots[0])}; err != nil {
+		receipts := []table.Receipt{receiptOf(&got.Taken, got.Slots[0])}
+		if err != nil {
 			c.listener.endHolds(c.session, table.Return, receipts)
 		} else if m.NoAck {
 			c.listener.endHolds(c.session, table.Ack, receipts)

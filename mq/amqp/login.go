@@ -39,7 +39,8 @@ func (c *connection) logIn(mechanism, response string) (err error) {
 	case errs.Unauthenticated, errs.Forbidden, errs.TooManyRequests:
 		return frame.AccessRefused.Errorf("Login was refused using authentication mechanism %s: %s", mechanism, errs.From(err).Message)
 	}
-	if c.user = caller.Name; caller.Shown.Unasked {
+	c.user = caller.Name
+	if caller.Shown.Unasked {
 		c.user = cmp.Or(c.login, caller.Name)
 	}
 	return err

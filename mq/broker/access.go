@@ -305,7 +305,8 @@ func (d *Door) reauthorize(selected func(*clientState) bool) {
 			grants[key] = next
 		}
 		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
-		if client.policyVersion = version; reflect.DeepEqual(next, prev) {
+		client.policyVersion = version
+		if reflect.DeepEqual(next, prev) {
 			continue
 		}
 
@@ -363,7 +364,8 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	} else {
 		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
-	if topology := a.deps.Service.Streams().Topology(); r.defaultAllow || a.policy == nil {
+	topology := a.deps.Service.Streams().Topology()
+	if r.defaultAllow || a.policy == nil {
 		r.addTopology(topology)
 	} else {
 		r.addVisible(topology, func(action auth.Action, kind string) []auth.Names {

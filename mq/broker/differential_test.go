@@ -515,7 +515,8 @@ func (d *differential) settle() {
 	d.log = append(d.log, fmt.Sprint(verb, " ", d.ours.describe(m.ours)))
 	stillThere := d.ours.settle(m.ours, verb)
 	d.theirs.settle(m.theirs, verb)
-	if stream, consumer, _ := strings.Cut(name, "."); verb == "-NAK" && stillThere {
+	stream, consumer, _ := strings.Cut(name, ".")
+	if verb == "-NAK" && stillThere {
 		d.pullBoth(stream, consumer, object{"batch": 1})
 	}
 }
@@ -529,7 +530,8 @@ func (d *differential) remove(stream string) {
 	}
 
 	d.maybe(request, 50, "filter", subjectsOf[stream][1], "*.b")
-	if d.maybe(request, 40, "keep", 1, 3); request["keep"] == nil && d.IntN(2) == 0 {
+	d.maybe(request, 40, "keep", 1, 3)
+	if request["keep"] == nil && d.IntN(2) == 0 {
 		d.someMessage(request, "seq", stream)
 	}
 	d.both("STREAM.PURGE."+stream, request, func(_ *peer, r object) object { return pick(r, "success", "purged") })
@@ -550,7 +552,8 @@ func (d *differential) look(stream, consumer string) {
 		}
 	}
 
-	switch request := (object{}); d.IntN(5) {
+	request := object{}
+	switch d.IntN(5) {
 	case 0:
 		d.maybe(request, 70, "subject", "shop.a", "*.b.c", "orders", "cart.>")
 		d.both("STREAM.NAMES", request, list("streams"))

@@ -122,7 +122,8 @@ func TestGRPCKeepsEveryType(t *testing.T) {
 		}
 		for _, variant := range variants {
 			e := protoEvent(strconv.Itoa(len(events)))
-			if e.Data = variant.Data; contentType != "" {
+			e.Data = variant.Data
+			if contentType != "" {
 				e.Attributes["datacontenttype"] = textAttribute(contentType)
 			}
 			events = append(events, e)

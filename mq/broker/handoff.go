@@ -82,7 +82,8 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 func (h *handoff) lockBridge() *bridge {
 	for {
 		b := h.bridge
-		if b.drainMu.RLock(); !b.draining {
+		b.drainMu.RLock()
+		if !b.draining {
 			return b
 		}
 		if h.bridge = cmp.Or(h.broker.currentBridge(), b); h.bridge == b {

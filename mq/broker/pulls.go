@@ -104,7 +104,8 @@ func (b *bridge) removePull(p *pull) (next *pull) {
 		return queues[p.inbox][0]
 	}
 
-	if delete(queues, p.inbox); len(queues) == 0 {
+	delete(queues, p.inbox)
+	if len(queues) == 0 {
 		delete(b.pulls, p.consumerID)
 	}
 	return nil

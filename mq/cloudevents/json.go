@@ -215,7 +215,8 @@ func JSON(m *api.Message) []byte {
 
 	switch dataType(types["data"], p.contentType, data) {
 	case typeJSON:
-		if fields["data"] = data; len(data) == 0 {
+		fields["data"] = data
+		if len(data) == 0 {
 			fields["data"] = []byte("null")
 		}
 	case typeText:

@@ -9,7 +9,8 @@ import (
 
 // Trace returns the trace of any message, including an event in structured mode.
 func Trace(m *api.Message) (t tracecontext.Trace) {
-	if t.Parent, t.State = m.Headers.Trace(); t.IsZero() && isStructured(m.Headers, &m.Content) {
+	t.Parent, t.State = m.Headers.Trace()
+	if t.IsZero() && isStructured(m.Headers, &m.Content) {
 		headers, _ := Binary(m)
 		t.Parent, t.State = headers.Trace()
 	}
@@ -20,7 +21,8 @@ func Trace(m *api.Message) (t tracecontext.Trace) {
 // that carry only attributes. An event that has the extension keeps it.
 func WithTraceAttributes(h api.Headers) api.Headers {
 	var t tracecontext.Trace
-	if t.Parent, t.State = h.Trace(); t.IsZero() || attribute(h, tracecontext.ParentHeader) != "" {
+	t.Parent, t.State = h.Trace()
+	if t.IsZero() || attribute(h, tracecontext.ParentHeader) != "" {
 		return h
 	}
 

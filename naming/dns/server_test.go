@@ -94,7 +94,8 @@ func (b *book) List(_ context.Context, r *api.ListRequest) (*api.ServiceList, er
 	defer b.mu.Unlock()
 	out := &api.ServiceList{}
 	for _, key := range slices.Sorted(maps.Keys(b.lists)) {
-		if area, name, _ := strings.Cut(key, "/"); key > r.PageToken {
+		area, name, _ := strings.Cut(key, "/")
+		if key > r.PageToken {
 			if len(out.Services) == 2 {
 				last := out.Services[1]
 				out.NextPageToken = last.Area + "/" + last.Name

@@ -69,7 +69,8 @@ func TestSegmentHasNoGapsAndReturnsUnusedNumbers(t *testing.T) {
 		}
 		packed, err := s.Append(t.Context(), nil, 1+i%25)
 		if err != nil { // a response was lost: the retry gets the same block
-			if lost++; !errs.Has(err, errs.NoLeader) {
+			lost++
+			if !errs.Has(err, errs.NoLeader) {
 				t.Fatal(err)
 			}
 			continue

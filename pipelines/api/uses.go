@@ -91,7 +91,8 @@ func (w *credentialWalk) one(field string, c *Credential) {
 func (w *credentialWalk) all(prefix string, named map[string]Credential) {
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		c := named[name]
-		if w.one(prefix+name, &c); c != named[name] { // concurrent readers must not write
+		w.one(prefix+name, &c)
+		if c != named[name] { // concurrent readers must not write
 			named[name] = c
 		}
 	}

@@ -57,7 +57,8 @@ func badMessages(r connector.Record, reason, pipeline string, limit int) []conne
 		}
 	}
 	headers, reason = headers[:min(len(headers), maxHeaders-len(ownHeaders))], strings.Join(strings.Fields(reason), " ")
-	if describe(headers, reason); limit == 0 || messageSize(&r) <= limit {
+	describe(headers, reason)
+	if limit == 0 || messageSize(&r) <= limit {
 		return []connector.Record{r}
 	}
 

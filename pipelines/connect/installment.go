@@ -56,7 +56,8 @@ func isWorthWaitingFor(err error) bool {
 
 func (a *attempt) commitInstallment(next *installment) error {
 	var p publication
-	if t := a.spec.Load(); len(next.bad) > 0 {
+	t := a.spec.Load()
+	if len(next.bad) > 0 {
 		if t.Spec.OnError == nil {
 			if err := a.failOn(next.bad...); err != nil {
 				return err

@@ -90,7 +90,8 @@ type sinkState struct {
 
 // noteMark records what the sink has stored, for the next commit and the checks of an idle task.
 func (a *attempt) noteMark(stored []byte, batch uint64) {
-	if a.sinkState.mark = stored; a.keepsDelivery {
+	a.sinkState.mark = stored
+	if a.keepsDelivery {
 		a.stored = append([]byte(lastWriteTag), record.Encode(&lastWrite{Target: a.sinkState.target, Batch: batch})...)
 	}
 }

@@ -54,7 +54,8 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 			if test.source.Queue != "" {
 				a.queue = &queueSource{}
 			}
-			if a.sinkState.target = targetOf(sinkAt(url)); test.written > 0 {
+			a.sinkState.target = targetOf(sinkAt(url))
+			if test.written > 0 {
 				a.noteMark(nil, test.written)
 			}
 			warning := ""

@@ -60,7 +60,8 @@ func (p *publication) add(topic string, r *connector.Record) *part {
 	size := r.Size()
 	to := p.open[topic]
 	if to == nil || len(to.messages) == api.MaxBatchRecords || to.bytes+size > api.MaxBatchBytes {
-		if to = (&part{topic: topic}); p.open == nil {
+		to = (&part{topic: topic})
+		if p.open == nil {
 			p.open = map[string]*part{}
 		}
 		p.open[topic], p.parts = to, append(p.parts, to)

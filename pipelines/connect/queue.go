@@ -122,7 +122,8 @@ func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error)
 	defer cancel()
 
 	taken, err := client.Call(call, q.client, &once, &q.take)
-	if q.mayHaveOrphans = err != nil; err != nil {
+	q.mayHaveOrphans = err != nil
+	if err != nil {
 		return nil, err
 	}
 	return taken.Messages, nil
@@ -251,7 +252,8 @@ func (q *queueSource) measure(ctx context.Context) (p api.Progress, err error) {
 		if g.Name != q.take.Group {
 			continue
 		}
-		if p.Backlog = g.Waiting + g.Held; g.Oldest != nil {
+		p.Backlog = g.Waiting + g.Held
+		if g.Oldest != nil {
 			p.Lag = operation.Duration(max(time.Since(*g.Oldest), 0))
 		}
 		if g.Paused {

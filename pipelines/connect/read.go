@@ -193,7 +193,8 @@ func (a *attempt) process(ctx context.Context, b *batch, chain *steps.Chain, in 
 			b.good = make([]connector.Record, 0, len(out))
 		}
 		for i := range out {
-			if size += out[i].Size(); out[i].Err == nil {
+			size += out[i].Size()
+			if out[i].Err == nil {
 				b.good = append(b.good, out[i])
 				continue
 			}

@@ -73,11 +73,13 @@ type tableCopy struct {
 func (c tableCopy) env() connector.Env {
 	spec := api.Spec{Mode: api.ModeCopy}
 	source := &api.DatabaseSource{URL: api.Credential{Value: string(c.from)}, Tables: c.tables, ExcludeColumns: c.excluded}
-	if spec.Source.MySQL = source; c.from.isPostgres() {
+	spec.Source.MySQL = source
+	if c.from.isPostgres() {
 		spec.Source = api.Source{Postgres: source}
 	}
 	sink := &api.DatabaseSink{URL: api.Credential{Value: string(c.to)}, Table: c.sinkTable}
-	if spec.Sink.MySQL = sink; c.to.isPostgres() {
+	spec.Sink.MySQL = sink
+	if c.to.isPostgres() {
 		spec.Sink = api.Sink{Postgres: sink}
 	}
 

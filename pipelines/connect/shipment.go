@@ -90,7 +90,8 @@ func (s *shipment) cut(isLast bool) {
 	l := s.ledger
 	switch {
 	case isLast:
-		if next = s.collect(math.MaxInt); s.queue == nil {
+		next = s.collect(math.MaxInt)
+		if s.queue == nil {
 			next.Position = s.position
 		}
 	case s.keepsDelivery:
@@ -100,7 +101,8 @@ func (s *shipment) cut(isLast bool) {
 		next = s.collect(0)
 	}
 
-	if l.Pause = s.pacer.current(); s.keepsDelivery {
+	l.Pause = s.pacer.current()
+	if s.keepsDelivery {
 		next.Delivery = l.encode()
 	}
 	if next.Position != nil || next.Counts != (api.Counts{}) || !bytes.Equal(next.Delivery, s.stored) {

@@ -181,7 +181,8 @@ func (m *model) fill() (received map[string][]string, counts api.Counts) {
 		subject, digit := fmt.Sprint(p, "-", m.roll(2)), byte('0'+m.roll(6))
 		m.partitions[p] = append(m.partitions[p], kind.Record("same", subject, []byte{digit}))
 
-		switch counts.Read++; digit {
+		counts.Read++
+		switch digit {
 		case '0':
 			counts.Filtered++
 		case failsInStep, failsInSink:
@@ -260,7 +261,8 @@ func TestCopiedRowIsSentAgainWhenItHasChanged(t *testing.T) {
 	for _, data := range []string{"1", "1", "2", "1"} {
 		s := shipmentOf(t, data, "a")
 		s.ledger = l
-		if s.skip(&s.ledger); s.stages[0] == unsent {
+		s.skip(&s.ledger)
+		if s.stages[0] == unsent {
 			sent = append(sent, data)
 			s.settle(nil, 0)
 		}

@@ -172,14 +172,16 @@ func MariaDBQuery(databaseURL, sql string) (rows [][]string, err error) {
 
 	var failed error
 	_, err = conn.ExecuteMultiple(sql, func(result *mysql.Result, err error) {
-		if rows, failed = nil, err; err != nil || result.Resultset == nil {
+		rows, failed = nil, err
+		if err != nil || result.Resultset == nil {
 			return
 		}
 		for i, values := range result.Values {
 			row := make([]string, len(values))
 			for j := range values {
 				text, _ := result.GetString(i, j)
-				if row[j] = strings.Clone(text); values[j].Type == mysql.FieldValueTypeNull {
+				row[j] = strings.Clone(text)
+				if values[j].Type == mysql.FieldValueTypeNull {
 					row[j] = "NULL"
 				}
 			}

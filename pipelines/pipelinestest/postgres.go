@@ -185,7 +185,8 @@ func PostgresQuery(url, sql string) ([][]string, error) {
 	for _, values := range results[len(results)-1].Rows {
 		row := make([]string, len(values))
 		for i, value := range values {
-			if row[i] = string(value); value == nil {
+			row[i] = string(value)
+			if value == nil {
 				row[i] = "NULL"
 			}
 		}

@@ -108,7 +108,8 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 
 	results := make([]Result, len(in))
 	for i := range in {
-		if results[i].Err = in[i].Err; in[i].Err == nil {
+		results[i].Err = in[i].Err
+		if in[i].Err == nil {
 			results[i].Records = in[i : i+1]
 		}
 	}
@@ -140,8 +141,11 @@ func (c *Chain) Run(ctx context.Context, in []connector.Record) (out []connector
 			bad := in[i]
 			bad.Err = result.Err
 			out = append(out, bad)
-		} else if out = append(out, result.Records...); len(result.Records) == 0 {
-			filtered++
+		} else {
+			out = append(out, result.Records...)
+			if len(result.Records) == 0 {
+				filtered++
+			}
 		}
 		c.yields = append(c.yields, len(out)-before)
 	}
@@ -183,7 +187,8 @@ func runPlugin(ctx context.Context, s stage, results []Result) ([]Result, error)
 			results[i] = s.steps[0].merge(records[:n], processed[:n])
 			records, processed = records[n:], processed[n:]
 		}
-		if total.add(results[i].Records); total.fillsBatch() {
+		total.add(results[i].Records)
+		if total.fillsBatch() {
 			return results[:i+1], nil
 		}
 	}
@@ -246,7 +251,8 @@ func (t *tally) addResults(records []connector.Record) error {
 			return template.ErrTooLarge
 		}
 	}
-	if t.add(records); t.records > MaxResults || t.bytes > MaxResultBytes {
+	t.add(records)
+	if t.records > MaxResults || t.bytes > MaxResultBytes {
 		return errTooManyResults
 	}
 	return nil

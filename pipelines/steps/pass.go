@@ -38,7 +38,8 @@ func (p *pass) run(ctx context.Context, originals []connector.Record, results []
 				return nil, err
 			}
 		}
-		if p.output.add(results[i].Records); p.output.fillsBatch() || p.aborted {
+		p.output.add(results[i].Records)
+		if p.output.fillsBatch() || p.aborted {
 			return results[:i+1], ctx.Err()
 		}
 	}
@@ -63,7 +64,8 @@ func (p *pass) runRecord(ctx context.Context, original *connector.Record, record
 				return Result{}, fmt.Errorf("%s: %w", s.field, err)
 			}
 
-			if first := len(p.next); o.err == nil {
+			first := len(p.next)
+			if o.err == nil {
 				p.next = s.appendResults(p.next, &p.current[j], original, o)
 				o.err = after.addResults(p.next[first:])
 			}

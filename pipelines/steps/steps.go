@@ -139,7 +139,8 @@ func (s *step) appendResults(out []connector.Record, r, original *connector.Reco
 			out = append(out, *r)
 		}
 	case "route":
-		if out = append(out, *r); o.match > 0 {
+		out = append(out, *r)
+		if o.match > 0 {
 			out[first].Topic = s.rules[o.match-1].Topic
 		}
 	case "original":

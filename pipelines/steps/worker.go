@@ -63,7 +63,8 @@ func (r *workerResponse) Fields(c *record.Codec) {
 		record.Int(c, &o.match)
 		errorField(c, &o.err)
 		record.List(c, &o.data, func(c *record.Codec, data *[]byte) {
-			if c.Bytes(data); !c.Writing() {
+			c.Bytes(data)
+			if !c.Writing() {
 				*data = bytes.Clone(*data) // a small result must not keep the whole response alive
 			}
 		})
@@ -76,7 +77,8 @@ func errorField(c *record.Codec, err *error) {
 		text = fmt.Sprintf("%.1000s", (*err).Error())
 	}
 	c.Bool(&failed)
-	if c.String(&text); failed {
+	c.String(&text)
+	if failed {
 		*err = errors.New(text)
 	}
 }

@@ -43,7 +43,8 @@ func (v value) items() (items []value) {
 	if !v.isSet() {
 		return nil
 	}
-	if v.markVisited(); v.node.Kind != format.List {
+	v.markVisited()
+	if v.node.Kind != format.List {
 		v.reject("want a list")
 	}
 	for i, item := range v.node.Items {
@@ -63,7 +64,8 @@ func (v value) text() string {
 	if !v.isSet() {
 		return ""
 	}
-	if v.used[v.node] = true; v.node.Kind != format.Scalar {
+	v.used[v.node] = true
+	if v.node.Kind != format.Scalar {
 		v.reject("want a single value")
 	}
 	return v.node.Text

@@ -138,7 +138,8 @@ func (p *parser) setMailVariable(name, value string) (why string) {
 			unusable = append(unusable, address)
 		}
 	}
-	if p.mailTo = strings.Join(usable, ","); len(unusable) == 0 {
+	p.mailTo = strings.Join(usable, ",")
+	if len(unusable) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("MAILTO: no email goes to %q; use up to 20 full addresses such as ops@example.com", strings.Join(unusable, ","))

@@ -230,7 +230,8 @@ func TestReconcile(t *testing.T) {
 	} {
 		jobs := from(c.source, c.text)
 		require.Equal(t, c.stale, crontab.Reconcile(jobs, existing), c)
-		if last := jobs[len(jobs)-1].Name; c.updates == "" {
+		last := jobs[len(jobs)-1].Name
+		if c.updates == "" {
 			require.NotContains(t, []string{first.Name, "backup"}, last, c)
 		} else {
 			require.Equal(t, c.updates, last, c)

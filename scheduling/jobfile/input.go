@@ -101,7 +101,8 @@ func (in *Input) readDirectory(dir string) error {
 				return err
 			}
 		}
-		if found = found || hasJobs; !hasJobs {
+		found = found || hasJobs
+		if !hasJobs {
 			in.Skipped = append(in.Skipped, f.Path)
 		}
 	}

@@ -66,7 +66,8 @@ func respondInstances[T any](s *Door, r *request, convert func(list []entry) []T
 
 		list := slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return !r.matchesEntry(&e) })
 		sortByDistance(r, list, func(e entry) string { return e.Node.Node })
-		if res.body, err = applyFilter(r, convert(list)); onlyChecks {
+		res.body, err = applyFilter(r, convert(list))
+		if onlyChecks {
 			res.content, res.modified = res.body, 0
 		}
 		return res, err

@@ -130,7 +130,8 @@ func (n *externalNode) register(req *catalogRegistration, now time.Time) error {
 		if d.data.Address == "" && n.info.Address == "" {
 			return errs.New(errs.InvalidArgument, "Must provide address: neither the service nor node %q has one", req.Node)
 		}
-		if n.putService(d, now); len(n.services) > maxNodeServices {
+		n.putService(d, now)
+		if len(n.services) > maxNodeServices {
 			return errs.New(errs.TooLarge, "node %q has %d services, which is the limit; use another node", req.Node, maxNodeServices)
 		}
 	}

@@ -91,7 +91,8 @@ func parseFilter(scratch *memory.Scratch, text string) (tree any, err error) {
 		// Parse in a separate goroutine, so that the connection's goroutine does not keep a large stack.
 		var parser sync.WaitGroup
 		parser.Go(func() { tree, err = grammar.Parse("", []byte(text), grammar.MaxExpressions(uint64(steps))) })
-		if parser.Wait(); err == nil {
+		parser.Wait()
+		if err == nil {
 			break
 		}
 	}
@@ -148,7 +149,8 @@ func (e *evaluation) spend(work int) bool {
 		e.exceeded = fmt.Errorf("a regular expression needs up to %d steps for one value, over the limit of %d; use a smaller one",
 			work, maxFilterMatch)
 	case e.work > workPerCheck:
-		if e.work = 0; time.Now().After(e.deadline) {
+		e.work = 0
+		if time.Now().After(e.deadline) {
 			e.exceeded = fmt.Errorf("it runs for more than %v; use fewer loops or smaller regular expressions", maxFilterTime)
 		}
 	}
@@ -299,7 +301,8 @@ func (c *filterCompiler) loop(x *grammar.CollectionExpression, t reflect.Type) (
 	return func(e *evaluation, v reflect.Value) bool {
 		for key, value := range v.Seq2() {
 			e.variables[slot], e.variables[slot+1] = key, value
-			if e.iterations++; !e.spend(0) || inner(e) != all {
+			e.iterations++
+			if !e.spend(0) || inner(e) != all {
 				return !all
 			}
 		}

@@ -117,7 +117,8 @@ func findRoute(method, path string) (*route, string, error) {
 			continue
 		}
 		if r.method != method {
-			if pathMatched = true; rest == "" && !takesName {
+			pathMatched = true
+			if rest == "" && !takesName {
 				break // an exact match must not fall through to a prefix route
 			}
 			continue

@@ -96,7 +96,8 @@ var shellSafeWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@%+-]+$`)
 func shellLine(words []string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
-		if quoted[i] = w; !shellSafeWord.MatchString(w) {
+		quoted[i] = w
+		if !shellSafeWord.MatchString(w) {
 			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 	}

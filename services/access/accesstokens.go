@@ -85,7 +85,8 @@ func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant 
 	now := s.clock.Now()
 	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
-		if d = s.directory(); !errs.From(err).Retryable() {
+		d = s.directory()
+		if !errs.From(err).Retryable() {
 			return grant, err
 		}
 	}

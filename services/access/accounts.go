@@ -120,7 +120,8 @@ func (s *Service) listAccounts(ctx context.Context, _ *operation.Empty) (*api.Ac
 	}
 	out, visible := &api.AccountList{Accounts: []api.Account{}}, auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
-		if u, _ := d.User(name); strings.HasPrefix(name, accesstable.ServicePrefix) && visible.Shows(name) {
+		u, _ := d.User(name)
+		if strings.HasPrefix(name, accesstable.ServicePrefix) && visible.Shows(name) {
 			out.Accounts = append(out.Accounts, *toAPIAccount(d, &u.User))
 		}
 	}

@@ -256,7 +256,8 @@ func (s *Service) listUsers(ctx context.Context, _ *operation.Empty) (*api.UserL
 	}
 	out, visible := &api.UserList{Users: []api.User{}}, auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
-		if u, _ := d.User(name); visible.Shows(name) {
+		u, _ := d.User(name)
+		if visible.Shows(name) {
 			out.Users = append(out.Users, *toAPIUser(&u.User))
 		}
 	}

@@ -64,7 +64,8 @@ func setMatchers(s *table.Silence, r *api.Silence) error {
 }
 
 func setPeriod(s *table.Silence, r *api.Silence, now time.Time) error {
-	if s.Starts, s.Ends = r.Starts, r.Ends; s.Starts.IsZero() {
+	s.Starts, s.Ends = r.Starts, r.Ends
+	if s.Starts.IsZero() {
 		s.Starts = now
 	}
 	if s.Ends.IsZero() {

@@ -42,7 +42,8 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 	if err != nil {
 		return nil, err
 	}
-	if out.Off = settings.Disabled; extent.First > 0 {
+	out.Off = settings.Disabled
+	if extent.First > 0 {
 		out.Since = time.UnixMilli(extent.Since).UTC()
 	}
 

@@ -232,7 +232,8 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (operation.Sou
 		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("a backup requested by a client failed", "error", err)
 		}
-		if d.err = err; err == nil {
+		d.err = err
+		if err == nil {
 			d.err = io.EOF
 		}
 	}()

@@ -45,7 +45,8 @@ func (c *JSONCounter) count(delimiter byte) error {
 		if depth == 0 {
 			c.values = 0
 		}
-		if c.elements = append(c.elements, 1); depth == maxJSONDepth {
+		c.elements = append(c.elements, 1)
+		if depth == maxJSONDepth {
 			return errJSONTooLarge(maxJSONDepth, "levels of nesting")
 		}
 	case depth == 0:

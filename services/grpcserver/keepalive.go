@@ -92,8 +92,11 @@ func (c *conn) tick() {
 
 	if c.readSinceTick.Swap(false) {
 		c.sinceLastRead, c.sincePingSent, c.pingSent = 0, 0, false
-	} else if c.sinceLastRead += c.tickInterval(); c.pingSent {
-		c.sincePingSent += c.tickInterval()
+	} else {
+		c.sinceLastRead += c.tickInterval()
+		if c.pingSent {
+			c.sincePingSent += c.tickInterval()
+		}
 	}
 
 	if c.pingSent && c.sincePingSent >= o.PingTimeout {

@@ -89,7 +89,8 @@ func (c *conn) handleTrailers(s *stream) {
 	case !c.headerEndsStream || c.header.pseudo != 0 || c.header.malformed:
 		c.resetStream(s.id, http2.ErrCodeProtocol)
 	default:
-		if s.clientEnded = true; !s.checkContentLength(0) {
+		s.clientEnded = true
+		if !s.checkContentLength(0) {
 			c.resetStream(s.id, http2.ErrCodeProtocol)
 		} else if s.m.stream != nil {
 			s.deliver(nil, 0)

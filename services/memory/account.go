@@ -83,7 +83,8 @@ func (a *Account) tryReserve(n int64) (freed <-chan struct{}, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if freed, err = a.setLocked(max(a.reserved+n, 0)); a.held > 0 {
+	freed, err = a.setLocked(max(a.reserved+n, 0))
+	if a.held > 0 {
 		freed = nil
 	}
 	return freed, err

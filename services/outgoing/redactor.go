@@ -90,7 +90,8 @@ func (r *Redactor) AddURL(text string) {
 			if strings.HasPrefix(text, "http") {
 				r.secrets = append(r.secrets, base64.StdEncoding.EncodeToString([]byte(unescape(user)+":"+unescape(password))))
 			}
-			if part = password; password == "" && strings.HasPrefix(text, "http") {
+			part = password
+			if password == "" && strings.HasPrefix(text, "http") {
 				part = user // a user name without a password is an API key
 			}
 		}

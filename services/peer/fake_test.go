@@ -197,7 +197,8 @@ func (g *group) elect(id string) bool {
 	g.mu.Lock()
 	voters, up := 0, 0
 	for _, s := range g.servers {
-		if n := g.nodes[s.ID]; s.Voter {
+		n := g.nodes[s.ID]
+		if s.Voter {
 			voters++
 			if n != nil && n.started {
 				up++

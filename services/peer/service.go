@@ -246,7 +246,8 @@ func (s *Service) Stop(ctx context.Context) error {
 	var err error
 	if s.memberServer != nil {
 		err = s.memberServer.Shutdown(ctx)
-		if gerr := s.guestServer.Shutdown(ctx); err == nil {
+		gerr := s.guestServer.Shutdown(ctx)
+		if err == nil {
 			err = gerr
 		}
 	}

@@ -147,7 +147,8 @@ func TestJoinTokens(t *testing.T) {
 		_, err = ParseJoinToken(text[:at])
 		require.ErrorContains(r, err, "is incomplete or damaged")
 		wrong := []byte(text)
-		if wrong[at]++; at < len(text)-1 { // the last character has bits that mean nothing
+		wrong[at]++
+		if at < len(text)-1 { // the last character has bits that mean nothing
 			_, err = ParseJoinToken(string(wrong))
 			require.ErrorContains(r, err, "is incomplete or damaged")
 		}

@@ -156,7 +156,8 @@ func (c *Codec) Time(v *time.Time) {
 	if c.writing {
 		return
 	}
-	if *v = (time.Time{}); unix != 0 {
+	*v = (time.Time{})
+	if unix != 0 {
 		*v = time.Unix(0, unix).UTC()
 	}
 }

@@ -83,10 +83,12 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if total += rows; rows > 0 {
+		total += rows
+		if rows > 0 {
 			continue
 		}
-		if l.doneKeyID = newest; total > 0 {
+		l.doneKeyID = newest
+		if total > 0 {
 			l.deps.Logger.Info("all secrets are encrypted with the newest cluster key", "key", newest, "rows", total)
 		}
 		return nil
@@ -122,7 +124,8 @@ func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err 
 				return true
 			}
 			batch.Rows = append(batch.Rows, table.Row{Table: t, Key: bytes.Clone(key), OldHash: table.RowHash(old), New: renewed})
-			if rows, size = rows+1, size+len(key)+len(renewed); size >= batchBytes {
+			rows, size = rows+1, size+len(key)+len(renewed)
+			if size >= batchBytes {
 				err = propose()
 			}
 			return err == nil

@@ -69,7 +69,8 @@ func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
 	name, _ := ctx.Value(ownerKey{}).(string)
 	t := g.enqueue(name)
 	defer context.AfterFunc(ctx, func() { g.cancel(t) })()
-	if t.blocked.Lock(); !t.granted {
+	t.blocked.Lock()
+	if !t.granted {
 		return nil, ctx.Err()
 	}
 
@@ -115,7 +116,8 @@ func (g *Gate) finish(t *turn, took time.Duration) {
 		g.runningSlow--
 	}
 
-	if o.used += took; took >= longTurn {
+	o.used += took
+	if took >= longTurn {
 		o.usedLong += took
 	}
 	if g.sinceDecay += took; g.sinceDecay >= halfLife {
@@ -151,7 +153,8 @@ func (g *Gate) dispatch() {
 
 		t := next.waiting[0]
 		next.running, g.running = next.running+1, g.running+1
-		if t.granted, t.slow = true, next.isSlow(); t.slow {
+		t.granted, t.slow = true, next.isSlow()
+		if t.slow {
 			g.runningSlow++
 		}
 		g.dequeue(t)

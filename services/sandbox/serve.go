@@ -111,7 +111,8 @@ func (s *server) watch(done <-chan struct{}, deadline time.Duration) {
 		if usedMemory()-s.baseBytes > s.maxBytes {
 			os.Exit(exitMemory)
 		}
-		if used := usedCPUTime(); timerRestarted.Swap(false) {
+		used := usedCPUTime()
+		if timerRestarted.Swap(false) {
 			deadline = used + s.cpuTime
 		} else if used > deadline {
 			os.Exit(exitTime)

@@ -75,7 +75,8 @@ func checkFile(path string) (err error) {
 		return first
 	})
 
-	if cerr := db.Close(); err == nil {
+	cerr := db.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {

@@ -166,7 +166,8 @@ func (m *merge) close() { m.base.cursors[m.slot].Put(m.src[m.n-1].cursor) }
 func (m *merge) nextRow() (r row, ok bool) {
 	if m.cancel != nil {
 		if m.rowsSinceCheck++; m.rowsSinceCheck == cancelCheckRows {
-			if m.rowsSinceCheck = 0; m.cancel.shouldStop() {
+			m.rowsSinceCheck = 0
+			if m.cancel.shouldStop() {
 				return row{}, false
 			}
 		}

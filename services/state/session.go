@@ -238,7 +238,8 @@ func (m *Machine) finishRequest(s *session, seq uint64, r *Result) {
 	}
 	i, _ := s.find(seq)
 	s.results = slices.Insert(s.results, i, o)
-	if m.sessions.addBytes(s, o.size()); m.sessions.bytes > maxSessionBytes && m.version >= 2 {
+	m.sessions.addBytes(s, o.size())
+	if m.sessions.bytes > maxSessionBytes && m.version >= 2 {
 		m.evictLargestSessions()
 	}
 }

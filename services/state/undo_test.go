@@ -20,7 +20,8 @@ func registryWithOversize() *Registry {
 	reg.Handle(kindOversize, "oversize", 1, func(tx *Tx, cmd *command.Command) ([]byte, error) {
 		r := rand.New(rand.NewPCG(uint64(cmd.Payload[0]), 1))
 		for range r.IntN(40) {
-			switch key := fmt.Appendf(nil, "%c%d", 'a'+r.IntN(5), r.IntN(3)); r.IntN(4) {
+			key := fmt.Appendf(nil, "%c%d", 'a'+r.IntN(5), r.IntN(3))
+			switch r.IntN(4) {
 			case 0:
 				tx.Delete(tblKV, key)
 			case 1:

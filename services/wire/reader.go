@@ -194,7 +194,8 @@ func (f *frameReader) recycle() {
 // shrink returns to a buffer of readBufferSize. The current buffer must hold no unread data.
 func (f *frameReader) shrink() {
 	f.recycle()
-	if f.buf, f.savedBuf, f.full = f.savedBuf, nil, false; f.buf == nil {
+	f.buf, f.savedBuf, f.full = f.savedBuf, nil, false
+	if f.buf == nil {
 		f.buf = make([]byte, readBufferSize)
 	}
 }

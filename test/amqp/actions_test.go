@@ -405,7 +405,8 @@ func (s *scenario) closeConnection(ch *channelState) {
 		}
 	}
 
-	if m := pick(s, connectionMistakes...); s.oneIn(2) {
+	m := pick(s, connectionMistakes...)
+	if s.oneIn(2) {
 		s.do(ch.place, m.name, m.table)
 	} else {
 		s.do(place{ch.connection, 0}, "connection.close", table{"code": 200})

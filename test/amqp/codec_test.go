@@ -252,7 +252,8 @@ func (d decoder) contentHeader(t table) (bodySize int) {
 	d.Next(4)
 	bodySize, flags := d.int(8), d.int(2)
 	for i, field := range strings.Fields(propertySyntax) {
-		if name, kind, _ := strings.Cut(field, ":"); flags&(0x8000>>i) != 0 {
+		name, kind, _ := strings.Cut(field, ":")
+		if flags&(0x8000>>i) != 0 {
 			t[name] = d.field(kind)
 		}
 	}

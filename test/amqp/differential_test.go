@@ -119,7 +119,8 @@ func (b servers) testMistakes(t *testing.T) {
 	s := b.scenario(t, 0)
 	s.declareDeadLetterExchanges()
 	for _, m := range slices.Concat(channelMistakes, connectionMistakes) {
-		if s.step(place{0, 1}, m.name, m.table); s.mismatch != nil {
+		s.step(place{0, 1}, m.name, m.table)
+		if s.mismatch != nil {
 			t.Errorf("%s: %v", m, s.mismatch)
 			s.mismatch = nil
 		}

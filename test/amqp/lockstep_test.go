@@ -136,7 +136,8 @@ func (s *side) observe(owners map[string]int) string {
 				key := stream{place{i, number}, streamName(m)}
 				s.streams[key] = append(s.streams[key], m)
 			}
-			if ch.events = nil; ch.closed != nil {
+			ch.events = nil
+			if ch.closed != nil {
 				delete(c.channels, number)
 			}
 		}

@@ -32,7 +32,8 @@ func TestHTTPListenersShareOneServeFunction(t *testing.T) {
 			if !bytes.Contains(b, []byte(`"net/http"`)) || !httpServer.Match(b) {
 				continue
 			}
-			if found++; !sharedCall.Match(b) {
+			found++
+			if !sharedCall.Match(b) {
 				t.Errorf("%s/%s serves HTTP without doors.Door.ServeHTTP: foreign web pages could write there, and rejections be lost", pkg, name)
 			}
 		}

@@ -77,7 +77,8 @@ func checkNoticeFields(t *testing.T, path string) {
 				}
 			case *ast.AssignStmt:
 				for i, value := range n.Rhs {
-					if _, field := selected(n.Lhs[i]); n.Tok == token.ASSIGN {
+					_, field := selected(n.Lhs[i])
+					if n.Tok == token.ASSIGN {
 						values[field] = append(values[field], value)
 					}
 				}

@@ -35,7 +35,8 @@ func TestNothingWritesTwiceWithoutAReason(t *testing.T) {
 	found := FindSecondWrites(loadTyped(t, paths...), localCaches...)
 
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if at := found[name]; writesTwice[name] == "" {
+		at := found[name]
+		if writesTwice[name] == "" {
 			t.Errorf("%s writes in %s:%d and again in line %d, so a failure of the second write leaves the first behind. "+
 				"Join them with replica.Atomically, or give the reason in writesTwice", name, filepath.Base(at[0].Filename), at[0].Line, at[1].Line)
 		}

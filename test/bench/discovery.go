@@ -364,7 +364,8 @@ func (s *settings) measurePutsWithHeartbeats(ctx context.Context, neko *nekoqSid
 		fmt.Printf("\n%d heartbeats failed: the machine is too busy for this comparison\n", n)
 	}
 	for c := range clients {
-		if _, e := client.Call(ctx, neko.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: fmt.Sprint("beside-", c)}); err == nil {
+		_, e := client.Call(ctx, neko.c, &api.DeregisterClient, &api.DeregisterClientRequest{Client: fmt.Sprint("beside-", c)})
+		if err == nil {
 			err = e
 		}
 	}

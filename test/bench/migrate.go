@@ -103,7 +103,8 @@ func (s *settings) copyToNekoq(ctx context.Context, source *etcdSide) (float64, 
 		peak, cpu = max(peak, command.Peak()), max(cpu, command.CPU())
 	}
 	took, targetCPU := time.Since(began), target.cpu()-cpuBefore
-	if command.Kill(); command.ExitCode() != 0 {
+	command.Kill()
+	if command.ExitCode() != 0 {
 		return 0, exitError(command)
 	}
 

@@ -72,7 +72,8 @@ func (f *fleet) updateAndKillLeader(ctx context.Context, spec api.AppSpec) (upda
 		}
 		updated = app.Rollout.Updated
 		leader, err := f.leader(ctx)
-		if killErr = err; err == nil {
+		killErr = err
+		if err == nil {
 			leader.Kill()
 		}
 	})

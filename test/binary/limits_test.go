@@ -231,7 +231,8 @@ func (x *inflater) fresh(text []byte) []byte {
 func (x *inflater) sendNative(o *operation.Operation, request object, excess int) (errs.Code, string) {
 	payload, err := json.Marshal(request)
 	require.NoError(x.t, err)
-	if payload = x.fresh(payload); isBinary(o) {
+	payload = x.fresh(payload)
+	if isBinary(o) {
 		q := o.NewRequest()
 		require.NoError(x.t, json.Unmarshal(payload, q), o.Name)
 		payload, err = operation.Encode(nil, q)

@@ -231,7 +231,8 @@ func (q *queues) testDelays() {
 			require.NoError(q.t, err)
 			ids = append(ids, published.IDs...)
 		}
-		if err := q.mq.Cancel(ctx, name, ids[all-1]); time.Now().Before(due) {
+		err := q.mq.Cancel(ctx, name, ids[all-1])
+		if time.Now().Before(due) {
 			require.NoError(q.t, err)
 			break
 		}

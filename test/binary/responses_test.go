@@ -144,7 +144,8 @@ func TestResponsesAreBounded(t *testing.T) {
 				response := mustCall(t, n, "GET", path, "")
 				require.Less(t, len(response), 5<<20, list)
 				require.NoError(t, json.Unmarshal([]byte(response), &page))
-				if seen, path = seen+len(page.Jobs)+len(page.Messages), ""; page.Token != "" {
+				seen, path = seen+len(page.Jobs)+len(page.Messages), ""
+				if page.Token != "" {
 					path = list + "&page_token=" + page.Token
 				}
 			}

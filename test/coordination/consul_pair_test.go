@@ -230,7 +230,8 @@ func normalize(v any, ignored []string, ordered bool) any {
 			v["ServiceTags"] = []any{} // Consul's are out of date on a check that a registration has kept
 		}
 		for name, field := range v {
-			if v[name] = normalize(field, ignored, ordered || strings.HasSuffix(name, "Tags")); slices.Contains(ignored, name) {
+			v[name] = normalize(field, ignored, ordered || strings.HasSuffix(name, "Tags"))
+			if slices.Contains(ignored, name) {
 				delete(v, name)
 			}
 		}

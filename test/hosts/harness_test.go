@@ -112,7 +112,8 @@ func (c *cluster) results(id uint64) map[string]api.Result {
 	c.Eventually("the command finishes", func(ctx context.Context) error {
 		results, err := c.Client.Hosts().Results(ctx, id)
 		for _, r := range results {
-			if byHost[r.Host] = r; !api.IsFinal(r.State) {
+			byHost[r.Host] = r
+			if !api.IsFinal(r.State) {
 				err = errs.New(errs.NotReady, "%s is %s", r.Host, r.State)
 			}
 		}

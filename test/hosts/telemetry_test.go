@@ -163,7 +163,8 @@ func TestAgentIsQuietWithoutTraces(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if res.Body.Close(); res.StatusCode != http.StatusOK {
+		res.Body.Close()
+		if res.StatusCode != http.StatusOK {
 			return fmt.Errorf("status %s", res.Status)
 		}
 		return nil

@@ -130,7 +130,8 @@ func (h *host) start(args ...string) (waitForExit func()) {
 	go func() { done <- cmd.Wait() }()
 
 	h.t.Cleanup(func() {
-		if text, _ := os.ReadFile(log.Name()); h.t.Failed() {
+		text, _ := os.ReadFile(log.Name())
+		if h.t.Failed() {
 			h.t.Logf("output on %s:\n%s", h.address, text)
 		}
 	})

@@ -153,7 +153,8 @@ const debianPython = "/usr/bin/python3" // .ci/deps installs its packages
 
 // commandLine returns the command that runs what buildPrograms has put into dir.
 func (p program) commandLine(dir string) []string {
-	switch dir = filepath.Join(dir, p.language); {
+	dir = filepath.Join(dir, p.language)
+	switch {
 	case p.language == "python":
 		return []string{debianPython, "-u", filepath.Join(dir, p.name+".py")}
 	case p.language == "ts":

@@ -46,7 +46,8 @@ func startConsul(t *testing.T, settings map[string]any) *consulServer {
 
 	listeners := map[string]json.Number{"serf_wan": "-1", "dns": "-1", "grpc": "-1"}
 	for i, name := range []string{"http", "server", "serf_lan", "https"} {
-		if _, port, _ := net.SplitHostPort(addrs[i]); name != "https" || settings["cert_file"] != nil {
+		_, port, _ := net.SplitHostPort(addrs[i])
+		if name != "https" || settings["cert_file"] != nil {
 			listeners[name] = json.Number(port)
 		}
 	}

@@ -231,7 +231,8 @@ func (c natsClient) receive(stream, name string, count int, unacknowledged ...ui
 	for m := range batch.Messages() {
 		meta, err := m.Metadata()
 		require.NoError(c.t, err)
-		if sequences = append(sequences, meta.Sequence.Stream); !slices.Contains(unacknowledged, meta.Sequence.Stream) {
+		sequences = append(sequences, meta.Sequence.Stream)
+		if !slices.Contains(unacknowledged, meta.Sequence.Stream) {
 			require.NoError(c.t, m.DoubleAck(wait.Context(c.t)))
 		}
 	}

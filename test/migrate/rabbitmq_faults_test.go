@@ -227,7 +227,8 @@ func rabbitSecureWithLeaderKills(t *testing.T, h rabbitHost) {
 	for i, next := range [][]string{rabbitFreezing, rabbitDraining, rabbitVerifying[1:], nil} {
 		n.killLeader()
 		gate.await(next)
-		if gate.resume(); i == 0 {
+		gate.resume()
+		if i == 0 {
 			n.waitMoved("jobs", 1)
 			n.killLeader()
 		}

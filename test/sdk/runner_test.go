@@ -77,7 +77,8 @@ func connectGoRunner() (*client.Client, error) {
 // loop runs f until ctx ends. An earlier return ends the process.
 func (r *goRunner) loop(ctx context.Context, f func() error) {
 	r.loops.Go(func() {
-		if err := f(); ctx.Err() == nil {
+		err := f()
+		if ctx.Err() == nil {
 			exitOn(fmt.Errorf("a loop ended: %w", err))
 		}
 	})

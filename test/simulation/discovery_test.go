@@ -54,7 +54,8 @@ func awaitInstances(t testing.TB, c *client.Client, want []string) {
 		for _, instance := range list.Instances {
 			got = append(got, instance.ID)
 		}
-		if slices.Sort(got); err == nil && !slices.Equal(got, want) {
+		slices.Sort(got)
+		if err == nil && !slices.Equal(got, want) {
 			return fmt.Errorf("got %s, want %s", got, want)
 		}
 		return err

@@ -30,7 +30,8 @@ func startKeys(w *workload) (check func()) {
 		c.repeat(300*time.Millisecond, func(ctx context.Context, value string) {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
-			switch key := keyAt(now()); {
+			key := keyAt(now())
+			switch {
 			case id%2 == 0:
 				c.get(ctx, key)
 			case pick(c.rand, true, false):

@@ -70,7 +70,8 @@ func TestSubscribeSurvivesLostConnections(t *testing.T) {
 		w.subscribe(c, client.Subscription{Workers: 8, Prefetch: 20, Handle: func(_ context.Context, m *client.Message) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if handled[m.Key]++; len(handled)%50 == 0 {
+			handled[m.Key]++
+			if len(handled)%50 == 0 {
 				for _, conn := range conns {
 					conn.Close()
 				}

@@ -93,7 +93,8 @@ func TestPipelineRepeatsNothingAfterStopsAndRestarts(t *testing.T) {
 	forFileAndQueue(t, func(t *testing.T, source string) {
 		s := startDelivery(t, 100, 1)
 		s.post(source, "", func(w http.ResponseWriter, n int) {
-			if time.Sleep(130 * time.Millisecond); n%2 == 0 {
+			time.Sleep(130 * time.Millisecond)
+			if n%2 == 0 {
 				w.WriteHeader(http.StatusBadRequest)
 			}
 		})

@@ -51,7 +51,8 @@ func TestWhatEndsAStoredFailure(t *testing.T) {
 
 					c.action(s)
 					time.Sleep(time.Second)
-					if next := s.runtime("next"); ends {
+					next := s.runtime("next")
+					if ends {
 						next.resume(next.task("p"))
 					} else {
 						failWith(t, errs.FailedPrecond, "broken", s.root, &api.Resume, next.lease(next.task("p")))

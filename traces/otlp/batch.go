@@ -186,7 +186,8 @@ func Response(s Signal, f Format, e *api.Exported) ([]byte, error) {
 		MarshalProto() ([]byte, error)
 		MarshalJSON() ([]byte, error)
 	}
-	if reason := strings.ToValidUTF8(e.Reason, "?"); s == Logs {
+	reason := strings.ToValidUTF8(e.Reason, "?")
+	if s == Logs {
 		r := plogotlp.NewExportResponse()
 		r.PartialSuccess().SetRejectedLogRecords(e.Rejected)
 		r.PartialSuccess().SetErrorMessage(reason)

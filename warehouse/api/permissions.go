@@ -17,7 +17,8 @@ func OnKeys(a auth.Action, s Span) auth.Demand {
 	}
 	start, end := s.Bounds()
 	need := OnKey(a, start)
-	if need.Resource.End = string(end); len(end) == 0 {
+	need.Resource.End = string(end)
+	if len(end) == 0 {
 		need.Resource.End = "\xff"
 	}
 	return need

@@ -95,7 +95,8 @@ func (r RangeRequest) After(page *RangeResult) RangeRequest {
 		r.Revision = page.Revision
 	}
 	_, end := r.Bounds()
-	if r.End = end; end == nil {
+	r.End = end
+	if end == nil {
 		r.End = []byte{0}
 	}
 	r.Key = append(bytes.Clone(page.Items[len(page.Items)-1].Key), 0)

@@ -132,8 +132,10 @@ func nested[T any, P interface {
 	if !c.writing {
 		*v = t
 	}
-	if c.depth++; !c.writing {
-		if c.Reject(maxDepth(c.depth)); c.Failed() {
+	c.depth++
+	if !c.writing {
+		c.Reject(maxDepth(c.depth))
+		if c.Failed() {
 			return
 		}
 	}

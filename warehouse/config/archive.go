@@ -538,7 +538,8 @@ func addressOfFile(req *api.ImportRequest, name string) (a api.Address, err erro
 	parts := strings.Split(name, "/")
 	minParts := 3
 	if req.Area != "" {
-		if minParts = 2; req.Group != "" {
+		minParts = 2
+		if req.Group != "" {
 			minParts = 1
 		}
 	}

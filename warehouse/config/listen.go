@@ -117,7 +117,8 @@ func (s *Service) effective(ctx context.Context, v *state.View, query *effective
 	res.mayReadSecret, res.listWithheld = query.mayReadSecret, query.Explain
 	area := query.Area
 	if area == "" {
-		if area = res.areaByScope(); query.authorizeArea != nil {
+		area = res.areaByScope()
+		if query.authorizeArea != nil {
 			if err := query.authorizeArea(area); err != nil {
 				return nil, err
 			}
@@ -133,7 +134,8 @@ func (s *Service) effective(ctx context.Context, v *state.View, query *effective
 	key := cacheKey{area, query.Group, query.Key}
 	if c, ok := s.cache.get(key, res); ok {
 		s.metrics.cached.Inc()
-		if out.Hash = c.hash; c.hash == knownHash {
+		out.Hash = c.hash
+		if c.hash == knownHash {
 			return out, nil
 		}
 		if c.values != nil {

@@ -270,7 +270,8 @@ func (s *Service) explainListeners(ctx context.Context, v *state.View, all []api
 		if err != nil {
 			return 0, err
 		}
-		if l.Gray, l.Behind = canaries, hash != l.Hash; l.Behind {
+		l.Gray, l.Behind = canaries, hash != l.Hash
+		if l.Behind {
 			behind++
 		}
 	}
@@ -320,7 +321,8 @@ func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener
 			e = withoutSecrets
 		}
 	}
-	if s.cache.put(key, res, e); res.sawCanary || res.sawSecret {
+	s.cache.put(key, res, e)
+	if res.sawCanary || res.sawSecret {
 		s.versions.put(id, res, listenerVersion{e.hash, canaries})
 	}
 	return e.hash, canaries, nil

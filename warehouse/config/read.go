@@ -114,7 +114,8 @@ func (s *Service) Item(ctx context.Context, req api.ItemRequest) (*api.ItemConte
 			return nil, err
 		}
 		b, err = s.decrypt(req.Address, &c, b)
-		if out.Bytes = bytes.Clone(b); c.Secret && err == nil {
+		out.Bytes = bytes.Clone(b)
+		if c.Secret && err == nil {
 			auth.Note(s.auth, auth.FromContext(ctx), auth.Demand{Action: "reveal", Resource: api.SecretResource(req.Address)}, nil)
 		}
 		return out, err

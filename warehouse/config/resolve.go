@@ -399,7 +399,8 @@ func (res *resolver) evaluate(area string, list []match, withValues bool) (e eva
 			Origin: api.Origin{Address: m.address, Release: m.release, Gray: m.canary, Via: m.via}, Secret: m.content.Secret,
 		}
 		if !res.allow(&m.selection) {
-			if e.withheld = append(e.withheld, m.address); res.listWithheld {
+			e.withheld = append(e.withheld, m.address)
+			if res.listWithheld {
 				e.values = append(e.values, v)
 			}
 			fmt.Fprintf(h, "%s\x00withheld\n", v.Key)
@@ -480,7 +481,8 @@ func (s *Service) checkContent(ctx context.Context, v *state.View, a api.Address
 		}
 		return nil // its type was checked when it was written
 	}
-	if err = s.checkWithSchema(ctx, v, a, c, b, schema, pendingBatch); c.Secret {
+	err = s.checkWithSchema(ctx, v, a, c, b, schema, pendingBatch)
+	if c.Secret {
 		return withoutDetails(err)
 	}
 	return err

@@ -78,12 +78,14 @@ func (c *partCounter) fits(b []byte, desc protoreflect.MessageDescriptor, depth 
 			return true
 		}
 		value, f := b[tag:tag+size], desc.Fields().ByNumber(number)
-		if b = b[tag+size:]; f == nil || !f.IsList() && f.Message() == nil {
+		b = b[tag+size:]
+		if f == nil || !f.IsList() && f.Message() == nil {
 			continue
 		}
 
 		count := &elements[int(number)%len(elements)]
-		if *count++; f.Kind() == protoreflect.EnumKind { // enums may be packed
+		*count++
+		if f.Kind() == protoreflect.EnumKind { // enums may be packed
 			*count += size - 1
 		}
 		if c.remaining--; c.remaining < 0 || *count > c.maxElements || depth > maxNesting {
@@ -176,7 +178,8 @@ func reserveJSONMemory(ctx context.Context, _ http.ResponseWriter, m proto.Messa
 		return nil
 	}
 
-	if err := memory.FromContext(ctx).Cover(int64(proto.Size(m))); isRead {
+	err := memory.FromContext(ctx).Cover(int64(proto.Size(m)))
+	if isRead {
 		return grpcError(ctx, err)
 	}
 	return nil

@@ -22,7 +22,8 @@ func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, e
 	q := query{c: c}
 	op := api.PutOp{Key: q.key(), TTL: uint64(q.ttl().Milliseconds()), If: q.condition()}
 	if lease, ok := q.uint("lease"); ok {
-		if op.Lease = lease; lease == 0 {
+		op.Lease = lease
+		if lease == 0 {
 			q.fail("lease", "0", "a lease ID")
 		}
 	}
@@ -119,7 +120,8 @@ func readBody(req *http.Request) (*buffer, error) {
 			v.b = slices.Grow(v.b, more)
 		}
 		n, err := req.Body.Read(v.b[len(v.b):cap(v.b)])
-		switch v.b = v.b[:len(v.b)+n]; {
+		v.b = v.b[:len(v.b)+n]
+		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF):
 			return v, nil
@@ -317,7 +319,8 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 			Limit: int64(q.limit(&cfg)), MaxBytes: cfg.MaxPageBytes, SkipCount: !wantCount,
 		}
 		rev, has := q.uint("revision")
-		if req.Revision = rev; has && rev == 0 {
+		req.Revision = rev
+		if has && rev == 0 {
 			q.fail("revision", "0", "1 or more")
 		}
 		page := q.page(&req)

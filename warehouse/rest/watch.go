@@ -27,7 +27,8 @@ func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operat
 		req.Start, req.End = q.span().Bounds()
 	}
 	after, resumes, wait, err := parseWatchParams(c)
-	if req.After, req.Now = after, !resumes; q.err == nil {
+	req.After, req.Now = after, !resumes
+	if q.err == nil {
 		q.err = err
 	}
 	if q.err != nil {

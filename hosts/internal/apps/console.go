@@ -162,7 +162,8 @@ func behindNotice(view *state.View, app *table.App) (notices []console.Notice) {
 func failureNotice(app *table.App) console.Notice {
 	n := notice(alertRolloutFailed, app.Key, "has no running release: "+app.Failure,
 		"Read the app's logs, fix the cause and apply it again")
-	if n.Since = app.FailedAt; app.Current != 0 && !app.Stopped {
+	n.Since = app.FailedAt
+	if app.Current != 0 && !app.Stopped {
 		n.Severity, n.Text = console.Warn, fmt.Sprintf("App %s stays on release %d: %s", app.Key, app.Current, app.Failure)
 	}
 	return n

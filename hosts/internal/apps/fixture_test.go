@@ -339,7 +339,8 @@ func (a *agent) sync() {
 		instances = append(instances, a.execute(&task))
 	}
 	if task.Step != a.step && (task.Run == nil || task.Run.Rejection() == "") {
-		if a.step = task.Step; task.Run != nil {
+		a.step = task.Step
+		if task.Run != nil {
 			a.starts = append(a.starts, task.Run.Env["V"])
 		} else {
 			a.starts = append(a.starts, "-")

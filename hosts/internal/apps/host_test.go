@@ -111,7 +111,8 @@ func TestLogs(t *testing.T) {
 	f.apply(version("1"))
 	a, b := f.agents[0].context(), f.agents[1].context()
 	f.onSend = func(host string, next *api.Assignment) bool {
-		if q := next.LogQuery; host == "a" {
+		q := next.LogQuery
+		if host == "a" {
 			_, _ = f.ReportLog(b, &api.LogReply{ID: q.ID, Text: []byte("from another host")})
 			_, _ = f.ReportLog(a, &api.LogReply{ID: q.ID, Text: []byte(q.After + "\xff" + strings.Repeat("x", q.MaxBytes)), Cursor: "8"})
 		}

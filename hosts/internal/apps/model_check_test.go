@@ -163,7 +163,8 @@ func (m *model) batch(release uint64) int {
 // checkRelease checks that a host could be given the new release.
 func (m *model) checkRelease(h *machine) {
 	r, limit := m.releases[m.onTrial()], m.batch(m.onTrial())
-	if r.given++; m.status.Rollout.Phase == api.PhaseCanary || r.Update.Promote == api.PromoteManual && !r.promoted {
+	r.given++
+	if m.status.Rollout.Phase == api.PhaseCanary || r.Update.Promote == api.PromoteManual && !r.promoted {
 		limit = r.Update.Canary
 		require.LessOrEqual(m.t, r.given, limit, "only canaries get a release before its promotion")
 	}

@@ -200,7 +200,8 @@ func (m *model) act(h *machine) {
 		h.task, h.inbox = h.inbox[0], h.inbox[1:]
 	}
 	task, s := &h.task, &h.state
-	if s.AppRef, s.Incarnation = shop, task.Incarnation; task.Step != s.Step {
+	s.AppRef, s.Incarnation = shop, task.Incarnation
+	if task.Step != s.Step {
 		s.Step, s.StepDone, s.StepError, h.begun = task.Step, false, "", false
 	}
 	if task.Stage != nil {
@@ -214,7 +215,8 @@ func (m *model) act(h *machine) {
 	case !h.begun:
 		m.begin(h)
 	case m.unlucky(25) || h.catchingUp && m.unlucky(3):
-		if s.State, s.StepError = api.InstanceCrashing, "exit status 1"; task.MayUndo && h.completed != 0 && h.completed != s.Release {
+		s.State, s.StepError = api.InstanceCrashing, "exit status 1"
+		if task.MayUndo && h.completed != 0 && h.completed != s.Release {
 			s.State, s.Release, h.begun = api.InstanceHealthy, h.completed, false
 		}
 	default:
@@ -236,7 +238,8 @@ func (m *model) begin(h *machine) {
 	permit, err := m.ConfirmStep(h.context(), ref)
 	require.NoError(m.t, err)
 
-	if h.state.StepError = permit.Refusal; permit.Refusal == "" && !permit.Wait {
+	h.state.StepError = permit.Refusal
+	if permit.Refusal == "" && !permit.Wait {
 		m.checkBegin(h)
 		h.state.State, h.state.Release, h.begun = api.InstanceStarting, h.task.Run.Number, true
 	}
@@ -245,7 +248,8 @@ func (m *model) begin(h *machine) {
 // migrate claims the hook, ends it, or forgets it as an agent does that has lost its disk.
 func (m *model) migrate(h *machine) {
 	report := h.hook
-	switch h.hook = nil; {
+	h.hook = nil
+	switch {
 	case report == nil:
 		report = &api.HookReport{AppRef: shop, Incarnation: h.task.Incarnation, Release: h.task.Stage.Number, Claim: fmt.Sprint(m.rand.Int())}
 	case m.unlucky(6):
@@ -281,7 +285,8 @@ func (m *model) recover() {
 				}
 			}
 			m.round()
-			if m.promote(); m.revision() != before {
+			m.promote()
+			if m.revision() != before {
 				quiet = -1
 			}
 		}

@@ -87,7 +87,8 @@ func (a *appView) place(host *table.Host) (p placement, err error) {
 	}
 	selecting := func(number uint64) *table.Release {
 		release, failure := a.release(number)
-		if err = cmp.Or(err, failure); release == nil || !api.HasLabels(host.Labels, release.Selector) {
+		err = cmp.Or(err, failure)
+		if release == nil || !api.HasLabels(host.Labels, release.Selector) {
 			return nil
 		}
 		return release
@@ -114,7 +115,8 @@ func (a *appView) place(host *table.Host) (p placement, err error) {
 	}
 
 	if pin != nil {
-		if p.pin = *pin; a.upgraded() {
+		p.pin = *pin
+		if a.upgraded() {
 			p.kept = selecting(table.KeptRelease(a.view, a.App, host.Name, pin))
 		}
 	}

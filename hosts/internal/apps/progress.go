@@ -138,7 +138,8 @@ func (a *appView) progress(instances []instance) (*progress, error) {
 			return nil, err
 		}
 		p.members = append(p.members, m)
-		if targeted[m.HostID] = !m.leaving; !m.leaving {
+		targeted[m.HostID] = !m.leaving
+		if !m.leaving {
 			count++
 		}
 	}

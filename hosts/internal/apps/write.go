@@ -183,7 +183,8 @@ func (a *appView) presentHashes(ctx context.Context, release *table.Release) (ha
 	for _, item := range record.SortedKeys(nil, release.Config) {
 		group, key, _ := strings.Cut(item, "/")
 		value, failure := a.service.outside.LookupConfig(ctx, a.view, a.Area(), group, key, func(auth.Demand) error { return nil })
-		if err = cmp.Or(err, failure); failure == nil {
+		err = cmp.Or(err, failure)
+		if failure == nil {
 			hashes[item] = value.Hash
 		}
 	}

@@ -118,7 +118,8 @@ func (s *Service) copyMissing(wanted map[string]api.Package) (lastErr error) {
 	bytes, missing := int64(0), 0
 	for _, hash := range slices.Sorted(maps.Keys(wanted)) {
 		p := wanted[hash]
-		if bytes += p.Size; s.store.has(p) {
+		bytes += p.Size
+		if s.store.has(p) {
 			continue
 		}
 		if err := s.ensure(s.ctx, p, "", false); err != nil {

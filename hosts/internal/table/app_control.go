@@ -105,7 +105,8 @@ func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	app.rememberConfig(p.Hashes, releases)
 	app.Failure = ""
-	if app.Fallback = 0; p.Release != app.Current && upgraded(tx) {
+	app.Fallback = 0
+	if p.Release != app.Current && upgraded(tx) {
 		app.Fallback = p.Release
 	}
 	beginRollout(tx, app, RolloutRollback, p.Release)

@@ -129,7 +129,8 @@ func endHook(tx *state.Tx, app *App, release *Release, outcome, why string) erro
 	if outcome == api.OK || release.State != api.ReleaseRollingOut {
 		return nil
 	}
-	if why = "before_release: " + why; hook.Host.Name != "" {
+	why = "before_release: " + why
+	if hook.Host.Name != "" {
 		why = "host " + hook.Host.Name + ": " + why
 	}
 	return failRollout(tx, app, why)
@@ -138,7 +139,8 @@ func endHook(tx *state.Tx, app *App, release *Release, outcome, why string) erro
 // skipHook ends the hook of a release whose rollout is over, unless it has begun. That one runs to its end.
 func skipHook(app *App, release *Release) {
 	if hook := release.Hook; hook != nil && !api.IsFinal(hook.State) && hook.Claim == "" {
-		if hook.State = api.Skipped; app.Hook == release.Number {
+		hook.State = api.Skipped
+		if app.Hook == release.Number {
 			app.Hook = 0
 		}
 	}

@@ -138,7 +138,8 @@ func beginRollout(tx *state.Tx, app *App, kind RolloutKind, release uint64) {
 // endRollout ends the rollout, if there is one. If it is that of a new release, outcome records how.
 func endRollout(tx *state.Tx, app *App, outcome func(*Release)) error {
 	rollout := app.Rollout
-	if app.Rollout = nil; rollout == nil || rollout.Kind != RolloutRelease {
+	app.Rollout = nil
+	if rollout == nil || rollout.Kind != RolloutRelease {
 		return nil
 	}
 

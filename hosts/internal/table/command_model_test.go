@@ -85,7 +85,8 @@ func (m *commandModel) observe() {
 			require.False(m.t, m.cancelled || h.missed, "nothing is sent after a cancellation or the expiry")
 			h.sent = m.now
 		}
-		if h.state = next; next == api.Running {
+		h.state = next
+		if next == api.Running {
 			running++
 		}
 	}

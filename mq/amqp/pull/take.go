@@ -151,7 +151,8 @@ func (c *Conn) readContent(tag uint64, exchange, key string, maxBytes int) (d De
 		if err != nil {
 			return d, err
 		}
-		if read += uint64(len(part)); d.Problem == nil {
+		read += uint64(len(part))
+		if d.Problem == nil {
 			d.Body = append(d.Body, part...)
 		}
 	}

@@ -63,7 +63,8 @@ func ParseSequence(id string) uint64 {
 // marks.
 func Address(m *api.NewMessage, topic, subject string) {
 	root, key, _ := strings.Cut(subject, ".")
-	if m.Key = key; root != topic {
+	m.Key = key
+	if root != topic {
 		m.Key, m.Headers = subject, append(slices.Clip(m.Headers), api.Header{Name: table.SubjectHeader, Value: subject})
 	}
 }

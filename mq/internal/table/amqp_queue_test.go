@@ -198,7 +198,8 @@ func TestRandomQueueLifecyclesReplayAndLeaveNothing(t *testing.T) {
 			try(KindCome, &FireTimers{Now: b.Now})
 			try(KindTrim, &Named{})
 		case 10:
-			if try(KindCloseClient, &client); sometimes() {
+			try(KindCloseClient, &client)
+			if sometimes() {
 				b.restartNode()
 			}
 		}

@@ -284,7 +284,8 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		group = putGroup(tx, cmd, p.Queue, groupName)
 	}
 	group.stamp(tx, cmd)
-	if k.Created = group.Updated; exists && group.Consumer != nil {
+	k.Created = group.Updated
+	if exists && group.Consumer != nil {
 		k.Created = group.Consumer.Created
 	}
 	group.Consumer = k
@@ -341,7 +342,8 @@ func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exist
 	for _, b := range t.BindingsOf(k.Stream, p.Queue) {
 		current = append(current, b.Pattern)
 	}
-	if current = slices.Compact(current); len(k.Filters) == 0 {
+	current = slices.Compact(current)
+	if len(k.Filters) == 0 {
 		return current, nil
 	}
 

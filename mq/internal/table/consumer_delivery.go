@@ -183,7 +183,8 @@ func (t *takeOp) recordDelivery(at slot, hold *Hold) {
 	if c == nil {
 		return
 	}
-	if hold.Delivery = t.count.Taken + 1; hold.Attempts == 1 {
+	hold.Delivery = t.count.Taken + 1
+	if hold.Attempts == 1 {
 		hold.FirstDelivery = hold.Delivery
 	}
 	if !at.ID.less(c.pos.Next) {

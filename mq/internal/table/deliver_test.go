@@ -143,7 +143,8 @@ func TestReplayOfLeasedHolds(t *testing.T) {
 	nodes := []Client{q.open("0"), q.open("1")}
 	var held []Receipt
 	for step := uint64(0); len(q.log.cmds) < 400; {
-		switch n := r.IntN(2); r.IntN(12) {
+		n := r.IntN(2)
+		switch r.IntN(12) {
 		case 0, 1, 2:
 			p := randomPublish(r)
 			p.Topic = "t"

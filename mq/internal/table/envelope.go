@@ -32,7 +32,8 @@ type Envelope struct {
 
 // append encodes e, which may be nil.
 func (e *Envelope) append(b []byte) []byte {
-	if b = record.AppendBool(b, e != nil); e == nil {
+	b = record.AppendBool(b, e != nil)
+	if e == nil {
 		return b
 	}
 

@@ -84,7 +84,8 @@ func (v *victimIterator) advance(h *head) bool {
 func (v *victimIterator) next() (oldest victim, ok bool) {
 	if len(v.heads) > 0 {
 		first := slices.MinFunc(v.heads, func(a, b *head) int { return a.compare(b.victim) })
-		if oldest = first.victim; !v.advance(first) {
+		oldest = first.victim
+		if !v.advance(first) {
 			v.heads = slices.DeleteFunc(v.heads, func(h *head) bool { return h == first })
 		}
 		if len(v.heads) > 0 {

@@ -63,7 +63,8 @@ func DecodeMessage(b []byte) (m Message, err error) {
 func (m *Message) decode(b []byte) error {
 	r := record.NewReader(b)
 	m.Key, m.UniqueID, m.Reply = r.StringLike(m.Key), string(r.Bytes()), r.StringLike(m.Reply)
-	if m.Priority, m.AMQP = r.Byte(), nil; m.Priority == extendedMessage {
+	m.Priority, m.AMQP = r.Byte(), nil
+	if m.Priority == extendedMessage {
 		m.Priority, m.AMQP = r.Byte(), readEnvelope(&r)
 	}
 	m.TTL = r.Uint()

@@ -80,7 +80,8 @@ func (q *modelQueue) count() Count {
 			c.DelayedListed++
 			continue
 		}
-		if c.Messages++; !q.ready(m) {
+		c.Messages++
+		if !q.ready(m) {
 			c.Held++
 		}
 	}
@@ -115,7 +116,8 @@ func sizeOfAll(samples []sample) (size uint64) {
 
 // accepts reports whether a publish or a prepare succeeds.
 func (q *modelQueue) accepts(prepare bool, more ...sample) bool {
-	switch c := q.count(); {
+	c := q.count()
+	switch {
 	case len(more) == 0:
 		return true
 	case !q.DropOldest:
@@ -159,7 +161,8 @@ func (q *modelQueue) evict() {
 		if c := q.count(); q.within(c.Messages+c.Delayed, c.Bytes) {
 			return
 		}
-		if q.drop(m); q.inFlight(m) {
+		q.drop(m)
+		if q.inFlight(m) {
 			q.lateAcks[m.id] = m.token
 		}
 	}

@@ -177,7 +177,8 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
 	var ready []Delivery
 	hashes, owners := map[ID]uint64{}, map[uint64]int{}
 	require.NoError(q.tb, ScanMessages(view, group.Number, nil, func(key []byte, w QueuedMessage) bool {
-		if hashes[w.ID] = w.Order; w.Held {
+		hashes[w.ID] = w.Order
+		if w.Held {
 			owners[w.Order] = -1
 		} else if w.Expires == 0 || w.Expires > q.Now {
 			ready = append(ready, Delivery{Priority: uint64(255 - readSlot(key).rank), ID: w.ID})

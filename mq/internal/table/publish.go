@@ -263,7 +263,8 @@ func (p *publishPlan) route(m *routedMessage) error {
 	p.routing = m.message
 	r := p.topo.newRouter(p.name, p.routing.RoutingKeys(), &p.routing, maxRoutingSteps)
 	for topic, queues := range r.routes() {
-		if m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m); len(m.targets) > 0 {
+		m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m)
+		if len(m.targets) > 0 {
 			break
 		}
 	}

@@ -115,7 +115,8 @@ func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop 
 		releaseBody(tx, topic, id, true /* topicRef */)
 	}
 
-	if l.First = next; l.Messages == 0 {
+	l.First = next
+	if l.Messages == 0 {
 		tx.DeleteFound(Logs, topicKey(topic))
 		return true
 	}
@@ -195,7 +196,8 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		wall:  uint64(cmd.Time) / 1e6,
 		count: readCount(tx, group.Number),
 	}
-	if s.result.Until = p.Until; p.Until == 0 {
+	s.result.Until = p.Until
+	if p.Until == 0 {
 		s.result.Until = tx.Next()
 	}
 	if err := s.run(); err != nil {

@@ -97,7 +97,8 @@ func (r Rotation) after(change *TurnChange, served uint64) Rotation {
 
 	switch due := min(r[i].Consumers, change.Consumers); {
 	case served >= due:
-		if r = slices.Delete(r, i, i+1); change.Rejoin {
+		r = slices.Delete(r, i, i+1)
+		if change.Rejoin {
 			r = append(r, change.Turn)
 		}
 	case served > 0:

@@ -73,7 +73,8 @@ func (r *router) spend(steps int, amqpObject bool) bool {
 // next. As in RabbitMQ, a matching binding to an exchange rules out the alternate, even if it leads to no queue.
 func (r *router) route(topic string) (queues []string, alternate string) {
 	r.queues = nil
-	if alternate = r.match(topic); len(r.topics) > 0 {
+	alternate = r.match(topic)
+	if len(r.topics) > 0 {
 		alternate = ""
 	}
 
@@ -82,7 +83,8 @@ func (r *router) route(topic string) (queues []string, alternate string) {
 			continue
 		}
 		found := len(r.queues) + len(r.topics)
-		if next := r.match(r.topics[0]); len(r.queues)+len(r.topics) == found {
+		next := r.match(r.topics[0])
+		if len(r.queues)+len(r.topics) == found {
 			r.topics = append(r.topics, next)
 		}
 	}

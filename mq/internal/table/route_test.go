@@ -77,7 +77,8 @@ func TestIndexesAgreeWithAScan(t *testing.T) {
 	x := newTopology().(*topologyIndex)
 	for range 5000 {
 		name, queue := pick("t", "t1", "u", "v"), pick("q", "q1")
-		switch b := (Binding{Topic: name, Queue: queue, Pattern: pick("", "k")}); r.IntN(5) {
+		b := Binding{Topic: name, Queue: queue, Pattern: pick("", "k")}
+		switch r.IntN(5) {
 		case 0:
 			x.setTopic(name, Topic{TopicSpec: TopicSpec{Level: Level(r.IntN(3)), Alternate: pick("", "t", "t1")}})
 		case 1:
@@ -93,8 +94,10 @@ func TestIndexesAgreeWithAScan(t *testing.T) {
 		all, asked := x.Freeze().(*Topology), subject()
 		var bound, direct []*Binding
 		for _, b := range all.Bindings("") {
-			if topic, _ := all.GetTopic(b.Topic); b.Queue == queue {
-				if bound = append(bound, &b); topic.Level == AtMostOnce {
+			topic, _ := all.GetTopic(b.Topic)
+			if b.Queue == queue {
+				bound = append(bound, &b)
+				if topic.Level == AtMostOnce {
 					direct = append(direct, &b)
 				}
 			}

@@ -127,7 +127,8 @@ func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 	var longest Count
 	for _, g := range groups {
 		count := readCount(v, g.Number)
-		if rows += count.Messages; count.Messages > longest.Messages {
+		rows += count.Messages
+		if count.Messages > longest.Messages {
 			longest = count
 		}
 	}
@@ -139,7 +140,8 @@ func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 			return false
 		}
 		if id := readSlot(k).ID; entry.Topic == topic && !seen[id] {
-			if seen[id] = true; l.Messages == 0 || id.less(l.First) {
+			seen[id] = true
+			if l.Messages == 0 || id.less(l.First) {
 				l.First = id
 			}
 			if last.less(id) {

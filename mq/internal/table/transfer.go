@@ -88,7 +88,8 @@ func applyTransfer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			break // a rejected command must write nothing, so the next one returns the error
 		}
-		if outcomes = append(outcomes, outcome); t.overBudget() && !t.atomic {
+		outcomes = append(outcomes, outcome)
+		if t.overBudget() && !t.atomic {
 			break
 		}
 	}
@@ -245,7 +246,8 @@ func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome
 			m.targets = append(m.targets, to)
 		}
 
-		if outcome = max(outcome, result); result == OutcomeFull {
+		outcome = max(outcome, result)
+		if result == OutcomeFull {
 			t.fullQueue = cmp.Or(t.fullQueue, queueNameOf(t.tx, to.group))
 		}
 	}

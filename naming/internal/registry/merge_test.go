@@ -52,7 +52,8 @@ func TestOrderOfDeliveryDoesNotMatter(t *testing.T) {
 			for i, r := range nodes {
 				chunk, next, ok := r.Changes(seen[i], "", nil, 1<<20)
 				require.True(rt, ok)
-				if seen[i] = next; chunk != nil {
+				seen[i] = next
+				if chunk != nil {
 					told = append(told, chunk)
 				}
 			}

@@ -254,7 +254,8 @@ func (p *parser) parseOperand() operand {
 		if !p.isString {
 			p.fail("a quoted name")
 		}
-		if p.next(); !p.is("]") {
+		p.next()
+		if !p.is("]") {
 			p.fail("]")
 		}
 		p.next()

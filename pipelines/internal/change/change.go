@@ -60,7 +60,8 @@ func (r *Row) End() { r.ends = append(r.ends, len(r.JSON)) }
 // EndDocument is End for a JSON column that is not NULL.
 func (r *Row) EndDocument() {
 	column := len(r.ends)
-	if r.End(); string(bytes.TrimSpace(r.Value(column))) == "null" {
+	r.End()
+	if string(bytes.TrimSpace(r.Value(column))) == "null" {
 		r.nulls = append(r.nulls, column)
 	}
 }
@@ -147,7 +148,8 @@ func (t *Table) Record(op Op, id string, before, after *Row, more ...mqapi.Heade
 
 	// A large buffer becomes the record's, so that no table holds on to it.
 	data := b
-	if t.buffer = nil; cap(b) <= 64<<10 {
+	t.buffer = nil
+	if cap(b) <= 64<<10 {
 		t.buffer, data = b, append([]byte(nil), b...)
 	}
 

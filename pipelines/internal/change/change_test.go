@@ -46,7 +46,8 @@ func TestTypesTravelInAttributes(t *testing.T) {
 	columns := []Column{{"id", Literal}, {"a&b, é%", Document}, {"none", Document}, {"spaced", Document}, {"flags", BitNumber(8)}}
 	row := rowOf("1")
 	for i, value := range []string{"null", "null", " [1]\n", "10"} {
-		if row.JSON = append(row.JSON, value...); i%2 == 0 {
+		row.JSON = append(row.JSON, value...)
+		if i%2 == 0 {
 			row.EndDocument()
 		} else {
 			row.End()

@@ -152,7 +152,8 @@ func (p *Parser) envelope(data []byte) (c Change, ok bool) {
 	for name, more := s.member(true); more; name, more = s.member(false) {
 		switch string(name) {
 		case "key":
-			if hasKey = true; !s.literal("null") {
+			hasKey = true
+			if !s.literal("null") {
 				c.Key = p.object(&s)
 			}
 		case "after":

@@ -85,7 +85,8 @@ func (s *scanner) value() []byte {
 	case c == '-' || '0' <= c && c <= '9':
 		s.skipNumber()
 	case c == '{' || c == '[':
-		if s.skipNested(); !json.Valid(s.data[start:s.at]) {
+		s.skipNested()
+		if !json.Valid(s.data[start:s.at]) {
 			s.fail()
 		}
 	case !s.literal("null") && !s.literal("true") && !s.literal("false"):
@@ -155,7 +156,8 @@ func (s *scanner) skipNested() {
 		case '}', ']':
 			depth--
 		}
-		if s.at++; depth == 0 {
+		s.at++
+		if depth == 0 {
 			return
 		}
 	}

@@ -93,7 +93,8 @@ func Text(value []byte) ([]byte, error) {
 		r, size := unescape(rest)
 		if utf16.IsSurrogate(r) {
 			low, more := unescape(rest[size:])
-			if r, size = utf16.DecodeRune(r, low), size+more; r == utf8.RuneError {
+			r, size = utf16.DecodeRune(r, low), size+more
+			if r == utf8.RuneError {
 				return nil, errEscape
 			}
 		}

@@ -37,7 +37,8 @@ func parseHeader(head []byte, delimiter string, final bool) (*table, error) {
 	// Excel names the delimiter in a line of its own.
 	line, n := cutLine(rest)
 	if stated, ok := bytes.CutPrefix(bytes.Trim(line, `"`), []byte("sep=")); ok && n > 0 && utf8.RuneCount(stated) == 1 {
-		if rest = rest[n:]; delimiter == "" {
+		rest = rest[n:]
+		if delimiter == "" {
 			t.delimiter = bytes.Clone(stated)
 		}
 	}

@@ -113,7 +113,8 @@ func (m *model) change(l *modelLog) {
 		m.rename(l.name, l.name+".1")
 		old := l.file
 		m.create(l)
-		if m.pass(time.Second); n == 10 && m.text(l.name+".1") != "" { // the writer has not reopened its log yet
+		m.pass(time.Second)
+		if n == 10 && m.text(l.name+".1") != "" { // the writer has not reopened its log yet
 			m.write(l.name+".1", old)
 		}
 	case n < 15:
@@ -262,7 +263,8 @@ func (m *model) deliver(b connector.Batch) bool {
 		line, id := string(r.Data), r.Attribute("id")
 		require.NoError(m, r.Err)
 		require.False(m, m.committed[id] || m.committed[line], "line %.6s of %s is repeated, or its ID is", line, r.Attribute("subject"))
-		if m.committed[id] = !m.blocked; line == modelBanner {
+		m.committed[id] = !m.blocked
+		if line == modelBanner {
 			continue
 		}
 
@@ -270,7 +272,8 @@ func (m *model) deliver(b connector.Batch) bool {
 		require.True(m, written, "nobody wrote %q", line)
 		require.Contains(m, []string{"", id}, m.idOf[line], "the ID of line %.4s has changed", line)
 		require.Less(m, m.lastLine[file], line, "the order has changed")
-		if m.idOf[line] = id; !m.blocked {
+		m.idOf[line] = id
+		if !m.blocked {
 			m.note("  commit %.4s of %s", line, r.Attribute("subject"))
 			m.committed[line], m.lastLine[file] = true, line
 		}
@@ -285,7 +288,8 @@ func (m *model) deliver(b connector.Batch) bool {
 }
 
 func (m *model) finish() {
-	if m.blocked = false; m.source == nil {
+	m.blocked = false
+	if m.source == nil {
 		require.NoError(m, m.open())
 	}
 	m.pump(4 * rotationGrace)

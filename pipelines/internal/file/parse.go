@@ -49,7 +49,8 @@ func (r *reader) start() (first cursor, err error) {
 	if err := checkEncoding(head); err != nil {
 		return first, err
 	}
-	if r.spansLines = hasLineEnd(bytes.TrimSpace(head)); !hasLineEnd(head) && atEnd && r.end != closed {
+	r.spansLines = hasLineEnd(bytes.TrimSpace(head))
+	if !hasLineEnd(head) && atEnd && r.end != closed {
 		return first, nil
 	}
 

@@ -87,7 +87,8 @@ const (
 func (d *details) is(f flags) bool { return d.Flags&f != 0 }
 
 func (d *details) set(f flags, on bool) {
-	if d.Flags &^= f; on {
+	d.Flags &^= f
+	if on {
 		d.Flags |= f
 	}
 }

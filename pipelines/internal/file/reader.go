@@ -94,7 +94,8 @@ func (r *reader) refresh(watermark int64) error {
 	if err != nil {
 		return err
 	}
-	if r.info = info; info.Size() == r.Size && r.modified() == r.Modified {
+	r.info = info
+	if info.Size() == r.Size && r.modified() == r.Modified {
 		return nil
 	}
 
@@ -185,7 +186,8 @@ func (r *reader) prepare(ctx context.Context) (err error) {
 	if r.inflater == nil {
 		r.inflater = &inflater{file: r.file, size: r.Size}
 	}
-	if r.inflater.ctx = ctx; r.length == 0 {
+	r.inflater.ctx = ctx
+	if r.length == 0 {
 		r.length, err = r.inflater.measure()
 	}
 	return err

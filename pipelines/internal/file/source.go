@@ -144,7 +144,8 @@ func (s *source) begin(ctx context.Context) error {
 	s.copying = spec.Copies()
 	for _, r := range s.files {
 		for !s.copying && r.pending {
-			if r.end = max(r.end, idle); r.is(compressed) {
+			r.end = max(r.end, idle)
+			if r.is(compressed) {
 				r.end = closed
 			}
 			if _, err := s.readFile(ctx, r, api.MaxBatchRecords); err != nil {
@@ -218,7 +219,8 @@ func (s *source) next(ctx context.Context) (b connector.Batch, pause time.Durati
 		err = s.readRound(ctx)
 	}
 	if len(s.ready) == 0 && err == nil {
-		if s.copying = s.copying && s.hasWork(); !s.env.Task.Spec.Follows() && !s.hasWork() {
+		s.copying = s.copying && s.hasWork()
+		if !s.env.Task.Spec.Follows() && !s.hasWork() {
 			return b, 0, cmp.Or(s.failure(), io.EOF)
 		}
 		if pause := s.untilNextScan(); pause > 0 && s.drop == nil {

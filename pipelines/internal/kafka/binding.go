@@ -157,7 +157,8 @@ func appendHeader(headers mqapi.Headers, h kgo.RecordHeader) mqapi.Headers {
 func encode(in *connector.Record, token []byte) (*kgo.Record, error) {
 	out := &kgo.Record{Value: in.Data, Headers: make([]kgo.RecordHeader, 0, len(in.Headers)+1)}
 	if len(in.Data) == 0 {
-		if out.Value = []byte{}; in.Attribute(tombstoneAttribute) == "true" {
+		out.Value = []byte{}
+		if in.Attribute(tombstoneAttribute) == "true" {
 			out.Value = nil
 		}
 	}

@@ -92,7 +92,8 @@ func dialer(env connector.Env, spec *api.Kafka) (func(context.Context, string, s
 }
 
 func mechanism(s *api.SASL) sasl.Mechanism {
-	switch auth := (scram.Auth{User: s.User, Pass: s.Password.Value}); s.Mechanism {
+	auth := scram.Auth{User: s.User, Pass: s.Password.Value}
+	switch s.Mechanism {
 	case "scram-sha-256":
 		return auth.AsSha256Mechanism()
 	case "scram-sha-512":

@@ -106,7 +106,8 @@ func (s *source) locate(ctx context.Context, spec *api.Spec, stored []byte) (err
 		return err
 	}
 
-	switch topic := spec.Source.Kafka.Topic; {
+	topic := spec.Source.Kafka.Topic
+	switch {
 	case len(stored) > 0:
 		if s.next, err = decodePosition(stored); err != nil {
 			return s.lost(err)
@@ -159,11 +160,15 @@ func (s *source) watch(ctx context.Context) {
 		state, err := s.admin.describe(ctx)
 
 		s.mu.Lock()
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			s.waiting = state.blockage(s.latest)
 			s.latest, s.failure, failures = state, nil, 0
-		} else if s.waiting = "waiting for the brokers: " + err.Error(); failures >= maxDescribeFailures {
-			s.failure = err
+		} else {
+			s.waiting = "waiting for the brokers: " + err.Error()
+			if failures >= maxDescribeFailures {
+				s.failure = err
+			}
 		}
 		s.mu.Unlock()
 	}

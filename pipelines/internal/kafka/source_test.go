@@ -283,7 +283,8 @@ func (f *fixture) openAt(members string) {
 func (f *fixture) requireReadIsLost() {
 	for {
 		b, err := f.source.Read(f.ctx)
-		if require.Empty(f, b.Records); err != nil {
+		require.Empty(f, b.Records)
+		if err != nil {
 			f.requireLost(err)
 			return
 		}

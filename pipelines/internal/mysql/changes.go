@@ -17,7 +17,8 @@ import (
 // handleTableMap decodes only the table maps of the pipeline's tables, so others cannot fail it.
 func (f *follower) handleTableMap(ctx context.Context, format *logFormat, e event) error {
 	t := f.lookUp(e.tableName())
-	if f.byID[e.tableID()] = nil; !f.counts(t) {
+	f.byID[e.tableID()] = nil
+	if !f.counts(t) {
 		return nil
 	}
 	m, err := format.parseTableMap(e)

@@ -32,7 +32,8 @@ func TestInvalidURLs(t *testing.T) {
 		"mysql://u:secret@db/shop?connect-timeout=601": "1 to 600",
 	} {
 		_, err := parseURL(text)
-		if wantError(t, err, want); strings.Contains(err.Error(), "secret") {
+		wantError(t, err, want)
+		if strings.Contains(err.Error(), "secret") {
 			t.Errorf("the error has the password: %v", err)
 		}
 	}

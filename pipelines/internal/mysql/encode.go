@@ -63,7 +63,8 @@ func (e *encoder) encodeRow(ctx context.Context, row *change.Row, columns []colu
 			return nil, err
 		}
 
-		if row.JSON = b; columns[i].kind == kindJSON && v != nil {
+		row.JSON = b
+		if columns[i].kind == kindJSON && v != nil {
 			row.EndDocument()
 		} else {
 			row.End()
@@ -164,7 +165,8 @@ func appendTemporal(b []byte, k kind, text []byte) []byte {
 
 	if n := len(time.DateOnly); len(text) > n && (k == kindDateTime || k == kindTimestamp) {
 		if _, err := time.Parse(time.DateOnly, string(text[:n])); err == nil {
-			if b[start+n] = 'T'; k == kindTimestamp {
+			b[start+n] = 'T'
+			if k == kindTimestamp {
 				b = append(b, 'Z')
 			}
 		}

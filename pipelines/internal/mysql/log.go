@@ -223,7 +223,8 @@ func (r *logReader) begin(tx *transaction) error {
 	previous := r.tx
 	tx.format, tx.file, tx.offset = r.format, r.file, r.last.offset()
 	tx.held = make([]event, 0, 2) // a table map and its rows
-	if r.tx = tx; previous != nil {
+	r.tx = tx
+	if previous != nil {
 		return fmt.Errorf("%w: the transaction %s has no end", errUnusableLog, previous.gtid)
 	}
 	return nil

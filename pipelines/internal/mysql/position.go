@@ -78,7 +78,8 @@ func (p *position) setPlan(plan tableset.Plan) {
 		p.Vanished.Known = vanished[max(0, len(vanished)-maxVanished):]
 	}
 
-	if p.Plan = plan; !plan.Copying() {
+	p.Plan = plan
+	if !plan.Copying() {
 		p.Copy = nil
 	} else if p.Copy == nil || p.Copy.Table != plan.Number {
 		p.Copy = &copyPosition{Table: plan.Number}

@@ -39,7 +39,8 @@ func (cur *cursor) next(ctx context.Context, c *conn, e *encoder, emit func(row 
 	columns := cur.table.columns
 	received, kept, size := 0, 0, 0
 	err = c.stream(ctx, sql, args, func(values []protocol.FieldValue) error {
-		if received++; size >= api.MaxBatchBytes {
+		received++
+		if size >= api.MaxBatchBytes {
 			return nil
 		}
 		bad, err := e.encodeRow(ctx, &row, columns, func(i int) any { return values[i].Value() })
@@ -59,7 +60,8 @@ func (cur *cursor) next(ctx context.Context, c *conn, e *encoder, emit func(row 
 	}
 
 	done = received == kept && kept < cur.limit
-	if cur.limit = kept; size < api.MaxBatchBytes/2 {
+	cur.limit = kept
+	if size < api.MaxBatchBytes/2 {
 		cur.limit = min(2*kept, api.MaxBatchRecords)
 	}
 	return done, nil

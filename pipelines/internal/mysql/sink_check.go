@@ -65,7 +65,8 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		if problem.Message == "" && env.Task.Spec.Source.Postgres != nil {
 			problem = d.collationProblem(ctx, t, sqlsink.Name{})
 		}
-		if problem.Field = sinkTableField; problem.Message != "" {
+		problem.Field = sinkTableField
+		if problem.Message != "" {
 			problems = append(problems, problem)
 		}
 	}
@@ -78,7 +79,8 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 	if err != nil {
 		problem = accessProblem(err, positions, "CREATE, SELECT, INSERT, UPDATE", account)
 	}
-	if problem.Field = sinkURLField; problem.Message != "" {
+	problem.Field = sinkURLField
+	if problem.Message != "" {
 		problems = append(problems, problem)
 	}
 	return problems, nil

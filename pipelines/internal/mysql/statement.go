@@ -96,7 +96,8 @@ func (f *follower) writesOf(ctx context.Context, q loggedQuery) (writes []statem
 
 	add := func(w statement.Write) {
 		for _, name := range f.tablesOf(w) {
-			if w.Database, w.Table = name.schema, name.name; !slices.Contains(writes, w) {
+			w.Database, w.Table = name.schema, name.name
+			if !slices.Contains(writes, w) {
 				writes = append(writes, w)
 			}
 		}

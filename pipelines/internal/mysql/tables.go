@@ -76,7 +76,8 @@ func (s selection) problem(t *table) (_ api.Problem, found bool) {
 func (s selection) checkColumns(t *table) error {
 	var names, key []string
 	for i, c := range t.columns {
-		if names = append(names, c.name); slices.Contains(t.key, i) {
+		names = append(names, c.name)
+		if slices.Contains(t.key, i) {
 			key = append(key, c.name)
 		}
 	}
@@ -176,7 +177,8 @@ func (s *source) loadTables(
 		} else if !found {
 			continue
 		}
-		if problem.Field = s.fieldOf(name); cascades || started && !s.selection.Names(name.setName()) {
+		problem.Field = s.fieldOf(name)
+		if cascades || started && !s.selection.Names(name.setName()) {
 			warnings = append(warnings, problem)
 		} else {
 			problems = append(problems, problem)

@@ -57,7 +57,8 @@ func runScripted() {
 
 		action, argument, _ := strings.Cut(script[0], " ")
 		line := script[0]
-		switch script = script[1:]; action {
+		script = script[1:]
+		switch action {
 		case "exit":
 			fmt.Fprintln(os.Stderr, argument)
 			syscall.Exit(3)

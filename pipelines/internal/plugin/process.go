@@ -150,7 +150,8 @@ func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) 
 			if !ok {
 				return nil, p.outputEnded()
 			}
-			if response.add(f.text); response.size >= maxLineBytes {
+			response.add(f.text)
+			if response.size >= maxLineBytes {
 				p.stop(0)
 				return nil, fmt.Errorf("a response is longer than the limit of %d bytes: send fewer records at a time", maxLineBytes)
 			}

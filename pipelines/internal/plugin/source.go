@@ -74,7 +74,8 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 			return connector.Batch{}, err
 		}
 		s.waiting.Store(r.Waiting)
-		if s.ended = r.End; len(r.Records) > 0 || r.Position != "" && r.Position != s.position {
+		s.ended = r.End
+		if len(r.Records) > 0 || r.Position != "" && r.Position != s.position {
 			return s.batchOf(r)
 		}
 

@@ -69,7 +69,8 @@ func (s step) resultOf(from *connector.Record, result stepResult) steps.Result {
 // inherit adds what the JSON format does not carry: the route, the key and the other headers.
 // An event that the step has built from scratch stays in the trace too.
 func inherit(r connector.Record, from *connector.Record) connector.Record {
-	if r.Topic = from.Topic; r.Attribute("type") == from.Attribute("type") {
+	r.Topic = from.Topic
+	if r.Attribute("type") == from.Attribute("type") {
 		r.Key = from.Key
 	}
 	for _, h := range from.Headers {

@@ -270,7 +270,8 @@ func TestDecoderRejectsMalformedMessages(t *testing.T) {
 		d := newDecoder(&tracker{db: &session{}}, logPosition{}, &replayCheck{})
 		columns := []layoutColumn{{"id", asNumber, true}}
 		d.relations[1] = &relation{layout: newLayout("shop", tableName{"public", "items"}, columns), logged: columns, kept: []int{0}}
-		if err := d.decode(t.Context(), []byte(row[:size])); size < len(row) {
+		err := d.decode(t.Context(), []byte(row[:size]))
+		if size < len(row) {
 			require.ErrorIs(t, err, errMalformed, "%d bytes", size)
 			require.Empty(t, d.pending)
 		} else {

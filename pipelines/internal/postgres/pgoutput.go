@@ -73,7 +73,8 @@ func (d *decoder) drain(batch *changeBatch) (full bool) {
 	batch.records = append(batch.records, d.pending...)
 	clear(d.pending)
 	d.pending = d.pending[:0]
-	if d.at.LSN, d.at.Rows = d.commit, d.rows; d.at.Last.LSN != d.commit {
+	d.at.LSN, d.at.Rows = d.commit, d.rows
+	if d.at.Last.LSN != d.commit {
 		d.at.Last = d.commitID()
 	}
 	return false
@@ -84,7 +85,8 @@ func (d *decoder) decode(ctx context.Context, message []byte) error {
 	m := &cursor{rest: message}
 	switch m.byte() {
 	case 'k': // a keepalive: all transactions that commit before this LSN have been sent
-		if sent := lsn(m.uint64()); !d.inTransaction && m.err == nil {
+		sent := lsn(m.uint64())
+		if !d.inTransaction && m.err == nil {
 			return d.advance(sent)
 		}
 	case 'w':
@@ -159,7 +161,8 @@ func (d *decoder) decodeChange(ctx context.Context, kind byte, m *cursor) error 
 	repeated := d.commit < d.at.LSN || d.commit == d.at.LSN && d.rows <= d.at.Rows // it was read before the task resumed
 	if described := d.described; described != nil {
 		// A row names only its table, but the first one in a partition follows the descriptions of both.
-		if d.described = nil; len(described) == 2 && kind != 'T' {
+		d.described = nil
+		if len(described) == 2 && kind != 'T' {
 			if err := d.notePartition(ctx, described[0], described[1], repeated); err != nil {
 				return err
 			}

@@ -66,7 +66,8 @@ func (d *decoder) decodeRelation(m *cursor) {
 func (d *decoder) resolve(ctx context.Context, r *relation) (err error) {
 	t := d.tracker
 	name, read := t.nameOf(r.oid, r.loggedAs)
-	if r.layout, r.version = nil, t.version; !read {
+	r.layout, r.version = nil, t.version
+	if !read {
 		return nil
 	}
 	r.table, err = describeSource(ctx, d.db, t.selection, name)

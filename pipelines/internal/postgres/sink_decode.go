@@ -135,8 +135,9 @@ func (d *rowDecoder) appendRows(t *sinkTable, c *sqlsink.Change) error {
 			return err
 		}
 
+		from.index = c.Index
 		// A move costs a round trip, so it is used only if a delete could lose something.
-		if from.index = c.Index; t.ordered || row.shape.partial || c.Action == sqlsink.Update {
+		if t.ordered || row.shape.partial || c.Action == sqlsink.Update {
 			row.from = &from
 		} else {
 			d.rows = append(d.rows, from)

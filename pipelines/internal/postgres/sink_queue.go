@@ -40,7 +40,8 @@ func (s *sinkSession) add(ctx context.Context, sql string, params [][]byte, hand
 		s.prepared[sql] = name // also behind a pool, because the count limits the cached shapes
 	}
 
-	if formats := []int16{pgtype.BinaryFormatCode}; s.pooled {
+	formats := []int16{pgtype.BinaryFormatCode}
+	if s.pooled {
 		s.queue.batch.ExecParams(sql, params, nil, formats, nil)
 	} else {
 		s.queue.batch.ExecPrepared(name, params, formats, nil)
@@ -52,7 +53,8 @@ func (s *sinkSession) add(ctx context.Context, sql string, params [][]byte, hand
 // flush runs the queued statements.
 func (s *sinkSession) flush(ctx context.Context) error {
 	q := s.queue
-	if s.queue = (statementQueue{}); len(q.handlers) == 0 {
+	s.queue = (statementQueue{})
+	if len(q.handlers) == 0 {
 		return nil
 	}
 

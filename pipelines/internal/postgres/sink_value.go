@@ -110,7 +110,8 @@ func builtinValueType(oid, typmod int) *sqlvalue.Type {
 	t := &sqlvalue.Type{Class: valueClasses[oid]}
 	switch oid {
 	case pgtype.NumericOID:
-		if t.Scale = sqlvalue.AnyScale; typmod >= 0 {
+		t.Scale = sqlvalue.AnyScale
+		if typmod >= 0 {
 			t.Scale = ((typmod-typmodOffset)&0x7ff ^ 1024) - 1024 // 11 bits with a sign
 		}
 	case pgtype.Float4OID:

@@ -161,7 +161,8 @@ func (s *source) copy(ctx context.Context) ([]connector.Record, error) {
 		}
 		s.at.Copied = log.End
 	}
-	if *s.at.cursor() = next; next.Table != t.plan.Number {
+	*s.at.cursor() = next
+	if next.Table != t.plan.Number {
 		t.plan, t.changed = t.plan.Advance(), true
 	}
 	return records, nil
@@ -218,7 +219,8 @@ func (s *source) follow(ctx context.Context, patience time.Duration) ([]connecto
 	if err != nil {
 		return nil, err
 	}
-	if s.at.logPosition = s.follower.decoder.at; s.at.LSN >= s.at.Copied {
+	s.at.logPosition = s.follower.decoder.at
+	if s.at.LSN >= s.at.Copied {
 		s.at.Copied = 0
 	}
 	if len(changes.records) > 0 {

@@ -321,7 +321,8 @@ func (t *tracker) notePartition(name tableName, oid, xid uint32, keyless bool) b
 		return false
 	}
 
-	if part.Keyless = keyless; !tracked {
+	part.Keyless = keyless
+	if !tracked {
 		part.FirstWrite = xid
 	}
 	if s.Parts == nil {

@@ -128,7 +128,8 @@ func TestSourceExcludesColumns(t *testing.T) {
 	f.exec("ALTER TABLE items RENAME secret TO hidden; INSERT INTO items (id) VALUES (3)")
 	for {
 		records, err := f.tryRead()
-		if require.Empty(t, records); err != nil {
+		require.Empty(t, records)
+		if err != nil {
 			require.ErrorContains(t, err, "matches no column")
 			break
 		}

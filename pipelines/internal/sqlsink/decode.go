@@ -83,7 +83,8 @@ func (d *Decoder) decode(r *connector.Record, c *Change) error {
 	case parsed.Op == change.Truncate:
 		c.Action = Truncate
 	case parsed.Op == change.Delete:
-		if c.Action, c.KeyChange = Delete, change.IsKeyChange(r); c.Plain {
+		c.Action, c.KeyChange = Delete, change.IsKeyChange(r)
+		if c.Plain {
 			c.Key, c.Row = c.Row, nil
 		}
 	case len(parsed.Unchanged) > 0:

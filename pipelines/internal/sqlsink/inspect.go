@@ -188,7 +188,8 @@ func (t *inspectedTable) expected(fields []change.Field) canonicalRow {
 
 func (r canonicalRow) set(column int, f change.Field) (known bool) {
 	typ := r.table.Columns[column].Type
-	if r.values[column] = nil; f.Value == nil || typ.IsNull(f) {
+	r.values[column] = nil
+	if f.Value == nil || typ.IsNull(f) {
 		return true
 	}
 	if r.values[column], known = typ.Canonical(f); r.values[column] == nil {

@@ -15,7 +15,8 @@ import (
 // the server knows, and the text is one that it reads.
 func (t *Type) Canonical(f change.Field) (text []byte, known bool) {
 	v, err := t.decode(f)
-	switch text = v.text; {
+	text = v.text
+	switch {
 	case err != nil:
 	case t.Class == Bytes:
 		return hexLiteral(text), true

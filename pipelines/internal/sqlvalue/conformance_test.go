@@ -94,7 +94,8 @@ func (db database) env() connector.Env {
 func (db database) read(mode string, count int, started func()) (records []connector.Record) {
 	env, driver := db.env(), mysql.Source
 	tables := &api.DatabaseSource{URL: api.Credential{Value: db.url}, Tables: []string{"t"}}
-	if env.Task.Spec.Mode = mode; db.engine == "pg" {
+	env.Task.Spec.Mode = mode
+	if db.engine == "pg" {
 		env.Task.Spec.Source.Postgres, driver = tables, postgres.Source
 	} else {
 		env.Task.Spec.Source.MySQL = tables

@@ -35,7 +35,8 @@ func (t *Type) split(text []byte) iter.Seq2[*Type, []byte] {
 		for rest := text[start:]; more && len(rest) > 0; {
 			n := elementLength(rest, punctuation)
 			piece := rest[:max(n, 1)]
-			if rest = rest[len(piece):]; t.Class != Composite {
+			rest = rest[len(piece):]
+			if t.Class != Composite {
 				piece = bytes.Trim(piece, whiteSpace)
 			} else if piece[0] == ',' {
 				field++

@@ -42,7 +42,8 @@ func parseDecimal(buffer, text []byte) (d decimal, ok bool) {
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c-'0' <= 9:
-			if ok = true; c != '0' || len(buffer) > 0 {
+			ok = true
+			if c != '0' || len(buffer) > 0 {
 				buffer = append(buffer, c)
 			}
 			if fraction {

@@ -69,7 +69,8 @@ func move(tx *state.Tx, m *Move) error {
 	if t.Secrets != m.Secrets {
 		t.retry()
 	}
-	if t.Holder, t.Secrets = m.To, m.Secrets; t.Assigned() {
+	t.Holder, t.Secrets = m.To, m.Secrets
+	if t.Assigned() {
 		t.Token = tx.Next()
 	}
 	tx.Put(Tasks, key, record.Encode(&t))

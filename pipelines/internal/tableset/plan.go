@@ -152,7 +152,8 @@ func (p Plan) Current() int { return slices.Index(p.Known, p.Pending[0]) }
 // Advance completes the copy of the current table.
 func (p Plan) Advance() Plan {
 	p.Number++
-	if p.Pending = p.Pending[1:]; !p.Copying() {
+	p.Pending = p.Pending[1:]
+	if !p.Copying() {
 		p.Pending, p.Following = nil, true
 	}
 	return p

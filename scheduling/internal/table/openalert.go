@@ -80,7 +80,8 @@ func trackNotice(tx *state.Tx, number uint64, sent *Sent) error {
 		if open.Notice.Trouble != TroubleFailed { // A failure matters more than what follows it.
 			open.Notice = n
 		}
-		if open.Withheld, open.Queued = sent.Withheld, false; !sent.Withheld {
+		open.Withheld, open.Queued = sent.Withheld, false
+		if !sent.Withheld {
 			open.Sent, open.LastSent = open.Sent+1, uint64(tx.Time()/1e6)
 		}
 		tx.Put(OpenAlerts, key.bytes(), record.Encode(&open))

@@ -118,7 +118,8 @@ func deltaTime(c *record.Codec, base uint64, t *uint64) {
 		d = int64(base-*t)<<1 | 1
 	}
 	c.Int(&d)
-	if *t = 0; d != 0 {
+	*t = 0
+	if d != 0 {
 		*t = base - uint64(d>>1)
 	}
 	if d != 0 && d&1 == 0 {

@@ -184,7 +184,8 @@ func CountRunning(r state.Reader) map[uint32]int {
 	counts, seen := map[uint32]int{}, map[RunKey]bool{}
 	r.Scan(Held, nil, nil, func(k, _ []byte) bool {
 		run := readRunKey(k)
-		if run.Part = 0; !seen[run] {
+		run.Part = 0
+		if !seen[run] {
 			seen[run] = true
 			counts[run.Job]++
 		}

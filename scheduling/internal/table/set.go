@@ -55,7 +55,8 @@ func (s *Set) Fields(c *record.Codec) {
 	}
 	if c.Since(EmailSince, sendsEmail) {
 		flags := uint64(len(s.Jobs))
-		if c.Uint(&flags); flags != uint64(len(s.Jobs)) {
+		c.Uint(&flags)
+		if flags != uint64(len(s.Jobs)) {
 			c.Fail("the number of email flags differs from that of the jobs")
 		}
 		for i := range s.Jobs {
@@ -309,7 +310,8 @@ func (c *setChecker) checkCycle(d *Definition) error {
 			if seen[next] {
 				continue
 			}
-			if seen[next] = true; len(seen) > MaxGraph {
+			seen[next] = true
+			if len(seen) > MaxGraph {
 				return errs.New(errs.TooLarge, "after: job %s/%s depends on more than %d jobs", d.Area, d.Name, MaxGraph).
 					With(errs.Detail{Field: "after", Limit: fmt.Sprint(MaxGraph)})
 			}

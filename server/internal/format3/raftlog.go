@@ -85,7 +85,8 @@ func readLog(dir string, snapshotIndex, applied uint64, fn func(*raft.Log) error
 		if !checksumMatches(entry) {
 			return fmt.Errorf("entry %d does not match its checksum", next)
 		}
-		if next++; entry.Index <= applied {
+		next++
+		if entry.Index <= applied {
 			return nil
 		}
 		return fn(entry)

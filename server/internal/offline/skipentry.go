@@ -39,7 +39,8 @@ func (n *Node) SkipEntry(index uint64, confirm func(*LogEntry) bool) (*LogEntry,
 			return err
 		}
 
-		if out = n.describeEntry(e); e.Skipped {
+		out = n.describeEntry(e)
+		if e.Skipped {
 			return nil
 		}
 		if !e.Fatal {

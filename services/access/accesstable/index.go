@@ -249,7 +249,8 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	case SigningKeys:
 		updateRow(x.signingKeys, key, value)
 	case Ended:
-		if delete(x.revokedSessions, string(key)); value != nil {
+		delete(x.revokedSessions, string(key))
+		if value != nil {
 			x.revokedSessions[string(key)] = true
 		}
 	case Meta:

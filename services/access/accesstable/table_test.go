@@ -102,7 +102,8 @@ func TestReplay(t *testing.T) {
 	held, changed := 0, 0
 	for i, r := range got.Results {
 		if r.Err != nil && Changed(r.Err) {
-			if changed++; r.Changed {
+			changed++
+			if r.Changed {
 				t.Errorf("command %d was refused by its guard and changed something", i)
 			}
 			continue

@@ -186,7 +186,8 @@ func (k *Keeper) disconnectInvalidClients() {
 		if conn.verifiedWith == trust && now.Before(conn.chain[0].NotAfter) {
 			continue
 		}
-		if conn.verifiedWith = trust; trust.verify(conn.chain, now) != nil {
+		conn.verifiedWith = trust
+		if trust.verify(conn.chain, now) != nil {
 			invalid = append(invalid, conn)
 			delete(k.tracked, conn)
 		}

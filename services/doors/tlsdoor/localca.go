@@ -50,7 +50,8 @@ func OpenOwn(dir string, c clock.Clock) (a *OwnAuthority, isNew bool, err error)
 	pair, err := tls.LoadX509KeyPair(certPath, keyPath)
 	if err == nil {
 		key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
-		if a.cert, a.key = pair.Leaf, key; ok && pair.Leaf.IsCA && c.Now().Before(pair.Leaf.NotAfter) {
+		a.cert, a.key = pair.Leaf, key
+		if ok && pair.Leaf.IsCA && c.Now().Before(pair.Leaf.NotAfter) {
 			return a, false, nil
 		}
 		err = errors.New("not a currently valid CA certificate")

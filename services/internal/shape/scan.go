@@ -163,7 +163,8 @@ func (sc *scanner) scanStruct(s *Shape) *violation {
 		key, _ := sc.readKey()
 		i := s.indexOf(key)
 		if i < 0 {
-			if sc.skip(); !sc.addMismatch(sc.pos - start) {
+			sc.skip()
+			if !sc.addMismatch(sc.pos - start) {
 				return s.unknownField(key)
 			}
 			continue

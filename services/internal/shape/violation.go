@@ -90,7 +90,8 @@ func (s *Shape) exceededBy(n int) bool { return n > s.Max && s.Max > 0 }
 
 // addText counts a string of size bytes and checks its limit.
 func (t *totals) addText(s *Shape, size int) *violation {
-	if t.bytes += size; s.exceededBy(size) {
+	t.bytes += size
+	if s.exceededBy(size) {
 		return s.tooLong(size, "bytes")
 	}
 	return nil
@@ -98,7 +99,8 @@ func (t *totals) addText(s *Shape, size int) *violation {
 
 // addKey counts a key of the map s and checks its limit.
 func (t *totals) addKey(s *Shape, size int) *violation {
-	if t.bytes += size; s.Key.exceededBy(size) {
+	t.bytes += size
+	if s.Key.exceededBy(size) {
 		return s.Key.tooLong(size, "bytes in a key")
 	}
 	return nil

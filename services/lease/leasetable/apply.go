@@ -106,7 +106,8 @@ func (o *Owners) Revoke(tx *state.Tx, id uint64, cmd *command.Command) error {
 
 func (o *Owners) end(tx *state.Tx, l Lease, expired bool, cmd *command.Command) error {
 	e := expiryBatch{leases: []Lease{l}}
-	if e.collectKeys(tx, o, math.MaxInt); e.partial {
+	e.collectKeys(tx, o, math.MaxInt)
+	if e.partial {
 		return o.endPartially(tx, &e, expired, cmd)
 	}
 	e.deleteRows(tx)

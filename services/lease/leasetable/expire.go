@@ -201,7 +201,8 @@ func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases 
 		}
 
 		e.keyEnds = append(e.keyEnds, len(e.keys))
-		if e.partial = tooHeavy; tooHeavy {
+		e.partial = tooHeavy
+		if tooHeavy {
 			return 1
 		}
 	}

@@ -71,10 +71,12 @@ func (k *Keeper) Server(ctx context.Context, c net.Conn) (net.Conn, *Peer, error
 		p := &peekedConn{Conn: c, r: bufio.NewReaderSize(c, 16)}
 		stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 		first, err := p.r.Peek(1)
-		if stop(); err != nil {
+		stop()
+		if err != nil {
 			return nil, nil, err
 		}
-		if c = p; first[0] != tlsRecord {
+		c = p
+		if first[0] != tlsRecord {
 			return c, nil, nil
 		}
 	}

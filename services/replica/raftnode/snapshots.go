@@ -340,7 +340,8 @@ func (s *snapshotSink) Close() (err error) {
 		}()
 
 		err := s.f.Sync()
-		if cerr := s.f.Close(); err == nil {
+		cerr := s.f.Close()
+		if err == nil {
 			err = cerr
 		}
 

@@ -106,7 +106,8 @@ func decodeFrames(data []byte, wanted func(service string) bool, visit func(seri
 		for rest := r.Rest(); len(rest) > 0; {
 			entry := record.NewReader(rest)
 			s, summary := series{service, string(entry.Bytes()), entry.Bool()}, entry.Bytes()
-			if rest = entry.Rest(); entry.Err("span metrics") != nil || visit(s, summary) != nil {
+			rest = entry.Rest()
+			if entry.Err("span metrics") != nil || visit(s, summary) != nil {
 				return false
 			}
 		}

@@ -89,7 +89,8 @@ func (s *Stats) Totals(ctx context.Context, q Query, wanted func(service string)
 		if !wanted(service) {
 			return nil
 		}
-		if total := totals.At(service); q.matches(key) {
+		total := totals.At(service)
+		if q.matches(key) {
 			return total.MergeEncoded(summary)
 		}
 		return nil

@@ -137,7 +137,8 @@ func (s *Stats) Add(traces ptrace.Traces) {
 
 		for _, scope := range resource.ScopeSpans().All() {
 			for _, span := range scope.Spans().All() {
-				if s.addSpan(batch, service, span, now); len(s.pending)+len(batch) >= maxPending {
+				s.addSpan(batch, service, span, now)
+				if len(s.pending)+len(batch) >= maxPending {
 					s.commit(batch)
 				}
 			}

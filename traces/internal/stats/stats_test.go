@@ -263,7 +263,8 @@ func TestBudgetDropsOldMinutesBeforeDays(t *testing.T) {
 	for range 100 {
 		f.clock.Step(time.Minute)
 		f.add("shop", 1, nil)
-		if f.flush(); f.Bytes() > 1000 {
+		f.flush()
+		if f.Bytes() > 1000 {
 			t.Fatal("over the budget:", f.Bytes())
 		}
 	}

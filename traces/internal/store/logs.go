@@ -112,7 +112,8 @@ func (q *scan) logsFrom(f *logFilter, cursor uint64) (records []api.LogRecord, n
 				return records, cursor
 			}
 		}
-		if cursor = seg.next; !q.proceed() {
+		cursor = seg.next
+		if !q.proceed() {
 			return records, cursor
 		}
 	}

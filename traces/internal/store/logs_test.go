@@ -58,7 +58,8 @@ func drain(t *testing.T, s *Store, req api.LogsRequest, cursor uint64) (got []in
 		records, next, _, err := s.Logs(t.Context(), &req, &cursor, nil)
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(records), req.Limit)
-		if got = append(got, bodies(records)...); next == cursor {
+		got = append(got, bodies(records)...)
+		if next == cursor {
 			return got, cursor
 		}
 		cursor = next

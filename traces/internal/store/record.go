@@ -77,7 +77,8 @@ func (b block) all() iter.Seq[*record] {
 				r.service, r.host, r.resource, r.time = d.bytes(), d.bytes(), d.bytes(), 0
 				r.resources++
 			case tagScope:
-				if r.scopeDetail = nil; previous == tagScope {
+				r.scopeDetail = nil
+				if previous == tagScope {
 					r.scopeDetail = r.scope
 				}
 				r.scope = d.bytes()

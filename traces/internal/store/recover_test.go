@@ -131,7 +131,8 @@ func TestDamageCostsOnlyWhatItTouches(t *testing.T) {
 			s := open(t, dir, cfg)
 			addTraces(t, s, 0, count)
 			path := files(t, dir, c.pattern)[0]
-			if content, _ := os.ReadFile(path); c.damage == nil {
+			content, _ := os.ReadFile(path)
+			if c.damage == nil {
 				require.NoError(t, os.Remove(path))
 			} else {
 				require.NoError(t, os.WriteFile(path, c.damage(content), 0o600))

@@ -72,7 +72,8 @@ func measureTOML(b []byte) *tomlMeter {
 			m.inValue, m.path = false, m.table
 		case c == ' ' || c == '\t' || c == '\r' || c == '\n':
 		case c == '"' || c == '\'':
-			if m.skipString(c); !m.inValue {
+			m.skipString(c)
+			if !m.inValue {
 				m.path.bytes += m.pos - start
 			}
 		case m.inValue || c == '}':

@@ -65,7 +65,8 @@ func longestTagDirective(b []byte) (longest int, err error) {
 		if !bytes.HasPrefix(bytes.TrimLeft(line, "\ufeff"), []byte("%TAG")) {
 			continue
 		}
-		if distinct[string(line)] = true; len(distinct) > maxTagDirectives {
+		distinct[string(line)] = true
+		if len(distinct) > maxTagDirectives {
 			return 0, fmt.Errorf("the %%TAG directives exceed the limit of %d; use fewer", maxTagDirectives)
 		}
 		longest = max(longest, len(line))

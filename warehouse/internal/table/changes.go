@@ -200,7 +200,8 @@ func (f *versionFinder) find(ch *pendingChange, inHist bool) bool {
 // follow searches a version chain for the version that ch wrote.
 func (f *versionFinder) follow(chain versionChain, ch *pendingChange) bool {
 	v, ok := chain.seek(ch.written.mod)
-	if f.err = chain.err; !ok || v.mod != ch.written.mod {
+	f.err = chain.err
+	if !ok || v.mod != ch.written.mod {
 		return false
 	}
 	ch.written.pos = v.pos

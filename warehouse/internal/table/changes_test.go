@@ -28,7 +28,8 @@ func TestChangedSince(t *testing.T) {
 		defer v.Release()
 		text := ""
 		ok, err := ChangedSince(v, revision, maxRows, func(key []byte, deleted bool) {
-			if text += string(key); deleted {
+			text += string(key)
+			if deleted {
 				text += "-"
 			}
 		})

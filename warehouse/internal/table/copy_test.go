@@ -96,7 +96,8 @@ func TestCopy(t *testing.T) {
 			}
 			want, written := maps.Clone(keys), uint64(0)
 			for k, v := range c.want {
-				if want[k] = v; v == "" {
+				want[k] = v
+				if v == "" {
 					delete(want, k)
 				} else {
 					written++

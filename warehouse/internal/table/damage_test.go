@@ -115,7 +115,8 @@ func readAll(r state.Reader) (told []string, err error) {
 	for _, k := range []string{"a", "b"} {
 		for rev := meta.Compact; rev <= meta.Revision; rev++ {
 			rec, ok, err := At(r, []byte(k), rev)
-			if all = append(all, err); err == nil && ok {
+			all = append(all, err)
+			if err == nil && ok {
 				tell(k, &rec)
 			}
 		}

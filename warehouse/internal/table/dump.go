@@ -86,7 +86,8 @@ func dumpBase(r state.Reader, m Meta, batchBytes int, fn func(rev uint64, sub ui
 
 		for j := range batch {
 			p := &batch[j]
-			if sub++; p.rec.ModRevision != last {
+			sub++
+			if p.rec.ModRevision != last {
 				last, sub = p.rec.ModRevision, 0
 			}
 			if err := fn(last, sub, p.key, &p.rec); err != nil {

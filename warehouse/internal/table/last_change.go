@@ -19,12 +19,14 @@ func LastChange(r state.Reader, start, end []byte, after uint64) (uint64, error)
 	err := forEachVisible(start, end, func(start, end []byte) error {
 		for rows := initialSearchRows; ; rows *= 4 {
 			rev, complete, err := lastCheckpointIn(r, start, end, rows)
-			if after = max(after, rev); complete || err != nil {
+			after = max(after, rev)
+			if complete || err != nil {
 				return err
 			}
 
 			rev, complete, err = lastLogRowIn(r, start, end, after, rows)
-			if after = max(after, rev); complete || err != nil {
+			after = max(after, rev)
+			if complete || err != nil {
 				return err
 			}
 		}

@@ -188,7 +188,8 @@ func (b *resultBuilder) finish() error {
 		if err := b.sortAndTruncate(); err != nil {
 			return err
 		}
-		if b.res.More = b.dropped; b.dropped {
+		b.res.More = b.dropped
+		if b.dropped {
 			b.res.Items = slices.Clone(b.res.Items) // frees the capacity of the dropped items
 		}
 	}

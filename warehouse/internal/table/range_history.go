@@ -141,7 +141,8 @@ func (h *histCursor) brackets(lo, hi uint64) (then, now bracket) {
 		mod := binary.BigEndian.Uint64(h.rowKey[len(h.prefix):])
 		then.add(h, mod, lo)
 		now.add(h, mod, hi)
-		if rows++; mod > max(lo, hi) {
+		rows++
+		if mod > max(lo, hi) {
 			newer++
 		}
 
@@ -270,10 +271,12 @@ func versionsFromRow(row []byte, lo, hi uint64) (then, now version, err error) {
 	}
 
 	chain := versionChain{mod: mod, links: links}
-	if now = latest; mod > hi {
+	now = latest
+	if mod > hi {
 		now, _ = chain.seek(hi)
 	}
-	if then = now; chain.mod > lo {
+	then = now
+	if chain.mod > lo {
 		then, _ = chain.seek(lo)
 	}
 

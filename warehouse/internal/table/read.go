@@ -243,7 +243,8 @@ func (h *historyWalker) visitChain() (more bool, err error) {
 		if !ok {
 			return h.chain.err == nil, h.chain.err
 		}
-		if h.lastPos = pos; h.chain.mod >= h.before {
+		h.lastPos = pos
+		if h.chain.mod >= h.before {
 			continue
 		}
 		if more, err = h.visit(pos, h.chain.mod); !more || err != nil {

@@ -27,7 +27,8 @@ func children(t failer, q *Query, prefix, delimiter string, limit int) (all []Ch
 		if err != nil {
 			t.Fatalf("children of %q: %v", prefix, err)
 		}
-		if all = append(all, page...); !more {
+		all = append(all, page...)
+		if !more {
 			return all
 		}
 		after = page[len(page)-1].Name

@@ -171,7 +171,8 @@ func drawTxn(rt *rapid.T, depth int) *api.Txn {
 	}
 	ops := func() (out []api.Op) {
 		for range rapid.IntRange(0, 3).Draw(rt, "operations") {
-			switch k := keyGen.Draw(rt, "key"); rapid.IntRange(0, 3).Draw(rt, "kind") {
+			k := keyGen.Draw(rt, "key")
+			switch rapid.IntRange(0, 3).Draw(rt, "kind") {
 			case 0, 1:
 				out = append(out, put(k, rapid.SampledFrom([]string{"", "x", "y"}).Draw(rt, "value")))
 			case 2:

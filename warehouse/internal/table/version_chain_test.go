@@ -75,7 +75,8 @@ func (m *model) sweepChains(rt *rapid.T, s *store) {
 		v.Scan(t, nil, nil, func(k, row []byte) bool { bytes += uint64(len(k) + len(row)); return true })
 	}
 	err := Changes(v, 0, m.rev, func(l LogRow) bool {
-		if logs++; l.Kind == Delete {
+		logs++
+		if l.Kind == Delete {
 			deleted++
 		}
 		if l.Revision < m.rev || len(l.old) > 0 {

@@ -51,7 +51,8 @@ func (o *operator) target(variables, flags string) (got string) {
 		got = strings.TrimSpace(strings.Join(cfg.Endpoints, ",") + " " + cfg.Token)
 		return nil, errors.New("not connecting")
 	}
-	if r := probe.run("", variables+" kv get a "+flags); got == "" {
+	r := probe.run("", variables+" kv get a "+flags)
+	if got == "" {
 		return r.errOut
 	}
 	return got

@@ -56,7 +56,8 @@ func numbered(n int, err error) keycopy.Keys {
 		k := key("", 0)
 		k.Value = make([]byte, 100)
 		for i := range n {
-			if k.Key = fmt.Appendf(k.Key[:0], "%08d", i); !yield(k, nil) {
+			k.Key = fmt.Appendf(k.Key[:0], "%08d", i)
+			if !yield(k, nil) {
 				return
 			}
 		}

@@ -41,7 +41,8 @@ func (l *Log) Tail(lines, maxBytes int) (text []byte, cursor string, err error) 
 	for ; lines > 0 && begin > 0; lines-- {
 		begin = bytes.LastIndexByte(text[:begin-1], '\n') + 1
 	}
-	if text = text[begin:]; lines > 0 || cut && begin == 0 {
+	text = text[begin:]
+	if lines > 0 || cut && begin == 0 {
 		text = append(marker, text...)
 	}
 	return text, strconv.FormatInt(l.end, 10), nil

@@ -226,7 +226,8 @@ func (h *hook) await(ctx context.Context, process *supervise.Process) {
 	outcome, reason := api.TimedOut, "the command did not finish within before_release.timeout"
 	select {
 	case <-process.Done():
-		if outcome, reason = api.Failed, "the command ended: "+process.Exit(); process.Succeeded() {
+		outcome, reason = api.Failed, "the command ended: "+process.Exit()
+		if process.Succeeded() {
 			outcome, reason = api.OK, ""
 		}
 	default:
@@ -243,7 +244,8 @@ func (h *hook) copyOutput() {
 	for h.appLog != nil {
 		text, start, _ := h.output.ReadSince(h.Copied, maxLogBytes) // what cannot be read is left out
 		h.appLog.Append(text)
-		if h.Copied = max(h.Copied, start+int64(len(text))); len(text) < maxLogBytes {
+		h.Copied = max(h.Copied, start+int64(len(text)))
+		if len(text) < maxLogBytes {
 			return
 		}
 	}

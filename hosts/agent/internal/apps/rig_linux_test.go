@@ -152,7 +152,8 @@ func (r *rig) ConfirmStep(context.Context, *api.StepRef) (permit *api.Permit, _ 
 func (r *rig) ReportHook(ctx context.Context, report *api.HookReport) (*api.Permit, error) {
 	permit := &api.Permit{}
 	return permit, r.call(func() error {
-		if permit.Refusal = r.refusal; r.refusal == "" {
+		permit.Refusal = r.refusal
+		if r.refusal == "" {
 			permit.TimeLeft = operation.Duration(cmp.Or(r.hookTimeout, time.Hour))
 		}
 		r.hookReports = append(r.hookReports, *report)
@@ -174,7 +175,8 @@ func (r *rig) Register(_ context.Context, entry client.Registration) (func(conte
 	}
 	return func(context.Context) error {
 		return r.call(func() error {
-			if delete(r.listed, key); r.onDelist != nil {
+			delete(r.listed, key)
+			if r.onDelist != nil {
 				r.onDelist()
 			}
 			return nil

@@ -149,8 +149,11 @@ func (a *App) sendCalls() {
 		if err := a.exportCalls(batch); err != nil && err != errOff && !isPermanent(err) {
 			failures++
 			batch, pause = nil, a.relay.backoff(failures, err)
-		} else if failures = 0; len(batch) == callsPerBatch {
-			pause = 0
+		} else {
+			failures = 0
+			if len(batch) == callsPerBatch {
+				pause = 0
+			}
 		}
 		if !sleep.For(a.ctx, pause) {
 			return

@@ -76,7 +76,8 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 	if b.eof.Load() {
 		return 0, io.EOF
 	}
-	if b.state.CompareAndSwap(bodyUnread, bodyClaimed); b.state.Load() == bodyReleased {
+	b.state.CompareAndSwap(bodyUnread, bodyClaimed)
+	if b.state.Load() == bodyReleased {
 		return 0, http.ErrBodyReadAfterClose
 	}
 

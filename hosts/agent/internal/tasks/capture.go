@@ -60,7 +60,8 @@ func (c *capture) finish() (output []byte, truncated bool) {
 	<-c.stopped
 	_ = c.reader.SetReadDeadline(time.Time{})
 
-	if reader := c.reader; c.readBuffered() {
+	reader := c.reader
+	if c.readBuffered() {
 		_ = reader.Close()
 	} else {
 		go func() { // closing the pipe would kill the daemon at its next write

@@ -145,7 +145,8 @@ func TestNoShellAndACleanEnvironment(t *testing.T) {
 
 func TestUser(t *testing.T) {
 	h := newHost(t)
-	if r := h.run(h.task("nobody")); os.Geteuid() == 0 {
+	r := h.run(h.task("nobody"))
+	if os.Geteuid() == 0 {
 		assert.Equal(t, "nobody\n", string(r.Stdout))
 	} else {
 		assert.Contains(t, r.Error, "runs as root")

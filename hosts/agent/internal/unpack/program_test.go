@@ -39,7 +39,8 @@ func TestCheckProgram(t *testing.T) {
 		"\xca\xfe\xba\xbe\x00\x00\x00\x41": "", // a Java class
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o755))
-		if err := CheckProgram("", path, "linux", "amd64"); want == "" {
+		err := CheckProgram("", path, "linux", "amd64")
+		if want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want)
@@ -56,7 +57,8 @@ func TestArchiveChecksOnlyTheProgram(t *testing.T) {
 	} {
 		o := keepOwner
 		o.Program = program
-		if _, err := run(t.Context(), t, archive, o); want == "" {
+		_, err := run(t.Context(), t, archive, o)
+		if want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want)

@@ -119,7 +119,8 @@ func (l *lease) keep() {
 	defer fence.Stop()
 
 	for sleep.For(l.ctx, renewInterval) {
-		if start := time.Now(); l.renew() {
+		start := time.Now()
+		if l.renew() {
 			fence.Reset(ttl - time.Since(start))
 		}
 		l.endIfIdle()

@@ -148,7 +148,8 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 		if err := s.checkOlderMessages(); err != nil {
 			return err
 		}
-		if purge.Before = before; params.Sequence == 0 {
+		purge.Before = before
+		if params.Sequence == 0 {
 			purge.Before = table.ID{Revision: s.view.Revision() + 1}
 		}
 		if params.Keep == 0 {
@@ -226,7 +227,8 @@ func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func
 	err = a.write(context.WithoutCancel(ctx), &change{needs, func(ctx context.Context) error {
 		for {
 			part, _, err := replica.SubmitFor[table.SeekResult](ctx, a.store, table.KindPurgeStream, purge)
-			if removed += part.Count; err != nil || !part.More {
+			removed += part.Count
+			if err != nil || !part.More {
 				return err
 			}
 			ctx, purge.From = replica.Continued(ctx), part.From

@@ -37,7 +37,8 @@ func rewriteConnect(body []byte) ([]byte, error) {
 	}
 
 	const willRetain = 0x20
-	if topic, _, _ := cutString(rest); body[len(protocol311)]&willRetain != 0 {
+	topic, _, _ := cutString(rest)
+	if body[len(protocol311)]&willRetain != 0 {
 		if err := checkRetained(topic); err != nil {
 			return nil, err
 		}

@@ -75,7 +75,8 @@ func (a *analysis) approximateAlter(t tokens, complete bool) {
 
 	t.accept("IF", "EXISTS")
 	name := t.tableName()
-	if t.skip("NOWAIT"); t.accept("WAIT") {
+	t.skip("NOWAIT")
+	if t.accept("WAIT") {
 		t.name()
 	}
 	if ignore { // deletes duplicates and truncates values
@@ -91,7 +92,8 @@ func (a *analysis) approximateAlter(t tokens, complete bool) {
 		if clause.contains("PARTITION") { // comes last, and has commas of its own
 			clause, rest = t, nil
 		}
-		if t = rest; !a.parse(slices.Concat(head, clause)) {
+		t = rest
+		if !a.parse(slices.Concat(head, clause)) {
 			a.approximateClause(name, clause)
 		}
 	}

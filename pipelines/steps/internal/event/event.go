@@ -93,7 +93,8 @@ func (e *Event) parseAttribute(name, value string) rawjson.Value {
 	if e.long == nil {
 		e.long = map[string]rawjson.Value{}
 	}
-	if e.Spend(len(value)); e.long[name].Kind() == rawjson.Missing {
+	e.Spend(len(value))
+	if e.long[name].Kind() == rawjson.Missing {
 		e.long[name] = e.parseString(value)
 	}
 	return e.long[name]
@@ -101,7 +102,8 @@ func (e *Event) parseAttribute(name, value string) rawjson.Value {
 
 // Whole returns the event as an object.
 func (e *Event) Whole() rawjson.Value {
-	if e.loadData(); e.err != nil {
+	e.loadData()
+	if e.err != nil {
 		return rawjson.Value{}
 	}
 	return e.build()

@@ -33,7 +33,8 @@ func (t *tests) search(e *event.Event, v rawjson.Value) (passed, found bool) {
 	case rawjson.Array:
 		for element := range v.Elements() {
 			passed, exists := t.search(e, element)
-			if found = found || exists; passed {
+			found = found || exists
+			if passed {
 				return true, true
 			}
 		}

@@ -32,7 +32,8 @@ func Parse(text []byte) (Value, error) { return new(Parser).Parse(text) }
 // Reset invalidates the values that the parser has returned.
 func (p *Parser) Reset() {
 	const maxKept = 1 << 16
-	if p.nodes, p.text = p.nodes[:0], nil; cap(p.nodes) > maxKept {
+	p.nodes, p.text = p.nodes[:0], nil
+	if cap(p.nodes) > maxKept {
 		p.nodes = nil
 	}
 }

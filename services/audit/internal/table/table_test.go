@@ -45,7 +45,8 @@ func register(reg *state.Registry) {
 		r := record.NewReader(cmd.Payload)
 		number, at := r.Uint(), r.Uint()
 		block, _ := tx.Get(Blocks, blockKey(number))
-		if block = bytes.Clone(block); at == 0 {
+		block = bytes.Clone(block)
+		if at == 0 {
 			tx.Delete(Blocks, blockKey(number))
 		} else {
 			block[at] ^= 1

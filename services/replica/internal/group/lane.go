@@ -52,7 +52,8 @@ func (l *lane) push(p *proposal, now time.Time) {
 
 func (l *lane) pop() *proposal {
 	p := l.head
-	if l.head, p.next = p.next, nil; l.head == nil {
+	l.head, p.next = p.next, nil
+	if l.head == nil {
 		l.tail = nil
 	}
 	l.count--

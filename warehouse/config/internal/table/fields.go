@@ -149,7 +149,8 @@ func contentFields(c *record.Codec, x *api.Content) {
 	if x.Secret {
 		flags |= isSecret
 	}
-	if record.Uint(c, &flags); flags > hasRefs|isSecret {
+	record.Uint(c, &flags)
+	if flags > hasRefs|isSecret {
 		c.Fail("unknown content flags")
 	}
 	x.Refs, x.Secret = flags&hasRefs != 0, flags&isSecret != 0

@@ -108,7 +108,8 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 			return errs.New(errs.InvalidArgument, "--%s does not apply to --%s; use --%s", name, c.name, c.target)
 		}
 	}
-	if rule.On = c.condition; c.parse == nil {
+	rule.On = c.condition
+	if c.parse == nil {
 		return nil
 	}
 

@@ -115,7 +115,8 @@ func (t *tail) poll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if pause = pollInterval; hasText {
+		pause = pollInterval
+		if hasText {
 			pause /= 10 // a response is limited in size, so more may be waiting
 		}
 	}

@@ -167,7 +167,8 @@ func (a *app) followRollout(ctx context.Context, apps client.Apps, start *api.Ap
 			if err != nil {
 				return p.interrupted(err)
 			}
-			if p.update(s); !inProgress(&s) {
+			p.update(s)
+			if !inProgress(&s) {
 				break
 			}
 		}

@@ -56,7 +56,8 @@ func (filter *filterFlags) parse(f *pflag.FlagSet) (err error) {
 		filter.Kind, filter.Name = "key", filter.key
 	}
 	if f.Changed("refused") {
-		if filter.Result = "done"; filter.refused {
+		filter.Result = "done"
+		if filter.refused {
 			filter.Result = "refused"
 		}
 	}

@@ -120,7 +120,8 @@ func printHost(t *output.Table, h *api.Host) {
 	t.Row("since", output.Time(h.Since))
 	t.Row("last heartbeat", output.Time(h.LastHeartbeat))
 	t.Row("platform", platform(h))
-	if f := &h.Facts; !h.Cluster {
+	f := &h.Facts
+	if !h.Cluster {
 		t.Row("hostname", f.Hostname)
 		t.Row("address", f.Address)
 		t.Row("distribution", f.Distribution)

@@ -144,7 +144,8 @@ func (a *app) call() *cobra.Command {
 	d := a.addDispatchFlags(cmd)
 
 	cmd.RunE = a.RunWithRetryingClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		if d.request.Type = args[0]; d.request.IsCommand() {
+		d.request.Type = args[0]
+		if d.request.IsCommand() {
 			return errs.Invalid("TYPE", args[0], `the message type of a processor; use "nekoq host run" for commands`)
 		}
 		if len(args) > 1 {

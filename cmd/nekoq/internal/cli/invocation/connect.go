@@ -212,7 +212,8 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 		return err
 	}
 	defer func() {
-		if cerr := c.Close(); err == nil {
+		cerr := c.Close()
+		if err == nil {
 			err = cerr
 		}
 	}()

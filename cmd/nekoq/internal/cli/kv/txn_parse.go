@@ -165,7 +165,8 @@ func parseCondition(line string) (c form.Condition, err error) {
 			return invalid()
 		}
 		c.Target = "create_revision"
-		if c.Is = "equal"; target == "exists" {
+		c.Is = "equal"
+		if target == "exists" {
 			c.Is = "greater"
 		}
 		return c, nil
@@ -218,7 +219,8 @@ func parseHolding(line string) (h form.Held, err error) {
 		return h, errs.Invalid("--holding", line, want)
 	}
 
-	switch name := rest[:i]; kind {
+	name := rest[:i]
+	switch kind {
 	case "lock":
 		h.Lock = name
 	case "election":

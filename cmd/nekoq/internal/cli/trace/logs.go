@@ -97,7 +97,8 @@ func (a *app) followLogs(ctx context.Context, traces client.Traces, req api.Logs
 		if ctx.Err() != nil {
 			return nil
 		}
-		if lastErr = err; err != nil {
+		lastErr = err
+		if err != nil {
 			// A permanent error ends the iteration, so only a second error shows that the client is retrying.
 			if failures++; failures == 2 {
 				a.Notef("retrying: %s", printable(errs.From(err).Message))

@@ -60,7 +60,8 @@ func (s *source) connect(ctx context.Context, run *migrate.Run) error {
 		return errs.New(errs.FailedPrecond, "%s is NekoQ's own Consul listener; name an agent of the Consul to migrate from", s.client.base)
 	}
 
-	if s.agent = agent; !agent.DebugConfig.ACLsEnabled {
+	s.agent = agent
+	if !agent.DebugConfig.ACLsEnabled {
 		return nil
 	}
 	return s.acls.checkToken(ctx)

@@ -154,7 +154,8 @@ func Verify(ctx context.Context, run *migrate.Run, at uint64, keys Keys, leases 
 	}
 
 	return compareLeases(ctx, run, leases, func(id, sourceTTL, storedTTL uint64) {
-		switch name := fmt.Sprintf("%016x", id); {
+		name := fmt.Sprintf("%016x", id)
+		switch {
 		case storedTTL == 0:
 			run.Report.Differ("lease", name, missing)
 		case sourceTTL == 0:
@@ -173,7 +174,8 @@ func Leases(ctx context.Context, run *migrate.Run) (all []Lease, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, page.Leases...); !page.More {
+		all = append(all, page.Leases...)
+		if !page.More {
 			return all, nil
 		}
 	}

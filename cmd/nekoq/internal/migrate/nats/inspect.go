@@ -109,7 +109,8 @@ func (t *target) checkFit(ctx context.Context, moves []move) error {
 				return err
 			}
 		}
-		if all = append(all, m.StreamInfo); m.Config.Storage == server.FileStorage {
+		all = append(all, m.StreamInfo)
+		if m.Config.Storage == server.FileStorage {
 			growth += max(0, float64(m.State.Bytes)-float64(records[m.Config.Name].Bytes))
 		}
 	}

@@ -155,7 +155,8 @@ func (t *target) syncNodes(ctx context.Context, streams []*stream) (progress uin
 
 		for _, s := range streams {
 			last, isReplica := synced.LastSequences[s.Config.Name]
-			if progress += last; isReplica && last >= s.State.LastSeq {
+			progress += last
+			if isReplica && last >= s.State.LastSeq {
 				complete[s.Config.Name]++
 			}
 		}

@@ -95,7 +95,8 @@ func (s *source) verifyStream(ctx context.Context, t *target, m move, copied *st
 	if isStaged(&copied.Config) && m.record != nil {
 		fields = append(differingFields(m.Config, m.record.Config), differingFields(stageStream(m.Config), copied.Config)...)
 	}
-	if slices.Sort(fields); len(fields) > 0 {
+	slices.Sort(fields)
+	if len(fields) > 0 {
 		report.Differ("stream", name, "the configuration differs in %s", strings.Join(slices.Compact(fields), ", "))
 	}
 	if want, got := m.State.LastSeq, copied.State.LastSeq; got < want || got > want && m.Config.Mirror == nil {

@@ -37,7 +37,8 @@ func (s *source) drain(ctx context.Context, run *migrate.Run) error {
 		if s.mover.moved > moved || remaining < lowest {
 			lastProgress, lowest = time.Now(), remaining
 		}
-		if emptyPasses++; remaining > 0 {
+		emptyPasses++
+		if remaining > 0 {
 			emptyPasses = 0
 			run.Progress("draining; %d messages are still in RabbitMQ", remaining)
 		}

@@ -144,7 +144,8 @@ func (s *source) Verify(ctx context.Context, run *migrate.Run) (err error) {
 
 func reportDifferences(report *migrate.Report, p *plan) {
 	for _, d := range p.differences {
-		switch name := nameOf(d.Definition); d.State {
+		name := nameOf(d.Definition)
+		switch d.State {
 		case api.DefinitionMissing:
 			report.Differ(d.Kind, name, "it is missing in NekoQ")
 		case api.DefinitionOutdated:

@@ -207,7 +207,8 @@ func (s *snapshot) addQueue(report *migrate.Report, q *queue, policies *policies
 	case slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
 		return errs.New(errs.Unavailable, "RabbitMQ's queue %q cannot be read, since its state is %q; start its nodes, or delete it", q.Name, q.State)
 	default:
-		if q.overrides = policies.ofQueue(q); s.add(report, q.definition()) {
+		q.overrides = policies.ofQueue(q)
+		if s.add(report, q.definition()) {
 			s.queues = append(s.queues, q)
 			reportQueue(report, q, policies.majorVersion)
 		}

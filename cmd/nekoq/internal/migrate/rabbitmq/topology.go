@@ -188,7 +188,8 @@ func (p *plan) obsolete() (definitions []api.Definition) {
 func (p *plan) replaced() (definitions []api.Definition) {
 	conflicts := map[string]api.Definition{}
 	for _, d := range p.differences {
-		if key := keyOf(d.Definition); d.State == api.DefinitionConflicting {
+		key := keyOf(d.Definition)
+		if d.State == api.DefinitionConflicting {
 			conflicts[key] = p.created[key]
 		}
 	}

@@ -1,0 +1,121 @@
+package archtest
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A reader skips the header of a branch that does not matter to them, and so misses what it changes.
+func TestConditionsOnlyAsk(t *testing.T) {
+	checked := 0
+	for _, p := range listAll(t) {
+		// Unlike go list, the pattern includes the files of other platforms.
+		names, err := filepath.Glob(filepath.Join(p.Dir, "*.go"))
+		require.NoError(t, err)
+
+		for _, name := range names {
+			fset := token.NewFileSet()
+			file, err := parser.ParseFile(fset, name, nil, parser.ParseComments|parser.SkipObjectResolution)
+			require.NoError(t, err)
+			if ast.IsGenerated(file) {
+				continue
+			}
+
+			checked++
+			for _, at := range hiddenStatements(file) {
+				t.Errorf("%s: the condition does not use what this statement sets; give the statement a line of its own", fset.Position(at))
+			}
+		}
+	}
+	require.Greater(t, checked, 100)
+}
+
+// hiddenStatements returns where an if or a switch begins with a statement that its condition does not ask about.
+func hiddenStatements(file *ast.File) (at []token.Pos) {
+	for node := range ast.Preorder(file) {
+		if init, conditions := branchHeader(node); init != nil && !feeds(init, conditions) {
+			at = append(at, init.Pos())
+		}
+	}
+	return at
+}
+
+// branchHeader returns the first statement of an if or a switch, and the expressions that choose its branch.
+func branchHeader(node ast.Node) (init ast.Stmt, conditions []ast.Node) {
+	switch s := node.(type) {
+	case *ast.IfStmt:
+		return s.Init, []ast.Node{s.Cond}
+	case *ast.TypeSwitchStmt:
+		return s.Init, []ast.Node{s.Assign}
+	case *ast.SwitchStmt:
+		if s.Tag != nil {
+			conditions = append(conditions, s.Tag)
+		}
+		for _, clause := range s.Body.List {
+			for _, e := range clause.(*ast.CaseClause).List {
+				conditions = append(conditions, e)
+			}
+		}
+		return s.Init, conditions
+	}
+	return nil, nil
+}
+
+// feeds reports whether the conditions use what init sets.
+func feeds(init ast.Stmt, conditions []ast.Node) bool {
+	mentioned := map[string]bool{}
+	for _, condition := range conditions {
+		for node := range ast.Preorder(condition) {
+			if e, ok := node.(ast.Expr); ok {
+				mentioned[types.ExprString(e)] = true
+			}
+		}
+	}
+	used := func(e ast.Expr) bool { return mentioned[types.ExprString(e)] }
+
+	switch s := init.(type) {
+	case *ast.IncDecStmt:
+		return used(s.X)
+	case *ast.AssignStmt:
+		// New variables end with the branch, and the results of one call cannot be assigned apart.
+		if s.Tok == token.DEFINE || len(s.Rhs) == 1 {
+			return slices.ContainsFunc(s.Lhs, used)
+		}
+		return !slices.ContainsFunc(s.Lhs, func(e ast.Expr) bool { return !used(e) })
+	}
+	return false
+}
+
+func TestConditionCheckCatches(t *testing.T) {
+	for body, want := range map[string]int{
+		`if c.Own = 0; granted {}`:            1,
+		`if c.Own = 0; c.Granted {}`:          1,
+		`if a {} else if n++; b {}`:           1,
+		`if mu.Lock(); closed {}`:             1,
+		`if done <- err; err != nil {}`:       1,
+		`if now := time.Now(); first {}`:      1,
+		`if a, b = b, nil; a == nil {}`:       1,
+		`switch n += 2; { case done: }`:       1,
+		`switch n = 0; v.(type) {}`:           1,
+		`switch n = 0; kind { case a: f(n) }`: 1,
+
+		`if c.Own = f(); c.Own > 0 {}`:       0,
+		`if n++; n > limit {}`:               0,
+		`if v, err = f(); err != nil {}`:     0,
+		`if v, ok := m[k]; ok {}`:            0,
+		`switch n := f(); { case n > 0: }`:   0,
+		`switch v := f(); v.(type) {}`:       0,
+		`for n = 0; more(); n++ { if a {} }`: 0,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "p.go", "package p\nfunc f() {\n"+body+"\n}\n", 0)
+		require.NoError(t, err)
+		require.Len(t, hiddenStatements(file), want, body)
+	}
+}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/base64"
 	"net"
@@ -26,14 +27,14 @@ import (
 // in place if that is safe. Otherwise the client is disconnected, and gets the new list when it
 // reconnects.
 type accessControl struct {
+	*running
+	ctx      context.Context // canceled when the broker drains
 	deps     Deps
-	secret   string      // the password of the broker's internal connections
-	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
-	allowAll bool        // the authorizer allows everything, so checks are skipped
-	// disconnect closes a client's connection.
-	disconnect func(id uint64)
-	system     atomic.Pointer[server.Account] // the system account of the most recently started server
-	originOf   func(server.ClientAuthentication) origin
+	secret   string                         // the password of the broker's internal connections
+	policy   auth.Policy                    // the authorizer, if its rules can change; otherwise nil
+	allowAll bool                           // the authorizer allows everything, so checks are skipped
+	system   atomic.Pointer[server.Account] // the system account of the most recently started server
+	originOf func(server.ClientAuthentication) origin
 	// prepare creates what a client needs before it is admitted, or rejects the client with errs.Forbidden.
 	prepare func(id uint64, p auth.Principal) error
 
@@ -65,10 +66,17 @@ func (c *clientState) identity() identity {
 // internalUser is the user name of the broker's internal connections.
 const internalUser = "nekoq-door"
 
-func newAccessControl(d Deps, secret string) *accessControl {
+func newAccessControl(ctx context.Context, d Deps, r *running) *accessControl {
 	_, allowAll := d.Auth.(auth.AllowAll)
 	policy, _ := d.Auth.(auth.Policy)
-	return &accessControl{deps: d, secret: secret, policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}}
+	return &accessControl{running: r, ctx: ctx, deps: d, secret: rand.Text(), policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}}
+}
+
+// disconnect closes a client's connection.
+func (a *accessControl) disconnect(id uint64) {
+	if srv := a.currentServer(); srv != nil {
+		_ = srv.DisconnectClientByID(id) // fails only if the client has disconnected
+	}
 }
 
 func (a *accessControl) isInternalUser(user string) bool {
@@ -240,8 +248,8 @@ const (
 )
 
 // watchPermissions keeps the permissions of connected clients up to date until the broker drains.
-func (d *Door) watchPermissions() {
-	tick := d.deps.Clock.NewTicker(policyPollInterval)
+func (a *accessControl) watchPermissions() {
+	tick := a.deps.Clock.NewTicker(policyPollInterval)
 	defer tick.Stop()
 
 	var version any
@@ -249,8 +257,8 @@ func (d *Door) watchPermissions() {
 	for {
 		select {
 		case <-tick.C():
-			now := d.deps.Clock.Now()
-			if policy := d.access.policy; policy != nil {
+			now := a.deps.Clock.Now()
+			if policy := a.policy; policy != nil {
 				v := policy.Version()
 				if v == version && now.Sub(lastCheck) < reauthorizeInterval {
 					continue
@@ -259,27 +267,27 @@ func (d *Door) watchPermissions() {
 			}
 
 			lastCheck = now
-			d.reauthorizeAll()
-		case <-d.ctx.Done():
+			a.reauthorizeAll()
+		case <-a.ctx.Done():
 			return
 		}
 	}
 }
 
 // reauthorizeAll recomputes the permissions of all connected clients.
-func (d *Door) reauthorizeAll() { d.reauthorize(func(*clientState) bool { return true }) }
+func (a *accessControl) reauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
 
 // reauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
 // stream or consumer that it has created.
-func (d *Door) reauthorizeCaller(ctx context.Context) {
+func (a *accessControl) reauthorizeCaller(ctx context.Context) {
 	addr := auth.FromContext(ctx).Addr
-	d.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
+	a.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
 }
 
 // reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
 // permissions cannot be replaced in place.
-func (d *Door) reauthorize(selected func(*clientState) bool) {
-	srv, a := d.currentServer(), d.access
+func (a *accessControl) reauthorize(selected func(*clientState) bool) {
+	srv := a.currentServer()
 	if srv == nil || a.allowAll {
 		return
 	}
@@ -301,7 +309,7 @@ func (d *Door) reauthorize(selected func(*clientState) bool) {
 		key := client.identity()
 		next, cached := grants[key]
 		if !cached && a.isEnforced() {
-			next = a.computeGrant(auth.Unconfirmed(d.ctx), client.principal)
+			next = a.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}
 		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
@@ -326,7 +334,7 @@ func (d *Door) reauthorize(selected func(*clientState) bool) {
 		client.stopWatching()
 		delete(a.clients, id)
 		if err := srv.DisconnectClientByID(id); err != nil {
-			d.log.Debug("nats: a client whose permissions changed had already disconnected", "client", client.principal.Addr, "error", err)
+			a.deps.Logger.Debug("nats: a client whose permissions changed had already disconnected", "client", client.principal.Addr, "error", err)
 		}
 	}
 }

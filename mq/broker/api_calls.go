@@ -54,8 +54,8 @@ const maxConcurrentCalls = 256
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectSystem(b.server, b.broker.access.secret, nats.ErrorHandler(b.onAsyncError),
-		nats.ClosedHandler(func(*nats.Conn) { b.broker.notifyBridgeDown() }))
+	b.systemConn, err = connectSystem(b.server, b.access.secret, nats.ErrorHandler(b.onAsyncError),
+		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
@@ -77,10 +77,10 @@ func (b *bridge) serveCalls() (err error) {
 	if _, err := b.systemConn.Subscribe(waitingSubject, b.serveWaiting); err != nil {
 		return err
 	}
-	if _, err := b.systemConn.Subscribe(pauseSubject, func(m *nats.Msg) { b.broker.throttle.pause(string(m.Data), pauseTime) }); err != nil {
+	if _, err := b.systemConn.Subscribe(pauseSubject, func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) }); err != nil {
 		return err
 	}
-	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.broker.space.recordFull(string(m.Data)) }); err != nil {
+	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.space.recordFull(string(m.Data)) }); err != nil {
 		return err
 	}
 	return b.systemConn.Flush()
@@ -148,7 +148,7 @@ func (b *bridge) respondToCall(m, response *nats.Msg) {
 				b.systemConn.MaxPayload())))
 	}
 	if err != nil && b.ctx.Err() == nil {
-		b.broker.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
+		b.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }
 
@@ -159,7 +159,7 @@ func (b *bridge) identifyCaller(m *nats.Msg) (auth.Principal, error) {
 		return auth.Principal{}, errs.New(errs.InvalidArgument, "the request has malformed headers, or more than 20")
 	}
 
-	a := b.broker.access
+	a := b.access
 	if a.allowAll {
 		return b.principalOf(&client), nil
 	}
@@ -191,7 +191,7 @@ func hasAuthenticClientInfo(m *nats.Msg) bool {
 func (b *bridge) principalOf(client *server.ClientInfo) auth.Principal {
 	principal := auth.Principal{Name: cmp.Or(client.User, auth.Anonymous), Door: "nats"}
 	if client.Host != "" {
-		principal.Addr = b.broker.web.addressOf(client.ID, "["+client.Host+"]:0")
+		principal.Addr = b.web.addressOf(client.ID, "["+client.Host+"]:0")
 	}
 	return principal
 }
@@ -202,16 +202,16 @@ func resourceOf(kind, name string) auth.Resource {
 
 func (b *bridge) newAPI() *jsapi.API {
 	return jsapi.New(jsapi.Deps{
-		Service: b.service, Auth: b.broker.deps.Auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
+		Service: b.service, Auth: b.auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
 		Nodes: func() int {
-			if b.broker.deps.Cluster == nil {
+			if b.cluster == nil {
 				return 1
 			}
-			return len(b.broker.deps.Cluster.Members())
+			return len(b.cluster.Members())
 		},
 		Changed: func(ctx context.Context, stream string) {
 			b.awaitTopic(ctx, stream)
-			b.broker.reauthorizeCaller(ctx)
+			b.access.reauthorizeCaller(ctx)
 		},
 	})
 }

@@ -21,7 +21,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == internalUser {
 		return
 	}
-	if call.Client.Server != b.broker.deps.NodeID {
+	if call.Client.Server != b.nodeID {
 		return // only the client's own node knows the address of a WebSocket client
 	}
 
@@ -38,7 +38,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 		return // the server creates these streams itself
 	}
 
-	auth.Note(b.broker.deps.Auth, b.principalOf(call.Client), auth.Demand{
+	auth.Note(b.auth, b.principalOf(call.Client), auth.Demand{
 		Action:   auth.Action(auditVerbs[verb]),
 		Resource: resourceOf("topic", stream),
 	}, nil)

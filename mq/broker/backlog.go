@@ -43,7 +43,7 @@ func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrSlowConsumer) {
 		b.watchBacklog(sub)
 	} else if b.ctx.Err() == nil {
-		b.broker.log.Warn("nats: error on an internal connection", "error", err)
+		b.log.Warn("nats: error on an internal connection", "error", err)
 	}
 }
 
@@ -61,7 +61,7 @@ func (b *bridge) watchBacklog(sub *nats.Subscription) {
 				_ = b.systemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
 			}
 			if n := b.backlogs.takeDrops(sub, messages <= 0); n > 0 {
-				b.broker.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
+				b.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
 			}
 			if messages <= 0 {
 				return
@@ -163,9 +163,9 @@ func (t *throttle) delayOf(input []byte) time.Duration {
 }
 
 // throttleInput blocks until a client's input may be passed to the server, or its connection is closed.
-func (d *Door) throttleInput(input []byte, closed <-chan struct{}) {
-	for delay := d.throttle.delayOf(input); delay > 0; delay = d.throttle.delayOf(input) {
-		d.metrics.throttled.Add(delay.Seconds())
+func (l *listener) throttleInput(input []byte, closed <-chan struct{}) {
+	for delay := l.throttle.delayOf(input); delay > 0; delay = l.throttle.delayOf(input) {
+		l.metrics.throttled.Add(delay.Seconds())
 		if !sleep.Unless(closed, delay) {
 			return
 		}

@@ -22,6 +22,12 @@ import (
 	"nekoq/services/errs"
 )
 
+// streamBackup reads the streams of a running cluster for a backup.
+type streamBackup struct {
+	*running
+	logs *eventLogs
+}
+
 func snapshotOf(conn *nats.Conn, stream string) jscopy.Snapshot {
 	return jscopy.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}
 }
@@ -44,27 +50,21 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 	return names, streamError(list.Err())
 }
 
-// isExternalLog reports whether a stream is an event log that an external cluster stores.
-func (d *Door) isExternalLog(stream string) bool {
-	return d.external != nil && d.deps.Service.IsLog(stream)
-}
-
-// ListStreams returns the streams of this node's cluster, and the names of the streams that are
-// unavailable. From an external cluster it includes only the event logs.
-func (d *Door) ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error) {
-	b := d.currentBridge()
+// list implements Door.ListStreams.
+func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
+	b := s.currentBridge()
 	if b == nil {
 		return nil, nil, errNotStarted
 	}
-	if all, missing, err = listStreams(ctx, b.js, d.isExternalLog); err != nil || d.external == nil {
+	if all, missing, err = listStreams(ctx, b.js, s.logs.isExternal); err != nil || s.logs.external == nil {
 		return all, missing, err
 	}
 
-	js, err := d.external.jetStream()
+	js, err := s.logs.external.jetStream()
 	if err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !d.isExternalLog(name) })
+	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) })
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
@@ -109,16 +109,15 @@ func lacksLeader(info *jetstream.StreamInfo) bool {
 	return info.Cluster != nil && info.Cluster.Leader == ""
 }
 
-// SaveStream takes a snapshot of a stream for Folder.RestoreStream. It passes the stream's configuration
-// and state to begin, and then writes the data to content.
-func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
-	b := d.currentBridge()
+// save implements Door.SaveStream.
+func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
+	b := s.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}
 	js, conn := b.js, b.conn
-	if d.isExternalLog(name) {
-		js, conn = d.external.js, d.external.conn
+	if s.logs.isExternal(name) {
+		js, conn = s.logs.external.js, s.logs.external.conn
 	}
 
 	// Check first, because in a cluster a snapshot request for a deleted stream gets no response.
@@ -150,10 +149,6 @@ func HasStreams(dataDir string) bool {
 	found, _ := fs.Glob(os.DirFS(dataDir), FolderName+"/*/jetstream/*/streams/*") // only a bad pattern fails
 	return len(found) > 0
 }
-
-// HasUnmovedStreams reports whether this node has streams that ListStreams misses, because they are
-// not in the cluster yet.
-func (d *Door) HasUnmovedStreams() bool { return d.health.unmoved.Load() }
 
 // Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {

@@ -73,7 +73,7 @@ func (q *batcher) awaitRoom(m inbound) {
 	q.changed.Wait()
 
 	if m.from != nil {
-		q.bridge.broker.metrics.throttled.Add(time.Since(start).Seconds())
+		q.bridge.metrics.throttled.Add(time.Since(start).Seconds())
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/semaphore"
 
-	"nekoq/mq"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
@@ -26,9 +25,8 @@ import (
 // publish to topics (ingest.go), and serves the JetStream API of the domain mq (api_calls.go, pulls.go,
 // ack.go).
 type bridge struct {
-	service      *mq.Service
+	bridgeDeps
 	server       *server.Server
-	broker       *Door
 	conn         *nats.Conn
 	js           jetstream.JetStream
 	leaf         *leaf      // nil with Deps.InProcess
@@ -43,8 +41,7 @@ type bridge struct {
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
 
-	queued    *semaphore.Weighted // bytes of local clients' messages in all batchers
-	maxQueued int64
+	queued *semaphore.Weighted // bytes of local clients' messages in all batchers
 
 	backlogs backlogTracker
 	retained retainedIndex
@@ -68,27 +65,26 @@ type bridge struct {
 // inProcess lets a NATS client connect without a port.
 type inProcess struct{ *server.Server }
 
-func openBridge(d *Door, srv *server.Server) (*bridge, error) {
+// open connects a new bridge to a server.
+func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := &bridge{
-		service:  d.deps.Service,
-		server:   srv,
-		broker:   d,
-		subjects: map[string]*nats.Subscription{},
-		topics:   map[string]*batcher{},
-		pulls:    map[consumerID]pullQueues{},
+		bridgeDeps: k.bridgeDeps,
+		server:     srv,
+		subjects:   map[string]*nats.Subscription{},
+		topics:     map[string]*batcher{},
+		pulls:      map[consumerID]pullQueues{},
 	}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
 	b.subscriptions = *privateField[*server.Sublist](srv.GlobalAccount(), "sl")
-	b.maxQueued = d.maxPending()
 	b.queued = semaphore.NewWeighted(b.maxQueued)
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
-	b.ctx, b.cancel = context.WithCancel(auth.NewContext(d.ctx, auth.Principal{Name: "client", Door: "nats"}))
+	b.ctx, b.cancel = context.WithCancel(auth.NewContext(k.ctx, auth.Principal{Name: "client", Door: "nats"}))
 
 	var err error
-	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.Name("nekoq"),
+	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, b.access.secret), nats.Name("nekoq"),
 		nats.CustomInboxPrefix(internalInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError),
-		nats.ClosedHandler(func(*nats.Conn) { d.notifyBridgeDown() }))
+		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()
 		return nil, err
@@ -107,7 +103,7 @@ func openBridge(d *Door, srv *server.Server) (*bridge, error) {
 
 // subscribe opens the leaf and system connections, unless the broker is in-process, and creates all subscriptions.
 func (b *bridge) subscribe() error {
-	if !b.broker.deps.InProcess {
+	if !b.inProcess {
 		// The server's leaf node port is on the loopback interface, and only this process uses it.
 		state, err := b.server.Varz(nil)
 		if err != nil {
@@ -116,9 +112,9 @@ func (b *bridge) subscribe() error {
 
 		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
 		b.acks = newBatcher(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, internalUser, b.broker.access.secret, "nekoq-"+b.broker.deps.NodeID, func(m *nats.Msg, headerBytes int) {
+		if b.leaf, err = dialLeaf(addr, internalUser, b.access.secret, "nekoq-"+b.nodeID, func(m *nats.Msg, headerBytes int) {
 			b.receive(m, headerBytes, false /* wait */)
-		}, b.broker.notifyBridgeDown); err != nil {
+		}, b.onDisconnect); err != nil {
 			return err
 		}
 
@@ -138,7 +134,7 @@ func (b *bridge) subscribe() error {
 		return err
 	}
 
-	if _, err := b.conn.Subscribe(followSubject(b.broker.deps.NodeID), b.serveFollow); err != nil {
+	if _, err := b.conn.Subscribe(followSubject(b.nodeID), b.serveFollow); err != nil {
 		return err
 	}
 

@@ -1,8 +1,8 @@
 // Package broker is the NATS listener of the messaging service: an embedded nats-server for NATS,
 // JetStream, MQTT and WebSocket clients.
 //
-// The package manages the server with its ports and routes (server.go, cluster.go, proxy.go), the
-// clients' permissions on subjects (access.go, filter.go), and the bridge from subjects to topics and
+// A supervisor runs the server and looks after its streams (supervisor.go). A listener accepts clients and
+// enforces their permissions (listener.go, filter.go, access.go). A bridge connects subjects to topics and
 // queues (bridge.go, handoff.go). Topics and queues are part of the replicated state and belong to package mq;
 // JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs, MQTT
 // state and the streams that clients create outside that domain.
@@ -14,14 +14,12 @@ package broker
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"log/slog"
 	"math"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -31,6 +29,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/console"
 	"nekoq/services/disk"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
@@ -81,42 +80,24 @@ type Deps struct {
 	Metrics   prometheus.Registerer // nil registers no metrics
 }
 
-// Door is the NATS broker of one node: the embedded server, its listeners and the bridge. It is safe for
-// concurrent use.
+// Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
+// supervisor of the embedded server. It is safe for concurrent use.
 type Door struct {
-	deps        Deps
-	cfg         Config
-	log         *slog.Logger
-	access      *accessControl
-	tls         *tls.Config // for NATS, MQTT and WebSocket; nil without TLS
-	routes      routeProxy
-	web         webSocketProxy
-	mqtt        mqttListener
-	reservedFDs int
-	maxConns    int // the configured limit, capped by the available file descriptors
-	failed      chan error
-	health      streamHealth
-	space       streamSpace
+	*running
+	deps Deps
+	cfg  Config
 
-	metrics  *metrics
-	throttle throttle
-	mesh     atomic.Pointer[meshTarget] // nil outside a cluster
+	listener   *listener
+	access     *accessControl
+	bridges    *bridgeKeeper
+	supervisor *supervisor
+	logs       *eventLogs
+	backup     *streamBackup
+	mqtt       *mqttHooks
+	encoder    *topicEncoder
 
-	inboxes            inboxRegistry
-	failedHandshakeLog logLimit
-	fullHeapLog        logLimit
-
-	ctx    context.Context // the parent of all background work; canceled by Drain
-	cancel context.CancelFunc
+	cancel context.CancelFunc // ends the background work of all parts
 	wg     sync.WaitGroup
-
-	bridgeDown chan struct{}    // signals that a connection of the bridge has closed
-	mqttSeen   chan struct{}    // an MQTT client has published to a topic with QoS 1 or 2
-	external   *externalCluster // nil if the embedded server stores the event logs
-
-	mu     sync.Mutex
-	server *server.Server // nil while a node waits for its cluster
-	bridge *bridge
 }
 
 // New returns a broker that is not started yet.
@@ -137,124 +118,78 @@ func New(d Deps, cfg Config) (*Door, error) {
 		d.Door = (*doors.Guard)(nil).Door("nats")
 	}
 
-	broker := &Door{
-		deps:       d,
-		cfg:        cfg,
-		log:        d.Logger,
-		failed:     make(chan error, 1),
-		bridgeDown: make(chan struct{}, 1),
-		mqttSeen:   make(chan struct{}, 1),
+	return assemble(d, cfg), nil
+}
+
+// assemble creates the parts of a broker and connects them.
+func assemble(deps Deps, cfg Config) *Door {
+	ctx, cancel := context.WithCancel(context.Background())
+	metrics := newMetrics(deps.Metrics, deps.Logger)
+	d := &Door{running: &running{}, deps: deps, cfg: cfg, cancel: cancel}
+
+	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
+	d.logs = newEventLogs(ctx, deps, d.running, d.encoder)
+	d.backup = &streamBackup{running: d.running, logs: d.logs}
+
+	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
+	d.access = newAccessControl(ctx, deps, d.running)
+	d.mqtt = newMQTTHooks(ctx, deps, d.running, d.access)
+	d.access.originOf, d.access.prepare = d.listener.originOf, d.mqtt.prepare
+	d.listener.beforeMQTTSubscribe = d.mqtt.awaitRetained
+
+	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
+	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
+	d.bridges.bridgeDeps = bridgeDeps{
+		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload),
+		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
+		access: d.access, inboxes: &d.listener.inboxes, throttle: &d.listener.throttle, web: &d.listener.web,
+		space: &d.supervisor.space, logs: d.logs,
+		wakeMQTTRelay: d.mqtt.wakeRelay, onDisconnect: d.bridges.notifyDown,
 	}
-	broker.metrics = newMetrics(d.Metrics, d.Logger)
-	broker.routes.cluster, broker.routes.log = d.Cluster, d.Logger
-	broker.access = newAccessControl(d, rand.Text())
-	broker.access.originOf = broker.originOf
-	broker.inboxes.claims = map[string]map[string]map[string]int{}
-	broker.access.disconnect = func(id uint64) {
-		if srv := broker.currentServer(); srv != nil {
-			_ = srv.DisconnectClientByID(id) // fails only if the client has disconnected
-		}
-	}
-	broker.access.prepare = broker.prepareForMQTT
-	broker.ctx, broker.cancel = context.WithCancel(context.Background())
-	return broker, nil
+	return d
 }
 
 // Start opens the ports. In a cluster, that happens in the background once the other nodes' route
 // addresses are known.
 func (d *Door) Start(context.Context) (err error) {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
-		d.tls = d.deps.TLS.Config()
+		d.listener.tls = d.deps.TLS.Config()
 	}
 
-	if d.external, err = d.dialExternal(); err != nil {
+	if d.logs.external, err = d.logs.dialExternal(d.cfg); err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			d.mqtt.close()
-			d.web.close()
-			d.external.close()
-		}
-	}()
-
-	inCluster := d.deps.Cluster != nil && !d.deps.InProcess
-	d.reserveFDs(inCluster)
-	if inCluster {
-		if err := d.chooseRoutesPort(); err != nil {
-			return err
-		}
-		d.deps.Service.Attach(d)
-		d.wg.Go(d.followCluster)
-	} else {
-		if err := d.startServer(nil); err != nil && !d.retryIfDiskFull(err) {
-			return err
-		}
-		d.deps.Service.Attach(d)
-		d.wg.Go(d.superviseStandalone)
+	if err := d.supervisor.start(); err != nil {
+		d.listener.mqtt.close()
+		d.listener.web.close()
+		d.logs.external.close()
+		return err
 	}
 
-	d.wg.Go(d.followTopology)
-	d.wg.Go(d.followLeader)
-	d.wg.Go(d.superviseBridge)
-	d.wg.Go(d.relayMQTT)
-	d.wg.Go(d.followDisk)
-	if d.external != nil {
-		d.wg.Go(d.watchExternal)
+	d.deps.Service.Attach(d)
+	d.supervisor.supervise()
+	d.wg.Go(d.bridges.followTopology)
+	d.wg.Go(d.bridges.followLeader)
+	d.wg.Go(d.bridges.supervise)
+	d.wg.Go(d.mqtt.relay)
+	if d.logs.external != nil {
+		d.wg.Go(d.logs.watchExternal)
 	}
 	if !d.access.allowAll {
-		d.wg.Go(d.watchPermissions)
-		d.wg.Go(d.sweepMQTTOwnersLoop)
+		d.wg.Go(d.access.watchPermissions)
+		d.wg.Go(d.mqtt.sweepOwners)
 	}
 	return nil
-}
-
-// reserveFDs reserves file descriptors for clients and for unauthenticated connections on the route port,
-// and sets maxConns. The route port has two handshake pools, one for members and one for other addresses.
-func (d *Door) reserveFDs(inCluster bool) {
-	clients := d.cfg.MaxConnections
-	if inCluster {
-		d.reservedFDs = d.deps.Door.Reserve(clients + maxPoolSlots*fdsPerSlotPair)
-		d.maxConns = min(clients, max(d.reservedFDs-d.routes.initPools(d.reservedFDs, clients), d.reservedFDs/2))
-	} else {
-		d.reservedFDs = d.deps.Door.Reserve(clients)
-		d.maxConns = d.reservedFDs
-	}
-
-	if d.maxConns < clients {
-		d.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", d.maxConns,
-			"mq.nats.max_connections", clients,
-			"help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
-	}
 }
 
 // Ready returns nil while clients can connect, and reach the topics, the streams and the clients of the other nodes.
-func (d *Door) Ready(context.Context) error {
-	b := d.currentBridge()
-	switch {
-	case d.health.disabled.Load():
-		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
-	case b == nil:
-		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
-	case !b.isConnected() || !b.caughtUp.Load():
-		return errs.New(errs.Unavailable, "the NATS listener is not connected to the topics yet")
-	}
+func (d *Door) Ready(context.Context) error { return d.supervisor.ready() }
 
-	if m := d.mesh.Load(); m != nil {
-		return m.check(b.server, d.deps.Clock.Now())
-	}
-	return nil
-}
+// Rules returns the console rules that report unavailable streams.
+func (d *Door) Rules() []console.Rule { return d.supervisor.rules() }
 
 // Failed returns a channel that receives the broker's fatal error.
-func (d *Door) Failed() <-chan error { return d.failed }
-
-func (d *Door) fail(err error) {
-	select {
-	case d.failed <- err:
-	default:
-	}
-}
+func (d *Door) Failed() <-chan error { return d.supervisor.failed }
 
 // Addr returns the address of the NATS port, or nil if it is not open.
 func (d *Door) Addr() net.Addr {
@@ -276,18 +211,6 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 
 var errNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
 
-func (d *Door) currentServer() *server.Server {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.server
-}
-
-func (d *Door) currentBridge() *bridge {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.bridge
-}
-
 // Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
 // background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {
@@ -306,12 +229,8 @@ func (d *Door) Stop(ctx context.Context) error {
 	go func() {
 		defer close(done)
 		d.wg.Wait()
-		d.mqtt.close()
-		d.stopServer()
-		d.routes.close()
-		d.web.close()
-		d.external.close()
-		d.deps.Door.Return(d.reservedFDs)
+		d.supervisor.stop()
+		d.logs.external.close()
 	}()
 	select {
 	case <-done:
@@ -325,7 +244,7 @@ func (d *Door) Stop(ctx context.Context) error {
 func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxListedConnections) }
 
 func (d *Door) status(maxConnections int) (*api.NATS, error) {
-	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.routes.port, Connections: []api.NATSConnection{}}
+	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routes.port, Connections: []api.NATSConnection{}}
 	srv := d.currentServer()
 	if srv == nil {
 		return out, nil
@@ -346,7 +265,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))),
+			ID: c.Cid, Address: d.listener.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))),
 			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})

@@ -54,43 +54,43 @@ func (m *meshTarget) check(srv *server.Server, now time.Time) error {
 }
 
 // followCluster starts the server when the members are known, and updates its routes when they change.
-func (d *Door) followCluster() {
+func (s *supervisor) followCluster() {
 	known := map[string]string{}       // node ID → route address
 	var applied []string               // the addresses that the server is configured with
 	routed := false                    // the server runs with routes
 	secured := false                   // the routes use TLS
-	waitingSince := d.deps.Clock.Now() // when this node began to be a member without a server
+	waitingSince := s.deps.Clock.Now() // when this node began to be a member without a server
 	for {
-		if d.deps.Cluster.WasRemoved(d.deps.NodeID) {
-			d.log.Warn("nats: closing the listener, because this node was removed from the cluster")
-			d.stopServer() // clients reconnect to the remaining members
+		if s.deps.Cluster.WasRemoved(s.deps.NodeID) {
+			s.log.Warn("nats: closing the listener, because this node was removed from the cluster")
+			s.stopServer() // clients reconnect to the remaining members
 			return
 		}
-		d.removeFormerPeer()
-		addresses, missing := d.findRoutes(known)
-		if hasTLS := d.deps.Cluster.Secure() != nil; hasTLS != secured {
+		s.removeFormerPeer()
+		addresses, missing := s.findRoutes(known)
+		if hasTLS := s.deps.Cluster.Secure() != nil; hasTLS != secured {
 			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
 			// time, and clients reconnect.
 			secured, applied, routed = hasTLS, nil, false
 		}
-		if d.stopForRestart() {
+		if s.stopForRestart() {
 			applied, routed = nil, false
 		}
 
-		now := d.deps.Clock.Now()
-		isMember := d.deps.Cluster.ID() != "" && len(addresses) > 0
-		if !isMember || d.currentServer() != nil {
+		now := s.deps.Clock.Now()
+		isMember := s.deps.Cluster.ID() != "" && len(addresses) > 0
+		if !isMember || s.currentServer() != nil {
 			waitingSince = now
 		}
 
-		if isMember && (missing == 0 || d.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) {
+		if isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) {
 			if !routed {
-				d.mesh.Store(&meshTarget{remotes: len(addresses) - 1, started: now})
+				s.mesh.Store(&meshTarget{remotes: len(addresses) - 1, started: now})
 			}
 			var err error
-			if routed, err = d.applyRoutes(addresses, missing, routed); err != nil && !d.retryIfDiskFull(err) {
-				if d.ctx.Err() == nil {
-					d.fail(err)
+			if routed, err = s.applyRoutes(addresses, missing, routed); err != nil && !s.retryIfDiskFull(err) {
+				if s.ctx.Err() == nil {
+					s.fail(err)
 				}
 				return
 			}
@@ -98,10 +98,10 @@ func (d *Door) followCluster() {
 		}
 
 		poll := clusterPoll
-		if d.currentServer() == nil {
+		if s.currentServer() == nil {
 			poll = startPoll
 		}
-		if !sleep.On(d.ctx, d.deps.Clock, poll) {
+		if !sleep.On(s.ctx, s.deps.Clock, poll) {
 			return
 		}
 	}
@@ -110,51 +110,51 @@ func (d *Door) followCluster() {
 // applyRoutes configures a route to each address, and restarts the server if it had no routes. The
 // addresses include this node's, because their number determines the size of JetStream's meta group. It
 // reports whether the server now has routes; a node that has always been alone has none.
-func (d *Door) applyRoutes(addresses []string, missing int, routed bool) (bool, error) {
+func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (bool, error) {
 	// A new meta group must count the missing members too, or a minority could elect a leader.
-	if !d.wasClustered() {
-		addresses = append(slices.Repeat([]string{d.ownRouteAddr()}, missing), addresses...)
+	if !s.wasClustered() {
+		addresses = append(slices.Repeat([]string{s.ownRouteAddr()}, missing), addresses...)
 	}
 
 	urls := make([]*url.URL, len(addresses))
 	for i, addr := range addresses {
-		urls[i] = &url.URL{Scheme: "nats", Host: addr, User: url.UserPassword(routeUser, d.deps.Cluster.ID())}
+		urls[i] = &url.URL{Scheme: "nats", Host: addr, User: url.UserPassword(routeUser, s.deps.Cluster.ID())}
 	}
 	if routed {
-		return true, d.reloadRoutes(urls)
+		return true, s.reloadRoutes(urls)
 	}
 
 	// nats-server supports no cluster of one, and a standalone server cannot be given routes while it runs.
-	d.stopServer()
-	if len(addresses) == 1 && !d.wasClustered() {
-		return false, d.startServer(nil)
+	s.stopServer()
+	if len(addresses) == 1 && !s.wasClustered() {
+		return false, s.startServer(nil)
 	}
-	if err := d.startServer(urls); err != nil {
+	if err := s.startServer(urls); err != nil {
 		return false, err
 	}
-	d.wg.Go(d.moveStreams)
+	s.wg.Go(s.moveStreams)
 	return true, nil
 }
 
 // wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream
 // state already lists the other members, some of which may be down now.
-func (d *Door) wasClustered() bool {
-	_, err := os.Stat(filepath.Join(d.deps.Folder, clusterDir, "jetstream"))
+func (s *supervisor) wasClustered() bool {
+	_, err := os.Stat(filepath.Join(s.deps.Folder, clusterDir, "jetstream"))
 	return err == nil
 }
 
 // findRoutes returns the members' known route addresses and the number of unknown ones. It caches
 // addresses in known, and refreshes them only while a member is not connected.
-func (d *Door) findRoutes(known map[string]string) (addresses []string, missing int) {
-	members := d.deps.Cluster.Members()
-	srv := d.currentServer()
+func (s *supervisor) findRoutes(known map[string]string) (addresses []string, missing int) {
+	members := s.deps.Cluster.Members()
+	srv := s.currentServer()
 	connected := srv != nil && srv.NumRemotes() >= len(members)-1
 
 	for _, m := range members {
 		if !connected || known[m.ID] == "" {
-			if addr := d.fetchRouteAddr(m); addr != "" {
+			if addr := s.fetchRouteAddr(m); addr != "" {
 				known[m.ID] = addr
-				d.routes.recordMemberHost(d.ctx, m.ID, addr)
+				s.routes.recordMemberHost(s.ctx, m.ID, addr)
 			}
 		}
 		if addr := known[m.ID]; addr != "" {
@@ -169,18 +169,18 @@ func (d *Door) findRoutes(known map[string]string) (addresses []string, missing 
 
 // fetchRouteAddr returns a member's route address: the host of its cluster address and the port that it
 // reports. It returns "" if the member reports none.
-func (d *Door) fetchRouteAddr(m peerapi.Member) string {
+func (s *supervisor) fetchRouteAddr(m peerapi.Member) string {
 	host, _, err := net.SplitHostPort(m.Address)
 	if err != nil {
 		return ""
 	}
-	if m.ID == d.deps.NodeID {
-		return net.JoinHostPort(host, itoa(d.routes.port))
+	if m.ID == s.deps.NodeID {
+		return net.JoinHostPort(host, itoa(s.routes.port))
 	}
 
-	ctx, cancel := context.WithTimeout(d.ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
 	defer cancel()
-	status, err := d.deps.Cluster.Ask(ctx, m.ID)
+	status, err := s.deps.Cluster.Ask(ctx, m.ID)
 	if err != nil || status.RoutesPort == 0 {
 		return ""
 	}
@@ -188,10 +188,10 @@ func (d *Door) fetchRouteAddr(m peerapi.Member) string {
 }
 
 // ownRouteAddr returns the route address that this node advertises.
-func (d *Door) ownRouteAddr() string {
-	for _, m := range d.deps.Cluster.Members() {
-		if m.ID == d.deps.NodeID {
-			return d.fetchRouteAddr(m)
+func (s *supervisor) ownRouteAddr() string {
+	for _, m := range s.deps.Cluster.Members() {
+		if m.ID == s.deps.NodeID {
+			return s.fetchRouteAddr(m)
 		}
 	}
 	return ""
@@ -200,12 +200,12 @@ func (d *Door) ownRouteAddr() string {
 const peerTimeout = 2 * time.Second
 
 // reloadRoutes changes the routes of the running server without a restart.
-func (d *Door) reloadRoutes(urls []*url.URL) error {
-	o, err := d.options(urls)
+func (s *supervisor) reloadRoutes(urls []*url.URL) error {
+	o, err := s.options(urls)
 	if err != nil {
 		return err
 	}
-	if err := d.currentServer().ReloadOptions(o); err != nil {
+	if err := s.currentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}
 	return nil

@@ -55,7 +55,7 @@ func (b *bridge) servePull(p *pull) (status string) {
 	}
 
 	// A batch counts towards the node's memory for requests until the client has read most of it.
-	account := &memory.Account{Budget: b.broker.deps.Door.Requests}
+	account := &memory.Account{Budget: b.limits.Requests}
 	defer account.Close()
 	ctx := memory.NewContext(b.ctx, account)
 
@@ -134,7 +134,7 @@ func (p *pull) nextWait() time.Duration {
 // hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
 func (b *bridge) hasSubscriber(p *pull) bool {
 	// A client that loses a permission is disconnected, and could come back with the same inbox.
-	if p.from != nil && p.from.isClosed() && b.broker.access.isEnforced() {
+	if p.from != nil && p.from.isClosed() && b.access.isEnforced() {
 		return false
 	}
 	return p.from.subscribes(p.inbox) || b.subscriptions.HasInterest(p.inbox)
@@ -165,7 +165,7 @@ func (b *bridge) requeue(queue string, messages []api.Message) {
 		req.Receipts = append(req.Receipts, messages[i].Receipt)
 	}
 	if _, err := b.service.Settle(b.ctx, req); err != nil {
-		b.broker.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
+		b.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(messages), "error", err)
 	}
 }
@@ -257,7 +257,7 @@ func (b *bridge) send(requester *localClient, inbox string, deliveries ...delive
 		return
 	}
 	if err := b.leaf.send(inbox, deliveries...); err != nil {
-		b.leaf.close() // superviseBridge reconnects, and the messages are redelivered after ack_wait
+		b.leaf.close() // the keeper reconnects, and the messages are redelivered after ack_wait
 	}
 }
 

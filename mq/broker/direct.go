@@ -20,7 +20,7 @@ func (d *Door) Send(root string, m *api.NewMessage) error {
 	if b == nil {
 		return errNotStarted
 	}
-	return sendError(b.conn.PublishMsg(d.encodeForTopic(root, m)))
+	return sendError(b.conn.PublishMsg(d.encoder.encode(root, m)))
 }
 
 func sendError(err error) error {

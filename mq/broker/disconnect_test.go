@@ -23,6 +23,6 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 		t.Cleanup(conn.Close)
 	}
 
-	d := &Door{server: srv}
+	d := &Door{running: &running{server: srv}, listener: &listener{}, supervisor: &supervisor{}}
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == itoa(maxListedConnections) }))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strconv"
 	"time"
@@ -13,21 +14,40 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
 
-// Event logs are JetStream streams with the name of their topic.
+// eventLogs stores event logs, which are JetStream streams with the name of their topic.
+type eventLogs struct {
+	*running
+	ctx        context.Context // canceled when the broker drains
+	nodeID     string
+	maxPayload int64
+	service    *mq.Service
+	cluster    Cluster // nil in LocalSwitch
+	encoder    *topicEncoder
+	log        *slog.Logger
+	external   *externalCluster // nil if the embedded server stores the event logs
+}
 
-// logJetStream returns the JetStream client for event logs, which is connected to the external cluster or
-// the embedded server.
-func (d *Door) logJetStream() (jetstream.JetStream, error) {
-	if d.external != nil {
-		return d.external.jetStream()
+func newEventLogs(ctx context.Context, d Deps, r *running, encoder *topicEncoder) *eventLogs {
+	return &eventLogs{
+		running: r, ctx: ctx, nodeID: d.NodeID, maxPayload: d.MaxPayload,
+		service: d.Service, cluster: d.Cluster, encoder: encoder, log: d.Logger,
 	}
-	b := d.currentBridge()
+}
+
+// jetStream returns the JetStream client for event logs, which is connected to the external cluster or
+// the embedded server.
+func (l *eventLogs) jetStream() (jetstream.JetStream, error) {
+	if l.external != nil {
+		return l.external.jetStream()
+	}
+	b := l.currentBridge()
 	if b == nil {
 		return nil, errNotStarted
 	}
@@ -46,9 +66,9 @@ func newJetStream(conn *nats.Conn) (jetstream.JetStream, error) {
 // streamTimeout bounds requests about streams whose callers set no deadline.
 const streamTimeout = 10 * time.Second
 
-// SetLog implements mq.Network.
-func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
-	js, err := d.logJetStream()
+// set creates or updates the stream of a topic.
+func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
+	js, err := l.jetStream()
 	if err != nil {
 		return err
 	}
@@ -58,16 +78,16 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error {
 
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name),
-		Storage: jetstream.FileStorage, Replicas: d.replicas(),
+		Storage: jetstream.FileStorage, Replicas: replicasFor(l.cluster),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
-		AllowDirect: d.external != nil, // on the embedded server few clients may use direct gets (addTopic)
+		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge) // required by JetStream
 	}
 
-	if d.external != nil {
+	if l.external != nil {
 		err = setExternalStream(ctx, js, config)
 	} else {
 		_, err = js.CreateOrUpdateStream(ctx, config)
@@ -105,17 +125,17 @@ const (
 	codeTooFewNodes         = 10005
 )
 
-// replicas returns the replica count for streams that the broker creates.
-func (d *Door) replicas() int {
-	if d.deps.Cluster == nil || len(d.deps.Cluster.Members()) < 3 {
+// replicasFor returns the replica count for streams that the broker creates. cluster is nil in LocalSwitch.
+func replicasFor(cluster Cluster) int {
+	if cluster == nil || len(cluster.Members()) < 3 {
 		return 1
 	}
 	return 3
 }
 
-// DeleteLog implements mq.Network.
-func (d *Door) DeleteLog(ctx context.Context, topic string) error {
-	js, err := d.logJetStream()
+// remove deletes the stream of a topic, if it has one.
+func (l *eventLogs) remove(ctx context.Context, topic string) error {
+	js, err := l.jetStream()
 	if err != nil {
 		return err
 	}
@@ -149,13 +169,13 @@ func errRejected(e *jetstream.APIError) error {
 	return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(e)
 }
 
-// Append implements mq.Network.
-func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
-	js, err := d.logJetStream()
+// publish appends messages to an event log.
+func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
+	js, err := l.jetStream()
 	if err != nil {
 		return nil, err
 	}
-	encoded, err := d.encodeForLog(topic, messages)
+	encoded, err := l.encodeBatch(topic, messages)
 	if err != nil {
 		return nil, err
 	}
@@ -191,13 +211,13 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 	return out, nil
 }
 
-// encodeForLog converts a batch into NATS messages. It rejects the whole batch if the stream would reject
+// encodeBatch converts a batch into NATS messages. It rejects the whole batch if the stream would reject
 // one message after storing the others. A message can be larger in NATS than in the request.
-func (d *Door) encodeForLog(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
-	limit := d.deps.Service.MaxMessageBytes(topic)
+func (l *eventLogs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
+	limit := l.service.MaxMessageBytes(topic)
 	encoded := make([]*nats.Msg, len(messages))
 	for i := range messages {
-		m := d.encodeForTopic(topic, &messages[i])
+		m := l.encoder.encode(topic, &messages[i])
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
 			return nil, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
@@ -233,9 +253,9 @@ func appendError(appended int, err error) error {
 
 const defaultReadLimit = 100
 
-// ReadLog implements mq.Network.
-func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
-	js, err := d.logJetStream()
+// read returns a page of an event log.
+func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
+	js, err := l.jetStream()
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +287,7 @@ func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, 
 
 	maxMessages := cmp.Or(req.Max, defaultReadLimit)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}
-	if err := d.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 || req.Wait == 0 {
+	if err := l.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 || req.Wait == 0 {
 		return page, err
 	}
 
@@ -283,11 +303,11 @@ func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, 
 const maxFetchBytes = 2 * operation.MaxPageBytes
 
 // fillPage adds messages until the page is full or the consumer has no more.
-func (d *Door) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
+func (l *eventLogs) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
 	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
 		prevLen := len(page.Messages)
-		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(d.deps.MaxPayload, 1)), 1))
+		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.maxPayload, 1)), 1))
 		if err := fetchAvailable(ctx, consumer, n, page); err != nil || len(page.Messages) < prevLen+n {
 			return err
 		}

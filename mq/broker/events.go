@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 )
@@ -19,16 +20,23 @@ import (
 // mark no longer matches if a client republishes the message on another subject.
 const headerEvent = "Nekoq-Event"
 
-// encodeForTopic converts m into the NATS message that the subscribers of a topic receive.
-func (d *Door) encodeForTopic(topic string, m *api.NewMessage) *nats.Msg {
+// topicEncoder converts messages for the subscribers of topics.
+type topicEncoder struct {
+	service    *mq.Service
+	maxPayload int64
+	forMQTT    bool // this node has an MQTT port
+}
+
+// encode converts m into the NATS message that the subscribers of a topic receive.
+func (e *topicEncoder) encode(topic string, m *api.NewMessage) *nats.Msg {
 	bound := *m
 	bound.Headers = cloudevents.ToNATS(m.Headers, &m.Content)
 	out := natsMessage(topic, &bound)
-	if d.deps.MQTT.Listen == "" || !cloudevents.IsEvent(m.Headers) || !d.deps.Service.IsTopic(topic) {
+	if !e.forMQTT || !cloudevents.IsEvent(m.Headers) || !e.service.IsTopic(topic) {
 		return out
 	}
 	event := cloudevents.JSON(&api.Message{Headers: m.Headers, Content: m.Content})
-	if int64(len(event)) > d.deps.MaxPayload {
+	if int64(len(event)) > e.maxPayload {
 		return out
 	}
 
@@ -39,7 +47,7 @@ func (d *Door) encodeForTopic(topic string, m *api.NewMessage) *nats.Msg {
 	return out
 }
 
-// decodeFromTopic reverses encodeForTopic, and returns the original headers and content.
+// decodeFromTopic reverses topicEncoder.encode, and returns the original headers and content.
 func decodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
 	headers := headersWithTypes(header)
 	if header.Get(headerEvent) == "" {
@@ -70,7 +78,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 		return
 	}
 
-	out := d.encodeForTopic(topic, m)
+	out := d.encoder.encode(topic, m)
 	out.Reply = ""
 	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
 		_ = b.conn.PublishMsg(out) // subscribers get it at most once

@@ -28,7 +28,7 @@ func (d *Door) CatchUp() error {
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
-func (d *Door) ReconnectOutside() { _ = d.external.conn.ForceReconnect() }
+func (d *Door) ReconnectOutside() { _ = d.logs.external.conn.ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.
 func (d *Door) Peers() int {
@@ -45,9 +45,9 @@ func (d *Door) Peers() int {
 
 // ClaimedInboxes is how many inboxes the clients of this node have.
 func (d *Door) ClaimedInboxes() int {
-	d.inboxes.mu.Lock()
-	defer d.inboxes.mu.Unlock()
-	return len(d.inboxes.claims)
+	d.listener.inboxes.mu.Lock()
+	defer d.listener.inboxes.mu.Unlock()
+	return len(d.listener.inboxes.claims)
 }
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
@@ -104,7 +104,7 @@ func (d *Door) Follows(topic string) bool {
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
 func (d *Door) AskToFollow(node, topic string, revision uint64) error {
-	return d.currentBridge().requestFollow(d.ctx, node, followRequest{topic, revision})
+	return d.currentBridge().requestFollow(d.bridges.ctx, node, followRequest{topic, revision})
 }
 
 // MayPublish reports whether a connected client of the user may publish to a subject.
@@ -142,11 +142,9 @@ func (d *Door) IsBatcherFull(topic string) bool {
 // ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
 func (d *Door) ReplaceBridge(t testing.TB) {
 	old := d.currentBridge()
-	b, err := openBridge(d, old.server)
+	b, err := d.bridges.open(old.server)
 	require.NoError(t, err)
-	d.mu.Lock()
-	d.bridge = b
-	d.mu.Unlock()
+	require.True(t, d.replaceBridge(old, b))
 
 	d.wg.Go(func() {
 		old.drain(wait.Timeout)

@@ -23,30 +23,35 @@ type externalCluster struct {
 	redactedURL string
 }
 
+// isExternal reports whether a stream is an event log that an external cluster stores.
+func (l *eventLogs) isExternal(stream string) bool {
+	return l.external != nil && l.service.IsLog(stream)
+}
+
 // dialExternal connects to the external cluster, or returns nil if none is configured. If the cluster is
 // unreachable or the connection breaks, the client keeps retrying in the background.
-func (d *Door) dialExternal() (*externalCluster, error) {
-	if d.cfg.URL == "" {
+func (l *eventLogs) dialExternal(cfg Config) (*externalCluster, error) {
+	if cfg.URL == "" {
 		return nil, nil
 	}
-	c := &externalCluster{redactedURL: withoutPasswords(d.cfg.URL)}
+	c := &externalCluster{redactedURL: withoutPasswords(cfg.URL)}
 	options := []nats.Option{
-		nats.Name("nekoq " + d.deps.NodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
+		nats.Name("nekoq " + l.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
-			if d.ctx.Err() == nil {
-				d.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
+			if l.ctx.Err() == nil {
+				l.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
 			}
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			d.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
+			l.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
 		}),
 	}
-	if d.cfg.Credentials != "" {
-		options = append(options, nats.UserCredentials(d.cfg.Credentials))
+	if cfg.Credentials != "" {
+		options = append(options, nats.UserCredentials(cfg.Credentials))
 	}
 
 	var err error
-	if c.conn, err = nats.Connect(d.cfg.URL, options...); err != nil {
+	if c.conn, err = nats.Connect(cfg.URL, options...); err != nil {
 		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).
 			With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
 	}
@@ -73,16 +78,16 @@ func (c *externalCluster) jetStream() (jetstream.JetStream, error) {
 }
 
 // watchExternal creates missing event logs each time the connection to the external cluster is established.
-func (d *Door) watchExternal() {
-	connected := d.external.conn.StatusChanged(nats.CONNECTED)
+func (l *eventLogs) watchExternal() {
+	connected := l.external.conn.StatusChanged(nats.CONNECTED)
 	for open := true; open; {
-		if d.external.conn.IsConnected() {
-			d.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", d.external.redactedURL)
-			d.createMissingLogs()
+		if l.external.conn.IsConnected() {
+			l.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", l.external.redactedURL)
+			l.createMissingLogs()
 		}
 		select {
 		case _, open = <-connected:
-		case <-d.ctx.Done():
+		case <-l.ctx.Done():
 			return
 		}
 	}
@@ -90,22 +95,22 @@ func (d *Door) watchExternal() {
 
 // createMissingLogs creates the streams of event logs that the external cluster lacks, because their
 // topics predate the setting or were created while the cluster was unreachable.
-func (d *Door) createMissingLogs() {
-	for _, name := range d.deps.Service.Names().Topics {
-		if !d.deps.Service.IsLog(name) {
+func (l *eventLogs) createMissingLogs() {
+	for _, name := range l.service.Names().Topics {
+		if !l.service.IsLog(name) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(d.ctx, streamTimeout)
-		_, err := d.external.js.Stream(ctx, name)
+		ctx, cancel := context.WithTimeout(l.ctx, streamTimeout)
+		_, err := l.external.js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			var topic *api.Topic
-			if topic, err = d.deps.Service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
-				err = d.SetLog(ctx, topic)
+			if topic, err = l.service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
+				err = l.set(ctx, topic)
 			}
 		}
 		cancel()
-		if err != nil && d.ctx.Err() == nil {
-			d.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
+		if err != nil && l.ctx.Err() == nil {
+			l.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
 		}
 	}
 }
@@ -113,7 +118,7 @@ func (d *Door) createMissingLogs() {
 // forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
 // relays its responses.
 func (b *bridge) forwardToExternal(msgs []inbound) {
-	js, err := b.broker.external.jetStream()
+	js, err := b.logs.external.jetStream()
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {
 		if err == nil {
@@ -137,7 +142,7 @@ func (b *bridge) forwardToExternal(msgs []inbound) {
 		}
 		if failure != nil {
 			resp.Error = jsapi.ErrorOf(streamError(failure))
-			b.broker.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
+			b.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {
 			b.respond(m, resp)

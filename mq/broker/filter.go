@@ -66,10 +66,10 @@ const maxLineBytes = 8 << 10
 
 const minReadBytes, maxReadBytes = 512, 64 << 10
 
-func (d *Door) newFilter(source io.Reader) *filter {
+func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, inboxes: d.newInboxSet(), maxPayload: int(d.deps.MaxPayload + maxHeaderBytes),
-		checkHeap: d.checkHeap, throttle: d.throttleInput, handoff: handoff{broker: d}, readBytes: minReadBytes,
+		source: source, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
+		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
 		admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
@@ -168,10 +168,10 @@ func (f *filter) readSource(p []byte) (int, error) {
 }
 
 // checkHeap returns an error if the heap is full, and logs it at most every 10 s.
-func (d *Door) checkHeap() error {
+func (l *listener) checkHeap() error {
 	err := memory.CheckHeap()
-	if err != nil && d.fullHeapLog.allow(1, 10*time.Second) {
-		d.log.Warn("nats: memory is low; closing connections that send large amounts of data", "error", err)
+	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
+		l.log.Warn("nats: memory is low; closing connections that send large amounts of data", "error", err)
 	}
 	return err
 }

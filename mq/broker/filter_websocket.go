@@ -32,15 +32,15 @@ type filteredWebSocket struct {
 const maxUpgradeBytes = 1 << 20
 
 // filterWebSocket terminates TLS and reads the upgrade request.
-func (d *Door) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
+func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	_ = conn.SetDeadline(time.Now().Add(greetingTimeout))
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 
 	w := &filteredWebSocket{Conn: conn}
-	if d.tls != nil {
-		w.tls = tls.Server(conn, d.tls)
+	if l.tls != nil {
+		w.tls = tls.Server(conn, l.tls)
 		w.Conn = w.tls
-		if err := d.handshake(w.tls); err != nil {
+		if err := l.handshake(w.tls); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +60,7 @@ func (d *Door) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 		request.URL.Path = "/mqtt" // the server goes by the path, and clients have different defaults
 	}
 
-	w.filter, w.mqtt = d.newFilter(&w.frames), d.newMQTTFilter(&w.frames)
+	w.filter, w.mqtt = l.newFilter(&w.frames), l.newMQTTFilter(&w.frames)
 	w.filter.handoff.proxied = true
 	return w, request.Write(&w.out)
 }

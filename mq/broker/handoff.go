@@ -19,8 +19,8 @@ import (
 //
 // Only the connection's reading goroutine uses a handoff.
 type handoff struct {
-	broker *Door
-	client *localClient
+	running *running
+	client  *localClient
 	// proxied says that the server gets the input with a delay. Publishes then stay in the input, or they
 	// could miss a subscription that precedes them.
 	proxied bool
@@ -33,7 +33,7 @@ type handoff struct {
 // acknowledgement.
 func (h *handoff) wants(subject string) (topic string, wanted bool) {
 	if h.bridge == nil {
-		h.bridge = h.broker.currentBridge()
+		h.bridge = h.running.currentBridge()
 	}
 
 	switch {
@@ -86,7 +86,7 @@ func (h *handoff) lockBridge() *bridge {
 		if !b.draining {
 			return b
 		}
-		if h.bridge = cmp.Or(h.broker.currentBridge(), b); h.bridge == b {
+		if h.bridge = cmp.Or(h.running.currentBridge(), b); h.bridge == b {
 			return b
 		}
 

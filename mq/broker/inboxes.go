@@ -58,6 +58,9 @@ func inboxKey(subject string) string {
 
 // inboxRegistry counts the claims of this node's clients.
 type inboxRegistry struct {
+	running   *running
+	inCluster bool
+
 	mu     sync.Mutex
 	claims map[string]map[string]map[string]int // by token, user and subject
 }
@@ -132,16 +135,16 @@ const (
 func (b *bridge) serveConflict(m *nats.Msg) {
 	var c inboxClaim
 	var response []byte
-	if json.Unmarshal(m.Data, &c) != nil || b.broker.inboxes.conflicts(c) {
+	if json.Unmarshal(m.Data, &c) != nil || b.inboxes.conflicts(c) {
 		response = []byte("conflict")
 	}
 	_ = m.Respond(response) // fails only if the connection is closed
 }
 
 // conflictsRemotely reports whether a claim conflicts on another node.
-func (d *Door) conflictsRemotely(c inboxClaim) (bool, error) {
-	srv := d.routes.server.Load()
-	if srv == nil || d.deps.Cluster == nil {
+func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
+	srv := r.running.started.Load()
+	if srv == nil || !r.inCluster {
 		return false, nil
 	}
 
@@ -152,7 +155,7 @@ func (d *Door) conflictsRemotely(c inboxClaim) (bool, error) {
 		return false, nil
 	}
 
-	conflicts, err := d.queryConflict(c)
+	conflicts, err := r.queryConflict(c)
 	if err != nil && !inUse {
 		return false, nil // one unresponsive node must not block the clients of other nodes
 	}
@@ -160,8 +163,8 @@ func (d *Door) conflictsRemotely(c inboxClaim) (bool, error) {
 }
 
 // queryConflict asks every node whether a claim conflicts there.
-func (d *Door) queryConflict(c inboxClaim) (bool, error) {
-	b := d.currentBridge()
+func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
+	b := r.running.currentBridge()
 	if b == nil {
 		return false, errNotStarted
 	}
@@ -176,7 +179,7 @@ func (d *Door) queryConflict(c inboxClaim) (bool, error) {
 
 // inboxSet holds the claims of one connection.
 type inboxSet struct {
-	broker *Door
+	registry *inboxRegistry
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim // nil after close
@@ -191,8 +194,8 @@ const (
 	maxDeniedInboxes   = 64
 )
 
-func (d *Door) newInboxSet() *inboxSet {
-	return &inboxSet{broker: d, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
+func (r *inboxRegistry) newSet() *inboxSet {
+	return &inboxSet{registry: r, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
 }
 
 // subscribe claims a subject for a subscription, and reports whether the user may have it.
@@ -203,12 +206,12 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 	}
 
 	// The local claim comes first, so that of two nodes that ask at once, one sees the other's.
-	if !s.broker.inboxes.add(c) {
+	if !s.registry.add(c) {
 		s.deny(subject)
 		return false, nil
 	}
-	if conflicts, err := s.broker.conflictsRemotely(c); conflicts || err != nil {
-		s.broker.inboxes.remove(c)
+	if conflicts, err := s.registry.conflictsRemotely(c); conflicts || err != nil {
+		s.registry.remove(c)
 		s.deny(subject)
 		return false, err
 	}
@@ -216,7 +219,7 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bySID == nil {
-		s.broker.inboxes.remove(c)
+		s.registry.remove(c)
 		return false, nil
 	}
 	s.release(sid)
@@ -257,7 +260,7 @@ func (s *inboxSet) release(sid string) {
 	if c, claimed := s.bySID[sid]; claimed {
 		delete(s.bySID, sid)
 		decrement(s.subjects, inboxKey(c.Subject))
-		s.broker.inboxes.remove(c)
+		s.registry.remove(c)
 	}
 }
 
@@ -289,8 +292,8 @@ func (s *inboxSet) wasDenied(subject string) bool {
 // isTaken reports whether another user subscribes to an inbox, on any node.
 func (s *inboxSet) isTaken(user, subject string) (bool, error) {
 	c := inboxClaim{User: user, Subject: subject}
-	if s.broker.inboxes.conflicts(c) {
+	if s.registry.conflicts(c) {
 		return true, nil
 	}
-	return s.broker.conflictsRemotely(c)
+	return s.registry.conflictsRemotely(c)
 }

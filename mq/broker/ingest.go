@@ -184,7 +184,7 @@ type pubAck struct {
 func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, index int, err error) {
 	if m.Reply == "" {
 		if err != nil {
-			b.broker.metrics.drop(droppedRejected, m.Subject, 1, err)
+			b.metrics.drop(droppedRejected, m.Subject, 1, err)
 		}
 		return
 	}
@@ -213,7 +213,7 @@ func (b *bridge) reply(m inbound, data []byte) {
 		return
 	}
 	if err := b.conn.Publish(m.Reply, data); err != nil && b.ctx.Err() == nil {
-		b.broker.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
+		b.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }
 

@@ -76,7 +76,7 @@ func (b *bridge) setLeading(isLeader bool) {
 	// Flush without b.mu: both connections may be delivering messages, which needs that lock.
 	if err = errors.Join(err, b.conn.Flush(), b.leaf.flush()); err != nil {
 		if b.ctx.Err() == nil {
-			b.broker.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
+			b.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
 		}
 		b.conn.Close()
 		return
@@ -91,15 +91,15 @@ func (b *bridge) setLeading(isLeader bool) {
 }
 
 // followLeader notifies the bridge whenever this node gains or loses leadership.
-func (d *Door) followLeader() {
+func (k *bridgeKeeper) followLeader() {
 	for {
-		isLeader, changed := d.deps.Service.Leads()
-		if b := d.currentBridge(); b != nil {
+		isLeader, changed := k.service.Leads()
+		if b := k.currentBridge(); b != nil {
 			b.setLeading(isLeader)
 		}
 		select {
 		case <-changed:
-		case <-d.ctx.Done():
+		case <-k.ctx.Done():
 			return
 		}
 	}
@@ -127,7 +127,7 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
 func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 	if isInMQTTStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
-		b.broker.wakeMQTTRelay()
+		b.wakeMQTTRelay()
 		return
 	}
 
@@ -161,7 +161,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		return
 	}
 	if queue != nil && m.Reply == "" {
-		b.broker.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
+		b.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
 	b.replyNoResponders(m) // client libraries retry on this status
 }
@@ -178,7 +178,7 @@ func (b *bridge) reserve(size int) int64 {
 	if b.queued.Acquire(b.ctx, share) != nil {
 		return 0
 	}
-	b.broker.metrics.throttled.Add(time.Since(start).Seconds())
+	b.metrics.throttled.Add(time.Since(start).Seconds())
 	return share
 }
 

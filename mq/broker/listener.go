@@ -2,34 +2,72 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 )
+
+// listener accepts the connections of NATS, WebSocket and MQTT clients, ends their TLS, and puts a filter
+// between each of them and the server.
+type listener struct {
+	*running
+	ctx context.Context // canceled when the broker drains
+	log *slog.Logger
+
+	addr, webSocketAddr, mqttAddr string // "" for a port that is off
+	maxMessageBytes               int    // including headers
+
+	limits       *doors.Door
+	certificates *tlsdoor.Keeper
+	tls          *tls.Config // nil without TLS
+	metrics      *metrics
+
+	beforeMQTTSubscribe func() error
+
+	web      webSocketProxy
+	mqtt     mqttListener
+	inboxes  inboxRegistry
+	throttle throttle
+
+	failedHandshakeLog logLimit
+	fullHeapLog        logLimit
+}
+
+func newListener(ctx context.Context, d Deps, addr string, r *running, m *metrics) *listener {
+	return &listener{
+		running: r, ctx: ctx, log: d.Logger,
+		addr: addr, webSocketAddr: d.WebSocket.Listen, mqttAddr: d.MQTT.Listen, maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
+		limits: d.Door, certificates: d.TLS, metrics: m,
+		inboxes: inboxRegistry{running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}},
+	}
+}
 
 // listenForClients opens the NATS port and hands it to a server that has not started yet.
 //
 // The server accepts on its private field "listener" if that is set, but has no option to set it. A proxy
 // would avoid the private field, but add four goroutine switches to every request and its reply. If a new
 // version drops the field, the start fails.
-func (d *Door) listenForClients(srv *server.Server) error {
+func (l *listener) listenForClients(srv *server.Server) error {
 	field := privateField[net.Listener](srv, "listener")
 	if field == nil {
 		return errServerVersion
 	}
 
-	listener, err := d.deps.Door.ListenToForward("mq.nats.listen", d.cfg.Listen, 0)
+	port, err := l.limits.ListenToForward("mq.nats.listen", l.addr, 0)
 	if err != nil {
 		return err
 	}
-	*field = &clientListener{Listener: listener, broker: d}
+	*field = &clientListener{Listener: port, owner: l}
 	return nil
 }
 
@@ -37,7 +75,7 @@ func (d *Door) listenForClients(srv *server.Server) error {
 // so TLS ends here.
 type clientListener struct {
 	net.Listener
-	broker *Door
+	owner *listener
 }
 
 func (l *clientListener) Accept() (net.Conn, error) {
@@ -46,11 +84,11 @@ func (l *clientListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 
-	if l.broker.tls == nil {
-		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.broker.newFilter(conn)}, nil
+	if l.owner.tls == nil {
+		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.owner.newFilter(conn)}, nil
 	}
-	c := &upgradingConn{optionalTLSConn: optionalTLSConn{Conn: conn, broker: l.broker, rejection: "-ERR 'Secure Connection - TLS Required'\r\n"}}
-	c.filter = l.broker.newFilter(readerFunc(c.readPlaintext))
+	c := &upgradingConn{optionalTLSConn: optionalTLSConn{Conn: conn, owner: l.owner, rejection: "-ERR 'Secure Connection - TLS Required'\r\n"}}
+	c.filter = l.owner.newFilter(readerFunc(c.readPlaintext))
 	return c, nil
 }
 
@@ -87,7 +125,7 @@ func (c *plainConn) Close() error {
 // optionalTLSConn terminates TLS on the first read, if the broker has TLS and the client starts a handshake.
 type optionalTLSConn struct {
 	net.Conn
-	broker    *Door
+	owner     *listener
 	rejection string // sent to a client that lacks required TLS
 
 	secured   atomic.Pointer[tls.Conn] // set when the client starts the handshake
@@ -95,7 +133,7 @@ type optionalTLSConn struct {
 }
 
 func (c *optionalTLSConn) isTLSRequired() bool {
-	return c.broker.deps.TLS.Mode("nats") != tlsdoor.Optional
+	return c.owner.certificates.Mode("nats") != tlsdoor.Optional
 }
 
 func (c *optionalTLSConn) readPlaintext(p []byte) (n int, err error) {
@@ -110,7 +148,7 @@ func (c *optionalTLSConn) readPlaintext(p []byte) (n int, err error) {
 // upgrade runs the handshake, unless TLS is optional and the client starts without.
 func (c *optionalTLSConn) upgrade() (io.Reader, error) {
 	const handshakeRecord = 0x16
-	if c.broker.tls == nil {
+	if c.owner.tls == nil {
 		return c.Conn, nil
 	}
 
@@ -130,9 +168,9 @@ func (c *optionalTLSConn) upgrade() (io.Reader, error) {
 		return nil, errors.New("TLS is required")
 	}
 
-	secured := tls.Server(conn, c.broker.tls)
+	secured := tls.Server(conn, c.owner.tls)
 	c.secured.Store(secured)
-	return secured, c.broker.handshake(secured)
+	return secured, c.owner.handshake(secured)
 }
 
 func (c *optionalTLSConn) Write(p []byte) (int, error) {
@@ -185,10 +223,10 @@ func (c *upgradingConn) Close() error {
 }
 
 // handshake completes TLS with a client, and logs a failure at most every 10 s.
-func (d *Door) handshake(conn *tls.Conn) error {
+func (l *listener) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
-	if err != nil && d.failedHandshakeLog.allow(1, 10*time.Second) {
-		d.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
+	if err != nil && l.failedHandshakeLog.allow(1, 10*time.Second) {
+		l.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err
 }

@@ -26,7 +26,7 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 	}
 
 	out := &api.JetStream{
-		ServerID: srv.ID(), Nodes: []string{d.deps.NodeID}, Replicas: d.replicas(),
+		ServerID: srv.ID(), Nodes: []string{d.deps.NodeID}, Replicas: replicasFor(d.deps.Cluster),
 		StreamBytes: d.cfg.StreamBytes, MemoryBytes: d.cfg.MemoryBytes, FreeDiskBytes: d.deps.Disk.Room(disk.Durable),
 		MaxMessageBytes: d.deps.MaxPayload + maxHeaderBytes, Reserved: map[string]string{},
 	}
@@ -44,7 +44,7 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 		for _, subject := range topic.Subjects(name) {
 			out.Reserved[subject] = fmt.Sprintf("topic %q", name)
 		}
-		if d.isExternalLog(name) {
+		if d.logs.isExternal(name) {
 			out.ExternalLogs = append(out.ExternalLogs, name)
 		}
 		return true

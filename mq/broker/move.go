@@ -38,13 +38,13 @@ const (
 )
 
 // announceMove subscribes to one of those subjects until end is called. A move goes on even if that fails.
-func (d *Door) announceMove(subject string) (end func()) {
-	srv := d.currentServer()
+func (s *supervisor) announceMove(subject string) (end func()) {
+	srv := s.currentServer()
 	if srv == nil {
 		return func() {}
 	}
 
-	conn, err := connectSystem(srv, d.access.secret, func(o *nats.Options) error { // new routes close the connection
+	conn, err := connectSystem(srv, s.access.secret, func(o *nats.Options) error { // new routes close the connection
 		o.AllowReconnect, o.IgnoreAuthErrorAbort, o.ReconnectWait, o.ReconnectJitter = true, true, time.Millisecond, 0
 		o.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {} // instead of printing
 		return nil
@@ -53,7 +53,7 @@ func (d *Door) announceMove(subject string) (end func()) {
 		_, err = conn.SubscribeSync(subject)
 	}
 	if err != nil {
-		d.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
+		s.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
 	}
 	return conn.Close
 }
@@ -65,44 +65,44 @@ func isAnnounced(srv *server.Server, subject string) bool {
 
 // moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
 // if all were moved.
-func (d *Door) moveStreams() {
-	dir := filepath.Join(d.deps.Folder, standaloneDir)
+func (s *supervisor) moveStreams() {
+	dir := filepath.Join(s.deps.Folder, standaloneDir)
 	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
 		return
 	}
 
-	endStreams, endMQTT := d.announceMove(movingStreams), d.announceMove(movingMQTT)
+	endStreams, endMQTT := s.announceMove(movingStreams), s.announceMove(movingMQTT)
 	defer endStreams()
 	defer endMQTT()
 
-	old, from, err := d.openStandalone()
+	old, from, err := s.openStandalone()
 	if err != nil {
-		d.health.unmoved.Store(true)
-		d.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
+		s.health.unmoved.Store(true)
+		s.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	unmoved := d.moveFrom(from, endMQTT)
+	unmoved := s.moveFrom(from, endMQTT)
 	from.Close()
 	old.Shutdown()
 	old.WaitForShutdown()
-	if unmoved > 0 || d.ctx.Err() != nil {
+	if unmoved > 0 || s.ctx.Err() != nil {
 		return
 	}
 
-	d.health.unmoved.Store(false)
+	s.health.unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {
-		d.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
+		s.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
 	}
 }
 
 // openStandalone starts a server without ports on the standalone directory, and connects to it.
-func (d *Door) openStandalone() (*server.Server, *nats.Conn, error) {
-	o, err := d.options(nil)
+func (s *supervisor) openStandalone() (*server.Server, *nats.Conn, error) {
+	o, err := s.options(nil)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	o.DontListen, o.ServerName = true, d.deps.NodeID+"-before"
+	o.DontListen, o.ServerName = true, s.deps.NodeID+"-before"
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
 	srv, err := server.NewServer(o)
 	if err != nil {
@@ -110,10 +110,10 @@ func (d *Door) openStandalone() (*server.Server, *nats.Conn, error) {
 	}
 
 	var fatal error
-	srv.SetLoggerV2(&logger{log: d.log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
+	srv.SetLoggerV2(&logger{log: s.log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
 	srv.Start()
 
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.NoReconnect())
+	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, s.access.secret), nats.NoReconnect())
 	if err = errors.Join(fatal, err); err != nil {
 		srv.Shutdown()
 		srv.WaitForShutdown()
@@ -125,7 +125,7 @@ func (d *Door) openStandalone() (*server.Server, *nats.Conn, error) {
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
 // each stream until it is moved, its name conflicts or the broker drains. It calls endMQTT once no stream
 // of MQTT is left.
-func (d *Door) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
+func (s *supervisor) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
@@ -133,12 +133,12 @@ func (d *Door) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 
 	// Read the whole list first: the listing times out after five seconds, and a move may take longer.
 	var infos []*jetstream.StreamInfo
-	streams := js.ListStreams(d.ctx)
+	streams := js.ListStreams(s.ctx)
 	for info := range streams.Info() {
 		infos = append(infos, info)
 	}
 
-	d.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil)
+	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil)
 
 	for i, info := range infos { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos[i:], isMQTTStream) {
@@ -146,35 +146,35 @@ func (d *Door) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 		}
 
 		for {
-			err := d.moveStream(js, from, info)
+			err := s.moveStream(js, from, info)
 			if err == nil {
-				d.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
+				s.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
 				break
 			}
-			if d.ctx.Err() != nil {
+			if s.ctx.Err() != nil {
 				return unmoved + 1
 			}
 			if errs.Has(err, errs.Conflict) {
-				d.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
+				s.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
 				unmoved++
 				break
 			}
 
-			d.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			sleep.On(d.ctx, d.deps.Clock, moveRetryDelay)
+			s.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
+			sleep.On(s.ctx, s.deps.Clock, moveRetryDelay)
 		}
 	}
 
 	if err := streams.Err(); err != nil {
-		d.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
+		s.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
 		unmoved++
 	}
 	return unmoved
 }
 
 // moveStream copies one stream with its consumers and deletes the old one.
-func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	b := d.currentBridge()
+func (s *supervisor) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
+	b := s.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}
@@ -185,28 +185,28 @@ func (d *Door) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstr
 	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano)
 
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
-	switch target, err := js.Stream(d.ctx, name); {
+	switch target, err := js.Stream(s.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 	case err != nil:
 		return err
 	case target.CachedInfo().Config.Metadata[movedFromKey] == id && isRestored(target.CachedInfo(), info):
-		return old.DeleteStream(d.ctx, name)
+		return old.DeleteStream(s.ctx, name)
 	case target.CachedInfo().Config.Metadata[movedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
 	default:
-		if err := js.DeleteStream(d.ctx, name); err != nil {
+		if err := js.DeleteStream(s.ctx, name); err != nil {
 			return err
 		}
 	}
 
-	if err := d.copyStream(from, b.conn, name, id); err != nil {
+	if err := s.copyStream(from, b.conn, name, id); err != nil {
 		return err
 	}
-	if err := d.awaitRestored(js, info); err != nil {
+	if err := s.awaitRestored(js, info); err != nil {
 		return err
 	}
-	return old.DeleteStream(d.ctx, name)
+	return old.DeleteStream(s.ctx, name)
 }
 
 // isRestored reports whether target has at least the messages and consumers of old. A restore adds all
@@ -220,10 +220,10 @@ const (
 	restorePoll    = 50 * time.Millisecond
 )
 
-func (d *Door) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
-	ctx, cancel := context.WithTimeout(d.ctx, restoreTimeout)
+func (s *supervisor) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
+	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
 	defer cancel()
-	tick := d.deps.Clock.NewTicker(restorePoll)
+	tick := s.deps.Clock.NewTicker(restorePoll)
 	defer tick.Stop()
 	for {
 		target, err := js.Stream(ctx, old.Config.Name)
@@ -239,14 +239,14 @@ func (d *Door) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) 
 }
 
 // copyStream pipes a stream's snapshot from one server into a restore on another, and marks the copy with id.
-func (d *Door) copyStream(from, to *nats.Conn, name, id string) error {
-	ctx, cancel := context.WithCancel(d.ctx)
+func (s *supervisor) copyStream(from, to *nats.Conn, name, id string) error {
+	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		metadata := req.Config.Metadata
-		req.Config.Replicas = d.replicas()
+		req.Config.Replicas = replicasFor(s.deps.Cluster)
 		req.Config.Metadata = map[string]string{movedFromKey: id}
 		maps.Copy(req.Config.Metadata, metadata)
 		writeChunk, err = jscopy.Over(to).BeginRestore(ctx, req)
@@ -255,7 +255,7 @@ func (d *Door) copyStream(from, to *nats.Conn, name, id string) error {
 
 	content, w := io.Pipe()
 	defer content.Close()
-	d.wg.Go(func() {
+	s.wg.Go(func() {
 		w.CloseWithError(snapshotOf(from, name).Take(ctx, begin, func(chunk []byte) error {
 			_, err := w.Write(chunk)
 			return err

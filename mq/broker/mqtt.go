@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strconv"
 	"strings"
@@ -13,9 +14,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -42,6 +45,26 @@ const (
 	relayLookupInterval = 30 * time.Second // between checks for a missing consumer
 )
 
+// mqttHooks adds to nats-server's MQTT: the relay into topics, owners of client IDs (mqtt_owners.go), and
+// the wait for retained messages (mqtt_retained.go).
+type mqttHooks struct {
+	*running
+	ctx       context.Context // canceled when the broker drains
+	enabled   bool            // MQTT clients can connect to this node
+	service   *mq.Service
+	access    *accessControl
+	clock     clock.Clock
+	log       *slog.Logger
+	published chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
+}
+
+func newMQTTHooks(ctx context.Context, d Deps, r *running, access *accessControl) *mqttHooks {
+	return &mqttHooks{
+		running: r, ctx: ctx, enabled: d.MQTT.Listen != "" || d.WebSocket.Listen != "",
+		service: d.Service, access: access, clock: d.Clock, log: d.Logger, published: make(chan struct{}, 1),
+	}
+}
+
 // isInMQTTStream reports whether m is the subscribers' copy of an MQTT publish of QoS 1 or 2. A NATS
 // client may republish such a message with its header, and that message is not in the stream. The header
 // size distinguishes the two: clients write a space after the colon, and the server does not.
@@ -53,13 +76,13 @@ func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
 	return qos == "1" || qos == "2"
 }
 
-// prepareForMQTT runs before a client is admitted. For an MQTT client, it ensures that the relay's
+// prepare runs before a client is admitted. For an MQTT client, it ensures that the relay's
 // consumer exists and, if permissions are enforced, claims the client ID.
-func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
-	if d.deps.MQTT.Listen == "" && d.deps.WebSocket.Listen == "" {
+func (h *mqttHooks) prepare(client uint64, p auth.Principal) error {
+	if !h.enabled {
 		return nil
 	}
-	b := d.currentBridge()
+	b := h.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}
@@ -70,7 +93,7 @@ func (d *Door) prepareForMQTT(client uint64, p auth.Principal) error {
 
 	ctx, cancel := context.WithTimeout(b.ctx, streamTimeout/2)
 	defer cancel()
-	if err := b.ensureMQTTConsumer(ctx); err != nil || !d.access.isEnforced() {
+	if err := b.ensureMQTTConsumer(ctx); err != nil || !h.access.isEnforced() {
 		return err
 	}
 	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
@@ -88,7 +111,7 @@ func (b *bridge) ensureMQTTConsumer(ctx context.Context) error {
 	}
 
 	_, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: b.broker.replicas(),
+		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: replicasFor(b.cluster),
 	})
 	if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		return err
@@ -121,39 +144,39 @@ func clientWithoutConsumer(line string) (id uint64, ok bool) {
 	return id, err == nil
 }
 
-func (d *Door) wakeMQTTRelay() {
+func (h *mqttHooks) wakeRelay() {
 	select {
-	case d.mqttSeen <- struct{}{}:
+	case h.published <- struct{}{}:
 	default:
 	}
 }
 
-// relayMQTT runs the relay while this node is the leader, even if only other nodes have an MQTT port.
-func (d *Door) relayMQTT() {
-	for d.ctx.Err() == nil {
-		isLeader, changed := d.deps.Service.Leads()
+// relay runs the relay while this node is the leader, even if only other nodes have an MQTT port.
+func (h *mqttHooks) relay() {
+	for h.ctx.Err() == nil {
+		isLeader, changed := h.service.Leads()
 		wait := relayLookupInterval
 		if isLeader {
-			if err := d.relayUntil(changed); !isConsumerMissing(err) {
-				d.log.Debug("nats: the MQTT relay stopped", "error", err)
+			if err := h.relayUntil(changed); !isConsumerMissing(err) {
+				h.log.Debug("nats: the MQTT relay stopped", "error", err)
 				wait = relayRetryDelay
 			}
 		}
 
-		timer := d.deps.Clock.NewTimer(wait)
+		timer := h.clock.NewTimer(wait)
 		select {
 		case <-timer.C():
 		case <-changed:
-		case <-d.mqttSeen:
-		case <-d.ctx.Done():
+		case <-h.published:
+		case <-h.ctx.Done():
 		}
 		timer.Stop()
 	}
 }
 
 // relayUntil reads the consumer until the leadership changes, the bridge closes or JetStream fails.
-func (d *Door) relayUntil(changed <-chan struct{}) error {
-	b := d.currentBridge()
+func (h *mqttHooks) relayUntil(changed <-chan struct{}) error {
+	b := h.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}
@@ -260,7 +283,7 @@ func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
 		case err == nil || errs.Has(err, errs.NotFound):
 			_ = m.Ack()
 		case errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.Forbidden):
-			b.broker.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
+			b.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
 			_ = m.Ack()
 		default:
 			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetryDelay)

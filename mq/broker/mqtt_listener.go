@@ -29,39 +29,39 @@ type mqttListener struct {
 }
 
 // openMQTT opens the port, if it is configured and not open yet.
-func (d *Door) openMQTT() (err error) {
-	if d.mqtt.listener != nil || d.deps.MQTT.Listen == "" {
+func (l *listener) openMQTT() (err error) {
+	if l.mqtt.listener != nil || l.mqttAddr == "" {
 		return nil
 	}
-	listener, err := d.deps.Door.ListenToForward("mq.mqtt.listen", d.deps.MQTT.Listen, 0)
+	port, err := l.limits.ListenToForward("mq.mqtt.listen", l.mqttAddr, 0)
 	if err != nil {
 		return err
 	}
 
-	d.mqtt.listener = listener
-	d.mqtt.wg.Go(d.acceptMQTT)
+	l.mqtt.listener = port
+	l.mqtt.wg.Go(l.acceptMQTT)
 	return nil
 }
 
-func (d *Door) acceptMQTT() {
+func (l *listener) acceptMQTT() {
 	for {
-		conn, err := d.mqtt.listener.Accept()
+		conn, err := l.mqtt.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
-			sleep.For(d.ctx, acceptRetryDelay)
+			sleep.For(l.ctx, acceptRetryDelay)
 			continue
 		}
 
-		srv := d.currentServer()
+		srv := l.currentServer()
 		if srv == nil {
 			_ = conn.Close()
 			continue
 		}
-		c := &mqttConn{optionalTLSConn: optionalTLSConn{Conn: conn, broker: d}}
-		c.filter = d.newMQTTFilter(readerFunc(c.readPlaintext))
-		d.mqtt.wg.Go(func() { serveMQTTConn(srv, c, nil) })
+		c := &mqttConn{optionalTLSConn: optionalTLSConn{Conn: conn, owner: l}}
+		c.filter = l.newMQTTFilter(readerFunc(c.readPlaintext))
+		l.mqtt.wg.Go(func() { serveMQTTConn(srv, c, nil) })
 	}
 }
 
@@ -72,12 +72,12 @@ func (l *mqttListener) close() {
 	}
 }
 
-func (d *Door) newMQTTFilter(source io.Reader) *mqttfilter.Filter {
+func (l *listener) newMQTTFilter(source io.Reader) *mqttfilter.Filter {
 	return &mqttfilter.Filter{
-		Source: source, MaxPacketBytes: int(d.deps.MaxPayload + maxHeaderBytes), BeforeSubscribe: d.awaitRetained,
+		Source: source, MaxPacketBytes: l.maxMessageBytes, BeforeSubscribe: l.beforeMQTTSubscribe,
 		OnReject: func(err error) {
-			if d.mqtt.rejectionLog.allow(10, 10*time.Second) {
-				d.log.Warn("nats: disconnecting an MQTT client", "error", err)
+			if l.mqtt.rejectionLog.allow(10, 10*time.Second) {
+				l.log.Warn("nats: disconnecting an MQTT client", "error", err)
 			}
 		},
 	}

@@ -53,7 +53,7 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	owners, err := b.js.Stream(ctx, ownersStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		owners, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: b.broker.replicas(),
+			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: replicasFor(b.cluster),
 		})
 	}
 	if err != nil {
@@ -72,14 +72,14 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	// (server_responses.go). It matches no user.
 	admin := []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}}
 	ownedByOther := record.Sequence > 0 && record.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
-	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.broker.deps.Auth, admin) {
-		held, err := b.isHeld(ctx, record, b.broker.deps.Clock.Now())
+	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.auth, admin) {
+		held, err := b.isHeld(ctx, record, b.clock.Now())
 		if err != nil {
 			return err
 		}
 		if held {
 			err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %q: it belongs to another user", p.Name, clientID)
-			auth.Note(b.broker.deps.Auth, p, admin[0], err)
+			auth.Note(b.auth, p, admin[0], err)
 			return err
 		}
 	}
@@ -106,21 +106,21 @@ func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now
 	return true, err
 }
 
-// sweepMQTTOwnersLoop periodically deletes expired owner records while this node is the leader.
-func (d *Door) sweepMQTTOwnersLoop() {
-	tick := d.deps.Clock.NewTicker(ownerSweepInterval)
+// sweepOwners periodically deletes expired owner records while this node is the leader.
+func (h *mqttHooks) sweepOwners() {
+	tick := h.clock.NewTicker(ownerSweepInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C():
-		case <-d.ctx.Done():
+		case <-h.ctx.Done():
 			return
 		}
 
-		isLeader, _ := d.deps.Service.Leads()
-		if b := d.currentBridge(); isLeader && b != nil {
-			if err := b.sweepMQTTOwners(d.deps.Clock.Now()); err != nil {
-				d.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
+		isLeader, _ := h.service.Leads()
+		if b := h.currentBridge(); isLeader && b != nil {
+			if err := b.sweepMQTTOwners(h.clock.Now()); err != nil {
+				h.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
 			}
 		}
 	}

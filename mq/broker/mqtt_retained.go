@@ -56,8 +56,8 @@ type retainedFeed struct {
 
 // awaitRetained returns once the server knows every message that was retained before the call. An error
 // disconnects the client, which is better than a subscription that lacks messages.
-func (d *Door) awaitRetained() error {
-	b := d.currentBridge()
+func (h *mqttHooks) awaitRetained() error {
+	b := h.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}

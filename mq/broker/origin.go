@@ -24,7 +24,7 @@ type origin struct {
 func (o *origin) bypassesFilter() bool { return o.filter == nil && !o.mqtt && !o.inProcess }
 
 // originOf returns the origin of a client on any of the ports.
-func (d *Door) originOf(c server.ClientAuthentication) origin {
+func (l *listener) originOf(c server.ClientAuthentication) origin {
 	remote := c.RemoteAddress()
 	if remote == nil {
 		return origin{}
@@ -49,7 +49,7 @@ func (d *Door) originOf(c server.ClientAuthentication) origin {
 		return o
 	}
 
-	proxied := d.web.notifyAuth(remote, c.GetID())
+	proxied := l.web.notifyAuth(remote, c.GetID())
 	if proxied == nil {
 		return o
 	}

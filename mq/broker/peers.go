@@ -15,8 +15,8 @@ const systemUser = "nekoq-system"
 // removeFormerPeer removes a node that has left the cluster from JetStream's meta group. Otherwise the
 // node would count towards the quorum forever, and streams would wait for its replicas. Only the meta
 // leader can remove peers, one at a time, so the next call removes the next one.
-func (d *Door) removeFormerPeer() {
-	srv := d.currentServer()
+func (s *supervisor) removeFormerPeer() {
+	srv := s.currentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return
 	}
@@ -24,7 +24,7 @@ func (d *Door) removeFormerPeer() {
 	if err != nil || info.Meta == nil {
 		return
 	}
-	i := slices.IndexFunc(info.Meta.Replicas, func(p *server.PeerInfo) bool { return d.deps.Cluster.WasRemoved(p.Name) })
+	i := slices.IndexFunc(info.Meta.Replicas, func(p *server.PeerInfo) bool { return s.deps.Cluster.WasRemoved(p.Name) })
 	if i < 0 {
 		return
 	}
@@ -32,13 +32,13 @@ func (d *Door) removeFormerPeer() {
 	name := info.Meta.Replicas[i].Name
 	request, err := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name, Peer: info.Meta.Replicas[i].Peer})
 	if err == nil {
-		err = requestPeerRemoval(srv, d.access.secret, request)
+		err = requestPeerRemoval(srv, s.access.secret, request)
 	}
 	if err != nil {
-		d.log.Debug("nats: cannot remove a former node from the JetStream group yet", "node", name, "error", err)
+		s.log.Debug("nats: cannot remove a former node from the JetStream group yet", "node", name, "error", err)
 		return
 	}
-	d.log.Info("nats: removed a former node from the JetStream group", "node", name)
+	s.log.Info("nats: removed a former node from the JetStream group", "node", name)
 }
 
 func connectSystem(srv *server.Server, secret string, opts ...nats.Option) (*nats.Conn, error) {

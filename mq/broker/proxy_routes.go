@@ -23,7 +23,7 @@ type routeProxy struct {
 	cluster Cluster
 	log     *slog.Logger
 	port    int
-	server  atomic.Pointer[server.Server] // nil while no server runs
+	server  *atomic.Pointer[server.Server] // holds nil while no server runs
 
 	memberPool, otherPool handshakePool
 	hosts                 sync.Map // node → []net.IP
@@ -47,25 +47,25 @@ func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
 
 // chooseRoutesPort determines the route port to advertise. A fixed port is opened only when there are
 // other nodes. Port 0 selects any free port, which must be opened now to learn its number.
-func (d *Door) chooseRoutesPort() (err error) {
-	if _, d.routes.port, err = splitAddress(d.cfg.Routes.Listen); err != nil || d.routes.port > 0 {
+func (s *supervisor) chooseRoutesPort() (err error) {
+	if _, s.routes.port, err = splitAddress(s.cfg.Routes.Listen); err != nil || s.routes.port > 0 {
 		return err
 	}
-	if err := d.openRoutes(); err != nil {
+	if err := s.openRoutes(); err != nil {
 		return err
 	}
-	d.routes.port = d.routes.listener.Addr().(*net.TCPAddr).Port
+	s.routes.port = s.routes.listener.Addr().(*net.TCPAddr).Port
 	return nil
 }
 
 // openRoutes opens the port, if it is not open yet.
-func (d *Door) openRoutes() error {
-	if d.routes.listener != nil {
+func (s *supervisor) openRoutes() error {
+	if s.routes.listener != nil {
 		return nil
 	}
-	listener, err := d.deps.Door.ListenToForward("mq.nats.routes.listen", d.cfg.Routes.Listen, 0)
+	listener, err := s.deps.Door.ListenToForward("mq.nats.routes.listen", s.cfg.Routes.Listen, 0)
 	if err == nil {
-		d.routes.open(listener, d.routes.accept)
+		s.routes.open(listener, s.routes.accept)
 	}
 	return err
 }

@@ -24,24 +24,24 @@ type webSocketProxy struct {
 const lingerTime = time.Second
 
 // openWebSocket opens the port, if it is configured and not open yet.
-func (d *Door) openWebSocket() error {
-	if d.web.listener != nil || d.deps.WebSocket.Listen == "" {
+func (l *listener) openWebSocket() error {
+	if l.web.listener != nil || l.webSocketAddr == "" {
 		return nil
 	}
-	listener, err := d.deps.Door.ListenToForward("mq.websocket.listen", d.deps.WebSocket.Listen, fdsPerProxiedConn)
+	port, err := l.limits.ListenToForward("mq.websocket.listen", l.webSocketAddr, fdsPerProxiedConn)
 	if err != nil {
 		return err
 	}
 
-	d.web.open(listener, func(ctx context.Context, conn net.Conn) func() {
-		return func() { d.serveWebSocket(ctx, conn) }
+	l.web.open(port, func(ctx context.Context, conn net.Conn) func() {
+		return func() { l.serveWebSocket(ctx, conn) }
 	})
 	return nil
 }
 
-func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
+func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := readGreeting(conn)
-	srv := d.currentServer()
+	srv := l.currentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}
@@ -50,24 +50,24 @@ func (d *Door) serveWebSocket(ctx context.Context, conn net.Conn) {
 	remoteAddr := conn.RemoteAddr().String()
 	recordAddress := func(id uint64) {
 		clientID.Store(id)
-		d.web.addresses.Store(id, remoteAddr)
+		l.web.addresses.Store(id, remoteAddr)
 	}
 
-	filtered, err := d.filterWebSocket(prepend(greeting, conn))
+	filtered, err := l.filterWebSocket(prepend(greeting, conn))
 	if err != nil {
 		return
 	}
 	defer filtered.filter.close()
 
 	c := &proxiedConn{Conn: filtered, onAuth: recordAddress}
-	if d.tls != nil {
+	if l.tls != nil {
 		c.innerTLS = &tls.Config{InsecureSkipVerify: true} // the server is in this process
 	}
 	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
-	d.web.forward(c, nil /* greeting */, serverAddr)
+	l.web.forward(c, nil /* greeting */, serverAddr)
 
 	sleep.For(ctx, lingerTime)
-	d.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
+	l.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
 }
 
 // addressOf returns the real address of a client that logged in through the proxy, and fallback for any other client.

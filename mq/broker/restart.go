@@ -36,9 +36,9 @@ func (h *streamHealth) observeLogLine(format string) {
 	}
 }
 
-// Rules returns the console rules that report unavailable streams.
-func (d *Door) Rules() []console.Rule {
-	node := d.deps.NodeID
+// rules returns the console rules that report unavailable streams.
+func (s *supervisor) rules() []console.Rule {
+	node := s.deps.NodeID
 	ruleFor := func(active *atomic.Bool, n console.Notice) console.Rule {
 		n.Subject, n.Link = node, console.Link("cluster", node+"/log")
 		return console.Rule{Code: n.Code, Judge: func(context.Context) []console.Notice {
@@ -50,17 +50,17 @@ func (d *Door) Rules() []console.Rule {
 	}
 
 	return []console.Rule{
-		ruleFor(&d.health.disabled, console.Notice{
+		ruleFor(&s.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT may be unavailable on node " + node + ": a write to their files failed",
-			Remedy: "Free disk space for " + d.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
+			Remedy: "Free disk space for " + s.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
 		}),
-		ruleFor(&d.space.rejecting, console.Notice{
+		ruleFor(&s.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT reject new messages on node " + node + ", to keep the disk reserve free",
 			Remedy: "Purge or delete streams, or free space on the disks of the data directories",
 		}),
-		ruleFor(&d.health.unmoved, console.Notice{
+		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams or MQTT sessions from before node " + node + " joined the cluster have not been moved into it yet",
 			Remedy: "Keep their clients disconnected until this alert clears. If it persists, the node's log names the stream and the fix",
@@ -70,50 +70,50 @@ func (d *Door) Rules() []console.Rule {
 
 // retryIfDiskFull reports whether a start failed because the disk is full. If so, it arranges a retry
 // when space is available.
-func (d *Door) retryIfDiskFull(err error) bool {
+func (s *supervisor) retryIfDiskFull(err error) bool {
 	if !errs.DiskFull(err) {
 		return false
 	}
-	d.log.Error("nats: the listener stays closed until disk space is freed", "error", err)
-	d.health.disabled.Store(true)
+	s.log.Error("nats: the listener stays closed until disk space is freed", "error", err)
+	s.health.disabled.Store(true)
 	return true
 }
 
 // stopForRestart stops a server that has disabled streams, if a test write succeeds. If it returns true,
 // the caller must start a new server.
-func (d *Door) stopForRestart() (stopped bool) {
-	now := d.deps.Clock.Now()
-	if !d.health.disabled.Load() || now.Sub(d.health.lastRestart) < minRestartInterval {
+func (s *supervisor) stopForRestart() (stopped bool) {
+	now := s.deps.Clock.Now()
+	if !s.health.disabled.Load() || now.Sub(s.health.lastRestart) < minRestartInterval {
 		return false
 	}
-	probe := filepath.Join(d.deps.Folder, "probe")
-	if errors.Join(os.MkdirAll(d.deps.Folder, 0o700), os.WriteFile(probe, make([]byte, probeBytes), 0o600), os.Remove(probe)) != nil {
+	probe := filepath.Join(s.deps.Folder, "probe")
+	if errors.Join(os.MkdirAll(s.deps.Folder, 0o700), os.WriteFile(probe, make([]byte, probeBytes), 0o600), os.Remove(probe)) != nil {
 		return false
 	}
 
-	d.log.Warn("nats: streams are writable again; restarting the listener, so clients will reconnect")
-	d.stopServer()
-	d.health.lastRestart = now
-	d.health.disabled.Store(false)
+	s.log.Warn("nats: streams are writable again; restarting the listener, so clients will reconnect")
+	s.stopServer()
+	s.health.lastRestart = now
+	s.health.disabled.Store(false)
 	return true
 }
 
 // superviseStandalone restarts a standalone server that has disabled streams. In a cluster, followCluster does that.
-func (d *Door) superviseStandalone() {
-	tick := d.deps.Clock.NewTicker(clusterPoll)
+func (s *supervisor) superviseStandalone() {
+	tick := s.deps.Clock.NewTicker(clusterPoll)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C():
-		case <-d.ctx.Done():
+		case <-s.ctx.Done():
 			return
 		}
 
-		if !d.stopForRestart() {
+		if !s.stopForRestart() {
 			continue
 		}
-		if err := d.startServer(nil); err != nil && d.ctx.Err() == nil && !d.retryIfDiskFull(err) {
-			d.fail(err)
+		if err := s.startServer(nil); err != nil && s.ctx.Err() == nil && !s.retryIfDiskFull(err) {
+			s.fail(err)
 			return
 		}
 	}

@@ -22,11 +22,11 @@ const readyPoll = 100 * time.Millisecond
 var errStopping = errs.New(errs.ShuttingDown, "the NATS listener is stopping")
 
 // startServer starts the embedded server and its bridge. Without routes, the server is standalone.
-func (d *Door) startServer(routes []*url.URL) error {
-	if err := d.preparePorts(len(routes) > 0); err != nil {
+func (s *supervisor) startServer(routes []*url.URL) error {
+	if err := s.preparePorts(len(routes) > 0); err != nil {
 		return err
 	}
-	o, err := d.options(routes)
+	o, err := s.options(routes)
 	if err != nil {
 		return err
 	}
@@ -35,8 +35,8 @@ func (d *Door) startServer(routes []*url.URL) error {
 		return errs.New(errs.Unavailable, "the NATS listener cannot start: %v", err).Wrap(err)
 	}
 
-	if err = checkPrivateFields(srv); err == nil && !d.deps.InProcess {
-		err = d.listenForClients(srv)
+	if err = checkPrivateFields(srv); err == nil && !s.deps.InProcess {
+		err = s.listener.listenForClients(srv)
 	}
 	if err != nil {
 		srv.Shutdown()
@@ -45,115 +45,61 @@ func (d *Door) startServer(routes []*url.URL) error {
 
 	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&logger{log: d.log, started: time.Now(), health: &d.health, slowConsumers: d.metrics.slowConsumers, disconnect: d.access.disconnect, fail: func(err error) {
+	srv.SetLoggerV2(&logger{log: s.log, started: time.Now(), health: &s.health, slowConsumers: s.slowConsumers, disconnect: s.access.disconnect, fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:
-			d.fail(err)
+			s.fail(err)
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
-	d.routes.server.Store(srv)
+	s.started.Store(srv)
 	srv.Start()
 	ready := false
 	for start := time.Now(); !ready && len(fatal) == 0; {
 		if ready = srv.ReadyForConnections(readyPoll); ready || len(fatal) > 0 {
 			break
 		}
-		if d.ctx.Err() != nil { // Stop must not wait for the start to finish
+		if s.ctx.Err() != nil { // Stop must not wait for the start to finish
 			fatal <- errStopping
 		} else if time.Since(start) > readyTimeout {
 			fatal <- errs.New(errs.Unavailable, "the NATS listener was not ready within %s", readyTimeout)
 		}
 	}
 	if len(fatal) > 0 {
-		return d.abortStart(srv, <-fatal)
+		return s.abortStart(srv, <-fatal)
 	}
-	fatal <- nil // fill the channel, so that later errors go to d.fail
+	fatal <- nil // fill the channel, so that later errors go to s.fail
 
 	var b *bridge
-	d.access.system.Store(srv.SystemAccount())
-	if err = errors.Join(d.limitStore(srv, len(routes) > 0), importCalls(srv)); err == nil {
-		b, err = openBridge(d, srv)
+	s.access.system.Store(srv.SystemAccount())
+	if err = errors.Join(s.limitStore(srv, len(routes) > 0), importCalls(srv)); err == nil {
+		b, err = s.bridges.open(srv)
 	}
 	if err != nil {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
-	d.mu.Lock()
-	d.server, d.bridge = srv, b
-	d.mu.Unlock()
+	s.setCurrent(srv, b)
 	b.catchUp()
-	d.deps.Service.RenewListening(true /* resubscribe */)
+	s.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
 }
 
 // abortStart shuts down a server that has failed to start, and returns the cause.
-func (d *Door) abortStart(srv *server.Server, cause error) error {
-	if !d.deps.InProcess && strings.Contains(cause.Error(), "Can't start JetStream") {
+func (s *supervisor) abortStart(srv *server.Server, cause error) error {
+	if !s.deps.InProcess && strings.Contains(cause.Error(), "Can't start JetStream") {
 		srv.AcceptLoop(make(chan struct{})) // Start never ran the loop, but Shutdown waits for it to end
 	}
-	d.routes.server.Store(nil)
+	s.started.Store(nil)
 	srv.Shutdown()
 	srv.WaitForShutdown()
 	return cause
 }
 
-// superviseBridge replaces the bridge when one of its connections closes. The server closes all of them
-// when its routes are reloaded.
-func (d *Door) superviseBridge() {
-	for {
-		select {
-		case <-d.bridgeDown:
-		case <-d.ctx.Done():
-			return
-		}
-
-		d.mu.Lock()
-		srv, old := d.server, d.bridge
-		d.mu.Unlock()
-		if srv == nil || old.isConnected() {
-			continue
-		}
-		b, err := openBridge(d, srv)
-		if err != nil {
-			d.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
-			d.notifyBridgeDown()
-			retry := d.deps.Clock.NewTimer(readyPoll)
-			<-retry.C()
-			continue
-		}
-
-		d.mu.Lock()
-		replaced := d.bridge == old
-		if replaced {
-			d.bridge = b
-		}
-		d.mu.Unlock()
-		if !replaced { // the server was stopped meanwhile
-			b.close()
-			continue
-		}
-		old.close()
-		b.catchUp()
-		d.deps.Service.RenewListening(true /* resubscribe */)
-	}
-}
-
-func (d *Door) notifyBridgeDown() {
-	select {
-	case d.bridgeDown <- struct{}{}:
-	default:
-	}
-}
-
-func (d *Door) stopServer() {
-	d.routes.server.Store(nil)
-	d.mu.Lock()
-	srv, b := d.server, d.bridge
-	d.server, d.bridge = nil, nil
-	d.mu.Unlock()
-	if srv != nil {
+func (s *supervisor) stopServer() {
+	s.started.Store(nil)
+	if srv, b := s.setCurrent(nil, nil); srv != nil {
 		b.close()
 		srv.Shutdown()
 		srv.WaitForShutdown()
@@ -161,19 +107,19 @@ func (d *Door) stopServer() {
 }
 
 // preparePorts opens the ports that outlast a restart of the server.
-func (d *Door) preparePorts(routed bool) error {
-	if d.deps.InProcess {
+func (s *supervisor) preparePorts(routed bool) error {
+	if s.deps.InProcess {
 		return nil
 	}
-	if err := d.openWebSocket(); err != nil {
+	if err := s.listener.openWebSocket(); err != nil {
 		return err
 	}
 	if routed {
-		if err := d.openRoutes(); err != nil {
+		if err := s.openRoutes(); err != nil {
 			return err
 		}
 	}
-	return d.openMQTT()
+	return s.listener.openMQTT()
 }
 
 // The stream directories. nats-server deletes a standalone server's streams when it starts with routes on
@@ -185,59 +131,59 @@ const (
 
 // maxPending is how many bytes may wait for one connection before it is closed as a slow consumer:
 // nats-server's default, or less in a process with little memory.
-func (d *Door) maxPending() int64 {
+func maxPending(maxPayload int64) int64 {
 	pending := int64(server.MAX_PENDING_SIZE)
 	if limit := memory.Detect().Usable(); limit > 0 {
 		pending = min(pending, limit/32)
 	}
-	return max(pending, 2*(d.deps.MaxPayload+maxHeaderBytes))
+	return max(pending, 2*(maxPayload+maxHeaderBytes))
 }
 
-func (d *Door) options(routes []*url.URL) (*server.Options, error) {
-	host, port, err := splitAddress(d.cfg.Listen)
+func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
+	host, port, err := splitAddress(s.cfg.Listen)
 	if err != nil {
 		return nil, err
 	}
 	o := &server.Options{
-		ServerName: d.deps.NodeID, Host: host, Port: port, DontListen: d.deps.InProcess,
-		NoSigs: true, DisableJetStreamBanner: true, MaxConn: d.maxConns, MaxPayload: int32(d.deps.MaxPayload + maxHeaderBytes),
-		MaxPending:                 d.maxPending(),
-		CustomClientAuthentication: d.access,
-		JetStream:                  true, StoreDir: filepath.Join(d.deps.Folder, standaloneDir),
-		JetStreamMaxStore: d.cfg.StreamBytes, JetStreamMaxMemory: d.cfg.MemoryBytes,
-		SyncAlways: d.cfg.SyncInterval == 0 && !d.deps.Temporary, SyncInterval: d.cfg.SyncInterval,
+		ServerName: s.deps.NodeID, Host: host, Port: port, DontListen: s.deps.InProcess,
+		NoSigs: true, DisableJetStreamBanner: true, MaxConn: s.maxConns, MaxPayload: int32(s.deps.MaxPayload + maxHeaderBytes),
+		MaxPending:                 maxPending(s.deps.MaxPayload),
+		CustomClientAuthentication: s.access,
+		JetStream:                  true, StoreDir: filepath.Join(s.deps.Folder, standaloneDir),
+		JetStreamMaxStore: s.cfg.StreamBytes, JetStreamMaxMemory: s.cfg.MemoryBytes,
+		SyncAlways: s.cfg.SyncInterval == 0 && !s.deps.Temporary, SyncInterval: s.cfg.SyncInterval,
 	}
 	if len(routes) > 0 {
-		id := d.deps.Cluster.ID()
-		o.StoreDir = filepath.Join(d.deps.Folder, clusterDir)
+		id := s.deps.Cluster.ID()
+		o.StoreDir = filepath.Join(s.deps.Folder, clusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
-		o.CustomRouterAuthentication = &d.routes
+		o.CustomRouterAuthentication = &s.routes
 		o.Cluster = server.ClusterOpts{
-			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: d.ownRouteAddr(), Username: routeUser, Password: id,
+			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: routeUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
 		}
-		if secure := d.deps.Cluster.Secure(); secure != nil {
+		if secure := s.deps.Cluster.Secure(); secure != nil {
 			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTimeout.Seconds()
 		}
 	}
-	if d.deps.InProcess {
+	if s.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: d.access.secret} // only for the bridge
+	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: s.access.secret} // only for the bridge
 
-	if d.tls != nil {
+	if s.listener.tls != nil {
 		o.AuthTimeout = (handshakeTimeout + time.Second).Seconds() // the handshake of clientListener counts towards it
 	}
 
-	if d.deps.WebSocket.Listen != "" {
+	if s.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = loopback, -1
-		o.Websocket.TLSConfig, o.Websocket.NoTLS = d.tls, d.tls == nil
+		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tls, s.listener.tls == nil
 		o.Websocket.HandshakeTimeout = greetingTimeout
-		o.Websocket.AllowedOrigins = d.deps.WebSocket.Origins
+		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
 		// Other sites' pages must not reach a listener that may need no authentication.
-		o.Websocket.SameOrigin = len(d.deps.WebSocket.Origins) == 0
+		o.Websocket.SameOrigin = len(s.deps.WebSocket.Origins) == 0
 	}
-	if d.deps.MQTT.Listen != "" {
+	if s.deps.MQTT.Listen != "" {
 		o.MQTT.Host, o.MQTT.Port = loopback, -1 // only to enable MQTT; clients arrive through mqttListener
 		o.JetStreamRequestQueueLimit = maxQueuedRequests
 	}

@@ -22,7 +22,7 @@ func (b *bridge) dropServerResponse(m *nats.Msg) bool {
 		return false
 	}
 	if b.dropWarnings.allow(1, 10*time.Second) {
-		b.broker.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
+		b.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
 	}
 	return true
 }
@@ -34,7 +34,7 @@ func (b *bridge) isServerResponse(m *nats.Msg) bool {
 
 	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
-	return (isStatus || isAPIResponse(m.Data) || b.isEventLogAck(m.Data)) && b.broker.access.isEnforced()
+	return (isStatus || isAPIResponse(m.Data) || b.isEventLogAck(m.Data)) && b.access.isEnforced()
 }
 
 func isAPIResponse(data []byte) bool {

@@ -63,7 +63,7 @@ func (s *streamSpace) fullNodes() int {
 }
 
 // limitStore makes the limit of a started server follow the disk account.
-func (d *Door) limitStore(srv *server.Server, clustered bool) error {
+func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 	used, limit := jetStreamCounter(srv, "storeUsed"), jetStreamCounter(srv, "storeMax")
 	if used == nil || limit == nil {
 		return errs.New(errs.Internal,
@@ -74,13 +74,13 @@ func (d *Door) limitStore(srv *server.Server, clustered bool) error {
 		class = disk.Accepted
 	}
 
-	d.deps.Disk.Follow(func(available func(disk.Class) int64) {
+	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes, allowed := atomic.LoadInt64(used), int64(-1)
 		if free := available(class); free >= minFreeBytes {
-			allowed = min(d.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
+			allowed = min(s.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
 		}
 		atomic.StoreInt64(limit, allowed)
-		d.space.used.Store(bytes)
+		s.space.used.Store(bytes)
 	})
 	return nil
 }
@@ -105,15 +105,15 @@ func jetStreamCounter(srv *server.Server, name string) *int64 {
 
 // followDisk periodically measures the disk, which updates the server's limit, and sets the limit of the
 // NATS account.
-func (d *Door) followDisk() {
+func (s *supervisor) followDisk() {
 	var used int64
 	var changed time.Time
-	for interval := lowSpacePoll; sleep.On(d.ctx, d.deps.Clock, interval); {
-		d.deps.Disk.Reclaim()
-		available := d.deps.Disk.Room(disk.Durable)
-		d.setFull(available < minFreeBytes)
+	for interval := lowSpacePoll; sleep.On(s.ctx, s.deps.Clock, interval); {
+		s.deps.Disk.Reclaim()
+		available := s.deps.Disk.Room(disk.Durable)
+		s.setFull(available < minFreeBytes)
 
-		if current := d.space.used.Load(); current != used {
+		if current := s.space.used.Load(); current != used {
 			used, changed = current, time.Now()
 		}
 		if available < lowSpaceBytes && time.Since(changed) < time.Second {
@@ -125,19 +125,19 @@ func (d *Door) followDisk() {
 }
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
-func (d *Door) setFull(full bool) {
-	b := d.currentBridge()
+func (s *supervisor) setFull(full bool) {
+	b := s.currentBridge()
 	if b == nil || b.systemConn == nil || !b.server.JetStreamIsClustered() {
-		d.space.rejecting.Store(full)
+		s.space.rejecting.Store(full)
 		return
 	}
 
 	if full {
-		_ = b.systemConn.Publish(fullSubject, []byte(d.deps.NodeID)) // fails only if the connection is closed
+		_ = b.systemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
-	nodes := d.space.fullNodes()
-	full = full || nodes > 0 && 2*nodes >= d.replicas()
-	if wasFull := d.space.rejecting.Swap(full); !full && !wasFull {
+	nodes := s.space.fullNodes()
+	full = full || nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster)
+	if wasFull := s.space.rejecting.Swap(full); !full && !wasFull {
 		return
 	}
 

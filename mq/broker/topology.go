@@ -19,40 +19,40 @@ import (
 
 // followTopology updates the bridge's subscriptions and the clients' permissions when topics, queues or
 // groups change. It scans all of them only at the start and after it has missed events.
-func (d *Door) followTopology() {
-	changes := watch.Follow(d.deps.Events, watch.Filter{Topic: mq.TopicTopology}, 0)
+func (k *bridgeKeeper) followTopology() {
+	changes := watch.Follow(k.events, watch.Filter{Topic: mq.TopicTopology}, 0)
 	defer changes.Close()
 
-	d.syncAll()
+	k.syncAll()
 	for {
-		events, missed, err := changes.Next(d.ctx)
+		events, missed, err := changes.Next(k.ctx)
 		switch {
 		case err != nil:
 			return
 		case missed:
-			d.syncAll()
+			k.syncAll()
 		default:
-			d.syncChanged(events)
+			k.syncChanged(events)
 		}
 	}
 }
 
-func (d *Door) syncAll() {
-	d.reauthorizeAll()
-	if b := d.currentBridge(); b != nil {
+func (k *bridgeKeeper) syncAll() {
+	k.access.reauthorizeAll()
+	if b := k.currentBridge(); b != nil {
 		b.syncAllTopics()
-		d.deps.Service.RenewListening(false /* resubscribe */)
+		k.service.RenewListening(false /* resubscribe */)
 	}
 }
 
-func (d *Door) syncChanged(events []watch.Event) {
+func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
-		d.reauthorizeAffected(topics, queues)
+		k.access.reauthorizeAffected(topics, queues)
 	}
-	if b := d.currentBridge(); b != nil {
+	if b := k.currentBridge(); b != nil {
 		topics, queues := namesIn(events)
 		b.syncTopics(topics...)
-		d.deps.Service.RenewListeningOf(queues)
+		k.service.RenewListeningOf(queues)
 	}
 }
 
@@ -81,9 +81,9 @@ func namesIn(events []watch.Event) (topics, queues []string) {
 }
 
 // reauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
-func (d *Door) reauthorizeAffected(topics, queues []string) {
+func (a *accessControl) reauthorizeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
-	d.reauthorize(func(client *clientState) bool {
+	a.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
 		case g == nil || g.publish == nil:
 			return false // no subjects are listed
@@ -93,7 +93,7 @@ func (d *Door) reauthorizeAffected(topics, queues []string) {
 
 		key := client.identity()
 		if _, cached := hasAccess[key]; !cached {
-			hasAccess[key] = d.access.mayUseAny(d.ctx, client.principal, topics, queues)
+			hasAccess[key] = a.mayUseAny(a.ctx, client.principal, topics, queues)
 		}
 		return hasAccess[key]
 	})
@@ -162,7 +162,7 @@ func (b *bridge) syncTopic(name string) {
 			continue
 		}
 		if err := b.listen(subject); err != nil {
-			b.broker.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects",
+			b.log.Warn("nats: failed to subscribe for a topic; it receives no NATS messages until the listener reconnects",
 				"topic", name, "error", err)
 		}
 	}
@@ -184,7 +184,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]inbound) {
 		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.broker.external != nil:
+	case topic.Log && b.logs.external != nil:
 		return b.forwardToExternal
 	case topic.Log || topic.Level == table.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself
@@ -222,7 +222,7 @@ func (b *bridge) awaitTopic(ctx context.Context, name string) {
 
 	topic, exists := b.streams.Topology().GetTopic(name)
 	leader, _ := b.streams.Leader()
-	if exists && leader != "" && leader != b.broker.deps.NodeID {
+	if exists && leader != "" && leader != b.nodeID {
 		_ = b.requestFollow(ctx, leader, followRequest{name, topic.Revision})
 	}
 }

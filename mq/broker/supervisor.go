@@ -1,0 +1,128 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"nekoq/services/errs"
+)
+
+// supervisor owns the embedded server and its streams. It starts and stops the server (server.go), keeps
+// its routes and peers in line with the cluster (cluster.go, peers.go), moves streams into the cluster
+// (move.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
+type supervisor struct {
+	*running
+	deps Deps
+	cfg  Config
+	log  *slog.Logger
+
+	listener      *listener
+	access        *accessControl
+	bridges       *bridgeKeeper
+	slowConsumers prometheus.Counter
+
+	routes      routeProxy
+	reservedFDs int
+	maxConns    int // the configured limit, capped by the available file descriptors
+
+	mesh   atomic.Pointer[meshTarget] // nil outside a cluster
+	health streamHealth
+	space  streamSpace
+	failed chan error
+
+	ctx context.Context // canceled when the broker drains
+	wg  sync.WaitGroup
+}
+
+func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access *accessControl, bridges *bridgeKeeper) *supervisor {
+	return &supervisor{
+		running: l.running, deps: d, cfg: cfg, log: d.Logger,
+		listener: l, access: access, bridges: bridges, slowConsumers: l.metrics.slowConsumers,
+		routes: routeProxy{cluster: d.Cluster, log: d.Logger, server: &l.started},
+		failed: make(chan error, 1), ctx: ctx,
+	}
+}
+
+func (s *supervisor) inCluster() bool { return s.deps.Cluster != nil && !s.deps.InProcess }
+
+// start starts a standalone server. In a cluster it only chooses the route port, and supervise starts the
+// server once the other nodes' route addresses are known.
+func (s *supervisor) start() error {
+	s.reserveFDs()
+	if s.inCluster() {
+		return s.chooseRoutesPort()
+	}
+
+	if err := s.startServer(nil); err != nil && !s.retryIfDiskFull(err) {
+		return err
+	}
+	return nil
+}
+
+// supervise starts the background work, which lasts until the broker drains.
+func (s *supervisor) supervise() {
+	if s.inCluster() {
+		s.wg.Go(s.followCluster)
+	} else {
+		s.wg.Go(s.superviseStandalone)
+	}
+	s.wg.Go(s.followDisk)
+}
+
+// stop waits for the background work, and stops the server. The broker must have drained.
+func (s *supervisor) stop() {
+	s.wg.Wait()
+	s.listener.mqtt.close()
+	s.stopServer()
+	s.routes.close()
+	s.listener.web.close()
+	s.deps.Door.Return(s.reservedFDs)
+}
+
+// reserveFDs reserves file descriptors for clients and for unauthenticated connections on the route port,
+// and sets maxConns. The route port has two handshake pools, one for members and one for other addresses.
+func (s *supervisor) reserveFDs() {
+	clients := s.cfg.MaxConnections
+	if s.inCluster() {
+		s.reservedFDs = s.deps.Door.Reserve(clients + maxPoolSlots*fdsPerSlotPair)
+		s.maxConns = min(clients, max(s.reservedFDs-s.routes.initPools(s.reservedFDs, clients), s.reservedFDs/2))
+	} else {
+		s.reservedFDs = s.deps.Door.Reserve(clients)
+		s.maxConns = s.reservedFDs
+	}
+
+	if s.maxConns < clients {
+		s.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", s.maxConns,
+			"mq.nats.max_connections", clients,
+			"help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
+	}
+}
+
+// ready implements Door.Ready.
+func (s *supervisor) ready() error {
+	b := s.currentBridge()
+	switch {
+	case s.health.disabled.Load():
+		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
+	case b == nil:
+		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
+	case !b.isConnected() || !b.caughtUp.Load():
+		return errs.New(errs.Unavailable, "the NATS listener is not connected to the topics yet")
+	}
+
+	if m := s.mesh.Load(); m != nil {
+		return m.check(b.server, s.deps.Clock.Now())
+	}
+	return nil
+}
+
+func (s *supervisor) fail(err error) {
+	select {
+	case s.failed <- err:
+	default:
+	}
+}

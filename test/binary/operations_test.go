@@ -26,20 +26,26 @@ func TestEveryOperationInAMixedCluster(t *testing.T) {
 	t.Parallel()
 	operations := declaredOperations(t)
 	slices.SortFunc(operations, func(a, b *operation.Operation) int { return strings.Compare(a.Name, b.Name) })
-	for version, commit := range map[int]string{1: release.Version1Commit, 2: release.Commit} {
-		for leader, index := range map[string]int{"new": 0, "old": 1} {
-			t.Run("version "+strconv.Itoa(version)+", "+leader+" leader", func(t *testing.T) {
-				t.Parallel()
-				m := startMixed(t, commit, index, operations)
-				for _, o := range operations {
-					m.send(o)
-				}
 
-				m.requireEqualHashes()
-				require.Equal(t, strconv.Itoa(version), m.clusterVersion())
-				t.Logf("%d operations, %d writes", len(operations), m.x.sent)
-			})
-		}
+	// Each cluster takes long, so only the last release gets both kinds of leader.
+	for _, mix := range []struct{ commit, leader string }{
+		{release.Version1Commit, "new"},
+		{release.Version2Commit, "old"},
+		{release.Commit, "new"},
+		{release.Commit, "old"},
+	} {
+		version := strconv.Itoa(clusterVersionOf[mix.commit])
+		t.Run("version "+version+", "+mix.leader+" leader", func(t *testing.T) {
+			t.Parallel()
+			m := startMixed(t, mix.commit, map[string]int{"new": 0, "old": 1}[mix.leader], operations)
+			for _, o := range operations {
+				m.send(o)
+			}
+
+			m.requireEqualHashes()
+			require.Equal(t, version, m.clusterVersion())
+			t.Logf("%d operations, %d writes", len(operations), m.x.sent)
+		})
 	}
 }
 

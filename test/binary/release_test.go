@@ -67,6 +67,22 @@ func TestClusterOfTheRelease(t *testing.T) {
 	c.requireEqualHashes()
 }
 
+func TestLocalSwitchOfVersion2(t *testing.T) {
+	t.Parallel()
+	c, s := startRelease(t, release.Version2Commit, 0)
+	n := c.nodes[0]
+	f := startFleet(c, s)
+	s.fill(t, n)
+	f.requireWork(n, "released")
+	s.restoreBackup(t, n)
+
+	s.upgradeNode(c, n)
+	c.awaitClusterVersion(state.MaxClusterVersion)
+	f.requireWork(n, "upgraded")
+	s.use(t, n)
+	s.run(t, n, "owner.txt")
+}
+
 func TestLocalSwitchOfVersion1(t *testing.T) {
 	t.Parallel()
 	c, s := startRelease(t, release.Version1Commit, 0)
@@ -139,13 +155,18 @@ func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
 	return c, s
 }
 
-var clusterVersionOf = map[string]int{release.Version1Commit: 1, release.Commit: 2}
+var clusterVersionOf = map[string]int{release.Version1Commit: 1, release.Version2Commit: 2, release.Commit: 3}
 
 func (s *scripts) settings() []string {
 	if s.version == 1 {
 		return process.StableLeader()
 	}
-	return process.StableLeader("alerts.interval=200ms", "naming.ready_after=1s", "pipelines.runtime_dir="+s.files)
+
+	settings := process.StableLeader("alerts.interval=200ms", "naming.ready_after=1s", "pipelines.runtime_dir="+s.files)
+	if s.version >= 3 {
+		settings = append(settings, process.WithAMQP)
+	}
+	return settings
 }
 
 // fill stores every kind of data that the release has.
@@ -153,6 +174,9 @@ func (s *scripts) fill(t *testing.T, n *process.Nekoq) {
 	s.run(t, n, "fill.txt")
 	if s.version >= 2 {
 		fillStreams(t, n)
+	}
+	if s.version >= 3 {
+		fillAMQP(t, n)
 	}
 	s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
 }
@@ -162,6 +186,9 @@ func (s *scripts) use(t *testing.T, n *process.Nekoq) {
 	s.run(t, n, "use.txt")
 	if s.version >= 2 {
 		useStreams(t, n)
+	}
+	if s.version >= 3 {
+		useAMQP(t, n)
 	}
 }
 

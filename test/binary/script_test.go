@@ -32,6 +32,7 @@ import (
 //	as TOKEN         the token to send
 //	header NAME TEXT a header to send
 //	unless restored  the step needs an agent, or data that backups lack
+//	since VERSION    releases of an earlier cluster version leave the step out
 //	ignore FIELDS    fields of the response that may differ after an upgrade
 type step struct {
 	request string
@@ -45,7 +46,7 @@ func readScript(t *testing.T, path string) (steps []step) {
 		case text == "" || text[0] == '#':
 		case line[0] == '\t':
 			option, value, _ := strings.Cut(text, " ")
-			require.Contains(t, []string{"want", "not", "save", "as", "header", "unless", "ignore"}, option)
+			require.Contains(t, []string{"want", "not", "save", "as", "header", "unless", "since", "ignore"}, option)
 			last := steps[len(steps)-1]
 			last.options[option] = append(last.options[option], value)
 		default:
@@ -74,7 +75,9 @@ func (s *scripts) steps(t *testing.T, name string) (steps []step) {
 	for _, path := range paths {
 		steps = append(steps, readScript(t, path)...)
 	}
-	return steps
+	return slices.DeleteFunc(steps, func(step step) bool {
+		return slices.ContainsFunc(step.options["since"], func(version string) bool { return version > strconv.Itoa(s.version) })
+	})
 }
 
 // response is the result of a step.

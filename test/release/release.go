@@ -18,7 +18,10 @@ import (
 
 const (
 	// Commit is the last release.
-	Commit = "51e4335d5073a5f215da3d515418634c9c77a963"
+	Commit = "b4c2d681af2a7d3cf94cdbbfdeeda07d9dd4c374"
+
+	// Version2Commit is the release whose clusters run at cluster version 2.
+	Version2Commit = "51e4335d5073a5f215da3d515418634c9c77a963"
 
 	// Version1Commit is the release whose clusters run at cluster version 1.
 	Version1Commit = "8969f98333c74453cd095749125a78e862ef23db"

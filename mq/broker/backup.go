@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 )
@@ -28,8 +28,8 @@ type streamBackup struct {
 	logs *eventLogs
 }
 
-func snapshotOf(conn *nats.Conn, stream string) jscopy.Snapshot {
-	return jscopy.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}
+func snapshotOf(conn *nats.Conn, stream string) natsserver.Snapshot {
+	return natsserver.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}
 }
 
 // listTimeout limits the requests for stream names and sizes, which get no response during an election.
@@ -146,8 +146,9 @@ const FolderName = "nats"
 
 // HasStreams reports whether a data directory holds any JetStream stream.
 func HasStreams(dataDir string) bool {
-	found, _ := fs.Glob(os.DirFS(dataDir), FolderName+"/*/jetstream/*/streams/*") // only a bad pattern fails
-	return len(found) > 0
+	return slices.ContainsFunc([]string{standaloneDir, clusterDir}, func(store string) bool {
+		return len(natsserver.StreamDirs(filepath.Join(dataDir, FolderName, store))) > 0
+	})
 }
 
 // Folder provides offline access to the streams in the data directory of a stopped node.
@@ -192,7 +193,7 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
 	}
 	req.Config.Replicas, req.Config.Placement = 1, nil
-	writeChunk, err := jscopy.Over(f.conn).BeginRestore(ctx, &req)
+	writeChunk, err := natsserver.Over(f.conn).BeginRestore(ctx, &req)
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
 	}
@@ -231,7 +232,7 @@ func (f *Folder) SaveStream(ctx context.Context, name string, content io.Writer)
 
 // StreamFiles returns the storage files of a stream. They are complete after Close.
 func (f *Folder) StreamFiles(name string) fs.FS {
-	return os.DirFS(filepath.Join(f.dir, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams", name))
+	return os.DirFS(natsserver.StreamDir(f.dir, name))
 }
 
 // Close flushes the streams to disk and stops the temporary server.

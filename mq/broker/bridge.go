@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/semaphore"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
@@ -29,9 +30,9 @@ type bridge struct {
 	server       *server.Server
 	conn         *nats.Conn
 	js           jetstream.JetStream
-	leaf         *leaf      // nil with Deps.InProcess
-	acks         *batcher   // nil with Deps.InProcess
-	systemConn   *nats.Conn // in the system account; nil with Deps.InProcess
+	leaf         *natsserver.Leaf // nil with Deps.InProcess
+	acks         *batcher         // nil with Deps.InProcess
+	systemConn   *nats.Conn       // in the system account; nil with Deps.InProcess
 	api          *jsapi.API
 	streams      *streams.Store
 	dropWarnings logLimit
@@ -75,7 +76,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 		pulls:      map[consumerID]pullQueues{},
 	}
 	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
-	b.subscriptions = *privateField[*server.Sublist](srv.GlobalAccount(), "sl")
+	b.subscriptions = natsserver.SubscriptionsOf(srv)
 	b.queued = semaphore.NewWeighted(b.maxQueued)
 	b.api, b.streams = b.newAPI(), b.service.Streams()
 	b.isLeader, _ = b.service.Leads()
@@ -104,19 +105,12 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 // subscribe opens the leaf and system connections, unless the broker is in-process, and creates all subscriptions.
 func (b *bridge) subscribe() error {
 	if !b.inProcess {
-		// The server's leaf node port is on the loopback interface, and only this process uses it.
-		state, err := b.server.Varz(nil)
+		b.acks = newBatcher(b, b.settle)
+		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.access.secret, "nekoq-"+b.nodeID, b.receiveFromLeaf, b.onDisconnect)
 		if err != nil {
 			return err
 		}
-
-		addr := "127.0.0.1:" + itoa(state.LeafNode.Port)
-		b.acks = newBatcher(b, b.settle)
-		if b.leaf, err = dialLeaf(addr, internalUser, b.access.secret, "nekoq-"+b.nodeID, func(m *nats.Msg, headerBytes int) {
-			b.receive(m, headerBytes, false /* wait */)
-		}, b.onDisconnect); err != nil {
-			return err
-		}
+		b.leaf = leaf
 
 		if err := b.serveCalls(); err != nil {
 			return err
@@ -148,7 +142,7 @@ func (b *bridge) flush() {
 	b.resubscribeMu.Lock()
 	defer b.resubscribeMu.Unlock()
 	if b.leaf != nil && !b.isLeader {
-		_ = b.leaf.flush()
+		_ = b.leaf.Flush()
 	} else {
 		_ = b.conn.Flush()
 	}
@@ -202,7 +196,7 @@ func (b *bridge) start(f func()) {
 
 // isConnected reports whether all of the bridge's connections are open.
 func (b *bridge) isConnected() bool {
-	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.closed.Load() && !b.systemConn.IsClosed())
+	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.IsClosed() && !b.systemConn.IsClosed())
 }
 
 // close closes the connections and waits for the bridge's goroutines.
@@ -218,7 +212,7 @@ func (b *bridge) close() {
 	}
 	b.wg.Wait()
 	if b.leaf != nil {
-		b.leaf.close()
+		b.leaf.Close()
 	}
 }
 

@@ -7,12 +7,14 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/natsserver"
 )
 
 // localClient is a NATS client of this node, to whose inboxes the bridge can write. A nil localClient
 // stands for an unknown sender, and has no inboxes.
 type localClient struct {
-	serverClient
+	natsserver.Client
 	addr             string
 	verbose, headers bool // options of CONNECT
 
@@ -23,7 +25,7 @@ type localClient struct {
 
 func newLocalClient(conn server.ClientAuthentication, addr string) *localClient {
 	options := conn.GetOpts()
-	c := &localClient{serverClient: newServerClient(conn), addr: addr, verbose: options.Verbose, headers: options.Headers}
+	c := &localClient{Client: natsserver.ClientOf(conn), addr: addr, verbose: options.Verbose, headers: options.Headers}
 	if c.headers { // otherwise the server must remove them from deliveries
 		c.sids, c.keyOfSID = map[string]string{}, map[string]string{}
 	}
@@ -63,7 +65,7 @@ func (c *localClient) forgetInboxes() {
 
 // sidOf returns the ID of the subscription that receives an inbox, or "". The caller holds inboxMu.
 func (c *localClient) sidOf(inbox string) string {
-	if c.isClosed() {
+	if c.IsClosed() {
 		return "" // the client may have reconnected with the same inbox
 	}
 	return cmp.Or(c.sids[inbox], c.sids[inbox[:strings.LastIndexByte(inbox, '.')+1]])
@@ -80,7 +82,7 @@ func (c *localClient) subscribes(inbox string) bool {
 }
 
 // send writes messages to an inbox of the client. It returns false if the server must deliver them.
-func (c *localClient) send(inbox string, deliveries ...delivery) bool {
+func (c *localClient) send(inbox string, deliveries ...natsserver.Delivery) bool {
 	if c == nil {
 		return false
 	}
@@ -97,28 +99,28 @@ func (c *localClient) send(inbox string, deliveries ...delivery) bool {
 	defer outputBuffers.Put(buffer)
 	*buffer = (*buffer)[:0]
 	for i := range deliveries {
-		*buffer = deliveries[i].appendTo(*buffer, inbox, sid)
+		*buffer = appendDelivery(*buffer, &deliveries[i], inbox, sid)
 	}
-	c.write(*buffer, len(deliveries))
+	c.Write(*buffer, len(deliveries))
 	return true
 }
 
 var outputBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// appendTo appends the delivery as an MSG or HMSG operation of the client protocol.
-func (d *delivery) appendTo(b []byte, inbox, sid string) []byte {
-	if d.headers != nil {
+// appendDelivery appends a delivery as an MSG or HMSG operation of the client protocol.
+func appendDelivery(b []byte, d *natsserver.Delivery, inbox, sid string) []byte {
+	if d.Headers != nil {
 		b = append(b, 'H')
 	}
-	for _, field := range [...]string{"MSG", cmp.Or(d.subject, inbox), sid, d.ack} {
+	for _, field := range [...]string{"MSG", cmp.Or(d.Subject, inbox), sid, d.Ack} {
 		if field != "" {
 			b = append(append(b, field...), ' ')
 		}
 	}
-	if d.headers != nil {
-		b = append(strconv.AppendInt(b, int64(len(d.headers)), 10), ' ')
+	if d.Headers != nil {
+		b = append(strconv.AppendInt(b, int64(len(d.Headers)), 10), ' ')
 	}
-	b = append(strconv.AppendInt(b, int64(len(d.headers)+len(d.data)), 10), "\r\n"...)
+	b = append(strconv.AppendInt(b, int64(len(d.Headers)+len(d.Data)), 10), "\r\n"...)
 
-	return append(append(append(b, d.headers...), d.data...), "\r\n"...)
+	return append(append(append(b, d.Headers...), d.Data...), "\r\n"...)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
@@ -139,8 +139,7 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 // wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream
 // state already lists the other members, some of which may be down now.
 func (s *supervisor) wasClustered() bool {
-	_, err := os.Stat(filepath.Join(s.deps.Folder, clusterDir, "jetstream"))
-	return err == nil
+	return natsserver.HasStore(filepath.Join(s.deps.Folder, clusterDir))
 }
 
 // findRoutes returns the members' known route addresses and the number of unknown ones. It caches

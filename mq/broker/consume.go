@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
@@ -134,7 +135,7 @@ func (p *pull) nextWait() time.Duration {
 // hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
 func (b *bridge) hasSubscriber(p *pull) bool {
 	// A client that loses a permission is disconnected, and could come back with the same inbox.
-	if p.from != nil && p.from.isClosed() && b.access.isEnforced() {
+	if p.from != nil && p.from.IsClosed() && b.access.isEnforced() {
 		return false
 	}
 	return p.from.subscribes(p.inbox) || b.subscriptions.HasInterest(p.inbox)
@@ -183,19 +184,19 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 		}
 	}
 
-	out := make([]delivery, 0, len(messages))
+	out := make([]natsserver.Delivery, 0, len(messages))
 	for i, limitsBytes := 0, p.MaxBytes > 0; i < len(messages); i++ {
 		m := &messages[i]
 		if m.Attempt == 1 {
 			pending--
 		}
-		d := delivery{subject: streams.Subject(m), data: m.Bytes(), ack: ackSubject(p, m, sequences[i], pending)}
+		d := natsserver.Delivery{Subject: streams.Subject(m), Data: m.Bytes(), Ack: ackSubject(p, m, sequences[i], pending)}
 		if c.Config.HeadersOnly {
-			m.Headers, d.data = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.data))}), nil
+			m.Headers, d.Data = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.Data))}), nil
 		}
-		d.headers = encodeHeaders(m)
+		d.Headers = encodeHeaders(m)
 
-		if size := len(d.subject) + len(d.ack) + len(d.headers) + len(d.data); limitsBytes && size > p.MaxBytes {
+		if size := len(d.Subject) + len(d.Ack) + len(d.Headers) + len(d.Data); limitsBytes && size > p.MaxBytes {
 			b.requeue(c.Queue, messages[i:])
 			break
 		} else if limitsBytes {
@@ -211,11 +212,11 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 
 // sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
 // does not make it a slow consumer.
-func (b *bridge) sendPaced(p *pull, deliveries []delivery) {
+func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) {
 	for len(deliveries) > 0 {
 		n := 0
 		for size := 0; n < len(deliveries) && size < maxUnreadBytes; n++ {
-			size += len(deliveries[n].headers) + len(deliveries[n].data)
+			size += len(deliveries[n].Headers) + len(deliveries[n].Data)
 		}
 
 		b.awaitReader(p)
@@ -231,7 +232,7 @@ const maxUnreadBytes = 256 << 10
 // one that stops reading.
 func (b *bridge) awaitReader(p *pull) {
 	delay := backoff.Backoff{Min: 200 * time.Microsecond, Max: 50 * time.Millisecond}
-	for p.from.subscribes(p.inbox) && p.from.pendingBytes() > maxUnreadBytes {
+	for p.from.subscribes(p.inbox) && p.from.PendingBytes() > maxUnreadBytes {
 		if !sleep.For(b.ctx, delay.Next()) {
 			return
 		}
@@ -248,17 +249,15 @@ func (b *bridge) endPull(p *pull, status string) {
 }
 
 func (b *bridge) sendStatus(requester *localClient, inbox, status string) {
-	b.send(requester, inbox, delivery{headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
+	b.send(requester, inbox, natsserver.Delivery{Headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
 }
 
 // send writes messages to the requester if the inbox is its own, and passes them to the server otherwise.
-func (b *bridge) send(requester *localClient, inbox string, deliveries ...delivery) {
+func (b *bridge) send(requester *localClient, inbox string, deliveries ...natsserver.Delivery) {
 	if requester.send(inbox, deliveries...) {
 		return
 	}
-	if err := b.leaf.send(inbox, deliveries...); err != nil {
-		b.leaf.close() // the keeper reconnects, and the messages are redelivered after ack_wait
-	}
+	_ = b.leaf.Send(inbox, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
 }
 
 // statusOf converts an error into the final status of a pull.

@@ -159,11 +159,10 @@ func (d *Door) ReplaceBridge(t testing.TB) {
 	})
 }
 
-// FailDelivery makes a write to the server fail. isReplaced reports whether there is a new bridge since.
+// FailDelivery closes the leaf connection, as a failed write does. isReplaced reports whether there is a new bridge since.
 func (d *Door) FailDelivery() (isReplaced func() bool) {
 	b := d.currentBridge()
-	_ = b.leaf.conn.SetWriteDeadline(time.Unix(1, 0))
-	b.sendStatus(nil, "_INBOX.gone", statusHeartbeat)
+	b.leaf.Close()
 	return func() bool { return d.currentBridge() != b }
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/memory"
 )
 
@@ -54,12 +55,8 @@ const (
 	passing // after a line that the filter cannot parse, while authentication is off
 )
 
-// A queue group, a reply prefix and an operation that nats-server rejects regardless of permissions.
-const (
-	rejectedGroup       = "_sys_"
-	rejectedReplyPrefix = "_R_."
-	rejectedOperation   = "?\r\n"
-)
+// rejectedOperation makes the server close the connection with an error.
+const rejectedOperation = "?\r\n"
 
 // maxLineBytes is above the server's limit for a protocol line, so that the server reports the error.
 const maxLineBytes = 8 << 10
@@ -336,7 +333,7 @@ func (f *filter) rejectReply(line, subject, reply, headerField []byte, size int)
 		operation = "HPUB"
 	}
 	f.payloadLeft = size + len("\r\n")
-	return f.replace(len(line), "%s %s %s%s %s %d\r\n", operation, subject, rejectedReplyPrefix, reply, headerField, size)
+	return f.replace(len(line), "%s %s %s%s %s %d\r\n", operation, subject, natsserver.RejectedReplyPrefix, reply, headerField, size)
 }
 
 // maySendTo reports whether the client may direct responses or deliveries to a subject.
@@ -383,7 +380,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	}
 
 	if !allowed {
-		return f.replace(len(line), "SUB %s %s %s\r\n", subject, rejectedGroup, sid)
+		return f.replace(len(line), "SUB %s %s %s\r\n", subject, natsserver.RejectedGroup, sid)
 	}
 	if len(args) == 2 { // the server chooses among the members of a group
 		f.handoff.client.subscribe(subject, sid)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"nekoq/internal/natsserver"
 )
 
 // handoff passes one connection's publishes to topics, pulls and acknowledgements straight to this node's
@@ -52,21 +54,21 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 // take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
 func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool {
-	if !server.IsValidPublishSubject(subject) || !h.client.mayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
+	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
 		return false
 	}
 
 	b := h.lockBridge()
 	defer b.drainMu.RUnlock()
-	if b.draining || isReservedReply(reply) ||
-		topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || hasOtherSubscribers(b.subscriptions, subject)) {
+	if b.draining || natsserver.IsReservedReply(reply) ||
+		topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, bridgeGroup)) {
 		h.route(topic)
 		return false
 	}
 
-	h.client.countInbound()
+	h.client.CountInbound()
 	if h.client.verbose {
-		h.client.write([]byte("+OK\r\n"), 0)
+		h.client.Write([]byte("+OK\r\n"), 0)
 	}
 
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
@@ -116,11 +118,6 @@ func (h *handoff) end() {
 	if h.bridge != nil {
 		h.bridge.flushBatchers()
 	}
-}
-
-// isReservedReply reports whether the server may reject a reply subject.
-func isReservedReply(reply string) bool {
-	return strings.HasPrefix(reply, "$") || strings.HasPrefix(reply, rejectedReplyPrefix) || strings.HasPrefix(reply, "_GR_.")
 }
 
 // permissionSubject returns a subject that needs the same permission. All acknowledgements of a consumer

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
@@ -209,7 +210,7 @@ func (b *bridge) respond(m inbound, ack pubAck) {
 
 // reply sends data to the reply subject of m.
 func (b *bridge) reply(m inbound, data []byte) {
-	if m.from.send(m.Reply, delivery{data: data}) {
+	if m.from.send(m.Reply, natsserver.Delivery{Data: data}) {
 		return
 	}
 	if err := b.conn.Publish(m.Reply, data); err != nil && b.ctx.Err() == nil {

@@ -27,7 +27,7 @@ const nextPrefix = apiPrefix + "CONSUMER.MSG.NEXT."
 func (b *bridge) listen(subject string) (err error) {
 	if b.leaf != nil && !b.isLeader {
 		b.subjects[subject] = nil
-		return b.leaf.subscribe(subject, bridgeGroup)
+		return b.leaf.Subscribe(subject, bridgeGroup)
 	}
 	b.subjects[subject], err = b.conn.QueueSubscribe(subject, bridgeGroup, func(m *nats.Msg) {
 		b.receive(m, headerBytesOf(m), true /* wait */)
@@ -43,7 +43,7 @@ func (b *bridge) unlisten(subject string, sub *nats.Subscription) {
 	if sub != nil {
 		_ = sub.Drain() // fails only if the connection is closed
 	} else if b.leaf != nil {
-		_ = b.leaf.unsubscribe(subject, bridgeGroup)
+		_ = b.leaf.Unsubscribe(subject, bridgeGroup)
 	}
 }
 
@@ -74,7 +74,7 @@ func (b *bridge) setLeading(isLeader bool) {
 	b.mu.Unlock()
 
 	// Flush without b.mu: both connections may be delivering messages, which needs that lock.
-	if err = errors.Join(err, b.conn.Flush(), b.leaf.flush()); err != nil {
+	if err = errors.Join(err, b.conn.Flush(), b.leaf.Flush()); err != nil {
 		if b.ctx.Err() == nil {
 			b.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
 		}
@@ -87,7 +87,7 @@ func (b *bridge) setLeading(isLeader bool) {
 
 	// Until the server has processed the unsubscribes, messages can arrive on both connections, out of
 	// order. A failed flush loses no message.
-	_, _ = b.conn.Flush(), b.leaf.flush()
+	_, _ = b.conn.Flush(), b.leaf.Flush()
 }
 
 // followLeader notifies the bridge whenever this node gains or loses leadership.
@@ -122,6 +122,14 @@ func (m inbound) size() int {
 // receive dispatches a message of the bridge's subscriptions.
 func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytes}, wait)
+}
+
+// receiveFromLeaf is receive for the leaf connection, which must not block.
+func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
+	if len(headers) > 0 {
+		m.Header, _ = nats.DecodeHeadersMsg(headers) // like nats.Conn, drop a client's malformed headers
+	}
+	b.receive(m, len(headers), false /* wait */)
 }
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 )
@@ -53,22 +54,12 @@ func newListener(ctx context.Context, d Deps, addr string, r *running, m *metric
 }
 
 // listenForClients opens the NATS port and hands it to a server that has not started yet.
-//
-// The server accepts on its private field "listener" if that is set, but has no option to set it. A proxy
-// would avoid the private field, but add four goroutine switches to every request and its reply. If a new
-// version drops the field, the start fails.
 func (l *listener) listenForClients(srv *server.Server) error {
-	field := privateField[net.Listener](srv, "listener")
-	if field == nil {
-		return errServerVersion
-	}
-
 	port, err := l.limits.ListenToForward("mq.nats.listen", l.addr, 0)
 	if err != nil {
 		return err
 	}
-	*field = &clientListener{Listener: port, owner: l}
-	return nil
+	return natsserver.SetListener(srv, &clientListener{Listener: port, owner: l})
 }
 
 // clientListener puts a filter between each NATS client and the server. The filter needs plaintext,

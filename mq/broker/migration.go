@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/services/disk"
@@ -69,7 +69,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 	}
 	defer conn.Close()
 
-	response, err := jscopy.Over(conn)(ctx, subject, body)
+	response, err := natsserver.Over(conn)(ctx, subject, body)
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "no response from JetStream to %q: %v", subject, err).Wrap(err)
 	}

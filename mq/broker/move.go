@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,12 +11,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
@@ -67,7 +65,7 @@ func isAnnounced(srv *server.Server, subject string) bool {
 // if all were moved.
 func (s *supervisor) moveStreams() {
 	dir := filepath.Join(s.deps.Folder, standaloneDir)
-	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
+	if !natsserver.HasStore(dir) {
 		return
 	}
 
@@ -249,7 +247,7 @@ func (s *supervisor) copyStream(from, to *nats.Conn, name, id string) error {
 		req.Config.Replicas = replicasFor(s.deps.Cluster)
 		req.Config.Metadata = map[string]string{movedFromKey: id}
 		maps.Copy(req.Config.Metadata, metadata)
-		writeChunk, err = jscopy.Over(to).BeginRestore(ctx, req)
+		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, req)
 		return err
 	}
 
@@ -261,32 +259,5 @@ func (s *supervisor) copyStream(from, to *nats.Conn, name, id string) error {
 			return err
 		}))
 	})
-	return splitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) })
-}
-
-// moveChunkBytes is the uncompressed size of a restore's chunks. The server syncs each message, and abandons
-// a restore if one chunk takes 5 s. A chunk of the snapshot itself can hold many thousands of messages.
-const moveChunkBytes = 8 << 10
-
-// splitSnapshot compresses a snapshot again in small chunks, and ends with an empty one.
-func splitSnapshot(content io.Reader, writeChunk func([]byte) error) error {
-	var chunk bytes.Buffer
-	r, w := s2.NewReader(content), s2.NewWriter(&chunk, s2.WriterConcurrency(1))
-	for plain := make([]byte, moveChunkBytes); ; chunk.Reset() {
-		n, err := r.Read(plain)
-		if err == io.EOF {
-			return writeChunk(nil)
-		}
-		if err != nil {
-			return err
-		}
-
-		_, err = w.Write(plain[:n])
-		if err := cmp.Or(err, w.Flush()); err != nil {
-			return err
-		}
-		if err := writeChunk(chunk.Bytes()); err != nil {
-			return err
-		}
-	}
+	return natsserver.SplitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) })
 }

@@ -2,10 +2,10 @@ package broker
 
 import (
 	"crypto/tls"
-	"fmt"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/natsserver"
 )
 
 // origin describes the connection on which a client logs in.
@@ -33,19 +33,17 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 		return origin{addr: remote.String(), tls: tlsStateOf(addr.tls), filter: addr.filter, mqtt: addr.mqtt}
 	}
 
-	// Only the client's log label reveals its protocol: "wid" is WebSocket, and "mid_ws" MQTT
-	// over WebSocket. The address is not enough, because a local client of another port may have the same
+	// The address does not reveal the protocol, because a local client of another port may have the same
 	// one as a connection of the proxy.
-	_, kind, _ := strings.Cut(fmt.Sprint(c), " - ")
-	kind, _, _ = strings.Cut(kind, ":")
+	kind := natsserver.KindOf(c)
 	o := origin{
 		addr:        remote.String(),
 		tls:         c.GetTLSConnectionState(),
-		mqtt:        kind == "mid_ws",
+		mqtt:        kind == natsserver.MQTTWebSocket,
 		inProcess:   remote.Network() == "pipe",
-		privatePort: kind == "mid",
+		privatePort: kind == natsserver.MQTT,
 	}
-	if kind != "wid" && kind != "mid_ws" {
+	if kind != natsserver.WebSocket && kind != natsserver.MQTTWebSocket {
 		return o
 	}
 

@@ -7,11 +7,11 @@ import (
 	"net/url"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
@@ -35,7 +35,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		return errs.New(errs.Unavailable, "the NATS listener cannot start: %v", err).Wrap(err)
 	}
 
-	if err = checkPrivateFields(srv); err == nil && !s.deps.InProcess {
+	if err = natsserver.CheckFields(srv); err == nil && !s.deps.InProcess {
 		err = s.listener.listenForClients(srv)
 	}
 	if err != nil {
@@ -66,7 +66,9 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		}
 	}
 	if len(fatal) > 0 {
-		return s.abortStart(srv, <-fatal)
+		s.started.Store(nil)
+		natsserver.ShutdownAfterFailedStart(srv)
+		return <-fatal
 	}
 	fatal <- nil // fill the channel, so that later errors go to s.fail
 
@@ -84,17 +86,6 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	b.catchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
-}
-
-// abortStart shuts down a server that has failed to start, and returns the cause.
-func (s *supervisor) abortStart(srv *server.Server, cause error) error {
-	if !s.deps.InProcess && strings.Contains(cause.Error(), "Can't start JetStream") {
-		srv.AcceptLoop(make(chan struct{})) // Start never ran the loop, but Shutdown waits for it to end
-	}
-	s.started.Store(nil)
-	srv.Shutdown()
-	srv.WaitForShutdown()
-	return cause
 }
 
 func (s *supervisor) stopServer() {

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"maps"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,9 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/services/disk"
-	"nekoq/services/errs"
 )
 
 // JetStream cannot claim space from services/disk before it writes, so two of its own limits are adjusted
@@ -64,10 +63,9 @@ func (s *streamSpace) fullNodes() int {
 
 // limitStore makes the limit of a started server follow the disk account.
 func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
-	used, limit := jetStreamCounter(srv, "storeUsed"), jetStreamCounter(srv, "storeMax")
-	if used == nil || limit == nil {
-		return errs.New(errs.Internal,
-			"the storage limit of nats-server %s cannot be changed; build with the version in NekoQ's go.mod", server.VERSION)
+	used, limit, err := natsserver.StoreCounters(srv)
+	if err != nil {
+		return err
 	}
 	class := disk.Durable
 	if clustered {
@@ -83,24 +81,6 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 		s.space.used.Store(bytes)
 	})
 	return nil
-}
-
-// jetStreamCounter returns a private field that the server accesses atomically, or nil if this version
-// lacks it. The server has no API that lowers its limit.
-func jetStreamCounter(srv *server.Server, name string) *int64 {
-	field := reflect.ValueOf(srv).Elem().FieldByName("js")
-	if !field.IsValid() {
-		return nil
-	}
-	load := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).MethodByName("Load")
-	if !load.IsValid() {
-		return nil
-	}
-	js := load.Call(nil)[0].Elem()
-	if !js.IsValid() || js.FieldByName(name).Kind() != reflect.Int64 {
-		return nil
-	}
-	return (*int64)(js.FieldByName(name).Addr().UnsafePointer())
 }
 
 // followDisk periodically measures the disk, which updates the server's limit, and sets the limit of the

@@ -19,6 +19,7 @@ var own = map[string]string{
 	"mq/broker":         "to the server that is embedded there",
 	"hosts/agent":       "the agent is a client, and checks the apps of its own host",
 
+	"internal/natsserver":  "to the embedded server",
 	"services/access/oidc": "to the provider that the settings name",
 }
 

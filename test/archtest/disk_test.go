@@ -24,6 +24,8 @@ var unaccounted = map[string]string{
 	"server/internal/datadir":   "the directory itself and an empty marker",
 	"server/internal/offline":   "the recovery of a stopped node",
 
+	"internal/natsserver": "the recovery of a stopped node",
+
 	"services/sandbox":  "it writes to /proc",
 	"internal/proctree": "it writes to /sys/fs/cgroup",
 

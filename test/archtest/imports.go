@@ -30,6 +30,9 @@ func servesHTTP(pkg string) bool {
 	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "server/internal/apidoc", "server/consul", "portal")(pkg)
 }
 
+// usesNATSServer matches the packages that may link nats-server. The migration uses its API types and snapshots.
+var usesNATSServer = under("mq/broker", "internal/natsserver", "cmd/nekoq/internal/migrate/nats")
+
 var externals = []external{
 	{
 		[]string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/raft-boltdb"},
@@ -45,7 +48,7 @@ var externals = []external{
 	},
 	{
 		[]string{"github.com/nats-io/nats-server"},
-		under("mq/broker", "internal/jscopy", "cmd/nekoq/internal/migrate/nats"), // the last two use its API types and snapshot format
+		usesNATSServer,
 		"only mq/broker embeds nats-server: it is a listener, and queues don't depend on it",
 	},
 	{
@@ -131,6 +134,8 @@ func (l layers) forbids(pkg, imported string) string {
 		return "it exists for tests and stays out of the program"
 	case pkg == demoPackage && !demoMayImport(imported):
 		return "the demo is an example for users, so it uses only the public API"
+	case to == "internal/natsserver" && !usesNATSServer(pkg):
+		return "it links nats-server, which only mq/broker embeds"
 	case from == to:
 		return ""
 	case from == "pipelines/api" && imported == "mq/api":

@@ -91,7 +91,7 @@ var writesTwice = map[string]string{
 	"services/backup.moveIntoPlace":                     offline,
 	"services/peer.BeginNew":                            offline,
 	"mq/broker.RecoverStreams":                          offline,
-	"mq/broker.setSingleReplica":                        offline,
+	"internal/natsserver.SetSingleReplica":              offline,
 	"cmd/nekoq/internal/cli/config.writeArchive":        "it exports to local files, which the next export overwrites",
 
 	// Only one write takes effect.

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/services/testkit/wait"
 )
 
@@ -312,8 +312,8 @@ func TestNATSGuide(t *testing.T) {
 	ctx := wait.Context(t)
 	require.NoError(t, old.DeleteStream(ctx, "ORDERS"))
 	var write func([]byte) error
-	require.NoError(t, jscopy.Snapshot{Conn: moved.Conn(), Stream: "ORDERS"}.Take(ctx, func(req *server.JSApiStreamRestoreRequest) (err error) {
-		write, err = jscopy.Over(old.Conn()).BeginRestore(ctx, req)
+	require.NoError(t, natsserver.Snapshot{Conn: moved.Conn(), Stream: "ORDERS"}.Take(ctx, func(req *server.JSApiStreamRestoreRequest) (err error) {
+		write, err = natsserver.Over(old.Conn()).BeginRestore(ctx, req)
 		return err
 	}, func(chunk []byte) error { return write(chunk) }))
 	require.NoError(t, write(nil))

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
@@ -74,15 +75,15 @@ func compareSnapshots(s *stream, original, copied *snapshot) (differences []diff
 	want, got := newCursor(original), newCursor(copied)
 	for previous := ""; want.err == nil && got.err == nil && (want.msg != nil || got.msg != nil); {
 		msg, kind := compareNext(want, got)
-		mirrorIsAhead := s.Config.Mirror != nil && kind == onlyInCopy && msg.sequence > s.State.LastSeq
+		mirrorIsAhead := s.Config.Mirror != nil && kind == onlyInCopy && msg.Sequence > s.State.LastSeq
 
 		switch {
 		case kind == "" || mirrorIsAhead || kind != altered && hasExpired(&s.Config, msg):
 			kind = ""
 		case kind == previous:
-			differences[len(differences)-1].last = msg.sequence
+			differences[len(differences)-1].last = msg.Sequence
 		default:
-			differences = append(differences, difference{kind, msg.sequence, msg.sequence})
+			differences = append(differences, difference{kind, msg.Sequence, msg.Sequence})
 		}
 		previous = kind
 	}
@@ -90,16 +91,16 @@ func compareSnapshots(s *stream, original, copied *snapshot) (differences []diff
 }
 
 // compareNext takes the message with the lowest sequence, and returns how it differs, or "".
-func compareNext(want, got *cursor) (msg *entry, kind string) {
+func compareNext(want, got *cursor) (msg *natsserver.Entry, kind string) {
 	switch {
-	case got.msg == nil || want.msg != nil && want.msg.sequence < got.msg.sequence:
+	case got.msg == nil || want.msg != nil && want.msg.Sequence < got.msg.Sequence:
 		return want.take(), missingInCopy
-	case want.msg == nil || got.msg.sequence < want.msg.sequence:
+	case want.msg == nil || got.msg.Sequence < want.msg.Sequence:
 		return got.take(), onlyInCopy
 	}
 
 	a, b := want.take(), got.take()
-	if a.name != b.name || a.time != b.time || !bytes.Equal(a.header, b.header) || !bytes.Equal(a.data, b.data) {
+	if a.Subject != b.Subject || a.Time != b.Time || !bytes.Equal(a.Header, b.Header) || !bytes.Equal(a.Data, b.Data) {
 		return a, altered
 	}
 	return a, ""
@@ -107,8 +108,8 @@ func compareNext(want, got *cursor) (msg *entry, kind string) {
 
 // cursor looks one message ahead in a snapshot.
 type cursor struct {
-	reader *snapshotReader
-	msg    *entry // nil at the end
+	reader *natsserver.SnapshotReader
+	msg    *natsserver.Entry // nil at the end
 	err    error
 }
 
@@ -120,16 +121,16 @@ func newCursor(s *snapshot) *cursor {
 	return c
 }
 
-func (c *cursor) take() *entry {
+func (c *cursor) take() *natsserver.Entry {
 	msg := c.msg
-	c.msg, c.err = c.reader.next()
+	c.msg, c.err = c.reader.Next()
 	return msg
 }
 
 // hasExpired reports whether a side may have removed a message because of its age.
-func hasExpired(c *server.StreamConfig, msg *entry) bool {
+func hasExpired(c *server.StreamConfig, msg *natsserver.Entry) bool {
 	var ttl time.Duration
-	if header, err := nats.DecodeHeadersMsg(msg.header); err == nil && c.AllowMsgTTL {
+	if header, err := nats.DecodeHeadersMsg(msg.Header); err == nil && c.AllowMsgTTL {
 		text := header.Get(server.JSMessageTTL)
 		if strings.EqualFold(text, "never") {
 			return false
@@ -139,6 +140,6 @@ func hasExpired(c *server.StreamConfig, msg *entry) bool {
 		}
 	}
 
-	age := time.Since(time.Unix(0, msg.time)) + clockTolerance
+	age := time.Since(time.Unix(0, msg.Time)) + clockTolerance
 	return c.MaxAge > 0 && age >= c.MaxAge || ttl > 0 && age >= ttl
 }

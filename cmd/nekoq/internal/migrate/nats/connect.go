@@ -20,7 +20,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/credfile"
 	"nekoq/cmd/nekoq/internal/migrate"
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
@@ -148,7 +148,7 @@ func (c *connection) send(ctx context.Context, subject string, body []byte) ([]b
 	ctx, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
 
-	response, err := jscopy.Over(c.Conn)(ctx, subject, body)
+	response, err := natsserver.Over(c.Conn)(ctx, subject, body)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, nats.ErrPermissionViolation) {
 		return nil, errs.New(errs.Forbidden, "%s: %v; the user must publish to $JS.> and subscribe to _INBOX.>", c.side, cause)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
@@ -33,11 +33,11 @@ func (c *connection) checkReadable(ctx context.Context, s *stream) error {
 func (c *connection) snapshot(ctx context.Context, s *stream) (*snapshot, error) {
 	name := s.Config.Name
 	if !c.canSnapshot(s) {
-		return spool(name, func(w io.Writer) error { return c.getMessages(ctx, s, newSnapshotWriter(w)) })
+		return spool(name, func(w io.Writer) error { return c.getMessages(ctx, s, natsserver.NewSnapshotWriter(w)) })
 	}
 
 	snap, err := spool(name, func(w io.Writer) error { return c.download(ctx, name, w) })
-	if err != nil || snap.hasCurrentFormat() {
+	if err != nil || natsserver.HasCurrentFormat(snap.content()) {
 		return snap, err
 	}
 	defer snap.close()
@@ -46,7 +46,7 @@ func (c *connection) snapshot(ctx context.Context, s *stream) (*snapshot, error)
 
 func (c *connection) download(ctx context.Context, name string, w io.Writer) error {
 	var size, limit uint64
-	err := jscopy.Snapshot{Conn: c.Conn, Stream: name, Request: c.send}.Take(ctx, func(head *server.JSApiStreamRestoreRequest) error {
+	err := natsserver.Snapshot{Conn: c.Conn, Stream: name, Request: c.send}.Take(ctx, func(head *server.JSApiStreamRestoreRequest) error {
 		limit = head.State.Bytes + maxSnapshotOverhead
 		return nil
 	}, func(chunk []byte) error {
@@ -60,10 +60,10 @@ func (c *connection) download(ctx context.Context, name string, w io.Writer) err
 }
 
 // getMessages reads a stream message by message. A consumer would be faster, but would change the source.
-func (c *connection) getMessages(ctx context.Context, s *stream, w *snapshotWriter) error {
+func (c *connection) getMessages(ctx context.Context, s *stream, w *natsserver.SnapshotWriter) error {
 	state := s.State
 	state.Consumers = 0
-	if err := w.write(&entry{name: stateEntry, data: encode(state)}); err != nil {
+	if err := w.WriteState(state); err != nil {
 		return err
 	}
 
@@ -78,10 +78,10 @@ func (c *connection) getMessages(ctx context.Context, s *stream, w *snapshotWrit
 			break
 		}
 
-		if err := w.write(&entry{m.Subject, m.Sequence, m.Time.UnixNano(), m.Header, m.Data}); err != nil {
+		if err := w.Write(&natsserver.Entry{Subject: m.Subject, Sequence: m.Sequence, Time: m.Time.UnixNano(), Header: m.Header, Data: m.Data}); err != nil {
 			return err
 		}
 		next = m.Sequence + 1
 	}
-	return w.close()
+	return w.Close()
 }

@@ -1,17 +1,14 @@
 package nats
 
 import (
-	"archive/tar"
-	"cmp"
 	"context"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 
-	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq/broker"
 )
 
@@ -54,7 +51,7 @@ func toFiles(ctx context.Context, config server.StreamConfig, fill func(io.Write
 	return spool(config.Name, func(w io.Writer) error {
 		return withFolder(ctx, config, content, func(f *broker.Folder) error {
 			f.Close() // completes the files
-			return writeTar(w, f.StreamFiles(config.Name))
+			return natsserver.WriteTar(w, f.StreamFiles(config.Name))
 		})
 	})
 }
@@ -79,25 +76,4 @@ func withFolder(ctx context.Context, config server.StreamConfig, content io.Read
 		return err
 	}
 	return use(folder)
-}
-
-// writeTar omits directories, which nats-server rejects.
-func writeTar(w io.Writer, files fs.FS) error {
-	compressor := s2.NewWriter(w, s2.WriterConcurrency(1))
-	archive := tar.NewWriter(compressor)
-
-	err := fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		data, err := fs.ReadFile(files, name) // a block has a few megabytes
-		if err == nil {
-			err = archive.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(data))})
-		}
-		if err == nil {
-			_, err = archive.Write(data)
-		}
-		return err
-	})
-	return cmp.Or(err, archive.Close(), compressor.Close())
 }

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/natsserver"
 	accessapi "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -77,10 +78,10 @@ func (t *target) checkSnapshot(snap *snapshot) error {
 		return err
 	}
 
-	return r.eachMessage(func(msg *entry) error {
-		if size := int64(len(msg.header) + len(msg.data)); size > t.MaxMessageBytes {
+	return r.EachMessage(func(msg *natsserver.Entry) error {
+		if size := int64(len(msg.Header) + len(msg.Data)); size > t.MaxMessageBytes {
 			return errs.New(errs.FailedPrecond, "message %d of stream %q has %d bytes, and the limit is %d; raise mq.max_message_bytes, or delete it",
-				msg.sequence, snap.stream, size, t.MaxMessageBytes)
+				msg.Sequence, snap.stream, size, t.MaxMessageBytes)
 		}
 		return nil
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
@@ -25,7 +25,7 @@ const (
 // and does not report that a list is incomplete.
 type jetStream struct {
 	side    string // for errors
-	request jscopy.Requester
+	request natsserver.Requester
 }
 
 // stream is a stream with its consumers, by name.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
@@ -23,7 +24,7 @@ const restoreAttempts = 3
 
 // createCopy creates the staged copy of a stream, and starts over after an outage.
 func (t *target) createCopy(ctx context.Context, m move, snap *snapshot) (restored *stream, err error) {
-	content := func(w io.Writer) error { return t.writeStaged(ctx, m, snap, newSnapshotWriter(w)) }
+	content := func(w io.Writer) error { return t.writeStaged(ctx, m, snap, natsserver.NewSnapshotWriter(w)) }
 	if t.prefersFiles(m) {
 		files, err := toFiles(ctx, m.Config, content)
 		if err != nil {
@@ -65,40 +66,40 @@ func (t *target) restore(ctx context.Context, m move, content func(io.Writer) er
 }
 
 // writeStaged writes the snapshot with the consumers of m in their staged form.
-func (t *target) writeStaged(ctx context.Context, m move, snap *snapshot, w *snapshotWriter) error {
+func (t *target) writeStaged(ctx context.Context, m move, snap *snapshot, w *natsserver.SnapshotWriter) error {
 	r, err := snap.open()
 	if err != nil {
 		return err
 	}
-	r.state.Consumers = len(m.consumers)
-	if err := w.write(&entry{name: stateEntry, data: encode(r.state)}); err != nil {
+	r.State.Consumers = len(m.consumers)
+	if err := w.WriteState(r.State); err != nil {
 		return err
 	}
 
 	for name, c := range m.consumers {
-		staged := server.SnapshotConsumerState{ConsumerConfig: stageConsumer(*c.Config), ConsumerState: stateOf(c, r.consumers[name])}
-		if err := w.write(&entry{name: consumerPrefix + name, data: encode(staged)}); err != nil {
+		staged := server.SnapshotConsumerState{ConsumerConfig: stageConsumer(*c.Config), ConsumerState: stateOf(c, r.Consumers[name])}
+		if err := w.WriteConsumer(name, staged); err != nil {
 			return err
 		}
-		if err := w.flush(); err != nil {
+		if err := w.Flush(); err != nil {
 			return err
 		}
 	}
 
 	count := 0
-	err = r.eachMessage(func(msg *entry) error {
+	err = r.EachMessage(func(msg *natsserver.Entry) error {
 		if count++; count%messagesPerChunk == 0 {
-			t.run.Progress("copying stream %s: %d of %d messages", m.Config.Name, count, r.state.Msgs)
-			if err := cmp.Or(ctx.Err(), w.flush()); err != nil {
+			t.run.Progress("copying stream %s: %d of %d messages", m.Config.Name, count, r.State.Msgs)
+			if err := cmp.Or(ctx.Err(), w.Flush()); err != nil {
 				return err
 			}
 		}
-		return w.write(msg)
+		return w.Write(msg)
 	})
 	if err != nil {
 		return err
 	}
-	return w.close()
+	return w.Close()
 }
 
 // stateOf returns the state with which to restore a consumer. A snapshot of an older server omits consumers

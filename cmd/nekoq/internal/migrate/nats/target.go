@@ -9,7 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
-	"nekoq/internal/jscopy"
+	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -40,7 +40,7 @@ func (t *target) through(call *operation.Call[api.JetStreamRequest, api.JetStrea
 	return jetStream{side: "NekoQ's JetStream", request: func(ctx context.Context, subject string, body []byte) ([]byte, error) {
 		timeout := targetTimeout
 		if strings.HasPrefix(subject, "$JS.SNAPSHOT.") && len(body) == 0 { // the end of a restore
-			timeout = jscopy.Timeout
+			timeout = natsserver.CopyTimeout
 		}
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()

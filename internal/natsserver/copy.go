@@ -1,7 +1,4 @@
-// Package jscopy is a client of JetStream's snapshot and restore API, with which the NATS listener, backups
-// and migrations copy streams. A snapshot holds the messages and consumers of a stream, and comes from the
-// stream's leader.
-package jscopy
+package natsserver
 
 import (
 	"context"
@@ -20,9 +17,9 @@ const (
 	// interestDelay is how long a subscription may take to propagate to another node.
 	interestDelay = 2 * time.Second
 
-	// Timeout limits each request of a snapshot or restore, and the wait for each chunk. The last request
+	// CopyTimeout limits each request of a snapshot or restore, and the wait for each chunk. The last request
 	// returns only when the stream is restored.
-	Timeout = time.Minute
+	CopyTimeout = time.Minute
 )
 
 // Requester sends a NATS request and returns the body of the response.
@@ -31,7 +28,7 @@ type Requester func(ctx context.Context, subject string, body []byte) ([]byte, e
 // Over returns a Requester that uses conn.
 func Over(conn *nats.Conn) Requester {
 	return func(ctx context.Context, subject string, body []byte) ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, Timeout)
+		ctx, cancel := context.WithTimeout(ctx, CopyTimeout)
 		defer cancel()
 
 		for start := time.Now(); ; {
@@ -73,7 +70,8 @@ func errorIn(response []byte) error {
 	return resp.ToError()
 }
 
-// Snapshot describes how to take the snapshot of a stream.
+// Snapshot describes how to take the snapshot of a stream. It holds the messages and consumers, and comes
+// from the stream's leader.
 type Snapshot struct {
 	Conn   *nats.Conn
 	Stream string
@@ -120,7 +118,7 @@ func (s Snapshot) Take(ctx context.Context, begin func(*server.JSApiStreamRestor
 }
 
 func (s Snapshot) nextChunk(ctx context.Context, chunks *nats.Subscription) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := context.WithTimeout(ctx, CopyTimeout)
 	defer cancel()
 
 	m, err := chunks.NextMsgWithContext(ctx)

@@ -1,4 +1,4 @@
-package broker
+package natsserver
 
 import (
 	"bufio"
@@ -18,14 +18,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// leaf is a connection to the embedded server that uses the leaf node protocol. It can do two things that
+// Leaf is a connection to the embedded server that uses the leaf node protocol. It can do two things that
 // a client cannot: deliver a message under a subject other than the subscribed inbox, as JetStream does,
-// and be the fallback member of a queue group (intake.go).
-//
-// The protocol is internal to nats-server, so check it at each upgrade (TestJetStreamClientsWorkOnQueues).
-type leaf struct {
+// and be the fallback member of a queue group.
+type Leaf struct {
 	conn    net.Conn
-	receive func(m *nats.Msg, headerBytes int) // handles the messages of all subscriptions
+	receive func(m *nats.Msg, headers []byte)
 	mu      sync.Mutex
 	w       *bufio.Writer
 
@@ -35,12 +33,19 @@ type leaf struct {
 
 const leafTimeout = 5 * time.Second
 
-func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), onClose func()) (*leaf, error) {
+// DialLeaf connects to the server's leaf node port, with the credentials that it was configured with.
+// receive gets the messages of all subscriptions, with their headers in wire format.
+func DialLeaf(srv *server.Server, user, password, name string, receive func(m *nats.Msg, headers []byte), onClose func()) (*Leaf, error) {
+	state, err := srv.Varz(nil)
+	if err != nil {
+		return nil, err
+	}
+	addr := net.JoinHostPort(state.LeafNode.Host, strconv.Itoa(state.LeafNode.Port))
 	conn, err := net.DialTimeout("tcp", addr, leafTimeout)
 	if err != nil {
 		return nil, err
 	}
-	l := &leaf{conn: conn, receive: receive, pong: make(chan struct{}, 1), w: bufio.NewWriterSize(conn, 64<<10)}
+	l := &Leaf{conn: conn, receive: receive, pong: make(chan struct{}, 1), w: bufio.NewWriterSize(conn, 64<<10)}
 	connect, err := json.Marshal(map[string]any{
 		"version": server.VERSION, "server_id": name, "name": name, "user": user,
 		"pass": password, "headers": true, "protocol": 1, "isolate": true,
@@ -73,7 +78,7 @@ func dialLeaf(addr, user, password, name string, receive func(*nats.Msg, int), o
 }
 
 // readUntil handles incoming operations until it has read line. If line is "", it runs until the connection ends.
-func (l *leaf) readUntil(r *bufio.Reader, line string) error {
+func (l *Leaf) readUntil(r *bufio.Reader, line string) error {
 	for {
 		got, err := r.ReadString('\n')
 		if err != nil {
@@ -91,11 +96,11 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 		case "-ERR":
 			return fmt.Errorf("the server responded with %s", rest)
 		case "LMSG", "HMSG":
-			m, headerBytes, err := readMessage(r, verb == "HMSG", strings.Fields(rest))
+			m, headers, err := readMessage(r, verb == "HMSG", strings.Fields(rest))
 			if err != nil {
 				return err
 			}
-			l.receive(m, headerBytes)
+			l.receive(m, headers)
 		}
 
 		if line != "" && got == line {
@@ -107,13 +112,13 @@ func (l *leaf) readUntil(r *bufio.Reader, line string) error {
 // readMessage reads the body of a message whose protocol line had these fields: the subject; optionally
 // the reply subject, "+ reply queues" or "| queues"; the header size, if hasHeaders is true; and the
 // total size.
-func readMessage(r *bufio.Reader, hasHeaders bool, fields []string) (_ *nats.Msg, headerBytes int, _ error) {
+func readMessage(r *bufio.Reader, hasHeaders bool, fields []string) (_ *nats.Msg, headers []byte, _ error) {
 	sizeFields := 1
 	if hasHeaders {
 		sizeFields = 2
 	}
 	if len(fields) <= sizeFields {
-		return nil, 0, fmt.Errorf("incomplete message line %q", fields)
+		return nil, nil, fmt.Errorf("incomplete message line %q", fields)
 	}
 	m := &nats.Msg{Subject: fields[0]}
 	switch between := fields[1 : len(fields)-sizeFields]; {
@@ -125,35 +130,35 @@ func readMessage(r *bufio.Reader, hasHeaders bool, fields []string) (_ *nats.Msg
 
 	size, err := strconv.Atoi(fields[len(fields)-1])
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	body := make([]byte, size+len("\r\n"))
 	if _, err := io.ReadFull(r, body); err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	m.Data = body[:size]
 	if hasHeaders {
 		headerSize, err := strconv.Atoi(fields[len(fields)-2])
 		if err != nil || headerSize > size {
-			return nil, 0, fmt.Errorf("a message of %d bytes has the invalid header size %q", size, fields[len(fields)-2])
+			return nil, nil, fmt.Errorf("a message of %d bytes has the invalid header size %q", size, fields[len(fields)-2])
 		}
-		m.Header, _ = nats.DecodeHeadersMsg(m.Data[:headerSize]) // like nats.Conn, drop a client's malformed headers
-		m.Data = m.Data[headerSize:]
+		headers, m.Data = m.Data[:headerSize], m.Data[headerSize:]
 	}
-	return m, size - len(m.Data), nil
+	return m, headers, nil
 }
 
-// subscribe joins a queue group.
-func (l *leaf) subscribe(subject, queue string) error {
+// Subscribe joins a queue group.
+func (l *Leaf) Subscribe(subject, queue string) error {
 	return l.write("LS+ " + subject + " " + queue + " 1\r\n")
 }
 
-func (l *leaf) unsubscribe(subject, queue string) error {
+// Unsubscribe leaves a queue group.
+func (l *Leaf) Unsubscribe(subject, queue string) error {
 	return l.write("LS- " + subject + " " + queue + "\r\n")
 }
 
-// flush waits until the server has processed all previous writes. It must not be called concurrently.
-func (l *leaf) flush() error {
+// Flush waits until the server has processed all previous writes. It must not be called concurrently.
+func (l *Leaf) Flush() error {
 	select {
 	case <-l.pong: // discard a PONG left by the handshake or a timed-out flush
 	default:
@@ -169,55 +174,63 @@ func (l *leaf) flush() error {
 	}
 }
 
-func (l *leaf) signalPong() {
+func (l *Leaf) signalPong() {
 	select {
 	case l.pong <- struct{}{}:
 	default:
 	}
 }
 
-func (l *leaf) write(line string) error {
+func (l *Leaf) write(line string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, _ = l.w.WriteString(line)
 	return l.w.Flush() // also returns the error of the write
 }
 
-// delivery is a message for a client's inbox.
-type delivery struct {
-	subject string // the subject that the client sees; "" means the inbox
-	ack     string // the acknowledgement subject; required if subject is set
-	headers []byte // in wire format, starting with NATS/1.0; may be nil
-	data    []byte
+// Delivery is a message for a client's inbox.
+type Delivery struct {
+	Subject string // the subject that the client sees; "" means the inbox
+	Ack     string // the acknowledgement subject; required if Subject is set
+	Headers []byte // in wire format, starting with NATS/1.0; may be nil
+	Data    []byte
 }
 
-// send writes messages in order.
-func (l *leaf) send(inbox string, deliveries ...delivery) error {
+// Send writes messages in order. If that fails, it closes the connection.
+func (l *Leaf) Send(inbox string, deliveries ...Delivery) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	for i := range deliveries {
 		d := &deliveries[i]
 		verb := "LMSG "
-		if d.headers != nil {
+		if d.Headers != nil {
 			verb = "HMSG "
 		}
 		_, _ = l.w.WriteString(verb)
 		_, _ = l.w.WriteString(inbox)
-		if d.ack != "" {
-			_, _ = l.w.WriteString(" " + d.ack + "@" + d.subject)
+		if d.Ack != "" {
+			_, _ = l.w.WriteString(" " + d.Ack + "@" + d.Subject)
 		}
-		if d.headers != nil {
-			_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.headers)))
+		if d.Headers != nil {
+			_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.Headers)))
 		}
-		_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.headers)+len(d.data)) + "\r\n")
+		_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.Headers)+len(d.Data)) + "\r\n")
 
-		_, _ = l.w.Write(d.headers)
-		_, _ = l.w.Write(d.data)
+		_, _ = l.w.Write(d.Headers)
+		_, _ = l.w.Write(d.Data)
 		_, _ = l.w.WriteString("\r\n")
 	}
 
-	return l.w.Flush() // returns the first error of all writes
+	err := l.w.Flush() // returns the first error of all writes
+	if err != nil {
+		l.Close()
+	}
+	return err
 }
 
-func (l *leaf) close() { _ = l.conn.Close() }
+// Close ends the connection.
+func (l *Leaf) Close() { _ = l.conn.Close() }
+
+// IsClosed reports whether the connection has ended.
+func (l *Leaf) IsClosed() bool { return l.closed.Load() }

@@ -1,0 +1,109 @@
+package natsserver
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/minio/highwayhash"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/services/datafile"
+)
+
+// In these functions, store is the server's option StoreDir. Its layout is:
+//
+//	jetstream/ACCOUNT/streams/STREAM/obs/CONSUMER
+//	jetstream/$SYS/_js_/GROUP
+
+// MetaGroup is the Raft group that assigns streams and consumers to nodes.
+const MetaGroup = "_meta_"
+
+// HasStore reports whether a server has ever run JetStream on store.
+func HasStore(store string) bool {
+	_, err := os.Stat(filepath.Join(store, server.JetStreamStoreDir))
+	return err == nil
+}
+
+// StreamDir returns the directory of a stream in the global account, which all clients use.
+func StreamDir(store, stream string) string {
+	return filepath.Join(store, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream)
+}
+
+// StreamDirs returns the directories of the streams of all accounts. Each is named after its stream.
+func StreamDirs(store string) []string { return glob(store, server.JetStreamStoreDir+"/*/streams/*") }
+
+// RaftGroupDir returns the directory of the Raft log of MetaGroup, or of the group that the ClusterInfo of a
+// stream or consumer names.
+func RaftGroupDir(store, group string) string {
+	return filepath.Join(store, server.JetStreamStoreDir, server.DEFAULT_SYSTEM_ACCOUNT, "_js_", group)
+}
+
+// glob returns the paths below dir that match. dir may contain the special characters of patterns.
+func glob(dir, pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(dir), pattern) // only a bad pattern fails
+	for i, path := range paths {
+		paths[i] = filepath.Join(dir, path)
+	}
+	return paths
+}
+
+// SetSingleReplica rewrites the metadata files of the stream in dir and of its consumers for one replica.
+func SetSingleReplica(dir string) error {
+	text, err := updateMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the stream is incomplete
+	}
+	if err != nil {
+		return err
+	}
+	key := sha256.Sum256([]byte(filepath.Base(dir)))
+	sum, err := highwayhash.NewDigest64(key[:])
+	if err != nil {
+		return err
+	}
+	_, _ = sum.Write(text) // it never fails
+	if err := datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(hex.EncodeToString(sum.Sum(nil)))); err != nil {
+		return err
+	}
+
+	for _, c := range glob(dir, "obs/*") {
+		if _, e := updateMeta(c, map[string]any{"num_replicas": 0}); e != nil && !errors.Is(e, fs.ErrNotExist) {
+			err = errors.Join(err, e)
+		}
+	}
+	return err
+}
+
+// updateMeta sets fields of the JSON metadata file in dir, and returns its new content. A nil value
+// removes the field.
+func updateMeta(dir string, fields map[string]any) ([]byte, error) {
+	path := filepath.Join(dir, server.JetStreamMetaFile)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+
+	var meta map[string]json.RawMessage
+	if err := json.Unmarshal(text, &meta); err != nil {
+		return nil, err
+	}
+
+	for name, value := range fields {
+		delete(meta, name)
+		if value != nil {
+			if meta[name], err = json.Marshal(value); err != nil {
+				return nil, err
+			}
+		}
+	}
+
+	if text, err = json.Marshal(meta); err != nil {
+		return nil, err
+	}
+	return text, datafile.Replace(path, text)
+}

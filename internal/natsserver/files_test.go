@@ -1,0 +1,73 @@
+package natsserver
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
+)
+
+// startPair starts a cluster of two servers, and returns the second one. It has the stream ORDERS with two replicas.
+func startPair(t *testing.T, store string) (*server.Server, jetstream.Stream) {
+	silent := listen(t) // a clustered server needs a route to somewhere
+	t.Cleanup(func() { _ = silent.Close() })
+
+	var srv *server.Server
+	route := silent.Addr()
+	for i, dir := range []string{t.TempDir(), store} {
+		srv = start(t, newServer(t, server.Options{
+			ServerName: fmt.Sprint("n", i), StoreDir: dir, Routes: []*url.URL{{Scheme: "nats", Host: route.String()}},
+			Cluster: server.ClusterOpts{Name: "pair", Host: "127.0.0.1", Port: -1},
+		}))
+		route = srv.ClusterAddr()
+	}
+
+	js := jetStreamOf(t, srv)
+	var stream jetstream.Stream
+	wait.For(t, "the stream has a consumer and a message on both servers", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var err error
+		if stream, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}, Replicas: 2}); err != nil {
+			return false
+		}
+		_, consumerErr := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", Replicas: 2})
+		_, publishErr := js.Publish(ctx, "orders", []byte("one"), jetstream.WithMsgID("1"))
+		local, err := srv.Jsz(nil)
+		return consumerErr == nil && publishErr == nil && err == nil && local.Messages == 1 && local.Consumers == 1
+	})
+	return srv, stream
+}
+
+func TestReplicaOpensOnAStandaloneServer(t *testing.T) {
+	t.Parallel()
+	store := filepath.Join(t.TempDir(), "a[b")
+	require.False(t, HasStore(store))
+	srv, stream := startPair(t, store)
+	stop(srv)
+
+	require.True(t, HasStore(store))
+	require.Equal(t, []string{StreamDir(store, "ORDERS")}, StreamDirs(store))
+	require.DirExists(t, RaftGroupDir(store, MetaGroup))
+	require.NotEmpty(t, stream.CachedInfo().Cluster.RaftGroup)
+	require.DirExists(t, RaftGroupDir(store, stream.CachedInfo().Cluster.RaftGroup))
+
+	alone := t.TempDir()
+	require.NoError(t, os.CopyFS(StreamDir(alone, "ORDERS"), os.DirFS(StreamDir(store, "ORDERS"))))
+	require.NoError(t, SetSingleReplica(StreamDir(alone, "ORDERS")))
+	js := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: alone})))
+	requireOrders(t, js)
+
+	stream, err := js.Stream(t.Context(), "ORDERS")
+	require.NoError(t, err)
+	require.Equal(t, 1, stream.CachedInfo().Config.Replicas)
+}

@@ -1,0 +1,84 @@
+package natsserver
+
+import (
+	"bufio"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/wait"
+)
+
+type leafMessage struct{ subject, reply, headers, data string }
+
+func startWithLeaf(t *testing.T) (_ *nats.Conn, _ *Leaf, received chan leafMessage, closed chan struct{}) {
+	srv := start(t, newServer(t, server.Options{LeafNode: server.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Username: "u", Password: "p"}}))
+	_, err := DialLeaf(srv, "u", "wrong", "bridge", nil, nil)
+	require.Error(t, err)
+
+	received, closed = make(chan leafMessage, 100), make(chan struct{})
+	leaf, err := DialLeaf(srv, "u", "p", "bridge", func(m *nats.Msg, headers []byte) {
+		received <- leafMessage{m.Subject, m.Reply, string(headers), string(m.Data)}
+	}, func() { close(closed) })
+	require.NoError(t, err)
+	t.Cleanup(leaf.Close)
+	return connect(t, srv), leaf, received, closed
+}
+
+func TestLeafIsTheFallbackOfItsGroup(t *testing.T) {
+	t.Parallel()
+	conn, leaf, received, _ := startWithLeaf(t)
+	require.NoError(t, leaf.Subscribe("orders", "group"))
+	require.NoError(t, leaf.Flush())
+
+	member := subscribe(t, conn, "orders", "group")
+	for range 50 {
+		require.NoError(t, conn.Publish("orders", nil))
+		next(t, member)
+	}
+	require.NoError(t, member.Unsubscribe())
+
+	require.NoError(t, conn.Publish("orders", []byte("one")))
+	require.Equal(t, leafMessage{subject: "orders", data: "one"}, <-received)
+	require.NoError(t, conn.PublishMsg(&nats.Msg{Subject: "orders", Reply: "inbox", Header: nats.Header{"A": {"b"}}, Data: []byte("two")}))
+	require.Equal(t, leafMessage{"orders", "inbox", "NATS/1.0\r\nA: b\r\n\r\n", "two"}, <-received)
+
+	require.NoError(t, leaf.Unsubscribe("orders", "group"))
+	require.NoError(t, leaf.Flush())
+	_, err := conn.Request("orders", nil, wait.Timeout)
+	require.ErrorIs(t, err, nats.ErrNoResponders)
+}
+
+func TestLeafDeliversUnderAnotherSubject(t *testing.T) {
+	t.Parallel()
+	conn, leaf, _, _ := startWithLeaf(t)
+	inbox := subscribe(t, conn, "inbox", "")
+
+	const ack = "$JS.ACK.orders.billing.1.1.1.1.0"
+	require.NoError(t, leaf.Send("inbox",
+		Delivery{Subject: "orders.new", Ack: ack, Headers: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Data: []byte("one")}, Delivery{Data: []byte("two")}))
+	m := next(t, inbox)
+	require.Equal(t, []string{"orders.new", ack, "b", "one"}, []string{m.Subject, m.Reply, m.Header.Get("A"), string(m.Data)})
+	m = next(t, inbox)
+	require.Equal(t, []string{"inbox", "two"}, []string{m.Subject, string(m.Data)})
+}
+
+func TestFailedSendClosesTheLeaf(t *testing.T) {
+	t.Parallel()
+	_, leaf, _, closed := startWithLeaf(t)
+	require.NoError(t, leaf.conn.SetWriteDeadline(time.Unix(1, 0)))
+	require.Error(t, leaf.Send("inbox", Delivery{}))
+	<-closed
+	require.True(t, leaf.IsClosed())
+}
+
+func TestLeafSurvivesMalformedHeaders(t *testing.T) {
+	m, headers, err := readMessage(bufio.NewReader(strings.NewReader("bad\r\n\r\nbody\r\n")), true, []string{"orders", "7", "11"})
+	require.NoError(t, err)
+	require.Equal(t, "bad\r\n\r\n", string(headers))
+	require.Equal(t, "body", string(m.Data))
+}

@@ -141,13 +141,15 @@ func (p *ChangeBinding) plan(t *Topology) ([]*Binding, error) {
 	return bindings, nil
 }
 
-// binding returns the row for a source of the given type. Its Headers and AnyHeader only show the conditions
-// to other protocols.
+// binding returns the row for a source of the given type.
 func (p *ChangeBinding) binding(source ExchangeType) *Binding {
-	b := &Binding{
-		Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key,
-		AMQP: &AMQPBinding{Type: source, Arguments: canonicalArguments(p.Arguments)},
-	}
+	return Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key}.WithArguments(source, p.Arguments)
+}
+
+// WithArguments returns b as an AMQP binding from a source of the given type. Its Headers and AnyHeader only
+// show the conditions to other protocols.
+func (b Binding) WithArguments(source ExchangeType, arguments content.Table) *Binding {
+	b.AMQP = &AMQPBinding{Type: source, Arguments: canonicalArguments(arguments)}
 	if source == HeadersExchange {
 		b.Headers = map[string]string{}
 		for name, value := range b.AMQP.conditions() {
@@ -155,7 +157,7 @@ func (p *ChangeBinding) binding(source ExchangeType) *Binding {
 		}
 		b.AnyHeader = b.AMQP.matchesAny() && len(b.Headers) > 0
 	}
-	return b
+	return &b
 }
 
 // canonicalArguments sorts a table by name and widens its integers, so that a binding is the same however a

@@ -16,14 +16,16 @@ const (
 
 const clientPrefixBytes = 16
 
-func (c *Client) prefix() []byte {
+func clientPrefix(c Client) []byte {
 	return binary.BigEndian.AppendUint64(leaseKey(c.Lease), c.Connection)
 }
 
-func (c *Client) queueKey(name string) []byte { return append(append(c.prefix(), ownedQueue), name...) }
+func queueKey(c Client, name string) []byte {
+	return append(append(clientPrefix(c), ownedQueue), name...)
+}
 
-func (c *Client) consumerKey(number uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(c.prefix(), ownedConsumer), number)
+func consumerKey(c Client, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(clientPrefix(c), ownedConsumer), number)
 }
 
 // applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
@@ -33,7 +35,7 @@ func applyCloseClient(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	done, err := releaseOwned(tx, client.prefix(), append(client.prefix(), 0xff))
+	done, err := releaseOwned(tx, clientPrefix(client), append(clientPrefix(client), 0xff))
 	return record.Encode(&BatchResult{More: !done}), err
 }
 

@@ -155,7 +155,7 @@ func applyAddConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	key := binary.BigEndian.AppendUint64(groupPrefix(group.Number), math.MaxInt64-uint64(p.Priority))
 	key = binary.BigEndian.AppendUint64(key, tx.Next())
 	tx.Put(AMQPConsumers, key, record.Encode(&p.AMQPConsumer))
-	tx.Put(Owned, p.consumerKey(p.Number), key)
+	tx.Put(Owned, consumerKey(p.Client, p.Number), key)
 
 	use.Consumers++
 	if use.Active == (ConsumerID{}) {
@@ -170,7 +170,7 @@ func applyAddConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 func (a *AddConsumer) check(tx *state.Tx, queue *Queue, use *QueueUse) error {
-	_, exists := tx.Get(Owned, a.consumerKey(a.Number))
+	_, exists := tx.Get(Owned, consumerKey(a.Client, a.Number))
 	hasExclusive := use.Active != ConsumerID{} && !queue.singleActive()
 	switch {
 	case exists:
@@ -204,7 +204,7 @@ func applyRemoveConsumers(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var result BatchResult
 	for _, number := range p.Numbers {
-		key, exists := tx.Get(Owned, p.Client.consumerKey(number))
+		key, exists := tx.Get(Owned, consumerKey(p.Client, number))
 		if !exists {
 			continue
 		}
@@ -244,13 +244,12 @@ func removeConsumer(tx *state.Tx, key []byte) (err error) {
 	emitReady(tx, group)
 
 	// The queue may have spared messages for this consumer.
-	evictor := eviction{tx: tx, now: wallOf(tx)}
-	return cmp.Or(err, evictor.dropHead(&queue, group))
+	return cmp.Or(err, enforceLength(tx, &queue, group))
 }
 
 func (a *AMQPConsumer) delete(tx *state.Tx, key []byte) {
 	tx.DeleteFound(AMQPConsumers, key)
-	tx.DeleteFound(Owned, a.consumerKey(a.Number))
+	tx.DeleteFound(Owned, consumerKey(a.Client, a.Number))
 	leaveWaitlist(tx, readGroup(key), a.Lease)
 }
 

@@ -5,44 +5,9 @@ import (
 	"slices"
 
 	"nekoq/mq/internal/content"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
-	"nekoq/services/state"
 )
-
-// The tables for the queues and consumers of AMQP clients.
-const (
-	AMQPConsumers  state.TableID = 0x164 // group, inverted priority, revision → AMQPConsumer
-	QueueUses      state.TableID = 0x165 // group → QueueUse
-	Owned          state.TableID = 0x166 // what ends with a connection; see ownedQueue
-	RetiredNumbers state.TableID = 0x167 // deleted group whose number must not be reused → nothing
-)
-
-// The commands for the queues and consumers of AMQP clients.
-const (
-	KindDeclareQueue    command.Kind = 0x5048
-	KindDeleteQueueIf   command.Kind = 0x5049
-	KindAddConsumer     command.Kind = 0x504a
-	KindRemoveConsumers command.Kind = 0x504b
-	KindCloseClient     command.Kind = 0x504c
-)
-
-func registerAMQPQueues(reg *state.Registry) {
-	reg.Table(AMQPConsumers, "mq_amqp_consumers")
-	reg.Table(QueueUses, "mq_queue_uses")
-	reg.Table(Owned, "mq_owned")
-	reg.Table(RetiredNumbers, "mq_retired_numbers")
-
-	reg.Handle(KindDeclareQueue, "mq_declare_queue", AMQPVersion, applyDeclareQueue)
-	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", AMQPVersion, applyDeleteQueueIf)
-	reg.Handle(KindAddConsumer, "mq_add_consumer", AMQPVersion, applyAddConsumer)
-	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", AMQPVersion, applyRemoveConsumers)
-	reg.Handle(KindCloseClient, "mq_close_client", AMQPVersion, applyCloseClient)
-	reg.Feature("AMQP", KindDeclareQueue, KindDeleteQueueIf, KindAddConsumer, KindRemoveConsumers, KindCloseClient)
-	reg.Audited(KindDeclareQueue, KindDeleteQueueIf)
-	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
-}
 
 // AMQPQueue is the part of a queue's definition that only queue.declare sets. A nil field is an absent argument.
 type AMQPQueue struct {
@@ -90,7 +55,8 @@ func (q *AMQPQueue) Fields(c *record.Codec) {
 	record.Optional(c, &q.DeadLetterKey, (*record.Codec).String)
 }
 
-func (q *Queue) exclusive() bool    { return q.AMQP != nil && q.AMQP.Owner != Client{} }
+func (q *Queue) exclusive() bool { return q.AMQP != nil && q.AMQP.Owner != Client{} }
+
 func (q *Queue) singleActive() bool { return q.AMQP != nil && q.AMQP.SingleActive }
 
 // Expires returns x-expires in milliseconds, or 0.

@@ -89,8 +89,8 @@ func applyDeclareQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	status := QueueStatus{Definition: queue.AMQP, Imported: queue.Imported}
 	if group, ok := topology(tx).GetGroup(p.Name, DefaultGroup); ok {
-		count := readCount(tx, group.Number)
-		status.Ready, status.Consumers = readyMessages(tx, group.Number, &count), ConsumerCount(tx, group.Number)
+		count := storedCount(tx, group.Number)
+		status.Ready, status.Consumers = countReady(tx, group.Number, &count), ConsumerCount(tx, group.Number)
 	}
 	return record.Encode(&status), nil
 }
@@ -109,7 +109,7 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 	queue.stamp(tx, cmd)
 	tx.Put(Queues, []byte(d.Name), record.Encode(&queue))
 	if queue.exclusive() {
-		tx.Put(Owned, queue.AMQP.Owner.queueKey(d.Name), nil)
+		tx.Put(Owned, queueKey(queue.AMQP.Owner, d.Name), nil)
 	}
 	putNumberedGroup(tx, cmd, d.Name, DefaultGroup, nextCyclicNumber(tx))
 	renewQueue(tx, d.Name, &queue)
@@ -148,9 +148,9 @@ func applyDeleteQueueIf(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var ready, waiting uint64
 	var used bool
-	for _, group := range topology(tx).groupsOf(p.Name) {
-		count := readCount(tx, group.Number)
-		ready += readyMessages(tx, group.Number, &count)
+	for _, group := range topology(tx).GroupsOf(p.Name) {
+		count := storedCount(tx, group.Number)
+		ready += countReady(tx, group.Number, &count)
 		waiting += count.Delayed + count.Prepared + count.Dead
 		_, hasWebhook := tx.Get(Webhooks, GroupKey(p.Name, group.Name))
 		used = used || hasWebhook || ConsumerCount(tx, group.Number) > 0

@@ -9,15 +9,6 @@ import (
 	"nekoq/services/state"
 )
 
-// KindUnbindByID deletes a binding whose key or headers a request cannot express. The result is the Binding.
-const KindUnbindByID command.Kind = 0x5058
-
-func registerBindingIDs(reg *state.Registry) {
-	reg.Handle(KindUnbindByID, "mq_unbind_by_id", AMQPVersion, applyUnbindByID)
-	reg.Feature("deleting a binding by its ID", KindUnbindByID)
-	reg.Audited(KindUnbindByID)
-}
-
 // ID returns a hash of the binding's row key.
 func (b *Binding) ID() string {
 	sum := sha256.Sum256(b.key())
@@ -25,6 +16,7 @@ func (b *Binding) ID() string {
 }
 
 // UnbindByID is the payload of KindUnbindByID. It has the names on which the caller's permissions were checked.
+// The result is the Binding.
 type UnbindByID struct{ Topic, Queue, ToTopic, ID string }
 
 // Fields defines the stored encoding.

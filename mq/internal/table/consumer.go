@@ -110,7 +110,7 @@ func (t *Topology) queuesBoundTo(topic string) (queues []string) {
 // GroupsBoundTo returns the groups of all queues that are bound to a topic.
 func (t *Topology) GroupsBoundTo(topic string) (groups []NamedGroup) {
 	for _, queue := range t.queuesBoundTo(topic) {
-		groups = append(groups, t.groupsOf(queue)...)
+		groups = append(groups, t.GroupsOf(queue)...)
 	}
 	return groups
 }
@@ -181,7 +181,7 @@ func (t *Topology) QueueFor(stream, name string) string {
 	names := slices.DeleteFunc(queueNamesFor(stream, base), t.isTemporary)
 	for _, queue := range names {
 		isSibling := func(g NamedGroup) bool { return strings.HasPrefix(g.ConsumerName(stream)+":", base+":") }
-		if len(t.BindingsOf(stream, queue)) > 0 && slices.ContainsFunc(t.groupsOf(queue), isSibling) {
+		if len(t.BindingsOf(stream, queue)) > 0 && slices.ContainsFunc(t.GroupsOf(queue), isSibling) {
 			return queue
 		}
 	}
@@ -261,10 +261,10 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if topic.Number != k.Topic || topo.QueueFor(k.Stream, k.Name) != p.Queue || max(queue.Revision, group.Revision) != p.IfRevision {
 		return nil, errs.New(errs.RevisionMismatch, "consumer %q or its stream was changed concurrently; try again", k.Name)
 	}
-	if err := topo.checkConsumer(&topic, &p, exists); err != nil {
+	if err := checkConsumer(topo, &topic, &p, exists); err != nil {
 		return nil, err
 	}
-	patterns, err := topo.patternsFor(tx, &p, groupName, exists)
+	patterns, err := patternsFor(tx, &p, groupName, exists)
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +278,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	emitTopology(tx, "queue", p.Queue, state.SetAction(queueExists), p.Queue)
 
 	if !groupExists {
-		if defaultGroup, unused := topo.unusedDefaultGroup(tx, p.Queue); unused {
+		if defaultGroup, unused := unusedDefaultGroup(tx, p.Queue); unused {
 			dropGroup(tx, p.Queue, DefaultGroup, defaultGroup)
 		}
 		group = putGroup(tx, cmd, p.Queue, groupName)
@@ -298,7 +298,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // checkConsumer enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
-func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) error {
+func checkConsumer(t *Topology, topic *Topic, p *SetConsumer, exists bool) error {
 	s, k := topic.Stream, &p.Consumer
 	if s == nil || s.MaxConsumers == 0 && s.Retention != RetainWorkQueue {
 		return nil
@@ -324,20 +324,20 @@ func (t *Topology) checkConsumer(topic *Topic, p *SetConsumer, exists bool) erro
 
 // unusedDefaultGroup returns the number of a queue's default group, and reports whether that group exists
 // and is unused, so that a new named group may replace it.
-func (t *Topology) unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
-	defaultGroup, present := t.GetGroup(queue, DefaultGroup)
-	if q, _ := t.GetQueue(queue); q.AMQP != nil || ConsumerCount(tx, defaultGroup.Number) > 0 {
+func unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
+	defaultGroup, present := topology(tx).GetGroup(queue, DefaultGroup)
+	if q, _ := topology(tx).GetQueue(queue); q.AMQP != nil || ConsumerCount(tx, defaultGroup.Number) > 0 {
 		return defaultGroup.Number, false // AMQP clients cannot name another group
 	}
 
-	count := readCount(tx, defaultGroup.Number)
+	count := storedCount(tx, defaultGroup.Number)
 	return defaultGroup.Number, present && defaultGroup.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }
 
 // patternsFor returns the sorted binding patterns that a consumer's queue needs to cover the filters of
 // all its groups.
-func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]string, error) {
-	k := &p.Consumer
+func patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]string, error) {
+	t, k := topology(tx), &p.Consumer
 	var current, wanted []string
 	for _, b := range t.BindingsOf(k.Stream, p.Queue) {
 		current = append(current, b.Pattern)
@@ -348,8 +348,8 @@ func (t *Topology) patternsFor(tx *state.Tx, p *SetConsumer, group string, exist
 	}
 
 	filters, unfiltered := slices.Clone(k.Filters), ""
-	_, replacesOwn := t.unusedDefaultGroup(tx, p.Queue)
-	for _, g := range t.groupsOf(p.Queue) {
+	_, replacesOwn := unusedDefaultGroup(tx, p.Queue)
+	for _, g := range t.GroupsOf(p.Queue) {
 		switch {
 		case g.Name == group || g.Name == DefaultGroup && replacesOwn:
 		case g.Consumer != nil && g.Consumer.Stream == k.Stream && len(g.Consumer.Filters) > 0:
@@ -400,7 +400,7 @@ func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patter
 // clearConsumerFilters removes the filters of a queue's consumers after a user has changed the queue's
 // bindings to their stream. The filters would otherwise mask the change.
 func clearConsumerFilters(tx *state.Tx, cmd *command.Command, b *Binding) {
-	for _, g := range topology(tx).groupsOf(b.Queue) {
+	for _, g := range topology(tx).GroupsOf(b.Queue) {
 		if g.Consumer == nil || g.Consumer.Stream != b.Topic || len(g.Consumer.Filters) == 0 {
 			continue
 		}

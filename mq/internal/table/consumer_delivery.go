@@ -42,9 +42,15 @@ func initPosition(tx *state.Tx, p *SetConsumer, group uint64, exists, refill boo
 	if !exists || refill {
 		pos.FillFrom, pos.FillUntil = pos.Next, tx.Next()
 	}
-	tx.Put(Positions, key, record.Encode(&pos))
+	setPosition(tx, group, &pos)
+}
+
+// setPosition stores the Position of a consumer. It starts the backfill that pos asks for, and leaves what does
+// not fit into the command to a timer.
+func setPosition(tx *state.Tx, group uint64, pos *Position) {
+	tx.Put(Positions, groupPrefix(group), record.Encode(pos))
 	if !backfill(tx, group) {
-		tx.Put(Due, dueKey(uint64(tx.Time())/1e6, dueFill, key), nil)
+		tx.Put(Due, dueKey(wallOf(tx), dueFill, groupPrefix(group)), nil)
 	}
 }
 
@@ -81,7 +87,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 	tx, name := s.tx, g.Consumer.Stream
 	m, ref, _ := s.read(id)
 	tx.Spend(m.headerBytes())
-	at := queue.slotOf(&m, id)
+	at := slotOf(queue, &m, id)
 	if _, held := tx.Get(Held, at.key(g.Number)); held {
 		return
 	}
@@ -101,7 +107,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 		ID:    id,
 		Bytes: bodySize(tx, s.topic.Number, id),
 	}
-	count := readCount(tx, g.Number)
+	count := storedCount(tx, g.Number)
 	putEntry(tx, target{group: g.Number, queue: queue}, &count, at, &entry, &m, ref.Time)
 	ref.Rows++
 	tx.Put(Refs, bodyKey(s.topic.Number, id), record.Encode(&ref))
@@ -114,7 +120,7 @@ func (s *streamTx) syncMessage(g *NamedGroup, queue *Queue, id ID, startTime uin
 
 // expireBeforeTake enforces the maximum age of the consumer's stream, because the leader's loop may not
 // have done so yet. It reports whether all expired messages were removed. k may be nil.
-func (k *Consumer) expireBeforeTake(tx *state.Tx, now uint64) (done bool) {
+func expireBeforeTake(tx *state.Tx, k *Consumer, now uint64) (done bool) {
 	if k == nil {
 		return true
 	}
@@ -141,7 +147,7 @@ func beginConsumerTake(tx *state.Tx, g *Group) *consumerTake {
 // has reached MaxAckPending, gets only redeliveries.
 func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 	c := t.consumer
-	if c == nil || !c.pos.isFilling() && !c.atMaxAckPending(&t.count) {
+	if c == nil || !c.pos.isFilling() && !atMaxAckPending(c.Consumer, &t.count) {
 		return t.popFirstFree()
 	}
 
@@ -201,6 +207,6 @@ func (c *consumerTake) storePosition(tx *state.Tx, group uint64) {
 
 // atMaxAckPending reports whether the consumer has reached its limit of unacknowledged messages, and so
 // gets no new ones.
-func (k *Consumer) atMaxAckPending(count *Count) bool {
+func atMaxAckPending(k *Consumer, count *Count) bool {
 	return k.MaxAckPending > 0 && count.Held >= k.MaxAckPending
 }

@@ -47,7 +47,7 @@ func (c *Count) decode(row []byte) error {
 // ReadCount returns a group's counters. Held counts only the messages that are in flight or in a retry
 // delay now, whereas the stored counter also includes expired holds.
 func ReadCount(v *state.View, group uint64) Count {
-	count := readCount(v, group)
+	count := storedCount(v, group)
 	if count.Held > 0 {
 		count.Held = min(count.Held, countTimers(v, group))
 	}
@@ -65,7 +65,8 @@ func ListNonEmptyGroups(r state.Reader) (groups []uint64) {
 	return groups
 }
 
-func readCount(r state.Reader, group uint64) (c Count) {
+// storedCount returns the row of a group or topic. Its Held includes expired holds.
+func storedCount(r state.Reader, group uint64) (c Count) {
 	row, ok := r.Get(Counts, groupPrefix(group))
 	if !ok {
 		return c
@@ -114,7 +115,7 @@ func (c *countCache) get(tx *state.Tx, group uint64) *Count {
 		return count
 	}
 
-	count := readCount(tx, group)
+	count := storedCount(tx, group)
 	if len(c.groups) == searchedCounts {
 		c.others = map[uint64]*Count{}
 	}

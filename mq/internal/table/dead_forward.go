@@ -124,7 +124,7 @@ func forwardDeadLetters(tx *state.Tx, now uint64) error {
 	for totals.messages > 0 && !t.overBudget() {
 		key := forwardKey(totals.next - totals.messages)
 		f := mustRead[forward](tx, Forwards, key)
-		if topic, _ := t.topo.GetTopic(f.exchange); !topic.canNumber(t.next) {
+		if topic, _ := t.topo.GetTopic(f.exchange); !canNumber(&topic, t.next) {
 			break
 		}
 		size, err := t.forward(&f)

@@ -215,7 +215,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 	}
-	count := readCount(tx, group.Number)
+	count := storedCount(tx, group.Number)
 	moved := BatchResult{More: more}
 	for _, id := range ids {
 		if tx.OverBudget() {

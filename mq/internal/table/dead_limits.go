@@ -23,17 +23,17 @@ const (
 
 // deadOverLimit reports whether a group's dead letters exceed the queue's limits. These default to the
 // limits for live messages, but are counted separately.
-func (q *Queue) deadOverLimit(count *Count) bool {
+func deadOverLimit(q *Queue, count *Count) bool {
 	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
 	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.
-func (s *QueueSpec) deadExpires(deadSince uint64) uint64 {
-	if s.DeadRetention == Forever {
+func deadExpires(q *Queue, deadSince uint64) uint64 {
+	if q.DeadRetention == Forever {
 		return Forever
 	}
-	return deadSince + cmp.Or(s.DeadRetention, DefaultDeadRetention)
+	return deadSince + cmp.Or(q.DeadRetention, DefaultDeadRetention)
 }
 
 func deadOrderKey(group, deadSince uint64, id ID) []byte {
@@ -47,7 +47,7 @@ func indexDead(tx *state.Tx, group uint64, count *Count, id ID, deadSince, size 
 	count.DeadBytes += size
 
 	queue := queueOf(tx, group)
-	count.scheduleDead(tx, group, queue.deadExpires(deadSince))
+	count.scheduleDead(tx, group, deadExpires(&queue, deadSince))
 }
 
 // unindexDead removes a dead letter from DeadOrder and returns its size, or 0 if it was not indexed.
@@ -89,7 +89,7 @@ func trimDead(tx *state.Tx, queue *Queue, group uint64, count *Count, now uint64
 	next = Forever
 	tx.Scan(DeadOrder, prefix, prefixEnd(prefix), func(k, _ []byte) bool {
 		deadSince, id := binary.BigEndian.Uint64(k[prefixBytes:]), readID(k[prefixBytes+8:])
-		if expires := queue.deadExpires(deadSince); expires > now && !queue.deadOverLimit(count) {
+		if expires := deadExpires(queue, deadSince); expires > now && !deadOverLimit(queue, count) {
 			next = expires
 			return false
 		}
@@ -121,7 +121,7 @@ func limitDead(tx *state.Tx, group uint64, count *Count) error {
 		return nil
 	}
 	queue := queueOf(tx, group)
-	if !queue.deadOverLimit(count) {
+	if !deadOverLimit(&queue, count) {
 		return nil
 	}
 
@@ -157,8 +157,8 @@ func (r *dueRunner) expireDead(group uint64) (done bool, err error) {
 
 // recheckDead schedules an immediate check of a queue's dead letters, so that changed limits take effect.
 func recheckDead(tx *state.Tx, queue string) {
-	for _, g := range topology(tx).groupsOf(queue) {
-		if count := readCount(tx, g.Number); count.DeadListed > 0 {
+	for _, g := range topology(tx).GroupsOf(queue) {
+		if count := storedCount(tx, g.Number); count.DeadListed > 0 {
 			count.scheduleDead(tx, g.Number, wallOf(tx))
 			count.write(tx, g.Number)
 		}

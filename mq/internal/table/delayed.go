@@ -80,7 +80,7 @@ func dropDelayed(tx *state.Tx, group uint64, count *Count, id ID) error {
 
 	size := uint64(len(d.Message))
 	topic, _ := topology(tx).topicByNumber(d.Number)
-	if unrouted := readCount(tx, d.Number); topic.Keeps() && unrouted.fitsUnrouted(size) {
+	if unrouted := storedCount(tx, d.Number); topic.Keeps() && unrouted.fitsUnrouted(size) {
 		indexDelayed(tx, d.Number, &unrouted, id)
 		unrouted.Delayed++
 		unrouted.Bytes += size

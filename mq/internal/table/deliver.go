@@ -8,9 +8,6 @@ import (
 	"nekoq/services/state"
 )
 
-// KindDeliver is the take of AMQP: its holds end with a lease, and it serves consumers in round robin.
-const KindDeliver command.Kind = 0x5054
-
 // Deliver is the payload of KindDeliver, which takes from the default group of a queue.
 type Deliver struct {
 	Queue     string
@@ -84,59 +81,73 @@ func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if _, err := settleReceipts(tx, &Settle{Action: Ack, Receipts: p.Acks}, uint64(cmd.Time)/1e6); err != nil {
 		return nil, err
 	}
-	if group.Paused {
-		return record.Encode(&Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}), nil
-	}
-	if !group.Consumer.expireBeforeTake(tx, uint64(cmd.Time)/1e6) {
-		return record.Encode(&Delivered{Taken: Taken{Group: group.Number, More: true}}), nil
-	}
-
-	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
-	t.begin()
-	t.lease, t.consumer = p.Client.Lease, beginConsumerTake(tx, &group)
-
-	var result Delivered
-	err = t.runWith(func() (err error) {
-		result.Drained, err = t.serveInTurn(&p)
-		return err
+	result, err := takeLeased(tx, cmd, &queue, &group, p.Client.Lease, func(take RoundRobin, ready uint64) (bool, error) {
+		return p.serveInTurn(tx, group.Number, take, ready)
 	})
 	if err != nil {
 		return nil, err
 	}
-
-	result.Taken, result.Ready = t.taken, readyMessages(tx, t.group, &t.count)
-	result.Drained = (result.Drained || result.Ready == 0) && !result.More
 	return record.Encode(&result), nil
 }
 
-// serveInTurn serves the receivers with the node's share of the messages, and updates the waitlist.
-func (t *takeOp) serveInTurn(p *Deliver) (drained bool, err error) {
-	share := readyMessages(t.tx, t.group, &t.count)
-	if p.Waiter == nil {
-		return t.serveRoundRobin(p.Receivers, share)
+// RoundRobin delivers up to limit messages, one to each receiver at a time. It uses up the receivers' limits.
+type RoundRobin func(receivers []Receiver, limit uint64) (served uint64, drained bool, err error)
+
+// takeLeased is a take whose holds end with a lease. serve decides how many of the ready messages it delivers.
+func takeLeased(tx *state.Tx, cmd *command.Command, queue *Queue, group *Group, lease uint64,
+	serve func(take RoundRobin, ready uint64) (drained bool, err error),
+) (result Delivered, err error) {
+	if group.Paused {
+		return Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}, nil
+	}
+	if !expireBeforeTake(tx, group.Consumer, uint64(cmd.Time)/1e6) {
+		return Delivered{Taken: Taken{Group: group.Number, More: true}}, nil
 	}
 
-	waiter, stored := *p.Waiter, mustRead[Waitlist](t.tx, Waitlists, groupPrefix(t.group))
+	t := beginTake(tx, cmd, queue, group.Number)
+	t.lease, t.consumer = lease, beginConsumerTake(tx, group)
+	take := func(receivers []Receiver, limit uint64) (uint64, bool, error) {
+		drained, err := t.serveRoundRobin(receivers, limit)
+		return uint64(len(t.taken.Slots)), drained, err
+	}
+	err = t.runWith(func() (err error) {
+		result.Drained, err = serve(take, countReady(tx, t.group, &t.count))
+		return err
+	})
+
+	result.Taken, result.Ready = t.taken, countReady(tx, t.group, &t.count)
+	result.Drained = (result.Drained || result.Ready == 0) && !result.More
+	return result, err
+}
+
+// serveInTurn serves the receivers with the node's share of the messages, and updates the waitlist.
+func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take RoundRobin, share uint64) (drained bool, err error) {
+	if d.Waiter == nil {
+		_, drained, err = take(d.Receivers, share)
+		return drained, err
+	}
+
+	waiter, stored := *d.Waiter, mustRead[Waitlist](tx, Waitlists, groupPrefix(group))
 	list := stored.with(waiter)
 	competing := list
 	if i := list.Index(waiter.Lease); i >= 0 {
-		if p.Overtake {
+		if d.Overtake {
 			competing, i = list[i:], 0
 		}
 		share = competing.Share(i, share)
 	}
 
-	drained, err = t.serveRoundRobin(p.Receivers, share)
-	if waiter.Served = uint64(len(t.taken.Slots)); waiter.Served > 0 { // otherwise nobody has missed a message
+	waiter.Served, drained, err = take(d.Receivers, share)
+	if waiter.Served > 0 { // otherwise nobody has missed a message
 		waiter.Credit -= min(waiter.Credit, waiter.Served)
 		waiter.Consumers = min(waiter.Consumers, waiter.Credit)
 		list = competing.with(waiter)
 	}
-	stored.replace(t.tx, t.group, list)
+	stored.replace(tx, group, list)
 	return drained, err
 }
 
-// serveRoundRobin delivers up to limit messages, one to each receiver at a time. It uses up the receivers' limits.
+// serveRoundRobin implements RoundRobin.
 func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bool, err error) {
 	var waiting []int
 	for i, r := range receivers {

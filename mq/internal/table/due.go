@@ -63,13 +63,16 @@ type FireTimers struct{ Now uint64 }
 // Fields defines the stored encoding.
 func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 
-func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+// TimerHook fires a timer of a kind whose applier is built on this package. If done is false, the timer stays.
+type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
+
+func applyDue(tx *state.Tx, cmd *command.Command, fireAMQP TimerHook) ([]byte, error) {
 	p, err := record.Decode[FireTimers](cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
-	due := dueRunner{tx: tx, cmd: cmd, now: p.Now}
+	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
 	var rows [][]byte
 	var moved BatchResult
 	tx.Scan(Due, nil, dueKey(p.Now+1, 0, nil), func(k, _ []byte) bool {
@@ -113,10 +116,11 @@ func applyDue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // dueRunner fires the due timers of one KindCome command.
 type dueRunner struct {
-	tx     *state.Tx
-	cmd    *command.Command
-	now    uint64
-	counts countCache
+	tx       *state.Tx
+	cmd      *command.Command
+	now      uint64
+	counts   countCache
+	fireAMQP TimerHook
 	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
 	evictGroups []uint64
 }
@@ -165,10 +169,7 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 		if err := r.flush(); err != nil { // both read and write the counters themselves
 			return false, err
 		}
-		if kind == dueQueue {
-			return expireQueue(r.tx, key, r.now)
-		}
-		return releaseLease(r.tx, binary.BigEndian.Uint64(key))
+		return r.fireAMQP(r.tx, kind, key, r.now)
 	case dueForward:
 		return true, nil // the command ends with forwardDeadLetters
 	case dueOverflow:
@@ -296,7 +297,7 @@ func (r *dueRunner) deliverDelayed(id ID) error {
 		count.Messages++
 		count.Bytes += entry.Bytes
 		queue := queueOf(r.tx, group)
-		putEntry(r.tx, target{group: group, queue: &queue}, count, queue.slotOf(&m, id), &entry, &m, r.now)
+		putEntry(r.tx, target{group: group, queue: &queue}, count, slotOf(&queue, &m, id), &entry, &m, r.now)
 		r.markForEviction(&queue, group)
 	}
 	return nil
@@ -394,8 +395,7 @@ func sweep(tx *state.Tx, cmd *command.Command, group uint64) (done bool, err err
 	if !groupExists(tx, group) {
 		return true, nil
 	}
-	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queueOf(tx, group), group: group, count: readCount(tx, group)}
-	t.begin()
+	t := beginTake(tx, cmd, new(queueOf(tx, group)), group)
 	if err := t.run(nil); err != nil {
 		return false, err
 	}

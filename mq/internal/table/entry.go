@@ -22,7 +22,7 @@ type slot struct {
 }
 
 // slotOf returns the slot of a message in the queue, which limits its priority.
-func (q *Queue) slotOf(m *Message, id ID) slot {
+func slotOf(q *Queue, m *Message, id ID) slot {
 	limit := uint8(MaxPriority)
 	if q.AMQP != nil {
 		limit = q.AMQP.MaxPriority
@@ -37,10 +37,12 @@ func (s slot) less(t slot) bool {
 	return s.ID.less(t.ID)
 }
 
+// less reports whether i was published before j.
 func (i ID) less(j ID) bool {
 	return i.Revision < j.Revision || i.Revision == j.Revision && i.Place < j.Place
 }
 
+// append appends the ID as a part of a key, which sorts like less.
 func (i ID) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, i.Revision), i.Place)
 }
@@ -49,17 +51,19 @@ func readID(b []byte) ID {
 	return ID{Revision: binary.BigEndian.Uint64(b), Place: binary.BigEndian.Uint32(b[8:])}
 }
 
+// The sizes of keys and their parts.
 const (
-	prefixBytes   = 4
-	idBytes       = 12
-	entryKeyBytes = prefixBytes + 1 + idBytes
-	bodyKeyBytes  = prefixBytes + idBytes
+	prefixBytes  = 4
+	idBytes      = 12
+	bodyKeyBytes = prefixBytes + idBytes
 )
 
 // groupPrefix returns the key prefix of a group's rows, and topicKey that of a topic's rows. They cannot
-// collide, because groups and topics are numbered from one sequence.
+// collide, because groups and topics are numbered from one sequence. The prefix is also the key of a
+// group's TopicReady events.
 func groupPrefix(group uint64) []byte { return binary.BigEndian.AppendUint32(nil, uint32(group)) }
-func topicKey(topic uint64) []byte    { return groupPrefix(topic) }
+
+func topicKey(topic uint64) []byte { return groupPrefix(topic) }
 
 // prefixEnd returns an exclusive upper bound for the keys that start with prefix, or nil if there is none.
 func prefixEnd(prefix []byte) []byte {
@@ -72,6 +76,8 @@ func prefixEnd(prefix []byte) []byte {
 	return nil
 }
 
+const entryKeyBytes = prefixBytes + 1 + idBytes
+
 func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entryKeyBytes), group) }
 
 func (s slot) appendKey(b []byte, group uint64) []byte {
@@ -81,6 +87,10 @@ func (s slot) appendKey(b []byte, group uint64) []byte {
 
 func readSlot(key []byte) slot { return slot{rank: key[prefixBytes], ID: readID(key[prefixBytes+1:])} }
 
+// MessageID returns the ID in a key of Messages or Held.
+func MessageID(key []byte) ID { return readSlot(key).ID }
+
+// bodyKey returns the key of a message of a topic.
 func bodyKey(topic uint64, id ID) []byte {
 	return appendBodyKey(make([]byte, 0, bodyKeyBytes), topic, id)
 }

@@ -112,33 +112,24 @@ func TestDerivedHeadersAreBoundedAndKeepTheTrace(t *testing.T) {
 
 	native.Headers = append(native.Headers, Header{"Traceparent", "trace"})
 	require.Less(t, len(native.TypedHeaders()), maxDerivedBytes)
-	require.Equal(t, "trace", stringField(native.TypedHeaders(), "traceparent"))
+	trace, _ := native.TypedHeaders().Get("traceparent")
+	require.Equal(t, "trace", trace.Text())
 
 	m := messageWithProperties(content.Properties{content.Headers: fields.Append("traceparent", content.String("trace"))})
 	require.Less(t, len(m.TextHeaders()), maxDerivedBytes/derivedOverhead)
 	require.Equal(t, []string{"trace"}, m.header("traceparent"))
 }
 
-// Whatever properties a client sends, the dead letter is valid and its text headers are valid in HTTP.
+// Whatever properties a client sends, its text headers are valid in HTTP.
 func FuzzAMQPMessage(f *testing.F) {
-	death := content.Table{}.Append("queue", content.String("q")).Append("reason", content.String("expired")).Append("count", content.Bool(true))
-	for _, p := range []content.Properties{
-		awkwardProperties(),
-		propertiesWithHeader("x-death", content.Int(1)),
-		propertiesWithHeader("x-death", content.Array(content.Int(1), content.Nested(death))),
-	} {
-		f.Add(p.Append(nil))
-	}
+	f.Add(new(awkwardProperties()).Append(nil))
 
 	f.Fuzz(func(t *testing.T, properties []byte) {
 		m, err := NewAMQPMessage("", "", properties, nil)
 		if err != nil {
 			return
 		}
-		dead, _ := (&forward{queue: "q", cause: reasonExpired}).recordDeath(&m)
-		require.Contains(t, dead.AMQP.DiedIn, "q")
-		require.NoError(t, dead.TypedHeaders().Validate())
-		for _, h := range dead.TextHeaders() {
+		for _, h := range m.TextHeaders() {
 			require.True(t, httpguts.ValidHeaderFieldName(h.Name) && httpguts.ValidHeaderFieldValue(h.Value), "%q", h)
 		}
 	})

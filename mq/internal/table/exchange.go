@@ -11,23 +11,6 @@ import (
 	"nekoq/services/state"
 )
 
-// An AMQP exchange is a topic with an Exchange. The errors of these commands start with RabbitMQ's texts,
-// which clients match.
-const (
-	KindDeclareExchange command.Kind = 0x5041
-	KindDeleteExchange  command.Kind = 0x5042
-	KindChangeBinding   command.Kind = 0x5043
-)
-
-func registerExchanges(reg *state.Registry) {
-	reg.Handle(KindDeclareExchange, "mq_declare_exchange", AMQPVersion, applyDeclareExchange)
-	reg.Handle(KindDeleteExchange, "mq_delete_exchange", AMQPVersion, applyDeleteExchange)
-	reg.Handle(KindChangeBinding, "mq_change_binding", AMQPVersion, applyChangeBinding)
-	reg.Feature("AMQP", KindDeclareExchange, KindDeleteExchange, KindChangeBinding)
-	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding)
-	state.Payload[Binding](reg, KindBind, KindUnbind)
-}
-
 // ExchangeType selects how the AMQP bindings of an exchange match messages.
 type ExchangeType uint8
 
@@ -49,7 +32,8 @@ func ParseExchangeType(name string) (t ExchangeType, ok bool) {
 	return ExchangeType(max(i, 0)), i >= 0
 }
 
-// Exchange is the part of a topic's definition that only exchange.declare sets. It never changes.
+// Exchange is the part of a topic's definition that only exchange.declare sets. It never changes. Errors
+// about exchanges start with RabbitMQ's texts, which clients match.
 type Exchange struct {
 	Type       ExchangeType
 	Durable    bool   // only compared when the exchange is declared again; every exchange is replicated
@@ -81,10 +65,10 @@ func DescribeExchange(name string) string { return "exchange '" + name + "' in v
 // NoExchange returns the error for a missing exchange.
 func NoExchange(name string) error { return errs.New(errs.NotFound, "no %s", DescribeExchange(name)) }
 
-const (
-	builtinPrefix        = "amq."
-	exchangeDedupeWindow = 120_000 // milliseconds; for the unique IDs of other protocols
-)
+// builtinPrefix starts the names of the exchanges that AMQP clients expect.
+const builtinPrefix = "amq."
+
+const exchangeDedupeWindow = 120_000 // milliseconds; for the unique IDs of other protocols
 
 // declareBuiltinExchanges creates the exchanges that AMQP clients expect. It runs when a listener gets its
 // first connection, so a cluster that never serves AMQP does not list them.
@@ -94,8 +78,8 @@ func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command) {
 			createExchange(tx, cmd, builtinPrefix+name, Exchange{Type: t, Durable: true})
 		}
 	}
-	for t, name := range exchangeTypes {
-		declare(name, ExchangeType(t))
+	for t := range HeadersExchange + 1 {
+		declare(t.String(), t)
 	}
 	declare("match", HeadersExchange)
 }
@@ -186,19 +170,24 @@ func (d *DeleteExchange) Fields(c *record.Codec) {
 
 // Check reports whether the command would change t, or why it would be rejected.
 func (d *DeleteExchange) Check(t *Topology) (changes bool, err error) {
-	topic, exists := t.topics.Get(d.Name)
+	return t.checkExchangeDeletion(d.Name, d.IfUnused)
+}
+
+// checkExchangeDeletion reports whether an exchange exists and may be deleted, or why it may not.
+func (t *Topology) checkExchangeDeletion(name string, ifUnused bool) (allowed bool, err error) {
+	topic, exists := t.topics.Get(name)
 	switch {
-	case strings.HasPrefix(d.Name, builtinPrefix):
-		return false, errs.New(errs.Forbidden, "deletion of system %s not allowed", DescribeExchange(d.Name))
+	case strings.HasPrefix(name, builtinPrefix):
+		return false, errs.New(errs.Forbidden, "deletion of system %s not allowed", DescribeExchange(name))
 	case !exists:
 		return false, nil
-	case d.IfUnused && topic.hasBindings():
-		return false, errs.New(errs.FailedPrecond, "%s in use", DescribeExchange(d.Name))
+	case ifUnused && topic.hasBindings():
+		return false, errs.New(errs.FailedPrecond, "%s in use", DescribeExchange(name))
 	}
-	if err := topic.checkServesAMQP(d.Name); err != nil {
+	if err := topic.checkServesAMQP(name); err != nil {
 		return false, err
 	}
-	err = t.CheckDeletion(&Named{Name: d.Name}, &topic.Topic)
+	err = t.CheckDeletion(&Named{Name: name}, &topic.Topic)
 	return err == nil, err
 }
 
@@ -224,8 +213,7 @@ func autoDeleteExchanges(tx *state.Tx, names []string) {
 		if !topic.AsExchange().AutoDelete {
 			continue
 		}
-		deletion := DeleteExchange{Name: names[0], IfUnused: true}
-		if allowed, _ := deletion.Check(topology(tx)); allowed {
+		if allowed, _ := topology(tx).checkExchangeDeletion(names[0], true /* ifUnused */); allowed {
 			names = append(names, deleteTopic(tx, names[0], topic.Number)...)
 		}
 	}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math"
 	"math/rand/v2"
 	"testing"
 
@@ -49,7 +50,11 @@ func (b exchangeBroker) topology() *Topology {
 }
 
 func (b exchangeBroker) resolve(topic string, keys ...string) []string {
-	return b.topology().Resolve(topic, keys, &Message{})
+	r := b.topology().newRouter(topic, keys, &Message{}, math.MaxInt)
+	for _, queues := range r.routes() {
+		return queues
+	}
+	return nil
 }
 
 func (b exchangeBroker) topics() (names []string) {

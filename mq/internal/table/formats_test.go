@@ -131,7 +131,7 @@ func amqpSamples() []formats.Command {
 		{Kind: KindDeclareQueue, Payload: record.Encode(declarationOf(client, "tiny", deadLetteringTo("calls", AMQPQueue{MaxLengthBytes: new(uint64(1))})))},
 		{Kind: KindTransfer, Payload: record.Encode(&Transfer{
 			Atomic: true, Settles: []Settle{{Queue: "tiny"}},
-			Messages: encodeBodies("", "tiny", propertiesWithHeader("BCC", content.Array(content.String("k"))), "a", "b"),
+			Messages: encodeBodies("", "tiny", content.Properties{content.Headers: content.Table{}.Append("BCC", content.Array(content.String("k")))}, "a", "b"),
 		})},
 		{Kind: KindCome, Payload: record.Encode(&FireTimers{Now: 1_800_000_100_000})}, // forwards a dead letter
 		{Kind: KindDeliver, Payload: record.Encode(&Deliver{

@@ -11,25 +11,11 @@ import (
 	"nekoq/services/state"
 )
 
-// The commands of a migration from RabbitMQ.
-const (
-	KindImportDefinitions command.Kind = 0x5060
-	KindImportMessages    command.Kind = 0x5061
-)
-
 // ImportSystem names the migration that may use these commands.
 const ImportSystem = "rabbitmq"
 
 // importedMaxBytes stands for no limit, which is RabbitMQ's default.
 const importedMaxBytes = 1 << 50
-
-func registerImports(reg *state.Registry) {
-	reg.Handle(KindImportDefinitions, "mq_import_definitions", AMQPVersion, applyImportDefinitions)
-	reg.Handle(KindImportMessages, "mq_import_messages", AMQPVersion, applyImportMessages)
-	reg.Feature("migrating from RabbitMQ", KindImportDefinitions, KindImportMessages)
-	reg.Audited(KindImportDefinitions)
-	reg.Unaudited("operations on individual messages are data traffic", KindImportMessages)
-}
 
 // EffectiveArguments returns the arguments of a declared queue, after those of its policy, which override them.
 func (q *Queue) EffectiveArguments() content.Table {
@@ -127,9 +113,8 @@ func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
 }
 
 func (e *ExchangeImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
-	deletion := DeleteExchange{Name: e.Name, IfUnused: true}
 	topic, _ := topology(tx).GetTopic(e.Name)
-	if allowed, _ := deletion.Check(topology(tx)); allowed && !topic.Keeps() && topic.Stream == nil {
+	if allowed, _ := topology(tx).checkExchangeDeletion(e.Name, true /* ifUnused */); allowed && !topic.Keeps() && topic.Stream == nil {
 		autoDeleteExchanges(tx, deleteTopic(tx, e.Name, topic.Number))
 	}
 }
@@ -190,8 +175,8 @@ func (q *QueueImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
 	if queue, _ := topology(tx).GetQueue(q.Name); !queue.Imported {
 		return
 	}
-	for _, group := range topology(tx).groupsOf(q.Name) {
-		count := readCount(tx, group.Number)
+	for _, group := range topology(tx).GroupsOf(q.Name) {
+		count := storedCount(tx, group.Number)
 		_, hasWebhook := tx.Get(Webhooks, GroupKey(q.Name, group.Name))
 		if messages, _ := count.Used(); hasWebhook || messages+count.Dead+ConsumerCount(tx, group.Number) > 0 {
 			return

@@ -38,34 +38,43 @@ func applyImportMessages(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, notFound("imported queue", p.Queue)
 	}
 
-	t := beginTransfer(tx, uint64(cmd.Time)/1e6)
+	if err := appendRouted(tx, p.Queue, p.Messages, uint64(cmd.Time)/1e6); err != nil {
+		return nil, err
+	}
+	p.Fence.Commit(tx)
+	return nil, nil
+}
+
+// appendRouted appends AMQP messages to a declared queue without routing them. It stores all or none, and
+// evicts nothing.
+func appendRouted(tx *state.Tx, queue string, messages [][]byte, wall uint64) error {
+	t := beginTransfer(tx, wall)
 	t.atomic = true
 	plan, err := t.planFor(DefaultExchange)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	targets, room := t.findTargets([]string{p.Queue}), RoomOf(tx, t.topo, p.Queue)
-	for _, encoded := range p.Messages {
+	targets, room := t.findTargets([]string{queue}), RoomOf(tx, t.topo, queue)
+	for _, encoded := range messages {
 		m := routedMessage{bytes: encoded, targets: targets}
 		if m.message, err = DecodeMessage(encoded); err != nil || m.message.AMQP == nil {
-			return nil, errs.New(errs.InvalidArgument, "invalid message: it is not encoded as an AMQP message")
+			return errs.New(errs.InvalidArgument, "invalid message: it is not encoded as an AMQP message")
 		}
 		if !room.take(&m) {
-			return nil, errs.New(errs.QuotaExceeded, "queue %q has no room for %d more messages; consume some", p.Queue, len(p.Messages))
+			return errs.New(errs.QuotaExceeded, "queue %q has no room for %d more messages; consume some", queue, len(messages))
 		}
 
 		m.topic, m.id, t.next = m.message.AMQP.Exchange, t.next, t.next.Next()
 		t.cost += len(encoded) + len(targets)*(targetCost+len(m.topic))
 		if _, err := t.admit(plan, &m); err != nil {
-			return nil, err
+			return err
 		}
 	}
 
 	t.store()
 	t.finish()
-	p.Fence.Commit(tx)
-	return nil, nil
+	return nil
 }
 
 // Room is what fits into every group of a queue. Unacknowledged messages count, because they may return.
@@ -75,8 +84,8 @@ type Room struct{ Messages, Bytes, DataBytes uint64 }
 func RoomOf(r state.Reader, t *Topology, name string) Room {
 	queue, _ := t.GetQueue(name)
 	room := Room{math.MaxUint64, math.MaxUint64, math.MaxUint64}
-	for _, group := range t.groupsOf(name) {
-		count := readCount(r, group.Number)
+	for _, group := range t.GroupsOf(name) {
+		count := storedCount(r, group.Number)
 		messages, bytes := count.Used()
 		if limit := queue.MaxMessages; limit > 0 {
 			room.Messages = min(room.Messages, remaining(limit, messages))

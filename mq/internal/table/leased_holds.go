@@ -11,13 +11,6 @@ import (
 // and ends with the lease of the node's listener. The work index finds the holds of a lease, so they need
 // no rows besides those of Held.
 
-func registerLeasedHolds(reg *state.Registry) {
-	reg.Table(Waitlists, "mq_waitlists")
-	reg.Handle(KindDeliver, "mq_deliver", AMQPVersion, applyDeliver)
-	reg.Feature("AMQP", KindDeliver)
-	reg.Unaudited("operations on individual messages are data traffic", KindDeliver)
-}
-
 // leasedHold is a message in flight under a lease. It sorts by lease, group and slot.
 type leasedHold struct {
 	lease uint64

@@ -13,14 +13,6 @@ import (
 // A node's AMQP listener has one lease while it has connections. Their deliveries, consumers and
 // exclusive queues depend on that lease, so the death of the node releases them.
 
-// Listeners is the table of the listeners' leases: node ID → lease ID.
-const Listeners state.TableID = 0x160
-
-// KindOpenListener grants a listener's lease, and ends the previous lease of the same node.
-const KindOpenListener command.Kind = 0x5040
-
-func registerListeners(reg *state.Registry) { reg.Table(Listeners, "mq_listeners") }
-
 // RegisterLeases declares the command and the hook for the listeners' leases.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
 	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
@@ -106,6 +98,14 @@ func onLeasesEnded(tx *state.Tx, ends []leasetable.End) error {
 		}
 	}
 	return nil
+}
+
+// FireTimer is the TimerHook for the timers of leases and unused queues.
+func FireTimer(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error) {
+	if kind == dueQueue {
+		return expireQueue(tx, key, now)
+	}
+	return releaseLease(tx, binary.BigEndian.Uint64(key))
 }
 
 // releaseLease releases a batch of what depended on an ended lease, and reports whether nothing is left.

@@ -88,7 +88,7 @@ func TestHeadersExchange(t *testing.T) {
 		"always":     nil,
 		"never":      mode("any"),
 	} {
-		x.bind(*(&ChangeBinding{Topic: "t", Queue: queue, Key: "ignored", Arguments: arguments}).binding(HeadersExchange))
+		x.bind(*Binding{Topic: "t", Queue: queue, Pattern: "ignored"}.WithArguments(HeadersExchange, arguments))
 	}
 	route := func(m Message) string { return strings.Join(x.Resolve("t", m.RoutingKeys(), &m), " ") }
 

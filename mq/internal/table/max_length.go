@@ -17,9 +17,11 @@ func (q *Queue) limitsLength() bool {
 	return q.AMQP != nil && (q.AMQP.MaxLength != nil || q.AMQP.MaxLengthBytes != nil)
 }
 
-func (q *Queue) dropsHead() bool        { return q.limitsLength() && q.AMQP.Overflow == DropHead }
+func (q *Queue) dropsHead() bool { return q.limitsLength() && q.AMQP.Overflow == DropHead }
+
 func (q *Queue) rejectsPublishes() bool { return q.limitsLength() && q.AMQP.Overflow != DropHead }
-func (q *Queue) evicts() bool           { return q.DropOldest || q.dropsHead() }
+
+func (q *Queue) evicts() bool { return q.DropOldest || q.dropsHead() }
 
 // exceeded returns the argument whose limit the totals exceed, or "".
 func (q *AMQPQueue) exceeded(messages, bytes uint64) (argument string, limit uint64) {
@@ -42,7 +44,7 @@ type queueLength struct {
 
 // measureLength returns the length of a group whose consumers are about to settle a number of deliveries.
 func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *queueLength {
-	l := &queueLength{messages: readyMessages(tx, group, count), bytes: count.DataBytes}
+	l := &queueLength{messages: countReady(tx, group, count), bytes: count.DataBytes}
 	if l.bytes > 0 {
 		l.bytes -= heldDataBytes(tx, group)
 	}
@@ -184,14 +186,14 @@ func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Ent
 	count := p.counts.get(p.tx, to.group)
 	count.Published++
 
-	priority := uint64(255 - to.queue.slotOf(&m.message, m.id).rank)
+	priority := uint64(255 - slotOf(to.queue, &m.message, m.id).rank)
 	letter := DeadLetter{Reason: reasonMaxLength, Time: p.wall, Priority: priority, Topic: entry.Topic, Sent: p.wall}
 	if err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength); err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
 
 	// Trimming now could delete the shared body before the next group has retained it.
-	if to.queue.deadOverLimit(count) {
+	if deadOverLimit(to.queue, count) {
 		count.scheduleDead(p.tx, to.group, p.wall)
 	}
 }
@@ -210,8 +212,8 @@ func (e *eviction) dropHead(queue *Queue, group uint64) (err error) {
 	if !queue.dropsHead() {
 		return nil
 	}
-	tx, count := e.tx, readCount(e.tx, group)
-	if queue.AMQP.fits(count.Messages, count.DataBytes) || queue.AMQP.fits(readyMessages(tx, group, &count), count.DataBytes) {
+	tx, count := e.tx, storedCount(e.tx, group)
+	if queue.AMQP.fits(count.Messages, count.DataBytes) || queue.AMQP.fits(countReady(tx, group, &count), count.DataBytes) {
 		return nil
 	}
 
@@ -249,6 +251,11 @@ func (e *eviction) dropHead(queue *Queue, group uint64) (err error) {
 	err = cmp.Or(err, limitDead(tx, group, &count))
 	count.write(tx, group)
 	return err
+}
+
+// enforceLength is dropHead for a command that evicts from one group.
+func enforceLength(tx *state.Tx, queue *Queue, group uint64) error {
+	return (&eviction{tx: tx, now: wallOf(tx)}).dropHead(queue, group)
 }
 
 // dropHeads calls dropHead for each group, or leaves that to the leader's loop. The counters must have been written.

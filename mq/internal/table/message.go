@@ -20,6 +20,9 @@ type Message struct {
 	AMQP     *Envelope // nil unless an AMQP client or a dead-letter exchange has published the message
 }
 
+// MaxPriority is the highest priority outside AMQP.
+const MaxPriority = 9
+
 // extendedMessage takes the place of the priority, which is at most MaxPriority before AMQPVersion. The
 // real priority and an optional Envelope follow it.
 const extendedMessage = 0xff

@@ -173,7 +173,8 @@ func (w *workIndex) rebuildBacklogs(r state.Reader) {
 	}
 }
 
-// orderedGroups returns the groups that get messages with an ordering key, each once.
+// orderedGroups returns the groups that get messages with an ordering key, each once. It reads the rows,
+// because another index calls it while the indexes are rebuilt.
 func orderedGroups(r state.Reader) (groups []uint64) {
 	topo := newTopology().(*topologyIndex)
 	topo.Rebuild(r)

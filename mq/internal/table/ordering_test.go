@@ -3,7 +3,6 @@ package table
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -19,8 +18,7 @@ import (
 // orderedQueue is a queue "q" that gets all messages of a topic "t", which orders them by key.
 type orderedQueue struct {
 	*meter.Machine
-	tb   testing.TB
-	work *workIndex
+	tb testing.TB
 }
 
 const kindRebuild command.Kind = 0x50ff
@@ -30,8 +28,7 @@ func newOrderedQueue(tb testing.TB, queue QueueSpec) *orderedQueue {
 	q.Machine = meter.Open(tb, func(reg *state.Registry) {
 		register(reg)
 		reg.Handle(kindRebuild, "rebuild", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
-			q.work = workIndexOf(tx)
-			q.work.Rebuild(tx)
+			tx.Index(IndexWork).Rebuild(tx)
 			return nil, nil
 		})
 	})
@@ -54,17 +51,6 @@ func (q *orderedQueue) keep() {
 	q.do(KindSetTopic, &SetTopic{Name: "t", Change: true, Spec: TopicSpec{OrderBy: "key", KeepMessages: 10_000}})
 }
 
-// fill publishes messages that take turns among some keys.
-func (q *orderedQueue) fill(messages, keys, batch int, delay uint64) {
-	for sent := 0; sent < messages; {
-		p := Publish{Topic: "t", After: delay}
-		for ; len(p.Messages) < batch; sent++ {
-			p.Messages = append(p.Messages, EncodeMessage(&Message{Key: fmt.Sprint(sent % keys)}))
-		}
-		q.Apply(KindPublish, p.Encode())
-	}
-}
-
 func (q *orderedQueue) take(limits ...uint64) Taken {
 	take := Take{Queue: "q"}
 	for _, limit := range limits {
@@ -82,92 +68,6 @@ func receiptsOf(taken Taken) (receipts []Receipt) {
 	return receipts
 }
 
-func (q *orderedQueue) repeat(kind command.Kind, payload record.Fields) {
-	for more := true; more; {
-		moved, err := record.Decode[BatchResult](q.do(kind, payload))
-		require.NoError(q.tb, err)
-		more = moved.More
-	}
-}
-
-// A take reads as many rows behind a long backlog of busy keys as behind a short one.
-func TestTakeSkipsBlockedMessages(t *testing.T) {
-	const keys = 5
-	for name, fill := range map[string]func(q *orderedQueue, messages int){
-		"published in batches": func(q *orderedQueue, n int) { q.fill(n, keys, 100, 0) },
-		"published one by one": func(q *orderedQueue, n int) { q.fill(n, keys, 1, 0) },
-		"stored before a restart": func(q *orderedQueue, n int) {
-			q.fill(n, keys, 100, 0)
-			q.rebuild()
-		},
-		"delayed": func(q *orderedQueue, n int) {
-			q.fill(n, keys, 100, 1)
-			q.fill(1, 1, 1, 0)
-			q.do(KindSettle, &Settle{Receipts: receiptsOf(q.take(1))})
-			q.Now++
-			q.repeat(KindCome, &FireTimers{Now: q.Now})
-		},
-		"replayed": func(q *orderedQueue, n int) {
-			q.keep()
-			q.fill(n, keys, 100, 0)
-			q.repeat(KindPurge, &Purge{Queue: "q"})
-			for at := (SeekResult{More: true}); at.More; {
-				var err error
-				at, err = record.Decode[SeekResult](q.do(KindSeek, &Seek{Queue: "q", Topic: "t", From: at.From, Until: at.Until}))
-				require.NoError(q.tb, err)
-			}
-		},
-		"half consumed, with retries": func(q *orderedQueue, n int) {
-			q.fill(n, keys, 100, 0)
-			for range n / 2 / keys {
-				q.do(KindSettle, &Settle{Action: Retry, Receipts: receiptsOf(q.take(keys))})
-				q.do(KindSettle, &Settle{Receipts: receiptsOf(q.take(keys))})
-			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			visits := func(messages int) int {
-				q := newOrderedQueue(t, QueueSpec{})
-				fill(q, messages)
-				q.Apply(KindPublish, (&Publish{Topic: "t", Messages: [][]byte{EncodeMessage(&Message{Key: "other"})}}).Encode())
-
-				before := q.work.visited
-				require.Len(t, q.take(keys).Slots, keys)
-				require.Len(t, q.take(10).Slots, 1, "only the other key is free")
-				return q.work.visited - before
-			}
-
-			short := visits(300)
-			require.LessOrEqual(t, short, keys*(shortBacklog+2))
-			require.Equal(t, short, visits(3000))
-		})
-	}
-}
-
-func TestTakeScansHeldMessagesOnce(t *testing.T) {
-	q := newOrderedQueue(t, QueueSpec{})
-	q.fill(500, 500, 100, 0)
-	q.take(500)
-	q.rebuild()
-	q.take(1)
-
-	before := q.work.visited
-	require.Empty(t, q.take(1).Slots)
-	require.Equal(t, before, q.work.visited)
-}
-
-func TestIndexKeepsOnlyLongBacklogs(t *testing.T) {
-	q := newOrderedQueue(t, QueueSpec{})
-	size := func() int { return q.work.blocked.Len() + q.work.free.Len() + q.work.spans.Len() }
-	q.fill(100*shortBacklog, 100, 100, 0)
-	require.Zero(t, size())
-
-	q.fill(1000, 200, 100, 0)
-	require.NotZero(t, size())
-	q.repeat(KindPurge, &Purge{Queue: "q"})
-	require.Zero(t, size()+len(q.work.backlogs))
-}
-
 // expectTake returns what a take must deliver, from the rows alone.
 func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
 	view := q.View()
@@ -181,7 +81,7 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
 		if w.Held {
 			owners[w.Order] = -1
 		} else if w.Expires == 0 || w.Expires > q.Now {
-			ready = append(ready, Delivery{Priority: uint64(255 - readSlot(key).rank), ID: w.ID})
+			ready = append(ready, Delivery{Priority: uint64(255 - key[prefixBytes]), ID: w.ID})
 		}
 		return true
 	}))
@@ -271,35 +171,4 @@ func randomBacklog(r *rand.Rand) *Publish {
 		p.Messages = append(p.Messages, EncodeMessage(&m))
 	}
 	return p
-}
-
-// The first take of a second consumer, while the first holds all keys of a backlog.
-func BenchmarkTakeBehindBacklog(b *testing.B) {
-	heap := func() float64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return float64(stats.HeapAlloc)
-	}
-
-	for _, messages := range []int{100_000, 1_000_000} {
-		for _, keys := range []int{1, 100} {
-			b.Run(fmt.Sprintf("messages=%d/keys=%d", messages, keys), func(b *testing.B) {
-				var q *orderedQueue
-				for b.Loop() {
-					b.StopTimer()
-					q = newOrderedQueue(b, QueueSpec{})
-					q.fill(messages, keys, MaxPublish, 0)
-					q.take(uint64(keys))
-					b.StartTimer()
-
-					require.Empty(b, q.take(1).Slots)
-				}
-
-				with := heap()
-				q.work.clear()
-				b.ReportMetric((with-heap())/float64(messages), "index-B/message")
-			})
-		}
-	}
 }

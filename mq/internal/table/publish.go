@@ -301,7 +301,7 @@ func (b *publishBatch) findTargets(queues []string) []target {
 	var targets []target
 	for _, name := range queues {
 		queue, _ := b.topo.GetQueue(name)
-		for g := range withPrefix(b.topo.groups, name+"\x00") {
+		for g := range b.topo.EachGroup(name) {
 			targets = append(targets, target{group: g.Number, queue: &queue, consumer: g.Consumer})
 		}
 	}
@@ -441,7 +441,7 @@ func (p *publishPlan) write(m *routedMessage) {
 		p.deadLetterRejected(to, m, &entry)
 	}
 	for _, to := range m.targets {
-		at := to.queue.slotOf(&m.message, m.id)
+		at := slotOf(to.queue, &m.message, m.id)
 		putEntry(p.tx, to, p.counts.get(p.tx, to.group), at, &entry, &m.message, p.wall)
 		if entry.Expires != 0 && (to.queue.AMQP != nil || m.message.AMQP != nil) {
 			p.expirePromptly(to, at, &entry)

@@ -42,7 +42,7 @@ func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	count := readCount(tx, group.Number)
+	count := storedCount(tx, group.Number)
 	before := count
 	more, err := dropFirst(tx, group.Number, &count, maxRowsPerCommand, p.matches)
 	if err != nil {
@@ -145,7 +145,7 @@ type eviction struct {
 // a full queue.
 func (e *eviction) dropOldest(queue *Queue, group uint64) error {
 	tx := e.tx
-	count := readCount(tx, group)
+	count := storedCount(tx, group)
 	overLimit := func() bool {
 		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages ||
 			queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
@@ -218,7 +218,7 @@ func ranksOf(r state.Reader, group uint64) (ranks []byte) {
 // finished at once, so that a temporary queue costs no further command.
 func scheduleTrim(tx *state.Tx, group uint64) {
 	if group >= firstCyclicNumber {
-		count := readCount(tx, group)
+		count := storedCount(tx, group)
 		retireNumber(tx, group, &count)
 		if count.Messages+count.Dead == 0 {
 			finishTrim(tx, group, &count)
@@ -258,7 +258,7 @@ func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // trim deletes a batch of the rows of a group or topic, and reports whether none is left. Groups and topics
 // never share a number, so the same steps serve both: the ranges that do not apply are empty.
 func trim(tx *state.Tx, number uint64) (done bool, err error) {
-	count := readCount(tx, number)
+	count := storedCount(tx, number)
 	more, err := dropDeletedGroupMessages(tx, number, &count)
 	if err != nil {
 		return false, err

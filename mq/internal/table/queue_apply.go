@@ -72,12 +72,13 @@ func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // deleteQueue deletes an existing queue with its groups, consumers and bindings.
 func deleteQueue(tx *state.Tx, name string) {
-	for _, group := range topology(tx).groupsOf(name) {
+	for _, group := range topology(tx).GroupsOf(name) {
+		dropConsumers(tx, group.Number)
 		dropGroup(tx, name, group.Name, group.Number)
 	}
 	unbindQueue(tx, name)
 	if queue, _ := topology(tx).GetQueue(name); queue.exclusive() {
-		tx.DeleteFound(Owned, queue.AMQP.Owner.queueKey(name))
+		tx.DeleteFound(Owned, queueKey(queue.AMQP.Owner, name))
 	}
 
 	emitTopology(tx, "queue", name, state.Deleted, name)
@@ -111,7 +112,7 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	// The default group serves consumers that name no group. If it is unused, a named group replaces it,
 	// because it would otherwise collect messages that are never consumed.
-	if defaultGroup, unused := topology(tx).unusedDefaultGroup(tx, p.Queue); unused {
+	if defaultGroup, unused := unusedDefaultGroup(tx, p.Queue); unused {
 		dropGroup(tx, p.Queue, DefaultGroup, defaultGroup)
 	}
 	group = putGroup(tx, cmd, p.Queue, p.Name)
@@ -135,8 +136,9 @@ func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.Conflict, "queue %q was declared over AMQP and needs its default group; purge or delete the queue instead", p.Name)
 	}
 
+	dropConsumers(tx, group.Number)
 	dropGroup(tx, p.Name, p.Group, group.Number)
-	if len(topology(tx).groupsOf(p.Name)) == 0 {
+	if len(topology(tx).GroupsOf(p.Name)) == 0 {
 		putGroup(tx, cmd, p.Name, DefaultGroup)
 	}
 	return record.Encode(&group), nil
@@ -154,11 +156,11 @@ func putNumberedGroup(tx *state.Tx, cmd *command.Command, queue, name string, nu
 	return group
 }
 
-// dropGroup deletes a group. The leader's loop deletes its messages later, because there may be millions.
+// dropGroup deletes a group that has no AMQP consumers left. The leader's loop deletes its messages later,
+// because there may be millions.
 func dropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(Groups, GroupKey(queue, name))
 	tx.Delete(Webhooks, GroupKey(queue, name))
-	dropConsumers(tx, number)
 	dropRotation(tx, number)
 	scheduleTrim(tx, number)
 	if _, isConsumer := tx.Get(Positions, groupPrefix(number)); isConsumer {

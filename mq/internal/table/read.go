@@ -6,9 +6,6 @@ import (
 	"nekoq/services/state"
 )
 
-// GroupPrefix returns the key prefix of a group's rows, which is also the key of its TopicReady events.
-func GroupPrefix(group uint64) []byte { return groupPrefix(group) }
-
 // QueuedMessage is a queued message with its delivery state, as ScanMessages returns it.
 type QueuedMessage struct {
 	ID
@@ -134,3 +131,6 @@ func (s *sequentialReader) close() {
 		s.rows.Close()
 	}
 }
+
+// GroupPrefix returns the key prefix of a group's rows, which is also the key of its TopicReady events.
+func GroupPrefix(group uint64) []byte { return groupPrefix(group) }

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"encoding/binary"
 	"path/filepath"
 	"testing"
 
@@ -40,7 +41,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 	})
 	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, d DelayedMessage) bool {
 		for _, owner := range append(d.Groups, d.Number) {
-			_, listed := view.Get(DelayedFor, delayedKey(owner, id))
+			_, listed := view.Get(DelayedFor, id.append(groupPrefix(owner)))
 			if listed || !d.Listed && owner != d.Number {
 				of(owner).Delayed++
 				of(owner).Bytes += uint64(len(d.Message))
@@ -67,8 +68,9 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 			references[string(bodyKey(letter.Body, id))]++
 		}
 		c.Dead++
-		if _, listed := view.Get(DeadOrder, deadOrderKey(readGroup(k), letter.Time, id)); listed {
-			require.NoError(t, letter.load(view, id))
+		if _, listed := view.Get(DeadOrder, id.append(binary.BigEndian.AppendUint64(groupPrefix(readGroup(k)), letter.Time))); listed {
+			letter, _, err = GetDead(view, readGroup(k), id)
+			require.NoError(t, err)
 			c.DeadBytes += uint64(len(letter.Message))
 		}
 		return true
@@ -78,12 +80,14 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		return true
 	})
 
-	ReadTopology(view).byNumber.Scan(func(owner uint64, name string) bool {
-		got := readCount(view, owner)
+	check := func(owner uint64, name string) bool {
+		got := storedCount(view, owner)
 		got.Published, got.Taken, got.Acked, got.Expired, got.Dropped, got.DeadDropped, got.DeadDue = 0, 0, 0, 0, 0, 0, 0
 		require.Equal(t, *of(owner), got, "counts of %q", name)
 		return true
-	})
+	}
+	ReadTopology(view).AscendTopics("", func(name string, topic Topic) bool { return check(topic.Number, name) })
+	ReadTopology(view).AscendGroups(func(g NamedGroup) bool { return check(g.Number, g.Queue+"/"+g.Name) })
 	view.Scan(Refs, nil, nil, func(k, v []byte) bool {
 		ref, err := record.Decode[Ref](v)
 		require.NoError(t, err)

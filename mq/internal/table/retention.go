@@ -194,7 +194,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		topic: topic,
 		to:    target{group: group.Number, queue: &queue, consumer: group.Consumer},
 		wall:  uint64(cmd.Time) / 1e6,
-		count: readCount(tx, group.Number),
+		count: storedCount(tx, group.Number),
 	}
 	s.result.Until = p.Until
 	if p.Until == 0 {
@@ -282,7 +282,7 @@ func (s *seekOp) replay(id ID, ref Ref) error {
 	}
 	s.tx.Spend(len(body) - len(m.Data)) // decoding has copied the headers
 
-	at := s.to.queue.slotOf(&m, id)
+	at := slotOf(s.to.queue, &m, id)
 	if !s.to.consumer.accepts(s.p.Topic, &m) {
 		return nil
 	}

@@ -133,7 +133,7 @@ type Supply struct {
 
 // ReadSupply returns the Supply of a group.
 func ReadSupply(v *state.View, g *Group) (Supply, error) {
-	count, work := readCount(v, g.Number), v.Frozen(IndexWork).(*workIndex)
+	count, work := storedCount(v, g.Number), v.Frozen(IndexWork).(*workIndex)
 	available := count.Messages - min(count.Messages, count.Held+work.countBlocked(g.Number))
 	if k := g.Consumer; k != nil && k.MaxAckPending > 0 {
 		available = min(available, k.MaxAckPending-min(k.MaxAckPending, count.Held))

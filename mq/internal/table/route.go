@@ -53,7 +53,8 @@ type router struct {
 	queues  []string
 	topics  []string // destinations that have yet to be visited
 
-	steps, maxSteps int // beyond maxSteps the search stops, and its result is incomplete
+	steps    int
+	maxSteps int // beyond it the search stops, and its result is incomplete
 }
 
 func (t *Topology) newRouter(topic string, keys []string, m *Message, maxSteps int) router {

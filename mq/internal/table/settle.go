@@ -178,7 +178,7 @@ type settleOp struct {
 	// These are cached, because consecutive receipts usually share them.
 	group  NamedGroup
 	holds  record.Decoder[Hold, *Hold]
-	topic  *boundTopic // the topic of entry; nil if it was deleted
+	topic  *Topic      // the topic of entry; nil if it was deleted
 	stream *streamAcks // pending changes to the topic's stream, or nil
 
 	hold  Hold
@@ -241,7 +241,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 		return 0, false, err
 	}
 	s.dropTimer(at, hold)
-	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && g.Consumer.atMaxAckPending(s.count(r.Group))
+	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && atMaxAckPending(g.Consumer, s.count(r.Group))
 	switch s.p.Action {
 	case Ack:
 		return 0, true, s.ack(at, key, hold, entry)
@@ -292,7 +292,7 @@ func (s *settleOp) readEntry(key []byte) (*Entry, error) {
 	if s.entry.Topic != previousTopic {
 		s.stream.finish()
 		s.stream = nil
-		s.topic, _ = topology(s.tx).topics.Get(s.entry.Topic)
+		s.topic = topology(s.tx).sharedTopic(s.entry.Topic)
 	}
 	return &s.entry, err
 }
@@ -306,7 +306,7 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 		removeMessage(s.tx, count, key, entry, true /* held */)
 	} else {
 		if s.stream == nil {
-			s.stream = beginStreamAcks(s.tx, &topic.Topic)
+			s.stream = beginStreamAcks(s.tx, topic)
 		}
 		removeRow(s.tx, count, key, entry, true /* held */)
 		if err := s.stream.ack(entry); err != nil {
@@ -358,8 +358,8 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold) {
 
 // queueAckTimeout returns the queue's acknowledgement timeout for this delivery, in milliseconds.
 func (s *settleOp) queueAckTimeout(at location, hold *Hold) uint64 {
-	t := takeOp{queue: queueOf(s.tx, at.group)}
-	return t.ackTimeout(hold.Attempts)
+	queue := queueOf(s.tx, at.group)
+	return queue.RetryDelay(hold.Attempts)
 }
 
 func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) error {

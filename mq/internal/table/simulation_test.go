@@ -450,7 +450,7 @@ func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]ID {
 	require.NoError(t, ScanDead(view, group, ID{}, func(id ID, _ DeadLetter) bool { return add("dead", id) }))
 	require.NoError(t, ScanPrepared(view, ID{}, func(id ID, _ PreparedMessage) bool { return add("prepared", id) }))
 	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, _ DelayedMessage) bool {
-		_, waits := view.Get(DelayedFor, delayedKey(group, id))
+		_, waits := view.Get(DelayedFor, id.append(groupPrefix(group)))
 		return !waits || add("delayed", id)
 	}))
 	return states

@@ -97,7 +97,7 @@ func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	row := record.Encode(&topic)
 	tx.Put(Topics, []byte(name), row)
 	emitTopology(tx, "topic", name, state.SetAction(exists), topology(tx).queuesBoundTo(name)...)
-	openStream(tx, &topic).enforceLimits(uint64(cmd.Time) / 1e6)
+	EnforceStreamLimits(tx, cmd, &topic)
 	return row, nil
 }
 

@@ -56,7 +56,7 @@ func (m *Message) wireSizes(topic string) (headers, stored uint64) {
 
 // admitToStream counts a message toward the limits of its stream.
 func (p *publishPlan) admitToStream(m *routedMessage) error {
-	if m.message.AMQP != nil && !p.topic.canNumber(m.id) {
+	if m.message.AMQP != nil && !canNumber(&p.topic, m.id) {
 		return errs.New(errs.TooLarge,
 			"topic %q retains messages, so they must be among the first %d of a transaction; commit more often", p.name, MaxPublish)
 	}
@@ -131,11 +131,11 @@ func openStream(tx *state.Tx, topic *Topic) *streamTx {
 
 // findStream returns nil if there is no stream of that name.
 func findStream(tx *state.Tx, name string) *streamTx {
-	topic, _ := topology(tx).topics.Get(name)
+	topic := topology(tx).sharedTopic(name)
 	if topic == nil || topic.Stream == nil {
 		return nil
 	}
-	return openStream(tx, &topic.Topic)
+	return openStream(tx, topic)
 }
 
 func (s *streamTx) consumers() []NamedGroup {
@@ -286,19 +286,19 @@ func (s *streamTx) remove(id ID) bool {
 
 	if ref.Rows > 0 {
 		for _, g := range s.consumers() {
-			removeFromGroup(s.tx, g.Number, m.slotIn(s.tx, g.Number, id))
+			removeFromGroup(s.tx, g.Number, slotIn(s.tx, g.Number, &m, id))
 		}
 	}
 	return true
 }
 
-// slotIn is Queue.slotOf for the queue of a group.
-func (m *Message) slotIn(tx *state.Tx, group uint64, id ID) slot {
+// slotIn is slotOf for the queue of a group.
+func slotIn(tx *state.Tx, group uint64, m *Message, id ID) slot {
 	var queue Queue
 	if m.Priority > 0 {
 		queue = queueOf(tx, group)
 	}
-	return queue.slotOf(m, id)
+	return slotOf(&queue, m, id)
 }
 
 // removeFromGroup removes a message from a group, even if it is in flight, and counts it as dropped.
@@ -319,7 +319,7 @@ func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 		workIndexOf(tx).dropTimer(location{group, at}, new(mustRead[Hold](tx, Held, key)))
 		emitReady(tx, group)
 	}
-	count := readCount(tx, group)
+	count := storedCount(tx, group)
 	removeMessage(tx, &count, key, &entry, held)
 	count.Dropped++
 	count.write(tx, group)
@@ -352,6 +352,11 @@ func (s *streamTx) enforceLimits(now uint64) (done bool) {
 			panic(errs.Damaged("a stream", "its first message %d-%d is missing", l.First.Revision, l.First.Place))
 		}
 	}
+}
+
+// EnforceStreamLimits removes the messages that exceed the limits which cmd has given a stream.
+func EnforceStreamLimits(tx *state.Tx, cmd *command.Command, stream *Topic) {
+	openStream(tx, stream).enforceLimits(uint64(cmd.Time) / 1e6)
 }
 
 // scheduleCheck schedules enforceLimits for the time at, unless an earlier check is pending.
@@ -406,7 +411,7 @@ func applyRetention(tx *state.Tx, entry *Entry, retention Retention) {
 // hasInterest reports whether any consumer has the message, or will get it from a running backfill.
 func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	for _, g := range s.consumers() {
-		if _, present := s.tx.Get(Messages, m.slotIn(s.tx, g.Number, id).key(g.Number)); present {
+		if _, present := s.tx.Get(Messages, slotIn(s.tx, g.Number, m, id).key(g.Number)); present {
 			return true
 		}
 		if p := mustRead[Position](s.tx, Positions, groupPrefix(g.Number)); p.isFilling() &&
@@ -484,4 +489,4 @@ func (i ID) Next() ID { return ID{i.Revision, i.Place + 1} }
 
 // canNumber reports whether a message of the topic may have the ID. JetStream clients address retained
 // messages by sequence numbers, which have room for MaxPublish messages in each revision.
-func (t *Topic) canNumber(id ID) bool { return id.Place < MaxPublish || !t.Keeps() }
+func canNumber(t *Topic, id ID) bool { return id.Place < MaxPublish || !t.Keeps() }

@@ -78,7 +78,7 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 			return err == nil
 		}
 
-		id := readSlot(k).ID
+		id := MessageID(k)
 		if p.AckPending == 0 || id.less(p.Oldest) {
 			p.Oldest, p.OldestDelivery = id, hold.FirstDelivery
 		}
@@ -92,7 +92,7 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 		return true
 	})
 
-	count := readCount(r, group)
+	count := storedCount(r, group)
 	p.Filling, p.Deliveries, p.Pending = p.isFilling(), count.Taken, count.Messages-p.AckPending
 	return p, err
 }
@@ -112,7 +112,7 @@ func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers [
 			numbers[i] = hold.Delivery
 		}
 	}
-	count := readCount(r, group)
+	count := storedCount(r, group)
 	return numbers, count.Messages - count.Held
 }
 
@@ -126,7 +126,7 @@ func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 	groups, rows := ReadTopology(v).GroupsBoundTo(topic), uint64(0)
 	var longest Count
 	for _, g := range groups {
-		count := readCount(v, g.Number)
+		count := storedCount(v, g.Number)
 		rows += count.Messages
 		if count.Messages > longest.Messages {
 			longest = count
@@ -139,7 +139,7 @@ func ReadQueued(v *state.View, topic string) (l Log, last ID, err error) {
 		if entry, err = decodeEntry(row); err != nil {
 			return false
 		}
-		if id := readSlot(k).ID; entry.Topic == topic && !seen[id] {
+		if id := MessageID(k); entry.Topic == topic && !seen[id] {
 			seen[id] = true
 			if l.Messages == 0 || id.less(l.First) {
 				l.First = id

@@ -164,12 +164,11 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if group.Paused {
 		return record.Encode(&Taken{Group: group.Number, Paused: true}), nil
 	}
-	if !group.Consumer.expireBeforeTake(tx, uint64(cmd.Time)/1e6) {
+	if !expireBeforeTake(tx, group.Consumer, uint64(cmd.Time)/1e6) {
 		return record.Encode(&Taken{Group: group.Number, More: true}), nil
 	}
 
-	t := takeOp{tx: tx, cmd: cmd, work: workIndexOf(tx), queue: queue, group: group.Number, count: readCount(tx, group.Number)}
-	t.begin()
+	t := beginTake(tx, cmd, &queue, group.Number)
 	t.consumer = beginConsumerTake(tx, &group)
 	if err := t.run(p.Workers); err != nil {
 		return nil, err
@@ -200,7 +199,6 @@ func findGroup(tx *state.Tx, queue, group string) (Queue, Group, error) {
 // whichever source has it, so the result depends only on the rows.
 type takeOp struct {
 	tx    *state.Tx
-	cmd   *command.Command
 	work  *workIndex
 	queue Queue
 	group uint64
@@ -237,10 +235,11 @@ type scannedRow struct {
 	row []byte
 }
 
-func (t *takeOp) begin() {
-	t.now = instantOf(t.tx)
-	t.wall = uint64(t.cmd.Time) / 1e6
-	t.taken = Taken{Group: t.group, Token: t.tx.Next()}
+func beginTake(tx *state.Tx, cmd *command.Command, queue *Queue, group uint64) takeOp {
+	return takeOp{
+		tx: tx, work: workIndexOf(tx), queue: *queue, group: group, count: storedCount(tx, group),
+		now: instantOf(tx), wall: uint64(cmd.Time) / 1e6, taken: Taken{Group: group, Token: tx.Next()},
+	}
 }
 
 // ackTimeout returns the duration of the hold for a delivery attempt, in milliseconds. Attempts count from 1.
@@ -248,13 +247,7 @@ func (t *takeOp) ackTimeout(attempt uint64) uint64 {
 	if t.worker != nil && t.worker.HeldFor > 0 {
 		return t.worker.HeldFor
 	}
-	if n := uint64(len(t.queue.BackOff)); n > 0 {
-		return t.queue.BackOff[min(attempt, n)-1]
-	}
-	if t.queue.HeldFor > 0 {
-		return t.queue.HeldFor
-	}
-	return defaultAckTimeout
+	return t.queue.RetryDelay(attempt)
 }
 
 // run serves the workers in order. With nil workers it is a sweep.

@@ -10,7 +10,10 @@ import (
 	"nekoq/services/state"
 )
 
-func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+// StreamHook is called after a command has changed the definition of a stream.
+type StreamHook func(tx *state.Tx, cmd *command.Command, stream *Topic)
+
+func applySetTopic(tx *state.Tx, cmd *command.Command, onStreamChange StreamHook) ([]byte, error) {
 	p, err := record.Decode[SetTopic](cmd.Payload)
 	if err != nil {
 		return nil, err
@@ -54,7 +57,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Put(Topics, []byte(p.Name), row)
 	emitTopology(tx, "topic", p.Name, state.SetAction(exists), topology(tx).queuesBoundTo(p.Name)...)
 	if topic.Stream != nil {
-		openStream(tx, &topic).enforceLimits(uint64(cmd.Time) / 1e6)
+		onStreamChange(tx, cmd, &topic)
 	}
 	return row, nil
 }

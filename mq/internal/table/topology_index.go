@@ -58,6 +58,14 @@ func (t *Topology) GetTopic(name string) (Topic, bool) {
 	return topic.Topic, true
 }
 
+// sharedTopic is GetTopic without a copy, for the paths that run for each message. It may return nil.
+func (t *Topology) sharedTopic(name string) *Topic {
+	if bound, ok := t.topics.Get(name); ok {
+		return &bound.Topic
+	}
+	return nil
+}
+
 // GetQueue returns the named queue and reports whether it exists.
 func (t *Topology) GetQueue(name string) (Queue, bool) { return t.queues.Get(name) }
 
@@ -98,10 +106,11 @@ func (t *Topology) AscendGroups(fn func(g NamedGroup) bool) {
 }
 
 // GroupsOf returns the groups of a queue, sorted by name.
-func (t *Topology) GroupsOf(queue string) []NamedGroup { return t.groupsOf(queue) }
+func (t *Topology) GroupsOf(queue string) []NamedGroup { return slices.Collect(t.EachGroup(queue)) }
 
-func (t *Topology) groupsOf(queue string) []NamedGroup {
-	return slices.Collect(withPrefix(t.groups, queue+"\x00"))
+// EachGroup is GroupsOf without the slice.
+func (t *Topology) EachGroup(queue string) iter.Seq[NamedGroup] {
+	return withPrefix(t.groups, queue+"\x00")
 }
 
 // Bindings returns the bindings of a topic, or of all topics if topic is "".

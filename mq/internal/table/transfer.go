@@ -19,14 +19,6 @@ const MaxTransfer = 10_000
 // targetCost estimates the bytes that a message spends for each group that receives it, without the topic's name.
 const targetCost = 512
 
-func registerTransfers(reg *state.Registry) {
-	reg.Table(Forwards, "mq_forwards")
-	reg.Table(ForwardTotals, "mq_forward_totals")
-	reg.Handle(KindTransfer, "mq_transfer", AMQPVersion, applyTransfer)
-	reg.Feature("AMQP", KindTransfer)
-	reg.Unaudited("operations on individual messages are data traffic", KindTransfer)
-}
-
 // Transfer is the payload of KindTransfer.
 //
 // Unless it is Atomic, the command stops at its budget or before a message that it cannot publish, and the

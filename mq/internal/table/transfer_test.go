@@ -79,7 +79,7 @@ func (b transferBroker) contents(queue string) (bodies, reasons []string) {
 		reasons = append(reasons, d.Reason)
 		return true
 	}))
-	require.Len(b.t, bodies, int(readCount(view, g.Number).Messages))
+	require.Len(b.t, bodies, int(storedCount(view, g.Number).Messages))
 	return bodies, reasons
 }
 

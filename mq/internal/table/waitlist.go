@@ -11,9 +11,6 @@ import (
 // consumers on several nodes, the nodes with unused credit therefore join a waitlist and take turns. Any
 // node may take the messages for which the others have no credit, so a backlog never waits for a turn.
 
-// Waitlists is the table of the nodes that wait for messages: group → Waitlist.
-const Waitlists state.TableID = 0x16e
-
 // Waitlist is a row of Waitlists. It is sorted by descending priority, and then in the order of the turns.
 type Waitlist []Waiter
 

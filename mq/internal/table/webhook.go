@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"strings"
 
 	"nekoq/services/command"
@@ -155,10 +156,13 @@ func ReadWebhook(r state.Reader, queue, group string) (Webhook, error) {
 	return hook, err
 }
 
-// RetryDelay returns the milliseconds between a failed attempt and the next one.
-func (q Queue) RetryDelay(attempt uint64) uint64 {
-	t := takeOp{queue: q}
-	return t.ackTimeout(attempt)
+// RetryDelay returns the milliseconds between a failed attempt and the next one, which is also the
+// acknowledgement timeout. Attempts count from 1.
+func (q *Queue) RetryDelay(attempt uint64) uint64 {
+	if n := uint64(len(q.BackOff)); n > 0 {
+		return q.BackOff[min(attempt, n)-1]
+	}
+	return cmp.Or(q.HeldFor, defaultAckTimeout)
 }
 
 // ScanWebhooks calls yield for each webhook, ordered by queue and group.

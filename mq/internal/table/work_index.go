@@ -449,9 +449,9 @@ func (w *workIndex) cursorsOf(group uint64) (cursors []cursor) {
 // to check again for an expired hold, or 0 if there are no holds.
 func Deliverable(v *state.View, group, wall uint64) (ready bool, recheckIn uint64) {
 	w := v.Frozen(IndexWork).(*workIndex)
-	count := readCount(v, group)
+	count := storedCount(v, group)
 	g, _ := ReadTopology(v).GetGroupByNumber(group)
-	ready = count.Messages > count.Held && (g.Consumer == nil || !g.Consumer.atMaxAckPending(&count))
+	ready = count.Messages > count.Held && (g.Consumer == nil || !atMaxAckPending(g.Consumer, &count))
 	w.free.Ascend(location{group: group}, func(p location) bool {
 		ready = ready || p.group == group
 		return false
@@ -502,8 +502,8 @@ func ReadyMessages(v *state.View, group uint64) uint64 {
 	return count.Messages - count.Held
 }
 
-// readyMessages is ReadyMessages for an applier that has the group's current counters.
-func readyMessages(tx *state.Tx, group uint64, count *Count) uint64 {
+// countReady is ReadyMessages for an applier that has the group's current counters.
+func countReady(tx *state.Tx, group uint64, count *Count) uint64 {
 	return count.Messages - workIndexOf(tx).countHeld(group, instantOf(tx))
 }
 

@@ -5,9 +5,6 @@ import (
 	"nekoq/services/state"
 )
 
-// AMQPVersion is the cluster version that the AMQP commands need.
-const AMQPVersion = 3
-
 // The tables, each with its key and value.
 const (
 	Listeners     state.TableID = 0x160 // node ID → lease ID of its listener

@@ -14,18 +14,6 @@ import (
 // MaxConsumers limits the AMQP consumers of a queue, which one command removes when the queue is deleted.
 const MaxConsumers = 10_000
 
-// ConsumerID identifies an AMQP consumer in the cluster.
-type ConsumerID struct {
-	Client
-	Number uint64 // unique within the connection
-}
-
-// Fields defines the stored encoding.
-func (id *ConsumerID) Fields(c *record.Codec) {
-	id.Client.Fields(c)
-	c.Uint(&id.Number)
-}
-
 // AMQPConsumer is a row of AMQPConsumers.
 type AMQPConsumer struct {
 	ConsumerID
@@ -44,69 +32,11 @@ func (a *AMQPConsumer) Fields(c *record.Codec) {
 	c.Int(&a.Priority)
 }
 
-// unlimitedPrefetch stands for no limit. MaxConsumers times as much does not overflow.
-const unlimitedPrefetch = 1 << 48
-
 func (a *AMQPConsumer) capacity() uint64 {
 	if a.Prefetch == 0 {
 		return unlimitedPrefetch
 	}
 	return min(a.Prefetch, unlimitedPrefetch)
-}
-
-// QueueUse is a row of QueueUses. It summarizes a group's consumers, so that no command has to scan them.
-type QueueUse struct {
-	Consumers uint64
-	Prefetch  uint64     // total of the consumers that get messages
-	Active    ConsumerID // the exclusive or single active consumer, if any
-	ExpiresAt uint64     // time of the dueQueue timer, 0 for none
-}
-
-// Fields defines the stored encoding.
-func (u *QueueUse) Fields(c *record.Codec) {
-	c.Uint(&u.Consumers)
-	c.Uint(&u.Prefetch)
-	u.Active.Fields(c)
-	c.Uint(&u.ExpiresAt)
-}
-
-func readUse(r state.Reader, group uint64) QueueUse {
-	use, _, err := readRow[QueueUse](r, QueueUses, groupPrefix(group))
-	if _, applying := r.(*state.Tx); applying && err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
-	return use
-}
-
-// write stores the row, and restarts the timer for x-expires, which runs only while there is no consumer.
-func (u QueueUse) write(tx *state.Tx, group, expires uint64) {
-	key := groupPrefix(group)
-	if u.ExpiresAt != 0 {
-		tx.Delete(Due, dueKey(u.ExpiresAt, dueQueue, key))
-		u.ExpiresAt = 0
-	}
-	if expires > 0 && u.Consumers == 0 {
-		u.ExpiresAt = wallOf(tx) + expires
-		tx.Put(Due, dueKey(u.ExpiresAt, dueQueue, key), nil)
-		if expires < dueSoon {
-			tx.Emit(TopicDue, nil, nil)
-		}
-	}
-
-	if u == (QueueUse{}) {
-		tx.Delete(QueueUses, key)
-	} else {
-		tx.Put(QueueUses, key, record.Encode(&u))
-	}
-}
-
-// ConsumerCount returns the number of a group's AMQP consumers on all nodes.
-func ConsumerCount(r state.Reader, group uint64) uint64 { return readUse(r, group).Consumers }
-
-// ActiveConsumer returns a group's exclusive or single active consumer. If there is none, all get messages.
-func ActiveConsumer(r state.Reader, group uint64) (id ConsumerID, ok bool) {
-	id = readUse(r, group).Active
-	return id, id != ConsumerID{}
 }
 
 // ScanConsumers calls fn for a group's AMQP consumers, by priority and then by age, until it returns false.
@@ -267,21 +197,4 @@ func dropConsumers(tx *state.Tx, group uint64) {
 		return true
 	})
 	QueueUse{ExpiresAt: use.ExpiresAt}.write(tx, group, 0 /* expires */)
-}
-
-// admitTake rejects a take that would break a queue's exclusivity, and otherwise counts it as a use of the
-// queue. It may write, so it must be the last check. by is zero for other protocols. The AMQP listener
-// follows ActiveConsumer itself, because RabbitMQ allows basic.get beside such a consumer.
-func admitTake(tx *state.Tx, name string, queue *Queue, group uint64, by Client) error {
-	if err := queue.CheckOwner(name, by); err != nil {
-		return err
-	}
-	if by == (Client{}) {
-		if _, reserved := ActiveConsumer(tx, group); reserved {
-			return errs.New(errs.Conflict, "queue %q has an exclusive or single active AMQP consumer; try again when it has left", name)
-		}
-	}
-
-	renewQueue(tx, name, queue)
-	return nil
 }

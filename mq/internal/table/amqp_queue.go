@@ -9,6 +9,18 @@ import (
 	"nekoq/services/record"
 )
 
+// Client identifies an AMQP connection in the cluster. The zero value is no connection.
+type Client struct {
+	Lease      uint64 // the lease of the node's listener
+	Connection uint64 // unique within the lease
+}
+
+// Fields defines the stored encoding.
+func (c *Client) Fields(codec *record.Codec) {
+	codec.Uint(&c.Lease)
+	codec.Uint(&c.Connection)
+}
+
 // AMQPQueue is the part of a queue's definition that only queue.declare sets. A nil field is an absent argument.
 type AMQPQueue struct {
 	Durable    bool // only compared when the queue is declared again; every queue is replicated
@@ -59,12 +71,48 @@ func (q *Queue) exclusive() bool { return q.AMQP != nil && q.AMQP.Owner != Clien
 
 func (q *Queue) singleActive() bool { return q.AMQP != nil && q.AMQP.SingleActive }
 
+func (q *Queue) forwards() bool { return q.AMQP != nil && q.AMQP.DeadLetterExchange != nil }
+
+func (q *Queue) limitsLength() bool {
+	return q.AMQP != nil && (q.AMQP.MaxLength != nil || q.AMQP.MaxLengthBytes != nil)
+}
+
+func (q *Queue) dropsHead() bool { return q.limitsLength() && q.AMQP.Overflow == DropHead }
+
+func (q *Queue) rejectsPublishes() bool { return q.limitsLength() && q.AMQP.Overflow != DropHead }
+
+func (q *Queue) evicts() bool { return q.DropOldest || q.dropsHead() }
+
+// exceeded returns the argument whose limit the totals exceed, or "".
+func (q *AMQPQueue) exceeded(messages, bytes uint64) (argument string, limit uint64) {
+	switch {
+	case q.MaxLength != nil && messages > *q.MaxLength:
+		return "x-max-length", *q.MaxLength
+	case q.MaxLengthBytes != nil && bytes > *q.MaxLengthBytes:
+		return "x-max-length-bytes", *q.MaxLengthBytes
+	}
+	return "", 0
+}
+
+func (q *AMQPQueue) fits(messages, bytes uint64) bool {
+	argument, _ := q.exceeded(messages, bytes)
+	return argument == ""
+}
+
 // Expires returns x-expires in milliseconds, or 0.
 func (q *Queue) Expires() uint64 {
 	if q.AMQP == nil {
 		return 0
 	}
 	return q.AMQP.Expires
+}
+
+// EffectiveArguments returns the arguments of a declared queue, after those of its policy, which override them.
+func (q *Queue) EffectiveArguments() content.Table {
+	if len(q.Policy) == 0 {
+		return q.AMQP.Arguments
+	}
+	return slices.Concat(q.Policy, q.AMQP.Arguments)
 }
 
 // AccessQueue returns a queue, or RabbitMQ's error if it is missing or exclusive to another connection.
@@ -102,3 +150,10 @@ func DescribeQueue(name string) string { return "queue '" + name + "' in vhost '
 
 // UnlimitedDeliveries is the MaxDeliveries of a queue without x-delivery-limit.
 const UnlimitedDeliveries = math.MaxInt32
+
+// MaxQueues is the number of queues at which queue.declare stops creating more. Every node holds all
+// definitions in memory.
+const MaxQueues = 100_000
+
+// FreeQueues returns how many more queues can be declared.
+func (t *Topology) FreeQueues() int { return max(MaxQueues-t.queues.Len(), 0) }

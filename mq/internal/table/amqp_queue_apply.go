@@ -9,13 +9,6 @@ import (
 	"nekoq/services/state"
 )
 
-// MaxQueues is the number of queues at which queue.declare stops creating more. Every node holds all
-// definitions in memory.
-const MaxQueues = 100_000
-
-// FreeQueues returns how many more queues can be declared.
-func (t *Topology) FreeQueues() int { return max(MaxQueues-t.queues.Len(), 0) }
-
 // declaredMaxBytes keeps one queue from filling the disk, like the default of other protocols. It comes on top
 // of x-max-length-bytes, which counts neither properties nor messages in flight.
 const declaredMaxBytes = 1 << 30
@@ -166,15 +159,19 @@ func applyDeleteQueueIf(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&BatchResult{Count: ready}), nil
 }
 
-// renewQueue restarts the timer of a queue with x-expires.
-func renewQueue(tx *state.Tx, name string, queue *Queue) {
-	if queue.Expires() == 0 {
-		return
+// deleteQueue deletes an existing queue with its groups, consumers and bindings.
+func deleteQueue(tx *state.Tx, name string) {
+	for _, group := range topology(tx).GroupsOf(name) {
+		dropConsumers(tx, group.Number)
+		dropGroup(tx, name, group.Name, group.Number)
 	}
-	group, _ := topology(tx).GetGroup(name, DefaultGroup)
-	if use := readUse(tx, group.Number); use.Consumers == 0 {
-		use.write(tx, group.Number, queue.Expires())
+	unbindQueue(tx, name)
+	if queue, _ := topology(tx).GetQueue(name); queue.exclusive() {
+		tx.DeleteFound(Owned, queueKey(queue.AMQP.Owner, name))
 	}
+
+	emitTopology(tx, "queue", name, state.Deleted, name)
+	tx.Delete(Queues, []byte(name))
 }
 
 // minPostponement keeps a short x-expires from flooding the log during a migration. It is in milliseconds.

@@ -27,24 +27,6 @@ func (p *Position) Fields(c *record.Codec) {
 
 func (p *Position) isFilling() bool { return p.FillUntil > 0 }
 
-// initPosition stores the Position of a consumer that was just created or updated, and starts a backfill
-// if the consumer is new or refill is set. An existing group that had no Position continues with the
-// messages it already has.
-func initPosition(tx *state.Tx, p *SetConsumer, group uint64, exists, refill bool) {
-	key := groupPrefix(group)
-	pos := Position{Next: p.Consumer.Start, StartTime: p.StartTime}
-	if _, hasPosition := tx.Get(Positions, key); exists && hasPosition {
-		pos = mustRead[Position](tx, Positions, key)
-	} else if exists {
-		pos = Position{Next: ID{Revision: tx.Next()}}
-	}
-
-	if !exists || refill {
-		pos.FillFrom, pos.FillUntil = pos.Next, tx.Next()
-	}
-	setPosition(tx, group, &pos)
-}
-
 // setPosition stores the Position of a consumer. It starts the backfill that pos asks for, and leaves what does
 // not fit into the command to a timer.
 func setPosition(tx *state.Tx, group uint64, pos *Position) {
@@ -209,4 +191,23 @@ func (c *consumerTake) storePosition(tx *state.Tx, group uint64) {
 // gets no new ones.
 func atMaxAckPending(k *Consumer, count *Count) bool {
 	return k.MaxAckPending > 0 && count.Held >= k.MaxAckPending
+}
+
+// ReadDeliveries returns the consumer's delivery number for each receipt, or 0 where the message has no
+// hold. It also returns the number of messages not yet delivered.
+func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers []uint64, pending uint64) {
+	holds := sequentialReader{r: r, table: Held}
+	defer holds.close()
+
+	var decoder record.Decoder[Hold, *Hold]
+	key := make([]byte, 0, entryKeyBytes)
+	numbers = make([]uint64, len(receipts))
+	for i, m := range receipts {
+		if row, held := holds.get(slot{rankOfPriority(m.Priority), m.ID}.appendKey(key, group)); held {
+			hold, _ := decoder.Decode(row) // the next command reports a damaged row
+			numbers[i] = hold.Delivery
+		}
+	}
+	count := storedCount(r, group)
+	return numbers, count.Messages - count.Held
 }

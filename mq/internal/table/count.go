@@ -65,6 +65,21 @@ func ListNonEmptyGroups(r state.Reader) (groups []uint64) {
 	return groups
 }
 
+// Totals holds the cumulative counters of a group.
+type Totals struct{ Published, Delivered, Acked uint64 }
+
+// ReadTotals returns the totals of all groups, by group number.
+func ReadTotals(r state.Reader) map[uint64]Totals {
+	all := map[uint64]Totals{}
+	r.Scan(Counts, nil, nil, func(key, row []byte) bool {
+		if c := (Count{}); c.decode(row) == nil {
+			all[readGroup(key)] = Totals{Published: c.Published, Delivered: c.Taken, Acked: c.Acked}
+		}
+		return true
+	})
+	return all
+}
+
 // storedCount returns the row of a group or topic. Its Held includes expired holds.
 func storedCount(r state.Reader, group uint64) (c Count) {
 	row, ok := r.Get(Counts, groupPrefix(group))

@@ -33,9 +33,6 @@ func instantOf(r state.Reader) instant {
 	return instant{lease: lease, wall: wallOf(r)}
 }
 
-// wallOf returns the replicated time in Unix milliseconds. It never goes back.
-func wallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }
-
 // atLeast returns i with the wall clock advanced to at least wall. Readers need this because a view's
 // clock stops at the time of the last command.
 func (i instant) atLeast(wall uint64) instant { return instant{i.lease, max(i.wall, wall)} }

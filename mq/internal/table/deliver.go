@@ -23,13 +23,6 @@ type Deliver struct {
 	Overtake bool
 }
 
-// Receiver is a consumer's request, or a basic.get, within a Deliver.
-type Receiver struct {
-	Name        string
-	MaxMessages uint64
-	MaxBytes    uint64 // the last message may exceed it
-}
-
 // Fields defines the stored encoding.
 func (d *Deliver) Fields(c *record.Codec) {
 	c.String(&d.Queue)
@@ -43,20 +36,6 @@ func (d *Deliver) Fields(c *record.Codec) {
 	record.List(c, &d.Acks, record.Struct[Receipt])
 	record.Optional(c, &d.Waiter, record.Struct[Waiter])
 	c.Bool(&d.Overtake)
-}
-
-// Delivered is the result of KindDeliver. The Worker of a slot is an index into Deliver.Receivers.
-type Delivered struct {
-	Taken
-	Ready   uint64 // messages left in the queue
-	Drained bool   // another take is pointless until the group changes
-}
-
-// Fields defines the stored encoding.
-func (d *Delivered) Fields(c *record.Codec) {
-	d.Taken.Fields(c)
-	c.Uint(&d.Ready)
-	c.Bool(&d.Drained)
 }
 
 func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -90,36 +69,6 @@ func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&result), nil
 }
 
-// RoundRobin delivers up to limit messages, one to each receiver at a time. It uses up the receivers' limits.
-type RoundRobin func(receivers []Receiver, limit uint64) (served uint64, drained bool, err error)
-
-// takeLeased is a take whose holds end with a lease. serve decides how many of the ready messages it delivers.
-func takeLeased(tx *state.Tx, cmd *command.Command, queue *Queue, group *Group, lease uint64,
-	serve func(take RoundRobin, ready uint64) (drained bool, err error),
-) (result Delivered, err error) {
-	if group.Paused {
-		return Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}, nil
-	}
-	if !expireBeforeTake(tx, group.Consumer, uint64(cmd.Time)/1e6) {
-		return Delivered{Taken: Taken{Group: group.Number, More: true}}, nil
-	}
-
-	t := beginTake(tx, cmd, queue, group.Number)
-	t.lease, t.consumer = lease, beginConsumerTake(tx, group)
-	take := func(receivers []Receiver, limit uint64) (uint64, bool, error) {
-		drained, err := t.serveRoundRobin(receivers, limit)
-		return uint64(len(t.taken.Slots)), drained, err
-	}
-	err = t.runWith(func() (err error) {
-		result.Drained, err = serve(take, countReady(tx, t.group, &t.count))
-		return err
-	})
-
-	result.Taken, result.Ready = t.taken, countReady(tx, t.group, &t.count)
-	result.Drained = (result.Drained || result.Ready == 0) && !result.More
-	return result, err
-}
-
 // serveInTurn serves the receivers with the node's share of the messages, and updates the waitlist.
 func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take RoundRobin, share uint64) (drained bool, err error) {
 	if d.Waiter == nil {
@@ -147,34 +96,108 @@ func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take RoundRobin, share
 	return drained, err
 }
 
-// serveRoundRobin implements RoundRobin.
-func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bool, err error) {
-	var waiting []int
-	for i, r := range receivers {
-		if r.MaxMessages > 0 {
-			waiting = append(waiting, i)
+// The leader learns of a new message first, so its consumers would win every race for it. When a queue has
+// consumers on several nodes, the nodes with unused credit therefore join a waitlist and take turns. Any
+// node may take the messages for which the others have no credit, so a backlog never waits for a turn.
+
+// Waitlist is a row of Waitlists. It is sorted by descending priority, and then in the order of the turns.
+type Waitlist []Waiter
+
+// Waiter describes the consumers of one node that have credit.
+type Waiter struct {
+	Lease     uint64
+	Priority  int64
+	Consumers uint64 // a turn lasts for one message per consumer
+	Credit    uint64 // messages
+	Served    uint64 // messages received in the current turn
+}
+
+// Fields defines the stored encoding.
+func (l *Waitlist) Fields(c *record.Codec) { record.List(c, (*[]Waiter)(l), record.Struct[Waiter]) }
+
+// Fields defines the stored encoding.
+func (w *Waiter) Fields(c *record.Codec) {
+	c.Uint(&w.Lease)
+	c.Int(&w.Priority)
+	c.Uint(&w.Consumers)
+	c.Uint(&w.Credit)
+	c.Uint(&w.Served)
+}
+
+// ReadWaitlist returns the waitlist of a group, which is usually empty.
+func ReadWaitlist(r state.Reader, group uint64) (Waitlist, error) {
+	list, _, err := readRow[Waitlist](r, Waitlists, groupPrefix(group))
+	return list, err
+}
+
+// Index returns the position of a node, or -1.
+func (l Waitlist) Index(lease uint64) int {
+	return slices.IndexFunc(l, func(w Waiter) bool { return w.Lease == lease })
+}
+
+// IsCurrent reports whether a node's entry is close enough to w that it need not be updated before its next take.
+func (l Waitlist) IsCurrent(w Waiter) bool {
+	i := l.Index(w.Lease)
+	if i < 0 {
+		return w.Consumers == 0
+	}
+	return w.Consumers > 0 && w.Consumers <= l[i].Consumers && w.Priority == l[i].Priority
+}
+
+// Share returns how many of the ready messages the node at position i may take.
+func (l Waitlist) Share(i int, ready uint64) uint64 {
+	consumers, reserved := l[i].Consumers, uint64(0)
+	for j, other := range l {
+		if j != i && other.Priority >= l[i].Priority {
+			consumers += other.Consumers
+			reserved += other.Credit
 		}
 	}
 
-	t.worker, t.workerKeys = &Worker{MaxMessages: 1}, map[uint64]bool{}
-	for previous := -1; len(waiting) > 0; {
-		for _, i := range waiting {
-			if uint64(len(t.taken.Slots)) == limit {
-				return false, nil
-			}
-			if i != previous { // an ordering key stays with one receiver
-				clear(t.workerKeys)
-			}
-
-			r := &receivers[i]
-			t.worker.Name, t.bytes, previous = r.Name, 0, i
-			if more, err := t.serve(uint64(i)); !more || err != nil {
-				return true, err
-			}
-			r.MaxMessages--
-			r.MaxBytes -= min(r.MaxBytes, t.bytes)
-		}
-		waiting = slices.DeleteFunc(waiting, func(i int) bool { return receivers[i].MaxMessages == 0 || receivers[i].MaxBytes == 0 })
+	surplus := ready - min(ready, reserved)
+	if i > 0 {
+		return surplus
 	}
-	return false, nil
+	return max(surplus, (ready*l[i].Consumers+consumers-1)/consumers)
+}
+
+// with returns a copy of the list in which a node has the given credit and has received w.Served more
+// messages. The node keeps its position until its turn is over, and leaves if it has no credit.
+func (l Waitlist) with(w Waiter) Waitlist {
+	l = slices.Clone(l)
+	if i := l.Index(w.Lease); i >= 0 {
+		if w.Served += l[i].Served; w.Served < w.Consumers && w.Priority == l[i].Priority {
+			l[i] = w
+			return l
+		}
+		l = slices.Delete(l, i, i+1)
+	}
+	if w.Consumers == 0 {
+		return l
+	}
+
+	w.Served = 0
+	if lower := slices.IndexFunc(l, func(other Waiter) bool { return other.Priority < w.Priority }); lower >= 0 {
+		return slices.Insert(l, lower, w)
+	}
+	return append(l, w)
+}
+
+// replace stores next if it differs from l, and then wakes the nodes, because their shares have changed.
+func (l Waitlist) replace(tx *state.Tx, group uint64, next Waitlist) {
+	switch {
+	case slices.Equal(l, next):
+		return
+	case len(next) == 0:
+		tx.DeleteFound(Waitlists, groupPrefix(group))
+	default:
+		tx.Put(Waitlists, groupPrefix(group), record.Encode(&next))
+	}
+	emitReady(tx, group)
+}
+
+// leaveWaitlist removes a node that has lost a consumer. If it has others, it joins again.
+func leaveWaitlist(tx *state.Tx, group, lease uint64) {
+	list := mustRead[Waitlist](tx, Waitlists, groupPrefix(group))
+	list.replace(tx, group, list.with(Waiter{Lease: lease}))
 }

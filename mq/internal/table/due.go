@@ -6,6 +6,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -196,181 +197,10 @@ func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
 	return done
 }
 
-// DelayedMessage is a row of Delayed: a message that was routed and is not due yet.
-type DelayedMessage struct {
-	At       uint64 // Unix milliseconds
-	Topic    string
-	Number   uint64 // topic number
-	Time     uint64 // publish time in Unix milliseconds
-	Order    uint64
-	Priority uint64
-	Groups   []uint64
-	Message  []byte
-	Listed   bool // DelayedFor records which of Groups still wait for the message
-}
-
-// Fields defines the stored encoding.
-func (d *DelayedMessage) Fields(c *record.Codec) {
-	c.Uint(&d.At)
-	c.String(&d.Topic)
-	c.Uint(&d.Number)
-	c.Uint(&d.Time)
-	c.Uint(&d.Order)
-	c.Uint(&d.Priority)
-	record.List(c, &d.Groups, (*record.Codec).Uint)
-	c.Bytes(&d.Message)
-	if c.More(d.Listed) {
-		c.Bool(&d.Listed)
-	}
-}
-
-// ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
-func ScanDelayed(r state.Reader, from ID, fn func(id ID, d DelayedMessage) bool) (err error) {
-	r.Scan(Delayed, from.append(nil), nil, func(k, v []byte) bool {
-		var delay DelayedMessage
-		delay, err = record.Decode[DelayedMessage](v)
-		return err == nil && fn(readID(k), delay)
-	})
-	return err
-}
-
-// storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
-func (p *publishPlan) storeDelayed(m *routedMessage) {
-	listed := p.tx.AtLeastVersion(2)
-	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
-		return
-	}
-
-	d := DelayedMessage{
-		At: p.due, Topic: m.topic, Number: p.topic.Number, Time: p.wall, Order: m.message.orderingHash(p.topic.OrderBy),
-		Priority: uint64(m.message.Priority), Message: m.bytes, Listed: listed,
-	}
-	for _, to := range m.targets {
-		d.Groups = append(d.Groups, to.group)
-	}
-	if listed {
-		for _, owner := range p.owners(m) {
-			indexDelayed(p.tx, owner, p.counts.get(p.tx, owner), m.id)
-		}
-	}
-
-	key := m.id.append(nil)
-	p.tx.Put(Delayed, key, record.Encode(&d))
-	p.tx.Put(Due, dueKey(d.At, dueDelivery, key), nil)
-}
-
-// deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
-// retained messages if its topic retains any.
-func (r *dueRunner) deliverDelayed(id ID) error {
-	d, present, err := readRow[DelayedMessage](r.tx, Delayed, id.append(nil))
-	if err != nil || !present {
-		return err
-	}
-	r.tx.DeleteFound(Delayed, id.append(nil))
-	r.tx.Spend(len(d.Message))
-	m, err := DecodeMessage(d.Message)
-	if err != nil {
-		return err
-	}
-
-	entry := Entry{Time: d.Time, Order: d.Order, Topic: d.Topic, Bytes: uint64(len(d.Message)), Message: d.Message}
-	groups := d.release(r.tx, &r.counts, id)
-	topic, _ := topology(r.tx).topicByNumber(d.Number)
-	if topic.Stream != nil && topic.Stream.retains(len(groups) > 0 && d.Topic == topic.Stream.Name) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
-		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
-		stream := openStream(r.tx, &topic)
-		stream.add(r.now, arrival{id: id, message: &m, kept: true})
-		stream.scheduleCheck(r.now+1, r.now)
-	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(2) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
-		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
-		plan := publishPlan{publishBatch: &publishBatch{tx: r.tx, wall: r.now}, topic: topic, messages: []routedMessage{{id: id, bytes: d.Message}}}
-		plan.appendToLog(&plan.messages[0])
-		plan.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > maxInlineBytes && r.tx.AtLeastVersion(2) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
-		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
-	}
-	for _, group := range groups {
-		count := r.counts.get(r.tx, group)
-		count.Messages++
-		count.Bytes += entry.Bytes
-		queue := queueOf(r.tx, group)
-		putEntry(r.tx, target{group: group, queue: &queue}, count, slotOf(&queue, &m, id), &entry, &m, r.now)
-		r.markForEviction(&queue, group)
-	}
-	return nil
-}
-
 func (r *dueRunner) markForEviction(queue *Queue, group uint64) {
 	if queue.evicts() && !slices.Contains(r.evictGroups, group) {
 		r.evictGroups = append(r.evictGroups, group)
 	}
-}
-
-func groupExists(tx *state.Tx, group uint64) bool {
-	_, ok := topology(tx).GetGroupByNumber(group)
-	return ok
-}
-
-// Cancel is the payload of KindCancel, which deletes delayed messages before they are due.
-type Cancel struct {
-	Topic string
-	IDs   []ID
-}
-
-// Fields defines the stored encoding.
-func (p *Cancel) Fields(c *record.Codec) {
-	c.String(&p.Topic)
-	record.List(c, &p.IDs, record.Struct[ID])
-}
-
-// checkCancelStep fails a cross-service transaction whose cancel step found no delayed message.
-func checkCancelStep(cmd *command.Command, result []byte) error {
-	moved, err := record.Decode[BatchResult](result)
-	if err == nil && moved.Count == 0 {
-		err = errs.New(errs.NotFound, "id: no such delayed message; it was already delivered or cancelled").With(errs.Detail{Field: "id"})
-	}
-	return err
-}
-
-func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Cancel](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	topic, ok := topology(tx).GetTopic(p.Topic)
-	if !ok {
-		return nil, notFound("topic", p.Topic)
-	}
-
-	var moved BatchResult
-	for _, id := range p.IDs {
-		d, present, err := readRow[DelayedMessage](tx, Delayed, id.append(nil))
-		if err != nil {
-			return nil, err
-		}
-		if !present || d.Number != topic.Number {
-			continue
-		}
-
-		tx.DeleteFound(Delayed, id.append(nil))
-		tx.Delete(Due, dueKey(d.At, dueDelivery, id.append(nil)))
-		var changed countCache
-		groups := d.release(tx, &changed, id)
-		if tx.AtLeastVersion(2) {
-			for _, group := range groups {
-				changed.get(tx, group).Dropped++
-			}
-			if err := forgetUniqueID(tx, &topic, id, d.Message); err != nil {
-				return nil, err
-			}
-		}
-		changed.write(tx, false /* ready */)
-		moved.Count++
-	}
-	return record.Encode(&moved), nil
 }
 
 // Sweep is the payload of KindSweep.
@@ -400,4 +230,106 @@ func sweep(tx *state.Tx, cmd *command.Command, group uint64) (done bool, err err
 		return false, err
 	}
 	return !t.overBudget(), nil
+}
+
+// Before cluster version 2, KindCome and KindSweep have no budget in bytes and copy the body of each
+// dead letter. So during a rolling upgrade the leader estimates what they would copy, and proposes
+// only those that stay within state.MaxAtomicBytes.
+
+// expiryMargin covers the messages that expire between the estimate and the command, in milliseconds.
+const expiryMargin = 1_000
+
+// NextDueCommand returns the command that fires the timers due at now, or as many of them as fit. The
+// payload is nil if even the first timers have to wait for cluster version 2.
+func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
+	if v.ClusterVersion() >= 2 {
+		return KindCome, &FireTimers{Now: now}
+	}
+
+	first, _ := NextDue(v)
+	var (
+		rows, size int
+		overAt     uint64 // time of the row at which size exceeds the limit
+		sweepGroup uint64 // a group whose expiry fits into a command of its own
+		swept      = map[uint64]bool{}
+	)
+	v.Scan(Due, nil, dueKey(now+1, 0, nil), func(k, _ []byte) bool {
+		switch kind, key := k[8], k[9:]; kind {
+		case dueDelivery:
+			row, _ := v.Get(Delayed, key)
+			size += len(row)
+		case dueCheckBack:
+			row, _ := v.Get(Prepared, key)
+			size += len(row)
+		case dueExpiry:
+			if group := readGroup(key); !swept[group] {
+				groupBytes, progresses := sweepBytes(v, group, now)
+				if sweepGroup == 0 && progresses && groupBytes <= state.MaxAtomicBytes {
+					sweepGroup = group
+				}
+				swept[group], size = true, size+groupBytes
+			}
+		}
+
+		if size > state.MaxAtomicBytes {
+			overAt = binary.BigEndian.Uint64(k)
+		}
+		rows++
+		return rows < maxRowsPerCommand && overAt == 0
+	})
+
+	switch {
+	case overAt == 0:
+		return KindCome, &FireTimers{Now: now}
+	case overAt > first:
+		return KindCome, &FireTimers{Now: overAt - 1}
+	case sweepGroup != 0:
+		return KindSweep, &Sweep{Group: sweepGroup}
+	}
+	return 0, nil
+}
+
+// CanSweep reports whether the leader may propose KindSweep for a group at now.
+func CanSweep(v *state.View, group, now uint64) bool {
+	if v.ClusterVersion() >= 2 {
+		return true
+	}
+	size, _ := sweepBytes(v, group, now)
+	return size <= state.MaxAtomicBytes
+}
+
+// sweepBytes estimates the bytes that a sweep of a group copies into dead letters. progresses reports
+// whether the sweep is certain to remove at least one message.
+func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
+	topology := ReadTopology(v)
+	g, exists := topology.GetGroupByNumber(group)
+	if queue, _ := topology.GetQueue(g.Queue); !exists || queue.DropDead {
+		return 0, false
+	}
+
+	_, clock := leasetable.Clock(v)
+	busy, deadLettered := map[uint64]bool{}, 0
+	prefix := groupPrefix(group)
+	v.Scan(Messages, prefix, prefixEnd(prefix), func(k, row []byte) bool {
+		entry, _ := decodeEntry(row) // the applier reports a damaged row
+		hold, held, _ := readRow[Hold](v, Held, k)
+		switch {
+		case held && hold.LeaseDeadline > clock:
+			busy[entry.Order] = entry.Order != 0
+			return true
+		case held && hold.Final:
+			progresses = true
+		case busy[entry.Order]:
+			return true
+		case entry.Expires == 0 || entry.Expires > now+expiryMargin:
+			return held // a sweep's scan stops here, but expired final holds may follow an expired hold
+		default:
+			progresses = progresses || entry.Expires <= now
+		}
+
+		size += int(entry.Bytes)
+		deadLettered++
+		return deadLettered < maxRowsPerCommand
+	})
+	return size, progresses
 }

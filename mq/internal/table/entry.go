@@ -8,12 +8,6 @@ import (
 	"nekoq/services/state"
 )
 
-// ID identifies a message by the store revision of its publish and its index (Place) in that publish.
-type ID struct {
-	Revision uint64
-	Place    uint32
-}
-
 // slot is a message's position in the delivery order of a group. It is the part of the row key after the
 // group number.
 type slot struct {
@@ -37,45 +31,6 @@ func (s slot) less(t slot) bool {
 	return s.ID.less(t.ID)
 }
 
-// less reports whether i was published before j.
-func (i ID) less(j ID) bool {
-	return i.Revision < j.Revision || i.Revision == j.Revision && i.Place < j.Place
-}
-
-// append appends the ID as a part of a key, which sorts like less.
-func (i ID) append(b []byte) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, i.Revision), i.Place)
-}
-
-func readID(b []byte) ID {
-	return ID{Revision: binary.BigEndian.Uint64(b), Place: binary.BigEndian.Uint32(b[8:])}
-}
-
-// The sizes of keys and their parts.
-const (
-	prefixBytes  = 4
-	idBytes      = 12
-	bodyKeyBytes = prefixBytes + idBytes
-)
-
-// groupPrefix returns the key prefix of a group's rows, and topicKey that of a topic's rows. They cannot
-// collide, because groups and topics are numbered from one sequence. The prefix is also the key of a
-// group's TopicReady events.
-func groupPrefix(group uint64) []byte { return binary.BigEndian.AppendUint32(nil, uint32(group)) }
-
-func topicKey(topic uint64) []byte { return groupPrefix(topic) }
-
-// prefixEnd returns an exclusive upper bound for the keys that start with prefix, or nil if there is none.
-func prefixEnd(prefix []byte) []byte {
-	end := append([]byte(nil), prefix...)
-	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
-			return end
-		}
-	}
-	return nil
-}
-
 const entryKeyBytes = prefixBytes + 1 + idBytes
 
 func (s slot) key(group uint64) []byte { return s.appendKey(make([]byte, 0, entryKeyBytes), group) }
@@ -89,15 +44,6 @@ func readSlot(key []byte) slot { return slot{rank: key[prefixBytes], ID: readID(
 
 // MessageID returns the ID in a key of Messages or Held.
 func MessageID(key []byte) ID { return readSlot(key).ID }
-
-// bodyKey returns the key of a message of a topic.
-func bodyKey(topic uint64, id ID) []byte {
-	return appendBodyKey(make([]byte, 0, bodyKeyBytes), topic, id)
-}
-
-func appendBodyKey(b []byte, topic uint64, id ID) []byte {
-	return id.append(binary.BigEndian.AppendUint32(b, uint32(topic)))
-}
 
 // Entry is a row of Messages: one message in one group. The message is stored either inline or in Bodies.
 type Entry struct {
@@ -280,4 +226,28 @@ func storeRef(tx *state.Tx, key []byte, ref Ref) (deleted bool) {
 	tx.DeleteFound(Refs, key)
 	tx.DeleteFound(Bodies, key)
 	return true
+}
+
+// arena allocates the small keys and values of one command in blocks. The blocks double in size, so a
+// command that writes few rows retains little unused memory.
+type arena struct{ block []byte }
+
+const maxArenaBlock = 4 << 10
+
+// alloc returns an empty slice with capacity n.
+func (a *arena) alloc(n int) []byte {
+	if cap(a.block)-len(a.block) < n {
+		a.block = make([]byte, 0, max(n, min(2*cap(a.block), maxArenaBlock)))
+	}
+	start := len(a.block)
+	a.block = a.block[:start+n]
+	return a.block[start : start : start+n]
+}
+
+func (a *arena) clone(b []byte) []byte { return append(a.alloc(len(b)), b...) }
+
+func (a *arena) entryKey(at location) []byte { return at.appendKey(a.alloc(entryKeyBytes), at.group) }
+
+func (a *arena) bodyKey(topic uint64, id ID) []byte {
+	return appendBodyKey(a.alloc(bodyKeyBytes), topic, id)
 }

@@ -36,6 +36,26 @@ func TestMessageEncodings(t *testing.T) {
 	}
 }
 
+func TestDecodingOverAMessageLeavesItsCopiesUnchanged(t *testing.T) {
+	want := []Message{
+		{Key: "a", UniqueID: "1", Reply: "r", Priority: 3, TTL: 5, Headers: []Header{{"x", "1"}, {"y", "2"}}},
+		{Key: "a", Headers: []Header{{"x", "1"}, {"y", "2"}}},
+		{Key: "b", Headers: []Header{{"x", "1"}, {"y", ""}}},
+		{Headers: []Header{{"x", "1"}}},
+		{AMQP: &Envelope{Exchange: "e"}},
+		{},
+	}
+
+	var m Message
+	var got []Message
+	for i := range want {
+		want[i].Data = []byte{byte(i)}
+		require.NoError(t, m.decode(EncodeMessage(&want[i])))
+		got = append(got, m)
+	}
+	require.Equal(t, want, got)
+}
+
 func TestInvalidAMQPMessages(t *testing.T) {
 	for text, p := range map[string]content.Properties{
 		"invalid expiration ''":             {content.Expiration: {}},

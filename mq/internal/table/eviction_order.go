@@ -4,8 +4,81 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
+
+// Limits on the number of messages that one command evicts. The leader's loop evicts the rest.
+const (
+	maxEvictedPerGroup = 2 * MaxPublish
+	maxEvicted         = 2 * MaxTargets
+)
+
+// eviction enforces the limits of drop_oldest queues within one command.
+type eviction struct {
+	tx      *state.Tx
+	now     uint64 // Unix milliseconds
+	dropped int    // in all groups
+}
+
+// dropOldest evicts messages while a group exceeds a limit of its queue. It evicts in publish order
+// regardless of priority, and includes delayed messages. Messages in flight are evicted only when just
+// one other message is left. Without that exception, every new message would be lost while consumers hold
+// a full queue.
+func (e *eviction) dropOldest(queue *Queue, group uint64) error {
+	tx := e.tx
+	count := storedCount(tx, group)
+	overLimit := func() bool {
+		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages ||
+			queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
+	}
+	if !overLimit() {
+		return nil
+	}
+
+	victims := openVictims(tx, group)
+	defer victims.close()
+	for dropped := 0; overLimit(); dropped++ {
+		oldest, ok := victims.next()
+		if !ok {
+			break
+		}
+		if dropped == maxEvictedPerGroup || e.dropped >= maxEvicted && tx.AtLeastVersion(2) {
+			if tx.AtLeastVersion(2) {
+				tx.Put(Due, dueKey(e.now, dueOverflow, groupPrefix(group)), nil)
+			}
+			break
+		}
+
+		if err := e.drop(group, &count, &oldest); err != nil {
+			return err
+		}
+		e.dropped++
+	}
+	count.write(tx, group)
+	return nil
+}
+
+// lateAckWindow is how long after the end of its hold an evicted message can still be acknowledged, in milliseconds.
+const lateAckWindow = 60_000
+
+func (e *eviction) drop(group uint64, count *Count, v *victim) error {
+	if v.delayed {
+		return dropDelayed(e.tx, group, count, v.id)
+	}
+
+	entry, err := decodeEntry(v.value)
+	if err != nil {
+		return err
+	}
+	hold, err := dropMessage(e.tx, count, v.key, &entry)
+	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
+		hold.Acked, hold.History = true, nil
+		e.tx.Put(Held, v.key, record.Encode(&hold))
+		e.tx.Put(Due, dueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckWindow, dueAckedHold, v.key), nil)
+	}
+	return err
+}
 
 // victim is a message that a full group may drop.
 type victim struct {

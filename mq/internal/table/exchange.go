@@ -1,11 +1,13 @@
 package table
 
 import (
-	"fmt"
+	"bytes"
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 
-	"nekoq/services/command"
+	"nekoq/mq/internal/content"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -68,111 +70,6 @@ func NoExchange(name string) error { return errs.New(errs.NotFound, "no %s", Des
 // builtinPrefix starts the names of the exchanges that AMQP clients expect.
 const builtinPrefix = "amq."
 
-const exchangeDedupeWindow = 120_000 // milliseconds; for the unique IDs of other protocols
-
-// declareBuiltinExchanges creates the exchanges that AMQP clients expect. It runs when a listener gets its
-// first connection, so a cluster that never serves AMQP does not list them.
-func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command) {
-	declare := func(name string, t ExchangeType) {
-		if _, exists := topology(tx).GetTopic(builtinPrefix + name); !exists {
-			createExchange(tx, cmd, builtinPrefix+name, Exchange{Type: t, Durable: true})
-		}
-	}
-	for t := range HeadersExchange + 1 {
-		declare(t.String(), t)
-	}
-	declare("match", HeadersExchange)
-}
-
-func createExchange(tx *state.Tx, cmd *command.Command, name string, e Exchange) {
-	topic := Topic{Number: nextNumber(tx), TopicSpec: TopicSpec{DedupeWindow: exchangeDedupeWindow, Alternate: e.Alternate}, Exchange: &e}
-	topic.stamp(tx, cmd)
-	tx.Put(Topics, []byte(name), record.Encode(&topic))
-	emitTopology(tx, "topic", name, state.Created)
-}
-
-// DeclareExchange is the payload of KindDeclareExchange.
-type DeclareExchange struct {
-	Name string
-	Exchange
-}
-
-// Fields defines the stored encoding.
-func (d *DeclareExchange) Fields(c *record.Codec) {
-	c.String(&d.Name)
-	d.Exchange.Fields(c)
-}
-
-// Check reports whether the command would change t, or why it would be rejected.
-func (d *DeclareExchange) Check(t *Topology) (changes bool, err error) {
-	topic, exists := t.GetTopic(d.Name)
-	switch {
-	case exists:
-		return false, d.checkEquivalent(&topic)
-	case strings.HasPrefix(d.Name, builtinPrefix):
-		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", d.Name)
-	}
-	err = t.checkSubjects(d.Name, topic.Subjects(d.Name))
-	return err == nil, err
-}
-
-func (d *DeclareExchange) checkEquivalent(topic *Topic) error {
-	differs := func(argument string, received, current any) error {
-		quote := func(value any) string {
-			if value == "" {
-				return "none"
-			}
-			return fmt.Sprintf("'%v'", value)
-		}
-		return errs.New(errs.FailedPrecond, "inequivalent arg '%s' for %s: received %s but current is %s",
-			argument, DescribeExchange(d.Name), quote(received), quote(current))
-	}
-
-	switch current := topic.AsExchange(); {
-	case d.Type != current.Type:
-		return differs("type", d.Type, current.Type)
-	case d.Durable != current.Durable && topic.Exchange != nil:
-		return differs("durable", d.Durable, current.Durable)
-	case d.AutoDelete != current.AutoDelete:
-		return differs("auto_delete", d.AutoDelete, current.AutoDelete)
-	case d.Internal != current.Internal:
-		return differs("internal", d.Internal, current.Internal)
-	case d.Alternate != current.Alternate && d.Alternate != topic.Alternate:
-		return differs("alternate-exchange", d.Alternate, topic.Alternate)
-	}
-	return topic.checkServesAMQP(d.Name)
-}
-
-func applyDeclareExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeclareExchange](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	if changes, err := p.Check(topology(tx)); !changes {
-		return nil, err
-	}
-
-	createExchange(tx, cmd, p.Name, p.Exchange)
-	return nil, nil
-}
-
-// DeleteExchange is the payload of KindDeleteExchange. Deleting a missing exchange succeeds.
-type DeleteExchange struct {
-	Name     string
-	IfUnused bool // reject the command if the exchange is the source of a binding
-}
-
-// Fields defines the stored encoding.
-func (d *DeleteExchange) Fields(c *record.Codec) {
-	c.String(&d.Name)
-	c.Bool(&d.IfUnused)
-}
-
-// Check reports whether the command would change t, or why it would be rejected.
-func (d *DeleteExchange) Check(t *Topology) (changes bool, err error) {
-	return t.checkExchangeDeletion(d.Name, d.IfUnused)
-}
-
 // checkExchangeDeletion reports whether an exchange exists and may be deleted, or why it may not.
 func (t *Topology) checkExchangeDeletion(name string, ifUnused bool) (allowed bool, err error) {
 	topic, exists := t.topics.Get(name)
@@ -189,20 +86,6 @@ func (t *Topology) checkExchangeDeletion(name string, ifUnused bool) (allowed bo
 	}
 	err = t.CheckDeletion(&Named{Name: name}, &topic.Topic)
 	return err == nil, err
-}
-
-func applyDeleteExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteExchange](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	if changes, err := p.Check(topology(tx)); !changes {
-		return nil, err
-	}
-
-	topic, _ := topology(tx).GetTopic(p.Name)
-	autoDeleteExchanges(tx, deleteTopic(tx, p.Name, topic.Number))
-	return nil, nil
 }
 
 // autoDeleteExchanges is given topics that have lost a binding, and deletes the auto-delete exchanges among
@@ -251,4 +134,139 @@ func (t *Topology) checkAgainstAMQP(name string, next *Topic) error {
 		return next.checkServesAMQP(name)
 	}
 	return nil
+}
+
+// AMQPBinding is the part of a binding that only queue.bind and exchange.bind set.
+type AMQPBinding struct {
+	Type      ExchangeType  // that of the source
+	Arguments content.Table // sorted by name; they identify the binding, and a headers exchange matches them
+}
+
+// Fields defines the stored encoding.
+func (b *AMQPBinding) Fields(c *record.Codec) {
+	record.Uint(c, &b.Type)
+	c.Bytes((*[]byte)(&b.Arguments))
+}
+
+// matchArgument says how a headers exchange combines the other arguments of a binding.
+const matchArgument = "x-match"
+
+func (b *AMQPBinding) checkMatch() error {
+	value, present := b.Arguments.Get(matchArgument)
+	switch mode, isString := value.AsString(); {
+	case !present || b.Type != HeadersExchange:
+	case !isString:
+		return errs.New(errs.FailedPrecond, "Invalid x-match field type %q; expected longstr", value.Type)
+	case !slices.Contains([]string{"all", "any", "all-with-x", "any-with-x"}, mode):
+		return errs.New(errs.FailedPrecond, "Invalid x-match field value <<%.40q>>; expected all, any, all-with-x, or any-with-x", mode)
+	}
+	return nil
+}
+
+// matchesAny reports whether one of the conditions is enough.
+func (b *AMQPBinding) matchesAny() bool {
+	mode, _ := b.Arguments.Get(matchArgument)
+	return bytes.HasPrefix(mode.Data, []byte("any"))
+}
+
+// conditions returns the arguments that a headers exchange compares with the headers of a message.
+func (b *AMQPBinding) conditions() iter.Seq2[[]byte, content.Value] {
+	return func(yield func([]byte, content.Value) bool) {
+		mode, _ := b.Arguments.Get(matchArgument)
+		withX := bytes.HasSuffix(mode.Data, []byte("-with-x"))
+		for name, value := range b.Arguments.All() {
+			ignored := string(name) == matchArgument || !withX && bytes.HasPrefix(name, []byte("x-"))
+			if !ignored && !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// listedAs returns the AMQP binding that other protocols list as b, unless b itself exists.
+func (t *Topology) listedAs(b *Binding) *Binding {
+	if t.hasBinding(b) {
+		return nil
+	}
+	for other := range t.bindingsBetween(b) {
+		if other.AMQP != nil && other.Pattern == b.Pattern && other.AnyHeader == b.AnyHeader && maps.Equal(other.Headers, b.Headers) {
+			return other
+		}
+	}
+	return nil
+}
+
+// WithArguments returns b as an AMQP binding from a source of the given type. Its Headers and AnyHeader only
+// show the conditions to other protocols.
+func (b Binding) WithArguments(source ExchangeType, arguments content.Table) *Binding {
+	b.AMQP = &AMQPBinding{Type: source, Arguments: canonicalArguments(arguments)}
+	if source == HeadersExchange {
+		b.Headers = map[string]string{}
+		for name, value := range b.AMQP.conditions() {
+			b.Headers[escapeHeaderName(name)] = value.Text()
+		}
+		b.AnyHeader = b.AMQP.matchesAny() && len(b.Headers) > 0
+	}
+	return &b
+}
+
+// canonicalArguments sorts a table by name and widens its integers, so that a binding is the same however a
+// client encodes it.
+func canonicalArguments(arguments content.Table) (canonical content.Table) {
+	values := fieldsByName(arguments)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		value := values[name]
+		if n, ok := value.AsInt(); ok {
+			value = content.Int(n)
+		}
+		canonical = canonical.Append(name, value)
+	}
+	return canonical
+}
+
+// fieldsByName returns the first value of each name in a table.
+func fieldsByName(t content.Table) map[string]content.Value {
+	values := map[string]content.Value{}
+	for name, value := range t.All() {
+		if _, repeated := values[string(name)]; !repeated {
+			values[string(name)] = value
+		}
+	}
+	return values
+}
+
+// checkEndpoints rejects an AMQP binding whose source or destination is missing or cannot have it.
+func (t *Topology) checkEndpoints(b *Binding, client Client) error {
+	source, exists := t.GetTopic(b.Topic)
+	if !exists {
+		return NoExchange(b.Topic)
+	}
+	if b.ToTopic == "" {
+		if _, err := t.AccessQueue(b.Queue, client); err != nil {
+			return err
+		}
+		return source.checkServesAMQP(b.Topic)
+	}
+
+	destination, exists := t.GetTopic(b.ToTopic)
+	if !exists {
+		return NoExchange(b.ToTopic)
+	}
+	if err := source.checkBindsExchanges(b.Topic, false /* destination */); err != nil {
+		return err
+	}
+	return destination.checkBindsExchanges(b.ToTopic, true /* destination */)
+}
+
+// checkBindsExchanges rejects a topic as an end of a binding between exchanges. A message only passes through
+// the destination's bindings, so that topic must promise nothing else. A stream must know all its queues.
+func (t *Topic) checkBindsExchanges(name string, destination bool) error {
+	switch {
+	case t.Stream != nil:
+		return errs.New(errs.FailedPrecond, "topic %q cannot be both a JetStream stream and bound to another exchange; bind queues to it", name)
+	case destination && (t.Keeps() || len(t.Producers) > 0 || t.OrderBy != "" || t.Level == ExactlyOnce):
+		return errs.New(errs.FailedPrecond,
+			"topic %q cannot both receive from another exchange and have keep_*, producers, order_by or exactly_once; set them on the source", name)
+	}
+	return t.checkServesAMQP(name)
 }

@@ -3,6 +3,8 @@ package table
 import (
 	"math"
 	"math/rand/v2"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -204,4 +206,22 @@ func TestReplayExchanges(t *testing.T) {
 		}
 	}
 	replay.Check(t, register, s.cmds)
+}
+
+func TestRoutingHasABudget(t *testing.T) {
+	b := newTransferBroker(t)
+	b.declare("x", Exchange{Type: TopicExchange})
+	bind := func(from, to int) {
+		for i := from; i < to; i++ {
+			b.change(ChangeBinding{Topic: "x", Queue: "q", Key: "#." + strconv.Itoa(i) + strings.Repeat(".", 250)})
+		}
+	}
+	costly := plainBodies("x", strings.Repeat(".", 250), "1", "2", "3")
+
+	bind(0, 100)
+	require.Len(t, b.transfer(costly).Outcomes, 2, "the third message needs another command")
+
+	bind(100, 150)
+	b.rejects(KindTransfer, &Transfer{Messages: costly}, "limit of 8388608 comparisons")
+	require.Len(t, b.transfer(plainBodies("x", "k", "cheap"), costly).Outcomes, 1)
 }

@@ -2,7 +2,6 @@ package table
 
 import (
 	"bytes"
-	"slices"
 
 	"nekoq/mq/internal/content"
 	"nekoq/services/command"
@@ -16,14 +15,6 @@ const ImportSystem = "rabbitmq"
 
 // importedMaxBytes stands for no limit, which is RabbitMQ's default.
 const importedMaxBytes = 1 << 50
-
-// EffectiveArguments returns the arguments of a declared queue, after those of its policy, which override them.
-func (q *Queue) EffectiveArguments() content.Table {
-	if len(q.Policy) == 0 {
-		return q.AMQP.Arguments
-	}
-	return slices.Concat(q.Policy, q.AMQP.Arguments)
-}
 
 // ImportDefinitions is the payload of KindImportDefinitions. The command skips each object that it cannot
 // change, and stops at its budget, so the caller must compare the topology afterwards.
@@ -209,4 +200,39 @@ func (b *BindingImport) removeIfUnused(tx *state.Tx, cmd *command.Command) {
 	if binding := b.binding(source.AsExchange().Type); topology(tx).hasBinding(binding) {
 		removeBinding(tx, cmd, binding)
 	}
+}
+
+// ImportMessages is the payload of KindImportMessages, which appends all its messages to one queue, or none.
+// RabbitMQ has routed them already. Unlike a publish, it never evicts a message to make room.
+type ImportMessages struct {
+	Fence    migrationtable.Fence
+	Queue    string
+	Messages [][]byte // results of NewAMQPMessage, encoded by EncodeMessage
+}
+
+// Fields defines the stored encoding.
+func (p *ImportMessages) Fields(c *record.Codec) {
+	p.Fence.Fields(c)
+	c.String(&p.Queue)
+	record.List(c, &p.Messages, (*record.Codec).Bytes)
+}
+
+func applyImportMessages(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[ImportMessages](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
+		return nil, err
+	}
+	queue, _ := topology(tx).GetQueue(p.Queue)
+	if !queue.Imported {
+		return nil, notFound("imported queue", p.Queue)
+	}
+
+	if err := appendRouted(tx, p.Queue, p.Messages, uint64(cmd.Time)/1e6); err != nil {
+		return nil, err
+	}
+	p.Fence.Commit(tx)
+	return nil, nil
 }

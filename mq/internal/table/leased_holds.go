@@ -2,8 +2,11 @@ package table
 
 import (
 	"cmp"
+	"slices"
 
+	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -92,4 +95,87 @@ func (s *settleOp) releaseHold(at location) error {
 	s.wakeConsumers = true
 	hold.Final = hold.Final && groupExists(s.tx, at.group) // a deleted group gets no dead letters
 	return s.retry(at, key, hold, entry)
+}
+
+// Receiver is a consumer's request, or a basic.get, within a Deliver.
+type Receiver struct {
+	Name        string
+	MaxMessages uint64
+	MaxBytes    uint64 // the last message may exceed it
+}
+
+// Delivered is the result of KindDeliver. The Worker of a slot is an index into Deliver.Receivers.
+type Delivered struct {
+	Taken
+	Ready   uint64 // messages left in the queue
+	Drained bool   // another take is pointless until the group changes
+}
+
+// Fields defines the stored encoding.
+func (d *Delivered) Fields(c *record.Codec) {
+	d.Taken.Fields(c)
+	c.Uint(&d.Ready)
+	c.Bool(&d.Drained)
+}
+
+// RoundRobin delivers up to limit messages, one to each receiver at a time. It uses up the receivers' limits.
+type RoundRobin func(receivers []Receiver, limit uint64) (served uint64, drained bool, err error)
+
+// takeLeased is a take whose holds end with a lease. serve decides how many of the ready messages it delivers.
+func takeLeased(tx *state.Tx, cmd *command.Command, queue *Queue, group *Group, lease uint64,
+	serve func(take RoundRobin, ready uint64) (drained bool, err error),
+) (result Delivered, err error) {
+	if group.Paused {
+		return Delivered{Taken: Taken{Group: group.Number, Paused: true}, Drained: true}, nil
+	}
+	if !expireBeforeTake(tx, group.Consumer, uint64(cmd.Time)/1e6) {
+		return Delivered{Taken: Taken{Group: group.Number, More: true}}, nil
+	}
+
+	t := beginTake(tx, cmd, queue, group.Number)
+	t.lease, t.consumer = lease, beginConsumerTake(tx, group)
+	take := func(receivers []Receiver, limit uint64) (uint64, bool, error) {
+		drained, err := t.serveRoundRobin(receivers, limit)
+		return uint64(len(t.taken.Slots)), drained, err
+	}
+	err = t.runWith(func() (err error) {
+		result.Drained, err = serve(take, countReady(tx, t.group, &t.count))
+		return err
+	})
+
+	result.Taken, result.Ready = t.taken, countReady(tx, t.group, &t.count)
+	result.Drained = (result.Drained || result.Ready == 0) && !result.More
+	return result, err
+}
+
+// serveRoundRobin implements RoundRobin.
+func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bool, err error) {
+	var waiting []int
+	for i, r := range receivers {
+		if r.MaxMessages > 0 {
+			waiting = append(waiting, i)
+		}
+	}
+
+	t.worker, t.workerKeys = &Worker{MaxMessages: 1}, map[uint64]bool{}
+	for previous := -1; len(waiting) > 0; {
+		for _, i := range waiting {
+			if uint64(len(t.taken.Slots)) == limit {
+				return false, nil
+			}
+			if i != previous { // an ordering key stays with one receiver
+				clear(t.workerKeys)
+			}
+
+			r := &receivers[i]
+			t.worker.Name, t.bytes, previous = r.Name, 0, i
+			if more, err := t.serve(uint64(i)); !more || err != nil {
+				return true, err
+			}
+			r.MaxMessages--
+			r.MaxBytes -= min(r.MaxBytes, t.bytes)
+		}
+		waiting = slices.DeleteFunc(waiting, func(i int) bool { return receivers[i].MaxMessages == 0 || receivers[i].MaxBytes == 0 })
+	}
+	return false, nil
 }

@@ -23,18 +23,6 @@ func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Unaudited("a node manages its own lease", KindOpenListener)
 }
 
-// Client identifies an AMQP connection in the cluster. The zero value is no connection.
-type Client struct {
-	Lease      uint64 // the lease of the node's listener
-	Connection uint64 // unique within the lease
-}
-
-// Fields defines the stored encoding.
-func (c *Client) Fields(codec *record.Codec) {
-	codec.Uint(&c.Lease)
-	codec.Uint(&c.Connection)
-}
-
 // OpenListener is the payload of KindOpenListener. The result is a Client without a Connection.
 type OpenListener struct {
 	Node string
@@ -73,6 +61,16 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, leases *leasetable.Ow
 }
 
 func leaseKey(lease uint64) []byte { return binary.BigEndian.AppendUint64(nil, lease) }
+
+// ListenerNodes returns the node of each lease of an AMQP listener.
+func ListenerNodes(r state.Reader) map[uint64]string {
+	nodes := map[uint64]string{}
+	r.Scan(Listeners, nil, nil, func(node, lease []byte) bool {
+		nodes[binary.BigEndian.Uint64(lease)] = string(node)
+		return true
+	})
+	return nodes
+}
 
 // checkLease rejects a command of a listener whose lease has ended, because nothing would release what it acquires.
 func checkLease(r state.Reader, lease uint64) error {
@@ -115,4 +113,63 @@ func releaseLease(tx *state.Tx, lease uint64) (done bool, err error) {
 		return done, err
 	}
 	return releaseClients(tx, lease)
+}
+
+// The kinds of row in Owned. A row's key is the lease, the connection, the kind and the object.
+const (
+	ownedQueue    byte = iota // name of an exclusive queue → nothing
+	ownedConsumer             // number of a consumer → its key in AMQPConsumers
+)
+
+const clientPrefixBytes = 16
+
+func clientPrefix(c Client) []byte {
+	return binary.BigEndian.AppendUint64(leaseKey(c.Lease), c.Connection)
+}
+
+func queueKey(c Client, name string) []byte {
+	return append(append(clientPrefix(c), ownedQueue), name...)
+}
+
+func consumerKey(c Client, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(clientPrefix(c), ownedConsumer), number)
+}
+
+// applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
+// BatchResult has More set, the command must be repeated.
+func applyCloseClient(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	client, err := record.Decode[Client](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	done, err := releaseOwned(tx, clientPrefix(client), append(clientPrefix(client), 0xff))
+	return record.Encode(&BatchResult{More: !done}), err
+}
+
+// releaseClients removes a batch of the consumers and exclusive queues of an ended lease, and reports
+// whether none is left.
+func releaseClients(tx *state.Tx, lease uint64) (done bool, err error) {
+	return releaseOwned(tx, leaseKey(lease), append(leaseKey(lease), 0xff))
+}
+
+func releaseOwned(tx *state.Tx, start, end []byte) (done bool, err error) {
+	var keys [][]byte
+	tx.Scan(Owned, start, end, func(key, _ []byte) bool {
+		keys = append(keys, key)
+		return len(keys) <= maxRowsPerCommand
+	})
+
+	for i, key := range keys {
+		if i == maxRowsPerCommand || tx.OverBudget() {
+			return false, nil
+		}
+		if key[clientPrefixBytes] == ownedQueue {
+			deleteQueue(tx, string(key[clientPrefixBytes+1:]))
+		} else if consumer, exists := tx.Get(Owned, key); exists { // unless it went with its queue
+			if err := removeConsumer(tx, consumer); err != nil {
+				return false, err
+			}
+		}
+	}
+	return true, nil
 }

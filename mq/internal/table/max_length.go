@@ -13,27 +13,6 @@ import (
 // their Data. They spare the messages that consumers are about to take (see deliveryGrace). Otherwise a
 // batch of publishes would overflow a queue whose consumers are idle.
 
-func (q *Queue) limitsLength() bool {
-	return q.AMQP != nil && (q.AMQP.MaxLength != nil || q.AMQP.MaxLengthBytes != nil)
-}
-
-func (q *Queue) dropsHead() bool { return q.limitsLength() && q.AMQP.Overflow == DropHead }
-
-func (q *Queue) rejectsPublishes() bool { return q.limitsLength() && q.AMQP.Overflow != DropHead }
-
-func (q *Queue) evicts() bool { return q.DropOldest || q.dropsHead() }
-
-// exceeded returns the argument whose limit the totals exceed, or "".
-func (q *AMQPQueue) exceeded(messages, bytes uint64) (argument string, limit uint64) {
-	switch {
-	case q.MaxLength != nil && messages > *q.MaxLength:
-		return "x-max-length", *q.MaxLength
-	case q.MaxLengthBytes != nil && bytes > *q.MaxLengthBytes:
-		return "x-max-length-bytes", *q.MaxLengthBytes
-	}
-	return "", 0
-}
-
 // queueLength is what a group counts toward its length limits. A nil *queueLength has no limits.
 type queueLength struct {
 	messages, bytes uint64
@@ -99,14 +78,6 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 	})
 }
 
-// intact returns a decoded row. It panics on a corrupt one, which stops the node.
-func intact[T any](row T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return row
-}
-
 // lengthOf returns the length of a group including the messages planned so far, or nil unless its queue
 // rejects publishes. Delayed and prepared messages count too, because they cannot be rejected later.
 func (p *publishPlan) lengthOf(to target, count *Count) *queueLength {
@@ -160,16 +131,6 @@ func checkLength(tx *state.Tx, to target, count *Count, m *Message) error {
 		return nil
 	}
 	return measureLength(tx, to.group, count, 0).checkFits(tx, to, m)
-}
-
-func (q *AMQPQueue) fits(messages, bytes uint64) bool {
-	argument, _ := q.exceeded(messages, bytes)
-	return argument == ""
-}
-
-func queueNameOf(tx *state.Tx, group uint64) string {
-	g, _ := topology(tx).GetGroupByNumber(group)
-	return g.Queue
 }
 
 // deadOnArrival returns the groups that have rejected the message and send it to their dead-letter exchange.

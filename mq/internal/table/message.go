@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -123,4 +124,61 @@ func (m *Message) orderingHash(by string) uint64 {
 		return 0
 	}
 	return xxh3.HashString(text) | 1 // never 0, which means unordered
+}
+
+// SubjectHeader marks a message whose key is its whole subject, and has that subject as its value. It is
+// needed for stream subjects that do not start with the stream's name.
+const SubjectHeader = "Nekoq-Subject"
+
+// Subject returns the NATS subject of a message of a topic.
+func (m *Message) Subject(topic string) string {
+	if m.Key == "" {
+		return topic
+	}
+	if slices.Contains(m.Headers, Header{SubjectHeader, m.Key}) {
+		return m.Key
+	}
+	return topic + "." + m.Key
+}
+
+// routesLike reports whether two messages agree in everything that bindings can match.
+func (m *Message) routesLike(other *Message) bool {
+	if m.Key != other.Key {
+		return false
+	}
+	if m.AMQP == nil || other.AMQP == nil {
+		return m.AMQP == other.AMQP && slices.Equal(m.Headers, other.Headers)
+	}
+	return bytes.Equal(m.AMQP.Properties, other.AMQP.Properties) && slices.Equal(m.AMQP.BCC, other.AMQP.BCC)
+}
+
+// wireSizes returns the size of the headers in the NATS wire format, and the size with which JetStream
+// counts the whole message toward max_bytes.
+func (m *Message) wireSizes(topic string) (headers, stored uint64) {
+	for _, h := range m.Headers {
+		if h.Name != SubjectHeader {
+			headers += uint64(len(h.Name) + len(": ") + len(h.Value) + len("\r\n"))
+		}
+	}
+	if m.AMQP != nil {
+		headers += uint64(len(m.AMQP.Properties))
+	}
+
+	const recordOverhead, headerOverhead = 30, 4
+	if headers > 0 {
+		headers += uint64(len("NATS/1.0\r\n\r\n"))
+		stored = headerOverhead
+	}
+	return headers, stored + headers + uint64(recordOverhead+len(m.Subject(topic))+len(m.Data))
+}
+
+// headerBytes returns the size of the headers, which approximates the bytes that DecodeMessage copies.
+func (m *Message) headerBytes() (n int) {
+	if m.AMQP != nil {
+		return len(m.AMQP.Properties)
+	}
+	for _, h := range m.Headers {
+		n += len(h.Name) + len(h.Value)
+	}
+	return n
 }

@@ -172,27 +172,3 @@ func (w *workIndex) rebuildBacklogs(r state.Reader) {
 		})
 	}
 }
-
-// orderedGroups returns the groups that get messages with an ordering key, each once. It reads the rows,
-// because another index calls it while the indexes are rebuilt.
-func orderedGroups(r state.Reader) (groups []uint64) {
-	topo := newTopology().(*topologyIndex)
-	topo.Rebuild(r)
-
-	var ordered []string
-	topo.AscendTopics("", func(name string, topic Topic) bool {
-		if topic.OrderBy != "" {
-			ordered = append(ordered, name)
-		}
-		return true
-	})
-
-	reached := topo.reachableQueues(ordered)
-	topo.AscendGroups(func(g NamedGroup) bool {
-		if reached[g.Queue] {
-			groups = append(groups, g.Number)
-		}
-		return true
-	})
-	return groups
-}

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -240,16 +239,6 @@ func (p *publishPlan) add(m *routedMessage) {
 	p.messages = append(p.messages, *m)
 }
 
-// CheckProducer rejects a producer group that may not publish to the topic.
-func (t *Topic) CheckProducer(name, producer string) error {
-	if len(t.Producers) == 0 || slices.Contains(t.Producers, producer) {
-		return nil
-	}
-	return errs.New(errs.Forbidden,
-		"producer: topic %q accepts messages only from its producer groups, and %q is not one of them", name, producer).
-		With(errs.Detail{Field: "producer", Value: producer})
-}
-
 // route sets the groups that receive m. While there are none, it follows the chain of alternate topics.
 func (p *publishPlan) route(m *routedMessage) error {
 	if n := len(p.messages); n > 0 {
@@ -280,17 +269,6 @@ func (p *publishPlan) route(m *routedMessage) error {
 	return nil
 }
 
-// routesLike reports whether two messages agree in everything that bindings can match.
-func (m *Message) routesLike(other *Message) bool {
-	if m.Key != other.Key {
-		return false
-	}
-	if m.AMQP == nil || other.AMQP == nil {
-		return m.AMQP == other.AMQP && slices.Equal(m.Headers, other.Headers)
-	}
-	return bytes.Equal(m.AMQP.Properties, other.AMQP.Properties) && slices.Equal(m.AMQP.BCC, other.AMQP.BCC)
-}
-
 // findTargets returns the groups of the given queues. It caches the last result, because consecutive
 // messages usually reach the same queues.
 func (b *publishBatch) findTargets(queues []string) []target {
@@ -307,6 +285,18 @@ func (b *publishBatch) findTargets(queues []string) []target {
 	}
 	b.lastQueues, b.lastTargets = queues, targets
 	return targets
+}
+
+// filterTargets returns targets without the consumers whose start position or filters exclude m. It does
+// not modify targets.
+func filterTargets(targets []target, topic string, m *routedMessage) []target {
+	rejects := func(to target) bool {
+		return to.consumer != nil && (m.id.less(to.consumer.Start) || !to.consumer.accepts(topic, &m.message))
+	}
+	if !slices.ContainsFunc(targets, rejects) {
+		return targets
+	}
+	return slices.DeleteFunc(slices.Clone(targets), rejects)
 }
 
 // admit checks a message against the limits of its groups and adds it to their counters.

@@ -1,10 +1,10 @@
 package table
 
 import (
+	"encoding/binary"
 	"reflect"
 
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -53,38 +53,6 @@ func setQueue(tx *state.Tx, cmd *command.Command, p *SetQueue) ([]byte, error) {
 	return row, nil
 }
 
-func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	queue, err := readExisting[Queue](tx, Queues, []byte(p.Name), "queue", p.Name)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkChange("queue", p.Name, queue.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
-		return nil, err
-	}
-
-	deleteQueue(tx, p.Name)
-	return record.Encode(&queue), nil
-}
-
-// deleteQueue deletes an existing queue with its groups, consumers and bindings.
-func deleteQueue(tx *state.Tx, name string) {
-	for _, group := range topology(tx).GroupsOf(name) {
-		dropConsumers(tx, group.Number)
-		dropGroup(tx, name, group.Name, group.Number)
-	}
-	unbindQueue(tx, name)
-	if queue, _ := topology(tx).GetQueue(name); queue.exclusive() {
-		tx.DeleteFound(Owned, queueKey(queue.AMQP.Owner, name))
-	}
-
-	emitTopology(tx, "queue", name, state.Deleted, name)
-	tx.Delete(Queues, []byte(name))
-}
-
 func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[SetGroup](cmd.Payload)
 	if err != nil {
@@ -123,37 +91,16 @@ func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return record.Encode(&group), nil
 }
 
-func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	group, err := readExisting[Group](tx, Groups, GroupKey(p.Name, p.Group), "group", p.Name+"/"+p.Group)
-	if err != nil {
-		return nil, err
-	}
-	if queue, _ := topology(tx).GetQueue(p.Name); queue.AMQP != nil && p.Group == DefaultGroup {
-		return nil, errs.New(errs.Conflict, "queue %q was declared over AMQP and needs its default group; purge or delete the queue instead", p.Name)
+// unusedDefaultGroup returns the number of a queue's default group, and reports whether that group exists
+// and is unused, so that a new named group may replace it.
+func unusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool) {
+	defaultGroup, present := topology(tx).GetGroup(queue, DefaultGroup)
+	if q, _ := topology(tx).GetQueue(queue); q.AMQP != nil || ConsumerCount(tx, defaultGroup.Number) > 0 {
+		return defaultGroup.Number, false // AMQP clients cannot name another group
 	}
 
-	dropConsumers(tx, group.Number)
-	dropGroup(tx, p.Name, p.Group, group.Number)
-	if len(topology(tx).GroupsOf(p.Name)) == 0 {
-		putGroup(tx, cmd, p.Name, DefaultGroup)
-	}
-	return record.Encode(&group), nil
-}
-
-func putGroup(tx *state.Tx, cmd *command.Command, queue, name string) Group {
-	return putNumberedGroup(tx, cmd, queue, name, nextNumber(tx))
-}
-
-func putNumberedGroup(tx *state.Tx, cmd *command.Command, queue, name string, number uint64) Group {
-	group := Group{Number: number}
-	group.stamp(tx, cmd)
-	tx.Put(Groups, GroupKey(queue, name), record.Encode(&group))
-	emitGroup(tx, "group", queue, name, state.Created)
-	return group
+	count := storedCount(tx, defaultGroup.Number)
+	return defaultGroup.Number, present && defaultGroup.Consumer == nil && count.Taken == 0 && count.Messages == 0 && count.Delayed == 0
 }
 
 // dropGroup deletes a group that has no AMQP consumers left. The leader's loop deletes its messages later,
@@ -175,4 +122,49 @@ func pauseAction(paused bool) string {
 		return "pause"
 	}
 	return "resume"
+}
+
+// AMQP clients may declare a queue for each request, which would use up the 4 bytes of a number within
+// weeks. The groups of their queues therefore cycle through a range of their own, as process IDs do. An old
+// receipt cannot match a message of a later group, because its token is a store revision.
+const (
+	firstCyclicNumber = 3 << 30
+	cyclicNumbers     = 1<<30 - 1 // the last number belongs to the default exchange
+
+	// minReuseDistance is the least number of steps between a deletion and the reuse of its number. Timers,
+	// forwarded dead letters and requests in flight may briefly refer to a deleted group.
+	minReuseDistance = 1 << 20
+)
+
+const cycleKey = "cycle" // in Numbers: the offset of the next cyclic number
+
+func cycleOffset(tx *state.Tx) uint64 {
+	if row, ok := tx.Get(Numbers, []byte(cycleKey)); ok {
+		return binary.BigEndian.Uint64(row)
+	}
+	return 0
+}
+
+// nextCyclicNumber allocates the number of a declared queue's default group.
+func nextCyclicNumber(tx *state.Tx) uint64 {
+	offset := cycleOffset(tx)
+	for numberInUse(tx, firstCyclicNumber+offset) {
+		offset = (offset + 1) % cyclicNumbers
+	}
+	tx.Put(Numbers, []byte(cycleKey), binary.BigEndian.AppendUint64(nil, (offset+1)%cyclicNumbers))
+	return firstCyclicNumber + offset
+}
+
+func numberInUse(tx *state.Tx, number uint64) bool {
+	_, leaving := tx.Get(Leaving, groupPrefix(number))
+	_, retired := tx.Get(RetiredNumbers, groupPrefix(number))
+	return leaving || retired || groupExists(tx, number)
+}
+
+// retireNumber prevents the reuse of a deleted group's number in the rare cases where it would be unsafe.
+func retireNumber(tx *state.Tx, number uint64, count *Count) {
+	distance := (number - firstCyclicNumber + cyclicNumbers - cycleOffset(tx)) % cyclicNumbers
+	if count.Delayed+count.Prepared > 0 || distance < minReuseDistance {
+		tx.Put(RetiredNumbers, groupPrefix(number), nil)
+	}
 }

@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -45,6 +46,23 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 		return fn(k, msg)
 	})
 	return err
+}
+
+// ScanUnacknowledged calls fn for each message of a group that a consumer still has. It reads at most limit
+// delivery records.
+func ScanUnacknowledged(r state.Reader, group uint64, limit int, fn func(ID, *Hold)) (truncated bool, err error) {
+	var hold Hold
+	prefix, now := groupPrefix(group), instantOf(r)
+	r.Scan(Held, prefix, prefixEnd(prefix), func(key, row []byte) bool {
+		if limit--; limit < 0 {
+			return false
+		}
+		if hold, err = record.Decode[Hold](row); err == nil && !hold.Acked && !hold.Requeued && hold.timeLeft(now) > 0 {
+			fn(readSlot(key).ID, &hold)
+		}
+		return err == nil
+	})
+	return limit < 0, err
 }
 
 // OldestTime returns the publish time, in Unix milliseconds, of the group's oldest message of any priority.

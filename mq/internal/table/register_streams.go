@@ -1,7 +1,10 @@
 package table
 
 import (
+	"strconv"
+
 	"nekoq/services/command"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -19,4 +22,103 @@ func registerStreams(reg *state.Registry) {
 	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, applyPurgeStream)
 	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
+}
+
+// SetStream is the payload of KindSetStream.
+type SetStream struct {
+	Spec       TopicSpec
+	Stream     Stream
+	IfRevision uint64 // the topic's expected revision; 0 if it must not exist
+}
+
+// Fields defines the stored encoding.
+func (s *SetStream) Fields(c *record.Codec) {
+	s.Spec.fields(c)
+	s.Stream.Fields(c)
+	c.Uint(&s.IfRevision)
+}
+
+func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[SetStream](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	name := p.Stream.Name
+	topic, exists := topology(tx).GetTopic(name)
+	if err := checkChange("topic", name, topic.Revision, true /* equal */, true /* change */, &p.IfRevision); err != nil {
+		return nil, err
+	}
+	if err := topology(tx).checkSubjects(name, p.Stream.Subjects); err != nil {
+		return nil, err
+	}
+	if err := topology(tx).checkAgainstAMQP(name, &Topic{TopicSpec: p.Spec, Stream: &p.Stream}); err != nil {
+		return nil, err
+	}
+
+	if !exists {
+		topic.Number = nextNumber(tx)
+	}
+	topic.stamp(tx, cmd)
+	p.Stream.Since, p.Stream.Created = topic.Revision, topic.Updated
+	if old := topic.Stream; old != nil {
+		p.Stream.Since, p.Stream.Created = old.Since, old.Created
+	}
+	topic.TopicSpec, topic.Stream = p.Spec, &p.Stream
+
+	row := record.Encode(&topic)
+	tx.Put(Topics, []byte(name), row)
+	emitTopology(tx, "topic", name, state.SetAction(exists), topology(tx).queuesBoundTo(name)...)
+	EnforceStreamLimits(tx, cmd, &topic)
+	return row, nil
+}
+
+// PurgeStream is the payload of KindPurgeStream, which removes the messages in [From, Before) that match
+// Filter from a stream and its consumers. The result is a SeekResult.
+type PurgeStream struct {
+	Name         string
+	Filter       string
+	From, Before ID
+}
+
+// Fields defines the stored encoding.
+func (p *PurgeStream) Fields(c *record.Codec) {
+	c.String(&p.Name)
+	c.String(&p.Filter)
+	p.From.Fields(c)
+	p.Before.Fields(c)
+}
+
+func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[PurgeStream](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	s := findStream(tx, p.Name)
+	if s == nil {
+		return nil, notFound("stream", p.Name)
+	}
+
+	result := SeekResult{From: p.From}
+	for scanned := 0; ; scanned++ {
+		id, found := s.next(result.From)
+		if !found || !id.less(p.Before) {
+			break
+		}
+		if result.More = scanned == maxRowsPerCommand || s.overBudget(); result.More {
+			break
+		}
+
+		m, _, _ := s.read(id)
+		tx.Spend(m.headerBytes())
+		if Overlap(p.Filter, m.Subject(p.Name)) {
+			s.remove(id)
+			result.Count++
+		}
+		result.From = id.Next()
+	}
+
+	if result.Count > 0 {
+		tx.Note(state.Note{Kind: "topic", Name: []byte(p.Name), Action: "purge", Detail: strconv.FormatUint(result.Count, 10) + " messages"})
+	}
+	return record.Encode(&result), nil
 }

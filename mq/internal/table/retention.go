@@ -2,7 +2,6 @@ package table
 
 import (
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -219,20 +218,6 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	tx.Note(n)
 	return record.Encode(&s.result), nil
-}
-
-// Replayable returns a topic, or the reason why a group cannot seek in it.
-func (t *Topology) Replayable(name string) (Topic, error) {
-	topic, ok := t.GetTopic(name)
-	if !ok {
-		return topic, notFound("topic", name)
-	}
-	if !topic.Keeps() {
-		return topic, errs.New(errs.FailedPrecond,
-			"topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
-			With(errs.Detail{Field: "topic", Value: name})
-	}
-	return topic, nil
 }
 
 // seekOp is the state of one KindSeek command.

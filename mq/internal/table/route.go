@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"nekoq/services/state"
 )
 
 // DefaultExchange is the name of the exchange that routes a message to the queues that its keys name. It
@@ -173,4 +175,28 @@ func (t *Topology) reachableQueues(topics []string) map[string]bool {
 		topics = append(topics, topic.Alternate)
 	}
 	return queues
+}
+
+// orderedGroups returns the groups that get messages with an ordering key, each once. It reads the rows,
+// because another index calls it while the indexes are rebuilt.
+func orderedGroups(r state.Reader) (groups []uint64) {
+	topo := newTopology().(*topologyIndex)
+	topo.Rebuild(r)
+
+	var ordered []string
+	topo.AscendTopics("", func(name string, topic Topic) bool {
+		if topic.OrderBy != "" {
+			ordered = append(ordered, name)
+		}
+		return true
+	})
+
+	reached := topo.reachableQueues(ordered)
+	topo.AscendGroups(func(g NamedGroup) bool {
+		if reached[g.Queue] {
+			groups = append(groups, g.Number)
+		}
+		return true
+	})
+	return groups
 }

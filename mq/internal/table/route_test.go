@@ -14,7 +14,8 @@ import (
 	"nekoq/services/record"
 )
 
-func (x *topologyIndex) bind(b Binding)   { x.Change(Bindings, b.key(), record.Encode(&b)) }
+func (x *topologyIndex) bind(b Binding) { x.Change(Bindings, b.key(), record.Encode(&b)) }
+
 func (x *topologyIndex) unbind(b Binding) { x.Change(Bindings, b.key(), nil) }
 
 func TestFrozenTopologyKeepsItsRoutes(t *testing.T) {
@@ -147,24 +148,6 @@ func BenchmarkTopicOf(b *testing.B) {
 			}
 		})
 	}
-}
-
-func TestRoutingHasABudget(t *testing.T) {
-	b := newTransferBroker(t)
-	b.declare("x", Exchange{Type: TopicExchange})
-	bind := func(from, to int) {
-		for i := from; i < to; i++ {
-			b.change(ChangeBinding{Topic: "x", Queue: "q", Key: "#." + strconv.Itoa(i) + strings.Repeat(".", 250)})
-		}
-	}
-	costly := plainBodies("x", strings.Repeat(".", 250), "1", "2", "3")
-
-	bind(0, 100)
-	require.Len(t, b.transfer(costly).Outcomes, 2, "the third message needs another command")
-
-	bind(100, 150)
-	b.rejects(KindTransfer, &Transfer{Messages: costly}, "limit of 8388608 comparisons")
-	require.Len(t, b.transfer(plainBodies("x", "k", "cheap"), costly).Outcomes, 1)
 }
 
 // Resolve returns the sorted, distinct names of the queues that receive a message with the given routing

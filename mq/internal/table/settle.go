@@ -430,13 +430,6 @@ func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) 
 	count.DataBytes -= entry.DataBytes
 }
 
-// queueOf returns a group's queue with its consumer's overrides applied, or the zero Queue if the group was deleted.
-func queueOf(tx *state.Tx, group uint64) (queue Queue) {
-	g, _ := topology(tx).GetGroupByNumber(group)
-	queue, _ = topology(tx).GetQueue(g.Queue)
-	return g.Consumer.Tune(queue)
-}
-
 // Clients get receipts as opaque text. The format may change, because only the server parses it.
 
 // AppendReceipt appends the binary encoding of r to b.

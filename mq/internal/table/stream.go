@@ -3,13 +3,12 @@ package table
 import (
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
-	"nekoq/services/state"
 )
 
 // Retention says when a message leaves a stream before a limit removes it.
@@ -50,85 +49,19 @@ func (s *Stream) Fields(c *record.Codec) {
 	c.Time(&s.Created)
 }
 
+// limitError returns the error for an exceeded stream limit. It starts with text, which is JetStream's
+// wording, because clients match on it.
+func (s *Stream) limitError(code errs.Code, text, field string, limit uint64) error {
+	return errs.New(code, "%s: the stream %q has %s = %d", text, s.Name, field, limit).
+		With(errs.Detail{Field: field, Value: s.Name, Limit: strconv.FormatUint(limit, 10)})
+}
+
+// retains reports whether the stream keeps a new message. consumed says whether any of its consumers
+// receives the message.
+func (s *Stream) retains(consumed bool) bool { return s.Retention != RetainInterest || consumed }
+
 // Keeps reports whether the topic retains messages independently of its queues.
 func (t *Topic) Keeps() bool { return t.Stream != nil || t.TopicSpec.Keeps() }
-
-// SetStream is the payload of KindSetStream.
-type SetStream struct {
-	Spec       TopicSpec
-	Stream     Stream
-	IfRevision uint64 // the topic's expected revision; 0 if it must not exist
-}
-
-// Fields defines the stored encoding.
-func (s *SetStream) Fields(c *record.Codec) {
-	s.Spec.fields(c)
-	s.Stream.Fields(c)
-	c.Uint(&s.IfRevision)
-}
-
-func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetStream](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	name := p.Stream.Name
-	topic, exists := topology(tx).GetTopic(name)
-	if err := checkChange("topic", name, topic.Revision, true /* equal */, true /* change */, &p.IfRevision); err != nil {
-		return nil, err
-	}
-	if err := topology(tx).checkSubjects(name, p.Stream.Subjects); err != nil {
-		return nil, err
-	}
-	if err := topology(tx).checkAgainstAMQP(name, &Topic{TopicSpec: p.Spec, Stream: &p.Stream}); err != nil {
-		return nil, err
-	}
-
-	if !exists {
-		topic.Number = nextNumber(tx)
-	}
-	topic.stamp(tx, cmd)
-	p.Stream.Since, p.Stream.Created = topic.Revision, topic.Updated
-	if old := topic.Stream; old != nil {
-		p.Stream.Since, p.Stream.Created = old.Since, old.Created
-	}
-	topic.TopicSpec, topic.Stream = p.Spec, &p.Stream
-
-	row := record.Encode(&topic)
-	tx.Put(Topics, []byte(name), row)
-	emitTopology(tx, "topic", name, state.SetAction(exists), topology(tx).queuesBoundTo(name)...)
-	EnforceStreamLimits(tx, cmd, &topic)
-	return row, nil
-}
-
-// checkAgainstStreams rejects a topic whose subjects overlap with a stream's, and a change of a stream to
-// at_most_once.
-func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
-	if old.Stream == nil {
-		return topology(tx).checkSubjects(p.Name, old.Subjects(p.Name))
-	}
-	if p.Spec.Level == AtMostOnce {
-		return errs.New(errs.FailedPrecond,
-			"level: topic %q is a JetStream stream, which always stores its messages; create another topic", p.Name).
-			With(errs.Detail{Field: "level", Value: p.Name})
-	}
-	return nil
-}
-
-// SubjectHeader marks a message whose key is its whole subject, and has that subject as its value. It is
-// needed for stream subjects that do not start with the stream's name.
-const SubjectHeader = "Nekoq-Subject"
-
-// Subject returns the NATS subject of a message of a topic.
-func (m *Message) Subject(topic string) string {
-	if m.Key == "" {
-		return topic
-	}
-	if slices.Contains(m.Headers, Header{SubjectHeader, m.Key}) {
-		return m.Key
-	}
-	return topic + "." + m.Key
-}
 
 // IsPlainName reports whether a topic or queue of that name is available over NATS. Otherwise topic a.b
 // would receive the key b of topic a. It accepts the same names as api.CheckName.

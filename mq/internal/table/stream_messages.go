@@ -2,7 +2,6 @@ package table
 
 import (
 	"cmp"
-	"strconv"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -33,26 +32,6 @@ func (s *StreamState) Fields(c *record.Codec) {
 type subjectCount struct{ messages uint64 }
 
 func (s *subjectCount) Fields(c *record.Codec) { c.Uint(&s.messages) }
-
-// wireSizes returns the size of the headers in the NATS wire format, and the size with which JetStream
-// counts the whole message toward max_bytes.
-func (m *Message) wireSizes(topic string) (headers, stored uint64) {
-	for _, h := range m.Headers {
-		if h.Name != SubjectHeader {
-			headers += uint64(len(h.Name) + len(": ") + len(h.Value) + len("\r\n"))
-		}
-	}
-	if m.AMQP != nil {
-		headers += uint64(len(m.AMQP.Properties))
-	}
-
-	const recordOverhead, headerOverhead = 30, 4
-	if headers > 0 {
-		headers += uint64(len("NATS/1.0\r\n\r\n"))
-		stored = headerOverhead
-	}
-	return headers, stored + headers + uint64(recordOverhead+len(m.Subject(topic))+len(m.Data))
-}
 
 // admitToStream counts a message toward the limits of its stream.
 func (p *publishPlan) admitToStream(m *routedMessage) error {
@@ -90,26 +69,6 @@ func (p *publishPlan) admitToStream(m *routedMessage) error {
 		return s.limitError(errs.QuotaExceeded, "maximum bytes exceeded", "max_bytes", limit)
 	}
 	return nil
-}
-
-// limitError returns the error for an exceeded stream limit. It starts with text, which is JetStream's
-// wording, because clients match on it.
-func (s *Stream) limitError(code errs.Code, text, field string, limit uint64) error {
-	return errs.New(code, "%s: the stream %q has %s = %d", text, s.Name, field, limit).
-		With(errs.Detail{Field: field, Value: s.Name, Limit: strconv.FormatUint(limit, 10)})
-}
-
-// retains reports whether the stream keeps a new message. consumed says whether any of its consumers
-// receives the message.
-func (s *Stream) retains(consumed bool) bool { return s.Retention != RetainInterest || consumed }
-
-// mustRead returns a row, or the zero value if it is missing. It panics on a corrupt row, which stops the node.
-func mustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []byte) T {
-	row, _, err := readRow[T, P](tx, t, key)
-	if err != nil {
-		panic(err)
-	}
-	return row
 }
 
 // streamTx changes the messages of one stream within a command. It reads and writes group counters
@@ -260,6 +219,18 @@ func (s *streamTx) release(id ID, m *Message) {
 	l.Messages--
 	l.Bytes -= size
 	s.storeLog(l, l.First == id)
+}
+
+// storeLog writes a stream's Log after messages were removed, and advances First if firstRemoved is set.
+func (s *streamTx) storeLog(l Log, firstRemoved bool) {
+	if l.Messages == 0 {
+		s.tx.DeleteFound(Logs, s.key)
+		return
+	}
+	if firstRemoved {
+		l.First, _ = s.next(l.First)
+	}
+	s.tx.Put(Logs, s.key, record.Encode(&l))
 }
 
 // next returns the ID of the first retained message at or after from.
@@ -422,71 +393,87 @@ func (s *streamTx) hasInterest(id ID, m *Message) bool {
 	return false
 }
 
-// PurgeStream is the payload of KindPurgeStream, which removes the messages in [From, Before) that match
-// Filter from a stream and its consumers. The result is a SeekResult.
-type PurgeStream struct {
-	Name         string
-	Filter       string
-	From, Before ID
-}
-
-// Fields defines the stored encoding.
-func (p *PurgeStream) Fields(c *record.Codec) {
-	c.String(&p.Name)
-	c.String(&p.Filter)
-	p.From.Fields(c)
-	p.Before.Fields(c)
-}
-
-func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[PurgeStream](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	s := findStream(tx, p.Name)
-	if s == nil {
-		return nil, notFound("stream", p.Name)
-	}
-
-	result := SeekResult{From: p.From}
-	for scanned := 0; ; scanned++ {
-		id, found := s.next(result.From)
-		if !found || !id.less(p.Before) {
-			break
-		}
-		if result.More = scanned == maxRowsPerCommand || s.overBudget(); result.More {
-			break
-		}
-
-		m, _, _ := s.read(id)
-		tx.Spend(m.headerBytes())
-		if Overlap(p.Filter, m.Subject(p.Name)) {
-			s.remove(id)
-			result.Count++
-		}
-		result.From = id.Next()
-	}
-
-	if result.Count > 0 {
-		tx.Note(state.Note{Kind: "topic", Name: []byte(p.Name), Action: "purge", Detail: strconv.FormatUint(result.Count, 10) + " messages"})
-	}
-	return record.Encode(&result), nil
-}
-
-// headerBytes returns the size of the headers, which approximates the bytes that DecodeMessage copies.
-func (m *Message) headerBytes() (n int) {
-	if m.AMQP != nil {
-		return len(m.AMQP.Properties)
-	}
-	for _, h := range m.Headers {
-		n += len(h.Name) + len(h.Value)
-	}
-	return n
-}
-
-// Next returns the smallest ID after i.
-func (i ID) Next() ID { return ID{i.Revision, i.Place + 1} }
-
 // canNumber reports whether a message of the topic may have the ID. JetStream clients address retained
 // messages by sequence numbers, which have room for MaxPublish messages in each revision.
 func canNumber(t *Topic, id ID) bool { return id.Place < MaxPublish || !t.Keeps() }
+
+// streamAcks applies a stream's retention to the messages that one command acknowledges. It batches the
+// updates of the stream's counters, so no other code may change them until finish.
+type streamAcks struct {
+	*streamTx
+	refs, bodies *state.Lookup
+	lastRef      record.Decoder[Ref, *Ref]
+	lastMessage  Message
+	arena        arena
+
+	log          Log
+	released     bool
+	firstRemoved bool
+	subject      string // its counter has yet to be reduced by pending
+	pending      int
+}
+
+func beginStreamAcks(tx *state.Tx, topic *Topic) *streamAcks {
+	s := openStream(tx, topic)
+	return &streamAcks{streamTx: s, refs: tx.Lookup(Refs), bodies: tx.Lookup(Bodies), log: mustRead[Log](tx, Logs, s.key)}
+}
+
+// ack drops an acknowledged entry's reference to its body. It also drops the stream's reference if the
+// retention policy allows that.
+func (a *streamAcks) ack(entry *Entry) error {
+	key := a.arena.bodyKey(entry.Body, entry.ID)
+	row, present := a.refs.Get(key)
+	if !present {
+		return nil
+	}
+	ref, err := a.lastRef.Decode(row)
+	if err != nil {
+		return err
+	}
+
+	ref.Rows--
+	if retention := a.topic.Stream.Retention; ref.Kept && retention != RetainLimits {
+		body, _ := a.bodies.Get(key)
+		m := &a.lastMessage
+		if err := m.decode(body); err != nil {
+			return err
+		}
+		if ref.Kept = retention == RetainInterest && a.hasInterest(entry.ID, m); !ref.Kept {
+			a.countRemoval(entry.ID, m)
+		}
+	}
+
+	if storeRef(a.tx, key, ref) {
+		a.tx.Spend(int(entry.Bytes))
+	}
+	return nil
+}
+
+func (a *streamAcks) countRemoval(id ID, m *Message) {
+	a.log.Messages--
+	a.log.Bytes -= a.sizeOf(id, m)
+	a.released, a.firstRemoved = true, a.firstRemoved || id == a.log.First
+	if a.predates(id) {
+		return
+	}
+
+	if subject := m.Subject(a.topic.Stream.Name); subject != a.subject {
+		a.countSubject(a.subject, -a.pending)
+		a.subject, a.pending = subject, 0
+	}
+	a.pending++
+}
+
+// finish writes the counts. a may be nil.
+func (a *streamAcks) finish() {
+	if a == nil {
+		return
+	}
+	a.refs.Close()
+	a.bodies.Close()
+
+	if a.released {
+		a.countSubject(a.subject, -a.pending)
+		a.storeLog(a.log, a.firstRemoved)
+	}
+}

@@ -97,25 +97,6 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 	return p, err
 }
 
-// ReadDeliveries returns the consumer's delivery number for each receipt, or 0 where the message has no
-// hold. It also returns the number of messages not yet delivered.
-func ReadDeliveries(r state.Reader, group uint64, receipts []Receipt) (numbers []uint64, pending uint64) {
-	holds := sequentialReader{r: r, table: Held}
-	defer holds.close()
-
-	var decoder record.Decoder[Hold, *Hold]
-	key := make([]byte, 0, entryKeyBytes)
-	numbers = make([]uint64, len(receipts))
-	for i, m := range receipts {
-		if row, held := holds.get(slot{rankOfPriority(m.Priority), m.ID}.appendKey(key, group)); held {
-			hold, _ := decoder.Decode(row) // the next command reports a damaged row
-			numbers[i] = hold.Delivery
-		}
-	}
-	count := storedCount(r, group)
-	return numbers, count.Messages - count.Held
-}
-
 // maxCounted limits the rows that ReadQueued scans.
 const maxCounted = 100_000
 

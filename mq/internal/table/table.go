@@ -57,7 +57,12 @@
 // first and write last. Only package mq and its subpackages import this package.
 package table
 
-import "nekoq/services/state"
+import (
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
 
 // Register declares the tables, the indexes and the appliers of all parts.
 func Register(reg *state.Registry) {
@@ -69,4 +74,42 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindDeleteQueue, "mq_delete_queue", 1, applyDeleteQueue)
 	reg.Handle(KindDeleteGroup, "mq_delete_group", 1, applyDeleteGroup)
 	reg.Audited(KindDeleteQueue, KindDeleteGroup)
+}
+
+func applyDeleteQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Named](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	queue, err := readExisting[Queue](tx, Queues, []byte(p.Name), "queue", p.Name)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkChange("queue", p.Name, queue.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
+		return nil, err
+	}
+
+	deleteQueue(tx, p.Name)
+	return record.Encode(&queue), nil
+}
+
+func applyDeleteGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Named](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	group, err := readExisting[Group](tx, Groups, GroupKey(p.Name, p.Group), "group", p.Name+"/"+p.Group)
+	if err != nil {
+		return nil, err
+	}
+	if queue, _ := topology(tx).GetQueue(p.Name); queue.AMQP != nil && p.Group == DefaultGroup {
+		return nil, errs.New(errs.Conflict, "queue %q was declared over AMQP and needs its default group; purge or delete the queue instead", p.Name)
+	}
+
+	dropConsumers(tx, group.Number)
+	dropGroup(tx, p.Name, p.Group, group.Number)
+	if len(topology(tx).GroupsOf(p.Name)) == 0 {
+		putGroup(tx, cmd, p.Name, DefaultGroup)
+	}
+	return record.Encode(&group), nil
 }

@@ -1,11 +1,9 @@
 package table
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -76,8 +74,6 @@ func (h *Hold) recordFailure(reason string) {
 	h.History = h.History[max(0, len(h.History)-MaxHistory):]
 }
 
-func readGroup(key []byte) uint64 { return uint64(binary.BigEndian.Uint32(key)) }
-
 // Take is the payload of KindTake, which delivers messages of a group to the consumers that wait on one node.
 type Take struct {
 	Queue, Group string
@@ -141,12 +137,6 @@ func (t *Taken) Fields(c *record.Codec) {
 	})
 }
 
-// Fields defines the stored encoding.
-func (i *ID) Fields(c *record.Codec) {
-	c.Uint(&i.Revision)
-	record.Uint(c, &i.Place)
-}
-
 func rankOfPriority(p uint64) byte { return byte(255 - p) }
 
 func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -175,23 +165,6 @@ func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	p.Turn.apply(tx, &t.taken)
 	return record.Encode(&t.taken), nil
-}
-
-// findGroup returns a group and its queue, with the consumer's overrides applied.
-func findGroup(tx *state.Tx, queue, group string) (Queue, Group, error) {
-	q, ok := topology(tx).GetQueue(queue)
-	if !ok {
-		return Queue{}, Group{}, notFound("queue", queue)
-	}
-	g, ok := topology(tx).GetGroup(queue, group)
-	if ok {
-		return g.Consumer.Tune(q), g, nil
-	}
-	if group == DefaultGroup {
-		return q, g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).
-			With(errs.Detail{Field: "group", Limit: "a group listed by GET /v1/mq/queues/" + queue + "/groups"})
-	}
-	return q, g, notFound("group", queue+"/"+group)
 }
 
 // takeOp is the state of one take or sweep. It merges two sources: the free set of the work index, and a

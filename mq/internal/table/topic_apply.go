@@ -1,7 +1,11 @@
 package table
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
 	"reflect"
+	"slices"
 	"strings"
 
 	"nekoq/services/command"
@@ -85,6 +89,20 @@ func checkAlternates(r state.Reader, name, alternate string) error {
 	return nil
 }
 
+// checkAgainstStreams rejects a topic whose subjects overlap with a stream's, and a change of a stream to
+// at_most_once.
+func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
+	if old.Stream == nil {
+		return topology(tx).checkSubjects(p.Name, old.Subjects(p.Name))
+	}
+	if p.Spec.Level == AtMostOnce {
+		return errs.New(errs.FailedPrecond,
+			"level: topic %q is a JetStream stream, which always stores its messages; create another topic", p.Name).
+			With(errs.Detail{Field: "level", Value: p.Name})
+	}
+	return nil
+}
+
 func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	p, err := record.Decode[Named](cmd.Payload)
 	if err != nil {
@@ -132,4 +150,132 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 			With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	return nil
+}
+
+func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	b, err := record.Decode[Binding](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	topic, err := readExisting[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := readExisting[Queue](tx, Queues, []byte(b.Queue), "queue", b.Queue); err != nil {
+		return nil, err
+	}
+	if topic.Log {
+		return nil, errs.New(errs.Conflict, "topic %q is an event log, which consumers read by position; queues cannot be bound to it", b.Topic).
+			With(errs.Detail{Field: "topic", Value: b.Topic})
+	}
+	if row, bound := tx.Get(Bindings, b.key()); bound {
+		return row, nil
+	}
+	return putBinding(tx, cmd, &b), nil
+}
+
+func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	b, err := record.Decode[Binding](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if listed := topology(tx).listedAs(&b); listed != nil {
+		b = *listed
+	}
+	row, bound := tx.Get(Bindings, b.key())
+	if !bound {
+		return nil, errs.New(errs.NotFound,
+			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.destination(), b.Topic, b.Pattern).
+			With(errs.Detail{Field: "key", Value: b.Pattern})
+	}
+
+	removeBinding(tx, cmd, &b)
+	return row, nil
+}
+
+// ID returns a hash of the binding's row key.
+func (b *Binding) ID() string {
+	sum := sha256.Sum256(b.key())
+	return hex.EncodeToString(sum[:12])
+}
+
+// UnbindByID is the payload of KindUnbindByID. It has the names on which the caller's permissions were checked.
+// The result is the Binding.
+type UnbindByID struct{ Topic, Queue, ToTopic, ID string }
+
+// Fields defines the stored encoding.
+func (u *UnbindByID) Fields(c *record.Codec) {
+	c.String(&u.Topic)
+	c.String(&u.Queue)
+	c.String(&u.ToTopic)
+	c.String(&u.ID)
+}
+
+func applyUnbindByID(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[UnbindByID](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	for b := range topology(tx).bindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}) {
+		if b.ToTopic == p.ToTopic && b.ID() == p.ID {
+			removeBinding(tx, cmd, b)
+			return record.Encode(b), nil
+		}
+	}
+	return nil, notFound("binding", p.ID)
+}
+
+// putBinding stores a new binding and returns its row.
+func putBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
+	b.stamp(tx, cmd)
+	row := record.Encode(b)
+	tx.Put(Bindings, b.key(), row)
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Created)
+	return row
+}
+
+// removeBinding deletes an existing binding at a user's request.
+func removeBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
+	tx.Delete(Bindings, b.key())
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Deleted)
+	autoDeleteExchanges(tx, []string{b.Topic})
+}
+
+// clearConsumerFilters removes the filters of a queue's consumers after a user has changed the queue's
+// bindings to their stream. The filters would otherwise mask the change.
+func clearConsumerFilters(tx *state.Tx, cmd *command.Command, b *Binding) {
+	for _, g := range topology(tx).GroupsOf(b.Queue) {
+		if g.Consumer == nil || g.Consumer.Stream != b.Topic || len(g.Consumer.Filters) == 0 {
+			continue
+		}
+		k := *g.Consumer
+		k.Filters, g.Consumer = nil, &k
+		g.stamp(tx, cmd)
+		tx.Put(Groups, GroupKey(g.Queue, g.Name), record.Encode(&g.Group))
+	}
+}
+
+func emitBinding(tx *state.Tx, b *Binding, action string) {
+	if b.ToTopic != "" {
+		emitTopology(tx, "binding", b.Topic+" → topic "+b.ToTopic, action)
+		return
+	}
+	emitTopology(tx, "binding", b.Topic+" → "+b.Queue, action, b.Queue)
+}
+
+// unbindQueue deletes the bindings of a queue, and the auto-delete exchanges that have no others.
+func unbindQueue(tx *state.Tx, name string) {
+	autoDeleteExchanges(tx, deleteBindings(tx, topology(tx).BindingsOfQueue(name)))
+}
+
+// deleteBindings deletes the bindings of a destination that is being deleted, and returns their sources.
+func deleteBindings(tx *state.Tx, bindings iter.Seq[*Binding]) (sources []string) {
+	for _, b := range slices.Collect(bindings) {
+		tx.DeleteFound(Bindings, b.key())
+		sources = append(sources, b.Topic)
+	}
+	return slices.Compact(sources)
 }

@@ -3,9 +3,11 @@ package table
 import (
 	"cmp"
 	"crypto/sha256"
+	"slices"
 	"time"
 
 	"nekoq/mq/internal/content"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
@@ -87,6 +89,16 @@ func (t *Topic) Fields(c *record.Codec) {
 	}
 }
 
+// CheckProducer rejects a producer group that may not publish to the topic.
+func (t *Topic) CheckProducer(name, producer string) error {
+	if len(t.Producers) == 0 || slices.Contains(t.Producers, producer) {
+		return nil
+	}
+	return errs.New(errs.Forbidden,
+		"producer: topic %q accepts messages only from its producer groups, and %q is not one of them", name, producer).
+		With(errs.Detail{Field: "producer", Value: producer})
+}
+
 // Queue is a row of Queues.
 type Queue struct {
 	QueueSpec
@@ -150,6 +162,15 @@ func (q *Queue) Fields(c *record.Codec) {
 		c.Bool(&q.Imported)
 		c.Bytes((*[]byte)(&q.Policy))
 	}
+}
+
+// RetryDelay returns the milliseconds between a failed attempt and the next one, which is also the
+// acknowledgement timeout. Attempts count from 1.
+func (q *Queue) RetryDelay(attempt uint64) uint64 {
+	if n := uint64(len(q.BackOff)); n > 0 {
+		return q.BackOff[min(attempt, n)-1]
+	}
+	return cmp.Or(q.HeldFor, defaultAckTimeout)
 }
 
 // DefaultGroup is the name of the consumer group that is created with a queue.

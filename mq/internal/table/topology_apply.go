@@ -1,6 +1,7 @@
 package table
 
 import (
+	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -98,16 +99,6 @@ func auditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 	}
 }
 
-// readRow reads a row that may be missing.
-func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, exists bool, err error) {
-	stored, exists := r.Get(t, key)
-	if !exists {
-		return row, false, nil
-	}
-	row, err = record.Decode[T, P](stored)
-	return row, true, err
-}
-
 // readExisting reads a row, and returns a NotFound error if it is missing.
 func readExisting[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte, kind, name string) (T, error) {
 	row, exists, err := readRow[T, P](r, t, key)
@@ -130,4 +121,68 @@ func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 	for _, key := range keys {
 		tx.DeleteFound(t, key)
 	}
+}
+
+// findGroup returns a group and its queue, with the consumer's overrides applied.
+func findGroup(tx *state.Tx, queue, group string) (Queue, Group, error) {
+	q, ok := topology(tx).GetQueue(queue)
+	if !ok {
+		return Queue{}, Group{}, notFound("queue", queue)
+	}
+	g, ok := topology(tx).GetGroup(queue, group)
+	if ok {
+		return g.Consumer.Tune(q), g, nil
+	}
+	if group == DefaultGroup {
+		return q, g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).
+			With(errs.Detail{Field: "group", Limit: "a group listed by GET /v1/mq/queues/" + queue + "/groups"})
+	}
+	return q, g, notFound("group", queue+"/"+group)
+}
+
+// queueOf returns a group's queue with its consumer's overrides applied, or the zero Queue if the group was deleted.
+func queueOf(tx *state.Tx, group uint64) (queue Queue) {
+	g, _ := topology(tx).GetGroupByNumber(group)
+	queue, _ = topology(tx).GetQueue(g.Queue)
+	return g.Consumer.Tune(queue)
+}
+
+func groupExists(tx *state.Tx, group uint64) bool {
+	_, ok := topology(tx).GetGroupByNumber(group)
+	return ok
+}
+
+func queueNameOf(tx *state.Tx, group uint64) string {
+	g, _ := topology(tx).GetGroupByNumber(group)
+	return g.Queue
+}
+
+// ownerExists reports whether a group or topic has not been deleted.
+func ownerExists(tx *state.Tx, number uint64) bool {
+	_, ok := topology(tx).byNumber.Get(number)
+	return ok
+}
+
+// nextNumber allocates the number of a new group or topic. Numbers are never reused, because rows of a
+// deleted group or topic may still exist.
+func nextNumber(tx *state.Tx) uint64 {
+	key := []byte("next")
+	number := uint64(1)
+	if row, ok := tx.Get(Numbers, key); ok {
+		number = binary.BigEndian.Uint64(row)
+	}
+	tx.Put(Numbers, key, binary.BigEndian.AppendUint64(nil, number+1))
+	return number
+}
+
+func putGroup(tx *state.Tx, cmd *command.Command, queue, name string) Group {
+	return putNumberedGroup(tx, cmd, queue, name, nextNumber(tx))
+}
+
+func putNumberedGroup(tx *state.Tx, cmd *command.Command, queue, name string, number uint64) Group {
+	group := Group{Number: number}
+	group.stamp(tx, cmd)
+	tx.Put(Groups, GroupKey(queue, name), record.Encode(&group))
+	emitGroup(tx, "group", queue, name, state.Created)
+	return group
 }

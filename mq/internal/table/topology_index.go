@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -64,6 +65,20 @@ func (t *Topology) sharedTopic(name string) *Topic {
 		return &bound.Topic
 	}
 	return nil
+}
+
+// Replayable returns a topic, or the reason why a group cannot seek in it.
+func (t *Topology) Replayable(name string) (Topic, error) {
+	topic, ok := t.GetTopic(name)
+	if !ok {
+		return topic, notFound("topic", name)
+	}
+	if !topic.Keeps() {
+		return topic, errs.New(errs.FailedPrecond,
+			"topic: %q retains no messages for replay; set keep_age, keep_bytes or keep_messages to retain future messages", name).
+			With(errs.Detail{Field: "topic", Value: name})
+	}
+	return topic, nil
 }
 
 // GetQueue returns the named queue and reports whether it exists.

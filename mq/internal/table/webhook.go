@@ -1,7 +1,6 @@
 package table
 
 import (
-	"cmp"
 	"strings"
 
 	"nekoq/services/command"
@@ -154,15 +153,6 @@ func applyDeleteWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func ReadWebhook(r state.Reader, queue, group string) (Webhook, error) {
 	hook, _, err := readRow[Webhook](r, Webhooks, GroupKey(queue, group))
 	return hook, err
-}
-
-// RetryDelay returns the milliseconds between a failed attempt and the next one, which is also the
-// acknowledgement timeout. Attempts count from 1.
-func (q *Queue) RetryDelay(attempt uint64) uint64 {
-	if n := uint64(len(q.BackOff)); n > 0 {
-		return q.BackOff[min(attempt, n)-1]
-	}
-	return cmp.Or(q.HeldFor, defaultAckTimeout)
 }
 
 // ScanWebhooks calls yield for each webhook, ordered by queue and group.

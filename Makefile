@@ -56,7 +56,7 @@ STATIC := nekoq/test/archtest nekoq/test/release
 # Single slow tests call services/testkit/slow instead.
 SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk migrate pipelines hosts amqp traces install)
 # Appliers and parsers start no goroutines, and the tests of their services also run them with the race detector.
-SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
+SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/.*/internal/table/.*' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
 # These drive a browser, or programs that are built without the race detector.
 EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.

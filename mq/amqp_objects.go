@@ -6,7 +6,8 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/operation"
 )
 
@@ -22,25 +23,25 @@ func (s *Service) GetAMQP(context.Context, *api.AMQPRequest) (*api.AMQPListener,
 	return listener, nil
 }
 
-func toAPIExchange(e *table.Exchange) *api.Exchange {
+func toAPIExchange(e *topology.Exchange) *api.Exchange {
 	if e == nil {
 		return nil
 	}
 	return &api.Exchange{Type: e.Type.String(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
 }
 
-var overflowNames = map[table.Overflow]string{
-	table.DropHead: "drop-head", table.RejectPublish: "reject-publish", table.RejectPublishDLX: "reject-publish-dlx",
+var overflowNames = map[topology.Overflow]string{
+	topology.DropHead: "drop-head", topology.RejectPublish: "reject-publish", topology.RejectPublishDLX: "reject-publish-dlx",
 }
 
-func toAPIAMQPQueue(queue *table.Queue) *api.AMQPQueue {
+func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {
 	q := queue.AMQP
 	if q == nil {
 		return nil
 	}
 
 	out := &api.AMQPQueue{
-		Durable: q.Durable, Exclusive: q.Owner != table.Client{}, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments),
+		Durable: q.Durable, Exclusive: q.Owner != topology.Client{}, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments),
 		MaxLength: q.MaxLength, MaxLengthBytes: q.MaxLengthBytes, DeadLetterExchange: q.DeadLetterExchange, Policy: tableJSON(queue.Policy),
 	}
 	if q.MaxLength != nil || q.MaxLengthBytes != nil {
@@ -53,12 +54,12 @@ func toAPIAMQPQueue(queue *table.Queue) *api.AMQPQueue {
 }
 
 // applyAMQPDefaults keeps an update from giving a declared queue the default limits of other queues.
-func (s *Service) applyAMQPDefaults(ctx context.Context, req *api.SetQueueRequest, spec *table.QueueSpec) error {
-	topology, err := s.linearizableTopology(ctx)
+func (s *Service) applyAMQPDefaults(ctx context.Context, req *api.SetQueueRequest, spec *topology.QueueSpec) error {
+	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return err
 	}
-	current, _ := topology.GetQueue(req.Queue)
+	current, _ := topo.GetQueue(req.Queue)
 	if current.AMQP == nil {
 		return nil
 	}
@@ -104,8 +105,8 @@ var propertyFields = [len(content.Properties{})]struct {
 }
 
 // propertiesJSON returns the AMQP properties of a stored message, or nil if it has none.
-func propertiesJSON(stored []byte) json.RawMessage {
-	m, err := table.DecodeMessage(stored)
+func propertiesJSON(encoded []byte) json.RawMessage {
+	m, err := stored.DecodeMessage(encoded)
 	if err != nil || m.AMQP == nil {
 		return nil
 	}

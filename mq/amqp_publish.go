@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
 )
 
 // The AMQP listener submits its own commands. These methods give it the rest of what Publish does.
@@ -32,7 +32,7 @@ func (s *Service) Pace(size int, wait func(time.Duration) error) error {
 }
 
 // ForwardCloudEvent passes a published AMQP message on to MQTT clients, if it is a CloudEvent.
-func (s *Service) ForwardCloudEvent(ctx context.Context, m *table.Message) {
+func (s *Service) ForwardCloudEvent(ctx context.Context, m *stored.Message) {
 	if m.AMQP.Exchange == "" || !hasSpecVersion(m) {
 		return
 	}
@@ -45,7 +45,7 @@ func (s *Service) ForwardCloudEvent(ctx context.Context, m *table.Message) {
 }
 
 // hasSpecVersion saves deriving the text headers of messages that cannot be CloudEvents.
-func hasSpecVersion(m *table.Message) bool {
+func hasSpecVersion(m *stored.Message) bool {
 	for name := range m.TypedHeaders().All() {
 		if bytes.EqualFold(name, []byte("ce-specversion")) {
 			return true

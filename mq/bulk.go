@@ -6,7 +6,8 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -26,7 +27,7 @@ func (s *Service) submitInBatches(
 			return moved, nil
 		}
 
-		part, _, err := replica.SubmitFor[table.BatchResult](ctx, s.replica, kind, next)
+		part, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, kind, next)
 		if err != nil {
 			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
 		}
@@ -52,8 +53,8 @@ func withProgress(err error, done uint64, verb, remedy string) error {
 
 // Purge deletes the messages of a group that are not in flight.
 func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved, error) {
-	return s.submitInBatches(ctx, table.KindPurge, "deleted", func(uint64) record.Fields {
-		return &table.Purge{Queue: req.Queue, Group: req.Group}
+	return s.submitInBatches(ctx, queuetable.KindPurge, "deleted", func(uint64) record.Fields {
+		return &queuetable.Purge{Queue: req.Queue, Group: req.Group}
 	}, 0)
 }
 
@@ -63,7 +64,7 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 	if req.ID != "" && !req.Time.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "id, time: specify only one of them").With(errs.Detail{Field: "id"})
 	}
-	seek := table.Seek{Queue: req.Queue, Group: req.Group, Topic: req.Topic}
+	seek := queuetable.Seek{Queue: req.Queue, Group: req.Group, Topic: req.Topic}
 	if req.ID != "" {
 		ids, err := parseIDs([]string{req.ID}, 1)
 		if err != nil {
@@ -81,7 +82,7 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 	}
 	moved := &api.Moved{}
 	for {
-		part, _, err := replica.SubmitFor[table.SeekResult](ctx, s.replica, table.KindSeek, &seek)
+		part, _, err := replica.SubmitFor[queuetable.SeekResult](ctx, s.replica, queuetable.KindSeek, &seek)
 		if err != nil && moved.Messages == 0 {
 			return nil, withProgress(err, skipped, "skipped", "repeat the request for the replay")
 		}
@@ -98,8 +99,8 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 
 // skipTo deletes the messages before the position of a seek, and returns their number. It first checks
 // that the topic can be replayed, because they could not be restored otherwise.
-func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) {
-	if seek.From == (table.ID{}) && seek.Time == 0 {
+func (s *Service) skipTo(ctx context.Context, seek *queuetable.Seek) (uint64, error) {
+	if seek.From == (stored.ID{}) && seek.Time == 0 {
 		return 0, nil
 	}
 	topology, err := s.linearizableTopology(ctx)
@@ -110,8 +111,8 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 		return 0, err
 	}
 
-	purge := &table.Purge{Queue: seek.Queue, Group: seek.Group, Topic: seek.Topic, Before: seek.From, Time: seek.Time}
-	purged, err := s.submitInBatches(replica.Continued(ctx), table.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
+	purge := &queuetable.Purge{Queue: seek.Queue, Group: seek.Group, Topic: seek.Topic, Before: seek.From, Time: seek.Time}
+	purged, err := s.submitInBatches(replica.Continued(ctx), queuetable.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -120,7 +121,7 @@ func (s *Service) skipTo(ctx context.Context, seek *table.Seek) (uint64, error) 
 
 // Redrive delivers dead letters again.
 func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Moved, error) {
-	redrive := table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish}
+	redrive := queuetable.Redrive{Queue: req.Queue, Group: req.Group, Limit: queuetable.MaxPublish}
 	if req.Message != nil {
 		if len(req.IDs) != 1 {
 			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").
@@ -150,13 +151,13 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 
 // DropDead deletes dead letters.
 func (s *Service) DropDead(ctx context.Context, req *api.DropDeadRequest) (*api.Moved, error) {
-	return s.moveDead(ctx, &table.Redrive{Queue: req.Queue, Group: req.Group, Limit: table.MaxPublish, Drop: true}, req.IDs, 0)
+	return s.moveDead(ctx, &queuetable.Redrive{Queue: req.Queue, Group: req.Group, Limit: queuetable.MaxPublish, Drop: true}, req.IDs, 0)
 }
 
 // moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all current
 // dead letters.
-func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs []string, pause time.Duration) (*api.Moved, error) {
-	ids, err := parseIDs(rawIDs, table.MaxPublish)
+func (s *Service) moveDead(ctx context.Context, redrive *queuetable.Redrive, rawIDs []string, pause time.Duration) (*api.Moved, error) {
+	ids, err := parseIDs(rawIDs, queuetable.MaxPublish)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +170,7 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs [
 	if len(ids) > 0 {
 		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
 		// redriven messages are dead-lettered again.
-		return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
+		return s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
 			if done >= uint64(len(ids)) {
 				return nil
 			}
@@ -188,7 +189,7 @@ func (s *Service) moveDead(ctx context.Context, redrive *table.Redrive, rawIDs [
 		}
 	}
 	batchSize := redrive.Limit
-	return s.submitInBatches(ctx, table.KindRedrive, verb, func(done uint64) record.Fields {
+	return s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
 		if done >= total {
 			return nil
 		}

@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -27,13 +28,13 @@ func (s *Service) Subjects() []console.Subject {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", "messages:"+name, "messages, without a name")
 			}
-			return console.Events{Filter: watch.Filter{Topic: table.TopicTopology}, Change: describeTopologyChange}, nil
+			return console.Events{Filter: watch.Filter{Topic: topology.TopicTopology}, Change: describeTopologyChange}, nil
 		},
 	}}
 }
 
 func describeTopologyChange(e *watch.Event) (console.NamedChange, bool) {
-	change := e.Data.(table.TopologyEvent)
+	change := e.Data.(topology.Event)
 	if change.Kind == "group" || change.Kind == "webhook" {
 		change.Name = url.PathEscape(change.Name) + "/" + change.Group
 	}
@@ -55,7 +56,7 @@ func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
 		return err
 	}
 	defer view.Release()
-	table.ReadTopology(view).AscendTopics("", func(name string, topic table.Topic) bool {
+	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
 		if !q.Go([]byte(name)) {
 			return false
 		}
@@ -76,7 +77,7 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 		return err
 	}
 	defer view.Release()
-	table.ReadTopology(view).AscendQueues("", func(name string, queue table.Queue) bool {
+	topology.Read(view).AscendQueues("", func(name string, queue topology.Queue) bool {
 		if !q.Go([]byte(name)) {
 			return false
 		}
@@ -100,9 +101,9 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 	defer view.Release()
 	view.Until(ctx)
 
-	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
+	topology.Read(view).AscendGroups(func(g topology.NamedGroup) bool {
 		more := true
-		err = table.ScanMessages(view, g.Number, nil, func(_ []byte, w table.QueuedMessage) bool {
+		err = queuetable.ScanMessages(view, g.Number, nil, func(_ []byte, w queuetable.QueuedMessage) bool {
 			if more = q.Go([]byte(g.Queue)); !more {
 				return false
 			}
@@ -141,7 +142,7 @@ func groupSubject(queue, group string) string {
 	return "queue " + queue + " (group " + group + ")"
 }
 
-func groupLink(g table.NamedGroup, query url.Values) string {
+func groupLink(g topology.NamedGroup, query url.Values) string {
 	if g.Name != "" {
 		query.Set("group", g.Name)
 	}
@@ -149,7 +150,7 @@ func groupLink(g table.NamedGroup, query url.Values) string {
 }
 
 func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notice) {
-	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, queue table.Queue, count table.Count) {
+	s.forEachNonEmptyGroup(ctx, func(g topology.NamedGroup, queue topology.Queue, count queuetable.Count) {
 		usage := usageOfRejectingLimits(&queue, &count)
 		if usage < nearlyFullRatio {
 			return
@@ -170,7 +171,7 @@ func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notic
 }
 
 // usageOfRejectingLimits returns the highest fraction that a group uses of a limit at which publishes are rejected.
-func usageOfRejectingLimits(queue *table.Queue, count *table.Count) (usage float64) {
+func usageOfRejectingLimits(queue *topology.Queue, count *queuetable.Count) (usage float64) {
 	consider := func(used, limit uint64) {
 		if limit > 0 {
 			usage = max(usage, float64(used)/float64(limit))
@@ -184,7 +185,7 @@ func usageOfRejectingLimits(queue *table.Queue, count *table.Count) (usage float
 	}
 
 	q := queue.AMQP
-	if q == nil || q.Overflow == table.DropHead {
+	if q == nil || q.Overflow == topology.DropHead {
 		return usage
 	}
 	if q.MaxLength != nil {
@@ -197,7 +198,7 @@ func usageOfRejectingLimits(queue *table.Queue, count *table.Count) (usage float
 }
 
 func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Notice) {
-	s.forEachNonEmptyGroup(ctx, func(g table.NamedGroup, _ table.Queue, count table.Count) {
+	s.forEachNonEmptyGroup(ctx, func(g topology.NamedGroup, _ topology.Queue, count queuetable.Count) {
 		if count.Dead == 0 {
 			return
 		}
@@ -222,7 +223,7 @@ func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.
 	defer view.Release()
 
 	// Ignore the error: the leader logs corrupt rows.
-	_ = table.ScanWebhooks(view, func(queue, group string, hook table.Webhook) {
+	_ = topology.ScanWebhooks(view, func(queue, group string, hook topology.Webhook) {
 		subject := groupSubject(queue, group)
 		notice := console.Notice{
 			Code: "webhook_failing", Severity: console.Warn, Subject: subject, Link: "/portal/messages/webhooks",
@@ -239,17 +240,17 @@ func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.
 	return notices
 }
 
-func (s *Service) forEachNonEmptyGroup(ctx context.Context, fn func(g table.NamedGroup, queue table.Queue, count table.Count)) {
+func (s *Service) forEachNonEmptyGroup(ctx context.Context, fn func(g topology.NamedGroup, queue topology.Queue, count queuetable.Count)) {
 	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return
 	}
 	defer view.Release()
-	topology := table.ReadTopology(view)
-	for _, number := range table.ListNonEmptyGroups(view) {
-		if g, ok := topology.GetGroupByNumber(number); ok {
-			queue, _ := topology.GetQueue(g.Queue)
-			fn(g, queue, table.ReadCount(view, number))
+	topo := topology.Read(view)
+	for _, number := range queuetable.ListNonEmptyGroups(view) {
+		if g, ok := topo.GetGroupByNumber(number); ok {
+			queue, _ := topo.GetQueue(g.Queue)
+			fn(g, queue, queuetable.ReadCount(view, number))
 		}
 	}
 }

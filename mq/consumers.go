@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/operation"
 	"nekoq/services/state"
 )
@@ -94,9 +97,9 @@ func (s *Service) addLocalConsumers(ctx context.Context, queue string, set consu
 	}
 	list.Truncated = truncated
 
-	topology := s.topology()
+	topo := s.topology()
 	for _, c := range consumers {
-		if _, exists := topology.GetGroup(queue, c.group); exists {
+		if _, exists := topo.GetGroup(queue, c.group); exists {
 			set.add(api.Consumer{
 				Group: c.group, Name: c.name, Nodes: []string{c.Node}, Addresses: []string{c.Address}, Clients: []api.ConsumerClient{c.ConsumerClient},
 			})
@@ -105,7 +108,7 @@ func (s *Service) addLocalConsumers(ctx context.Context, queue string, set consu
 
 	s.members.mu.Lock()
 	defer s.members.mu.Unlock()
-	for _, g := range topology.GroupsOf(queue) {
+	for _, g := range topo.GroupsOf(queue) {
 		for _, m := range s.members.groups[groupKey{queue, g.Name}] {
 			if _, listed := set[[2]string{g.Name, m.name}]; listed {
 				set.add(api.Consumer{Group: g.Name, Name: m.name, Waiting: m.waiting})
@@ -136,9 +139,9 @@ func (s *Service) addReplicated(ctx context.Context, queue string, set consumerS
 	}
 	defer view.Release()
 
-	for _, g := range table.ReadTopology(view).GroupsOf(queue) {
+	for _, g := range topology.Read(view).GroupsOf(queue) {
 		counts := map[string]int{}
-		truncated, err := table.ScanUnacknowledged(view, g.Number, maxScannedHolds, func(_ table.ID, hold *table.Hold) { counts[hold.Member]++ })
+		truncated, err := queuetable.ScanUnacknowledged(view, g.Number, maxScannedHolds, func(_ stored.ID, hold *queuetable.Hold) { counts[hold.Member]++ })
 		list.Truncated = list.Truncated || truncated
 		if err := cmp.Or(err, addAMQPConsumers(view, &g, set, list)); err != nil {
 			return err
@@ -151,9 +154,9 @@ func (s *Service) addReplicated(ctx context.Context, queue string, set consumerS
 	return nil
 }
 
-func addAMQPConsumers(view *state.View, g *table.NamedGroup, set consumerSet, list *api.ConsumerList) error {
-	nodes, scanned := table.ListenerNodes(view), 0
-	return table.ScanConsumers(view, g.Number, func(c table.AMQPConsumer) bool {
+func addAMQPConsumers(view *state.View, g *topology.NamedGroup, set consumerSet, list *api.ConsumerList) error {
+	nodes, scanned := amqptable.ListenerNodes(view), 0
+	return amqptable.ScanConsumers(view, g.Number, func(c amqptable.AMQPConsumer) bool {
 		if scanned++; scanned > maxListedConsumers {
 			list.Truncated = true
 			return false

@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 func TestAPIShowsTheDeadLetterDefaultsOfTheTable(t *testing.T) {
-	require.Equal(t, table.DefaultDeadMessages, api.DefaultDeadMessages)
-	require.Equal(t, table.DefaultDeadRetention*time.Millisecond, api.DefaultDeadRetention)
+	require.Equal(t, queuetable.DefaultDeadMessages, api.DefaultDeadMessages)
+	require.Equal(t, queuetable.DefaultDeadRetention*time.Millisecond, api.DefaultDeadRetention)
 }

@@ -10,7 +10,8 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/tracecontext"
@@ -45,9 +46,9 @@ const (
 )
 
 // topology returns this node's current topology, which may be stale.
-func (s *Service) topology() *table.Topology {
-	topology, _ := s.replica.Current(table.IndexTopology).(*table.Topology)
-	return topology
+func (s *Service) topology() *topology.Topology {
+	topo, _ := s.replica.Current(topology.Index).(*topology.Topology)
+	return topo
 }
 
 // directSubjects returns the subjects on which a queue gets messages that are not stored.
@@ -143,9 +144,9 @@ const directReceiptPrefix = "direct-"
 // receiveDirect buffers a message from NATS for the group's consumers. It routes the message first,
 // because a NATS subscription cannot check a binding's headers.
 func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Message) {
-	routed := table.Message{Key: m.Key}
+	routed := stored.Message{Key: m.Key}
 	for _, h := range m.Headers {
-		routed.Headers = append(routed.Headers, table.Header(h))
+		routed.Headers = append(routed.Headers, stored.Header(h))
 	}
 	if !s.topology().RoutesTo(m.Topic, &routed, queue) {
 		return
@@ -234,7 +235,7 @@ func (s *Service) RenewListeningOf(queues []string) {
 // IsStored reports whether the messages of a topic are stored in the replicated state.
 func (s *Service) IsStored(topic string) bool {
 	t, known := s.topology().GetTopic(topic)
-	return known && t.Level != table.AtMostOnce && !t.Log
+	return known && t.Level != topology.AtMostOnce && !t.Log
 }
 
 // IsLog reports whether a topic is an event log.
@@ -293,7 +294,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 	switch {
 	case !known:
 		return nil, notFound("topic", req.Topic)
-	case t.Level != table.AtMostOnce:
+	case t.Level != topology.AtMostOnce:
 		return nil, errs.New(errs.FailedPrecond,
 			"topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
 			With(errs.Detail{Field: "topic", Value: req.Topic})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
@@ -69,7 +69,7 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 
 // setLog stores the definition of an event log, and then creates or updates its stream. The definition
 // comes first because it can be reverted, whereas tighter limits on a stream delete messages.
-func (s *Service) setLog(ctx context.Context, set *table.SetTopic) (*api.Topic, error) {
+func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topic, error) {
 	network, err := s.natsNetwork()
 	if err != nil {
 		return nil, err
@@ -101,13 +101,13 @@ func (s *Service) setLog(ctx context.Context, set *table.SetTopic) (*api.Topic, 
 
 // revertTopic restores a topic's definition from prev, or deletes the topic if it was new. It fails if
 // the topic has changed again.
-func (s *Service) revertTopic(ctx context.Context, prev *table.Topology, topic *api.Topic) (err error) {
+func (s *Service) revertTopic(ctx context.Context, prev *topology.Topology, topic *api.Topic) (err error) {
 	ctx = replica.Continued(ctx)
 	if old, existed := prev.GetTopic(topic.Name); existed {
-		_, err = s.submitTopic(ctx, &table.SetTopic{Name: topic.Name, Spec: old.TopicSpec, Change: true, IfRevision: &topic.Revision})
+		_, err = s.submitTopic(ctx, &topology.SetTopic{Name: topic.Name, Spec: old.TopicSpec, Change: true, IfRevision: &topic.Revision})
 	} else {
-		_, _, err = replica.SubmitFor[table.Topic](ctx, s.replica,
-			table.KindDeleteTopic, &table.Named{Name: topic.Name, IfRevision: &topic.Revision})
+		_, _, err = replica.SubmitFor[topology.Topic](ctx, s.replica,
+			topology.KindDeleteTopic, &topology.Named{Name: topic.Name, IfRevision: &topic.Revision})
 	}
 	return err
 }
@@ -115,16 +115,16 @@ func (s *Service) revertTopic(ctx context.Context, prev *table.Topology, topic *
 // deleteLog deletes the stream of a topic if the topic is an event log and may be deleted. The stream
 // must be deleted before the topic: deleting a topic without a stream can be retried, but a stream
 // without a topic would leak.
-func (s *Service) deleteLog(ctx context.Context, deletion *table.Named) (isLog bool, err error) {
-	topology, err := s.linearizableTopology(ctx)
+func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLog bool, err error) {
+	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}
-	topic, _ := topology.GetTopic(deletion.Name)
+	topic, _ := topo.GetTopic(deletion.Name)
 	if !topic.Log {
 		return false, nil
 	}
-	if err := topology.CheckDeletion(deletion, &topic); err != nil {
+	if err := topo.CheckDeletion(deletion, &topic); err != nil {
 		return true, err
 	}
 

@@ -14,7 +14,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease"
@@ -47,7 +47,7 @@ type takeCounter struct {
 }
 
 func (c takeCounter) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
-	if cmd.Kind == table.KindTake {
+	if cmd.Kind == queuetable.KindTake {
 		c.group.takes.Add(1)
 		c.group.takeBytes.Add(int64(len(cmd.Payload)))
 	}
@@ -123,7 +123,7 @@ func TestNoMessageIsLostUnderFaults(t *testing.T) {
 		g := startGroup(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
 		defer cancel()
-		g.submit(t, state.SetClusterVersion(table.RotationVersion))
+		g.submit(t, state.SetClusterVersion(queuetable.RotationVersion))
 		wait.NoError(t, "the queue is bound", func() error {
 			s := g.of(g.WaitLeader())
 			_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{OrderBy: "key", DedupeWindow: operation.Duration(time.Hour)}})

@@ -5,7 +5,10 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -27,25 +30,25 @@ func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefini
 	}
 	defer view.Release()
 
-	topology, maxBytes := table.ReadTopology(view), s.maxMessageBytes(table.DefaultExchange)
+	topo, maxBytes := topology.Read(view), s.maxMessageBytes(topology.DefaultExchange)
 	results := make([]api.DefinitionStatus, len(req.Definitions))
 	for i, d := range req.Definitions {
-		results[i] = compareDefinition(topology, &d)
+		results[i] = compareDefinition(topo, &d)
 		if d.Kind == api.QueueDefinition && results[i].State == api.DefinitionEqual {
-			room := table.RoomOf(view, topology, d.Name)
+			room := queuetable.RoomOf(view, topo, d.Name)
 			largest := min(room.Bytes, room.DataBytes) / uint64(maxBytes)
 			results[i].Room = int(min(api.MaxImport, room.Messages, max(largest, 1)))
 		}
 	}
-	return &api.Comparison{Results: results, MaxMessageBytes: maxBytes, FreeQueues: topology.FreeQueues()}, nil
+	return &api.Comparison{Results: results, MaxMessageBytes: maxBytes, FreeQueues: topo.FreeQueues()}, nil
 }
 
-func compareDefinition(topology *table.Topology, d *api.Definition) api.DefinitionStatus {
+func compareDefinition(topo *topology.Topology, d *api.Definition) api.DefinitionStatus {
 	object, err := declaration.ParseImport(d)
 	if err != nil {
 		return api.DefinitionStatus{State: api.DefinitionUnsupported, Reason: errs.From(err).Message}
 	}
-	state, conflict := object.Compare(topology)
+	state, conflict := object.Compare(topo)
 	if conflict != nil {
 		return api.DefinitionStatus{State: api.DefinitionConflicting, Reason: errs.From(conflict).Message}
 	}
@@ -56,18 +59,18 @@ func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefiniti
 	if err := memory.CheckHeap(); err != nil && !req.Remove {
 		return nil, err
 	}
-	topology, err := s.linearizableTopology(ctx)
+	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	p := &table.ImportDefinitions{Fence: migrationtable.Fence(req.Fence), Remove: req.Remove}
+	p := &amqptable.ImportDefinitions{Fence: migrationtable.Fence(req.Fence), Remove: req.Remove}
 	for _, d := range req.Definitions {
 		object, err := declaration.ParseImport(&d)
 		if err != nil {
 			return nil, err
 		}
-		if _, conflict := object.Compare(topology); conflict == nil {
+		if _, conflict := object.Compare(topo); conflict == nil {
 			object.AddTo(p)
 		}
 	}
@@ -75,36 +78,36 @@ func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefiniti
 	if req.Remove { // an abort must work on a full disk
 		ctx = replica.Essential(ctx)
 	}
-	return s.submitImport(ctx, table.KindImportDefinitions, p.Fence, p)
+	return s.submitImport(ctx, amqptable.KindImportDefinitions, p.Fence, p)
 }
 
 func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesRequest) (*api.Imported, error) {
-	p := &table.ImportMessages{Fence: migrationtable.Fence(req.Fence), Queue: req.Queue}
+	p := &amqptable.ImportMessages{Fence: migrationtable.Fence(req.Fence), Queue: req.Queue}
 	total := 0
 	for i, m := range req.Messages {
-		if limit := s.maxMessageBytes(table.DefaultExchange); m.Size() > limit {
+		if limit := s.maxMessageBytes(topology.DefaultExchange); m.Size() > limit {
 			return nil, errs.New(errs.TooLarge, "messages[%d]: %d bytes exceed the limit of %d; raise mq.max_message_bytes", i, m.Size(), limit)
 		}
 		if total += m.Size(); total > s.MaxPublishBytes() {
 			return nil, errs.New(errs.TooLarge, "messages: %d bytes exceed mq.max_publish_bytes = %d; send fewer", total, s.MaxPublishBytes())
 		}
 
-		message, err := table.NewAMQPMessage(m.Exchange, string(m.Key), m.Properties, m.Body)
+		message, err := stored.NewAMQPMessage(m.Exchange, string(m.Key), m.Properties, m.Body)
 		if err != nil {
 			return nil, err
 		}
-		p.Messages = append(p.Messages, table.EncodeMessage(&message))
+		p.Messages = append(p.Messages, stored.EncodeMessage(&message))
 	}
 
 	if err := s.throttle(ctx, len(p.Messages), total); err != nil {
 		return nil, err
 	}
-	return s.submitImport(ctx, table.KindImportMessages, p.Fence, p)
+	return s.submitImport(ctx, amqptable.KindImportMessages, p.Fence, p)
 }
 
 func (s *Service) submitImport(ctx context.Context, kind command.Kind, fence migrationtable.Fence, payload record.Fields) (*api.Imported, error) {
-	if fence.System != table.ImportSystem {
-		return nil, errs.Invalid("fence.system", fence.System, table.ImportSystem)
+	if fence.System != amqptable.ImportSystem {
+		return nil, errs.Invalid("fence.system", fence.System, amqptable.ImportSystem)
 	}
 	if _, err := replica.Submit(ctx, s.replica, kind, record.Encode(payload)); err != nil {
 		return nil, err

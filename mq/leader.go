@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -22,7 +23,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		Clock:         s.clock,
 		Interval:      s.cfg.Load().Tick,
 		Events:        s.events,
-		Subscriptions: []leader.Subscription{{Topic: table.TopicDue}},
+		Subscriptions: []leader.Subscription{{Topic: queuetable.TopicDue}},
 		First:         leader.WaitAtMost(s.cfg.Load().Tick),
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
@@ -59,11 +60,11 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 	kind, payload := nextLeaderCommand(view, now)
 	var cleanupKind command.Kind
 	var cleanup record.Fields
-	if table.IsForwarding(view) { // a steady flow of dead letters keeps a timer due, which must not starve the cleanup
+	if queuetable.IsForwarding(view) { // a steady flow of dead letters keeps a timer due, which must not starve the cleanup
 		cleanupKind, cleanup = nextCleanupCommand(view, now)
 	}
-	due, hasDue := table.NextDue(view)
-	_, left, _ := table.NextFinal(view, now)
+	due, hasDue := queuetable.NextDue(view)
+	_, left, _ := queuetable.NextFinal(view, now)
 	view.Release()
 	if due > now && (left == 0 || due-now < left) {
 		left = due - now
@@ -83,8 +84,8 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 // payload is nil if there is none. Every command must make progress, or the loop would spin. Cleanup
 // therefore comes before sweeps, because a sweep of a deleted group does nothing.
 func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
-	if due, hasDue := table.NextDue(view); hasDue && due <= now {
-		if kind, payload := table.NextDueCommand(view, now); payload != nil {
+	if due, hasDue := queuetable.NextDue(view); hasDue && due <= now {
+		if kind, payload := queuetable.NextDueCommand(view, now); payload != nil {
 			return kind, payload
 		}
 	}
@@ -92,11 +93,11 @@ func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Field
 }
 
 func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
-	if table.HasPendingCleanup(view) {
-		return table.KindTrim, &table.Named{}
+	if queuetable.HasPendingCleanup(view) {
+		return queuetable.KindTrim, &topology.Named{}
 	}
-	if group, left, final := table.NextFinal(view, now); final && left == 0 && table.CanSweep(view, group, now) {
-		return table.KindSweep, &table.Sweep{Group: group}
+	if group, left, final := queuetable.NextFinal(view, now); final && left == 0 && queuetable.CanSweep(view, group, now) {
+		return queuetable.KindSweep, &queuetable.Sweep{Group: group}
 	}
 	return 0, nil
 }
@@ -104,7 +105,7 @@ func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fiel
 func (s *Service) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_, _, err := replica.SubmitFor[table.BatchResult](replica.AsNode(ctx, "mq"), s.replica, kind, payload)
+	_, _, err := replica.SubmitFor[queuetable.BatchResult](replica.AsNode(ctx, "mq"), s.replica, kind, payload)
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("mq: failed to process delayed and expired messages; will retry", "error", err)
 	}

@@ -7,7 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
@@ -32,22 +34,22 @@ func TestLeaderLoopBecomesIdle(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, results[0].Err)
 	}
-	apply(table.KindSetTopic, record.Encode(&table.SetTopic{Name: "orders"}))
+	apply(topology.KindSetTopic, record.Encode(&topology.SetTopic{Name: "orders"}))
 	for _, name := range []string{"deleted", "kept"} {
-		apply(table.KindSetQueue, record.Encode(&table.SetQueue{Name: name, Spec: table.QueueSpec{MaxDeliveries: 1, HeldFor: 1}}))
-		apply(table.KindBind, record.Encode(&table.Binding{Topic: "orders", Queue: name}))
+		apply(topology.KindSetQueue, record.Encode(&topology.SetQueue{Name: name, Spec: topology.QueueSpec{MaxDeliveries: 1, HeldFor: 1}}))
+		apply(topology.KindBind, record.Encode(&topology.Binding{Topic: "orders", Queue: name}))
 	}
-	publish := table.Publish{Topic: "orders", Messages: [][]byte{table.EncodeMessage(&table.Message{Key: "a"})}}
-	apply(table.KindPublish, publish.Encode())
+	publish := queuetable.Publish{Topic: "orders", Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "a"})}}
+	apply(queuetable.KindPublish, publish.Encode())
 	for _, name := range []string{"deleted", "kept"} {
-		apply(table.KindTake, record.Encode(&table.Take{Queue: name, Workers: []table.Worker{{MaxMessages: 1, MaxBytes: 1}}}))
+		apply(queuetable.KindTake, record.Encode(&queuetable.Take{Queue: name, Workers: []queuetable.Worker{{MaxMessages: 1, MaxBytes: 1}}}))
 	}
-	apply(table.KindDeleteQueue, record.Encode(&table.Named{Name: "deleted"}))
+	apply(topology.KindDeleteQueue, record.Encode(&topology.Named{Name: "deleted"}))
 	// The lease clock goes on until all holds are over, and stands still then.
 	anyHeld := func() bool {
 		view := m.View()
 		defer view.Release()
-		return table.AnyHeld(view)
+		return queuetable.AnyHeld(view)
 	}
 	require.True(t, anyHeld())
 	for step := range uint64(3) {
@@ -62,9 +64,9 @@ func TestLeaderLoopBecomesIdle(t *testing.T) {
 		if payload == nil {
 			view := m.View()
 			defer view.Release()
-			group, ok := table.ReadTopology(view).GetGroup("kept", table.DefaultGroup)
+			group, ok := topology.Read(view).GetGroup("kept", topology.DefaultGroup)
 			require.True(t, ok)
-			require.EqualValues(t, 1, table.ReadCount(view, group.Number).Dead)
+			require.EqualValues(t, 1, queuetable.ReadCount(view, group.Number).Dead)
 			return
 		}
 		apply(kind, record.Encode(payload))

@@ -6,7 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
 )
 
@@ -19,65 +20,65 @@ const othersLabel = "(others)"
 var groupMetrics = []struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(*table.Count) uint64
+	value func(*queuetable.Count) uint64
 }{
 	{
 		newGroupDesc("waiting", "Messages ready for delivery."),
 		prometheus.GaugeValue,
-		func(c *table.Count) uint64 { return c.Messages - c.Held },
+		func(c *queuetable.Count) uint64 { return c.Messages - c.Held },
 	},
-	{newGroupDesc("held", "Unacknowledged messages."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Held }},
+	{newGroupDesc("held", "Unacknowledged messages."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Held }},
 	{
 		newGroupDesc("delayed", "Delayed messages that are not due yet."),
 		prometheus.GaugeValue,
-		func(c *table.Count) uint64 { return c.Delayed },
+		func(c *queuetable.Count) uint64 { return c.Delayed },
 	},
-	{newGroupDesc("dead", "Dead letters."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Dead }},
+	{newGroupDesc("dead", "Dead letters."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Dead }},
 	{
 		newGroupDesc("dead_bytes", "Size of the dead letters that count towards dead_max_bytes."),
 		prometheus.GaugeValue,
-		func(c *table.Count) uint64 { return c.DeadBytes },
+		func(c *queuetable.Count) uint64 { return c.DeadBytes },
 	},
 	{
 		newGroupDesc("prepared", "Prepared messages that the consumer group will receive if they are committed."),
 		prometheus.GaugeValue,
-		func(c *table.Count) uint64 { return c.Prepared },
+		func(c *queuetable.Count) uint64 { return c.Prepared },
 	},
 	{
 		newGroupDesc("prepared_bytes", "Size of the prepared messages, in bytes."),
 		prometheus.GaugeValue,
-		func(c *table.Count) uint64 { return c.PreparedBytes },
+		func(c *queuetable.Count) uint64 { return c.PreparedBytes },
 	},
-	{newGroupDesc("bytes", "Size of the stored messages, in bytes."), prometheus.GaugeValue, func(c *table.Count) uint64 { return c.Bytes }},
+	{newGroupDesc("bytes", "Size of the stored messages, in bytes."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Bytes }},
 	{
 		newGroupDesc("published_total", "Messages routed to the consumer group."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.Published },
+		func(c *queuetable.Count) uint64 { return c.Published },
 	},
 	{
 		newGroupDesc("delivered_total", "Deliveries to consumers, including redeliveries."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.Taken },
+		func(c *queuetable.Count) uint64 { return c.Taken },
 	},
 	{
 		newGroupDesc("acked_total", "Messages that consumers acknowledged."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.Acked },
+		func(c *queuetable.Count) uint64 { return c.Acked },
 	},
 	{
 		newGroupDesc("expired_total", "Messages that expired before a consumer received them."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.Expired },
+		func(c *queuetable.Count) uint64 { return c.Expired },
 	},
 	{
 		newGroupDesc("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.Dropped },
+		func(c *queuetable.Count) uint64 { return c.Dropped },
 	},
 	{
 		newGroupDesc("dead_dropped_total", "Dead letters dropped because of a limit or their retention period."),
 		prometheus.CounterValue,
-		func(c *table.Count) uint64 { return c.DeadDropped },
+		func(c *queuetable.Count) uint64 { return c.DeadDropped },
 	},
 }
 
@@ -111,7 +112,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	var queues []string
-	c.service.topology().AscendQueues("", func(name string, _ table.Queue) bool {
+	c.service.topology().AscendQueues("", func(name string, _ topology.Queue) bool {
 		queues = append(queues, name)
 		return true
 	})
@@ -138,7 +139,7 @@ type groupSeries struct {
 // collectGroups exports the first maxSeries groups in name order individually, and the rest together.
 func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, consumers map[uint64]int, maxSeries int) {
 	seen, all := 0, map[groupKey]*groupSeries{}
-	table.ReadTopology(view).AscendGroups(func(g table.NamedGroup) bool {
+	topology.Read(view).AscendGroups(func(g topology.NamedGroup) bool {
 		key := groupKey{g.Queue, g.Name}
 		if seen++; seen > maxSeries || g.Queue == othersLabel {
 			key = groupKey{queue: othersLabel}
@@ -147,12 +148,12 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 			all[key] = &groupSeries{counters: make([]uint64, len(groupMetrics))}
 		}
 
-		series, count := all[key], table.ReadCount(view, g.Number)
+		series, count := all[key], queuetable.ReadCount(view, g.Number)
 		for i, metric := range groupMetrics {
 			series.counters[i] += metric.value(&count)
 		}
 		series.consumers += consumers[g.Number]
-		if published, ok := table.OldestTime(view, g.Number); ok {
+		if published, ok := queuetable.OldestTime(view, g.Number); ok {
 			series.oldest = max(series.oldest, c.service.clock.Now().Sub(fromUnixMillis(published)))
 		}
 		return true
@@ -170,8 +171,8 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 // collectTopics exports the number of unrouted messages for the topics that have any.
 func collectTopics(ch chan<- prometheus.Metric, view *state.View, maxSeries int) {
 	seen, rest := 0, uint64(0)
-	table.ReadTopology(view).AscendTopics("", func(name string, topic table.Topic) bool {
-		unrouted, err := table.ReadUnrouted(view, topic.Number)
+	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
+		unrouted, err := queuetable.ReadUnrouted(view, topic.Number)
 		if err != nil || unrouted.Messages == 0 {
 			return true
 		}

@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -18,7 +19,7 @@ func checkTopicName(req *api.SetTopicRequest) error {
 		return err
 	}
 
-	switch plain := table.IsPlainName(req.Topic); {
+	switch plain := topology.IsPlainName(req.Topic); {
 	case plain && isInbox(req.Topic+"."):
 		return errs.Invalid("topic", req.Topic, "another name: _INBOX and _INBOX_ are reserved for replies")
 	case !plain && (req.Kind == "log" || req.Level == api.AtMostOnce):
@@ -30,7 +31,7 @@ func checkTopicName(req *api.SetTopicRequest) error {
 
 // checkNameSupported rejects a name that a node of an older release would turn into a NATS subject.
 func (s *Service) checkNameSupported(ctx context.Context, name string) error {
-	if table.IsPlainName(name) {
+	if topology.IsPlainName(name) {
 		return nil
 	}
 	return s.requireAMQPVersion(ctx, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
@@ -47,11 +48,11 @@ func (s *Service) requireAMQPVersion(ctx context.Context, feature string) error 
 		}
 		version = view.ClusterVersion()
 		view.Release()
-		if version >= table.AMQPVersion {
+		if version >= stored.AMQPVersion {
 			return nil
 		}
 	}
-	return state.ErrVersionTooOld(feature, table.AMQPVersion, version)
+	return state.ErrVersionTooOld(feature, stored.AMQPVersion, version)
 }
 
 // groupLabel names a group as QUEUE/GROUP, or as QUEUE for the default group, with the queue percent-encoded.

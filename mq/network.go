@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -72,14 +72,14 @@ type QueueNames struct {
 
 // Names returns all names in this node's topology, which may be stale.
 func (s *Service) Names() (out Names) {
-	topology := s.topology()
-	topology.AscendTopics("", func(name string, _ table.Topic) bool {
+	topo := s.topology()
+	topo.AscendTopics("", func(name string, _ topology.Topic) bool {
 		out.Topics = append(out.Topics, name)
 		return true
 	})
-	topology.AscendQueues("", func(name string, _ table.Queue) bool {
+	topo.AscendQueues("", func(name string, _ topology.Queue) bool {
 		queue := QueueNames{Name: name}
-		for _, g := range topology.GroupsOf(name) {
+		for _, g := range topo.GroupsOf(name) {
 			queue.Groups = append(queue.Groups, g.Name)
 		}
 		out.Queues = append(out.Queues, queue)

@@ -7,16 +7,18 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
 )
 
-// toAPIMessage decodes a stored message. The result does not alias stored.
-func toAPIMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message, error) {
-	m, err := table.DecodeMessage(stored)
+// toAPIMessage decodes a stored message. The result does not alias encoded.
+func toAPIMessage(id stored.ID, entry *queuetable.Entry, encoded []byte) (*api.Message, error) {
+	m, err := stored.DecodeMessage(encoded)
 	if err != nil {
 		return nil, err
 	}
@@ -37,13 +39,13 @@ func toAPIMessage(id table.ID, entry *table.Entry, stored []byte) (*api.Message,
 }
 
 // findGroup returns a consumer group, or the error to send to the client.
-func findGroup(view *state.View, queue, group string) (table.Group, error) {
-	topology := table.ReadTopology(view)
-	if _, ok := topology.GetQueue(queue); !ok {
-		return table.Group{}, notFound("queue", queue)
+func findGroup(view *state.View, queue, group string) (topology.Group, error) {
+	topo := topology.Read(view)
+	if _, ok := topo.GetQueue(queue); !ok {
+		return topology.Group{}, notFound("queue", queue)
 	}
-	g, ok := topology.GetGroup(queue, group)
-	if !ok && group == table.DefaultGroup {
+	g, ok := topo.GetGroup(queue, group)
+	if !ok && group == topology.DefaultGroup {
 		return g, errs.New(errs.InvalidArgument, "group: queue %q has named consumer groups; specify one of them", queue).
 			With(errs.Detail{Field: "group"})
 	}
@@ -65,7 +67,7 @@ func (s *Service) CountWaiting(queue, group string) uint64 {
 	if err != nil {
 		return 0
 	}
-	count := table.ReadCount(view, g.Number)
+	count := queuetable.ReadCount(view, g.Number)
 	return count.Messages - min(count.Held, count.Messages)
 }
 
@@ -86,7 +88,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 	}
 
 	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
-	scanErr := table.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w table.QueuedMessage) bool {
+	scanErr := queuetable.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w queuetable.QueuedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt(bytes.Clone(key))
 			return false
@@ -109,7 +111,7 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 }
 
 // toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.
-func toAPIQueuedMessage(w *table.QueuedMessage) (*api.Message, error) {
+func toAPIQueuedMessage(w *queuetable.QueuedMessage) (*api.Message, error) {
 	message, err := toAPIMessage(w.ID, &w.Entry, w.Message)
 	if err != nil || w.Hold == nil {
 		return message, err
@@ -127,7 +129,7 @@ func toAPIQueuedMessage(w *table.QueuedMessage) (*api.Message, error) {
 	return message, nil
 }
 
-func toAPIAttempts(past []table.Attempt) []api.Attempt {
+func toAPIAttempts(past []queuetable.Attempt) []api.Attempt {
 	attempts := make([]api.Attempt, len(past))
 	for i, a := range past {
 		attempts[i] = api.Attempt{Time: fromUnixMillis(a.Time), Member: a.Member, Reason: displayReason(a.Reason)}
@@ -178,14 +180,14 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 	}
 
 	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
-	scanErr := table.ScanDead(view, group.Number, from, func(id table.ID, d table.DeadLetter) bool {
+	scanErr := queuetable.ScanDead(view, group.Number, from, func(id stored.ID, d queuetable.DeadLetter) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt([]byte(formatID(id)))
 			return false
 		}
 		scanned++
 		var message *api.Message
-		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
+		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
 			return false
 		}
 		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.History), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
@@ -198,13 +200,13 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 	return list, cmp.Or(scanErr, err, view.Cut())
 }
 
-func cursorID(cursor []byte) (table.ID, error) {
+func cursorID(cursor []byte) (stored.ID, error) {
 	if cursor == nil {
-		return table.ID{}, nil
+		return stored.ID{}, nil
 	}
 	ids, err := parseIDs([]string{string(cursor)}, 1)
 	if err != nil {
-		return table.ID{}, err
+		return stored.ID{}, err
 	}
 	return ids[0], nil
 }
@@ -223,7 +225,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 	}
 
 	list, visible := &api.MessageList{Messages: []api.Message{}}, auth.SightOf(ctx, "mq", "topic")
-	scanErr := table.ScanDelayed(view, from, func(id table.ID, d table.DelayedMessage) bool {
+	scanErr := queuetable.ScanDelayed(view, from, func(id stored.ID, d queuetable.DelayedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) {
 			list.GoOnAt([]byte(formatID(id)))
 			return false
@@ -232,7 +234,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 			return true
 		}
 		var message *api.Message
-		if message, err = toAPIMessage(id, &table.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
+		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
 			return false
 		}
 		due := fromUnixMillis(d.At)

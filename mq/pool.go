@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/watch"
@@ -36,7 +38,7 @@ type groupKey struct{ queue, group string }
 type waiter struct {
 	ctx      context.Context
 	session  *session
-	worker   table.Worker
+	worker   queuetable.Worker
 	deadline time.Time // zero for a non-blocking call
 	result   chan delivery
 
@@ -50,8 +52,8 @@ type waiter struct {
 
 // delivery is the result of a waiter, which gets at most one.
 type delivery struct {
-	taken    *table.Taken
-	messages []table.Delivery
+	taken    *queuetable.Taken
+	messages []queuetable.Delivery
 	err      error
 }
 
@@ -130,7 +132,7 @@ func (p *pool) subscribe() (found bool) {
 	if found && (p.events == nil || g.Number != p.group) {
 		p.unsubscribe()
 		p.group, p.turns = g.Number, turns{node: p.s.replica.NodeID()}
-		p.events = watch.FollowNotify(p.s.events, watch.Filter{Topic: table.TopicReady, Start: table.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
+		p.events = watch.FollowNotify(p.s.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
 	}
 	if p.events != nil {
 		_, _, _ = p.events.Poll() // renews a subscription that has lagged; fails only when the node stops
@@ -201,7 +203,7 @@ func (p *pool) yieldTurn() {
 	p.subscribe()
 	g, err := p.readGroup()
 	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.s.clock.Now()) == 0 && g.ready {
-		_, _ = p.take(nil, nil, table.TurnChange{Turn: table.Turn{Node: p.turns.node}})
+		_, _ = p.take(nil, nil, queuetable.TurnChange{Turn: queuetable.Turn{Node: p.turns.node}})
 	}
 }
 
@@ -251,7 +253,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 	now := p.s.clock.Now()
 	for _, w := range waiting {
 		if left := w.deadline.Sub(now); left <= 0 && w.claim() {
-			w.result <- delivery{taken: &table.Taken{}}
+			w.result <- delivery{taken: &queuetable.Taken{}}
 		} else if left > 0 {
 			recheckIn = min(recheckIn, left)
 		}
@@ -261,7 +263,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 
 // groupState is what this node's state, which may be stale, says about a group.
 type groupState struct {
-	table.Supply
+	queuetable.Supply
 	ready     bool          // there may be deliverable messages
 	rotates   bool          // takes can change the rotation
 	recheckIn time.Duration // when to read again if no event arrives
@@ -274,9 +276,9 @@ func (p *pool) readGroup() (groupState, error) {
 	}
 	defer view.Release()
 
-	ready, holdMillis := table.Deliverable(view, p.group, uint64(p.s.clock.Now().UnixMilli()))
+	ready, holdMillis := queuetable.Deliverable(view, p.group, uint64(p.s.clock.Now().UnixMilli()))
 	g := groupState{ready: ready, recheckIn: time.Minute}
-	group, found := table.ReadTopology(view).GetGroupByNumber(p.group)
+	group, found := topology.Read(view).GetGroupByNumber(p.group)
 	if !found || group.Paused { // resuming a group emits an event
 		return g, nil
 	}
@@ -284,8 +286,8 @@ func (p *pool) readGroup() (groupState, error) {
 	if holdMillis > 0 {
 		g.recheckIn = duration(holdMillis)
 	}
-	g.rotates = view.ClusterVersion() >= table.RotationVersion
-	g.Supply, err = table.ReadSupply(view, &group.Group)
+	g.rotates = view.ClusterVersion() >= queuetable.RotationVersion
+	g.Supply, err = queuetable.ReadSupply(view, &group.Group)
 	return g, err
 }
 
@@ -293,7 +295,7 @@ func (p *pool) readGroup() (groupState, error) {
 type takePlan struct {
 	groupState
 	quota uint64 // messages
-	turn  table.TurnChange
+	turn  queuetable.TurnChange
 }
 
 func (p *pool) plan(waiting []*waiter) (takePlan, error) {
@@ -318,7 +320,7 @@ const spareWorkers = 16
 
 // workers returns the requests of the first waiters. It omits those that are unlikely to get a message, so
 // that idle consumers do not enlarge the log.
-func (t *takePlan) workers(waiting []*waiter) (workers []table.Worker) {
+func (t *takePlan) workers(waiting []*waiter) (workers []queuetable.Worker) {
 	quota := t.quota
 	for _, w := range waiting[:min(uint64(len(waiting)), 2*t.Available+spareWorkers)] {
 		if quota == 0 {
@@ -344,8 +346,8 @@ func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 
 // take submits one KindTake command with the requests of the first waiters, and distributes the messages.
 // more reports that messages may remain, so that no waiter may get an empty result yet.
-func (p *pool) take(waiting []*waiter, workers []table.Worker, turn table.TurnChange) (more bool, err error) {
-	taken, err := p.submit(&table.Take{Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn})
+func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queuetable.TurnChange) (more bool, err error) {
+	taken, err := p.submit(&queuetable.Take{Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn})
 	if err != nil {
 		return false, err
 	}
@@ -380,18 +382,18 @@ func (p *pool) take(waiting []*waiter, workers []table.Worker, turn table.TurnCh
 
 // submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
 // for the result, because it must return the messages.
-func (p *pool) submit(take *table.Take) (table.Taken, error) {
-	result, err := p.s.submitOnce(table.KindTake, record.Encode(take), func(err error) bool {
+func (p *pool) submit(take *queuetable.Take) (queuetable.Taken, error) {
+	result, err := p.s.submitOnce(queuetable.KindTake, record.Encode(take), func(err error) bool {
 		p.fail(p.activeWaiters(), err)
 		return true
 	})
 	switch {
 	case err == nil:
-		return record.Decode[table.Taken](result)
+		return record.Decode[queuetable.Taken](result)
 	case p.s.stopCtx.Err() != nil:
-		return table.Taken{}, errStopping
+		return queuetable.Taken{}, errStopping
 	}
-	return table.Taken{}, err
+	return queuetable.Taken{}, err
 }
 
 func (p *pool) fail(waiting []*waiter, err error) {

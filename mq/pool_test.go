@@ -12,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -48,16 +50,16 @@ func withSharedQueue(t *testing.T, o queueOptions, test func(*testing.T, *shared
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		q := &sharedQueue{g, t, g.WaitLeader(), g.Followers()[0], g.Followers()[1], make(chan string, 1000)}
-		q.submit(t, state.SetClusterVersion(cmp.Or(o.version, table.RotationVersion)))
-		q.submit(t, command.Command{Kind: table.KindSetStream, Payload: record.Encode(&table.SetStream{
-			Spec: table.TopicSpec{OrderBy: o.orderBy}, Stream: table.Stream{Name: "jobs", Subjects: []string{"jobs.>"}},
+		q.submit(t, state.SetClusterVersion(cmp.Or(o.version, queuetable.RotationVersion)))
+		q.submit(t, command.Command{Kind: streamtable.KindSetStream, Payload: record.Encode(&streamtable.SetStream{
+			Spec: topology.TopicSpec{OrderBy: o.orderBy}, Stream: topology.Stream{Name: "jobs", Subjects: []string{"jobs.>"}},
 		})})
 
 		view, _, err := q.leader.Replica.View(t.Context(), replica.Stale)
 		require.NoError(t, err)
-		topic, _ := table.ReadTopology(view).GetTopic("jobs")
+		topic, _ := topology.Read(view).GetTopic("jobs")
 		view.Release()
-		q.submit(t, command.Command{Kind: table.KindSetConsumer, Payload: record.Encode(&table.SetConsumer{Queue: "work", Consumer: table.Consumer{
+		q.submit(t, command.Command{Kind: streamtable.KindSetConsumer, Payload: record.Encode(&streamtable.SetConsumer{Queue: "work", Consumer: topology.Consumer{
 			Stream: "jobs", Topic: topic.Number, Name: "work", OwnsQueue: true, MaxAckPending: o.maxAckPending, HeldFor: 600_000,
 		}})})
 		_, err = q.of(q.leader).Bind(t.Context(), &api.Binding{Topic: "jobs", Queue: "work"})

@@ -6,7 +6,8 @@ import (
 
 	"nekoq/internal/longpoll"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/operation"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -25,7 +26,7 @@ func (s *Service) ListPrepared(ctx context.Context, req *api.PreparedRequest) (*
 
 func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.MessageList, err error) {
 	scope := operation.Scope("mq.prepared", req.Topic, req.Producer)
-	var from table.ID
+	var from stored.ID
 	if req.PageToken != "" {
 		cursor, err := operation.OpenToken(req.PageToken, scope)
 		if err != nil {
@@ -37,8 +38,8 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 	}
 
 	list = &api.MessageList{Messages: []api.Message{}}
-	page := operation.Page{Limit: table.MaxPublish}
-	scanErr := table.ScanPrepared(view, from, func(id table.ID, p table.PreparedMessage) bool {
+	page := operation.Page{Limit: queuetable.MaxPublish}
+	scanErr := queuetable.ScanPrepared(view, from, func(id stored.ID, p queuetable.PreparedMessage) bool {
 		if p.Topic != req.Topic || req.Producer != "" && p.Producer != req.Producer || req.Asked && p.CheckBacks == 0 {
 			return true
 		}
@@ -47,7 +48,7 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 			return false
 		}
 		var message *api.Message
-		if message, err = toAPIMessage(id, &table.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
+		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
 			return false
 		}
 		message.Asked, message.Producer = p.CheckBacks, p.Producer
@@ -61,7 +62,7 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 func (s *Service) WatchPrepared(_ context.Context, req *api.PreparedRequest) (operation.Source[api.MessageList], error) {
 	filter := *req
 	filter.Asked = true
-	return &preparedWatch{s: s, req: filter, events: watch.Follow(s.events, watch.Filter{Topic: table.TopicAsked}, 16)}, nil
+	return &preparedWatch{s: s, req: filter, events: watch.Follow(s.events, watch.Filter{Topic: queuetable.TopicAsked}, 16)}, nil
 }
 
 type preparedWatch struct {

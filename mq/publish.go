@@ -14,7 +14,9 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -31,7 +33,7 @@ const maxKeyBytes = 1024
 // Publish sends messages to a topic. Unless the topic is at_most_once or an event log, it stores them
 // atomically in the queues to which they are routed.
 func (s *Service) Publish(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
-	return s.publish(ctx, table.KindPublish, req)
+	return s.publish(ctx, queuetable.KindPublish, req)
 }
 
 // send is Publish for the body of an HTTP request, which may be an empty batch of CloudEvents.
@@ -51,7 +53,7 @@ func (s *Service) Prepare(ctx context.Context, req *api.PublishRequest) (*api.Pu
 		return nil, errs.New(errs.InvalidArgument, "delay, at: a prepared message cannot be delayed; it is published when it is committed").
 			With(errs.Detail{Field: "delay"})
 	}
-	return s.publish(ctx, table.KindPrepare, req)
+	return s.publish(ctx, queuetable.KindPrepare, req)
 }
 
 // Enqueue publishes messages straight to a queue, through the default exchange of AMQP.
@@ -74,7 +76,7 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 		}
 		m.Key = req.Queue
 	}
-	return s.submitPublish(ctx, table.KindPublish, &api.PublishRequest{Messages: messages})
+	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Messages: messages})
 }
 
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
@@ -93,15 +95,15 @@ func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api
 	}
 
 	t, known := s.topology().GetTopic(req.Topic)
-	if known && kind == table.KindPublish {
+	if known && kind == queuetable.KindPublish {
 		switch {
-		case (t.Log || t.Level == table.AtMostOnce) && replica.IsStep(ctx):
+		case (t.Log || t.Level == topology.AtMostOnce) && replica.IsStep(ctx):
 			return nil, errs.New(errs.FailedPrecond,
 				"topic: %q is an event log or at_most_once, so publishing to it cannot be part of a transaction", req.Topic).
 				With(errs.Detail{Field: "topic", Value: req.Topic, Limit: "a topic of kind queue with level at_least_once or exactly_once"})
 		case t.Log:
 			return s.appendLog(ctx, req)
-		case t.Level == table.AtMostOnce:
+		case t.Level == topology.AtMostOnce:
 			return s.sendDirect(ctx, req)
 		}
 	}
@@ -123,7 +125,7 @@ func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api
 	}
 
 	resp, err := decodePublishResult(res.Data, len(req.Messages))
-	if err == nil && kind == table.KindPublish {
+	if err == nil && kind == queuetable.KindPublish {
 		s.forwardCloudEvents(ctx, req, resp)
 	}
 	return resp, err
@@ -142,7 +144,7 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}
-		if table.IsPlainName(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
+		if topology.IsPlainName(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
 			network.ShowEvent(req.Topic, &req.Messages[i])
 		}
 	}
@@ -190,8 +192,8 @@ func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
 
 // encodePublish validates a publish request and returns its command payload.
 func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
-	if len(req.Messages) == 0 || len(req.Messages) > table.MaxPublish {
-		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(table.MaxPublish)+" messages")
+	if len(req.Messages) == 0 || len(req.Messages) > queuetable.MaxPublish {
+		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(queuetable.MaxPublish)+" messages")
 	}
 	if req.Delay < 0 {
 		return nil, errs.Invalid("delay", req.Delay, "0s or more")
@@ -200,7 +202,7 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 		return nil, errs.New(errs.InvalidArgument, "delay, at: specify only one of them").With(errs.Detail{Field: "at"})
 	}
 
-	p := table.Publish{
+	p := queuetable.Publish{
 		Topic:    req.Topic,
 		Producer: req.Producer,
 		After:    millis(time.Duration(req.Delay)),
@@ -268,7 +270,7 @@ func (s *Service) rulesOfQueue(name string) messageRules {
 }
 
 func (r messageRules) check(m *api.NewMessage) error {
-	maxPriority, anyKey := table.MaxPriority, false
+	maxPriority, anyKey := stored.MaxPriority, false
 	if r == amqpRules {
 		maxPriority, anyKey = math.MaxUint8, len(m.Key) <= content.MaxShortString
 	}
@@ -294,39 +296,39 @@ func encodeMessage(m *api.NewMessage, rules messageRules) ([]byte, error) {
 		return nil, errs.New(errs.InvalidArgument, "text, data: specify only one of them").With(errs.Detail{Field: "data"})
 	}
 
-	headers := make([]table.Header, len(m.Headers))
+	headers := make([]stored.Header, len(m.Headers))
 	for i, h := range m.Headers {
 		if h.Name == "" || strings.ContainsAny(h.Name, ":\r\n") || strings.ContainsAny(h.Value, "\r\n") {
 			return nil, errs.Invalid("headers", h.Name, "names without colons, and no line breaks")
 		}
-		headers[i] = table.Header(h)
+		headers[i] = stored.Header(h)
 	}
 
-	return table.EncodeMessage(&table.Message{
+	return stored.EncodeMessage(&stored.Message{
 		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority),
 		TTL: millis(time.Duration(m.TTL)), Headers: headers, Data: m.Bytes(),
 	}), nil
 }
 
 func decodePublishResult(data []byte, messages int) (*api.Published, error) {
-	stored, err := record.Decode[table.Published](data)
+	result, err := record.Decode[queuetable.Published](data)
 	if err != nil {
 		return nil, err
 	}
 	p := &api.Published{
 		IDs:        make([]string, messages),
-		Unrouted:   uint64(len(stored.Unrouted)),
-		Duplicates: len(stored.Duplicates),
-		Revision:   stored.Revision,
+		Unrouted:   uint64(len(result.Unrouted)),
+		Duplicates: len(result.Duplicates),
+		Revision:   result.Revision,
 	}
 	for i := range p.IDs {
-		p.IDs[i] = formatID(table.ID{Revision: stored.Revision, Place: uint32(i)})
+		p.IDs[i] = formatID(stored.ID{Revision: result.Revision, Place: uint32(i)})
 	}
-	for _, duplicate := range stored.Duplicates {
+	for _, duplicate := range result.Duplicates {
 		p.IDs[duplicate.Index] = formatID(duplicate.Original)
 		p.DuplicatesAt = append(p.DuplicatesAt, int(duplicate.Index))
 	}
-	for _, index := range stored.Unrouted {
+	for _, index := range result.Unrouted {
 		p.UnroutedAt = append(p.UnroutedAt, int(index))
 	}
 	return p, nil
@@ -338,7 +340,7 @@ func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Move
 	if err != nil {
 		return nil, err
 	}
-	moved, _, err := replica.SubmitFor[table.BatchResult](ctx, s.replica, table.KindCancel, &table.Cancel{Topic: req.Topic, IDs: ids})
+	moved, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, queuetable.KindCancel, &queuetable.Cancel{Topic: req.Topic, IDs: ids})
 	if err == nil && moved.Count == 0 {
 		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).
 			With(errs.Detail{Field: "id", Value: req.ID})
@@ -347,16 +349,16 @@ func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Move
 }
 
 // formatID formats a message ID as the store revision of its publish and its index in that publish, such as 1234-0.
-func formatID(id table.ID) string {
+func formatID(id stored.ID) string {
 	b := strconv.AppendUint(make([]byte, 0, 32), id.Revision, 10)
 	return string(strconv.AppendUint(append(b, '-'), uint64(id.Place), 10))
 }
 
-func parseIDs(texts []string, maxIDs int) ([]table.ID, error) {
+func parseIDs(texts []string, maxIDs int) ([]stored.ID, error) {
 	if len(texts) > maxIDs {
 		return nil, errs.Invalid("ids", len(texts), "up to "+itoa(maxIDs)+" ids")
 	}
-	ids := make([]table.ID, len(texts))
+	ids := make([]stored.ID, len(texts))
 	for i, id := range texts {
 		revision, index, _ := strings.Cut(id, "-")
 		rev, err := strconv.ParseUint(revision, 10, 64)
@@ -364,7 +366,7 @@ func parseIDs(texts []string, maxIDs int) ([]table.ID, error) {
 		if cmp.Or(err, err2) != nil {
 			return nil, errs.Invalid("ids", id, "a message ID such as 1234-0")
 		}
-		ids[i] = table.ID{Revision: rev, Place: uint32(p)}
+		ids[i] = stored.ID{Revision: rev, Place: uint32(p)}
 	}
 	return ids, nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/replica"
 )
 
@@ -22,26 +22,26 @@ const (
 type rateHistory struct {
 	mu        sync.Mutex
 	sampled   time.Time
-	totals    map[uint64]table.Totals // at the last sample, by group number
+	totals    map[uint64]queuetable.Totals // at the last sample, by group number
 	intervals []rateSpan
 }
 
 type rateSpan struct {
 	end     time.Time
 	seconds float64
-	growth  map[uint64]table.Totals
+	growth  map[uint64]queuetable.Totals
 }
 
 // add records a sample. totals is nil if no counter has changed. The first sample is only a baseline.
-func (h *rateHistory) add(now time.Time, totals map[uint64]table.Totals) {
+func (h *rateHistory) add(now time.Time, totals map[uint64]queuetable.Totals) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	if h.totals != nil && now.After(h.sampled) {
-		span := rateSpan{end: now, seconds: now.Sub(h.sampled).Seconds(), growth: map[uint64]table.Totals{}}
+		span := rateSpan{end: now, seconds: now.Sub(h.sampled).Seconds(), growth: map[uint64]queuetable.Totals{}}
 		for group, total := range totals {
 			if old := h.totals[group]; total != old {
-				span.growth[group] = table.Totals{
+				span.growth[group] = queuetable.Totals{
 					Published: growth(old.Published, total.Published),
 					Delivered: growth(old.Delivered, total.Delivered), Acked: growth(old.Acked, total.Acked),
 				}
@@ -94,7 +94,7 @@ func (span *rateSpan) sample(group uint64) api.RateSample {
 func (s *Service) SampleRates() {
 	if view, lag, err := s.replica.View(s.stopCtx, replica.Stale); err == nil {
 		if lag.Known { // only a LocalSwitch is current this early
-			s.rates.add(s.clock.Now(), table.ReadTotals(view))
+			s.rates.add(s.clock.Now(), queuetable.ReadTotals(view))
 		}
 		view.Release()
 	}
@@ -120,17 +120,17 @@ func (s *Service) sampleRates(readAt uint64) uint64 {
 	ctx, cancel := context.WithTimeout(s.stopCtx, rateInterval)
 	defer cancel()
 
-	before, _ := s.replica.Written(table.Counts)
+	before, _ := s.replica.Written(queuetable.Counts)
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return readAt
 	}
 	defer view.Release()
 
-	if after, _ := s.replica.Written(table.Counts); after == readAt {
+	if after, _ := s.replica.Written(queuetable.Counts); after == readAt {
 		s.rates.add(s.clock.Now(), nil)
 	} else {
-		s.rates.add(s.clock.Now(), table.ReadTotals(view))
+		s.rates.add(s.clock.Now(), queuetable.ReadTotals(view))
 	}
 	return before
 }

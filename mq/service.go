@@ -22,6 +22,9 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/lease"
@@ -39,8 +42,8 @@ import (
 // Watch topics. TopicTopology reports changes of the topology. TopicReady reports that a consumer group,
 // whose number is the event's key, may have deliverable messages.
 const (
-	TopicTopology = table.TopicTopology
-	TopicReady    = table.TopicReady
+	TopicTopology = topology.TopicTopology
+	TopicReady    = queuetable.TopicReady
 )
 
 // Register declares the service's tables and commands.
@@ -48,7 +51,7 @@ func Register(reg *state.Registry) { table.Register(reg) }
 
 // RegisterLeases declares the leases on which the connections of the AMQP listener depend.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
-	table.RegisterLeases(reg, leases)
+	amqptable.RegisterLeases(reg, leases)
 }
 
 // Deps holds the dependencies of a Service.
@@ -132,7 +135,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
-	d.Leases.TickWhile(table.AnyHeld, table.Held)
+	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)
 	if d.Metrics != nil {
 		d.Metrics.MustRegister(collector{s})
 	}

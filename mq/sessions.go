@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/state"
 )
@@ -162,22 +164,22 @@ func (r *sessionRegistry) sweep(view *state.View, now time.Time) error {
 }
 
 // holdSet holds the unacknowledged messages of a group, by the token of their take.
-type holdSet map[uint64]map[table.ID]bool
+type holdSet map[uint64]map[stored.ID]bool
 
 // readHolds returns nil if none of the group's sessions has received messages.
 func readHolds(view *state.View, key groupKey, sessions []session) (holds holdSet, truncated bool, err error) {
 	if !slices.ContainsFunc(sessions, func(c session) bool { return len(c.batches) > 0 }) {
 		return nil, false, nil
 	}
-	group, exists := table.ReadTopology(view).GetGroup(key.queue, key.group)
+	group, exists := topology.Read(view).GetGroup(key.queue, key.group)
 	if !exists {
 		return holdSet{}, false, nil
 	}
 
 	holds = holdSet{}
-	truncated, err = table.ScanUnacknowledged(view, group.Number, maxScannedHolds, func(id table.ID, hold *table.Hold) {
+	truncated, err = queuetable.ScanUnacknowledged(view, group.Number, maxScannedHolds, func(id stored.ID, hold *queuetable.Hold) {
 		if holds[hold.Token] == nil {
-			holds[hold.Token] = map[table.ID]bool{}
+			holds[hold.Token] = map[stored.ID]bool{}
 		}
 		holds[hold.Token][id] = true
 	})

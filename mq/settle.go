@@ -8,18 +8,18 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
 
-var actions = map[string]table.Action{
-	api.Ack:     table.Ack,
-	api.Retry:   table.Retry,
-	api.Extend:  table.Extend,
-	api.Reject:  table.Reject,
-	api.Release: table.Release,
-	api.Return:  table.Return,
+var actions = map[string]queuetable.Action{
+	api.Ack:     queuetable.Ack,
+	api.Retry:   queuetable.Retry,
+	api.Extend:  queuetable.Extend,
+	api.Reject:  queuetable.Reject,
+	api.Release: queuetable.Release,
+	api.Return:  queuetable.Return,
 }
 
 // Settle applies an action, such as ack or retry, to received messages. Rejected receipts are listed in
@@ -29,8 +29,8 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	if !known {
 		return nil, errs.Invalid("action", req.Action, "ack, retry, return, extend, reject or release")
 	}
-	if len(req.Receipts) == 0 || len(req.Receipts) > table.MaxSettle {
-		return nil, errs.Invalid("receipts", len(req.Receipts), "1 to "+itoa(table.MaxSettle)+" receipts")
+	if len(req.Receipts) == 0 || len(req.Receipts) > queuetable.MaxSettle {
+		return nil, errs.Invalid("receipts", len(req.Receipts), "1 to "+itoa(queuetable.MaxSettle)+" receipts")
 	}
 	if req.Delay < 0 && req.Action != api.Retry {
 		return nil, errs.Invalid("delay", req.Delay, "0s or more")
@@ -43,18 +43,18 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	if len(receipts) == 0 {
 		return &api.Settled{}, nil
 	}
-	delay := uint64(table.ByQueue)
+	delay := uint64(queuetable.ByQueue)
 	if req.Delay >= 0 {
 		delay = millis(time.Duration(req.Delay))
 	}
-	settle := table.Settle{Queue: req.Queue, Action: action, Delay: delay, Reason: req.Reason, Receipts: make([]table.Receipt, len(receipts))}
+	settle := queuetable.Settle{Queue: req.Queue, Action: action, Delay: delay, Reason: req.Reason, Receipts: make([]queuetable.Receipt, len(receipts))}
 	for i, receipt := range receipts {
 		var err error
 		if settle.Receipts[i], err = parseReceipt(receipt); err != nil {
 			return nil, err
 		}
 	}
-	stored, _, err := replica.SubmitFor[table.Settled](ctx, s.replica, table.KindSettle, &settle)
+	stored, _, err := replica.SubmitFor[queuetable.Settled](ctx, s.replica, queuetable.KindSettle, &settle)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	resp := &api.Settled{}
 	for _, rejected := range stored.Rejected {
 		code := errs.NotFound
-		if rejected.Reason == table.Passed {
+		if rejected.Reason == queuetable.Passed {
 			code = errs.StaleToken
 		}
 		resp.Refused = append(resp.Refused, api.Refused{Receipt: receipts[rejected.Index], Code: string(code)})

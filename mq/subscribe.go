@@ -8,7 +8,8 @@ import (
 
 	"nekoq/internal/longpoll"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -19,8 +20,8 @@ const defaultPrefetch = 32
 
 // Subscribe opens a stream of a group's messages. At most req.Prefetch stored messages are unacknowledged at a time.
 func (s *Service) Subscribe(ctx context.Context, req *api.SubscribeRequest) (operation.Source[api.Taken], error) {
-	if req.Prefetch < 0 || req.Prefetch > table.MaxTake {
-		return nil, errs.Invalid("prefetch", req.Prefetch, "1 to "+itoa(table.MaxTake))
+	if req.Prefetch < 0 || req.Prefetch > queuetable.MaxTake {
+		return nil, errs.Invalid("prefetch", req.Prefetch, "1 to "+itoa(queuetable.MaxTake))
 	}
 	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, originOf(ctx))
 	return &subscription{s: s, session: c, req: *req, prefetch: cmp.Or(req.Prefetch, defaultPrefetch)}, nil
@@ -31,7 +32,7 @@ type subscription struct {
 	s        *Service
 	req      api.SubscribeRequest
 	prefetch int
-	held     []table.Receipt
+	held     []queuetable.Receipt
 
 	session *session
 	isPoll  atomic.Bool // the stream serves one long poll, so its end does not mean that the consumer has left
@@ -87,11 +88,11 @@ func (sub *subscription) hasReady(ctx context.Context) bool {
 	}
 	defer view.Release()
 
-	group, found := table.ReadTopology(view).GetGroup(sub.req.Queue, sub.req.Group)
+	group, found := topology.Read(view).GetGroup(sub.req.Queue, sub.req.Group)
 	if !found || group.Paused {
 		return false
 	}
-	ready, _ := table.Deliverable(view, group.Number, uint64(sub.s.clock.Now().UnixMilli()))
+	ready, _ := queuetable.Deliverable(view, group.Number, uint64(sub.s.clock.Now().UnixMilli()))
 	return ready
 }
 
@@ -120,7 +121,7 @@ func (sub *subscription) forgetSettled(ctx context.Context) error {
 	}
 
 	if sub.req.AutoAck { // calling Next again means that the subscriber got the previous batch
-		_, _, err := replica.SubmitFor[table.Settled](ctx, sub.s.replica, table.KindSettle, &table.Settle{Action: table.Ack, Receipts: sub.held})
+		_, _, err := replica.SubmitFor[queuetable.Settled](ctx, sub.s.replica, queuetable.KindSettle, &queuetable.Settle{Action: queuetable.Ack, Receipts: sub.held})
 		if err == nil {
 			sub.held = nil
 		}
@@ -135,7 +136,7 @@ func (sub *subscription) forgetSettled(ctx context.Context) error {
 
 	unsettled := sub.held[:0]
 	for _, receipt := range sub.held {
-		if table.IsHeld(view, receipt) {
+		if queuetable.IsHeld(view, receipt) {
 			unsettled = append(unsettled, receipt)
 		}
 	}

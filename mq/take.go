@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -44,8 +44,8 @@ func (s *Service) Pull(ctx context.Context, address string, req *api.TakeRequest
 }
 
 func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*api.Taken, error) {
-	if req.Max < 0 || req.Max > table.MaxTake {
-		return nil, errs.Invalid("max", req.Max, "1 to "+itoa(table.MaxTake))
+	if req.Max < 0 || req.Max > queuetable.MaxTake {
+		return nil, errs.Invalid("max", req.Max, "1 to "+itoa(queuetable.MaxTake))
 	}
 	if maxWait := s.cfg.Load().MaxWait; req.Wait < 0 || time.Duration(req.Wait) > maxWait {
 		return nil, errs.Invalid("wait", req.Wait, "0s to mq.max_wait = "+maxWait.String())
@@ -54,7 +54,7 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 		return nil, errs.Invalid("ack_wait", req.AckWait, "0s or more")
 	}
 
-	w := &waiter{ctx: ctx, session: c, result: make(chan delivery, 1), worker: table.Worker{
+	w := &waiter{ctx: ctx, session: c, result: make(chan delivery, 1), worker: queuetable.Worker{
 		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
 	if req.Wait > 0 {
@@ -102,11 +102,11 @@ func (s *Service) returnMessages(queue string, d delivery) {
 	if d.err != nil || len(d.messages) == 0 {
 		return
 	}
-	settle := table.Settle{Action: table.Return}
+	settle := queuetable.Settle{Action: queuetable.Return}
 	for _, item := range d.messages {
-		settle.Receipts = append(settle.Receipts, table.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
+		settle.Receipts = append(settle.Receipts, queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 	}
-	if _, err := s.submitOnce(table.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
+	if _, err := s.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
 		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(d.messages), "error", err)
 	}
@@ -143,7 +143,7 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 	defer view.Release()
 
 	reserved := false
-	err = table.ScanTaken(view, d.taken.Group, d.messages, func(item table.Delivery, entry *table.Entry, stored []byte) error {
+	err = queuetable.ScanTaken(view, d.taken.Group, d.messages, func(item queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		// Reserve an estimate for the whole response in one step, so that the request can wait for the memory.
 		if len(stored)*len(d.messages) > memory.Small && !reserved {
 			if err := memory.Reserve(ctx, min(len(stored)*len(d.messages), max(len(stored), maxTakeBytes))); err != nil {
@@ -157,7 +157,7 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 			return err
 		}
 		message.Attempt, message.Priority, message.AckWait = item.Attempt, int(item.Priority), operation.Duration(duration(item.HeldFor))
-		message.Receipt = formatReceipt(table.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
+		message.Receipt = formatReceipt(queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 		if entry.Order != 0 {
 			message.Order = strconv.FormatUint(entry.Order, 36)
 		}
@@ -170,13 +170,13 @@ func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, er
 	return resp, nil
 }
 
-func formatReceipt(r table.Receipt) string {
-	return base64.RawURLEncoding.EncodeToString(table.AppendReceipt(make([]byte, 0, 32), r))
+func formatReceipt(r queuetable.Receipt) string {
+	return base64.RawURLEncoding.EncodeToString(queuetable.AppendReceipt(make([]byte, 0, 32), r))
 }
 
-func parseReceipt(text string) (table.Receipt, error) {
+func parseReceipt(text string) (queuetable.Receipt, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(text)
-	r, ok := table.ReadReceipt(raw)
+	r, ok := queuetable.ReadReceipt(raw)
 	if err != nil || !ok {
 		return r, errs.Invalid("receipts", text, "the receipt of a received message")
 	}

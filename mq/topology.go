@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -36,15 +37,15 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 		return nil, err
 	}
 
-	set := table.SetTopic{Name: req.Topic, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
+	set := topology.SetTopic{Name: req.Topic, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if spec.Log {
 		return s.setLog(ctx, &set)
 	}
 	return s.submitTopic(ctx, &set)
 }
 
-func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.Topic, error) {
-	stored, _, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindSetTopic, set)
+func (s *Service) submitTopic(ctx context.Context, set *topology.SetTopic) (*api.Topic, error) {
+	stored, _, err := replica.SubmitFor[topology.Topic](ctx, s.replica, topology.KindSetTopic, set)
 	if err != nil {
 		return nil, err
 	}
@@ -55,24 +56,24 @@ func (s *Service) submitTopic(ctx context.Context, set *table.SetTopic) (*api.To
 }
 
 // linearizableTopology returns the topology from a linearizable read.
-func (s *Service) linearizableTopology(ctx context.Context) (*table.Topology, error) {
+func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	return table.ReadTopology(view), nil
+	return topology.Read(view), nil
 }
 
-var levels = map[string]table.Level{
-	"":              table.AtLeastOnce,
-	api.AtLeastOnce: table.AtLeastOnce,
-	api.AtMostOnce:  table.AtMostOnce,
-	api.ExactlyOnce: table.ExactlyOnce,
+var levels = map[string]topology.Level{
+	"":              topology.AtLeastOnce,
+	api.AtLeastOnce: topology.AtLeastOnce,
+	api.AtMostOnce:  topology.AtMostOnce,
+	api.ExactlyOnce: topology.ExactlyOnce,
 }
 
 // topicSpec validates a topic's definition and fills in the defaults.
-func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err error) {
+func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, err error) {
 	if err := checkTopicName(req); err != nil {
 		return spec, err
 	}
@@ -83,7 +84,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 	if req.Kind != "" && req.Kind != "queue" && req.Kind != "log" {
 		return spec, errs.Invalid("kind", req.Kind, "queue or log")
 	}
-	if req.Kind == "log" && level != table.AtLeastOnce {
+	if req.Kind == "log" && level != topology.AtLeastOnce {
 		return spec, errs.Invalid("level", req.Level, "at_least_once for an event log")
 	}
 	if req.OrderBy != "" && req.OrderBy != "key" && (!strings.HasPrefix(req.OrderBy, "header:") || len(req.OrderBy) == len("header:")) {
@@ -115,7 +116,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 		maxBytes = 0 // an exchange follows the setting
 	}
 	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
-	return table.TopicSpec{
+	return topology.TopicSpec{
 		Level: level, Log: req.Kind == "log",
 		MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
 		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)),
@@ -124,7 +125,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec table.TopicSpec, err
 	}, nil
 }
 
-func toAPITopic(name string, t *table.Topic) *api.Topic {
+func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	kind, window := "queue", operation.Duration(duration(t.DedupeWindow))
 	if t.Log {
 		kind = "log"
@@ -132,7 +133,7 @@ func toAPITopic(name string, t *table.Topic) *api.Topic {
 	if window == 0 {
 		window = -1
 	}
-	level := [...]string{table.AtLeastOnce: api.AtLeastOnce, table.AtMostOnce: api.AtMostOnce, table.ExactlyOnce: api.ExactlyOnce}[t.Level]
+	level := [...]string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}[t.Level]
 	return &api.Topic{
 		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange),
 		TopicSpec: api.TopicSpec{
@@ -143,7 +144,7 @@ func toAPITopic(name string, t *table.Topic) *api.Topic {
 	}
 }
 
-func toAPIChanged(s *table.Stamp) api.Changed {
+func toAPIChanged(s *topology.Stamp) api.Changed {
 	return api.Changed{Revision: s.Revision, Updated: s.Updated, Actor: s.Actor}
 }
 
@@ -154,32 +155,32 @@ func (s *Service) GetTopic(ctx context.Context, req *api.GetTopicRequest) (*api.
 		return nil, err
 	}
 	defer view.Release()
-	stored, ok := table.ReadTopology(view).GetTopic(req.Topic)
+	stored, ok := topology.Read(view).GetTopic(req.Topic)
 	if !ok {
 		return nil, notFound("topic", req.Topic)
 	}
 	return describeTopic(view, req.Topic, stored)
 }
 
-func describeTopic(view *state.View, name string, stored table.Topic) (*api.Topic, error) {
+func describeTopic(view *state.View, name string, stored topology.Topic) (*api.Topic, error) {
 	topic := toAPITopic(name, &stored)
-	kept, err := table.ReadLog(view, stored.Number)
+	kept, err := queuetable.ReadLog(view, stored.Number)
 	if err == nil && kept.Messages > 0 {
 		topic.Kept = &api.Kept{
 			Messages: kept.Messages,
 			Bytes:    kept.Bytes,
 			First:    formatID(kept.First),
-			Last:     formatID(table.NewestKept(view, stored.Number)),
+			Last:     formatID(queuetable.NewestKept(view, stored.Number)),
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	if count := table.ReadCount(view, stored.Number); count.Delayed+count.Prepared > 0 {
+	if count := queuetable.ReadCount(view, stored.Number); count.Delayed+count.Prepared > 0 {
 		topic.Pending = &api.Pending{Delayed: count.Delayed, Prepared: count.Prepared, Bytes: count.Bytes + count.PreparedBytes}
 	}
 
-	unrouted, err := table.ReadUnrouted(view, stored.Number)
+	unrouted, err := queuetable.ReadUnrouted(view, stored.Number)
 	if unrouted.Messages > 0 {
 		topic.Unrouted = &api.Unrouted{Messages: unrouted.Messages, Last: fromUnixMillis(unrouted.Time), Key: unrouted.Key}
 	}
@@ -196,7 +197,7 @@ func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*
 
 	list, visible := &api.TopicList{Topics: []api.Topic{}}, auth.SightOf(ctx, "mq", "topic")
 	from := max(req.Prefix, string(req.Cursor()))
-	table.ReadTopology(view).AscendTopics(from, func(name string, stored table.Topic) bool {
+	topology.Read(view).AscendTopics(from, func(name string, stored topology.Topic) bool {
 		if !strings.HasPrefix(name, req.Prefix) {
 			return false
 		}
@@ -218,13 +219,13 @@ func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*
 
 // DeleteTopic deletes a topic with its bindings.
 func (s *Service) DeleteTopic(ctx context.Context, req *api.DeleteTopicRequest) (*api.Deleted, error) {
-	deletion := &table.Named{Name: req.Topic, IfRevision: req.IfRevision}
+	deletion := &topology.Named{Name: req.Topic, IfRevision: req.IfRevision}
 	wasLog, err := s.deleteLog(ctx, deletion)
 	if err != nil {
 		return nil, err
 	}
 
-	_, res, err := replica.SubmitFor[table.Topic](ctx, s.replica, table.KindDeleteTopic, deletion)
+	_, res, err := replica.SubmitFor[topology.Topic](ctx, s.replica, topology.KindDeleteTopic, deletion)
 	if wasLog {
 		err = replica.Partial(err, "the messages of event log %q were deleted (delete the topic again)", req.Topic)
 	}
@@ -247,7 +248,7 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 		}
 	}
 
-	set := table.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
+	set := topology.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if err := s.submitQueue(ctx, &set); err != nil {
 		return nil, err
 	}
@@ -255,18 +256,18 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 }
 
 // submitQueue submits KindSetQueue, which all cluster versions support, unless the definition needs KindSetQueueV2.
-func (s *Service) submitQueue(ctx context.Context, set *table.SetQueue) error {
-	if set.Spec.QueueOptions == (table.QueueOptions{}) {
-		_, _, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindSetQueue, set)
+func (s *Service) submitQueue(ctx context.Context, set *topology.SetQueue) error {
+	if set.Spec.QueueOptions == (topology.QueueOptions{}) {
+		_, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, topology.KindSetQueue, set)
 		return err
 	}
 
-	_, _, err := replica.SubmitFor[table.Queue](ctx, s.replica, table.KindSetQueueV2, &table.SetQueueV2{SetQueue: *set})
+	_, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: *set})
 	return err
 }
 
 // queueSpec validates a queue's definition and fills in the defaults.
-func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
+func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 	if err := api.CheckResourceName("queue", req.Queue); err != nil {
 		return spec, err
 	}
@@ -289,14 +290,14 @@ func queueSpec(req *api.SetQueueRequest) (spec table.QueueSpec, err error) {
 		return spec, err
 	}
 
-	spec = table.QueueSpec{
+	spec = topology.QueueSpec{
 		MaxMessages: uint64(req.MaxMessages), MaxBytes: uint64(cmp.Or(req.MaxBytes, defaultMaxBytes)),
 		DropOldest: req.WhenFull == "drop_oldest", TTL: millis(time.Duration(req.TTL)),
 		HeldFor:       millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)),
-		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, table.MaxDeliveries)),
+		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, queuetable.MaxDeliveries)),
 		DropDead:      req.DeadLetters == "drop", Description: req.Description,
 	}
-	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(req.DeadMaxMessages), uint64(req.DeadMaxBytes), table.Forever
+	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(req.DeadMaxMessages), uint64(req.DeadMaxBytes), queuetable.Forever
 	if req.DeadRetention >= 0 {
 		spec.DeadRetention = millis(time.Duration(req.DeadRetention))
 	}
@@ -315,14 +316,14 @@ func (s *Service) readQueue(ctx context.Context, req *api.GetQueueRequest) (*api
 		return nil, err
 	}
 	defer view.Release()
-	stored, ok := table.ReadTopology(view).GetQueue(req.Queue)
+	stored, ok := topology.Read(view).GetQueue(req.Queue)
 	if !ok {
 		return nil, notFound("queue", req.Queue)
 	}
 	return describeQueue(view, req.Queue, &stored), nil
 }
 
-func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
+func describeQueue(view *state.View, name string, q *topology.Queue) *api.Queue {
 	queue := &api.Queue{
 		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp), AMQP: toAPIAMQPQueue(q),
 		QueueSpec: api.QueueSpec{
@@ -339,14 +340,14 @@ func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
 	if q.DropDead {
 		queue.DeadLetters = "drop"
 	}
-	if q.DeadRetention != table.Forever {
+	if q.DeadRetention != queuetable.Forever {
 		queue.DeadRetention = operation.Duration(duration(q.DeadRetention))
 	}
 	for _, pause := range q.BackOff {
 		queue.BackOff = append(queue.BackOff, operation.Duration(duration(pause)))
 	}
 
-	for _, g := range table.ReadTopology(view).GroupsOf(name) {
+	for _, g := range topology.Read(view).GroupsOf(name) {
 		group := describeGroup(view, &g)
 		group.Queue = ""
 		queue.Groups = append(queue.Groups, *group)
@@ -354,8 +355,8 @@ func describeQueue(view *state.View, name string, q *table.Queue) *api.Queue {
 	return queue
 }
 
-func describeGroup(view *state.View, g *table.NamedGroup) *api.Group {
-	count := table.ReadCount(view, g.Number)
+func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
+	count := queuetable.ReadCount(view, g.Number)
 	group := &api.Group{
 		Queue: g.Queue, Name: g.Name, Paused: g.Paused, Changed: toAPIChanged(&g.Stamp),
 		Counts: api.Counts{
@@ -364,7 +365,7 @@ func describeGroup(view *state.View, g *table.NamedGroup) *api.Group {
 			Prepared: count.Prepared, PreparedBytes: count.PreparedBytes, DeadBytes: count.DeadBytes, DeadDropped: count.DeadDropped,
 		},
 	}
-	if oldest, ok := table.OldestTime(view, g.Number); ok {
+	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {
 		when := fromUnixMillis(oldest)
 		group.Oldest = &when
 	}
@@ -379,7 +380,7 @@ func (s *Service) readQueues(ctx context.Context, req *api.ListQueuesRequest) (*
 	defer view.Release()
 
 	list, visible := &api.QueueList{Queues: []api.Queue{}}, auth.SightOf(ctx, "mq", "queue")
-	table.ReadTopology(view).AscendQueues(max(req.Prefix, string(req.Cursor())), func(name string, stored table.Queue) bool {
+	topology.Read(view).AscendQueues(max(req.Prefix, string(req.Cursor())), func(name string, stored topology.Queue) bool {
 		if !strings.HasPrefix(name, req.Prefix) {
 			return false
 		}
@@ -398,20 +399,20 @@ func (s *Service) readQueues(ctx context.Context, req *api.ListQueuesRequest) (*
 
 // DeleteQueue deletes a queue with its consumer groups, bindings, webhooks and messages.
 func (s *Service) DeleteQueue(ctx context.Context, req *api.DeleteQueueRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Queue](ctx, s.replica,
-		table.KindDeleteQueue, &table.Named{Name: req.Queue, IfRevision: req.IfRevision})
+	_, res, err := replica.SubmitFor[topology.Queue](ctx, s.replica,
+		topology.KindDeleteQueue, &topology.Named{Name: req.Queue, IfRevision: req.IfRevision})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
 // SetGroup creates, pauses or resumes a consumer group.
 func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.Group, error) {
-	if req.Group != table.DefaultGroup {
+	if req.Group != topology.DefaultGroup {
 		if err := api.CheckName("group", req.Group); err != nil {
 			return nil, err
 		}
 	}
-	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindSetGroup,
-		&table.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
+	stored, _, err := replica.SubmitFor[topology.Group](ctx, s.replica, topology.KindSetGroup,
+		&topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
 	if err != nil {
 		return nil, err
 	}
@@ -420,12 +421,12 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 		return nil, err
 	}
 	defer view.Release()
-	return describeGroup(view, &table.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored}), nil
+	return describeGroup(view, &topology.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored}), nil
 }
 
 // DeleteGroup deletes a consumer group with its messages.
 func (s *Service) DeleteGroup(ctx context.Context, req *api.DeleteGroupRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindDeleteGroup, &table.Named{Name: req.Queue, Group: req.Group})
+	_, res, err := replica.SubmitFor[topology.Group](ctx, s.replica, topology.KindDeleteGroup, &topology.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
@@ -451,7 +452,7 @@ func (s *Service) Bind(ctx context.Context, req *api.Binding) (*api.Binding, err
 		return nil, err
 	}
 
-	stored, _, err := replica.SubmitFor[table.Binding](ctx, s.replica, table.KindBind, b)
+	stored, _, err := replica.SubmitFor[topology.Binding](ctx, s.replica, topology.KindBind, b)
 	if err != nil {
 		return nil, err
 	}
@@ -465,11 +466,11 @@ func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Dele
 		return nil, err
 	}
 
-	kind, payload := table.KindUnbind, record.Fields(b)
+	kind, payload := topology.KindUnbind, record.Fields(b)
 	if req.ID != "" {
-		kind, payload = table.KindUnbindByID, &table.UnbindByID{Topic: b.Topic, Queue: b.Queue, ToTopic: b.ToTopic, ID: req.ID}
+		kind, payload = topology.KindUnbindByID, &topology.UnbindByID{Topic: b.Topic, Queue: b.Queue, ToTopic: b.ToTopic, ID: req.ID}
 	}
-	_, res, err := replica.SubmitFor[table.Binding](ctx, s.replica, kind, payload)
+	_, res, err := replica.SubmitFor[topology.Binding](ctx, s.replica, kind, payload)
 	if errs.Has(err, errs.NotFound) && req.ID == "" { // checked last, because the key of an AMQP binding need not be a pattern
 		err = cmp.Or(checkPattern(req.Key), err)
 	}
@@ -486,7 +487,7 @@ func checkPattern(key string) error {
 	return nil
 }
 
-func parseBinding(req *api.Binding) (*table.Binding, error) {
+func parseBinding(req *api.Binding) (*topology.Binding, error) {
 	if req.Match != "" && req.Match != "all" && req.Match != "any" {
 		return nil, errs.Invalid("match", req.Match, "all or any")
 	}
@@ -499,7 +500,7 @@ func parseBinding(req *api.Binding) (*table.Binding, error) {
 	if len(req.Key) > maxKeyBytes {
 		return nil, errs.Invalid("key", req.Key, "up to "+itoa(maxKeyBytes)+" bytes")
 	}
-	return &table.Binding{
+	return &topology.Binding{
 		Topic:     req.Topic,
 		Queue:     req.Queue,
 		ToTopic:   req.Destination,
@@ -509,7 +510,7 @@ func parseBinding(req *api.Binding) (*table.Binding, error) {
 	}, nil
 }
 
-func toAPIBinding(b *table.Binding) *api.Binding {
+func toAPIBinding(b *topology.Binding) *api.Binding {
 	binding := &api.Binding{Topic: b.Topic, Queue: b.Queue, Key: b.Pattern, Headers: b.Headers, Changed: toAPIChanged(&b.Stamp)}
 	binding.ID, binding.Destination = b.ID(), b.ToTopic
 	if b.AMQP != nil {
@@ -530,7 +531,7 @@ func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest
 	defer view.Release()
 
 	list, visible := &api.BindingList{Bindings: []api.Binding{}}, auth.SightOf(ctx, "mq", "topic")
-	for _, b := range selectBindings(table.ReadTopology(view), req.Topic, req.Queue) {
+	for _, b := range selectBindings(topology.Read(view), req.Topic, req.Queue) {
 		if visible.Shows(b.Topic) {
 			list.Bindings = append(list.Bindings, *toAPIBinding(&b))
 		}
@@ -543,15 +544,15 @@ func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest
 }
 
 // selectBindings returns the bindings between a topic and a queue. An empty name matches all.
-func selectBindings(topology *table.Topology, topic, queue string) (bindings []table.Binding) {
+func selectBindings(topo *topology.Topology, topic, queue string) (bindings []topology.Binding) {
 	switch {
 	case queue == "":
-		return topology.Bindings(topic)
+		return topo.Bindings(topic)
 	case topic != "":
-		return topology.BindingsOf(topic, queue)
+		return topo.BindingsOf(topic, queue)
 	}
 
-	for b := range topology.BindingsOfQueue(queue) {
+	for b := range topo.BindingsOfQueue(queue) {
 		bindings = append(bindings, *b)
 	}
 	return bindings

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 const (
@@ -44,7 +44,7 @@ type awaitedTurn struct {
 
 // plan returns how many messages the pool may take now, and how that take changes the rotation. If it must
 // leave messages to another node, overdueIn is the time until it may skip that node.
-func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uint64, change table.TurnChange, overdueIn time.Duration) {
+func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uint64, change queuetable.TurnChange, overdueIn time.Duration) {
 	position := t.locate(g.Rotation, now)
 	ahead := g.Rotation
 	if position >= 0 {
@@ -64,14 +64,14 @@ func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uin
 	if position >= 0 || change.Join || change.Skip != 0 {
 		change.Node, change.Consumers = t.node, uint64(len(waiting))
 		for _, w := range waiting {
-			change.Credit = min(change.Credit+w.worker.MaxMessages, table.MaxTake)
+			change.Credit = min(change.Credit+w.worker.MaxMessages, queuetable.MaxTake)
 		}
 	}
 	return quota, change, overdueIn
 }
 
 // surplus returns how many messages the nodes ahead have no credit for. A backlog thus waits for no turn.
-func surplus(available uint64, ahead table.Rotation) uint64 {
+func surplus(available uint64, ahead queuetable.Rotation) uint64 {
 	if len(ahead) == 0 {
 		return noQuota
 	}
@@ -82,7 +82,7 @@ func surplus(available uint64, ahead table.Rotation) uint64 {
 }
 
 // locate returns this node's position or -1, and notices if another node has skipped it.
-func (t *turns) locate(rotation table.Rotation, now time.Time) int {
+func (t *turns) locate(rotation queuetable.Rotation, now time.Time) int {
 	position := rotation.Index(t.node)
 	switch {
 	case position >= 0:
@@ -119,7 +119,7 @@ func (t *turns) anyPassedOver(waiting []*waiter, taken uint64) (passedOver bool)
 }
 
 // record notes the result of a take.
-func (t *turns) record(change *table.TurnChange, taken *table.Taken) {
+func (t *turns) record(change *queuetable.TurnChange, taken *queuetable.Taken) {
 	t.received += uint64(len(taken.Slots))
 	switch {
 	case change.Join:

@@ -12,7 +12,7 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -41,18 +41,18 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 		return nil, err
 	}
 
-	kind := table.KindSetWebhook
+	kind := topology.KindSetWebhook
 	if hook.HasOptions() {
-		kind = table.KindSetWebhookWithOptions
+		kind = topology.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[table.Webhook](ctx, s.replica, kind,
-		&table.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
+	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, kind,
+		&topology.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
 	return s.toAPIWebhook(req.Queue, req.Group, &stored), err
 }
 
 // parseWebhook validates a definition. The secrets of its result are not encrypted yet.
-func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
+func (s *Service) parseWebhook(req *api.Webhook) (*topology.Webhook, error) {
 	target, err := url.Parse(req.URL)
 	if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Host == "" || len(req.URL) > 2048 {
 		return nil, errs.Invalid("url", outgoing.RedactURL(req.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
@@ -85,10 +85,10 @@ func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
 		return nil, err
 	}
 
-	hook := &table.Webhook{
+	hook := &topology.Webhook{
 		URL: req.URL, Secret: req.Secret, Parallel: uint64(cmp.Or(req.Parallel, 4)),
 		Timeout: millis(timeout), Events: req.Format == "cloudevents",
-		PreviousSecret: req.PreviousSecret, Origin: req.Origin, Rate: uint64(req.Rate), Status: table.WebhookStatus{Disabled: req.Disabled},
+		PreviousSecret: req.PreviousSecret, Origin: req.Origin, Rate: uint64(req.Rate), Status: topology.WebhookStatus{Disabled: req.Disabled},
 	}
 	if req.Headers != nil {
 		hook.Headers, err = webhook.CanonicalHeaders(*req.Headers)
@@ -100,7 +100,7 @@ func (s *Service) parseWebhook(req *api.Webhook) (*table.Webhook, error) {
 }
 
 // toAPIWebhook converts a stored webhook and redacts its secrets.
-func (s *Service) toAPIWebhook(queue, group string, w *table.Webhook) *api.Webhook {
+func (s *Service) toAPIWebhook(queue, group string, w *topology.Webhook) *api.Webhook {
 	resp := &api.Webhook{
 		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "",
 		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
@@ -131,7 +131,7 @@ func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest
 	}
 	defer view.Release()
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
-	err = table.ScanWebhooks(view, func(queue, group string, w table.Webhook) {
+	err = topology.ScanWebhooks(view, func(queue, group string, w topology.Webhook) {
 		if req.Queue == "" || req.Queue == queue {
 			list.Webhooks = append(list.Webhooks, *s.toAPIWebhook(queue, group, &w))
 		}
@@ -141,7 +141,7 @@ func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest
 
 // DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
 func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[table.Webhook](ctx, s.replica, table.KindDeleteWebhook, &table.Named{Name: req.Queue, Group: req.Group})
+	_, res, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, topology.KindDeleteWebhook, &topology.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
@@ -154,7 +154,7 @@ func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
 	recordChanges := func(events []watch.Event, missed bool) {
 		set.inSync = set.inSync && !missed
 		for _, e := range events {
-			if change := e.Data.(table.TopologyEvent); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
+			if change := e.Data.(topology.Event); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
 				changed = append(changed, groupKey{change.Name, change.Group})
 			}
 		}
@@ -162,7 +162,7 @@ func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
 
 	loop := leader.Loop{
 		Events:        s.events,
-		Subscriptions: []leader.Subscription{{Topic: table.TopicTopology, Handle: recordChanges, Buffer: watch.DefaultBuffer}},
+		Subscriptions: []leader.Subscription{{Topic: topology.TopicTopology, Handle: recordChanges, Buffer: watch.DefaultBuffer}},
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if !set.inSync || len(changed) > 0 {
@@ -193,14 +193,14 @@ func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups [
 	if !set.inSync {
 		set.inSync = true
 		groups = slices.Collect(maps.Keys(set.running))
-		err = table.ScanWebhooks(view, func(queue, group string, _ table.Webhook) { groups = append(groups, groupKey{queue, group}) })
+		err = topology.ScanWebhooks(view, func(queue, group string, _ topology.Webhook) { groups = append(groups, groupKey{queue, group}) })
 		if err != nil {
 			s.log.Error("mq: cannot read the webhooks", "error", err)
 		}
 	}
 
 	for _, key := range groups {
-		hook, err := table.ReadWebhook(view, key.queue, key.group)
+		hook, err := topology.ReadWebhook(view, key.queue, key.group)
 		if err != nil {
 			s.log.Error("mq: cannot read a webhook", "queue", key.queue, "group", key.group, "error", err)
 			continue

@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/console"
 	"nekoq/services/owner"
 )
 
 // checkWebhookOwner returns an error unless the webhook's owner still has permission to set it.
-func (s *Service) checkWebhookOwner(queue string, hook *table.Webhook) error {
+func (s *Service) checkWebhookOwner(queue string, hook *topology.Webhook) error {
 	return s.owners.Check(hook.EffectiveOwner(), api.SetWebhook.Needs(&api.Webhook{Queue: queue})...)
 }
 
@@ -39,7 +39,7 @@ func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice)
 	defer view.Release()
 
 	// Ignore the error: the leader logs corrupt rows.
-	_ = table.ScanWebhooks(view, func(queue, group string, hook table.Webhook) {
+	_ = topology.ScanWebhooks(view, func(queue, group string, hook topology.Webhook) {
 		if err := s.checkWebhookOwner(queue, &hook); err != nil {
 			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err))
 		}

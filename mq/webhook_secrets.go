@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/outgoing"
@@ -19,7 +19,7 @@ import (
 
 // transformWebhookSecrets replaces each signing key and header value of hook with the result of
 // transform. purpose binds a ciphertext to its webhook and field.
-func transformWebhookSecrets(id groupKey, hook *table.Webhook, transform func(purpose, text string) (string, error)) (err error) {
+func transformWebhookSecrets(id groupKey, hook *topology.Webhook, transform func(purpose, text string) (string, error)) (err error) {
 	purpose := "webhook/" + url.PathEscape(id.queue) + "/" + id.group
 	apply := func(field, text string) string {
 		if err == nil {
@@ -39,7 +39,7 @@ func transformWebhookSecrets(id groupKey, hook *table.Webhook, transform func(pu
 // encryptWebhookSecrets encrypts the secrets of a new definition. A client may write back a definition
 // that it has read, with the secrets redacted. The stored secrets are then kept, provided that the
 // destination is unchanged.
-func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, hook *table.Webhook) error {
+func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, hook *topology.Webhook) error {
 	id, sent := groupKey{req.Queue, req.Group}, hook.Headers
 	err := transformWebhookSecrets(id, hook, func(purpose, text string) (string, error) { return s.keys.SealText(purpose, text, "") })
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, h
 // changedDestination returns the name of a field or header whose change could send stored secrets to
 // another destination, or "". A secret sent in plain text always counts as changed, so that no response
 // confirms a guess.
-func changedDestination(url string, headers map[string]string, stored *table.Webhook) string {
+func changedDestination(url string, headers map[string]string, stored *topology.Webhook) string {
 	if url != outgoing.RedactURL(stored.URL) {
 		return "url"
 	}
@@ -97,17 +97,17 @@ func changedDestination(url string, headers map[string]string, stored *table.Web
 	return ""
 }
 
-func (s *Service) readWebhook(ctx context.Context, id groupKey) (table.Webhook, error) {
+func (s *Service) readWebhook(ctx context.Context, id groupKey) (topology.Webhook, error) {
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
-		return table.Webhook{}, err
+		return topology.Webhook{}, err
 	}
 	defer view.Release()
-	return table.ReadWebhook(view, id.queue, id.group)
+	return topology.ReadWebhook(view, id.queue, id.group)
 }
 
 // decryptWebhookSecrets decrypts the signing keys and headers of a webhook.
-func (s *Service) decryptWebhookSecrets(id groupKey, hook *table.Webhook) (keys []notify.Key, headers map[string]string, err error) {
+func (s *Service) decryptWebhookSecrets(id groupKey, hook *topology.Webhook) (keys []notify.Key, headers map[string]string, err error) {
 	plain := *hook
 	if err := transformWebhookSecrets(id, &plain, s.keys.OpenText); err != nil {
 		return nil, nil, err
@@ -129,7 +129,7 @@ func (s *Service) decryptWebhookSecrets(id groupKey, hook *table.Webhook) (keys 
 // Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
 	more := true
-	scanErr := table.ScanWebhooks(v, func(queue, group string, old table.Webhook) {
+	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {
 			return
 		}
@@ -137,7 +137,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 		renewed := old
 		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, s.keys.RenewText)
 		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
-			more = yield(table.Webhooks, table.GroupKey(queue, group), row)
+			more = yield(topology.Webhooks, topology.GroupKey(queue, group), row)
 		}
 	})
 	return errors.Join(err, scanErr)

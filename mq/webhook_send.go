@@ -11,7 +11,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -24,7 +24,7 @@ import (
 type sender struct {
 	s        *Service
 	key      groupKey
-	hook     table.Webhook
+	hook     topology.Webhook
 	ctx      context.Context // ends when no more requests may start
 	stop     context.CancelFunc
 	inFlight context.Context // ends when running requests must be aborted
@@ -35,7 +35,7 @@ type sender struct {
 	slots    chan struct{} // semaphore that limits parallel requests
 
 	statusMu     clock.Mutex
-	storedStatus table.WebhookStatus
+	storedStatus topology.WebhookStatus
 }
 
 // writeTimeout limits the commands that store an outcome or a status. They continue after their sender is stopped.
@@ -44,7 +44,7 @@ const writeTimeout = 10 * time.Second
 // drainTimeout is how long the running requests of a changed or deleted webhook may still take.
 const drainTimeout = 10 * time.Second
 
-func newSender(ctx context.Context, s *Service, key groupKey, hook table.Webhook) *sender {
+func newSender(ctx context.Context, s *Service, key groupKey, hook topology.Webhook) *sender {
 	w := &sender{s: s, key: key, hook: hook, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
 	w.inFlight, w.abort = context.WithCancel(replica.AsNode(ctx, "webhook"))
 	w.ctx, w.stop = context.WithCancel(w.inFlight)
@@ -300,7 +300,7 @@ func (w *sender) storeStatus() {
 	defer w.statusMu.Unlock()
 
 	current := w.policy.Status()
-	status := table.WebhookStatus{
+	status := topology.WebhookStatus{
 		Disabled:    current.Disabled,
 		Problem:     truncateReason(current.Problem),
 		PausedUntil: uint64(max(current.PausedUntil.UnixMilli(), 0)),
@@ -314,8 +314,8 @@ func (w *sender) storeStatus() {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
-	command := table.SetWebhookStatus{Queue: w.key.queue, Group: w.key.group, Revision: w.hook.Revision, Status: status}
-	_, err := replica.Submit(ctx, w.s.replica, table.KindSetWebhookStatus, record.Encode(&command))
+	command := topology.SetWebhookStatus{Queue: w.key.queue, Group: w.key.group, Revision: w.hook.Revision, Status: status}
+	_, err := replica.Submit(ctx, w.s.replica, topology.KindSetWebhookStatus, record.Encode(&command))
 	if err != nil && !errs.Has(err, errs.VersionTooOld) { // during an upgrade, only this node keeps the status
 		w.s.log.Warn("mq: failed to store the status of a webhook", "queue", w.key.queue, "group", w.key.group, "error", err)
 		return

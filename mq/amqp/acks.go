@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 // A busy consumer's acknowledgements travel in its dispatcher's next take. In commands of their own they
@@ -13,12 +13,12 @@ import (
 // ackBuffer collects the acknowledgements for a dispatcher's next command.
 type ackBuffer struct {
 	mu       sync.Mutex
-	receipts []table.Receipt
+	receipts []queuetable.Receipt
 	applied  chan struct{} // nil without receipts
 }
 
 // add returns a channel that is closed when the receipt is applied, or the lease has ended.
-func (b *ackBuffer) add(receipt table.Receipt) <-chan struct{} {
+func (b *ackBuffer) add(receipt queuetable.Receipt) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -36,7 +36,7 @@ func (b *ackBuffer) isEmpty() bool {
 }
 
 // drain empties the buffer, and calls apply with its receipts.
-func (b *ackBuffer) drain(apply func([]table.Receipt)) {
+func (b *ackBuffer) drain(apply func([]queuetable.Receipt)) {
 	b.mu.Lock()
 	receipts, applied := b.receipts, b.applied
 	b.receipts, b.applied = nil, nil
@@ -56,7 +56,7 @@ func (s *channelConsuming) handOverAcks() {
 	s.handedOver = slices.DeleteFunc(s.handedOver, isClosed)
 	for ; len(s.settling) > 0; s.settling = s.settling[1:] {
 		c := s.settling[0].consumer
-		if s.settling[0].action != table.Ack || c == nil || c.ctx.Err() != nil {
+		if s.settling[0].action != queuetable.Ack || c == nil || c.ctx.Err() != nil {
 			return
 		}
 

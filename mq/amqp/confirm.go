@@ -2,7 +2,7 @@ package amqp
 
 import (
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 func (ch *channel) confirmSelect(m *frame.ConfirmSelect) error {
@@ -14,9 +14,9 @@ func (ch *channel) confirmSelect(m *frame.ConfirmSelect) error {
 }
 
 // reportOutcomes completes the publishes up to the first one that still needs a command, and returns their number.
-func (ch *channel) reportOutcomes(pubs []publication, result table.Transferred) (n int, err error) {
+func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transferred) (n int, err error) {
 	for ; n < len(pubs); n++ {
-		pub, outcome := &pubs[n], table.OutcomeUnrouted
+		pub, outcome := &pubs[n], queuetable.OutcomeUnrouted
 		if !pub.replyOnly {
 			if len(result.Outcomes) == 0 {
 				break
@@ -25,7 +25,7 @@ func (ch *channel) reportOutcomes(pubs []publication, result table.Transferred) 
 		}
 
 		ch.reportOutcome(pub, outcome)
-		if outcome == table.OutcomeFull && ch.publishing.mode != modeConfirm {
+		if outcome == queuetable.OutcomeFull && ch.publishing.mode != modeConfirm {
 			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
 				describe("queue", result.FullQueue))
 		}
@@ -34,14 +34,14 @@ func (ch *channel) reportOutcomes(pubs []publication, result table.Transferred) 
 }
 
 // reportOutcome passes a message to the receivers that are not queues, and then returns and confirms it.
-func (ch *channel) reportOutcome(pub *publication, outcome table.Outcome) {
-	accepted := outcome == table.OutcomeRouted || outcome == table.OutcomeUnrouted
+func (ch *channel) reportOutcome(pub *publication, outcome queuetable.Outcome) {
+	accepted := outcome == queuetable.OutcomeRouted || outcome == queuetable.OutcomeUnrouted
 	if accepted {
 		ch.conn.listener.deps.Service.ForwardCloudEvent(ch.conn.ctx, &pub.Message)
 	}
 	replied, failed := ch.conn.sendReplies(pub)
 
-	if pub.mandatory && outcome == table.OutcomeUnrouted && !replied {
+	if pub.mandatory && outcome == queuetable.OutcomeUnrouted && !replied {
 		ch.send(&frame.BasicReturn{
 			ReplyCode: frame.NoRoute, ReplyText: "NO_ROUTE", Exchange: pub.AMQP.Exchange, RoutingKey: pub.Key,
 			Content: frame.Content{Properties: pub.AMQP.Properties, Body: pub.Data},

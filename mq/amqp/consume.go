@@ -16,7 +16,9 @@ import (
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -69,7 +71,7 @@ func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kin
 		return result, notFound("queue", queue)
 	}
 	if errs.Has(err, errs.InvalidArgument) {
-		if _, hasDefault := c.listener.localTopology().GetGroup(queue, table.DefaultGroup); !hasDefault {
+		if _, hasDefault := c.listener.localTopology().GetGroup(queue, topology.DefaultGroup); !hasDefault {
 			err = frame.PreconditionFailed.Errorf("%s has only named consumer groups, which AMQP cannot select; use a queue for each group",
 				describe("queue", queue))
 		}
@@ -78,9 +80,9 @@ func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kin
 }
 
 // localTopology returns this node's topology, which may be stale.
-func (l *Listener) localTopology() *table.Topology {
-	topology, _ := l.deps.Replica.Current(table.IndexTopology).(*table.Topology)
-	return topology
+func (l *Listener) localTopology() *topology.Topology {
+	topo, _ := l.deps.Replica.Current(topology.Index).(*topology.Topology)
+	return topo
 }
 
 // basicConsume ignores no-local, as RabbitMQ does.
@@ -169,12 +171,12 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 		return 0, frame.NotAllowed.Errorf("reached maximum (%d) of consumers per connection; open another one", maxConsumersPerConnection)
 	}
 
-	c.id = table.ConsumerID{Client: conn.session.Client(), Number: conn.consuming.lastNumber.Add(1)}
-	row := table.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
+	c.id = queuetable.ConsumerID{Client: conn.session.Client(), Number: conn.consuming.lastNumber.Add(1)}
+	row := amqptable.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
 	if !c.noAck {
 		row.Prefetch = uint64(cmp.Or(c.window.limit, c.ch.consuming.window.limit))
 	}
-	group, err := submitToConsume[table.Group](conn, table.KindAddConsumer, &table.AddConsumer{Queue: c.queue, AMQPConsumer: row}, c.queue)
+	group, err := submitToConsume[topology.Group](conn, amqptable.KindAddConsumer, &amqptable.AddConsumer{Queue: c.queue, AMQPConsumer: row}, c.queue)
 	return group.Number, err
 }
 
@@ -250,9 +252,9 @@ func (s *channelConsuming) stop(c *consumer) {
 
 // unregister removes consumers from the replicated state. Like endHolds, it retries until the lease ends.
 func (c *connection) unregister(numbers ...uint64) {
-	remove := table.RemoveConsumers{Client: c.session.Client(), Numbers: numbers}
+	remove := amqptable.RemoveConsumers{Client: c.session.Client(), Numbers: numbers}
 	for more := len(numbers) > 0; more; {
-		result, err := session.SubmitFor[table.BatchResult](replica.Essential(c.ctx), c.session, table.KindRemoveConsumers, &remove)
+		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindRemoveConsumers, &remove)
 		more = result.More || err != nil && sleep.For(c.session.Context(), commandRetryDelay)
 	}
 }

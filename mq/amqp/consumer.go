@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 // starvedRetryDelay is how long a delivery waits before it asks for memory again.
@@ -15,7 +15,7 @@ const starvedRetryDelay = 250 * time.Millisecond
 type consumer struct {
 	ch         *channel
 	dispatcher *dispatcher
-	id         table.ConsumerID
+	id         queuetable.ConsumerID
 	tag, queue string
 	noAck      bool
 	priority   int64
@@ -29,8 +29,8 @@ type consumer struct {
 
 	// The dispatcher's lock guards these fields.
 	lastServed uint64
-	reserved   int         // credit for the take in progress, or for unsent
-	unsent     table.Taken // taken for the consumer, which gets no more until they are sent
+	reserved   int              // credit for the take in progress, or for unsent
+	unsent     queuetable.Taken // taken for the consumer, which gets no more until they are sent
 }
 
 // fail stops the deliveries at once, and closes the channel.
@@ -70,7 +70,7 @@ func (c *consumer) affords(n int) bool {
 }
 
 // offer sends a taken message, and reports whether the consumer could receive it now.
-func (c *consumer) offer(slot table.Delivery, receipt table.Receipt, entry *table.Entry, stored []byte) bool {
+func (c *consumer) offer(slot queuetable.Delivery, receipt queuetable.Receipt, entry *queuetable.Entry, stored []byte) bool {
 	if len(c.unsent.Slots) > 0 || c.room() == 0 || !c.affords(len(stored)) {
 		return false
 	}
@@ -96,8 +96,8 @@ func (c *consumer) offer(slot table.Delivery, receipt table.Receipt, entry *tabl
 	return true
 }
 
-func (c *consumer) postpone(taken *table.Taken, slot table.Delivery) {
-	c.unsent = table.Taken{Group: taken.Group, Token: taken.Token, Slots: append(c.unsent.Slots, slot)}
+func (c *consumer) postpone(taken *queuetable.Taken, slot queuetable.Delivery) {
+	c.unsent = queuetable.Taken{Group: taken.Group, Token: taken.Token, Slots: append(c.unsent.Slots, slot)}
 }
 
 // trimReservation restores the credit for the messages that a take did not find.

@@ -3,7 +3,10 @@ package amqp
 import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/replica"
 )
 
@@ -11,7 +14,7 @@ import (
 const contentHeaderOverhead = frame.Overhead + 12
 
 // countsDeliveries reports whether the redeliveries of a queue carry the header x-delivery-count.
-func countsDeliveries(queue *table.Queue) bool {
+func countsDeliveries(queue *topology.Queue) bool {
 	if queue.AMQP == nil {
 		return true // it always has a delivery limit
 	}
@@ -22,9 +25,9 @@ func countsDeliveries(queue *table.Queue) bool {
 }
 
 // toDeliver converts a taken message. The result has no tags, and aliases stored.
-func (c *connection) toDeliver(queue string, slot table.Delivery, entry *table.Entry, stored []byte) (frame.BasicDeliver, error) {
+func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *queuetable.Entry, encoded []byte) (frame.BasicDeliver, error) {
 	m := frame.BasicDeliver{Redelivered: slot.Attempt > 1}
-	message, err := table.DecodeMessage(stored)
+	message, err := stored.DecodeMessage(encoded)
 	if err != nil {
 		return m, err
 	}
@@ -47,8 +50,8 @@ func (c *connection) toDeliver(queue string, slot table.Delivery, entry *table.E
 	return m, nil
 }
 
-func receiptOf(taken *table.Taken, slot table.Delivery) table.Receipt {
-	return table.Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token}
+func receiptOf(taken *queuetable.Taken, slot queuetable.Delivery) queuetable.Receipt {
+	return queuetable.Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token}
 }
 
 // nextTagLocked numbers a delivery, and keeps it until it is settled. The caller sends it before unlocking.
@@ -80,9 +83,9 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 		return frame.PreconditionFailed.Errorf("the channel has reached the limit of %d unacknowledged messages; acknowledge some", maxUnacked)
 	}
 
-	get := table.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []table.Receiver{{Name: getterName, MaxMessages: 1}}}
+	get := amqptable.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []queuetable.Receiver{{Name: getterName, MaxMessages: 1}}}
 	for {
-		got, err := submitToConsume[table.Delivered](c, table.KindDeliver, &get, queue)
+		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, queue)
 		if err != nil {
 			return err
 		}
@@ -99,11 +102,11 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 			sent, err = ch.sendGetOk(queue, &got, m.NoAck)
 			return err
 		})
-		receipts := []table.Receipt{receiptOf(&got.Taken, got.Slots[0])}
+		receipts := []queuetable.Receipt{receiptOf(&got.Taken, got.Slots[0])}
 		if err != nil {
-			c.listener.endHolds(c.session, table.Return, receipts)
+			c.listener.endHolds(c.session, queuetable.Return, receipts)
 		} else if m.NoAck {
-			c.listener.endHolds(c.session, table.Ack, receipts)
+			c.listener.endHolds(c.session, queuetable.Ack, receipts)
 		}
 		if sent || err != nil {
 			return err
@@ -118,7 +121,7 @@ func (s *channelConsuming) countUnacked() int {
 }
 
 // sendGetOk sends nothing if the message was removed after the take.
-func (ch *channel) sendGetOk(queue string, got *table.Delivered, noAck bool) (sent bool, err error) {
+func (ch *channel) sendGetOk(queue string, got *queuetable.Delivered, noAck bool) (sent bool, err error) {
 	c, s := ch.conn, &ch.consuming
 	if !c.out.awaitReader() { // other channels may have filled the output during the take
 		return false, errNotReading
@@ -129,7 +132,7 @@ func (ch *channel) sendGetOk(queue string, got *table.Delivered, noAck bool) (se
 	}
 	defer view.Release()
 
-	err = table.ScanTaken(view, got.Group, got.Slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+	err = queuetable.ScanTaken(view, got.Group, got.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		if !c.out.affords(len(stored)) {
 			return errLowMemory
 		}

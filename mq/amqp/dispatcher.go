@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"nekoq/mq/amqp/internal/session"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -69,7 +72,7 @@ func (l *Listener) acquireDispatcher(s *session.Session, queue string, group uin
 			dispatcherKey: key, listener: l, session: s,
 			woken: make(chan struct{}, 1), closed: make(chan struct{}), busy: make(chan struct{}, 1),
 		}
-		d.events = watch.FollowNotify(l.deps.Events, watch.Filter{Topic: table.TopicReady, Start: table.GroupPrefix(group)}, 1, d.wake)
+		d.events = watch.FollowNotify(l.deps.Events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(group)}, 1, d.wake)
 		d.timer = time.NewTimer(0)
 		l.consuming.dispatchers[key] = d
 		l.running.Go(d.run)
@@ -131,17 +134,17 @@ func (d *dispatcher) remove(c *consumer) {
 	defer d.unlock()
 
 	d.consumers = slices.DeleteFunc(d.consumers, func(other *consumer) bool { return other == c })
-	var receipts []table.Receipt
+	var receipts []queuetable.Receipt
 	for _, slot := range c.unsent.Slots {
 		receipts = append(receipts, receiptOf(&c.unsent, slot))
 	}
-	d.listener.endHolds(d.session, table.Return, receipts)
+	d.listener.endHolds(d.session, queuetable.Return, receipts)
 	c.unreserve(c.reserved)
 	d.acks.drain(d.ack)
 }
 
-func (d *dispatcher) ack(receipts []table.Receipt) {
-	d.listener.endHolds(d.session, table.Ack, receipts)
+func (d *dispatcher) ack(receipts []queuetable.Receipt) {
+	d.listener.endHolds(d.session, queuetable.Ack, receipts)
 }
 
 func (d *dispatcher) sortConsumers() {
@@ -202,14 +205,14 @@ func (d *dispatcher) takeAndSend() error {
 		receivers[slot.Worker].lastServed = d.sequence
 	}
 	d.sortConsumers()
-	return d.send(&result.Taken, func(slot table.Delivery) *consumer { return receivers[slot.Worker] })
+	return d.send(&result.Taken, func(slot queuetable.Delivery) *consumer { return receivers[slot.Worker] })
 }
 
 // submit applies a take and the buffered acknowledgements, in one command if they fit.
-func (d *dispatcher) submit(take *table.Deliver) (result table.Delivered, err error) {
-	d.acks.drain(func(receipts []table.Receipt) {
-		take.Acks = receipts[:min(len(receipts), table.MaxSettle)]
-		if result, err = session.SubmitFor[table.Delivered](d.listener.asNode(), d.session, table.KindDeliver, take); err == nil {
+func (d *dispatcher) submit(take *amqptable.Deliver) (result queuetable.Delivered, err error) {
+	d.acks.drain(func(receipts []queuetable.Receipt) {
+		take.Acks = receipts[:min(len(receipts), queuetable.MaxSettle)]
+		if result, err = session.SubmitFor[queuetable.Delivered](d.listener.asNode(), d.session, amqptable.KindDeliver, take); err == nil {
 			receipts = receipts[len(take.Acks):]
 		}
 		d.ack(receipts)
@@ -218,7 +221,7 @@ func (d *dispatcher) submit(take *table.Deliver) (result table.Delivered, err er
 }
 
 // plan returns the next take, with credit reserved for it, or nil if there is nothing to do now.
-func (d *dispatcher) plan() (*table.Deliver, []*consumer, error) {
+func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 	events, missed, _ := d.events.Poll() // before the view, so that no change is missed; fails only when the node stops
 	d.drained = d.drained && len(events) == 0 && !missed
 
@@ -228,7 +231,7 @@ func (d *dispatcher) plan() (*table.Deliver, []*consumer, error) {
 	}
 	defer view.Release()
 
-	group, _ := table.ReadTopology(view).GetGroup(d.queue, table.DefaultGroup)
+	group, _ := topology.Read(view).GetGroup(d.queue, topology.DefaultGroup)
 	if group.Number != d.group {
 		for _, c := range d.consumers {
 			c.cancelFromServer()
@@ -238,13 +241,13 @@ func (d *dispatcher) plan() (*table.Deliver, []*consumer, error) {
 	if group.Paused {
 		return nil, nil, nil
 	}
-	list, err := table.ReadWaitlist(view, d.group)
+	list, err := amqptable.ReadWaitlist(view, d.group)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	candidates, waiter, shared := d.findCandidates(view)
-	take := &table.Deliver{Queue: d.queue, Group: d.group, Client: table.Client{Lease: d.lease}}
+	take := &amqptable.Deliver{Queue: d.queue, Group: d.group, Client: topology.Client{Lease: d.lease}}
 	position := list.Index(d.lease)
 	if shared || position >= 0 {
 		take.Waiter = &waiter
@@ -269,8 +272,8 @@ func (d *dispatcher) plan() (*table.Deliver, []*consumer, error) {
 
 // findCandidates returns the consumers of the highest priority that can take a message, and their entry for
 // the waitlist. shared says that they compete with consumers on other nodes.
-func (d *dispatcher) findCandidates(view *state.View) (candidates []*consumer, waiter table.Waiter, shared bool) {
-	active, single := table.ActiveConsumer(view, d.group)
+func (d *dispatcher) findCandidates(view *state.View) (candidates []*consumer, waiter amqptable.Waiter, shared bool) {
+	active, single := queuetable.ActiveConsumer(view, d.group)
 
 	waiter.Lease = d.lease
 	for _, c := range d.consumers {
@@ -284,11 +287,11 @@ func (d *dispatcher) findCandidates(view *state.View) (candidates []*consumer, w
 			candidates = append(candidates, c)
 			waiter.Priority = c.priority
 			waiter.Consumers++
-			waiter.Credit = min(waiter.Credit+uint64(credit), table.MaxTake)
+			waiter.Credit = min(waiter.Credit+uint64(credit), queuetable.MaxTake)
 		}
 	}
 	waiter.Consumers = min(waiter.Consumers, waiter.Credit)
-	return candidates, waiter, !single && table.ConsumerCount(view, d.group) > uint64(len(d.consumers))
+	return candidates, waiter, !single && queuetable.ConsumerCount(view, d.group) > uint64(len(d.consumers))
 }
 
 // countReady returns how many messages a take may find. The holds of other protocols end without an
@@ -299,7 +302,7 @@ func (d *dispatcher) countReady(view *state.View) uint64 {
 		d.drained = false
 	}
 
-	deliverable, recheckIn := table.Deliverable(view, d.group, uint64(now.UnixMilli()))
+	deliverable, recheckIn := queuetable.Deliverable(view, d.group, uint64(now.UnixMilli()))
 	d.recheckAt = time.Time{}
 	if wait := time.Duration(recheckIn) * time.Millisecond; wait > 0 {
 		d.recheckAt = now.Add(wait)
@@ -309,12 +312,12 @@ func (d *dispatcher) countReady(view *state.View) uint64 {
 	if !deliverable || d.drained {
 		return 0
 	}
-	return max(table.ReadyMessages(view, d.group), 1)
+	return max(queuetable.ReadyMessages(view, d.group), 1)
 }
 
 // awaitTurn reports whether the nodes ahead have taken nothing for turnTimeout, and otherwise sets the timer.
 func (d *dispatcher) awaitTurn(view *state.View) (overdue bool) {
-	if taken := table.ReadCount(view, d.group).Taken; d.turn.since.IsZero() || d.turn.taken != taken {
+	if taken := queuetable.ReadCount(view, d.group).Taken; d.turn.since.IsZero() || d.turn.taken != taken {
 		d.turn = awaitedTurn{time.Now(), taken}
 	}
 
@@ -326,8 +329,8 @@ func (d *dispatcher) awaitTurn(view *state.View) (overdue bool) {
 }
 
 // assign reserves credit for the ready messages in round robin, and adds the consumers that got any to the take.
-func assign(take *table.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
-	for left := min(ready, table.MaxTake); left > 0 && len(candidates) > 0; {
+func assign(take *amqptable.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
+	for left := min(ready, queuetable.MaxTake); left > 0 && len(candidates) > 0; {
 		next := candidates[:0]
 		for _, c := range candidates {
 			if left == 0 || !c.reserve() {
@@ -342,7 +345,7 @@ func assign(take *table.Deliver, candidates []*consumer, ready uint64) (receiver
 	}
 
 	for _, c := range receivers {
-		take.Receivers = append(take.Receivers, table.Receiver{Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room())})
+		take.Receivers = append(take.Receivers, queuetable.Receiver{Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room())})
 	}
 	return receivers
 }
@@ -355,13 +358,13 @@ func (d *dispatcher) resume(c *consumer) error {
 	defer c.trimReservation()
 
 	taken := c.unsent
-	c.unsent = table.Taken{}
-	return d.send(&taken, func(table.Delivery) *consumer { return c })
+	c.unsent = queuetable.Taken{}
+	return d.send(&taken, func(queuetable.Delivery) *consumer { return c })
 }
 
 // send passes taken messages to their consumers. What cannot be sent now is added to consumer.unsent,
 // where it needs no memory for its content.
-func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *consumer) error {
+func (d *dispatcher) send(taken *queuetable.Taken, receiver func(queuetable.Delivery) *consumer) error {
 	unread := taken.Slots
 	defer func() {
 		for _, slot := range unread {
@@ -375,7 +378,7 @@ func (d *dispatcher) send(taken *table.Taken, receiver func(table.Delivery) *con
 	}
 	defer view.Release()
 
-	err = table.ScanTaken(view, taken.Group, taken.Slots, func(slot table.Delivery, entry *table.Entry, stored []byte) error {
+	err = queuetable.ScanTaken(view, taken.Group, taken.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		c, receipt := receiver(slot), receiptOf(taken, slot)
 		if !c.offer(slot, receipt, entry, stored) {
 			c.postpone(taken, slot)

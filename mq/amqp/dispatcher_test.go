@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/replica"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -214,6 +214,6 @@ func TestMethodsActAfterEarlierAcks(t *testing.T) {
 		view, _, err := leader.App.Replica().View(t.Context(), replica.Stale)
 		require.NoError(t, err)
 		defer view.Release()
-		require.Empty(t, table.ListNonEmptyGroups(view))
+		require.Empty(t, queuetable.ListNonEmptyGroups(view))
 	})
 }

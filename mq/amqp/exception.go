@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -30,7 +30,7 @@ func exceptionOf(err error, m frame.Method) *frame.Exception {
 
 	e := errs.From(err)
 	code := replyCode(e.Code)
-	if table.IsLocked(err) {
+	if topology.IsLocked(err) {
 		code = frame.ResourceLocked
 	}
 	return &frame.Exception{Code: code, Text: e.Message, Method: frame.IDOf(m)}

@@ -3,7 +3,8 @@ package amqp
 import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/memory"
@@ -14,7 +15,7 @@ var errDefaultExchange = frame.AccessRefused.Errorf("operation not permitted on 
 
 func (ch *channel) exchangeDeclare(m *frame.ExchangeDeclare) (err error) {
 	switch name := stripNewlines(m.Exchange); {
-	case name == table.DefaultExchange:
+	case name == topology.DefaultExchange:
 		err = errDefaultExchange
 	case m.Passive:
 		err = ch.conn.findExchange(name)
@@ -31,18 +32,18 @@ func (c *connection) findExchange(name string) error {
 	if err := c.authorizeAny(onExchange, name); err != nil {
 		return err
 	}
-	topology, err := c.topology()
+	topo, err := c.topology()
 	if err != nil {
 		return err
 	}
-	if _, exists := topology.GetTopic(name); !exists {
-		return table.NoExchange(name)
+	if _, exists := topo.GetTopic(name); !exists {
+		return topology.NoExchange(name)
 	}
 	return nil
 }
 
 func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) error {
-	kind, known := table.ParseExchangeType(m.Type)
+	kind, known := topology.ParseExchangeType(m.Type)
 	if !known {
 		return frame.CommandInvalid.Errorf("unknown exchange type '%s'; use direct, fanout, topic or headers", m.Type)
 	}
@@ -61,25 +62,25 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 	if alternate != "" {
 		demands = append(demands, onExchange(auth.Write, alternate))
 	}
-	exchange := table.Exchange{Type: kind, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Alternate: alternate}
-	return c.ensure(table.KindDeclareExchange, &table.DeclareExchange{Name: name, Exchange: exchange}, demands...)
+	exchange := topology.Exchange{Type: kind, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Alternate: alternate}
+	return c.ensure(amqptable.KindDeclareExchange, &amqptable.DeclareExchange{Name: name, Exchange: exchange}, demands...)
 }
 
 func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {
 	name := stripNewlines(m.Exchange)
-	if name == table.DefaultExchange {
+	if name == topology.DefaultExchange {
 		return errDefaultExchange
 	}
 
-	deletion := &table.DeleteExchange{Name: name, IfUnused: m.IfUnused}
-	if _, err := ch.conn.submit(table.KindDeleteExchange, deletion, onExchange(auth.Admin, name), onExchange(auth.Delete, name)); err != nil {
+	deletion := &amqptable.DeleteExchange{Name: name, IfUnused: m.IfUnused}
+	if _, err := ch.conn.submit(amqptable.KindDeleteExchange, deletion, onExchange(auth.Admin, name), onExchange(auth.Delete, name)); err != nil {
 		return err
 	}
 	return ch.reply(m.NoWait, &frame.ExchangeDeleteOk{})
 }
 
 func (ch *channel) exchangeBind(m *frame.ExchangeBind) error {
-	b := &table.ChangeBinding{Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
+	b := &amqptable.ChangeBinding{Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
 	if err := ch.changeExchangeBinding(b); err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (ch *channel) exchangeBind(m *frame.ExchangeBind) error {
 }
 
 func (ch *channel) exchangeUnbind(m *frame.ExchangeUnbind) error {
-	b := &table.ChangeBinding{Remove: true, Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
+	b := &amqptable.ChangeBinding{Remove: true, Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
 	if err := ch.changeExchangeBinding(b); err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func (ch *channel) exchangeUnbind(m *frame.ExchangeUnbind) error {
 }
 
 func (ch *channel) queueBind(m *frame.QueueBind) error {
-	b := &table.ChangeBinding{Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
+	b := &amqptable.ChangeBinding{Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
 	if err := ch.changeQueueBinding(b); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (ch *channel) queueBind(m *frame.QueueBind) error {
 }
 
 func (ch *channel) queueUnbind(m *frame.QueueUnbind) error {
-	b := &table.ChangeBinding{Remove: true, Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
+	b := &amqptable.ChangeBinding{Remove: true, Topic: m.Exchange, Queue: m.Queue, Key: m.RoutingKey, Arguments: m.Arguments}
 	if err := ch.changeQueueBinding(b); err != nil {
 		return err
 	}
@@ -111,15 +112,15 @@ func (ch *channel) queueUnbind(m *frame.QueueUnbind) error {
 }
 
 // changeExchangeBinding also demands write permission, because the binding publishes to its destination.
-func (ch *channel) changeExchangeBinding(b *table.ChangeBinding) error {
-	if b.ToTopic = stripNewlines(b.ToTopic); b.ToTopic == table.DefaultExchange {
+func (ch *channel) changeExchangeBinding(b *amqptable.ChangeBinding) error {
+	if b.ToTopic = stripNewlines(b.ToTopic); b.ToTopic == topology.DefaultExchange {
 		return errDefaultExchange
 	}
 	return ch.conn.changeBinding(b, onExchange(auth.Admin, b.ToTopic), onExchange(auth.Write, b.ToTopic))
 }
 
 // changeQueueBinding takes the name of the channel's last queue for an empty queue, and then also for an empty key.
-func (ch *channel) changeQueueBinding(b *table.ChangeBinding) error {
+func (ch *channel) changeQueueBinding(b *amqptable.ChangeBinding) error {
 	queue, err := ch.queueName(stripNewlines(b.Queue))
 	if err != nil {
 		return err
@@ -131,8 +132,8 @@ func (ch *channel) changeQueueBinding(b *table.ChangeBinding) error {
 	return ch.conn.changeBinding(b, onQueue(auth.Admin, queue))
 }
 
-func (c *connection) changeBinding(b *table.ChangeBinding, onDestination ...auth.Demand) error {
-	if b.Topic = stripNewlines(b.Topic); b.Topic == table.DefaultExchange {
+func (c *connection) changeBinding(b *amqptable.ChangeBinding, onDestination ...auth.Demand) error {
+	if b.Topic = stripNewlines(b.Topic); b.Topic == topology.DefaultExchange {
 		return errDefaultExchange
 	}
 	if err := declaration.CheckBindingArguments(b.Arguments); err != nil {
@@ -142,16 +143,16 @@ func (c *connection) changeBinding(b *table.ChangeBinding, onDestination ...auth
 	b.Client = c.session.Client()
 	demands := append(onDestination, onExchange(auth.Read, b.Topic))
 	if b.Remove {
-		_, err := c.submit(table.KindChangeBinding, b, demands...)
+		_, err := c.submit(amqptable.KindChangeBinding, b, demands...)
 		return err
 	}
-	return c.ensure(table.KindChangeBinding, b, demands...)
+	return c.ensure(amqptable.KindChangeBinding, b, demands...)
 }
 
 // addition is the payload of a command that adds an object to the topology unless it exists.
 type addition interface {
 	record.Fields
-	Check(*table.Topology) (changes bool, err error)
+	Check(*topology.Topology) (changes bool, err error)
 }
 
 // ensure submits a command only if it would change the topology, because clients repeat their declarations
@@ -162,12 +163,12 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 	}
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
-	if changes, _ := a.Check(c.listener.deps.Replica.Current(table.IndexTopology).(*table.Topology)); !changes {
-		topology, err := c.topology()
+	if changes, _ := a.Check(c.listener.deps.Replica.Current(topology.Index).(*topology.Topology)); !changes {
+		topo, err := c.topology()
 		if err != nil {
 			return err
 		}
-		if changes, err := a.Check(topology); !changes {
+		if changes, err := a.Check(topo); !changes {
 			return err
 		}
 	}

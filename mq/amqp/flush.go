@@ -4,7 +4,8 @@ import (
 	"context"
 
 	"nekoq/mq/amqp/internal/session"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
@@ -38,10 +39,10 @@ func (ch *channel) flush() error {
 // publishPrefix publishes as many messages as one command takes, and returns their number.
 func (ch *channel) publishPrefix(pubs []publication) (int, error) {
 	if pubs[0].replyOnly { // it need not wait for the log
-		return ch.reportOutcomes(pubs, table.Transferred{})
+		return ch.reportOutcomes(pubs, queuetable.Transferred{})
 	}
 
-	settles, receipts := ch.pendingSettles(table.MaxSettle)
+	settles, receipts := ch.pendingSettles(queuetable.MaxSettle)
 	result, err := ch.transfer(pubs, settles)
 	if errs.Has(err, errs.TooLarge) && receipts > 0 { // flushSettles splits them
 		receipts = 0
@@ -60,7 +61,7 @@ func (ch *channel) publishPrefix(pubs []publication) (int, error) {
 }
 
 func (ch *channel) flushSettles() error {
-	for limit := table.MaxSettle; ; {
+	for limit := queuetable.MaxSettle; ; {
 		settles, receipts := ch.pendingSettles(limit)
 		if receipts == 0 {
 			return nil
@@ -78,11 +79,11 @@ func (ch *channel) flushSettles() error {
 }
 
 // transfer submits one command, if there is anything to store, and waits for disk space and memory.
-func (ch *channel) transfer(pubs []publication, settles []table.Settle) (result table.Transferred, err error) {
-	t := table.Transfer{Atomic: ch.transactional(), Settles: settles, Messages: make([][]byte, 0, len(pubs))}
+func (ch *channel) transfer(pubs []publication, settles []queuetable.Settle) (result queuetable.Transferred, err error) {
+	t := queuetable.Transfer{Atomic: ch.transactional(), Settles: settles, Messages: make([][]byte, 0, len(pubs))}
 	for i := range pubs {
 		if !pubs[i].replyOnly {
-			t.Messages = append(t.Messages, table.EncodeMessage(&pubs[i].Message))
+			t.Messages = append(t.Messages, stored.EncodeMessage(&pubs[i].Message))
 		}
 	}
 	if len(t.Messages)+len(t.Settles) == 0 {
@@ -96,7 +97,7 @@ func (ch *channel) transfer(pubs []publication, settles []table.Settle) (result 
 				return err
 			}
 		}
-		result, err = session.SubmitFor[table.Transferred](ctx, c.session, table.KindTransfer, &t)
+		result, err = session.SubmitFor[queuetable.Transferred](ctx, c.session, queuetable.KindTransfer, &t)
 		return err
 	}
 	err = c.awaitResources(func() error {

@@ -6,7 +6,9 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 )
 
@@ -39,7 +41,7 @@ const (
 
 // publication is a validated basic.publish.
 type publication struct {
-	table.Message
+	stored.Message
 	mandatory bool
 	replyOnly bool // all its routing keys are addresses of direct reply-to, so it is not stored
 }
@@ -83,7 +85,7 @@ func (ch *channel) basicPublish(m *frame.BasicPublish) error {
 	switch {
 	case ch.transactional():
 		err = ch.growTransaction(&pub, size)
-	case len(p.pending) == table.MaxPublish, len(p.pending) > 0 && p.pendingBytes+size > maxBatchBytes:
+	case len(p.pending) == queuetable.MaxPublish, len(p.pending) > 0 && p.pendingBytes+size > maxBatchBytes:
 		err = ch.flush()
 	}
 	if err != nil {
@@ -114,7 +116,7 @@ func (ch *channel) validatePublish(m *frame.BasicPublish, size int) (pub publica
 	if err != nil {
 		return pub, err
 	}
-	if pub.Message, err = table.NewAMQPMessage(m.Exchange, m.RoutingKey, properties, m.Body); err != nil {
+	if pub.Message, err = stored.NewAMQPMessage(m.Exchange, m.RoutingKey, properties, m.Body); err != nil {
 		return pub, err
 	}
 	pub.mandatory = m.Mandatory
@@ -137,20 +139,20 @@ func (c *connection) checkPublishesTo(exchange string) error {
 		return nil
 	}
 
-	topology, err := c.topology()
+	topo, err := c.topology()
 	if err != nil {
 		return err
 	}
-	return checkDestination(topology, exchange)
+	return checkDestination(topo, exchange)
 }
 
-func checkDestination(topology *table.Topology, name string) error {
-	switch topic, exists := topology.GetTopic(name); {
+func checkDestination(topo *topology.Topology, name string) error {
+	switch topic, exists := topo.GetTopic(name); {
 	case !exists:
 		return notFound("exchange", name)
 	case topic.AsExchange().Internal:
 		return frame.AccessRefused.Errorf("cannot publish to internal %s", describe("exchange", name))
-	case topic.Log || topic.Level == table.AtMostOnce:
+	case topic.Log || topic.Level == topology.AtMostOnce:
 		return frame.PreconditionFailed.Errorf("topic %q is an event log or at_most_once; publish to it over NATS or REST", name)
 	default:
 		return topic.CheckProducer(name, "")

@@ -14,7 +14,7 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/server"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -64,7 +64,7 @@ func TestPipelinedPublishesShareCommandsAndKeepTheirOrder(t *testing.T) {
 		declareQueue(t, ch, "q", nil)
 		c.Slow(b.Node, time.Millisecond)
 
-		const count = 2*table.MaxPublish + 1
+		const count = 2*queuetable.MaxPublish + 1
 		var burst []frame.Method
 		for n := range count {
 			burst = append(burst, rawPublish("q", strconv.Itoa(n)))

@@ -11,7 +11,10 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/declaration"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -34,7 +37,7 @@ type channelQueues struct {
 func (c *connection) closeQueues() {
 	client, lease := c.session.Client(), c.session.Context()
 	for more := c.queues.owns.Load(); more; {
-		result, err := session.SubmitFor[table.BatchResult](replica.Essential(c.ctx), c.session, table.KindCloseClient, &client)
+		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindCloseClient, &client)
 		more = result.More
 		if err != nil && lease.Err() == nil { // otherwise they end with the lease
 			c.listener.deps.Logger.Error("amqp: failed to release the queues of a closed connection", "error", err)
@@ -50,13 +53,13 @@ func (c *connection) view() (*state.View, error) {
 }
 
 // topology returns the topology of a linearizable view.
-func (c *connection) topology() (*table.Topology, error) {
+func (c *connection) topology() (*topology.Topology, error) {
 	view, err := c.view()
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
-	return table.ReadTopology(view), nil
+	return topology.Read(view), nil
 }
 
 // stripNewlines cleans a name as RabbitMQ does in methods that change the topology.
@@ -78,7 +81,7 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 		return ch.declareReplyAddress(m)
 	}
 
-	var status table.QueueStatus
+	var status amqptable.QueueStatus
 	switch m.Queue = stripNewlines(m.Queue); {
 	case m.Passive:
 		status, err = ch.conn.findQueue(m.Queue)
@@ -100,29 +103,29 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 
 func saturate(count uint64) uint32 { return uint32(min(count, math.MaxUint32)) }
 
-func (c *connection) findQueue(name string) (table.QueueStatus, error) {
+func (c *connection) findQueue(name string) (amqptable.QueueStatus, error) {
 	if err := c.authorizeAny(onQueue, name); err != nil {
-		return table.QueueStatus{}, err
+		return amqptable.QueueStatus{}, err
 	}
 	return c.useQueue(name)
 }
 
 // useQueue returns the status of a queue. It submits a command only to restart the timer of x-expires.
-func (c *connection) useQueue(name string) (table.QueueStatus, error) {
+func (c *connection) useQueue(name string) (amqptable.QueueStatus, error) {
 	view, err := c.view()
 	if err != nil {
-		return table.QueueStatus{}, err
+		return amqptable.QueueStatus{}, err
 	}
-	status, err := table.ReadQueueStatus(view, name, c.session.Client())
+	status, err := amqptable.ReadQueueStatus(view, name, c.session.Client())
 	view.Release()
 
 	if err != nil || status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0 {
 		return status, err
 	}
-	return submitFor[table.QueueStatus](c, table.KindDeclareQueue, &table.DeclareQueue{Name: name, Client: c.session.Client()})
+	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, &amqptable.DeclareQueue{Name: name, Client: c.session.Client()})
 }
 
-func (c *connection) declareQueue(m *frame.QueueDeclare) (status table.QueueStatus, err error) {
+func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.QueueStatus, err error) {
 	queue := declaration.Queue{Name: m.Queue, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments}
 	d, err := queue.Parse(c.session.Client())
 	if err != nil {
@@ -139,11 +142,11 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status table.QueueStat
 }
 
 // ensureQueue creates a queue unless it exists.
-func (c *connection) ensureQueue(d *table.DeclareQueue) (status table.QueueStatus, err error) {
+func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.QueueStatus, err error) {
 	demands := declarationDemands(d.Name, d.Definition)
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
-	if _, exists := c.listener.deps.Replica.Current(table.IndexTopology).(*table.Topology).GetQueue(d.Name); exists {
+	if _, exists := c.listener.deps.Replica.Current(topology.Index).(*topology.Topology).GetQueue(d.Name); exists {
 		if err := c.authorize(demands...); err != nil {
 			return status, err
 		}
@@ -158,14 +161,14 @@ func (c *connection) ensureQueue(d *table.DeclareQueue) (status table.QueueStatu
 	if d.Definition.Owner == d.Client {
 		c.queues.owns.Store(true)
 	}
-	return submitFor[table.QueueStatus](c, table.KindDeclareQueue, d, demands...)
+	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, d, demands...)
 }
 
 // declarationDemands includes the permissions for what the queue will later do on behalf of its creator:
 // delete itself, and publish its dead letters.
-func declarationDemands(name string, q *table.AMQPQueue) []auth.Demand {
+func declarationDemands(name string, q *topology.AMQPQueue) []auth.Demand {
 	demands := []auth.Demand{onQueue(auth.Admin, name)}
-	if q.AutoDelete || q.Expires > 0 || q.Owner != (table.Client{}) {
+	if q.AutoDelete || q.Expires > 0 || q.Owner != (topology.Client{}) {
 		demands = append(demands, onQueue(auth.Delete, name))
 	}
 
@@ -173,7 +176,7 @@ func declarationDemands(name string, q *table.AMQPQueue) []auth.Demand {
 	switch {
 	case q.DeadLetterExchange == nil:
 		return demands
-	case *q.DeadLetterExchange != table.DefaultExchange:
+	case *q.DeadLetterExchange != topology.DefaultExchange:
 		destination = onExchange(auth.Write, *q.DeadLetterExchange)
 	case q.DeadLetterKey != nil:
 		destination = onQueue(auth.Write, *q.DeadLetterKey)
@@ -182,7 +185,7 @@ func declarationDemands(name string, q *table.AMQPQueue) []auth.Demand {
 		destination.Resource = destination.Resource.StartingWith("")
 	}
 
-	if *q.DeadLetterExchange == table.DefaultExchange {
+	if *q.DeadLetterExchange == topology.DefaultExchange {
 		demands = append(demands, onDefaultExchange())
 	}
 	return append(demands, onQueue(auth.Read, name), destination)
@@ -194,8 +197,8 @@ func (ch *channel) queueDelete(m *frame.QueueDelete) error {
 		return err
 	}
 
-	deletion := &table.DeleteQueueIf{Name: name, Client: ch.conn.session.Client(), Unused: m.IfUnused, Empty: m.IfEmpty}
-	result, err := submitFor[table.BatchResult](ch.conn, table.KindDeleteQueueIf, deletion, onQueue(auth.Admin, name), onQueue(auth.Delete, name))
+	deletion := &amqptable.DeleteQueueIf{Name: name, Client: ch.conn.session.Client(), Unused: m.IfUnused, Empty: m.IfEmpty}
+	result, err := submitFor[queuetable.BatchResult](ch.conn, amqptable.KindDeleteQueueIf, deletion, onQueue(auth.Admin, name), onQueue(auth.Delete, name))
 	if err != nil {
 		return err
 	}
@@ -224,12 +227,12 @@ func (c *connection) purgeQueue(name string) (purged uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	purge := &table.Purge{Queue: name, Before: table.ID{Revision: view.Revision() + 1}}
-	_, err = table.ReadTopology(view).AccessQueue(name, c.session.Client())
+	purge := &queuetable.Purge{Queue: name, Before: stored.ID{Revision: view.Revision() + 1}}
+	_, err = topology.Read(view).AccessQueue(name, c.session.Client())
 	view.Release()
 
-	for result := (table.BatchResult{More: true}); result.More && err == nil; purged += result.Count {
-		result, err = submitFor[table.BatchResult](c, table.KindPurge, purge, demand)
+	for result := (queuetable.BatchResult{More: true}); result.More && err == nil; purged += result.Count {
+		result, err = submitFor[queuetable.BatchResult](c, queuetable.KindPurge, purge, demand)
 	}
 	return purged, err
 }

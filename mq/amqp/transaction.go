@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 )
 
@@ -34,9 +34,9 @@ func (ch *channel) txCommit(*frame.TxCommit) error {
 	if !ch.transactional() {
 		return errNotTransactional
 	}
-	settles, receipts := ch.pendingSettles(table.MaxTransfer + 1)
-	if receipts > table.MaxTransfer {
-		return frame.PreconditionFailed.Errorf("the transaction settles more than %d deliveries; commit more often", table.MaxTransfer)
+	settles, receipts := ch.pendingSettles(queuetable.MaxTransfer + 1)
+	if receipts > queuetable.MaxTransfer {
+		return frame.PreconditionFailed.Errorf("the transaction settles more than %d deliveries; commit more often", queuetable.MaxTransfer)
 	}
 
 	defer ch.discardPending()
@@ -70,8 +70,8 @@ func (ch *channel) txRollback(*frame.TxRollback) error {
 // growTransaction checks that one more message fits into the transaction, and reserves its memory.
 func (ch *channel) growTransaction(pub *publication, size int) error {
 	c, p := ch.conn, &ch.publishing
-	if len(p.pending) == table.MaxTransfer {
-		return frame.PreconditionFailed.Errorf("the transaction has more than %d messages; commit more often", table.MaxTransfer)
+	if len(p.pending) == queuetable.MaxTransfer {
+		return frame.PreconditionFailed.Errorf("the transaction has more than %d messages; commit more often", queuetable.MaxTransfer)
 	}
 	if total, limit := p.pendingBytes+size, c.listener.deps.Service.MaxPublishBytes(); total > limit {
 		return frame.PreconditionFailed.Errorf(

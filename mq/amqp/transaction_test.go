@@ -10,7 +10,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
@@ -86,13 +86,13 @@ func TestTransactionsAreBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		declareQueue(t, b.channel(), "q", nil)
-		require.Contains(t, expect[*frame.ChannelClose](b.rawTransaction(table.MaxTransfer+1, 0)).ReplyText, "more than 10000 messages")
+		require.Contains(t, expect[*frame.ChannelClose](b.rawTransaction(queuetable.MaxTransfer+1, 0)).ReplyText, "more than 10000 messages")
 		require.Contains(t, expect[*frame.ChannelClose](b.rawTransaction(9, 1e6)).ReplyText, "mq.max_publish_bytes")
 
-		largest := b.rawTransaction(table.MaxTransfer, 830)
+		largest := b.rawTransaction(queuetable.MaxTransfer, 830)
 		largest.send(1, &frame.TxCommit{}, &frame.QueueDeclare{Queue: "q", Passive: true})
 		expect[*frame.TxCommitOk](largest)
-		require.EqualValues(t, table.MaxTransfer, expect[*frame.QueueDeclareOk](largest).MessageCount)
+		require.EqualValues(t, queuetable.MaxTransfer, expect[*frame.QueueDeclareOk](largest).MessageCount)
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/session"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/auth"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -20,7 +20,7 @@ const commandRetryDelay = 200 * time.Millisecond
 // delivery is a message that was sent to the client and is not settled yet.
 type delivery struct {
 	queue    string
-	receipt  table.Receipt
+	receipt  queuetable.Receipt
 	consumer *consumer // whose credit it uses; nil for basic.get, and once the credit is restored
 	deadline time.Time // zero without x-consumer-timeout
 }
@@ -29,11 +29,11 @@ type delivery struct {
 type settlement struct {
 	delivery
 	tag    uint64
-	action table.Action
+	action queuetable.Action
 }
 
 func (ch *channel) basicAck(m *frame.BasicAck) error {
-	return ch.settle(m.DeliveryTag, m.Multiple, table.Ack)
+	return ch.settle(m.DeliveryTag, m.Multiple, queuetable.Ack)
 }
 
 func (ch *channel) basicNack(m *frame.BasicNack) error {
@@ -44,15 +44,15 @@ func (ch *channel) basicReject(m *frame.BasicReject) error {
 	return ch.settle(m.DeliveryTag, false /* multiple */, rejectAction(m.Requeue))
 }
 
-func rejectAction(requeue bool) table.Action {
+func rejectAction(requeue bool) queuetable.Action {
 	if requeue {
-		return table.Retry
+		return queuetable.Retry
 	}
-	return table.Reject
+	return queuetable.Reject
 }
 
 // settle buffers a decision for the next flush or commit. With multiple, tag 0 stands for all deliveries.
-func (ch *channel) settle(tag uint64, multiple bool, action table.Action) error {
+func (ch *channel) settle(tag uint64, multiple bool, action queuetable.Action) error {
 	s := &ch.consuming
 	start := len(s.settling)
 	if !s.beginSettling(tag, multiple, action) {
@@ -72,7 +72,7 @@ func (ch *channel) settle(tag uint64, multiple bool, action table.Action) error 
 }
 
 // beginSettling moves deliveries from unacked to settling, and reports whether the tag is known.
-func (s *channelConsuming) beginSettling(tag uint64, multiple bool, action table.Action) bool {
+func (s *channelConsuming) beginSettling(tag uint64, multiple bool, action queuetable.Action) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -119,23 +119,23 @@ func (ch *channel) restoreCredit() {
 	}
 
 	settling := ch.consuming.settling
-	if i := slices.IndexFunc(settling, func(s settlement) bool { return s.action == table.Retry }); i >= 0 {
+	if i := slices.IndexFunc(settling, func(s settlement) bool { return s.action == queuetable.Retry }); i >= 0 {
 		settling = settling[:i]
 	}
 	ch.consuming.restore(settling)
 }
 
 // pendingSettles returns the oldest buffered settlements, which stay buffered until settled is called.
-func (ch *channel) pendingSettles(maxReceipts int) (settles []table.Settle, receipts int) {
+func (ch *channel) pendingSettles(maxReceipts int) (settles []queuetable.Settle, receipts int) {
 	receipts = min(maxReceipts, len(ch.consuming.settling))
 	return groupByAction(ch.consuming.settling[:receipts]), receipts
 }
 
-func groupByAction(settlements []settlement) (settles []table.Settle) {
+func groupByAction(settlements []settlement) (settles []queuetable.Settle) {
 	for _, s := range settlements {
-		i := slices.IndexFunc(settles, func(group table.Settle) bool { return group.Action == s.action })
+		i := slices.IndexFunc(settles, func(group queuetable.Settle) bool { return group.Action == s.action })
 		if i < 0 {
-			i, settles = len(settles), append(settles, table.Settle{Action: s.action, Receipts: make([]table.Receipt, 0, len(settlements))})
+			i, settles = len(settles), append(settles, queuetable.Settle{Action: s.action, Receipts: make([]queuetable.Receipt, 0, len(settlements))})
 		}
 		settles[i].Receipts = append(settles[i].Receipts, s.receipt)
 	}
@@ -170,7 +170,7 @@ func (ch *channel) basicRecoverAsync(m *frame.BasicRecoverAsync) error {
 // requeueUnacked requeues all unacknowledged deliveries, and applies the buffered settlements from index start on.
 func (ch *channel) requeueUnacked(start int) {
 	s := &ch.consuming
-	s.beginSettling(0, true /* multiple */, table.Retry)
+	s.beginSettling(0, true /* multiple */, queuetable.Retry)
 	for _, settle := range groupByAction(s.settling[start:]) {
 		ch.conn.listener.endHolds(ch.conn.session, settle.Action, settle.Receipts)
 	}
@@ -181,10 +181,10 @@ func (ch *channel) requeueUnacked(start int) {
 
 // endHolds settles messages on the node's behalf. Only the end of the lease would release them otherwise,
 // so it retries until then.
-func (l *Listener) endHolds(s *session.Session, action table.Action, receipts []table.Receipt) {
-	for batch := table.MaxSettle; len(receipts) > 0; {
-		settle := table.Settle{Action: action, Receipts: receipts[:min(batch, len(receipts))]}
-		_, err := s.Submit(l.asNode(), table.KindSettle, record.Encode(&settle))
+func (l *Listener) endHolds(s *session.Session, action queuetable.Action, receipts []queuetable.Receipt) {
+	for batch := queuetable.MaxSettle; len(receipts) > 0; {
+		settle := queuetable.Settle{Action: action, Receipts: receipts[:min(batch, len(receipts))]}
+		_, err := s.Submit(l.asNode(), queuetable.KindSettle, record.Encode(&settle))
 		if err == nil {
 			receipts = receipts[len(settle.Receipts):]
 			continue

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/broker/internal/jsapi"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -372,11 +372,11 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	} else {
 		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
-	topology := a.deps.Service.Streams().Topology()
+	topo := a.deps.Service.Streams().Topology()
 	if r.defaultAllow || a.policy == nil {
-		r.addTopology(topology)
+		r.addTopology(topo)
 	} else {
-		r.addVisible(topology, func(action auth.Action, kind string) []auth.Names {
+		r.addVisible(topo, func(action auth.Action, kind string) []auth.Names {
 			return a.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
 		})
 	}
@@ -459,10 +459,10 @@ func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects .
 }
 
 // addTopology adds the subjects of all topics, and those of their consumers.
-func (r *subjectRules) addTopology(topology *table.Topology) {
+func (r *subjectRules) addTopology(topo *topology.Topology) {
 	mayConsume, bound := map[string]bool{}, map[string]bool{}
-	topology.AscendQueues("", func(name string, _ table.Queue) bool {
-		if !topology.InJetStream(name) {
+	topo.AscendQueues("", func(name string, _ topology.Queue) bool {
+		if !topo.InJetStream(name) {
 			return true
 		}
 		read := r.may(auth.Read, "queue", name)
@@ -471,14 +471,14 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 		return true
 	})
 
-	topology.AscendTopics("", func(name string, topic table.Topic) bool {
-		if !table.IsPlainName(name) {
+	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if !topology.IsPlainName(name) {
 			return true
 		}
 		if !isInbox(name + ".") {
 			r.addTopic(name, topic.Subjects(name))
 		}
-		for _, g := range topology.ConsumersOf(name) {
+		for _, g := range topo.ConsumersOf(name) {
 			bound[g.Queue] = true
 			r.set(r.publish, mayConsume[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
 		}
@@ -486,8 +486,8 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 	})
 
 	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
-	topology.AscendGroups(func(g table.NamedGroup) bool {
-		if !bound[g.Queue] && !mayConsume[g.Queue] && topology.InJetStream(g.Queue) {
+	topo.AscendGroups(func(g topology.NamedGroup) bool {
+		if !bound[g.Queue] && !mayConsume[g.Queue] && topo.InJetStream(g.Queue) {
 			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
 		}
 		return true
@@ -496,12 +496,12 @@ func (r *subjectRules) addTopology(topology *table.Topology) {
 
 // addVisible is addTopology for a list without deny rules. It visits only the names in the ranges that
 // see returns, so its cost does not grow with the topics and queues of other users.
-func (r *subjectRules) addVisible(topology *table.Topology, see func(auth.Action, string) []auth.Names) {
+func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action, string) []auth.Names) {
 	added := map[string]bool{}
 	for _, names := range slices.Concat(see(auth.Read, "topic"), see(auth.Write, "topic"), see(auth.Admin, "topic")) {
-		topology.AscendTopics(names.From, func(name string, topic table.Topic) bool {
+		topo.AscendTopics(names.From, func(name string, topic topology.Topic) bool {
 			inRange := names.To == "" || name < names.To
-			if inRange && !added[name] && table.IsPlainName(name) && !isInbox(name+".") {
+			if inRange && !added[name] && topology.IsPlainName(name) && !isInbox(name+".") {
 				added[name] = true
 				r.addTopic(name, topic.Subjects(name))
 			}
@@ -510,10 +510,10 @@ func (r *subjectRules) addVisible(topology *table.Topology, see func(auth.Action
 	}
 
 	for _, names := range see(auth.Read, "queue") {
-		topology.AscendQueues(names.From, func(name string, _ table.Queue) bool {
+		topo.AscendQueues(names.From, func(name string, _ topology.Queue) bool {
 			inRange := names.To == "" || name < names.To
-			if inRange && topology.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Write, "queue", name) {
-				r.allowPulls(topology, name)
+			if inRange && topo.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Write, "queue", name) {
+				r.allowPulls(topo, name)
 			}
 			return inRange
 		})
@@ -521,15 +521,15 @@ func (r *subjectRules) addVisible(topology *table.Topology, see func(auth.Action
 }
 
 // allowPulls allows consuming a queue through each topic that it is bound to.
-func (r *subjectRules) allowPulls(topology *table.Topology, queue string) {
+func (r *subjectRules) allowPulls(topo *topology.Topology, queue string) {
 	previous := ""
-	for b := range topology.BindingsOfQueue(queue) { // sorted by topic
-		if _, exists := topology.GetTopic(b.Topic); !exists || b.Topic == previous || !table.IsPlainName(b.Topic) {
+	for b := range topo.BindingsOfQueue(queue) { // sorted by topic
+		if _, exists := topo.GetTopic(b.Topic); !exists || b.Topic == previous || !topology.IsPlainName(b.Topic) {
 			continue
 		}
 		previous = b.Topic
 
-		for _, g := range topology.GroupsOf(queue) {
+		for _, g := range topo.GroupsOf(queue) {
 			r.set(r.publish, true /* allowed */, subjectsToPull(b.Topic, g.ConsumerName(b.Topic))...)
 		}
 	}

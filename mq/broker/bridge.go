@@ -18,7 +18,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 )
 
@@ -57,7 +57,7 @@ type bridge struct {
 	isLeader      bool                          // selects the connection that subscribes; see intake.go
 	subjects      map[string]*nats.Subscription // subscribed subjects; the value is nil on the leaf connection
 	owners        map[string]string             // subject → its topic
-	followed      map[string]table.Topic        // the topic definitions that the subscriptions reflect
+	followed      map[string]topology.Topic     // the topic definitions that the subscriptions reflect
 	topics        map[string]*batcher
 	pulls         map[consumerID]pullQueues
 	closed        bool
@@ -75,7 +75,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 		topics:     map[string]*batcher{},
 		pulls:      map[consumerID]pullQueues{},
 	}
-	b.owners, b.followed = map[string]string{}, map[string]table.Topic{}
+	b.owners, b.followed = map[string]string{}, map[string]topology.Topic{}
 	b.subscriptions = natsserver.SubscriptionsOf(srv)
 	b.queued = semaphore.NewWeighted(b.maxQueued)
 	b.api, b.streams = b.newAPI(), b.service.Streams()

@@ -8,7 +8,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
 )
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
@@ -47,7 +47,7 @@ func encodeHeaders(m *api.Message) []byte {
 		b = append(append(b, relayedValue(name, value)...), "\r\n"...)
 	}
 	for _, h := range cloudevents.ToNATS(m.Headers, &m.Content) {
-		if h.Name != table.SubjectHeader {
+		if h.Name != stored.SubjectHeader {
 			line(h.Name, h.Value)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
@@ -40,7 +40,7 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 	if d.access.isEnforced() {
 		out.Reserved[defaultInboxes+">"], out.Reserved[userInboxes+">"] = "private inboxes", "private inboxes"
 	}
-	d.deps.Service.Streams().Topology().AscendTopics("", func(name string, topic table.Topic) bool {
+	d.deps.Service.Streams().Topology().AscendTopics("", func(name string, topic topology.Topic) bool {
 		for _, subject := range topic.Subjects(name) {
 			out.Reserved[subject] = fmt.Sprintf("topic %q", name)
 		}

@@ -15,7 +15,7 @@ import (
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/server"
 	audit "nekoq/services/audit/api"
 	"nekoq/services/errs"
@@ -97,7 +97,7 @@ func TestRejectedNames(t *testing.T) {
 	require.ErrorContains(t, err, "only topics deduplicate")
 
 	for _, name := range append([]string{"", "aZ0_-", strings.Repeat("x", 128), strings.Repeat("x", 129)}, wideNames...) {
-		require.Equal(t, api.CheckName("", name) == nil, table.IsPlainName(name), name)
+		require.Equal(t, api.CheckName("", name) == nil, topology.IsPlainName(name), name)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
 	"nekoq/services/watch"
@@ -58,17 +58,17 @@ func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 
 // changesNoGrant reports whether an event concerns only topics and queues that NATS clients cannot name.
 func changesNoGrant(e watch.Event) bool {
-	change := e.Data.(table.TopologyEvent)
+	change := e.Data.(topology.Event)
 	if change.Kind == "topic" {
-		return !table.IsPlainName(change.Name)
+		return !topology.IsPlainName(change.Name)
 	}
-	return change.Temporary || !slices.ContainsFunc(change.Queues, table.IsPlainName)
+	return change.Temporary || !slices.ContainsFunc(change.Queues, topology.IsPlainName)
 }
 
 // namesIn returns the topics and queues that events affect, each once.
 func namesIn(events []watch.Event) (topics, queues []string) {
 	for _, e := range events {
-		change := e.Data.(table.TopologyEvent)
+		change := e.Data.(topology.Event)
 		if change.Kind == "topic" {
 			topics = append(topics, change.Name)
 		}
@@ -120,7 +120,7 @@ func (b *bridge) syncAllTopics() {
 	names := slices.Collect(maps.Keys(b.followed))
 	b.mu.Unlock()
 
-	b.streams.Topology().AscendTopics("", func(name string, _ table.Topic) bool {
+	b.streams.Topology().AscendTopics("", func(name string, _ topology.Topic) bool {
 		names = append(names, name)
 		return true
 	})
@@ -178,15 +178,15 @@ func (b *bridge) syncTopic(name string) {
 }
 
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
-func (b *bridge) handlerOf(name string, topic *table.Topic) func([]inbound) {
+func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 	switch {
-	case !table.IsPlainName(name):
+	case !topology.IsPlainName(name):
 		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
 	case topic.Log && b.logs.external != nil:
 		return b.forwardToExternal
-	case topic.Log || topic.Level == table.AtMostOnce:
+	case topic.Log || topic.Level == topology.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself
 	}
 	return func(msgs []inbound) { b.publish(name, msgs) }
@@ -194,7 +194,7 @@ func (b *bridge) handlerOf(name string, topic *table.Topic) func([]inbound) {
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.currentBridge(); b != nil && table.IsPlainName(name) {
+	if b := d.currentBridge(); b != nil && topology.IsPlainName(name) {
 		b.awaitTopic(ctx, name)
 	}
 }

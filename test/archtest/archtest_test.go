@@ -80,7 +80,7 @@ var applierFiles = []string{"builtin.go", "session.go", "tx.go", "apply.go", "me
 func TestAppliersAreDeterministic(t *testing.T) {
 	paths := []string{Module + "services/state"}
 	for _, p := range listAll(t) {
-		if strings.HasSuffix(p.ImportPath, "table") {
+		if strings.HasSuffix(p.ImportPath, "table") || strings.Contains(p.ImportPath, "/internal/table/") {
 			paths = append(paths, p.ImportPath)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 )
 
@@ -141,7 +141,7 @@ func (c *Conn) readContent(tag uint64, exchange, key string, maxBytes int) (d De
 	parsed, _ := content.ParseProperties(d.Properties) // NewAMQPMessage reports an error
 	returned, _ := parsed.Headers().Get("x-delivery-count")
 	d.Returned, _ = returned.AsInt()
-	_, d.Problem = table.NewAMQPMessage(exchange, key, d.Properties, nil)
+	_, d.Problem = stored.NewAMQPMessage(exchange, key, d.Properties, nil)
 	if total := size + uint64(d.Size()); max(size, total) > uint64(maxBytes) {
 		d.Problem = errs.New(errs.TooLarge, "a message of %d bytes is too large for the limit of %d; raise mq.max_message_bytes", total, maxBytes)
 	}

@@ -3,7 +3,7 @@ package declaration
 import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -29,8 +29,8 @@ func AlternateOf(exchange string, arguments content.Table) (string, error) {
 	name, isString := value.AsString()
 	switch {
 	case present && !isString:
-		return "", errs.New(errs.FailedPrecond, "invalid type %q for arg '%s' in %s; use a string", value.Type, argument, table.DescribeExchange(exchange))
-	case !present || name == table.DefaultExchange:
+		return "", errs.New(errs.FailedPrecond, "invalid type %q for arg '%s' in %s; use a string", value.Type, argument, topology.DescribeExchange(exchange))
+	case !present || name == topology.DefaultExchange:
 		return "", nil
 	}
 	return name, api.CheckResourceName(argument, name)

@@ -12,7 +12,8 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -22,9 +23,9 @@ const defaultAckTimeout = 30 * time.Minute
 // Import is a validated definition from RabbitMQ.
 type Import interface {
 	// Compare returns the state of the stored object, or why it conflicts.
-	Compare(*table.Topology) (state string, conflict error)
+	Compare(*topology.Topology) (state string, conflict error)
 	// AddTo adds the definition to a command.
-	AddTo(*table.ImportDefinitions)
+	AddTo(*amqptable.ImportDefinitions)
 }
 
 // ParseImport validates a definition.
@@ -49,16 +50,16 @@ func ParseImport(d *api.Definition) (Import, error) {
 	return nil, errs.Invalid("kind", d.Kind, "exchange, queue or binding")
 }
 
-type exchangeImport struct{ table.ExchangeImport }
+type exchangeImport struct{ amqptable.ExchangeImport }
 
 func parseExchangeImport(d *api.Definition, arguments, policy content.Table) (_ Import, err error) {
-	kind, known := table.ParseExchangeType(d.Type)
+	kind, known := topology.ParseExchangeType(d.Type)
 	if !known {
 		return nil, errs.Invalid("type", d.Type, "direct, fanout, topic or headers")
 	}
 
 	e := &exchangeImport{}
-	e.Name, e.Exchange = d.Name, table.Exchange{Type: kind, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal}
+	e.Name, e.Exchange = d.Name, topology.Exchange{Type: kind, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal}
 	if e.Alternate, err = AlternateOf(d.Name, arguments); err != nil {
 		return nil, err
 	}
@@ -66,11 +67,11 @@ func parseExchangeImport(d *api.Definition, arguments, policy content.Table) (_ 
 	return e, cmp.Or(err, CheckExchangeName(d.Name))
 }
 
-func (e *exchangeImport) AddTo(p *table.ImportDefinitions) {
+func (e *exchangeImport) AddTo(p *amqptable.ImportDefinitions) {
 	p.Exchanges = append(p.Exchanges, e.ExchangeImport)
 }
 
-func (e *exchangeImport) Compare(t *table.Topology) (string, error) {
+func (e *exchangeImport) Compare(t *topology.Topology) (string, error) {
 	topic, exists := t.GetTopic(e.Name)
 	switch _, err := e.Check(t); {
 	case errs.Has(err, errs.Forbidden): // a built-in exchange, which the first import creates
@@ -86,25 +87,27 @@ func (e *exchangeImport) Compare(t *table.Topology) (string, error) {
 	}
 }
 
-type queueImport struct{ table.QueueImport }
+type queueImport struct{ amqptable.QueueImport }
 
 func parseQueueImport(d *api.Definition, arguments, policy content.Table) (Import, error) {
 	effective := Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: slices.Concat(policy, arguments)}
-	parsed, err := effective.Parse(table.Client{})
+	parsed, err := effective.Parse(topology.Client{})
 	if err != nil {
 		return nil, err
 	}
 
 	parsed.Definition.Arguments = arguments
-	return &queueImport{table.QueueImport{
+	return &queueImport{amqptable.QueueImport{
 		Name: d.Name, Definition: *parsed.Definition, Policy: policy, MaxDeliveries: parsed.MaxDeliveries,
 		AckTimeout: uint64(cmp.Or(AckTimeout(effective.Arguments), defaultAckTimeout).Milliseconds()),
 	}}, nil
 }
 
-func (q *queueImport) AddTo(p *table.ImportDefinitions) { p.Queues = append(p.Queues, q.QueueImport) }
+func (q *queueImport) AddTo(p *amqptable.ImportDefinitions) {
+	p.Queues = append(p.Queues, q.QueueImport)
+}
 
-func (q *queueImport) Compare(t *table.Topology) (string, error) {
+func (q *queueImport) Compare(t *topology.Topology) (string, error) {
 	queue, exists := t.GetQueue(q.Name)
 	switch {
 	case !exists:
@@ -122,28 +125,28 @@ func (q *queueImport) Compare(t *table.Topology) (string, error) {
 
 // WithTypeOf gives a client's declaration the type of an imported queue, unless it names a type. RabbitMQ stores
 // its default queue type among the arguments, as if the client had sent it.
-func WithTypeOf(imported, declared *table.AMQPQueue) *table.AMQPQueue {
+func WithTypeOf(imported, declared *topology.AMQPQueue) *topology.AMQPQueue {
 	typed := *declared
 	typed.Arguments = slices.Clone(declared.Arguments).Append("x-queue-type", argumentOrDefault(imported.Arguments, "x-queue-type"))
 	return &typed
 }
 
-type bindingImport struct{ table.BindingImport }
+type bindingImport struct{ amqptable.BindingImport }
 
 func parseBindingImport(d *api.Definition, arguments content.Table) (Import, error) {
 	b := &bindingImport{}
-	b.ChangeBinding = table.ChangeBinding{Topic: d.Name, Queue: d.Destination, Key: d.Key, Arguments: arguments}
+	b.ChangeBinding = amqptable.ChangeBinding{Topic: d.Name, Queue: d.Destination, Key: d.Key, Arguments: arguments}
 	if d.ToExchange {
 		b.Queue, b.ToTopic = "", d.Destination
 	}
 	return b, cmp.Or(api.CheckResourceName("name", d.Name), api.CheckResourceName("destination", d.Destination), CheckBindingArguments(arguments))
 }
 
-func (b *bindingImport) AddTo(p *table.ImportDefinitions) {
+func (b *bindingImport) AddTo(p *amqptable.ImportDefinitions) {
 	p.Bindings = append(p.Bindings, b.BindingImport)
 }
 
-func (b *bindingImport) Compare(t *table.Topology) (string, error) {
+func (b *bindingImport) Compare(t *topology.Topology) (string, error) {
 	missing, err := b.Check(t)
 	if missing || errs.Has(err, errs.NotFound) {
 		return api.DefinitionMissing, nil

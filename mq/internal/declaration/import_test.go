@@ -8,7 +8,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 )
 
 func TestImportRejectsWhatTheListenerRejects(t *testing.T) {
@@ -29,11 +29,11 @@ func TestImportRejectsWhatTheListenerRejects(t *testing.T) {
 }
 
 func TestRedeclarationMayOmitTheTypeOfAnImportedQueue(t *testing.T) {
-	ofType := func(name string) *table.AMQPQueue {
-		return &table.AMQPQueue{Arguments: content.Table{}.Append("x-queue-type", content.String(name))}
+	ofType := func(name string) *topology.AMQPQueue {
+		return &topology.AMQPQueue{Arguments: content.Table{}.Append("x-queue-type", content.String(name))}
 	}
 	imported := ofType("quorum")
 
-	require.NoError(t, CheckEquivalent("q", WithTypeOf(imported, &table.AMQPQueue{}), imported))
+	require.NoError(t, CheckEquivalent("q", WithTypeOf(imported, &topology.AMQPQueue{}), imported))
 	require.ErrorContains(t, CheckEquivalent("q", WithTypeOf(imported, ofType("classic")), imported), "x-queue-type")
 }

@@ -14,7 +14,8 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -85,7 +86,7 @@ var uncomparedArguments = []string{
 	"x-quorum-initial-group-size", "x-initial-cluster-size", "x-queue-leader-locator",
 }
 
-var overflowNames = []string{table.DropHead: "drop-head", table.RejectPublish: "reject-publish", table.RejectPublishDLX: "reject-publish-dlx"}
+var overflowNames = []string{topology.DropHead: "drop-head", topology.RejectPublish: "reject-publish", topology.RejectPublishDLX: "reject-publish-dlx"}
 
 func integerIn(lowest, highest int64) func(content.Value) error {
 	return func(v content.Value) error {
@@ -129,13 +130,13 @@ func unsupported(reason string) func(content.Value) error {
 }
 
 // Parse validates the declaration, and returns its command.
-func (m *Queue) Parse(client table.Client) (*table.DeclareQueue, error) {
+func (m *Queue) Parse(client topology.Client) (*amqptable.DeclareQueue, error) {
 	if err := cmp.Or(api.CheckResourceName("queue", m.Name), checkQueueArguments(m.Name, m.Arguments), checkQuorumProperties(m)); err != nil {
 		return nil, err
 	}
 
 	args := m.Arguments
-	q := &table.AMQPQueue{
+	q := &topology.AMQPQueue{
 		Durable:            m.Durable && !m.Exclusive,
 		AutoDelete:         m.AutoDelete,
 		Arguments:          args,
@@ -151,13 +152,13 @@ func (m *Queue) Parse(client table.Client) (*table.DeclareQueue, error) {
 		q.Owner = client
 	}
 	if overflow := stringArgument(args, "x-overflow"); overflow != nil {
-		q.Overflow = table.Overflow(slices.Index(overflowNames, *overflow))
+		q.Overflow = topology.Overflow(slices.Index(overflowNames, *overflow))
 	}
 	if value, ok := args.Get("x-single-active-consumer"); ok {
 		q.SingleActive, _ = value.AsBool()
 	}
 
-	d := &table.DeclareQueue{Name: m.Name, Client: client, Definition: q, MaxDeliveries: table.UnlimitedDeliveries}
+	d := &amqptable.DeclareQueue{Name: m.Name, Client: client, Definition: q, MaxDeliveries: topology.UnlimitedDeliveries}
 	if limit := uintArgument(args, "x-delivery-limit"); limit != nil {
 		d.MaxDeliveries = min(*limit+1, d.MaxDeliveries) // RabbitMQ does not count the first delivery
 	}
@@ -169,7 +170,7 @@ func checkQueueArguments(queue string, args content.Table) error {
 		return errs.New(errs.FailedPrecond, "the queue's arguments have %d bytes, over the limit of %d; remove some", len(args), maxQueueArguments)
 	}
 	invalid := func(name, problem string) error {
-		return errs.New(errs.FailedPrecond, "invalid arg '%s' for %s: %s", name, table.DescribeQueue(queue), problem)
+		return errs.New(errs.FailedPrecond, "invalid arg '%s' for %s: %s", name, topology.DescribeQueue(queue), problem)
 	}
 
 	for _, argument := range queueArguments {
@@ -183,7 +184,7 @@ func checkQueueArguments(queue string, args content.Table) error {
 	switch exchange := stringArgument(args, "x-dead-letter-exchange"); {
 	case exchange == nil && stringArgument(args, "x-dead-letter-routing-key") != nil:
 		return invalid("x-dead-letter-routing-key", "routing_key_but_no_dlx_defined")
-	case exchange != nil && *exchange != table.DefaultExchange:
+	case exchange != nil && *exchange != topology.DefaultExchange:
 		return api.CheckResourceName("x-dead-letter-exchange", *exchange)
 	}
 	return nil
@@ -204,7 +205,7 @@ func checkQuorumProperties(m *Queue) error {
 	default:
 		return nil
 	}
-	return errs.New(errs.FailedPrecond, "invalid property '%s' for %s", property, table.DescribeQueue(m.Name))
+	return errs.New(errs.FailedPrecond, "invalid property '%s' for %s", property, topology.DescribeQueue(m.Name))
 }
 
 // uintArgument returns nil for an absent or negative argument.
@@ -233,20 +234,20 @@ func orZero[T any](p *T) (value T) {
 
 // CheckEquivalent compares a declaration with the existing queue. current is nil for a queue of another
 // protocol, which counts as a durable queue of either type without other arguments.
-func CheckEquivalent(queue string, received, current *table.AMQPQueue) error {
+func CheckEquivalent(queue string, received, current *topology.AMQPQueue) error {
 	if current == nil {
-		current = &table.AMQPQueue{Durable: true}
+		current = &topology.AMQPQueue{Durable: true}
 		if queueType, ok := received.Arguments.Get("x-queue-type"); ok {
 			current.Arguments = current.Arguments.Append("x-queue-type", queueType)
 		}
 	}
 	if received.Owner != current.Owner {
-		return table.Locked(queue, "The exclusive property differs from that of the original declaration")
+		return topology.Locked(queue, "The exclusive property differs from that of the original declaration")
 	}
 
 	compare := func(name string, received, current content.Value) error {
 		if r, c := formatArgument(received), formatArgument(current); r != c {
-			return errs.New(errs.FailedPrecond, "inequivalent arg '%s' for %s: received %s but current is %s", name, table.DescribeQueue(queue), r, c)
+			return errs.New(errs.FailedPrecond, "inequivalent arg '%s' for %s: received %s but current is %s", name, topology.DescribeQueue(queue), r, c)
 		}
 		return nil
 	}

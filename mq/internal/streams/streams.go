@@ -13,7 +13,9 @@ import (
 	"unicode/utf8"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/replica"
 )
 
@@ -22,16 +24,16 @@ type Store struct {
 	replica.Replica
 
 	// TopicSpec and QueueSpec validate a definition as the service's operations do, and fill in the defaults.
-	TopicSpec func(*api.SetTopicRequest) (table.TopicSpec, error)
-	QueueSpec func(*api.SetQueueRequest) (table.QueueSpec, error)
+	TopicSpec func(*api.SetTopicRequest) (topology.TopicSpec, error)
+	QueueSpec func(*api.SetQueueRequest) (topology.QueueSpec, error)
 
-	ParseReceipt func(string) (table.Receipt, error)
+	ParseReceipt func(string) (queuetable.Receipt, error)
 }
 
 // Topology returns this node's current topology, which may be stale.
-func (s *Store) Topology() *table.Topology {
-	topology, _ := s.Current(table.IndexTopology).(*table.Topology)
-	return topology
+func (s *Store) Topology() *topology.Topology {
+	topo, _ := s.Current(topology.Index).(*topology.Topology)
+	return topo
 }
 
 // indexBits is the number of low bits of a sequence number that hold a message's index in its publish.
@@ -40,11 +42,11 @@ func (s *Store) Topology() *table.Topology {
 const indexBits = 10
 
 // Sequence returns the JetStream sequence number of a message.
-func Sequence(id table.ID) uint64 { return id.Revision<<indexBits + uint64(id.Place) }
+func Sequence(id stored.ID) uint64 { return id.Revision<<indexBits + uint64(id.Place) }
 
 // ID is the inverse of Sequence.
-func ID(sequence uint64) table.ID {
-	return table.ID{Revision: sequence >> indexBits, Place: uint32(sequence % (1 << indexBits))}
+func ID(sequence uint64) stored.ID {
+	return stored.ID{Revision: sequence >> indexBits, Place: uint32(sequence % (1 << indexBits))}
 }
 
 // ParseSequence returns the sequence of an ID such as 1234-0, and 0 for any other text.
@@ -55,24 +57,24 @@ func ParseSequence(id string) uint64 {
 	if errors.Join(err, err2) != nil {
 		return 0
 	}
-	return Sequence(table.ID{Revision: revision, Place: uint32(place)})
+	return Sequence(stored.ID{Revision: revision, Place: uint32(place)})
 }
 
 // Address sets the key of a message that was published to subject. If the subject's first token is the
-// topic's name, the key is the rest. Otherwise the key is the whole subject, which table.SubjectHeader
+// topic's name, the key is the rest. Otherwise the key is the whole subject, which stored.SubjectHeader
 // marks.
 func Address(m *api.NewMessage, topic, subject string) {
 	root, key, _ := strings.Cut(subject, ".")
 	m.Key = key
 	if root != topic {
-		m.Key, m.Headers = subject, append(slices.Clip(m.Headers), api.Header{Name: table.SubjectHeader, Value: subject})
+		m.Key, m.Headers = subject, append(slices.Clip(m.Headers), api.Header{Name: stored.SubjectHeader, Value: subject})
 	}
 }
 
 // Resolve returns m as stream s should store it. If the stream captures m's key only as a whole subject,
-// the result is a copy marked with table.SubjectHeader. s may be nil.
-func Resolve(s *table.Stream, m *api.NewMessage) *api.NewMessage {
-	if s == nil || m.Key == "" || table.FirstToken(m.Key) == s.Name || m.Headers.Get(table.SubjectHeader) == m.Key {
+// the result is a copy marked with stored.SubjectHeader. s may be nil.
+func Resolve(s *topology.Stream, m *api.NewMessage) *api.NewMessage {
+	if s == nil || m.Key == "" || topology.FirstToken(m.Key) == s.Name || m.Headers.Get(stored.SubjectHeader) == m.Key {
 		return m
 	}
 	if s.Captures(s.Name+"."+m.Key) || !s.Captures(m.Key) {
@@ -87,11 +89,11 @@ func Resolve(s *table.Stream, m *api.NewMessage) *api.NewMessage {
 // Subject returns the subject under which a message is delivered. It percent-encodes what a subject cannot
 // contain, because AMQP allows any bytes in keys and any text in names.
 func Subject(m *api.Message) string {
-	stored := table.Message{Key: escapeKey(m.Key)}
-	if whole := (api.Header{Name: table.SubjectHeader, Value: m.Key}); slices.Contains(m.Headers, whole) {
-		stored.Headers = []table.Header{table.Header(whole)}
+	message := stored.Message{Key: escapeKey(m.Key)}
+	if whole := (api.Header{Name: stored.SubjectHeader, Value: m.Key}); slices.Contains(m.Headers, whole) {
+		message.Headers = []stored.Header{stored.Header(whole)}
 	}
-	return stored.Subject(Token(cmp.Or(m.Topic, "amq.default")))
+	return message.Subject(Token(cmp.Or(m.Topic, "amq.default")))
 }
 
 // Token percent-encodes a non-empty text as one token of a subject. It does not change a plain name.

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/mq/internal/table/queuetable"
 )
 
 func TestAllocationsPerMessageOfABatch(t *testing.T) {
 	const messages, runs = 1000, 2
 	q := newWorkQueue(t)
-	var batches [][]Receipt
+	var batches [][]queuetable.Receipt
 
 	publish := testing.AllocsPerRun(runs, func() { q.publish(messages) })
 	take := testing.AllocsPerRun(runs, func() { batches = append(batches, q.take(messages)) })

@@ -7,6 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/testkit/meter"
@@ -22,8 +26,8 @@ type workQueue struct {
 func newWorkQueue(tb testing.TB) *workQueue {
 	m := meter.Open(tb, register)
 	m.Upgrade()
-	m.Apply(KindSetStream, record.Encode(&SetStream{Stream: Stream{Name: "ORDERS", Subjects: []string{"orders.>"}, Retention: RetainWorkQueue}}))
-	m.Apply(KindSetConsumer, record.Encode(&SetConsumer{Queue: "work", Consumer: Consumer{Stream: "ORDERS", Topic: 1, Name: "work", Filters: []string{">"}}}))
+	m.Apply(streamtable.KindSetStream, record.Encode(&streamtable.SetStream{Stream: topology.Stream{Name: "ORDERS", Subjects: []string{"orders.>"}, Retention: topology.RetainWorkQueue}}))
+	m.Apply(streamtable.KindSetConsumer, record.Encode(&streamtable.SetConsumer{Queue: "work", Consumer: topology.Consumer{Stream: "ORDERS", Topic: 1, Name: "work", Filters: []string{">"}}}))
 	return &workQueue{m, tb, map[string]time.Duration{}}
 }
 
@@ -38,30 +42,30 @@ func (q *workQueue) apply(stage string, kind command.Kind, payload []byte) []byt
 }
 
 func (q *workQueue) publish(messages int) {
-	m := Message{Key: "orders.new", Headers: []Header{{SubjectHeader, "orders.new"}}, Data: make([]byte, 256)}
-	p := Publish{Topic: "ORDERS", Messages: slices.Repeat([][]byte{EncodeMessage(&m)}, messages)}
-	q.apply("publish", KindPublish, p.Encode())
+	m := stored.Message{Key: "orders.new", Headers: []stored.Header{{Name: stored.SubjectHeader, Value: "orders.new"}}, Data: make([]byte, 256)}
+	p := queuetable.Publish{Topic: "ORDERS", Messages: slices.Repeat([][]byte{stored.EncodeMessage(&m)}, messages)}
+	q.apply("publish", queuetable.KindPublish, p.Encode())
 }
 
 // take delivers messages, and reads them as the consumer's node does.
-func (q *workQueue) take(messages int) []Receipt {
+func (q *workQueue) take(messages int) []queuetable.Receipt {
 	q.Now++
-	take := Take{Queue: "work", Workers: []Worker{{Name: "nats", MaxMessages: uint64(messages), MaxBytes: 1 << 20}}}
-	taken := intact(record.Decode[Taken](q.apply("take", KindTake, record.Encode(&take))))
+	take := queuetable.Take{Queue: "work", Workers: []queuetable.Worker{{Name: "nats", MaxMessages: uint64(messages), MaxBytes: 1 << 20}}}
+	taken := stored.Intact(record.Decode[queuetable.Taken](q.apply("take", queuetable.KindTake, record.Encode(&take))))
 	receipts := receiptsOf(taken)
 	require.Len(q.tb, receipts, messages)
 
 	defer q.endStage("read", time.Now())
 	view := q.View()
 	defer view.Release()
-	require.NoError(q.tb, ScanTaken(view, taken.Group, taken.Slots, func(Delivery, *Entry, []byte) error { return nil }))
-	ReadDeliveries(view, taken.Group, receipts)
+	require.NoError(q.tb, queuetable.ScanTaken(view, taken.Group, taken.Slots, func(queuetable.Delivery, *queuetable.Entry, []byte) error { return nil }))
+	queuetable.ReadDeliveries(view, taken.Group, receipts)
 	return receipts
 }
 
-func (q *workQueue) ack(receipts []Receipt) {
-	result := q.apply("ack", KindSettle, record.Encode(&Settle{Receipts: receipts}))
-	require.Empty(q.tb, intact(record.Decode[Settled](result)).Rejected)
+func (q *workQueue) ack(receipts []queuetable.Receipt) {
+	result := q.apply("ack", queuetable.KindSettle, record.Encode(&queuetable.Settle{Receipts: receipts}))
+	require.Empty(q.tb, stored.Intact(record.Decode[queuetable.Settled](result)).Rejected)
 }
 
 func (q *workQueue) flush() {
@@ -84,7 +88,7 @@ func BenchmarkWorkQueue(b *testing.B) {
 		}
 
 		for range backlog / consumers / perTake {
-			var turns [perTake / run][]Receipt
+			var turns [perTake / run][]queuetable.Receipt
 			for range consumers {
 				for i, receipt := range q.take(perTake) {
 					turns[i/run] = append(turns[i/run], receipt)

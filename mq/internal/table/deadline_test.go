@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/lease/leasetable"
 )
 
@@ -19,28 +21,28 @@ func (b *broker) pass(ms uint64) {
 	}
 }
 
-func (b *broker) count(group string) Count {
+func (b *broker) count(group string) queuetable.Count {
 	view := b.View()
 	defer view.Release()
-	g, _ := ReadTopology(view).GetGroup("q", group)
-	return ReadCount(view, g.Number)
+	g, _ := topology.Read(view).GetGroup("q", group)
+	return queuetable.ReadCount(view, g.Number)
 }
 
 // A message is redelivered on time even while the lease clock is a step behind, and waiting consumers
 // know when to check.
 func TestRedeliveryIsOnTime(t *testing.T) {
 	const delay, step = 3000, 200
-	for name, settle := range map[string]*Settle{
-		"retry with a delay": {Action: Retry, Delay: delay}, "retry by back_off": {Action: Retry, Delay: ByQueue}, "no acknowledgement": {Action: Ack},
+	for name, settle := range map[string]*queuetable.Settle{
+		"retry with a delay": {Action: queuetable.Retry, Delay: delay}, "retry by back_off": {Action: queuetable.Retry, Delay: queuetable.ByQueue}, "no acknowledgement": {Action: queuetable.Ack},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBroker(t, TopicSpec{}, QueueSpec{BackOff: []uint64{delay}}, 1)
+			b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{BackOff: []uint64{delay}}, 1)
 			b.Upgrade()
-			b.send(KindPublish, 1, 1, 0)
+			b.send(queuetable.KindPublish, 1, 1, 0)
 			receipts := b.take("0")
-			if settle.Action == Retry {
+			if settle.Action == queuetable.Retry {
 				settle.Receipts = receipts
-				b.do(KindSettle, settle)
+				b.do(queuetable.KindSettle, settle)
 			}
 
 			b.pass(delay - step)
@@ -48,7 +50,7 @@ func TestRedeliveryIsOnTime(t *testing.T) {
 			require.Empty(t, b.take("0"))
 
 			view := b.View()
-			ready, until := Deliverable(view, receipts[0].Group, b.Now)
+			ready, until := queuetable.Deliverable(view, receipts[0].Group, b.Now)
 			view.Release()
 			require.False(t, ready)
 			require.Less(t, until, uint64(50))
@@ -61,9 +63,9 @@ func TestRedeliveryIsOnTime(t *testing.T) {
 
 // A consumer keeps its message if the wall clock jumps or there was no leader.
 func TestWallClockAloneEndsNoHold(t *testing.T) {
-	b := newBroker(t, TopicSpec{}, QueueSpec{HeldFor: 3000}, 1)
+	b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{HeldFor: 3000}, 1)
 	b.Upgrade()
-	b.send(KindPublish, 1, 1, 0)
+	b.send(queuetable.KindPublish, 1, 1, 0)
 	b.take("0")
 
 	b.Now += 3600_000

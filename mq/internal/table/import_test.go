@@ -6,6 +6,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/record"
@@ -13,60 +17,60 @@ import (
 	"nekoq/services/testkit/replay"
 )
 
-var beginImport = record.Encode(&migrationtable.Begin{System: ImportSystem, Source: "rabbit"})
+var beginImport = record.Encode(&migrationtable.Begin{System: amqptable.ImportSystem, Source: "rabbit"})
 
 func sampleDefinitions(fence migrationtable.Fence, remove bool) []byte {
-	return record.Encode(&ImportDefinitions{
+	return record.Encode(&amqptable.ImportDefinitions{
 		Fence: fence, Remove: remove,
-		Exchanges: []ExchangeImport{{DeclareExchange{"moved", Exchange{Type: FanoutExchange}}, "amq.fanout"}},
-		Queues: []QueueImport{{
-			Name: "moved", Definition: AMQPQueue{MaxLength: new(uint64(3)), Expires: 1000},
+		Exchanges: []amqptable.ExchangeImport{{DeclareExchange: amqptable.DeclareExchange{Name: "moved", Exchange: topology.Exchange{Type: topology.FanoutExchange}}, EffectiveAlternate: "amq.fanout"}},
+		Queues: []amqptable.QueueImport{{
+			Name: "moved", Definition: topology.AMQPQueue{MaxLength: new(uint64(3)), Expires: 1000},
 			Policy: content.Table{}.Append("x-max-length", content.Int(3)), MaxDeliveries: 4, AckTimeout: 5000,
 		}},
-		Bindings: []BindingImport{{ChangeBinding{Topic: "moved", Queue: "moved"}}, {ChangeBinding{Topic: "missing", Queue: "moved"}}},
+		Bindings: []amqptable.BindingImport{{ChangeBinding: amqptable.ChangeBinding{Topic: "moved", Queue: "moved"}}, {ChangeBinding: amqptable.ChangeBinding{Topic: "missing", Queue: "moved"}}},
 	})
 }
 
 func importSamples() []formats.Command {
 	const token = 69 // the revision of the first sample
 	fence := func(batch uint64) migrationtable.Fence {
-		return migrationtable.Fence{System: ImportSystem, Token: token, Batch: batch}
+		return migrationtable.Fence{System: amqptable.ImportSystem, Token: token, Batch: batch}
 	}
 	return []formats.Command{
 		{Kind: migrationtable.KindBegin, Payload: beginImport},
-		{Kind: KindImportDefinitions, Payload: sampleDefinitions(fence(1), false)},
-		{Kind: KindImportMessages, Payload: record.Encode(&ImportMessages{fence(2), "moved", plainBodies("gone", "key", "a")})},
-		{Kind: KindImportDefinitions, Payload: sampleDefinitions(fence(3), true)},
+		{Kind: amqptable.KindImportDefinitions, Payload: sampleDefinitions(fence(1), false)},
+		{Kind: amqptable.KindImportMessages, Payload: record.Encode(&amqptable.ImportMessages{Fence: fence(2), Queue: "moved", Messages: plainBodies("gone", "key", "a")})},
+		{Kind: amqptable.KindImportDefinitions, Payload: sampleDefinitions(fence(3), true)},
 	}
 }
 
 func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
 	b := newQueueBroker(t)
 	queues := transferBroker{exchangeBroker: exchangeBroker{&b.broker}}
-	fence := migrationtable.Fence{System: ImportSystem}
-	fence.Token = intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token
+	fence := migrationtable.Fence{System: amqptable.ImportSystem}
+	fence.Token = stored.Intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token
 	next := func() migrationtable.Fence {
 		fence.Batch++
 		return fence
 	}
 	move := func(fence migrationtable.Fence, queue string, bodies ...string) errs.Code {
-		if err := b.try(KindImportMessages, record.Encode(&ImportMessages{fence, queue, plainBodies("gone", "key", bodies...)})).Err; err != nil {
+		if err := b.try(amqptable.KindImportMessages, record.Encode(&amqptable.ImportMessages{Fence: fence, Queue: queue, Messages: plainBodies("gone", "key", bodies...)})).Err; err != nil {
 			return errs.CodeOf(err)
 		}
 		return ""
 	}
 	expire := func() {
-		b.Now += 2 * minPostponement
-		b.try(KindCome, record.Encode(&FireTimers{Now: b.Now}))
+		b.Now += 2 * amqptable.MinPostponement
+		b.try(queuetable.KindCome, record.Encode(&queuetable.FireTimers{Now: b.Now}))
 	}
 
-	b.try(KindImportDefinitions, sampleDefinitions(next(), false))
+	b.try(amqptable.KindImportDefinitions, sampleDefinitions(next(), false))
 	require.Empty(t, move(next(), "moved", "a", "b"))
 	require.Empty(t, move(fence, "moved", "a", "b"), "a retry")
-	require.Equal(t, errs.StaleToken, move(migrationtable.Fence{System: ImportSystem, Batch: 9}, "moved", "c"))
+	require.Equal(t, errs.StaleToken, move(migrationtable.Fence{System: amqptable.ImportSystem, Batch: 9}, "moved", "c"))
 	require.Equal(t, errs.NotFound, move(next(), "missing", "c"))
 	require.Equal(t, errs.QuotaExceeded, move(next(), "moved", "c", "d"))
-	b.try(KindImportDefinitions, sampleDefinitions(next(), true))
+	b.try(amqptable.KindImportDefinitions, sampleDefinitions(next(), true))
 	expire()
 	queues.expect("moved", "a", "b")
 
@@ -74,6 +78,6 @@ func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
 		b.try(migrationtable.KindUpdate, record.Encode(&migrationtable.Update{Fence: next(), Phase: phase}))
 	}
 	expire()
-	require.Zero(t, b.Rows(Queues))
+	require.Zero(t, b.Rows(topology.Queues))
 	replay.Check(t, register, b.log.cmds)
 }

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/lease/leasetable"
 )
 
@@ -13,7 +16,7 @@ import (
 
 // sample is a message as its producer sends it.
 type sample struct {
-	id       ID
+	id       stored.ID
 	name     string // its unique id, "" for none
 	priority uint8
 	ttl      uint64
@@ -38,21 +41,23 @@ type modelLetter struct {
 }
 
 type modelQueue struct {
-	QueueSpec
+	topology.QueueSpec
 	name     string
 	now      *uint64
-	messages map[ID]*modelMessage
-	dead     map[ID]modelLetter
-	prepared map[ID]sample
-	lateAcks map[ID]uint64 // tokens of messages that were dropped in flight
-	totals   Count         // Published, Taken, Acked, Expired, Dropped and DeadDropped
+	messages map[stored.ID]*modelMessage
+	dead     map[stored.ID]modelLetter
+	prepared map[stored.ID]sample
+	lateAcks map[stored.ID]uint64 // tokens of messages that were dropped in flight
+	totals   queuetable.Count     // Published, Taken, Acked, Expired, Dropped and DeadDropped
 }
 
-func compareIDs(a, b ID) int {
+func compareIDs(a, b stored.ID) int {
 	return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Place, b.Place))
 }
 
-func sortedIDs[V any](m map[ID]V) []ID { return slices.SortedFunc(maps.Keys(m), compareIDs) }
+func sortedIDs[V any](m map[stored.ID]V) []stored.ID {
+	return slices.SortedFunc(maps.Keys(m), compareIDs)
+}
 
 // where returns the messages that match, the oldest first.
 func (q *modelQueue) where(match func(*modelMessage) bool) (found []*modelMessage) {
@@ -71,7 +76,7 @@ func (q *modelQueue) final(m *modelMessage) bool {
 }
 
 // count returns what ReadCount must report.
-func (q *modelQueue) count() Count {
+func (q *modelQueue) count() queuetable.Count {
 	c := q.totals
 	for _, m := range q.messages {
 		c.Bytes += m.size()
@@ -181,11 +186,11 @@ func (q *modelQueue) bury(m *modelMessage) {
 // trimDead drops the dead letters that died first, while they are too many or too old.
 func (q *modelQueue) trimDead() {
 	ids := sortedIDs(q.dead)
-	slices.SortStableFunc(ids, func(a, b ID) int { return cmp.Compare(q.dead[a].died, q.dead[b].died) })
+	slices.SortStableFunc(ids, func(a, b stored.ID) int { return cmp.Compare(q.dead[a].died, q.dead[b].died) })
 	for _, id := range ids {
 		c := q.count()
-		fits := c.Dead <= cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) && c.DeadBytes <= cmp.Or(q.DeadMaxBytes, q.MaxBytes)
-		if fits && *q.now-q.dead[id].died < cmp.Or(q.DeadRetention, DefaultDeadRetention) {
+		fits := c.Dead <= cmp.Or(q.DeadMaxMessages, q.MaxMessages, queuetable.DefaultDeadMessages) && c.DeadBytes <= cmp.Or(q.DeadMaxBytes, q.MaxBytes)
+		if fits && *q.now-q.dead[id].died < cmp.Or(q.DeadRetention, queuetable.DefaultDeadRetention) {
 			return
 		}
 		delete(q.dead, id)
@@ -215,39 +220,39 @@ func (q *modelQueue) catchUp() {
 }
 
 // take delivers the ready messages of the highest priority.
-func (q *modelQueue) take(limit int, token uint64) (slots []Delivery) {
+func (q *modelQueue) take(limit int, token uint64) (slots []queuetable.Delivery) {
 	ready := q.where(q.ready)
 	slices.SortStableFunc(ready, func(a, b *modelMessage) int { return cmp.Compare(b.priority, a.priority) })
 	for _, m := range ready[:min(limit, len(ready))] {
 		m.attempts++
-		m.token, m.until = token, *q.now+q.HeldFor+responseGrace
+		m.token, m.until = token, *q.now+q.HeldFor+queuetable.ResponseGrace
 		q.totals.Taken++
-		slots = append(slots, Delivery{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
+		slots = append(slots, queuetable.Delivery{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
 	}
 	return slots
 }
 
 // settle reports whether a receipt is valid.
-func (q *modelQueue) settle(r Receipt, action Action, delay uint64) bool {
+func (q *modelQueue) settle(r queuetable.Receipt, action queuetable.Action, delay uint64) bool {
 	m := q.messages[r.ID]
 	if m == nil || m.token != r.Token {
-		return action == Ack && q.lateAcks[r.ID] == r.Token
+		return action == queuetable.Ack && q.lateAcks[r.ID] == r.Token
 	}
 
 	switch {
-	case action == Ack:
+	case action == queuetable.Ack:
 		delete(q.messages, m.id)
 		q.totals.Acked++
-	case action == Reject, action == Retry && q.final(m):
+	case action == queuetable.Reject, action == queuetable.Retry && q.final(m):
 		q.bury(m)
 		q.trimDead()
-	case action == Extend:
+	case action == queuetable.Extend:
 		m.until = *q.now + delay + leasetable.Slack
-	case action == Retry && delay > 0:
-		m.token, m.until = 0, *q.now+delay+responseGrace
-	case action == Retry:
+	case action == queuetable.Retry && delay > 0:
+		m.token, m.until = 0, *q.now+delay+queuetable.ResponseGrace
+	case action == queuetable.Retry:
 		m.token, m.until = 0, 0
-	case action == Return:
+	case action == queuetable.Return:
 		m.token, m.until, m.attempts = 0, 0, m.attempts-1
 	}
 	return true
@@ -271,7 +276,7 @@ func (q *modelQueue) redrive(drop bool) (moved uint64, full bool) {
 }
 
 // replay adds the kept messages that the queue lacks, and reports whether it became full.
-func (q *modelQueue) replay(kept map[ID]sample) (moved uint64, full bool) {
+func (q *modelQueue) replay(kept map[stored.ID]sample) (moved uint64, full bool) {
 	for _, id := range sortedIDs(kept) {
 		if q.messages[id] != nil {
 			continue

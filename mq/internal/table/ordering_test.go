@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
@@ -23,19 +26,19 @@ type orderedQueue struct {
 
 const kindRebuild command.Kind = 0x50ff
 
-func newOrderedQueue(tb testing.TB, queue QueueSpec) *orderedQueue {
+func newOrderedQueue(tb testing.TB, queue topology.QueueSpec) *orderedQueue {
 	q := &orderedQueue{tb: tb}
 	q.Machine = meter.Open(tb, func(reg *state.Registry) {
 		register(reg)
 		reg.Handle(kindRebuild, "rebuild", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
-			tx.Index(IndexWork).Rebuild(tx)
+			tx.Index(queuetable.IndexWork).Rebuild(tx)
 			return nil, nil
 		})
 	})
 	q.rebuild()
-	q.do(KindSetTopic, &SetTopic{Name: "t", Spec: TopicSpec{OrderBy: "key"}})
-	q.do(KindSetQueue, &SetQueue{Name: "q", Spec: queue})
-	q.do(KindBind, &Binding{Topic: "t", Queue: "q"})
+	q.do(topology.KindSetTopic, &topology.SetTopic{Name: "t", Spec: topology.TopicSpec{OrderBy: "key"}})
+	q.do(topology.KindSetQueue, &topology.SetQueue{Name: "q", Spec: queue})
+	q.do(topology.KindBind, &topology.Binding{Topic: "t", Queue: "q"})
 	return q
 }
 
@@ -48,46 +51,46 @@ func (q *orderedQueue) do(kind command.Kind, payload record.Fields) []byte {
 }
 
 func (q *orderedQueue) keep() {
-	q.do(KindSetTopic, &SetTopic{Name: "t", Change: true, Spec: TopicSpec{OrderBy: "key", KeepMessages: 10_000}})
+	q.do(topology.KindSetTopic, &topology.SetTopic{Name: "t", Change: true, Spec: topology.TopicSpec{OrderBy: "key", KeepMessages: 10_000}})
 }
 
-func (q *orderedQueue) take(limits ...uint64) Taken {
-	take := Take{Queue: "q"}
+func (q *orderedQueue) take(limits ...uint64) queuetable.Taken {
+	take := queuetable.Take{Queue: "q"}
 	for _, limit := range limits {
-		take.Workers = append(take.Workers, Worker{MaxMessages: limit, MaxBytes: 1 << 20})
+		take.Workers = append(take.Workers, queuetable.Worker{MaxMessages: limit, MaxBytes: 1 << 20})
 	}
-	taken, err := record.Decode[Taken](q.do(KindTake, &take))
+	taken, err := record.Decode[queuetable.Taken](q.do(queuetable.KindTake, &take))
 	require.NoError(q.tb, err)
 	return taken
 }
 
-func receiptsOf(taken Taken) (receipts []Receipt) {
+func receiptsOf(taken queuetable.Taken) (receipts []queuetable.Receipt) {
 	for _, s := range taken.Slots {
-		receipts = append(receipts, Receipt{Group: taken.Group, Priority: s.Priority, ID: s.ID, Token: taken.Token})
+		receipts = append(receipts, queuetable.Receipt{Group: taken.Group, Priority: s.Priority, ID: s.ID, Token: taken.Token})
 	}
 	return receipts
 }
 
 // expectTake returns what a take must deliver, from the rows alone.
-func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
+func (q *orderedQueue) expectTake(limits []uint64) (slots []queuetable.Delivery) {
 	view := q.View()
 	defer view.Release()
-	group, _ := ReadTopology(view).GetGroup("q", DefaultGroup)
+	group, _ := topology.Read(view).GetGroup("q", topology.DefaultGroup)
 
-	var ready []Delivery
-	hashes, owners := map[ID]uint64{}, map[uint64]int{}
-	require.NoError(q.tb, ScanMessages(view, group.Number, nil, func(key []byte, w QueuedMessage) bool {
+	var ready []queuetable.Delivery
+	hashes, owners := map[stored.ID]uint64{}, map[uint64]int{}
+	require.NoError(q.tb, queuetable.ScanMessages(view, group.Number, nil, func(key []byte, w queuetable.QueuedMessage) bool {
 		hashes[w.ID] = w.Order
 		if w.Held {
 			owners[w.Order] = -1
 		} else if w.Expires == 0 || w.Expires > q.Now {
-			ready = append(ready, Delivery{Priority: uint64(255 - key[prefixBytes]), ID: w.ID})
+			ready = append(ready, queuetable.Delivery{Priority: uint64(255 - key[stored.PrefixBytes]), ID: w.ID})
 		}
 		return true
 	}))
 
 	for worker, limit := range limits {
-		ready = slices.DeleteFunc(ready, func(s Delivery) bool {
+		ready = slices.DeleteFunc(ready, func(s queuetable.Delivery) bool {
 			hash := hashes[s.ID]
 			if owner, busy := owners[hash]; limit == 0 || hash != 0 && busy && owner != worker {
 				return false
@@ -105,17 +108,17 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []Delivery) {
 func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		q := newOrderedQueue(t, QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})
+		q := newOrderedQueue(t, topology.QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})
 		q.keep()
 		if seed%3 > 0 {
 			q.Upgrade()
 		}
 
-		var held [][]Receipt
+		var held [][]queuetable.Receipt
 		for i, step := 0, uint64(0); i < 500; i++ {
 			switch n := r.IntN(100); {
 			case n < 30:
-				q.Apply(KindPublish, randomBacklog(r).Encode())
+				q.Apply(queuetable.KindPublish, randomBacklog(r).Encode())
 			case n < 55:
 				limits := []uint64{1 + r.Uint64N(12), r.Uint64N(4), r.Uint64N(4)}
 				want, taken := q.expectTake(limits), q.take(limits...)
@@ -128,21 +131,21 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 				held = slices.AppendSeq(held, slices.Chunk(receipts, 5))
 			case n < 85 && len(held) > 0:
 				at := len(held) - 1 - r.IntN(min(len(held), 4))
-				action := []Action{Ack, Ack, Ack, Retry, Extend, Reject, Return}[r.IntN(7)]
-				q.do(KindSettle, &Settle{Action: action, Delay: r.Uint64N(2) * 700, Receipts: held[at]})
+				action := []queuetable.Action{queuetable.Ack, queuetable.Ack, queuetable.Ack, queuetable.Retry, queuetable.Extend, queuetable.Reject, queuetable.Return}[r.IntN(7)]
+				q.do(queuetable.KindSettle, &queuetable.Settle{Action: action, Delay: r.Uint64N(2) * 700, Receipts: held[at]})
 				held = slices.Delete(held, at, at+1)
 			case n < 95:
 				q.Now += 500
 				q.Apply(leasetable.KindStep, leasetable.EncodeStep(step, 500))
 				step++
-				q.do(KindCome, &FireTimers{Now: q.Now})
-				q.do(KindSweep, &Sweep{Group: 2})
+				q.do(queuetable.KindCome, &queuetable.FireTimers{Now: q.Now})
+				q.do(queuetable.KindSweep, &queuetable.Sweep{Group: 2})
 			case n == 95:
-				q.Try(KindRedrive, record.Encode(&Redrive{Queue: "q", Limit: 20}))
+				q.Try(queuetable.KindRedrive, record.Encode(&queuetable.Redrive{Queue: "q", Limit: 20}))
 			case n == 96:
-				q.do(KindSeek, &Seek{Queue: "q", Topic: "t", Time: q.Now - 2000})
+				q.do(queuetable.KindSeek, &queuetable.Seek{Queue: "q", Topic: "t", Time: q.Now - 2000})
 			case n == 97:
-				q.do(KindPurge, &Purge{Queue: "q", Time: q.Now - r.Uint64N(3000)})
+				q.do(queuetable.KindPurge, &queuetable.Purge{Queue: "q", Time: q.Now - r.Uint64N(3000)})
 			case seed%2 == 0:
 				q.rebuild()
 			}
@@ -151,14 +154,14 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 	}
 }
 
-func randomBacklog(r *rand.Rand) *Publish {
-	p := &Publish{Topic: "t"}
+func randomBacklog(r *rand.Rand) *queuetable.Publish {
+	p := &queuetable.Publish{Topic: "t"}
 	if r.IntN(5) == 0 {
 		p.After = r.Uint64N(3000)
 	}
 	unordered := r.IntN(4) == 0
 	for range 1 + r.IntN(15) {
-		m := Message{Key: []string{"a", "a", "a", "a", "b", "b", "c", "", fmt.Sprint(r.IntN(50))}[r.IntN(9)]}
+		m := stored.Message{Key: []string{"a", "a", "a", "a", "b", "b", "c", "", fmt.Sprint(r.IntN(50))}[r.IntN(9)]}
 		if unordered {
 			m.Key = ""
 		}
@@ -168,7 +171,7 @@ func randomBacklog(r *rand.Rand) *Publish {
 		if r.IntN(10) == 0 {
 			m.TTL = 1 + r.Uint64N(4000)
 		}
-		p.Messages = append(p.Messages, EncodeMessage(&m))
+		p.Messages = append(p.Messages, stored.EncodeMessage(&m))
 	}
 	return p
 }

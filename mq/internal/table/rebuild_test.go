@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -17,31 +20,31 @@ import (
 func checkFigures(t require.TestingT, m *state.Machine) {
 	view := m.View()
 	defer view.Release()
-	counted, references := map[uint64]*Count{}, map[string]uint64{}
-	of := func(owner uint64) *Count {
+	counted, references := map[uint64]*queuetable.Count{}, map[string]uint64{}
+	of := func(owner uint64) *queuetable.Count {
 		if counted[owner] == nil {
-			counted[owner] = &Count{}
+			counted[owner] = &queuetable.Count{}
 		}
 		return counted[owner]
 	}
 
-	view.Scan(Messages, nil, nil, func(k, v []byte) bool {
-		entry, err := decodeEntry(v)
+	view.Scan(queuetable.Messages, nil, nil, func(k, v []byte) bool {
+		entry, err := queuetable.DecodeEntry(v)
 		require.NoError(t, err)
-		c := of(readGroup(k))
+		c := of(stored.ReadGroup(k))
 		c.Messages++
 		c.Bytes += entry.Bytes
-		if _, held := view.Get(Held, k); held {
+		if _, held := view.Get(queuetable.Held, k); held {
 			c.Held++
 		}
 		if entry.Body != 0 {
-			references[string(bodyKey(entry.Body, entry.ID))]++
+			references[string(stored.BodyKey(entry.Body, entry.ID))]++
 		}
 		return true
 	})
-	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, d DelayedMessage) bool {
+	require.NoError(t, queuetable.ScanDelayed(view, stored.ID{}, func(id stored.ID, d queuetable.DelayedMessage) bool {
 		for _, owner := range append(d.Groups, d.Number) {
-			_, listed := view.Get(DelayedFor, id.append(groupPrefix(owner)))
+			_, listed := view.Get(queuetable.DelayedFor, id.Append(stored.GroupPrefix(owner)))
 			if listed || !d.Listed && owner != d.Number {
 				of(owner).Delayed++
 				of(owner).Bytes += uint64(len(d.Message))
@@ -49,47 +52,47 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		}
 		return true
 	}))
-	view.Scan(DelayedFor, nil, nil, func(k, _ []byte) bool {
-		of(readGroup(k)).DelayedListed++
+	view.Scan(queuetable.DelayedFor, nil, nil, func(k, _ []byte) bool {
+		of(stored.ReadGroup(k)).DelayedListed++
 		return true
 	})
-	require.NoError(t, ScanPrepared(view, ID{}, func(_ ID, p PreparedMessage) bool {
+	require.NoError(t, queuetable.ScanPrepared(view, stored.ID{}, func(_ stored.ID, p queuetable.PreparedMessage) bool {
 		for _, owner := range p.Owners {
 			of(owner).Prepared++
 			of(owner).PreparedBytes += uint64(len(p.Message))
 		}
 		return true
 	}))
-	view.Scan(Dead, nil, nil, func(k, v []byte) bool {
-		letter, err := record.Decode[DeadLetter](v)
+	view.Scan(queuetable.Dead, nil, nil, func(k, v []byte) bool {
+		letter, err := record.Decode[queuetable.DeadLetter](v)
 		require.NoError(t, err)
-		id, c := readID(k[prefixBytes:]), of(readGroup(k))
+		id, c := stored.ReadID(k[stored.PrefixBytes:]), of(stored.ReadGroup(k))
 		if letter.Body != 0 {
-			references[string(bodyKey(letter.Body, id))]++
+			references[string(stored.BodyKey(letter.Body, id))]++
 		}
 		c.Dead++
-		if _, listed := view.Get(DeadOrder, id.append(binary.BigEndian.AppendUint64(groupPrefix(readGroup(k)), letter.Time))); listed {
-			letter, _, err = GetDead(view, readGroup(k), id)
+		if _, listed := view.Get(queuetable.DeadOrder, id.Append(binary.BigEndian.AppendUint64(stored.GroupPrefix(stored.ReadGroup(k)), letter.Time))); listed {
+			letter, _, err = queuetable.GetDead(view, stored.ReadGroup(k), id)
 			require.NoError(t, err)
 			c.DeadBytes += uint64(len(letter.Message))
 		}
 		return true
 	})
-	view.Scan(DeadOrder, nil, nil, func(k, _ []byte) bool {
-		of(readGroup(k)).DeadListed++
+	view.Scan(queuetable.DeadOrder, nil, nil, func(k, _ []byte) bool {
+		of(stored.ReadGroup(k)).DeadListed++
 		return true
 	})
 
 	check := func(owner uint64, name string) bool {
-		got := storedCount(view, owner)
+		got := queuetable.StoredCount(view, owner)
 		got.Published, got.Taken, got.Acked, got.Expired, got.Dropped, got.DeadDropped, got.DeadDue = 0, 0, 0, 0, 0, 0, 0
 		require.Equal(t, *of(owner), got, "counts of %q", name)
 		return true
 	}
-	ReadTopology(view).AscendTopics("", func(name string, topic Topic) bool { return check(topic.Number, name) })
-	ReadTopology(view).AscendGroups(func(g NamedGroup) bool { return check(g.Number, g.Queue+"/"+g.Name) })
-	view.Scan(Refs, nil, nil, func(k, v []byte) bool {
-		ref, err := record.Decode[Ref](v)
+	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool { return check(topic.Number, name) })
+	topology.Read(view).AscendGroups(func(g topology.NamedGroup) bool { return check(g.Number, g.Queue+"/"+g.Name) })
+	view.Scan(queuetable.Refs, nil, nil, func(k, v []byte) bool {
+		ref, err := record.Decode[queuetable.Ref](v)
 		require.NoError(t, err)
 		require.Equal(t, references[string(k)], ref.Rows, "references to the message %x", k)
 		return true

@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -52,24 +55,24 @@ const tick = 100
 // sighting is a unique id that the topic has stored.
 type sighting struct {
 	name       string
-	id         ID
+	id         stored.ID
 	time, gone uint64 // gone: its row is deleted by then
 }
 
 type simulation struct {
 	*meter.Machine
-	topic  TopicSpec
+	topic  topology.TopicSpec
 	queues []*modelQueue
 	step   uint64 // of the lease clock
 
 	seen     []sighting
-	kept     map[ID]sample
-	delayed  map[ID]*modelMessage
-	prepared map[ID]sample
-	aliases  map[ID]ID
-	returned []ID // by publishes
-	offered  []ID // by prepares
-	receipts map[string][]Receipt
+	kept     map[stored.ID]sample
+	delayed  map[stored.ID]*modelMessage
+	prepared map[stored.ID]sample
+	aliases  map[stored.ID]stored.ID
+	returned []stored.ID // by publishes
+	offered  []stored.ID // by prepares
+	receipts map[string][]queuetable.Receipt
 }
 
 func oneOf[T any](t *rapid.T, label string, values ...T) T {
@@ -86,26 +89,26 @@ func recent[T any](t *rapid.T, label string, values []T) T {
 
 func newSimulation(tb testing.TB, t *rapid.T) *simulation {
 	s := &simulation{
-		Machine: meter.Open(tb, register), topic: TopicSpec{DedupeWindow: 10 * tick, KeepMessages: oneOf[uint64](t, "keep", 0, 10_000)},
-		kept: map[ID]sample{}, delayed: map[ID]*modelMessage{}, prepared: map[ID]sample{}, aliases: map[ID]ID{}, receipts: map[string][]Receipt{},
+		Machine: meter.Open(tb, register), topic: topology.TopicSpec{DedupeWindow: 10 * tick, KeepMessages: oneOf[uint64](t, "keep", 0, 10_000)},
+		kept: map[stored.ID]sample{}, delayed: map[stored.ID]*modelMessage{}, prepared: map[stored.ID]sample{}, aliases: map[stored.ID]stored.ID{}, receipts: map[string][]queuetable.Receipt{},
 	}
 	s.Upgrade()
-	s.Apply(KindSetTopic, record.Encode(&SetTopic{Name: "t", Spec: s.topic}))
+	s.Apply(topology.KindSetTopic, record.Encode(&topology.SetTopic{Name: "t", Spec: s.topic}))
 
 	for _, name := range []string{"a", "b"} {
-		spec := QueueSpec{
+		spec := topology.QueueSpec{
 			MaxMessages: oneOf[uint64](t, "max messages", 8, 3, 0), MaxBytes: oneOf[uint64](t, "max bytes", 1<<20, 9000, 400), DropOldest: oneOf(t, "drop oldest", false, true),
 			TTL: oneOf[uint64](t, "ttl", 0, 6*tick), HeldFor: oneOf[uint64](t, "ack wait", 2*tick, 6*tick), MaxDeliveries: oneOf[uint64](t, "deliveries", 2, 1, 5),
 			DropDead: oneOf(t, "drop dead", false, false, false, true),
-			QueueOptions: QueueOptions{
-				DeadMaxMessages: oneOf[uint64](t, "max dead", 0, 2), DeadMaxBytes: oneOf[uint64](t, "max dead bytes", 0, 300), DeadRetention: oneOf[uint64](t, "retention", 0, 8*tick, Forever),
+			QueueOptions: topology.QueueOptions{
+				DeadMaxMessages: oneOf[uint64](t, "max dead", 0, 2), DeadMaxBytes: oneOf[uint64](t, "max dead bytes", 0, 300), DeadRetention: oneOf[uint64](t, "retention", 0, 8*tick, queuetable.Forever),
 			},
 		}
-		s.Apply(KindSetQueueV2, record.Encode(&SetQueueV2{SetQueue{Name: name, Spec: spec}}))
-		s.Apply(KindBind, record.Encode(&Binding{Topic: "t", Queue: name}))
+		s.Apply(topology.KindSetQueueV2, record.Encode(&topology.SetQueueV2{SetQueue: topology.SetQueue{Name: name, Spec: spec}}))
+		s.Apply(topology.KindBind, record.Encode(&topology.Binding{Topic: "t", Queue: name}))
 		s.queues = append(s.queues, &modelQueue{
 			QueueSpec: spec, name: name, now: &s.Now,
-			messages: map[ID]*modelMessage{}, dead: map[ID]modelLetter{}, prepared: s.prepared, lateAcks: map[ID]uint64{},
+			messages: map[stored.ID]*modelMessage{}, dead: map[stored.ID]modelLetter{}, prepared: s.prepared, lateAcks: map[stored.ID]uint64{},
 		})
 	}
 	return s
@@ -139,7 +142,7 @@ func (s *simulation) nextRevision() uint64 {
 func drawBatch(t *rapid.T) (batch []sample, encoded [][]byte) {
 	for range rapid.IntRange(1, 3).Draw(t, "messages") {
 		m := sample{name: oneOf(t, "id", "", "", "x", "y", "z"), priority: oneOf[uint8](t, "priority", 0, 0, 5), ttl: oneOf[uint64](t, "ttl", 0, 0, 3*tick)}
-		m.bytes = EncodeMessage(&Message{UniqueID: m.name, Priority: m.priority, TTL: m.ttl, Data: make([]byte, oneOf(t, "size", 10, 10, 120, 120, maxInlineBytes))})
+		m.bytes = stored.EncodeMessage(&stored.Message{UniqueID: m.name, Priority: m.priority, TTL: m.ttl, Data: make([]byte, oneOf(t, "size", 10, 10, 120, 120, queuetable.MaxInlineBytes))})
 		batch, encoded = append(batch, m), append(encoded, m.bytes)
 	}
 	return batch, encoded
@@ -148,7 +151,7 @@ func drawBatch(t *rapid.T) (batch []sample, encoded [][]byte) {
 // deduplicate assigns IDs to the messages of the next command and separates the duplicates. known lists
 // further messages that count as the original for their name. A message without bytes is an alias of its
 // ID.
-func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want Published) {
+func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want queuetable.Published) {
 	want.Revision = s.nextRevision()
 	for i, m := range batch {
 		same := func(other sample) bool { return m.name != "" && other.name == m.name }
@@ -157,13 +160,13 @@ func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want Pu
 
 		switch first := slices.IndexFunc(earlier, same); {
 		case m.bytes == nil:
-			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), m.id})
+			want.Duplicates = append(want.Duplicates, queuetable.Duplicate{Index: uint64(i), Original: m.id})
 		case seen >= 0:
-			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), s.seen[seen].id})
+			want.Duplicates = append(want.Duplicates, queuetable.Duplicate{Index: uint64(i), Original: s.seen[seen].id})
 		case first >= 0:
-			want.Duplicates = append(want.Duplicates, Duplicate{uint64(i), earlier[first].id})
+			want.Duplicates = append(want.Duplicates, queuetable.Duplicate{Index: uint64(i), Original: earlier[first].id})
 		default:
-			m.id = ID{want.Revision, uint32(i)}
+			m.id = stored.ID{Revision: want.Revision, Place: uint32(i)}
 			fresh = append(fresh, m)
 		}
 	}
@@ -171,15 +174,15 @@ func (s *simulation) deduplicate(batch, known []sample) (fresh []sample, want Pu
 }
 
 // send publishes or prepares a batch, and returns its new messages and its result if it is accepted.
-func (s *simulation) send(t *rapid.T, kind command.Kind, delay uint64, known []sample) (fresh []sample, result Published) {
+func (s *simulation) send(t *rapid.T, kind command.Kind, delay uint64, known []sample) (fresh []sample, result queuetable.Published) {
 	batch, encoded := drawBatch(t)
 	fresh, want := s.deduplicate(batch, known)
-	payload := (&Publish{Topic: "t", After: delay, Messages: encoded}).Encode()
-	if slices.ContainsFunc(s.queues, func(q *modelQueue) bool { return !q.accepts(kind == KindPrepare, fresh...) }) {
-		return nil, expect[Published](t, s, kind, payload, errs.QuotaExceeded)
+	payload := (&queuetable.Publish{Topic: "t", After: delay, Messages: encoded}).Encode()
+	if slices.ContainsFunc(s.queues, func(q *modelQueue) bool { return !q.accepts(kind == queuetable.KindPrepare, fresh...) }) {
+		return nil, expect[queuetable.Published](t, s, kind, payload, errs.QuotaExceeded)
 	}
 
-	require.Equal(t, want, expect[Published](t, s, kind, payload, ""))
+	require.Equal(t, want, expect[queuetable.Published](t, s, kind, payload, ""))
 	return fresh, want
 }
 
@@ -206,20 +209,20 @@ func (s *simulation) store(fresh []sample, delay uint64) {
 	for _, q := range s.queues {
 		q.evict()
 	}
-	maps.DeleteFunc(s.delayed, func(id ID, _ *modelMessage) bool {
+	maps.DeleteFunc(s.delayed, func(id stored.ID, _ *modelMessage) bool {
 		return !s.topic.Keeps() && s.queues[0].messages[id] == nil && s.queues[1].messages[id] == nil
 	})
 }
 
 func (s *simulation) publish(t *rapid.T) {
 	delay := oneOf[uint64](t, "delay", 0, 0, 2*tick, 15*tick)
-	fresh, _ := s.send(t, KindPublish, delay, nil)
+	fresh, _ := s.send(t, queuetable.KindPublish, delay, nil)
 	s.store(fresh, delay)
 }
 
 func (s *simulation) cancel(t *rapid.T) {
 	id := recent(t, "message", s.returned)
-	moved := expect[BatchResult](t, s, KindCancel, record.Encode(&Cancel{Topic: "t", IDs: []ID{id}}), "")
+	moved := expect[queuetable.BatchResult](t, s, queuetable.KindCancel, record.Encode(&queuetable.Cancel{Topic: "t", IDs: []stored.ID{id}}), "")
 	require.Equal(t, s.delayed[id] != nil, moved.Count == 1)
 	if moved.Count == 0 {
 		return
@@ -236,7 +239,7 @@ func (s *simulation) cancel(t *rapid.T) {
 }
 
 func (s *simulation) prepare(t *rapid.T) {
-	fresh, result := s.send(t, KindPrepare, 0, slices.Collect(maps.Values(s.prepared)))
+	fresh, result := s.send(t, queuetable.KindPrepare, 0, slices.Collect(maps.Values(s.prepared)))
 	for _, m := range fresh {
 		s.prepared[m.id], s.offered = m, append(s.offered, m.id)
 	}
@@ -246,9 +249,9 @@ func (s *simulation) prepare(t *rapid.T) {
 }
 
 func (s *simulation) finish(t *rapid.T) {
-	ids, _ := Distinct([]ID{recent(t, "prepared message", s.offered), recent(t, "prepared message", s.offered)})
+	ids, _ := queuetable.Distinct([]stored.ID{recent(t, "prepared message", s.offered), recent(t, "prepared message", s.offered)})
 	commit := oneOf(t, "commit", true, true, false)
-	payload := record.Encode(&Finish{Topic: "t", Commit: commit, IDs: ids})
+	payload := record.Encode(&queuetable.Finish{Topic: "t", Commit: commit, IDs: ids})
 
 	var batch []sample
 	for _, id := range ids {
@@ -256,7 +259,7 @@ func (s *simulation) finish(t *rapid.T) {
 		if as, aliased := s.aliases[id]; !prepared && aliased {
 			m = sample{id: as}
 		} else if !prepared {
-			expect[Published](t, s, KindFinish, payload, errs.NotFound)
+			expect[queuetable.Published](t, s, queuetable.KindFinish, payload, errs.NotFound)
 			return
 		}
 		batch = append(batch, m)
@@ -264,12 +267,12 @@ func (s *simulation) finish(t *rapid.T) {
 
 	// A commit has reserved its capacity, so it is never rejected.
 	fresh, want := s.deduplicate(batch, nil)
-	got := expect[Published](t, s, KindFinish, payload, "")
+	got := expect[queuetable.Published](t, s, queuetable.KindFinish, payload, "")
 	for i, id := range ids {
 		_, aliased := s.aliases[id]
 		if _, prepared := s.prepared[id]; prepared && aliased {
-			s.aliases[id] = ID{want.Revision, uint32(i)}
-			if at := slices.IndexFunc(want.Duplicates, func(r Duplicate) bool { return r.Index == uint64(i) }); at >= 0 {
+			s.aliases[id] = stored.ID{Revision: want.Revision, Place: uint32(i)}
+			if at := slices.IndexFunc(want.Duplicates, func(r queuetable.Duplicate) bool { return r.Index == uint64(i) }); at >= 0 {
 				s.aliases[id] = want.Duplicates[at].Original
 			}
 			if !commit {
@@ -286,22 +289,22 @@ func (s *simulation) finish(t *rapid.T) {
 
 func (s *simulation) take(t *rapid.T) {
 	q, limit := s.queue(t), rapid.IntRange(1, 4).Draw(t, "limit")
-	taken := expect[Taken](t, s, KindTake, record.Encode(&Take{Queue: q.name, Workers: []Worker{{MaxMessages: uint64(limit), MaxBytes: 1 << 20}}}), "")
+	taken := expect[queuetable.Taken](t, s, queuetable.KindTake, record.Encode(&queuetable.Take{Queue: q.name, Workers: []queuetable.Worker{{MaxMessages: uint64(limit), MaxBytes: 1 << 20}}}), "")
 	require.Equal(t, q.take(limit, taken.Token), taken.Slots)
 	for _, slot := range taken.Slots {
-		s.receipts[q.name] = append(s.receipts[q.name], Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token})
+		s.receipts[q.name] = append(s.receipts[q.name], queuetable.Receipt{Group: taken.Group, Priority: slot.Priority, ID: slot.ID, Token: taken.Token})
 	}
 }
 
 func (s *simulation) settle(t *rapid.T) {
 	q := s.queue(t)
 	receipt := recent(t, "receipt", s.receipts[q.name])
-	action, delay := oneOf(t, "action", Ack, Retry, Retry, Reject, Extend, Return), oneOf[uint64](t, "delay", 0, 4*tick)
-	if action == Extend {
+	action, delay := oneOf(t, "action", queuetable.Ack, queuetable.Retry, queuetable.Retry, queuetable.Reject, queuetable.Extend, queuetable.Return), oneOf[uint64](t, "delay", 0, 4*tick)
+	if action == queuetable.Extend {
 		delay = tick
 	}
 
-	settled := expect[Settled](t, s, KindSettle, record.Encode(&Settle{Action: action, Delay: delay, Receipts: []Receipt{receipt}}), "")
+	settled := expect[queuetable.Settled](t, s, queuetable.KindSettle, record.Encode(&queuetable.Settle{Action: action, Delay: delay, Receipts: []queuetable.Receipt{receipt}}), "")
 	require.Equal(t, q.settle(receipt, action, delay), len(settled.Rejected) == 0)
 }
 
@@ -311,7 +314,7 @@ func (s *simulation) purge(t *rapid.T) {
 	for _, m := range purged {
 		q.drop(m)
 	}
-	require.Equal(t, BatchResult{Count: uint64(len(purged))}, expect[BatchResult](t, s, KindPurge, record.Encode(&Purge{Queue: q.name}), ""))
+	require.Equal(t, queuetable.BatchResult{Count: uint64(len(purged))}, expect[queuetable.BatchResult](t, s, queuetable.KindPurge, record.Encode(&queuetable.Purge{Queue: q.name}), ""))
 }
 
 func (s *simulation) seek(t *rapid.T) {
@@ -320,15 +323,15 @@ func (s *simulation) seek(t *rapid.T) {
 	}
 	q := s.queue(t)
 	moved, full := q.replay(s.kept)
-	got := expect[SeekResult](t, s, KindSeek, record.Encode(&Seek{Queue: q.name, Topic: "t"}), rejection(moved, full))
-	require.Equal(t, BatchResult{moved, full && moved > 0}, BatchResult{got.Count, got.More})
+	got := expect[queuetable.SeekResult](t, s, queuetable.KindSeek, record.Encode(&queuetable.Seek{Queue: q.name, Topic: "t"}), rejection(moved, full))
+	require.Equal(t, queuetable.BatchResult{Count: moved, More: full && moved > 0}, queuetable.BatchResult{Count: got.Count, More: got.More})
 }
 
 func (s *simulation) redrive(t *rapid.T) {
 	q, drop := s.queue(t), oneOf(t, "delete", false, false, true)
 	moved, full := q.redrive(drop)
-	got := expect[BatchResult](t, s, KindRedrive, record.Encode(&Redrive{Queue: q.name, Limit: maxRowsPerCommand, Drop: drop}), rejection(moved, full))
-	require.Equal(t, BatchResult{moved, full && moved > 0}, got)
+	got := expect[queuetable.BatchResult](t, s, queuetable.KindRedrive, record.Encode(&queuetable.Redrive{Queue: q.name, Limit: queuetable.MaxRowsPerCommand, Drop: drop}), rejection(moved, full))
+	require.Equal(t, queuetable.BatchResult{Count: moved, More: full && moved > 0}, got)
 }
 
 // rejection is the code of a command that meets a full queue. After some progress the next one has it.
@@ -351,7 +354,7 @@ func (s *simulation) changeWindow(t *rapid.T) {
 		s.seen[i].gone = max(s.seen[i].gone, s.Now+window)
 	}
 	s.topic.DedupeWindow = window
-	s.Apply(KindSetTopic, record.Encode(&SetTopic{Name: "t", Spec: s.topic, Change: true}))
+	s.Apply(topology.KindSetTopic, record.Encode(&topology.SetTopic{Name: "t", Spec: s.topic, Change: true}))
 }
 
 func (s *simulation) wait(t *rapid.T) {
@@ -367,18 +370,18 @@ func (s *simulation) wait(t *rapid.T) {
 func (s *simulation) lead(t *rapid.T) {
 	for range 100 {
 		view := s.View()
-		due, anyDue := NextDue(view)
-		group, left, anyFinal := NextFinal(view, s.Now)
-		leaving := HasPendingCleanup(view)
+		due, anyDue := queuetable.NextDue(view)
+		group, left, anyFinal := queuetable.NextFinal(view, s.Now)
+		leaving := queuetable.HasPendingCleanup(view)
 		view.Release()
 
 		switch {
 		case anyDue && due <= s.Now:
-			s.Apply(KindCome, record.Encode(&FireTimers{Now: s.Now}))
+			s.Apply(queuetable.KindCome, record.Encode(&queuetable.FireTimers{Now: s.Now}))
 		case leaving:
-			s.Apply(KindTrim, record.Encode(&Named{}))
+			s.Apply(queuetable.KindTrim, record.Encode(&topology.Named{}))
 		case anyFinal && left == 0:
-			s.Apply(KindSweep, record.Encode(&Sweep{Group: group}))
+			s.Apply(queuetable.KindSweep, record.Encode(&queuetable.Sweep{Group: group}))
 		default:
 			return
 		}
@@ -400,10 +403,10 @@ func (s *simulation) check(t *rapid.T) {
 	defer view.Release()
 	for _, q := range s.queues {
 		q.catchUp()
-		group, _ := ReadTopology(view).GetGroup(q.name, DefaultGroup)
+		group, _ := topology.Read(view).GetGroup(q.name, topology.DefaultGroup)
 		require.Equal(t, q.states(), storedStates(t, view, group.Number), "queue %s", q.name)
 
-		got := ReadCount(view, group.Number)
+		got := queuetable.ReadCount(view, group.Number)
 		got.DeadDue = 0
 		require.Equal(t, q.count(), got, "queue %s", q.name)
 		require.Equal(t, got.Published, got.Messages+got.Delayed+got.Dead+got.Acked+got.Dropped, "each message is in exactly one state")
@@ -413,8 +416,8 @@ func (s *simulation) check(t *rapid.T) {
 }
 
 // states returns the IDs in each state.
-func (q *modelQueue) states() map[string][]ID {
-	states := map[string][]ID{"dead": sortedIDs(q.dead), "prepared": sortedIDs(q.prepared)}
+func (q *modelQueue) states() map[string][]stored.ID {
+	states := map[string][]stored.ID{"dead": sortedIDs(q.dead), "prepared": sortedIDs(q.prepared)}
 	for _, id := range sortedIDs(q.messages) {
 		name := "resting"
 		switch m := q.messages[id]; {
@@ -430,15 +433,15 @@ func (q *modelQueue) states() map[string][]ID {
 	return states
 }
 
-func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]ID {
-	states := map[string][]ID{"dead": nil, "prepared": nil}
-	add := func(name string, id ID) bool {
+func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]stored.ID {
+	states := map[string][]stored.ID{"dead": nil, "prepared": nil}
+	add := func(name string, id stored.ID) bool {
 		states[name] = append(states[name], id)
 		slices.SortFunc(states[name], compareIDs)
 		return true
 	}
 
-	require.NoError(t, ScanMessages(view, group, nil, func(_ []byte, w QueuedMessage) bool {
+	require.NoError(t, queuetable.ScanMessages(view, group, nil, func(_ []byte, w queuetable.QueuedMessage) bool {
 		switch {
 		case !w.Held:
 			return add("ready", w.ID)
@@ -447,10 +450,10 @@ func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]ID {
 		}
 		return add("in flight", w.ID)
 	}))
-	require.NoError(t, ScanDead(view, group, ID{}, func(id ID, _ DeadLetter) bool { return add("dead", id) }))
-	require.NoError(t, ScanPrepared(view, ID{}, func(id ID, _ PreparedMessage) bool { return add("prepared", id) }))
-	require.NoError(t, ScanDelayed(view, ID{}, func(id ID, _ DelayedMessage) bool {
-		_, waits := view.Get(DelayedFor, id.append(groupPrefix(group)))
+	require.NoError(t, queuetable.ScanDead(view, group, stored.ID{}, func(id stored.ID, _ queuetable.DeadLetter) bool { return add("dead", id) }))
+	require.NoError(t, queuetable.ScanPrepared(view, stored.ID{}, func(id stored.ID, _ queuetable.PreparedMessage) bool { return add("prepared", id) }))
+	require.NoError(t, queuetable.ScanDelayed(view, stored.ID{}, func(id stored.ID, _ queuetable.DelayedMessage) bool {
+		_, waits := view.Get(queuetable.DelayedFor, id.Append(stored.GroupPrefix(group)))
 		return !waits || add("delayed", id)
 	}))
 	return states
@@ -458,15 +461,15 @@ func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]ID {
 
 // deleteAll checks that no row outlives its topic, its queues and its time.
 func (s *simulation) deleteAll(t *rapid.T) {
-	s.Apply(KindDeleteTopic, record.Encode(&Named{Name: "t"}))
+	s.Apply(topology.KindDeleteTopic, record.Encode(&topology.Named{Name: "t"}))
 	for _, q := range s.queues {
-		s.Apply(KindDeleteQueue, record.Encode(&Named{Name: q.name}))
+		s.Apply(topology.KindDeleteQueue, record.Encode(&topology.Named{Name: q.name}))
 	}
 	s.lead(t)
-	s.Now += PreparedFor
+	s.Now += queuetable.PreparedFor
 	s.lead(t)
 
-	for _, table := range []state.TableID{Messages, Held, Bodies, Refs, Counts, Due, Delayed, DelayedFor, Prepared, PreparedIDs, Aliases, Dead, DeadOrder, Seen, Logs} {
+	for _, table := range []state.TableID{queuetable.Messages, queuetable.Held, queuetable.Bodies, queuetable.Refs, queuetable.Counts, queuetable.Due, queuetable.Delayed, queuetable.DelayedFor, queuetable.Prepared, queuetable.PreparedIDs, queuetable.Aliases, queuetable.Dead, queuetable.DeadOrder, queuetable.Seen, queuetable.Logs} {
 		require.Zero(t, s.Rows(table), "rows of table %#x", table)
 	}
 }

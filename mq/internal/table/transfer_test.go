@@ -10,6 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -20,38 +25,38 @@ import (
 // transferBroker is an exchangeBroker with an AMQP client and a fanout exchange "all".
 type transferBroker struct {
 	exchangeBroker
-	client Client
+	client topology.Client
 }
 
 func newTransferBroker(t *testing.T) transferBroker {
 	b := transferBroker{exchangeBroker: newExchangeBroker(t)}
-	data, _ := b.do(KindOpenListener, &OpenListener{Node: "n", TTL: 10_000})
-	b.client = Client{Lease: intact(record.Decode[Client](data)).Lease, Connection: 1}
-	b.declare("all", Exchange{Type: FanoutExchange})
+	data, _ := b.do(amqptable.KindOpenListener, &amqptable.OpenListener{Node: "n", TTL: 10_000})
+	b.client = topology.Client{Lease: stored.Intact(record.Decode[topology.Client](data)).Lease, Connection: 1}
+	b.declare("all", topology.Exchange{Type: topology.FanoutExchange})
 	return b
 }
 
-func declarationOf(client Client, name string, q AMQPQueue) *DeclareQueue {
-	return &DeclareQueue{Name: name, Client: client, Definition: &q}
+func declarationOf(client topology.Client, name string, q topology.AMQPQueue) *amqptable.DeclareQueue {
+	return &amqptable.DeclareQueue{Name: name, Client: client, Definition: &q}
 }
 
 func (b transferBroker) consume(number uint64, queue string, prefetch uint64) {
-	b.do(KindAddConsumer, &AddConsumer{queue, AMQPConsumer{ConsumerID: ConsumerID{b.client, number}, Prefetch: prefetch}})
+	b.do(amqptable.KindAddConsumer, &amqptable.AddConsumer{Queue: queue, AMQPConsumer: amqptable.AMQPConsumer{ConsumerID: queuetable.ConsumerID{Client: b.client, Number: number}, Prefetch: prefetch}})
 }
 
-func (b transferBroker) queue(name string, q AMQPQueue) {
-	b.do(KindDeclareQueue, declarationOf(b.client, name, q))
+func (b transferBroker) queue(name string, q topology.AMQPQueue) {
+	b.do(amqptable.KindDeclareQueue, declarationOf(b.client, name, q))
 }
 
 func (b transferBroker) bindToAll(queues ...string) {
 	for _, queue := range queues {
-		b.change(ChangeBinding{Topic: "all", Queue: queue})
+		b.change(amqptable.ChangeBinding{Topic: "all", Queue: queue})
 	}
 }
 
 func encodeBodies(exchange, key string, p content.Properties, bodies ...string) (messages [][]byte) {
 	for _, body := range bodies {
-		messages = append(messages, EncodeMessage(new(intact(NewAMQPMessage(exchange, key, p.Append(nil), []byte(body))))))
+		messages = append(messages, stored.EncodeMessage(new(stored.Intact(stored.NewAMQPMessage(exchange, key, p.Append(nil), []byte(body))))))
 	}
 	return messages
 }
@@ -60,26 +65,26 @@ func plainBodies(exchange, key string, bodies ...string) [][]byte {
 	return encodeBodies(exchange, key, content.Properties{}, bodies...)
 }
 
-func (b transferBroker) transfer(messages ...[][]byte) Transferred {
+func (b transferBroker) transfer(messages ...[][]byte) queuetable.Transferred {
 	b.t.Helper()
-	data, _ := b.do(KindTransfer, &Transfer{Messages: slices.Concat(messages...)})
-	return intact(record.Decode[Transferred](data))
+	data, _ := b.do(queuetable.KindTransfer, &queuetable.Transfer{Messages: slices.Concat(messages...)})
+	return stored.Intact(record.Decode[queuetable.Transferred](data))
 }
 
 // contents returns the bodies of a queue's messages, ready or not, and the reasons of its dead letters.
 func (b transferBroker) contents(queue string) (bodies, reasons []string) {
 	view := b.View()
 	defer view.Release()
-	g, _ := ReadTopology(view).GetGroup(queue, DefaultGroup)
-	require.NoError(b.t, ScanMessages(view, g.Number, nil, func(_ []byte, m QueuedMessage) bool {
-		bodies = append(bodies, string(intact(DecodeMessage(m.Message)).Data))
+	g, _ := topology.Read(view).GetGroup(queue, topology.DefaultGroup)
+	require.NoError(b.t, queuetable.ScanMessages(view, g.Number, nil, func(_ []byte, m queuetable.QueuedMessage) bool {
+		bodies = append(bodies, string(stored.Intact(stored.DecodeMessage(m.Message)).Data))
 		return true
 	}))
-	require.NoError(b.t, ScanDead(view, g.Number, ID{}, func(_ ID, d DeadLetter) bool {
+	require.NoError(b.t, queuetable.ScanDead(view, g.Number, stored.ID{}, func(_ stored.ID, d queuetable.DeadLetter) bool {
 		reasons = append(reasons, d.Reason)
 		return true
 	}))
-	require.Len(b.t, bodies, int(storedCount(view, g.Number).Messages))
+	require.Len(b.t, bodies, int(queuetable.StoredCount(view, g.Number).Messages))
 	return bodies, reasons
 }
 
@@ -89,66 +94,66 @@ func (b transferBroker) expect(queue string, want ...string) {
 	require.Equal(b.t, want, bodies, queue)
 }
 
-func (b transferBroker) hold(queue string, messages uint64) []Receipt {
-	data, _ := b.do(KindTake, &Take{Queue: queue, Workers: []Worker{{MaxMessages: messages, MaxBytes: large}}})
-	return receiptsOf(intact(record.Decode[Taken](data)))
+func (b transferBroker) hold(queue string, messages uint64) []queuetable.Receipt {
+	data, _ := b.do(queuetable.KindTake, &queuetable.Take{Queue: queue, Workers: []queuetable.Worker{{MaxMessages: messages, MaxBytes: large}}})
+	return receiptsOf(stored.Intact(record.Decode[queuetable.Taken](data)))
 }
 
 // deleteQueues checks that nothing outlives the queues.
 func (b transferBroker) deleteQueues() {
-	b.topology().AscendQueues("", func(name string, _ Queue) bool {
-		b.do(KindDeleteQueue, &Named{Name: name})
+	b.topology().AscendQueues("", func(name string, _ topology.Queue) bool {
+		b.do(topology.KindDeleteQueue, &topology.Named{Name: name})
 		return true
 	})
 	b.drain()
-	for _, table := range []state.TableID{Messages, Held, Bodies, Refs, Dead, Counts, Forwards, ForwardTotals} {
+	for _, table := range []state.TableID{queuetable.Messages, queuetable.Held, queuetable.Bodies, queuetable.Refs, queuetable.Dead, queuetable.Counts, queuetable.Forwards, queuetable.ForwardTotals} {
 		require.Zero(b.t, b.Rows(table), "table %#x", table)
 	}
 }
 
-func deadLetteringTo(queue string, q AMQPQueue) AMQPQueue {
-	q.DeadLetterExchange, q.DeadLetterKey = new(DefaultExchange), &queue
+func deadLetteringTo(queue string, q topology.AMQPQueue) topology.AMQPQueue {
+	q.DeadLetterExchange, q.DeadLetterKey = new(topology.DefaultExchange), &queue
 	return q
 }
 
 func TestTransferStopsBeforeAMessageThatItCannotPublish(t *testing.T) {
 	b := newTransferBroker(t)
-	b.declare("inner", Exchange{Internal: true})
-	b.do(KindSetTopic, &SetTopic{Name: "guarded", Spec: TopicSpec{Producers: []string{"shop"}}})
-	b.do(KindSetTopic, &SetTopic{Name: "small", Spec: TopicSpec{MaxMessageBytes: 5}})
-	b.do(KindSetTopic, &SetTopic{Name: "log", Spec: TopicSpec{Log: true}})
+	b.declare("inner", topology.Exchange{Internal: true})
+	b.do(topology.KindSetTopic, &topology.SetTopic{Name: "guarded", Spec: topology.TopicSpec{Producers: []string{"shop"}}})
+	b.do(topology.KindSetTopic, &topology.SetTopic{Name: "small", Spec: topology.TopicSpec{MaxMessageBytes: 5}})
+	b.do(topology.KindSetTopic, &topology.SetTopic{Name: "log", Spec: topology.TopicSpec{Log: true}})
 	good := slices.Concat(plainBodies("", "q", "a"), plainBodies("t", "", "b"), plainBodies("", "nobody", "-"), plainBodies("", "q", "c"))
 
 	for exchange, text := range map[string]string{
 		"missing": "no exchange 'missing'", "inner": "internal exchange", "guarded": "producer groups", "small": "message size", "log": "event log",
 	} {
 		bad := plainBodies(exchange, "", "-")
-		require.Equal(t, []Outcome{OutcomeRouted, OutcomeRouted, OutcomeUnrouted, OutcomeRouted}, b.transfer(good, bad, good).Outcomes)
+		require.Equal(t, []queuetable.Outcome{queuetable.OutcomeRouted, queuetable.OutcomeRouted, queuetable.OutcomeUnrouted, queuetable.OutcomeRouted}, b.transfer(good, bad, good).Outcomes)
 
-		acks := []Settle{{Receipts: b.hold("q", 3)}}
-		b.rejects(KindTransfer, &Transfer{Settles: acks, Messages: slices.Concat(bad, good)}, text)
-		b.rejects(KindTransfer, &Transfer{Settles: acks, Messages: slices.Concat(good, bad), Atomic: true}, text)
+		acks := []queuetable.Settle{{Receipts: b.hold("q", 3)}}
+		b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Settles: acks, Messages: slices.Concat(bad, good)}, text)
+		b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Settles: acks, Messages: slices.Concat(good, bad), Atomic: true}, text)
 		b.expect("q", "a", "b", "c")
-		b.do(KindTransfer, &Transfer{Settles: acks})
+		b.do(queuetable.KindTransfer, &queuetable.Transfer{Settles: acks})
 	}
 }
 
 func TestAFullQueueRejectsOnlyForItself(t *testing.T) {
 	b := newTransferBroker(t)
-	b.queue("one", deadLetteringTo("r", AMQPQueue{MaxLength: new(uint64(1)), Overflow: RejectPublishDLX}))
-	b.do(KindSetQueue, &SetQueue{Name: "two", Spec: QueueSpec{MaxMessages: 2}})
+	b.queue("one", deadLetteringTo("r", topology.AMQPQueue{MaxLength: new(uint64(1)), Overflow: topology.RejectPublishDLX}))
+	b.do(topology.KindSetQueue, &topology.SetQueue{Name: "two", Spec: topology.QueueSpec{MaxMessages: 2}})
 	b.bindToAll("one", "q", "two")
 	messages := plainBodies("all", "", "a", "b", "c")
 
-	b.rejects(KindTransfer, &Transfer{Messages: messages, Atomic: true}, `queue "one" is full: its x-max-length is 1`)
-	require.Equal(t, Transferred{[]Outcome{OutcomeRouted, OutcomeOverflow, OutcomeFull}, "two"}, b.transfer(messages))
+	b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Messages: messages, Atomic: true}, `queue "one" is full: its x-max-length is 1`)
+	require.Equal(t, queuetable.Transferred{Outcomes: []queuetable.Outcome{queuetable.OutcomeRouted, queuetable.OutcomeOverflow, queuetable.OutcomeFull}, FullQueue: "two"}, b.transfer(messages))
 	b.drain()
 	b.expect("one", "a")
 	b.expect("two", "a", "b")
 	b.expect("q", "a", "b", "c")
 	b.expect("r", "b", "c")
 
-	native, _ := b.Try(KindPublish, (&Publish{Topic: "all", Messages: [][]byte{body(1)}}).Encode())
+	native, _ := b.Try(queuetable.KindPublish, (&queuetable.Publish{Topic: "all", Messages: [][]byte{body(1)}}).Encode())
 	require.ErrorContains(t, native.Err, "x-max-length")
 	b.deleteQueues()
 }
@@ -157,25 +162,25 @@ func TestTransferToManyQueuesStopsAtItsBudget(t *testing.T) {
 	const queues = 10_000
 	b := newTransferBroker(t)
 	for i := range queues {
-		b.do(KindSetQueue, &SetQueue{Name: fmt.Sprint(i)})
+		b.do(topology.KindSetQueue, &topology.SetQueue{Name: fmt.Sprint(i)})
 		b.bindToAll(fmt.Sprint(i))
 	}
 
 	messages := slices.Repeat(plainBodies("all", "", "a"), 20)
-	b.rejects(KindTransfer, &Transfer{Messages: messages, Atomic: true}, "commit more often")
+	b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Messages: messages, Atomic: true}, "commit more often")
 	require.Len(t, b.transfer(messages).Outcomes, 2)
-	require.Equal(t, []int{2 * queues, 2}, []int{b.Rows(Messages), b.Rows(Bodies)})
+	require.Equal(t, []int{2 * queues, 2}, []int{b.Rows(queuetable.Messages), b.Rows(queuetable.Bodies)})
 	b.expect("9999", "a", "a")
 }
 
 func TestEachQueueLimitsPriorities(t *testing.T) {
 	b := newTransferBroker(t)
-	b.do(KindSetStream, &SetStream{Spec: TopicSpec{KeepMessages: 5}, Stream: Stream{Name: "S", Subjects: []string{"S.>"}}})
+	b.do(streamtable.KindSetStream, &streamtable.SetStream{Spec: topology.TopicSpec{KeepMessages: 5}, Stream: topology.Stream{Name: "S", Subjects: []string{"S.>"}}})
 	for name, limit := range map[string]uint8{"none": 0, "low": 2, "full": 255} {
-		b.queue(name, AMQPQueue{MaxPriority: limit})
-		b.change(ChangeBinding{Topic: "S", Queue: name, Key: "#"})
+		b.queue(name, topology.AMQPQueue{MaxPriority: limit})
+		b.change(amqptable.ChangeBinding{Topic: "S", Queue: name, Key: "#"})
 	}
-	b.change(ChangeBinding{Topic: "S", Queue: "r", Key: "#"})
+	b.change(amqptable.ChangeBinding{Topic: "S", Queue: "r", Key: "#"})
 
 	for _, priority := range []byte{200, 1, 2, 9, 254, 255} { // the stream's limit removes the first from every queue
 		b.transfer(encodeBodies("S", "k", content.Properties{content.Priority: {priority}}, fmt.Sprint(priority)))
@@ -188,7 +193,7 @@ func TestEachQueueLimitsPriorities(t *testing.T) {
 }
 
 func TestLengthLimitsCountReadyMessages(t *testing.T) {
-	for _, q := range []AMQPQueue{{MaxLength: new(uint64(2))}, {MaxLengthBytes: new(uint64(4))}} {
+	for _, q := range []topology.AMQPQueue{{MaxLength: new(uint64(2))}, {MaxLengthBytes: new(uint64(4))}} {
 		b := newTransferBroker(t)
 		b.queue("short", deadLetteringTo("r", q))
 		b.bindToAll("short")
@@ -197,10 +202,10 @@ func TestLengthLimitsCountReadyMessages(t *testing.T) {
 
 		b.transfer(plainBodies("all", "", "bb", "cc", "dd"))
 		b.expect("short", "aa", "cc", "dd")
-		b.do(KindSettle, &Settle{Action: Retry, Receipts: held})
+		b.do(queuetable.KindSettle, &queuetable.Settle{Action: queuetable.Retry, Receipts: held})
 		b.expect("short", "cc", "dd")
 
-		b.Apply(KindPublish, (&Publish{Topic: "all", After: 100, Messages: [][]byte{body(2)}}).Encode())
+		b.Apply(queuetable.KindPublish, (&queuetable.Publish{Topic: "all", After: 100, Messages: [][]byte{body(2)}}).Encode())
 		b.pass(100)
 		b.drain()
 		b.expect("short", "dd", "xx")
@@ -210,7 +215,7 @@ func TestLengthLimitsCountReadyMessages(t *testing.T) {
 
 func TestMessagesThatDieOnArrivalKeepTheirOrderAcrossExchanges(t *testing.T) {
 	b := newTransferBroker(t)
-	b.queue("instant", deadLetteringTo("r", AMQPQueue{MessageTTL: new(uint64(0))}))
+	b.queue("instant", deadLetteringTo("r", topology.AMQPQueue{MessageTTL: new(uint64(0))}))
 	b.bindToAll("instant")
 
 	b.transfer(plainBodies("", "instant", "a"), plainBodies("all", "", "b"), plainBodies("", "instant", "c"))
@@ -220,9 +225,9 @@ func TestMessagesThatDieOnArrivalKeepTheirOrderAcrossExchanges(t *testing.T) {
 
 func TestLengthLimitsSpareWhatConsumersWillTake(t *testing.T) {
 	b := newTransferBroker(t)
-	b.queue("limited", AMQPQueue{MaxLength: new(uint64(1))})
-	b.queue("rejecting", AMQPQueue{MaxLength: new(uint64(0)), Overflow: RejectPublish})
-	b.queue("stalled", AMQPQueue{MaxLength: new(uint64(1))})
+	b.queue("limited", topology.AMQPQueue{MaxLength: new(uint64(1))})
+	b.queue("rejecting", topology.AMQPQueue{MaxLength: new(uint64(0)), Overflow: topology.RejectPublish})
+	b.queue("stalled", topology.AMQPQueue{MaxLength: new(uint64(1))})
 	b.consume(1, "limited", 2)
 	b.consume(2, "rejecting", 1)
 	b.consume(3, "stalled", 0)
@@ -233,28 +238,28 @@ func TestLengthLimitsSpareWhatConsumersWillTake(t *testing.T) {
 	b.expect("rejecting", "a")
 	b.expect("stalled", "a", "b", "c", "d")
 
-	b.do(KindTransfer, &Transfer{Settles: []Settle{{Receipts: b.hold("rejecting", 1)}}, Messages: plainBodies("", "rejecting", "e", "f")})
+	b.do(queuetable.KindTransfer, &queuetable.Transfer{Settles: []queuetable.Settle{{Receipts: b.hold("rejecting", 1)}}, Messages: plainBodies("", "rejecting", "e", "f")})
 	b.expect("rejecting", "e")
 
-	b.pass(deliveryGrace)
+	b.pass(queuetable.DeliveryGrace)
 	b.drain()
 	b.expect("stalled", "d")
-	require.Zero(t, b.Rows(Due))
+	require.Zero(t, b.Rows(queuetable.Due))
 
-	b.do(KindRemoveConsumers, &RemoveConsumers{Client: b.client, Numbers: []uint64{1}})
+	b.do(amqptable.KindRemoveConsumers, &amqptable.RemoveConsumers{Client: b.client, Numbers: []uint64{1}})
 	b.expect("limited", "d")
 }
 
 func TestDeadLettersThatCannotBeForwardedStayWithTheirQueue(t *testing.T) {
-	b, expires := newTransferBroker(t), AMQPQueue{MessageTTL: new(uint64(0))}
-	b.queue("full", AMQPQueue{MaxLength: new(uint64(0)), Overflow: RejectPublish})
+	b, expires := newTransferBroker(t), topology.AMQPQueue{MessageTTL: new(uint64(0))}
+	b.queue("full", topology.AMQPQueue{MaxLength: new(uint64(0)), Overflow: topology.RejectPublish})
 	b.queue("blocked", deadLetteringTo("full", expires))
-	b.queue("dangling", AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("later")})
+	b.queue("dangling", topology.AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("later")})
 	b.queue("deleted", deadLetteringTo("r", expires))
 	b.bindToAll("blocked", "dangling", "deleted")
 
 	b.transfer(plainBodies("all", "", "a"))
-	b.do(KindDeleteQueue, &Named{Name: "deleted"})
+	b.do(topology.KindDeleteQueue, &topology.Named{Name: "deleted"})
 	b.drain()
 	b.expect("r", "a")
 	for queue, problem := range map[string]string{
@@ -264,9 +269,9 @@ func TestDeadLettersThatCannotBeForwardedStayWithTheirQueue(t *testing.T) {
 		require.Equal(t, []string{"expired; not forwarded: " + problem}, reasons)
 	}
 
-	b.declare("later", Exchange{Internal: true})
-	b.change(ChangeBinding{Topic: "later", Queue: "q", Key: "#"})
-	b.do(KindRedrive, &Redrive{Queue: "dangling", Limit: 1})
+	b.declare("later", topology.Exchange{Internal: true})
+	b.change(amqptable.ChangeBinding{Topic: "later", Queue: "q", Key: "#"})
+	b.do(queuetable.KindRedrive, &queuetable.Redrive{Queue: "dangling", Limit: 1})
 	b.drain()
 	b.expect("q", "a")
 	b.deleteQueues()
@@ -275,15 +280,15 @@ func TestDeadLettersThatCannotBeForwardedStayWithTheirQueue(t *testing.T) {
 func TestRejectedMessageKeepsItsBodyWhenTheForwardingListIsFull(t *testing.T) {
 	const size = 4 << 20
 	b := newTransferBroker(t)
-	for i := range maxForwardBytes / size {
-		b.queue(fmt.Sprint(i), deadLetteringTo("r", AMQPQueue{MaxLength: new(uint64(0)), Overflow: RejectPublishDLX}))
+	for i := range queuetable.MaxForwardBytes / size {
+		b.queue(fmt.Sprint(i), deadLetteringTo("r", topology.AMQPQueue{MaxLength: new(uint64(0)), Overflow: topology.RejectPublishDLX}))
 		b.bindToAll(fmt.Sprint(i))
 	}
-	b.do(KindSetQueue, &SetQueue{Name: "0", Change: true, Spec: QueueSpec{MaxBytes: 1}})
+	b.do(topology.KindSetQueue, &topology.SetQueue{Name: "0", Change: true, Spec: topology.QueueSpec{MaxBytes: 1}})
 	b.transfer(plainBodies("all", "", strings.Repeat("x", size)))
 
 	b.transfer(plainBodies("all", "", "a"))
-	b.do(KindCome, &FireTimers{Now: b.Now})
+	b.do(queuetable.KindCome, &queuetable.FireTimers{Now: b.Now})
 	_, trimmed := b.contents("0")
 	require.Empty(t, trimmed)
 	_, kept := b.contents("1")
@@ -291,26 +296,26 @@ func TestRejectedMessageKeepsItsBodyWhenTheForwardingListIsFull(t *testing.T) {
 }
 
 func TestRetainedMessagesFitIntoSequenceNumbers(t *testing.T) {
-	const n = MaxPublish + 1
+	const n = queuetable.MaxPublish + 1
 	b := newTransferBroker(t)
-	b.do(KindSetStream, &SetStream{Spec: TopicSpec{KeepMessages: 2 * n}, Stream: Stream{Name: "S", Subjects: []string{"S.>"}}})
+	b.do(streamtable.KindSetStream, &streamtable.SetStream{Spec: topology.TopicSpec{KeepMessages: 2 * n}, Stream: topology.Stream{Name: "S", Subjects: []string{"S.>"}}})
 
 	messages := slices.Repeat(plainBodies("S", "k", "a"), n)
-	b.rejects(KindTransfer, &Transfer{Messages: messages, Atomic: true}, "commit more often")
-	require.Len(t, b.transfer(messages).Outcomes, MaxPublish)
+	b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Messages: messages, Atomic: true}, "commit more often")
+	require.Len(t, b.transfer(messages).Outcomes, queuetable.MaxPublish)
 
-	b.queue("instant", AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("S")})
+	b.queue("instant", topology.AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("S")})
 	b.transfer(slices.Repeat(plainBodies("", "instant", "a"), n))
-	b.do(KindCome, &FireTimers{Now: b.Now})
-	require.Equal(t, 1, b.Rows(Forwards))
+	b.do(queuetable.KindCome, &queuetable.FireTimers{Now: b.Now})
+	require.Equal(t, 1, b.Rows(queuetable.Forwards))
 	b.drain()
-	require.Equal(t, MaxPublish+n, b.Rows(Bodies))
+	require.Equal(t, queuetable.MaxPublish+n, b.Rows(queuetable.Bodies))
 }
 
 func TestDeadLetterCyclesEnd(t *testing.T) {
 	b := newTransferBroker(t)
-	b.queue("a", AMQPQueue{MaxLength: new(uint64(0)), DeadLetterExchange: new("all")})
-	b.queue("b", AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("all")})
+	b.queue("a", topology.AMQPQueue{MaxLength: new(uint64(0)), DeadLetterExchange: new("all")})
+	b.queue("b", topology.AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("all")})
 	b.bindToAll("a", "b", "r")
 
 	b.transfer(plainBodies("", "a", "m"))
@@ -321,7 +326,7 @@ func TestDeadLetterCyclesEnd(t *testing.T) {
 
 func TestForwardingKeepsItsBudgetAndOrder(t *testing.T) {
 	b := newTransferBroker(t)
-	b.queue("wait", deadLetteringTo("r", AMQPQueue{MessageTTL: new(uint64(1000))}))
+	b.queue("wait", deadLetteringTo("r", topology.AMQPQueue{MessageTTL: new(uint64(1000))}))
 	var bodies []string
 	for i := range 12 {
 		bodies = append(bodies, strings.Repeat(string(rune('a'+i)), large))
@@ -346,38 +351,38 @@ func TestReplayTransfers(t *testing.T) {
 		return result.Data
 	}
 
-	do(state.KindClusterVersion, state.SetClusterVersion(AMQPVersion).Payload)
-	client := intact(record.Decode[Client](do(KindOpenListener, record.Encode(&OpenListener{Node: "n", TTL: 10_000}))))
-	do(KindDeclareExchange, record.Encode(&DeclareExchange{Name: "all", Exchange: Exchange{Type: FanoutExchange}}))
-	for i, q := range []AMQPQueue{
-		deadLetteringTo("1", AMQPQueue{MaxLength: new(uint64(3)), MaxPriority: 255}),
-		deadLetteringTo("2", AMQPQueue{MaxLengthBytes: new(uint64(9000)), MessageTTL: new(uint64(500))}),
-		deadLetteringTo("3", AMQPQueue{MaxLength: new(uint64(2)), Overflow: RejectPublishDLX}),
-		{MaxLengthBytes: new(uint64(9000)), Overflow: RejectPublish, DeadLetterExchange: new("all")},
+	do(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	client := stored.Intact(record.Decode[topology.Client](do(amqptable.KindOpenListener, record.Encode(&amqptable.OpenListener{Node: "n", TTL: 10_000}))))
+	do(amqptable.KindDeclareExchange, record.Encode(&amqptable.DeclareExchange{Name: "all", Exchange: topology.Exchange{Type: topology.FanoutExchange}}))
+	for i, q := range []topology.AMQPQueue{
+		deadLetteringTo("1", topology.AMQPQueue{MaxLength: new(uint64(3)), MaxPriority: 255}),
+		deadLetteringTo("2", topology.AMQPQueue{MaxLengthBytes: new(uint64(9000)), MessageTTL: new(uint64(500))}),
+		deadLetteringTo("3", topology.AMQPQueue{MaxLength: new(uint64(2)), Overflow: topology.RejectPublishDLX}),
+		{MaxLengthBytes: new(uint64(9000)), Overflow: topology.RejectPublish, DeadLetterExchange: new("all")},
 	} {
-		do(KindDeclareQueue, record.Encode(declarationOf(client, fmt.Sprint(i), q)))
-		do(KindChangeBinding, record.Encode(&ChangeBinding{Topic: "all", Queue: fmt.Sprint(i)}))
+		do(amqptable.KindDeclareQueue, record.Encode(declarationOf(client, fmt.Sprint(i), q)))
+		do(amqptable.KindChangeBinding, record.Encode(&amqptable.ChangeBinding{Topic: "all", Queue: fmt.Sprint(i)}))
 	}
 
-	var held []Receipt
+	var held []queuetable.Receipt
 	for range 60 {
 		settled := r.IntN(len(held) + 1)
-		p := Transfer{Atomic: r.IntN(8) == 0, Settles: []Settle{{Action: Action(r.IntN(4)), Receipts: held[:settled]}}}
+		p := queuetable.Transfer{Atomic: r.IntN(8) == 0, Settles: []queuetable.Settle{{Action: queuetable.Action(r.IntN(4)), Receipts: held[:settled]}}}
 		for range r.IntN(5) {
 			properties := content.Properties{content.Priority: {byte(253 + r.IntN(3))}, content.Expiration: fmt.Append(nil, 300*r.IntN(4))}
 			exchange := []string{"", "all"}[r.IntN(2)]
 			p.Messages = append(p.Messages, encodeBodies(exchange, fmt.Sprint(r.IntN(4)), properties, strings.Repeat("x", r.IntN(4000)))...)
 		}
-		do(KindTransfer, record.Encode(&p))
+		do(queuetable.KindTransfer, record.Encode(&p))
 
-		taken := do(KindTake, record.Encode(randomTake(r, fmt.Sprint(r.IntN(4)), DefaultGroup)))
-		held = append(held[settled:], receiptsOf(intact(record.Decode[Taken](taken)))...)
-		do(KindRedrive, record.Encode(&Redrive{Queue: fmt.Sprint(r.IntN(4)), Limit: 1}))
+		taken := do(queuetable.KindTake, record.Encode(randomTake(r, fmt.Sprint(r.IntN(4)), topology.DefaultGroup)))
+		held = append(held[settled:], receiptsOf(stored.Intact(record.Decode[queuetable.Taken](taken)))...)
+		do(queuetable.KindRedrive, record.Encode(&queuetable.Redrive{Queue: fmt.Sprint(r.IntN(4)), Limit: 1}))
 		b.Now += r.Uint64N(200)
-		do(KindCome, record.Encode(&FireTimers{Now: b.Now}))
+		do(queuetable.KindCome, record.Encode(&queuetable.FireTimers{Now: b.Now}))
 	}
 
-	require.NotZero(t, b.Rows(Dead))
+	require.NotZero(t, b.Rows(queuetable.Dead))
 	b.deleteQueues()
 	replay.Check(t, register, s.cmds)
 }

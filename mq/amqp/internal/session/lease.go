@@ -7,7 +7,8 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/internal/requests"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/replica"
@@ -52,8 +53,8 @@ func grant(ctx context.Context, m *Manager) (*lease, error) {
 	defer context.AfterFunc(m.ctx, cancel)()
 
 	now, r := time.Now(), m.deps.Replica
-	open := table.OpenListener{Node: r.NodeID(), TTL: uint64(ttl.Milliseconds())}
-	client, _, err := replica.SubmitFor[table.Client](ctx, r, table.KindOpenListener, &open)
+	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(ttl.Milliseconds())}
+	client, _, err := replica.SubmitFor[topology.Client](ctx, r, amqptable.KindOpenListener, &open)
 	if err != nil {
 		return nil, err
 	}

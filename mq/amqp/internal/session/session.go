@@ -12,7 +12,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -84,7 +84,9 @@ type Session struct {
 }
 
 // Client returns the identity of the connection in the replicated state.
-func (s *Session) Client() table.Client { return table.Client{Lease: s.lease.id, Connection: s.number} }
+func (s *Session) Client() topology.Client {
+	return topology.Client{Lease: s.lease.id, Connection: s.number}
+}
 
 // Context is cancelled when the lease ends. Its cause is the error for the client.
 func (s *Session) Context() context.Context { return s.lease.ctx }

@@ -11,6 +11,8 @@ import (
 
 	"nekoq/mq/internal/requests"
 	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	leases "nekoq/services/lease"
@@ -39,7 +41,7 @@ func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *clu
 		},
 		Register: func(reg *state.Registry) {
 			table.Register(reg)
-			table.RegisterLeases(reg, leases.Register(reg))
+			amqptable.RegisterLeases(reg, leases.Register(reg))
 			reg.Table(tallies, "tallies")
 			reg.Handle(kindTally, "tally", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 				row, _ := tx.Get(tallies, cmd.Payload)
@@ -53,7 +55,7 @@ func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *clu
 			require.NoError(t, err)
 		},
 	})
-	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(table.AMQPVersion))
+	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(stored.AMQPVersion))
 	require.NoError(t, err)
 	c.WaitEqual()
 	return c

@@ -11,7 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 )
 
 const (
@@ -183,7 +184,7 @@ func checkConsumerUpdate(old, c *server.ConsumerConfig) error {
 }
 
 // definitionOf returns the Consumer of a group, or nil if no JetStream client of the stream has defined it.
-func definitionOf(stream string, g *table.NamedGroup) *table.Consumer {
+func definitionOf(stream string, g *topology.NamedGroup) *topology.Consumer {
 	if g.Consumer == nil || g.Consumer.Stream != stream {
 		return nil
 	}
@@ -192,7 +193,7 @@ func definitionOf(stream string, g *table.NamedGroup) *table.Consumer {
 
 // storedConfig returns the configuration that a JetStream client last set for a consumer, or a default
 // for a group that was created through another API.
-func storedConfig(stream string, g *table.NamedGroup) (c server.ConsumerConfig) {
+func storedConfig(stream string, g *topology.NamedGroup) (c server.ConsumerConfig) {
 	if def := definitionOf(stream, g); def != nil {
 		_ = json.Unmarshal([]byte(def.Config), &c) // written by encode, so it is valid
 		return c
@@ -209,7 +210,7 @@ func storedConfig(stream string, g *table.NamedGroup) (c server.ConsumerConfig) 
 
 // consumerConfig returns the effective configuration of a consumer. The settings of its queue and
 // bindings override the stored configuration, because they may have been changed over REST.
-func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
+func (s *stream) consumerConfig(g *topology.NamedGroup) server.ConsumerConfig {
 	c, def := storedConfig(s.name, g), definitionOf(s.name, g)
 	queue, _ := s.topology.GetQueue(g.Queue)
 	queue = g.Consumer.Tune(queue)
@@ -225,7 +226,7 @@ func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
 	if g.Consumer != nil {
 		c.MaxAckPending = orUnlimited(int(g.Consumer.MaxAckPending))
 	}
-	if g.Name == table.DefaultGroup || def == nil {
+	if g.Name == topology.DefaultGroup || def == nil {
 		c.Description = queue.Description
 	}
 
@@ -242,10 +243,10 @@ func (s *stream) consumerConfig(g *table.NamedGroup) server.ConsumerConfig {
 
 // consumerAgreesWith reports whether a group that no JetStream client has defined already has the values
 // that a request sets.
-func (s *stream) consumerAgreesWith(g *table.NamedGroup, requested *server.ConsumerConfig) bool {
+func (s *stream) consumerAgreesWith(g *topology.NamedGroup, requested *server.ConsumerConfig) bool {
 	patterns := func(filters []string) (out []string) {
 		for _, filter := range filters {
-			out = append(out, table.PatternOf(s.name, filter))
+			out = append(out, topology.PatternOf(s.name, filter))
 		}
 		slices.Sort(out)
 		return slices.Compact(out)
@@ -263,17 +264,17 @@ func (s *stream) consumerAgreesWith(g *table.NamedGroup, requested *server.Consu
 //
 // An omitted value gets JetStream's default if the queue belongs exclusively to the consumer. It keeps
 // the queue's value for a named group, and for a queue that was created through another API.
-func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*table.SetConsumer, error) {
+func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*streamtable.SetConsumer, error) {
 	c, requested := &req.config, &req.requested
 	_, groupName, _ := strings.Cut(c.Durable, ":")
 	queue, queueExists := s.topology.GetQueue(name)
 	group, _ := s.topology.GetGroup(name, groupName)
-	ownsQueue := !queueExists || slices.ContainsFunc(s.topology.GroupsOf(name), func(g table.NamedGroup) bool {
+	ownsQueue := !queueExists || slices.ContainsFunc(s.topology.GroupsOf(name), func(g topology.NamedGroup) bool {
 		return g.Consumer != nil && g.Consumer.OwnsQueue
 	})
-	exclusive := ownsQueue && groupName == table.DefaultGroup
+	exclusive := ownsQueue && groupName == topology.DefaultGroup
 
-	cmd := &table.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: table.Consumer{
+	cmd := &streamtable.SetConsumer{Queue: name, Spec: queue.QueueSpec, IfRevision: max(queue.Revision, group.Revision), Consumer: topology.Consumer{
 		Stream: s.name, Topic: s.Number, Name: c.Durable, Filters: filtersOf(c), OwnsQueue: ownsQueue, Config: encode(c),
 	}}
 	spec, def := &cmd.Spec, &cmd.Consumer
@@ -290,7 +291,7 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*ta
 	}
 
 	ackWait, backOff, maxDeliveries := &spec.HeldFor, &spec.BackOff, &spec.MaxDeliveries
-	if groupName != table.DefaultGroup {
+	if groupName != topology.DefaultGroup {
 		ackWait, backOff, maxDeliveries = &def.HeldFor, &def.BackOff, &def.MaxDeliveries
 	} else if exclusive || c.Description != "" {
 		spec.Description = c.Description

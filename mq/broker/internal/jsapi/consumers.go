@@ -13,7 +13,10 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -58,7 +61,7 @@ func (a *API) planConsumer(ctx context.Context, s *stream, req *consumerRequest)
 	if !exists && req.action == server.ActionUpdate {
 		return nil, server.NewJSConsumerDoesNotExistError()
 	}
-	if !exists && s.Stream != nil && s.Stream.Retention == table.RetainWorkQueue && c.DeliverPolicy != server.DeliverAll {
+	if !exists && s.Stream != nil && s.Stream.Retention == topology.RetainWorkQueue && c.DeliverPolicy != server.DeliverAll {
 		return nil, server.NewJSConsumerWQConsumerNotDeliverAllError()
 	}
 	if exists {
@@ -80,14 +83,14 @@ func (a *API) planConsumer(ctx context.Context, s *stream, req *consumerRequest)
 		if err := memory.CheckHeap(); err != nil {
 			return err
 		}
-		_, err := replica.Submit(ctx, a.store, table.KindSetConsumer, record.Encode(cmd))
+		_, err := replica.Submit(ctx, a.store, streamtable.KindSetConsumer, record.Encode(cmd))
 		return s.mapWorkQueueConflict(err, cmd, exists)
 	}}, err
 }
 
 // mapWorkQueueConflict gives JetStream's specific error code to the conflict that a new unfiltered
 // consumer causes on a workqueue stream.
-func (s *stream) mapWorkQueueConflict(err error, cmd *table.SetConsumer, exists bool) error {
+func (s *stream) mapWorkQueueConflict(err error, cmd *streamtable.SetConsumer, exists bool) error {
 	if errs.Has(err, errs.Conflict) && !exists && slices.Equal(cmd.Consumer.Filters, []string{">"}) {
 		return apiError(server.JSConsumerWQMultipleUnfilteredErr, "%s", errs.From(err).Message)
 	}
@@ -95,7 +98,7 @@ func (s *stream) mapWorkQueueConflict(err error, cmd *table.SetConsumer, exists 
 }
 
 // checkChange validates a request for an existing consumer, and reports whether it changes nothing.
-func (s *stream) checkChange(g *table.NamedGroup, req *consumerRequest) (unchanged bool, err error) {
+func (s *stream) checkChange(g *topology.NamedGroup, req *consumerRequest) (unchanged bool, err error) {
 	def, old := definitionOf(s.name, g), s.consumerConfig(g)
 	create := req.action == server.ActionCreate
 	switch config := encode(&req.config); {
@@ -116,8 +119,8 @@ func (s *stream) checkChange(g *table.NamedGroup, req *consumerRequest) (unchang
 }
 
 // chooseStart applies the deliver policy of a new consumer.
-func (s *stream) chooseStart(cmd *table.SetConsumer, c *server.ConsumerConfig) (err error) {
-	def, start := &cmd.Consumer, table.ID{Revision: s.view.Revision() + 1}
+func (s *stream) chooseStart(cmd *streamtable.SetConsumer, c *server.ConsumerConfig) (err error) {
+	def, start := &cmd.Consumer, stored.ID{Revision: s.view.Revision() + 1}
 	switch c.DeliverPolicy {
 	case server.DeliverNew:
 		def.Start = start
@@ -128,10 +131,10 @@ func (s *stream) chooseStart(cmd *table.SetConsumer, c *server.ConsumerConfig) (
 	case server.DeliverLast:
 		filters := def.Filters
 		if len(filters) == 0 {
-			filters = s.topology.FiltersOf(s.name, &table.NamedGroup{Queue: cmd.Queue})
+			filters = s.topology.FiltersOf(s.name, &topology.NamedGroup{Queue: cmd.Queue})
 		}
-		var last *table.KeptMessage
-		if last, err = s.find(table.ID{}, true /* newest */, s.matching(filters...)); last != nil {
+		var last *streamtable.KeptMessage
+		if last, err = s.find(stored.ID{}, true /* newest */, s.matching(filters...)); last != nil {
 			start = last.ID
 		}
 		def.Start = start
@@ -167,7 +170,7 @@ func (a *API) awaitBackfill(ctx context.Context, name, consumer string) (info *s
 
 // readConsumer calls fn with a consumer in a linearizable view, if the caller has the permissions on its
 // queue. A caller without them does not learn whether it exists.
-func (a *API) readConsumer(ctx context.Context, r *request, actions []auth.Action, fn func(*stream, *table.NamedGroup) error) error {
+func (a *API) readConsumer(ctx context.Context, r *request, actions []auth.Action, fn func(*stream, *topology.NamedGroup) error) error {
 	view, err := a.view(ctx)
 	if err != nil {
 		return err
@@ -190,7 +193,7 @@ func (a *API) readConsumer(ctx context.Context, r *request, actions []auth.Actio
 
 func (a *API) consumerInfo(ctx context.Context, r *request) (any, error) {
 	var info *server.ConsumerInfo
-	err := a.readConsumer(ctx, r, []auth.Action{auth.Read}, func(s *stream, g *table.NamedGroup) (err error) {
+	err := a.readConsumer(ctx, r, []auth.Action{auth.Read}, func(s *stream, g *topology.NamedGroup) (err error) {
 		info, _, err = s.consumerInfo(g)
 		return err
 	})
@@ -200,8 +203,8 @@ func (a *API) consumerInfo(ctx context.Context, r *request) (any, error) {
 	return info, err
 }
 
-func (s *stream) consumerInfo(g *table.NamedGroup) (info *server.ConsumerInfo, filling bool, err error) {
-	p, err := table.ReadProgress(s.view, g.Number)
+func (s *stream) consumerInfo(g *topology.NamedGroup) (info *server.ConsumerInfo, filling bool, err error) {
+	p, err := streamtable.ReadProgress(s.view, g.Number)
 	info = &server.ConsumerInfo{
 		Stream: s.name, Name: g.ConsumerName(s.name), Config: new(s.consumerConfig(g)),
 		Created: g.Updated, TimeStamp: time.Now().UTC(), Paused: g.Paused,
@@ -227,9 +230,9 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 	actions := []auth.Action{auth.Admin, auth.Delete}
 	var c change
 	var byInterest bool
-	err := a.readConsumer(ctx, r, actions, func(s *stream, g *table.NamedGroup) error {
+	err := a.readConsumer(ctx, r, actions, func(s *stream, g *topology.NamedGroup) error {
 		c.needs, c.do = demandsOn("queue", g.Queue, actions...), a.planDeletion(s, g)
-		byInterest = s.Stream != nil && s.Stream.Retention == table.RetainInterest
+		byInterest = s.Stream != nil && s.Stream.Retention == topology.RetainInterest
 		return nil
 	})
 	if err == nil {
@@ -238,13 +241,13 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 	if err == nil && byInterest {
 		// Trim the consumer's rows now, which also removes the messages that only it needed. The leader's
 		// background loop removes whatever is left.
-		_, _ = replica.Submit(replica.AsNode(ctx, "mq"), a.store, table.KindTrim, record.Encode(&table.Named{}))
+		_, _ = replica.Submit(replica.AsNode(ctx, "mq"), a.store, queuetable.KindTrim, record.Encode(&topology.Named{}))
 	}
 	return success{true}, err
 }
 
-func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context) error {
-	ownsQueue := g.Name == table.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
+func (a *API) planDeletion(s *stream, g *topology.NamedGroup) func(context.Context) error {
+	ownsQueue := g.Name == topology.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
 	switch {
 	case len(s.topology.GroupsOf(g.Queue)) > 1 || !ownsQueue:
 		return func(ctx context.Context) error {
@@ -260,7 +263,7 @@ func (a *API) planDeletion(s *stream, g *table.NamedGroup) func(context.Context)
 
 	var steps []func(context.Context) error
 	for _, b := range s.topology.BindingsOf(s.name, g.Queue) {
-		steps = append(steps, replica.Step(a.store, table.KindUnbind, &b))
+		steps = append(steps, replica.Step(a.store, topology.KindUnbind, &b))
 	}
 	return a.deleteAll(steps)
 }
@@ -272,7 +275,7 @@ func (a *API) consumerNames(ctx context.Context, r *request) (any, error) {
 	}
 	var err error
 	response.Consumers = []string{}
-	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiNamesLimit, func(s *stream, g *table.NamedGroup) error {
+	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiNamesLimit, func(s *stream, g *topology.NamedGroup) error {
 		response.Consumers = append(response.Consumers, g.ConsumerName(s.name))
 		return nil
 	})
@@ -287,7 +290,7 @@ func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
 	var err error
 	var size int
 	response.Consumers = []*server.ConsumerInfo{}
-	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiListLimit, func(s *stream, g *table.NamedGroup) error {
+	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiListLimit, func(s *stream, g *topology.NamedGroup) error {
 		info, _, err := s.consumerInfo(g)
 		if err != nil {
 			return err
@@ -309,7 +312,7 @@ func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
 
 // listConsumers calls fn for each consumer on the requested page. It omits consumers that the caller may not read.
 func (a *API) listConsumers(
-	ctx context.Context, r *request, limit int, fn func(*stream, *table.NamedGroup) error,
+	ctx context.Context, r *request, limit int, fn func(*stream, *topology.NamedGroup) error,
 ) (page server.ApiPaged, err error) {
 	var params server.JSApiConsumersRequest
 	if err := decode(r.body, &params, "offset"); err != nil {
@@ -317,8 +320,8 @@ func (a *API) listConsumers(
 	}
 
 	err = a.readStream(ctx, r.stream, demandsOn("topic", r.stream, auth.Read), func(s *stream) (err error) {
-		groups := slices.DeleteFunc(s.topology.ConsumersOf(s.name), func(g table.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
-		slices.SortFunc(groups, func(g, h table.NamedGroup) int { return cmp.Compare(g.ConsumerName(s.name), h.ConsumerName(s.name)) })
+		groups := slices.DeleteFunc(s.topology.ConsumersOf(s.name), func(g topology.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
+		slices.SortFunc(groups, func(g, h topology.NamedGroup) int { return cmp.Compare(g.ConsumerName(s.name), h.ConsumerName(s.name)) })
 
 		groups, page = pageOf(groups, params.Offset, limit)
 		for i := 0; err == nil && i < len(groups); i++ {

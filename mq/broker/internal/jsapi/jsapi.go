@@ -18,7 +18,8 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -161,15 +162,15 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 		MemoryMaxStreamBytes: -1,
 		StoreMaxStreamBytes:  -1,
 	}
-	topology := table.ReadTopology(view)
-	topology.AscendTopics("", func(name string, topic table.Topic) bool {
-		if !table.IsPlainName(name) {
+	topo := topology.Read(view)
+	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if !topology.IsPlainName(name) {
 			return true
 		}
-		var kept table.Log
-		kept, err = table.ReadLog(view, topic.Number)
+		var kept queuetable.Log
+		kept, err = queuetable.ReadLog(view, topic.Number)
 		info.Streams++
-		info.Consumers += len(topology.ConsumersOf(name))
+		info.Consumers += len(topo.ConsumersOf(name))
 		info.Store += kept.Bytes
 		return err == nil
 	})
@@ -190,16 +191,16 @@ func (a *API) staleView() (*state.View, error) {
 
 // stream is a topic in a view.
 type stream struct {
-	table.Topic
+	topology.Topic
 	name     string
 	view     *state.View
-	topology *table.Topology
+	topology *topology.Topology
 }
 
 func streamIn(view *state.View, name string) (s *stream, exists bool) {
-	s = &stream{name: name, view: view, topology: table.ReadTopology(view)}
+	s = &stream{name: name, view: view, topology: topology.Read(view)}
 	s.Topic, exists = s.topology.GetTopic(name)
-	return s, exists && table.IsPlainName(name)
+	return s, exists && topology.IsPlainName(name)
 }
 
 // readStream checks needs, and calls fn with the named stream in a linearizable view. It fails if the

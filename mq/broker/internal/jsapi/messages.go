@@ -12,7 +12,10 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
 )
@@ -20,7 +23,7 @@ import (
 // idOf converts a stream sequence in a request into a message ID. Sequences have gaps, so it rejects a
 // small number, with which a client presumably means the nth message. Only 1 keeps its meaning, the start
 // of the stream.
-func idOf(field string, sequence uint64) (table.ID, error) {
+func idOf(field string, sequence uint64) (stored.ID, error) {
 	id := streams.ID(sequence)
 	if id.Revision == 0 && sequence > 1 {
 		return id, unsupported(field, "sequences have gaps, so use one from a publish, a message or the stream's info")
@@ -30,8 +33,8 @@ func idOf(field string, sequence uint64) (table.ID, error) {
 
 // find returns the oldest or newest retained message at or after from for which match is true, or nil. A
 // nil match accepts any message.
-func (s *stream) find(from table.ID, newest bool, match func(*table.KeptMessage) bool) (found *table.KeptMessage, err error) {
-	err = table.ScanKept(s.view, s.Number, from, newest, func(m *table.KeptMessage) bool {
+func (s *stream) find(from stored.ID, newest bool, match func(*streamtable.KeptMessage) bool) (found *streamtable.KeptMessage, err error) {
+	err = streamtable.ScanKept(s.view, s.Number, from, newest, func(m *streamtable.KeptMessage) bool {
 		if match == nil || match(m) {
 			found = m
 		}
@@ -41,10 +44,10 @@ func (s *stream) find(from table.ID, newest bool, match func(*table.KeptMessage)
 }
 
 // matching returns a predicate for the messages whose subject matches one of the filters.
-func (s *stream) matching(filters ...string) func(*table.KeptMessage) bool {
-	return func(m *table.KeptMessage) bool {
+func (s *stream) matching(filters ...string) func(*streamtable.KeptMessage) bool {
+	return func(m *streamtable.KeptMessage) bool {
 		subject := m.Subject(s.name)
-		return slices.ContainsFunc(filters, func(filter string) bool { return table.Overlap(filter, subject) })
+		return slices.ContainsFunc(filters, func(filter string) bool { return topology.Overlap(filter, subject) })
 	}
 }
 
@@ -124,7 +127,7 @@ func (a *API) DirectGet(ctx context.Context, call string, body []byte) (api.Head
 		{Name: server.JSSequence, Value: strconv.FormatUint(m.Sequence, 10)},
 		{Name: server.JSTimeStamp, Value: m.Published.Format(time.RFC3339Nano)},
 	}
-	return append(metadata, slices.DeleteFunc(m.Headers, func(h api.Header) bool { return h.Name == table.SubjectHeader })...), m.Data
+	return append(metadata, slices.DeleteFunc(m.Headers, func(h api.Header) bool { return h.Name == stored.SubjectHeader })...), m.Data
 }
 
 func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
@@ -135,7 +138,7 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 	if params.Sequence > 0 && params.Keep > 0 {
 		return nil, apiError(server.JSBadRequestErr, "seq, keep: specify only one of them")
 	}
-	purge := table.PurgeStream{Name: r.stream, Filter: cmp.Or(params.Subject, ">")}
+	purge := streamtable.PurgeStream{Name: r.stream, Filter: cmp.Or(params.Subject, ">")}
 	before, err := idOf("seq", params.Sequence)
 	if err := cmp.Or(err, checkSubjectList("filter", []string{purge.Filter})); err != nil {
 		return nil, err
@@ -150,14 +153,14 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 		}
 		purge.Before = before
 		if params.Sequence == 0 {
-			purge.Before = table.ID{Revision: s.view.Revision() + 1}
+			purge.Before = stored.ID{Revision: s.view.Revision() + 1}
 		}
 		if params.Keep == 0 {
 			return nil
 		}
 
 		remaining, matches := params.Keep, s.matching(purge.Filter)
-		return table.ScanKept(s.view, s.Number, table.ID{}, true /* newestFirst */, func(m *table.KeptMessage) bool {
+		return streamtable.ScanKept(s.view, s.Number, stored.ID{}, true /* newestFirst */, func(m *streamtable.KeptMessage) bool {
 			if matches(m) {
 				purge.Before, remaining = m.ID, remaining-1
 			}
@@ -173,7 +176,7 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 // checkOlderMessages rejects a purge that would miss messages: those that were queued for consumers
 // before the topic became a stream, and that the topic did not retain.
 func (s *stream) checkOlderMessages() error {
-	queued, _, err := table.ReadQueued(s.view, s.name)
+	queued, _, err := streamtable.ReadQueued(s.view, s.name)
 	if err != nil || queued.Messages == 0 || queued.First.Revision >= s.Stream.Since {
 		return err
 	}
@@ -194,7 +197,7 @@ func (a *API) deleteMessage(ctx context.Context, r *request) (any, error) {
 	}
 
 	id := streams.ID(params.Seq)
-	removed, err := a.remove(ctx, &table.PurgeStream{Name: r.stream, Filter: ">", From: id, Before: id.Next()}, func(s *stream) error {
+	removed, err := a.remove(ctx, &streamtable.PurgeStream{Name: r.stream, Filter: ">", From: id, Before: id.Next()}, func(s *stream) error {
 		if s.config().DenyDelete {
 			return apiError(server.JSStreamMsgDeleteFailedF, "deny_delete: message delete not permitted")
 		}
@@ -208,7 +211,7 @@ func (a *API) deleteMessage(ctx context.Context, r *request) (any, error) {
 
 // remove deletes messages from a stream and its consumers, and returns their number. prepare may reject
 // the purge or fill in its fields.
-func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func(*stream) error) (removed uint64, err error) {
+func (a *API) remove(ctx context.Context, purge *streamtable.PurgeStream, prepare func(*stream) error) (removed uint64, err error) {
 	needs := demandsOn("topic", purge.Name, auth.Admin, auth.Delete)
 	err = a.readStream(ctx, purge.Name, needs, func(s *stream) error {
 		if s.Stream == nil {
@@ -226,7 +229,7 @@ func (a *API) remove(ctx context.Context, purge *table.PurgeStream, prepare func
 	// Ignore the call's cancellation, so that a long purge does not stop halfway.
 	err = a.write(context.WithoutCancel(ctx), &change{needs, func(ctx context.Context) error {
 		for {
-			part, _, err := replica.SubmitFor[table.SeekResult](ctx, a.store, table.KindPurgeStream, purge)
+			part, _, err := replica.SubmitFor[queuetable.SeekResult](ctx, a.store, streamtable.KindPurgeStream, purge)
 			removed += part.Count
 			if err != nil || !part.More {
 				return err

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 // Consumer holds the details of a consumer that are needed to serve a pull.
@@ -50,11 +50,11 @@ func (a *API) Deliveries(c *Consumer, messages []api.Message) (sequences []uint6
 	}
 	defer view.Release()
 
-	receipts := make([]table.Receipt, len(messages))
+	receipts := make([]queuetable.Receipt, len(messages))
 	for i := range messages {
 		receipts[i], _ = a.store.ParseReceipt(messages[i].Receipt) // an unstored message has no receipt
 	}
-	return table.ReadDeliveries(view, c.Number, receipts)
+	return queuetable.ReadDeliveries(view, c.Number, receipts)
 }
 
 // Pull is a request for messages.

@@ -9,7 +9,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 )
 
 // minStreamTime is JetStream's minimum of max_age and duplicate_window.
@@ -42,7 +43,7 @@ func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, e
 	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize, c.MaxConsumers = orUnlimited(c.MaxMsgs), orUnlimited(c.MaxBytes), orUnlimited(c.MaxMsgSize), orUnlimited(c.MaxConsumers)
 	c.Duplicates = cmp.Or(c.Duplicates, min(cmp.Or(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow))
 	if len(c.Subjects) == 0 {
-		c.Subjects = new(table.Topic).Subjects(c.Name)
+		c.Subjects = new(topology.Topic).Subjects(c.Name)
 	}
 	if c.Metadata, err = userMetadata(c.Metadata); err != nil {
 		return requested, c, err
@@ -73,11 +74,11 @@ func checkStreamSubjects(subjects []string) error {
 	}
 
 	for i, subject := range subjects {
-		if root := table.FirstToken(subject); strings.ContainsAny(root, "*>$") || root == "_INBOX" || root == "_INBOX_" || root == "_R_" {
+		if root := topology.FirstToken(subject); strings.ContainsAny(root, "*>$") || root == "_INBOX" || root == "_INBOX_" || root == "_R_" {
 			return unsupported("subjects", "start "+subject+" with a plain word: no wildcard, $ or inbox prefix")
 		}
 		for _, other := range subjects[:i] {
-			if table.Overlap(subject, other) {
+			if topology.Overlap(subject, other) {
 				return invalidStream("subjects: %q overlaps with %q", other, subject)
 			}
 		}
@@ -132,13 +133,13 @@ func (s *stream) agreesWith(requested *server.StreamConfig) bool {
 // agrees reports whether a requested value is omitted or equals the current one.
 func agrees[T comparable](requested, current T) bool { return cmp.Or(requested, current) == current }
 
-var retentions = map[server.RetentionPolicy]table.Retention{
-	server.LimitsPolicy: table.RetainLimits, server.InterestPolicy: table.RetainInterest, server.WorkQueuePolicy: table.RetainWorkQueue,
+var retentions = map[server.RetentionPolicy]topology.Retention{
+	server.LimitsPolicy: topology.RetainLimits, server.InterestPolicy: topology.RetainInterest, server.WorkQueuePolicy: topology.RetainWorkQueue,
 }
 
 // streamCommand returns the command that applies a configuration to a topic. Settings without a JetStream
 // equivalent are preserved.
-func (a *API) streamCommand(s *stream, c *server.StreamConfig) (*table.SetStream, error) {
+func (a *API) streamCommand(s *stream, c *server.StreamConfig) (*streamtable.SetStream, error) {
 	defaultSpec, err := a.store.TopicSpec(&api.SetTopicRequest{Topic: s.name, TopicSpec: api.TopicSpec{Description: c.Description}})
 	if err != nil {
 		return nil, err
@@ -153,7 +154,7 @@ func (a *API) streamCommand(s *stream, c *server.StreamConfig) (*table.SetStream
 	spec.Description, spec.DedupeWindow, spec.KeepAge = c.Description, millis(c.Duplicates), millis(c.MaxAge)
 	spec.KeepMessages, spec.KeepBytes = uint64(max(c.MaxMsgs, 0)), uint64(max(c.MaxBytes, 0))
 
-	return &table.SetStream{Spec: spec, IfRevision: s.Revision, Stream: table.Stream{
+	return &streamtable.SetStream{Spec: spec, IfRevision: s.Revision, Stream: topology.Stream{
 		Name: s.name, Subjects: c.Subjects, Retention: retentions[c.Retention], DiscardNew: c.Discard == server.DiscardNew,
 		MaxMessageSize: uint64(max(c.MaxMsgSize, 0)), MaxConsumers: uint64(max(c.MaxConsumers, 0)), Config: encode(c),
 	}}, nil

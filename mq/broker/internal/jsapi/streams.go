@@ -10,7 +10,9 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/streamtable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/memory"
 	"nekoq/services/record"
@@ -63,7 +65,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 	case !exists && update:
 		return nil, server.NewJSStreamNotFoundError()
 	case !exists:
-	case s.Log || s.Level == table.AtMostOnce:
+	case s.Log || s.Level == topology.AtMostOnce:
 		return nil, unsupported("name", "the topic "+s.name+" is an event log or at_most_once, so change it over REST")
 	case s.Stream != nil && (encode(&c) == encode(&old) || !update && encode(&c) == s.Stream.Config):
 		return nil, nil
@@ -89,7 +91,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 		if err := memory.CheckHeap(); err != nil {
 			return err
 		}
-		_, err := replica.Submit(ctx, a.store, table.KindSetStream, record.Encode(cmd))
+		_, err := replica.Submit(ctx, a.store, streamtable.KindSetStream, record.Encode(cmd))
 		return err
 	}}, nil
 }
@@ -97,7 +99,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 // adopt handles a create request for an existing topic: it copies into spec the topic's values that the
 // request omits. It returns true if the topic must stay unchanged, because it has replay limits that the
 // request does not set, and that must not apply to its queues.
-func (s *stream) adopt(spec *table.TopicSpec, requested *server.StreamConfig) (skip bool) {
+func (s *stream) adopt(spec *topology.TopicSpec, requested *server.StreamConfig) (skip bool) {
 	spec.Description = s.Description
 	if requested.Duplicates == 0 && requested.MaxAge == 0 {
 		spec.DedupeWindow = s.DedupeWindow
@@ -106,17 +108,17 @@ func (s *stream) adopt(spec *table.TopicSpec, requested *server.StreamConfig) (s
 }
 
 // isForeign reports whether a subject starts with a token other than the stream's name.
-func (s *stream) isForeign(subject string) bool { return table.FirstToken(subject) != s.name }
+func (s *stream) isForeign(subject string) bool { return topology.FirstToken(subject) != s.name }
 
 // demandsFor returns the permissions that cmd requires.
-func (s *stream) demandsFor(cmd *table.SetStream) []auth.Demand {
+func (s *stream) demandsFor(cmd *streamtable.SetStream) []auth.Demand {
 	needs := demandsOn("topic", s.name, auth.Admin)
 
 	// A foreign subject becomes accessible to the stream's readers and writers, so adding one requires
 	// full access to the topic named by its first token.
 	for _, subject := range cmd.Stream.Subjects {
 		if s.isForeign(subject) && !slices.Contains(s.Subjects(s.name), subject) {
-			needs = append(needs, demandsOn("topic", table.FirstToken(subject), auth.Admin, auth.Read, auth.Write)...)
+			needs = append(needs, demandsOn("topic", topology.FirstToken(subject), auth.Admin, auth.Read, auth.Write)...)
 		}
 	}
 
@@ -151,7 +153,7 @@ func (a *API) deleteStream(ctx context.Context, r *request) (any, error) {
 		return err
 	}}
 	for _, queue := range queues {
-		steps = append(steps, replica.Step(a.store, table.KindDeleteQueue, &table.Named{Name: queue}))
+		steps = append(steps, replica.Step(a.store, topology.KindDeleteQueue, &topology.Named{Name: queue}))
 	}
 
 	defer a.Changed(ctx, r.stream)
@@ -206,8 +208,8 @@ func (s *stream) subjects(filter string, offset int) (map[string]uint64, server.
 		return nil, page, s.notAStream("subjects_filter")
 	}
 
-	err := table.ScanSubjects(s.view, s.Number, func(subject string, messages uint64) {
-		if !table.Overlap(filter, subject) {
+	err := streamtable.ScanSubjects(s.view, s.Number, func(subject string, messages uint64) {
+		if !topology.Overlap(filter, subject) {
 			return
 		}
 		if page.Total++; page.Total > page.Offset && len(counts) < page.Limit {
@@ -227,12 +229,12 @@ func (s *stream) info() (*server.StreamInfo, error) {
 	st.Consumers = len(s.topology.ConsumersOf(s.name))
 
 	if !s.Keeps() {
-		queued, last, err := table.ReadQueued(s.view, s.name)
+		queued, last, err := streamtable.ReadQueued(s.view, s.name)
 		st.Msgs, st.Bytes, st.FirstSeq, st.LastSeq = queued.Messages, queued.Bytes, streams.Sequence(queued.First), streams.Sequence(last)
 		return info, err
 	}
 
-	kept, err := table.ReadLog(s.view, s.Number)
+	kept, err := queuetable.ReadLog(s.view, s.Number)
 	if err != nil {
 		return nil, err
 	}
@@ -241,13 +243,13 @@ func (s *stream) info() (*server.StreamInfo, error) {
 		return nil, err
 	} else if first != nil {
 		st.FirstSeq, st.FirstTime = streams.Sequence(first.ID), timeFromMillis(first.Time)
-		st.LastSeq = streams.Sequence(table.NewestKept(s.view, s.Number))
+		st.LastSeq = streams.Sequence(queuetable.NewestKept(s.view, s.Number))
 	}
 	if s.Stream == nil {
 		return info, nil
 	}
 
-	state, err := table.ReadStreamState(s.view, s.Number)
+	state, err := streamtable.ReadStreamState(s.view, s.Number)
 	info.Created, st.NumSubjects = s.Stream.Created, int(state.Subjects)
 	if state.LastTime != 0 {
 		st.LastSeq, st.LastTime = streams.Sequence(state.Last), timeFromMillis(state.LastTime)
@@ -306,8 +308,8 @@ func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*s
 	defer view.Release()
 
 	var names []string
-	matches := func(subject string) bool { return params.Subject == "" || table.Overlap(subject, params.Subject) }
-	table.ReadTopology(view).AscendTopics("", func(name string, topic table.Topic) bool {
+	matches := func(subject string) bool { return params.Subject == "" || topology.Overlap(subject, params.Subject) }
+	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
 		if slices.ContainsFunc(topic.Subjects(name), matches) && a.mayRead(ctx, "topic", name) {
 			names = append(names, name)
 		}

@@ -1,0 +1,206 @@
+package amqptable
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+const exchangeDedupeWindow = 120_000 // milliseconds; for the unique IDs of other protocols
+
+// declareBuiltinExchanges creates the exchanges that AMQP clients expect. It runs when a listener gets its
+// first connection, so a cluster that never serves AMQP does not list them.
+func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command) {
+	declare := func(name string, t topology.ExchangeType) {
+		if _, exists := topology.Of(tx).GetTopic(topology.BuiltinPrefix + name); !exists {
+			createExchange(tx, cmd, topology.BuiltinPrefix+name, topology.Exchange{Type: t, Durable: true})
+		}
+	}
+	for t := range topology.HeadersExchange + 1 {
+		declare(t.String(), t)
+	}
+	declare("match", topology.HeadersExchange)
+}
+
+func createExchange(tx *state.Tx, cmd *command.Command, name string, e topology.Exchange) {
+	topic := topology.Topic{Number: topology.NextNumber(tx), TopicSpec: topology.TopicSpec{DedupeWindow: exchangeDedupeWindow, Alternate: e.Alternate}, Exchange: &e}
+	topic.Touch(tx, cmd)
+	tx.Put(topology.Topics, []byte(name), record.Encode(&topic))
+	topology.Emit(tx, "topic", name, state.Created)
+}
+
+// DeclareExchange is the payload of KindDeclareExchange.
+type DeclareExchange struct {
+	Name string
+	topology.Exchange
+}
+
+// Fields defines the stored encoding.
+func (d *DeclareExchange) Fields(c *record.Codec) {
+	c.String(&d.Name)
+	d.Exchange.Fields(c)
+}
+
+// Check reports whether the command would change t, or why it would be rejected.
+func (d *DeclareExchange) Check(t *topology.Topology) (changes bool, err error) {
+	topic, exists := t.GetTopic(d.Name)
+	switch {
+	case exists:
+		return false, d.checkEquivalent(&topic)
+	case strings.HasPrefix(d.Name, topology.BuiltinPrefix):
+		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", d.Name)
+	}
+	err = t.CheckSubjects(d.Name, topic.Subjects(d.Name))
+	return err == nil, err
+}
+
+func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
+	differs := func(argument string, received, current any) error {
+		quote := func(value any) string {
+			if value == "" {
+				return "none"
+			}
+			return fmt.Sprintf("'%v'", value)
+		}
+		return errs.New(errs.FailedPrecond, "inequivalent arg '%s' for %s: received %s but current is %s",
+			argument, topology.DescribeExchange(d.Name), quote(received), quote(current))
+	}
+
+	switch current := topic.AsExchange(); {
+	case d.Type != current.Type:
+		return differs("type", d.Type, current.Type)
+	case d.Durable != current.Durable && topic.Exchange != nil:
+		return differs("durable", d.Durable, current.Durable)
+	case d.AutoDelete != current.AutoDelete:
+		return differs("auto_delete", d.AutoDelete, current.AutoDelete)
+	case d.Internal != current.Internal:
+		return differs("internal", d.Internal, current.Internal)
+	case d.Alternate != current.Alternate && d.Alternate != topic.Alternate:
+		return differs("alternate-exchange", d.Alternate, topic.Alternate)
+	}
+	return topic.CheckServesAMQP(d.Name)
+}
+
+func applyDeclareExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[DeclareExchange](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if changes, err := p.Check(topology.Of(tx)); !changes {
+		return nil, err
+	}
+
+	createExchange(tx, cmd, p.Name, p.Exchange)
+	return nil, nil
+}
+
+// DeleteExchange is the payload of KindDeleteExchange. Deleting a missing exchange succeeds.
+type DeleteExchange struct {
+	Name     string
+	IfUnused bool // reject the command if the exchange is the source of a binding
+}
+
+// Fields defines the stored encoding.
+func (d *DeleteExchange) Fields(c *record.Codec) {
+	c.String(&d.Name)
+	c.Bool(&d.IfUnused)
+}
+
+// Check reports whether the command would change t, or why it would be rejected.
+func (d *DeleteExchange) Check(t *topology.Topology) (changes bool, err error) {
+	return t.CheckExchangeDeletion(d.Name, d.IfUnused)
+}
+
+func applyDeleteExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[DeleteExchange](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if changes, err := p.Check(topology.Of(tx)); !changes {
+		return nil, err
+	}
+
+	topic, _ := topology.Of(tx).GetTopic(p.Name)
+	topology.AutoDeleteExchanges(tx, topology.DeleteTopic(tx, p.Name, topic.Number))
+	return nil, nil
+}
+
+// ChangeBinding is the payload of KindChangeBinding. Adding an existing binding and removing a missing one succeed.
+type ChangeBinding struct {
+	Client         topology.Client
+	Remove         bool
+	Topic          string
+	Queue, ToTopic string // one of them is the destination
+	Key            string
+	Arguments      content.Table
+}
+
+// Fields defines the stored encoding.
+func (p *ChangeBinding) Fields(c *record.Codec) {
+	p.Client.Fields(c)
+	c.Bool(&p.Remove)
+	c.String(&p.Topic)
+	c.String(&p.Queue)
+	c.String(&p.ToTopic)
+	c.String(&p.Key)
+	c.Bytes((*[]byte)(&p.Arguments))
+}
+
+// Check reports whether the command would change t, or why it would be rejected.
+func (p *ChangeBinding) Check(t *topology.Topology) (changes bool, err error) {
+	bindings, err := p.plan(t)
+	return len(bindings) > 0, err
+}
+
+func applyChangeBinding(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[ChangeBinding](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	bindings, err := p.plan(topology.Of(tx))
+	if err != nil {
+		return nil, err
+	}
+
+	for _, b := range bindings {
+		if p.Remove {
+			topology.RemoveBinding(tx, cmd, b)
+		} else {
+			topology.PutBinding(tx, cmd, b)
+		}
+	}
+	return nil, nil
+}
+
+// plan returns the bindings to add or to remove.
+func (p *ChangeBinding) plan(t *topology.Topology) ([]*topology.Binding, error) {
+	source, _ := t.GetTopic(p.Topic)
+	b := p.binding(source.AsExchange().Type)
+
+	bindings := []*topology.Binding{b}
+	if p.Remove && len(p.Arguments) == 0 { // another protocol may have bound the same key
+		bindings = append(bindings, &topology.Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key})
+	}
+	bindings = slices.DeleteFunc(bindings, func(b *topology.Binding) bool { return t.HasBinding(b) != p.Remove })
+	if p.Remove && len(bindings) == 0 {
+		return nil, nil
+	}
+
+	if err := cmp.Or(t.CheckEndpoints(b, p.Client), b.AMQP.CheckMatch()); err != nil {
+		return nil, err
+	}
+	return bindings, nil
+}
+
+// binding returns the row for a source of the given type.
+func (p *ChangeBinding) binding(source topology.ExchangeType) *topology.Binding {
+	return topology.Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key}.WithArguments(source, p.Arguments)
+}

@@ -1,0 +1,240 @@
+package amqptable
+
+import (
+	"bytes"
+
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/migration/migrationtable"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// ImportSystem names the migration that may use these commands.
+const ImportSystem = "rabbitmq"
+
+// importedMaxBytes stands for no limit, which is RabbitMQ's default.
+const importedMaxBytes = 1 << 50
+
+// ImportDefinitions is the payload of KindImportDefinitions. The command skips each object that it cannot
+// change, and stops at its budget, so the caller must compare the topology afterwards.
+type ImportDefinitions struct {
+	Fence     migrationtable.Fence
+	Remove    bool
+	Exchanges []ExchangeImport
+	Queues    []QueueImport
+	Bindings  []BindingImport
+}
+
+// Fields defines the stored encoding.
+func (p *ImportDefinitions) Fields(c *record.Codec) {
+	p.Fence.Fields(c)
+	c.Bool(&p.Remove)
+	record.List(c, &p.Exchanges, record.Struct[ExchangeImport])
+	record.List(c, &p.Queues, record.Struct[QueueImport])
+	record.List(c, &p.Bindings, record.Struct[BindingImport])
+}
+
+func applyImportDefinitions(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[ImportDefinitions](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
+		return nil, err
+	}
+
+	apply := func(object importedObject) {
+		switch {
+		case tx.OverBudget():
+		case p.Remove:
+			object.removeIfUnused(tx, cmd)
+		default:
+			object.put(tx, cmd)
+		}
+	}
+	declareBuiltinExchanges(tx, cmd)
+	for i := range p.Exchanges {
+		apply(&p.Exchanges[i])
+	}
+	for i := range p.Queues {
+		apply(&p.Queues[i])
+	}
+	for i := range p.Bindings {
+		apply(&p.Bindings[i])
+	}
+
+	tx.Note(state.Note{}) // the fence alone needs no audit record
+	p.Fence.Commit(tx)
+	return nil, nil
+}
+
+type importedObject interface {
+	put(*state.Tx, *command.Command)
+	removeIfUnused(*state.Tx, *command.Command)
+}
+
+// ExchangeImport is an exchange with its policy.
+type ExchangeImport struct {
+	DeclareExchange
+	EffectiveAlternate string
+}
+
+// Fields defines the stored encoding.
+func (e *ExchangeImport) Fields(c *record.Codec) {
+	e.DeclareExchange.Fields(c)
+	c.String(&e.EffectiveAlternate)
+}
+
+func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
+	missing, err := e.Check(topology.Of(tx))
+	if err != nil {
+		return
+	}
+	if missing {
+		createExchange(tx, cmd, e.Name, e.Exchange)
+	}
+
+	if topic, _ := topology.Of(tx).GetTopic(e.Name); topic.Exchange != nil && topic.Alternate != e.EffectiveAlternate {
+		topic.Alternate = e.EffectiveAlternate
+		topic.Touch(tx, cmd)
+		tx.Put(topology.Topics, []byte(e.Name), record.Encode(&topic))
+		topology.Emit(tx, "topic", e.Name, state.SetAction(true))
+	}
+}
+
+func (e *ExchangeImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
+	topic, _ := topology.Of(tx).GetTopic(e.Name)
+	if allowed, _ := topology.Of(tx).CheckExchangeDeletion(e.Name, true /* ifUnused */); allowed && !topic.Keeps() && topic.Stream == nil {
+		topology.AutoDeleteExchanges(tx, topology.DeleteTopic(tx, e.Name, topic.Number))
+	}
+}
+
+// QueueImport is a queue with its policy.
+type QueueImport struct {
+	Name          string
+	Definition    topology.AMQPQueue // its Arguments are as declared, and its other fields include the policy
+	Policy        content.Table
+	MaxDeliveries uint64
+	AckTimeout    uint64 // milliseconds, for the consumers of other protocols
+}
+
+// Fields defines the stored encoding.
+func (q *QueueImport) Fields(c *record.Codec) {
+	c.String(&q.Name)
+	q.Definition.Fields(c)
+	c.Bytes((*[]byte)(&q.Policy))
+	c.Uint(&q.MaxDeliveries)
+	c.Uint(&q.AckTimeout)
+}
+
+// IsAppliedTo reports whether a queue with an equivalent declaration needs no update.
+func (q *QueueImport) IsAppliedTo(queue *topology.Queue) bool {
+	return queue.Imported && bytes.Equal(queue.Policy, q.Policy)
+}
+
+// put expects that the caller has compared the declarations. It only rules out what would corrupt the queue.
+func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
+	queue, exists := topology.Of(tx).GetQueue(q.Name)
+	switch {
+	case !exists && topology.Of(tx).FreeQueues() == 0:
+		return
+	case !exists:
+		queue.DropDead = true
+	case queue.AMQP == nil, queue.Exclusive(), q.IsAppliedTo(&queue),
+		queue.AMQP.MaxPriority != q.Definition.MaxPriority, queue.AMQP.SingleActive != q.Definition.SingleActive:
+		return
+	}
+
+	if !queue.Imported {
+		queue.MaxBytes = importedMaxBytes
+	}
+	queue.AMQP, queue.Imported, queue.Policy = &q.Definition, true, q.Policy
+	queue.MaxDeliveries, queue.HeldFor = q.MaxDeliveries, q.AckTimeout
+	queue.Touch(tx, cmd)
+	tx.Put(topology.Queues, []byte(q.Name), record.Encode(&queue))
+	if !exists {
+		topology.PutNumberedGroup(tx, cmd, q.Name, topology.DefaultGroup, queuetable.NextCyclicNumber(tx))
+	}
+
+	group, _ := topology.Of(tx).GetGroup(q.Name, topology.DefaultGroup)
+	queuetable.ReadUse(tx, group.Number).Write(tx, group.Number, queue.Expires())
+	topology.Emit(tx, "queue", q.Name, state.SetAction(exists), q.Name)
+}
+
+func (q *QueueImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
+	if queue, _ := topology.Of(tx).GetQueue(q.Name); !queue.Imported {
+		return
+	}
+	for _, group := range topology.Of(tx).GroupsOf(q.Name) {
+		count := queuetable.StoredCount(tx, group.Number)
+		_, hasWebhook := tx.Get(topology.Webhooks, topology.GroupKey(q.Name, group.Name))
+		if messages, _ := count.Used(); hasWebhook || messages+count.Dead+queuetable.ConsumerCount(tx, group.Number) > 0 {
+			return
+		}
+	}
+	DeleteQueue(tx, q.Name)
+}
+
+// awaitsCutOver reports whether a queue's clients may still use RabbitMQ, so that it only seems unused here.
+func awaitsCutOver(tx *state.Tx, queue *topology.Queue) (bool, error) {
+	if !queue.Imported {
+		return false, nil
+	}
+	migration, err := migrationtable.Get(tx, ImportSystem)
+	return migration.InProgress(), err
+}
+
+// BindingImport is a binding. Its Client and Remove are zero.
+type BindingImport struct{ ChangeBinding }
+
+func (b *BindingImport) put(tx *state.Tx, cmd *command.Command) {
+	missing, _ := b.plan(topology.Of(tx))
+	for _, binding := range missing {
+		topology.PutBinding(tx, cmd, binding)
+	}
+}
+
+func (b *BindingImport) removeIfUnused(tx *state.Tx, cmd *command.Command) {
+	source, _ := topology.Of(tx).GetTopic(b.Topic)
+	if binding := b.binding(source.AsExchange().Type); topology.Of(tx).HasBinding(binding) {
+		topology.RemoveBinding(tx, cmd, binding)
+	}
+}
+
+// ImportMessages is the payload of KindImportMessages, which appends all its messages to one queue, or none.
+// RabbitMQ has routed them already. Unlike a publish, it never evicts a message to make room.
+type ImportMessages struct {
+	Fence    migrationtable.Fence
+	Queue    string
+	Messages [][]byte // results of NewAMQPMessage, encoded by EncodeMessage
+}
+
+// Fields defines the stored encoding.
+func (p *ImportMessages) Fields(c *record.Codec) {
+	p.Fence.Fields(c)
+	c.String(&p.Queue)
+	record.List(c, &p.Messages, (*record.Codec).Bytes)
+}
+
+func applyImportMessages(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[ImportMessages](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
+		return nil, err
+	}
+	queue, _ := topology.Of(tx).GetQueue(p.Queue)
+	if !queue.Imported {
+		return nil, topology.NotFound("imported queue", p.Queue)
+	}
+
+	if err := queuetable.AppendRouted(tx, p.Queue, p.Messages, uint64(cmd.Time)/1e6); err != nil {
+		return nil, err
+	}
+	p.Fence.Commit(tx)
+	return nil, nil
+}

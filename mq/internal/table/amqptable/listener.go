@@ -1,0 +1,178 @@
+package amqptable
+
+import (
+	"encoding/binary"
+
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/lease/leasetable"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// A node's AMQP listener has one lease while it has connections. Their deliveries, consumers and
+// exclusive queues depend on that lease, so the death of the node releases them.
+
+// RegisterLeases declares the command and the hook for the listeners' leases.
+func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
+	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
+	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		return applyOpenListener(tx, cmd, leases)
+	})
+	reg.Feature("AMQP", KindOpenListener)
+	reg.Unaudited("a node manages its own lease", KindOpenListener)
+}
+
+// OpenListener is the payload of KindOpenListener. The result is a Client without a Connection.
+type OpenListener struct {
+	Node string
+	TTL  uint64 // milliseconds
+}
+
+// Fields defines the stored encoding.
+func (o *OpenListener) Fields(c *record.Codec) {
+	c.String(&o.Node)
+	c.Uint(&o.TTL)
+}
+
+func applyOpenListener(tx *state.Tx, cmd *command.Command, leases *leasetable.Owners) ([]byte, error) {
+	p, err := record.Decode[OpenListener](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	grant := leasetable.Grant{TTL: p.TTL, Owner: leasetable.OwnerMQ}
+	if err := leasetable.CheckGrant(tx, grant); err != nil {
+		return nil, err
+	}
+
+	// The clients of a restarted node need their exclusive queues back before the old lease would expire.
+	node := []byte(p.Node)
+	if row, ok := tx.Get(Listeners, node); ok {
+		if err := leases.Revoke(tx, binary.BigEndian.Uint64(row), cmd); err != nil {
+			return nil, err
+		}
+	}
+
+	lease := grant.Apply(tx)
+	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
+	tx.Put(Listeners, node, leaseKey(lease.ID))
+	declareBuiltinExchanges(tx, cmd)
+	return record.Encode(&topology.Client{Lease: lease.ID}), nil
+}
+
+func leaseKey(lease uint64) []byte { return binary.BigEndian.AppendUint64(nil, lease) }
+
+// ListenerNodes returns the node of each lease of an AMQP listener.
+func ListenerNodes(r state.Reader) map[uint64]string {
+	nodes := map[uint64]string{}
+	r.Scan(Listeners, nil, nil, func(node, lease []byte) bool {
+		nodes[binary.BigEndian.Uint64(lease)] = string(node)
+		return true
+	})
+	return nodes
+}
+
+// checkLease rejects a command of a listener whose lease has ended, because nothing would release what it acquires.
+func checkLease(r state.Reader, lease uint64) error {
+	if l, ok := leasetable.Find(r, lease); !ok || l.Owner != leasetable.OwnerMQ {
+		return errs.New(errs.SessionExpired, "the node lost contact with the cluster, which released its connections; connect again")
+	}
+	return nil
+}
+
+// onLeasesEnded releases what fits into the command, and leaves the rest to a timer.
+func onLeasesEnded(tx *state.Tx, ends []leasetable.End) error {
+	for _, end := range ends {
+		if row, ok := tx.Get(Listeners, end.Keys[0]); ok && binary.BigEndian.Uint64(row) == end.Lease {
+			tx.DeleteFound(Listeners, end.Keys[0])
+		}
+
+		done, err := releaseLease(tx, end.Lease)
+		if err != nil {
+			return err
+		}
+		if !done {
+			tx.Put(queuetable.Due, queuetable.DueKey(stored.WallOf(tx), queuetable.DueLease, leaseKey(end.Lease)), nil)
+		}
+	}
+	return nil
+}
+
+// FireTimer is the TimerHook for the timers of leases and unused queues.
+func FireTimer(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error) {
+	if kind == queuetable.DueQueue {
+		return expireQueue(tx, key, now)
+	}
+	return releaseLease(tx, binary.BigEndian.Uint64(key))
+}
+
+// releaseLease releases a batch of what depended on an ended lease, and reports whether nothing is left.
+// Deliveries come first, so that the next single active consumer starts with the oldest message.
+func releaseLease(tx *state.Tx, lease uint64) (done bool, err error) {
+	if done, err = queuetable.ReleaseHolds(tx, lease); !done || err != nil {
+		return done, err
+	}
+	return releaseClients(tx, lease)
+}
+
+// The kinds of row in Owned. A row's key is the lease, the connection, the kind and the object.
+const (
+	ownedQueue    byte = iota // name of an exclusive queue → nothing
+	ownedConsumer             // number of a consumer → its key in AMQPConsumers
+)
+
+const clientPrefixBytes = 16
+
+func clientPrefix(c topology.Client) []byte {
+	return binary.BigEndian.AppendUint64(leaseKey(c.Lease), c.Connection)
+}
+
+func queueKey(c topology.Client, name string) []byte {
+	return append(append(clientPrefix(c), ownedQueue), name...)
+}
+
+func consumerKey(c topology.Client, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(clientPrefix(c), ownedConsumer), number)
+}
+
+// applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
+// BatchResult has More set, the command must be repeated.
+func applyCloseClient(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	client, err := record.Decode[topology.Client](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	done, err := releaseOwned(tx, clientPrefix(client), append(clientPrefix(client), 0xff))
+	return record.Encode(&queuetable.BatchResult{More: !done}), err
+}
+
+// releaseClients removes a batch of the consumers and exclusive queues of an ended lease, and reports
+// whether none is left.
+func releaseClients(tx *state.Tx, lease uint64) (done bool, err error) {
+	return releaseOwned(tx, leaseKey(lease), append(leaseKey(lease), 0xff))
+}
+
+func releaseOwned(tx *state.Tx, start, end []byte) (done bool, err error) {
+	var keys [][]byte
+	tx.Scan(Owned, start, end, func(key, _ []byte) bool {
+		keys = append(keys, key)
+		return len(keys) <= queuetable.MaxRowsPerCommand
+	})
+
+	for i, key := range keys {
+		if i == queuetable.MaxRowsPerCommand || tx.OverBudget() {
+			return false, nil
+		}
+		if key[clientPrefixBytes] == ownedQueue {
+			DeleteQueue(tx, string(key[clientPrefixBytes+1:]))
+		} else if consumer, exists := tx.Get(Owned, key); exists { // unless it went with its queue
+			if err := removeConsumer(tx, consumer); err != nil {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,309 @@
+package queuetable
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// A message that dies in a queue with a dead-letter exchange goes to the end of the forwarding list. KindCome
+// publishes and removes the head of the list in one command, so nothing is lost and no publish is recursive.
+//
+// The list never waits for a destination. A message that cannot be forwarded, where RabbitMQ would drop it,
+// becomes an ordinary dead letter of its queue, with the limits of those.
+const (
+	Forwards      state.TableID = 0x16a // sequence number → forward
+	ForwardTotals state.TableID = 0x16b // forwardTotalsKey → forwardTotals, unless the list is empty
+)
+
+const (
+	forwardTotalsKey = "all"
+
+	maxForwards     = 1_000_000
+	MaxForwardBytes = 1 << 30
+)
+
+// forward is a row of Forwards. It has what it needs of its queue, which may be deleted first.
+type forward struct {
+	queue    string
+	group    uint64
+	exchange string
+	key      *string // nil keeps the message's routing keys
+	cause    string  // the reason in x-death
+	id       stored.ID
+	letter   DeadLetter
+}
+
+// Fields defines the stored encoding.
+func (f *forward) Fields(c *record.Codec) {
+	c.String(&f.queue)
+	c.Uint(&f.group)
+	c.String(&f.exchange)
+	record.Optional(c, &f.key, (*record.Codec).String)
+	c.String(&f.cause)
+	f.id.Fields(c)
+	f.letter.Fields(c)
+}
+
+type forwardTotals struct{ next, messages, bytes uint64 }
+
+// Fields defines the stored encoding.
+func (t *forwardTotals) Fields(c *record.Codec) {
+	c.Uint(&t.next)
+	c.Uint(&t.messages)
+	c.Uint(&t.bytes)
+}
+
+func readForwardTotals(tx *state.Tx) forwardTotals {
+	return stored.MustRead[forwardTotals](tx, ForwardTotals, []byte(forwardTotalsKey))
+}
+
+// write stores the totals. While the list is not empty, it has a timer that is always due.
+func (t *forwardTotals) write(tx *state.Tx) {
+	timer := DueKey(0, dueForward, nil)
+	if t.messages == 0 {
+		tx.Delete(ForwardTotals, []byte(forwardTotalsKey))
+		tx.Delete(Due, timer)
+		return
+	}
+
+	tx.Put(ForwardTotals, []byte(forwardTotalsKey), record.Encode(t))
+	if _, ok := tx.Get(Due, timer); !ok {
+		tx.Put(Due, timer, nil)
+		tx.Emit(TopicDue, nil, nil)
+	}
+}
+
+func forwardKey(sequence uint64) []byte { return binary.BigEndian.AppendUint64(nil, sequence) }
+
+// IsForwarding reports whether dead letters are waiting to be published to their exchanges.
+func IsForwarding(r state.Reader) bool {
+	_, ok := r.Get(ForwardTotals, []byte(forwardTotalsKey))
+	return ok
+}
+
+// putForward is putDead for a queue with a dead-letter exchange.
+func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *DeadLetter, entry *Entry, cause string) error {
+	totals := readForwardTotals(tx)
+	if totals.messages >= maxForwards || totals.bytes >= MaxForwardBytes {
+		letter.Reason += "; not forwarded: too many dead letters are waiting"
+		return putDead(tx, from.group, count, id, letter, entry)
+	}
+	if err := letter.retain(tx, id, entry); err != nil {
+		return err
+	}
+
+	q := from.queue.AMQP
+	tx.Put(Forwards, forwardKey(totals.next), record.Encode(&forward{
+		queue: topology.QueueNameOf(tx, from.group), group: from.group, exchange: *q.DeadLetterExchange, key: q.DeadLetterKey,
+		cause: cause, id: id, letter: *letter,
+	}))
+	tx.Spend(int(entry.Bytes)) // so that a command expires no more than it can forward
+
+	totals.next++
+	totals.messages++
+	totals.bytes += entry.Bytes
+	totals.write(tx)
+	return nil
+}
+
+// forwardDeadLetters publishes a batch from the head of the list. It has a budget of its own, so that timers
+// and dead letters cannot starve each other.
+func forwardDeadLetters(tx *state.Tx, now uint64) error {
+	totals := readForwardTotals(tx)
+	if totals.messages == 0 {
+		return nil
+	}
+
+	t := beginTransfer(tx, now)
+	for totals.messages > 0 && !t.overBudget() {
+		key := forwardKey(totals.next - totals.messages)
+		f := stored.MustRead[forward](tx, Forwards, key)
+		if topic, _ := t.topo.GetTopic(f.exchange); !canNumber(&topic, t.next) {
+			break
+		}
+		size, err := t.forward(&f)
+		if err != nil {
+			return err
+		}
+
+		tx.DeleteFound(Forwards, key)
+		f.letter.release(tx, f.id)
+		t.cost += targetCost + int(size)
+		totals.messages--
+		totals.bytes -= size
+	}
+	totals.write(tx) // before the new messages, which may add to the list
+
+	if err := t.counts.limitDead(tx); err != nil {
+		return err
+	}
+	t.store()
+	t.finish()
+	return nil
+}
+
+// forward plans the publish of a dead letter or returns it to its queue, and returns its size.
+func (t *transferOp) forward(f *forward) (size uint64, _ error) {
+	entry := Entry{Body: f.letter.Body, ID: f.id, Message: f.letter.Message}
+	encoded, err := entry.readMessage(t.tx)
+	if err != nil {
+		return 0, err
+	}
+	m, err := stored.DecodeMessage(encoded)
+	if err != nil {
+		return 0, err
+	}
+	entry.Bytes = uint64(len(encoded))
+
+	problem := t.republish(f, &m)
+	if topology.QueueNameOf(t.tx, f.group) != f.queue { // the queue was deleted, with its dead letters
+		return entry.Bytes, nil
+	}
+
+	count := t.counts.get(t.tx, f.group)
+	if problem == "" {
+		count.Dropped++
+		return entry.Bytes, nil
+	}
+	f.letter.Reason += "; not forwarded: " + problem
+	return entry.Bytes, putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
+}
+
+// republish plans the publish of a dead letter, and returns why a queue that should get it does not.
+func (t *transferOp) republish(f *forward, original *stored.Message) (problem string) {
+	message, history := f.recordDeath(original)
+	if len(history.Data) > stored.MaxDerivedBytes {
+		return "its x-death header is too large"
+	}
+
+	m := routedMessage{message: message, bytes: stored.EncodeMessage(&message)}
+	plan, err := t.route(&m)
+	if err == nil {
+		m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
+			return slices.Contains(message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group))
+		})
+		_, err = t.admit(plan, &m)
+	}
+
+	switch {
+	case err != nil && errs.From(err).Code == errs.NotFound:
+		return "the dead-letter exchange does not exist"
+	case err != nil: // the text of an error may change, and so cannot be stored
+		return "the dead-letter exchange does not accept it"
+	case len(m.rejectedBy) > len(m.deadOnArrival()):
+		return "a queue of the dead-letter exchange is full"
+	}
+	return ""
+}
+
+// The reasons in the header x-death (https://www.rabbitmq.com/docs/dlx).
+const (
+	reasonRejected      = "rejected"
+	reasonExpired       = "expired"
+	reasonMaxLength     = "maxlen"
+	reasonDeliveryLimit = "delivery_limit"
+)
+
+// causeOfDeath returns the reason in x-death for the Reason of a dead letter, which a consumer may have worded.
+func causeOfDeath(reason string, hold *Hold) string {
+	retried := len(hold.History) > 0 && hold.History[len(hold.History)-1] == Attempt{hold.Since, hold.Member, reason}
+	switch {
+	case reason == reasonRejected || reason == reasonExpired || reason == reasonMaxLength:
+		return reason
+	case reason == "delivered too often" || hold.Final && retried:
+		return reasonDeliveryLimit
+	}
+	return reasonRejected
+}
+
+// recordDeath returns the message for the dead-letter exchange, and its header x-death. The message loses its
+// TTL, and a unique ID becomes only its message ID, so that it neither expires again nor counts as a duplicate.
+func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history content.Value) {
+	old := stored.Envelope{Exchange: f.letter.Topic}
+	if m.AMQP != nil {
+		old = *m.AMQP
+	}
+
+	p := m.Properties()
+	history, _ = p.Headers().Get("x-death")
+	history = addDeath(history, f.describeDeath(m.Key, &old, p[content.Expiration]))
+	added := content.Table{}.Append("x-death", history)
+	for _, prefix := range []string{"x-first-death-", "x-last-death-"} {
+		if _, ok := p.Headers().Get(prefix + "queue"); !ok || prefix == "x-last-death-" {
+			added = added.Append(prefix+"exchange", content.String(old.Exchange)).
+				Append(prefix+"queue", content.String(f.queue)).
+				Append(prefix+"reason", content.String(f.cause))
+		}
+	}
+
+	var headers content.Table
+	for name, value := range p.Headers().All() {
+		if _, replaced := added.Get(string(name)); !replaced && (f.key == nil || string(name) != "CC") {
+			headers = headers.Append(string(name), value)
+		}
+	}
+	p[content.Headers], p[content.Expiration] = append(headers, added...), nil
+
+	next := stored.Message{Priority: m.Priority, Data: m.Data, AMQP: &stored.Envelope{Exchange: f.exchange, Properties: p.Append(nil)}}
+	if f.key != nil {
+		next.Key = *f.key
+	} else {
+		next.Key, next.AMQP.CC, next.AMQP.BCC = m.Key, old.CC, old.BCC
+	}
+	if f.cause != reasonRejected {
+		next.AMQP.DiedIn = append(slices.Clip(old.DiedIn), f.queue)
+	}
+	return next, history
+}
+
+// describeDeath returns an item of x-death.
+func (f *forward) describeDeath(key string, e *stored.Envelope, expiration []byte) content.Table {
+	keys := []content.Value{content.String(key)}
+	for _, key := range e.CC {
+		keys = append(keys, content.String(key))
+	}
+
+	death := content.Table{}.
+		Append("count", content.Int(1)).
+		Append("reason", content.String(f.cause)).
+		Append("queue", content.String(f.queue)).
+		Append("time", content.Timestamp(f.letter.Time/1000)).
+		Append("exchange", content.String(e.Exchange)).
+		Append("routing-keys", content.Array(keys...))
+	if expiration != nil {
+		death = death.Append("original-expiration", content.String(string(expiration)))
+	}
+	return death
+}
+
+// addDeath puts a death at the front of a history, which a client may have written. If the history has one
+// with the same queue and reason, that one moves to the front instead, and its count rises.
+func addDeath(history content.Value, death content.Table) content.Value {
+	queue, reason := stringField(death, "queue"), stringField(death, "reason")
+	var others []content.Value
+	for item := range history.Items() {
+		switch earlier, ok := item.AsTable(); {
+		case !ok:
+		case stringField(earlier, "queue") == queue && stringField(earlier, "reason") == reason:
+			field, _ := earlier.Get("count")
+			count, _ := field.AsInt()
+			death = earlier.With("count", content.Int(max(count, 1)+1))
+		default:
+			others = append(others, item)
+		}
+	}
+	return content.Array(slices.Insert(others, 0, content.Nested(death))...)
+}
+
+func stringField(t content.Table, name string) string {
+	value, _ := t.Get(name)
+	text, _ := value.AsString()
+	return text
+}

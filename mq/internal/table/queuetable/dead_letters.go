@@ -1,0 +1,500 @@
+package queuetable
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// DeadLetter is a row of Dead: a message that could not be delivered.
+type DeadLetter struct {
+	Reason   string
+	Time     uint64 // Unix milliseconds
+	Attempts uint64
+	History  []Attempt
+	Priority uint64
+	Topic    string
+	Message  []byte // encoded by EncodeMessage; not stored here if Body is set
+	Sent     uint64 // Unix milliseconds of the publish
+	Body     uint64 // as in Entry; the body has the ID of the dead letter
+}
+
+// Fields defines the stored encoding.
+func (d *DeadLetter) Fields(c *record.Codec) {
+	c.String(&d.Reason)
+	c.Uint(&d.Time)
+	c.Uint(&d.Attempts)
+	record.List(c, &d.History, record.Struct[Attempt])
+	c.Uint(&d.Priority)
+	c.String(&d.Topic)
+	c.Bytes(&d.Message)
+	c.Uint(&d.Sent)
+	if c.More(d.Body != 0) {
+		c.Uint(&d.Body)
+	}
+}
+
+// load sets Message if the dead letter refers to a body. It copies nothing.
+func (d *DeadLetter) load(r state.Reader, id stored.ID) (err error) {
+	entry := Entry{Body: d.Body, ID: id, Message: d.Message}
+	d.Message, err = entry.readMessage(r)
+	return err
+}
+
+// release drops the dead letter's reference to its body, if it has one.
+func (d *DeadLetter) release(tx *state.Tx, id stored.ID) {
+	if d.Body != 0 {
+		releaseBody(tx, d.Body, id, false /* topicRef */)
+	}
+}
+
+func deadKey(group uint64, id stored.ID) []byte { return id.Append(stored.GroupPrefix(group)) }
+
+// ScanDead calls fn for each dead letter of a group, starting at from, until fn returns false.
+func ScanDead(r state.Reader, group uint64, from stored.ID, fn func(id stored.ID, d DeadLetter) bool) (err error) {
+	r.Scan(Dead, deadKey(group, from), stored.PrefixEnd(stored.GroupPrefix(group)), func(k, v []byte) bool {
+		var letter DeadLetter
+		id := stored.ReadID(k[stored.PrefixBytes:])
+		if letter, err = record.Decode[DeadLetter](v); err == nil {
+			err = letter.load(r, id)
+		}
+		return err == nil && fn(id, letter)
+	})
+	return err
+}
+
+// GetDead returns a dead letter with its message loaded, and reports whether it exists.
+func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, error) {
+	letter, present, err := stored.ReadRow[DeadLetter](r, Dead, deadKey(group, id))
+	if err == nil && present {
+		err = letter.load(r, id)
+	}
+	return letter, present, err
+}
+
+// deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
+// drops or forwards dead letters. The caller must already have removed the message's timer from the work index.
+func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
+	key := at.key(group)
+	hold, held, err := stored.ReadRow[Hold](tx, Held, key)
+	if err != nil {
+		return err
+	}
+
+	if queue.DropDead && !queue.Forwards() {
+		count.Dropped++
+	} else {
+		letter := DeadLetter{
+			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: uint64(255 - at.rank), Topic: entry.Topic,
+			Sent: entry.Time,
+		}
+		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
+			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
+		}
+		if queue.Forwards() {
+			err = putForward(tx, target{group: group, queue: queue}, count, at.ID, &letter, entry, causeOfDeath(reason, &hold))
+		} else {
+			err = putDead(tx, group, count, at.ID, &letter, entry)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	removeMessage(tx, count, key, entry, held)
+	return nil
+}
+
+// retain gives the dead letter the message of entry. From cluster version 2 on, it shares a body that is in
+// Bodies instead of copying it.
+func (d *DeadLetter) retain(tx *state.Tx, id stored.ID, entry *Entry) (err error) {
+	if entry.Body != 0 && tx.AtLeastVersion(2) {
+		d.Body = entry.Body
+		return retainBody(tx, entry.Body, id)
+	}
+	d.Message, err = entry.readMessage(tx)
+	return err
+}
+
+// putDead stores a dead letter for the message of entry.
+func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *DeadLetter, entry *Entry) error {
+	if err := letter.retain(tx, id, entry); err != nil {
+		return err
+	}
+
+	// A replayed message may already have a dead letter, which this one replaces.
+	prev, replaces, err := stored.ReadRow[DeadLetter](tx, Dead, deadKey(group, id))
+	if err != nil {
+		return err
+	}
+	if replaces {
+		prev.release(tx, id)
+		unindexDead(tx, group, count, id, prev.Time)
+	} else {
+		count.Dead++
+	}
+
+	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
+	if tx.AtLeastVersion(2) {
+		if replaces {
+			count.Dropped++
+		}
+		indexDead(tx, group, count, id, letter.Time, entry.Bytes)
+	}
+	return nil
+}
+
+// dropDead deletes a batch of a deleted group's dead letters, and reports whether none are left.
+func dropDead(tx *state.Tx, group uint64) (done bool, err error) {
+	prefix, dropped := stored.GroupPrefix(group), 0
+	done = true
+	tx.Scan(Dead, prefix, stored.PrefixEnd(prefix), func(k, v []byte) bool {
+		if done = dropped < MaxRowsPerCommand && !tx.OverBudget(); !done {
+			return false
+		}
+		var letter DeadLetter
+		if letter, err = record.Decode[DeadLetter](v); err != nil {
+			return false
+		}
+
+		tx.DeleteFound(Dead, k)
+		tx.Spend(len(v) + int(bodySize(tx, letter.Body, stored.ReadID(k[stored.PrefixBytes:]))))
+		letter.release(tx, stored.ReadID(k[stored.PrefixBytes:]))
+		dropped++
+		return true
+	})
+	return done, err
+}
+
+// Redrive is the payload of KindRedrive, which moves dead letters back into their group.
+type Redrive struct {
+	Queue, Group string
+	IDs          []stored.ID // if empty, the dead letters with the lowest IDs are selected
+	Limit        uint64      // maximum number of dead letters if IDs is empty
+	Message      []byte      // replaces the message of a single dead letter; nil keeps it
+	Drop         bool        // delete the dead letters instead
+}
+
+// Fields defines the stored encoding.
+func (p *Redrive) Fields(c *record.Codec) {
+	c.String(&p.Queue)
+	c.String(&p.Group)
+	record.List(c, &p.IDs, record.Struct[stored.ID])
+	c.Uint(&p.Limit)
+	c.Bytes(&p.Message)
+	c.Bool(&p.Drop)
+}
+
+// BatchResult is the result of commands that move or delete many messages.
+type BatchResult struct {
+	Count uint64
+	More  bool // work remains; repeat the command
+}
+
+// Fields defines the stored encoding.
+func (m *BatchResult) Fields(c *record.Codec) {
+	c.Uint(&m.Count)
+	c.Bool(&m.More)
+}
+
+func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Redrive](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
+	if err != nil {
+		return nil, err
+	}
+
+	ids, more := p.IDs, false
+	if len(ids) == 0 {
+		ids, more, err = oldestDead(tx, group.Number, min(p.Limit, MaxRowsPerCommand))
+		if err != nil {
+			return nil, err
+		}
+	}
+	count := StoredCount(tx, group.Number)
+	moved := BatchResult{More: more}
+	for _, id := range ids {
+		if tx.OverBudget() {
+			moved.More = true
+			break
+		}
+		letter, present, err := GetDead(tx, group.Number, id)
+		if err != nil {
+			return nil, err
+		}
+		if !present {
+			continue
+		}
+		if err := p.checkCapacity(tx, target{group: group.Number, queue: &queue}, &count, id, &letter); err != nil {
+			if moved.Count == 0 {
+				return nil, err
+			}
+			moved.More = true // a rejected command must write nothing, so the next one returns the error
+			break
+		}
+
+		unindexDead(tx, group.Number, &count, id, letter.Time)
+		tx.DeleteFound(Dead, deadKey(group.Number, id))
+		tx.Spend(len(letter.Message))
+		count.Dead--
+		if p.Message != nil || p.Drop {
+			letter.release(tx, id)
+			letter.Body, letter.Message = 0, p.Message
+		}
+		if !p.Drop {
+			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
+				return nil, err
+			}
+		} else if tx.AtLeastVersion(2) {
+			count.Dropped++
+		}
+		moved.Count++
+	}
+	if moved.Count == 0 {
+		return record.Encode(&moved), nil
+	}
+	count.write(tx, group.Number)
+	EmitReady(tx, group.Number)
+	action := "redrive"
+	if p.Drop {
+		action = "drop"
+	}
+	topology.AuditBulkAction(tx, p.Queue, p.Group, action, moved.Count)
+	return record.Encode(&moved), nil
+}
+
+// checkCapacity rejects a redrive that would exceed the group's limits. This also applies to a
+// drop_oldest queue, which would evict the very message that is redriven.
+func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id stored.ID, letter *DeadLetter) error {
+	if p.Drop || !tx.AtLeastVersion(2) {
+		return nil
+	}
+	if _, replayed := tx.Get(Messages, slot{rankOfPriority(letter.Priority), id}.key(to.group)); replayed {
+		return nil
+	}
+
+	message := letter.Message
+	if p.Message != nil {
+		message = p.Message
+	}
+	if to.queue.LimitsLength() {
+		m, err := stored.DecodeMessage(message)
+		if err = cmp.Or(err, checkLength(tx, to, count, &m)); err != nil {
+			return err
+		}
+	}
+	messages, bytes := count.Used()
+	return checkFits(tx, to, messages+1, bytes+uint64(len(message)))
+}
+
+func oldestDead(tx *state.Tx, group, limit uint64) (ids []stored.ID, more bool, err error) {
+	err = ScanDead(tx, group, stored.ID{}, func(id stored.ID, _ DeadLetter) bool {
+		if more = uint64(len(ids)) == limit; !more {
+			ids = append(ids, id)
+		}
+		return !more
+	})
+	return ids, more, err
+}
+
+// requeueDead puts a dead letter back into its group with a fresh delivery count. Other groups are not
+// affected. The new entry takes over the dead letter's reference to the body.
+func requeueDead(tx *state.Tx, cmd *command.Command, queue *topology.Queue, group uint64, count *Count, id stored.ID, letter *DeadLetter) error {
+	m, err := stored.DecodeMessage(letter.Message)
+	if err != nil {
+		return err
+	}
+	topic, _ := topology.Of(tx).GetTopic(letter.Topic)
+	entry := Entry{
+		Time: letter.Sent, Order: m.OrderingHash(topic.OrderBy), Topic: letter.Topic, Bytes: uint64(len(letter.Message)), Message: letter.Message,
+	}
+	at := slot{rank: rankOfPriority(letter.Priority), ID: id}
+	if _, present := tx.Get(Messages, at.key(group)); present {
+		letter.release(tx, id)
+		if tx.AtLeastVersion(2) {
+			count.Dropped++
+		}
+		return nil // a replay has already restored the message
+	}
+	if tx.AtLeastVersion(2) {
+		tx.Delete(Held, at.key(group)) // left by a replayed copy that was acknowledged but not released
+	}
+
+	if letter.Body == 0 && len(letter.Message) > MaxInlineBytes && tx.AtLeastVersion(2) {
+		// The message may differ from the one that the topic has under this ID, so the group owns it.
+		letter.Body = group
+		putBody(tx, group, id, letter.Message, Ref{Rows: 1, Time: letter.Sent})
+	}
+	if letter.Body != 0 {
+		entry.Body, entry.ID, entry.Message = letter.Body, id, nil
+	}
+	putEntry(tx, target{group: group, queue: queue}, count, at, &entry, &m, uint64(cmd.Time)/1e6)
+	count.Messages++
+	count.Bytes += entry.Bytes
+	return nil
+}
+
+// Limits and retention apply only to the dead letters in DeadOrder, which indexes them by the time at
+// which they were dead-lettered. Dead letters from before cluster version 2 are not indexed: they were
+// stored without limits, and stay until a user redrives or deletes them.
+
+const (
+	// DefaultDeadMessages limits the dead letters of each group if the queue sets no message limit.
+	DefaultDeadMessages = 1_000_000
+	// DefaultDeadRetention is how long dead letters are kept by default, in milliseconds.
+	DefaultDeadRetention = 14 * 24 * 3600 * 1000
+	// Forever is the retention that keeps dead letters of any age. As a time it means never.
+	Forever = math.MaxUint64
+)
+
+// deadOverLimit reports whether a group's dead letters exceed the queue's limits. These default to the
+// limits for live messages, but are counted separately.
+func deadOverLimit(q *topology.Queue, count *Count) bool {
+	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
+	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
+}
+
+// deadExpires returns when a dead letter is deleted, or Forever.
+func deadExpires(q *topology.Queue, deadSince uint64) uint64 {
+	if q.DeadRetention == Forever {
+		return Forever
+	}
+	return deadSince + cmp.Or(q.DeadRetention, DefaultDeadRetention)
+}
+
+func deadOrderKey(group, deadSince uint64, id stored.ID) []byte {
+	return id.Append(binary.BigEndian.AppendUint64(stored.GroupPrefix(group), deadSince))
+}
+
+// indexDead adds a dead letter to DeadOrder and schedules its expiry.
+func indexDead(tx *state.Tx, group uint64, count *Count, id stored.ID, deadSince, size uint64) {
+	tx.Put(DeadOrder, deadOrderKey(group, deadSince, id), binary.AppendUvarint(nil, size))
+	count.DeadListed++
+	count.DeadBytes += size
+
+	queue := topology.QueueOf(tx, group)
+	count.scheduleDead(tx, group, deadExpires(&queue, deadSince))
+}
+
+// unindexDead removes a dead letter from DeadOrder and returns its size, or 0 if it was not indexed.
+func unindexDead(tx *state.Tx, group uint64, count *Count, id stored.ID, deadSince uint64) (size uint64) {
+	key := deadOrderKey(group, deadSince, id)
+	row, listed := tx.Get(DeadOrder, key)
+	if !listed {
+		return 0
+	}
+
+	size, _ = binary.Uvarint(row)
+	tx.DeleteFound(DeadOrder, key)
+	count.DeadListed--
+	count.DeadBytes -= size
+	return size
+}
+
+// scheduleDead schedules a check of the group's dead letters no later than at. A group has at most one dueDead row.
+func (c *Count) scheduleDead(tx *state.Tx, group, at uint64) {
+	if at == Forever || c.DeadDue != 0 && c.DeadDue <= at {
+		return
+	}
+	c.unscheduleDead(tx, group)
+	c.DeadDue = at
+	tx.Put(Due, DueKey(at, dueDead, stored.GroupPrefix(group)), nil)
+}
+
+func (c *Count) unscheduleDead(tx *state.Tx, group uint64) {
+	if c.DeadDue != 0 {
+		tx.Delete(Due, DueKey(c.DeadDue, dueDead, stored.GroupPrefix(group)))
+		c.DeadDue = 0
+	}
+}
+
+// trimDead drops the oldest dead letters while they exceed a limit or the retention. It returns the time
+// of the next check: now if the command ran out of budget, and Forever if none is needed.
+func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, now uint64) (next uint64, err error) {
+	prefix, dropped := stored.GroupPrefix(group), 0
+	next = Forever
+	tx.Scan(DeadOrder, prefix, stored.PrefixEnd(prefix), func(k, _ []byte) bool {
+		deadSince, id := binary.BigEndian.Uint64(k[stored.PrefixBytes:]), stored.ReadID(k[stored.PrefixBytes+8:])
+		if expires := deadExpires(queue, deadSince); expires > now && !deadOverLimit(queue, count) {
+			next = expires
+			return false
+		}
+		if dropped == MaxRowsPerCommand || tx.OverBudget() {
+			next = now
+			return false
+		}
+
+		var letter DeadLetter
+		if letter, _, err = stored.ReadRow[DeadLetter](tx, Dead, deadKey(group, id)); err != nil {
+			return false
+		}
+		tx.DeleteFound(Dead, deadKey(group, id))
+		letter.release(tx, id)
+		tx.Spend(int(unindexDead(tx, group, count, id, deadSince)))
+		count.Dead--
+		count.DeadDropped++
+		count.Dropped++
+		dropped++
+		return true
+	})
+	return next, err
+}
+
+// limitDead enforces a group's dead-letter limits. A command that may have added dead letters calls it
+// before writing count.
+func limitDead(tx *state.Tx, group uint64, count *Count) error {
+	if count.DeadListed == 0 {
+		return nil
+	}
+	queue := topology.QueueOf(tx, group)
+	if !deadOverLimit(&queue, count) {
+		return nil
+	}
+
+	next, err := trimDead(tx, &queue, group, count, stored.WallOf(tx))
+	count.scheduleDead(tx, group, next)
+	return err
+}
+
+func (c *countCache) limitDead(tx *state.Tx) error {
+	for _, g := range c.groups {
+		if err := limitDead(tx, g.group, g.count); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expireDead handles a dueDead row.
+func (r *dueRunner) expireDead(group uint64) (done bool, err error) {
+	if !topology.GroupExists(r.tx, group) {
+		return true, nil
+	}
+
+	queue, count := topology.QueueOf(r.tx, group), r.counts.get(r.tx, group)
+	next, err := trimDead(r.tx, &queue, group, count, r.now)
+	if err != nil || next <= r.now {
+		return false, err
+	}
+	count.unscheduleDead(r.tx, group)
+	count.scheduleDead(r.tx, group, next)
+	return true, nil
+}
+
+// recheckDead schedules an immediate check of a queue's dead letters, so that changed limits take effect.
+func recheckDead(tx *state.Tx, queue string) {
+	for _, g := range topology.Of(tx).GroupsOf(queue) {
+		if count := StoredCount(tx, g.Number); count.DeadListed > 0 {
+			count.scheduleDead(tx, g.Number, stored.WallOf(tx))
+			count.write(tx, g.Number)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package queuetable
+
+import (
+	"encoding/binary"
+
+	"github.com/zeebo/xxh3"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// seenBuckets returns the buckets of Seen that may hold a unique ID from the topic's deduplication
+// window. A bucket number is the publish time divided by the window, so these are normally the current
+// and the previous bucket. An update of the topic may have changed the window, so all buckets are
+// searched for one window after it.
+func seenBuckets(tx *state.Tx, topic *topology.Topic, wall uint64) []uint64 {
+	window := topic.DedupeWindow
+	changed := topic.Revision != topic.Created && uint64(topic.Updated.UnixMilli())+window > wall
+	if changed && tx.AtLeastVersion(2) {
+		return storedBuckets(tx, topic.Number)
+	}
+	return []uint64{wall / window, wall/window - 1}
+}
+
+// storedBuckets returns the topic's non-empty buckets, of which there are few. The result is never nil.
+func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
+	prefix, buckets := stored.TopicKey(topic), []uint64{}
+	rows := tx.Cursor(Seen, prefix, stored.PrefixEnd(prefix))
+	defer rows.Close()
+
+	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
+		bucket := binary.BigEndian.Uint64(key[stored.PrefixBytes:])
+		buckets = append(buckets, bucket)
+		rows.Seek(seenPrefix(topic, bucket+1))
+	}
+	return buckets
+}
+
+// expireSeen deletes a batch of unique IDs from a bucket, and reports whether the timer is finished. If
+// the window has grown and still covers an ID, it schedules a new timer for the bucket.
+func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
+	var window uint64
+	if topic, ok := topology.Of(r.tx).TopicByNumber(stored.ReadGroup(bucket)); ok && r.tx.AtLeastVersion(2) {
+		window = topic.DedupeWindow
+	}
+
+	deleted := 0
+	done = true
+	r.tx.Scan(Seen, bucket, stored.PrefixEnd(bucket), func(k, row []byte) bool {
+		if until := binary.BigEndian.Uint64(row[stored.IdBytes:]) + window; window > 0 && until > r.now {
+			r.tx.Put(Due, DueKey(until, dueSeen, bucket), nil)
+			return false
+		}
+		if done = deleted < MaxRowsPerCommand; done {
+			r.tx.DeleteFound(Seen, k)
+			deleted++
+		}
+		return done
+	})
+	return done
+}
+
+// forgetUniqueID removes the unique ID of a cancelled message, so that publishing it again is not a duplicate.
+func forgetUniqueID(tx *state.Tx, topic *topology.Topic, id stored.ID, message []byte) error {
+	m, err := stored.DecodeMessage(message)
+	if err != nil || m.UniqueID == "" {
+		return err
+	}
+
+	for _, bucket := range storedBuckets(tx, topic.Number) {
+		key := seenKey(topic.Number, bucket, m.UniqueID)
+		if row, ok := tx.Get(Seen, key); ok && stored.ReadID(row) == id {
+			tx.DeleteFound(Seen, key)
+		}
+	}
+	tx.Delete(Aliases, stored.BodyKey(topic.Number, id))
+	return nil
+}
+
+func preparedIDKey(topic uint64, id string) []byte {
+	hash := xxh3.HashString128(id).Bytes()
+	return append(stored.TopicKey(topic), hash[:]...)
+}
+
+// Alias is a row of Aliases. Preparing a duplicate returns the ID of the original message, and the
+// producer then commits that ID like any other. The alias lets this commit succeed when the original has
+// already been published.
+type Alias struct {
+	Target   stored.ID // the published message; zero while the original is prepared, and after its rollback
+	Producer string
+	Expires  uint64 // Unix milliseconds
+}
+
+// Fields defines the stored encoding.
+func (a *Alias) Fields(c *record.Codec) {
+	a.Target.Fields(c)
+	c.String(&a.Producer)
+	c.Uint(&a.Expires)
+}
+
+// putAlias creates or renews the alias of id, and schedules its expiry.
+func putAlias(tx *state.Tx, topic uint64, id stored.ID, producer string) error {
+	key := stored.BodyKey(topic, id)
+	prev, renewed, err := stored.ReadRow[Alias](tx, Aliases, key)
+	if err != nil {
+		return err
+	}
+	if renewed {
+		tx.Delete(Due, DueKey(prev.Expires, dueAlias, key))
+	}
+
+	alias := Alias{Producer: producer, Expires: stored.WallOf(tx) + PreparedFor}
+	if _, prepared := tx.Get(Prepared, id.Append(nil)); !prepared {
+		alias.Target = id
+	}
+	tx.Put(Aliases, key, record.Encode(&alias))
+	tx.Put(Due, DueKey(alias.Expires, dueAlias, key), nil)
+	return nil
+}
+
+// resolveAliases points the aliases of committed messages to the IDs under which they were published.
+func resolveAliases(tx *state.Tx, topic uint64, committed []stored.ID, result *Published) error {
+	duplicates := result.Duplicates
+	for i, id := range committed {
+		publishedID := stored.ID{Revision: result.Revision, Place: uint32(i)}
+		if len(duplicates) > 0 && duplicates[0].Index == uint64(i) {
+			publishedID, duplicates = duplicates[0].Original, duplicates[1:]
+		}
+
+		alias, present, err := stored.ReadRow[Alias](tx, Aliases, stored.BodyKey(topic, id))
+		if err != nil {
+			return err
+		}
+		if present && alias.Target != publishedID {
+			alias.Target = publishedID
+			tx.Put(Aliases, stored.BodyKey(topic, id), record.Encode(&alias))
+		}
+	}
+	return nil
+}
+
+func (r *dueRunner) expireAlias(key []byte) error {
+	alias, present, err := stored.ReadRow[Alias](r.tx, Aliases, key)
+	if present && err == nil && alias.Expires <= r.now {
+		r.tx.DeleteFound(Aliases, key)
+	}
+	return err
+}

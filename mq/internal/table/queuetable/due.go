@@ -1,0 +1,337 @@
+package queuetable
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/lease/leasetable"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// The kinds of timer in Due. A row's key is the time, the kind, and the key of the object that the timer is for.
+const (
+	dueDelivery  byte = iota // deliver a delayed message; key: its ID
+	dueCheckBack             // ask the producer about a prepared message; key: its ID
+	dueExpiry                // sweep a group's expired messages (cluster version 1)
+	dueSeen                  // delete a bucket of Seen
+	dueAckedHold             // delete a hold that was acknowledged but never released
+	dueLog                   // trim a topic's retained messages by age
+	dueOverflow              // continue evicting from a group that is over its limit
+	dueMessage               // expire a message; key: its key in Messages
+	dueDead                  // trim a group's dead letters
+	dueAlias                 // delete a row of Aliases
+)
+
+// The kinds of timer for streams.
+const (
+	dueStream        byte = 0x40 + iota // enforce a stream's limits; key: its name
+	dueStreamMessage                    // expire a stream's message; key: its ID and the stream's name
+	dueFill                             // continue a consumer's backfill
+)
+
+// The kinds of timer for AMQP.
+const (
+	DueLease   byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
+	DueQueue                      // delete an unused queue
+	dueForward                    // the forwarding list is not empty; no key
+)
+
+func DueKey(at uint64, kind byte, key []byte) []byte {
+	b := make([]byte, 0, 9+len(key))
+	return append(append(binary.BigEndian.AppendUint64(b, at), kind), key...)
+}
+
+// dueSoon is the delay in milliseconds below which a publish wakes the leader's loop. The loop's regular
+// ticks find longer delays in time.
+const dueSoon = 1_000
+
+// NextDue returns the time of the earliest timer in Unix milliseconds.
+func NextDue(r state.Reader) (at uint64, ok bool) {
+	r.Scan(Due, nil, nil, func(k, _ []byte) bool {
+		at, ok = binary.BigEndian.Uint64(k), true
+		return false
+	})
+	return at, ok
+}
+
+// FireTimers is the payload of KindCome, which fires the timers that are due at Now, the leader's
+// time in Unix milliseconds.
+type FireTimers struct{ Now uint64 }
+
+// Fields defines the stored encoding.
+func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
+
+// TimerHook fires a timer of a kind whose applier is built on this package. If done is false, the timer stays.
+type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
+
+func applyDue(tx *state.Tx, cmd *command.Command, fireAMQP TimerHook) ([]byte, error) {
+	p, err := record.Decode[FireTimers](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
+	var rows [][]byte
+	var moved BatchResult
+	tx.Scan(Due, nil, DueKey(p.Now+1, 0, nil), func(k, _ []byte) bool {
+		if moved.More = len(rows) == MaxRowsPerCommand; !moved.More {
+			rows = append(rows, k)
+		}
+		return !moved.More
+	})
+	for _, row := range rows {
+		if tx.OverBudget() {
+			moved.More = true
+			break
+		}
+		done, err := due.handle(row[8], row[9:])
+		if err != nil {
+			return nil, err
+		}
+		if done {
+			tx.Delete(Due, row) // the handler may have deleted the row already
+		}
+		moved.More = moved.More || !done
+		moved.Count++
+	}
+	if err := due.flush(); err != nil {
+		return nil, err
+	}
+	evictor := eviction{tx: tx, now: p.Now}
+	for _, group := range due.evictGroups {
+		queue := topology.QueueOf(tx, group)
+		if err := evictor.enforce(&queue, group); err != nil {
+			return nil, err
+		}
+	}
+
+	if err := forwardDeadLetters(tx, p.Now); err != nil {
+		return nil, err
+	}
+	moved.More = moved.More || IsForwarding(tx)
+	return record.Encode(&moved), nil
+}
+
+// dueRunner fires the due timers of one KindCome command.
+type dueRunner struct {
+	tx       *state.Tx
+	cmd      *command.Command
+	now      uint64
+	counts   countCache
+	fireAMQP TimerHook
+	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
+	evictGroups []uint64
+}
+
+// flush enforces the dead-letter limits, and writes and clears the cached counters.
+func (r *dueRunner) flush() error {
+	if err := r.counts.limitDead(r.tx); err != nil {
+		return err
+	}
+	r.counts.write(r.tx, true /* ready */)
+	r.counts = countCache{}
+	return nil
+}
+
+// handle fires one timer. If done is false, the timer stays and the next command continues its work.
+func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
+	switch kind {
+	case dueDelivery:
+		return true, r.deliverDelayed(stored.ReadID(key))
+	case dueCheckBack:
+		return true, r.checkBack(stored.ReadID(key))
+	case dueExpiry:
+		if err := r.flush(); err != nil { // sweep reads and writes the counters itself
+			return false, err
+		}
+		return sweep(r.tx, r.cmd, stored.ReadGroup(key))
+	case dueMessage:
+		return true, r.expire(key)
+	case dueDead:
+		return r.expireDead(stored.ReadGroup(key))
+	case dueAlias:
+		return true, r.expireAlias(key)
+	case dueSeen:
+		return r.expireSeen(key), nil
+	case dueAckedHold:
+		if hold, present, err := stored.ReadRow[Hold](r.tx, Held, key); err != nil || present && hold.Acked {
+			r.tx.Delete(Held, key)
+			return true, err
+		}
+		return true, nil
+	case dueLog:
+		return trimAge(r.tx, stored.ReadGroup(key), r.now), nil
+	case dueStream, dueStreamMessage, dueFill:
+		return r.handleStream(kind, key)
+	case DueLease, DueQueue:
+		if err := r.flush(); err != nil { // both read and write the counters themselves
+			return false, err
+		}
+		return r.fireAMQP(r.tx, kind, key, r.now)
+	case dueForward:
+		return true, nil // the command ends with forwardDeadLetters
+	case dueOverflow:
+		queue := topology.QueueOf(r.tx, stored.ReadGroup(key))
+		r.markForEviction(&queue, stored.ReadGroup(key))
+		return true, nil
+	}
+	return false, errs.Damaged("a timer record", "unknown kind %d", kind)
+}
+
+// deleteBatch deletes up to MaxRowsPerCommand rows of a range, and reports whether none are left.
+func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
+	var keys [][]byte
+	done = true
+	tx.Scan(t, start, end, func(k, _ []byte) bool {
+		if done = len(keys) < MaxRowsPerCommand; done {
+			keys = append(keys, k)
+		}
+		return done
+	})
+	for _, key := range keys {
+		tx.DeleteFound(t, key)
+	}
+	return done
+}
+
+func (r *dueRunner) markForEviction(queue *topology.Queue, group uint64) {
+	if queue.Evicts() && !slices.Contains(r.evictGroups, group) {
+		r.evictGroups = append(r.evictGroups, group)
+	}
+}
+
+// Sweep is the payload of KindSweep.
+type Sweep struct{ Group uint64 }
+
+// Fields defines the stored encoding.
+func (s *Sweep) Fields(c *record.Codec) { c.Uint(&s.Group) }
+
+func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Sweep](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	done, err := sweep(tx, cmd, p.Group)
+	return record.Encode(&BatchResult{More: !done}), err
+}
+
+// sweep dead-letters the messages of a group whose last delivery has timed out, and the expired messages
+// at the head of the group. It runs as a take without workers, and reports whether it finished within the
+// budget.
+func sweep(tx *state.Tx, cmd *command.Command, group uint64) (done bool, err error) {
+	if !topology.GroupExists(tx, group) {
+		return true, nil
+	}
+	t := beginTake(tx, cmd, new(topology.QueueOf(tx, group)), group)
+	if err := t.run(nil); err != nil {
+		return false, err
+	}
+	return !t.overBudget(), nil
+}
+
+// Before cluster version 2, KindCome and KindSweep have no budget in bytes and copy the body of each
+// dead letter. So during a rolling upgrade the leader estimates what they would copy, and proposes
+// only those that stay within state.MaxAtomicBytes.
+
+// expiryMargin covers the messages that expire between the estimate and the command, in milliseconds.
+const expiryMargin = 1_000
+
+// NextDueCommand returns the command that fires the timers due at now, or as many of them as fit. The
+// payload is nil if even the first timers have to wait for cluster version 2.
+func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
+	if v.ClusterVersion() >= 2 {
+		return KindCome, &FireTimers{Now: now}
+	}
+
+	first, _ := NextDue(v)
+	var (
+		rows, size int
+		overAt     uint64 // time of the row at which size exceeds the limit
+		sweepGroup uint64 // a group whose expiry fits into a command of its own
+		swept      = map[uint64]bool{}
+	)
+	v.Scan(Due, nil, DueKey(now+1, 0, nil), func(k, _ []byte) bool {
+		switch kind, key := k[8], k[9:]; kind {
+		case dueDelivery:
+			row, _ := v.Get(Delayed, key)
+			size += len(row)
+		case dueCheckBack:
+			row, _ := v.Get(Prepared, key)
+			size += len(row)
+		case dueExpiry:
+			if group := stored.ReadGroup(key); !swept[group] {
+				groupBytes, progresses := sweepBytes(v, group, now)
+				if sweepGroup == 0 && progresses && groupBytes <= state.MaxAtomicBytes {
+					sweepGroup = group
+				}
+				swept[group], size = true, size+groupBytes
+			}
+		}
+
+		if size > state.MaxAtomicBytes {
+			overAt = binary.BigEndian.Uint64(k)
+		}
+		rows++
+		return rows < MaxRowsPerCommand && overAt == 0
+	})
+
+	switch {
+	case overAt == 0:
+		return KindCome, &FireTimers{Now: now}
+	case overAt > first:
+		return KindCome, &FireTimers{Now: overAt - 1}
+	case sweepGroup != 0:
+		return KindSweep, &Sweep{Group: sweepGroup}
+	}
+	return 0, nil
+}
+
+// CanSweep reports whether the leader may propose KindSweep for a group at now.
+func CanSweep(v *state.View, group, now uint64) bool {
+	if v.ClusterVersion() >= 2 {
+		return true
+	}
+	size, _ := sweepBytes(v, group, now)
+	return size <= state.MaxAtomicBytes
+}
+
+// sweepBytes estimates the bytes that a sweep of a group copies into dead letters. progresses reports
+// whether the sweep is certain to remove at least one message.
+func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
+	topo := topology.Read(v)
+	g, exists := topo.GetGroupByNumber(group)
+	if queue, _ := topo.GetQueue(g.Queue); !exists || queue.DropDead {
+		return 0, false
+	}
+
+	_, clock := leasetable.Clock(v)
+	busy, deadLettered := map[uint64]bool{}, 0
+	prefix := stored.GroupPrefix(group)
+	v.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(k, row []byte) bool {
+		entry, _ := DecodeEntry(row) // the applier reports a damaged row
+		hold, held, _ := stored.ReadRow[Hold](v, Held, k)
+		switch {
+		case held && hold.LeaseDeadline > clock:
+			busy[entry.Order] = entry.Order != 0
+			return true
+		case held && hold.Final:
+			progresses = true
+		case busy[entry.Order]:
+			return true
+		case entry.Expires == 0 || entry.Expires > now+expiryMargin:
+			return held // a sweep's scan stops here, but expired final holds may follow an expired hold
+		default:
+			progresses = progresses || entry.Expires <= now
+		}
+
+		size += int(entry.Bytes)
+		deadLettered++
+		return deadLettered < MaxRowsPerCommand
+	})
+	return size, progresses
+}

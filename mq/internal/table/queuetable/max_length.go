@@ -1,0 +1,236 @@
+package queuetable
+
+import (
+	"cmp"
+	"strconv"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Unlike the limits in limits.go, x-max-length and x-max-length-bytes count only ready messages, and only
+// their Data. They spare the messages that consumers are about to take (see DeliveryGrace). Otherwise a
+// batch of publishes would overflow a queue whose consumers are idle.
+
+// queueLength is what a group counts toward its length limits. A nil *queueLength has no limits.
+type queueLength struct {
+	messages, bytes uint64
+	spared          uint64 // ready messages at the head that consumers are about to take; not in the totals
+	credit          uint64 // new messages for which the consumers have room after those
+	recent          bool   // the last spared message is younger than DeliveryGrace
+}
+
+// measureLength returns the length of a group whose consumers are about to settle a number of deliveries.
+func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *queueLength {
+	l := &queueLength{messages: CountReady(tx, group, count), bytes: count.DataBytes}
+	if l.bytes > 0 {
+		l.bytes -= heldDataBytes(tx, group)
+	}
+	prefetch, held := ReadUse(tx, group).Prefetch, remaining(count.Messages-l.messages, settled)
+	if l.credit = remaining(prefetch, held); l.credit == 0 || l.messages == 0 {
+		return l
+	}
+
+	scanReady(tx, group, func(_ slot, entry *Entry, _ *Hold) bool {
+		l.recent = entry.Time+DeliveryGrace > stored.WallOf(tx)
+		if !l.recent && prefetch >= UnlimitedPrefetch { // a consumer without a limit has stalled
+			l.credit = 0
+			return false
+		}
+		l.messages, l.bytes = l.messages-1, l.bytes-entry.DataBytes
+		l.spared, l.credit = l.spared+1, l.credit-1
+		return l.credit > 0
+	})
+	return l
+}
+
+// heldDataBytes returns the part of Count.DataBytes that is in flight or in a retry delay.
+func heldDataBytes(tx *state.Tx, group uint64) (bytes uint64) {
+	prefix, now := stored.GroupPrefix(group), instantOf(tx)
+	tx.Scan(Held, prefix, stored.PrefixEnd(prefix), func(key, value []byte) bool {
+		tx.Spend(len(key))
+		if row, ok := tx.Get(Messages, key); ok && new(stored.Intact(record.Decode[Hold](value))).timeLeft(now) > 0 {
+			bytes += stored.Intact(DecodeEntry(row)).DataBytes
+		}
+		return true
+	})
+	return bytes
+}
+
+// scanReady calls fn for each ready message of a group in delivery order, until fn returns false. hold is nil
+// if the message was never delivered.
+func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *Hold) bool) {
+	held := tx.Lookup(Held)
+	defer held.Close()
+
+	var holds record.Decoder[Hold, *Hold]
+	prefix, now := stored.GroupPrefix(group), instantOf(tx)
+	tx.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(key, value []byte) bool {
+		tx.Spend(len(key))
+		var hold *Hold
+		if row, ok := held.Get(key); ok {
+			if hold = new(stored.Intact(holds.Decode(row))); hold.timeLeft(now) > 0 {
+				return true
+			}
+		}
+		return fn(readSlot(key), new(stored.Intact(DecodeEntry(value))), hold)
+	})
+}
+
+// lengthOf returns the length of a group including the messages planned so far, or nil unless its queue
+// rejects publishes. Delayed and prepared messages count too, because they cannot be rejected later.
+func (p *publishPlan) lengthOf(to target, count *Count) *queueLength {
+	if !to.queue.RejectsPublishes() {
+		return nil
+	}
+	if p.lengths == nil {
+		p.lengths = map[uint64]*queueLength{}
+	}
+
+	l := p.lengths[to.group]
+	if l == nil {
+		l = measureLength(p.tx, to.group, count, p.settled[to.group])
+		l.messages += count.Delayed + count.Prepared
+		if p.due > 0 || p.phase.prepare {
+			l.credit = 0
+		}
+		p.lengths[to.group] = l
+	}
+	return l
+}
+
+func (l *queueLength) add(m *stored.Message) {
+	switch {
+	case l == nil:
+	case l.credit > 0:
+		l.credit--
+	default:
+		l.messages, l.bytes = l.messages+1, l.bytes+uint64(len(m.Data))
+	}
+}
+
+// checkFits rejects a message that would exceed a length limit.
+func (l *queueLength) checkFits(tx *state.Tx, to target, m *stored.Message) error {
+	if l == nil || l.credit > 0 {
+		return nil
+	}
+	argument, limit := to.queue.AMQP.Exceeded(l.messages+1, l.bytes+uint64(len(m.Data)))
+	if argument == "" {
+		return nil
+	}
+
+	name := topology.QueueNameOf(tx, to.group)
+	return errs.New(errs.QuotaExceeded, "queue %q is full: its %s is %d; consume or purge messages", name, argument, limit).
+		With(errs.Detail{Field: argument, Value: name, Limit: strconv.FormatUint(limit, 10)})
+}
+
+// checkLength is checkFits for a command that writes each message before it checks the next.
+func checkLength(tx *state.Tx, to target, count *Count, m *stored.Message) error {
+	if to.queue.AMQP.Fits(count.Messages+1, count.DataBytes+uint64(len(m.Data))) {
+		return nil
+	}
+	return measureLength(tx, to.group, count, 0).checkFits(tx, to, m)
+}
+
+// deadOnArrival returns the groups that have rejected the message and send it to their dead-letter exchange.
+func (m *routedMessage) deadOnArrival() (dead []target) {
+	for _, to := range m.rejectedBy {
+		if to.queue.Forwards() && to.queue.AMQP.Overflow == topology.RejectPublishDLX {
+			dead = append(dead, to)
+		}
+	}
+	return dead
+}
+
+func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Entry) {
+	count := p.counts.get(p.tx, to.group)
+	count.Published++
+
+	priority := uint64(255 - slotOf(to.queue, &m.message, m.id).rank)
+	letter := DeadLetter{Reason: reasonMaxLength, Time: p.wall, Priority: priority, Topic: entry.Topic, Sent: p.wall}
+	if err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength); err != nil {
+		panic(err) // corrupt row: the state machine stops the node
+	}
+
+	// Trimming now could delete the shared body before the next group has retained it.
+	if deadOverLimit(to.queue, count) {
+		count.scheduleDead(p.tx, to.group, p.wall)
+	}
+}
+
+// enforce evicts messages while a group exceeds a limit of its queue.
+func (e *eviction) enforce(queue *topology.Queue, group uint64) error {
+	if err := e.dropHead(queue, group); err != nil || !queue.DropOldest {
+		return err
+	}
+	return e.dropOldest(queue, group)
+}
+
+// dropHead dead-letters ready messages in delivery order while a drop-head queue is too long. It reads and
+// writes the counters itself.
+func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
+	if !queue.DropsHead() {
+		return nil
+	}
+	tx, count := e.tx, StoredCount(e.tx, group)
+	if queue.AMQP.Fits(count.Messages, count.DataBytes) || queue.AMQP.Fits(CountReady(tx, group, &count), count.DataBytes) {
+		return nil
+	}
+
+	l := measureLength(tx, group, &count, 0)
+	if l.recent { // check later that the consumers have taken the spared messages
+		tx.Put(Due, DueKey((e.now/DeliveryGrace+1)*DeliveryGrace, dueOverflow, stored.GroupPrefix(group)), nil)
+	}
+	if queue.AMQP.Fits(l.messages, l.bytes) {
+		return nil
+	}
+
+	scanReady(tx, group, func(at slot, entry *Entry, hold *Hold) bool {
+		if l.spared > 0 {
+			l.spared--
+			return true
+		}
+		if e.dropped >= MaxTransfer {
+			tx.Put(Due, DueKey(e.now, dueOverflow, stored.GroupPrefix(group)), nil)
+			return false
+		}
+
+		reason := reasonMaxLength
+		if entry.Expires != 0 && entry.Expires <= e.now {
+			reason = reasonExpired
+			count.Expired++
+		}
+		if hold != nil {
+			workIndexOf(tx).dropTimer(location{group, at}, hold)
+		}
+		err = deadLetterMessage(tx, queue, group, &count, at, entry, reason, e.now)
+		e.dropped++
+		l.messages, l.bytes = l.messages-1, l.bytes-entry.DataBytes
+		return err == nil && !queue.AMQP.Fits(l.messages, l.bytes)
+	})
+	err = cmp.Or(err, limitDead(tx, group, &count))
+	count.write(tx, group)
+	return err
+}
+
+// EnforceLength is dropHead for a command that evicts from one group.
+func EnforceLength(tx *state.Tx, queue *topology.Queue, group uint64) error {
+	return (&eviction{tx: tx, now: stored.WallOf(tx)}).dropHead(queue, group)
+}
+
+// dropHeads calls dropHead for each group, or leaves that to the leader's loop. The counters must have been written.
+func (c *countCache) dropHeads(tx *state.Tx, now uint64) error {
+	evictor := eviction{tx: tx, now: now}
+	for _, g := range c.groups {
+		queue := topology.QueueOf(tx, g.group)
+		if queue.DropsHead() && tx.OverBudget() {
+			tx.Put(Due, DueKey(now, dueOverflow, stored.GroupPrefix(g.group)), nil)
+		} else if err := evictor.dropHead(&queue, g.group); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,549 @@
+package queuetable
+
+import (
+	"slices"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Hold is a row of Held: the delivery state of a message that was delivered and is not yet finished.
+type Hold struct {
+	Token         uint64 // fencing token: the store revision of the take
+	LeaseDeadline uint64 // deadline in lease-clock milliseconds
+	Attempts      uint64
+	Member        string // name of the consumer
+	Requeued      bool   // requeued by the consumer; deliverable again at the deadline
+	Final         bool   // this is the last allowed delivery
+	Order         uint64 // hash of the ordering key
+	Since         uint64 // delivery time in Unix milliseconds
+	Acked         bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
+	History       []Attempt
+	WallDeadline  uint64 // wall-clock deadline in Unix milliseconds (deadline.go); 0 if only LeaseDeadline applies
+
+	// In a group with a Consumer, these are the group-wide sequence numbers of the message's latest and
+	// first delivery.
+	Delivery, FirstDelivery uint64
+
+	// Lease is the listener's lease with which the hold ends, instead of at a deadline (leased_holds.go).
+	Lease uint64
+}
+
+// Attempt records a failed delivery.
+type Attempt struct {
+	Time   uint64 // Unix milliseconds
+	Member string
+	Reason string
+}
+
+// Fields defines the stored encoding.
+func (a *Attempt) Fields(c *record.Codec) {
+	c.Uint(&a.Time)
+	c.String(&a.Member)
+	c.String(&a.Reason)
+}
+
+// Fields defines the stored encoding.
+func (h *Hold) Fields(c *record.Codec) {
+	c.Uint(&h.Token)
+	c.Uint(&h.LeaseDeadline)
+	c.Uint(&h.Attempts)
+	c.String(&h.Member)
+	c.Bool(&h.Requeued)
+	c.Bool(&h.Final)
+	c.Uint(&h.Order)
+	c.Uint(&h.Since)
+	c.Bool(&h.Acked)
+	record.List(c, &h.History, record.Struct[Attempt])
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0) {
+		c.Uint(&h.WallDeadline)
+	}
+	if c.More(h.Delivery != 0 || h.Lease != 0) {
+		c.Uint(&h.Delivery)
+		c.Uint(&h.FirstDelivery)
+	}
+	if c.More(h.Lease != 0) {
+		c.Uint(&h.Lease)
+	}
+}
+
+// recordFailure adds the latest delivery to the history, which keeps the last MaxHistory attempts.
+func (h *Hold) recordFailure(reason string) {
+	h.History = append(slices.Clone(h.History), Attempt{Time: h.Since, Member: h.Member, Reason: reason})
+	h.History = h.History[max(0, len(h.History)-MaxHistory):]
+}
+
+// Take is the payload of KindTake, which delivers messages of a group to the consumers that wait on one node.
+type Take struct {
+	Queue, Group string
+	Workers      []Worker
+	Turn         TurnChange // ignored without a Node
+}
+
+// Worker is one consumer's request within a Take.
+type Worker struct {
+	Name        string
+	MaxMessages uint64 // maximum number of messages
+	MaxBytes    uint64 // maximum total size; the first message may exceed it
+	HeldFor     uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
+}
+
+// Fields defines the stored encoding.
+func (t *Take) Fields(c *record.Codec) {
+	c.String(&t.Queue)
+	c.String(&t.Group)
+	record.List(c, &t.Workers, func(c *record.Codec, w *Worker) {
+		c.String(&w.Name)
+		c.Uint(&w.MaxMessages)
+		c.Uint(&w.MaxBytes)
+		c.Uint(&w.HeldFor)
+	})
+	if c.Since(RotationVersion, t.Turn.Node != "") {
+		t.Turn.Fields(c)
+	}
+}
+
+// Taken is the result of KindTake.
+type Taken struct {
+	Group  uint64
+	Token  uint64
+	Paused bool
+	More   bool // the command hit a limit, so messages may remain for workers that got none
+	Slots  []Delivery
+}
+
+// Delivery describes one delivery of a take.
+type Delivery struct {
+	Priority uint64
+	ID       stored.ID
+	Attempt  uint64 // 1 for the first delivery
+	Worker   uint64 // the receiver's index in Take.Workers
+	HeldFor  uint64 // acknowledgement timeout in milliseconds
+}
+
+// Fields defines the stored encoding.
+func (t *Taken) Fields(c *record.Codec) {
+	c.Uint(&t.Group)
+	c.Uint(&t.Token)
+	c.Bool(&t.Paused)
+	c.Bool(&t.More)
+	record.List(c, &t.Slots, func(c *record.Codec, s *Delivery) {
+		c.Uint(&s.Priority)
+		s.ID.Fields(c)
+		c.Uint(&s.Attempt)
+		c.Uint(&s.Worker)
+		c.Uint(&s.HeldFor)
+	})
+}
+
+func rankOfPriority(p uint64) byte { return byte(255 - p) }
+
+func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Take](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
+	if err != nil {
+		return nil, err
+	}
+	if err := AdmitTake(tx, p.Queue, &queue, group.Number, topology.Client{}); err != nil {
+		return nil, err
+	}
+	if group.Paused {
+		return record.Encode(&Taken{Group: group.Number, Paused: true}), nil
+	}
+	if !expireBeforeTake(tx, group.Consumer, uint64(cmd.Time)/1e6) {
+		return record.Encode(&Taken{Group: group.Number, More: true}), nil
+	}
+
+	t := beginTake(tx, cmd, &queue, group.Number)
+	t.consumer = beginConsumerTake(tx, &group)
+	if err := t.run(p.Workers); err != nil {
+		return nil, err
+	}
+	p.Turn.apply(tx, &t.taken)
+	return record.Encode(&t.taken), nil
+}
+
+// takeOp is the state of one take or sweep. It merges two sources: the free set of the work index, and a
+// scan of Messages from the group's cursors. It always picks the first free message in key order,
+// whichever source has it, so the result depends only on the rows.
+type takeOp struct {
+	tx    *state.Tx
+	work  *workIndex
+	queue topology.Queue
+	group uint64
+	count Count
+	lease uint64 // the lease of the new holds; 0 gives them a deadline
+
+	consumer *consumerTake // nil for a group without a Consumer, and in a sweep
+
+	now          instant
+	wall         uint64 // Unix milliseconds
+	taken        Taken
+	worker       *Worker         // the worker being served; nil in a sweep, which delivers nothing
+	workerKeys   map[uint64]bool // ordering keys delivered to worker in this take
+	bytes        uint64          // size of the messages picked for worker
+	deadLettered int
+	cursors      []cursor
+	cursorIndex  int // the element of cursors that is being scanned
+	rows         *state.Cursor
+	next         scannedRow // the scan's lookahead; its row is nil if there is none
+	unheldFrom   *slot      // if set: from here to the end of its priority, no message had a hold when the scan began
+
+	pendingTimer timer // not in the index yet
+
+	// These avoid allocations for each delivery.
+	scratchEntry Entry
+	scratchHold  Hold
+	scratchRow   []byte
+	encoder      record.Encoder
+	arena        arena
+}
+
+type scannedRow struct {
+	slot
+	row []byte
+}
+
+func beginTake(tx *state.Tx, cmd *command.Command, queue *topology.Queue, group uint64) takeOp {
+	return takeOp{
+		tx: tx, work: workIndexOf(tx), queue: *queue, group: group, count: StoredCount(tx, group),
+		now: instantOf(tx), wall: uint64(cmd.Time) / 1e6, taken: Taken{Group: group, Token: tx.Next()},
+	}
+}
+
+// ackTimeout returns the duration of the hold for a delivery attempt, in milliseconds. Attempts count from 1.
+func (t *takeOp) ackTimeout(attempt uint64) uint64 {
+	if t.worker != nil && t.worker.HeldFor > 0 {
+		return t.worker.HeldFor
+	}
+	return t.queue.RetryDelay(attempt)
+}
+
+// run serves the workers in order. With nil workers it is a sweep.
+func (t *takeOp) run(workers []Worker) error {
+	return t.runWith(func() error { return t.serveInOrder(workers) })
+}
+
+func (t *takeOp) serveInOrder(workers []Worker) error {
+	if workers == nil {
+		_, err := t.serve(0)
+		return err
+	}
+
+	for i := range workers {
+		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
+		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
+		if t.consumer != nil {
+			t.consumer.resume = nil
+		}
+		if more, err := t.serve(uint64(i)); !more || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runWith calls serve between the steps that every take and sweep needs.
+func (t *takeOp) runWith(serve func() error) error {
+	before := t.count
+	defer t.end()
+
+	// Free the messages whose holds have expired, and dead-letter those with no delivery left.
+	for !t.overBudget() {
+		at, final := t.work.expireHolds(t.group, t.now)
+		if !final {
+			break
+		}
+		if err := t.deadLetterExhausted(at); err != nil {
+			return err
+		}
+	}
+
+	if err := serve(); err != nil {
+		return err
+	}
+
+	t.consumer.storePosition(t.tx, t.group)
+	t.taken.More = t.overBudget() || len(t.taken.Slots) == MaxTake
+	if t.count != before {
+		if err := limitDead(t.tx, t.group, &t.count); err != nil {
+			return err
+		}
+		t.count.write(t.tx, t.group)
+	}
+	return nil
+}
+
+// OverBudget reports whether the command has used up its budget of rows or bytes.
+func (t *takeOp) overBudget() bool { return t.deadLettered >= MaxRowsPerCommand || t.tx.OverBudget() }
+
+// serve delivers messages to the current worker, and reports whether any may remain for the next worker.
+func (t *takeOp) serve(worker uint64) (more bool, err error) {
+	for delivered := uint64(0); !t.overBudget(); {
+		if t.worker != nil && (delivered == t.worker.MaxMessages || len(t.taken.Slots) == MaxTake) {
+			return len(t.taken.Slots) < MaxTake, nil
+		}
+		at, row, ok := t.pick()
+		if !ok {
+			return false, nil
+		}
+
+		entry := &t.scratchEntry
+		if err := entry.decode(row); err != nil {
+			return false, err
+		}
+		if t.blockIfKeyBusy(at, entry.Order) { // before the expiry check, because another node's index may skip this message
+			continue
+		}
+
+		if entry.Expires != 0 && entry.Expires <= t.wall {
+			if err := t.expire(at, entry); err != nil {
+				return false, err
+			}
+			continue
+		}
+
+		t.bytes += entry.Bytes
+		if t.worker == nil || delivered > 0 && t.bytes > t.worker.MaxBytes {
+			t.work.free.Set(location{t.group, at}) // the cursor has moved past it, so the index must track it
+			return t.worker != nil, nil
+		}
+
+		if err := t.deliver(at, entry, worker); err != nil {
+			return false, err
+		}
+		delivered++
+	}
+	return false, nil
+}
+
+// blockIfKeyBusy marks a message as blocked if its ordering key is busy, and reports whether it did. Keys
+// that the current worker got in this take do not block.
+func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
+	if hash == 0 || t.workerKeys[hash] {
+		return false
+	}
+	if t.work.isBusy(orderingKey{t.group, hash}) {
+		t.work.blocked.Set(blockedMessage{hash, location{t.group, at}})
+		return true
+	}
+	return false
+}
+
+// deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
+func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
+	key := t.arena.entryKey(location{t.group, at})
+	hold, redelivery := &t.scratchHold, false
+	*hold = Hold{}
+	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
+		var err error
+		if *hold, redelivery, err = stored.ReadRow[Hold](t.tx, Held, key); err != nil {
+			return err
+		}
+	}
+	if redelivery && !hold.Requeued {
+		hold.recordFailure("not acknowledged in time")
+	}
+
+	hold.Attempts++
+	t.recordDelivery(at, hold)
+	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
+	hold.Final = hold.Attempts >= t.maxDeliveries()
+	timeout := t.startHold(location{t.group, at}, hold)
+	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)
+	t.tx.Put(Held, key, t.arena.clone(t.scratchRow))
+	if entry.Order != 0 {
+		t.workerKeys[entry.Order] = true
+		t.work.blocked.Delete(blockedMessage{entry.Order, location{t.group, at}})
+		t.work.unblockNext(orderingKey{t.group, entry.Order}) // the same worker may have the next one too
+	}
+
+	if !redelivery {
+		t.count.Held++
+	}
+	t.count.Taken++
+	t.taken.Slots = append(t.taken.Slots, Delivery{
+		Priority: uint64(255 - at.rank),
+		ID:       at.ID,
+		Attempt:  hold.Attempts,
+		Worker:   worker,
+		HeldFor:  timeout,
+	})
+	return nil
+}
+
+// startHold sets the end of a new hold and adds it to the index. It returns the acknowledgement timeout,
+// which is 0 under a lease.
+func (t *takeOp) startHold(at location, hold *Hold) (timeout uint64) {
+	if t.lease != 0 {
+		hold.Lease, hold.LeaseDeadline, hold.WallDeadline = t.lease, 0, 0
+		t.work.addLeased(at, hold)
+		return 0
+	}
+
+	timeout = t.ackTimeout(hold.Attempts)
+	hold.endAfter(t.tx, t.now, timeout)
+	t.addTimer(timerOf(at, hold))
+	return timeout
+}
+
+// addTimer adds a timer to the index. It buffers the timer of an unordered message, so that the following
+// messages can share it.
+func (t *takeOp) addTimer(next timer) {
+	switch {
+	case next.hash != 0: // its key is busy from now on
+		t.work.addTimer(next)
+	case !t.pendingTimer.merge(next):
+		t.flushTimer()
+		t.pendingTimer = next
+	}
+}
+
+func (t *takeOp) flushTimer() {
+	if t.pendingTimer != (timer{}) {
+		t.work.addTimer(t.pendingTimer)
+	}
+}
+
+func (t *takeOp) maxDeliveries() uint64 {
+	if t.queue.MaxDeliveries > 0 {
+		return t.queue.MaxDeliveries
+	}
+	return MaxDeliveries
+}
+
+// popFirstFree returns the first free message in delivery order, and removes it from the free set or
+// advances the cursor past it.
+func (t *takeOp) popFirstFree() (at slot, row []byte, ok bool) {
+	if t.next.row == nil {
+		t.next = t.scan()
+	}
+	var free location
+	t.work.free.Ascend(location{group: t.group}, func(p location) bool {
+		free, ok = p, p.group == t.group
+		return false
+	})
+	if ok && (t.next.row == nil || free.slot.less(t.next.slot)) {
+		t.work.visited++
+		t.work.free.Delete(free)
+		row, ok = t.tx.Get(Messages, free.key(t.group))
+		return free.slot, row, ok
+	}
+	if t.next.row == nil {
+		return at, nil, false
+	}
+
+	at, row = t.next.slot, t.next.row
+	t.cursors[t.cursorIndex].next = stored.ID{Revision: at.Revision, Place: at.Place + 1}
+	t.next = scannedRow{}
+	return at, row, true
+}
+
+// scan returns the next row at or after the cursors that the index does not already track, or the zero
+// value at the end.
+func (t *takeOp) scan() scannedRow {
+	if t.cursors == nil {
+		t.cursors = t.loadCursors()
+	}
+	for t.cursorIndex < len(t.cursors) {
+		cur := &t.cursors[t.cursorIndex]
+		if t.rows == nil {
+			start := slot{cur.rank, cur.next}.key(t.group)
+			end := stored.PrefixEnd(start[:stored.PrefixBytes+1])
+			t.rows, t.unheldFrom = t.tx.Cursor(Messages, start, end), &slot{cur.rank, cur.next}
+			t.tx.Scan(Held, start, end, func(_, _ []byte) bool {
+				t.unheldFrom = nil
+				return false
+			})
+		}
+
+		key, row, ok := t.rows.Next()
+		if !ok {
+			t.closeScan()
+			t.cursorIndex++
+			continue
+		}
+
+		t.work.visited++
+		at := location{t.group, readSlot(key)}
+		if s, covers := t.work.spanBefore(at); covers {
+			t.work.spans.Delete(s)
+			cur.next = s.last.Next()
+			t.rows.Seek(slot{at.rank, cur.next}.key(t.group))
+		} else if cur.isHeld(t.tx, at) {
+			cur.next = at.Next()
+		} else {
+			return scannedRow{at.slot, row}
+		}
+	}
+	return scannedRow{}
+}
+
+// loadCursors returns the group's cursors. On the first call after a rebuild, it creates a cursor for
+// each priority that has messages.
+func (t *takeOp) loadCursors() []cursor {
+	if _, complete := t.work.cursors.Get(cursorMarker(t.group)); !complete {
+		for _, rank := range ranksOf(t.tx, t.group) {
+			if _, present := t.work.cursors.Get(cursor{group: t.group, rank: rank}); !present {
+				t.work.cursors.Set(cursor{group: t.group, rank: rank})
+			}
+		}
+		t.work.cursors.Set(cursorMarker(t.group))
+	}
+	return t.work.cursorsOf(t.group)
+}
+
+// closeScan makes the next scan begin at the cursor.
+func (t *takeOp) closeScan() {
+	if t.rows != nil {
+		t.rows.Close()
+	}
+	t.rows, t.next = nil, scannedRow{}
+}
+
+// end stores the buffered timer and the advanced cursors in the index.
+func (t *takeOp) end() {
+	t.flushTimer()
+	t.closeScan()
+	for _, cur := range t.cursors {
+		t.work.cursors.Set(cur)
+	}
+}
+
+// expire dead-letters a message whose TTL has passed.
+func (t *takeOp) expire(at slot, entry *Entry) error {
+	t.count.Expired++
+	if err := t.deadLetter(at, entry, "expired"); err != nil {
+		return err
+	}
+	if t.workerKeys[entry.Order] {
+		t.work.unblockNext(orderingKey{t.group, entry.Order})
+	}
+	return nil
+}
+
+// deadLetterExhausted dead-letters a message whose last allowed delivery has timed out.
+func (t *takeOp) deadLetterExhausted(at location) error {
+	row, ok := t.tx.Get(Messages, at.key(t.group))
+	if !ok {
+		return nil
+	}
+	entry, err := DecodeEntry(row)
+	if err != nil {
+		return err
+	}
+	return t.deadLetter(at.slot, &entry, "delivered too often")
+}
+
+// deadLetter calls deadLetterMessage and counts the row toward the command's budget. The message's timer
+// must already be out of the index.
+func (t *takeOp) deadLetter(at slot, entry *Entry, reason string) error {
+	t.deadLettered++
+	return deadLetterMessage(t.tx, &t.queue, t.group, &t.count, at, entry, reason, t.wall)
+}

@@ -1,0 +1,109 @@
+// Package stored has the formats that all parts of the messaging state share: a message, its ID, and the
+// parts of keys. Numbers in keys are big-endian. Groups and topics take 4 bytes, times (Unix milliseconds)
+// and revisions 8, and a place (a message's index in its publish) 4.
+package stored
+
+import (
+	"encoding/binary"
+
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// AMQPVersion is the cluster version that the AMQP commands need.
+const AMQPVersion = 3
+
+// ID identifies a message by the store revision of its publish and its index (Place) in that publish.
+type ID struct {
+	Revision uint64
+	Place    uint32
+}
+
+// Fields defines the stored encoding.
+func (i *ID) Fields(c *record.Codec) {
+	c.Uint(&i.Revision)
+	record.Uint(c, &i.Place)
+}
+
+// Next returns the smallest ID after i.
+func (i ID) Next() ID { return ID{i.Revision, i.Place + 1} }
+
+// Less reports whether i was published before j.
+func (i ID) Less(j ID) bool {
+	return i.Revision < j.Revision || i.Revision == j.Revision && i.Place < j.Place
+}
+
+// Append appends the ID as a part of a key, which sorts like less.
+func (i ID) Append(b []byte) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, i.Revision), i.Place)
+}
+
+func ReadID(b []byte) ID {
+	return ID{Revision: binary.BigEndian.Uint64(b), Place: binary.BigEndian.Uint32(b[8:])}
+}
+
+// The sizes of keys and their parts.
+const (
+	PrefixBytes  = 4
+	IdBytes      = 12
+	BodyKeyBytes = PrefixBytes + IdBytes
+)
+
+// GroupPrefix returns the key prefix of a group's rows, and TopicKey that of a topic's rows. They cannot
+// collide, because groups and topics are numbered from one sequence. The prefix is also the key of a
+// group's TopicReady events.
+func GroupPrefix(group uint64) []byte { return binary.BigEndian.AppendUint32(nil, uint32(group)) }
+
+func TopicKey(topic uint64) []byte { return GroupPrefix(topic) }
+
+func ReadGroup(key []byte) uint64 { return uint64(binary.BigEndian.Uint32(key)) }
+
+// PrefixEnd returns an exclusive upper bound for the keys that start with prefix, or nil if there is none.
+func PrefixEnd(prefix []byte) []byte {
+	end := append([]byte(nil), prefix...)
+	for i := len(end) - 1; i >= 0; i-- {
+		if end[i]++; end[i] != 0 {
+			return end
+		}
+	}
+	return nil
+}
+
+// BodyKey returns the key of a message of a topic.
+func BodyKey(topic uint64, id ID) []byte {
+	return AppendBodyKey(make([]byte, 0, BodyKeyBytes), topic, id)
+}
+
+func AppendBodyKey(b []byte, topic uint64, id ID) []byte {
+	return id.Append(binary.BigEndian.AppendUint32(b, uint32(topic)))
+}
+
+// ReadRow reads a row that may be missing.
+func ReadRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, exists bool, err error) {
+	stored, exists := r.Get(t, key)
+	if !exists {
+		return row, false, nil
+	}
+	row, err = record.Decode[T, P](stored)
+	return row, true, err
+}
+
+// MustRead returns a row, or the zero value if it is missing. It panics on a corrupt row, which stops the node.
+func MustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []byte) T {
+	row, _, err := ReadRow[T, P](tx, t, key)
+	if err != nil {
+		panic(err)
+	}
+	return row
+}
+
+// Intact returns a decoded row. It panics on a corrupt one, which stops the node.
+func Intact[T any](row T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return row
+}
+
+// WallOf returns the replicated time in Unix milliseconds. It never goes back.
+func WallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }

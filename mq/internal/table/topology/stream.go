@@ -1,0 +1,191 @@
+package topology
+
+import (
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"nekoq/services/errs"
+	"nekoq/services/record"
+)
+
+// Retention says when a message leaves a stream before a limit removes it.
+type Retention uint8
+
+const (
+	RetainLimits    Retention = iota // never
+	RetainInterest                   // when no consumer has it any more
+	RetainWorkQueue                  // when one consumer acknowledges it
+)
+
+// Stream holds the settings of a topic that a JetStream client has defined. A stream retains messages
+// independently of its queues, as Retention says. Its limits are the topic's KeepAge, KeepBytes and
+// KeepMessages. A message that a limit removes is also removed from every queue that is bound to the
+// topic.
+type Stream struct {
+	Name           string
+	Subjects       []string
+	Retention      Retention
+	DiscardNew     bool   // at a limit, reject publishes instead of removing the oldest messages
+	MaxMessageSize uint64 // bytes of headers and data in the NATS wire format; 0 for no limit
+	MaxConsumers   uint64
+	Config         string // the whole configuration as JSON, which appliers do not read
+	Since          uint64 // store revision at which the topic became a stream
+	Created        time.Time
+}
+
+// Fields defines the stored encoding.
+func (s *Stream) Fields(c *record.Codec) {
+	c.String(&s.Name)
+	record.List(c, &s.Subjects, (*record.Codec).String)
+	record.Uint(c, &s.Retention)
+	c.Bool(&s.DiscardNew)
+	c.Uint(&s.MaxMessageSize)
+	c.Uint(&s.MaxConsumers)
+	c.String(&s.Config)
+	c.Uint(&s.Since)
+	c.Time(&s.Created)
+}
+
+// LimitError returns the error for an exceeded stream limit. It starts with text, which is JetStream's
+// wording, because clients match on it.
+func (s *Stream) LimitError(code errs.Code, text, field string, limit uint64) error {
+	return errs.New(code, "%s: the stream %q has %s = %d", text, s.Name, field, limit).
+		With(errs.Detail{Field: field, Value: s.Name, Limit: strconv.FormatUint(limit, 10)})
+}
+
+// Retains reports whether the stream keeps a new message. consumed says whether any of its consumers
+// receives the message.
+func (s *Stream) Retains(consumed bool) bool { return s.Retention != RetainInterest || consumed }
+
+// Keeps reports whether the topic retains messages independently of its queues.
+func (t *Topic) Keeps() bool { return t.Stream != nil || t.TopicSpec.Keeps() }
+
+// IsPlainName reports whether a topic or queue of that name is available over NATS. Otherwise topic a.b
+// would receive the key b of topic a. It accepts the same names as api.CheckName.
+func IsPlainName(name string) bool {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+	return name != "" && len(name) <= 128 && strings.TrimLeft(name, plain) == ""
+}
+
+// Subjects returns the subjects on which the topic of that name receives messages.
+func (t *Topic) Subjects(name string) []string {
+	if t.Stream != nil {
+		return t.Stream.Subjects
+	}
+	if !IsPlainName(name) {
+		return nil
+	}
+	return []string{name, name + ".>"}
+}
+
+// Captures reports whether one of the stream's subjects overlaps with a subject or a pattern.
+func (s *Stream) Captures(subject string) bool { return OverlapsAny(s.Subjects, subject) }
+
+func OverlapsAny(patterns []string, subject string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return Overlap(pattern, subject) })
+}
+
+// Overlap reports whether some subject matches both patterns.
+func Overlap(a, b string) bool {
+	for {
+		x, restOfA, moreA := strings.Cut(a, ".")
+		y, restOfB, moreB := strings.Cut(b, ".")
+		switch {
+		case x == ">" || y == ">":
+			return true
+		case x != y && x != "*" && y != "*", moreA != moreB:
+			return false
+		case !moreA:
+			return true
+		}
+		a, b = restOfA, restOfB
+	}
+}
+
+// FirstToken returns a subject up to its first dot. The first token of a stream's subject is never a wildcard.
+func FirstToken(subject string) string {
+	token, _, _ := strings.Cut(subject, ".")
+	return token
+}
+
+// TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
+func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
+	root := FirstToken(subject)
+	if topic, exists := t.topics.Get(root); exists && topic.exists && IsPlainName(root) &&
+		root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
+		return root, true
+	}
+
+	for stream := range t.candidateStreams(subject) {
+		if stream.Name != except && stream.Captures(subject) {
+			return stream.Name, true
+		}
+	}
+	return "", false
+}
+
+// candidateStreams returns the streams that may overlap with a subject or pattern, because one of their
+// subjects has the same tokens up to the first wildcard of either. The first token must be literal.
+func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
+	return func(yield func(*Stream) bool) {
+		prefix, rest := "", subject
+		for more, deeper := true, true; more && deeper; {
+			var token string
+			token, rest, more = strings.Cut(rest, ".")
+			if token == "*" || token == ">" {
+				if prefix != "" {
+					withPrefix(t.streamsByPrefix, prefix)(yield)
+				}
+				return
+			}
+
+			// The keys that end with this token sort before those that have further tokens.
+			prefix, deeper = prefix+token+".", false
+			t.streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
+				tail, found := strings.CutPrefix(key, prefix)
+				deeper = found && tail[0] != 0
+				return found && !deeper && yield(stream)
+			})
+		}
+	}
+}
+
+// literalPrefix returns the tokens of a subject before its first wildcard, each followed by a dot.
+func literalPrefix(subject string) (prefix string) {
+	for token := range strings.SplitSeq(subject, ".") {
+		if token == "*" || token == ">" {
+			break
+		}
+		prefix += token + "."
+	}
+	return prefix
+}
+
+// CheckSubjects rejects subjects that another topic receives.
+func (t *Topology) CheckSubjects(topic string, subjects []string) error {
+	for _, subject := range subjects {
+		if other, taken := t.TopicOf(subject, topic); taken {
+			return errs.New(errs.Conflict,
+				"subjects: %q overlaps with the subjects of topic %q; choose another name or other subjects", subject, other).
+				With(errs.Detail{Field: "subjects", Value: subject})
+		}
+	}
+	return nil
+}
+
+// reindexStream replaces the subjects of prev with those of next in streamsByPrefix. Either may be nil.
+func (x *topologyIndex) reindexStream(prev, next *Stream) {
+	if prev != nil {
+		for _, subject := range prev.Subjects {
+			x.streamsByPrefix.Delete(literalPrefix(subject) + "\x00" + prev.Name)
+		}
+	}
+	if next != nil {
+		for _, subject := range next.Subjects {
+			x.streamsByPrefix.Set(literalPrefix(subject)+"\x00"+next.Name, next)
+		}
+	}
+}

@@ -1,0 +1,282 @@
+package topology
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"reflect"
+	"slices"
+	"strings"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// StreamHook is called after a command has changed the definition of a stream.
+type StreamHook func(tx *state.Tx, cmd *command.Command, stream *Topic)
+
+func applySetTopic(tx *state.Tx, cmd *command.Command, onStreamChange StreamHook) ([]byte, error) {
+	p, err := record.Decode[SetTopic](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	topic, exists, err := stored.ReadRow[Topic](tx, Topics, []byte(p.Name))
+	if err != nil {
+		return nil, err
+	}
+	if exists {
+		if err := CheckChange("topic", p.Name, topic.Revision, reflect.DeepEqual(topic.TopicSpec, p.Spec), p.Change, p.IfRevision); err != nil {
+			return nil, err
+		}
+		if reflect.DeepEqual(topic.TopicSpec, p.Spec) {
+			return record.Encode(&topic), nil
+		}
+		if topic.Log != p.Spec.Log {
+			return nil, errs.New(errs.FailedPrecond, "kind: topic %q cannot be changed to or from an event log; create another topic", p.Name).
+				With(errs.Detail{Field: "kind", Value: p.Name})
+		}
+	} else if p.IfRevision != nil && *p.IfRevision != 0 {
+		return nil, NotFound("topic", p.Name)
+	}
+	if topic.Exchange == nil || p.Spec.Alternate != topic.Alternate {
+		if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
+			return nil, err
+		}
+	}
+	if err := Of(tx).CheckAgainstAMQP(p.Name, &Topic{TopicSpec: p.Spec, Stream: topic.Stream}); err != nil {
+		return nil, err
+	}
+	if err := checkAgainstStreams(tx, &p, &topic); err != nil {
+		return nil, err
+	}
+
+	topic.TopicSpec = p.Spec
+	if !exists {
+		topic.Number = NextNumber(tx)
+	}
+	topic.Touch(tx, cmd)
+	row := record.Encode(&topic)
+	tx.Put(Topics, []byte(p.Name), row)
+	Emit(tx, "topic", p.Name, state.SetAction(exists), Of(tx).QueuesBoundTo(p.Name)...)
+	if topic.Stream != nil {
+		onStreamChange(tx, cmd, &topic)
+	}
+	return row, nil
+}
+
+// checkAlternates rejects a chain of alternate topics that has a missing topic or leads back to name. It
+// stops at an exchange, for which AMQP allows both.
+func checkAlternates(r state.Reader, name, alternate string) error {
+	for next := alternate; next != ""; {
+		if next == name {
+			return errs.New(errs.Conflict, "alternate: the alternate topics of %q form a cycle", name).
+				With(errs.Detail{Field: "alternate", Value: alternate})
+		}
+		topic, exists, err := stored.ReadRow[Topic](r, Topics, []byte(next))
+		if err != nil {
+			return err
+		}
+		if !exists {
+			return errs.New(errs.NotFound, "alternate: topic %q not found; create it first", next).With(errs.Detail{Field: "alternate", Value: next})
+		}
+		if topic.Exchange != nil {
+			break
+		}
+		next = topic.Alternate
+	}
+	return nil
+}
+
+// checkAgainstStreams rejects a topic whose subjects overlap with a stream's, and a change of a stream to
+// at_most_once.
+func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
+	if old.Stream == nil {
+		return Of(tx).CheckSubjects(p.Name, old.Subjects(p.Name))
+	}
+	if p.Spec.Level == AtMostOnce {
+		return errs.New(errs.FailedPrecond,
+			"level: topic %q is a JetStream stream, which always stores its messages; create another topic", p.Name).
+			With(errs.Detail{Field: "level", Value: p.Name})
+	}
+	return nil
+}
+
+func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Named](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	topic, err := ReadExisting[Topic](tx, Topics, []byte(p.Name), "topic", p.Name)
+	if err != nil {
+		return nil, err
+	}
+	if err := Of(tx).CheckDeletion(&p, &topic); err != nil {
+		return nil, err
+	}
+
+	AutoDeleteExchanges(tx, DeleteTopic(tx, p.Name, topic.Number))
+	return record.Encode(&topic), nil
+}
+
+// DeleteTopic deletes a topic with the bindings from and to it, and returns the sources of the latter.
+func DeleteTopic(tx *state.Tx, name string, number uint64) (sources []string) {
+	queues := Of(tx).QueuesBoundTo(name)
+	if bound, ok := Of(tx).topics.Get(name); !ok || bound.hasBindings() { // a scan makes the next write copy tree nodes
+		deleteRange(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"))
+	}
+	sources = deleteBindings(tx, Of(tx).bindingsToTopic(name))
+
+	tx.Delete(Topics, []byte(name))
+	tx.Delete(Unrouted, stored.TopicKey(number))
+	tx.Delete(StreamStates, stored.TopicKey(number))
+	tx.Put(Leaving, stored.TopicKey(number), nil) // the leader's loop deletes its retained messages
+	Emit(tx, "topic", name, state.Deleted, queues...)
+	return sources
+}
+
+// CheckDeletion returns the reason why an existing topic cannot be deleted, or nil.
+func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
+	if err := CheckChange("topic", p.Name, topic.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
+		return err
+	}
+	if strings.HasPrefix(p.Name, BuiltinPrefix) {
+		return errs.New(errs.FailedPrecond, "topic %q is a built-in AMQP exchange, which cannot be deleted", p.Name).
+			With(errs.Detail{Field: "name", Value: p.Name})
+	}
+	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
+		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).
+			With(errs.Detail{Field: "name", Value: p.Name})
+	}
+	return nil
+}
+
+func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	b, err := record.Decode[Binding](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	topic, err := ReadExisting[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := ReadExisting[Queue](tx, Queues, []byte(b.Queue), "queue", b.Queue); err != nil {
+		return nil, err
+	}
+	if topic.Log {
+		return nil, errs.New(errs.Conflict, "topic %q is an event log, which consumers read by position; queues cannot be bound to it", b.Topic).
+			With(errs.Detail{Field: "topic", Value: b.Topic})
+	}
+	if row, bound := tx.Get(Bindings, b.RowKey()); bound {
+		return row, nil
+	}
+	return PutBinding(tx, cmd, &b), nil
+}
+
+func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	b, err := record.Decode[Binding](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if listed := Of(tx).listedAs(&b); listed != nil {
+		b = *listed
+	}
+	row, bound := tx.Get(Bindings, b.RowKey())
+	if !bound {
+		return nil, errs.New(errs.NotFound,
+			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.destination(), b.Topic, b.Pattern).
+			With(errs.Detail{Field: "key", Value: b.Pattern})
+	}
+
+	RemoveBinding(tx, cmd, &b)
+	return row, nil
+}
+
+// ID returns a hash of the binding's row key.
+func (b *Binding) ID() string {
+	sum := sha256.Sum256(b.RowKey())
+	return hex.EncodeToString(sum[:12])
+}
+
+// UnbindByID is the payload of KindUnbindByID. It has the names on which the caller's permissions were checked.
+// The result is the Binding.
+type UnbindByID struct{ Topic, Queue, ToTopic, ID string }
+
+// Fields defines the stored encoding.
+func (u *UnbindByID) Fields(c *record.Codec) {
+	c.String(&u.Topic)
+	c.String(&u.Queue)
+	c.String(&u.ToTopic)
+	c.String(&u.ID)
+}
+
+func applyUnbindByID(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[UnbindByID](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	for b := range Of(tx).bindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}) {
+		if b.ToTopic == p.ToTopic && b.ID() == p.ID {
+			RemoveBinding(tx, cmd, b)
+			return record.Encode(b), nil
+		}
+	}
+	return nil, NotFound("binding", p.ID)
+}
+
+// PutBinding stores a new binding and returns its row.
+func PutBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
+	b.Touch(tx, cmd)
+	row := record.Encode(b)
+	tx.Put(Bindings, b.RowKey(), row)
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Created)
+	return row
+}
+
+// RemoveBinding deletes an existing binding at a user's request.
+func RemoveBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
+	tx.Delete(Bindings, b.RowKey())
+	clearConsumerFilters(tx, cmd, b)
+	emitBinding(tx, b, state.Deleted)
+	AutoDeleteExchanges(tx, []string{b.Topic})
+}
+
+// clearConsumerFilters removes the filters of a queue's consumers after a user has changed the queue's
+// bindings to their stream. The filters would otherwise mask the change.
+func clearConsumerFilters(tx *state.Tx, cmd *command.Command, b *Binding) {
+	for _, g := range Of(tx).GroupsOf(b.Queue) {
+		if g.Consumer == nil || g.Consumer.Stream != b.Topic || len(g.Consumer.Filters) == 0 {
+			continue
+		}
+		k := *g.Consumer
+		k.Filters, g.Consumer = nil, &k
+		g.Touch(tx, cmd)
+		tx.Put(Groups, GroupKey(g.Queue, g.Name), record.Encode(&g.Group))
+	}
+}
+
+func emitBinding(tx *state.Tx, b *Binding, action string) {
+	if b.ToTopic != "" {
+		Emit(tx, "binding", b.Topic+" → topic "+b.ToTopic, action)
+		return
+	}
+	Emit(tx, "binding", b.Topic+" → "+b.Queue, action, b.Queue)
+}
+
+// UnbindQueue deletes the bindings of a queue, and the auto-delete exchanges that have no others.
+func UnbindQueue(tx *state.Tx, name string) {
+	AutoDeleteExchanges(tx, deleteBindings(tx, Of(tx).BindingsOfQueue(name)))
+}
+
+// deleteBindings deletes the bindings of a destination that is being deleted, and returns their sources.
+func deleteBindings(tx *state.Tx, bindings iter.Seq[*Binding]) (sources []string) {
+	for _, b := range slices.Collect(bindings) {
+		tx.DeleteFound(Bindings, b.RowKey())
+		sources = append(sources, b.Topic)
+	}
+	return slices.Compact(sources)
+}

@@ -2,7 +2,7 @@ package natsserver
 
 import (
 	"context"
-	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -16,20 +16,24 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// startPair starts a cluster of two servers, and returns the second one. It has the stream ORDERS with two replicas.
-func startPair(t *testing.T, store string) (*server.Server, jetstream.Stream) {
-	silent := listen(t) // a clustered server needs a route to somewhere
-	t.Cleanup(func() { _ = silent.Close() })
+// silentAddr returns an address that never responds. A clustered server needs a route to somewhere.
+func silentAddr(t *testing.T) net.Addr {
+	l := listen(t)
+	t.Cleanup(func() { _ = l.Close() })
+	return l.Addr()
+}
 
-	var srv *server.Server
-	route := silent.Addr()
-	for i, dir := range []string{t.TempDir(), store} {
-		srv = start(t, newServer(t, server.Options{
-			ServerName: fmt.Sprint("n", i), StoreDir: dir, Routes: []*url.URL{{Scheme: "nats", Host: route.String()}},
-			Cluster: server.ClusterOpts{Name: "pair", Host: "127.0.0.1", Port: -1},
-		}))
-		route = srv.ClusterAddr()
-	}
+func startMember(t *testing.T, name, store string, route net.Addr) *server.Server {
+	return start(t, newServer(t, server.Options{
+		ServerName: name, StoreDir: store, Routes: []*url.URL{{Scheme: "nats", Host: route.String()}},
+		Cluster: server.ClusterOpts{Name: "pair", Host: "127.0.0.1", Port: -1},
+	}))
+}
+
+// startPair starts two servers, the second one on store. Both have the stream ORDERS.
+func startPair(t *testing.T, store string) ([]*server.Server, jetstream.Stream) {
+	first := startMember(t, "n0", t.TempDir(), silentAddr(t))
+	srv := startMember(t, "n1", store, first.ClusterAddr())
 
 	js := jetStreamOf(t, srv)
 	var stream jetstream.Stream
@@ -45,15 +49,15 @@ func startPair(t *testing.T, store string) (*server.Server, jetstream.Stream) {
 		local, err := srv.Jsz(nil)
 		return consumerErr == nil && publishErr == nil && err == nil && local.Messages == 1 && local.Consumers == 1
 	})
-	return srv, stream
+	return []*server.Server{first, srv}, stream
 }
 
 func TestReplicaOpensOnAStandaloneServer(t *testing.T) {
 	t.Parallel()
 	store := filepath.Join(t.TempDir(), "a[b")
 	require.False(t, HasStore(store))
-	srv, stream := startPair(t, store)
-	stop(srv)
+	pair, stream := startPair(t, store)
+	stop(pair[1])
 
 	require.True(t, HasStore(store))
 	require.Equal(t, []string{StreamDir(store, "ORDERS")}, StreamDirs(store))

@@ -124,8 +124,8 @@ func New(d Deps, cfg Config) (*Door, error) {
 // assemble creates the parts of a broker and connects them.
 func assemble(deps Deps, cfg Config) *Door {
 	ctx, cancel := context.WithCancel(context.Background())
-	metrics := newMetrics(deps.Metrics, deps.Logger)
 	d := &Door{running: &running{}, deps: deps, cfg: cfg, cancel: cancel}
+	metrics := newMetrics(deps.Metrics, deps.Logger, d.running)
 
 	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
 	d.logs = newEventLogs(ctx, deps, d.running, d.encoder)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -186,3 +187,11 @@ func (d *Door) HasPulls() bool {
 	defer b.mu.Unlock()
 	return len(b.pulls) > 0
 }
+
+// Directory returns the broker's directory, and the one of a standalone server's streams in it.
+func (d *Door) Directory() (dir, store string) {
+	return d.deps.Folder, filepath.Join(d.deps.Folder, standaloneDir)
+}
+
+// SlowConsumers returns the value of the metric.
+func (d *Door) SlowConsumers() float64 { return d.slowConsumers() }

@@ -2,90 +2,100 @@ package broker
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"io"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
 // logger adapts nats-server's logging to slog, and passes fatal errors to fail. The server's own logger
 // would call os.Exit, and without a logger the server would keep running half started.
+//
+// A line can contain a client's text, so only the server's own words choose its level.
 type logger struct {
-	log          *slog.Logger
-	fail         func(error)
-	health       *streamHealth // nil for a server that is never restarted
-	connWarnings logLimit
-	hangups      streak    // routes that the peer closed during the handshake
-	started      time.Time // zero for a temporary server
+	log     *slog.Logger
+	fail    func(error)
+	started time.Time // zero for a temporary server
 
-	slowConsumers prometheus.Counter  // nil for a server without clients
-	disconnect    func(client uint64) // likewise
+	onError    func()              // nil for a temporary server
+	disconnect func(client uint64) // likewise
+
+	hangups streak // routes that the peer closed during the handshake
+
+	// A flood of these must neither fill the disk nor hide the others.
+	slowConsumers, failedRoutes, failedUpgrades logLimit
 }
 
-func (l *logger) Debugf(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
-func (l *logger) Tracef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
+func (l *logger) Debugf(format string, v ...any) {
+	l.write(slog.LevelDebug, natsserver.ParseLogLine(format, v))
+}
+func (l *logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
 
 // Noticef logs at debug level, except for slow consumer notices, which mean lost messages.
 func (l *logger) Noticef(format string, v ...any) {
-	level := slog.LevelDebug
-	if l.slowConsumers != nil && strings.Contains(format, "Slow Consumer") && !strings.Contains(format, "Recovered") {
-		l.slowConsumers.Inc()
-		if l.connWarnings.allow(20, 10*time.Second) {
-			level = slog.LevelWarn
-		}
+	line, level := natsserver.ParseLogLine(format, v), slog.LevelDebug
+	isSlow := strings.HasPrefix(line.Format, "Slow Consumer") && !strings.HasPrefix(line.Format, "Slow Consumer Recovered")
+	if isSlow && l.slowConsumers.allow(20, 10*time.Second) {
+		level = slog.LevelWarn
 	}
-	l.write(level, format, v)
+	l.write(level, line)
 }
 
-// Warnf suppresses the warning that route certificates are not verified. trust.Keeper verifies them;
-// nats-server sees only that the standard verification is off. It disconnects an MQTT client that has missed
-// retained messages, so that it subscribes again.
+// Warnf disconnects an MQTT client that has missed retained messages or a subscription, so that it subscribes again.
 func (l *logger) Warnf(format string, v ...any) {
-	if id, ok := clientWithoutRetained(fmt.Sprintf(format, v...)); ok && l.disconnect != nil {
-		go l.disconnect(id) // the server holds its logging lock
+	line := natsserver.ParseLogLine(format, v)
+	if l.disconnect != nil && (clientWithoutRetained(line) || clientWithoutConsumer(line)) {
+		go l.disconnect(line.ID) // the server holds its logging lock
 	}
 
-	if !strings.Contains(format, "hostname of solicited routes will not be verified") {
-		l.write(slog.LevelWarn, format, v)
+	if l.isNoise(line) {
+		l.write(slog.LevelDebug, line)
+	} else {
+		l.write(slog.LevelWarn, line)
 	}
 }
 
-// Errorf disconnects an MQTT client whose subscription has failed for a temporary reason.
 func (l *logger) Errorf(format string, v ...any) {
-	if id, ok := clientWithoutConsumer(fmt.Sprintf(format, v...)); ok && l.disconnect != nil {
-		go l.disconnect(id) // the server holds its logging lock
+	if l.onError != nil {
+		l.onError()
 	}
-	l.write(slog.LevelWarn, format, v)
+	l.Warnf(format, v...)
 }
 
 func (l *logger) Fatalf(format string, v ...any) {
-	l.fail(errs.New(errs.Unavailable, "the NATS listener failed: %s", fmt.Sprintf(format, v...)))
+	l.fail(errs.New(errs.Unavailable, "the NATS listener failed: %s", natsserver.ParseLogLine(format, v)))
 }
 
-func (l *logger) write(level slog.Level, format string, v []any) {
-	if level >= slog.LevelWarn && l.health != nil {
-		l.health.observeLogLine(format)
+func (l *logger) write(level slog.Level, line natsserver.LogLine) {
+	if l.log.Enabled(context.Background(), level) {
+		l.log.Log(context.Background(), level, "nats: "+line.String())
 	}
-	if !l.log.Enabled(context.Background(), level) {
-		return
-	}
+}
 
-	// The server logs each failed route or WebSocket connection, and a flood must not fill the disk.
-	text := fmt.Sprintf(format, v...)
-	isProxied := strings.Contains(text, " - rid:") || strings.Contains(text, "websocket")
-	if level >= slog.LevelWarn && isProxied && !l.connWarnings.allow(20, 10*time.Second) {
-		level = slog.LevelDebug
+// failedUpgrade matches the errors of WebSocket connections that have no label yet.
+var failedUpgrade = regexp.MustCompile(`^(?:websocket: |\S+ - websocket handshake error)`)
+
+// isNoise reports whether a warning is expected, or part of a flood of failed connections.
+func (l *logger) isNoise(line natsserver.LogLine) bool {
+	switch line.Kind {
+	case natsserver.LeafNode: // the bridge closes its connection before the server stops or restarts
+		return strings.HasPrefix(line.Format, "Error flushing")
+	case natsserver.Route:
+		return l.isEarlyHangup(line) || !l.failedRoutes.allow(20, 10*time.Second)
+	case "":
+		// trust.Keeper verifies the certificates of routes; nats-server sees only that the standard verification is off.
+		return strings.HasPrefix(line.Format, "TLS certificate chain and hostname of solicited routes") || l.isStartupNoise(line.String()) ||
+			failedUpgrade.MatchString(line.Format) && !l.failedUpgrades.allow(20, 10*time.Second)
 	}
-	if l.isStartupNoise(text) || isBridgeHangup(text) {
-		level = slog.LevelDebug
-	}
-	l.log.Log(context.Background(), level, "nats: "+text)
+	return false
 }
 
 const (
@@ -102,10 +112,6 @@ func (l *logger) isStartupNoise(text string) bool {
 	if strings.HasPrefix(text, "Error trying to connect to route (attempt 1)") {
 		return true
 	}
-	if strings.Contains(text, "TLS route handshake error") &&
-		(strings.HasSuffix(text, "EOF") || strings.HasSuffix(text, "connection reset by peer")) {
-		return l.hangups.extend(time.Now()) < startupGrace // a node's port opens before its server runs
-	}
 	return time.Since(l.started) < startupGrace && slices.Contains([]string{
 		"Waiting for routing to be established...",
 		"JetStream has not established contact with a meta leader",
@@ -114,10 +120,11 @@ func (l *logger) isStartupNoise(text string) bool {
 	}, text)
 }
 
-// isBridgeHangup reports whether the server failed to write to the only leaf node, this process's bridge,
-// which closes its connection before the server stops or restarts.
-func isBridgeHangup(text string) bool {
-	return strings.Contains(text, " - lid:") && strings.Contains(text, "Error flushing")
+// isEarlyHangup reports whether a peer closed a route during the handshake, as it does while its port is open
+// and its server does not run yet.
+func (l *logger) isEarlyHangup(line natsserver.LogLine) bool {
+	hungUp := errors.Is(line.Cause(), io.EOF) || errors.Is(line.Cause(), io.ErrUnexpectedEOF) || errors.Is(line.Cause(), syscall.ECONNRESET)
+	return hungUp && strings.HasPrefix(line.Format, "TLS ") && l.hangups.extend(time.Now()) < startupGrace
 }
 
 // streak measures how long an event has kept recurring.

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"errors"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -9,28 +11,60 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// warns reports whether log writes a warning to l.
+func warns(l *logger, log func(string, ...any), format string, v ...any) bool {
+	var out strings.Builder
+	l.log = slog.New(slog.NewTextHandler(&out, nil))
+	log(format, v...)
+	return strings.Contains(out.String(), "level=WARN")
+}
+
 func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
-	const noLeader, hangup = "JetStream has not established contact with a meta leader", "10.0.0.2:9312 - rid:9 - TLS route handshake error: EOF"
+	const (
+		noLeader  = "JetStream has not established contact with a meta leader"
+		noRoute   = "Error trying to connect to route (attempt %v): %v"
+		handshake = "10.0.0.2:9312 - rid:9 - TLS %s handshake error: %v%s"
+	)
 	l := &logger{started: time.Now().Add(time.Hour)}
-	require.True(t, l.isStartupNoise(noLeader))
-	require.True(t, l.isStartupNoise(hangup))
-	require.True(t, l.isStartupNoise("Error trying to connect to route (attempt 1): connection refused"))
-	require.False(t, l.isStartupNoise("Error trying to connect to route (attempt 30): connection refused"))
-	require.False(t, l.isStartupNoise("10.0.0.2:9312 - rid:9 - TLS route handshake error: the node was removed"))
+	require.False(t, warns(l, l.Warnf, "%s", noLeader))
+	require.False(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
+	require.False(t, warns(l, l.Errorf, noRoute, 1, "connection refused"))
+	require.True(t, warns(l, l.Errorf, noRoute, 30, "connection refused"))
+	require.True(t, warns(l, l.Errorf, handshake, "route", errors.New("the node was removed"), ""))
 
 	l.started = time.Now().Add(-startupGrace)
 	l.hangups.first, l.hangups.last = l.started, time.Now().Add(time.Hour)
-	require.False(t, l.isStartupNoise(noLeader))
-	require.False(t, l.isStartupNoise(hangup))
+	require.True(t, warns(l, l.Warnf, "%s", noLeader))
+	require.True(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
 }
 
 func TestClosingTheBridgeIsNoWarning(t *testing.T) {
-	var log strings.Builder
-	l := &logger{log: slog.New(slog.NewTextHandler(&log, nil))}
+	l := &logger{}
+	require.False(t, warns(l, l.Errorf, "127.0.0.1:39740 - lid:13 - Error flushing: %v", "connection reset by peer"))
+	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - Error flushing: %v", "connection reset by peer"))
+}
 
-	l.Errorf("127.0.0.1:39740 - lid:13 - Error flushing: %v", "connection reset by peer")
-	require.Empty(t, log.String())
+func TestClientsCannotChooseALogLevel(t *testing.T) {
+	l := &logger{started: time.Now().Add(time.Hour)}
+	for _, name := range []string{
+		"websocket", " - rid:1 - TLS route handshake error", " - lid:1 - Error flushing", "hostname of solicited routes will not be verified",
+		"Slow Consumer", "Slow Consumer Recovered",
+	} {
+		label := `10.0.0.7:4000 - cid:5 - "` + name + `" - `
+		for range 30 {
+			require.True(t, warns(l, l.Errorf, label+"Publish Violation - Subject %q", name), name)
+		}
+		require.True(t, warns(l, l.Noticef, label+"Slow Consumer Detected: MaxPending of %d Exceeded", 1), name)
+		require.False(t, warns(l, l.Noticef, label+"Client connection closed"), name)
+	}
+}
 
-	l.Errorf("10.0.0.2:9312 - rid:9 - Error flushing: %v", "connection reset by peer")
-	require.Contains(t, log.String(), "WARN")
+func TestAFloodHidesOnlyItsOwnKind(t *testing.T) {
+	l := &logger{}
+	const upgrade = "127.0.0.1:4000 - websocket handshake error: invalid value for header 'Upgrade'"
+	require.True(t, warns(l, l.Errorf, upgrade))
+
+	l.failedUpgrades.since, l.failedUpgrades.lines = time.Now().Add(time.Hour), 20
+	require.False(t, warns(l, l.Errorf, upgrade))
+	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - authentication error"))
 }

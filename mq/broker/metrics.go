@@ -15,14 +15,13 @@ const (
 
 // metrics counts message loss and throttling that are not reported to publishers.
 type metrics struct {
-	log           *slog.Logger
-	warnings      logLimit
-	dropped       *prometheus.CounterVec
-	throttled     prometheus.Counter
-	slowConsumers prometheus.Counter
+	log       *slog.Logger
+	warnings  logLimit
+	dropped   *prometheus.CounterVec
+	throttled prometheus.Counter
 }
 
-func newMetrics(registry prometheus.Registerer, log *slog.Logger) *metrics {
+func newMetrics(registry prometheus.Registerer, log *slog.Logger, r *running) *metrics {
 	m := &metrics{
 		log: log,
 		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -32,15 +31,16 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger) *metrics {
 			Name: "nekoq_nats_throttled_seconds_total",
 			Help: "Time for which NATS clients were throttled because they published faster than messages could be stored.",
 		}),
-		slowConsumers: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "nekoq_nats_slow_consumers_total",
-			Help: "Slow consumer events on NATS connections. A slow client is disconnected and loses its pending messages.",
-		}),
 	}
 	m.dropped.WithLabelValues(droppedBacklog)
 	m.dropped.WithLabelValues(droppedRejected)
+
+	slowConsumers := prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "nekoq_nats_slow_consumers_total",
+		Help: "Slow consumer events on NATS connections. A slow client is disconnected and loses its pending messages.",
+	}, r.slowConsumers)
 	if registry != nil {
-		registry.MustRegister(m.dropped, m.throttled, m.slowConsumers)
+		registry.MustRegister(m.dropped, m.throttled, slowConsumers)
 	}
 	return m
 }

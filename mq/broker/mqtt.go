@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
@@ -130,18 +129,18 @@ func isConsumerMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
 }
 
-var consumerFailure = regexp.MustCompile(
-	`^\S+ - mid(?:_ws)?:(\d+) .* - Unable to add JetStream consumer for subscription on .*: err=(?:timeout after|insufficient resources|.*temporarily unavailable)`)
+// isMQTTFailure reports whether a log line is about an MQTT client, and has the given format and a cause. No
+// client can produce such a line, because its text never gets into a format that has arguments.
+func isMQTTFailure(line natsserver.LogLine, format string) bool {
+	return (line.Kind == natsserver.MQTT || line.Kind == natsserver.MQTTWebSocket) && line.Format == format && line.Cause() != nil
+}
 
-// clientWithoutConsumer returns the client whose subscription, according to a log line, failed during an
+// clientWithoutConsumer reports whether, according to a log line, a client's subscription failed during an
 // election or a change of replicas. Clients take 0x80 as final, but subscribe again when they reconnect.
-func clientWithoutConsumer(line string) (id uint64, ok bool) {
-	match := consumerFailure.FindStringSubmatch(line)
-	if match == nil {
-		return 0, false
-	}
-	id, err := strconv.ParseUint(match[1], 10, 64)
-	return id, err == nil
+func clientWithoutConsumer(line natsserver.LogLine) bool {
+	return isMQTTFailure(line, "Unable to add JetStream consumer for subscription on %q: err=%v") &&
+		(strings.HasPrefix(line.Cause().Error(), "timeout after") ||
+			server.IsNatsErr(line.Cause(), server.JSInsufficientResourcesErr, server.JSClusterNotAvailErr))
 }
 
 func (h *mqttHooks) wakeRelay() {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 )
 
@@ -217,15 +216,9 @@ func retainedSubject(srv *server.Server) (string, error) {
 	return "", errors.New("the embedded server has no index of retained messages yet")
 }
 
-var retainedLoadFailure = regexp.MustCompile(`^\S+ - mid(?:_ws)?:(\d+) .* - (?:error loading retained messages|failed to load retained message)`)
-
-// clientWithoutRetained returns the client for which, according to a warning, the server could not read a
-// retained message. The server goes on without it.
-func clientWithoutRetained(warning string) (id uint64, ok bool) {
-	match := retainedLoadFailure.FindStringSubmatch(warning)
-	if match == nil || strings.HasSuffix(warning, server.NewJSNoMessageFoundError().Error()) { // deleted meanwhile
-		return 0, false
-	}
-	id, err := strconv.ParseUint(match[1], 10, 64)
-	return id, err == nil
+// clientWithoutRetained reports whether, according to a log line, the server could not read a retained
+// message for a client. The server goes on without it.
+func clientWithoutRetained(line natsserver.LogLine) bool {
+	failed := isMQTTFailure(line, "error loading retained messages: %v") || isMQTTFailure(line, "failed to load retained message for subject %q: %v")
+	return failed && !server.IsNatsErr(line.Cause(), server.JSNoMessageFoundErr) // deleted meanwhile
 }

@@ -5,34 +5,72 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/natsserver"
+	"nekoq/internal/sleep"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 )
 
 // When a write fails for lack of disk space or file descriptors, nats-server disables one or all streams
-// until its next start, and reports that only in its log. The broker watches the log, and restarts the
-// server when files can be written again.
+// until its next start. The supervisor finds that with the server's health check, and restarts it when
+// files can be written again. The node stays ready meanwhile, because all else works.
 
 const (
-	minRestartInterval = 30 * time.Second // a restart disconnects all clients
-	probeBytes         = 8 << 20          // the size of a stream's block
+	// A restart disconnects all clients, so the pause after it doubles while restarts do not help.
+	minRestartPause = 30 * time.Second
+	maxRestartPause = 16 * time.Minute
+
+	probeBytes = 8 << 20 // the size of a stream's block
+
+	// healthInterval is how often all streams are checked while the server logs no error.
+	healthInterval = 30 * time.Second
 )
 
 // streamHealth tracks the conditions that make streams unavailable.
 type streamHealth struct {
-	disabled    atomic.Bool
-	unmoved     atomic.Bool // streams have not been moved into the cluster yet; see move.go
-	lastRestart time.Time   // used only by the goroutine that starts the server
+	disabled  atomic.Bool
+	suspected atomic.Bool // the server has logged some error since the last check
+	unmoved   atomic.Bool // streams have not been moved into the cluster yet; see move.go
+
+	// Only the goroutine that starts the server uses these.
+	lastRestart  time.Time
+	restartPause time.Duration
 }
 
-// observeLogLine checks whether a server error or warning says that streams were disabled.
-func (h *streamHealth) observeLogLine(format string) {
-	if strings.Contains(format, "will be DISABLED") || strings.Contains(format, "Critical write error") {
-		h.disabled.Store(true)
+func (h *streamHealth) suspect() { h.suspected.Store(true) }
+
+func (h *streamHealth) recordRestart(now time.Time) {
+	if now.Sub(h.lastRestart) < 2*h.restartPause {
+		h.restartPause = min(2*h.restartPause, maxRestartPause)
+	} else {
+		h.restartPause = minRestartPause
+	}
+	h.lastRestart = now
+	h.disabled.Store(false)
+}
+
+// watchWrites notices when the server has disabled streams.
+func (s *supervisor) watchWrites() {
+	for checked := s.deps.Clock.Now(); sleep.On(s.ctx, s.deps.Clock, clusterPoll); {
+		srv, now := s.currentServer(), s.deps.Clock.Now()
+		if srv == nil || s.health.disabled.Load() {
+			continue
+		}
+
+		var cause string
+		if !srv.JetStreamEnabled() {
+			cause = "JetStream has shut down"
+		} else if s.health.suspected.Swap(false) || now.Sub(checked) >= healthInterval {
+			cause, checked = natsserver.WriteError(srv), now
+		}
+
+		if cause != "" && srv == s.currentServer() { // otherwise it was stopped on purpose
+			s.log.Error("nats: streams are disabled until the listener restarts", "cause", cause)
+			s.health.disabled.Store(true)
+		}
 	}
 }
 
@@ -83,7 +121,7 @@ func (s *supervisor) retryIfDiskFull(err error) bool {
 // the caller must start a new server.
 func (s *supervisor) stopForRestart() (stopped bool) {
 	now := s.deps.Clock.Now()
-	if !s.health.disabled.Load() || now.Sub(s.health.lastRestart) < minRestartInterval {
+	if !s.health.disabled.Load() || now.Sub(s.health.lastRestart) < s.health.restartPause {
 		return false
 	}
 	probe := filepath.Join(s.deps.Folder, "probe")
@@ -93,22 +131,13 @@ func (s *supervisor) stopForRestart() (stopped bool) {
 
 	s.log.Warn("nats: streams are writable again; restarting the listener, so clients will reconnect")
 	s.stopServer()
-	s.health.lastRestart = now
-	s.health.disabled.Store(false)
+	s.health.recordRestart(now)
 	return true
 }
 
 // superviseStandalone restarts a standalone server that has disabled streams. In a cluster, followCluster does that.
 func (s *supervisor) superviseStandalone() {
-	tick := s.deps.Clock.NewTicker(clusterPoll)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C():
-		case <-s.ctx.Done():
-			return
-		}
-
+	for sleep.On(s.ctx, s.deps.Clock, clusterPoll) {
 		if !s.stopForRestart() {
 			continue
 		}

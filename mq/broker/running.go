@@ -16,6 +16,8 @@ type running struct {
 	mu     sync.Mutex
 	server *server.Server // nil until it is ready, and while a node waits for its cluster
 	bridge *bridge
+
+	earlierSlowConsumers int64 // of the servers that have stopped
 }
 
 func (r *running) currentServer() *server.Server {
@@ -34,6 +36,9 @@ func (r *running) currentBridge() *bridge {
 func (r *running) setCurrent(srv *server.Server, b *bridge) (*server.Server, *bridge) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.server != nil {
+		r.earlierSlowConsumers += r.server.NumSlowConsumers()
+	}
 	r.server, srv = srv, r.server
 	r.bridge, b = b, r.bridge
 	return srv, b
@@ -48,4 +53,14 @@ func (r *running) replaceBridge(old, b *bridge) bool {
 	}
 	r.bridge = b
 	return true
+}
+
+// slowConsumers returns the number of slow consumer events since the broker started.
+func (r *running) slowConsumers() float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.server == nil {
+		return float64(r.earlierSlowConsumers)
+	}
+	return float64(r.earlierSlowConsumers + r.server.NumSlowConsumers())
 }

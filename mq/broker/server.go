@@ -45,7 +45,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 
 	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&logger{log: s.log, started: time.Now(), health: &s.health, slowConsumers: s.slowConsumers, disconnect: s.access.disconnect, fail: func(err error) {
+	srv.SetLoggerV2(&logger{log: s.log, started: time.Now(), onError: s.health.suspect, disconnect: s.access.disconnect, fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"nekoq/services/errs"
 )
 
@@ -20,10 +18,9 @@ type supervisor struct {
 	cfg  Config
 	log  *slog.Logger
 
-	listener      *listener
-	access        *accessControl
-	bridges       *bridgeKeeper
-	slowConsumers prometheus.Counter
+	listener *listener
+	access   *accessControl
+	bridges  *bridgeKeeper
 
 	routes      routeProxy
 	reservedFDs int
@@ -41,7 +38,7 @@ type supervisor struct {
 func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access *accessControl, bridges *bridgeKeeper) *supervisor {
 	return &supervisor{
 		running: l.running, deps: d, cfg: cfg, log: d.Logger,
-		listener: l, access: access, bridges: bridges, slowConsumers: l.metrics.slowConsumers,
+		listener: l, access: access, bridges: bridges,
 		routes: routeProxy{cluster: d.Cluster, log: d.Logger, server: &l.started},
 		failed: make(chan error, 1), ctx: ctx,
 	}
@@ -71,6 +68,7 @@ func (s *supervisor) supervise() {
 		s.wg.Go(s.superviseStandalone)
 	}
 	s.wg.Go(s.followDisk)
+	s.wg.Go(s.watchWrites)
 }
 
 // stop waits for the background work, and stops the server. The broker must have drained.
@@ -106,7 +104,7 @@ func (s *supervisor) reserveFDs() {
 func (s *supervisor) ready() error {
 	b := s.currentBridge()
 	switch {
-	case s.health.disabled.Load():
+	case b == nil && s.health.disabled.Load():
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)

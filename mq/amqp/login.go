@@ -36,7 +36,7 @@ func (c *connection) logIn(mechanism, response string) (err error) {
 	}
 
 	switch errs.CodeOf(err) {
-	case errs.Unauthenticated, errs.Forbidden, errs.TooManyRequests:
+	case errs.Unauthenticated, errs.Forbidden: // clients take this as final
 		return frame.AccessRefused.Errorf("Login was refused using authentication mechanism %s: %s", mechanism, errs.From(err).Message)
 	}
 	c.user = caller.Name
@@ -108,6 +108,9 @@ func (c *connection) updateSecret(m *frame.ConnectionUpdateSecret) error {
 	}
 	if err == nil {
 		err = c.admit(caller)
+	}
+	if err != nil && errs.From(err).Retryable() {
+		return err
 	}
 	if err != nil {
 		return frame.NotAllowed.Errorf("New secret was refused: %s", errs.From(err).Message)

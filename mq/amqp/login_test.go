@@ -56,7 +56,7 @@ func TestLogin(t *testing.T) {
 		for range 10 {
 			b.rawSocket().logIn("guest", "guest").expectClose(frame.AccessRefused, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN")
 		}
-		b.rawSocket().logIn("guest", "guest").expectClose(frame.AccessRefused, "too many")
+		b.rawSocket().logIn("guest", "guest").expectClose(frame.ResourceError, "too many")
 		wait.For(t, "the audit record", func() bool {
 			return len(call(b, &audit.List, &audit.ListRequest{Filter: audit.Filter{Door: "amqp", Action: "log-in", Result: "refused"}}).Lines) > 0
 		})

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/base64"
+	"errors"
 	"net"
 	"reflect"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -30,12 +32,15 @@ type accessControl struct {
 	*running
 	ctx      context.Context // canceled when the broker drains
 	deps     Deps
-	secret   string                         // the password of the broker's internal connections
-	policy   auth.Policy                    // the authorizer, if its rules can change; otherwise nil
-	allowAll bool                           // the authorizer allows everything, so checks are skipped
-	system   atomic.Pointer[server.Account] // the system account of the most recently started server
+	secret   string      // the password of the broker's internal connections
+	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
+	allowAll bool        // the authorizer allows everything, so checks are skipped
+	// server is the server that calls Check, also while it starts or stops.
+	server    atomic.Pointer[server.Server]
+	reloading atomic.Bool // the server is reloading its options, and checks all connections again
+
 	originOf func(server.ClientAuthentication) origin
-	// prepare creates what a client needs before it is admitted, or rejects the client with errs.Forbidden.
+	// prepare creates what an MQTT client needs before it is admitted, or rejects the client with errs.Forbidden.
 	prepare func(id uint64, p auth.Principal) error
 
 	mu      sync.Mutex
@@ -74,7 +79,7 @@ func newAccessControl(ctx context.Context, d Deps, r *running) *accessControl {
 
 // disconnect closes a client's connection.
 func (a *accessControl) disconnect(id uint64) {
-	if srv := a.currentServer(); srv != nil {
+	if srv := a.server.Load(); srv != nil {
 		_ = srv.DisconnectClientByID(id) // fails only if the client has disconnected
 	}
 }
@@ -96,14 +101,15 @@ func (a *accessControl) version() any {
 	return a.policy.Version()
 }
 
-// Check implements server.Authentication.
+// Check implements server.Authentication. If it returns false, the server says "Authorization Violation", at
+// which clients stop reconnecting. So for any temporary cause, it closes the connection first.
 func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username == internalUser {
 		return o.Password == a.secret && a.register(c, internalUser, nil)
 	}
 	if o.Username == systemUser {
-		account := a.system.Load()
+		account := a.server.Load().SystemAccount()
 		if o.Password != a.secret || account == nil {
 			return false
 		}
@@ -114,36 +120,51 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 		return false // a leaf node would see every subject
 	}
 
+	from := a.originOf(c)
+	err := a.logIn(c, from)
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, errReconnect):
+		a.disconnect(c.GetID())
+	case errs.Has(err, errs.Unauthenticated), errs.Has(err, errs.Forbidden):
+		a.deps.Logger.Info("nats: client rejected", "from", from.addr, "error", err)
+	default:
+		a.deps.Logger.Info("nats: client disconnected, because it cannot log in for now", "from", from.addr, "error", err)
+		a.disconnect(c.GetID())
+	}
+	return false
+}
+
+var errReconnect = errors.New("the client must reconnect")
+
+// logIn authenticates and admits a client.
+func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error {
 	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()
-	from, enforced := a.originOf(c), a.isEnforced()
-	if from.privatePort || enforced && (from.bypassesFilter() || from.filter != nil && from.filter.isAdmitted()) {
-		a.disconnect(c.GetID()) // its next connection is filtered
-		return false
+	if !a.awaitServing(ctx) {
+		return errReconnect
+	}
+
+	enforced, admitted := a.isEnforced(), from.filter != nil && from.filter.isAdmitted()
+	if from.privatePort || enforced && (from.bypassesFilter() || admitted) {
+		return errReconnect // its next connection is filtered
+	}
+	if a.reloading.Load() && (enforced && !a.isTracked(c) || from.filter != nil && !admitted) {
+		return errReconnect // it may not have sent its CONNECT yet
 	}
 
 	p, err := a.identify(ctx, c.GetOpts(), from)
 	if err != nil {
-		a.deps.Logger.Info("nats: client rejected", "from", p.Addr, "error", err)
-		if !errs.Has(err, errs.Unauthenticated) && !errs.Has(err, errs.Forbidden) && !errs.Has(err, errs.TooManyRequests) {
-			a.disconnect(c.GetID()) // not an authentication error, at which clients stop reconnecting
-		}
-		return false
+		return err
 	}
 	if a.deps.Door.Rates.Refuses(&p) {
-		a.deps.Logger.Info("nats: client rejected, because a limit blocks all of its requests", "from", p.Addr, "user", p.Name)
-		return false
+		return errs.New(errs.Forbidden, "a limit blocks all requests of %s", p.Name)
 	}
-
-	err = a.prepare(c.GetID(), p)
-	if errs.Has(err, errs.Forbidden) {
-		a.deps.Logger.Info("nats: client rejected", "from", p.Addr, "error", err)
-		return false
-	}
-	if err != nil {
-		a.deps.Logger.Warn("nats: client rejected, because its messages could not be stored", "from", p.Addr, "error", err)
-		a.disconnect(c.GetID()) // otherwise the server would report a wrong password
-		return false
+	if from.mqtt {
+		if err := a.prepare(c.GetID(), p); err != nil {
+			return err
+		}
 	}
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
@@ -151,6 +172,24 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 		client.grant = a.computeGrant(ctx, p)
 	}
 	a.admit(client)
+	return nil
+}
+
+func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	client := a.clients[c.GetID()]
+	return client != nil && client.conn == c
+}
+
+// awaitServing holds a client while the server accepts connections but has no bridge yet. It returns false
+// if the server is stopping.
+func (a *accessControl) awaitServing(ctx context.Context) bool {
+	for a.currentServer() == nil {
+		if a.started.Load() == nil || !sleep.For(ctx, 5*time.Millisecond) {
+			return false
+		}
+	}
 	return true
 }
 
@@ -220,15 +259,27 @@ func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from
 	if credential == "" && a.deps.ByCertificate != nil {
 		if principal, err := a.deps.ByCertificate(ctx, from.tls, p.Addr); principal.Name != "" || err != nil {
 			principal.Door = p.Door
-			return principal, err
+			return principal, cmp.Or(err, a.checkUsersLoaded(ctx, principal))
 		}
 	}
 	principal, err := a.deps.Identify(auth.NewContext(ctx, p), credential, p.Addr)
-	if err == nil && principal.Name == auth.Anonymous {
-		err = errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token")
-	}
 	principal.Door = p.Door
+	if err == nil && principal.Name == auth.Anonymous {
+		err = cmp.Or(a.checkUsersLoaded(ctx, principal),
+			error(errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token")))
+	}
 	return principal, err
+}
+
+// checkUsersLoaded returns an error if p may be anonymous only because this node is starting or catching up.
+func (a *accessControl) checkUsersLoaded(ctx context.Context, p auth.Principal) error {
+	if p.Name != auth.Anonymous {
+		return nil
+	}
+	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unavailable) {
+		return err
+	}
+	return nil
 }
 
 // authTimeout limits the authentication of a client, including the time for which a password check is queued.

@@ -204,6 +204,9 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 	if err != nil {
 		return err
 	}
+
+	s.access.reloading.Store(true)
+	defer s.access.reloading.Store(false)
 	if err := s.currentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}

@@ -195,3 +195,6 @@ func (d *Door) Directory() (dir, store string) {
 
 // SlowConsumers returns the value of the metric.
 func (d *Door) SlowConsumers() float64 { return d.slowConsumers() }
+
+// Reload makes a standalone server reload its options, as a node does when a member joins.
+func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }

@@ -49,7 +49,6 @@ const (
 type mqttHooks struct {
 	*running
 	ctx       context.Context // canceled when the broker drains
-	enabled   bool            // MQTT clients can connect to this node
 	service   *mq.Service
 	access    *accessControl
 	clock     clock.Clock
@@ -59,7 +58,7 @@ type mqttHooks struct {
 
 func newMQTTHooks(ctx context.Context, d Deps, r *running, access *accessControl) *mqttHooks {
 	return &mqttHooks{
-		running: r, ctx: ctx, enabled: d.MQTT.Listen != "" || d.WebSocket.Listen != "",
+		running: r, ctx: ctx,
 		service: d.Service, access: access, clock: d.Clock, log: d.Logger, published: make(chan struct{}, 1),
 	}
 }
@@ -75,18 +74,15 @@ func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
 	return qos == "1" || qos == "2"
 }
 
-// prepare runs before a client is admitted. For an MQTT client, it ensures that the relay's
-// consumer exists and, if permissions are enforced, claims the client ID.
+// prepare runs before an MQTT client is admitted. It ensures that the relay's consumer exists and, if
+// permissions are enforced, claims the client ID.
 func (h *mqttHooks) prepare(client uint64, p auth.Principal) error {
-	if !h.enabled {
-		return nil
-	}
 	b := h.currentBridge()
 	if b == nil {
 		return errNotStarted
 	}
 	found, err := b.server.Connz(&server.ConnzOptions{CID: client})
-	if err != nil || len(found.Conns) == 0 || found.Conns[0].Type != "mqtt" {
+	if err != nil || len(found.Conns) == 0 {
 		return err
 	}
 

@@ -54,11 +54,11 @@ func TestWriteErrorNeedsAttentionUntilTheRestart(t *testing.T) {
 	require.Zero(t, door.SlowConsumers())
 	slow, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
-	defer slow.Close()
 	fmt.Fprint(slow, "CONNECT {}\r\nSUB flood 1\r\n")
 	for door.SlowConsumers() == 0 {
 		require.NoError(t, conn.Publish("flood", make([]byte, 900<<10)))
 	}
+	require.NoError(t, slow.Close())
 
 	require.NoError(t, os.Remove(blocks))
 	require.NoError(t, os.Rename(filepath.Join(dir, "blocks"), blocks))

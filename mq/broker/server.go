@@ -52,6 +52,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 			s.fail(err)
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
+	s.access.server.Store(srv)
 	s.started.Store(srv)
 	srv.Start()
 	ready := false
@@ -73,11 +74,11 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	fatal <- nil // fill the channel, so that later errors go to s.fail
 
 	var b *bridge
-	s.access.system.Store(srv.SystemAccount())
 	if err = errors.Join(s.limitStore(srv, len(routes) > 0), importCalls(srv)); err == nil {
 		b, err = s.bridges.open(srv)
 	}
 	if err != nil {
+		s.started.Store(nil)
 		srv.Shutdown()
 		srv.WaitForShutdown()
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)

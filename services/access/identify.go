@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -226,15 +227,16 @@ func (s *Service) directoryForLogin(ctx context.Context) (*accesstable.Directory
 }
 
 // checkPassword verifies a password, with throttling, and returns the directory that it used and the
-// user. If the leader is unreachable, it falls back to this node's copy.
+// user. If the leader is unreachable, it falls back to this node's copy, which can confirm a password
+// but may be too old to reject one.
 func (s *Service) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
 	if err := s.passwords.Guesses.Check(user, addr, s.clock.Now()); err != nil {
 		return nil, nil, err // avoid the round trip to the leader
 	}
-	d, err := s.directoryForLogin(ctx)
-	if err != nil {
-		if d = s.directory(); d == nil || !errs.From(err).Retryable() {
-			return nil, nil, err
+	d, unconfirmed := s.directoryForLogin(ctx)
+	if unconfirmed != nil {
+		if d = s.directory(); d == nil || !errs.From(unconfirmed).Retryable() {
+			return nil, nil, unconfirmed
 		}
 	}
 
@@ -251,6 +253,7 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 		s.log.Info("login failed", "user", user, "from", addr, "error", err)
 		if errs.Has(err, errs.Unauthenticated) {
 			s.auditFailedLogin(ctx, user, addr, err)
+			err = cmp.Or(unconfirmed, err)
 		}
 		return nil, nil, err
 	}

@@ -1,0 +1,120 @@
+package broker_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/internal/sleep"
+	"nekoq/mq/broker"
+	"nekoq/server"
+	"nekoq/services/access"
+	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
+)
+
+func TestStartingAndStoppingNodesRejectNoValidClient(t *testing.T) {
+	t.Parallel()
+	for name, authenticates := range map[string]bool{"authentication off": false, "authentication on": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := nodes.Config(t)
+			cfg.NATS.Listen, cfg.WebSocket.Listen, cfg.MQTT.Listen = freeAddr(t), freeAddr(t), freeAddr(t)
+			restarted := nodes.New(t, cfg, server.Deps{}).Start()
+			n, token := &node{t, restarted.App, restarted.Client()}, ""
+			if authenticates {
+				token = n.enableAuth()
+			}
+
+			ctx, cancel := context.WithCancel(t.Context())
+			var clients sync.WaitGroup
+			defer clients.Wait()
+			defer cancel()
+			var logins atomic.Int64
+			for _, url := range []string{"nats://" + cfg.NATS.Listen, "nats://" + cfg.NATS.Listen, "ws://" + cfg.WebSocket.Listen} {
+				clients.Go(func() {
+					for sleep.For(ctx, time.Millisecond) {
+						conn, err := nats.Connect(url, nats.Token(token), nats.NoReconnect())
+						if assert.NotErrorIs(t, err, nats.ErrAuthorization) && err == nil {
+							logins.Add(1)
+							conn.Close()
+						}
+					}
+				})
+			}
+
+			for range 3 {
+				restarted.Stop()
+				before := logins.Load()
+				restarted.Start()
+				wait.For(t, "a client logs in", func() bool { return logins.Load() > before })
+			}
+		})
+	}
+}
+
+// A reload checks every connection again, even one that has sent no credential yet.
+func TestReloadRejectsNoClientBeforeItsLogin(t *testing.T) {
+	t.Parallel()
+	mqtt := freeAddr(t)
+	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
+	n.enableAuth()
+	door := server.Find[*broker.Door](n.app)
+
+	var silent []net.Conn
+	for _, addr := range []string{n.app.NATSAddr().String(), mqtt} {
+		conn, err := net.Dial("tcp", addr)
+		require.NoError(t, err)
+		defer conn.Close()
+		silent = append(silent, conn)
+		wait.For(t, "the server knows the connection", func() bool { return door.ClientAddresses()[conn.LocalAddr().String()] })
+	}
+	require.NoError(t, door.Reload())
+
+	lines := bufio.NewReader(silent[0])
+	_, err := lines.ReadString('\n') // INFO
+	require.NoError(t, err)
+	rest, _ := io.ReadAll(lines)
+	require.NotContains(t, string(rest), "Authorization Violation")
+	rest, _ = io.ReadAll(silent[1])
+	require.NotContains(t, string(rest), "\x20\x02\x00\x05", "CONNACK: not authorized")
+}
+
+func requireTemporaryFailure(t *testing.T, n *node, o ...nats.Option) {
+	t.Helper()
+	_, err := dialNATS(n.app.NATSAddr().String(), o...)
+	require.Error(t, err)
+	require.NotErrorIs(t, err, nats.ErrAuthorization)
+}
+
+func TestNodeWithoutItsUsersRejectsNobodyForGood(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	server.Find[*access.Service](n.app).Insist() // like a new node of a secure cluster
+	requireTemporaryFailure(t, n, nats.UserInfo("root", "a password"))
+}
+
+func TestThrottledLoginsAreNotRejectedForGood(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.enableAuth()
+
+	_, err := dialNATS(n.app.NATSAddr().String(), nats.UserInfo("alice", "wrong"))
+	for guess := 0; errors.Is(err, nats.ErrAuthorization); guess++ {
+		require.Less(t, guess, 100, "a throttled login still gets the error for a wrong password")
+		_, err = dialNATS(n.app.NATSAddr().String(), nats.UserInfo("alice", fmt.Sprint("guess", guess)))
+	}
+	require.Error(t, err)
+}

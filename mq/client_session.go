@@ -23,16 +23,19 @@ var errNotSubmitted = errs.New(errs.NoLeader, "no leader responded in time; noth
 // clientSession is the client session that a node's takes share. It is opened on first use. The state keeps
 // a result only until a later command acknowledges it.
 type clientSession struct {
+	replica replica.Replica
+	peers   Peers
+	stopCtx context.Context
 	opening chan struct{} // a lock whose waiters can give up
 	window  atomic.Pointer[requests.Window]
 }
 
 // begin numbers a command, which the caller must finish in the returned window.
-func (c *clientSession) begin(ctx context.Context, p replica.Proposer) (*requests.Window, command.RequestID, error) {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+func (c *clientSession) begin() (*requests.Window, command.RequestID, error) {
+	ctx, cancel := context.WithTimeout(c.stopCtx, submitTimeout)
 	defer cancel()
 
-	window, err := c.open(ctx, p)
+	window, err := c.open(ctx)
 	if err != nil {
 		return nil, command.RequestID{}, err
 	}
@@ -43,7 +46,7 @@ func (c *clientSession) begin(ctx context.Context, p replica.Proposer) (*request
 	return window, id, nil
 }
 
-func (c *clientSession) open(ctx context.Context, p replica.Proposer) (*requests.Window, error) {
+func (c *clientSession) open(ctx context.Context) (*requests.Window, error) {
 	select {
 	case c.opening <- struct{}{}:
 		defer func() { <-c.opening }()
@@ -55,7 +58,7 @@ func (c *clientSession) open(ctx context.Context, p replica.Proposer) (*requests
 	}
 
 	for {
-		window, err := requests.Open(ctx, p)
+		window, err := requests.Open(ctx, c.replica)
 		if !errs.Has(err, errs.OutcomeUnknown) { // an unused session expires
 			c.window.Store(window)
 			return window, err
@@ -68,21 +71,21 @@ func (c *clientSession) open(ctx context.Context, p replica.Proposer) (*requests
 
 // submitOnce applies a command of the node once, and learns its result even if the leader changes meanwhile.
 // If an attempt ends with the outcome still unknown, keepTrying decides whether another follows.
-func (s *Service) submitOnce(kind command.Kind, payload []byte, keepTrying func(error) bool) ([]byte, error) {
-	if s.client.window.Load() == nil && s.isAlone() {
-		return s.submitNumbered(command.RequestID{}, kind, payload)
+func (c *clientSession) submitOnce(kind command.Kind, payload []byte, keepTrying func(error) bool) ([]byte, error) {
+	if c.window.Load() == nil && c.isAlone() {
+		return c.submitNumbered(command.RequestID{}, kind, payload)
 	}
 
 	for {
-		window, id, err := s.client.begin(s.stopCtx, s.replica)
+		window, id, err := c.begin()
 		if err != nil {
 			return nil, err
 		}
 
-		result, err := s.submitNumbered(id, kind, payload)
+		result, err := c.submitNumbered(id, kind, payload)
 		unknown := errs.Has(err, errs.OutcomeUnknown)
-		for unknown && sleep.For(s.stopCtx, resubmitDelay) && keepTrying(err) {
-			result, err = s.submitNumbered(id, kind, payload)
+		for unknown && sleep.For(c.stopCtx, resubmitDelay) && keepTrying(err) {
+			result, err = c.submitNumbered(id, kind, payload)
 			unknown = errs.Has(err, errs.OutcomeUnknown) || err != nil && errs.From(err).Retryable()
 		}
 		window.Finish(id)
@@ -90,17 +93,17 @@ func (s *Service) submitOnce(kind command.Kind, payload []byte, keepTrying func(
 		if !errs.Has(err, errs.SessionExpired) {
 			return result, err
 		}
-		s.client.window.CompareAndSwap(window, nil)
+		c.window.CompareAndSwap(window, nil)
 	}
 }
 
-func (s *Service) submitNumbered(id command.RequestID, kind command.Kind, payload []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(s.stopCtx, submitTimeout)
+func (c *clientSession) submitNumbered(id command.RequestID, kind command.Kind, payload []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(c.stopCtx, submitTimeout)
 	defer cancel()
 
-	result, err := replica.Submit(command.NewContext(replica.AsNode(ctx, "mq"), id), s.replica, kind, payload)
+	result, err := replica.Submit(command.NewContext(replica.AsNode(ctx, "mq"), id), c.replica, kind, payload)
 	return result.Data, err
 }
 
 // isAlone reports whether there is no other node that could become the leader.
-func (s *Service) isAlone() bool { return s.peers == nil || len(s.peers.Others()) == 0 }
+func (c *clientSession) isAlone() bool { return c.peers == nil || len(c.peers.Others()) == 0 }

@@ -130,7 +130,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "queue_nearly_full", Judge: s.fullQueueNotices},
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
-		{Code: owner.Code, Judge: s.blockedNotices},
+		{Code: owner.Code, Judge: s.webhooks.blockedNotices},
 	}
 }
 

@@ -24,6 +24,9 @@ import (
 
 // directReceivers holds this node's receivers by consumer group. mu also guards their fields.
 type directReceivers struct {
+	node
+	nats *natsLink
+
 	mu      sync.Mutex
 	groups  map[groupKey]*directReceiver
 	changed notifier // fires when the bindings or the NATS listener change
@@ -45,15 +48,9 @@ const (
 	consumerLinger = 5 * time.Second
 )
 
-// topology returns this node's current topology, which may be stale.
-func (s *Service) topology() *topology.Topology {
-	topo, _ := s.replica.Current(topology.Index).(*topology.Topology)
-	return topo
-}
-
-// directSubjects returns the subjects on which a queue gets messages that are not stored.
-func (s *Service) directSubjects(queue string) (subjects []string) {
-	for b := range s.topology().DirectBindings(queue) {
+// subjectsOf returns the subjects on which a queue gets messages that are not stored.
+func (r *directReceivers) subjectsOf(queue string) (subjects []string) {
+	for b := range r.topology().DirectBindings(queue) {
 		if b.Pattern == "" || b.Pattern == ">" {
 			subjects = append(subjects, b.Topic, b.Topic+".>")
 		} else {
@@ -63,38 +60,38 @@ func (s *Service) directSubjects(queue string) (subjects []string) {
 	return subjects
 }
 
-// acquireReceiver returns the group's receiver and adds a reference to it. It returns nil if none exists
+// acquire returns the group's receiver and adds a reference to it. It returns nil if none exists
 // and the queue has no at_most_once binding. The channel is closed when the bindings may have changed.
-func (s *Service) acquireReceiver(key groupKey) (*directReceiver, <-chan struct{}) {
-	changed := s.receivers.changed.next()
-	s.receivers.mu.Lock()
-	defer s.receivers.mu.Unlock()
-	subjects := s.directSubjects(key.queue)
-	recv := s.receivers.groups[key]
+func (r *directReceivers) acquire(key groupKey) (*directReceiver, <-chan struct{}) {
+	changed := r.changed.next()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	subjects := r.subjectsOf(key.queue)
+	recv := r.groups[key]
 	if recv == nil && len(subjects) == 0 {
 		return nil, changed
 	}
 	if recv == nil {
 		recv = &directReceiver{messages: make(chan *api.Message, maxBufferedDirect), subjects: map[string]func(){}}
-		s.receivers.groups[key] = recv
+		r.groups[key] = recv
 	}
 	recv.refs++
-	s.syncSubscriptions(key, recv, subjects)
+	r.syncSubscriptions(key, recv, subjects)
 	return recv, changed
 }
 
-// releaseReceiver drops a reference after consumerLinger, because the consumer usually calls Take again
+// release drops a reference after consumerLinger, because the consumer usually calls Take again
 // soon. Dropping the last reference unsubscribes. recv may be nil.
-func (s *Service) releaseReceiver(key groupKey, recv *directReceiver) {
+func (r *directReceivers) release(key groupKey, recv *directReceiver) {
 	if recv == nil {
 		return
 	}
 	release := func() {
-		s.receivers.mu.Lock()
-		defer s.receivers.mu.Unlock()
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		if recv.refs--; recv.refs == 0 {
-			s.syncSubscriptions(key, recv, nil)
-			delete(s.receivers.groups, key)
+			r.syncSubscriptions(key, recv, nil)
+			delete(r.groups, key)
 		}
 	}
 	time.AfterFunc(consumerLinger, release)
@@ -108,8 +105,8 @@ func (recv *directReceiver) incoming() <-chan *api.Message {
 	return recv.messages
 }
 
-// syncSubscriptions subscribes recv to exactly the given subjects. The caller must hold s.receivers.mu.
-func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects []string) {
+// syncSubscriptions subscribes recv to exactly the given subjects. The caller must hold r.mu.
+func (r *directReceivers) syncSubscriptions(key groupKey, recv *directReceiver, subjects []string) {
 	wanted := map[string]bool{}
 	for _, subject := range subjects {
 		wanted[subject] = true
@@ -121,15 +118,15 @@ func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects
 		}
 	}
 
-	network, err := s.natsNetwork()
+	network, err := r.nats.get()
 	for subject := range wanted {
 		if recv.subjects[subject] != nil || err != nil {
 			continue // if the NATS listener is down, it calls RenewListening when it starts
 		}
 		group := "mq." + streams.Token(key.queue) + "." + key.group
-		unsubscribe, err := network.Listen(subject, group, func(m *api.Message) { s.receiveDirect(key.queue, recv, m) })
+		unsubscribe, err := network.Listen(subject, group, func(m *api.Message) { r.receive(key.queue, recv, m) })
 		if err != nil {
-			s.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change",
+			r.log.Warn("mq: failed to subscribe for a consumer group; it receives no at_most_once messages until the bindings change",
 				"queue", key.queue, "group", key.group, "subject", subject, "error", err)
 			continue
 		}
@@ -141,18 +138,18 @@ func (s *Service) syncSubscriptions(key groupKey, recv *directReceiver, subjects
 // succeeds and has no effect.
 const directReceiptPrefix = "direct-"
 
-// receiveDirect buffers a message from NATS for the group's consumers. It routes the message first,
+// receive buffers a message from NATS for the group's consumers. It routes the message first,
 // because a NATS subscription cannot check a binding's headers.
-func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Message) {
+func (r *directReceivers) receive(queue string, recv *directReceiver, m *api.Message) {
 	routed := stored.Message{Key: m.Key}
 	for _, h := range m.Headers {
 		routed.Headers = append(routed.Headers, stored.Header(h))
 	}
-	if !s.topology().RoutesTo(m.Topic, &routed, queue) {
+	if !r.topology().RoutesTo(m.Topic, &routed, queue) {
 		return
 	}
 
-	s.stampDirect(m)
+	r.nats.stampDirect(m, r.clock.Now())
 	select {
 	case recv.messages <- m:
 	default: // the buffer is full, so the message is dropped
@@ -160,9 +157,9 @@ func (s *Service) receiveDirect(queue string, recv *directReceiver, m *api.Messa
 }
 
 // stampDirect fills in the ID, the receipt and the other delivery fields of a message that is not stored.
-func (s *Service) stampDirect(m *api.Message) {
-	m.ID = strconv.FormatUint(s.localSeq.Add(1), 10)
-	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), s.clock.Now().UTC()
+func (l *natsLink) stampDirect(m *api.Message, now time.Time) {
+	m.ID = strconv.FormatUint(l.lastID.Add(1), 10)
+	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), now.UTC()
 }
 
 // takeDirect completes a Take that has received the direct message first. The response also has any
@@ -174,7 +171,7 @@ func (s *Service) takeDirect(
 	taken := &api.Taken{}
 	if !w.claim() {
 		if d := <-w.result; d.err == nil {
-			stored, err := s.deliver(ctx, queue, &d)
+			stored, err := s.pools.deliver(ctx, queue, &d)
 			if err != nil {
 				return nil, err
 			}
@@ -198,38 +195,46 @@ func (s *Service) takeDirect(
 // RenewListening reconciles all NATS subscriptions with the bindings. The NATS listener calls it after it
 // has missed changes, and sets resubscribe if the earlier subscriptions were lost.
 func (s *Service) RenewListening(resubscribe bool) {
-	s.receivers.mu.Lock()
-	for key, recv := range s.receivers.groups {
+	s.receivers.renew(resubscribe)
+	s.members.subscribe(resubscribe)
+}
+
+func (r *directReceivers) renew(resubscribe bool) {
+	r.mu.Lock()
+	for key, recv := range r.groups {
 		if resubscribe {
 			clear(recv.subjects)
 		}
-		s.syncSubscriptions(key, recv, s.directSubjects(key.queue))
+		r.syncSubscriptions(key, recv, r.subjectsOf(key.queue))
 	}
-	s.receivers.mu.Unlock()
-	s.receivers.changed.notify()
-	s.subscribeGroupRequests(resubscribe)
+	r.mu.Unlock()
+	r.changed.notify()
 }
 
 // RenewListeningOf is RenewListening for the queues that a change of the topology affects.
 func (s *Service) RenewListeningOf(queues []string) {
+	s.receivers.renewOf(queues)
+	s.members.subscribe(false /* resubscribe */)
+}
+
+func (r *directReceivers) renewOf(queues []string) {
 	direct := false
-	s.receivers.mu.Lock()
+	r.mu.Lock()
 	for _, queue := range queues {
-		subjects := s.directSubjects(queue)
+		subjects := r.subjectsOf(queue)
 		direct = direct || len(subjects) > 0
-		for _, g := range s.topology().GroupsOf(queue) {
+		for _, g := range r.topology().GroupsOf(queue) {
 			key := groupKey{queue, g.Name}
-			if recv := s.receivers.groups[key]; recv != nil {
-				s.syncSubscriptions(key, recv, subjects)
+			if recv := r.groups[key]; recv != nil {
+				r.syncSubscriptions(key, recv, subjects)
 			}
 		}
 	}
-	s.receivers.mu.Unlock()
+	r.mu.Unlock()
 
 	if direct { // waiting consumers may not have a receiver yet
-		s.receivers.changed.notify()
+		r.changed.notify()
 	}
-	s.subscribeGroupRequests(false /* resubscribe */)
 }
 
 // IsStored reports whether the messages of a topic are stored in the replicated state.
@@ -255,7 +260,7 @@ func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api
 			return nil, err
 		}
 	}
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -299,7 +304,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 			"topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
 			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -345,7 +350,7 @@ func (s *Service) Reply(_ context.Context, req *api.ReplyRequest) (*api.Replied,
 	if _, err := encodeMessage(&message, topicRules); err != nil {
 		return nil, err
 	}
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ func (s *Service) appendLog(ctx context.Context, req *api.PublishRequest) (*api.
 			return nil, err
 		}
 	}
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
 
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 // setLog stores the definition of an event log, and then creates or updates its stream. The definition
 // comes first because it can be reverted, whereas tighter limits on a stream delete messages.
 func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topic, error) {
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 		return true, err
 	}
 
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return true, err
 	}

@@ -22,10 +22,14 @@ import (
 
 // memberRegistry tracks the consumers on this node that can receive group requests.
 type memberRegistry struct {
+	node
+	nats *natsLink
+
 	mu             sync.Mutex
 	groups         map[groupKey]map[string]*member
 	count          int
-	sweepThreshold int // inactive members are removed when count exceeds this
+	sweepThreshold int    // inactive members are removed when count exceeds this
+	unnamed        uint64 // numbers the members without a name
 	listening      bool
 }
 
@@ -52,55 +56,54 @@ const (
 
 // beginWait registers a waiting consumer as a member of its group. The caller must call endWait
 // afterwards. Each call without a name creates a new member.
-func (s *Service) beginWait(key groupKey, name string) *member {
+func (r *memberRegistry) beginWait(key groupKey, name string) *member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
 	id := name
 	if name == "" {
-		id = "#" + strconv.FormatUint(s.localSeq.Add(1), 10)
+		r.unnamed++
+		id = "#" + strconv.FormatUint(r.unnamed, 10)
 	}
-
-	registry := &s.members
-	registry.mu.Lock()
-	defer registry.mu.Unlock()
-
-	if registry.groups[key] == nil {
-		registry.groups[key] = map[string]*member{}
+	if r.groups[key] == nil {
+		r.groups[key] = map[string]*member{}
 	}
-	mem := registry.groups[key][id]
+	mem := r.groups[key][id]
 	if mem == nil {
-		mem = &member{name: name, requests: make(chan *api.Message, maxPendingGroupRequests), lastSeen: s.clock.Now()}
-		registry.groups[key][id] = mem
-		registry.count++
+		mem = &member{name: name, requests: make(chan *api.Message, maxPendingGroupRequests), lastSeen: r.clock.Now()}
+		r.groups[key][id] = mem
+		r.count++
 	}
 
 	mem.waiting++
-	if registry.count > registry.sweepThreshold {
-		registry.sweep(s.clock.Now())
+	if r.count > r.sweepThreshold {
+		r.sweep(r.clock.Now())
 	}
 	return mem
 }
 
-func (s *Service) endWait(mem *member) {
-	s.members.mu.Lock()
-	defer s.members.mu.Unlock()
+func (r *memberRegistry) endWait(mem *member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	mem.waiting--
-	mem.lastSeen = s.clock.Now()
+	mem.lastSeen = r.clock.Now()
 }
 
-// sweep removes inactive members. The caller must hold m.mu.
-func (m *memberRegistry) sweep(now time.Time) {
-	m.count = 0
-	for key, group := range m.groups {
+// sweep removes inactive members. The caller must hold r.mu.
+func (r *memberRegistry) sweep(now time.Time) {
+	r.count = 0
+	for key, group := range r.groups {
 		for name, mem := range group {
 			if !mem.isActive(now) {
 				delete(group, name)
 			}
 		}
-		m.count += len(group)
+		r.count += len(group)
 		if len(group) == 0 {
-			delete(m.groups, key)
+			delete(r.groups, key)
 		}
 	}
-	m.sweepThreshold = 2*m.count + 64
+	r.sweepThreshold = 2*r.count + 64
 }
 
 // isActive reports whether the member can still receive a request. An unnamed one ends with its Take.
@@ -108,28 +111,28 @@ func (mem *member) isActive(now time.Time) bool {
 	return mem.waiting > 0 || mem.name != "" && now.Sub(mem.lastSeen) < consumerLinger
 }
 
-// subscribeGroupRequests subscribes to group requests on the NATS listener. It does nothing if already
+// subscribe subscribes to group requests on the NATS listener. It does nothing if already
 // subscribed, unless resubscribe is set. The caller must hold no lock.
-func (s *Service) subscribeGroupRequests(resubscribe bool) {
-	network, err := s.natsNetwork()
+func (r *memberRegistry) subscribe(resubscribe bool) {
+	network, err := r.nats.get()
 	if err != nil {
 		return // the listener calls RenewListening when it starts
 	}
-	s.members.mu.Lock()
-	defer s.members.mu.Unlock()
-	if s.members.listening && !resubscribe {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.listening && !resubscribe {
 		return
 	}
-	_, err = network.Listen(groupRequestRoot+".>", "", func(m *api.Message) { s.deliverGroupRequest(network, m) })
-	s.members.listening = err == nil
+	_, err = network.Listen(groupRequestRoot+".>", "", func(m *api.Message) { r.deliver(network, m) })
+	r.listening = err == nil
 	if err != nil {
-		s.log.Warn("mq: failed to subscribe to group requests; consumers on this node will not receive them until the bindings change", "error", err)
+		r.log.Warn("mq: failed to subscribe to group requests; consumers on this node will not receive them until the bindings change", "error", err)
 	}
 }
 
-// deliverGroupRequest passes a group request to the group's active members on this node, and sends their
+// deliver passes a group request to the group's active members on this node, and sends their
 // number to the reply subject.
-func (s *Service) deliverGroupRequest(network Network, m *api.Message) {
+func (r *memberRegistry) deliver(network Network, m *api.Message) {
 	// The subject is $MQ.ASK.queue.group.key.
 	parts := append(strings.SplitN(m.Key, ".", 4), "", "", "")
 	queue, _ := url.PathUnescape(parts[1]) // a malformed name matches no group
@@ -137,25 +140,25 @@ func (s *Service) deliverGroupRequest(network Network, m *api.Message) {
 	request := *m
 	request.Topic, request.Key = "", parts[3]
 
-	s.members.mu.Lock()
-	delivered, now := 0, s.clock.Now()
-	for _, mem := range s.members.groups[key] {
+	r.mu.Lock()
+	delivered, now := 0, r.clock.Now()
+	for _, mem := range r.groups[key] {
 		if !mem.isActive(now) {
 			continue
 		}
 		clone := request
-		s.stampDirect(&clone)
+		r.nats.stampDirect(&clone, now)
 		select {
 		case mem.requests <- &clone:
 			delivered++
 		default: // the member's buffer is full
 		}
 	}
-	s.members.mu.Unlock()
+	r.mu.Unlock()
 
 	report := &api.NewMessage{Headers: api.Headers{{Name: AskedHeader, Value: strconv.Itoa(delivered)}}}
 	if err := network.Send(m.ReplyTo, report); err != nil {
-		s.log.Warn("mq: failed to report how many consumers on this node received a group request", "error", err)
+		r.log.Warn("mq: failed to report how many consumers on this node received a group request", "error", err)
 	}
 }
 
@@ -173,7 +176,7 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 	if _, known := s.topology().GetGroup(req.Queue, req.Group); !known {
 		return nil, notFound("queue", req.Queue)
 	}
-	network, err := s.natsNetwork()
+	network, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}

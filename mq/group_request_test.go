@@ -17,9 +17,8 @@ func TestOnlyNamedMembersStayActiveBetweenTakes(t *testing.T) {
 }
 
 func TestSweepKeepsTheMemberThatTriggersIt(t *testing.T) {
-	s := &Service{clock: clock.System()}
-	s.members.groups = map[groupKey]map[string]*member{}
+	members := &memberRegistry{node: node{clock: clock.System()}, groups: map[groupKey]map[string]*member{}}
 	key := groupKey{queue: "work"}
-	s.beginWait(key, "")
-	require.Len(t, s.members.groups[key], 1)
+	members.beginWait(key, "")
+	require.Len(t, members.groups[key], 1)
 }

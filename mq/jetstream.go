@@ -30,7 +30,7 @@ var (
 )
 
 func (s *Service) jetStream() (jetStream, error) {
-	n, err := s.natsNetwork()
+	n, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}

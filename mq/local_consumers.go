@@ -93,7 +93,7 @@ func (s *Service) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
 		held[c] += n
 	}
 
-	network, _ := s.natsNetwork() // a stopped listener has no clients
+	network, _ := s.nats.get() // a stopped listener has no clients
 	listener, ok := network.(interface{ ClientAddresses() map[string]bool })
 	if !ok || len(held) == 0 {
 		return merged

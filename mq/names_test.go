@@ -21,7 +21,7 @@ func TestWideNamesWaitForTheUpgrade(t *testing.T) {
 			Register(reg)
 		}})
 		leader := c.WaitLeader().Replica
-		s := &Service{replica: leader}
+		s := &Service{node: node{replica: leader}}
 		s.SetConfig(DefaultConfig())
 
 		for _, version := range []uint32{2, stored.AMQPVersion} {

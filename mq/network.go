@@ -2,6 +2,7 @@ package mq
 
 import (
 	"context"
+	"sync/atomic"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
@@ -34,15 +35,21 @@ type Network interface {
 // Attach connects the service to the running NATS listener. The listener passes nil when it stops.
 func (s *Service) Attach(n Network) {
 	if n == nil {
-		s.network.Store(nil)
+		s.nats.network.Store(nil)
 		return
 	}
-	s.network.Store(&n)
+	s.nats.network.Store(&n)
 }
 
-// natsNetwork returns the NATS listener, or an error if it is not running.
-func (s *Service) natsNetwork() (Network, error) {
-	if n := s.network.Load(); n != nil {
+// natsLink connects the service to the NATS listener, which may start and stop at any time.
+type natsLink struct {
+	network atomic.Pointer[Network]
+	lastID  atomic.Uint64 // numbers the messages that arrive without being stored
+}
+
+// get returns the NATS listener, or an error if it is not running.
+func (l *natsLink) get() (Network, error) {
+	if n := l.network.Load(); n != nil {
 		return *n, nil
 	}
 	return nil, errs.New(errs.ServiceOff,
@@ -51,7 +58,7 @@ func (s *Service) natsNetwork() (Network, error) {
 
 // GetNATS returns the status of this node's NATS listener.
 func (s *Service) GetNATS(ctx context.Context, _ *api.NATSRequest) (*api.NATS, error) {
-	n, err := s.natsNetwork()
+	n, err := s.nats.get()
 	if err != nil {
 		return nil, err
 	}

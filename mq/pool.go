@@ -14,11 +14,74 @@ import (
 	"nekoq/services/watch"
 )
 
+// poolSet runs a pool for each group that has waiting consumers on this node.
+type poolSet struct {
+	node
+	sessions *sessionRegistry
+	client   clientSession
+	stopCtx  context.Context // cancelled by drain
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+
+	mu    sync.Mutex
+	pools map[groupKey]*pool
+}
+
+func newPoolSet(n node, peers Peers, sessions *sessionRegistry) *poolSet {
+	ps := &poolSet{node: n, sessions: sessions, pools: map[groupKey]*pool{}}
+	ps.stopCtx, ps.stop = context.WithCancel(context.Background())
+	ps.client = clientSession{replica: n.replica, peers: peers, stopCtx: ps.stopCtx, opening: make(chan struct{}, 1)}
+	return ps
+}
+
+// drain fails all waiters, and waits until the pools have stopped.
+func (ps *poolSet) drain() {
+	ps.mu.Lock()
+	ps.stop() // under mu, so that no pool starts afterwards
+	ps.mu.Unlock()
+	ps.running.Wait()
+}
+
+// join adds a waiter to its group's pool, and starts the pool if necessary.
+func (ps *poolSet) join(key groupKey, w *waiter) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.stopCtx.Err() != nil {
+		w.result <- delivery{err: errStopping}
+		return
+	}
+	p, ok := ps.pools[key]
+	if !ok {
+		p = &pool{set: ps, key: key, wake: make(chan struct{}, 1), ready: make(chan struct{}, 1)}
+		ps.pools[key] = p
+		ps.running.Go(p.run)
+	}
+	p.mu.Lock()
+	p.waiters = append(p.waiters, w)
+	p.mu.Unlock()
+	signal(p.wake)
+}
+
+// returnMessages requeues messages that did not reach their consumer, without counting the delivery.
+func (ps *poolSet) returnMessages(queue string, d delivery) {
+	if d.err != nil || len(d.messages) == 0 {
+		return
+	}
+	settle := queuetable.Settle{Action: queuetable.Return}
+	for _, item := range d.messages {
+		settle.Receipts = append(settle.Receipts, queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
+	}
+	if _, err := ps.client.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
+		ps.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
+			"queue", queue, "messages", len(d.messages), "error", err)
+	}
+}
+
 // pool serves the consumers on this node that wait for messages of one group. Its goroutine submits one
-// command for all of them, so a thousand idle consumers cost no more than one. Service.mu must be locked
+// command for all of them, so a thousand idle consumers cost no more than one. poolSet.mu must be locked
 // before mu.
 type pool struct {
-	s     *Service
+	set   *poolSet
 	key   groupKey
 	wake  chan struct{} // signalled when a waiter joins
 	ready chan struct{} // signalled by events
@@ -73,26 +136,6 @@ func (w *waiter) isWaiting() bool {
 	return !w.claimed
 }
 
-// joinPool adds a waiter to its group's pool, and starts the pool if necessary.
-func (s *Service) joinPool(key groupKey, w *waiter) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stopCtx.Err() != nil {
-		w.result <- delivery{err: errStopping}
-		return
-	}
-	p, ok := s.pools[key]
-	if !ok {
-		p = &pool{s: s, key: key, wake: make(chan struct{}, 1), ready: make(chan struct{}, 1)}
-		s.pools[key] = p
-		s.running.Go(p.run)
-	}
-	p.mu.Lock()
-	p.waiters = append(p.waiters, w)
-	p.mu.Unlock()
-	signal(p.wake)
-}
-
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -128,11 +171,11 @@ func (p *pool) run() {
 // subscribe follows the events of the group, whose number changes if it is recreated. It must precede a
 // read of the group's state, so that no event is missed.
 func (p *pool) subscribe() (found bool) {
-	g, found := p.s.topology().GetGroup(p.key.queue, p.key.group)
+	g, found := p.set.topology().GetGroup(p.key.queue, p.key.group)
 	if found && (p.events == nil || g.Number != p.group) {
 		p.unsubscribe()
-		p.group, p.turns = g.Number, turns{node: p.s.replica.NodeID()}
-		p.events = watch.FollowNotify(p.s.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
+		p.group, p.turns = g.Number, turns{node: p.set.replica.NodeID()}
+		p.events = watch.FollowNotify(p.set.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
 	}
 	if p.events != nil {
 		_, _, _ = p.events.Poll() // renews a subscription that has lagged; fails only when the node stops
@@ -178,14 +221,14 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 	case <-ready:
 		return true
 	case <-timer.C:
-	case <-p.s.stopCtx.Done():
+	case <-p.set.stopCtx.Done():
 	}
 
-	p.s.mu.Lock()
-	defer p.s.mu.Unlock()
+	p.set.mu.Lock()
+	defer p.set.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.waiters) > 0 && p.s.stopCtx.Err() == nil {
+	if len(p.waiters) > 0 && p.set.stopCtx.Err() == nil {
 		return true
 	}
 	for _, w := range p.waiters {
@@ -193,7 +236,7 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 			w.result <- delivery{err: errStopping}
 		}
 	}
-	delete(p.s.pools, p.key)
+	delete(p.set.pools, p.key)
 	return false
 }
 
@@ -202,7 +245,7 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 func (p *pool) yieldTurn() {
 	p.subscribe()
 	g, err := p.readGroup()
-	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.s.clock.Now()) == 0 && g.ready {
+	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.set.clock.Now()) == 0 && g.ready {
 		_, _ = p.take(nil, nil, queuetable.TurnChange{Turn: queuetable.Turn{Node: p.turns.node}})
 	}
 }
@@ -223,7 +266,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 
 	// For an unknown group, submit the command anyway: the applier returns the right error.
 	// A queue with x-expires needs the command too, as proof that it is in use.
-	queue, _ := p.s.topology().GetQueue(p.key.queue)
+	queue, _ := p.set.topology().GetQueue(p.key.queue)
 	expires := duration(queue.Expires())
 	if next.ready && next.quota > 0 || next.turn.Join || !found || expires > 0 || p.anyNonBlocking(waiting) {
 		if more, err := p.take(waiting, next.workers(waiting), next.turn); err != nil || more {
@@ -250,7 +293,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 		recheckIn = min(recheckIn, max(expires/3, minRenewInterval))
 	}
 
-	now := p.s.clock.Now()
+	now := p.set.clock.Now()
 	for _, w := range waiting {
 		if left := w.deadline.Sub(now); left <= 0 && w.claim() {
 			w.result <- delivery{taken: &queuetable.Taken{}}
@@ -270,13 +313,13 @@ type groupState struct {
 }
 
 func (p *pool) readGroup() (groupState, error) {
-	view, err := p.s.view(p.s.stopCtx, true /* stale */)
+	view, err := p.set.view(p.set.stopCtx, true /* stale */)
 	if err != nil {
 		return groupState{}, err
 	}
 	defer view.Release()
 
-	ready, holdMillis := queuetable.Deliverable(view, p.group, uint64(p.s.clock.Now().UnixMilli()))
+	ready, holdMillis := queuetable.Deliverable(view, p.group, uint64(p.set.clock.Now().UnixMilli()))
 	g := groupState{ready: ready, recheckIn: time.Minute}
 	group, found := topology.Read(view).GetGroupByNumber(p.group)
 	if !found || group.Paused { // resuming a group emits an event
@@ -304,7 +347,7 @@ func (p *pool) plan(waiting []*waiter) (takePlan, error) {
 		return takePlan{groupState: g, quota: noQuota}, err
 	}
 
-	now := p.s.clock.Now()
+	now := p.set.clock.Now()
 	quota, turn, overdueIn := p.turns.plan(&g, waiting, now)
 	if overdueIn > 0 {
 		g.recheckIn = min(g.recheckIn, overdueIn)
@@ -369,10 +412,10 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 		}
 		d := delivery{taken: &taken, messages: assigned}
 		if w.claim() {
-			p.s.sessions.record(w.session, d)
+			p.set.sessions.record(w.session, d)
 			w.result <- d
 		} else {
-			go p.s.returnMessages(p.key.queue, d)
+			go p.set.returnMessages(p.key.queue, d)
 		}
 	}
 
@@ -383,14 +426,14 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 // submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
 // for the result, because it must return the messages.
 func (p *pool) submit(take *queuetable.Take) (queuetable.Taken, error) {
-	result, err := p.s.submitOnce(queuetable.KindTake, record.Encode(take), func(err error) bool {
+	result, err := p.set.client.submitOnce(queuetable.KindTake, record.Encode(take), func(err error) bool {
 		p.fail(p.activeWaiters(), err)
 		return true
 	})
 	switch {
 	case err == nil:
 		return record.Decode[queuetable.Taken](result)
-	case p.s.stopCtx.Err() != nil:
+	case p.set.stopCtx.Err() != nil:
 		return queuetable.Taken{}, errStopping
 	}
 	return queuetable.Taken{}, err
@@ -411,7 +454,7 @@ func (p *pool) wait(timeout time.Duration) {
 	case <-p.ready:
 	case <-p.wake:
 	case <-timer.C:
-	case <-p.s.stopCtx.Done():
+	case <-p.set.stopCtx.Done():
 		p.fail(p.activeWaiters(), errStopping)
 	}
 }

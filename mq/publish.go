@@ -140,7 +140,7 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 			continue
 		}
 
-		network, err := s.natsNetwork()
+		network, err := s.nats.get()
 		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}

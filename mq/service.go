@@ -1,7 +1,7 @@
 // Package mq is the messaging service. Topics route messages to queues, and consumer groups receive them from there.
 //
 // The package validates requests and converts between the API and the stored formats (internal/table). It
-// also serves waiting consumers (pool.go), fires timers on the leader (leader.go) and sends webhooks.
+// also serves waiting consumers (poolSet), fires timers on the leader (leader.go) and sends webhooks.
 // Queues are part of the replicated state, so a message is as durable as a key. The messages of
 // at_most_once topics (direct.go) and event logs (event_log.go) go through the NATS listener instead.
 //
@@ -10,6 +10,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -75,37 +76,38 @@ type Deps struct {
 	NativeClients func(fn func(p auth.Principal, since time.Time))
 }
 
+// node is what every part of the service needs of the node that it runs on.
+type node struct {
+	replica replica.Replica
+	events  watch.Source
+	clock   clock.Clock
+	log     *slog.Logger
+}
+
 // Service is the messaging service of one node.
 type Service struct {
-	replica  replica.Replica
-	events   watch.Source
-	peers    Peers
-	keys     *seal.Keyring
-	owners   owner.Checker
-	outgoing *outgoing.Guard
-	clock    clock.Clock
-	log      *slog.Logger
-	cfg      atomic.Pointer[Config]
+	node
+	peers Peers
+	cfg   atomic.Pointer[Config]
 
 	amqpAddr      func() net.Addr
 	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
 	nativeClients func(func(auth.Principal, time.Time))
 
-	mu          sync.Mutex
-	pools       map[groupKey]*pool
-	client      clientSession
+	pools     *poolSet
+	webhooks  *webhooks
+	nats      natsLink
+	receivers directReceivers
+	members   memberRegistry
+	sessions  sessionRegistry
+	rates     rateHistory
+
 	stopCtx     context.Context // cancelled by Drain
 	stop        context.CancelFunc
 	running     sync.WaitGroup
-	settled     notifier // wakes subscriptions when messages are settled through this node
-	network     atomic.Pointer[Network]
-	receivers   directReceivers
-	members     memberRegistry
-	sessions    sessionRegistry
-	rates       rateHistory
-	messageRate limits.Rate   // enforces Config.PublishRate
-	byteRate    limits.Rate   // enforces Config.PublishBytes
-	localSeq    atomic.Uint64 // numbers direct messages and unnamed consumers
+	settled     notifier    // wakes subscriptions when messages are settled through this node
+	messageRate limits.Rate // enforces Config.PublishRate
+	byteRate    limits.Rate // enforces Config.PublishBytes
 
 	isLeader      atomic.Bool
 	lastWarnedDue atomic.Uint64 // avoids repeating the warning that a timer waits for the upgrade
@@ -119,20 +121,14 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(problems...)
 	}
 
-	s := &Service{replica: d.Replica, events: d.Events, peers: d.Peers, keys: d.Keys, owners: d.Owners, outgoing: d.Outgoing, clock: d.Clock, log: d.Logger, pools: map[groupKey]*pool{}, receivers: directReceivers{groups: map[groupKey]*directReceiver{}}, members: memberRegistry{groups: map[groupKey]map[string]*member{}}}
-	s.amqpAddr, s.amqpConsumers, s.nativeClients = d.AMQPAddr, d.AMQPConsumers, d.NativeClients
-	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
-	s.client.opening = make(chan struct{}, 1)
+	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
+	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
 	s.cfg.Store(&cfg)
-	if s.keys == nil {
-		s.keys = seal.NewKeyring()
-	}
-	if s.clock == nil {
-		s.clock = clock.System()
-	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
+	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
+	s.members = memberRegistry{node: n, nats: &s.nats, groups: map[groupKey]map[string]*member{}}
+	s.pools = newPoolSet(n, d.Peers, &s.sessions)
+	s.webhooks = &webhooks{node: n, queues: s, sessions: &s.sessions, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)
@@ -141,7 +137,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	s.replica.OnLeader("messages", s.lead)
-	s.replica.OnLeader("webhooks", s.leadWebhooks)
+	s.replica.OnLeader("webhooks", s.webhooks.lead)
 	return s, nil
 }
 
@@ -150,9 +146,8 @@ func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
 // Drain fails all waiting Take calls, and waits until the pools and the rate sampler have stopped.
 func (s *Service) Drain(context.Context) error {
-	s.mu.Lock()
-	s.stop() // under mu, so that no pool starts afterwards
-	s.mu.Unlock()
+	s.stop()
+	s.pools.drain()
 	s.running.Wait()
 	return nil
 }
@@ -185,7 +180,13 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 // view returns a read view, which is linearizable unless stale is set.
-func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
-	view, _, err := s.replica.View(ctx, replica.ConsistencyOf(stale))
+func (n *node) view(ctx context.Context, stale bool) (*state.View, error) {
+	view, _, err := n.replica.View(ctx, replica.ConsistencyOf(stale))
 	return view, err
+}
+
+// topology returns this node's current topology, which may be stale.
+func (n *node) topology() *topology.Topology {
+	topo, _ := n.replica.Current(topology.Index).(*topology.Topology)
+	return topo
 }

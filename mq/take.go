@@ -13,7 +13,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 )
 
 // maxTakeBytes limits the total size of the messages in one response. A single message may exceed it.
@@ -65,13 +64,13 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 	var bindingsChanged <-chan struct{}
 	var groupRequests <-chan *api.Message
 	if req.Wait > 0 {
-		direct, bindingsChanged = s.acquireReceiver(key)
-		member := s.beginWait(key, req.Member)
-		defer s.endWait(member)
+		direct, bindingsChanged = s.receivers.acquire(key)
+		member := s.members.beginWait(key, req.Member)
+		defer s.members.endWait(member)
 		groupRequests = member.requests
 	}
-	defer func() { s.releaseReceiver(key, direct) }()
-	s.joinPool(key, w)
+	defer func() { s.receivers.release(key, direct) }()
+	s.pools.join(key, w)
 
 	for {
 		select {
@@ -79,64 +78,49 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 			if d.err != nil {
 				return nil, d.err
 			}
-			return s.deliver(ctx, req.Queue, &d)
+			return s.pools.deliver(ctx, req.Queue, &d)
 		case m := <-direct.incoming():
 			return s.takeDirect(ctx, req.Queue, w, direct, m, cmp.Or(req.Max, 1))
 		case m := <-groupRequests:
 			return s.takeDirect(ctx, req.Queue, w, nil, m, cmp.Or(req.Max, 1))
 		case <-bindingsChanged:
-			s.releaseReceiver(key, direct)
-			direct, bindingsChanged = s.acquireReceiver(key)
+			s.receivers.release(key, direct)
+			direct, bindingsChanged = s.receivers.acquire(key)
 		case <-ctx.Done():
 			// If the pool has already assigned messages to this caller, return them now instead of after ack_wait.
 			if !w.claim() {
-				go s.returnMessages(req.Queue, <-w.result)
+				go s.pools.returnMessages(req.Queue, <-w.result)
 			}
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// returnMessages requeues messages that did not reach their consumer, without counting the delivery.
-func (s *Service) returnMessages(queue string, d delivery) {
-	if d.err != nil || len(d.messages) == 0 {
-		return
-	}
-	settle := queuetable.Settle{Action: queuetable.Return}
-	for _, item := range d.messages {
-		settle.Receipts = append(settle.Receipts, queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
-	}
-	if _, err := s.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
-		s.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
-			"queue", queue, "messages", len(d.messages), "error", err)
-	}
-}
-
 // deliver builds the response for a delivery. It requeues the messages if the caller has disconnected or
 // the node is overloaded. The latter happens before the caller can retry, so that no later message
 // overtakes them.
-func (s *Service) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
-	taken, err := s.readDelivery(ctx, d)
+func (ps *poolSet) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
+	taken, err := ps.readDelivery(ctx, d)
 	assigned := *d
 	switch {
 	case err == nil:
-		memory.FromContext(ctx).OnDiscard(func() { s.returnMessages(queue, assigned) })
+		memory.FromContext(ctx).OnDiscard(func() { ps.returnMessages(queue, assigned) })
 	case ctx.Err() != nil:
-		go s.returnMessages(queue, assigned)
+		go ps.returnMessages(queue, assigned)
 	case errs.From(err).Retryable():
-		s.returnMessages(queue, assigned)
+		ps.returnMessages(queue, assigned)
 	}
 	return taken, err
 }
 
 // readDelivery reads the messages of a delivery. A stale read suffices, because this node has applied the take.
-func (s *Service) readDelivery(ctx context.Context, d *delivery) (*api.Taken, error) {
+func (ps *poolSet) readDelivery(ctx context.Context, d *delivery) (*api.Taken, error) {
 	resp := &api.Taken{Messages: make([]api.Message, 0, len(d.messages)), Paused: d.taken.Paused}
 	if len(d.messages) == 0 {
 		return resp, nil
 	}
 
-	view, err := s.view(ctx, true /* stale */)
+	view, err := ps.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (s *Service) submitTopic(ctx context.Context, set *topology.SetTopic) (*api
 	if err != nil {
 		return nil, err
 	}
-	if network, err := s.natsNetwork(); err == nil {
+	if network, err := s.nats.get(); err == nil {
 		network.AwaitTopic(ctx, set.Name)
 	}
 	return toAPITopic(set.Name, &stored), nil

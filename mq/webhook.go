@@ -14,12 +14,15 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
+	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
+	"nekoq/services/seal"
+	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -28,16 +31,51 @@ const maxWebhookRate = 6_000_000
 
 var dnsName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 
+// webhooks stores the definitions of webhooks, and runs their senders while this node leads.
+type webhooks struct {
+	node
+	queues   groupConsumer
+	sessions *sessionRegistry
+	keys     *seal.Keyring
+	owners   owner.Checker
+	outgoing *outgoing.Guard
+}
+
+// groupConsumer receives and settles messages. A sender is a consumer like any other.
+type groupConsumer interface {
+	take(ctx context.Context, c *session, req *api.TakeRequest) (*api.Taken, error)
+	Settle(ctx context.Context, req *api.SettleRequest) (*api.Settled, error)
+}
+
 // SetWebhook creates or replaces the webhook that pushes a group's messages to a URL.
 func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhook, error) {
-	hook, err := s.parseWebhook(req)
+	return s.webhooks.set(ctx, req)
+}
+
+// ListWebhooks returns the webhooks of a queue, or of all queues.
+func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
+	return s.webhooks.list(ctx, req)
+}
+
+// DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
+func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
+	return s.webhooks.delete(ctx, req)
+}
+
+// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
+func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
+	return s.webhooks.reseal(v, yield)
+}
+
+func (h *webhooks) set(ctx context.Context, req *api.Webhook) (*api.Webhook, error) {
+	hook, err := h.parse(req)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.encryptWebhookSecrets(ctx, req, hook); err != nil {
+	if err := h.encryptSecrets(ctx, req, hook); err != nil {
 		return nil, err
 	}
-	if hook.Owner, err = s.owners.Caller(ctx); err != nil {
+	if hook.Owner, err = h.owners.Caller(ctx); err != nil {
 		return nil, err
 	}
 
@@ -46,18 +84,18 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 		kind = topology.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, kind,
+	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, h.replica, kind,
 		&topology.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
-	return s.toAPIWebhook(req.Queue, req.Group, &stored), err
+	return h.toAPI(req.Queue, req.Group, &stored), err
 }
 
-// parseWebhook validates a definition. The secrets of its result are not encrypted yet.
-func (s *Service) parseWebhook(req *api.Webhook) (*topology.Webhook, error) {
+// parse validates a definition. The secrets of its result are not encrypted yet.
+func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 	target, err := url.Parse(req.URL)
 	if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Host == "" || len(req.URL) > 2048 {
 		return nil, errs.Invalid("url", outgoing.RedactURL(req.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
 	}
-	if err := s.outgoing.CheckURL(target); err != nil {
+	if err := h.outgoing.CheckURL(target); err != nil {
 		return nil, err
 	}
 
@@ -99,13 +137,13 @@ func (s *Service) parseWebhook(req *api.Webhook) (*topology.Webhook, error) {
 	return hook, err
 }
 
-// toAPIWebhook converts a stored webhook and redacts its secrets.
-func (s *Service) toAPIWebhook(queue, group string, w *topology.Webhook) *api.Webhook {
+// toAPI converts a stored webhook and redacts its secrets.
+func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook {
 	resp := &api.Webhook{
 		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "",
 		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
 		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: toAPIChanged(&w.Stamp),
-		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(s.checkWebhookOwner(queue, w)),
+		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(h.checkOwner(queue, w)),
 	}
 	if w.Events {
 		resp.Format = "cloudevents"
@@ -123,9 +161,8 @@ func (s *Service) toAPIWebhook(queue, group string, w *topology.Webhook) *api.We
 	return resp
 }
 
-// ListWebhooks returns the webhooks of a queue, or of all queues.
-func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
-	view, err := s.view(ctx, false /* stale */)
+func (h *webhooks) list(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
+	view, err := h.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -133,20 +170,41 @@ func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
 	err = topology.ScanWebhooks(view, func(queue, group string, w topology.Webhook) {
 		if req.Queue == "" || req.Queue == queue {
-			list.Webhooks = append(list.Webhooks, *s.toAPIWebhook(queue, group, &w))
+			list.Webhooks = append(list.Webhooks, *h.toAPI(queue, group, &w))
 		}
 	})
 	return list, err
 }
 
-// DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
-func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, topology.KindDeleteWebhook, &topology.Named{Name: req.Queue, Group: req.Group})
+func (h *webhooks) delete(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
+	_, res, err := replica.SubmitFor[topology.Webhook](ctx, h.replica, topology.KindDeleteWebhook, &topology.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// leadWebhooks runs a sender for each webhook while this node leads.
-func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
+// checkOwner returns an error unless the webhook's owner still has permission to set it.
+func (h *webhooks) checkOwner(queue string, hook *topology.Webhook) error {
+	return h.owners.Check(hook.EffectiveOwner(), api.SetWebhook.Needs(&api.Webhook{Queue: queue})...)
+}
+
+// blockedNotices reports the webhooks that their owners may no longer run.
+func (h *webhooks) blockedNotices(ctx context.Context) (notices []console.Notice) {
+	view, err := h.view(ctx, true /* stale */)
+	if err != nil {
+		return nil
+	}
+	defer view.Release()
+
+	// Ignore the error: the leader logs corrupt rows.
+	_ = topology.ScanWebhooks(view, func(queue, group string, hook topology.Webhook) {
+		if err := h.checkOwner(queue, &hook); err != nil {
+			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err))
+		}
+	})
+	return notices
+}
+
+// lead runs a sender for each webhook while this node leads.
+func (h *webhooks) lead(ctx context.Context, _ uint64) {
 	set := senderSet{running: map[groupKey]*sender{}}
 	defer set.wg.Wait()
 
@@ -161,12 +219,12 @@ func (s *Service) leadWebhooks(ctx context.Context, _ uint64) {
 	}
 
 	loop := leader.Loop{
-		Events:        s.events,
+		Events:        h.events,
 		Subscriptions: []leader.Subscription{{Topic: topology.TopicTopology, Handle: recordChanges, Buffer: watch.DefaultBuffer}},
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if !set.inSync || len(changed) > 0 {
-			s.reconcileSenders(ctx, &set, changed)
+			h.reconcileSenders(ctx, &set, changed)
 			changed = nil
 		}
 		return leader.Wait()
@@ -182,8 +240,8 @@ type senderSet struct {
 
 // reconcileSenders starts, replaces or stops the senders of the given groups to match the stored
 // webhooks. If set is not in sync, it does so for all groups.
-func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups []groupKey) {
-	view, err := s.view(ctx, true /* stale */)
+func (h *webhooks) reconcileSenders(ctx context.Context, set *senderSet, groups []groupKey) {
+	view, err := h.view(ctx, true /* stale */)
 	if err != nil {
 		set.inSync = false
 		return
@@ -195,14 +253,14 @@ func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups [
 		groups = slices.Collect(maps.Keys(set.running))
 		err = topology.ScanWebhooks(view, func(queue, group string, _ topology.Webhook) { groups = append(groups, groupKey{queue, group}) })
 		if err != nil {
-			s.log.Error("mq: cannot read the webhooks", "error", err)
+			h.log.Error("mq: cannot read the webhooks", "error", err)
 		}
 	}
 
 	for _, key := range groups {
 		hook, err := topology.ReadWebhook(view, key.queue, key.group)
 		if err != nil {
-			s.log.Error("mq: cannot read a webhook", "queue", key.queue, "group", key.group, "error", err)
+			h.log.Error("mq: cannot read a webhook", "queue", key.queue, "group", key.group, "error", err)
 			continue
 		}
 
@@ -212,7 +270,7 @@ func (s *Service) reconcileSenders(ctx context.Context, set *senderSet, groups [
 			delete(set.running, key)
 		}
 		if hook.Revision != 0 && set.running[key] == nil {
-			next := newSender(ctx, s, key, hook)
+			next := newSender(ctx, h, key, hook)
 			set.running[key] = next
 			set.wg.Go(func() { next.run(old) })
 		}

@@ -36,12 +36,12 @@ func transformWebhookSecrets(id groupKey, hook *topology.Webhook, transform func
 	return err
 }
 
-// encryptWebhookSecrets encrypts the secrets of a new definition. A client may write back a definition
+// encryptSecrets encrypts the secrets of a new definition. A client may write back a definition
 // that it has read, with the secrets redacted. The stored secrets are then kept, provided that the
 // destination is unchanged.
-func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, hook *topology.Webhook) error {
+func (h *webhooks) encryptSecrets(ctx context.Context, req *api.Webhook, hook *topology.Webhook) error {
 	id, sent := groupKey{req.Queue, req.Group}, hook.Headers
-	err := transformWebhookSecrets(id, hook, func(purpose, text string) (string, error) { return s.keys.SealText(purpose, text, "") })
+	err := transformWebhookSecrets(id, hook, func(purpose, text string) (string, error) { return h.keys.SealText(purpose, text, "") })
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Service) encryptWebhookSecrets(ctx context.Context, req *api.Webhook, h
 	if !keepsKeys && len(hidden) == 0 && !strings.Contains(req.URL, outgoing.Hidden) {
 		return nil
 	}
-	stored, err := s.readWebhook(ctx, id)
+	stored, err := h.read(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,8 @@ func changedDestination(url string, headers map[string]string, stored *topology.
 	return ""
 }
 
-func (s *Service) readWebhook(ctx context.Context, id groupKey) (topology.Webhook, error) {
-	view, err := s.view(ctx, false /* stale */)
+func (h *webhooks) read(ctx context.Context, id groupKey) (topology.Webhook, error) {
+	view, err := h.view(ctx, false /* stale */)
 	if err != nil {
 		return topology.Webhook{}, err
 	}
@@ -106,10 +106,10 @@ func (s *Service) readWebhook(ctx context.Context, id groupKey) (topology.Webhoo
 	return topology.ReadWebhook(view, id.queue, id.group)
 }
 
-// decryptWebhookSecrets decrypts the signing keys and headers of a webhook.
-func (s *Service) decryptWebhookSecrets(id groupKey, hook *topology.Webhook) (keys []notify.Key, headers map[string]string, err error) {
+// decryptSecrets decrypts the signing keys and headers of a webhook.
+func (h *webhooks) decryptSecrets(id groupKey, hook *topology.Webhook) (keys []notify.Key, headers map[string]string, err error) {
 	plain := *hook
-	if err := transformWebhookSecrets(id, &plain, s.keys.OpenText); err != nil {
+	if err := transformWebhookSecrets(id, &plain, h.keys.OpenText); err != nil {
 		return nil, nil, err
 	}
 
@@ -126,8 +126,7 @@ func (s *Service) decryptWebhookSecrets(id groupKey, hook *topology.Webhook) (ke
 	return keys, plain.Headers, nil
 }
 
-// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
-func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
+func (h *webhooks) reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
 	more := true
 	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {
@@ -135,7 +134,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 		}
 
 		renewed := old
-		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, s.keys.RenewText)
+		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, h.keys.RenewText)
 		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
 			more = yield(topology.Webhooks, topology.GroupKey(queue, group), row)
 		}

@@ -22,7 +22,7 @@ import (
 
 // sender sends the messages of one group to its webhook.
 type sender struct {
-	s        *Service
+	hooks    *webhooks
 	key      groupKey
 	hook     topology.Webhook
 	ctx      context.Context // ends when no more requests may start
@@ -44,13 +44,13 @@ const writeTimeout = 10 * time.Second
 // drainTimeout is how long the running requests of a changed or deleted webhook may still take.
 const drainTimeout = 10 * time.Second
 
-func newSender(ctx context.Context, s *Service, key groupKey, hook topology.Webhook) *sender {
-	w := &sender{s: s, key: key, hook: hook, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
+func newSender(ctx context.Context, hooks *webhooks, key groupKey, hook topology.Webhook) *sender {
+	w := &sender{hooks: hooks, key: key, hook: hook, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
 	w.inFlight, w.abort = context.WithCancel(replica.AsNode(ctx, "webhook"))
 	w.ctx, w.stop = context.WithCancel(w.inFlight)
 	w.endpoint = webhook.Endpoint{
-		URL: hook.URL, Origin: hook.Origin, Structured: hook.Events, Now: s.clock.Now,
-		Client: webhook.NewClient(s.outgoing, int(hook.Parallel), duration(hook.Timeout)),
+		URL: hook.URL, Origin: hook.Origin, Structured: hook.Events, Now: hooks.clock.Now,
+		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), duration(hook.Timeout)),
 	}
 
 	status := webhook.Status{Disabled: hook.Status.Disabled, Problem: hook.Status.Problem}
@@ -87,8 +87,8 @@ func (w *sender) run(replaced *sender) {
 		ready = w.prepare()
 	}
 
-	c := w.s.sessions.open(w.key, protocolWebhook, w.origin())
-	defer w.s.sessions.remove(c)
+	c := w.hooks.sessions.open(w.key, protocolWebhook, w.origin())
+	defer w.hooks.sessions.remove(c)
 
 	for {
 		slots := w.acquireSlots()
@@ -96,7 +96,7 @@ func (w *sender) run(replaced *sender) {
 			return
 		}
 
-		taken, err := w.s.take(w.ctx, c, &api.TakeRequest{
+		taken, err := w.hooks.queues.take(w.ctx, c, &api.TakeRequest{
 			Queue: w.key.queue, Group: w.key.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: protocolWebhook,
 			AckWait: w.ackWait(),
 		})
@@ -136,7 +136,7 @@ func (w *sender) origin() origin {
 func (w *sender) prepare() (ready bool) {
 	var resp webhook.Response
 	rate := int(w.hook.Rate)
-	w.endpoint.Keys, w.endpoint.Headers, resp.Err = w.s.decryptWebhookSecrets(w.key, &w.hook)
+	w.endpoint.Keys, w.endpoint.Headers, resp.Err = w.hooks.decryptSecrets(w.key, &w.hook)
 	if resp.Err == nil && w.hook.Origin != "" {
 		rate, resp = w.endpoint.Validate(w.ctx, rate)
 	}
@@ -164,6 +164,22 @@ func (w *sender) awaitAllowance() int {
 		sleep.For(w.ctx, wait)
 	}
 	return 0
+}
+
+// awaitOwner blocks while the webhook's owner lacks permission, which leaves the messages in the queue.
+// It returns false if the sender is stopped.
+func (w *sender) awaitOwner() bool {
+	for w.ctx.Err() == nil {
+		changed := w.hooks.owners.Changed()
+		if w.hooks.checkOwner(w.key.queue, &w.hook) == nil {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-w.ctx.Done():
+		}
+	}
+	return false
 }
 
 // acquireSlots waits for one request slot and for awaitAllowance, and then takes further free slots up to
@@ -194,7 +210,7 @@ func (w *sender) releaseSlots(slots int) {
 
 // admit reports whether a request for a message may start now.
 func (w *sender) admit(m *api.Message) bool {
-	return w.ctx.Err() == nil && w.s.checkWebhookOwner(w.key.queue, &w.hook) == nil && w.policy.Admit(time.Now(), m)
+	return w.ctx.Err() == nil && w.hooks.checkOwner(w.key.queue, &w.hook) == nil && w.policy.Admit(time.Now(), m)
 }
 
 // splitIntoLanes groups messages by ordering key; a message without a key gets its own lane. Lanes may be
@@ -242,7 +258,7 @@ func (w *sender) send(m *api.Message) (acked bool) {
 
 	settle := api.SettleRequest{Queue: w.key.queue, Action: verdict.Action, Receipts: []string{m.Receipt}}
 	if verdict.Action == api.Retry {
-		queue, _ := w.s.topology().GetQueue(w.key.queue)
+		queue, _ := w.hooks.topology().GetQueue(w.key.queue)
 		settle.Delay = operation.Duration(max(verdict.MinDelay, duration(queue.RetryDelay(m.Attempt))))
 		settle.Reason = truncateReason("webhook: " + verdict.Reason)
 	}
@@ -272,7 +288,7 @@ func (w *sender) ackWait() operation.Duration {
 // extend restarts the acknowledgement timeout of messages that have waited in a lane, and reports whether
 // the sender still holds all of them.
 func (w *sender) extend(messages []api.Message) bool {
-	settled, err := w.s.Settle(w.ctx, &api.SettleRequest{
+	settled, err := w.hooks.queues.Settle(w.ctx, &api.SettleRequest{
 		Queue:    w.key.queue,
 		Action:   api.Extend,
 		Delay:    w.ackWait(),
@@ -285,9 +301,9 @@ func (w *sender) settle(req *api.SettleRequest) (stored bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
 
-	_, err := w.s.Settle(ctx, req)
+	_, err := w.hooks.queues.Settle(ctx, req)
 	if err != nil {
-		w.s.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered",
+		w.hooks.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered",
 			"queue", w.key.queue, "outcome", req.Action, "error", err)
 	}
 	return err == nil
@@ -309,15 +325,15 @@ func (w *sender) storeStatus() {
 		return
 	}
 	if status.Problem != "" && status.Problem != w.storedStatus.Problem {
-		w.s.log.Warn("mq: a webhook is failing", "queue", w.key.queue, "group", w.key.group, "disabled", status.Disabled, "error", status.Problem)
+		w.hooks.log.Warn("mq: a webhook is failing", "queue", w.key.queue, "group", w.key.group, "disabled", status.Disabled, "error", status.Problem)
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
 	command := topology.SetWebhookStatus{Queue: w.key.queue, Group: w.key.group, Revision: w.hook.Revision, Status: status}
-	_, err := replica.Submit(ctx, w.s.replica, topology.KindSetWebhookStatus, record.Encode(&command))
+	_, err := replica.Submit(ctx, w.hooks.replica, topology.KindSetWebhookStatus, record.Encode(&command))
 	if err != nil && !errs.Has(err, errs.VersionTooOld) { // during an upgrade, only this node keeps the status
-		w.s.log.Warn("mq: failed to store the status of a webhook", "queue", w.key.queue, "group", w.key.group, "error", err)
+		w.hooks.log.Warn("mq: failed to store the status of a webhook", "queue", w.key.queue, "group", w.key.group, "error", err)
 		return
 	}
 	w.storedStatus = status

@@ -97,7 +97,7 @@ var writesTwice = map[string]string{
 	// Only one write takes effect.
 	"cmd/nekoq/internal/cli/auth.app.logInByDevice": retry,
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
-	"mq.Service.submitOnce":                         "the client session deduplicates the retries",
+	"mq.clientSession.submitOnce":                   "the client session deduplicates the retries",
 	"mq/amqp/internal/session.Manager.Join":         retry,
 	"mq/broker.setExternalStream":                   retry,
 	"services/peer.Service.changeSecurityAsLeader":  retry,

@@ -52,7 +52,7 @@ func union(a, b []string) []string {
 // replicated state.
 func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
 	if _, ok := s.topology().GetQueue(req.Queue); !ok {
-		return nil, notFound("queue", req.Queue)
+		return nil, topology.NotFound("queue", req.Queue)
 	}
 
 	list, set := &api.ConsumerList{}, consumerSet{}

@@ -298,7 +298,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 	t, known := s.topology().GetTopic(req.Topic)
 	switch {
 	case !known:
-		return nil, notFound("topic", req.Topic)
+		return nil, topology.NotFound("topic", req.Topic)
 	case t.Level != topology.AtMostOnce:
 		return nil, errs.New(errs.FailedPrecond,
 			"topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).

@@ -52,7 +52,7 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 
 	t, known := s.topology().GetTopic(req.Topic)
 	if !known {
-		return nil, notFound("topic", req.Topic)
+		return nil, topology.NotFound("topic", req.Topic)
 	}
 	if !t.Log {
 		return nil, errs.New(errs.FailedPrecond,

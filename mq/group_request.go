@@ -11,6 +11,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/tracecontext"
 )
@@ -174,7 +175,7 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 		return nil, err
 	}
 	if _, known := s.topology().GetGroup(req.Queue, req.Group); !known {
-		return nil, notFound("queue", req.Queue)
+		return nil, topology.NotFound("queue", req.Queue)
 	}
 	network, err := s.nats.get()
 	if err != nil {

@@ -42,7 +42,7 @@ func toAPIMessage(id stored.ID, entry *queuetable.Entry, encoded []byte) (*api.M
 func findGroup(view *state.View, queue, group string) (topology.Group, error) {
 	topo := topology.Read(view)
 	if _, ok := topo.GetQueue(queue); !ok {
-		return topology.Group{}, notFound("queue", queue)
+		return topology.Group{}, topology.NotFound("queue", queue)
 	}
 	g, ok := topo.GetGroup(queue, group)
 	if !ok && group == topology.DefaultGroup {
@@ -50,7 +50,7 @@ func findGroup(view *state.View, queue, group string) (topology.Group, error) {
 			With(errs.Detail{Field: "group"})
 	}
 	if !ok {
-		return g, notFound("group", groupLabel(queue, group))
+		return g, topology.NotFound("group", groupLabel(queue, group))
 	}
 	return g, nil
 }

@@ -81,7 +81,7 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	if req.Topic == "" { // the default exchange needs a permission on the queue, which Enqueue has
-		return nil, notFound("topic", req.Topic)
+		return nil, topology.NotFound("topic", req.Topic)
 	}
 	return s.submitPublish(ctx, kind, req)
 }

@@ -157,7 +157,7 @@ func (s *Service) GetTopic(ctx context.Context, req *api.GetTopicRequest) (*api.
 	defer view.Release()
 	stored, ok := topology.Read(view).GetTopic(req.Topic)
 	if !ok {
-		return nil, notFound("topic", req.Topic)
+		return nil, topology.NotFound("topic", req.Topic)
 	}
 	return describeTopic(view, req.Topic, stored)
 }
@@ -318,7 +318,7 @@ func (s *Service) readQueue(ctx context.Context, req *api.GetQueueRequest) (*api
 	defer view.Release()
 	stored, ok := topology.Read(view).GetQueue(req.Queue)
 	if !ok {
-		return nil, notFound("queue", req.Queue)
+		return nil, topology.NotFound("queue", req.Queue)
 	}
 	return describeQueue(view, req.Queue, &stored), nil
 }
@@ -578,8 +578,4 @@ func checkDescription(d string) error {
 		return errs.Invalid("description", d, "at most 256 bytes of UTF-8")
 	}
 	return nil
-}
-
-func notFound(kind, name string) error {
-	return errs.New(errs.NotFound, "%s %q not found", kind, name).With(errs.Detail{Field: kind, Value: name})
 }

@@ -150,10 +150,7 @@ func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 		c.resume = prefix
 	}
 	t.tx.Scan(Held, c.resume, stored.PrefixEnd(prefix), func(k, v []byte) bool {
-		hold, err := record.Decode[Hold](v)
-		if err != nil {
-			panic(err) // corrupt row: the state machine stops the node
-		}
+		hold := stored.Intact(record.Decode[Hold](v))
 		at, ok = readSlot(k), !hold.Acked && hold.timeLeft(t.now) == 0
 		return !ok
 	})

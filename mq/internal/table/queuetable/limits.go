@@ -134,10 +134,7 @@ func (p *publishPlan) recordUnrouted() {
 	if len(p.result.Unrouted) == 0 || p.name == topology.DefaultExchange {
 		return
 	}
-	missed, err := ReadUnrouted(p.tx, p.topic.Number)
-	if err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
+	missed := stored.Intact(ReadUnrouted(p.tx, p.topic.Number))
 
 	missed.Messages += uint64(len(p.result.Unrouted))
 	missed.Time = p.wall

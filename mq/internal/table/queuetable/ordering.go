@@ -161,10 +161,7 @@ func (w *workIndex) rebuildBacklogs(r state.Reader) {
 	for _, group := range topology.OrderedGroups(r) {
 		prefix := stored.GroupPrefix(group)
 		r.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(k, v []byte) bool {
-			entry, err := DecodeEntry(v)
-			if err != nil {
-				panic(err)
-			}
+			entry := stored.Intact(DecodeEntry(v))
 
 			at := location{group, readSlot(k)}
 			if from, _ := w.cursors.Get(cursor{group: group, rank: at.rank}); !from.isHeld(r, at) {

@@ -103,10 +103,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 		return taken
 	}
 
-	hold, err := record.Decode[Hold](row)
-	if err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
+	hold := stored.Intact(record.Decode[Hold](row))
 	return !hold.Requeued && hold.timeLeft(instantOf(tx)) > 0
 }
 

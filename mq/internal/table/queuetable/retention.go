@@ -42,10 +42,7 @@ func NewestKept(r state.Reader, topic uint64) (id stored.ID) {
 // appendToLog counts a message as retained. If the topic has a maximum age, it schedules a trim for the
 // first full minute after the message reaches that age.
 func (p *publishPlan) appendToLog(m *routedMessage) {
-	l, _, err := stored.ReadRow[Log](p.tx, Logs, stored.TopicKey(p.topic.Number))
-	if err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
+	l := stored.MustRead[Log](p.tx, Logs, stored.TopicKey(p.topic.Number))
 	if l.Messages == 0 || m.id.Less(l.First) { // a delayed message has an older ID
 		l.First = m.id
 	}
@@ -94,10 +91,7 @@ func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop 
 	next, stays := l.First, false
 	var dropped []stored.ID
 	tx.Scan(Refs, stored.BodyKey(topic, l.First), stored.PrefixEnd(stored.TopicKey(topic)), func(k, v []byte) bool {
-		ref, err := record.Decode[Ref](v)
-		if err != nil {
-			panic(err)
-		}
+		ref := stored.Intact(record.Decode[Ref](v))
 		if !ref.Kept { // published while the topic had no retention
 			return true
 		}

@@ -201,11 +201,7 @@ func (s *StreamTx) Read(id stored.ID) (m stored.Message, ref Ref, kept bool) {
 		return m, ref, false
 	}
 	body, _ := s.tx.Get(Bodies, key)
-	m, err := stored.DecodeMessage(body)
-	if err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
-	return m, ref, true
+	return stored.Intact(stored.DecodeMessage(body)), ref, true
 }
 
 // release removes a retained message from the stream but leaves it in the queues.
@@ -238,10 +234,7 @@ func (s *StreamTx) storeLog(l Log, firstRemoved bool) {
 // Next returns the ID of the first retained message at or after from.
 func (s *StreamTx) Next(from stored.ID) (id stored.ID, found bool) {
 	s.tx.Scan(Refs, stored.BodyKey(s.topic.Number, from), stored.PrefixEnd(s.key), func(k, v []byte) bool {
-		ref, err := record.Decode[Ref](v)
-		if err != nil {
-			panic(err) // corrupt row: the state machine stops the node
-		}
+		ref := stored.Intact(record.Decode[Ref](v))
 		id, found = stored.ReadID(k[stored.PrefixBytes:]), ref.Kept
 		return !found
 	})
@@ -282,10 +275,7 @@ func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 	if !present {
 		return
 	}
-	entry, err := DecodeEntry(row)
-	if err != nil {
-		panic(err) // corrupt row: the state machine stops the node
-	}
+	entry := stored.Intact(DecodeEntry(row))
 
 	_, held := tx.Get(Held, key)
 	if held {

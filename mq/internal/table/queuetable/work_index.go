@@ -161,10 +161,7 @@ func (w *workIndex) clear() {
 func (w *workIndex) Rebuild(r state.Reader) {
 	w.clear()
 	r.Scan(Held, nil, nil, func(k, v []byte) bool {
-		hold, err := record.Decode[Hold](v)
-		if err != nil {
-			panic(err)
-		}
+		hold := stored.Intact(record.Decode[Hold](v))
 		if hold.Acked {
 			return true
 		}

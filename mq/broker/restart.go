@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/services/console"
@@ -38,17 +39,17 @@ type streamHealth struct {
 	// Only the goroutine that starts the server uses these.
 	lastRestart  time.Time
 	restartPause time.Duration
+	restarts     int // in a row, each soon after the one before
 }
 
 func (h *streamHealth) suspect() { h.suspected.Store(true) }
 
 func (h *streamHealth) recordRestart(now time.Time) {
-	if now.Sub(h.lastRestart) < 2*h.restartPause {
-		h.restartPause = min(2*h.restartPause, maxRestartPause)
-	} else {
-		h.restartPause = minRestartPause
+	if now.Sub(h.lastRestart) >= 2*h.restartPause {
+		h.restarts = 0
 	}
-	h.lastRestart = now
+	h.lastRestart, h.restartPause = now, backoff.Delay(minRestartPause, maxRestartPause, h.restarts)
+	h.restarts++
 	h.disabled.Store(false)
 }
 

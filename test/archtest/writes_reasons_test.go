@@ -70,6 +70,7 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/jsapi.API.deleteConsumer":       leaderFinishes,
 	"services/access.Service.LogIn":                     rehash,
 	"services/access.Service.changePassword":            rehash,
+	"mq/broker.accessControl.logIn":                     rehash,
 	"server/consul.Door.ServeHTTP":                      rehash,
 	"services/access.Service.logInExternal":             "the first write copies what the identity provider says of the user",
 	"naming.Service.registerForHost":                    "it fails only if it has registered nothing",

@@ -134,10 +134,6 @@ func (r *directReceivers) syncSubscriptions(key groupKey, recv *directReceiver, 
 	}
 }
 
-// directReceiptPrefix starts the receipts of messages that are not stored. Settling such a receipt
-// succeeds and has no effect.
-const directReceiptPrefix = "direct-"
-
 // receive buffers a message from NATS for the group's consumers. It routes the message first,
 // because a NATS subscription cannot check a binding's headers.
 func (r *directReceivers) receive(queue string, recv *directReceiver, m *api.Message) {
@@ -159,7 +155,7 @@ func (r *directReceivers) receive(queue string, recv *directReceiver, m *api.Mes
 // stampDirect fills in the ID, the receipt and the other delivery fields of a message that is not stored.
 func (l *natsLink) stampDirect(m *api.Message, now time.Time) {
 	m.ID = strconv.FormatUint(l.lastID.Add(1), 10)
-	m.Receipt, m.Attempt, m.AckWait, m.Published = directReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), now.UTC()
+	m.Receipt, m.Attempt, m.AckWait, m.Published = streams.DirectReceiptPrefix+m.ID, 1, operation.Duration(time.Hour), now.UTC()
 }
 
 // takeDirect completes a Take that has received the direct message first. The response also has any

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -76,7 +77,7 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 
 // storedReceipts filters out the receipts of direct messages, which need no settling.
 func storedReceipts(receipts []string) []string {
-	direct := func(receipt string) bool { return strings.HasPrefix(receipt, directReceiptPrefix) }
+	direct := func(receipt string) bool { return strings.HasPrefix(receipt, streams.DirectReceiptPrefix) }
 	if !slices.ContainsFunc(receipts, direct) {
 		return receipts
 	}

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
 	"nekoq/services/clock"
@@ -245,7 +246,7 @@ func (w *sender) sendLane(lane []api.Message) {
 // send sends one message and settles it.
 func (w *sender) send(m *api.Message) (acked bool) {
 	// Receivers deduplicate by ID, and the IDs of direct messages repeat after a restart, so add the time.
-	if strings.HasPrefix(m.Receipt, directReceiptPrefix) {
+	if strings.HasPrefix(m.Receipt, streams.DirectReceiptPrefix) {
 		m.ID = strconv.FormatInt(m.Published.UnixNano(), 10) + "-" + m.ID
 	}
 

@@ -14,7 +14,7 @@ import (
 )
 
 // MaxClusterVersion is the newest cluster version that this binary supports.
-const MaxClusterVersion uint32 = 3
+const MaxClusterVersion uint32 = 4
 
 var keyClusterVersion = []byte("cluster_version")
 

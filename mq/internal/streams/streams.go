@@ -4,6 +4,7 @@ package streams
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/url"
 	"slices"
@@ -16,6 +17,8 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -28,6 +31,33 @@ type Store struct {
 	QueueSpec func(*api.SetQueueRequest) (topology.QueueSpec, error)
 
 	ParseReceipt func(string) (queuetable.Receipt, error)
+}
+
+// DirectReceiptPrefix starts the receipts of messages that are not stored. Settling such a receipt
+// succeeds and has no effect.
+const DirectReceiptPrefix = "direct-"
+
+// Acknowledge applies the settlements of JetStream clients in order. Until all nodes are upgraded, only the
+// receipt of a message's latest delivery settles it, and the others are returned as stale.
+func (s *Store) Acknowledge(ctx context.Context, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, _ error) {
+	_, err := replica.Submit(ctx, s, queuetable.KindAcknowledge, record.Encode(&queuetable.Acknowledge{Settles: settles}))
+	if !errs.Has(err, errs.VersionTooOld) {
+		return nil, err
+	}
+
+	stale = map[queuetable.Receipt]bool{}
+	for i := range settles {
+		settled, _, err := replica.SubmitFor[queuetable.Settled](ctx, s, queuetable.KindSettle, &settles[i])
+		if err != nil {
+			return nil, err
+		}
+		for _, rejected := range settled.Rejected {
+			if rejected.Reason == queuetable.Passed {
+				stale[settles[i].Receipts[rejected.Index]] = true
+			}
+		}
+	}
+	return stale, nil
 }
 
 // Topology returns this node's current topology, which may be stale.
@@ -53,7 +83,7 @@ func ID(sequence uint64) stored.ID {
 func ParseSequence(id string) uint64 {
 	before, after, _ := strings.Cut(id, "-")
 	revision, err := strconv.ParseUint(before, 10, 64)
-	place, err2 := strconv.ParseUint(after, 10, indexBits)
+	place, err2 := strconv.ParseUint(after, 10, 32)
 	if errors.Join(err, err2) != nil {
 		return 0
 	}

@@ -98,7 +98,27 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples(), rotationSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples()))
+}
+
+func acknowledgeSamples() []formats.Command {
+	take := formats.Command{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "slow", Workers: []queuetable.Worker{{Name: queuetable.PullMember, MaxMessages: 1}}})}
+	settle := func(action queuetable.Action, token uint64) formats.Command {
+		receipt := queuetable.Receipt{Group: 20, ID: stored.ID{Revision: 78}, Token: token}
+		return formats.Command{Kind: queuetable.KindAcknowledge, Payload: record.Encode(&queuetable.Acknowledge{Settles: []queuetable.Settle{{Action: action, Receipts: []queuetable.Receipt{receipt}}}})}
+	}
+	return []formats.Command{
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(queuetable.AcknowledgeVersion).Payload},
+		{Kind: streamtable.KindSetStream, Payload: record.Encode(&streamtable.SetStream{Stream: topology.Stream{Name: "late", Subjects: []string{"late.>"}, Retention: topology.RetainWorkQueue}})},
+		{Kind: streamtable.KindSetConsumer, Payload: record.Encode(&streamtable.SetConsumer{Queue: "slow", Consumer: topology.Consumer{
+			Stream: "late", Topic: 19, Name: "slow", Filters: []string{">"}, HeldFor: 60_000, MaxDeliveries: 2,
+		}})},
+		{Kind: queuetable.KindPublish, Payload: (&queuetable.Publish{Topic: "late", Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "a"})}}).Encode()},
+		take, settle(queuetable.Return, 79),
+		take, settle(queuetable.Retry, 81),
+		take, settle(queuetable.Retry, 81), // the last delivery
+		settle(queuetable.Ack, 81),
+	}
 }
 
 func rotationSamples() []formats.Command {

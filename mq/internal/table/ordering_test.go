@@ -57,7 +57,7 @@ func (q *orderedQueue) keep() {
 func (q *orderedQueue) take(limits ...uint64) queuetable.Taken {
 	take := queuetable.Take{Queue: "q"}
 	for _, limit := range limits {
-		take.Workers = append(take.Workers, queuetable.Worker{MaxMessages: limit, MaxBytes: 1 << 20})
+		take.Workers = append(take.Workers, queuetable.Worker{Name: queuetable.PullMember, MaxMessages: limit, MaxBytes: 1 << 20})
 	}
 	taken, err := record.Decode[queuetable.Taken](q.do(queuetable.KindTake, &take))
 	require.NoError(q.tb, err)
@@ -132,7 +132,12 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 			case n < 85 && len(held) > 0:
 				at := len(held) - 1 - r.IntN(min(len(held), 4))
 				action := []queuetable.Action{queuetable.Ack, queuetable.Ack, queuetable.Ack, queuetable.Retry, queuetable.Extend, queuetable.Reject, queuetable.Return}[r.IntN(7)]
-				q.do(queuetable.KindSettle, &queuetable.Settle{Action: action, Delay: r.Uint64N(2) * 700, Receipts: held[at]})
+				settle := queuetable.Settle{Action: action, Delay: r.Uint64N(2) * 700, Receipts: held[at]}
+				if seed%3 == 2 { // the receipts stay, to be used late
+					q.do(queuetable.KindAcknowledge, &queuetable.Acknowledge{Settles: []queuetable.Settle{settle}})
+					continue
+				}
+				q.do(queuetable.KindSettle, &settle)
 				held = slices.Delete(held, at, at+1)
 			case n < 95:
 				q.Now += 500

@@ -295,21 +295,26 @@ func TestRejectedMessageKeepsItsBodyWhenTheForwardingListIsFull(t *testing.T) {
 	require.Equal(t, []string{"maxlen; not forwarded: too many dead letters are waiting"}, kept)
 }
 
-func TestRetainedMessagesFitIntoSequenceNumbers(t *testing.T) {
-	const n = queuetable.MaxPublish + 1
+func TestMessagesFitIntoSequenceNumbers(t *testing.T) {
+	const n = 2*queuetable.MaxPublish + 1
 	b := newTransferBroker(t)
 	b.do(streamtable.KindSetStream, &streamtable.SetStream{Spec: topology.TopicSpec{KeepMessages: 2 * n}, Stream: topology.Stream{Name: "S", Subjects: []string{"S.>"}}})
+	b.do(topology.KindBind, &topology.Binding{Topic: "S", Queue: "q"})
+	b.queue("instant", deadLetteringTo("q", topology.AMQPQueue{MessageTTL: new(uint64(0))}))
 
-	messages := slices.Repeat(plainBodies("S", "k", "a"), n)
-	b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Messages: messages, Atomic: true}, "commit more often")
-	require.Len(t, b.transfer(messages).Outcomes, queuetable.MaxPublish)
-
-	b.queue("instant", topology.AMQPQueue{MessageTTL: new(uint64(0)), DeadLetterExchange: new("S")})
-	b.transfer(slices.Repeat(plainBodies("", "instant", "a"), n))
-	b.do(queuetable.KindCome, &queuetable.FireTimers{Now: b.Now})
-	require.Equal(t, 1, b.Rows(queuetable.Forwards))
+	b.do(queuetable.KindTransfer, &queuetable.Transfer{Messages: slices.Repeat(plainBodies("S", "k", "a"), n), Atomic: true})
+	b.transfer(slices.Repeat(plainBodies("", "q", "b"), n))
+	b.transfer(slices.Repeat(plainBodies("", "instant", "c"), n))
 	b.drain()
-	require.Equal(t, queuetable.MaxPublish+n, b.Rows(queuetable.Bodies))
+	b.expect("q", strings.Split(strings.Repeat("a", n)+strings.Repeat("b", n)+strings.Repeat("c", n), "")...)
+
+	view := b.View()
+	defer view.Release()
+	view.Scan(queuetable.Messages, nil, nil, func(k, _ []byte) bool {
+		require.Less(t, queuetable.MessageID(k).Place, uint32(queuetable.MaxPublish))
+		require.LessOrEqual(t, queuetable.MessageID(k).Revision, view.Revision())
+		return true
+	})
 }
 
 func TestDeadLetterCyclesEnd(t *testing.T) {

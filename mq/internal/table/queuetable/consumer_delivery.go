@@ -17,6 +17,8 @@ type Position struct {
 	// FillFrom is the next ID to examine.
 	FillFrom  stored.ID
 	FillUntil uint64 // publishes from this store revision on reach the group directly; 0 when done
+
+	Undone uint64 // deliveries in the group's Count whose numbers were used again
 }
 
 // Fields defines the stored encoding.
@@ -25,6 +27,9 @@ func (p *Position) Fields(c *record.Codec) {
 	c.Uint(&p.StartTime)
 	p.FillFrom.Fields(c)
 	c.Uint(&p.FillUntil)
+	if c.More(p.Undone != 0) {
+		c.Uint(&p.Undone)
+	}
 }
 
 func (p *Position) IsFilling() bool { return p.FillUntil > 0 }
@@ -170,7 +175,7 @@ func (t *takeOp) recordDelivery(at slot, hold *Hold) {
 	if c == nil {
 		return
 	}
-	hold.Delivery = t.count.Taken + 1
+	hold.Delivery = t.count.Taken - c.pos.Undone + 1
 	if hold.Attempts == 1 {
 		hold.FirstDelivery = hold.Delivery
 	}

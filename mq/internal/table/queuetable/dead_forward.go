@@ -128,6 +128,9 @@ func forwardDeadLetters(tx *state.Tx, now uint64) error {
 		if topic, _ := t.topo.GetTopic(f.exchange); !canNumber(&topic, t.next) {
 			break
 		}
+		if t.next.Place == MaxPublish && tx.AtLeastVersion(AcknowledgeVersion) {
+			break // the command has already written, so it cannot use a second revision
+		}
 		size, err := t.forward(&f)
 		if err != nil {
 			return err

@@ -23,6 +23,9 @@ type DeadLetter struct {
 	Message  []byte // encoded by EncodeMessage; not stored here if Body is set
 	Sent     uint64 // Unix milliseconds of the publish
 	Body     uint64 // as in Entry; the body has the ID of the dead letter
+
+	// The tokens of the message's first and last delivery, if it has used up its deliveries (acknowledge.go).
+	FirstToken, LastToken uint64
 }
 
 // Fields defines the stored encoding.
@@ -35,8 +38,12 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	c.String(&d.Topic)
 	c.Bytes(&d.Message)
 	c.Uint(&d.Sent)
-	if c.More(d.Body != 0) {
+	if c.More(d.Body != 0 || d.LastToken != 0) {
 		c.Uint(&d.Body)
+	}
+	if c.More(d.LastToken != 0) {
+		c.Uint(&d.FirstToken)
+		c.Uint(&d.LastToken)
 	}
 }
 
@@ -87,6 +94,11 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		return err
 	}
 
+	cause := causeOfDeath(reason, &hold)
+	if cause == reasonDeliveryLimit {
+		tx.Emit(TopicExhausted, nil, Exhausted{Topic: entry.Topic, Group: group, ID: at.ID, Deliveries: hold.Attempts})
+	}
+
 	if queue.DropDead && !queue.Forwards() {
 		count.Dropped++
 	} else {
@@ -97,8 +109,11 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
 			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
 		}
+		if cause == reasonDeliveryLimit && tx.AtLeastVersion(AcknowledgeVersion) {
+			letter.FirstToken, letter.LastToken = cmp.Or(hold.FirstToken, hold.Token), hold.Token
+		}
 		if queue.Forwards() {
-			err = putForward(tx, target{group: group, queue: queue}, count, at.ID, &letter, entry, causeOfDeath(reason, &hold))
+			err = putForward(tx, target{group: group, queue: queue}, count, at.ID, &letter, entry, cause)
 		} else {
 			err = putDead(tx, group, count, at.ID, &letter, entry)
 		}

@@ -99,6 +99,8 @@ const (
 	KindCome    command.Kind = 0x5020 // fires the timers that are due
 	KindSweep   command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
 	KindTrim    command.Kind = 0x5022 // deletes the rows of deleted groups and topics
+
+	KindAcknowledge command.Kind = 0x5033 // KindSettle for JetStream clients
 )
 
 // The watch topics on which appliers emit events.
@@ -106,6 +108,8 @@ const (
 	TopicReady watch.Topic = watch.Topic(Messages) // key: group number; messages may be deliverable
 	TopicAsked watch.Topic = watch.Topic(Prepared) // key: producer group; a prepared message needs a decision
 	TopicDue   watch.Topic = watch.Topic(Due)      // no key; a delayed message is due soon
+
+	TopicExhausted watch.Topic = watch.Topic(Dead) // no key; data: Exhausted; a message has used up its deliveries
 )
 
 // These limits affect the results of appliers, so they must be the same on every node and are not configurable.
@@ -165,8 +169,9 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindCancel, "mq_cancel", 1, applyCancel)
 	reg.Handle(KindTransfer, "mq_transfer", stored.AMQPVersion, applyTransfer)
 	reg.Feature("AMQP", KindTransfer)
+	reg.Handle(KindAcknowledge, "mq_acknowledge", AcknowledgeVersion, applyAcknowledge)
 	reg.Unaudited("operations on individual messages are data traffic",
-		KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer)
+		KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
 	state.Payload[Take](reg, KindTake)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)

@@ -110,7 +110,7 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	if err := checkSettleSize(tx, &p); err != nil {
+	if err := checkSettleSize(tx, p); err != nil {
 		return nil, err
 	}
 
@@ -124,10 +124,14 @@ func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // SettleReceipts applies a Settle that has passed checkSettleSize. It reads and writes the counters itself.
 func SettleReceipts(tx *state.Tx, p *Settle, wall uint64) (Settled, error) {
 	s := beginSettle(tx, p, wall)
+	return s.run()
+}
+
+func (s *settleOp) run() (Settled, error) {
 	defer s.close()
 
 	var result Settled
-	for i, receipt := range p.Receipts {
+	for i, receipt := range s.p.Receipts {
 		reason, accepted, err := s.settle(receipt)
 		if err != nil {
 			return result, err
@@ -141,15 +145,16 @@ func SettleReceipts(tx *state.Tx, p *Settle, wall uint64) (Settled, error) {
 
 // checkSettleSize rejects a command that could copy more than state.MaxAtomicBytes into dead letters.
 // Only entries written before cluster version 2 have large messages inline.
-func checkSettleSize(tx *state.Tx, p *Settle) error {
-	if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(2) {
-		return nil
-	}
-
+func checkSettleSize(tx *state.Tx, settles ...Settle) error {
 	size := 0
-	for _, r := range p.Receipts {
-		row, _ := tx.Get(Messages, slot{rankOfPriority(r.Priority), r.ID}.key(r.Group))
-		size += len(row)
+	for _, p := range settles {
+		if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(2) {
+			continue
+		}
+		for _, r := range p.Receipts {
+			row, _ := tx.Get(Messages, slot{rankOfPriority(r.Priority), r.ID}.key(r.Group))
+			size += len(row)
+		}
 	}
 	if size > state.MaxAtomicBytes {
 		return tooLarge("receipts", size, state.MaxAtomicBytes, "settle")
@@ -172,6 +177,7 @@ type settleOp struct {
 	wall          uint64 // Unix milliseconds
 	counts        countCache
 	wakeConsumers bool // a message may have become deliverable
+	jetStream     bool // the rules of KindAcknowledge apply
 
 	held, messages *state.Lookup
 	arena          arena
@@ -222,10 +228,13 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
 	key := s.arena.entryKey(at)
 	hold, err := s.readHold(key)
+	if hold == nil && err == nil && s.jetStream && (s.p.Action == Ack || s.p.Action == Reject) {
+		err = s.settleExhausted(r)
+	}
 	if hold == nil {
 		return Gone, false, err
 	}
-	if hold.Token != r.Token || hold.Requeued {
+	if !s.accepts(hold, r.Token) {
 		return Passed, false, nil
 	}
 	if hold.Acked {
@@ -246,6 +255,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && atMaxAckPending(g.Consumer, s.count(r.Group))
 	switch s.p.Action {
 	case Ack:
+		hold.Token = r.Token // on an exactly_once topic, a later delivery's acknowledgement must not pass as a repetition
 		return 0, true, s.ack(at, key, hold, entry)
 	case Reject:
 		return 0, true, s.reject(at, key, hold, entry)
@@ -254,11 +264,19 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	case Retry:
 		return 0, true, s.retry(at, key, hold, entry)
 	case Return:
-		hold.Attempts--
-		hold.Final = false
-		s.requeueAfter(at, key, hold, entry, 0)
+		if s.jetStream {
+			s.undoDelivery(at, key, hold, entry)
+		} else {
+			s.requeueUnused(at, key, hold, entry)
+		}
 	}
 	return 0, true, nil
+}
+
+func (s *settleOp) requeueUnused(at location, key []byte, hold *Hold, entry *Entry) {
+	hold.Attempts--
+	hold.Final = false
+	s.requeueAfter(at, key, hold, entry, 0)
 }
 
 // dropTimer removes a message's timer from the index. It buffers those of plain acknowledgements, so that
@@ -369,7 +387,9 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 	if reason == "" {
 		reason = "given back"
 	}
-	hold.recordFailure(reason)
+	if !hold.Requeued {
+		hold.recordFailure(reason)
+	}
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter
 		if hold.Lease != 0 {

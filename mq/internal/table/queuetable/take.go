@@ -30,6 +30,9 @@ type Hold struct {
 
 	// Lease is the listener's lease with which the hold ends, instead of at a deadline (leased_holds.go).
 	Lease uint64
+
+	// FirstToken is the Token of the first delivery, once there has been another one (acknowledge.go).
+	FirstToken uint64
 }
 
 // Attempt records a failed delivery.
@@ -58,15 +61,18 @@ func (h *Hold) Fields(c *record.Codec) {
 	c.Uint(&h.Since)
 	c.Bool(&h.Acked)
 	record.List(c, &h.History, record.Struct[Attempt])
-	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0) {
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0) {
 		c.Uint(&h.WallDeadline)
 	}
-	if c.More(h.Delivery != 0 || h.Lease != 0) {
+	if c.More(h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0) {
 		c.Uint(&h.Delivery)
 		c.Uint(&h.FirstDelivery)
 	}
-	if c.More(h.Lease != 0) {
+	if c.More(h.Lease != 0 || h.FirstToken != 0) {
 		c.Uint(&h.Lease)
+	}
+	if c.More(h.FirstToken != 0) {
+		c.Uint(&h.FirstToken)
 	}
 }
 
@@ -349,6 +355,9 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	}
 	if redelivery && !hold.Requeued {
 		hold.recordFailure("not acknowledged in time")
+	}
+	if redelivery && hold.FirstToken == 0 && t.tx.AtLeastVersion(AcknowledgeVersion) {
+		hold.FirstToken = hold.Token
 	}
 
 	hold.Attempts++

@@ -123,6 +123,17 @@ func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
 	return &transferOp{publishBatch: publishBatch{tx: tx, topo: topology.Of(tx), wall: wall}, next: stored.ID{Revision: tx.Next()}}
 }
 
+// nextID allocates a message's ID. JetStream's sequence numbers have room for MaxPublish messages in each
+// revision, so a larger command uses several revisions.
+func (t *transferOp) nextID() stored.ID {
+	id := t.next
+	if id.Place == MaxPublish && t.tx.AtLeastVersion(AcknowledgeVersion) {
+		id = stored.ID{Revision: id.Revision + 1}
+	}
+	t.next = id.Next()
+	return id
+}
+
 func (t *transferOp) overBudget() bool { return t.cost+t.routingSteps >= state.CommandBudget }
 
 // checkSize rejects a command with too many messages or receipts, and counts the receipts of each group.
@@ -146,7 +157,7 @@ func (t *transferOp) checkSize(p *Transfer) error {
 		return errs.New(errs.TooLarge, "%d messages and %d acknowledgements exceed the limit of %d each; commit more often",
 			len(p.Messages), receipts, MaxTransfer)
 	}
-	return checkSettleSize(t.tx, &mayDie)
+	return checkSettleSize(t.tx, mayDie)
 }
 
 // publish plans a message from a client.
@@ -200,7 +211,7 @@ func (t *transferOp) route(m *routedMessage) (*publishPlan, error) {
 		return nil, err
 	}
 
-	m.id, t.next = t.next, t.next.Next()
+	m.id = t.nextID()
 	if err := plan.route(m); err != nil {
 		return nil, err
 	}
@@ -253,6 +264,9 @@ func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome
 
 // store writes the planned messages and the counters. The order matters for those that die on arrival.
 func (t *transferOp) store() {
+	if t.next.Revision > t.tx.Next() {
+		t.tx.RaiseRevision(t.next.Revision - 1)
+	}
 	for _, m := range t.admitted {
 		m.plan.store(&m.plan.messages[m.index])
 	}
@@ -290,7 +304,7 @@ func AppendRouted(tx *state.Tx, queue string, messages [][]byte, wall uint64) er
 			return errs.New(errs.QuotaExceeded, "queue %q has no room for %d more messages; consume some", queue, len(messages))
 		}
 
-		m.topic, m.id, t.next = m.message.AMQP.Exchange, t.next, t.next.Next()
+		m.topic, m.id = m.message.AMQP.Exchange, t.nextID()
 		t.cost += len(encoded) + len(targets)*(targetCost+len(m.topic))
 		if _, err := t.admit(plan, &m); err != nil {
 			return err

@@ -95,8 +95,15 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 		return true
 	})
 
+	r.Scan(queuetable.Messages, prefix, stored.PrefixEnd(prefix), func(k, _ []byte) bool {
+		if id := queuetable.MessageID(k); p.AckPending == 0 && id.Less(p.Next) { // it was returned or replayed
+			p.Next = id
+		}
+		return false
+	})
+
 	count := queuetable.StoredCount(r, group)
-	p.Filling, p.Deliveries, p.Pending = p.IsFilling(), count.Taken, count.Messages-p.AckPending
+	p.Filling, p.Deliveries, p.Pending = p.IsFilling(), count.Taken-p.Undone, count.Messages-p.AckPending
 	return p, err
 }
 

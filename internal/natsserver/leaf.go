@@ -196,8 +196,19 @@ type Delivery struct {
 	Data    []byte
 }
 
-// Send writes messages in order. If that fails, it closes the connection.
-func (l *Leaf) Send(inbox string, deliveries ...Delivery) error {
+// maxGroupBytes keeps the line of a message below the server's limit.
+const maxGroupBytes = 16 << 10
+
+// Send writes messages in order. Of the inbox's queue groups, the server passes them only to those that are
+// named. If the write fails, Send closes the connection.
+func (l *Leaf) Send(inbox string, groups []string, deliveries ...Delivery) error {
+	var names string
+	for _, group := range groups {
+		if len(names)+len(group) < maxGroupBytes {
+			names += " " + group
+		}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -209,8 +220,13 @@ func (l *Leaf) Send(inbox string, deliveries ...Delivery) error {
 		}
 		_, _ = l.w.WriteString(verb)
 		_, _ = l.w.WriteString(inbox)
-		if d.Ack != "" {
+		switch {
+		case d.Ack != "" && names != "":
+			_, _ = l.w.WriteString(" + " + d.Ack + "@" + d.Subject + names)
+		case d.Ack != "":
 			_, _ = l.w.WriteString(" " + d.Ack + "@" + d.Subject)
+		case names != "":
+			_, _ = l.w.WriteString(" |" + names)
 		}
 		if d.Headers != nil {
 			_, _ = l.w.WriteString(" " + strconv.Itoa(len(d.Headers)))

@@ -56,22 +56,29 @@ func TestLeafIsTheFallbackOfItsGroup(t *testing.T) {
 func TestLeafDeliversUnderAnotherSubject(t *testing.T) {
 	t.Parallel()
 	conn, leaf, _, _ := startWithLeaf(t)
-	inbox := subscribe(t, conn, "inbox", "")
+	inbox, member := subscribe(t, conn, "inbox", ""), subscribe(t, conn, "inbox", "workers")
 
 	const ack = "$JS.ACK.orders.billing.1.1.1.1.0"
-	require.NoError(t, leaf.Send("inbox",
-		Delivery{Subject: "orders.new", Ack: ack, Headers: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Data: []byte("one")}, Delivery{Data: []byte("two")}))
-	m := next(t, inbox)
-	require.Equal(t, []string{"orders.new", ack, "b", "one"}, []string{m.Subject, m.Reply, m.Header.Get("A"), string(m.Data)})
-	m = next(t, inbox)
-	require.Equal(t, []string{"inbox", "two"}, []string{m.Subject, string(m.Data)})
+	first := Delivery{Subject: "orders.new", Ack: ack, Headers: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Data: []byte("one")}
+	expect := func(sub *nats.Subscription) {
+		m := next(t, sub)
+		require.Equal(t, []string{"orders.new", ack, "b", "one"}, []string{m.Subject, m.Reply, m.Header.Get("A"), string(m.Data)})
+		m = next(t, sub)
+		require.Equal(t, []string{"inbox", "two"}, []string{m.Subject, string(m.Data)})
+	}
+
+	require.NoError(t, leaf.Send("inbox", nil, first, Delivery{Data: []byte("two")}))
+	expect(inbox)
+	require.NoError(t, leaf.Send("inbox", []string{"gone", "workers"}, first, Delivery{Data: []byte("two")}))
+	expect(inbox)
+	expect(member)
 }
 
 func TestFailedSendClosesTheLeaf(t *testing.T) {
 	t.Parallel()
 	_, leaf, _, closed := startWithLeaf(t)
 	require.NoError(t, leaf.conn.SetWriteDeadline(time.Unix(1, 0)))
-	require.Error(t, leaf.Send("inbox", Delivery{}))
+	require.Error(t, leaf.Send("inbox", nil, Delivery{}))
 	<-closed
 	require.True(t, leaf.IsClosed())
 }

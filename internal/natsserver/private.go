@@ -131,11 +131,25 @@ func HasOtherSubscribers(subscriptions *server.Sublist, subject, group string) b
 	match := reflect.ValueOf(subscriptions.Match(subject)).Elem()
 	groups := match.FieldByIndex(queueSubs.Index)
 	for i := range groups.Len() {
-		if members := groups.Index(i); members.Len() > 0 && string(members.Index(0).Elem().FieldByName("queue").Bytes()) != group {
+		if members := groups.Index(i); members.Len() > 0 && string(groupName(members)) != group {
 			return true
 		}
 	}
 	return match.FieldByIndex(plainSubs.Index).Len() > 0
+}
+
+// QueueGroups returns the queue groups that subscribe to a subject.
+func QueueGroups(subscriptions *server.Sublist, subject string) (names []string) {
+	for _, members := range reflect.ValueOf(subscriptions.Match(subject)).Elem().FieldByIndex(queueSubs.Index).Seq2() {
+		if members.Len() > 0 {
+			names = append(names, string(groupName(members)))
+		}
+	}
+	return names
+}
+
+func groupName(members reflect.Value) []byte {
+	return members.Index(0).Elem().FieldByName("queue").Bytes()
 }
 
 // SetListener makes a server that has not started yet accept its clients from l. The server has no option

@@ -3,16 +3,19 @@ package broker
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // ackSubject returns the subject on which a client acknowledges a message. It has the format from which
@@ -49,8 +52,8 @@ func isAckSubject(subject string) bool {
 
 // ackRequest is a parsed acknowledgement.
 type ackRequest struct {
-	action string
-	delay  time.Duration
+	action queuetable.Action
+	delay  uint64 // milliseconds
 	reason string
 	next   []byte // the pull request that accompanies +NXT; otherwise nil
 }
@@ -59,25 +62,20 @@ type ackRequest struct {
 func parseAck(body []byte) (s ackRequest, ok bool) {
 	verb, rest, _ := bytes.Cut(bytes.TrimSpace(body), []byte(" "))
 	switch string(verb) {
-	case "", "+ACK":
-		s.action = api.Ack
+	case "", "+ACK", "+OK":
+		s.action = queuetable.Ack
 	case "+NXT":
-		s.action, s.next = api.Ack, append([]byte{}, rest...)
+		s.action, s.next = queuetable.Ack, append([]byte{}, rest...)
 	case "+WPI":
-		s.action = api.Extend
+		s.action = queuetable.Extend
 	case "+TERM":
-		s.action, s.reason = api.Reject, string(rest[:min(len(rest), 256)])
+		s.action, s.reason = queuetable.Reject, string(rest[:min(len(rest), 256)])
 	case "-NAK":
-		s.action = api.Retry
-		var options struct {
-			Delay time.Duration `json:"delay"`
+		var options server.ConsumerNakOptions
+		if json.Unmarshal(rest, &options) != nil {
+			options.Delay, _ = time.ParseDuration(string(rest)) // JetStream ignores a malformed delay too
 		}
-		if delay, err := time.ParseDuration(string(rest)); err == nil {
-			options.Delay = delay
-		} else if len(rest) > 0 && json.Unmarshal(rest, &options) != nil {
-			return s, false
-		}
-		s.delay = max(options.Delay, 0)
+		s.action, s.delay = queuetable.Retry, uint64(max(options.Delay.Milliseconds(), 0))
 	default:
 		return s, false
 	}
@@ -99,73 +97,63 @@ func (b *bridge) settle(msgs []inbound) {
 	wg.Wait()
 }
 
-// settleConsumer batches the acknowledgements that have the same action, reason and delay.
+// settleConsumer applies a consumer's acknowledgements in order, and responds to the clients that wait for
+// confirmation. A failure gets the status "no responders": client libraries report that as an error
+// immediately, but treat any other response as success.
 func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
-	type batchKey struct {
-		action, reason string
-		delay          time.Duration
-	}
 	c, _ := b.api.ConfirmConsumer(b.ctx, id.stream, id.consumer) // nil after an error
 
-	var order []batchKey
-	batches := map[batchKey][]inbound{}
-	for _, m := range msgs {
+	var settles []queuetable.Settle
+	receipts := make([]queuetable.Receipt, len(msgs)) // zero for those that need no command
+	for i, m := range msgs {
 		s, ok := parseAck(m.Data)
-		if c == nil || !ok {
+		text, _, _ := parseAckSubject(m.Subject)
+		receipt, err := b.streams.ParseReceipt(text)
+		if c != nil && ok && strings.HasPrefix(text, streams.DirectReceiptPrefix) {
+			b.confirmAck(id, m)
+			continue
+		}
+		if c == nil || !ok || err != nil || receipt.Group != c.Number { // the client's permission covers only this consumer
 			b.replyNoResponders(m)
 			continue
 		}
-		k := batchKey{s.action, s.reason, s.delay}
-		if batches[k] == nil {
-			order = append(order, k)
+
+		if n := len(settles) - 1; n < 0 || settles[n].Action != s.action || settles[n].Delay != s.delay || settles[n].Reason != s.reason {
+			settles = append(settles, queuetable.Settle{Action: s.action, Delay: s.delay, Reason: s.reason})
 		}
-		batches[k] = append(batches[k], m)
+		run := &settles[len(settles)-1]
+		run.Receipts, receipts[i] = append(run.Receipts, receipt), receipt
 	}
 
-	for _, k := range order {
-		req := &api.SettleRequest{Queue: c.Queue, Action: k.action, Reason: k.reason, Delay: operation.Duration(k.delay)}
-		req.Receipts = make([]string, len(batches[k]))
-		for i, m := range batches[k] {
-			req.Receipts[i], _, _ = parseAckSubject(m.Subject)
+	stale, err := b.acknowledge(b.ctx, settles)
+	for i, m := range msgs {
+		switch {
+		case m.Reply == "" || receipts[i] == queuetable.Receipt{}:
+		case err != nil || stale[receipts[i]]:
+			b.replyNoResponders(m)
+		default:
+			b.confirmAck(id, m)
 		}
-		b.settleBatch(req, batches[k])
 	}
 }
 
-// settleBatch settles messages and responds to the clients that wait for confirmation. A rejected receipt
-// gets the status "no responders": client libraries report that as an error immediately, but treat any
-// other response as success.
-func (b *bridge) settleBatch(req *api.SettleRequest, msgs []inbound) {
-	settled, err := retryOverload(b.ctx, b.service.Settle, req)
-	if errs.Has(err, errs.OutcomeUnknown) { // the leader has changed; a receipt settles only its own delivery
-		settled, err = b.service.Settle(b.ctx, req)
+// acknowledge submits settlements, if there are any, and again after a change of the leader.
+func (b *bridge) acknowledge(ctx context.Context, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, err error) {
+	if len(settles) == 0 {
+		return nil, nil
 	}
-	if err != nil && len(msgs) > 1 && errs.Has(err, errs.InvalidArgument) { // a receipt is malformed, so retry each separately
-		for i, m := range msgs {
-			single := *req
-			single.Receipts = req.Receipts[i : i+1]
-			b.settleBatch(&single, []inbound{m})
-		}
-		return
+	stale, err = retryOverload(ctx, b.streams.Acknowledge, settles)
+	if errs.Has(err, errs.OutcomeUnknown) { // at worst, a repeated nak causes one more delivery
+		return b.streams.Acknowledge(ctx, settles)
 	}
+	return stale, err
+}
 
-	rejected := map[string]bool{}
-	if err == nil {
-		for _, rejection := range settled.Refused {
-			rejected[rejection.Receipt] = true
-		}
-	}
-	for i, m := range msgs {
-		if err != nil || rejected[req.Receipts[i]] {
-			b.replyNoResponders(m)
-			continue
-		}
-		if s, _ := parseAck(m.Data); s.next != nil && m.Reply != "" {
-			_, id, _ := parseAckSubject(m.Subject)
-			b.queuePull(id, m, s.next)
-		} else if m.Reply != "" {
-			b.reply(m, nil)
-		}
+func (b *bridge) confirmAck(id consumerID, m inbound) {
+	if s, _ := parseAck(m.Data); s.next != nil && m.Reply != "" {
+		b.queuePull(id, m, s.next)
+	} else if m.Reply != "" {
+		b.reply(m, nil)
 	}
 }
 

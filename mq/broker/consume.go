@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,6 +15,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -74,8 +76,15 @@ func (b *bridge) servePull(p *pull) (status string) {
 			return statusDeleted
 		}
 
-		sent := b.deliver(p, c, taken.Messages)
+		fitting, sent := b.deliver(p, c, taken.Messages)
+		b.requeue(c.Queue, taken.Messages[sent:])
 		switch {
+		case sent < fitting && b.ctx.Err() != nil:
+			return statusStopping
+		case sent < fitting: // the inbox may still have a subscriber, which the server knows by now
+			if !b.hasSubscriber(p) {
+				return ""
+			}
 		case sent < len(taken.Messages):
 			return statusTooLarge
 		case p.Batch == 0 && p.MaxBytes > 0:
@@ -98,7 +107,7 @@ func (b *bridge) servePull(p *pull) (status string) {
 func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
 	for {
 		taken, err := b.service.Pull(ctx, p.from.address(), &api.TakeRequest{
-			Queue: c.Queue, Group: c.Group, Member: "nats", Max: min(p.Batch, maxTake), Wait: operation.Duration(p.nextWait()),
+			Queue: c.Queue, Group: c.Group, Member: queuetable.PullMember, Max: min(p.Batch, maxTake), Wait: operation.Duration(p.nextWait()),
 		})
 		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
 			return taken, err
@@ -156,26 +165,32 @@ func (b *bridge) awaitSubscriber(p *pull) bool {
 	return false
 }
 
-// requeue returns undelivered messages to their queue.
+// requeue returns messages that were taken but not sent, also while the bridge closes.
 func (b *bridge) requeue(queue string, messages []api.Message) {
-	if len(messages) == 0 {
+	unsent := queuetable.Settle{Action: queuetable.Return}
+	for i := range slices.Backward(messages) { // only the latest delivery number can be used again
+		if receipt, err := b.streams.ParseReceipt(messages[i].Receipt); err == nil { // an unstored message has no receipt
+			unsent.Receipts = append(unsent.Receipts, receipt)
+		}
+	}
+	if len(unsent.Receipts) == 0 {
 		return
 	}
-	req := &api.SettleRequest{Queue: queue, Action: api.Return}
-	for i := range messages {
-		req.Receipts = append(req.Receipts, messages[i].Receipt)
-	}
-	if _, err := b.service.Settle(b.ctx, req); err != nil {
+
+	ctx, cancel := context.WithCancel(context.WithoutCancel(b.ctx))
+	defer cancel()
+	defer context.AfterFunc(b.ctx, func() { time.AfterFunc(drainTimeout, cancel) })()
+	if _, err := b.acknowledge(ctx, []queuetable.Settle{unsent}); err != nil {
 		b.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(messages), "error", err)
 	}
 }
 
 // deliver sends messages to the pull's inbox and deducts them from its remaining batch and bytes. It
-// requeues the messages that exceed max_bytes.
-func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (sent int) {
+// returns how many fit into max_bytes, and how many of those were sent.
+func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (fitting, sent int) {
 	if len(messages) == 0 {
-		return 0
+		return 0, 0
 	}
 	sequences, pending := b.api.Deliveries(c, messages)
 	for i := range messages {
@@ -185,7 +200,7 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 	}
 
 	out := make([]natsserver.Delivery, 0, len(messages))
-	for i, limitsBytes := 0, p.MaxBytes > 0; i < len(messages); i++ {
+	for i, size := 0, 0; i < len(messages); i++ {
 		m := &messages[i]
 		if m.Attempt == 1 {
 			pending--
@@ -196,34 +211,52 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (se
 		}
 		d.Headers = encodeHeaders(m)
 
-		if size := len(d.Subject) + len(d.Ack) + len(d.Headers) + len(d.Data); limitsBytes && size > p.MaxBytes {
-			b.requeue(c.Queue, messages[i:])
+		size += sizeOf(&d)
+		if p.MaxBytes > 0 && size > p.MaxBytes {
 			break
-		} else if limitsBytes {
-			p.MaxBytes -= size
 		}
 		out = append(out, d)
 	}
+	return len(out), b.sendPaced(p, out)
+}
 
-	p.Batch, p.delivered = p.Batch-len(out), true
-	b.sendPaced(p, out)
-	return len(out)
+// sizeOf returns the bytes that count towards the max_bytes of a pull.
+func sizeOf(d *natsserver.Delivery) int {
+	return len(d.Subject) + len(d.Ack) + len(d.Headers) + len(d.Data)
 }
 
 // sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
-// does not make it a slow consumer.
-func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) {
-	for len(deliveries) > 0 {
-		n := 0
-		for size := 0; n < len(deliveries) && size < maxUnreadBytes; n++ {
-			size += len(deliveries[n].Headers) + len(deliveries[n].Data)
+// does not make it a slow consumer. It stops when the subscription ends or the bridge closes.
+func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent int) {
+	defer b.awaitReader(p)
+	for sent < len(deliveries) {
+		end, size := sent, 0
+		for ; end < len(deliveries) && size < maxUnreadBytes; end++ {
+			size += sizeOf(&deliveries[end])
 		}
 
 		b.awaitReader(p)
-		b.send(p.from, p.inbox, deliveries[:n]...)
-		deliveries = deliveries[n:]
+		if b.ctx.Err() != nil || !b.sendToPull(p, deliveries[sent:end]) {
+			break
+		}
+		p.Batch, p.MaxBytes, p.delivered = p.Batch-(end-sent), max(p.MaxBytes-size, 0), true
+		sent = end
 	}
-	b.awaitReader(p)
+	return sent
+}
+
+// sendToPull reports whether it has sent the messages. When the requester's subscription has just ended,
+// the server may still list it, and would drop them.
+func (b *bridge) sendToPull(p *pull, deliveries []natsserver.Delivery) bool {
+	if p.direct {
+		p.direct = p.from.send(p.inbox, deliveries...)
+		return p.direct
+	}
+	if !b.hasSubscriber(p) {
+		return false
+	}
+	b.send(p.from, p.inbox, deliveries...)
+	return true
 }
 
 const maxUnreadBytes = 256 << 10
@@ -257,7 +290,10 @@ func (b *bridge) send(requester *localClient, inbox string, deliveries ...natsse
 	if requester.send(inbox, deliveries...) {
 		return
 	}
-	_ = b.leaf.Send(inbox, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
+
+	groups := natsserver.QueueGroups(b.subscriptions, inbox)
+	groups = slices.DeleteFunc(groups, func(name string) bool { return strings.HasPrefix(name, wideGroups) })
+	_ = b.leaf.Send(inbox, groups, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
 }
 
 // statusOf converts an error into the final status of a pull.

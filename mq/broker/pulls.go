@@ -22,6 +22,7 @@ type pull struct {
 	from      *localClient
 	deadline  time.Time // applies only if Expires is set
 	delivered bool
+	direct    bool // the bridge writes to the requester's own subscription
 }
 
 // pullQueues holds the pulls of one consumer by inbox. The first pull of each inbox is being served.
@@ -32,6 +33,7 @@ type pullQueues map[string][]*pull
 func (b *bridge) queuePull(id consumerID, m inbound, body []byte) {
 	req, status := jsapi.ParsePull(body)
 	p := &pull{Pull: req, consumerID: id, inbox: m.Reply, from: m.from, deadline: time.Now().Add(req.Expires)}
+	p.direct = p.from.subscribes(p.inbox)
 	if status != "" {
 		b.endPull(p, lineBreaks.Replace(status))
 		return

@@ -53,6 +53,13 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 		return nil, errs.Invalid("ack_wait", req.AckWait, "0s or more")
 	}
 
+	if account := memory.FromContext(ctx); account != nil && req.Wait > 0 && c.key.protocol != protocolNATS { // the listener counts pulls
+		if err := account.Budget.AddWaiter(); err != nil {
+			return nil, err
+		}
+		defer account.Budget.RemoveWaiter()
+	}
+
 	w := &waiter{ctx: ctx, session: c, result: make(chan delivery, 1), worker: queuetable.Worker{
 		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}

@@ -49,7 +49,7 @@ func (b *bridge) queuePull(id consumerID, m inbound, body []byte) {
 }
 
 // addPull queues p, and starts serving it if it is the first for its inbox. It returns false if the
-// consumer already has maxWaiting pulls with subscribers on this node.
+// consumer already has maxWaiting pulls with subscribers on this node, or the node has no memory for another.
 func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -58,6 +58,9 @@ func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
 		return true
 	}
 	if queues.count(nil) >= maxWaiting && queues.count(b.hasSubscriber) >= maxWaiting {
+		return false
+	}
+	if b.limits.Requests.AddWaiter() != nil {
 		return false
 	}
 
@@ -99,6 +102,8 @@ func (b *bridge) servePulls(p *pull) {
 
 // removePull dequeues p and returns the next pull of its inbox, or nil.
 func (b *bridge) removePull(p *pull) (next *pull) {
+	b.limits.Requests.RemoveWaiter()
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	queues := b.pulls[p.consumerID]

@@ -19,6 +19,7 @@ var ErrBusy = errs.New(errs.TooManyRequests,
 type Budget struct {
 	mu         sync.Mutex
 	size, used int64
+	waiters    int64         // see AddWaiter
 	freed      chan struct{} // closed when memory is released; nil until an acquire fails
 }
 
@@ -37,6 +38,40 @@ func (b *Budget) Usage() (used, size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used, b.size
+}
+
+// waiterBytes covers the goroutine and the state of a waiting request.
+const waiterBytes = 16 << 10
+
+// AddWaiter charges the budget for a request that may wait for long, until RemoveWaiter. Such requests get
+// half of the budget, so that memory remains for their responses. Large requests cannot keep them out. b may be nil.
+func (b *Budget) AddWaiter() error {
+	if b == nil {
+		return nil
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiters*waiterBytes >= b.size/2 {
+		return errs.New(errs.TooManyRequests,
+			"%d waiting requests use all memory that this node has for them; try another node, or raise the memory limit of the process", b.waiters).
+			With(errs.Detail{Field: "memory"})
+	}
+	b.waiters++
+	b.used += waiterBytes
+	return nil
+}
+
+// RemoveWaiter undoes a successful AddWaiter.
+func (b *Budget) RemoveWaiter() {
+	if b == nil {
+		return
+	}
+
+	b.mu.Lock()
+	b.waiters--
+	b.mu.Unlock()
+	b.release(waiterBytes)
 }
 
 // acquire raises a request's share from held to want bytes. With ErrBusy, it returns a channel that is

@@ -302,6 +302,9 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 	}
 	subject := string(subjectField)
 	topic, wanted := f.handoff.wants(subject)
+	if !wanted && topic != "" {
+		return f.passToTopic(line, subject, reply, headerBytes, size)
+	}
 	if !wanted {
 		f.unwanted = subject
 		return f.passMessage(line, size)
@@ -315,10 +318,28 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 
 	body, wellFormed := bytes.CutSuffix(f.in.Bytes()[len(line):end], []byte("\r\n"))
 	if !wellFormed || !f.handoff.take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:]) {
-		return f.passMessage(line, size)
+		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
 	f.in.Next(end)
 	return true
+}
+
+// passToTopic passes a message that reaches a bridge through the server. It repairs the headers, because
+// the bridge's connection would drop them.
+func (f *filter) passToTopic(line []byte, subject string, reply []byte, headerBytes, size int) bool {
+	if headerBytes == 0 {
+		return f.passMessage(line, size)
+	}
+	if f.in.Len() < len(line)+headerBytes {
+		return false
+	}
+	_, repaired := decodeHeaders(f.in.Bytes()[len(line):][:headerBytes])
+	if repaired == nil {
+		return f.passMessage(line, size)
+	}
+
+	f.payloadLeft = size - headerBytes + len("\r\n")
+	return f.replace(len(line)+headerBytes, "HPUB %s %s %d %d\r\n%s", subject, reply, len(repaired), len(repaired)+size-headerBytes, repaired)
 }
 
 func (f *filter) passMessage(line []byte, size int) bool {

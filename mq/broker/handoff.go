@@ -31,8 +31,8 @@ type handoff struct {
 	routed map[string]bool // the topics whose publishes go through the server
 }
 
-// wants reports whether messages for a subject should be offered to take. topic is "" for a pull or an
-// acknowledgement.
+// wants reports whether messages for a subject should be offered to take. topic is the topic that stores
+// them, or "".
 func (h *handoff) wants(subject string) (topic string, wanted bool) {
 	if h.bridge == nil {
 		h.bridge = h.running.currentBridge()
@@ -43,12 +43,13 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 		return "", false
 	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix):
 		return "", true
-	case h.proxied:
-		return "", false
 	}
 
 	topic = h.bridge.topicOf(subject)
-	return topic, topic != "" && !h.routed[topic] && h.bridge.service.IsStored(topic)
+	if topic == "" || !h.bridge.service.IsStored(topic) {
+		return "", false
+	}
+	return topic, !h.proxied && !h.routed[topic]
 }
 
 // take handles a message, or returns false if the server must. It blocks while the message's batcher is
@@ -73,7 +74,7 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
 	if len(headers) > 0 {
-		m.Header, _ = nats.DecodeHeadersMsg(headers) // like nats.Conn, drop a client's malformed headers
+		m.Header, _ = decodeHeaders(headers)
 	}
 	b.dispatch(topic, inbound{Msg: m, headerBytes: len(headers), from: h.client}, true /* wait */)
 	return true

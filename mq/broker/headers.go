@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -33,6 +34,25 @@ func relayedHeader(header nats.Header) nats.Header {
 		}
 	}
 	return header
+}
+
+// decodeHeaders decodes a client's headers without their malformed lines. nats.go would drop all of them,
+// while JetStream still finds Nats-Msg-Id. repaired is nil if the block is well-formed.
+func decodeHeaders(block []byte) (header nats.Header, repaired []byte) {
+	header, err := nats.DecodeHeadersMsg(block)
+	if err == nil && !bytes.Contains(block[:len(block)-1], []byte("\r\n\r\n")) { // an empty line hides the later ones
+		return header, nil
+	}
+
+	repaired = []byte("NATS/1.0\r\n")
+	for line := range bytes.Lines(block) {
+		if bytes.IndexByte(line, ':') > 0 && !bytes.HasPrefix(line, []byte("NATS/")) {
+			repaired = append(append(repaired, bytes.TrimRight(line, "\r\n")...), "\r\n"...)
+		}
+	}
+	repaired = append(repaired, "\r\n"...)
+	header, _ = nats.DecodeHeadersMsg(repaired) // every line has a name
+	return header, repaired
 }
 
 // encodeHeaders returns a message's headers in the NATS wire format, or nil if it has none. A producer's

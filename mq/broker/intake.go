@@ -127,7 +127,7 @@ func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
 // receiveFromLeaf is receive for the leaf connection, which must not block.
 func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {
-		m.Header, _ = nats.DecodeHeadersMsg(headers) // like nats.Conn, drop a client's malformed headers
+		m.Header, _ = decodeHeaders(headers)
 	}
 	b.receive(m, len(headers), false /* wait */)
 }

@@ -169,6 +169,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.deps.Service.Attach(d)
 	d.supervisor.supervise()
 	d.wg.Go(d.bridges.followTopology)
+	d.wg.Go(d.bridges.publishAdvisories)
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.mqtt.relay)

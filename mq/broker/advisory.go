@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/watch"
+)
+
+// advisoryBuffer holds the events of many commands, each of which can dead-letter a thousand messages.
+const advisoryBuffer = 1 << 16
+
+// publishAdvisories announces the messages that have used up their deliveries. Every node gets the events,
+// so only the leader publishes.
+func (k *bridgeKeeper) publishAdvisories() {
+	exhausted := watch.Follow(k.events, watch.Filter{Topic: queuetable.TopicExhausted}, advisoryBuffer)
+	defer exhausted.Close()
+
+	for {
+		events, _, err := exhausted.Next(k.ctx)
+		if err != nil {
+			return
+		}
+
+		isLeader, _ := k.service.Leads()
+		if b := k.currentBridge(); b != nil && isLeader {
+			for _, e := range events {
+				b.adviseMaxDeliver(e.Data.(queuetable.Exhausted))
+			}
+		}
+	}
+}
+
+func (b *bridge) adviseMaxDeliver(m queuetable.Exhausted) {
+	topo := b.streams.Topology()
+	g, _ := topo.GetGroupByNumber(m.Group)
+	consumer := g.ConsumerName(m.Topic)
+	if found, ok := topo.FindConsumer(m.Topic, consumer); !ok || found.Number != m.Group {
+		return
+	}
+
+	advisory, _ := json.Marshal(server.JSConsumerDeliveryExceededAdvisory{ // its fields always encode
+		TypedEvent: server.TypedEvent{Type: server.JSConsumerDeliveryExceededAdvisoryType, ID: rand.Text(), Time: time.Now().UTC()},
+		Stream:     m.Topic, Consumer: consumer, StreamSeq: streams.Sequence(m.ID), Deliveries: m.Deliveries, Domain: Domain,
+	})
+	_ = b.conn.Publish(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+m.Topic+"."+consumer, advisory) // at most once, as in JetStream
+}

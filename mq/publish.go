@@ -89,7 +89,7 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.Publi
 func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	trace := tracecontext.FromContext(ctx)
 	req = req.WithTrace(trace.Parent, trace.State)
-	payload, err := s.encodePublish(req)
+	payload, err := s.encodePublish(req, s.allowance(ctx, req.Topic))
 	if err != nil {
 		return nil, err
 	}
@@ -190,8 +190,17 @@ func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
 	return nil
 }
 
+// allowance returns by how many bytes the caller may exceed the size limits. NATS clients are promised a
+// max_payload that is 64 KiB higher and leaves out the subject. Only a topic's own, lower limit overrides it.
+func (s *Service) allowance(ctx context.Context, topic string) int {
+	if auth.FromContext(ctx).Door != "nats" || int64(s.maxMessageBytes(topic)) < s.cfg.Load().MaxMessageBytes {
+		return 0
+	}
+	return 80 << 10
+}
+
 // encodePublish validates a publish request and returns its command payload.
-func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
+func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte, error) {
 	if len(req.Messages) == 0 || len(req.Messages) > queuetable.MaxPublish {
 		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(queuetable.MaxPublish)+" messages")
 	}
@@ -222,7 +231,7 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 		if err != nil {
 			return nil, withMessageNumber(i, errs.From(err))
 		}
-		if len(message) > maxBytes {
+		if len(message) > maxBytes+allowance {
 			return nil, withMessageNumber(i, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d",
 				i+1, len(message), req.Topic, maxBytes).
@@ -231,7 +240,7 @@ func (s *Service) encodePublish(req *api.PublishRequest) ([]byte, error) {
 		total += len(message)
 		p.Messages[i] = message
 	}
-	if limit := s.cfg.Load().MaxPublishBytes; int64(total) > limit {
+	if limit := s.cfg.Load().MaxPublishBytes; int64(total-allowance) > limit {
 		return nil, errs.New(errs.TooLarge,
 			"messages: %d bytes in total exceeds mq.max_publish_bytes = %d; publish fewer per request", total, limit).
 			With(errs.Detail{Field: "messages", Value: itoa(total), Limit: itoa(limit)})

@@ -23,9 +23,10 @@ type bridgeKeeper struct {
 
 // bridgeDeps is what a bridge needs. It outlasts the bridge.
 type bridgeDeps struct {
-	nodeID    string
-	inProcess bool
-	maxQueued int64 // the capacity of bridge.queued
+	nodeID     string
+	inProcess  bool
+	maxQueued  int64 // the capacity of bridge.queued
+	maxPayload int   // as the server announces it
 
 	service *mq.Service
 	cluster Cluster // nil in LocalSwitch

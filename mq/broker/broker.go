@@ -140,7 +140,7 @@ func assemble(deps Deps, cfg Config) *Door {
 	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
 	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
 	d.bridges.bridgeDeps = bridgeDeps{
-		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload),
+		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
 		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
 		access: d.access, inboxes: &d.listener.inboxes, throttle: &d.listener.throttle, web: &d.listener.web,
 		space: &d.supervisor.space, logs: d.logs,

@@ -83,6 +83,9 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
+	if topic.MaxMessageBytes >= l.maxPayload && l.external == nil {
+		config.MaxMsgSize = -1 // the server's max_payload applies
+	}
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge) // required by JetStream
 	}

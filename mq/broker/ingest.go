@@ -140,7 +140,26 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 
 	message := &api.NewMessage{ID: m.Header.Get(headerID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
 	streams.Address(message, topic, m.Subject)
-	return message, nil
+	return message, b.checkDeliverable(message)
+}
+
+// checkDeliverable rejects a message whose headers would grow beyond max_payload when they are encoded
+// again. The server would close the leaf connection at its delivery.
+func (b *bridge) checkDeliverable(m *api.NewMessage) error {
+	size := len(m.Data)
+	for _, h := range m.Headers {
+		size += len(h.Name) + len(h.Value) + len(": \r\n")
+	}
+	if size < b.maxPayload/2 {
+		return nil
+	}
+
+	const sizeHeaderBytes = 32 // replaces the data for a consumer with headers_only
+	size = len(encodeHeaders(&api.Message{Headers: m.Headers, Content: m.Content})) + max(len(m.Data), sizeHeaderBytes)
+	if size > b.maxPayload {
+		return errs.New(errs.TooLarge, "the message would be delivered with %d bytes, over the max_payload of %d", size, b.maxPayload)
+	}
+	return nil
 }
 
 // headersOf returns the headers sorted by name, without the reserved ones.

@@ -28,11 +28,13 @@ var differences = []struct {
 		p.createWork(s)
 		return p.request(&nats.Msg{Subject: s, Header: nats.Header{"Nats-TTL": {"1h"}}})["error"]
 	}},
-	{"Ack of a message that was delivered again or removed | confirmed | `DoubleAck` fails", func(p *peer, s string) any {
+	{"Order of redeliveries | that of the naks | that of the messages", func(p *peer, s string) any {
 		p.createWork(s)
-		m := p.deliverOne(s)
-		p.call("STREAM.PURGE."+s, nil)
-		return p.settle(m, "+ACK")
+		first, second := p.deliverOne(s), p.deliverOne(s)
+		p.settle(second, "-NAK")
+		p.settle(first, "-NAK")
+		meta, _ := p.pullOne(s).Metadata()
+		return p.ordinal(s, float64(meta.Sequence.Stream))
 	}},
 }
 
@@ -45,9 +47,7 @@ func (p *peer) createWork(stream string) {
 
 func (p *peer) deliverOne(stream string) *nats.Msg {
 	p.publish(&nats.Msg{Subject: stream})
-	messages, status := p.pull(stream, "work", object{"batch": 1})
-	require.Empty(p.t, status)
-	return messages[0]
+	return p.pullOne(stream)
 }
 
 // rejectedFields sets each field of one of nats-server's structs in turn, and lists those that are rejected

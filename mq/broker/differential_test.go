@@ -33,6 +33,7 @@ type object = map[string]any
 // peer is one of the two implementations of the JetStream API.
 type peer struct {
 	t      *testing.T
+	node   *node
 	nc     *nats.Conn
 	prefix string
 	// sequences are those of each stream's messages. Requests and results count messages from 1 instead.
@@ -42,10 +43,12 @@ type peer struct {
 // startPeers returns the domain mq of one node and the embedded JetStream of another, so that both can
 // have the same subjects.
 func startPeers(t *testing.T) (ours, theirs *peer) {
-	start := func(prefix string) *peer {
-		return &peer{t, startNode(t, server.Deps{}, nil).connect(), prefix, map[string][]uint64{}}
-	}
-	return start("$JS.mq.API."), start("$JS.API.")
+	return startPeer(t, "$JS.mq.API."), startPeer(t, "$JS.API.")
+}
+
+func startPeer(t *testing.T, prefix string) *peer {
+	n := startNode(t, server.Deps{}, nil)
+	return &peer{t, n, n.connect(), prefix, map[string][]uint64{}}
 }
 
 // request returns the response, with only the number of an error and its description under "why".
@@ -242,7 +245,17 @@ type differential struct {
 	held         map[string][]heldMessage // by stream.consumer; there if it has been pulled from
 }
 
-type heldMessage struct{ ours, theirs *nats.Msg }
+// heldMessage is one delivery. A slow handler still has it after the message was delivered again or settled.
+type heldMessage struct {
+	ours, theirs *nats.Msg
+	*progress
+}
+
+// progress is shared by the deliveries of one message.
+type progress struct {
+	sequence, deliveries uint64 // the sequence is JetStream's
+	settled              bool
+}
 
 func oneOf[T any](d *differential, values ...T) T { return values[d.IntN(len(values))] }
 
@@ -473,6 +486,9 @@ func (d *differential) pull(stream, consumer string) {
 			request = object{"batch": 1, "expires": 10 * time.Millisecond}
 		}
 	}
+	if request["no_wait"] == true {
+		d.maybe(request, 15, "max_bytes", 1) // as in a drain, messages are taken but not sent
+	}
 	d.pullBoth(stream, consumer, request)
 }
 
@@ -493,30 +509,46 @@ func (d *differential) pullBoth(stream, consumer string, request object) {
 		d.held[name] = slices.Clip(d.held[name])
 	}
 	for i := range ours {
-		d.held[name] = append(d.held[name], heldMessage{ours[i], theirs[i]})
+		meta, _ := theirs[i].Metadata()
+		m := heldMessage{ours[i], theirs[i], &progress{sequence: meta.Sequence.Stream}}
+		if at := slices.IndexFunc(d.held[name], func(h heldMessage) bool { return h.sequence == m.sequence }); at >= 0 {
+			m.progress = d.held[name][at].progress
+		}
+		m.deliveries = meta.NumDelivered
+		d.held[name] = append(d.held[name], m)
 	}
 }
 
+// settle sends a burst of mixed settlements, for any deliveries of the recent messages.
 func (d *differential) settle() {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(d.held)), func(name string) bool { return len(d.held[name]) == 0 })
 	if len(names) == 0 {
 		return
 	}
 	name := oneOf(d, names...)
-	i := d.IntN(len(d.held[name]))
-	m, verb := d.held[name][i], oneOf(d, "+ACK", "+ACK", "", "+TERM", "+WPI", "-NAK", "-NAK")
-	if meta, _ := m.ours.Metadata(); verb == "-NAK" && meta.NumDelivered > 3 {
-		verb = "+ACK" // before max_deliver
-	}
-	if verb != "+WPI" {
-		d.held[name] = slices.Delete(d.held[name], i, i+1)
+	stream, consumer, _ := strings.Cut(name, ".")
+
+	var naked *progress // only one, because JetStream delivers again in the order of the naks
+	for left := 1 + d.IntN(4); left > 0; left-- {
+		recent := d.held[name][max(len(d.held[name])-6, 0):]
+		m, verb := oneOf(d, recent...), oneOf(d, "+ACK", "", "+TERM", "+WPI", "-NAK", "-NAK", "-NAK")
+		if verb == "-NAK" && (m.deliveries > 3 || naked != nil && naked != m.progress) {
+			verb = "+ACK" // before max_deliver
+		}
+		if verb == "-NAK" {
+			naked = m.progress
+		}
+		m.settled = m.settled || verb != "-NAK" && verb != "+WPI"
+
+		d.log = append(d.log, fmt.Sprint(verb, " ", d.ours.describe(m.ours)))
+		if left > 1 { // the confirmation of the last one covers it
+			require.NoError(d.t, errors.Join(m.ours.Respond([]byte(verb)), m.theirs.Respond([]byte(verb))))
+		} else {
+			require.Equal(d.t, d.theirs.settle(m.theirs, verb), d.ours.settle(m.ours, verb))
+		}
 	}
 
-	d.log = append(d.log, fmt.Sprint(verb, " ", d.ours.describe(m.ours)))
-	stillThere := d.ours.settle(m.ours, verb)
-	d.theirs.settle(m.theirs, verb)
-	stream, consumer, _ := strings.Cut(name, ".")
-	if verb == "-NAK" && stillThere {
+	if naked != nil && !naked.settled && d.theirs.call("STREAM.MSG.GET."+stream, object{"seq": naked.sequence})["error"] == nil {
 		d.pullBoth(stream, consumer, object{"batch": 1})
 	}
 }

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -11,9 +12,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/server"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 )
@@ -184,24 +188,70 @@ func TestJetStreamClientsCreateTopicsAndQueues(t *testing.T) {
 	require.NoError(t, js.DeleteStream(t.Context(), "bills"))
 }
 
-// After a message was redelivered to a second consumer, the first consumer's late ack does not settle it.
-func TestLateAckIsRejected(t *testing.T) {
+func (n *node) door() *broker.Door { return server.Find[*broker.Door](n.app) }
+
+func TestAckSettlesNoMessageOfAnotherConsumer(t *testing.T) {
+	t.Parallel()
+	p := startPeer(t, "$JS.mq.API.")
+	p.createWork("orders")
+	old := p.deliverOne("orders")
+	p.call("CONSUMER.DELETE.orders.work", nil)
+
+	for _, name := range []string{"work", "work:audit"} {
+		config := object{"durable_name": name, "ack_policy": "explicit", "ack_wait": time.Hour}
+		require.Nil(t, p.call("CONSUMER.CREATE.orders."+name, object{"stream_name": "orders", "config": config})["error"])
+	}
+	current := p.pullOne("orders")
+	require.False(t, p.settle(old, "+ACK"))
+	require.False(t, p.settle(&nats.Msg{Reply: strings.Replace(current.Reply, ".work.", ".work:audit.", 1)}, "+ACK"))
+	require.Equal(t, 1.0, p.call("CONSUMER.INFO.orders.work", nil)["num_ack_pending"])
+}
+
+func TestWaitingRequestsCountTowardsRequestMemory(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
-	n.makeQueue("orders", "work", api.QueueSpec{AckWait: operation.Duration(50 * time.Millisecond)})
-	js := n.queues()
-	n.publish(js, &nats.Msg{Subject: "orders.a"})
-	work, err := js.Consumer(t.Context(), "orders", "work")
-	require.NoError(t, err)
-	first := fetchOne(t, work)
+	n.makeQueue("orders", "work", patient)
+	budget, nc := n.door().RequestMemory(), n.connect()
+	budget.Resize(4 * memory.Small) // for two waiting requests
 
-	// The second delivery must not expire.
-	revision := call(n, &api.GetQueue, &api.GetQueueRequest{Queue: "work"}).Revision
-	call(n, &api.SetQueue, &api.SetQueueRequest{Queue: "work", QueueSpec: patient, IfRevision: &revision})
-	second := fetchOne(t, work)
-	require.Error(t, first.DoubleAck(t.Context()))
-	require.NoError(t, second.InProgress())
-	require.NoError(t, second.DoubleAck(t.Context()))
+	inbox := subscribe(t, nc, nc.NewInbox(), "")
+	for range 3 {
+		require.NoError(t, nc.PublishRequest("$JS.mq.API.CONSUMER.MSG.NEXT.orders.work", inbox.Subject, nil))
+	}
+	require.Equal(t, "Exceeded MaxWaiting", next(t, inbox).Header.Get("Description"))
+	_, err := server.Find[*mq.Service](n.app).Take(memory.NewContext(t.Context(), &memory.Account{Budget: budget}),
+		&api.TakeRequest{Queue: "work", Wait: operation.Duration(time.Millisecond)})
+	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+
+	for _, key := range []string{"a", "b"} {
+		call(n, &api.Publish, publication("orders", key))
+		require.Equal(t, key, string(next(t, inbox).Data))
+	}
+	wait.For(t, "the memory is released", func() bool {
+		used, _ := budget.Usage()
+		return used == 0
+	})
+}
+
+func TestOnlyATopicsOwnLimitIsBelowMaxPayload(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	js := n.queues()
+	data := make([]byte, js.Conn().MaxPayload())
+
+	for _, kind := range []string{"queue", "log"} {
+		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: kind, TopicSpec: api.TopicSpec{Kind: kind}})
+		n.publish(js, &nats.Msg{Subject: kind + "." + strings.Repeat("k", 1000), Data: data})
+
+		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small" + kind, TopicSpec: api.TopicSpec{Kind: kind, MaxMessageBytes: 1000}})
+		_, err := js.Publish(t.Context(), "small"+kind, data[:1001])
+		require.ErrorAs(t, err, new(*jetstream.APIError))
+	}
+
+	// This header would gain a space, and the message would no longer pass the server.
+	c, headers := n.dialRaw(`{"verbose":false,"headers":true}`), "NATS/1.0\r\nA:b\r\n\r\n"
+	c.send("SUB _INBOX.a 1", fmt.Sprint("HPUB queue _INBOX.a ", len(headers), len(data)), headers+string(data[len(headers):]))
+	c.expect("MSG .*", ".*over the max_payload.*")
 }
 
 // Without a leader, the bridges receive messages, pulls and acknowledgements as leaf nodes.

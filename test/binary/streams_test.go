@@ -37,7 +37,8 @@ type round struct {
 
 var (
 	grow        = round{"grow", 1, 4, (*streamCluster).grow}
-	growAndKill = round{"grow, and kill all nodes while replicas are raised", 1, 1, (*streamCluster).growAndKill}
+	killMoving  = round{"grow, and kill all nodes while streams move into the cluster", 1, 1, (*streamCluster).killMoving}
+	killRaising = round{"grow, and kill all nodes while replicas are raised", 1, 1, (*streamCluster).killRaising}
 	shrink      = round{"shrink", 2, 5, (*streamCluster).shrink}
 	replaceDisk = round{"replace a node under its ID", 3, 5, (*streamCluster).replaceDisk}
 	replaceNode = round{"replace a node under a new ID", 3, 5, (*streamCluster).replaceNode}
@@ -48,7 +49,7 @@ var (
 	// In a larger cluster, the survivor may hold no replica of a stream.
 	recoverOne = round{"recover from one node", 2, 3, (*streamCluster).recoverOne}
 
-	allRounds = []round{grow, growAndKill, shrink, replaceDisk, replaceNode, restore, killOne, killAll, recoverOne}
+	allRounds = []round{grow, killMoving, killRaising, shrink, replaceDisk, replaceNode, restore, killOne, killAll, recoverOne}
 )
 
 // Streams and event logs keep every acknowledged message, and regain their replicas, through each kind of round.
@@ -57,7 +58,7 @@ func TestStreamLedger(t *testing.T) {
 	t.Parallel()
 	for name, rounds := range map[string][]round{
 		"members":   {grow, replaceDisk, killOne, grow, replaceNode, shrink},
-		"disasters": {growAndKill, restore, grow, killAll, recoverOne, grow},
+		"disasters": {killRaising, restore, killMoving, killAll, recoverOne, grow},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,7 +137,26 @@ func (c *streamCluster) grow() {
 	}
 }
 
-func (c *streamCluster) growAndKill() {
+func (c *streamCluster) killMoving() {
+	c.grow()
+	newest := c.nodes[len(c.nodes)-1] // the first node may still serve the originals
+	wait.Within(c.t, *patience, "a stream begins to move", func() error {
+		js, err := dialJetStream(newest)
+		if err != nil {
+			return err
+		}
+		defer js.Conn().Close()
+
+		names := js.StreamNames(c.t.Context())
+		if _, found := <-names.Name(); !found {
+			return cmp.Or(names.Err(), errors.New("the cluster has no stream"))
+		}
+		return nil
+	})
+	c.killAll()
+}
+
+func (c *streamCluster) killRaising() {
 	c.grow()
 	c.ledger.await("a stream begins to gain replicas", func(js jetstream.JetStream) error {
 		for _, a := range c.ledger.accounts {

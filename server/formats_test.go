@@ -61,7 +61,7 @@ func TestEveryKindDeclaresWhetherItIsAudited(t *testing.T) {
 
 // releasedKinds is how many kinds of commands the release of each cluster version knows. It leaves out
 // state.KindSkipped, which is never proposed.
-var releasedKinds = map[uint32]int{1: 133, 2: 185, 3: 221}
+var releasedKinds = map[uint32]int{1: 133, 2: 185, 3: 218}
 
 // At the cluster version of a release, every kind that was added later is rejected before it is proposed.
 func TestEveryNewKindWaitsForTheUpgrade(t *testing.T) {

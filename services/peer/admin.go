@@ -267,10 +267,11 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 // Members returns the members from the local state, without contacting other nodes. The result is at
 // least as recent as any view that was taken before the call.
 func (s *Service) Members() []api.Member {
-	members := s.listMembers(s.refresh())
+	snap := s.refresh()
+	members := s.listMembers(snap)
 	out := make([]api.Member, len(members))
 	for i, m := range members {
-		out[i] = api.Member{ID: m.ID, Address: m.Address, Role: m.State.String(), Joined: m.Joined}
+		out[i] = api.Member{ID: m.ID, Address: m.Address, Role: m.State.String(), Joined: m.Joined, Replaces: snap.RemovedID(m.ID)}
 	}
 	return out
 }

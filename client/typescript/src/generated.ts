@@ -788,6 +788,12 @@ export interface Backfill {
   times: DueTime[];
 }
 
+export interface BackupStream {
+  bytes: number;
+  messages: number;
+  name: string;
+}
+
 export interface Backups {
   /** The node's backup directory (backup.dir); empty if none is configured. */
   dir: string;
@@ -1109,6 +1115,7 @@ export interface Cluster {
   nodes: Node[];
   quorum: Quorum;
   seen_from: string;
+  streams?: Streams;
   term: number;
 }
 
@@ -3429,7 +3436,7 @@ export interface Manifest {
   /** Size of the state in bytes. */
   state_bytes: number;
   /** JetStream streams, as of the start of the backup. */
-  streams: Stream[];
+  streams: BackupStream[];
   /** When the backup was taken. */
   taken: string;
 }
@@ -6112,9 +6119,33 @@ export interface StoredPackage {
 }
 
 export interface Stream {
-  bytes: number;
-  messages: number;
+  /** Nodes that respond and have an up-to-date copy. */
+  current: string[];
+  /** How many more of its nodes may fail before the stream stops. */
+  may_fail: number;
+  /** Name of the stream or event log. */
   name: string;
+  /** Nodes to which the stream is assigned; empty if they are unknown. */
+  replicas: string[];
+  /** Replication state. */
+  state: "healthy" | "under_replicated" | "no_leader" | "lost";
+  /** Number of replicas that the stream should have. */
+  wanted: number;
+}
+
+export interface Streams {
+  /** Up to 100 of the streams that are unhealthy or exceptions, the worst first. */
+  affected: Stream[];
+  /** Streams that tolerate fewer failures than quorum.may_fail. */
+  exceptions: number;
+  /** Streams whose messages were lost. */
+  lost: number;
+  /** Streams without a leader, which cannot be written or read. */
+  no_leader: number;
+  /** Number of streams and event logs. */
+  total: number;
+  /** Streams that lack a current replica. */
+  under_replicated: number;
 }
 
 export interface Subscriber {
@@ -6149,7 +6180,7 @@ export interface SyncedStreams {
 }
 
 export interface SystemMaintenanceBody {
-  /** Enter maintenance even if no other node would be left to serve requests. */
+  /** Enter maintenance even if no other node would be left to serve requests, or a stream needs this node. */
   force?: boolean;
   /** True enters maintenance mode; false leaves it. */
   on: boolean;
@@ -10658,7 +10689,7 @@ export type SystemLogOutput = Log | LogLine;
 export interface SystemMaintenanceInput {
   /** Node ID. */
   id: string;
-  /** Enter maintenance even if no other node would be left to serve requests. */
+  /** Enter maintenance even if no other node would be left to serve requests, or a stream needs this node. */
   force?: boolean;
   /** True enters maintenance mode; false leaves it. */
   on: boolean;

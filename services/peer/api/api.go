@@ -23,6 +23,8 @@ type Cluster struct {
 	Nodes    []Node `json:"nodes"`
 	// Hashes is the leader's last comparison of state hashes, nil before the first.
 	Hashes *HashReport `json:"hashes,omitempty"`
+	// Streams is nil if there are no JetStream streams.
+	Streams *Streams `json:"streams,omitempty"`
 }
 
 // Quorum reports whether writes are possible, and how many more nodes may fail.
@@ -83,6 +85,8 @@ type Member struct {
 	Role string `json:"role"`
 	// Joined is the store revision at which the node joined. It changes if the node is removed and rejoins.
 	Joined uint64 `json:"joined"`
+	// Replaces is true if a node with the same ID was removed earlier.
+	Replaces bool `json:"replaces,omitempty"`
 }
 
 // Disk describes the space on the disk of a node's data directory.
@@ -174,7 +178,8 @@ type NodeHash struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// RemoveRequest removes a node. Force removes it even if the remaining voters have no live quorum.
+// RemoveRequest removes a node. Force removes it even if the remaining voters have no live quorum, or a
+// stream loses its quorum or its last current copy.
 type RemoveRequest struct {
 	ID    string `json:"id" maxBytes:"256"`
 	Force bool   `json:"force,omitempty"`

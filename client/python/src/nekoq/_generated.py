@@ -737,6 +737,13 @@ class Backfill(TypedDict):
     """Scheduled times in the period, at most 1000. They run one at a time unless the job allows concurrent runs."""
 
 
+BackupStream = TypedDict("BackupStream", {  # noqa: RUF100, UP013
+    "bytes": "int",
+    "messages": "int",
+    "name": "str",
+})
+
+
 class Backups(TypedDict):
     dir: str
     """The node's backup directory (backup.dir); empty if none is configured."""
@@ -1055,6 +1062,7 @@ class Cluster(TypedDict):
     nodes: list[Node]
     quorum: Quorum
     seen_from: str
+    streams: NotRequired[Streams]
     term: int
 
 
@@ -3342,7 +3350,7 @@ class Manifest(TypedDict):
     """NekoQ version that created the backup."""
     state_bytes: int
     """Size of the state in bytes."""
-    streams: list[Stream]
+    streams: list[BackupStream]
     """JetStream streams, as of the start of the backup."""
     taken: str
     """When the backup was taken."""
@@ -5946,11 +5954,34 @@ class StoredPackage(TypedDict):
     """When it was last uploaded."""
 
 
-Stream = TypedDict("Stream", {  # noqa: RUF100, UP013
-    "bytes": "int",
-    "messages": "int",
-    "name": "str",
-})
+class Stream(TypedDict):
+    current: list[str]
+    """Nodes that respond and have an up-to-date copy."""
+    may_fail: int
+    """How many more of its nodes may fail before the stream stops."""
+    name: str
+    """Name of the stream or event log."""
+    replicas: list[str]
+    """Nodes to which the stream is assigned; empty if they are unknown."""
+    state: Literal["healthy", "under_replicated", "no_leader", "lost"]
+    """Replication state."""
+    wanted: int
+    """Number of replicas that the stream should have."""
+
+
+class Streams(TypedDict):
+    affected: list[Stream]
+    """Up to 100 of the streams that are unhealthy or exceptions, the worst first."""
+    exceptions: int
+    """Streams that tolerate fewer failures than quorum.may_fail."""
+    lost: int
+    """Streams whose messages were lost."""
+    no_leader: int
+    """Streams without a leader, which cannot be written or read."""
+    total: int
+    """Number of streams and event logs."""
+    under_replicated: int
+    """Streams that lack a current replica."""
 
 
 class Subscriber(TypedDict):
@@ -5986,7 +6017,7 @@ class SyncedStreams(TypedDict):
 
 class SystemMaintenanceBody(TypedDict):
     force: NotRequired[bool]
-    """Enter maintenance even if no other node would be left to serve requests."""
+    """Enter maintenance even if no other node would be left to serve requests, or a stream needs this node."""
     on: bool
     """True enters maintenance mode; false leaves it."""
     reason: NotRequired[str]
@@ -10689,7 +10720,7 @@ class SystemMaintenanceInput(TypedDict):
     id: str
     """Node ID."""
     force: NotRequired[bool]
-    """Enter maintenance even if no other node would be left to serve requests."""
+    """Enter maintenance even if no other node would be left to serve requests, or a stream needs this node."""
     on: bool
     """True enters maintenance mode; false leaves it."""
     reason: NotRequired[str]

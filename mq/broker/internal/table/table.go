@@ -1,0 +1,78 @@
+// Package table holds the replicated inventory of JetStream streams, and its deterministic applier. JetStream
+// forgets a stream together with its last replica; the inventory is how the cluster notices that.
+package table
+
+import (
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// The table and the command are numbered within the ranges of mq.
+const (
+	Inventory  state.TableID = 0x17e // stream name → Stream
+	KindRecord command.Kind  = 0x50f0
+)
+
+// Stream is what the supervisor last saw of a stream.
+type Stream struct {
+	Created  int64    // Unix nanoseconds, or 0 if unknown; distinguishes a later stream with the same name
+	Cluster  string   // the cluster's ID, which a restore or a recovery changes
+	Servers  []string // the NATS servers of its replicas, sorted
+	Sequence uint64   // a lower bound of its last sequence
+	// Supervised says that the stream was created on fewer than three nodes, or lowered to one replica.
+	Supervised bool
+	Lost       int64 // when its messages were found to be lost, in Unix nanoseconds, or 0
+}
+
+// Fields defines the stored encoding.
+func (s *Stream) Fields(c *record.Codec) {
+	c.Int(&s.Created)
+	c.String(&s.Cluster)
+	record.List(c, &s.Servers, (*record.Codec).String)
+	c.Uint(&s.Sequence)
+	c.Bool(&s.Supervised)
+	c.Int(&s.Lost)
+}
+
+// Changes is the payload of KindRecord. A nil row removes its stream from the inventory.
+type Changes struct{ Rows map[string]*Stream }
+
+// Fields defines the stored encoding.
+func (p *Changes) Fields(c *record.Codec) {
+	record.Map(c, &p.Rows, func(c *record.Codec, row **Stream) { record.Optional(c, row, record.Struct[Stream]) })
+}
+
+// Register declares the table and the applier.
+func Register(reg *state.Registry) {
+	reg.Table(Inventory, "mq.stream_inventory")
+	reg.Handle(KindRecord, "mq_record_streams", 4, applyRecord)
+	reg.Unaudited("it records what the supervisor observed", KindRecord)
+	reg.Quiet(KindRecord)
+}
+
+func applyRecord(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := record.Decode[Changes](cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, name := range record.SortedKeys(nil, p.Rows) {
+		if row := p.Rows[name]; row != nil {
+			tx.Put(Inventory, []byte(name), record.Encode(row))
+		} else {
+			tx.Delete(Inventory, []byte(name))
+		}
+	}
+	return nil, nil
+}
+
+// Read returns the whole inventory.
+func Read(r state.Reader) (rows map[string]Stream, err error) {
+	rows = map[string]Stream{}
+	r.Scan(Inventory, nil, nil, func(name, row []byte) bool {
+		rows[string(name)], err = record.Decode[Stream](row)
+		return err == nil
+	})
+	return rows, err
+}

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -81,6 +82,9 @@ func (b *bridge) serveCalls() (err error) {
 		return err
 	}
 	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.space.recordFull(string(m.Data)) }); err != nil {
+		return err
+	}
+	if _, err := b.systemConn.Subscribe(replicas.HoldSubject, b.holds.Serve); err != nil {
 		return err
 	}
 	return b.systemConn.Flush()

@@ -21,7 +21,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == internalUser {
 		return
 	}
-	if call.Client.Server != b.nodeID {
+	if call.Client.Server != b.server.Name() {
 		return // only the client's own node knows the address of a WebSocket client
 	}
 

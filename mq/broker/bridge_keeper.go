@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"nekoq/mq"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
@@ -39,6 +40,7 @@ type bridgeDeps struct {
 	access   *accessControl
 	inboxes  *inboxRegistry
 	throttle *throttle
+	holds    *replicas.Holds
 	web      *webSocketProxy
 	space    *streamSpace
 	logs     *eventLogs

@@ -132,6 +132,7 @@ func assemble(deps Deps, cfg Config) *Door {
 	d.backup = &streamBackup{running: d.running, logs: d.logs}
 
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
+	d.logs.holds = &d.listener.holds
 	d.access = newAccessControl(ctx, deps, d.running)
 	d.mqtt = newMQTTHooks(ctx, deps, d.running, d.access)
 	d.access.originOf, d.access.prepare = d.listener.originOf, d.mqtt.prepare
@@ -143,7 +144,7 @@ func assemble(deps Deps, cfg Config) *Door {
 		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
 		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
 		access: d.access, inboxes: &d.listener.inboxes, throttle: &d.listener.throttle, web: &d.listener.web,
-		space: &d.supervisor.space, logs: d.logs,
+		space: &d.supervisor.space, holds: &d.listener.holds, logs: d.logs,
 		wakeMQTTRelay: d.mqtt.wakeRelay, onDisconnect: d.bridges.notifyDown,
 	}
 	return d
@@ -185,6 +186,11 @@ func (d *Door) Start(context.Context) (err error) {
 
 // Ready returns nil while clients can connect, and reach the topics, the streams and the clients of the other nodes.
 func (d *Door) Ready(context.Context) error { return d.supervisor.ready() }
+
+// Streams returns the health of the cluster's streams. Unless fresh is set, it may be a few seconds old.
+func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error) {
+	return d.supervisor.monitor.Streams(ctx, fresh)
+}
 
 // Rules returns the console rules that report unavailable streams.
 func (d *Door) Rules() []console.Rule { return d.supervisor.rules() }

@@ -24,9 +24,9 @@ const (
 	startPoll = 100 * time.Millisecond
 )
 
-// meshTarget delays the readiness of a new server until it is connected to remotes other nodes and its
-// streams respond. Both waits end, because the other nodes may be down or have no NATS listener. A later
-// election in JetStream does not count: it would make all nodes unready at once.
+// meshTarget delays the readiness of a new server until it is connected to remotes other nodes and
+// JetStream has a leader. Both waits end, because the other nodes may be down or have no NATS listener. Neither
+// a later election nor the health of a single stream counts: they would make all nodes unready at once.
 type meshTarget struct {
 	remotes int
 	started time.Time
@@ -42,7 +42,7 @@ func (m *meshTarget) check(srv *server.Server, now time.Time) error {
 	if srv.NumRemotes() < m.remotes && age < routesWait {
 		return errs.New(errs.Unavailable, "the NATS listener is connected to %d of %d other nodes", srv.NumRemotes(), m.remotes)
 	}
-	if health := srv.Healthz(&server.HealthzOptions{}); health.Error != "" {
+	if health := srv.Healthz(&server.HealthzOptions{JSMetaOnly: true}); health.Error != "" {
 		return errs.New(errs.Unavailable, "streams, event logs and MQTT do not respond yet: %s", health.Error)
 	}
 	if isAnnounced(srv, movingStreams) {
@@ -66,7 +66,6 @@ func (s *supervisor) followCluster() {
 			s.stopServer() // clients reconnect to the remaining members
 			return
 		}
-		s.removeFormerPeer()
 		addresses, missing := s.findRoutes(known)
 		if hasTLS := s.deps.Cluster.Secure() != nil; hasTLS != secured {
 			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
@@ -79,6 +78,12 @@ func (s *supervisor) followCluster() {
 
 		now := s.deps.Clock.Now()
 		isMember := s.deps.Cluster.ID() != "" && len(addresses) > 0
+		if isMember && !routed && !slices.Equal(addresses, applied) {
+			if err := s.loadServerName(); err != nil {
+				s.log.Debug("nats: cannot join the other nodes yet", "error", err)
+				isMember = false
+			}
+		}
 		if !isMember || s.currentServer() != nil {
 			waitingSince = now
 		}

@@ -16,6 +16,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -31,6 +32,7 @@ type eventLogs struct {
 	cluster    Cluster // nil in LocalSwitch
 	encoder    *topicEncoder
 	log        *slog.Logger
+	holds      *replicas.Holds
 	external   *externalCluster // nil if the embedded server stores the event logs
 }
 
@@ -91,10 +93,9 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	}
 
 	if l.external != nil {
-		err = setExternalStream(ctx, js, config)
-	} else {
-		_, err = js.CreateOrUpdateStream(ctx, config)
+		config.Replicas = 3
 	}
+	err = setStream(ctx, js, config)
 
 	// JetStream reports an invalid configuration and a lack of storage with the status 500.
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
@@ -103,16 +104,16 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	return streamError(err)
 }
 
-// setExternalStream creates or updates a stream on the external cluster. An existing stream keeps its
-// replica count. A new stream gets three replicas, or one if the cluster has fewer nodes.
-func setExternalStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
-	config.Replicas = 3
+// setStream creates or updates a stream. An existing one keeps its replica count, which only the supervisor
+// changes safely, and its metadata. A new one gets a single replica if there are too few nodes for more.
+func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
 	existing, err := js.Stream(ctx, config.Name)
 	if err == nil {
-		config.Replicas = existing.CachedInfo().Config.Replicas
+		config.Replicas, config.Metadata = existing.CachedInfo().Config.Replicas, existing.CachedInfo().Config.Metadata
 	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
+
 	_, err = js.CreateOrUpdateStream(ctx, config)
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && existing == nil &&
 		(e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
@@ -187,6 +188,7 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 	defer cancel()
 	futures := make([]jetstream.PubAckFuture, len(messages))
 	for i, m := range encoded {
+		l.holds.Wait(ctx.Done(), []byte(m.Subject))
 		if futures[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
 			return nil, appendError(0, err)
 		} else if err != nil {

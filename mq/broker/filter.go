@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/memory"
 )
 
@@ -29,6 +30,9 @@ type filter struct {
 	maxPayload int
 	checkHeap  func() error
 	throttle   func(input []byte, closed <-chan struct{})
+	holds      *replicas.Holds
+	// beforeUpdate is called with a permitted request to update a stream.
+	beforeUpdate func(subject, body []byte)
 
 	grant    atomic.Pointer[grant] // nil allows everything
 	admitted chan struct{}         // closed when CONNECT was accepted
@@ -67,7 +71,7 @@ func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
 		source: source, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
 		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
-		admitted: make(chan struct{}), closed: make(chan struct{}),
+		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
 
@@ -289,6 +293,17 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 			reason := err.Error()
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)
+		}
+	}
+
+	// Both of these block, so the server gets the earlier operations first.
+	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.holds.Covers(subjects[0]) {
+		if f.out.Len() > 0 || isUpdate && f.in.Len() < len(line)+size {
+			return false
+		}
+		f.holds.Wait(f.closed, subjects[0])
+		if isUpdate && f.handoff.client.MayPublish(string(subjects[0])) {
+			f.beforeUpdate(subjects[0], f.in.Bytes()[len(line)+headerBytes:len(line)+size])
 		}
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 )
@@ -39,6 +40,7 @@ type listener struct {
 	mqtt     mqttListener
 	inboxes  inboxRegistry
 	throttle throttle
+	holds    replicas.Holds
 
 	failedHandshakeLog logLimit
 	fullHeapLog        logLimit

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
@@ -90,10 +91,19 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 
 	out := &api.SyncedStreams{LastSequences: map[string]uint64{}}
 	for _, stream := range account.Streams {
-		out.LastSequences[stream.Name] = stream.State.LastSeq
+		if replicas.Snapshot(srv, stream.Name) {
+			out.LastSequences[stream.Name] = stream.State.LastSeq
+		}
 	}
 
-	err = filepath.WalkDir(d.deps.Folder, func(path string, _ fs.DirEntry, err error) error {
+	if err := syncTree(ctx, d.deps.Folder); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func syncTree(ctx context.Context, dir string) error {
+	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil {
 			err = syncFile(path)
 		}
@@ -102,10 +112,6 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 		}
 		return ctx.Err()
 	})
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
 }
 
 func syncFile(path string) error {

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
 
@@ -25,7 +26,7 @@ import (
 // temporary server on the old directory takes a snapshot, which the cluster restores.
 
 // movedFromKey is the metadata key that identifies the original of a moved stream by its creation time.
-const movedFromKey = "nekoq-moved-from"
+const movedFromKey = replicas.MovedFromKey
 
 const moveRetryDelay = 2 * time.Second
 
@@ -138,27 +139,26 @@ func (s *supervisor) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 
 	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil)
 
-	for i, info := range infos { // sorted by name, so those of MQTT come early
-		if !slices.ContainsFunc(infos[i:], isMQTTStream) {
+	for len(infos) > 0 { // sorted by name, so those of MQTT come early
+		if !slices.ContainsFunc(infos, isMQTTStream) {
 			endMQTT()
 		}
 
-		for {
-			err := s.moveStream(js, from, info)
-			if err == nil {
-				s.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
-				break
-			}
-			if s.ctx.Err() != nil {
-				return unmoved + 1
-			}
-			if errs.Has(err, errs.Conflict) {
-				s.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
-				unmoved++
-				break
-			}
-
+		info := infos[0]
+		switch err := s.moveStream(js, from, info); {
+		case err == nil:
+			s.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
+			infos = infos[1:]
+		case s.ctx.Err() != nil:
+			return unmoved + 1
+		case errs.Has(err, errs.Conflict):
+			s.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
+			infos, unmoved = infos[1:], unmoved+1
+		default:
 			s.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
+			if srv := s.replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
+				infos = append(infos[1:], info)
+			}
 			sleep.On(s.ctx, s.deps.Clock, moveRetryDelay)
 		}
 	}
@@ -208,9 +208,9 @@ func (s *supervisor) moveStream(old jetstream.JetStream, from *nats.Conn, info *
 }
 
 // isRestored reports whether target has at least the messages and consumers of old. A restore adds all
-// messages at once, and the consumers afterwards.
+// messages at once, and the consumers afterwards. Once clients have added messages, it is the only valid copy.
 func isRestored(target, old *jetstream.StreamInfo) bool {
-	return target.State.LastSeq >= old.State.LastSeq && target.State.Consumers >= old.State.Consumers
+	return target.State.LastSeq > old.State.LastSeq || target.State.LastSeq == old.State.LastSeq && target.State.Consumers >= old.State.Consumers
 }
 
 const (
@@ -243,10 +243,11 @@ func (s *supervisor) copyStream(from, to *nats.Conn, name, id string) error {
 
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
-		metadata := req.Config.Metadata
-		req.Config.Replicas = replicasFor(s.deps.Cluster)
-		req.Config.Metadata = map[string]string{movedFromKey: id}
-		maps.Copy(req.Config.Metadata, metadata)
+		// A crash after a restore with several replicas can empty them all, so the supervisor adds the others.
+		metadata := map[string]string{}
+		maps.Copy(metadata, req.Config.Metadata)
+		metadata[movedFromKey] = id
+		req.Config.Replicas, req.Config.Metadata = 1, metadata
 		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, req)
 		return err
 	}

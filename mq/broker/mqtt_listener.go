@@ -74,7 +74,7 @@ func (l *mqttListener) close() {
 
 func (l *listener) newMQTTFilter(source io.Reader) *mqttfilter.Filter {
 	return &mqttfilter.Filter{
-		Source: source, MaxPacketBytes: l.maxMessageBytes, BeforeSubscribe: l.beforeMQTTSubscribe,
+		Source: l.heldMQTT(source), MaxPacketBytes: l.maxMessageBytes, BeforeSubscribe: l.beforeMQTTSubscribe,
 		OnReject: func(err error) {
 			if l.mqtt.rejectionLog.allow(10, 10*time.Second) {
 				l.log.Warn("nats: disconnecting an MQTT client", "error", err)

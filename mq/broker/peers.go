@@ -1,68 +1,111 @@
 package broker
 
 import (
-	"encoding/json"
-	"slices"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/broker/internal/table"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/datafile"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
+
+// Register declares the replicated inventory of streams.
+func Register(reg *state.Registry) { table.Register(reg) }
+
+// KnowsStreams reports whether the cluster's inventory lists any stream.
+func KnowsStreams(r state.Reader) (found bool) {
+	r.Scan(table.Inventory, nil, nil, func(_, _ []byte) bool {
+		found = true
+		return false
+	})
+	return found
+}
 
 // systemUser is the user name of the broker's connections to the system account, which may change
 // JetStream's meta group.
 const systemUser = "nekoq-system"
-
-// removeFormerPeer removes a node that has left the cluster from JetStream's meta group. Otherwise the
-// node would count towards the quorum forever, and streams would wait for its replicas. Only the meta
-// leader can remove peers, one at a time, so the next call removes the next one.
-func (s *supervisor) removeFormerPeer() {
-	srv := s.currentServer()
-	if srv == nil || !srv.JetStreamIsLeader() {
-		return
-	}
-	info, err := srv.Jsz(&server.JSzOptions{})
-	if err != nil || info.Meta == nil {
-		return
-	}
-	i := slices.IndexFunc(info.Meta.Replicas, func(p *server.PeerInfo) bool { return s.deps.Cluster.WasRemoved(p.Name) })
-	if i < 0 {
-		return
-	}
-
-	name := info.Meta.Replicas[i].Name
-	request, err := json.Marshal(server.JSApiMetaServerRemoveRequest{Server: name, Peer: info.Meta.Replicas[i].Peer})
-	if err == nil {
-		err = requestPeerRemoval(srv, s.access.secret, request)
-	}
-	if err != nil {
-		s.log.Debug("nats: cannot remove a former node from the JetStream group yet", "node", name, "error", err)
-		return
-	}
-	s.log.Info("nats: removed a former node from the JetStream group", "node", name)
-}
 
 func connectSystem(srv *server.Server, secret string, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect()}
 	return nats.Connect("", append(defaults, opts...)...)
 }
 
-// requestPeerRemoval sends a request to remove a peer, and waits until the meta group has agreed.
-func requestPeerRemoval(srv *server.Server, secret string, request []byte) error {
-	conn, err := connectSystem(srv, secret)
+// replicaServer returns the running server as package replicas needs it, or nil.
+func (r *running) replicaServer() *replicas.Server {
+	b := r.currentBridge()
+	if b == nil {
+		return nil
+	}
+	return &replicas.Server{
+		Server: b.server, JetStream: b.js, API: natsserver.Over(b.conn), System: b.systemConn, AskAll: b.askNodes,
+		Moving: isAnnounced(b.server, movingStreams),
+	}
+}
+
+func (s *supervisor) newMonitor() *replicas.Monitor {
+	m := &replicas.Monitor{Server: s.replicaServer, Replica: s.deps.Service.Streams(), Logs: s.eventLogs, Clock: s.deps.Clock}
+	if s.inCluster() {
+		m.Cluster = s.deps.Cluster
+	}
+	return m
+}
+
+// eventLogs returns the event logs whose streams this node's server can see.
+func (s *supervisor) eventLogs() (names []string) {
+	if s.cfg.URL != "" || s.deps.Cluster != nil && !s.inCluster() {
+		return nil
+	}
+	s.deps.Service.Streams().Topology().AscendTopics("", func(name string, topic topology.Topic) bool {
+		if topic.Log {
+			names = append(names, name)
+		}
+		return true
+	})
+	return names
+}
+
+// serverNameFile holds the name of a server in JetStream's cluster, unless that is the node's ID.
+const serverNameFile = "server-name"
+
+func storedServerName(dir, nodeID string) (string, error) {
+	name, err := os.ReadFile(filepath.Join(dir, serverNameFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nodeID, nil
+	}
+	return string(name), err
+}
+
+// loadServerName sets the server's name in JetStream's cluster. It is chosen once, before the server first joins.
+func (s *supervisor) loadServerName() (err error) {
+	dir := filepath.Join(s.deps.Folder, clusterDir)
+	if s.name, err = storedServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || len(s.deps.Cluster.Members()) == 1 {
+		return err
+	}
+
+	// While a replacement catches up, its state still lists the node that it replaces.
+	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
+	defer cancel()
+	view, _, err := s.deps.Service.Streams().View(ctx, replica.Linearizable)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	m, err := conn.Request(server.JSApiRemoveServer, request, peerTimeout)
-	if err != nil {
-		return err
-	}
-	var resp server.JSApiMetaServerRemoveResponse
-	if err := json.Unmarshal(m.Data, &resp); err != nil {
-		return err
-	}
-	if resp.Error != nil {
-		return resp.Error
+	view.Release()
+
+	for _, m := range s.deps.Cluster.Members() {
+		if m.ID == s.deps.NodeID && m.Replaces {
+			s.name = replicas.ServerName(m)
+			return errors.Join(os.MkdirAll(dir, 0o700), datafile.Replace(filepath.Join(dir, serverNameFile), []byte(s.name)))
+		}
 	}
 	return nil
 }

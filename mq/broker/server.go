@@ -147,7 +147,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	}
 	if len(routes) > 0 {
 		id := s.deps.Cluster.ID()
-		o.StoreDir = filepath.Join(s.deps.Folder, clusterDir)
+		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, clusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
 		o.CustomRouterAuthentication = &s.routes
 		o.Cluster = server.ClusterOpts{

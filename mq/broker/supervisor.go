@@ -6,12 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
 
 // supervisor owns the embedded server and its streams. It starts and stops the server (server.go), keeps
-// its routes and peers in line with the cluster (cluster.go, peers.go), moves streams into the cluster
-// (move.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
+// its routes in line with the cluster (cluster.go), moves streams into the cluster (move.go), keeps them
+// replicated (peers.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
 type supervisor struct {
 	*running
 	deps Deps
@@ -22,6 +23,8 @@ type supervisor struct {
 	access   *accessControl
 	bridges  *bridgeKeeper
 
+	monitor     *replicas.Monitor
+	name        string // of the server while it has routes
 	routes      routeProxy
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
@@ -36,12 +39,14 @@ type supervisor struct {
 }
 
 func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access *accessControl, bridges *bridgeKeeper) *supervisor {
-	return &supervisor{
+	s := &supervisor{
 		running: l.running, deps: d, cfg: cfg, log: d.Logger,
 		listener: l, access: access, bridges: bridges,
 		routes: routeProxy{cluster: d.Cluster, log: d.Logger, server: &l.started},
 		failed: make(chan error, 1), ctx: ctx,
 	}
+	s.monitor = s.newMonitor()
+	return s
 }
 
 func (s *supervisor) inCluster() bool { return s.deps.Cluster != nil && !s.deps.InProcess }
@@ -64,6 +69,8 @@ func (s *supervisor) start() error {
 func (s *supervisor) supervise() {
 	if s.inCluster() {
 		s.wg.Go(s.followCluster)
+		keeper := &replicas.Keeper{Monitor: s.monitor, Holds: &s.listener.holds, Log: s.log}
+		s.wg.Go(func() { keeper.Run(s.ctx) })
 	} else {
 		s.wg.Go(s.superviseStandalone)
 	}

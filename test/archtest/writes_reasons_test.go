@@ -100,7 +100,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
 	"mq.clientSession.submitOnce":                   "the client session deduplicates the retries",
 	"mq/amqp/internal/session.Manager.Join":         retry,
-	"mq/broker.setExternalStream":                   retry,
+	"mq/broker.setStream":                           retry,
 	"services/peer.Service.changeSecurityAsLeader":  retry,
 	"services/reseal.ChangeRow":                     retry,
 	"warehouse/etcd.Door.DeleteRange":               retry,

@@ -1,0 +1,221 @@
+package replicas
+
+import (
+	"cmp"
+	"maps"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/table"
+	"nekoq/services/peer/api"
+)
+
+const (
+	// fullReplicas is the replica count of supervised streams in a cluster that is large enough.
+	fullReplicas = 3
+
+	// MovedFromKey is the metadata key of a stream that was moved into the cluster with one replica.
+	MovedFromKey = "nekoq-moved-from"
+	// A user opts a stream out with this metadata.
+	optOutKey, optOutValue = "nekoq-replicas", "manual"
+
+	// lossReportedFor is how long a lost stream needs attention, unless it is created again.
+	lossReportedFor = 24 * time.Hour
+	// maxSilence is how long a leader may not have heard from a current replica.
+	maxSilence = 10 * time.Second
+)
+
+// evidence is everything from which the health of streams follows.
+type evidence struct {
+	*survey
+	roster
+	inventory map[string]table.Stream
+	logs      map[string]bool // the event logs; true if the previous survey found no stream for one
+	// earlier has each stream's last sequence of a moment ago. A replica of a busy stream is always a little behind.
+	earlier   map[string]uint64
+	clusterID string
+	small     bool // the cluster has fewer than fullReplicas nodes, or had at the previous survey
+	now       time.Time
+}
+
+// stream is the verdict on one stream.
+type stream struct {
+	api.Stream
+	row        table.Stream         // its next row in the inventory
+	detail     *server.StreamDetail // from its leader, or else its most advanced copy; nil if none responded
+	supervised bool
+}
+
+// judge returns the streams that exist or were lost, sorted by name.
+func (e *evidence) judge() (streams []stream) {
+	names := slices.Concat(slices.Collect(maps.Keys(e.copies)), slices.Collect(maps.Keys(e.names)),
+		slices.Collect(maps.Keys(e.inventory)), slices.Collect(maps.Keys(e.logs)))
+	slices.Sort(names)
+
+	for _, name := range slices.Compact(names) {
+		if len(e.copies[name]) > 0 {
+			streams = append(streams, e.judgeCopies(name))
+		} else if s, exists := e.judgeAbsent(name); exists {
+			streams = append(streams, s)
+		}
+	}
+	return streams
+}
+
+// judgeCopies judges a stream of which a server has a copy.
+func (e *evidence) judgeCopies(name string) stream {
+	copies := e.copies[name]
+	best := slices.MaxFunc(copies, func(a, b streamCopy) int { return cmp.Compare(a.State.LastSeq, b.State.LastSeq) })
+	if i := slices.IndexFunc(copies, streamCopy.isLeader); i >= 0 {
+		best = copies[i]
+	}
+
+	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
+	_, isLog := e.logs[name]
+	s.supervised = best.Config.Metadata[optOutKey] != optOutValue &&
+		(isLog || s.row.Supervised || best.Config.Metadata[MovedFromKey] != "" || strings.HasPrefix(name, "$MQTT_"))
+	s.Wanted = best.Config.Replicas
+	if s.supervised {
+		s.Wanted = max(s.Wanted, fullReplicas)
+	}
+	s.Wanted = max(min(s.Wanted, len(e.members)), 1)
+
+	var current []string
+	for _, c := range copies {
+		if e.isCurrent(c, best) {
+			current = append(current, c.server)
+		}
+	}
+	slices.Sort(current)
+	s.Replicas, s.Current = e.nodesOf(s.row.Servers), e.nodesOf(current)
+	quorum := len(s.row.Servers)/2 + 1
+	s.MayFail = max(len(s.Current)-quorum, 0)
+
+	switch {
+	case s.row.Lost != 0:
+		s.State = api.StreamLost
+	case !best.isLeader() || len(copies) < quorum: // a leader takes seconds to notice that it has lost its quorum
+		s.State, s.MayFail = api.StreamNoLeader, 0
+	case len(s.Current) < s.Wanted || best.Cluster.Desired != nil:
+		s.State = api.StreamUnderReplicated
+	default:
+		s.State = api.StreamHealthy
+	}
+	return s
+}
+
+// isCurrent reports whether c is a replica that keeps up with best. Raft calls a replica current while it
+// is still fetching the messages of a snapshot, so the sequences are compared too.
+func (e *evidence) isCurrent(c, best streamCopy) bool {
+	if c.server == best.server {
+		return true
+	}
+	required := best.State.LastSeq
+	if earlier, known := e.earlier[best.Name]; known {
+		required = min(required, earlier)
+	}
+
+	return c.State.LastSeq >= required && slices.ContainsFunc(best.Cluster.Replicas, func(p *server.PeerInfo) bool {
+		return p.Name == c.server && !p.Pending && (!best.isLeader() || p.Active < maxSilence)
+	})
+}
+
+// nextRow returns the inventory's row for a stream.
+func (e *evidence) nextRow(c streamCopy) table.Stream {
+	prev := e.inventory[c.Name]
+	row := table.Stream{Created: c.Created.UnixNano(), Cluster: e.clusterID, Servers: []string{c.server}, Supervised: e.small}
+	if last := c.State.LastSeq; last > 0 {
+		row.Sequence = 1 << (bits.Len64(last) - 1) // so that the row rarely changes
+	}
+	for _, p := range c.Cluster.Replicas {
+		row.Servers = append(row.Servers, p.Name)
+	}
+	slices.Sort(row.Servers)
+	row.Servers = slices.Compact(row.Servers)
+	if row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost) {
+		return row
+	}
+
+	row.Supervised = prev.Supervised || len(e.members) == 1 && c.Config.Replicas > 1 // see targetOf
+	if slices.ContainsFunc(row.Servers, e.isUnknown) {
+		row.Servers = prev.Servers
+	}
+
+	// JetStream silently starts a stream again from its beginning if its only copy is gone.
+	isOnlyCopy := c.Config.Replicas == 1 && c.Cluster.RaftGroup == "" && c.Config.Storage == server.FileStorage
+	if isOnlyCopy && c.State.LastSeq < prev.Sequence {
+		row.Lost = e.now.UnixNano()
+	} else if !e.isLossExpired(prev) {
+		row.Lost = prev.Lost
+	}
+	return row
+}
+
+// judgeAbsent judges a stream of which no responding server has a copy. exists is false if it was deleted.
+func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
+	row, recorded := e.inventory[name]
+	wasMissing, isLog := e.logs[name]
+	s = stream{row: row, Stream: api.Stream{Name: name, State: api.StreamNoLeader, Replicas: []string{}, Current: []string{}}}
+	s.Wanted = max(len(row.Servers), 1)
+
+	sameCluster := recorded && row.Cluster == e.clusterID
+	if sameCluster && !e.moving {
+		s.Replicas = e.nodesOf(row.Servers)
+	}
+	isUnlisted := e.names != nil && !e.names[name] && !e.moving
+	anyResponded := slices.ContainsFunc(row.Servers, func(name string) bool { return e.survey.responded[name] })
+	allRemoved := !slices.ContainsFunc(row.Servers, func(name string) bool { return !e.isFormer(name) })
+
+	switch {
+	case isUnlisted && isLog && !wasMissing: // its topic is being created or deleted
+		return s, true
+	case isUnlisted && isLog:
+		s.State, s.row = api.StreamLost, table.Stream{} // the topic is the record
+		return s, true
+	case isUnlisted && sameCluster && (anyResponded || row.Lost != 0), e.isLossExpired(row):
+		return s, false
+	case row.Lost != 0:
+	case sameCluster && allRemoved, !sameCluster && isUnlisted: // the latter was not in the backup, or not on the recovered node
+		s.row.Lost = e.now.UnixNano()
+	case !recorded && e.names[name] && e.lacksOnlyFormerPeers(): // it was too new for the inventory
+		s.row = table.Stream{Cluster: e.clusterID, Lost: e.now.UnixNano()}
+	default:
+		return s, true
+	}
+	s.State = api.StreamLost
+	return s, true
+}
+
+func (e *evidence) lacksOnlyFormerPeers() bool {
+	if e.meta == nil {
+		return false
+	}
+	former := e.formerPeers(e.meta.Replicas)
+	return len(former) > 0 && !slices.ContainsFunc(e.meta.Replicas, func(p *server.PeerInfo) bool {
+		return !e.survey.responded[p.Name] && !slices.Contains(former, p)
+	})
+}
+
+func (e *evidence) isLossExpired(row table.Stream) bool {
+	return row.Lost != 0 && e.now.Sub(time.Unix(0, row.Lost)) > lossReportedFor
+}
+
+// lacksLog reports whether an event log has no copy.
+func (e *evidence) lacksLog(name string) bool {
+	_, isLog := e.logs[name]
+	return isLog && len(e.copies[name]) == 0
+}
+
+// missesStream reports whether a stream has no copy, although it may exist.
+func (e *evidence) missesStream() bool {
+	for name, row := range e.inventory {
+		if len(e.copies[name]) == 0 && (row.Lost == 0 || row.Cluster == e.clusterID) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Keys(e.logs)), e.lacksLog)
+}

@@ -1,0 +1,28 @@
+package replicas
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHoldsCoverTheirSubjectsUntilTheyEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h Holds
+		h.apply(hold{ID: "a", Subjects: []string{"orders.>"}})
+		h.apply(hold{ID: "b", Subjects: []string{"*.scan"}})
+		require.True(t, h.Covers([]byte("orders.new")))
+		require.False(t, h.Covers([]byte("orders")))
+
+		h.apply(hold{ID: "a"})
+		require.False(t, h.Covers([]byte("orders.new")))
+
+		// The holder of the other one has died.
+		start := time.Now()
+		h.Wait(nil, []byte("parcel.scan"))
+		require.InDelta(t, maxHold, time.Since(start), float64(holdPoll))
+		require.False(t, h.Covers([]byte(">")))
+	})
+}

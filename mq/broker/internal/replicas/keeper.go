@@ -1,0 +1,197 @@
+package replicas
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"math/rand/v2"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+)
+
+// Keeper keeps the streams of a cluster replicated. Every node runs one, and that of JetStream's leader acts.
+// Each round starts from a new survey, so a failed step is simply repeated, also by the next leader.
+type Keeper struct {
+	*Monitor
+	Holds *Holds
+	Log   *slog.Logger
+
+	snapshots snapshotter
+}
+
+const (
+	roundTimeout = 30 * time.Second
+	// maxResizes and maxRecords limit the work of one round.
+	maxResizes = 32
+	maxRecords = 1000
+)
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	for streams := 0; sleep.On(ctx, k.Clock, interval(streams)); {
+		srv := k.Server()
+		if srv == nil {
+			continue
+		}
+
+		streams = k.snapshots.secureNewGroups(srv.Server)
+		if err := k.round(replica.AsNode(ctx, "streams"), srv); err != nil && ctx.Err() == nil {
+			k.Log.Debug("nats: cannot supervise the streams now", "error", err)
+		}
+	}
+}
+
+func (k *Keeper) round(ctx context.Context, srv *Server) error {
+	isLeader := !srv.JetStreamIsClustered() || srv.JetStreamIsLeader()
+	if !srv.JetStreamEnabled() || !isLeader && srv.HasLeader() {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	e, streams, err := k.confirmed(ctx, srv)
+	if err != nil {
+		return err
+	}
+	if !isLeader {
+		return k.restoreQuorum(srv, e)
+	}
+
+	// Losses are recorded first, because the removal of a server replaces its streams with empty ones.
+	if done, err := k.record(ctx, e, streams); err != nil || !done || e.meta == nil {
+		return err
+	}
+	if former := e.formerPeers(e.meta.Replicas); len(former) > 0 {
+		return k.removePeer(srv, former[0])
+	}
+	k.resize(ctx, srv, e, streams)
+	return nil
+}
+
+// record updates the inventory. done is false if changes remain.
+func (k *Keeper) record(ctx context.Context, e *evidence, streams []stream) (done bool, err error) {
+	rows := map[string]*table.Stream{}
+	for name := range e.inventory {
+		rows[name] = nil
+	}
+	for i := range streams {
+		s := &streams[i]
+		prev := e.inventory[s.Name]
+		if reflect.DeepEqual(s.row, prev) {
+			delete(rows, s.Name)
+		} else if s.row.Cluster != "" {
+			rows[s.Name] = &s.row
+		}
+	}
+	if len(rows) == 0 {
+		return true, nil
+	}
+
+	names := record.SortedKeys(nil, rows)
+	for _, name := range names[min(len(names), maxRecords):] {
+		delete(rows, name)
+	}
+	_, err = replica.Submit(ctx, k.Replica, table.KindRecord, record.Encode(&table.Changes{Rows: rows}))
+	if errs.Has(err, errs.VersionTooOld) {
+		return true, nil // the inventory begins when all nodes are upgraded
+	}
+
+	for name, row := range rows {
+		if err == nil && row != nil && row.Lost != 0 && e.inventory[name].Lost == 0 {
+			k.Log.Error("nats: a stream has lost its messages together with its last copy", "stream", name)
+		}
+	}
+	return len(names) <= maxRecords, err
+}
+
+// removePeer removes a former server from JetStream's group. Otherwise it would count towards the quorum
+// forever. JetStream then gives its replicas to other servers, as soon as there are any.
+func (k *Keeper) removePeer(srv *Server, peer *server.PeerInfo) error {
+	err := callSystem(srv, server.JSApiRemoveServer, server.JSApiMetaServerRemoveRequest{Peer: peer.Peer})
+	if err == nil {
+		k.Log.Info("nats: removed a former node from the JetStream group", "server", peer.Name)
+	}
+	return err
+}
+
+// restoreQuorum lowers the quorum of JetStream's group to that of the remaining members, if it cannot elect
+// a leader without the former ones. That is safe because they never return. JetStream undoes it once they are removed.
+func (k *Keeper) restoreQuorum(srv *Server, e *evidence) error {
+	if e.meta == nil || e.meta.Leader != "" || len(e.survey.responded) >= e.meta.QuorumNeeded {
+		return nil
+	}
+	quorum := (e.meta.Size-len(e.formerPeers(e.meta.Replicas)))/2 + 1
+	if quorum >= e.meta.QuorumNeeded || quorum > len(e.survey.responded) {
+		return nil
+	}
+
+	k.Log.Info("nats: JetStream lost its quorum with the removed nodes; continuing with the remaining ones", "quorum", quorum)
+	return callSystem(srv, server.JSApiMetaRescue, server.JSApiMetaRescueRequest{QuorumNeeded: quorum})
+}
+
+// callSystem sends a request in the system account, and returns the error of the first response.
+func callSystem(srv *Server, subject string, request any) error {
+	body, _ := json.Marshal(request) // strings and numbers always encode
+	m, err := srv.System.Request(subject, body, requestTimeout)
+	if err != nil {
+		return err
+	}
+
+	var resp server.ApiResponse
+	if err := json.Unmarshal(m.Data, &resp); err != nil {
+		return err
+	}
+	return resp.ToError()
+}
+
+// resize changes the replica counts that differ from their targets.
+func (k *Keeper) resize(ctx context.Context, srv *Server, e *evidence, streams []stream) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+
+	started := 0
+	for _, i := range rand.Perm(len(streams)) { // so that streams which keep failing block no others
+		s := &streams[i]
+		target := e.targetOf(s)
+		if target == 0 {
+			continue
+		}
+
+		wg.Go(func() {
+			if err := k.Holds.setReplicas(ctx, srv, s.Name, target); err == nil {
+				k.Log.Info("nats: changed the replica count of a stream", "stream", s.Name, "from", s.detail.Config.Replicas, "to", target)
+			} else if ctx.Err() == nil {
+				k.Log.Debug("nats: cannot change the replica count of a stream yet", "stream", s.Name, "error", err)
+			}
+		})
+		started++
+		if started == maxResizes {
+			return
+		}
+	}
+}
+
+// targetOf returns the replica count that a stream should get now, or 0 to leave it.
+func (e *evidence) targetOf(s *stream) int {
+	if !s.supervised || s.detail.Cluster.Leader == "" || s.detail.Cluster.Desired != nil {
+		return 0
+	}
+
+	target := min(s.Wanted, e.meta.Size, len(e.survey.responded))
+	switch count := s.detail.Config.Replicas; {
+	case count < target:
+		return target
+	case count > 1 && len(e.members) == 1:
+		return 1 // or JetStream would copy it to the next node without a hold
+	}
+	return 0
+}

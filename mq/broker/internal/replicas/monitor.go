@@ -1,0 +1,135 @@
+// Package replicas watches the replication of JetStream's streams and repairs it; see ../../DESIGN.md.
+//
+// A Monitor on each node surveys all servers and judges each stream. The Keeper on JetStream's leader acts
+// on that verdict. Holds delay the publishes to a stream while it gets its second replica.
+package replicas
+
+import (
+	"context"
+	"time"
+
+	"nekoq/mq/broker/internal/table"
+	"nekoq/services/clock"
+	"nekoq/services/peer/api"
+	"nekoq/services/replica"
+)
+
+// Cluster is the membership of the cluster.
+type Cluster interface {
+	ID() string
+	Members() []api.Member
+	WasRemoved(node string) bool
+}
+
+// Monitor reports the health of all streams. It is safe for concurrent use.
+type Monitor struct {
+	Server  func() *Server // returns nil while this node's server does not run
+	Cluster Cluster        // nil in LocalSwitch
+	Replica replica.Replica
+	Logs    func() []string // returns the event logs that the embedded servers store
+	Clock   clock.Clock
+
+	mu      clock.Mutex
+	last    *evidence
+	streams []stream // the verdict on last
+	// recent holds each stream's last sequence at recentTime. It becomes evidence.earlier a second later.
+	recent     map[string]uint64
+	recentTime time.Time
+}
+
+// interval returns how long a survey stays valid. It grows with the survey's cost.
+func interval(streams int) time.Duration {
+	return time.Second + time.Duration(streams)*2*time.Millisecond
+}
+
+// Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey.
+func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if fresh || m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams)) {
+		if err := m.refresh(ctx, m.Server(), replica.Stale); err != nil {
+			return nil, err
+		}
+	}
+
+	out := make([]api.Stream, len(m.streams))
+	for i := range m.streams {
+		out[i] = m.streams[i].Stream
+	}
+	return out, nil
+}
+
+// confirmed takes a survey, and judges it by the cluster's current state.
+func (m *Monitor) confirmed(ctx context.Context, srv *Server) (*evidence, []stream, error) {
+	if _, err := m.readInventory(ctx, replica.Linearizable); err != nil {
+		return nil, nil, err // without a quorum, do not make the status wait
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err := m.refresh(ctx, srv, replica.Linearizable)
+	return m.last, m.streams, err
+}
+
+// refresh takes a survey and judges it. The inventory and the event logs are read before the survey, so
+// that they name nothing newer. The members are read after it, so that a new server is not taken for a former one.
+func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.Consistency) (err error) {
+	e := &evidence{logs: map[string]bool{}}
+	if e.inventory, err = m.readInventory(ctx, replica.Stale); err != nil {
+		return err
+	}
+	for _, name := range m.Logs() {
+		e.logs[name] = m.last != nil && m.last.lacksLog(name)
+	}
+
+	e.survey = takeSurvey(srv)
+
+	e.roster = roster{responded: e.survey.responded, wasRemoved: func(string) bool { return false }}
+	if m.Cluster != nil {
+		view, _, err := m.Replica.View(ctx, consistency)
+		if err != nil {
+			return err
+		}
+		view.Release()
+		e.clusterID, e.members, e.wasRemoved = m.Cluster.ID(), m.Cluster.Members(), m.Cluster.WasRemoved
+	} else if srv != nil {
+		e.members = []api.Member{{ID: srv.Name()}}
+	}
+
+	if e.hasSilentPeer() || e.missesStream() {
+		e.listNames(ctx, srv)
+	}
+
+	e.now, e.small = m.Clock.Now(), len(e.members) < fullReplicas
+	if m.last != nil {
+		e.earlier, e.small = m.last.earlier, e.small || len(m.last.members) < fullReplicas
+	}
+	m.rotateSequences(e)
+	m.last, m.streams = e, e.judge()
+	return nil
+}
+
+func (m *Monitor) readInventory(ctx context.Context, consistency replica.Consistency) (map[string]table.Stream, error) {
+	if m.Cluster == nil {
+		return nil, nil
+	}
+	view, _, err := m.Replica.View(ctx, consistency)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Release()
+	return table.Read(view)
+}
+
+func (m *Monitor) rotateSequences(e *evidence) {
+	if e.now.Sub(m.recentTime).Abs() < time.Second {
+		return
+	}
+
+	e.earlier, m.recent, m.recentTime = m.recent, map[string]uint64{}, e.now
+	for name, copies := range e.copies {
+		for _, c := range copies {
+			m.recent[name] = max(m.recent[name], c.State.LastSeq)
+		}
+	}
+}

@@ -1,0 +1,127 @@
+package replicas
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/internal/natsserver"
+)
+
+// Server is a running NATS server with the connections to it.
+type Server struct {
+	*server.Server
+	JetStream jetstream.JetStream  // in the clients' account
+	API       natsserver.Requester // likewise
+	System    *nats.Conn
+	// AskAll returns the responses of all connected servers to a request in the system account, or none if
+	// this server is the only one.
+	AskAll func(subject string, request []byte, timeout time.Duration) ([][]byte, error)
+	// Moving says that a node is moving its streams into the cluster, so some are missing.
+	Moving bool
+}
+
+// HasLeader reports whether this server knows the leader of JetStream's cluster.
+func (s *Server) HasLeader() bool {
+	info, err := s.Jsz(nil)
+	return err == nil && info.Meta != nil && info.Meta.Leader != ""
+}
+
+// requestTimeout limits each request to the other servers.
+const requestTimeout = 2 * time.Second
+
+// survey is what the servers report about their streams. It comes from the monitoring API, which, unlike
+// JetStream's own list, also responds for streams without a leader.
+type survey struct {
+	responded map[string]bool         // by server name
+	copies    map[string][]streamCopy // by stream
+	meta      *server.MetaClusterInfo // JetStream's group of all servers, as this one sees it; nil if standalone
+	// names has all streams that JetStream knows, also those whose servers are down. It is nil if JetStream
+	// has no leader or was not asked.
+	names  map[string]bool
+	moving bool
+}
+
+type streamCopy struct {
+	server string
+	*server.StreamDetail
+}
+
+func (c streamCopy) isLeader() bool { return c.Cluster.Leader == c.server }
+
+var surveyOptions = server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true}
+
+// takeSurvey asks all servers. Those that do not respond in time count as down. srv may be nil.
+func takeSurvey(srv *Server) *survey {
+	s := &survey{responded: map[string]bool{}, copies: map[string][]streamCopy{}}
+	if srv == nil {
+		return s
+	}
+	s.moving = srv.Moving
+
+	options := surveyOptions
+	if local, err := srv.Jsz(&options); err == nil {
+		s.meta = local.Meta
+		s.add(srv.Name(), local)
+	}
+	if srv.NumRemotes() == 0 {
+		return s
+	}
+
+	request, _ := json.Marshal(&surveyOptions) // strings and booleans always encode
+	responses, _ := srv.AskAll("$SYS.REQ.SERVER.PING.JSZ", request, requestTimeout)
+	for _, data := range responses {
+		var resp server.ServerAPIJszResponse
+		if json.Unmarshal(data, &resp) == nil && resp.Server != nil && resp.Data != nil {
+			s.add(resp.Server.Name, resp.Data)
+		}
+	}
+	return s
+}
+
+func (s *survey) add(name string, report *server.JSInfo) {
+	if s.responded[name] || report.Disabled {
+		return
+	}
+	s.responded[name] = true
+
+	for _, account := range report.AccountDetails {
+		for i := range account.Streams {
+			stream := &account.Streams[i]
+			s.copies[stream.Name] = append(s.copies[stream.Name], streamCopy{name, stream})
+		}
+	}
+}
+
+func (s *survey) hasSilentPeer() bool {
+	return s.meta != nil && slices.ContainsFunc(s.meta.Replicas, func(p *server.PeerInfo) bool { return !s.responded[p.Name] })
+}
+
+// listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.
+func (s *survey) listNames(ctx context.Context, srv *Server) {
+	names := map[string]bool{}
+	switch {
+	case srv == nil || !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "":
+		return
+	case s.meta == nil:
+		for name := range s.copies {
+			names[name] = true
+		}
+	default:
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		list := srv.JetStream.StreamNames(ctx)
+		for name := range list.Name() {
+			names[name] = true
+		}
+		if list.Err() != nil {
+			return
+		}
+	}
+	s.names = names
+}

@@ -1,13 +1,92 @@
 package broker
 
 import (
+	"context"
+	"crypto/rand"
 	"errors"
+	"log/slog"
+	"net/url"
 	"os"
 	"path/filepath"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
+
+// ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
+// so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
+func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger) error {
+	dir := filepath.Join(dataDir, FolderName, clusterDir)
+	metaDir := natsserver.RaftGroupDir(dir, natsserver.MetaGroup)
+	var streams []string
+	for _, path := range natsserver.StreamDirs(dir) {
+		streams = append(streams, filepath.Base(path))
+	}
+	if _, err := os.Stat(metaDir); err != nil || len(streams) == 0 {
+		return nil
+	}
+
+	srv, err := startWithoutPeers(dir, nodeID, log)
+	if err != nil {
+		return errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
+	}
+	left, err := replicas.Replay(ctx, srv, streams)
+	srv.System.Close()
+	srv.Shutdown()
+	srv.WaitForShutdown()
+	if ctx.Err() != nil {
+		return errs.From(ctx.Err())
+	} else if err != nil {
+		log.Error("nats: cannot replay the logs of some streams; they may lack their newest messages", "streams", left, "error", err)
+	}
+
+	// Without the meta group, a second call cannot revive the streams that RecoverStreams has moved.
+	if err := syncTree(ctx, dir); err != nil {
+		return err
+	}
+	return os.RemoveAll(metaDir)
+}
+
+// startWithoutPeers starts a temporary server on a clustered directory. It does not sync each write, because
+// a server that does first cuts its streams back to their snapshots.
+func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*replicas.Server, error) {
+	name, err := storedServerName(dir, nodeID)
+	if err != nil {
+		return nil, err
+	}
+	secret, system := rand.Text(), server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
+	srv, err := server.NewServer(&server.Options{
+		ServerName: name, Host: loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
+		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40,
+		Accounts: []*server.Account{system}, SystemAccount: system.Name,
+		Users:    []*server.User{{Username: systemUser, Password: secret, Account: system}},
+		Cluster:  server.ClusterOpts{Name: "recovery", Host: loopback, Port: -1, Username: routeUser, Password: secret},
+		LeafNode: server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: secret},
+		Routes:   []*url.URL{{Scheme: "nats", Host: loopback + ":0"}}, // JetStream needs one; this leads nowhere
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	var fatal error
+	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
+	srv.Start()
+	conn, err := connectSystem(srv, secret)
+	if err = errors.Join(fatal, err); err == nil {
+		// Raft does not start before the server has a route or a leaf node. The shutdown closes this one.
+		_, err = natsserver.DialLeaf(srv, internalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {})
+	}
+	if err != nil {
+		srv.Shutdown()
+		srv.WaitForShutdown()
+		return nil, err
+	}
+	return &replicas.Server{Server: srv, System: conn}, nil
+}
 
 // RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.
 // Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
@@ -35,8 +114,8 @@ func RecoverStreams(dataDir string) error {
 		}
 	}
 
-	if kept {
-		return nil
+	if kept { // out of the way, or the node would wait for its old cluster
+		return os.Rename(from, from+"-"+rand.Text())
 	}
 	return os.RemoveAll(from)
 }

@@ -59,6 +59,9 @@ func (n *Node) Recover(ctx context.Context) (revision uint64, err error) {
 	if err := n.moveAside(peer.IdentityFile, raftnode.FolderName); err != nil {
 		return 0, err
 	}
+	if err := broker.ReplayStreams(ctx, n.dir.Path, n.cfg.Node.ID, n.log); err != nil {
+		return 0, err
+	}
 	if err := broker.RecoverStreams(n.dir.Path); err != nil {
 		return 0, err
 	}

@@ -20,6 +20,7 @@ var maintenanceService = service{
 		m := n.maintenance
 		m.Attach(ctx, maintenance.Deps{
 			Replica: n.replica, Events: n.hub, Cluster: n.system.Cluster, Rest: maintenanceWiring{n}.changed, Log: n.log,
+			CheckData: system.StreamSource(streamHealth{n}.list).CheckMaintenance,
 		})
 		return running{operations: m.Operations(), attentionRules: m.Rules(), drain: m.Stop}, nil
 	},

@@ -33,6 +33,7 @@ var mqService = service{
 	name: "mq", toggle: "mq", needs: []string{compLease},
 	register: func(reg *state.Registry, shared byType) {
 		mq.Register(reg)
+		broker.Register(reg)
 		mq.RegisterLeases(reg, mustGet[*leasetable.Owners](shared))
 	},
 	start: func(_ context.Context, n *node) (running, error) {
@@ -51,6 +52,7 @@ var mqService = service{
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
+				streamHealth{n}.servePeers(mux)
 				amqp.ServePeers(mux, func() *amqp.Listener { return instance[*amqp.Listener](n) })
 			},
 		}, nil

@@ -34,7 +34,8 @@ func (w systemWiring) start(context.Context) error {
 			Disk: w.diskSpace,
 		}
 	}
-	members = withMaintenance{members, w.maintenance}
+	members = system.WithStreams{Cluster: withMaintenance{members, w.maintenance}, Streams: streamHealth(w).list}
+	w.scrapeMetrics.MustRegister(system.StreamSource(streamHealth(w).list))
 
 	w.system = system.New(system.Deps{
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,

@@ -95,7 +95,7 @@ func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
 }
 
 // clusterRules check the cluster's status.
-var clusterRules = []func(c *api.Cluster) []api.Notice{checkQuorum, checkMembers, checkVersions, checkClocks}
+var clusterRules = []func(c *api.Cluster) []api.Notice{checkQuorum, checkMembers, checkVersions, checkClocks, checkStreams}
 
 func checkQuorum(c *api.Cluster) []api.Notice {
 	q := c.Quorum

@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +48,8 @@ type Deps struct {
 	// Rest is called with true when this node enters maintenance, and with false when it leaves.
 	Rest func(on bool)
 	Log  *slog.Logger
+	// CheckData returns an error if some data needs a node while the others in maintenance are stopped. It may be nil.
+	CheckData func(ctx context.Context, node string, others []string) error
 }
 
 // Service tracks which nodes are in maintenance, and enforces the mode on this node.
@@ -262,7 +265,7 @@ func (s *Service) Set(ctx context.Context, req *api.SetRequest) (*operation.Empt
 		return nil, errs.New(errs.NotFound, "id: node %q not found", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 	}
 	if req.On && !req.Force {
-		if err := s.checkOthersServe(ctx, req.ID); err != nil {
+		if err := s.checkDispensable(ctx, req.ID); err != nil {
 			return nil, err
 		}
 	}
@@ -272,8 +275,9 @@ func (s *Service) Set(ctx context.Context, req *api.SetRequest) (*operation.Empt
 	return &operation.Empty{}, err
 }
 
-// checkOthersServe returns an error unless a node other than id is alive and not in maintenance.
-func (s *Service) checkOthersServe(ctx context.Context, id string) error {
+// checkDispensable returns an error unless a node other than id is alive and not in maintenance, and all
+// data stays available without id.
+func (s *Service) checkDispensable(ctx context.Context, id string) error {
 	inMaintenance, err := s.nodesInMaintenance(ctx)
 	if err != nil {
 		return err
@@ -282,12 +286,17 @@ func (s *Service) checkOthersServe(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range status.Nodes {
-		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && n.ID != id {
-			return nil
-		}
+
+	if !slices.ContainsFunc(status.Nodes, func(n peer.Node) bool {
+		_, excluded := inMaintenance[n.ID]
+		return !excluded && n.Alive && n.ID != id
+	}) {
+		return errs.New(errs.FailedPrecond, "no other node would be left to serve requests; start one, take one out of maintenance, or use force")
 	}
-	return errs.New(errs.FailedPrecond, "no other node would be left to serve requests; start one, take one out of maintenance, or use force")
+	if _, already := inMaintenance[id]; already || s.CheckData == nil {
+		return nil
+	}
+	return s.CheckData(ctx, id, slices.Collect(maps.Keys(inMaintenance)))
 }
 
 // Mark sets the Maintenance field of the nodes in c that are in maintenance.

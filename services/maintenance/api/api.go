@@ -22,5 +22,5 @@ type SetRequest struct {
 	ID     string `json:"id" maxBytes:"256" doc:"Node ID."`
 	On     bool   `json:"on" doc:"True enters maintenance mode; false leaves it."`
 	Reason string `json:"reason,omitempty" maxBytes:"256" doc:"Reason for the maintenance, shown to other operators; up to 256 bytes."`
-	Force  bool   `json:"force,omitempty" doc:"Enter maintenance even if no other node would be left to serve requests."`
+	Force  bool   `json:"force,omitempty" doc:"Enter maintenance even if no other node would be left to serve requests, or a stream needs this node."`
 }

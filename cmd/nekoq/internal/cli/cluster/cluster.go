@@ -43,7 +43,8 @@ func Command(state *invocation.State) *cobra.Command {
 func (a *app) clusterStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show the nodes, the leader and the quorum", Args: cobra.NoArgs,
-		Long: "Show the nodes, the leader and the quorum, as seen by the connected node.",
+		Long: `Show the nodes, the leader, the quorum and the health of JetStream streams, as seen by the connected
+node. With -o json, it also lists the nodes of each stream that is at risk.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.ClusterStatus(ctx)
 			if err != nil {
@@ -64,8 +65,11 @@ func printCluster(t *output.Table, s api.Cluster) {
 		leader = "unknown"
 	}
 	t.Row(fmt.Sprintf("cluster %s seen from %s: leader %s, term %d, version %d", s.ClusterID, s.SeenFrom, leader, s.Term, s.Version))
-	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail",
-		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail))
+	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail%s",
+		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail, exceptions(s)))
+	if c := s.Streams; c != nil {
+		t.Row(fmt.Sprintf("streams: %d in all, %d under-replicated, %d without a leader, %d lost", c.Total, c.UnderReplicated, c.NoLeader, c.Lost))
+	}
 	if h := s.Hashes; h != nil {
 		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, h.At.UTC().Format(time.RFC3339)))
 	}
@@ -77,6 +81,15 @@ func printCluster(t *output.Table, s api.Cluster) {
 		}
 		t.Row(n.ID, output.NodeRole(n), output.NodeState(n), lag, n.State, n.Address, n.NativeAddress, n.HTTPAddress, n.Reason)
 	}
+}
+
+// exceptions names the streams that tolerate fewer failures than the quorum.
+func exceptions(c api.Cluster) string {
+	if c.Streams == nil || c.Streams.Exceptions == 0 {
+		return ""
+	}
+	names := c.Streams.Names(func(s *api.Stream) bool { return s.MayFail < c.Quorum.MayFail })
+	return ", except for " + api.NameStreams(names, c.Streams.Exceptions)
 }
 
 // hashSummary describes a comparison of state hashes in one word.
@@ -165,7 +178,7 @@ Anyone who has its data directory can issue cluster certificates. If it may be c
 	}
 
 	cmd.Flags().BoolVar(&stolen, "stolen", false, "also replace the cluster key and the CA, and invalidate all sessions and access tokens")
-	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if the remaining live nodes have no quorum")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if the cluster or a stream loses its quorum, or a stream its last copy")
 	return cmd
 }
 

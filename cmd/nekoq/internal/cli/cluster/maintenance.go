@@ -46,6 +46,6 @@ votes, so it counts towards the quorum. The mode persists across restarts.`,
 	}
 
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason for the maintenance, shown to other operators")
-	cmd.Flags().BoolVar(&req.Force, "force", false, "proceed even if no serving node would remain")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "proceed even if no serving node would remain, or a stream needs this node")
 	return cmd
 }

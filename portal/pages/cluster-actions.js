@@ -3,6 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {Confirm, Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
+import {useForce} from './cluster-streams.js';
 
 // Actions are the buttons for a member. They stop the click, which would else open it.
 export const Actions = ({member, ask}) => html`<span class="acts" onClick=${(e) => e.stopPropagation()}>
@@ -31,22 +32,23 @@ const Promote = ({member, close}) => html`<${Confirm} title=${t`Promote ${member
 
 // Rest begins or ends the maintenance of a member.
 function Rest({member, close}) {
-	const on = !member.maintenance, [reason, type] = useState('');
+	const on = !member.maintenance, [reason, type] = useState(''), forced = useForce();
 	return html`<${Confirm} title=${on ? t`Put ${member.id} into maintenance mode?` : t`Take ${member.id} out of maintenance mode?`} verb=${on ? t`Start maintenance` : t`End maintenance`}
-		close=${close} action=${() => call('PUT', pathOfMember(member) + '/maintenance', {on, ...reason && {reason}})}>
+		close=${close} action=${() => forced.attempt((force) => call('PUT', pathOfMember(member) + '/maintenance', {on, force, ...reason && {reason}}))}>
 		${on ? html`<p>${t`The node finishes its current work, leaves new work to the other nodes and keeps replicating data. You can then stop it without affecting clients.`}</p>
-			<${Field} label=${t`Reason`}><input value=${reason} placeholder=${t`new disk`} onInput=${(e) => type(e.target.value)} /><//>`
+			<${Field} label=${t`Reason`}><input value=${reason} placeholder=${t`new disk`} onInput=${(e) => type(e.target.value)} /><//>
+			${forced.isOffered && forced.checkbox(t`Start maintenance anyway`)}`
 			: member.maintenance.reason && html`<p>${t`Maintenance reason: ${member.maintenance.reason}`}</p>`}<//>`;
 }
 
 // Remove says how many may fail afterwards, and wants the name typed: the folder can't come back.
 function Remove({cluster, member, close}) {
-	const [force, setForce] = useState(false);
+	const forced = useForce();
 	const stay = cluster.nodes.filter((n) => n.id !== member.id && n.role === 'voter'), alive = stay.filter((n) => n.alive).length;
 	const needed = Math.floor(stay.length / 2) + 1, isLost = cluster.quorum.state === 'lost';
 
 	return html`<${Confirm} danger title=${t`Remove ${member.id} permanently?`} verb=${t`Remove node`} word=${member.id} ready=${!isLost} close=${close}
-		action=${() => call('DELETE', pathOfMember(member) + (force ? '?force=true' : ''))}>
+		action=${() => forced.attempt((force) => call('DELETE', pathOfMember(member) + (force ? '?force=true' : '')))}>
 		<p>${t`Its data directory cannot be reused. The machine can join again with an empty one.`}</p>
 		<p class=${alive - needed < 1 ? 'note warn' : 'note'}>${isLost
 			? t`A node cannot be removed without a quorum. Restart the missing nodes with their data directories.`
@@ -54,8 +56,7 @@ function Remove({cluster, member, close}) {
 			? t`${num(alive)} of the remaining ${num(stay.length)} voters are up, and the quorum is ${num(needed)}: writes would be rejected.`
 			: alive === needed ? t`Remaining voters: ${num(stay.length)}. One failure would stop writes.`
 			: t`Remaining voters: ${num(stay.length)}. Tolerated failures: ${num(alive - needed)}.`}</p>
-		${alive < needed && !isLost && html`<label class="row"><input type="checkbox" checked=${force} onChange=${(e) => setForce(e.target.checked)} />
-			${t`Remove anyway`}</label>`}<//>`;
+		${(alive < needed || forced.isOffered) && !isLost && forced.checkbox(t`Remove anyway`)}<//>`;
 }
 
 // AddMember invites a new node, and gives the command by which it joins. That may have a secret, which is shown once.

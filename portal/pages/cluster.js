@@ -8,6 +8,7 @@ import {bytes, num, t} from '../ui/text.js';
 import {Actions, Question} from './cluster-actions.js';
 import {Backups} from './cluster-backups.js';
 import {Node} from './cluster-node.js';
+import {Streams} from './cluster-streams.js';
 
 export default function Cluster({url, rest}) {
 	const cluster = useGet('/v1/system/cluster', {of: 'cluster'}), [asked, ask] = useState(null);
@@ -20,6 +21,7 @@ export default function Cluster({url, rest}) {
 		<${Elsewhere} cluster=${c} />
 		<p class="soft">${t`Reported by ${c.seen_from}. Quorum: ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
 		<section><${Members} nodes=${c.nodes} ask=${ask} /></section>
+		${c.streams && html`<${Streams} streams=${c.streams} />`}
 		<${Compare} cluster=${c} />
 		<${Backups} />
 		<${Question} cluster=${c} asked=${asked} close=${() => { ask(null); cluster.reload(); }} />`}<//>`;

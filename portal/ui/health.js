@@ -10,10 +10,13 @@ export function health(cluster, notices = []) {
 	if (state === 'lost') return ['bad', t`Quorum is lost: writes are rejected, stale reads still work`];
 	if (!cluster.leader_id) return ['bad', t`No leader: writes are waiting, stale reads still work`];
 
+	const exceptions = cluster.streams?.exceptions;
+	const except = exceptions ? ' ' + many(exceptions, '1 stream does not.', '{} streams do not.') : '';
+
 	if (alive < voters) {
 		const down = voters - alive === 1 ? t`1 of ${voters} nodes is down.` : t`${voters - alive} of ${voters} nodes are down.`;
 		const next = spare ? many(spare, 'The cluster tolerates 1 more failure.', 'The cluster tolerates {} more failures.') : t`One more failure stops writes.`;
-		return [spare ? 'warn' : 'bad', `${down} ${next}`];
+		return [spare ? 'warn' : 'bad', `${down} ${next}${except}`];
 	}
 
 	// Warnings count too. Without notices the headline speaks only of nodes, because the user may not be able to read them.
@@ -25,7 +28,7 @@ export function health(cluster, notices = []) {
 	if (voters === 1) return ['good', t`The node is up`];
 
 	const next = spare ? many(spare, 'The cluster tolerates 1 failure.', 'The cluster tolerates {} failures.') : t`One failure stops writes.`;
-	return ['good', `${t`All ${voters} nodes are up.`} ${next}`];
+	return ['good', `${t`All ${voters} nodes are up.`} ${next}${except}`];
 }
 
 // Health is the headline. A node that does not answer can't say how the cluster is: what it said last may be long untrue.

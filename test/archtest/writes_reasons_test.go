@@ -38,6 +38,7 @@ var writesTwice = map[string]string{
 	"mq.Service.submitInBatches":                        inParts,
 	"mq/broker/internal/jsapi.API.deleteAll":            inParts,
 	"mq/broker/internal/jsapi.API.remove":               inParts,
+	"mq/internal/streams.Store.Acknowledge":             "only during an upgrade; each settlement stands alone, and may be repeated",
 	"scheduling.Service.Pause":                          inParts,
 	"warehouse.Service.deleteInParts":                   inParts,
 	"warehouse/config/importer.Import":                  inParts,

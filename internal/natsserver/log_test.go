@@ -66,7 +66,7 @@ func TestClientTextIsOneLine(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 
-	fmt.Fprint(conn, "CONNECT {}\r\n-ERR %s\x1b[2Kforged\r\n")
+	fmt.Fprintf(conn, "CONNECT {}\r\n-ERR %%s\x1b[2Kforged\r\n")
 	require.Regexp(t, ` - cid:\d+ - Client Error %s \[2Kforged$`, wait.Receive(t, "the error", log).String())
 }
 

@@ -45,12 +45,12 @@ func privateField[T any](owner any, path ...string) *T {
 	return (*T)(field.Addr().UnsafePointer())
 }
 
-// CheckFields returns an error if the server lacks a field that Client or SubscriptionsOf uses.
+// CheckFields returns an error if the server lacks a field that this package uses. Call it first.
 func CheckFields(srv *server.Server) error {
 	client := clientOf(reflect.New(reflect.TypeOf(srv.GetClient(0)).Elem()).Interface())
 	sublist := privateField[*server.Sublist](srv.GlobalAccount(), "sl")
 	if client.mu == nil || client.in == nil || client.out == nil || client.pending == nil ||
-		sublist == nil || plainSubs.Index == nil || queueSubs.Index == nil {
+		privateField[net.Listener](srv, "listener") == nil || sublist == nil || plainSubs.Index == nil || queueSubs.Index == nil {
 		return errServerVersion
 	}
 	if _, found := plainSubs.Type.Elem().Elem().FieldByName("queue"); !found {
@@ -154,13 +154,8 @@ func groupName(members reflect.Value) []byte {
 
 // SetListener makes a server that has not started yet accept its clients from l. The server has no option
 // for that, and a proxy would add four goroutine switches to every request and its reply.
-func SetListener(srv *server.Server, l net.Listener) error {
-	field := privateField[net.Listener](srv, "listener")
-	if field == nil {
-		return errServerVersion
-	}
-	*field = &trackedListener{Listener: l}
-	return nil
+func SetListener(srv *server.Server, l net.Listener) {
+	*privateField[net.Listener](srv, "listener") = &trackedListener{Listener: l}
 }
 
 // trackedListener notices whether Start has begun the accept loop, which asks for the address first.
@@ -174,15 +169,10 @@ func (l *trackedListener) Addr() net.Addr {
 	return l.Listener.Addr()
 }
 
-func isUnused(l net.Listener) bool {
-	tracked, ok := l.(*trackedListener)
-	return ok && !tracked.used.Load()
-}
-
 // ShutdownAfterFailedStart stops a server whose Start has reported a fatal error.
 func ShutdownAfterFailedStart(srv *server.Server) {
 	// Shutdown waits for the accept loop of the listener, even if Start gave up before it ran the loop.
-	if field := privateField[net.Listener](srv, "listener"); field != nil && isUnused(*field) {
+	if l, ok := (*privateField[net.Listener](srv, "listener")).(*trackedListener); ok && !l.used.Load() {
 		srv.AcceptLoop(make(chan struct{}))
 	}
 	srv.Shutdown()

@@ -144,7 +144,7 @@ func listen(t *testing.T) net.Listener {
 func TestSetListener(t *testing.T) {
 	t.Parallel()
 	srv, l := newServer(t, server.Options{}), listen(t)
-	require.NoError(t, SetListener(srv, l))
+	SetListener(srv, l)
 	require.Equal(t, l.Addr().String(), connect(t, start(t, srv)).ConnectedAddr())
 }
 
@@ -159,9 +159,9 @@ func TestShutdownAfterFailedStart(t *testing.T) {
 		"with the accept loop":   {LeafNode: server.LeafNodeOpts{Host: "127.0.0.1", Port: taken.Addr().(*net.TCPAddr).Port}},
 	} {
 		srv, l := newServer(t, *o.Clone()), listen(t)
-		require.NoError(t, SetListener(srv, l))
+		SetListener(srv, l)
 		srv.Start()
-		require.Equal(t, o.StoreDir != "", isUnused(*privateField[net.Listener](srv, "listener")), name)
+		require.Equal(t, o.StoreDir == "", (*privateField[net.Listener](srv, "listener")).(*trackedListener).used.Load(), name)
 
 		ShutdownAfterFailedStart(srv)
 		require.ErrorIs(t, l.Close(), net.ErrClosed, name)

@@ -300,27 +300,13 @@ const (
 
 // watchPermissions keeps the permissions of connected clients up to date until the broker drains.
 func (a *accessControl) watchPermissions() {
-	tick := a.deps.Clock.NewTicker(policyPollInterval)
-	defer tick.Stop()
-
 	var version any
 	var lastCheck time.Time
-	for {
-		select {
-		case <-tick.C():
-			now := a.deps.Clock.Now()
-			if policy := a.policy; policy != nil {
-				v := policy.Version()
-				if v == version && now.Sub(lastCheck) < reauthorizeInterval {
-					continue
-				}
-				version = v
-			}
-
-			lastCheck = now
+	for sleep.On(a.ctx, a.deps.Clock, policyPollInterval) {
+		now, current := a.deps.Clock.Now(), a.version()
+		if a.policy == nil || current != version || now.Sub(lastCheck) >= reauthorizeInterval {
+			version, lastCheck = current, now
 			a.reauthorizeAll()
-		case <-a.ctx.Done():
-			return
 		}
 	}
 }

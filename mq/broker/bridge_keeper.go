@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
@@ -67,8 +68,7 @@ func (k *bridgeKeeper) supervise() {
 		if err != nil {
 			k.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
 			k.notifyDown()
-			retry := k.clock.NewTimer(readyPoll)
-			<-retry.C()
+			sleep.On(k.ctx, k.clock, readyPoll)
 			continue
 		}
 

@@ -134,7 +134,9 @@ func assemble(deps Deps, cfg Config) *Door {
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
 	d.logs.holds = &d.listener.holds
 	d.access = newAccessControl(ctx, deps, d.running)
-	d.mqtt = newMQTTHooks(ctx, deps, d.running, d.access)
+	d.mqtt = &mqttHooks{
+		running: d.running, ctx: ctx, service: deps.Service, access: d.access, clock: deps.Clock, log: deps.Logger, published: make(chan struct{}, 1),
+	}
 	d.access.originOf, d.access.prepare = d.listener.originOf, d.mqtt.prepare
 	d.listener.beforeMQTTSubscribe = d.mqtt.awaitRetained
 

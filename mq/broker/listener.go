@@ -61,7 +61,8 @@ func (l *listener) listenForClients(srv *server.Server) error {
 	if err != nil {
 		return err
 	}
-	return natsserver.SetListener(srv, &clientListener{Listener: port, owner: l})
+	natsserver.SetListener(srv, &clientListener{Listener: port, owner: l})
+	return nil
 }
 
 // clientListener puts a filter between each NATS client and the server. The filter needs plaintext,

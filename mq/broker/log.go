@@ -56,11 +56,11 @@ func (l *logger) Warnf(format string, v ...any) {
 		go l.disconnect(line.ID) // the server holds its logging lock
 	}
 
+	level := slog.LevelWarn
 	if l.isNoise(line) {
-		l.write(slog.LevelDebug, line)
-	} else {
-		l.write(slog.LevelWarn, line)
+		level = slog.LevelDebug
 	}
+	l.write(level, line)
 }
 
 func (l *logger) Errorf(format string, v ...any) {

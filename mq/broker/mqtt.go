@@ -56,13 +56,6 @@ type mqttHooks struct {
 	published chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
 }
 
-func newMQTTHooks(ctx context.Context, d Deps, r *running, access *accessControl) *mqttHooks {
-	return &mqttHooks{
-		running: r, ctx: ctx,
-		service: d.Service, access: access, clock: d.Clock, log: d.Logger, published: make(chan struct{}, 1),
-	}
-}
-
 // isInMQTTStream reports whether m is the subscribers' copy of an MQTT publish of QoS 1 or 2. A NATS
 // client may republish such a message with its header, and that message is not in the stream. The header
 // size distinguishes the two: clients write a space after the colon, and the server does not.

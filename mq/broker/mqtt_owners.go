@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -108,15 +109,7 @@ func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now
 
 // sweepOwners periodically deletes expired owner records while this node is the leader.
 func (h *mqttHooks) sweepOwners() {
-	tick := h.clock.NewTicker(ownerSweepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C():
-		case <-h.ctx.Done():
-			return
-		}
-
+	for sleep.On(h.ctx, h.clock, ownerSweepInterval) {
 		isLeader, _ := h.service.Leads()
 		if b := h.currentBridge(); isLeader && b != nil {
 			if err := b.sweepMQTTOwners(h.clock.Now()); err != nil {

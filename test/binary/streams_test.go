@@ -58,7 +58,7 @@ func TestStreamLedger(t *testing.T) {
 	t.Parallel()
 	for name, rounds := range map[string][]round{
 		"members":   {grow, replaceDisk, killOne, grow, replaceNode, shrink},
-		"disasters": {killRaising, restore, killMoving, killAll, recoverOne, grow},
+		"disasters": {killRaising, restore, killMoving, killAll, shrink, recoverOne, grow},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -233,7 +233,9 @@ func (c *streamCluster) restore() {
 
 // recoverOne destroys all nodes but one, and makes that the first of a new cluster.
 func (c *streamCluster) recoverOne() {
-	c.ledger.stopClients() // a recovery loses the writes that have not reached the survivor
+	if len(c.nodes) > 2 { // a write may not have reached the survivor
+		c.ledger.stopClients()
+	}
 	c.ledger.requireReplicas()
 
 	survivor := c.pick()
@@ -244,6 +246,7 @@ func (c *streamCluster) recoverOne() {
 		}
 	}
 	c.nodes = []*process.Nekoq{survivor}
+	c.ledger.stopClients()
 
 	c.operate(survivor, "cluster", "recover", "--data-dir", survivor.Dir, "--yes")
 	survivor.TLS = survivor.TLS.Clone()

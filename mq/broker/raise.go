@@ -28,7 +28,7 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	if err != nil {
 		l.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
-	go release()
+	go release(false /* failed */)
 }
 
 // heldMQTT delays an MQTT client's input during every hold, because most of its packets write to some stream.

@@ -94,12 +94,13 @@ func (h *Holds) Wait(done <-chan struct{}, subject []byte) {
 }
 
 // BeforeRaise prepares an update that gives a stream several replicas. If it has only one, BeforeRaise holds
-// its publishes and waits for those under way. Send the update then, and call release, which waits until
-// the stream writes through its log. The error says that the hold is incomplete; release is valid regardless.
-func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string) (release func(), err error) {
+// its publishes and waits for those under way. Send the update then, and call release. Unless the update is
+// known to have failed, that waits until the stream writes through its log. The error says that the hold is
+// incomplete; release is valid regardless.
+func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string) (release func(failed bool), err error) {
 	info, err := infoOf(ctx, srv, stream)
 	if err != nil || info.Config.Replicas > 1 || info.Config.Storage != server.FileStorage {
-		return func() {}, err
+		return func(bool) {}, err
 	}
 
 	msg := hold{ID: rand.Text(), Subjects: info.Config.Subjects}
@@ -112,10 +113,10 @@ func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string) (re
 		err = awaitQuiet(ctx, srv, info)
 	}
 
-	return func() {
+	return func(failed bool) {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		if err == nil {
+		if !failed {
 			awaitLog(ctx, srv, stream)
 		}
 		h.apply(hold{ID: msg.ID})
@@ -159,10 +160,11 @@ func awaitLog(ctx context.Context, srv *Server, stream string) {
 
 // setReplicas changes the replica count of a stream.
 func (h *Holds) setReplicas(ctx context.Context, srv *Server, stream string, count int) error {
+	release, failed := func(bool) {}, true
+	defer func() { release(failed) }()
 	if count > 1 {
-		release, err := h.BeforeRaise(ctx, srv, stream)
-		defer release()
-		if err != nil {
+		var err error
+		if release, err = h.BeforeRaise(ctx, srv, stream); err != nil {
 			return err
 		}
 	}
@@ -172,7 +174,12 @@ func (h *Holds) setReplicas(ctx context.Context, srv *Server, stream string, cou
 		return err
 	}
 	info.Config.Replicas = count
-	return srv.API.Call(ctx, "STREAM.UPDATE."+stream, &info.Config, nil)
+
+	ctx, cancel := context.WithTimeout(ctx, maxHold)
+	defer cancel()
+	err = srv.API.Call(ctx, "STREAM.UPDATE."+stream, &info.Config, nil)
+	_, failed = errors.AsType[*server.ApiError](err)
+	return err
 }
 
 func infoOf(ctx context.Context, srv *Server, stream string) (*server.StreamInfo, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"math/rand/v2"
 	"reflect"
 	"sync"
 	"time"
@@ -26,6 +25,13 @@ type Keeper struct {
 	Log   *slog.Logger
 
 	snapshots snapshotter
+	failures  map[string]failure // by stream
+}
+
+// failure delays the next attempt to resize a stream, because each holds its publishes.
+type failure struct {
+	count int
+	wait  int // rounds
 }
 
 const (
@@ -33,6 +39,9 @@ const (
 	// maxResizes and maxRecords limit the work of one round.
 	maxResizes = 32
 	maxRecords = 1000
+
+	maxRetryRounds        = 30
+	failuresBeforeWarning = 4
 )
 
 // Run works until ctx ends.
@@ -129,7 +138,7 @@ func (k *Keeper) restoreQuorum(srv *Server, e *evidence) error {
 	if e.meta == nil || e.meta.Leader != "" || len(e.survey.responded) >= e.meta.QuorumNeeded {
 		return nil
 	}
-	quorum := (e.meta.Size-len(e.formerPeers(e.meta.Replicas)))/2 + 1
+	quorum := min(e.meta.Size-len(e.formerPeers(e.meta.Replicas)), len(e.members))/2 + 1
 	if quorum >= e.meta.QuorumNeeded || quorum > len(e.survey.responded) {
 		return nil
 	}
@@ -155,29 +164,41 @@ func callSystem(srv *Server, subject string, request any) error {
 
 // resize changes the replica counts that differ from their targets.
 func (k *Keeper) resize(ctx context.Context, srv *Server, e *evidence, streams []stream) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-
-	started := 0
-	for _, i := range rand.Perm(len(streams)) { // so that streams which keep failing block no others
+	var due []*stream
+	failures := map[string]failure{}
+	for i := range streams {
 		s := &streams[i]
-		target := e.targetOf(s)
-		if target == 0 {
+		if e.targetOf(s) == 0 {
+			continue
+		}
+		if f := k.failures[s.Name]; f.wait > 0 || len(due) == maxResizes {
+			failures[s.Name] = failure{f.count, max(f.wait-1, 0)}
+		} else {
+			due = append(due, s)
+		}
+	}
+
+	results := make([]error, len(due))
+	var wg sync.WaitGroup
+	for i, s := range due {
+		wg.Go(func() { results[i] = k.Holds.setReplicas(ctx, srv, s.Name, e.targetOf(s)) })
+	}
+	wg.Wait()
+
+	for i, s := range due {
+		log := k.Log.With("stream", s.Name, "from", s.detail.Config.Replicas, "to", e.targetOf(s))
+		if results[i] == nil {
+			log.Info("nats: changed the replica count of a stream")
 			continue
 		}
 
-		wg.Go(func() {
-			if err := k.Holds.setReplicas(ctx, srv, s.Name, target); err == nil {
-				k.Log.Info("nats: changed the replica count of a stream", "stream", s.Name, "from", s.detail.Config.Replicas, "to", target)
-			} else if ctx.Err() == nil {
-				k.Log.Debug("nats: cannot change the replica count of a stream yet", "stream", s.Name, "error", err)
-			}
-		})
-		started++
-		if started == maxResizes {
-			return
+		count := k.failures[s.Name].count + 1
+		failures[s.Name] = failure{count, min(count*count-1, maxRetryRounds)}
+		if count == failuresBeforeWarning {
+			log.Warn("nats: cannot change the replica count of a stream; will keep trying", "error", results[i])
 		}
 	}
+	k.failures = failures
 }
 
 // targetOf returns the replica count that a stream should get now, or 0 to leave it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -72,7 +73,7 @@ func (s *supervisor) followCluster() {
 			// time, and clients reconnect.
 			secured, applied, routed = hasTLS, nil, false
 		}
-		if s.stopForRestart() {
+		if s.stopForRestart() || s.leaveUnformedCluster() {
 			applied, routed = nil, false
 		}
 
@@ -130,6 +131,7 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 	}
 
 	// nats-server supports no cluster of one, and a standalone server cannot be given routes while it runs.
+	s.stopMove()
 	s.stopServer()
 	if len(addresses) == 1 && !s.wasClustered() {
 		return false, s.startServer(nil)
@@ -137,8 +139,29 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 	if err := s.startServer(urls); err != nil {
 		return false, err
 	}
-	s.wg.Go(s.moveStreams)
+	s.stopMove = s.startMove()
 	return true, nil
+}
+
+// leaveUnformedCluster stops the server and discards its clustered directory, if the other nodes were removed
+// before JetStream ever had a leader. It could not elect one alone, and has stored nothing yet.
+func (s *supervisor) leaveUnformedCluster() (stopped bool) {
+	srv := s.currentServer()
+	if srv == nil || !srv.JetStreamIsClustered() || len(s.deps.Cluster.Members()) != 1 {
+		return false
+	}
+	groups := srv.Raftz(&server.RaftzOptions{GroupFilter: natsserver.MetaGroup})
+	if meta, found := (*groups)[server.DEFAULT_SYSTEM_ACCOUNT][natsserver.MetaGroup]; !found || meta.PIndex > 0 {
+		return false
+	}
+
+	s.stopMove()
+	s.stopServer()
+	s.health.unmoved.Store(false)
+	if err := os.RemoveAll(filepath.Join(s.deps.Folder, clusterDir)); err != nil {
+		s.log.Warn("nats: cannot discard the empty directory of the cluster", "error", err)
+	}
+	return true
 }
 
 // wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream

@@ -36,8 +36,31 @@ const (
 	movingMQTT    = "$NEKOQ.moving.mqtt"
 )
 
+// mover moves the streams for one run of the clustered server.
+type mover struct {
+	*supervisor
+	ctx context.Context // replaces the supervisor's
+}
+
+// startMove moves the streams in the background, until stop is called.
+func (s *supervisor) startMove() (stop func()) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan struct{})
+	s.wg.Go(func() {
+		defer close(done)
+		(&mover{s, ctx}).moveStreams()
+	})
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// nodeTag returns the placement tag of a node's server.
+func nodeTag(node string) string { return "nekoq-node:" + node }
+
 // announceMove subscribes to one of those subjects until end is called. A move goes on even if that fails.
-func (s *supervisor) announceMove(subject string) (end func()) {
+func (s *mover) announceMove(subject string) (end func()) {
 	srv := s.currentServer()
 	if srv == nil {
 		return func() {}
@@ -64,7 +87,7 @@ func isAnnounced(srv *server.Server, subject string) bool {
 
 // moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
 // if all were moved.
-func (s *supervisor) moveStreams() {
+func (s *mover) moveStreams() {
 	dir := filepath.Join(s.deps.Folder, standaloneDir)
 	if !natsserver.HasStore(dir) {
 		return
@@ -95,7 +118,7 @@ func (s *supervisor) moveStreams() {
 }
 
 // openStandalone starts a server without ports on the standalone directory, and connects to it.
-func (s *supervisor) openStandalone() (*server.Server, *nats.Conn, error) {
+func (s *mover) openStandalone() (*server.Server, *nats.Conn, error) {
 	o, err := s.options(nil)
 	if err != nil {
 		return nil, nil, err
@@ -124,7 +147,7 @@ func (s *supervisor) openStandalone() (*server.Server, *nats.Conn, error) {
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
 // each stream until it is moved, its name conflicts or the broker drains. It calls endMQTT once no stream
 // of MQTT is left.
-func (s *supervisor) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
+func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
@@ -171,7 +194,7 @@ func (s *supervisor) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 }
 
 // moveStream copies one stream with its consumers and deletes the old one.
-func (s *supervisor) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
+func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
 	b := s.currentBridge()
 	if b == nil {
 		return errNotStarted
@@ -187,8 +210,9 @@ func (s *supervisor) moveStream(old jetstream.JetStream, from *nats.Conn, info *
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 	case err != nil:
 		return err
-	case target.CachedInfo().Config.Metadata[movedFromKey] == id && isRestored(target.CachedInfo(), info):
-		return old.DeleteStream(s.ctx, name)
+	case target.CachedInfo().Config.Metadata[movedFromKey] == id &&
+		(isRestored(target.CachedInfo(), info) || target.CachedInfo().State.LastSeq > info.State.LastSeq): // clients have written to it
+		return s.finish(old, b.conn, name)
 	case target.CachedInfo().Config.Metadata[movedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
@@ -204,13 +228,31 @@ func (s *supervisor) moveStream(old jetstream.JetStream, from *nats.Conn, info *
 	if err := s.awaitRestored(js, info); err != nil {
 		return err
 	}
+	return s.finish(old, b.conn, name)
+}
+
+// finish lets a moved stream have replicas on other nodes, and deletes the old one.
+func (s *mover) finish(old jetstream.JetStream, to *nats.Conn, name string) error {
+	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
+	defer cancel()
+	var info server.StreamInfo
+	if err := natsserver.Over(to).Call(ctx, "STREAM.INFO."+name, nil, &info); err != nil {
+		return err
+	}
+
+	if info.Config.Placement != nil {
+		info.Config.Placement = nil
+		if err := natsserver.Over(to).Call(ctx, "STREAM.UPDATE."+name, &info.Config, nil); err != nil {
+			return err
+		}
+	}
 	return old.DeleteStream(s.ctx, name)
 }
 
 // isRestored reports whether target has at least the messages and consumers of old. A restore adds all
-// messages at once, and the consumers afterwards. Once clients have added messages, it is the only valid copy.
+// messages at once, and the consumers afterwards.
 func isRestored(target, old *jetstream.StreamInfo) bool {
-	return target.State.LastSeq > old.State.LastSeq || target.State.LastSeq == old.State.LastSeq && target.State.Consumers >= old.State.Consumers
+	return target.State.LastSeq >= old.State.LastSeq && target.State.Consumers >= old.State.Consumers
 }
 
 const (
@@ -218,7 +260,7 @@ const (
 	restorePoll    = 50 * time.Millisecond
 )
 
-func (s *supervisor) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
+func (s *mover) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
 	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
 	defer cancel()
 	tick := s.deps.Clock.NewTicker(restorePoll)
@@ -237,17 +279,20 @@ func (s *supervisor) awaitRestored(js jetstream.JetStream, old *jetstream.Stream
 }
 
 // copyStream pipes a stream's snapshot from one server into a restore on another, and marks the copy with id.
-func (s *supervisor) copyStream(from, to *nats.Conn, name, id string) error {
+func (s *mover) copyStream(from, to *nats.Conn, name, id string) error {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
-		// A crash after a restore with several replicas can empty them all, so the supervisor adds the others.
 		metadata := map[string]string{}
 		maps.Copy(metadata, req.Config.Metadata)
 		metadata[movedFromKey] = id
-		req.Config.Replicas, req.Config.Metadata = 1, metadata
+		req.Config.Metadata = metadata
+
+		// A crash after a restore with several replicas can empty them all, so the keeper adds the others
+		// later. Until then the stream stays on this node, since the new ones have yet to prove themselves.
+		req.Config.Replicas, req.Config.Placement = 1, &server.Placement{Tags: []string{nodeTag(s.deps.NodeID)}}
 		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, req)
 		return err
 	}

@@ -149,7 +149,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		id := s.deps.Cluster.ID()
 		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, clusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
-		o.CustomRouterAuthentication = &s.routes
+		o.CustomRouterAuthentication, o.Tags = &s.routes, []string{nodeTag(s.deps.NodeID)}
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: routeUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,

@@ -25,6 +25,7 @@ type supervisor struct {
 
 	monitor     *replicas.Monitor
 	name        string // of the server while it has routes
+	stopMove    func() // ends the move into the cluster, if there is one
 	routes      routeProxy
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
@@ -43,7 +44,7 @@ func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access 
 		running: l.running, deps: d, cfg: cfg, log: d.Logger,
 		listener: l, access: access, bridges: bridges,
 		routes: routeProxy{cluster: d.Cluster, log: d.Logger, server: &l.started},
-		failed: make(chan error, 1), ctx: ctx,
+		failed: make(chan error, 1), ctx: ctx, stopMove: func() {},
 	}
 	s.monitor = s.newMonitor()
 	return s

@@ -166,7 +166,10 @@ func malformedHeaderLineKeepsTheMessageID(p *peer, s string) {
 				require.Equal(p.t, duplicate, strings.Contains(c.next(), "duplicate"), "%s %q", path, headers)
 			}
 		}
-		subscribe(p.t, p.nc, s, "")
+
+		subscriber := p.node.dialRaw(`{"verbose":false}`)
+		subscriber.send("SUB "+s+" 1", "PING")
+		subscriber.expect("PONG")
 	}
 	p.awaitStored(s, 8)
 }

@@ -58,6 +58,9 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 	if err != nil && req.ID == s.nodeID && s.removedReason.Load() != nil {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
+	if errs.Has(err, errs.NoLeader) && s.refresh().Members[req.ID].State == table.Leaving {
+		return out, errs.New(errs.OutcomeUnknown, "node %s will be removed once the cluster has a quorum again", req.ID)
+	}
 	return out, err
 }
 

@@ -34,12 +34,13 @@ type evidence struct {
 	*survey
 	roster
 	inventory map[string]table.Stream
-	logs      map[string]bool // the event logs; true if the previous survey found no stream for one
+	logs      map[string]bool // the event logs
+	previous  *survey         // nil for the first
 	// earlier has each stream's last sequence of a moment ago. A replica of a busy stream is always a little behind.
-	earlier   map[string]uint64
-	clusterID string
-	small     bool // the cluster has fewer than fullReplicas nodes, or had at the previous survey
-	now       time.Time
+	earlier map[string]uint64
+	store   string // see table.Stream.Store
+	small   bool   // the cluster has fewer than fullReplicas nodes, or had at the previous survey
+	now     time.Time
 }
 
 // stream is the verdict on one stream.
@@ -75,9 +76,8 @@ func (e *evidence) judgeCopies(name string) stream {
 	}
 
 	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
-	_, isLog := e.logs[name]
 	s.supervised = best.Config.Metadata[optOutKey] != optOutValue &&
-		(isLog || s.row.Supervised || best.Config.Metadata[MovedFromKey] != "" || strings.HasPrefix(name, "$MQTT_"))
+		(e.logs[name] || s.row.Supervised || strings.HasPrefix(name, "$MQTT_"))
 	s.Wanted = best.Config.Replicas
 	if s.supervised {
 		s.Wanted = max(s.Wanted, fullReplicas)
@@ -127,7 +127,8 @@ func (e *evidence) isCurrent(c, best streamCopy) bool {
 // nextRow returns the inventory's row for a stream.
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
-	row := table.Stream{Created: c.Created.UnixNano(), Cluster: e.clusterID, Servers: []string{c.server}, Supervised: e.small}
+	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: []string{c.server}}
+	row.Supervised = e.small || c.Config.Metadata[MovedFromKey] != ""
 	if last := c.State.LastSeq; last > 0 {
 		row.Sequence = 1 << (bits.Len64(last) - 1) // so that the row rarely changes
 	}
@@ -158,31 +159,30 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 // judgeAbsent judges a stream of which no responding server has a copy. exists is false if it was deleted.
 func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 	row, recorded := e.inventory[name]
-	wasMissing, isLog := e.logs[name]
 	s = stream{row: row, Stream: api.Stream{Name: name, State: api.StreamNoLeader, Replicas: []string{}, Current: []string{}}}
 	s.Wanted = max(len(row.Servers), 1)
 
-	sameCluster := recorded && row.Cluster == e.clusterID
-	if sameCluster && !e.moving {
+	sameStore := row.Store == e.store
+	if sameStore {
 		s.Replicas = e.nodesOf(row.Servers)
 	}
-	isUnlisted := e.names != nil && !e.names[name] && !e.moving
 	anyResponded := slices.ContainsFunc(row.Servers, func(name string) bool { return e.survey.responded[name] })
 	allRemoved := !slices.ContainsFunc(row.Servers, func(name string) bool { return !e.isFormer(name) })
+	// One look is not enough while a topic is being created or deleted, or a move begins.
+	isGone := e.lacks(name) && e.previous != nil && e.previous.lacks(name)
 
 	switch {
-	case isUnlisted && isLog && !wasMissing: // its topic is being created or deleted
+	case e.logs[name] && isGone:
+		s.row = table.Stream{} // the topic is the record
+	case e.logs[name] && e.lacks(name):
 		return s, true
-	case isUnlisted && isLog:
-		s.State, s.row = api.StreamLost, table.Stream{} // the topic is the record
-		return s, true
-	case isUnlisted && sameCluster && (anyResponded || row.Lost != 0), e.isLossExpired(row):
+	case sameStore && e.lacks(name) && (anyResponded || row.Lost != 0), e.isLossExpired(row):
 		return s, false
 	case row.Lost != 0:
-	case sameCluster && allRemoved, !sameCluster && isUnlisted: // the latter was not in the backup, or not on the recovered node
+	case sameStore && allRemoved, !sameStore && isGone && !e.hasSilentPeer(): // a restore, a recovery or a move lacked it
 		s.row.Lost = e.now.UnixNano()
 	case !recorded && e.names[name] && e.lacksOnlyFormerPeers(): // it was too new for the inventory
-		s.row = table.Stream{Cluster: e.clusterID, Lost: e.now.UnixNano()}
+		s.row = table.Stream{Store: e.store, Lost: e.now.UnixNano()}
 	default:
 		return s, true
 	}
@@ -204,18 +204,12 @@ func (e *evidence) isLossExpired(row table.Stream) bool {
 	return row.Lost != 0 && e.now.Sub(time.Unix(0, row.Lost)) > lossReportedFor
 }
 
-// lacksLog reports whether an event log has no copy.
-func (e *evidence) lacksLog(name string) bool {
-	_, isLog := e.logs[name]
-	return isLog && len(e.copies[name]) == 0
-}
-
 // missesStream reports whether a stream has no copy, although it may exist.
 func (e *evidence) missesStream() bool {
 	for name, row := range e.inventory {
-		if len(e.copies[name]) == 0 && (row.Lost == 0 || row.Cluster == e.clusterID) {
+		if len(e.copies[name]) == 0 && (row.Lost == 0 || row.Store == e.store) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(slices.Collect(maps.Keys(e.logs)), e.lacksLog)
+	return slices.ContainsFunc(slices.Collect(maps.Keys(e.logs)), func(name string) bool { return len(e.copies[name]) == 0 })
 }

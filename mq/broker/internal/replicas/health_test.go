@@ -25,7 +25,7 @@ func threeNodes(responding ...string) *evidence {
 			members: []api.Member{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}, responded: responded,
 			wasRemoved: func(node string) bool { return node == "gone" },
 		},
-		inventory: map[string]table.Stream{}, logs: map[string]bool{}, clusterID: "c1", now: created.Add(time.Hour),
+		inventory: map[string]table.Stream{}, logs: map[string]bool{}, store: "c1", now: created.Add(time.Hour),
 	}
 }
 
@@ -56,7 +56,7 @@ func (e *evidence) only(t *testing.T) *stream {
 }
 
 func row(servers ...string) table.Stream {
-	return table.Stream{Created: created.UnixNano(), Cluster: "c1", Servers: servers, Sequence: 64}
+	return table.Stream{Created: created.UnixNano(), Store: "c1", Servers: servers, Sequence: 64}
 }
 
 func TestOnlyReplicasThatKeepUpAreCurrent(t *testing.T) {
@@ -97,7 +97,7 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 		target int
 	}{
 		"a user's choice":        {func(*evidence, *server.StreamDetail) {}, 0},
-		"an event log":           {func(e *evidence, _ *server.StreamDetail) { e.logs["s"] = false }, 3},
+		"an event log":           {func(e *evidence, _ *server.StreamDetail) { e.logs["s"] = true }, 3},
 		"a moved stream":         {func(_ *evidence, s *server.StreamDetail) { s.Config.Metadata[MovedFromKey] = "x" }, 3},
 		"new in a small cluster": {func(e *evidence, _ *server.StreamDetail) { e.members, e.small = e.members[:2], true }, 2},
 		"older than a shrink": {func(e *evidence, _ *server.StreamDetail) {
@@ -109,10 +109,10 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 			e.inventory["s"] = r
 		}, 3},
 		"opted out": {func(e *evidence, s *server.StreamDetail) {
-			e.logs["s"], s.Config.Metadata[optOutKey] = false, optOutValue
+			e.logs["s"], s.Config.Metadata[optOutKey] = true, optOutValue
 		}, 0},
 		"already changing": {func(e *evidence, s *server.StreamDetail) {
-			e.logs["s"], s.Cluster.Desired = false, &server.DesiredClusterInfo{}
+			e.logs["s"], s.Cluster.Desired = true, &server.DesiredClusterInfo{}
 		}, 0},
 		"on the last node": {func(e *evidence, s *server.StreamDetail) {
 			e.members, e.inventory["s"], s.Config.Replicas = e.members[:1], row("n1"), 3
@@ -128,13 +128,14 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 
 func TestAStreamWithoutACopy(t *testing.T) {
 	restored, expired := row("n1"), row("gone")
-	restored.Cluster, expired.Lost = "c0", created.Add(-lossReportedFor).UnixNano()
+	restored.Store, expired.Lost = "c0", created.Add(-lossReportedFor).UnixNano()
 	listed, unlisted := map[string]bool{"s": true}, map[string]bool{}
 
 	for name, c := range map[string]struct {
 		row    table.Stream
 		names  map[string]bool
 		moving bool
+		silent bool   // n3 is known to be down
 		state  string // "" if it is gone
 	}{
 		"its node is down":         {row: row("n3"), names: listed, state: api.StreamNoLeader},
@@ -143,12 +144,17 @@ func TestAStreamWithoutACopy(t *testing.T) {
 		"it was deleted":           {row: row("n1", "n2", "n3"), names: unlisted},
 		"it was not in the backup": {row: restored, names: unlisted, state: api.StreamLost},
 		"it is being moved":        {row: restored, names: unlisted, moving: true, state: api.StreamNoLeader},
-		"its mover is down":        {row: row("n3"), names: unlisted, state: api.StreamNoLeader},
+		"its mover is down":        {row: restored, names: unlisted, silent: true, state: api.StreamNoLeader},
 		"it was lost long ago":     {row: expired, names: unlisted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := threeNodes("n1", "n2")
 			e.inventory["s"], e.names, e.moving = c.row, c.names, c.moving
+			e.previous = e.survey
+			if c.silent {
+				e.meta.Replicas = []*server.PeerInfo{{Name: "n3"}}
+			}
+
 			if c.state == "" {
 				require.Empty(t, e.judge())
 			} else {
@@ -160,10 +166,10 @@ func TestAStreamWithoutACopy(t *testing.T) {
 
 func TestAnEventLogWithoutAStreamIsLostAtTheSecondLook(t *testing.T) {
 	e := threeNodes("n1", "n2", "n3")
-	e.names, e.logs["s"] = map[string]bool{}, false
+	e.names, e.logs["s"] = map[string]bool{}, true
 	require.Equal(t, api.StreamNoLeader, e.only(t).State)
 
-	e.logs["s"] = e.lacksLog("s")
+	e.previous = e.survey
 	require.Equal(t, api.StreamLost, e.only(t).State)
 }
 

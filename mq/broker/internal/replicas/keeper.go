@@ -97,7 +97,7 @@ func (k *Keeper) record(ctx context.Context, e *evidence, streams []stream) (don
 		prev := e.inventory[s.Name]
 		if reflect.DeepEqual(s.row, prev) {
 			delete(rows, s.Name)
-		} else if s.row.Cluster != "" {
+		} else if s.row.Store != "" {
 			rows[s.Name] = &s.row
 		}
 	}

@@ -79,7 +79,7 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		return err
 	}
 	for _, name := range m.Logs() {
-		e.logs[name] = m.last != nil && m.last.lacksLog(name)
+		e.logs[name] = true
 	}
 
 	e.survey = takeSurvey(srv)
@@ -91,18 +91,22 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 			return err
 		}
 		view.Release()
-		e.clusterID, e.members, e.wasRemoved = m.Cluster.ID(), m.Cluster.Members(), m.Cluster.WasRemoved
+		e.store, e.members, e.wasRemoved = m.Cluster.ID(), m.Cluster.Members(), m.Cluster.WasRemoved
 	} else if srv != nil {
 		e.members = []api.Member{{ID: srv.Name()}}
 	}
 
+	if e.meta == nil {
+		e.store += "/standalone"
+	}
 	if e.hasSilentPeer() || e.missesStream() {
 		e.listNames(ctx, srv)
 	}
 
 	e.now, e.small = m.Clock.Now(), len(e.members) < fullReplicas
 	if m.last != nil {
-		e.earlier, e.small = m.last.earlier, e.small || len(m.last.members) < fullReplicas
+		e.previous, e.earlier = m.last.survey, m.last.earlier
+		e.small = e.small || len(m.last.members) < fullReplicas
 	}
 	m.rotateSequences(e)
 	m.last, m.streams = e, e.judge()

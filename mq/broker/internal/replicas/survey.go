@@ -98,6 +98,9 @@ func (s *survey) add(name string, report *server.JSInfo) {
 	}
 }
 
+// lacks reports whether JetStream is known not to have a stream.
+func (s *survey) lacks(name string) bool { return s.names != nil && !s.names[name] && !s.moving }
+
 func (s *survey) hasSilentPeer() bool {
 	return s.meta != nil && slices.ContainsFunc(s.meta.Replicas, func(p *server.PeerInfo) bool { return !s.responded[p.Name] })
 }

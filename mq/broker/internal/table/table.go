@@ -16,8 +16,10 @@ const (
 
 // Stream is what the supervisor last saw of a stream.
 type Stream struct {
-	Created  int64    // Unix nanoseconds, or 0 if unknown; distinguishes a later stream with the same name
-	Cluster  string   // the cluster's ID, which a restore or a recovery changes
+	Created int64 // Unix nanoseconds, or 0 if unknown; distinguishes a later stream with the same name
+	// Store is the cluster's ID, marked while JetStream is standalone. It changes when all streams are copied,
+	// by a restore, a recovery or the move into a cluster.
+	Store    string
 	Servers  []string // the NATS servers of its replicas, sorted
 	Sequence uint64   // a lower bound of its last sequence
 	// Supervised says that the stream was created on fewer than three nodes, or lowered to one replica.
@@ -28,7 +30,7 @@ type Stream struct {
 // Fields defines the stored encoding.
 func (s *Stream) Fields(c *record.Codec) {
 	c.Int(&s.Created)
-	c.String(&s.Cluster)
+	c.String(&s.Store)
 	record.List(c, &s.Servers, (*record.Codec).String)
 	c.Uint(&s.Sequence)
 	c.Bool(&s.Supervised)

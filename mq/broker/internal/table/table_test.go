@@ -24,7 +24,7 @@ func TestReplay(t *testing.T) {
 }
 
 func TestFormats(t *testing.T) {
-	row := &Stream{Created: 5, Cluster: "c1", Servers: []string{"n1", "n2~9"}, Sequence: 64, Supervised: true, Lost: 7}
+	row := &Stream{Created: 5, Store: "c1", Servers: []string{"n1", "n2~9"}, Sequence: 64, Supervised: true, Lost: 7}
 	formats.Check(t, Register, []formats.Command{
 		{Kind: state.KindRestored, Payload: state.Restored(time.Unix(1, 0), 1).Payload}, // an empty state does not audit its version
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(4).Payload},

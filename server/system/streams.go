@@ -61,12 +61,21 @@ func summarize(streams []api.Stream, mayFail int) *api.Streams {
 
 // Remove implements Cluster.
 func (w WithStreams) Remove(ctx context.Context, r api.RemoveRequest) (api.Done, error) {
-	if !r.Force && slices.ContainsFunc(w.Members(), func(m api.Member) bool { return m.ID == r.ID && m.Role != "leaving" }) {
-		if err := w.Streams.check(ctx, "removing", r.ID, nil, 1); err != nil {
-			return api.Done{}, err
-		}
+	if r.Force || !slices.ContainsFunc(w.Members(), func(m api.Member) bool { return m.ID == r.ID && m.Role != "leaving" }) {
+		return w.Cluster.Remove(ctx, r)
 	}
-	return w.Cluster.Remove(ctx, r)
+	err := w.Streams.check(ctx, "removing", r.ID, nil, 1)
+	if err == nil {
+		return w.Cluster.Remove(ctx, r)
+	}
+
+	// Force overrides the cluster's own check too, so its verdict must not stay hidden.
+	status, _ := w.Cluster.Status(ctx)
+	voters := slices.DeleteFunc(status.Nodes, func(n api.Node) bool { return n.ID == r.ID || n.Role != "voter" })
+	if total := len(voters); total > 0 && len(slices.DeleteFunc(voters, func(n api.Node) bool { return !n.Alive })) <= total/2 {
+		return api.Done{}, errs.New(errs.Conflict, "the remaining live nodes would have no quorum, and %s", errs.From(err).Message)
+	}
+	return api.Done{}, err
 }
 
 // CheckMaintenance returns an error if a stream needs a node while the others in maintenance are stopped.
@@ -121,7 +130,7 @@ func checkStreams(c *api.Cluster) (notices []api.Notice) {
 
 	add(api.StreamLost, c.Streams.Lost, api.Notice{
 		Code: "streams_lost", Severity: api.Bad, Text: "The cluster has lost the messages of %s", Link: linkCluster,
-		Remedy: "Restore each from a backup, or create it again",
+		Remedy: "Delete each of them. Then restore it from a backup, or create it again",
 	})
 	add(api.StreamNoLeader, c.Streams.NoLeader, api.Notice{
 		Code: "streams_no_leader", Severity: api.Bad, Text: "The cluster cannot write or read %s, for lack of a leader", Link: linkCluster,
@@ -129,7 +138,7 @@ func checkStreams(c *api.Cluster) (notices []api.Notice) {
 	})
 	add(api.StreamUnderReplicated, c.Streams.UnderReplicated, api.Notice{
 		Code: "streams_under_replicated", Severity: api.Warn, Text: "The cluster lacks a current replica of %s", Link: linkCluster,
-		Remedy: "Restart or replace the nodes that are down. Replicas are then copied automatically; stop no other node meanwhile",
+		Remedy: "Replicas are copied automatically; stop no node meanwhile. If a node is down, restart or replace it",
 	})
 	return notices
 }

@@ -55,37 +55,32 @@ const maxConcurrentCalls = 256
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectSystem(b.server, b.access.secret, nats.ErrorHandler(b.onAsyncError),
+	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.access.secret), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
 
 	slots := make(chan struct{}, maxConcurrentCalls)
-	_, err = b.systemConn.Subscribe(callPrefix(b.server)+">", func(m *nats.Msg) {
+	startCall := func(m *nats.Msg) {
 		select {
 		case slots <- struct{}{}:
 			b.start(func() { b.serveCall(m); <-slots })
 		case <-b.ctx.Done():
 		}
-	})
-	if err != nil {
-		return err
 	}
-	if _, err := b.systemConn.Subscribe(conflictSubject, b.serveConflict); err != nil {
-		return err
-	}
-	if _, err := b.systemConn.Subscribe(waitingSubject, b.serveWaiting); err != nil {
-		return err
-	}
-	if _, err := b.systemConn.Subscribe(pauseSubject, func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) }); err != nil {
-		return err
-	}
-	if _, err := b.systemConn.Subscribe(fullSubject, func(m *nats.Msg) { b.space.recordFull(string(m.Data)) }); err != nil {
-		return err
-	}
-	if _, err := b.systemConn.Subscribe(replicas.HoldSubject, b.holds.Serve); err != nil {
-		return err
+
+	for subject, handler := range map[string]nats.MsgHandler{
+		callPrefix(b.server) + ">": startCall,
+		conflictSubject:            b.serveConflict,
+		waitingSubject:             b.serveWaiting,
+		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
+		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
+		replicas.HoldSubject:       b.holds.Serve,
+	} {
+		if _, err := b.systemConn.Subscribe(subject, handler); err != nil {
+			return err
+		}
 	}
 	return b.systemConn.Flush()
 }

@@ -28,8 +28,12 @@ type streamBackup struct {
 	logs *eventLogs
 }
 
-func snapshotOf(conn *nats.Conn, stream string) natsserver.Snapshot {
-	return natsserver.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}
+// takeSnapshot calls begin with the request that would restore a stream, and then writes its snapshot to content.
+func takeSnapshot(ctx context.Context, conn *nats.Conn, stream string, begin func(*server.JSApiStreamRestoreRequest) error, content io.Writer) error {
+	return natsserver.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}.Take(ctx, begin, func(chunk []byte) error {
+		_, err := content.Write(chunk)
+		return err
+	})
 }
 
 // listTimeout limits the requests for stream names and sizes, which get no response during an election.
@@ -125,16 +129,13 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 		return errs.New(errs.NotFound, "stream %q no longer exists", name).Wrap(err)
 	}
 
-	err := snapshotOf(conn, name).Take(ctx, func(req *server.JSApiStreamRestoreRequest) error {
+	err := takeSnapshot(ctx, conn, name, func(req *server.JSApiStreamRestoreRequest) error {
 		head, err := json.Marshal(req)
 		if err != nil {
 			return err
 		}
 		return begin(head)
-	}, func(chunk []byte) error {
-		_, err := content.Write(chunk)
-		return err
-	})
+	}, content)
 	if _, isCoded := errors.AsType[*errs.Error](err); err == nil || isCoded {
 		return err
 	}
@@ -153,9 +154,8 @@ func HasStreams(dataDir string) bool {
 
 // Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {
-	server *server.Server
-	conn   *nats.Conn
-	dir    string
+	*temporaryServer
+	dir string
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -165,24 +165,14 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.File("the stream directory "+dir, err, "")
 	}
-	srv, err := server.NewServer(&server.Options{
+	srv, err := startTemporary(&server.Options{
 		ServerName: "restore", DontListen: true, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
 		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, // the node applies its own limits later
-	})
+	}, log)
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-
-	var fatal error
-	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
-	srv.Start()
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.NoReconnect())
-	if err = errors.Join(fatal, err); err != nil {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
-	}
-	return &Folder{srv, conn, dir}, nil
+	return &Folder{srv, dir}, nil
 }
 
 // RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
@@ -224,10 +214,7 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 
 // SaveStream writes the snapshot of a stream to content.
 func (f *Folder) SaveStream(ctx context.Context, name string, content io.Writer) error {
-	return snapshotOf(f.conn, name).Take(ctx, func(*server.JSApiStreamRestoreRequest) error { return nil }, func(chunk []byte) error {
-		_, err := content.Write(chunk)
-		return err
-	})
+	return takeSnapshot(ctx, f.conn, name, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
 }
 
 // StreamFiles returns the storage files of a stream. They are complete after Close.
@@ -236,8 +223,4 @@ func (f *Folder) StreamFiles(name string) fs.FS {
 }
 
 // Close flushes the streams to disk and stops the temporary server.
-func (f *Folder) Close() {
-	f.conn.Close()
-	f.server.Shutdown()
-	f.server.WaitForShutdown()
-}
+func (f *Folder) Close() { f.close() }

@@ -66,6 +66,12 @@ type bridge struct {
 // inProcess lets a NATS client connect without a port.
 type inProcess struct{ *server.Server }
 
+// connectInProcess opens a connection that does not reconnect, unless opts say otherwise.
+func connectInProcess(srv *server.Server, opts ...nats.Option) (*nats.Conn, error) {
+	defaults := []nats.Option{nats.InProcessServer(inProcess{srv}), nats.NoReconnect()}
+	return nats.Connect("", append(defaults, opts...)...)
+}
+
 // open connects a new bridge to a server.
 func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := &bridge{
@@ -83,8 +89,8 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(k.ctx, auth.Principal{Name: "client", Door: "nats"}))
 
 	var err error
-	b.conn, err = nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, b.access.secret), nats.Name("nekoq"),
-		nats.CustomInboxPrefix(internalInboxes), nats.NoReconnect(), nats.ErrorHandler(b.onAsyncError),
+	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.access.secret), nats.Name("nekoq"),
+		nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()

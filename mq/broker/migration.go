@@ -64,7 +64,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 		return nil, errNotStarted
 	}
 
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, d.access.secret), nats.NoReconnect())
+	conn, err := connectInProcess(srv, nats.UserInfo(internalUser, d.access.secret))
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot reach the embedded NATS server: %v", err).Wrap(err)
 	}

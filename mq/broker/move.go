@@ -25,9 +25,6 @@ import (
 // separate directories, and streams from a node's standalone time are copied into the cluster: a
 // temporary server on the old directory takes a snapshot, which the cluster restores.
 
-// movedFromKey is the metadata key that identifies the original of a moved stream by its creation time.
-const movedFromKey = replicas.MovedFromKey
-
 const moveRetryDelay = 2 * time.Second
 
 // A node subscribes to these subjects of the system account while it has streams to move, so that all nodes know.
@@ -66,7 +63,7 @@ func (s *mover) announceMove(subject string) (end func()) {
 		return func() {}
 	}
 
-	conn, err := connectSystem(srv, s.access.secret, func(o *nats.Options) error { // new routes close the connection
+	conn, err := connectInProcess(srv, nats.UserInfo(systemUser, s.access.secret), func(o *nats.Options) error { // new routes close the connection
 		o.AllowReconnect, o.IgnoreAuthErrorAbort, o.ReconnectWait, o.ReconnectJitter = true, true, time.Millisecond, 0
 		o.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {} // instead of printing
 		return nil
@@ -97,16 +94,14 @@ func (s *mover) moveStreams() {
 	defer endStreams()
 	defer endMQTT()
 
-	old, from, err := s.openStandalone()
+	old, err := s.openStandalone()
 	if err != nil {
 		s.health.unmoved.Store(true)
 		s.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	unmoved := s.moveFrom(from, endMQTT)
-	from.Close()
-	old.Shutdown()
-	old.WaitForShutdown()
+	unmoved := s.moveFrom(old.conn, endMQTT)
+	old.close()
 	if unmoved > 0 || s.ctx.Err() != nil {
 		return
 	}
@@ -118,30 +113,15 @@ func (s *mover) moveStreams() {
 }
 
 // openStandalone starts a server without ports on the standalone directory, and connects to it.
-func (s *mover) openStandalone() (*server.Server, *nats.Conn, error) {
+func (s *mover) openStandalone() (*temporaryServer, error) {
 	o, err := s.options(nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	o.DontListen, o.ServerName = true, s.deps.NodeID+"-before"
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
-	srv, err := server.NewServer(o)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	var fatal error
-	srv.SetLoggerV2(&logger{log: s.log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
-	srv.Start()
-
-	conn, err := nats.Connect("", nats.InProcessServer(inProcess{srv}), nats.UserInfo(internalUser, s.access.secret), nats.NoReconnect())
-	if err = errors.Join(fatal, err); err != nil {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-		return nil, nil, err
-	}
-	return srv, conn, nil
+	return startTemporary(o, s.log, nats.UserInfo(internalUser, s.access.secret))
 }
 
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
@@ -199,25 +179,21 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if b == nil {
 		return errNotStarted
 	}
-	js, err := jetstream.New(b.conn)
-	if err != nil {
-		return err
-	}
-	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano)
+	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano) // id identifies the original
 
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
-	switch target, err := js.Stream(s.ctx, name); {
+	switch target, err := b.js.Stream(s.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 	case err != nil:
 		return err
-	case target.CachedInfo().Config.Metadata[movedFromKey] == id &&
+	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id &&
 		(isRestored(target.CachedInfo(), info) || target.CachedInfo().State.LastSeq > info.State.LastSeq): // clients have written to it
 		return s.finish(old, b.conn, name)
-	case target.CachedInfo().Config.Metadata[movedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
+	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
 	default:
-		if err := js.DeleteStream(s.ctx, name); err != nil {
+		if err := b.js.DeleteStream(s.ctx, name); err != nil {
 			return err
 		}
 	}
@@ -225,7 +201,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if err := s.copyStream(from, b.conn, name, id); err != nil {
 		return err
 	}
-	if err := s.awaitRestored(js, info); err != nil {
+	if err := s.awaitRestored(b.js, info); err != nil {
 		return err
 	}
 	return s.finish(old, b.conn, name)
@@ -287,7 +263,7 @@ func (s *mover) copyStream(from, to *nats.Conn, name, id string) error {
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		metadata := map[string]string{}
 		maps.Copy(metadata, req.Config.Metadata)
-		metadata[movedFromKey] = id
+		metadata[replicas.MovedFromKey] = id
 		req.Config.Metadata = metadata
 
 		// A crash after a restore with several replicas can empty them all, so the keeper adds the others
@@ -299,11 +275,6 @@ func (s *mover) copyStream(from, to *nats.Conn, name, id string) error {
 
 	content, w := io.Pipe()
 	defer content.Close()
-	s.wg.Go(func() {
-		w.CloseWithError(snapshotOf(from, name).Take(ctx, begin, func(chunk []byte) error {
-			_, err := w.Write(chunk)
-			return err
-		}))
-	})
+	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, name, begin, w)) })
 	return natsserver.SplitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) })
 }

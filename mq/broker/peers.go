@@ -7,9 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
-
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/internal/table"
@@ -34,11 +31,6 @@ func KnowsStreams(r state.Reader) (found bool) {
 // systemUser is the user name of the broker's connections to the system account, which may change
 // JetStream's meta group.
 const systemUser = "nekoq-system"
-
-func connectSystem(srv *server.Server, secret string, opts ...nats.Option) (*nats.Conn, error) {
-	defaults := []nats.Option{nats.InProcessServer(inProcess{srv}), nats.UserInfo(systemUser, secret), nats.NoReconnect()}
-	return nats.Connect("", append(defaults, opts...)...)
-}
 
 // replicaServer returns the running server as package replicas needs it, or nil.
 func (r *running) replicaServer() *replicas.Server {

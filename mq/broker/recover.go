@@ -34,10 +34,8 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	left, err := replicas.Replay(ctx, srv, streams)
-	srv.System.Close()
-	srv.Shutdown()
-	srv.WaitForShutdown()
+	left, err := replicas.Replay(ctx, &replicas.Server{Server: srv.server, System: srv.conn}, streams)
+	srv.close()
 	if ctx.Err() != nil {
 		return errs.From(ctx.Err())
 	} else if err != nil {
@@ -53,13 +51,13 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger
 
 // startWithoutPeers starts a temporary server on a clustered directory. It does not sync each write, because
 // a server that does first cuts its streams back to their snapshots.
-func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*replicas.Server, error) {
+func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*temporaryServer, error) {
 	name, err := storedServerName(dir, nodeID)
 	if err != nil {
 		return nil, err
 	}
 	secret, system := rand.Text(), server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
-	srv, err := server.NewServer(&server.Options{
+	srv, err := startTemporary(&server.Options{
 		ServerName: name, Host: loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
 		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40,
 		Accounts: []*server.Account{system}, SystemAccount: system.Name,
@@ -67,25 +65,17 @@ func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*replicas.Server, 
 		Cluster:  server.ClusterOpts{Name: "recovery", Host: loopback, Port: -1, Username: routeUser, Password: secret},
 		LeafNode: server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: secret},
 		Routes:   []*url.URL{{Scheme: "nats", Host: loopback + ":0"}}, // JetStream needs one; this leads nowhere
-	})
+	}, log, nats.UserInfo(systemUser, secret))
 	if err != nil {
 		return nil, err
 	}
 
-	var fatal error
-	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
-	srv.Start()
-	conn, err := connectSystem(srv, secret)
-	if err = errors.Join(fatal, err); err == nil {
-		// Raft does not start before the server has a route or a leaf node. The shutdown closes this one.
-		_, err = natsserver.DialLeaf(srv, internalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {})
-	}
-	if err != nil {
-		srv.Shutdown()
-		srv.WaitForShutdown()
+	// Raft does not start before the server has a route or a leaf node. The shutdown closes this one.
+	if _, err := natsserver.DialLeaf(srv.server, internalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {}); err != nil {
+		srv.close()
 		return nil, err
 	}
-	return &replicas.Server{Server: srv, System: conn}, nil
+	return srv, nil
 }
 
 // RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.

@@ -79,8 +79,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	}
 	if err != nil {
 		s.started.Store(nil)
-		srv.Shutdown()
-		srv.WaitForShutdown()
+		shutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
 	s.setCurrent(srv, b)
@@ -93,9 +92,13 @@ func (s *supervisor) stopServer() {
 	s.started.Store(nil)
 	if srv, b := s.setCurrent(nil, nil); srv != nil {
 		b.close()
-		srv.Shutdown()
-		srv.WaitForShutdown()
+		shutDown(srv)
 	}
+}
+
+func shutDown(srv *server.Server) {
+	srv.Shutdown()
+	srv.WaitForShutdown()
 }
 
 // preparePorts opens the ports that outlast a restart of the server.

@@ -245,10 +245,10 @@ func (s *Service) IsLog(topic string) bool {
 	return known && t.Log
 }
 
-// sendDirect publishes to an at_most_once topic over NATS.
-func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+// networkFor checks a publish that bypasses the replicated state, and returns the NATS listener that takes it.
+func (s *Service) networkFor(req *api.PublishRequest, topicKind string) (Network, error) {
 	if req.Delay != 0 || !req.At.IsZero() {
-		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is at_most_once and does not support delayed messages", req.Topic).
+		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is %s and does not support delayed messages", req.Topic, topicKind).
 			With(errs.Detail{Field: "delay"})
 	}
 	if t, known := s.topology().GetTopic(req.Topic); known {
@@ -256,7 +256,12 @@ func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api
 			return nil, err
 		}
 	}
-	network, err := s.nats.get()
+	return s.nats.get()
+}
+
+// sendDirect publishes to an at_most_once topic over NATS.
+func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	network, err := s.networkFor(req, "at_most_once")
 	if err != nil {
 		return nil, err
 	}

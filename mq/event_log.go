@@ -19,24 +19,12 @@ const maxLogRead = 1000
 
 // appendLog publishes to an event log, message by message.
 func (s *Service) appendLog(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
-	if req.Delay != 0 || !req.At.IsZero() {
-		return nil, errs.New(errs.FailedPrecond, "delay, at: topic %q is an event log and does not support delayed messages", req.Topic).
-			With(errs.Detail{Field: "delay"})
-	}
-	if t, known := s.topology().GetTopic(req.Topic); known {
-		if err := t.CheckProducer(req.Topic, req.Producer); err != nil {
-			return nil, err
-		}
-	}
-	network, err := s.nats.get()
+	network, err := s.networkFor(req, "an event log")
 	if err != nil {
 		return nil, err
 	}
 	return network.Append(ctx, req.Topic, req.Messages)
 }
-
-// MaxMessageBytes returns the size of the largest message that a topic accepts.
-func (s *Service) MaxMessageBytes(topic string) int { return s.maxMessageBytes(topic) }
 
 // ReadLog returns messages of an event log, starting at a position or a time.
 func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {

@@ -30,7 +30,7 @@ func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefini
 	}
 	defer view.Release()
 
-	topo, maxBytes := topology.Read(view), s.maxMessageBytes(topology.DefaultExchange)
+	topo, maxBytes := topology.Read(view), s.MaxMessageBytes(topology.DefaultExchange)
 	results := make([]api.DefinitionStatus, len(req.Definitions))
 	for i, d := range req.Definitions {
 		results[i] = compareDefinition(topo, &d)
@@ -85,7 +85,7 @@ func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesReq
 	p := &amqptable.ImportMessages{Fence: migrationtable.Fence(req.Fence), Queue: req.Queue}
 	total := 0
 	for i, m := range req.Messages {
-		if limit := s.maxMessageBytes(topology.DefaultExchange); m.Size() > limit {
+		if limit := s.MaxMessageBytes(topology.DefaultExchange); m.Size() > limit {
 			return nil, errs.New(errs.TooLarge, "messages[%d]: %d bytes exceed the limit of %d; raise mq.max_message_bytes", i, m.Size(), limit)
 		}
 		if total += m.Size(); total > s.MaxPublishBytes() {

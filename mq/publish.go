@@ -193,7 +193,7 @@ func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
 // allowance returns by how many bytes the caller may exceed the size limits. NATS clients are promised a
 // max_payload that is 64 KiB higher and leaves out the subject. Only a topic's own, lower limit overrides it.
 func (s *Service) allowance(ctx context.Context, topic string) int {
-	if auth.FromContext(ctx).Door != "nats" || int64(s.maxMessageBytes(topic)) < s.cfg.Load().MaxMessageBytes {
+	if auth.FromContext(ctx).Door != "nats" || int64(s.MaxMessageBytes(topic)) < s.cfg.Load().MaxMessageBytes {
 		return 0
 	}
 	return 80 << 10
@@ -220,7 +220,7 @@ func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte,
 	if !req.At.IsZero() {
 		p.At = uint64(max(req.At.UnixMilli(), 1))
 	}
-	maxBytes, total := s.maxMessageBytes(req.Topic), 0
+	maxBytes, total := s.MaxMessageBytes(req.Topic), 0
 	topic, _ := s.topology().GetTopic(req.Topic)
 	rules := topicRules
 	if req.Topic == "" || topic.Exchange != nil {
@@ -253,8 +253,8 @@ func withMessageNumber(index int, err *errs.Error) error {
 	return err.With(errs.Detail{Field: "message", Value: itoa(index + 1)})
 }
 
-// maxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
-func (s *Service) maxMessageBytes(topic string) int {
+// MaxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
+func (s *Service) MaxMessageBytes(topic string) int {
 	maxBytes := s.cfg.Load().MaxMessageBytes
 	if t, known := s.topology().GetTopic(topic); known && t.MaxMessageBytes > 0 {
 		return int(min(uint64(maxBytes), t.MaxMessageBytes))

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -348,12 +347,3 @@ func (cp *cronParser) itemError(item listItem, want string) error {
 type PositionError struct{ Offset, Length int }
 
 func (e *PositionError) Error() string { return fmt.Sprintf("at byte %d", e.Offset) }
-
-// PositionOf returns the byte range of the cron expression that err refers to, if any.
-func PositionOf(err error) (offset, length int, ok bool) {
-	var posErr *PositionError
-	if errors.As(err, &posErr) {
-		return posErr.Offset, posErr.Length, true
-	}
-	return 0, 0, false
-}

@@ -197,8 +197,8 @@ func TestInvalidSchedulesAreRejected(t *testing.T) {
 			t.Errorf("%+v: %v, want invalid_argument with %q", c.spec, err, c.says)
 			continue
 		}
-		if offset, _, ok := PositionOf(err); ok != (c.offset >= 0) || ok && offset != c.offset {
-			t.Errorf("%+v: at %d %v, want %d", c.spec, offset, ok, c.offset)
+		if pos, ok := errors.AsType[*PositionError](err); ok != (c.offset >= 0) || ok && pos.Offset != c.offset {
+			t.Errorf("%+v: position %v, want %d", c.spec, pos, c.offset)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package mq
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"strconv"
 	"strings"
@@ -94,11 +95,7 @@ func (r *memberRegistry) endWait(mem *member) {
 func (r *memberRegistry) sweep(now time.Time) {
 	r.count = 0
 	for key, group := range r.groups {
-		for name, mem := range group {
-			if !mem.isActive(now) {
-				delete(group, name)
-			}
-		}
+		maps.DeleteFunc(group, func(_ string, mem *member) bool { return !mem.isActive(now) })
 		r.count += len(group)
 		if len(group) == 0 {
 			delete(r.groups, key)

@@ -379,12 +379,7 @@ func (t *takePlan) workers(waiting []*waiter) (workers []queuetable.Worker) {
 // anyNonBlocking reports whether any waiter needs an immediate result. This node's state may be stale, so
 // only a command can confirm that the group is empty.
 func (p *pool) anyNonBlocking(waiting []*waiter) bool {
-	for _, w := range waiting {
-		if w.deadline.IsZero() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(waiting, func(w *waiter) bool { return w.deadline.IsZero() })
 }
 
 // take submits one KindTake command with the requests of the first waiters, and distributes the messages.

@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -88,12 +89,7 @@ func (g *graphBuilder) connected(jobs []uint32) []uint32 {
 		}
 	}
 
-	all := make([]uint32, 0, len(found))
-	for job := range found {
-		all = append(all, job)
-	}
-	slices.Sort(all)
-	return all
+	return slices.Sorted(maps.Keys(found))
 }
 
 // add appends a job after its dependencies. The graph has no cycles, so this yields a topological order.

@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -178,10 +179,7 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 	}
 	defer view.Release()
 
-	count := req.Count
-	if count == 0 {
-		count = 10
-	}
+	count := cmp.Or(req.Count, 10)
 	if count < 0 || count > api.MaxPreview {
 		return nil, errs.Invalid("count", req.Count, "1 to "+strconv.Itoa(api.MaxPreview))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -329,10 +330,7 @@ func (s *Service) reconcileWorker(id uint64, workerID string, running map[string
 		return errUnknownWorker(workerID)
 	}
 
-	unassigned := make(map[string]uint64, len(running))
-	for run, token := range running {
-		unassigned[run] = token
-	}
+	unassigned := maps.Clone(running)
 	var assignErr error
 	err = table.EachHeld(view, id, func(k table.RunKey, run *table.Run) bool {
 		name := formatRunID(k, run.Shards > 0)

@@ -304,12 +304,7 @@ func (n *name) filterInstances(all []api.Instance) []api.Instance {
 }
 
 func hasTag(tags []string, want string) bool {
-	for _, tag := range tags {
-		if strings.EqualFold(tag, want) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(tags, func(tag string) bool { return strings.EqualFold(tag, want) })
 }
 
 func (b *builder) addInstances(found []api.Instance, qtype uint16, port string, resolve targetResolver) {

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -97,13 +98,8 @@ func (s *Service) History(ctx context.Context, req *api.HistoryRequest) (*api.Hi
 	if err != nil {
 		return nil, err
 	}
-	since, step := time.Duration(req.Since), time.Duration(req.Step)
-	if since == 0 {
-		since = time.Hour
-	}
-	if step == 0 {
-		step = historyStep
-	}
+	since := cmp.Or(time.Duration(req.Since), time.Hour)
+	step := cmp.Or(time.Duration(req.Step), historyStep)
 	switch {
 	case since < 0:
 		return nil, errs.Invalid("since", req.Since.String(), "a duration above 0, such as 10m")

@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -156,11 +157,7 @@ func (seg *segment) trackRecord(run Run, number uint64, offset uint32) {
 // writeIndex writes the index file of a finished segment: a 24-byte header with first, last and size,
 // followed by entries sorted by run. If the disk is full, the index stays in memory.
 func (s *Store) writeIndex(seg *segment) error {
-	runs := make([]Run, 0, len(seg.tails))
-	for run := range seg.tails {
-		runs = append(runs, run)
-	}
-	slices.SortFunc(runs, compareRuns)
+	runs := slices.SortedFunc(maps.Keys(seg.tails), compareRuns)
 	b := binary.BigEndian.AppendUint64(nil, seg.first)
 	b = binary.BigEndian.AppendUint64(b, seg.last)
 	b = binary.BigEndian.AppendUint64(b, uint64(seg.size))

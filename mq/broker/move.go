@@ -174,6 +174,9 @@ func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 }
 
 // moveStream copies one stream with its consumers and deletes the old one.
+//
+// JetStream turns an interrupted restore into an empty stream. So the copy is staged: it takes no messages
+// until it is verified, and only then gets its real configuration.
 func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
 	b := s.currentBridge()
 	if b == nil {
@@ -186,10 +189,9 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 	case err != nil:
 		return err
-	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id &&
-		(isRestored(target.CachedInfo(), info) || target.CachedInfo().State.LastSeq > info.State.LastSeq): // clients have written to it
-		return s.finish(old, b.conn, name)
-	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] != id && target.CachedInfo().State.LastSeq > 0:
+	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id && target.CachedInfo().State.LastSeq >= info.State.LastSeq:
+		return old.DeleteStream(s.ctx, name)
+	case target.CachedInfo().State.LastSeq > 0 && !isStaged(&target.CachedInfo().Config):
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
 	default:
@@ -198,37 +200,44 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 		}
 	}
 
-	if err := s.copyStream(from, b.conn, name, id); err != nil {
+	original, err := s.copyStream(from, b.conn, name)
+	if err != nil {
 		return err
 	}
-	if err := s.awaitRestored(b.js, info); err != nil {
-		return err
-	}
-	return s.finish(old, b.conn, name)
-}
-
-// finish lets a moved stream have replicas on other nodes, and deletes the old one.
-func (s *mover) finish(old jetstream.JetStream, to *nats.Conn, name string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
 	defer cancel()
-	var info server.StreamInfo
-	if err := natsserver.Over(to).Call(ctx, "STREAM.INFO."+name, nil, &info); err != nil {
+	if err := s.awaitRestored(ctx, b.js, original); err != nil {
 		return err
 	}
 
-	if info.Config.Placement != nil {
-		info.Config.Placement = nil
-		if err := natsserver.Over(to).Call(ctx, "STREAM.UPDATE."+name, &info.Config, nil); err != nil {
-			return err
-		}
+	config := original.Config
+	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
+	maps.Copy(config.Metadata, original.Config.Metadata)
+	config.Metadata[replicas.MovedFromKey] = id
+	if err := natsserver.Over(b.conn).Call(ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+		return err
 	}
 	return old.DeleteStream(s.ctx, name)
 }
 
-// isRestored reports whether target has at least the messages and consumers of old. A restore adds all
-// messages at once, and the consumers afterwards.
-func isRestored(target, old *jetstream.StreamInfo) bool {
-	return target.State.LastSeq >= old.State.LastSeq && target.State.Consumers >= old.State.Consumers
+// stagedMark is the metadata key of a staged copy, and the start of its only subject.
+const stagedMark = "nekoq-moving"
+
+// stage returns the configuration of a staged copy. A crash after a restore with several replicas can empty
+// them all, so the keeper adds the others later. Until then the copy stays on this node, since the new ones
+// have yet to prove themselves.
+func (s *mover) stage(c server.StreamConfig) server.StreamConfig {
+	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{nodeTag(s.deps.NodeID)}}
+	c.Metadata, c.Sources = map[string]string{stagedMark: "true"}, nil
+	if c.Mirror == nil {
+		c.Subjects, c.SubjectTransform = []string{stagedMark + "-" + c.Name}, nil
+	}
+	return c
+}
+
+// isStaged reports whether a stream is a staged copy that no client has configured since.
+func isStaged(c *jetstream.StreamConfig) bool {
+	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
 const (
@@ -236,45 +245,39 @@ const (
 	restorePoll    = 50 * time.Millisecond
 )
 
-func (s *mover) awaitRestored(js jetstream.JetStream, old *jetstream.StreamInfo) error {
-	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
-	defer cancel()
-	tick := s.deps.Clock.NewTicker(restorePoll)
-	defer tick.Stop()
+// awaitRestored waits until a copy has the messages and consumers of its snapshot. A restore adds all messages
+// at once, and the consumers afterwards.
+func (s *mover) awaitRestored(ctx context.Context, js jetstream.JetStream, want *server.JSApiStreamRestoreRequest) error {
 	for {
-		target, err := js.Stream(ctx, old.Config.Name)
-		if err == nil && isRestored(target.CachedInfo(), old) {
+		target, err := js.Stream(ctx, want.Config.Name)
+		if err == nil && target.CachedInfo().State.LastSeq >= want.State.LastSeq && target.CachedInfo().State.Consumers >= want.State.Consumers {
 			return nil
 		}
-		select {
-		case <-tick.C():
-		case <-ctx.Done():
+		if !sleep.On(ctx, s.deps.Clock, restorePoll) {
 			return cmp.Or(err, errors.New("its consumers have not been restored yet"))
 		}
 	}
 }
 
-// copyStream pipes a stream's snapshot from one server into a restore on another, and marks the copy with id.
-func (s *mover) copyStream(from, to *nats.Conn, name, id string) error {
+// copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
+// configuration and state of the original.
+func (s *mover) copyStream(from, to *nats.Conn, name string) (*server.JSApiStreamRestoreRequest, error) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
+	var original *server.JSApiStreamRestoreRequest
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
-		metadata := map[string]string{}
-		maps.Copy(metadata, req.Config.Metadata)
-		metadata[replicas.MovedFromKey] = id
-		req.Config.Metadata = metadata
-
-		// A crash after a restore with several replicas can empty them all, so the keeper adds the others
-		// later. Until then the stream stays on this node, since the new ones have yet to prove themselves.
-		req.Config.Replicas, req.Config.Placement = 1, &server.Placement{Tags: []string{nodeTag(s.deps.NodeID)}}
-		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, req)
+		original = req
+		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(req.Config), State: req.State})
 		return err
 	}
 
 	content, w := io.Pipe()
 	defer content.Close()
 	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, name, begin, w)) })
-	return natsserver.SplitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) })
+	if err := natsserver.SplitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {
+		return nil, err
+	}
+	return original, nil
 }

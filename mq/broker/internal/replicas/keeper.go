@@ -206,6 +206,9 @@ func (e *evidence) targetOf(s *stream) int {
 	if !s.supervised || s.detail.Cluster.Leader == "" || s.detail.Cluster.Desired != nil {
 		return 0
 	}
+	if p := s.detail.Config.Placement; p != nil && len(p.Tags) > 0 {
+		return 0 // it is still being moved, and pinned to its node
+	}
 
 	target := min(s.Wanted, e.meta.Size, len(e.survey.responded))
 	switch count := s.detail.Config.Replicas; {

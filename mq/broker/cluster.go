@@ -79,6 +79,9 @@ func (s *supervisor) followCluster() {
 
 		now := s.deps.Clock.Now()
 		isMember := s.deps.Cluster.ID() != "" && len(addresses) > 0
+		if routed && s.deps.MQTT.Listen != "" && s.isConnected() {
+			applied = addresses // see mayReload
+		}
 		if isMember && !routed && !slices.Equal(addresses, applied) {
 			if err := s.loadServerName(); err != nil {
 				s.log.Debug("nats: cannot join the other nodes yet", "error", err)
@@ -89,7 +92,7 @@ func (s *supervisor) followCluster() {
 			waitingSince = now
 		}
 
-		if isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) {
+		if isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) && (!routed || s.mayReload()) {
 			if !routed {
 				s.mesh.Store(&meshTarget{remotes: len(addresses) - 1, started: now})
 			}
@@ -174,8 +177,7 @@ func (s *supervisor) wasClustered() bool {
 // addresses in known, and refreshes them only while a member is not connected.
 func (s *supervisor) findRoutes(known map[string]string) (addresses []string, missing int) {
 	members := s.deps.Cluster.Members()
-	srv := s.currentServer()
-	connected := srv != nil && srv.NumRemotes() >= len(members)-1
+	connected := s.isConnected()
 
 	for _, m := range members {
 		if !connected || known[m.ID] == "" {
@@ -225,6 +227,20 @@ func (s *supervisor) ownRouteAddr() string {
 }
 
 const peerTimeout = 2 * time.Second
+
+// mayReload reports whether the routes may be reloaded. At a reload, nats-server deletes the retained MQTT
+// messages that were published through it, because it does not know their users. A server that is in contact
+// with a quorum can do without: a new or restarted node dials it.
+func (s *supervisor) mayReload() bool {
+	srv := s.replicaServer()
+	return srv != nil && (s.deps.MQTT.Listen == "" || !srv.HasLeader())
+}
+
+// isConnected reports whether the server has a route to every other member.
+func (s *supervisor) isConnected() bool {
+	srv := s.currentServer()
+	return srv != nil && srv.NumRemotes() >= len(s.deps.Cluster.Members())-1
+}
 
 // reloadRoutes changes the routes of the running server without a restart.
 func (s *supervisor) reloadRoutes(urls []*url.URL) error {

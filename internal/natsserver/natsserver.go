@@ -5,3 +5,8 @@
 //
 // Only mq/broker and the migration from NATS import it. Client and Leaf are safe for concurrent use.
 package natsserver
+
+import "time"
+
+// ConsumerWait is how long a work queue with one replica waits for its consumers before it begins to replicate.
+const ConsumerWait = 10 * time.Second

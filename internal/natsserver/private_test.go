@@ -44,6 +44,17 @@ func TestLinknamesHaveTheServersSignatures(t *testing.T) {
 	require.GreaterOrEqual(t, checked, 3)
 }
 
+func TestConsumerWaitIsTheServers(t *testing.T) {
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", serverPackage).Output()
+	require.NoError(t, err)
+	source, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), "jetstream_cluster.go"))
+	require.NoError(t, err)
+
+	_, body, _ := strings.Cut(string(source), "func (mset *stream) waitOnConsumerAssignments()")
+	body, _, _ = strings.Cut(body, "\n}\n")
+	require.Contains(t, body, fmt.Sprintf("const maxWaitTime = %.0f * time.Second", ConsumerWait.Seconds()))
+}
+
 func functionsIn(t *testing.T, pattern string) (functions []*ast.FuncDecl) {
 	paths, err := filepath.Glob(pattern)
 	require.NoError(t, err)

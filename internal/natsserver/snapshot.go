@@ -129,6 +129,31 @@ func withoutOriginIdentity(header []byte) []byte {
 	return originIdentity.ReplaceAll(header, []byte("$1"))
 }
 
+// WithoutOrigins rewrites the snapshot of a stream with sources, so that it continues from its positions after
+// a restore of their origins. Other snapshots pass unchanged.
+func WithoutOrigins(stream string, hasSources bool, content io.Reader) io.ReadCloser {
+	var head bytes.Buffer
+	rewrite := hasSources && HasCurrentFormat(io.TeeReader(content, &head))
+	content = io.MultiReader(&head, content)
+	if !rewrite {
+		return io.NopCloser(content)
+	}
+
+	out, pipe := io.Pipe()
+	r, w := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content))}, NewSnapshotWriter(pipe)
+	go func() {
+		err := r.EachMessage(w.Write)
+		if err == nil {
+			_, err = io.Copy(io.Discard, content) // the caller's reader may verify its end
+		}
+		if err == nil {
+			err = w.Close()
+		}
+		pipe.CloseWithError(err)
+	}()
+	return out
+}
+
 // SnapshotWriter writes a snapshot: the state, as many consumers as that counts, and then the messages.
 type SnapshotWriter struct {
 	compressor *s2.Writer

@@ -30,7 +30,11 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 	var resp struct {
 		Error *struct{} `json:"error"`
 	}
-	if !ok || !named || auditVerbs[verb] == "" || json.Unmarshal([]byte(call.Response), &resp) != nil || resp.Error != nil {
+	if !ok || !named || auditVerbs[verb] == "" || json.Unmarshal([]byte(call.Response), &resp) != nil {
+		return
+	}
+	if resp.Error != nil {
+		b.holds.Rejected(call.Subject + call.Request)
 		return
 	}
 

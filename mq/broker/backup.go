@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 )
@@ -183,6 +184,11 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
 	}
 	req.Config.Replicas, req.Config.Placement = 1, nil
+	replicas.ResumeInterest(&req.Config)
+	rewritten := natsserver.WithoutOrigins(req.Config.Name, len(req.Config.Sources) > 0, content)
+	defer rewritten.Close()
+	content = rewritten
+
 	writeChunk, err := natsserver.Over(f.conn).BeginRestore(ctx, &req)
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -131,6 +132,14 @@ func (b *bridge) subscribe() error {
 	}
 
 	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.auditStreamCall); err != nil {
+		return err
+	}
+
+	if _, err := b.conn.Subscribe(server.JSAdvisoryStreamRestoreCompletePre+".*", func(m *nats.Msg) {
+		b.start(func() {
+			replicas.SnapshotRestored(b.ctx, b.server, strings.TrimPrefix(m.Subject, server.JSAdvisoryStreamRestoreCompletePre+"."))
+		})
+	}); err != nil {
 		return err
 	}
 

@@ -200,7 +200,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 		}
 	}
 
-	original, err := s.copyStream(from, b.conn, name)
+	original, err := s.copyStream(from, b.conn, info)
 	if err != nil {
 		return err
 	}
@@ -261,7 +261,7 @@ func (s *mover) awaitRestored(ctx context.Context, js jetstream.JetStream, want 
 
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
-func (s *mover) copyStream(from, to *nats.Conn, name string) (*server.JSApiStreamRestoreRequest, error) {
+func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*server.JSApiStreamRestoreRequest, error) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
@@ -275,8 +275,10 @@ func (s *mover) copyStream(from, to *nats.Conn, name string) (*server.JSApiStrea
 
 	content, w := io.Pipe()
 	defer content.Close()
-	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, name, begin, w)) })
-	if err := natsserver.SplitSnapshot(content, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {
+	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, info.Config.Name, begin, w)) })
+	rewritten := natsserver.WithoutOrigins(info.Config.Name, len(info.Config.Sources) > 0, content)
+	defer rewritten.Close()
+	if err := natsserver.SplitSnapshot(rewritten, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {
 		return nil, err
 	}
 	return original, nil

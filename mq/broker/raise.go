@@ -24,11 +24,9 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	}
 
 	stream := string(bytes.TrimPrefix(subject, updatePrefix))
-	release, err := l.holds.BeforeRaise(l.ctx, srv, stream)
-	if err != nil {
+	if err := l.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(subject)+string(body)); err != nil {
 		l.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
-	go release(false /* failed */)
 }
 
 // heldMQTT delays an MQTT client's input during every hold, because most of its packets write to some stream.

@@ -76,17 +76,18 @@ func (e *evidence) judgeCopies(name string) stream {
 	}
 
 	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
-	s.supervised = best.Config.Metadata[optOutKey] != optOutValue &&
-		(e.logs[name] || s.row.Supervised || strings.HasPrefix(name, "$MQTT_"))
+	// An asynchronous stream cannot be replicated.
+	s.supervised = best.Config.Metadata[optOutKey] != optOutValue && best.Config.PersistMode != server.AsyncPersistMode &&
+		(e.logs[name] || s.row.Keep > 0 || strings.HasPrefix(name, "$MQTT_"))
 	s.Wanted = best.Config.Replicas
 	if s.supervised {
-		s.Wanted = max(s.Wanted, fullReplicas)
+		s.Wanted = max(s.Wanted, s.row.Keep, fullReplicas)
 	}
 	s.Wanted = max(min(s.Wanted, len(e.members)), 1)
 
 	var current []string
 	for _, c := range copies {
-		if e.isCurrent(c, best) {
+		if e.isCurrent(c, best) && (!hasGaps(e.survey, c.server, name) || !hasGaps(e.previous, c.server, name)) {
 			current = append(current, c.server)
 		}
 	}
@@ -124,11 +125,27 @@ func (e *evidence) isCurrent(c, best streamCopy) bool {
 	})
 }
 
+// hasGaps reports whether a server's copy has fewer messages than another at the same sequence, as it does
+// after its files were damaged. Copies may differ where consumers or the clock remove messages.
+func hasGaps(s *survey, name, stream string) bool {
+	if s == nil {
+		return false
+	}
+	copies := s.copies[stream]
+	i := slices.IndexFunc(copies, func(c streamCopy) bool { return c.server == name })
+	return i >= 0 && copies[i].Config.Retention == server.LimitsPolicy && !isSuspended(copies[i].Config) && slices.ContainsFunc(copies, func(other streamCopy) bool {
+		return other.State.LastSeq == copies[i].State.LastSeq && other.State.Msgs > copies[i].State.Msgs &&
+			(other.Config.MaxAge == 0 || time.Since(other.State.FirstTime) < other.Config.MaxAge-maxSilence)
+	})
+}
+
 // nextRow returns the inventory's row for a stream.
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
 	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: []string{c.server}}
-	row.Supervised = e.small || c.Config.Metadata[MovedFromKey] != ""
+	if e.small || c.Config.Metadata[MovedFromKey] != "" {
+		row.Keep = fullReplicas
+	}
 	if last := c.State.LastSeq; last > 0 {
 		row.Sequence = 1 << (bits.Len64(last) - 1) // so that the row rarely changes
 	}
@@ -141,7 +158,10 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 		return row
 	}
 
-	row.Supervised = prev.Supervised || len(e.members) == 1 && c.Config.Replicas > 1 // see targetOf
+	row.Keep = prev.Keep
+	if e.mustShrink(c.Config) {
+		row.Keep = max(row.Keep, c.Config.Replicas)
+	}
 	if slices.ContainsFunc(row.Servers, e.isUnknown) {
 		row.Servers = prev.Servers
 	}
@@ -191,11 +211,8 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 }
 
 func (e *evidence) lacksOnlyFormerPeers() bool {
-	if e.meta == nil {
-		return false
-	}
-	former := e.formerPeers(e.meta.Replicas)
-	return len(former) > 0 && !slices.ContainsFunc(e.meta.Replicas, func(p *server.PeerInfo) bool {
+	former := e.formerPeers(e.peers())
+	return len(former) > 0 && !slices.ContainsFunc(e.peers(), func(p *server.PeerInfo) bool {
 		return !e.survey.responded[p.Name] && !slices.Contains(former, p)
 	})
 }

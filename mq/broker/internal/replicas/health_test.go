@@ -71,7 +71,10 @@ func TestOnlyReplicasThatKeepUpAreCurrent(t *testing.T) {
 		"one is being copied": {func(e *evidence, _ *server.StreamDetail) { e.copies["s"][2].State.LastSeq = 10 }, []string{"n1", "n2"}},
 		"one has not joined":  {func(_ *evidence, l *server.StreamDetail) { l.Cluster.Replicas[0].Pending = true }, []string{"n1", "n3"}},
 		"one is cut off":      {func(_ *evidence, l *server.StreamDetail) { l.Cluster.Replicas[0].Active = time.Minute }, []string{"n1", "n3"}},
-		"one is down":         {func(e *evidence, _ *server.StreamDetail) { e.copies["s"] = e.copies["s"][:2] }, []string{"n1", "n2"}},
+		"the leader's files are damaged": {func(e *evidence, _ *server.StreamDetail) {
+			e.copies["s"][1].State.Msgs, e.copies["s"][2].State.Msgs, e.previous = 100, 100, e.survey
+		}, []string{"n2", "n3"}},
+		"one is down": {func(e *evidence, _ *server.StreamDetail) { e.copies["s"] = e.copies["s"][:2] }, []string{"n1", "n2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := threeNodes("n1", "n2", "n3")
@@ -105,7 +108,7 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 		}, 0},
 		"its metadata was overwritten": {func(e *evidence, _ *server.StreamDetail) {
 			r := row("n1")
-			r.Supervised = true
+			r.Keep = 3
 			e.inventory["s"] = r
 		}, 3},
 		"opted out": {func(e *evidence, s *server.StreamDetail) {
@@ -115,8 +118,15 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 			e.logs["s"], s.Cluster.Desired = true, &server.DesiredClusterInfo{}
 		}, 0},
 		"on the last node": {func(e *evidence, s *server.StreamDetail) {
-			e.members, e.inventory["s"], s.Config.Replicas = e.members[:1], row("n1"), 3
+			e.meta.Size, e.inventory["s"], s.Config.Replicas = 1, row("n1"), 3
 		}, 1},
+		"an interest stream on too few nodes": {func(e *evidence, s *server.StreamDetail) {
+			e.meta.Size, e.inventory["s"], s.Config.Replicas, s.Config.Retention = 2, row("n1"), 3, server.InterestPolicy
+		}, 2},
+		"its interest is suspended": {func(_ *evidence, s *server.StreamDetail) { s.Config.Metadata[suspendedKey] = "true" }, 1},
+		"asynchronous": {func(e *evidence, s *server.StreamDetail) {
+			e.small, s.Config.PersistMode = true, server.AsyncPersistMode
+		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := threeNodes("n1", "n2", "n3")

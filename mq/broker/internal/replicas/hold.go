@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 )
 
@@ -27,8 +28,9 @@ const HoldSubject = "$NEKOQ.HOLD"
 
 const (
 	maxHold = 10 * time.Second // also ends the holds of a node that has died
-	// startTimeout ends a hold if the change does not begin, because JetStream has rejected it.
+	// startTimeout ends a hold if the change does not begin.
 	startTimeout = 3 * time.Second
+	holdMargin   = time.Second
 	holdPoll     = 25 * time.Millisecond
 )
 
@@ -40,8 +42,9 @@ type hold struct {
 
 // Holds is the set of subjects whose publishes must wait on this node. It is safe for concurrent use.
 type Holds struct {
-	mu     sync.Mutex // serializes updates
-	active atomic.Pointer[map[string][]string]
+	mu      sync.Mutex // serializes updates
+	active  atomic.Pointer[map[string][]string]
+	updates sync.Map // *context.CancelFunc → the request of a client that it holds for
 }
 
 // Serve handles a message on HoldSubject.
@@ -93,13 +96,16 @@ func (h *Holds) Wait(done <-chan struct{}, subject []byte) {
 	}
 }
 
-// BeforeRaise prepares an update that gives a stream several replicas. If it has only one, BeforeRaise holds
+// BeforeRaise prepares an update that gives a stream count replicas. If it has only one, BeforeRaise holds
 // its publishes and waits for those under way. Send the update then, and call release. Unless the update is
 // known to have failed, that waits until the stream writes through its log. The error says that the hold is
 // incomplete; release is valid regardless.
-func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string) (release func(failed bool), err error) {
+func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string, count int) (release func(failed bool), err error) {
 	info, err := infoOf(ctx, srv, stream)
-	if err != nil || info.Config.Replicas > 1 || info.Config.Storage != server.FileStorage {
+	if err != nil || count <= info.Config.Replicas {
+		return func(bool) {}, err
+	}
+	if err := suspendInterest(ctx, srv, info.Config); err != nil || info.Config.Replicas > 1 || info.Config.Storage != server.FileStorage {
 		return func(bool) {}, err
 	}
 
@@ -107,21 +113,54 @@ func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string) (re
 	if info.Config.Mirror != nil || len(info.Config.Sources) > 0 {
 		msg.Subjects = []string{">"} // the server fills it from other streams
 	}
-	deadline := time.Now().Add(maxHold)
-	err = announce(srv, msg)
-	if err == nil {
+	if err = announce(srv, msg); err == nil {
 		err = awaitQuiet(ctx, srv, info)
 	}
 
-	return func(failed bool) {
-		ctx, cancel := context.WithDeadline(ctx, deadline)
-		defer cancel()
-		if !failed {
-			awaitLog(ctx, srv, stream)
-		}
+	sent := time.Now()
+	end := func() {
 		h.apply(hold{ID: msg.ID})
 		_ = announce(srv, hold{ID: msg.ID}) // a node that misses it waits for maxHold
+	}
+	return func(failed bool) {
+		defer end()
+		if failed {
+			return
+		}
+
+		// A work queue usually spends a fixed time on its consumers first. Its publishes may go on meanwhile.
+		if info.Config.Retention == server.WorkQueuePolicy && info.State.Consumers > 0 && !awaitLog(ctx, srv, stream, holdMargin) {
+			end()
+			msg.ID = rand.Text()
+			if !sleep.For(ctx, time.Until(sent.Add(natsserver.ConsumerWait-holdMargin))) || announce(srv, msg) != nil {
+				return
+			}
+		}
+		awaitLog(ctx, srv, stream, maxHold)
 	}, err
+}
+
+// BeforeUpdate is BeforeRaise for a client's request, which the caller passes on afterwards.
+func (h *Holds) BeforeUpdate(ctx context.Context, srv *Server, stream string, count int, request string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	release, err := h.BeforeRaise(ctx, srv, stream, count)
+	h.updates.Store(&cancel, request)
+
+	go func() {
+		defer cancel()
+		defer h.updates.Delete(&cancel)
+		release(false /* failed */)
+	}()
+	return err
+}
+
+// Rejected ends the holds for a client's request that JetStream has rejected.
+func (h *Holds) Rejected(request string) {
+	for cancel, held := range h.updates.Range {
+		if held == request {
+			(*cancel.(*context.CancelFunc))()
+		}
+	}
 }
 
 var errNotHeld = errors.New("not all nodes hold the stream's publishes; one may run an earlier release")
@@ -148,43 +187,20 @@ func awaitQuiet(ctx context.Context, srv *Server, prev *server.StreamInfo) error
 	return ctx.Err()
 }
 
-// awaitLog waits until a stream writes through its log. nats-server assigns the new replicas only after that.
-func awaitLog(ctx context.Context, srv *Server, stream string) {
-	for start := time.Now(); sleep.For(ctx, holdPoll); {
+// awaitLog waits until a stream writes through its log, or its change has evidently not begun. It returns
+// false after the timeout. nats-server turns to the meta leader and to new replicas only after that switch.
+func awaitLog(ctx context.Context, srv *Server, stream string, timeout time.Duration) bool {
+	for start := time.Now(); time.Since(start) < timeout && sleep.For(ctx, holdPoll); {
 		info, err := infoOf(ctx, srv, stream)
-		if err == nil && (len(info.Cluster.Replicas) > 0 && info.Cluster.Leader != "" || info.Config.Replicas == 1 && time.Since(start) > startTimeout) {
-			return
+		if err != nil {
+			continue
+		}
+
+		c := info.Cluster
+		asksMeta := c.Desired != nil && c.Desired.Status != nil && c.Desired.Status.Type == server.MigrationStatusMeta
+		if c.Leader != "" && (asksMeta || len(c.Replicas) > 0) || info.Config.Replicas == 1 && time.Since(start) > startTimeout {
+			return true
 		}
 	}
-}
-
-// setReplicas changes the replica count of a stream.
-func (h *Holds) setReplicas(ctx context.Context, srv *Server, stream string, count int) error {
-	release, failed := func(bool) {}, true
-	defer func() { release(failed) }()
-	if count > 1 {
-		var err error
-		if release, err = h.BeforeRaise(ctx, srv, stream); err != nil {
-			return err
-		}
-	}
-
-	info, err := infoOf(ctx, srv, stream) // as late as possible, since the update overwrites all settings
-	if err != nil {
-		return err
-	}
-	info.Config.Replicas = count
-
-	ctx, cancel := context.WithTimeout(ctx, maxHold)
-	defer cancel()
-	err = srv.API.Call(ctx, "STREAM.UPDATE."+stream, &info.Config, nil)
-	_, failed = errors.AsType[*server.ApiError](err)
-	return err
-}
-
-func infoOf(ctx context.Context, srv *Server, stream string) (*server.StreamInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	info := &server.StreamInfo{Cluster: &server.ClusterInfo{}}
-	return info, srv.API.Call(ctx, "STREAM.INFO."+stream, nil, info)
+	return false
 }

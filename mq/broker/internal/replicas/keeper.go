@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/sync/errgroup"
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/table"
@@ -76,10 +78,11 @@ func (k *Keeper) round(ctx context.Context, srv *Server) error {
 	}
 
 	// Losses are recorded first, because the removal of a server replaces its streams with empty ones.
-	if done, err := k.record(ctx, e, streams); err != nil || !done || e.meta == nil {
+	if done, err := k.record(ctx, e, streams); err != nil || !done {
 		return err
 	}
-	if former := e.formerPeers(e.meta.Replicas); len(former) > 0 {
+	if former := e.formerPeers(e.peers()); len(former) > 0 {
+		k.suspendAffected(ctx, srv, e, streams)
 		return k.removePeer(srv, former[0])
 	}
 	k.resize(ctx, srv, e, streams)
@@ -120,6 +123,21 @@ func (k *Keeper) record(ctx context.Context, e *evidence, streams []stream) (don
 		}
 	}
 	return len(names) <= maxRecords, err
+}
+
+// suspendAffected prepares the streams whose replicas JetStream is about to replace. A failure must not
+// delay that, since a stream without a leader may not respond until then.
+func (k *Keeper) suspendAffected(ctx context.Context, srv *Server, e *evidence, streams []stream) {
+	var group errgroup.Group
+	group.SetLimit(maxResizes)
+	for _, s := range streams {
+		if s.detail != nil && slices.ContainsFunc(s.row.Servers, func(name string) bool { return !e.isMember(name) }) {
+			group.Go(func() error { return suspendInterest(ctx, srv, *s.detail.Config) })
+		}
+	}
+	if err := group.Wait(); err != nil {
+		k.Log.Debug("nats: cannot suspend the interest retention of a stream", "error", err)
+	}
 }
 
 // removePeer removes a former server from JetStream's group. Otherwise it would count towards the quorum
@@ -203,19 +221,27 @@ func (k *Keeper) resize(ctx context.Context, srv *Server, e *evidence, streams [
 
 // targetOf returns the replica count that a stream should get now, or 0 to leave it.
 func (e *evidence) targetOf(s *stream) int {
-	if !s.supervised || s.detail.Cluster.Leader == "" || s.detail.Cluster.Desired != nil {
+	if s.detail == nil || s.detail.Cluster.Leader == "" || s.detail.Cluster.Desired != nil {
 		return 0
 	}
-	if p := s.detail.Config.Placement; p != nil && len(p.Tags) > 0 {
+	config := s.detail.Config
+	if config.Placement != nil && len(config.Placement.Tags) > 0 {
 		return 0 // it is still being moved, and pinned to its node
 	}
 
-	target := min(s.Wanted, e.meta.Size, len(e.survey.responded))
-	switch count := s.detail.Config.Replicas; {
-	case count < target:
-		return target
-	case count > 1 && len(e.members) == 1:
-		return 1 // or JetStream would copy it to the next node without a hold
+	switch possible := min(s.Wanted, e.size(), len(e.survey.responded)); {
+	case s.supervised && config.Replicas < possible:
+		return possible
+	case s.supervised && e.mustShrink(config):
+		return e.size()
+	case isSuspended(config) && len(s.row.Servers) == config.Replicas:
+		return config.Replicas
 	}
 	return 0
+}
+
+// mustShrink reports whether a stream lacks a server that JetStream would add by itself, without the
+// precautions of BeforeRaise.
+func (e *evidence) mustShrink(c *server.StreamConfig) bool {
+	return c.Replicas > e.size() && (e.size() == 1 || hasInterest(c))
 }

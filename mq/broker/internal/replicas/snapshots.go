@@ -1,7 +1,12 @@
 package replicas
 
 import (
+	"context"
+	"time"
+
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/sleep"
 )
 
 // After a crash, nats-server cuts a replicated stream back to its last Raft snapshot, and replays the log.
@@ -38,6 +43,13 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 	}
 	s.left = left
 	return len(account.Streams)
+}
+
+// SnapshotRestored takes the snapshots of a stream whose restore has just ended, ahead of the next round.
+func SnapshotRestored(ctx context.Context, srv *server.Server, stream string) {
+	for pause := time.Millisecond; pause < time.Second && sleep.For(ctx, pause); pause *= 2 {
+		Snapshot(srv, stream)
+	}
 }
 
 // Snapshot makes this server's replica of a stream independent of the Raft log so far. It returns false if

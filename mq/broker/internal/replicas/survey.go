@@ -54,7 +54,7 @@ type streamCopy struct {
 
 func (c streamCopy) isLeader() bool { return c.Cluster.Leader == c.server }
 
-var surveyOptions = server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true}
+var surveyOptions = server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true, RaftGroups: true}
 
 // takeSurvey asks all servers. Those that do not respond in time count as down. srv may be nil.
 func takeSurvey(srv *Server) *survey {
@@ -93,7 +93,9 @@ func (s *survey) add(name string, report *server.JSInfo) {
 	for _, account := range report.AccountDetails {
 		for i := range account.Streams {
 			stream := &account.Streams[i]
-			s.copies[stream.Name] = append(s.copies[stream.Name], streamCopy{name, stream})
+			if isRestoring := report.Meta != nil && stream.RaftGroup == ""; !isRestoring { // a partial copy counts for nothing
+				s.copies[stream.Name] = append(s.copies[stream.Name], streamCopy{name, stream})
+			}
 		}
 	}
 }
@@ -101,8 +103,23 @@ func (s *survey) add(name string, report *server.JSInfo) {
 // lacks reports whether JetStream is known not to have a stream.
 func (s *survey) lacks(name string) bool { return s.names != nil && !s.names[name] && !s.moving }
 
+// peers returns the other servers of JetStream's cluster, and size their number including this one.
+func (s *survey) peers() []*server.PeerInfo {
+	if s.meta == nil {
+		return nil
+	}
+	return s.meta.Replicas
+}
+
+func (s *survey) size() int {
+	if s.meta == nil {
+		return 1
+	}
+	return s.meta.Size
+}
+
 func (s *survey) hasSilentPeer() bool {
-	return s.meta != nil && slices.ContainsFunc(s.meta.Replicas, func(p *server.PeerInfo) bool { return !s.responded[p.Name] })
+	return slices.ContainsFunc(s.peers(), func(p *server.PeerInfo) bool { return !s.responded[p.Name] })
 }
 
 // listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.

@@ -22,9 +22,9 @@ type Stream struct {
 	Store    string
 	Servers  []string // the NATS servers of its replicas, sorted
 	Sequence uint64   // a lower bound of its last sequence
-	// Supervised says that the stream was created on fewer than three nodes, or lowered to one replica.
-	Supervised bool
-	Lost       int64 // when its messages were found to be lost, in Unix nanoseconds, or 0
+	// Keep is the replica count that the supervisor restores, or 0 if the count is the user's choice.
+	Keep int
+	Lost int64 // when its messages were found to be lost, in Unix nanoseconds, or 0
 }
 
 // Fields defines the stored encoding.
@@ -33,7 +33,7 @@ func (s *Stream) Fields(c *record.Codec) {
 	c.String(&s.Store)
 	record.List(c, &s.Servers, (*record.Codec).String)
 	c.Uint(&s.Sequence)
-	c.Bool(&s.Supervised)
+	record.Int(c, &s.Keep)
 	c.Int(&s.Lost)
 }
 

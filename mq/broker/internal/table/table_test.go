@@ -16,7 +16,7 @@ func TestReplay(t *testing.T) {
 	for i := range 40 {
 		rows := map[string]*Stream{"orders": {Servers: []string{"n1"}, Sequence: uint64(i)}, "scans": nil}
 		if i%3 > 0 {
-			rows["scans"] = &Stream{Created: int64(i), Supervised: true}
+			rows["scans"] = &Stream{Created: int64(i), Keep: 3}
 		}
 		log = append(log, command.Command{Kind: KindRecord, Time: int64(i), Payload: record.Encode(&Changes{rows})})
 	}
@@ -24,7 +24,7 @@ func TestReplay(t *testing.T) {
 }
 
 func TestFormats(t *testing.T) {
-	row := &Stream{Created: 5, Store: "c1", Servers: []string{"n1", "n2~9"}, Sequence: 64, Supervised: true, Lost: 7}
+	row := &Stream{Created: 5, Store: "c1", Servers: []string{"n1", "n2~9"}, Sequence: 64, Keep: 3, Lost: 7}
 	formats.Check(t, Register, []formats.Command{
 		{Kind: state.KindRestored, Payload: state.Restored(time.Unix(1, 0), 1).Payload}, // an empty state does not audit its version
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(4).Payload},

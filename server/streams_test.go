@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/peer/api"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -36,13 +40,13 @@ func (m *member) needsAttention(code string) bool {
 func TestAStreamWithASingleCopy(t *testing.T) {
 	slow.Test(t, "JetStream's elections take real time")
 	t.Parallel()
-	c := nodes.NewCluster(t, nodes.Options{Nodes: 4, Setup: func(n *nodes.Node) {
+	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
 		nodes.TolerateStalls(&n.Config)
 		if n.ID() != "n4" {
 			n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = "127.0.0.1:0", "127.0.0.1:0"
 		}
 	}})
-	first, withoutNATS := &member{c.Nodes[0], t}, &member{c.Nodes[3], t}
+	first := &member{c.Nodes[0], t}
 	for name, replicas := range map[string]int{"single": 1, "triple": 3} {
 		wait.NoError(t, "the stream is created", func() error {
 			return first.stream(func(ctx context.Context, js jetstream.JetStream) error {
@@ -52,6 +56,7 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 		})
 	}
 
+	withoutNATS := &member{c.Add(), t}
 	streams := withoutNATS.awaitStreams("one stream is an exception", func(s *api.Streams) bool {
 		return s.Total == 2 && len(s.Affected) == 1 && s.Affected[0].State == api.StreamHealthy
 	})
@@ -88,4 +93,86 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 		return other.stream(func(ctx context.Context, js jetstream.JetStream) error { return js.DeleteStream(ctx, "single") })
 	})
 	other.awaitStreams("it is forgotten", func(s *api.Streams) bool { return s.Total == 1 && s.Lost == 0 })
+}
+
+// Streams of every retention are moved and copied under load, so that the new nodes alone have exactly
+// their messages.
+func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+		nodes.TolerateStalls(&n.Config)
+		n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = loopback.Addr(t), "127.0.0.1:0"
+	}})
+	first := &member{c.Nodes[0], t}
+	written := []string{"limits", "interest", "work"}
+	configs := []jetstream.StreamConfig{
+		{Name: "limits"},
+		{Name: "interest", Retention: jetstream.InterestPolicy},
+		{Name: "work", Retention: jetstream.WorkQueuePolicy},
+		{Name: "sourced", Sources: []*jetstream.StreamSource{{Name: "limits"}}},
+	}
+	for _, config := range configs {
+		require.NoError(t, first.stream(func(ctx context.Context, js jetstream.JetStream) error {
+			s, err := js.CreateStream(ctx, config)
+			if err == nil {
+				_, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "idle"})
+			}
+			return err
+		}))
+	}
+
+	// Each message is repeated with its ID until it is acknowledged.
+	conn, err := nats.Connect(first.Config.NATS.Listen, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	require.NoError(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Second))
+	require.NoError(t, err)
+	count := 0
+	publish := func() {
+		count++
+		for _, subject := range written {
+			wait.NoError(t, "the publish succeeds", func() error {
+				_, err := js.Publish(context.Background(), subject, nil, jetstream.WithMsgID(fmt.Sprint(count)))
+				return err
+			})
+		}
+	}
+	for range 20 {
+		publish()
+	}
+
+	var growth sync.WaitGroup
+	grown := make(chan struct{})
+	growth.Go(func() {
+		defer close(grown)
+		c.Add()
+		c.Add()
+		first.awaitStreams("all have three replicas", func(s *api.Streams) bool { return s.Total == len(configs) && len(s.Affected) == 0 })
+	})
+	defer growth.Wait()
+	for done := false; !done; {
+		select {
+		case <-grown:
+			done = true
+		case <-time.After(20 * time.Millisecond): // paces the load
+			publish()
+		}
+	}
+
+	first.Stop()
+	for _, config := range configs {
+		wait.NoError(t, config.Name+" is whole", func() error {
+			return (&member{c.Nodes[1], t}).stream(func(ctx context.Context, js jetstream.JetStream) error {
+				s, err := js.Stream(ctx, config.Name)
+				if err != nil {
+					return err
+				}
+				if info := s.CachedInfo(); info.State.Msgs != uint64(count) || info.Config.Retention != config.Retention || info.Cluster.Leader == "" {
+					return fmt.Errorf("%d messages were published, and the stream is %+v", count, info)
+				}
+				return nil
+			})
+		})
+	}
 }

@@ -34,7 +34,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 		return
 	}
 	if resp.Error != nil {
-		b.holds.Rejected(call.Subject + call.Request)
+		b.holds.Rejected(stream, call.Request)
 		return
 	}
 

@@ -24,7 +24,7 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	}
 
 	stream := string(bytes.TrimPrefix(subject, updatePrefix))
-	if err := l.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(subject)+string(body)); err != nil {
+	if err := l.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
 		l.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
 }

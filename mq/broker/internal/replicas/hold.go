@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,7 +45,7 @@ type hold struct {
 type Holds struct {
 	mu      sync.Mutex // serializes updates
 	active  atomic.Pointer[map[string][]string]
-	updates sync.Map // *context.CancelFunc → the request of a client that it holds for
+	updates sync.Map // *clientUpdate → nil
 }
 
 // Serve handles a message on HoldSubject.
@@ -140,25 +141,32 @@ func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string, cou
 	}, err
 }
 
+// clientUpdate is a client's request for which a hold lasts.
+type clientUpdate struct {
+	stream, body string
+	cancel       context.CancelFunc
+}
+
 // BeforeUpdate is BeforeRaise for a client's request, which the caller passes on afterwards.
-func (h *Holds) BeforeUpdate(ctx context.Context, srv *Server, stream string, count int, request string) error {
+func (h *Holds) BeforeUpdate(ctx context.Context, srv *Server, stream string, count int, body string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	release, err := h.BeforeRaise(ctx, srv, stream, count)
-	h.updates.Store(&cancel, request)
+	u := &clientUpdate{stream, body, cancel}
+	h.updates.Store(u, nil)
 
 	go func() {
 		defer cancel()
-		defer h.updates.Delete(&cancel)
+		defer h.updates.Delete(u)
 		release(false /* failed */)
 	}()
 	return err
 }
 
-// Rejected ends the holds for a client's request that JetStream has rejected.
-func (h *Holds) Rejected(request string) {
-	for cancel, held := range h.updates.Range {
-		if held == request {
-			(*cancel.(*context.CancelFunc))()
+// Rejected ends the holds for a request that JetStream has rejected. The request may include its headers.
+func (h *Holds) Rejected(stream, request string) {
+	for key := range h.updates.Range {
+		if u := key.(*clientUpdate); u.stream == stream && strings.Contains(request, u.body) {
+			u.cancel()
 		}
 	}
 }

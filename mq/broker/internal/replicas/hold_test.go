@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,4 +26,18 @@ func TestHoldsCoverTheirSubjectsUntilTheyEnd(t *testing.T) {
 		require.InDelta(t, maxHold, time.Since(start), float64(holdPoll))
 		require.False(t, h.Covers([]byte(">")))
 	})
+}
+
+func TestARejectionEndsOnlyTheHoldOfItsRequest(t *testing.T) {
+	var h Holds
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	h.updates.Store(&clientUpdate{stream: "orders", body: `{"num_replicas":3}`, cancel: cancel}, nil)
+
+	h.Rejected("scans", `{"num_replicas":3}`)
+	h.Rejected("orders", `{"num_replicas":9}`)
+	require.NoError(t, ctx.Err())
+
+	h.Rejected("orders", "NATS/1.0\r\nNats-Request-Info: {}\r\n\r\n"+`{"num_replicas":3}`)
+	require.Error(t, ctx.Err())
 }

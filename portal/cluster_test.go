@@ -4,10 +4,15 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/configs"
 	"nekoq/portal/portaltest"
 	"nekoq/services/peer/api"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/wait"
 )
 
 func statusOf(t *testing.T, n *portaltest.Node) (c api.Cluster) {
@@ -80,6 +85,45 @@ func TestManageACluster(t *testing.T) {
 	overview.Click("Messages")
 	overview.WaitFor(`document.querySelector('main tbody')?.innerText.includes('mail')`)
 	overview.WaitText("Not confirmed since")
+}
+
+// A stream with one replica is shown as an exception, and its node goes into maintenance only by force.
+func TestStreamsAtRisk(t *testing.T) {
+	t.Parallel()
+	var natsAddr string
+	nodes := portaltest.StartCluster(t, func(cfg *configs.Config) {
+		natsAddr = loopback.Addr(t)
+		cfg.NATS.Listen, cfg.NATS.Routes.Listen = natsAddr, "127.0.0.1:0"
+	})
+	conn, err := nats.Connect(natsAddr)
+	require.NoError(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+
+	var holder string
+	wait.NoError(t, "the stream is created", func() error {
+		s, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS"})
+		if err == nil {
+			holder = s.CachedInfo().Cluster.Leader
+		}
+		return err
+	})
+
+	page := nodes[0].Open("/portal/cluster")
+	page.WaitText("The cluster tolerates 1 failure. 1 stream does not.")
+	page.WaitText("tolerates fewer failures than the cluster")
+	page.Picture("streams-at-risk")
+
+	page.Go("/portal/cluster/" + holder)
+	page.Expect("412")
+	page.Click("Maintenance …")
+	page.Click("Start maintenance")
+	page.WaitText("the last current copy of stream ORDERS")
+	page.Picture("streams-force")
+	page.Click("Start maintenance anyway")
+	page.Click("Start maintenance")
+	page.WaitText("in maintenance")
 }
 
 // The details of a node can be read through any other node.

@@ -141,7 +141,7 @@ var writesTwice = map[string]string{
 	"services/lease.Service.renew":                        conversation,
 	"warehouse/etcd.keepAliveStream.serve":                conversation,
 	"hosts/internal/commands.Service.cancelForbidden":     background,
-	"mq/broker.supervisor.moveStream":                     background,
+	"mq/broker.mover.moveStream":                          background,
 	"mq/broker.mqttHooks.relayUntil":                      background,
 	"pipelines.planner.adopt":                             background,
 	"scheduling.Service.serveRuns":                        background,

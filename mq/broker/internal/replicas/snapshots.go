@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 )
 
@@ -47,7 +48,8 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 
 // SnapshotRestored takes the snapshots of a stream whose restore has just ended, ahead of the next round.
 func SnapshotRestored(ctx context.Context, srv *server.Server, stream string) {
-	for pause := time.Millisecond; pause < time.Second && sleep.For(ctx, pause); pause *= 2 {
+	pauses := backoff.Backoff{Min: time.Millisecond, Max: time.Second}
+	for pauses.Next() < pauses.Max && sleep.For(ctx, pauses.Last()) {
 		Snapshot(srv, stream)
 	}
 }

@@ -24,6 +24,8 @@ func isStable(pkg string) bool {
 		slices.Contains([]string{"nekoq/configs", "nekoq/numgen/idgen", "nekoq/services/localswitch"}, pkg)
 }
 
+func isInternal(pkg string) bool { return strings.Contains(pkg+"/", "/internal/") }
+
 func TestManualListsTheStablePackages(t *testing.T) {
 	var listed []string
 	for _, match := range regexp.MustCompile("`(nekoq/[\\w/]+)`").FindAllStringSubmatch(readFile(t, thisTree, "docs/compatibility.md"), -1) {
@@ -44,9 +46,15 @@ module nekoq
 go 1.26
 -- client/client.go
 package client
-import "nekoq/errs"
+import ("nekoq/errs"; "nekoq/internal/codes")
 type Config struct{ Timeout int }
 func Get(key string) []*errs.Error { return nil }
+func Last() codes.Entry { return codes.Entry{} }
+-- internal/codes/codes.go
+package codes
+import "nekoq/errs"
+type Entry struct{ Count int }
+const Private errs.Code = 2
 -- errs/errs.go
 package errs
 type Error struct{ Detail Detail }
@@ -70,6 +78,8 @@ package tool
 		{"tool/", "internal/tool/", "nekoq/tool: removed"},
 		{"Timeout int", "Timeout, Retries int", ""},
 		{"Unexposed", "Renamed", ""},
+		{"Count", "Total", "nekoq/internal/codes: Entry.Count: removed"},
+		{"Private", "Renamed", ""},
 	})
 }
 
@@ -123,7 +133,7 @@ func loadModule(t *testing.T, dir string) module {
 	m := module{dir: dir}
 	var stable []*packages.Package
 	for _, pkg := range m.load(t, packages.NeedImports|packages.NeedDeps, "./...") {
-		if pkg.Name == "main" || strings.Contains(pkg.PkgPath+"/", "/internal/") || len(pkg.GoFiles) == 0 {
+		if pkg.Name == "main" || isInternal(pkg.PkgPath) || len(pkg.GoFiles) == 0 {
 			continue
 		}
 		m.importable = append(m.importable, pkg.PkgPath)
@@ -236,11 +246,11 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 // exposure is the named types that a user can reach through exported names, fields and methods.
 type exposure map[types.Object]bool
 
-// has reports whether an object is an exposed type or one of its constants.
+// has reports whether an object is an exposed type, or one of its constants that a program can name.
 func (e exposure) has(object types.Object) bool {
 	if constant, ok := object.(*types.Const); ok {
 		named, ok := constant.Type().(*types.Named)
-		return ok && e[named.Obj()]
+		return ok && e[named.Obj()] && !isInternal(constant.Pkg().Path())
 	}
 	return e[object]
 }

@@ -55,7 +55,7 @@ func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []strin
 	return names, streamError(list.Err())
 }
 
-// list implements Door.ListStreams.
+// list returns the streams that a backup can save, and the names of the unavailable ones.
 func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
 	b := s.currentBridge()
 	if b == nil {
@@ -114,7 +114,7 @@ func lacksLeader(info *jetstream.StreamInfo) bool {
 	return info.Cluster != nil && info.Cluster.Leader == ""
 }
 
-// save implements Door.SaveStream.
+// save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
 func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
 	b := s.currentBridge()
 	if b == nil {

@@ -108,7 +108,7 @@ func (s *supervisor) reserveFDs() {
 	}
 }
 
-// ready implements Door.Ready.
+// ready returns nil while the listener can serve clients.
 func (s *supervisor) ready() error {
 	b := s.currentBridge()
 	switch {

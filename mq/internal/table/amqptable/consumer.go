@@ -65,11 +65,7 @@ func (a *AddConsumer) Fields(c *record.Codec) {
 	a.AMQPConsumer.Fields(c)
 }
 
-func applyAddConsumer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[AddConsumer](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAddConsumer(tx *state.Tx, _ *command.Command, p *AddConsumer) ([]byte, error) {
 	if err := checkLease(tx, p.Lease); err != nil {
 		return nil, err
 	}
@@ -129,12 +125,7 @@ func (r *RemoveConsumers) Fields(c *record.Codec) {
 	record.List(c, &r.Numbers, (*record.Codec).Uint)
 }
 
-func applyRemoveConsumers(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RemoveConsumers](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyRemoveConsumers(tx *state.Tx, _ *command.Command, p *RemoveConsumers) ([]byte, error) {
 	var result queuetable.BatchResult
 	for _, number := range p.Numbers {
 		key, exists := tx.Get(Owned, consumerKey(p.Client, number))

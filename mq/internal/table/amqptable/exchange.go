@@ -89,11 +89,7 @@ func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
 	return topic.CheckServesAMQP(d.Name)
 }
 
-func applyDeclareExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeclareExchange](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p *DeclareExchange) ([]byte, error) {
 	if changes, err := p.Check(topology.Of(tx)); !changes {
 		return nil, err
 	}
@@ -119,11 +115,7 @@ func (d *DeleteExchange) Check(t *topology.Topology) (changes bool, err error) {
 	return t.CheckExchangeDeletion(d.Name, d.IfUnused)
 }
 
-func applyDeleteExchange(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteExchange](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteExchange(tx *state.Tx, _ *command.Command, p *DeleteExchange) ([]byte, error) {
 	if changes, err := p.Check(topology.Of(tx)); !changes {
 		return nil, err
 	}
@@ -160,11 +152,7 @@ func (p *ChangeBinding) Check(t *topology.Topology) (changes bool, err error) {
 	return len(bindings) > 0, err
 }
 
-func applyChangeBinding(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[ChangeBinding](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyChangeBinding(tx *state.Tx, cmd *command.Command, p *ChangeBinding) ([]byte, error) {
 	bindings, err := p.plan(topology.Of(tx))
 	if err != nil {
 		return nil, err

@@ -19,9 +19,9 @@ import (
 // RegisterLeases declares the command and the hook for the listeners' leases.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
 	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
-	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		return applyOpenListener(tx, cmd, leases)
-	})
+	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, stored.WithPayload(func(tx *state.Tx, cmd *command.Command, p *OpenListener) ([]byte, error) {
+		return applyOpenListener(tx, cmd, p, leases)
+	}))
 	reg.Feature("AMQP", KindOpenListener)
 	reg.Unaudited("a node manages its own lease", KindOpenListener)
 }
@@ -38,11 +38,7 @@ func (o *OpenListener) Fields(c *record.Codec) {
 	c.Uint(&o.TTL)
 }
 
-func applyOpenListener(tx *state.Tx, cmd *command.Command, leases *leasetable.Owners) ([]byte, error) {
-	p, err := record.Decode[OpenListener](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leases *leasetable.Owners) ([]byte, error) {
 	grant := leasetable.Grant{TTL: p.TTL, Owner: leasetable.OwnerMQ}
 	if err := leasetable.CheckGrant(tx, grant); err != nil {
 		return nil, err
@@ -140,12 +136,8 @@ func consumerKey(c topology.Client, number uint64) []byte {
 
 // applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
 // BatchResult has More set, the command must be repeated.
-func applyCloseClient(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	client, err := record.Decode[topology.Client](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	done, err := releaseOwned(tx, clientPrefix(client), append(clientPrefix(client), 0xff))
+func applyCloseClient(tx *state.Tx, _ *command.Command, client *topology.Client) ([]byte, error) {
+	done, err := releaseOwned(tx, clientPrefix(*client), append(clientPrefix(*client), 0xff))
 	return record.Encode(&queuetable.BatchResult{More: !done}), err
 }
 

@@ -64,11 +64,7 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 	return status, nil
 }
 
-func applyDeclareQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeclareQueue](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p *DeclareQueue) ([]byte, error) {
 	if err := checkLease(tx, p.Client.Lease); err != nil {
 		return nil, err
 	}
@@ -129,11 +125,7 @@ func (d *DeleteQueueIf) Fields(c *record.Codec) {
 	c.Bool(&d.Empty)
 }
 
-func applyDeleteQueueIf(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteQueueIf](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteQueueIf(tx *state.Tx, _ *command.Command, p *DeleteQueueIf) ([]byte, error) {
 	queue, exists := topology.Of(tx).GetQueue(p.Name)
 	if !exists {
 		return record.Encode(&queuetable.BatchResult{}), nil

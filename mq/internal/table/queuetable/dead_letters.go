@@ -217,11 +217,7 @@ func (m *BatchResult) Fields(c *record.Codec) {
 	c.Bool(&m.More)
 }
 
-func applyRedrive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Redrive](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRedrive(tx *state.Tx, cmd *command.Command, p *Redrive) ([]byte, error) {
 	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err

@@ -226,11 +226,7 @@ func checkCancelStep(cmd *command.Command, result []byte) error {
 	return err
 }
 
-func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Cancel](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyCancel(tx *state.Tx, _ *command.Command, p *Cancel) ([]byte, error) {
 	topic, ok := topology.Of(tx).GetTopic(p.Topic)
 	if !ok {
 		return nil, topology.NotFound("topic", p.Topic)

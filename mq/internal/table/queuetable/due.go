@@ -69,12 +69,7 @@ func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 // TimerHook fires a timer of a kind whose applier is built on this package. If done is false, the timer stays.
 type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
 
-func applyDue(tx *state.Tx, cmd *command.Command, fireAMQP TimerHook) ([]byte, error) {
-	p, err := record.Decode[FireTimers](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerHook) ([]byte, error) {
 	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
 	var rows [][]byte
 	var moved BatchResult
@@ -211,11 +206,7 @@ type Sweep struct{ Group uint64 }
 // Fields defines the stored encoding.
 func (s *Sweep) Fields(c *record.Codec) { c.Uint(&s.Group) }
 
-func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Sweep](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySweep(tx *state.Tx, cmd *command.Command, p *Sweep) ([]byte, error) {
 	done, err := sweep(tx, cmd, p.Group)
 	return record.Encode(&BatchResult{More: !done}), err
 }

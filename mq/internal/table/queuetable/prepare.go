@@ -225,11 +225,7 @@ func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (
 
 // applyFinish commits or rolls back prepared messages of a topic. It rejects the whole command if a
 // message is missing, because that message was already finished, possibly with the opposite outcome.
-func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	f, err := record.Decode[Finish](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyFinish(tx *state.Tx, cmd *command.Command, f *Finish) ([]byte, error) {
 	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.AtLeastVersion(2) {
 		return nil, errs.Invalid("ids", len(f.IDs), "no duplicate IDs")
 	}
@@ -252,6 +248,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	var plan *publishPlan
+	var err error
 	if f.Commit {
 		if plan, err = planPublish(tx, cmd, &publish, finish); err != nil {
 			return nil, err

@@ -34,11 +34,7 @@ func (p *Purge) matches(id stored.ID, e *Entry) bool {
 	return (p.Topic == "" || e.Topic == p.Topic) && (p.Before == stored.ID{} || id.Less(p.Before)) && (p.Time == 0 || e.Time < p.Time)
 }
 
-func applyPurge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Purge](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyPurge(tx *state.Tx, _ *command.Command, p *Purge) ([]byte, error) {
 	_, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -160,10 +156,7 @@ func scheduleTrim(tx *state.Tx, group uint64) {
 const MaxTrimmed = 100
 
 // applyTrim deletes a batch of the rows that deleted groups and topics have left behind.
-func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	if _, err := record.Decode[topology.Named](cmd.Payload); err != nil {
-		return nil, err
-	}
+func applyTrim(tx *state.Tx, _ *command.Command, _ *topology.Named) ([]byte, error) {
 	var numbers []uint64
 	tx.Scan(topology.Leaving, nil, nil, func(k, _ []byte) bool {
 		numbers = append(numbers, stored.ReadGroup(k))

@@ -11,23 +11,11 @@ import (
 	"nekoq/services/state"
 )
 
-func applySetQueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[topology.SetQueue](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	return setQueue(tx, cmd, &p)
+func applySetQueueV2(tx *state.Tx, cmd *command.Command, p *topology.SetQueueV2) ([]byte, error) {
+	return applySetQueue(tx, cmd, &p.SetQueue)
 }
 
-func applySetQueueV2(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[topology.SetQueueV2](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	return setQueue(tx, cmd, &p.SetQueue)
-}
-
-func setQueue(tx *state.Tx, cmd *command.Command, p *topology.SetQueue) ([]byte, error) {
+func applySetQueue(tx *state.Tx, cmd *command.Command, p *topology.SetQueue) ([]byte, error) {
 	queue, exists, err := stored.ReadRow[topology.Queue](tx, topology.Queues, []byte(p.Name))
 	if err != nil {
 		return nil, err
@@ -55,11 +43,7 @@ func setQueue(tx *state.Tx, cmd *command.Command, p *topology.SetQueue) ([]byte,
 	return row, nil
 }
 
-func applySetGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[topology.SetGroup](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetGroup(tx *state.Tx, cmd *command.Command, p *topology.SetGroup) ([]byte, error) {
 	if _, err := topology.ReadExisting[topology.Queue](tx, topology.Queues, []byte(p.Queue), "queue", p.Queue); err != nil {
 		return nil, err
 	}

@@ -169,11 +169,7 @@ func (s *SeekResult) Fields(c *record.Codec) {
 	c.Bool(&s.More)
 }
 
-func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Seek](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySeek(tx *state.Tx, cmd *command.Command, p *Seek) ([]byte, error) {
 	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -185,7 +181,7 @@ func applySeek(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	s := seekOp{
 		tx:    tx,
-		p:     &p,
+		p:     p,
 		topic: topic,
 		to:    target{group: group.Number, queue: &queue, consumer: group.Consumer},
 		wall:  uint64(cmd.Time) / 1e6,

@@ -1,11 +1,14 @@
 // Package stored has the formats that all parts of the messaging state share: a message, its ID, and the
-// parts of keys. Numbers in keys are big-endian. Groups and topics take 4 bytes, times (Unix milliseconds)
-// and revisions 8, and a place (a message's index in its publish) 4.
+// parts of keys. It also decodes their rows and payloads.
+//
+// Numbers in keys are big-endian. Groups and topics take 4 bytes, times (Unix milliseconds) and revisions 8,
+// and a place (a message's index in its publish) 4.
 package stored
 
 import (
 	"encoding/binary"
 
+	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -76,6 +79,17 @@ func BodyKey(topic uint64, id ID) []byte {
 
 func AppendBodyKey(b []byte, topic uint64, id ID) []byte {
 	return id.Append(binary.BigEndian.AppendUint32(b, uint32(topic)))
+}
+
+// WithPayload returns an applier that decodes the command's payload and passes it to apply.
+func WithPayload[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, *T) ([]byte, error)) state.Applier {
+	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		payload, err := record.Decode[T, P](cmd.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return apply(tx, cmd, &payload)
+	}
 }
 
 // ReadRow reads a row that may be missing.

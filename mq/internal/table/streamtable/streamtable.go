@@ -23,9 +23,9 @@ const (
 
 // Register declares the appliers.
 func Register(reg *state.Registry) {
-	reg.Handle(KindSetStream, "mq_set_stream", 2, applySetStream)
-	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, applySetConsumer)
-	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, applyPurgeStream)
+	reg.Handle(KindSetStream, "mq_set_stream", 2, stored.WithPayload(applySetStream))
+	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, stored.WithPayload(applySetConsumer))
+	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, stored.WithPayload(applyPurgeStream))
 	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
 }
@@ -44,11 +44,7 @@ func (s *SetStream) Fields(c *record.Codec) {
 	c.Uint(&s.IfRevision)
 }
 
-func applySetStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetStream](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetStream(tx *state.Tx, cmd *command.Command, p *SetStream) ([]byte, error) {
 	name := p.Stream.Name
 	topic, exists := topology.Of(tx).GetTopic(name)
 	if err := topology.CheckChange("topic", name, topic.Revision, true /* equal */, true /* change */, &p.IfRevision); err != nil {
@@ -94,11 +90,7 @@ func (p *PurgeStream) Fields(c *record.Codec) {
 	p.Before.Fields(c)
 }
 
-func applyPurgeStream(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[PurgeStream](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyPurgeStream(tx *state.Tx, _ *command.Command, p *PurgeStream) ([]byte, error) {
 	s := queuetable.FindStream(tx, p.Name)
 	if s == nil {
 		return nil, topology.NotFound("stream", p.Name)

@@ -18,11 +18,7 @@ import (
 // StreamHook is called after a command has changed the definition of a stream.
 type StreamHook func(tx *state.Tx, cmd *command.Command, stream *Topic)
 
-func applySetTopic(tx *state.Tx, cmd *command.Command, onStreamChange StreamHook) ([]byte, error) {
-	p, err := record.Decode[SetTopic](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChange StreamHook) ([]byte, error) {
 	topic, exists, err := stored.ReadRow[Topic](tx, Topics, []byte(p.Name))
 	if err != nil {
 		return nil, err
@@ -49,7 +45,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, onStreamChange StreamHook
 	if err := Of(tx).CheckAgainstAMQP(p.Name, &Topic{TopicSpec: p.Spec, Stream: topic.Stream}); err != nil {
 		return nil, err
 	}
-	if err := checkAgainstStreams(tx, &p, &topic); err != nil {
+	if err := checkAgainstStreams(tx, p, &topic); err != nil {
 		return nil, err
 	}
 
@@ -104,16 +100,12 @@ func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
 	return nil
 }
 
-func applyDeleteTopic(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteTopic(tx *state.Tx, _ *command.Command, p *Named) ([]byte, error) {
 	topic, err := ReadExisting[Topic](tx, Topics, []byte(p.Name), "topic", p.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := Of(tx).CheckDeletion(&p, &topic); err != nil {
+	if err := Of(tx).CheckDeletion(p, &topic); err != nil {
 		return nil, err
 	}
 
@@ -153,11 +145,7 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	return nil
 }
 
-func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	b, err := record.Decode[Binding](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyBind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error) {
 	topic, err := ReadExisting[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
 	if err != nil {
 		return nil, err
@@ -172,16 +160,12 @@ func applyBind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if row, bound := tx.Get(Bindings, b.RowKey()); bound {
 		return row, nil
 	}
-	return PutBinding(tx, cmd, &b), nil
+	return PutBinding(tx, cmd, b), nil
 }
 
-func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	b, err := record.Decode[Binding](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	if listed := Of(tx).listedAs(&b); listed != nil {
-		b = *listed
+func applyUnbind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error) {
+	if listed := Of(tx).listedAs(b); listed != nil {
+		b = listed
 	}
 	row, bound := tx.Get(Bindings, b.RowKey())
 	if !bound {
@@ -190,7 +174,7 @@ func applyUnbind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			With(errs.Detail{Field: "key", Value: b.Pattern})
 	}
 
-	RemoveBinding(tx, cmd, &b)
+	RemoveBinding(tx, cmd, b)
 	return row, nil
 }
 
@@ -212,12 +196,7 @@ func (u *UnbindByID) Fields(c *record.Codec) {
 	c.String(&u.ID)
 }
 
-func applyUnbindByID(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[UnbindByID](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyUnbindByID(tx *state.Tx, cmd *command.Command, p *UnbindByID) ([]byte, error) {
 	for b := range Of(tx).bindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}) {
 		if b.ToTopic == p.ToTopic && b.ID() == p.ID {
 			RemoveBinding(tx, cmd, b)

@@ -83,11 +83,7 @@ func (s *SetWebhook) Fields(c *record.Codec) {
 	s.Webhook.Fields(c)
 }
 
-func applySetWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetWebhook](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetWebhook(tx *state.Tx, cmd *command.Command, p *SetWebhook) ([]byte, error) {
 	if _, _, err := FindGroup(tx, p.Queue, p.Group); err != nil {
 		return nil, err
 	}
@@ -121,11 +117,7 @@ func (s *SetWebhookStatus) Fields(c *record.Codec) {
 }
 
 // applySetWebhookStatus does nothing if the webhook was replaced or deleted meanwhile.
-func applySetWebhookStatus(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetWebhookStatus](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetWebhookStatus(tx *state.Tx, _ *command.Command, p *SetWebhookStatus) ([]byte, error) {
 	hook, exists, err := stored.ReadRow[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
 	if err != nil || !exists || hook.Revision != p.Revision {
 		return nil, err
@@ -136,11 +128,7 @@ func applySetWebhookStatus(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyDeleteWebhook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteWebhook(tx *state.Tx, _ *command.Command, p *Named) ([]byte, error) {
 	hook, err := ReadExisting[Webhook](tx, Webhooks, GroupKey(p.Name, p.Group), "webhook", p.Name+"/"+p.Group)
 	if err != nil {
 		return nil, err

@@ -43,14 +43,9 @@ func (a *AMQPConsumer) capacity() uint64 {
 }
 
 // ScanConsumers calls fn for a group's AMQP consumers, by priority and then by age, until it returns false.
-func ScanConsumers(r state.Reader, group uint64, fn func(AMQPConsumer) bool) (err error) {
+func ScanConsumers(r state.Reader, group uint64, fn func(AMQPConsumer) bool) error {
 	prefix := stored.GroupPrefix(group)
-	r.Scan(AMQPConsumers, prefix, stored.PrefixEnd(prefix), func(_, row []byte) bool {
-		var consumer AMQPConsumer
-		consumer, err = record.Decode[AMQPConsumer](row)
-		return err == nil && fn(consumer)
-	})
-	return err
+	return stored.ScanRows(r, AMQPConsumers, prefix, stored.PrefixEnd(prefix), func(_ []byte, c AMQPConsumer) bool { return fn(c) })
 }
 
 // AddConsumer is the payload of KindAddConsumer. The result is the queue's default Group.

@@ -2,6 +2,7 @@ package amqptable
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -111,7 +112,7 @@ func releaseLease(tx *state.Tx, lease uint64) (done bool, err error) {
 	if done, err = queuetable.ReleaseHolds(tx, lease); !done || err != nil {
 		return done, err
 	}
-	return releaseClients(tx, lease)
+	return releaseOwned(tx, leaseKey(lease))
 }
 
 // The kinds of row in Owned. A row's key is the lease, the connection, the kind and the object.
@@ -137,25 +138,16 @@ func consumerKey(c topology.Client, number uint64) []byte {
 // applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
 // BatchResult has More set, the command must be repeated.
 func applyCloseClient(tx *state.Tx, _ *command.Command, client *topology.Client) ([]byte, error) {
-	done, err := releaseOwned(tx, clientPrefix(*client), append(clientPrefix(*client), 0xff))
+	done, err := releaseOwned(tx, clientPrefix(*client))
 	return record.Encode(&queuetable.BatchResult{More: !done}), err
 }
 
-// releaseClients removes a batch of the consumers and exclusive queues of an ended lease, and reports
+// releaseOwned removes a batch of the consumers and exclusive queues of a lease or a connection, and reports
 // whether none is left.
-func releaseClients(tx *state.Tx, lease uint64) (done bool, err error) {
-	return releaseOwned(tx, leaseKey(lease), append(leaseKey(lease), 0xff))
-}
-
-func releaseOwned(tx *state.Tx, start, end []byte) (done bool, err error) {
-	var keys [][]byte
-	tx.Scan(Owned, start, end, func(key, _ []byte) bool {
-		keys = append(keys, key)
-		return len(keys) <= queuetable.MaxRowsPerCommand
-	})
-
-	for i, key := range keys {
-		if i == queuetable.MaxRowsPerCommand || tx.OverBudget() {
+func releaseOwned(tx *state.Tx, prefix []byte) (done bool, err error) {
+	keys, more := stored.FirstKeys(tx, Owned, prefix, slices.Concat(prefix, []byte{0xff}), queuetable.MaxRowsPerCommand)
+	for _, key := range keys {
+		if tx.OverBudget() {
 			return false, nil
 		}
 		if key[clientPrefixBytes] == ownedQueue {
@@ -166,5 +158,5 @@ func releaseOwned(tx *state.Tx, start, end []byte) (done bool, err error) {
 			}
 		}
 	}
-	return true, nil
+	return !more, nil
 }

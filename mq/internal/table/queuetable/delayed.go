@@ -127,13 +127,8 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 }
 
 // ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
-func ScanDelayed(r state.Reader, from stored.ID, fn func(id stored.ID, d DelayedMessage) bool) (err error) {
-	r.Scan(Delayed, from.Append(nil), nil, func(k, v []byte) bool {
-		var delay DelayedMessage
-		delay, err = record.Decode[DelayedMessage](v)
-		return err == nil && fn(stored.ReadID(k), delay)
-	})
-	return err
+func ScanDelayed(r state.Reader, from stored.ID, fn func(id stored.ID, d DelayedMessage) bool) error {
+	return stored.ScanRows(r, Delayed, from.Append(nil), nil, func(k []byte, d DelayedMessage) bool { return fn(stored.ReadID(k), d) })
 }
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.

@@ -71,14 +71,8 @@ type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool,
 
 func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerHook) ([]byte, error) {
 	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
-	var rows [][]byte
-	var moved BatchResult
-	tx.Scan(Due, nil, DueKey(p.Now+1, 0, nil), func(k, _ []byte) bool {
-		if moved.More = len(rows) == MaxRowsPerCommand; !moved.More {
-			rows = append(rows, k)
-		}
-		return !moved.More
-	})
+	rows, more := stored.FirstKeys(tx, Due, nil, DueKey(p.Now+1, 0, nil), MaxRowsPerCommand)
+	moved := BatchResult{More: more}
 	for _, row := range rows {
 		if tx.OverBudget() {
 			moved.More = true
@@ -176,22 +170,6 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 		return true, nil
 	}
 	return false, errs.Damaged("a timer record", "unknown kind %d", kind)
-}
-
-// deleteBatch deletes up to MaxRowsPerCommand rows of a range, and reports whether none are left.
-func deleteBatch(tx *state.Tx, t state.TableID, start, end []byte) (done bool) {
-	var keys [][]byte
-	done = true
-	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		if done = len(keys) < MaxRowsPerCommand; done {
-			keys = append(keys, k)
-		}
-		return done
-	})
-	for _, key := range keys {
-		tx.DeleteFound(t, key)
-	}
-	return done
 }
 
 func (r *dueRunner) markForEviction(queue *topology.Queue, group uint64) {

@@ -93,13 +93,8 @@ func (p *phase) reserved(index int) []uint64 {
 }
 
 // ScanPrepared calls fn for each prepared message, starting at from, until fn returns false.
-func ScanPrepared(r state.Reader, from stored.ID, fn func(id stored.ID, p PreparedMessage) bool) (err error) {
-	r.Scan(Prepared, from.Append(nil), nil, func(k, v []byte) bool {
-		var prepared PreparedMessage
-		prepared, err = record.Decode[PreparedMessage](v)
-		return err == nil && fn(stored.ReadID(k), prepared)
-	})
-	return err
+func ScanPrepared(r state.Reader, from stored.ID, fn func(id stored.ID, p PreparedMessage) bool) error {
+	return stored.ScanRows(r, Prepared, from.Append(nil), nil, func(k []byte, p PreparedMessage) bool { return fn(stored.ReadID(k), p) })
 }
 
 // applyPrepare stores messages without delivering them. It runs all checks of a publish, so that the

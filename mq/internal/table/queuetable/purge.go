@@ -192,8 +192,10 @@ func trim(tx *state.Tx, number uint64) (done bool, err error) {
 			return false, err
 		}
 	}
-	if !done || !deleteBatch(tx, Seen, prefix, end) ||
-		!deleteBatch(tx, DeadOrder, prefix, end) || !deleteBatch(tx, SubjectCounts, prefix, end) {
+	for _, t := range []state.TableID{Seen, DeadOrder, SubjectCounts} {
+		done = done && stored.DeleteRows(tx, t, prefix, end, MaxRowsPerCommand)
+	}
+	if !done {
 		count.write(tx, number)
 		return false, nil
 	}

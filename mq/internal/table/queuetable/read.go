@@ -89,12 +89,9 @@ func IsHeld(r state.Reader, receipt Receipt) bool {
 }
 
 // HasPendingCleanup reports whether rows of deleted groups or topics remain for KindTrim to delete.
-func HasPendingCleanup(r state.Reader) (pending bool) {
-	r.Scan(topology.Leaving, nil, nil, func(_, _ []byte) bool {
-		pending = true
-		return false
-	})
-	return pending
+func HasPendingCleanup(r state.Reader) bool {
+	keys, _ := stored.FirstKeys(r, topology.Leaving, nil, nil, 1)
+	return len(keys) > 0
 }
 
 // ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The

@@ -105,10 +105,29 @@ func ReadRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []
 // MustRead returns a row, or the zero value if it is missing. It panics on a corrupt row, which stops the node.
 func MustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []byte) T {
 	row, _, err := ReadRow[T, P](tx, t, key)
-	if err != nil {
-		panic(err)
-	}
-	return row
+	return Intact(row, err)
+}
+
+// ScanRows calls fn for each row of a range, until fn returns false or a row is corrupt.
+func ScanRows[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row T) bool) (err error) {
+	r.Scan(t, start, end, func(key, value []byte) bool {
+		var row T
+		row, err = record.Decode[T, P](value)
+		return err == nil && fn(key, row)
+	})
+	return err
+}
+
+// FirstKeys returns up to limit keys of a range, and reports whether it has more.
+func FirstKeys(r state.Reader, t state.TableID, start, end []byte, limit int) (keys [][]byte, more bool) {
+	r.Scan(t, start, end, func(key, _ []byte) bool {
+		more = len(keys) == limit
+		if !more {
+			keys = append(keys, key)
+		}
+		return !more
+	})
+	return keys, more
 }
 
 // Intact returns a decoded row. It panics on a corrupt one, which stops the node.
@@ -121,3 +140,12 @@ func Intact[T any](row T, err error) T {
 
 // WallOf returns the replicated time in Unix milliseconds. It never goes back.
 func WallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }
+
+// DeleteRows deletes up to limit rows of a range, and reports whether none are left.
+func DeleteRows(tx *state.Tx, t state.TableID, start, end []byte, limit int) (done bool) {
+	keys, more := FirstKeys(tx, t, start, end, limit)
+	for _, key := range keys {
+		tx.DeleteFound(t, key)
+	}
+	return !more
+}

@@ -42,16 +42,12 @@ func ReadStreamState(r state.Reader, topic uint64) (queuetable.StreamState, erro
 }
 
 // ScanSubjects calls fn for each subject of a stream, in order, with its number of messages.
-func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages uint64)) (err error) {
+func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages uint64)) error {
 	prefix := stored.TopicKey(topic)
-	r.Scan(queuetable.SubjectCounts, prefix, stored.PrefixEnd(prefix), func(k, v []byte) bool {
-		var count queuetable.SubjectCount
-		if count, err = record.Decode[queuetable.SubjectCount](v); err == nil {
-			fn(string(k[stored.PrefixBytes:]), count.Messages)
-		}
-		return err == nil
+	return stored.ScanRows(r, queuetable.SubjectCounts, prefix, stored.PrefixEnd(prefix), func(k []byte, count queuetable.SubjectCount) bool {
+		fn(string(k[stored.PrefixBytes:]), count.Messages)
+		return true
 	})
-	return err
 }
 
 // Progress is the delivery state of a group in JetStream's terms.
@@ -75,10 +71,9 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 		return p, err
 	}
 
-	r.Scan(queuetable.Held, prefix, stored.PrefixEnd(prefix), func(k, v []byte) bool {
-		var hold queuetable.Hold
-		if hold, err = record.Decode[queuetable.Hold](v); err != nil || hold.Acked || hold.Attempts == 0 {
-			return err == nil
+	err = stored.ScanRows(r, queuetable.Held, prefix, stored.PrefixEnd(prefix), func(k []byte, hold queuetable.Hold) bool {
+		if hold.Acked || hold.Attempts == 0 {
+			return true
 		}
 
 		id := queuetable.MessageID(k)

@@ -113,17 +113,6 @@ func NotFound(kind, name string) error {
 	return errs.New(errs.NotFound, "%s %q not found", kind, name).With(errs.Detail{Field: kind, Value: name})
 }
 
-func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
-	var keys [][]byte
-	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		keys = append(keys, k)
-		return true
-	})
-	for _, key := range keys {
-		tx.DeleteFound(t, key)
-	}
-}
-
 // FindGroup returns a group and its queue, with the consumer's overrides applied.
 func FindGroup(tx *state.Tx, queue, group string) (Queue, Group, error) {
 	q, ok := Of(tx).GetQueue(queue)

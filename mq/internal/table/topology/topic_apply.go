@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -117,7 +118,7 @@ func applyDeleteTopic(tx *state.Tx, _ *command.Command, p *Named) ([]byte, error
 func DeleteTopic(tx *state.Tx, name string, number uint64) (sources []string) {
 	queues := Of(tx).QueuesBoundTo(name)
 	if bound, ok := Of(tx).topics.Get(name); !ok || bound.hasBindings() { // a scan makes the next write copy tree nodes
-		deleteRange(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"))
+		stored.DeleteRows(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"), math.MaxInt)
 	}
 	sources = deleteBindings(tx, Of(tx).bindingsToTopic(name))
 

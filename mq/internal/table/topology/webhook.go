@@ -145,14 +145,10 @@ func ReadWebhook(r state.Reader, queue, group string) (Webhook, error) {
 }
 
 // ScanWebhooks calls yield for each webhook, ordered by queue and group.
-func ScanWebhooks(r state.Reader, yield func(queue, group string, w Webhook)) (err error) {
-	r.Scan(Webhooks, nil, nil, func(k, v []byte) bool {
-		var hook Webhook
-		if hook, err = record.Decode[Webhook](v); err == nil {
-			queue, group, _ := strings.Cut(string(k), "\x00")
-			yield(queue, group, hook)
-		}
-		return err == nil
+func ScanWebhooks(r state.Reader, yield func(queue, group string, w Webhook)) error {
+	return stored.ScanRows(r, Webhooks, nil, nil, func(k []byte, hook Webhook) bool {
+		queue, group, _ := strings.Cut(string(k), "\x00")
+		yield(queue, group, hook)
+		return true
 	})
-	return err
 }

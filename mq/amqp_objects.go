@@ -30,10 +30,6 @@ func toAPIExchange(e *topology.Exchange) *api.Exchange {
 	return &api.Exchange{Type: e.Type.String(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
 }
 
-var overflowNames = map[topology.Overflow]string{
-	topology.DropHead: "drop-head", topology.RejectPublish: "reject-publish", topology.RejectPublishDLX: "reject-publish-dlx",
-}
-
 func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {
 	q := queue.AMQP
 	if q == nil {
@@ -45,7 +41,7 @@ func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {
 		MaxLength: q.MaxLength, MaxLengthBytes: q.MaxLengthBytes, DeadLetterExchange: q.DeadLetterExchange, Policy: tableJSON(queue.Policy),
 	}
 	if q.MaxLength != nil || q.MaxLengthBytes != nil {
-		out.Overflow = overflowNames[q.Overflow]
+		out.Overflow = topology.OverflowNames[q.Overflow]
 	}
 	if q.MessageTTL != nil {
 		out.MessageTTL = new(operation.Duration(duration(*q.MessageTTL)))

@@ -58,7 +58,7 @@ var queueArguments = []struct {
 	{"x-max-length", integerIn(0, math.MaxInt64)},
 	{"x-max-length-bytes", integerIn(0, math.MaxInt64)},
 	{"x-max-priority", integerIn(0, math.MaxUint8)},
-	{"x-overflow", oneOf(overflowNames...)},
+	{"x-overflow", oneOf(topology.OverflowNames...)},
 	{"x-single-active-consumer", checkBool},
 	{ConsumerTimeout, CheckConsumerTimeout},
 	{"x-queue-type", oneOf("classic", "quorum")},
@@ -85,8 +85,6 @@ var uncomparedArguments = []string{
 	ConsumerTimeout, "x-dead-letter-strategy", "x-max-in-memory-length", "x-max-in-memory-bytes",
 	"x-quorum-initial-group-size", "x-initial-cluster-size", "x-queue-leader-locator",
 }
-
-var overflowNames = []string{topology.DropHead: "drop-head", topology.RejectPublish: "reject-publish", topology.RejectPublishDLX: "reject-publish-dlx"}
 
 func integerIn(lowest, highest int64) func(content.Value) error {
 	return func(v content.Value) error {
@@ -152,7 +150,7 @@ func (m *Queue) Parse(client topology.Client) (*amqptable.DeclareQueue, error) {
 		q.Owner = client
 	}
 	if overflow := stringArgument(args, "x-overflow"); overflow != nil {
-		q.Overflow = topology.Overflow(slices.Index(overflowNames, *overflow))
+		q.Overflow = topology.Overflow(slices.Index(topology.OverflowNames, *overflow))
 	}
 	if value, ok := args.Get("x-single-active-consumer"); ok {
 		q.SingleActive, _ = value.AsBool()

@@ -36,10 +36,7 @@ func (a *AMQPConsumer) Fields(c *record.Codec) {
 }
 
 func (a *AMQPConsumer) capacity() uint64 {
-	if a.Prefetch == 0 {
-		return queuetable.UnlimitedPrefetch
-	}
-	return min(a.Prefetch, queuetable.UnlimitedPrefetch)
+	return min(cmp.Or(a.Prefetch, queuetable.UnlimitedPrefetch), queuetable.UnlimitedPrefetch)
 }
 
 // ScanConsumers calls fn for a group's AMQP consumers, by priority and then by age, until it returns false.

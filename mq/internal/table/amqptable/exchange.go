@@ -110,13 +110,8 @@ func (d *DeleteExchange) Fields(c *record.Codec) {
 	c.Bool(&d.IfUnused)
 }
 
-// Check reports whether the command would change t, or why it would be rejected.
-func (d *DeleteExchange) Check(t *topology.Topology) (changes bool, err error) {
-	return t.CheckExchangeDeletion(d.Name, d.IfUnused)
-}
-
 func applyDeleteExchange(tx *state.Tx, _ *command.Command, p *DeleteExchange) ([]byte, error) {
-	if changes, err := p.Check(topology.Of(tx)); !changes {
+	if allowed, err := topology.Of(tx).CheckExchangeDeletion(p.Name, p.IfUnused); !allowed {
 		return nil, err
 	}
 

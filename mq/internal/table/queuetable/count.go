@@ -50,7 +50,7 @@ func (c *Count) decode(row []byte) error {
 func ReadCount(v *state.View, group uint64) Count {
 	count := StoredCount(v, group)
 	if count.Held > 0 {
-		count.Held = min(count.Held, countTimers(v, group))
+		count.Held = min(count.Held, v.Frozen(IndexWork).(*workIndex).countHeld(group, instantOf(v)))
 	}
 	return count
 }

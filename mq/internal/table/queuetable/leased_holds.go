@@ -44,9 +44,9 @@ func (w *workIndex) addLeased(at location, h *Hold) {
 	}
 }
 
-func (w *workIndex) dropLeased(at location, h *Hold) (found bool) {
-	if _, found = w.leased.DeleteHint(leasedHold{h.Lease, at}, &w.leasedHint); !found {
-		return false
+func (w *workIndex) dropLeased(at location, h *Hold) {
+	if _, found := w.leased.DeleteHint(leasedHold{h.Lease, at}, &w.leasedHint); !found {
+		return
 	}
 
 	if left := w.countLeased(at.group) - 1; left > 0 {
@@ -55,7 +55,6 @@ func (w *workIndex) dropLeased(at location, h *Hold) (found bool) {
 		w.leasedCounts.Delete(leasedCount{group: at.group})
 	}
 	w.releaseKey(orderingKey{at.group, h.Order})
-	return true
 }
 
 func (w *workIndex) firstLeased(lease uint64) (at location, ok bool) {

@@ -94,11 +94,9 @@ func UnusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool)
 func DropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(topology.Groups, topology.GroupKey(queue, name))
 	tx.Delete(topology.Webhooks, topology.GroupKey(queue, name))
-	dropRotation(tx, number)
+	tx.Delete(Rotations, stored.GroupPrefix(number))
 	scheduleTrim(tx, number)
-	if _, isConsumer := tx.Get(Positions, stored.GroupPrefix(number)); isConsumer {
-		tx.DeleteFound(Positions, stored.GroupPrefix(number))
-	}
+	tx.Delete(Positions, stored.GroupPrefix(number))
 	EmitReady(tx, number) // wake waiting consumers, so that they notice the deletion
 	topology.EmitGroup(tx, "group", queue, name, state.Deleted)
 }

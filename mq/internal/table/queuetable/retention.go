@@ -223,8 +223,7 @@ type seekOp struct {
 	result SeekResult
 }
 
-func (s *seekOp) run() error {
-	var scanErr error
+func (s *seekOp) run() (err error) {
 	scanned := 0
 	s.tx.Scan(Refs, stored.BodyKey(s.topic.Number, s.p.From), stored.PrefixEnd(stored.TopicKey(s.topic.Number)), func(k, v []byte) bool {
 		s.result.From = stored.ReadID(k[stored.PrefixBytes:])
@@ -236,14 +235,14 @@ func (s *seekOp) run() error {
 			return false
 		}
 
-		ref, err := record.Decode[Ref](v)
+		var ref Ref
+		ref, err = record.Decode[Ref](v)
 		if err == nil && ref.Kept && ref.keptSince() >= s.p.Time {
 			err = s.replay(s.result.From, ref)
 		}
-		scanErr = err
 		return err == nil && !s.result.More
 	})
-	return scanErr
+	return err
 }
 
 // replay adds a retained message to the group, if it matches the current bindings and filters and the

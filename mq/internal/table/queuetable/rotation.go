@@ -120,12 +120,6 @@ func countServed(deliveries []Delivery) (workers uint64) {
 	return workers
 }
 
-func dropRotation(tx *state.Tx, group uint64) {
-	if _, found := tx.Get(Rotations, stored.GroupPrefix(group)); found {
-		tx.DeleteFound(Rotations, stored.GroupPrefix(group))
-	}
-}
-
 // Supply describes the messages of a group and the nodes that compete for them.
 type Supply struct {
 	Available uint64 // an estimate of the first deliveries that are possible now

@@ -221,22 +221,22 @@ func (w *workIndex) setTimer(t timer) {
 }
 
 // dropTimer removes a held message from the index. If its timer has already fired, it removes the message
-// from free and blocked instead, and returns false.
-func (w *workIndex) dropTimer(at location, h *Hold) (wasHeld bool) {
+// from free and blocked instead.
+func (w *workIndex) dropTimer(at location, h *Hold) {
 	if h.Lease != 0 {
-		return w.dropLeased(at, h)
+		w.dropLeased(at, h)
+		return
 	}
 
 	t := timerOf(at, h)
 	if w.cutTimer(t, 1) == 0 {
 		w.drop(at, h.Order)
-		return false
+		return
 	}
 	if h.Final {
 		w.finalTimers.Delete(t)
 	}
 	w.releaseKey(orderingKey{at.group, h.Order})
-	return true
 }
 
 // dropRun removes the timers that remain of the messages that run covers. run may be zero. Unlike dropTimer,
@@ -404,7 +404,7 @@ func (w *workIndex) resetScan(tx *state.Tx, group uint64) {
 	}
 }
 
-// DropGroup removes a group's cursors, spans, and free and blocked messages from the index. Its timers stay.
+// dropGroup removes a group's cursors, spans, and free and blocked messages from the index. Its timers stay.
 func (w *workIndex) dropGroup(group uint64) {
 	for _, cur := range w.cursorsOf(group) {
 		w.cursors.Delete(cur)
@@ -490,11 +490,6 @@ func AnyHeld(v *state.View) bool {
 	return false
 }
 
-// countTimers returns how many messages of a group are in flight or in a retry delay.
-func countTimers(v *state.View, group uint64) uint64 {
-	return v.Frozen(IndexWork).(*workIndex).countHeld(group, instantOf(v))
-}
-
 // ReadyMessages returns how many messages of a group are neither in flight nor in a retry delay.
 func ReadyMessages(v *state.View, group uint64) uint64 {
 	count := ReadCount(v, group)
@@ -506,6 +501,7 @@ func CountReady(tx *state.Tx, group uint64, count *Count) uint64 {
 	return count.Messages - workIndexOf(tx).countHeld(group, instantOf(tx))
 }
 
+// countHeld returns how many messages of a group are in flight or in a retry delay.
 func (w *workIndex) countHeld(group uint64, now instant) uint64 {
 	running := w.countLeased(group)
 	w.timers.Ascend(timer{location: location{group: group}, leaseDeadline: now.lease + 1}, func(t timer) bool {

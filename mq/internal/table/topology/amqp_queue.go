@@ -50,6 +50,9 @@ const (
 	RejectPublishDLX
 )
 
+// OverflowNames has the text of each Overflow.
+var OverflowNames = []string{DropHead: "drop-head", RejectPublish: "reject-publish", RejectPublishDLX: "reject-publish-dlx"}
+
 // Fields defines the stored encoding.
 func (q *AMQPQueue) Fields(c *record.Codec) {
 	c.Bool(&q.Durable)

@@ -29,29 +29,19 @@ func DefaultConfig() Config {
 }
 
 // Validate returns an error for each invalid setting. Field paths are relative to the section.
-func (c Config) Validate() (problems []error) {
-	if c.MaxMessageBytes < 1<<10 || c.MaxMessageBytes > 8<<20 {
-		problems = append(problems, errs.Invalid("max_message_bytes", c.MaxMessageBytes, "1 KiB to 8 MiB"))
-	}
-	if c.MaxPublishBytes < c.MaxMessageBytes || c.MaxPublishBytes > 12<<20 {
-		problems = append(problems, errs.Invalid("max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB"))
-	}
+func (c Config) Validate() []error {
+	var problems errs.Limits
+	problems.Want(c.MaxMessageBytes >= 1<<10 && c.MaxMessageBytes <= 8<<20, "max_message_bytes", c.MaxMessageBytes, "1 KiB to 8 MiB")
+	problems.Want(c.MaxPublishBytes >= c.MaxMessageBytes && c.MaxPublishBytes <= 12<<20,
+		"max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB")
 
-	if c.PublishRate < 0 || c.PublishRate > 10_000_000 {
-		problems = append(problems, errs.Invalid("publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second"))
-	}
-	if c.PublishBytes < 0 || c.PublishBytes > 0 && c.PublishBytes < 64<<10 || c.PublishBytes > 16<<30 {
-		problems = append(problems, errs.Invalid("publish_bytes_rate", c.PublishBytes, "0 (no limit), or 64 KiB to 16 GiB per second"))
-	}
+	problems.Want(c.PublishRate >= 0 && c.PublishRate <= 10_000_000,
+		"publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second")
+	problems.Want(c.PublishBytes == 0 || c.PublishBytes >= 64<<10 && c.PublishBytes <= 16<<30,
+		"publish_bytes_rate", c.PublishBytes, "0 (no limit), or 64 KiB to 16 GiB per second")
 
-	if c.MaxWait < 30*time.Second { // clients request waits of this length
-		problems = append(problems, errs.Invalid("max_wait", c.MaxWait, "30s or more"))
-	}
-	if c.MetricsSeries < 0 || c.MetricsSeries > 100_000 {
-		problems = append(problems, errs.Invalid("metrics_series", c.MetricsSeries, "0 to 100000"))
-	}
-	if c.Tick < 10*time.Millisecond || c.Tick > time.Minute {
-		problems = append(problems, errs.Invalid("tick", c.Tick, "10ms to 1m"))
-	}
+	problems.Want(c.MaxWait >= 30*time.Second, "max_wait", c.MaxWait, "30s or more") // clients request waits of this length
+	problems.Number("metrics_series", int64(c.MetricsSeries), 0, 100_000, "")
+	problems.Want(c.Tick >= 10*time.Millisecond && c.Tick <= time.Minute, "tick", c.Tick, "10ms to 1m")
 	return problems
 }

@@ -86,15 +86,14 @@ func (r *directReceivers) release(key groupKey, recv *directReceiver) {
 	if recv == nil {
 		return
 	}
-	release := func() {
+	time.AfterFunc(consumerLinger, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if recv.refs--; recv.refs == 0 {
 			r.syncSubscriptions(key, recv, nil)
 			delete(r.groups, key)
 		}
-	}
-	time.AfterFunc(consumerLinger, release)
+	})
 }
 
 // incoming returns the receiver's messages. For a nil receiver it returns a nil channel, which blocks forever.
@@ -277,9 +276,7 @@ func (s *Service) sendDirect(ctx context.Context, req *api.PublishRequest) (*api
 	return &api.Published{IDs: []string{}}, nil
 }
 
-const (
-	maxReplies = 1000
-)
+const maxReplies = 1000
 
 // Call publishes a request to an at_most_once topic and returns the replies.
 func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnswer, error) {

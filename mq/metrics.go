@@ -17,69 +17,38 @@ const othersLabel = "(others)"
 
 // groupMetrics lists the metrics of each consumer group. They come from the replicated state, so only the
 // leader exports them, which keeps a sum over all nodes correct.
-var groupMetrics = []struct {
+var groupMetrics = []groupMetric{
+	gauge("waiting", "Messages ready for delivery.", func(c *queuetable.Count) uint64 { return c.Messages - c.Held }),
+	gauge("held", "Unacknowledged messages.", func(c *queuetable.Count) uint64 { return c.Held }),
+	gauge("delayed", "Delayed messages that are not due yet.", func(c *queuetable.Count) uint64 { return c.Delayed }),
+	gauge("dead", "Dead letters.", func(c *queuetable.Count) uint64 { return c.Dead }),
+	gauge("dead_bytes", "Size of the dead letters that count towards dead_max_bytes.", func(c *queuetable.Count) uint64 { return c.DeadBytes }),
+	gauge("prepared", "Prepared messages that the consumer group will receive if they are committed.",
+		func(c *queuetable.Count) uint64 { return c.Prepared }),
+	gauge("prepared_bytes", "Size of the prepared messages, in bytes.", func(c *queuetable.Count) uint64 { return c.PreparedBytes }),
+	gauge("bytes", "Size of the stored messages, in bytes.", func(c *queuetable.Count) uint64 { return c.Bytes }),
+	counter("published_total", "Messages routed to the consumer group.", func(c *queuetable.Count) uint64 { return c.Published }),
+	counter("delivered_total", "Deliveries to consumers, including redeliveries.", func(c *queuetable.Count) uint64 { return c.Taken }),
+	counter("acked_total", "Messages that consumers acknowledged.", func(c *queuetable.Count) uint64 { return c.Acked }),
+	counter("expired_total", "Messages that expired before a consumer received them.", func(c *queuetable.Count) uint64 { return c.Expired }),
+	counter("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted.",
+		func(c *queuetable.Count) uint64 { return c.Dropped }),
+	counter("dead_dropped_total", "Dead letters dropped because of a limit or their retention period.",
+		func(c *queuetable.Count) uint64 { return c.DeadDropped }),
+}
+
+type groupMetric struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func(*queuetable.Count) uint64
-}{
-	{
-		newGroupDesc("waiting", "Messages ready for delivery."),
-		prometheus.GaugeValue,
-		func(c *queuetable.Count) uint64 { return c.Messages - c.Held },
-	},
-	{newGroupDesc("held", "Unacknowledged messages."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Held }},
-	{
-		newGroupDesc("delayed", "Delayed messages that are not due yet."),
-		prometheus.GaugeValue,
-		func(c *queuetable.Count) uint64 { return c.Delayed },
-	},
-	{newGroupDesc("dead", "Dead letters."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Dead }},
-	{
-		newGroupDesc("dead_bytes", "Size of the dead letters that count towards dead_max_bytes."),
-		prometheus.GaugeValue,
-		func(c *queuetable.Count) uint64 { return c.DeadBytes },
-	},
-	{
-		newGroupDesc("prepared", "Prepared messages that the consumer group will receive if they are committed."),
-		prometheus.GaugeValue,
-		func(c *queuetable.Count) uint64 { return c.Prepared },
-	},
-	{
-		newGroupDesc("prepared_bytes", "Size of the prepared messages, in bytes."),
-		prometheus.GaugeValue,
-		func(c *queuetable.Count) uint64 { return c.PreparedBytes },
-	},
-	{newGroupDesc("bytes", "Size of the stored messages, in bytes."), prometheus.GaugeValue, func(c *queuetable.Count) uint64 { return c.Bytes }},
-	{
-		newGroupDesc("published_total", "Messages routed to the consumer group."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.Published },
-	},
-	{
-		newGroupDesc("delivered_total", "Deliveries to consumers, including redeliveries."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.Taken },
-	},
-	{
-		newGroupDesc("acked_total", "Messages that consumers acknowledged."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.Acked },
-	},
-	{
-		newGroupDesc("expired_total", "Messages that expired before a consumer received them."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.Expired },
-	},
-	{
-		newGroupDesc("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.Dropped },
-	},
-	{
-		newGroupDesc("dead_dropped_total", "Dead letters dropped because of a limit or their retention period."),
-		prometheus.CounterValue,
-		func(c *queuetable.Count) uint64 { return c.DeadDropped },
-	},
+}
+
+func gauge(name, help string, value func(*queuetable.Count) uint64) groupMetric {
+	return groupMetric{newGroupDesc(name, help), prometheus.GaugeValue, value}
+}
+
+func counter(name, help string, value func(*queuetable.Count) uint64) groupMetric {
+	return groupMetric{newGroupDesc(name, help), prometheus.CounterValue, value}
 }
 
 var (

@@ -32,8 +32,7 @@ func toAPIMessage(id stored.ID, entry *queuetable.Entry, encoded []byte) (*api.M
 		msg.Headers[i] = api.Header(h)
 	}
 	if entry.Expires > 0 {
-		expires := fromUnixMillis(entry.Expires)
-		msg.Expires = &expires
+		msg.Expires = new(fromUnixMillis(entry.Expires))
 	}
 	return msg, nil
 }
@@ -237,8 +236,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
 			return false
 		}
-		due := fromUnixMillis(d.At)
-		message.Due = &due
+		message.Due = new(fromUnixMillis(d.At))
 		list.Messages = append(list.Messages, *message)
 		return true
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/mq/internal/table/queuetable"
@@ -109,8 +110,7 @@ type waiter struct {
 	seen           bool
 	takenElsewhere uint64
 
-	mu      sync.Mutex
-	claimed bool // see claim
+	claimed atomic.Bool // see claim
 }
 
 // delivery is the result of a waiter, which gets at most one.
@@ -122,19 +122,9 @@ type delivery struct {
 
 // claim ends the wait, and reports whether this call was the first to do so. The pool and Take race for
 // it. If the pool wins, it sends exactly one delivery on w.result; if Take wins, none is sent.
-func (w *waiter) claim() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	won := !w.claimed
-	w.claimed = true
-	return won
-}
+func (w *waiter) claim() bool { return !w.claimed.Swap(true) }
 
-func (w *waiter) isWaiting() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return !w.claimed
-}
+func (w *waiter) isWaiting() bool { return !w.claimed.Load() }
 
 func signal(c chan struct{}) {
 	select {
@@ -193,15 +183,8 @@ func (p *pool) unsubscribe() {
 func (p *pool) activeWaiters() []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	active := p.waiters[:0]
-	for _, w := range p.waiters {
-		if w.isWaiting() {
-			active = append(active, w)
-		}
-	}
-	clear(p.waiters[len(active):])
-	p.waiters = active
-	return append([]*waiter(nil), active...)
+	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool { return !w.isWaiting() })
+	return slices.Clone(p.waiters)
 }
 
 // awaitWaiter blocks until a waiter joins or the node's turn may have come. After poolIdleTimeout or at
@@ -231,11 +214,7 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 	if len(p.waiters) > 0 && p.set.stopCtx.Err() == nil {
 		return true
 	}
-	for _, w := range p.waiters {
-		if w.claim() {
-			w.result <- delivery{err: errStopping}
-		}
-	}
+	p.fail(p.waiters, errStopping)
 	delete(p.set.pools, p.key)
 	return false
 }

@@ -3,6 +3,7 @@ package mq
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -134,13 +135,7 @@ func (sub *subscription) forgetSettled(ctx context.Context) error {
 	}
 	defer view.Release()
 
-	unsettled := sub.held[:0]
-	for _, receipt := range sub.held {
-		if queuetable.IsHeld(view, receipt) {
-			unsettled = append(unsettled, receipt)
-		}
-	}
-	sub.held = unsettled
+	sub.held = slices.DeleteFunc(sub.held, func(r queuetable.Receipt) bool { return !queuetable.IsHeld(view, r) })
 	return nil
 }
 

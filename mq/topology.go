@@ -65,26 +65,21 @@ func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology,
 	return topology.Read(view), nil
 }
 
-var levels = map[string]topology.Level{
-	"":              topology.AtLeastOnce,
-	api.AtLeastOnce: topology.AtLeastOnce,
-	api.AtMostOnce:  topology.AtMostOnce,
-	api.ExactlyOnce: topology.ExactlyOnce,
-}
+var levelNames = []string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}
 
 // topicSpec validates a topic's definition and fills in the defaults.
 func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, err error) {
 	if err := checkTopicName(req); err != nil {
 		return spec, err
 	}
-	level, known := levels[req.Level]
-	if !known {
+	level := slices.Index(levelNames, cmp.Or(req.Level, api.AtLeastOnce))
+	if level < 0 {
 		return spec, errs.Invalid("level", req.Level, "at_least_once, at_most_once or exactly_once")
 	}
 	if req.Kind != "" && req.Kind != "queue" && req.Kind != "log" {
 		return spec, errs.Invalid("kind", req.Kind, "queue or log")
 	}
-	if req.Kind == "log" && level != topology.AtLeastOnce {
+	if req.Kind == "log" && topology.Level(level) != topology.AtLeastOnce {
 		return spec, errs.Invalid("level", req.Level, "at_least_once for an event log")
 	}
 	if req.OrderBy != "" && req.OrderBy != "key" && (!strings.HasPrefix(req.OrderBy, "header:") || len(req.OrderBy) == len("header:")) {
@@ -107,8 +102,8 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 	if err := checkDescription(req.Description); err != nil {
 		return spec, err
 	}
-	if err := checkNonNegative(namedValue{"keep_age", int64(req.KeepAge)},
-		namedValue{"keep_bytes", req.KeepBytes}, namedValue{"keep_messages", req.KeepMessages}); err != nil {
+	if err := cmp.Or(checkNonNegative("keep_age", req.KeepAge),
+		checkNonNegative("keep_bytes", req.KeepBytes), checkNonNegative("keep_messages", req.KeepMessages)); err != nil {
 		return spec, err
 	}
 
@@ -117,7 +112,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 	}
 	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
 	return topology.TopicSpec{
-		Level: level, Log: req.Kind == "log",
+		Level: topology.Level(level), Log: req.Kind == "log",
 		MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
 		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)),
 		KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
@@ -133,11 +128,10 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	if window == 0 {
 		window = -1
 	}
-	level := [...]string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}[t.Level]
 	return &api.Topic{
 		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange),
 		TopicSpec: api.TopicSpec{
-			Level: level, Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
+			Level: levelNames[t.Level], Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
 			KeepMessages: int64(t.KeepMessages), Producers: t.Producers, Description: t.Description,
 		},
@@ -249,21 +243,14 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 	}
 
 	set := topology.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
-	if err := s.submitQueue(ctx, &set); err != nil {
+	kind, payload := topology.KindSetQueue, record.Fields(&set) // all cluster versions support it
+	if spec.QueueOptions != (topology.QueueOptions{}) {
+		kind, payload = topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: set}
+	}
+	if _, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, kind, payload); err != nil {
 		return nil, err
 	}
 	return s.GetQueue(ctx, &api.GetQueueRequest{Queue: req.Queue, Stale: true})
-}
-
-// submitQueue submits KindSetQueue, which all cluster versions support, unless the definition needs KindSetQueueV2.
-func (s *Service) submitQueue(ctx context.Context, set *topology.SetQueue) error {
-	if set.Spec.QueueOptions == (topology.QueueOptions{}) {
-		_, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, topology.KindSetQueue, set)
-		return err
-	}
-
-	_, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: *set})
-	return err
 }
 
 // queueSpec validates a queue's definition and fills in the defaults.
@@ -277,10 +264,10 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 	if req.DeadLetters != "" && req.DeadLetters != "keep" && req.DeadLetters != "drop" {
 		return spec, errs.Invalid("dead_letters", req.DeadLetters, "keep or drop")
 	}
-	if err := checkNonNegative(namedValue{"max_messages", req.MaxMessages},
-		namedValue{"max_bytes", req.MaxBytes}, namedValue{"max_deliveries", req.MaxDeliveries},
-		namedValue{"ttl", int64(req.TTL)}, namedValue{"ack_wait", int64(req.AckWait)},
-		namedValue{"dead_max_messages", req.DeadMaxMessages}, namedValue{"dead_max_bytes", req.DeadMaxBytes}); err != nil {
+	if err := cmp.Or(checkNonNegative("max_messages", req.MaxMessages),
+		checkNonNegative("max_bytes", req.MaxBytes), checkNonNegative("max_deliveries", req.MaxDeliveries),
+		checkNonNegative("ttl", req.TTL), checkNonNegative("ack_wait", req.AckWait),
+		checkNonNegative("dead_max_messages", req.DeadMaxMessages), checkNonNegative("dead_max_bytes", req.DeadMaxBytes)); err != nil {
 		return spec, err
 	}
 	if len(req.BackOff) > 100 {
@@ -366,8 +353,7 @@ func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
 		},
 	}
 	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {
-		when := fromUnixMillis(oldest)
-		group.Oldest = &when
+		group.Oldest = new(fromUnixMillis(oldest))
 	}
 	return group
 }
@@ -558,17 +544,9 @@ func selectBindings(topo *topology.Topology, topic, queue string) (bindings []to
 	return bindings
 }
 
-// namedValue is a number or duration from a request, with its field name for errors.
-type namedValue struct {
-	field string
-	value int64
-}
-
-func checkNonNegative(values ...namedValue) error {
-	for _, v := range values {
-		if v.value < 0 {
-			return errs.Invalid(v.field, "a negative value", "0 or more")
-		}
+func checkNonNegative[N ~int64](field string, value N) error {
+	if value < 0 {
+		return errs.Invalid(field, "a negative value", "0 or more")
 	}
 	return nil
 }

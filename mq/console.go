@@ -216,14 +216,7 @@ func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Noti
 }
 
 func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.Notice) {
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return nil
-	}
-	defer view.Release()
-
-	// Ignore the error: the leader logs corrupt rows.
-	_ = topology.ScanWebhooks(view, func(queue, group string, hook topology.Webhook) {
+	s.webhooks.forEach(ctx, func(queue, group string, hook topology.Webhook) {
 		subject := groupSubject(queue, group)
 		notice := console.Notice{
 			Code: "webhook_failing", Severity: console.Warn, Subject: subject, Link: "/portal/messages/webhooks",

@@ -128,7 +128,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
 	s.members = memberRegistry{node: n, nats: &s.nats, groups: map[groupKey]map[string]*member{}}
 	s.pools = newPoolSet(n, d.Peers, &s.sessions)
-	s.webhooks = &webhooks{node: n, queues: s, sessions: &s.sessions, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
+	s.webhooks = &webhooks{node: n, service: s, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)

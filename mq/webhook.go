@@ -22,7 +22,6 @@ import (
 	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
-	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -34,48 +33,22 @@ var dnsName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 // webhooks stores the definitions of webhooks, and runs their senders while this node leads.
 type webhooks struct {
 	node
-	queues   groupConsumer
-	sessions *sessionRegistry
+	service  *Service // a sender is a consumer like any other
 	keys     *seal.Keyring
 	owners   owner.Checker
 	outgoing *outgoing.Guard
 }
 
-// groupConsumer receives and settles messages. A sender is a consumer like any other.
-type groupConsumer interface {
-	take(ctx context.Context, c *session, req *api.TakeRequest) (*api.Taken, error)
-	Settle(ctx context.Context, req *api.SettleRequest) (*api.Settled, error)
-}
-
 // SetWebhook creates or replaces the webhook that pushes a group's messages to a URL.
 func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhook, error) {
-	return s.webhooks.set(ctx, req)
-}
-
-// ListWebhooks returns the webhooks of a queue, or of all queues.
-func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
-	return s.webhooks.list(ctx, req)
-}
-
-// DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
-func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
-	return s.webhooks.delete(ctx, req)
-}
-
-// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
-func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
-	return s.webhooks.reseal(v, yield)
-}
-
-func (h *webhooks) set(ctx context.Context, req *api.Webhook) (*api.Webhook, error) {
-	hook, err := h.parse(req)
+	hook, err := s.webhooks.parse(req)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.encryptSecrets(ctx, req, hook); err != nil {
+	if err := s.webhooks.encryptSecrets(ctx, req, hook); err != nil {
 		return nil, err
 	}
-	if hook.Owner, err = h.owners.Caller(ctx); err != nil {
+	if hook.Owner, err = s.webhooks.owners.Caller(ctx); err != nil {
 		return nil, err
 	}
 
@@ -84,9 +57,9 @@ func (h *webhooks) set(ctx context.Context, req *api.Webhook) (*api.Webhook, err
 		kind = topology.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, h.replica, kind,
+	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, kind,
 		&topology.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
-	return h.toAPI(req.Queue, req.Group, &stored), err
+	return s.webhooks.toAPI(req.Queue, req.Group, &stored), err
 }
 
 // parse validates a definition. The secrets of its result are not encrypted yet.
@@ -161,8 +134,9 @@ func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook 
 	return resp
 }
 
-func (h *webhooks) list(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
-	view, err := h.view(ctx, false /* stale */)
+// ListWebhooks returns the webhooks of a queue, or of all queues.
+func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
+	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -170,14 +144,15 @@ func (h *webhooks) list(ctx context.Context, req *api.ListWebhooksRequest) (*api
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
 	err = topology.ScanWebhooks(view, func(queue, group string, w topology.Webhook) {
 		if req.Queue == "" || req.Queue == queue {
-			list.Webhooks = append(list.Webhooks, *h.toAPI(queue, group, &w))
+			list.Webhooks = append(list.Webhooks, *s.webhooks.toAPI(queue, group, &w))
 		}
 	})
 	return list, err
 }
 
-func (h *webhooks) delete(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
-	_, res, err := replica.SubmitFor[topology.Webhook](ctx, h.replica, topology.KindDeleteWebhook, &topology.Named{Name: req.Queue, Group: req.Group})
+// DeleteWebhook deletes a group's webhook. The messages stay available to other consumers.
+func (s *Service) DeleteWebhook(ctx context.Context, req *api.DeleteWebhookRequest) (*api.Deleted, error) {
+	_, res, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, topology.KindDeleteWebhook, &topology.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
@@ -186,16 +161,19 @@ func (h *webhooks) checkOwner(queue string, hook *topology.Webhook) error {
 	return h.owners.Check(hook.EffectiveOwner(), api.SetWebhook.Needs(&api.Webhook{Queue: queue})...)
 }
 
-// blockedNotices reports the webhooks that their owners may no longer run.
-func (h *webhooks) blockedNotices(ctx context.Context) (notices []console.Notice) {
+// forEach calls fn for the webhooks of a stale read.
+func (h *webhooks) forEach(ctx context.Context, fn func(queue, group string, hook topology.Webhook)) {
 	view, err := h.view(ctx, true /* stale */)
 	if err != nil {
-		return nil
+		return
 	}
 	defer view.Release()
+	_ = topology.ScanWebhooks(view, fn) // the leader logs corrupt rows
+}
 
-	// Ignore the error: the leader logs corrupt rows.
-	_ = topology.ScanWebhooks(view, func(queue, group string, hook topology.Webhook) {
+// blockedNotices reports the webhooks that their owners may no longer run.
+func (h *webhooks) blockedNotices(ctx context.Context) (notices []console.Notice) {
+	h.forEach(ctx, func(queue, group string, hook topology.Webhook) {
 		if err := h.checkOwner(queue, &hook); err != nil {
 			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err))
 		}

@@ -126,7 +126,8 @@ func (h *webhooks) decryptSecrets(id groupKey, hook *topology.Webhook) (keys []n
 	return keys, plain.Headers, nil
 }
 
-func (h *webhooks) reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
+// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
+func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
 	more := true
 	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {
@@ -134,7 +135,7 @@ func (h *webhooks) reseal(v *state.View, yield func(t state.TableID, key, renewe
 		}
 
 		renewed := old
-		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, h.keys.RenewText)
+		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, s.webhooks.keys.RenewText)
 		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
 			more = yield(topology.Webhooks, topology.GroupKey(queue, group), row)
 		}

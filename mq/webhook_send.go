@@ -88,8 +88,8 @@ func (w *sender) run(replaced *sender) {
 		ready = w.prepare()
 	}
 
-	c := w.hooks.sessions.open(w.key, protocolWebhook, w.origin())
-	defer w.hooks.sessions.remove(c)
+	c := w.hooks.service.sessions.open(w.key, protocolWebhook, w.origin())
+	defer w.hooks.service.sessions.remove(c)
 
 	for {
 		slots := w.acquireSlots()
@@ -97,7 +97,7 @@ func (w *sender) run(replaced *sender) {
 			return
 		}
 
-		taken, err := w.hooks.queues.take(w.ctx, c, &api.TakeRequest{
+		taken, err := w.hooks.service.take(w.ctx, c, &api.TakeRequest{
 			Queue: w.key.queue, Group: w.key.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: protocolWebhook,
 			AckWait: w.ackWait(),
 		})
@@ -289,7 +289,7 @@ func (w *sender) ackWait() operation.Duration {
 // extend restarts the acknowledgement timeout of messages that have waited in a lane, and reports whether
 // the sender still holds all of them.
 func (w *sender) extend(messages []api.Message) bool {
-	settled, err := w.hooks.queues.Settle(w.ctx, &api.SettleRequest{
+	settled, err := w.hooks.service.Settle(w.ctx, &api.SettleRequest{
 		Queue:    w.key.queue,
 		Action:   api.Extend,
 		Delay:    w.ackWait(),
@@ -302,7 +302,7 @@ func (w *sender) settle(req *api.SettleRequest) (stored bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
 
-	_, err := w.hooks.queues.Settle(ctx, req)
+	_, err := w.hooks.service.Settle(ctx, req)
 	if err != nil {
 		w.hooks.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered",
 			"queue", w.key.queue, "outcome", req.Action, "error", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/table/queuetable"
 )
 
 // workerLinger is how long a worker waits for more methods. A new goroutine for each would grow its stack each time.
@@ -29,7 +30,7 @@ type channel struct {
 	// sets it under the mutex of the connection's output.
 	closed bool
 
-	queues     channelQueues
+	lastQueue  string // the most recently declared queue
 	publishing channelPublishing
 	consuming  channelConsuming
 }
@@ -238,17 +239,17 @@ func (ch *channel) handle(m frame.Method) error {
 	case *frame.ConfirmSelect:
 		return ch.confirmSelect(m)
 	case *frame.TxSelect:
-		return ch.txSelect(m)
+		return ch.txSelect()
 	case *frame.TxCommit:
-		return ch.txCommit(m)
+		return ch.txCommit()
 	case *frame.TxRollback:
-		return ch.txRollback(m)
+		return ch.txRollback()
 	case *frame.BasicAck:
-		return ch.basicAck(m)
+		return ch.settle(m.DeliveryTag, m.Multiple, queuetable.Ack)
 	case *frame.BasicNack:
-		return ch.basicNack(m)
+		return ch.settle(m.DeliveryTag, m.Multiple, rejectAction(m.Requeue))
 	case *frame.BasicReject:
-		return ch.basicReject(m)
+		return ch.settle(m.DeliveryTag, false /* multiple */, rejectAction(m.Requeue))
 	case *frame.BasicQos:
 		return ch.basicQos(m)
 	case *frame.BasicConsume:

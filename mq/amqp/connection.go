@@ -62,9 +62,10 @@ type connection struct {
 	channels map[uint16]*channel
 	blockers int
 
-	queues     connectionQueues
-	publishing connectionPublishing
-	consuming  connectionConsuming
+	ownsQueues   atomic.Bool // the connection may have exclusive queues
+	uncommitted  txMemory
+	consumers    atomic.Int64
+	lastConsumer atomic.Uint64 // numbers the consumers
 }
 
 // callerContext carries a principal that connection.update-secret can replace.

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/tidwall/btree"
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/amqp/internal/replyto"
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
@@ -27,11 +27,6 @@ import (
 )
 
 const maxConsumersPerConnection = 10_000
-
-type connectionConsuming struct {
-	lastNumber atomic.Uint64
-	consumers  atomic.Int64
-}
 
 // channelConsuming holds a channel's consumers and deliveries. The lock order is the dispatcher's lock, mu,
 // and the mutex of the connection's output.
@@ -95,7 +90,7 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	if s.consumers[c.tag] != nil || ch.hasReplyConsumer(c.tag) {
 		return frame.NotAllowed.Errorf("attempt to reuse consumer tag '%s'", c.tag)
 	}
-	if m.Queue == replyQueue {
+	if m.Queue == replyto.Queue {
 		return ch.consumeReplies(c.tag, m)
 	}
 	if c.queue, err = ch.queueName(m.Queue); err != nil {
@@ -105,7 +100,7 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 		return err
 	}
 
-	if err := checkHeapFor("consumer", int(ch.conn.consuming.consumers.Load())); err != nil {
+	if err := checkHeapFor("consumer", int(ch.conn.consumers.Load())); err != nil {
 		return err
 	}
 	group, err := c.register(m.Exclusive)
@@ -164,14 +159,14 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 	conn := c.ch.conn
 	defer func() {
 		if err != nil {
-			conn.consuming.consumers.Add(-1)
+			conn.consumers.Add(-1)
 		}
 	}()
-	if conn.consuming.consumers.Add(1) > maxConsumersPerConnection {
+	if conn.consumers.Add(1) > maxConsumersPerConnection {
 		return 0, frame.NotAllowed.Errorf("reached maximum (%d) of consumers per connection; open another one", maxConsumersPerConnection)
 	}
 
-	c.id = queuetable.ConsumerID{Client: conn.session.Client(), Number: conn.consuming.lastNumber.Add(1)}
+	c.id = queuetable.ConsumerID{Client: conn.session.Client(), Number: conn.lastConsumer.Add(1)}
 	row := amqptable.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
 	if !c.noAck {
 		row.Prefetch = uint64(cmp.Or(c.window.limit, c.ch.consuming.window.limit))
@@ -194,7 +189,9 @@ func (c *consumer) followPermissions() {
 
 // basicCancel leaves the consumer's deliveries with the channel.
 func (ch *channel) basicCancel(m *frame.BasicCancel) error {
-	ch.cancelReplies(m.ConsumerTag)
+	if ch.hasReplyConsumer(m.ConsumerTag) {
+		ch.removeRequester()
+	}
 	if c := ch.consuming.consumers[m.ConsumerTag]; c != nil {
 		ch.consuming.stop(c)
 		c.dispatcher.remove(c)
@@ -247,7 +244,7 @@ func (s *channelConsuming) stop(c *consumer) {
 
 	c.stop()
 	delete(s.consumers, c.tag)
-	c.ch.conn.consuming.consumers.Add(-1)
+	c.ch.conn.consumers.Add(-1)
 }
 
 // unregister removes consumers from the replicated state. Like endHolds, it retries until the lease ends.

@@ -58,8 +58,6 @@ type awaitedTurn struct {
 	taken uint64 // the group's count of deliveries at that time
 }
 
-func (l *Listener) startConsuming() { l.consuming.dispatchers = map[dispatcherKey]*dispatcher{} }
-
 // acquireDispatcher returns the dispatcher of a queue, which runs until each caller has released it.
 func (l *Listener) acquireDispatcher(s *session.Session, queue string, group uint64) *dispatcher {
 	l.consuming.mu.Lock()

@@ -163,7 +163,7 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 	}
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
-	if changes, _ := a.Check(c.listener.deps.Replica.Current(topology.Index).(*topology.Topology)); !changes {
+	if changes, _ := a.Check(c.listener.localTopology()); !changes {
 		topo, err := c.topology()
 		if err != nil {
 			return err

@@ -104,7 +104,7 @@ func (ch *channel) transfer(pubs []publication, settles []queuetable.Settle) (re
 		switch {
 		case len(t.Messages) == 0: // settlements free space, so they may use the reserve
 			return submit(replica.Essential(c.ctx))
-		case c.listener.publishing.heap.isFull():
+		case c.listener.heap.isFull():
 			c.listener.reclaimMemory()
 			return errLowMemory
 		}

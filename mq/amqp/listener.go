@@ -84,8 +84,9 @@ type Listener struct {
 	draining    bool
 	lastReclaim atomic.Int64 // Unix seconds
 
-	publishing listenerPublishing
-	consuming  listenerConsuming
+	replies   *replyto.Router
+	heap      heapCheck
+	consuming listenerConsuming
 }
 
 // Start opens the port and serves it.
@@ -99,8 +100,8 @@ func Start(d Deps, cfg Config) (*Listener, error) {
 	l.policy, _ = d.Auth.(auth.Policy)
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.sessions = session.New(session.Deps{Replica: d.Replica, Logger: d.Logger, Standalone: d.Standalone})
-	l.startPublishing()
-	l.startConsuming()
+	l.replies = replyto.NewRouter(d.Replica.NodeID(), d.Peers, d.Logger)
+	l.consuming.dispatchers = map[dispatcherKey]*dispatcher{}
 
 	l.serving.Go(l.accept)
 	return l, nil

@@ -78,7 +78,7 @@ func (l *Listener) reclaimMemory() {
 
 	l.running.Go(func() { // the caller may hold locks
 		for _, c := range l.connections() {
-			if c.in.stall.exceeds(maxStall) || c.publishing.uncommitted.stall.exceeds(maxStall) || c.out.stall.exceeds(maxStall) && c.out.holdsMemory() {
+			if c.in.stall.exceeds(maxStall) || c.uncommitted.stall.exceeds(maxStall) || c.out.stall.exceeds(maxStall) && c.out.holdsMemory() {
 				c.fail(errStalled)
 			}
 		}

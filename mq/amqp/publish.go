@@ -12,13 +12,6 @@ import (
 	"nekoq/services/auth"
 )
 
-type listenerPublishing struct {
-	replies *replyto.Router
-	heap    heapCheck
-}
-
-type connectionPublishing struct{ uncommitted txMemory }
-
 // channelPublishing belongs to the channel's worker.
 type channelPublishing struct {
 	mode         publishMode
@@ -46,10 +39,6 @@ type publication struct {
 	replyOnly bool // all its routing keys are addresses of direct reply-to, so it is not stored
 }
 
-func (l *Listener) startPublishing() {
-	l.publishing.replies = replyto.NewRouter(l.deps.Replica.NodeID(), l.deps.Peers, l.deps.Logger)
-}
-
 // closePublishing runs once on the worker, after the last flush and before closeConsuming.
 func (ch *channel) closePublishing() {
 	ch.removeRequester()
@@ -62,7 +51,7 @@ func (ch *channel) closePublishing() {
 func (ch *channel) discardPending() {
 	p := &ch.publishing
 	if p.reserved > 0 {
-		ch.conn.publishing.uncommitted.release(p.reserved)
+		ch.conn.uncommitted.release(p.reserved)
 	}
 	p.pending, p.pendingBytes, p.reserved = nil, 0, 0
 }
@@ -168,12 +157,12 @@ func (ch *channel) resolveProperties(encoded []byte) ([]byte, error) {
 	if user := properties[content.UserID]; user != nil && string(user) != ch.conn.user {
 		return nil, frame.PreconditionFailed.Errorf("user_id property set to '%s' but authenticated user was '%s'", user, ch.conn.user)
 	}
-	if string(properties[content.ReplyTo]) != replyQueue {
+	if string(properties[content.ReplyTo]) != replyto.Queue {
 		return encoded, nil
 	}
 
 	if ch.publishing.requester == nil {
-		return nil, frame.PreconditionFailed.Errorf("fast reply consumer does not exist; consume from %s on this channel first", replyQueue)
+		return nil, frame.PreconditionFailed.Errorf("fast reply consumer does not exist; consume from %s on this channel first", replyto.Queue)
 	}
 	properties[content.ReplyTo] = []byte(ch.publishing.requester.address)
 	return properties.Append(nil), nil

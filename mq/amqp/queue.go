@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"math"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"nekoq/internal/sleep"
@@ -25,18 +24,10 @@ import (
 // generatedPrefix starts the names that the server chooses. Permissions apply to them as to any name.
 const generatedPrefix = "amq.gen-"
 
-type connectionQueues struct {
-	owns atomic.Bool // the connection may have exclusive queues or consumers
-}
-
-type channelQueues struct {
-	last string // the most recently declared queue
-}
-
 // closeQueues runs once, after all channels have closed and before the client gets close-ok.
 func (c *connection) closeQueues() {
 	client, lease := c.session.Client(), c.session.Context()
-	for more := c.queues.owns.Load(); more; {
+	for more := c.ownsQueues.Load(); more; {
 		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindCloseClient, &client)
 		more = result.More
 		if err != nil && lease.Err() == nil { // otherwise they end with the lease
@@ -70,10 +61,10 @@ func (ch *channel) queueName(name string) (string, error) {
 	switch {
 	case name != "":
 		return name, nil
-	case ch.queues.last == "":
+	case ch.lastQueue == "":
 		return "", frame.NotFound.Errorf("no previously declared queue")
 	}
-	return ch.queues.last, nil
+	return ch.lastQueue, nil
 }
 
 func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
@@ -97,7 +88,7 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 		return err
 	}
 
-	ch.queues.last = m.Queue
+	ch.lastQueue = m.Queue
 	return ch.reply(m.NoWait, &frame.QueueDeclareOk{Queue: m.Queue, MessageCount: saturate(status.Ready), ConsumerCount: saturate(status.Consumers)})
 }
 
@@ -146,7 +137,7 @@ func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.Qu
 	demands := declarationDemands(d.Name, d.Definition)
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
-	if _, exists := c.listener.deps.Replica.Current(topology.Index).(*topology.Topology).GetQueue(d.Name); exists {
+	if _, exists := c.listener.localTopology().GetQueue(d.Name); exists {
 		if err := c.authorize(demands...); err != nil {
 			return status, err
 		}
@@ -159,7 +150,7 @@ func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.Qu
 		return status, err
 	}
 	if d.Definition.Owner == d.Client {
-		c.queues.owns.Store(true)
+		c.ownsQueues.Store(true)
 	}
 	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, d, demands...)
 }

@@ -10,13 +10,9 @@ import (
 	"nekoq/services/wire"
 )
 
-const (
-	replyQueue = replyto.Queue
-
-	// maxUnreadReplies is the unwritten output at which a direct reply closes its requester's connection.
-	// No queue can hold the reply, and its sender must not wait.
-	maxUnreadReplies = 16 << 20
-)
+// maxUnreadReplies is the unwritten output at which a direct reply closes its requester's connection.
+// No queue can hold the reply, and its sender must not wait.
+const maxUnreadReplies = 16 << 20
 
 var errUnreadReplies = frame.ResourceError.Errorf(
 	"unread direct replies exceed %d bytes or the node's memory (doors.memory_bytes); read faster, or use a reply queue", maxUnreadReplies)
@@ -26,13 +22,13 @@ var errUnreadReplies = frame.ResourceError.Errorf(
 func ServePeers(mux *wire.Mux, current func() *Listener) {
 	mux.Unary(replyto.Method, "amqp.reply", func(ctx context.Context, req, dst []byte) ([]byte, error) {
 		if l := current(); l != nil {
-			return l.publishing.replies.Serve(ctx, req, dst)
+			return l.replies.Serve(ctx, req, dst)
 		}
 		return dst, nil
 	})
 }
 
-// requester is a channel's consumer of replyQueue.
+// requester is a channel's consumer of replyto.Queue.
 type requester struct {
 	ch           *channel
 	tag, address string
@@ -50,7 +46,7 @@ func (ch *channel) consumeReplies(tag string, m *frame.BasicConsume) error {
 	}
 
 	r := &requester{ch: ch, tag: tag}
-	r.address = ch.conn.listener.publishing.replies.Add(r.receive)
+	r.address = ch.conn.listener.replies.Add(r.receive)
 	ch.publishing.requester = r
 	return ch.reply(m.NoWait, &frame.BasicConsumeOk{ConsumerTag: tag})
 }
@@ -59,20 +55,13 @@ func (ch *channel) hasReplyConsumer(tag string) bool {
 	return ch.publishing.requester != nil && ch.publishing.requester.tag == tag
 }
 
-// cancelReplies does nothing for the tag of another consumer.
-func (ch *channel) cancelReplies(tag string) {
-	if ch.hasReplyConsumer(tag) {
-		ch.removeRequester()
-	}
-}
-
 func (ch *channel) removeRequester() {
 	r := ch.publishing.requester
 	if r == nil {
 		return
 	}
 	ch.publishing.requester = nil
-	ch.conn.listener.publishing.replies.Remove(r.address)
+	ch.conn.listener.replies.Remove(r.address)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,17 +103,17 @@ func (c *connection) sendReplies(pub *publication) (delivered, failed bool) {
 		if !replyto.IsAddress(key) || slices.Contains(keys[:i], key) {
 			continue
 		}
-		found, err := c.listener.publishing.replies.Send(c.ctx, key, &replyto.Reply{Key: pub.Key, Properties: pub.AMQP.Properties, Body: pub.Data})
+		found, err := c.listener.replies.Send(c.ctx, key, &replyto.Reply{Key: pub.Key, Properties: pub.AMQP.Properties, Body: pub.Data})
 		delivered, failed = delivered || found, failed || err != nil
 	}
 	return delivered, failed
 }
 
-func isReplyAddress(queue string) bool { return queue == replyQueue || replyto.IsAddress(queue) }
+func isReplyAddress(queue string) bool { return queue == replyto.Queue || replyto.IsAddress(queue) }
 
 // declareReplyAddress creates nothing. A responder declares an address to learn whether its requester still waits.
 func (ch *channel) declareReplyAddress(m *frame.QueueDeclare) error {
-	if m.Queue != replyQueue && !ch.conn.listener.publishing.replies.Exists(ch.conn.ctx, m.Queue) {
+	if m.Queue != replyto.Queue && !ch.conn.listener.replies.Exists(ch.conn.ctx, m.Queue) {
 		return notFound("queue", m.Queue)
 	}
 	return ch.reply(m.NoWait, &frame.QueueDeclareOk{Queue: m.Queue, ConsumerCount: 1})

@@ -20,7 +20,7 @@ var errNotTransactional = frame.PreconditionFailed.Errorf("channel is not transa
 // transactional reports whether publishes and settlements wait for tx.commit.
 func (ch *channel) transactional() bool { return ch.publishing.mode == modeTx }
 
-func (ch *channel) txSelect(*frame.TxSelect) error {
+func (ch *channel) txSelect() error {
 	if ch.publishing.mode == modeConfirm {
 		return frame.PreconditionFailed.Errorf("cannot switch from confirm to tx mode")
 	}
@@ -30,7 +30,7 @@ func (ch *channel) txSelect(*frame.TxSelect) error {
 }
 
 // txCommit applies all publishes and settlements in one command, or none of them.
-func (ch *channel) txCommit(*frame.TxCommit) error {
+func (ch *channel) txCommit() error {
 	if !ch.transactional() {
 		return errNotTransactional
 	}
@@ -57,7 +57,7 @@ func (ch *channel) txCommit(*frame.TxCommit) error {
 }
 
 // txRollback requeues nothing: the deliveries that the transaction has settled are unacknowledged again.
-func (ch *channel) txRollback(*frame.TxRollback) error {
+func (ch *channel) txRollback() error {
 	if !ch.transactional() {
 		return errNotTransactional
 	}
@@ -79,7 +79,7 @@ func (ch *channel) growTransaction(pub *publication, size int) error {
 	}
 
 	cost := methodCost + len(pub.AMQP.Exchange) + size + keyCost*(len(pub.AMQP.CC)+len(pub.AMQP.BCC))
-	if err := c.awaitResources(func() error { return c.publishing.uncommitted.reserve(c.listener, cost) }); err != nil {
+	if err := c.awaitResources(func() error { return c.uncommitted.reserve(c.listener, cost) }); err != nil {
 		return err
 	}
 	p.reserved += cost

@@ -32,18 +32,6 @@ type settlement struct {
 	action queuetable.Action
 }
 
-func (ch *channel) basicAck(m *frame.BasicAck) error {
-	return ch.settle(m.DeliveryTag, m.Multiple, queuetable.Ack)
-}
-
-func (ch *channel) basicNack(m *frame.BasicNack) error {
-	return ch.settle(m.DeliveryTag, m.Multiple, rejectAction(m.Requeue))
-}
-
-func (ch *channel) basicReject(m *frame.BasicReject) error {
-	return ch.settle(m.DeliveryTag, false /* multiple */, rejectAction(m.Requeue))
-}
-
 func rejectAction(requeue bool) queuetable.Action {
 	if requeue {
 		return queuetable.Retry

@@ -8,11 +8,8 @@ import (
 // ID identifies a method: the class is in the high half, and the method's number in the low half.
 type ID uint32
 
-// The classes that a server must tell apart.
-const (
-	ClassConnection = 10
-	ClassBasic      = 60
-)
+// ClassBasic is the only class whose methods have content.
+const ClassBasic = 60
 
 // IDOf returns the ID of m, or 0 if m is nil.
 func IDOf(m Method) ID { return ids[reflect.TypeOf(m)] }

@@ -22,11 +22,7 @@ type (
 		FrameMax   uint32
 		Heartbeat  uint16
 	}
-	ConnectionTuneOk struct {
-		ChannelMax uint16
-		FrameMax   uint32
-		Heartbeat  uint16
-	}
+	ConnectionTuneOk ConnectionTune
 	ConnectionOpen   struct{ VirtualHost string }
 	ConnectionOpenOk struct{}
 	ConnectionClose  struct {
@@ -57,9 +53,7 @@ func (m *ConnectionTune) fields(c codec) codec {
 	return c.short(&m.ChannelMax).long(&m.FrameMax).short(&m.Heartbeat)
 }
 
-func (m *ConnectionTuneOk) fields(c codec) codec {
-	return c.short(&m.ChannelMax).long(&m.FrameMax).short(&m.Heartbeat)
-}
+func (m *ConnectionTuneOk) fields(c codec) codec { return (*ConnectionTune)(m).fields(c) }
 
 func (m *ConnectionOpen) fields(c codec) codec {
 	return c.shortString(&m.VirtualHost).shortString(new(string)).octet(new(uint8))
@@ -79,15 +73,11 @@ func (m *ConnectionUpdateSecret) fields(c codec) codec {
 
 // The methods of the class channel.
 type (
-	ChannelOpen   struct{}
-	ChannelOpenOk struct{}
-	ChannelFlow   struct{ Active bool }
-	ChannelFlowOk struct{ Active bool }
-	ChannelClose  struct {
-		ReplyCode Code
-		ReplyText string
-		Method    ID
-	}
+	ChannelOpen    struct{}
+	ChannelOpenOk  struct{}
+	ChannelFlow    struct{ Active bool }
+	ChannelFlowOk  struct{ Active bool }
+	ChannelClose   ConnectionClose
 	ChannelCloseOk struct{ noFields }
 )
 
@@ -99,9 +89,7 @@ func (m *ChannelFlow) fields(c codec) codec { return c.bits(&m.Active) }
 
 func (m *ChannelFlowOk) fields(c codec) codec { return c.bits(&m.Active) }
 
-func (m *ChannelClose) fields(c codec) codec {
-	return c.short((*uint16)(&m.ReplyCode)).shortString(&m.ReplyText).long((*uint32)(&m.Method))
-}
+func (m *ChannelClose) fields(c codec) codec { return (*ConnectionClose)(m).fields(c) }
 
 // The methods of the class access, which only clients of AMQP 0-8 still send.
 type (
@@ -131,12 +119,8 @@ type (
 		NoWait                          bool
 		Arguments                       content.Table
 	}
-	ExchangeBindOk struct{ noFields }
-	ExchangeUnbind struct {
-		Destination, Source, RoutingKey string
-		NoWait                          bool
-		Arguments                       content.Table
-	}
+	ExchangeBindOk   struct{ noFields }
+	ExchangeUnbind   ExchangeBind
 	ExchangeUnbindOk struct{ noFields }
 )
 
@@ -154,10 +138,7 @@ func (m *ExchangeBind) fields(c codec) codec {
 		table(&m.Arguments)
 }
 
-func (m *ExchangeUnbind) fields(c codec) codec {
-	return c.short(new(uint16)).shortString(&m.Destination).shortString(&m.Source).shortString(&m.RoutingKey).bits(&m.NoWait).
-		table(&m.Arguments)
-}
+func (m *ExchangeUnbind) fields(c codec) codec { return (*ExchangeBind)(m).fields(c) }
 
 // The methods of the class queue.
 type (

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
@@ -99,4 +100,9 @@ func (s *Service) Names() (out Names) {
 func (s *Service) IsTopic(name string) bool {
 	_, known := s.topology().GetTopic(name)
 	return known
+}
+
+// Streams returns what the NATS listener needs to serve topics and queues as JetStream streams and consumers.
+func (s *Service) Streams() *streams.Store {
+	return &streams.Store{Replica: s.replica, TopicSpec: s.topicSpec, QueueSpec: queueSpec, ParseReceipt: parseReceipt}
 }

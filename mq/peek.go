@@ -13,6 +13,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 	"nekoq/services/state"
 )
 
@@ -241,4 +242,23 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		return true
 	})
 	return list, cmp.Or(scanErr, err, view.Cut())
+}
+
+// displayedReasons maps stored reasons to the text that users see. Appliers write the reasons into rows,
+// so they cannot be reworded: all nodes must write the same bytes during a rolling upgrade.
+var displayedReasons = map[string]string{
+	"delivered too often": "maximum deliveries reached",
+	"given back":          "retry requested",
+}
+
+// displayReason returns the text that users see for the stored reason of a failed delivery or a
+// dead letter. It hides the secrets of a webhook's URL, which older releases stored in reasons.
+func displayReason(stored string) string {
+	if displayed, ok := displayedReasons[stored]; ok {
+		return displayed
+	}
+	if strings.HasPrefix(stored, "webhook: ") {
+		return outgoing.RedactText(stored)
+	}
+	return stored
 }

@@ -130,6 +130,15 @@ func FirstKeys(r state.Reader, t state.TableID, start, end []byte, limit int) (k
 	return keys, more
 }
 
+// DeleteRows deletes up to limit rows of a range, and reports whether none are left.
+func DeleteRows(tx *state.Tx, t state.TableID, start, end []byte, limit int) (done bool) {
+	keys, more := FirstKeys(tx, t, start, end, limit)
+	for _, key := range keys {
+		tx.DeleteFound(t, key)
+	}
+	return !more
+}
+
 // Intact returns a decoded row. It panics on a corrupt one, which stops the node.
 func Intact[T any](row T, err error) T {
 	if err != nil {
@@ -140,12 +149,3 @@ func Intact[T any](row T, err error) T {
 
 // WallOf returns the replicated time in Unix milliseconds. It never goes back.
 func WallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }
-
-// DeleteRows deletes up to limit rows of a range, and reports whether none are left.
-func DeleteRows(tx *state.Tx, t state.TableID, start, end []byte, limit int) (done bool) {
-	keys, more := FirstKeys(tx, t, start, end, limit)
-	for _, key := range keys {
-		tx.DeleteFound(t, key)
-	}
-	return !more
-}

@@ -13,11 +13,7 @@ func changeOf(tx *state.Tx, cmd *command.Command) Change {
 	return Change{Revision: tx.Next(), Time: tx.Time(), Actor: cmd.Actor}
 }
 
-func applySetService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetService](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetService(tx *state.Tx, cmd *command.Command, p SetService) ([]byte, error) {
 	name := Name{Area: p.Area, Service: p.Service}
 	row := record.Encode(&Service{Title: p.Service, Spec: p.Spec, Change: changeOf(tx, cmd)})
 	_, existed := tx.Get(Services, name.serviceKey())
@@ -27,11 +23,7 @@ func applySetService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func applyDeleteService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	name, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteService(tx *state.Tx, _ *command.Command, name Name) ([]byte, error) {
 	old, ok := tx.Get(Services, name.serviceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "service: service %q has no definition in area %q", name.Service, name.Area).
@@ -43,11 +35,7 @@ func applyDeleteService(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return old, nil
 }
 
-func applySetEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetEdit](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetEdit(tx *state.Tx, cmd *command.Command, p SetEdit) ([]byte, error) {
 	row := record.Encode(&Edit{OverrideSpec: p.OverrideSpec, Change: changeOf(tx, cmd)})
 	p.audit(tx, "decide", p.Reason)
 	tx.Put(Edits, p.instanceKey(), row)
@@ -55,11 +43,7 @@ func applySetEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func applyDeleteEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	name, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteEdit(tx *state.Tx, _ *command.Command, name Name) ([]byte, error) {
 	old, ok := tx.Get(Edits, name.instanceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "id: no override found for instance %q of service %q in area %q", name.ID, name.Service, name.Area).
@@ -73,11 +57,7 @@ func applyDeleteEdit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // applySweepEdits records which overrides match an instance, and deletes the expired ones. It deletes no
 // override that was replaced or matched again after the leader's scan.
-func applySweepEdits(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SweepEdits](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySweepEdits(tx *state.Tx, _ *command.Command, p SweepEdits) ([]byte, error) {
 	for _, list := range []struct {
 		names []Name
 		since int64
@@ -130,11 +110,7 @@ func (n *Name) audit(tx *state.Tx, action, detail string) {
 // InstanceEvent is the event data for a persistent instance that was registered or deregistered.
 type InstanceEvent struct{ ID, Status, Actor string }
 
-func applyRegister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RegisterAll](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRegister(tx *state.Tx, cmd *command.Command, p RegisterAll) ([]byte, error) {
 	result, err := register(tx, cmd, p.Instances)
 	if err != nil {
 		return nil, err
@@ -169,11 +145,7 @@ func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Ch
 	return result, nil
 }
 
-func applyDeregister(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	name, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeregister(tx *state.Tx, cmd *command.Command, name Name) ([]byte, error) {
 	return record.Encode(&Changed{Count: deregister(tx, cmd, &name)}), nil
 }
 

@@ -24,11 +24,7 @@ func (x *ChangeGroup) Fields(c *record.Codec) {
 	record.List(c, &x.Register, record.Struct)
 }
 
-func applyChangeGroup(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[ChangeGroup](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte, error) {
 	head, err := readInstance(tx, &p.Head)
 	if err != nil {
 		return nil, err

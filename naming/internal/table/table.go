@@ -41,19 +41,30 @@ func Register(reg *state.Registry) {
 	reg.Table(Services, "naming_services")
 	reg.Table(Edits, "naming_edits")
 	reg.Table(Instances, "naming_instances")
-	reg.Handle(KindSetService, "naming_set_service", 1, applySetService)
-	reg.Handle(KindDeleteService, "naming_delete_service", 1, applyDeleteService)
-	reg.Handle(KindSetEdit, "naming_set_edit", 1, applySetEdit)
-	reg.Handle(KindDeleteEdit, "naming_delete_edit", 1, applyDeleteEdit)
-	reg.Handle(KindNoteEdits, "naming_note_edits", 1, applySweepEdits)
-	reg.Handle(KindRegister, "naming_register", 1, applyRegister)
-	reg.Handle(KindDeregister, "naming_deregister", 1, applyDeregister)
-	reg.Handle(KindChangeGroup, "naming_change_group", 3, applyChangeGroup)
+	reg.Handle(KindSetService, "naming_set_service", 1, decoded(applySetService))
+	reg.Handle(KindDeleteService, "naming_delete_service", 1, decoded(applyDeleteService))
+	reg.Handle(KindSetEdit, "naming_set_edit", 1, decoded(applySetEdit))
+	reg.Handle(KindDeleteEdit, "naming_delete_edit", 1, decoded(applyDeleteEdit))
+	reg.Handle(KindNoteEdits, "naming_note_edits", 1, decoded(applySweepEdits))
+	reg.Handle(KindRegister, "naming_register", 1, decoded(applyRegister))
+	reg.Handle(KindDeregister, "naming_deregister", 1, decoded(applyDeregister))
+	reg.Handle(KindChangeGroup, "naming_change_group", 3, decoded(applyChangeGroup))
 	state.Payload[RegisterAll](reg, KindRegister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
+}
+
+// decoded adapts an applier that takes its command's payload as a T.
+func decoded[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
+	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		payload, err := record.Decode[T, P](cmd.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return apply(tx, cmd, payload)
+	}
 }
 
 // Name identifies a service, an instance or an override. ID is "" for a service.

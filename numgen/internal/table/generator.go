@@ -160,12 +160,7 @@ func List(r state.Reader, prefix, after string, fn func(Generator) bool) error {
 	return err
 }
 
-func applyCreate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Create](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyCreate(tx *state.Tx, _ *command.Command, p Create) ([]byte, error) {
 	// Creating an identical generator again is a no-op.
 	old, ok, err := Get(tx, p.Name)
 	if err != nil {
@@ -244,11 +239,7 @@ func quoteIfEmpty(s string) string {
 	return s
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Update](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUpdate(tx *state.Tx, _ *command.Command, p Update) ([]byte, error) {
 	old, ok, err := Get(tx, p.Name)
 	if err != nil {
 		return nil, err
@@ -299,11 +290,7 @@ func NotFound(name string) error {
 		With(errs.Detail{Field: "name", Value: name, Help: "create it with POST /v1/numgen/generators"})
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Delete](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDelete(tx *state.Tx, _ *command.Command, p Delete) ([]byte, error) {
 	g, ok, err := Get(tx, p.Name)
 	if err != nil {
 		return nil, err

@@ -68,11 +68,7 @@ func holderKey(element uint32, holder string, ephemeral bool) []byte {
 	return append(record.AppendBool(elementKey(element), ephemeral), holder...)
 }
 
-func applyLeaseSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[LeaseSegment](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyLeaseSegment(tx *state.Tx, _ *command.Command, p LeaseSegment) ([]byte, error) {
 	c, ok, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err
@@ -189,11 +185,7 @@ func (p *ReturnSegment) Fields(c *record.Codec) {
 	record.List(c, &p.Blocks, record.Struct)
 }
 
-func applyReturnSegment(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[ReturnSegment](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyReturnSegment(tx *state.Tx, _ *command.Command, p ReturnSegment) ([]byte, error) {
 	c, ok, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err

@@ -235,11 +235,7 @@ func holderHigh(r state.Reader, holder string) int64 {
 // If that start is too far in the future, because the holder's clock was wrong, the holder gets a number
 // with an earlier high-water time instead. Its IDs stay unique, but do not sort after all of its earlier
 // IDs.
-func applyAcquireWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[AcquireWorker](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAcquireWorker(tx *state.Tx, _ *command.Command, r AcquireWorker) ([]byte, error) {
 	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
 		return nil, err
 	}
@@ -364,11 +360,7 @@ func errLeasedByNode(number int) error {
 	return errs.New(errs.Forbidden, "worker %d is leased by a node; a client cannot extend or release it", number)
 }
 
-func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[ExtendWorker](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyExtendWorker(tx *state.Tx, _ *command.Command, r ExtendWorker) ([]byte, error) {
 	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
 		return nil, err
 	}
@@ -432,11 +424,7 @@ func applyExtendWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // applyReleaseWorker releases worker numbers. It lowers their high-water time to the timestamp of the
 // last ID, because the holder has stopped generating IDs.
-func applyReleaseWorker(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[ReleaseWorker](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyReleaseWorker(tx *state.Tx, _ *command.Command, r ReleaseWorker) ([]byte, error) {
 	rows, err := heldRows(tx, r.Numbers, r.Token)
 	if err != nil {
 		return nil, err

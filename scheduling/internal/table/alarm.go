@@ -54,11 +54,7 @@ func (a *Alarm) Fields(c *record.Codec) {
 // EffectiveOwner returns the recorded owner, or else the actor of a row from before cluster version 3.
 func (a *Alarm) EffectiveOwner() owner.Owner { return a.Owner.OrActor(a.Stamp.Actor) }
 
-func applySetAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Alarm](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetAlarm(tx *state.Tx, cmd *command.Command, p Alarm) ([]byte, error) {
 	p.Stamp = stampOf(tx, cmd)
 	row := record.Encode(&p)
 	auditSet(tx, Alarms, "alarm", p.Name)
@@ -66,11 +62,7 @@ func applySetAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func applyDeleteAlarm(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteAlarm(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
 	return deleteNamed(tx, Alarms, "alarm", p.Name)
 }
 
@@ -171,11 +163,7 @@ func (s *Sent) Fields(c *record.Codec) {
 	}
 }
 
-func applySent(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Sent](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySent(tx *state.Tx, _ *command.Command, p Sent) ([]byte, error) {
 	for _, n := range p.Numbers {
 		if err := trackNotice(tx, n, &p); err != nil {
 			return nil, err
@@ -204,11 +192,7 @@ type Missing struct{ Jobs []uint32 }
 // Fields defines the stored encoding.
 func (m *Missing) Fields(c *record.Codec) { record.List(c, &m.Jobs, record.Uint) }
 
-func applyMissing(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Missing](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyMissing(tx *state.Tx, _ *command.Command, p Missing) ([]byte, error) {
 	rt := newRunTx(tx)
 	for _, job := range p.Jobs {
 		if _, exists := tx.Get(Plans, key32(job)); !exists {

@@ -24,11 +24,7 @@ func (a *Calendar) Fields(c *record.Codec) {
 }
 
 // applySetCalendar stores a calendar and reschedules the jobs that use it.
-func applySetCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Calendar](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetCalendar(tx *state.Tx, cmd *command.Command, p Calendar) ([]byte, error) {
 	p.Stamp = stampOf(tx, cmd)
 	row := record.Encode(&p)
 	auditSet(tx, Calendars, "calendar", p.Name)
@@ -53,11 +49,7 @@ func jobsUsingCalendar(tx *state.Tx, calendar string) (jobs []uint32) {
 	return jobs
 }
 
-func applyDeleteCalendar(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteCalendar(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
 	if jobs := jobsUsingCalendar(tx, p.Name); len(jobs) > 0 {
 		head, _, err := readExistingJob(tx, jobs[0])
 		if err != nil {

@@ -47,11 +47,7 @@ func IsEmailPending(r state.Reader, k RunKey) bool {
 	return pending
 }
 
-func applyEmailed(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	k, err := record.Decode[RunKey](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyEmailed(tx *state.Tx, _ *command.Command, k RunKey) ([]byte, error) {
 	tx.Delete(Emails, k.bytes())
 	return nil, nil
 }

@@ -48,11 +48,7 @@ const (
 	Unknown
 )
 
-func applyEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[End](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyEnd(tx *state.Tx, _ *command.Command, p End) ([]byte, error) {
 	rt := newRunTx(tx)
 	statuses := make([]byte, len(p.Items))
 	for i := range p.Items {
@@ -60,9 +56,11 @@ func applyEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			statuses = statuses[:i]
 			break
 		}
-		if statuses[i], err = rt.recordResult(&p.Items[i]); err != nil {
+		status, err := rt.recordResult(&p.Items[i])
+		if err != nil {
 			return nil, err
 		}
+		statuses[i] = status
 	}
 	rt.flush()
 	return statuses, nil
@@ -197,10 +195,7 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 		return nil, nil
 	}
 
-	keys, err := partKeys(rt.tx, first, false /* wholeJob */)
-	if err != nil {
-		return nil, err
-	}
+	keys := partKeys(rt.tx, first, false /* wholeJob */)
 	list, failed := PartList{}, 0
 	result := Result{Outcome: Succeeded, Ended: rt.now}
 	for _, key := range keys {

@@ -120,11 +120,7 @@ type Joined struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (j *Joined) Fields(c *record.Codec) { c.Uint(&j.Holder) }
 
-func (t *appliers) applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Join](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func (t *appliers) applyJoin(tx *state.Tx, _ *command.Command, p Join) ([]byte, error) {
 	if p.Holder.Node == "" && !t.areas.Exists(tx, p.Holder.Area) {
 		return nil, errs.New(errs.NotFound, "area %q not found", p.Holder.Area).With(errs.Detail{Field: "area", Value: p.Holder.Area})
 	}
@@ -181,11 +177,7 @@ type Lose struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (l *Lose) Fields(c *record.Codec) { c.Uint(&l.Holder) }
 
-func applyLose(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Lose](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyLose(tx *state.Tx, _ *command.Command, p Lose) ([]byte, error) {
 	holder := holderIndexOf(tx).get(p.Holder)
 	if holder == nil || !holder.Gone {
 		return nil, nil
@@ -231,11 +223,7 @@ type Retire struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (r *Retire) Fields(c *record.Codec) { c.Uint(&r.Holder) }
 
-func applyRetire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Retire](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRetire(tx *state.Tx, _ *command.Command, p Retire) ([]byte, error) {
 	if h := holderIndexOf(tx).get(p.Holder); h != nil && h.Slots > 0 {
 		retired := *h
 		retired.Slots = 0

@@ -29,11 +29,7 @@ func (l *Limit) Fields(c *record.Codec) {
 
 // applySetLimit creates or updates a limit. An existing limit keeps its count; a new one counts only runs
 // that are dispatched from now on.
-func applySetLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Limit](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) {
 	old, _, err := readRow[Limit](tx, Limits, []byte(p.Name))
 	if err != nil {
 		return nil, err
@@ -46,10 +42,6 @@ func applySetLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func applyDeleteLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Named](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteLimit(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
 	return deleteNamed(tx, Limits, "limit", p.Name)
 }

@@ -98,11 +98,7 @@ func (r *Remind) Fields(c *record.Codec) {
 	record.List(c, &r.Obsolete, record.Struct)
 }
 
-func applyRemind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Remind](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRemind(tx *state.Tx, _ *command.Command, p Remind) ([]byte, error) {
 	for _, key := range p.Obsolete {
 		tx.Delete(OpenAlerts, key.bytes())
 	}

@@ -160,11 +160,7 @@ type Indexes struct{ At []uint64 }
 // Fields defines the stored encoding.
 func (p *Indexes) Fields(c *record.Codec) { record.List(c, &p.At, record.Uint) }
 
-func applyFire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Fire](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyFire(tx *state.Tx, _ *command.Command, p Fire) ([]byte, error) {
 	rt := newRunTx(tx)
 	var skipped Indexes
 	for i := range p.Items {
@@ -300,19 +296,11 @@ func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	return nil
 }
 
-func applyStart(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Start](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyStart(tx *state.Tx, _ *command.Command, p Start) ([]byte, error) {
 	return startRuns(tx, &p, tracecontext.Trace{})
 }
 
-func applyStartTraced(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[StartTraced](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyStartTraced(tx *state.Tx, _ *command.Command, p StartTraced) ([]byte, error) {
 	return startRuns(tx, &p.Start, p.Trace)
 }
 
@@ -369,11 +357,7 @@ func (p *Pause) Fields(c *record.Codec) {
 	c.Bool(&p.Paused)
 }
 
-func applyPause(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Pause](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyPause(tx *state.Tx, _ *command.Command, p Pause) ([]byte, error) {
 	rt := newRunTx(tx)
 	var changed Indexes
 	for i, job := range p.Jobs {
@@ -427,12 +411,7 @@ func (g *Dispatch) Fields(c *record.Codec) {
 	})
 }
 
-func applyDispatch(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Dispatch](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyDispatch(tx *state.Tx, _ *command.Command, p Dispatch) ([]byte, error) {
 	rt := newRunTx(tx)
 	for _, g := range p.Items {
 		if tx.OverBudget() {
@@ -482,12 +461,7 @@ func (p *Cancel) Fields(c *record.Codec) {
 	})
 }
 
-func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Cancel](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyCancel(tx *state.Tx, _ *command.Command, p Cancel) ([]byte, error) {
 	rt := newRunTx(tx)
 	var found Indexes
 	for i := range p.Items {
@@ -497,9 +471,7 @@ func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		item := &p.Items[i]
 		keys := []RunKey{item.Key}
 		if item.Whole {
-			if keys, err = partKeys(tx, item.Key, false /* wholeJob */); err != nil {
-				return nil, err
-			}
+			keys = partKeys(tx, item.Key, false /* wholeJob */)
 		}
 
 		for _, k := range keys {

@@ -50,10 +50,7 @@ func holderIDs(tx *state.Tx) (ids []uint64) {
 
 // abandonRuns ends all open runs of a job as lost, without retries and without starting dependent jobs.
 func (rt *runTx) abandonRuns(head *Head, plan *Plan, job uint32) error {
-	open, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
-	if err != nil {
-		return err
-	}
+	open := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	for _, k := range open {
 		run, _, err := readRow[Run](rt.tx, Runs, k.bytes())
 		if err != nil {

@@ -275,10 +275,7 @@ func formatMillis(ms uint64) string {
 
 // cancelOpenRuns cancels all open runs of a job, for the policy Replace.
 func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
-	open, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
-	if err != nil {
-		return err
-	}
+	open := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	for _, k := range open {
 		if err := rt.cancel(head, plan, k, Killed, "a newer run replaced it", false /* force */); err != nil {
 			return err
@@ -288,7 +285,7 @@ func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
 }
 
 // partKeys returns the keys of all parts of an open run or, with wholeJob, of all open runs of its job.
-func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey, err error) {
+func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey) {
 	start, end := k.bytes(), RunKey{k.Job, k.Run + 1, 0}.bytes()
 	if wholeJob {
 		start, end = key32(k.Job), keyAfter(k.Job)
@@ -297,7 +294,7 @@ func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey, err error) 
 		keys = append(keys, readRunKey(k))
 		return true
 	})
-	return keys, nil
+	return keys
 }
 
 // cancel ends a waiting run at once. For a running one it only asks the holder to stop, unless force is

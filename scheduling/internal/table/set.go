@@ -107,11 +107,7 @@ func FindJob(r state.Reader, area, name string) (job uint32, ok bool) {
 	return decodeKey32(stored), true
 }
 
-func (t *appliers) applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Set](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func (t *appliers) applySet(tx *state.Tx, cmd *command.Command, p Set) ([]byte, error) {
 	if _, err := p.Check(tx, t.areas.Exists, tx.AtLeastVersion(2)); err != nil {
 		return nil, err
 	}
@@ -451,10 +447,7 @@ func (rt *runTx) moveLane(job uint32, from, to string) error {
 		return nil
 	}
 
-	keys, err := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
-	if err != nil {
-		return err
-	}
+	keys := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 
 	for _, k := range keys {
 		run, _, err := readRow[Run](rt.tx, Runs, k.bytes())
@@ -478,10 +471,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 	if err != nil {
 		return err
 	}
-	keys, err := partKeys(tx, RunKey{Job: job}, true /* wholeJob */)
-	if err != nil {
-		return err
-	}
+	keys := partKeys(tx, RunKey{Job: job}, true /* wholeJob */)
 	for _, k := range keys {
 		run, _, err := readRow[Run](tx, Runs, k.bytes())
 		if err != nil {

@@ -33,6 +33,7 @@ package table
 import (
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -167,30 +168,30 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		name  string
 		apply state.Applier
 	}{
-		{KindSet, "jobs_set", t.applySet},
-		{KindPause, "jobs_pause", applyPause},
-		{KindFire, "jobs_fire", applyFire},
-		{KindStart, "jobs_start", applyStart},
-		{KindGive, "jobs_give", applyDispatch},
-		{KindEnd, "jobs_end", applyEnd},
-		{KindCancel, "jobs_cancel", applyCancel},
-		{KindJoin, "jobs_join", t.applyJoin},
-		{KindLose, "jobs_lose", applyLose},
-		{KindRetire, "jobs_retire", applyRetire},
-		{KindSetCalendar, "jobs_set_calendar", applySetCalendar},
-		{KindDeleteCalendar, "jobs_delete_calendar", applyDeleteCalendar},
-		{KindSetLimit, "jobs_set_limit", applySetLimit},
-		{KindDeleteLimit, "jobs_delete_limit", applyDeleteLimit},
-		{KindSetAlarm, "jobs_set_alarm", applySetAlarm},
-		{KindDeleteAlarm, "jobs_delete_alarm", applyDeleteAlarm},
-		{KindSent, "jobs_sent", applySent},
-		{KindMissing, "jobs_missing", applyMissing},
+		{KindSet, "jobs_set", decoded(t.applySet)},
+		{KindPause, "jobs_pause", decoded(applyPause)},
+		{KindFire, "jobs_fire", decoded(applyFire)},
+		{KindStart, "jobs_start", decoded(applyStart)},
+		{KindGive, "jobs_give", decoded(applyDispatch)},
+		{KindEnd, "jobs_end", decoded(applyEnd)},
+		{KindCancel, "jobs_cancel", decoded(applyCancel)},
+		{KindJoin, "jobs_join", decoded(t.applyJoin)},
+		{KindLose, "jobs_lose", decoded(applyLose)},
+		{KindRetire, "jobs_retire", decoded(applyRetire)},
+		{KindSetCalendar, "jobs_set_calendar", decoded(applySetCalendar)},
+		{KindDeleteCalendar, "jobs_delete_calendar", decoded(applyDeleteCalendar)},
+		{KindSetLimit, "jobs_set_limit", decoded(applySetLimit)},
+		{KindDeleteLimit, "jobs_delete_limit", decoded(applyDeleteLimit)},
+		{KindSetAlarm, "jobs_set_alarm", decoded(applySetAlarm)},
+		{KindDeleteAlarm, "jobs_delete_alarm", decoded(applyDeleteAlarm)},
+		{KindSent, "jobs_sent", decoded(applySent)},
+		{KindMissing, "jobs_missing", decoded(applyMissing)},
 	} {
 		reg.Handle(k.kind, k.name, 1, k.apply)
 	}
-	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, applyStartTraced)
-	reg.Handle(KindRemind, "jobs_remind", EmailSince, applyRemind)
-	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, applyEmailed)
+	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, decoded(applyStartTraced))
+	reg.Handle(KindRemind, "jobs_remind", EmailSince, decoded(applyRemind))
+	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, decoded(applyEmailed))
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Alarm](reg, KindSetAlarm)
@@ -210,4 +211,15 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		})
 		return used
 	})
+}
+
+// decoded adapts an applier that takes its command's payload as a T.
+func decoded[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
+	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		payload, err := record.Decode[T, P](cmd.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return apply(tx, cmd, payload)
+	}
 }

@@ -11,12 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
-func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
-	p, err := record.Decode[Create](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Create) ([]byte, error) {
 	if Exists(tx, p.Name) {
 		return nil, errs.New(errs.AlreadyExists, "name: area %q already exists", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}
@@ -32,11 +27,7 @@ func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, erro
 	return writeArea(tx, cmd, a, nil), hooks.notifyTreeChange(tx)
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
-	p, err := record.Decode[Update](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Update) ([]byte, error) {
 	old, err := getExisting(tx, p.Name, p.IfRevision)
 	if err != nil {
 		return nil, err
@@ -62,12 +53,7 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, erro
 	return row, nil
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks) ([]byte, error) {
-	p, err := record.Decode[Delete](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Delete) ([]byte, error) {
 	if p.Name == Root {
 		return nil, errs.New(errs.Conflict, "name: area %q is the root and cannot be deleted", p.Name).
 			With(errs.Detail{Field: "name", Value: p.Name})

@@ -134,16 +134,25 @@ func Register(reg *state.Registry) *Hooks {
 	reg.Table(Areas, "areas")
 	reg.Table(Children, "area_children")
 	reg.Table(Meta, "area_meta")
-	withUsers := func(apply func(*state.Tx, *command.Command, *Hooks) ([]byte, error)) state.Applier {
-		return func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return apply(tx, cmd, hooks) }
-	}
-	reg.Handle(KindCreate, "area_create", 1, withUsers(applyCreate))
-	reg.Handle(KindUpdate, "area_update", 1, withUsers(applyUpdate))
-	reg.Handle(KindDelete, "area_delete", 1, withUsers(applyDelete))
+
+	reg.Handle(KindCreate, "area_create", 1, decoded(hooks, applyCreate))
+	reg.Handle(KindUpdate, "area_update", 1, decoded(hooks, applyUpdate))
+	reg.Handle(KindDelete, "area_delete", 1, decoded(hooks, applyDelete))
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 	return hooks
+}
+
+// decoded adapts an applier that takes the hooks and its command's payload as a T.
+func decoded[T any, P record.Pointer[T]](hooks *Hooks, apply func(*state.Tx, *command.Command, *Hooks, T) ([]byte, error)) state.Applier {
+	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		payload, err := record.Decode[T, P](cmd.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return apply(tx, cmd, hooks, payload)
+	}
 }
 
 var metaKey = []byte("tree")

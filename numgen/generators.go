@@ -31,12 +31,7 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if req.Kind == "" {
 		req.Kind = s.cfg.Load().DefaultKind
 	}
-	kind, ok := idgen.ParseKind(req.Kind)
-	if !ok {
-		return nil, false, errs.Invalid("kind", req.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
-	}
-
-	opts, err := s.normalizeOptions(kind, req.Options)
+	opts, err := s.normalizeOptions(req.Kind, req.Options)
 	if err != nil {
 		return nil, false, err
 	}
@@ -92,13 +87,17 @@ func checkDescription(d string) error {
 
 // normalizeOptions validates the options of a kind and fills in defaults, so that equivalent generators
 // have equal options. It rejects options of other kinds.
-func (s *Service) normalizeOptions(kind idgen.Kind, o api.Options) (api.Options, error) {
+func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options, error) {
+	kind, ok := idgen.ParseKind(kindName)
+	if !ok {
+		return o, errs.Invalid("kind", kindName, "one of "+strings.Join(idgen.Kinds(), ", "))
+	}
+
 	underlying := kind
 	if kind == idgen.Format {
 		if o.Of == "" {
 			o.Of = idgen.Sequence.String()
 		}
-		var ok bool
 		if underlying, ok = idgen.ParseKind(o.Of); !ok || underlying == idgen.Format {
 			return o, errs.Invalid("options.of", o.Of, "id128, snowflake, uuidv7, ulid, segment or sequence")
 		}
@@ -210,12 +209,9 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	}
 	defer v.Release()
 
-	stored, ok, err := table.Get(v, req.Name)
+	stored, err := table.GetExisting(v, req.Name)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, table.NotFound(req.Name)
 	}
 	g := toAPIGenerator(stored)
 	return &g, nil
@@ -310,55 +306,37 @@ func (s *Service) Workers(ctx context.Context, req api.WorkersRequest) (*api.Wor
 
 // Decode splits an ID into its fields, using either a named generator or a kind with options.
 func (s *Service) Decode(ctx context.Context, req api.DecodeRequest) (*idgen.Decoded, error) {
+	h, err := s.decodingHandle(ctx, &req)
+	if err != nil {
+		return nil, err
+	}
+
 	var d idgen.Decoded
-	switch {
-	case req.Name != "" && req.Kind != "":
-		return nil, errs.Invalid("kind", req.Kind, "no kind when a generator is named")
-	case req.Name != "":
-		h, err := s.findHandle(ctx, req.Name)
-		if err != nil {
-			return nil, err
-		}
-		if h.template != nil {
-			d, err = h.template.Decode(req.ID, h.layout)
-		} else {
-			d, err = h.layout.Decode(req.ID)
-		}
-		if err != nil {
-			return nil, err
-		}
-		return &d, nil
-	}
-
-	// Without a generator, the kind and its options determine the layout.
-	kind, ok := idgen.ParseKind(req.Kind)
-	if !ok {
-		return nil, errs.Invalid("kind", req.Kind, "one of "+strings.Join(idgen.Kinds(), ", "))
-	}
-	o, err := s.normalizeOptions(kind, req.Options)
-	if err != nil {
-		return nil, err
-	}
-	underlying := kind
-	if kind == idgen.Format {
-		underlying, _ = idgen.ParseKind(o.Of)
-	}
-
-	l, err := o.Layout(underlying, 0)
-	if err != nil {
-		return nil, err
-	}
-
-	if kind != idgen.Format {
-		d, err = l.Decode(req.ID)
+	if h.template != nil {
+		d, err = h.template.Decode(req.ID, h.layout)
 	} else {
-		var t *idgen.Template
-		if t, err = idgen.ParseTemplate(o.Template, o.TimeZone, idgen.Reset(o.Reset)); err == nil {
-			d, err = t.Decode(req.ID, l)
-		}
+		d, err = h.layout.Decode(req.ID)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &d, nil
+}
+
+// decodingHandle returns the handle of the generator that req names. For a generator that req only describes,
+// it returns a handle that cannot issue IDs.
+func (s *Service) decodingHandle(ctx context.Context, req *api.DecodeRequest) (*handle, error) {
+	switch {
+	case req.Name != "" && req.Kind != "":
+		return nil, errs.Invalid("kind", req.Kind, "no kind when a generator is named")
+	case req.Name != "":
+		return s.findHandle(ctx, req.Name)
+	}
+
+	// Without a generator, the kind and its options determine the layout.
+	o, err := s.normalizeOptions(req.Kind, req.Options)
+	if err != nil {
+		return nil, err
+	}
+	return parseGenerator(api.Generator{Kind: req.Kind, Options: o})
 }

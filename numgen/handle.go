@@ -110,12 +110,9 @@ func (s *Service) openHandle(ctx context.Context, name string) (*handle, error) 
 		return nil, err
 	}
 	defer v.Release()
-	g, ok, err := table.Get(v, name)
+	g, err := table.GetExisting(v, name)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, table.NotFound(name)
 	}
 
 	h, err := s.newHandle(toAPIGenerator(g))
@@ -126,7 +123,8 @@ func (s *Service) openHandle(ctx context.Context, name string) (*handle, error) 
 	return h, nil
 }
 
-func (s *Service) newHandle(g api.Generator) (*handle, error) {
+// parseGenerator returns a handle with the layout and the template of g, but no source of numbers.
+func parseGenerator(g api.Generator) (*handle, error) {
 	kind, _ := idgen.ParseKind(g.Kind)
 	h := &handle{element: g.Element, kind: kind, underlying: g.Behind()}
 	h.gen.Store(&g)
@@ -139,6 +137,14 @@ func (s *Service) newHandle(g api.Generator) (*handle, error) {
 		if h.template, err = idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset)); err != nil {
 			return nil, err
 		}
+	}
+	return h, nil
+}
+
+func (s *Service) newHandle(g api.Generator) (*handle, error) {
+	h, err := parseGenerator(g)
+	if err != nil {
+		return nil, err
 	}
 
 	switch {

@@ -83,7 +83,7 @@ func (l Layout) TimeOf(n Number) time.Time {
 // Decode splits a formatted ID into its fields and verifies its check characters. It decodes the embedded
 // number with the underlying layout.
 func (t *Template) Decode(text string, underlying Layout) (Decoded, error) {
-	invalid := func(want string, args ...any) (Decoded, error) {
+	invalid := func(want string) (Decoded, error) {
 		return Decoded{}, errs.Invalid("id", text, strings.TrimSpace(want))
 	}
 

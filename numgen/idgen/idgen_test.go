@@ -3,6 +3,7 @@ package idgen
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"strings"
 	"sync"
 	"testing"
@@ -330,7 +331,7 @@ func FuzzDecode(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			b := n.bytes()
+			b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, n.Hi), n.Lo)
 			back := string(l.Kind.AppendText(nil, b[16-l.Kind.Size():]))
 			if l.Kind == UUIDv7 || l.Kind == ULID {
 				s = strings.ToLower(s)

@@ -3,6 +3,7 @@ package idgen
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -276,10 +277,8 @@ func (t *Template) hasDateToken(tokens ...string) bool {
 		for rest := p.text; rest != ""; {
 			var tok string
 			tok, rest = nextToken(rest)
-			for _, want := range tokens {
-				if tok == want {
-					return true
-				}
+			if slices.Contains(tokens, tok) {
+				return true
 			}
 		}
 	}

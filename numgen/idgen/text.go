@@ -40,12 +40,6 @@ func Unpack(p []byte) Number {
 	return Number{Lo: binary.BigEndian.Uint64(p)}
 }
 
-func (n Number) bytes() (b [16]byte) {
-	binary.BigEndian.PutUint64(b[:], n.Hi)
-	binary.BigEndian.PutUint64(b[8:], n.Lo)
-	return b
-}
-
 // Next splits the first packed ID off p. ok is false if p is empty or malformed.
 func (k Kind) Next(p []byte) (id, rest []byte, ok bool) {
 	if size := k.Size(); size > 0 {

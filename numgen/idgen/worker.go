@@ -211,7 +211,7 @@ func (w *Worker) appendChunk(ctx context.Context, s *Stream, dst []byte, n int) 
 
 		switch result {
 		case claimed:
-			w.recordUse(g, now)
+			w.recordUse(now)
 			return out, nil
 		case clockBehind:
 			if tries > 16 || !w.mayRenumber(g, now) {
@@ -242,7 +242,7 @@ func (w *Worker) appendChunk(ctx context.Context, s *Stream, dst []byte, n int) 
 }
 
 // recordUse records the time of the last use, and starts keepAlive unless it is running.
-func (w *Worker) recordUse(g *grant, now int64) {
+func (w *Worker) recordUse(now int64) {
 	if w.lastUse.Load() != now {
 		w.lastUse.Store(now)
 	}

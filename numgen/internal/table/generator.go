@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"strings"
 
@@ -138,6 +139,16 @@ func Get(r state.Reader, name string) (g Generator, ok bool, err error) {
 	return g, err == nil, err
 }
 
+// GetExisting is like Get, but a missing generator is an error.
+func GetExisting(r state.Reader, name string) (Generator, error) {
+	g, ok, err := Get(r, name)
+	if err == nil && !ok {
+		err = errs.New(errs.NotFound, "generator %q not found", name).
+			With(errs.Detail{Field: "name", Value: name, Help: "create it with POST /v1/numgen/generators"})
+	}
+	return g, err
+}
+
 // List calls fn for the generators whose names start with prefix and are greater than after, in name
 // order, until fn returns false.
 func List(r state.Reader, prefix, after string, fn func(Generator) bool) error {
@@ -223,8 +234,8 @@ func firstDifference(old *Generator, p *Create) *errs.Detail {
 		if f.have != f.want {
 			return &errs.Detail{
 				Field: f.name,
-				Value: quoteIfEmpty(f.want),
-				Limit: quoteIfEmpty(f.have),
+				Value: cmp.Or(f.want, `""`),
+				Limit: cmp.Or(f.have, `""`),
 				Help:  "create it with the same options, use another name, or delete it first",
 			}
 		}
@@ -232,20 +243,10 @@ func firstDifference(old *Generator, p *Create) *errs.Detail {
 	return nil
 }
 
-func quoteIfEmpty(s string) string {
-	if s == "" {
-		return `""`
-	}
-	return s
-}
-
 func applyUpdate(tx *state.Tx, _ *command.Command, p Update) ([]byte, error) {
-	old, ok, err := Get(tx, p.Name)
+	old, err := GetExisting(tx, p.Name)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, NotFound(p.Name)
 	}
 
 	g := old
@@ -284,19 +285,10 @@ func (g *Generator) setSteps(p *Update) error {
 	return nil
 }
 
-// NotFound returns the error for an unknown generator.
-func NotFound(name string) error {
-	return errs.New(errs.NotFound, "generator %q not found", name).
-		With(errs.Detail{Field: "name", Value: name, Help: "create it with POST /v1/numgen/generators"})
-}
-
 func applyDelete(tx *state.Tx, _ *command.Command, p Delete) ([]byte, error) {
-	g, ok, err := Get(tx, p.Name)
+	g, err := GetExisting(tx, p.Name)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, NotFound(p.Name)
 	}
 	e, err := readElementCounts(tx)
 	if err != nil {
@@ -305,16 +297,15 @@ func applyDelete(tx *state.Tx, _ *command.Command, p Delete) ([]byte, error) {
 
 	tx.Delete(Generators, []byte(p.Name))
 	tx.Delete(Counters, elementKey(g.Element))
-	deleteElement(tx, FreeBlocks, g.Element)
-	deleteElement(tx, SegmentHolders, g.Element)
+	deleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
+	deleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
 	emit(tx, g, true /* deleted */)
 	return record.Encode(&g), nil
 }
 
-// deleteElement removes every row of t that belongs to element.
-func deleteElement(tx *state.Tx, t state.TableID, element uint32) {
-	tx.Scan(t, elementKey(element), elementKey(element+1), func(k, _ []byte) bool {
+func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
+	tx.Scan(t, start, end, func(k, _ []byte) bool {
 		tx.Delete(t, bytes.Clone(k))
 		return true
 	})

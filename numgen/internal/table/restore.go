@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"math"
 	"math/bits"
 	"time"
@@ -67,8 +66,8 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	tx.Put(Meta, elementsKey, record.Encode(&e))
 
 	// Free blocks may have been leased since the backup, and the holders' leases are no longer valid.
-	deleteAll(tx, FreeBlocks)
-	deleteAll(tx, SegmentHolders)
+	deleteRange(tx, FreeBlocks, nil, nil)
+	deleteRange(tx, SegmentHolders, nil, nil)
 
 	var all []Generator
 	if err := List(tx, "", "", func(g Generator) bool { all = append(all, g); return true }); err != nil {
@@ -120,11 +119,4 @@ func skipAtPeriodStart(r state.Reader, periodStart, used uint64) (uint64, error)
 		return 0, err
 	}
 	return max(used, minSkipped), nil
-}
-
-func deleteAll(tx *state.Tx, t state.TableID) {
-	tx.Scan(t, nil, nil, func(k, _ []byte) bool {
-		tx.Delete(t, bytes.Clone(k))
-		return true
-	})
 }

@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -97,7 +98,7 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 	d := s.directory()
 	entry := &cachedResponse{version: s.versionOf(n, d)}
 	entry.used.Store(true)
-	area := areaOrRoot(filter.Area)
+	area := cmp.Or(filter.Area, rootArea)
 	resolvedArea := s.nearestArea(n, n.Lower(), s.searchAreas(area, filter.Exact), d)
 	displayName, list := s.collectInstances(n, n.Lower(), resolvedArea, d)
 	list, protected, expires := s.applyProtection(n, cache, resolvedArea, list, d)
@@ -123,13 +124,6 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 	out.Keep(encoded)
 	entry.resp, entry.size = out, int64(len(encoded))*4
 	return entry
-}
-
-func areaOrRoot(area string) string {
-	if area == "" {
-		return rootArea
-	}
-	return area
 }
 
 // nearestArea returns the first of areas in which the service has ephemeral or persistent instances, or

@@ -248,7 +248,6 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	case t.criticalSince.IsZero():
 		t.criticalSince = now
 	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.criticalSince) >= time.Duration(spec.check.RemoveAfter):
-		chunk, _ := s.registry.Deregister(t.key.area, t.key.service, t.key.id)
-		s.pushTombstones(context.WithoutCancel(s.ctx), chunk)
+		s.deregisterEphemeral(context.WithoutCancel(s.ctx), t.key.area, t.key.service, t.key.id)
 	}
 }

@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 
 	"nekoq/naming/api"
@@ -44,7 +45,7 @@ func (s *Service) ReadGroup(ctx context.Context, g Group) (list []api.Instance, 
 func (s *Service) ChangeGroup(ctx context.Context, c *GroupChange) error {
 	p := &table.ChangeGroup{Head: table.Name(c.Group), Revision: c.Revision}
 	for _, x := range c.Deregister {
-		p.Deregister = append(p.Deregister, table.Name{Area: areaOrRoot(x.Area), Service: x.Service, ID: x.ID})
+		p.Deregister = append(p.Deregister, table.Name{Area: cmp.Or(x.Area, rootArea), Service: x.Service, ID: x.ID})
 	}
 
 	n := normalizer{s: s, cfg: s.cfg.Load(), caller: callerIP(ctx, "")}

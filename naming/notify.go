@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/leader"
 	"nekoq/naming/internal/registry"
 )
 
@@ -48,10 +49,10 @@ func (n *notifier) broadcast() {
 type notifyQueue struct {
 	mu    sync.Mutex
 	list  []*notifier
-	added chan struct{}
+	added leader.Signal
 }
 
-func (q *notifyQueue) init() { q.added = make(chan struct{}, 1) }
+func (q *notifyQueue) init() { q.added = leader.NewSignal() }
 
 func (q *notifyQueue) add(n *notifier) {
 	if n.watchers.Load() == 0 || n.queued.Swap(true) {
@@ -60,10 +61,7 @@ func (q *notifyQueue) add(n *notifier) {
 	q.mu.Lock()
 	q.list = append(q.list, n)
 	q.mu.Unlock()
-	select {
-	case q.added <- struct{}{}:
-	default:
-	}
+	q.added.Notify()
 }
 
 func (q *notifyQueue) drain() []*notifier {

@@ -33,7 +33,7 @@ func (s *Service) query(service string, f *api.Filter) (*api.Instances, error) {
 	if _, err := compileFilter(f); err != nil {
 		return nil, err
 	}
-	return &api.Instances{Service: service, Area: areaOrRoot(f.Area), Index: max(s.indexFloor.Load(), 1), Instances: []api.Instance{}}, nil
+	return &api.Instances{Service: service, Area: cmp.Or(f.Area, rootArea), Index: max(s.indexFloor.Load(), 1), Instances: []api.Instance{}}, nil
 }
 
 var errTooManyServices = operation.ResponseTooLarge(operation.MaxResponseBytes, "query fewer services in one request")

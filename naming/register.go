@@ -207,11 +207,15 @@ func (s *Service) authorizeHeartbeat(ctx context.Context, client string) error {
 		return nil
 	}
 
-	var permissions []auth.Demand
+	return auth.AskAny(ctx, s.deps.Auth, s.clientDemands(client))
+}
+
+// clientDemands returns the permissions to change the instances of each service that a client has registered.
+func (s *Service) clientDemands(client string) (demands []auth.Demand) {
 	for _, x := range s.registry.ServicesOf(client) {
-		permissions = append(permissions, api.Deregister.Needs(&api.DeregisterRequest{Area: x.Area, Service: x.Service})...)
+		demands = append(demands, api.Deregister.Needs(&api.DeregisterRequest{Area: x.Area, Service: x.Service})...)
 	}
-	return auth.AskAny(ctx, s.deps.Auth, permissions)
+	return demands
 }
 
 func errRegisterAgain(client string) error {
@@ -260,11 +264,7 @@ func (s *Service) authorizeDeregister(ctx context.Context, client string) error 
 		return nil
 	}
 
-	var permissions []auth.Demand
-	s.registry.EachServiceOf(client, func(area, service string) {
-		permissions = append(permissions, api.Deregister.Needs(&api.DeregisterRequest{Area: area, Service: service})...)
-	})
-	return auth.Ask(ctx, s.deps.Auth, permissions)
+	return auth.Ask(ctx, s.deps.Auth, s.clientDemands(client))
 }
 
 // maxOutputBytes is the length to which a reported check output is truncated.

@@ -2,7 +2,7 @@ package naming
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/services/command"
@@ -27,35 +27,22 @@ func submit[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind co
 
 // progress is the store revision up to which followState has handled events.
 type progress struct {
-	mu       sync.Mutex
-	revision uint64
-	advanced chan struct{} // nil if there is no waiter
+	revision atomic.Uint64
+	advanced notifier
 }
 
 func (p *progress) advance(revision uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	p.revision = max(p.revision, revision)
-	if p.advanced != nil {
-		close(p.advanced)
-		p.advanced = nil
-	}
+	storeMax(&p.revision, revision)
+	p.advanced.broadcast()
 }
 
 // await returns when the revision is reached or ctx ends.
 func (p *progress) await(ctx context.Context, revision uint64) {
 	for ctx.Err() == nil {
-		p.mu.Lock()
-		if p.revision >= revision {
-			p.mu.Unlock()
+		advanced := p.advanced.next() // before the read, so that no advance is missed
+		if p.revision.Load() >= revision {
 			return
 		}
-		if p.advanced == nil {
-			p.advanced = make(chan struct{})
-		}
-		advanced := p.advanced
-		p.mu.Unlock()
 
 		select {
 		case <-advanced:

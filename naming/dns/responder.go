@@ -105,13 +105,7 @@ func (rs *responder) appendResponse(ctx context.Context, dst []byte, req *dns.Ms
 var readAllServices = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", End: "\xff"}}}
 
 // authEnabled reports whether queries must be authorized.
-func (rs *responder) authEnabled() bool {
-	if rs.authz == nil {
-		return false
-	}
-	policy, ok := rs.authz.(auth.Policy)
-	return !ok || !policy.IsOff()
-}
+func (rs *responder) authEnabled() bool { return !auth.AllowsAll(rs.authz) }
 
 // checkQuery returns the response code for a malformed or unsupported query, or RcodeSuccess.
 func (rs *responder) checkQuery(req *dns.Msg) int {

@@ -5,6 +5,7 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -95,7 +96,7 @@ func (r *Runner) Run(ctx context.Context, c *api.Check, instanceAddr string) (st
 }
 
 func (r *Runner) probeTCP(ctx context.Context, c *api.Check, instanceAddr string) error {
-	address := orElse(c.Target, instanceAddr)
+	address := cmp.Or(c.Target, instanceAddr)
 	conn, err := r.guard.Dial(ctx, "tcp", resolveLocalhost(c, address))
 	if err != nil {
 		return err
@@ -107,23 +108,16 @@ func (r *Runner) probeTCP(ctx context.Context, c *api.Check, instanceAddr string
 
 	config := tlsConfig(c)
 	host, _, _ := net.SplitHostPort(address)
-	config.ServerName = orElse(config.ServerName, host)
+	config.ServerName = cmp.Or(config.ServerName, host)
 	return tls.Client(conn, config).HandshakeContext(ctx)
-}
-
-func orElse(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 func (r *Runner) probeHTTP(ctx context.Context, c *api.Check, instanceAddr string) (status, output string, err error) {
 	target := c.Target
 	if target == "" || target[0] == '/' {
-		target = "http://" + instanceAddr + orElse(target, "/")
+		target = "http://" + instanceAddr + cmp.Or(target, "/")
 	}
-	req, err := http.NewRequestWithContext(ctx, orElse(c.Method, http.MethodGet), target, strings.NewReader(c.Body))
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(c.Method, http.MethodGet), target, strings.NewReader(c.Body))
 	if err != nil {
 		return "", "", err
 	}
@@ -153,7 +147,7 @@ func (r *Runner) probeHTTP(ctx context.Context, c *api.Check, instanceAddr strin
 // probeGRPC calls grpc.health.v1.Health/Check. The request and the response have one field each, so they
 // are encoded here without a gRPC library.
 func (r *Runner) probeGRPC(ctx context.Context, c *api.Check, instanceAddr string) (status, output string, err error) {
-	address, service, _ := strings.Cut(orElse(c.Target, instanceAddr), "/")
+	address, service, _ := strings.Cut(cmp.Or(c.Target, instanceAddr), "/")
 	message := []byte{}
 	if service != "" {
 		message = append(binary.AppendUvarint([]byte{1<<3 | 2}, uint64(len(service))), service...)
@@ -179,7 +173,7 @@ func (r *Runner) probeGRPC(ctx context.Context, c *api.Check, instanceAddr strin
 	if err != nil {
 		return "", "", err
 	}
-	code := orElse(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
+	code := cmp.Or(resp.Trailer.Get("Grpc-Status"), resp.Header.Get("Grpc-Status"))
 	switch {
 	case resp.StatusCode != http.StatusOK:
 		return api.Critical, "HTTP " + strconv.Itoa(resp.StatusCode), nil

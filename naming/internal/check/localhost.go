@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"net/url"
@@ -39,7 +40,7 @@ func IsNodeLocal(c *api.Check, instanceAddr string) bool {
 		}
 	}
 	address, _, _ := strings.Cut(c.Target, "/")
-	host, _, err := net.SplitHostPort(orElse(address, instanceAddr))
+	host, _, err := net.SplitHostPort(cmp.Or(address, instanceAddr))
 	return err == nil && isLocal(host)
 }
 

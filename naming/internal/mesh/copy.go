@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"nekoq/naming/internal/registry"
@@ -52,11 +53,7 @@ func (m *Mesh) copyFrom(ctx context.Context, peer string, wanted *[registry.Buck
 // readCopy streams the wanted buckets from a peer into the registry. If seen is not nil, it receives the
 // key hash of every entry.
 func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buckets]bool, seen map[uint64]bool) (merged int, err error) {
-	anyWanted := false
-	for _, w := range wanted {
-		anyWanted = anyWanted || w
-	}
-	if !anyWanted {
+	if !slices.Contains(wanted[:], true) {
 		return 0, nil
 	}
 	stream, err := m.opts.Peers.StreamBulk(ctx, peer, methodCopy, appendBuckets(nil, wanted))

@@ -376,8 +376,9 @@ func (m *merger) merge(x *wireEntry) bool {
 		r.heads.retain(head) // pinned until Merge ends, since its first entry may be replaced
 	}
 	e.head = head
-	e.slot = m.session(x, s, i, found)
-	if found && !s.entries[i].dead {
+	alive := found && !s.entries[i].dead
+	e.slot = r.sessionFor(m.client(x), s, i, alive)
+	if alive {
 		r.recordConflict(&s.entries[i], r.sessions.list[e.slot].client)
 	}
 	r.put(s, i, found, e, m.from)
@@ -389,15 +390,4 @@ func (m *merger) client(x *wireEntry) string {
 		return ""
 	}
 	return m.cr.clients[x.client]
-}
-
-// session returns the session slot for x. An instance that is its own client keeps its existing session.
-func (m *merger) session(x *wireEntry, s *set, i int, found bool) uint32 {
-	client := m.client(x)
-	if client == "" && found && !s.entries[i].dead {
-		if slot := s.entries[i].slot; m.r.sessions.list[slot].client == "" {
-			return slot
-		}
-	}
-	return m.r.openSession(client)
 }

@@ -16,11 +16,3 @@ func (r *Registry) Digest() Digest {
 	defer r.mu.RUnlock()
 	return r.digest
 }
-
-// Sum combines all buckets into one hash.
-func (d *Digest) Sum() (sum uint64) {
-	for i, v := range d {
-		sum = mix(sum+uint64(i), v)
-	}
-	return sum
-}

@@ -89,7 +89,7 @@ func (r *Registry) compare(a, b *entry) int {
 
 // keyHash identifies an entry by a hash that is the same on all nodes.
 func (s *set) keyHash(id string, k kind) uint64 {
-	return mix(s.hash+uint64(k), xxhash.Sum64String(id))
+	return Mix(s.hash+uint64(k), xxhash.Sum64String(id))
 }
 
 // digestHash returns an entry's contribution to the digest. It is 0 for a tombstone, because nodes drop
@@ -98,16 +98,14 @@ func (r *Registry) digestHash(key uint64, e *entry) uint64 {
 	if e.dead {
 		return 0
 	}
-	h := mix(key, e.clock)
-	h = mix(h, r.runs.list[e.run])
-	h = mix(h, xxhash.Sum64String(r.nodes.list[e.home]))
-	return mix(h, uint64(e.claim)<<32|uint64(e.statusWord))
+	h := Mix(key, e.clock)
+	h = Mix(h, r.runs.list[e.run])
+	h = Mix(h, xxhash.Sum64String(r.nodes.list[e.home]))
+	return Mix(h, uint64(e.claim)<<32|uint64(e.statusWord))
 }
 
 // Mix combines two hashes. The result is the same on every node.
-func Mix(a, b uint64) uint64 { return mix(a, b) }
-
-func mix(a, b uint64) uint64 {
+func Mix(a, b uint64) uint64 {
 	h := (a ^ b) * 0x9e3779b97f4a7c15
 	h ^= h >> 29
 	h *= 0xbf58476d1ce4e5b9
@@ -138,6 +136,6 @@ func ParseVersion(token string) (Version, bool) {
 	return Version{binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:])}, true
 }
 
-func (v Version) hash() uint64 { return mix(v.Clock, v.Run) }
+func (v Version) hash() uint64 { return Mix(v.Clock, v.Run) }
 
 func (r *Registry) version(e *entry) Version { return Version{e.clock, r.runs.list[e.run]} }

@@ -101,12 +101,6 @@ func (r *Registry) listEntry(l *Listing, s *set, e *entry) {
 // Len returns the number of instances.
 func (l *Listing) Len() int { return len(l.items) }
 
-// ID returns the ID of instance i.
-func (l *Listing) ID(i int) string { return idOf(l.items[i].rec) }
-
-// Version returns the registration version of instance i.
-func (l *Listing) Version(i int) Version { return l.items[i].version }
-
 // Status returns the status of instance i according to its heartbeats, ignoring checks.
 func (l *Listing) Status(i int) Status { return l.items[i].status }
 
@@ -141,7 +135,6 @@ type Summary struct {
 	Healthy           int // according to heartbeats, ignoring checks
 	Offline           int // disabled or with the weight 0, ignoring overrides; not counted in Healthy
 	Tags              []string
-	Checked           bool // at least one instance has checks
 }
 
 // Summaries returns all services with visible instances, sorted by name and area. The summaries are
@@ -179,7 +172,6 @@ func (r *Registry) summarize(s *set) *Summary {
 			h, _ := readHead(r.heads.list[e.head].text)
 			offline = h.disabled || h.weight == 0
 			offlineByHead[e.head] = offline
-			sum.Checked = sum.Checked || h.checked
 			for _, tag := range h.tags {
 				tags[tag] = true
 			}

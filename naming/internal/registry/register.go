@@ -48,12 +48,7 @@ func (r *Registry) register(client string, x *Registration, enc *encoded) Versio
 		return r.version(&e)
 	}
 
-	slot := uint32(0)
-	if client == "" && alive && r.sessions.list[s.entries[i].slot].client == "" {
-		slot = s.entries[i].slot
-	} else {
-		slot = r.openSession(client)
-	}
+	slot := r.sessionFor(client, s, i, alive)
 	r.recordHeartbeat(slot)
 	e := entry{rec: enc.rec, clock: r.nextClock(), head: r.heads.intern(enc.head), slot: slot}
 	if alive {
@@ -129,10 +124,7 @@ type HeartbeatResult struct {
 func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.slotOf(client)
-	if slot == 0 {
-		slot = r.ownClientSlot(client)
-	}
+	slot := r.clientSlot(client)
 	if slot == 0 {
 		return HeartbeatResult{Missing: true, ReplacedBy: r.replacedBy(versions)}
 	}
@@ -181,8 +173,12 @@ func (r *Registry) missingVersions(slot uint32, versions []Version) []Version {
 	return out
 }
 
-// ownClientSlot returns the session for a client name of the form area/service/id (see OwnClient), or 0.
-func (r *Registry) ownClientSlot(client string) uint32 {
+// clientSlot returns the session of a client, or 0. The name may also have the form area/service/id (see OwnClient).
+func (r *Registry) clientSlot(client string) uint32 {
+	if slot := r.sessions.slotOf(client); slot != 0 {
+		return slot
+	}
+
 	area, service, id, ok := SplitClient(client)
 	if !ok {
 		return 0
@@ -196,6 +192,15 @@ func (r *Registry) ownClientSlot(client string) uint32 {
 
 // seekAlive returns the set and position of a live instance. The set is nil if there is no such instance.
 func (r *Registry) seekAlive(area, lower, id string) (*set, int) {
+	s, i := r.seekEntry(area, lower, id, kindInstance)
+	if s == nil || s.entries[i].dead {
+		return nil, 0
+	}
+	return s, i
+}
+
+// seekEntry returns the set and the position of an entry, which may be a tombstone. The set is nil if there is none.
+func (r *Registry) seekEntry(area, lower, id string, k kind) (*set, int) {
 	n := r.names[lower]
 	if n == nil {
 		return nil, 0
@@ -204,8 +209,9 @@ func (r *Registry) seekAlive(area, lower, id string) (*set, int) {
 	if s == nil {
 		return nil, 0
 	}
-	i, ok := s.seek(id, kindInstance)
-	if !ok || s.entries[i].dead {
+
+	i, found := s.seek(id, k)
+	if !found {
 		return nil, 0
 	}
 	return s, i
@@ -215,16 +221,8 @@ func (r *Registry) seekAlive(area, lower, id string) (*set, int) {
 func (r *Registry) WasDeregistered(area, lower, id string) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	n := r.names[lower]
-	if n == nil {
-		return false
-	}
-	s := n.find(area)
-	if s == nil {
-		return false
-	}
-	i, ok := s.seek(id, kindInstance)
-	return ok && s.entries[i].dead && s.entries[i].claim == claimDeregistered
+	s, i := r.seekEntry(area, lower, id, kindInstance)
+	return s != nil && s.entries[i].dead && s.entries[i].claim == claimDeregistered
 }
 
 // Deregister replaces an instance with a tombstone, and returns a chunk that carries the tombstone to
@@ -241,20 +239,6 @@ func (r *Registry) Deregister(area, lower, id string) (chunk []byte, removed int
 	return w.chunk(), 1
 }
 
-// EachServiceOf calls f, with the lock held, for each instance that DeregisterClient would remove.
-func (r *Registry) EachServiceOf(client string, f func(area, service string)) {
-	r.lock()
-	defer r.mu.Unlock()
-
-	slot := r.sessions.slotOf(client)
-	if slot == 0 {
-		slot = r.ownClientSlot(client)
-	}
-	if slot != 0 {
-		r.eachInSession(slot, func(s *set, _ int) { f(s.area, s.displayName) })
-	}
-}
-
 // ServiceName names a service in an area.
 type ServiceName struct{ Area, Service string }
 
@@ -263,10 +247,7 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 	r.lock()
 	defer r.mu.Unlock()
 
-	slot := r.sessions.slotOf(client)
-	if slot == 0 {
-		slot = r.ownClientSlot(client)
-	}
+	slot := r.clientSlot(client)
 	if slot == 0 {
 		return nil
 	}
@@ -282,10 +263,7 @@ func (r *Registry) ServicesOf(client string) (names []ServiceName) {
 func (r *Registry) DeregisterClient(client string) (chunk []byte, removed int) {
 	r.lock()
 	defer r.mu.Unlock()
-	slot := r.sessions.slotOf(client)
-	if slot == 0 {
-		slot = r.ownClientSlot(client)
-	}
+	slot := r.clientSlot(client)
 	if slot == 0 {
 		return nil, 0
 	}

@@ -79,7 +79,6 @@ type Counts struct {
 	Instances  int // live instances, including hidden ones
 	Tombstones int // tombstones of instances
 	Clients    int
-	Names      int
 	Changes    uint64 // since the start
 }
 
@@ -159,7 +158,7 @@ func (r *Registry) Counts() Counts {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	c := r.counts
-	c.Clients, c.Names, c.Changes = r.sessions.used, len(r.names), r.changeLog.next
+	c.Clients, c.Changes = r.sessions.used, r.changeLog.next
 	return c
 }
 

@@ -49,16 +49,8 @@ func readResults(rec string) ([]Result, bool) {
 func (r *Registry) Results(area, lower, id string) []Result {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	n := r.names[lower]
-	if n == nil {
-		return nil
-	}
-	s := n.find(area)
-	if s == nil {
-		return nil
-	}
-	i, ok := s.seek(id, kindResults)
-	if !ok || s.entries[i].dead {
+	s, i := r.seekEntry(area, lower, id, kindResults)
+	if s == nil || s.entries[i].dead {
 		return nil
 	}
 	list, _ := readResults(s.entries[i].rec)

@@ -100,6 +100,14 @@ func (r *Registry) openSession(client string) uint32 {
 	return slot
 }
 
+// sessionFor returns the session of a new version of the entry at i. A live instance that stays its own client keeps its session.
+func (r *Registry) sessionFor(client string, s *set, i int, alive bool) uint32 {
+	if client == "" && alive && r.sessions.list[s.entries[i].slot].client == "" {
+		return s.entries[i].slot
+	}
+	return r.openSession(client)
+}
+
 func (r *Registry) closeSessionIfEmpty(slot uint32) {
 	ss := &r.sessions
 	if s := &ss.list[slot]; slot != 0 && s.live == 0 {
@@ -150,9 +158,7 @@ func (r *Registry) leaveSession(s *set, e *entry, replaced bool) {
 	if e.home != self {
 		sess.remote--
 	}
-	if sess.live == 0 {
-		r.closeSessionIfEmpty(e.slot)
-	}
+	r.closeSessionIfEmpty(e.slot)
 }
 
 // eachInSession calls f for every live instance of a session. f may replace the entry with put.

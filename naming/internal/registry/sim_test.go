@@ -110,7 +110,7 @@ func (n *node) others() ClusterView {
 			best, at := uint64(0), n.i
 			for i := range n.w.nodes {
 				if i == n.i || n.silence(i) < 10*time.Second {
-					if h := mix(key, uint64(i)+1); h >= best {
+					if h := Mix(key, uint64(i)+1); h >= best {
 						best, at = h, i
 					}
 				}
@@ -183,7 +183,7 @@ func (n *node) list() map[string]bool {
 		if name := n.reg.Find(service); name != nil {
 			l := n.reg.List(name, "default")
 			for i := range l.Len() {
-				out[l.ID(i)] = true
+				out[idOf(l.items[i].rec)] = true
 			}
 		}
 	}

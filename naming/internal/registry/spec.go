@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"math"
@@ -311,21 +312,13 @@ func (h *head) shares(name, _ string) bool {
 	if name == "" {
 		return h.data.location == inHead
 	}
-	i, ok := slices.BinarySearchFunc(h.metadata, name, func(p attribute, name string) int {
-		if p.name < name {
-			return -1
-		}
-		if p.name > name {
-			return 1
-		}
-		return 0
-	})
+	i, ok := slices.BinarySearchFunc(h.metadata, name, func(p attribute, name string) int { return cmp.Compare(p.name, name) })
 	return ok && h.metadata[i].location == inHead
 }
 
 // sharingPolicy returns an isShared function for encode that shares the values already seen in the service.
 func (r *Registry) sharingPolicy(service uint64) func(name, value string) bool {
 	return func(name, value string) bool {
-		return r.heads.isCommon(mix(service+xxhash.Sum64String(name), xxhash.Sum64String(value)))
+		return r.heads.isCommon(Mix(service+xxhash.Sum64String(name), xxhash.Sum64String(value)))
 	}
 }

@@ -63,33 +63,25 @@ func applySweepEdits(tx *state.Tx, _ *command.Command, p SweepEdits) ([]byte, er
 		since int64
 	}{{p.Lost, tx.Time()}, {p.Found, 0}} {
 		for i := range list.names {
-			key := list.names[i].instanceKey()
-			b, ok := tx.Get(Edits, key)
-			if !ok {
-				continue
-			}
-			row, err := record.Decode[Edit](b)
+			name := &list.names[i]
+			row, ok, err := readRow[Edit](tx, Edits, name)
 			if err != nil {
 				return nil, err
 			}
-			if (row.Unmatched == 0) != (list.since == 0) {
+			if ok && (row.Unmatched == 0) != (list.since == 0) {
 				row.Unmatched = list.since
-				tx.Put(Edits, key, record.Encode(&row))
+				tx.Put(Edits, name.instanceKey(), record.Encode(&row))
 			}
 		}
 	}
 
 	for i := range p.Drop {
 		name := &p.Drop[i]
-		b, ok := tx.Get(Edits, name.instanceKey())
-		if !ok {
-			continue
-		}
-		row, err := record.Decode[Edit](b)
+		row, ok, err := readRow[Edit](tx, Edits, name)
 		if err != nil {
 			return nil, err
 		}
-		if row.Unmatched != 0 {
+		if ok && row.Unmatched != 0 {
 			name.audit(tx, "undecide", "it has matched nothing for long")
 			tx.Delete(Edits, name.instanceKey())
 			tx.Emit(Topic, name.serviceKey(), nil)

@@ -75,11 +75,6 @@ func suffixKey(area, id string) string {
 	return area + "\x00" + id[strings.LastIndexByte(id, '@')+1:] + "\x00"
 }
 
-// Edits calls f for each override of a service in an area, in ID order.
-func (d *Directory) Edits(area, lower string, f func(id string, x *Edit)) {
-	scanPrefix(d.edits, area+"\x00"+lower+"\x00", f)
-}
-
 func scanPrefix[T any](m *btree.Map[string, T], prefix string, f func(rest string, x T)) {
 	m.Ascend(prefix, func(key string, x T) bool {
 		rest, ok := strings.CutPrefix(key, prefix)

@@ -25,7 +25,7 @@ func (x *ChangeGroup) Fields(c *record.Codec) {
 }
 
 func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte, error) {
-	head, err := readInstance(tx, &p.Head)
+	head, _, err := readRow[Instance](tx, Instances, &p.Head)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte
 	}
 	result.Count += removed
 
-	if head, err = readInstance(tx, &p.Head); err != nil {
+	if head, _, err = readRow[Instance](tx, Instances, &p.Head); err != nil {
 		return nil, err
 	}
 	if result.Count > 0 && head.Revision != 0 {
@@ -53,11 +53,12 @@ func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte
 	return record.Encode(&result), nil
 }
 
-// readInstance returns a persistent instance, or the zero value if there is none.
-func readInstance(tx *state.Tx, name *Name) (Instance, error) {
-	b, ok := tx.Get(Instances, name.instanceKey())
+// readRow returns the row of an instance or of its override, which is zero if there is none.
+func readRow[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, name *Name) (row T, ok bool, err error) {
+	b, ok := tx.Get(t, name.instanceKey())
 	if !ok {
-		return Instance{}, nil
+		return row, false, nil
 	}
-	return record.Decode[Instance](b)
+	row, err = record.Decode[T, P](b)
+	return row, true, err
 }

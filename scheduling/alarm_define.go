@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"nekoq/scheduling/api"
@@ -79,15 +78,9 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		Email:    req.Email,
 		Repeat:   uint64(time.Duration(req.Repeat).Milliseconds()),
 	}
-	for _, label := range req.Labels {
-		name, value, ok := strings.Cut(label, "=")
-		if !ok {
-			return nil, errs.Invalid("labels", label, "NAME=VALUE, such as team=shop")
-		}
-		if a.Labels == nil {
-			a.Labels = map[string]string{}
-		}
-		a.Labels[name] = value
+	var err error
+	if a.Labels, err = parseLabels(req.Labels); err != nil {
+		return nil, err
 	}
 	for _, code := range req.On {
 		bit := uint8(0)
@@ -105,7 +98,6 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		return nil, err
 	}
 
-	var err error
 	if a.Owner, err = s.owners.Caller(ctx); err != nil {
 		return nil, err
 	}

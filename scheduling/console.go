@@ -59,8 +59,7 @@ func (s *Service) Finders() []console.Finder {
 
 			rank, description := q.Match(head.Name), ""
 			if rank == console.None {
-				stored, _, err := table.ReadVersion(view, job, head.Version)
-				if spec, specErr := decodeSpec(stored.Definition); err == nil && specErr == nil {
+				if _, spec, err := readSpec(view, job, head.Version); err == nil {
 					description = spec.Description
 					rank = min(q.Match(description), console.InContents)
 				}

@@ -84,6 +84,16 @@ func decodeSpec(definition []byte) (*api.JobSpec, error) {
 	return spec, nil
 }
 
+// readSpec returns a stored version of a job and its definition, in which the secrets are encrypted.
+func readSpec(r state.Reader, job uint32, version uint64) (table.Version, *api.JobSpec, error) {
+	stored, _, err := table.ReadVersion(r, job, version)
+	if err != nil {
+		return stored, nil, err
+	}
+	spec, err := decodeSpec(stored.Definition)
+	return stored, spec, err
+}
+
 func checkMetadata(spec *api.JobSpec) error {
 	if len(spec.Description) > api.MaxText {
 		return errs.Invalid("description", spec.Description, "at most 256 bytes")
@@ -183,10 +193,8 @@ func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) e
 	rules.MaxMissed, err = boundedCount("misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
 	collect(err)
 
-	for _, err := range results {
-		if err != nil {
-			return err
-		}
+	if err := cmp.Or(results...); err != nil {
+		return err
 	}
 	return setDependencies(rules, area, spec)
 }

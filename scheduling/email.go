@@ -100,11 +100,7 @@ func (e *runEmail) readReceiver(ctx context.Context) (*engine.Receiver, error) {
 	if isSilenced, err := e.silences(v, timeOf(e.Result.Ended)); err != nil || isSilenced(head.Area, head.Name) {
 		return nil, err
 	}
-	version, _, err := table.ReadVersion(v, e.Key.Job, head.Version)
-	if err != nil {
-		return nil, err
-	}
-	spec, err := decodeSpec(version.Definition)
+	version, spec, err := readSpec(v, e.Key.Job, head.Version)
 	if err != nil || spec.Email == nil {
 		return nil, err
 	}

@@ -357,7 +357,7 @@ func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 			return
 		}
 
-		if ex.ctx.Err() == nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.DeadlineExceeded) {
+		if ex.ctx.Err() == nil && !isTransient(err) {
 			ex.log.Error("jobs: cannot store the outcomes of runs",
 				"runs", len(ends), "first", formatRunID(ends[0].Key, false /* isPart */), "error", err)
 		}

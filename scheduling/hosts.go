@@ -92,11 +92,7 @@ func (s *Service) targetDemands(t *api.Target) []auth.Demand {
 // authorizeHostsBackfill requires the target's permissions for backfilling a job that runs on hosts,
 // because a backfill chooses .Due, which may become an argument of the command.
 func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job uint32, head *table.Head) error {
-	stored, _, err := table.ReadVersion(v, job, head.Version)
-	if err != nil {
-		return err
-	}
-	spec, err := decodeSpec(stored.Definition)
+	_, spec, err := readSpec(v, job, head.Version)
 	if err != nil || spec.Target.Hosts == nil {
 		return err
 	}

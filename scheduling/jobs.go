@@ -79,14 +79,11 @@ func jobStateToAPI(runs *runCounter, job uint32, head *table.Head, plan *table.P
 }
 
 func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *table.Head, plan *table.Plan) (*api.Job, error) {
-	stored, _, err := table.ReadVersion(v, job, head.Version)
+	stored, spec, err := readSpec(v, job, head.Version)
 	if err != nil {
 		return nil, err
 	}
-	spec, err := decodeRedactedSpec(stored.Definition)
-	if err != nil {
-		return nil, err
-	}
+	spec = hideSecrets(spec)
 	out := &api.Job{
 		Area:    head.Area,
 		Name:    head.Name,
@@ -162,17 +159,19 @@ func (s *Service) DeleteJob(ctx context.Context, req *api.DeleteJobRequest) (*ap
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// labelMatcher returns a predicate that reports whether a job has all labels in c.
-func labelMatcher(c *api.Choice) (func(head *table.Head) bool, error) {
-	want := map[string]string{}
-	for _, label := range c.Labels {
+// parseLabels turns a list of NAME=VALUE into a map, which is nil for an empty list.
+func parseLabels(list []string) (labels map[string]string, err error) {
+	for _, label := range list {
 		name, value, ok := strings.Cut(label, "=")
 		if !ok {
 			return nil, errs.Invalid("labels", label, "NAME=VALUE, such as team=shop")
 		}
-		want[name] = value
+		if labels == nil {
+			labels = map[string]string{}
+		}
+		labels[name] = value
 	}
-	return func(head *table.Head) bool { return hasLabels(head.Rules.Labels, want) }, nil
+	return labels, nil
 }
 
 func hasLabels(labels, want map[string]string) bool {
@@ -186,7 +185,7 @@ func hasLabels(labels, want map[string]string) bool {
 
 // eachJob calls fn for the jobs that match c, starting after the key after, until fn returns false.
 func eachJob(v *state.View, c *api.Choice, after []byte, fn func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool) error {
-	matches, err := labelMatcher(c)
+	labels, err := parseLabels(c.Labels)
 	if err != nil {
 		return err
 	}
@@ -195,7 +194,7 @@ func eachJob(v *state.View, c *api.Choice, after []byte, fn func(key []byte, job
 		if err = readErr; err != nil {
 			return false
 		}
-		return !ok || !matches(head) || fn(key, job, head, plan)
+		return !ok || !hasLabels(head.Rules.Labels, labels) || fn(key, job, head, plan)
 	})
 	return err
 }

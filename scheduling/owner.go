@@ -74,9 +74,8 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 
 	blocked := 0
 	jobsErr := eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, _ *table.Plan) bool {
-		version, _, readErr := table.ReadVersion(v, job, head.Version)
-		spec, specErr := decodeSpec(version.Definition)
-		if readErr != nil || specErr != nil {
+		version, spec, err := readSpec(v, job, head.Version)
+		if err != nil {
 			return true // the runs of a damaged job fail, and say why
 		}
 		if err := s.checkJobOwner(head.Area, head.Name, &version, &spec.Target); err != nil {

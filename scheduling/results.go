@@ -2,10 +2,12 @@ package scheduling
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -18,7 +20,7 @@ type resultBatcher struct {
 	s       *Service
 	mu      sync.Mutex
 	waiting []*pendingResults
-	wake    chan struct{}
+	wake    leader.Signal
 }
 
 // pendingResults holds the results of one caller. done is closed once statuses or err is set.
@@ -35,24 +37,19 @@ var errReportElsewhere = errs.New(errs.ShuttingDown, "this node is shutting down
 const resultBatchDelay = 10 * time.Millisecond
 
 func (b *resultBatcher) init(s *Service) {
-	b.s, b.wake = s, make(chan struct{}, 1)
+	b.s, b.wake = s, leader.NewSignal()
 	s.running.Go(b.run)
 }
 
 // submitResults commits the results of attempts, and returns a status such as table.Accepted for each.
 func (s *Service) submitResults(ctx context.Context, items []table.AttemptResult) ([]byte, error) {
 	var statuses []byte
-	for len(items) > 0 {
-		chunk := items[:min(len(items), table.MaxEnd)]
-		items = items[len(chunk):]
+	for chunk := range slices.Chunk(items, table.MaxEnd) {
 		r := &pendingResults{items: chunk, done: make(chan struct{})}
 		s.batcher.mu.Lock()
 		s.batcher.waiting = append(s.batcher.waiting, r)
 		s.batcher.mu.Unlock()
-		select {
-		case s.batcher.wake <- struct{}{}:
-		default:
-		}
+		s.batcher.wake.Notify()
 
 		select {
 		case <-r.done:

@@ -70,14 +70,7 @@ func newRouter(v *state.View) (*router, error) {
 }
 
 // hasFreeSlot reports whether any holder of a lane has a free slot.
-func (r *router) hasFreeSlot(lane string) bool {
-	for _, c := range r.lanes[lane] {
-		if c.free > 0 {
-			return true
-		}
-	}
-	return false
-}
+func (r *router) hasFreeSlot(lane string) bool { return nextFree(r.lanes[lane], 0) != nil }
 
 // Splitting a run writes a row for each part. Above these limits a run waits without being split.
 const (
@@ -189,12 +182,7 @@ func choose(mode uint8, candidates []*candidate, seq uint64, key string) *candid
 	case routeFirst:
 		return candidates[0]
 	case routeFailover:
-		for _, c := range candidates {
-			if c.free > 0 {
-				return c
-			}
-		}
-		return nil
+		return nextFree(candidates, 0)
 	case routeRoundRobin:
 		return nextFree(candidates, seq)
 	case routeRandom:

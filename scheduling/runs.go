@@ -212,11 +212,7 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 		return err
 	}
 
-	stored, _, err := table.ReadVersion(view, job, head.Version)
-	if err != nil {
-		return err
-	}
-	spec, err := decodeSpec(stored.Definition)
+	stored, spec, err := readSpec(view, job, head.Version)
 	if err != nil {
 		return err
 	}
@@ -494,7 +490,7 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 
 // listOpen fills page with unfinished runs, ordered by job ID.
 func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, wanted *runFilter, page *api.RunList) error {
-	matches, err := labelMatcher(&req.Choice)
+	labels, err := parseLabels(req.Labels)
 	if err != nil {
 		return err
 	}
@@ -511,7 +507,7 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
-		if err != nil || !ok || !matches(head) || req.Area != "" && head.Area != req.Area ||
+		if err != nil || !ok || !hasLabels(head.Rules.Labels, labels) || req.Area != "" && head.Area != req.Area ||
 			!strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
 			return true
 		}

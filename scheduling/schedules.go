@@ -220,10 +220,7 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 // dueTimesBetween returns up to limit due times strictly between after and before, in the schedule's time
 // zone. A zero before means no upper bound.
 func dueTimesBetween(parsed *schedule.Schedule, input *api.Schedule, after, before time.Time, limit int) []api.DueTime {
-	zone, err := time.LoadLocation(input.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := zoneOf(input)
 	if input.AfterEnd != 0 {
 		limit = min(limit, 1) // later times depend on the duration of the runs
 	}

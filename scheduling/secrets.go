@@ -156,11 +156,7 @@ func newestSpec(r state.Reader, area, name string) ([]byte, *api.JobSpec, error)
 	if !ok {
 		return nil, &api.JobSpec{}, nil
 	}
-	newest, _, err := table.ReadVersion(r, job, 1<<31)
-	if err != nil {
-		return nil, nil, err
-	}
-	spec, err := decodeSpec(newest.Definition)
+	newest, spec, err := readSpec(r, job, 1<<31)
 	return newest.Definition, spec, err
 }
 

@@ -15,6 +15,7 @@
 package runlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -175,18 +176,7 @@ func (s *Store) writeIndex(seg *segment) error {
 	return nil
 }
 
-func compareRuns(a, b Run) int {
-	if a.Job != b.Job {
-		return int(int64(a.Job) - int64(b.Job))
-	}
-	switch {
-	case a.Run < b.Run:
-		return -1
-	case a.Run > b.Run:
-		return 1
-	}
-	return 0
-}
+func compareRuns(a, b Run) int { return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Run, b.Run)) }
 
 // decodeRecord decodes the record at the start of b. prev is the offset of the run's previous record plus
 // 1, or 0 if there is none. ok is false for a truncated or corrupt record.

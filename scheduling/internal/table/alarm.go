@@ -56,10 +56,7 @@ func (a *Alarm) EffectiveOwner() owner.Owner { return a.Owner.OrActor(a.Stamp.Ac
 
 func applySetAlarm(tx *state.Tx, cmd *command.Command, p Alarm) ([]byte, error) {
 	p.Stamp = stampOf(tx, cmd)
-	row := record.Encode(&p)
-	auditSet(tx, Alarms, "alarm", p.Name)
-	tx.Put(Alarms, []byte(p.Name), row)
-	return row, nil
+	return putNamed(tx, Alarms, "alarm", p.Name, &p), nil
 }
 
 func applyDeleteAlarm(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
@@ -132,12 +129,7 @@ func (rt *runTx) reportRecovery(head *Head, plan *Plan, job uint32, run, due uin
 // putNotice stores a notice for the leader to send, unless no alarm is defined.
 func (rt *runTx) putNotice(head *Head, n *Notice) {
 	if rt.hasAlarms == nil {
-		found := false
-		rt.tx.Scan(Alarms, nil, nil, func(_, _ []byte) bool {
-			found = true
-			return false
-		})
-		rt.hasAlarms = &found
+		rt.hasAlarms = new(hasRows(rt.tx, Alarms))
 	}
 	if !*rt.hasAlarms {
 		return
@@ -175,12 +167,8 @@ func applySent(tx *state.Tx, _ *command.Command, p Sent) ([]byte, error) {
 
 // ReadNotices returns up to limit notices with numbers greater than after, oldest first.
 func ReadNotices(r state.Reader, after uint64, limit int) (numbers []uint64, notices []Notice, err error) {
-	r.Scan(Notices, key64(after+1), nil, func(k, v []byte) bool {
-		var n Notice
-		if n, err = record.Decode[Notice](v); err != nil {
-			return false
-		}
-		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, n)
+	err = scanRows(r, Notices, key64(after+1), nil, func(k []byte, n *Notice) bool {
+		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, *n)
 		return len(notices) < limit
 	})
 	return numbers, notices, err

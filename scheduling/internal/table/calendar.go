@@ -26,9 +26,7 @@ func (a *Calendar) Fields(c *record.Codec) {
 // applySetCalendar stores a calendar and reschedules the jobs that use it.
 func applySetCalendar(tx *state.Tx, cmd *command.Command, p Calendar) ([]byte, error) {
 	p.Stamp = stampOf(tx, cmd)
-	row := record.Encode(&p)
-	auditSet(tx, Calendars, "calendar", p.Name)
-	tx.Put(Calendars, []byte(p.Name), row)
+	row := putNamed(tx, Calendars, "calendar", p.Name, &p)
 
 	for _, job := range jobsUsingCalendar(tx, p.Name) {
 		_, plan, err := readExistingJob(tx, job)

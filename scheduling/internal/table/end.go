@@ -273,10 +273,7 @@ func (rt *runTx) startSuccessors(head *Head, plan *Plan, job uint32, outcome uin
 	}
 
 	var dependents []uint32
-	rt.tx.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
-		dependents = append(dependents, decodeKey32(k[4:]))
-		return true
-	})
+	EachDependent(rt.tx, job, func(next uint32) { dependents = append(dependents, next) })
 	for _, next := range dependents {
 		if err := rt.satisfyDependency(next, job, outcome, trace); err != nil {
 			return err

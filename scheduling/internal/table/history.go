@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"slices"
 
 	"nekoq/services/record"
@@ -60,15 +61,7 @@ func FindEntry(r state.Reader, job uint32, run uint64) (e Entry, ok bool, err er
 		return e, false, err
 	}
 
-	i, ok := slices.BinarySearchFunc(entries, run, func(e Entry, run uint64) int {
-		switch {
-		case e.Run < run:
-			return -1
-		case e.Run > run:
-			return 1
-		}
-		return 0
-	})
+	i, ok := slices.BinarySearchFunc(entries, run, func(e Entry, run uint64) int { return cmp.Compare(e.Run, run) })
 	if ok {
 		e = entries[i]
 	}

@@ -63,7 +63,8 @@ func keyAfter(n uint32) []byte {
 	return key32(n + 1)
 }
 
-func hourOf(ms uint64) uint32 { return uint32(ms / millisPerHour) }
+// HourOf converts Unix milliseconds to the hour number that EachDue takes.
+func HourOf(ms uint64) uint32 { return uint32(ms / millisPerHour) }
 
 func waitingKey(lane string, notBefore uint64, k RunKey) []byte {
 	b := make([]byte, 0, len(lane)+1+8+runKeyBytes)
@@ -89,6 +90,16 @@ func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []
 	}
 	row, err = record.Decode[T, P](stored)
 	return row, err == nil, err
+}
+
+// scanRows calls fn for the decoded rows from start to end, until it returns false.
+func scanRows[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool) (err error) {
+	r.Scan(t, start, end, func(key, stored []byte) bool {
+		var row T
+		row, err = record.Decode[T, P](stored)
+		return err == nil && fn(key, &row)
+	})
+	return err
 }
 
 // nextNumber increments a named counter and returns its value, starting at 1.

@@ -35,9 +35,7 @@ func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) 
 		return nil, err
 	}
 	p.Running, p.Stamp = old.Running, stampOf(tx, cmd)
-	row := record.Encode(&p)
-	auditSet(tx, Limits, "limit", p.Name)
-	tx.Put(Limits, []byte(p.Name), row)
+	row := putNamed(tx, Limits, "limit", p.Name, &p)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return row, nil
 }

@@ -21,9 +21,12 @@ func deleteNamed(tx *state.Tx, t state.TableID, kind, name string) ([]byte, erro
 	return nil, nil
 }
 
-// auditSet records the creation or update of a calendar, limit or alarm in the audit log. Call it before
-// writing the row.
-func auditSet(tx *state.Tx, t state.TableID, kind, name string) {
+// putNamed stores and audits a calendar, limit or alarm, and returns its row.
+func putNamed(tx *state.Tx, t state.TableID, kind, name string, value record.Fields) []byte {
 	_, existed := tx.Get(t, []byte(name))
 	tx.Note(state.Note{Kind: "system", Name: []byte("scheduling/" + kind + "/" + name), Action: state.SetAction(existed)})
+
+	row := record.Encode(value)
+	tx.Put(t, []byte(name), row)
+	return row
 }

@@ -34,14 +34,14 @@ func putPlan(tx *state.Tx, job uint32, plan *Plan) { tx.Put(Plans, key32(job), r
 func setNextDue(tx *state.Tx, job uint32, plan *Plan, next uint64) {
 	from, to := plan.Next, next
 	plan.Next = next
-	if from != 0 && to != 0 && hourOf(from) == hourOf(to) {
+	if from != 0 && to != 0 && HourOf(from) == HourOf(to) {
 		return
 	}
 	if from != 0 {
-		tx.Delete(Due, pairKey(hourOf(from), job))
+		tx.Delete(Due, pairKey(HourOf(from), job))
 	}
 	if to != 0 {
-		tx.Put(Due, pairKey(hourOf(to), job), nil)
+		tx.Put(Due, pairKey(HourOf(to), job), nil)
 	}
 }
 

@@ -98,9 +98,6 @@ func EachDue(r state.Reader, hour uint32, includeEarlier bool, fn func(job uint3
 	})
 }
 
-// HourOf converts Unix milliseconds to the hour number that EachDue takes.
-func HourOf(ms uint64) uint32 { return hourOf(ms) }
-
 // ReadRun returns an open run or part.
 func ReadRun(r state.Reader, k RunKey) (Run, bool, error) {
 	run, ok, err := readRow[Run](r, Runs, k.bytes())
@@ -128,15 +125,11 @@ func countRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int
 }
 
 // EachPart calls fn for each part of an open run. A run that is not split has one part.
-func EachPart(r state.Reader, job uint32, run uint64, fn func(k RunKey, run *Run)) (err error) {
-	r.Scan(Runs, RunKey{job, run, 0}.bytes(), RunKey{job, run + 1, 0}.bytes(), func(k, v []byte) bool {
-		var part Run
-		if part, err = record.Decode[Run](v); err == nil {
-			fn(readRunKey(k), &part)
-		}
-		return err == nil
+func EachPart(r state.Reader, job uint32, run uint64, fn func(k RunKey, run *Run)) error {
+	return scanRows(r, Runs, RunKey{job, run, 0}.bytes(), RunKey{job, run + 1, 0}.bytes(), func(k []byte, part *Run) bool {
+		fn(readRunKey(k), part)
+		return true
 	})
-	return err
 }
 
 // ReadParts returns the parts of a finished run.
@@ -146,19 +139,12 @@ func ReadParts(r state.Reader, job uint32, run uint64) ([]Part, error) {
 }
 
 // EachOpen calls fn for all open runs and parts after a key, until it returns false.
-func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) (err error) {
+func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) error {
 	var start []byte
 	if after != nil {
 		start = append(after.bytes(), 0)
 	}
-	r.Scan(Runs, start, nil, func(k, v []byte) bool {
-		var run Run
-		if run, err = record.Decode[Run](v); err != nil {
-			return false
-		}
-		return fn(readRunKey(k), &run)
-	})
-	return err
+	return scanRows(r, Runs, start, nil, func(k []byte, run *Run) bool { return fn(readRunKey(k), run) })
 }
 
 // EachHeld calls fn for the runs that are assigned to a holder (a node or worker), or to any holder if
@@ -240,15 +226,11 @@ func ReadNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, name
 }
 
 // EachNamed calls fn for all rows of calendars, limits or alarms in the order of their names.
-func EachNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(row *T)) (err error) {
-	r.Scan(t, nil, nil, func(_, v []byte) bool {
-		var row T
-		if row, err = record.Decode[T, P](v); err == nil {
-			fn(&row)
-		}
-		return err == nil
+func EachNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(row *T)) error {
+	return scanRows[T, P](r, t, nil, nil, func(_ []byte, row *T) bool {
+		fn(row)
+		return true
 	})
-	return err
 }
 
 // ScanVersions calls fn for every stored version of every job, until fn returns false.
@@ -270,8 +252,10 @@ func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bo
 }
 
 // HasJobs reports whether any job exists.
-func HasJobs(r state.Reader) (found bool) {
-	r.Scan(Jobs, nil, nil, func(_, _ []byte) bool {
+func HasJobs(r state.Reader) bool { return hasRows(r, Jobs) }
+
+func hasRows(r state.Reader, t state.TableID) (found bool) {
+	r.Scan(t, nil, nil, func(_, _ []byte) bool {
 		found = true
 		return false
 	})

@@ -9,8 +9,8 @@ const restoredReason = "the state was restored, and how this run ended is not kn
 // until now are skipped as if the job had been paused, and open runs end as lost.
 func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
 	rt := newRunTx(tx)
-	for _, id := range holderIDs(tx) {
-		markGone(tx, id)
+	for _, h := range holderIndexOf(tx).tree.Items() {
+		markGone(tx, h.id)
 	}
 
 	var jobs []uint32
@@ -38,14 +38,6 @@ func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
 	}
 	rt.flush()
 	return nil
-}
-
-func holderIDs(tx *state.Tx) (ids []uint64) {
-	holderIndexOf(tx).tree.Copy().Scan(func(h holderItem) bool {
-		ids = append(ids, h.id)
-		return true
-	})
-	return ids
 }
 
 // abandonRuns ends all open runs of a job as lost, without retries and without starting dependent jobs.

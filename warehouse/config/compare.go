@@ -103,8 +103,8 @@ func (s *Service) valuesToCompare(
 
 	res := s.newResolver(ctx, v, &api.Client{})
 	res.mayReadSecret, res.listWithheld = mayReadSecret, true
-	if _, ok := res.tree.Get(area); !ok {
-		return nil, errs.New(errs.NotFound, "area %q not found", area).With(errs.Detail{Field: "area", Value: area})
+	if err := checkAreaExists(v, area); err != nil {
+		return nil, err
 	}
 	if effective {
 		e, err := res.evaluate(area, res.findAll(area, group), true /* withValues */)

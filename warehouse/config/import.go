@@ -5,7 +5,6 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strings"
 
 	"nekoq/services/auth"
 	"nekoq/services/console"
@@ -382,12 +381,8 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 func (s *Service) publishedItems(
 	ctx context.Context, v *state.View, area, group string, mayReadSecret func(api.Address) bool,
 ) (list []api.Archived, err error) {
-	prefix := string(table.ItemKey(api.Address{Area: area, Group: group}))
 	total := int64(0)
-	indexOf(v).Ascend(prefix, func(k string, row *table.Row) bool {
-		if !strings.HasPrefix(k, prefix) {
-			return false
-		}
+	indexOf(v).AscendIn(area, group, "", func(_ string, row *table.Row) bool {
 		if row.Release == nil {
 			return true
 		}

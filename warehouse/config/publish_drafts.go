@@ -69,12 +69,9 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 	drafts := candidates{}
 	for i := range ops {
 		addr := ops[i].Address
-		row, ok, err := table.GetRow(v, addr)
+		row, err := existingRow(v, addr)
 		if err != nil {
 			return err
-		}
-		if !ok {
-			return table.NotFound(addr)
 		}
 		c, b, err := draftOf(v, &row)
 		if err == nil && c.Secret { // decrypting makes one copy

@@ -60,15 +60,21 @@ func withItem[Out any](
 		return nil, err
 	}
 	return withView(ctx, s, stale, func(v *state.View) (*Out, error) {
-		row, ok, err := table.GetRow(v, a)
+		row, err := existingRow(v, a)
 		if err != nil {
 			return nil, err
 		}
-		if !ok {
-			return nil, table.NotFound(a)
-		}
 		return fn(v, &row)
 	})
+}
+
+// existingRow returns the row of an item, which may be deleted, or a NotFound error.
+func existingRow(v *state.View, a api.Address) (table.Row, error) {
+	row, ok, err := table.GetRow(v, a)
+	if err == nil && !ok {
+		err = table.NotFound(a)
+	}
+	return row, err
 }
 
 // Groups lists the groups that have settings.

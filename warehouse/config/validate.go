@@ -7,7 +7,6 @@ import (
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
-	"nekoq/warehouse/config/internal/table"
 )
 
 // Validate reports whether a content could be published. The content is either in the request or stored in the item.
@@ -78,12 +77,9 @@ func (s *Service) contentToValidate(
 	if req.Bytes != nil || req.Type != "" {
 		return "", nil, false, errs.Invalid("which", req.Which, "either content or which, not both")
 	}
-	row, ok, err := table.GetRow(v, addr)
+	row, err := existingRow(v, addr)
 	if err != nil {
 		return "", nil, false, err
-	}
-	if !ok {
-		return "", nil, false, table.NotFound(addr)
 	}
 	c, b, err := contentOf(v, &row, "which", req.Which)
 	if err == nil {

@@ -213,7 +213,7 @@ func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Ite
 		if req.Secret != nil {
 			return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the draft keeps its secret flag")
 		}
-		return s.publishDraft(ctx, op)
+		return s.publishStored(ctx, op, draftOf)
 	}
 	return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 }
@@ -273,12 +273,9 @@ func (s *Service) checkStored(
 	}
 	defer v.Release()
 
-	row, ok, err := table.GetRow(v, a)
+	row, err := existingRow(v, a)
 	if err != nil {
 		return 0, err
-	}
-	if !ok {
-		return 0, table.NotFound(a)
 	}
 
 	rev := row.Revision
@@ -294,10 +291,6 @@ func (s *Service) checkStored(
 		return rev, err
 	}
 	return rev, s.checkContent(ctx, v, a, c, b, nil)
-}
-
-func (s *Service) publishDraft(ctx context.Context, op table.Op) (*api.Item, error) {
-	return s.publishStored(ctx, op, draftOf)
 }
 
 // draftOf reads the draft of an item.

@@ -16,17 +16,23 @@ func applyGroupPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.Stamp = newStamp(tx, cmd, "")
+	return putNamed(tx, Groups, g.Name, &g, groupEvent, "settings of the group")
+}
+
+// putNamed stores a group or a scope, and returns its row.
+func putNamed(tx *state.Tx, t state.TableID, name string, value record.Fields, eventKey []byte, detail string) ([]byte, error) {
 	counters, err := ReadCounters(tx)
 	if err != nil {
 		return nil, err
 	}
-	g.Stamp = newStamp(tx, cmd, "")
-	b := record.Encode(&g)
-	tx.Put(Groups, []byte(g.Name), b)
+
+	row := record.Encode(value)
+	tx.Put(t, []byte(name), row)
 	putCounters(tx, counters)
-	tx.Emit(watch.TopicConfig, groupEvent, Event{})
-	tx.Note(state.Note{Kind: "config", Name: []byte(g.Name), Action: state.Changed, Detail: "settings of the group"})
-	return b, nil
+	tx.Emit(watch.TopicConfig, eventKey, Event{})
+	tx.Note(state.Note{Kind: "config", Name: []byte(name), Action: state.Changed, Detail: detail})
+	return row, nil
 }
 
 func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -75,18 +81,8 @@ func applyScopePut(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, err
 		return nil, errs.New(errs.Exhausted, "too many scopes: the limit is %d", count).
 			With(errs.Detail{Field: "name", Value: s.Name, Limit: fmt.Sprint(api.MaxScopes)})
 	}
-	counters, err := ReadCounters(tx)
-	if err != nil {
-		return nil, err
-	}
-
 	s.Stamp = newStamp(tx, cmd, "")
-	b := record.Encode(&s)
-	tx.Put(Scopes, []byte(s.Name), b)
-	putCounters(tx, counters)
-	tx.Emit(watch.TopicConfig, scopeEvent, Event{})
-	tx.Note(state.Note{Kind: "config", Name: []byte(s.Name), Action: state.Changed, Detail: "scope"})
-	return b, nil
+	return putNamed(tx, Scopes, s.Name, &s, scopeEvent, "scope")
 }
 
 func applyScopeDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {

@@ -32,12 +32,8 @@ func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	rows := make([]Row, len(p.Items))
 	for i, item := range p.Items {
-		row, ok, err := GetRow(tx, item.Address)
-		if err != nil {
+		if rows[i], _, err = GetRow(tx, item.Address); err != nil {
 			return nil, err
-		}
-		if ok {
-			rows[i] = row
 		}
 	}
 

@@ -18,7 +18,6 @@ import (
 // transaction only after all ops have succeeded.
 type writer struct {
 	tx       *state.Tx
-	cmd      *command.Command
 	areas    Areas
 	counters Counters
 	stamp    api.Stamp
@@ -48,7 +47,7 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 		return nil, err
 	}
 
-	w := &writer{tx: tx, cmd: cmd, areas: areas, seen: map[string]bool{}}
+	w := &writer{tx: tx, areas: areas, seen: map[string]bool{}}
 	if w.counters, err = ReadCounters(tx); err != nil {
 		return nil, err
 	}
@@ -245,7 +244,7 @@ func (w *writer) applyVerb(o *Op, row *Row) error {
 	case DoRollback:
 		return w.rollback(o, row)
 	case DoDelete:
-		w.deleteItem(o, row)
+		w.deleteItem(row)
 	case DoSettings:
 		return w.updateSettings(o, row)
 	case DoGray:
@@ -408,7 +407,7 @@ func (w *writer) rollback(o *Op, row *Row) error {
 }
 
 // deleteItem reduces the row to a tombstone. The history is kept, with a new entry that records the deletion.
-func (w *writer) deleteItem(o *Op, row *Row) {
+func (w *writer) deleteItem(row *Row) {
 	if row.Draft != nil {
 		w.dropDraft(row)
 	}

@@ -41,11 +41,7 @@ func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.Mem
 		return nil, err
 	}
 
-	members, err := s.listMembers(ctx, r.Linearizable)
-	if err != nil {
-		return nil, err
-	}
-	h, err := s.currentHeader(ctx)
+	members, h, err := s.membersAndHeader(ctx, r.Linearizable)
 	if err != nil {
 		return nil, err
 	}

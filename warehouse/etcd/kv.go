@@ -48,13 +48,17 @@ func (s *Door) authorizeRange(ctx context.Context, r *pb.RangeRequest) (access, 
 	}
 	for retry := true; retry; retry = !r.Serializable && s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = acc.requireRead(r.Key, r.RangeEnd)
-		}
-		if err == nil {
-			err = s.authorizeKeys(ctx, acc.user, auth.Read, r.Key, r.RangeEnd)
+			err = s.authorizeRead(ctx, acc, r.Key, r.RangeEnd)
 		}
 	}
 	return acc, err
+}
+
+func (s *Door) authorizeRead(ctx context.Context, acc access, key, end []byte) error {
+	if err := acc.requireRead(key, end); err != nil {
+		return err
+	}
+	return s.authorizeKeys(ctx, acc.user, auth.Read, key, end)
 }
 
 // recheckAccess runs check again if users or roles changed during a read, because the data may be newer

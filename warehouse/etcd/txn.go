@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"nekoq/services/auth"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -152,10 +151,7 @@ func (s *Door) authorizeTxn(ctx context.Context, acc access, r *pb.TxnRequest) e
 	}
 
 	for _, c := range r.Compare {
-		if err := acc.requireRead(c.Key, c.RangeEnd); err != nil {
-			return err
-		}
-		if err := s.authorizeKeys(ctx, acc.user, auth.Read, c.Key, c.RangeEnd); err != nil {
+		if err := s.authorizeRead(ctx, acc, c.Key, c.RangeEnd); err != nil {
 			return err
 		}
 	}
@@ -173,10 +169,7 @@ func (s *Door) authorizeTxn(ctx context.Context, acc access, r *pb.TxnRequest) e
 func (s *Door) authorizeOp(ctx context.Context, acc access, op *pb.RequestOp) error {
 	switch o := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
-		if err := acc.requireRead(o.RequestRange.Key, o.RequestRange.RangeEnd); err != nil {
-			return err
-		}
-		return s.authorizeKeys(ctx, acc.user, auth.Read, o.RequestRange.Key, o.RequestRange.RangeEnd)
+		return s.authorizeRead(ctx, acc, o.RequestRange.Key, o.RequestRange.RangeEnd)
 	case *pb.RequestOp_RequestPut:
 		return s.authorizePut(ctx, acc, o.RequestPut)
 	case *pb.RequestOp_RequestDeleteRange:

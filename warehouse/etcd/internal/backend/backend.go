@@ -107,6 +107,14 @@ func (f *File) put(bucket, key, value []byte) error {
 	return b.Put(key, value)
 }
 
+func (f *File) putMessage(bucket, key []byte, m proto.Message) error {
+	v, err := proto.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return f.put(bucket, key, v)
+}
+
 // Put writes one version of a key, or its tombstone. sub is the change's position within its revision.
 // Calls must be in revision order.
 func (f *File) Put(sub uint32, kv *mvccpb.KeyValue, deleted bool) error {
@@ -115,11 +123,7 @@ func (f *File) Put(sub uint32, kv *mvccpb.KeyValue, deleted bool) error {
 	if deleted {
 		row, kv = append(row, 't'), &mvccpb.KeyValue{Key: kv.Key}
 	}
-	v, err := proto.Marshal(kv)
-	if err != nil {
-		return err
-	}
-	return f.put(keyBucket, row, v)
+	return f.putMessage(keyBucket, row, kv)
 }
 
 // encodeUint64 encodes n in big-endian order, with capacity for the rest of a revision key.
@@ -166,22 +170,10 @@ func (f *File) SetAuth(on bool, rev uint64) error {
 }
 
 // PutUser writes a user.
-func (f *File) PutUser(u *authpb.User) error {
-	v, err := proto.Marshal(u)
-	if err != nil {
-		return err
-	}
-	return f.put(usersBucket, u.Name, v)
-}
+func (f *File) PutUser(u *authpb.User) error { return f.putMessage(usersBucket, u.Name, u) }
 
 // PutRole writes a role.
-func (f *File) PutRole(r *authpb.Role) error {
-	v, err := proto.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return f.put(rolesBucket, r.Name, v)
-}
+func (f *File) PutRole(r *authpb.Role) error { return f.putMessage(rolesBucket, r.Name, r) }
 
 // Finish commits the last batch, and returns an Image for reading the file.
 func (f *File) Finish() (*Image, error) {

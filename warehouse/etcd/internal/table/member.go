@@ -51,7 +51,11 @@ func AddressOf(url string) string {
 func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func getAddedMember(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
-	return readRow[AddedMember](tx, Announced, memberKey(id))
+	if row, ok := tx.Get(Announced, memberKey(id)); ok {
+		e, err = record.Decode[AddedMember](row)
+		return e, true, err
+	}
+	return e, false, nil
 }
 
 func putAddedMember(tx *state.Tx, e AddedMember) {

@@ -12,7 +12,6 @@ import (
 	"nekoq/services/access/accesstable"
 
 	"nekoq/services/command"
-	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -84,13 +83,3 @@ func Register(reg *state.Registry) {
 
 // applier applies the payload of one command.
 type applier func(tx *state.Tx, payload []byte) (Outcome, error)
-
-// readRow reads and decodes a row. ok reports whether it exists.
-func readRow[R any, F record.Pointer[R]](r state.Reader, t state.TableID, key []byte) (row R, ok bool, err error) {
-	b, ok := r.Get(t, key)
-	if !ok {
-		return row, false, nil
-	}
-	row, err = record.Decode[R, F](b)
-	return row, true, err
-}

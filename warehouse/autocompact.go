@@ -38,16 +38,13 @@ const revisionCompactInterval = time.Second
 
 // compactTarget returns the revision to compact to, or 0 if no compaction is due.
 func (s *Service) compactTarget(ctx context.Context) (uint64, error) {
-	v, _, err := s.replica.View(ctx, replica.Stale)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return 0, err
 	}
 	defer v.Release()
 
-	m, err := table.ReadMeta(v)
-	if err != nil {
-		return 0, err
-	}
+	m := v.meta
 
 	low := max(m.Compact, 1)
 	if m.Revision <= low {
@@ -65,7 +62,7 @@ func (s *Service) compactTarget(ctx context.Context) (uint64, error) {
 	cutoff := s.clock.Now().Add(-s.cfg.Load().CompactRetention).UnixNano()
 	var searchErr error
 	n := sort.Search(int(m.Revision-low), func(i int) bool {
-		at, err := table.TimeOf(v, low+uint64(i)+1)
+		at, err := table.TimeOf(v.View, low+uint64(i)+1)
 		if err != nil {
 			searchErr = err
 		}

@@ -5,7 +5,6 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
-	"nekoq/services/replica"
 	"nekoq/warehouse/internal/table"
 )
 
@@ -35,13 +34,12 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) {
 }
 
 func (s *Service) needsSweep(ctx context.Context) bool {
-	v, _, err := s.replica.View(ctx, replica.Stale)
+	v, err := s.view(ctx, true /* stale */)
 	if err != nil {
 		return false
 	}
 	defer v.Release()
-	m, err := table.ReadMeta(v)
-	return err == nil && !m.SweepDone()
+	return !v.meta.SweepDone()
 }
 
 // sweep proposes sweep commands until no compacted history remains. After an error, sweepLoop retries at

@@ -188,12 +188,8 @@ func (s *Service) maintenanceOperations() []*operation.Operation {
 		api.GetStatus.Do(func(ctx context.Context, req *api.StatusRequest) (*api.Status, error) {
 			return toPointer(s.Status(ctx, req.Stale))
 		}),
-		api.Diff.Do(func(ctx context.Context, req *api.DiffRequest) (*api.Differences, error) {
-			return toPointer(s.Diff(ctx, req))
-		}),
-		api.RollBack.Do(func(ctx context.Context, req *api.RollbackRequest) (*api.Rollback, error) {
-			return toPointer(s.RollBack(ctx, req))
-		}),
+		api.Diff.Do(pointerHandler(s.Diff)),
+		api.RollBack.Do(pointerHandler(s.RollBack)),
 		api.ListQuotas.Do(func(ctx context.Context, _ *operation.Empty) (*api.QuotaList, error) {
 			all, err := s.Quotas(ctx, false /* stale */)
 			return toPointer(api.QuotaList{Quotas: all}, err)

@@ -82,8 +82,5 @@ func (v *view) scanErr(err error) error {
 	if ctxErr := v.Cut(); ctxErr != nil {
 		return errs.From(ctxErr)
 	}
-	if err != nil {
-		return err
-	}
-	return nil
+	return err
 }

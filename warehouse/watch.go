@@ -470,17 +470,14 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 		return b, err
 	}
 
-	v, _, err := w.s.replica.View(readCtx, replica.Stale)
+	v, err := w.s.view(readCtx, true /* stale */)
 	if err != nil {
 		return b, err
 	}
 	defer v.Release()
 
-	m, err := table.ReadMeta(v)
-	if err != nil {
-		return b, err
-	}
-	if err := w.checkHistory(v, m); err != nil {
+	m := v.meta
+	if err := w.checkHistory(v.View, m); err != nil {
 		return b, err
 	}
 	if m.Revision < w.next { // nothing new on this node
@@ -488,7 +485,7 @@ func (w *Watcher) catchUp(ctx context.Context) (api.WatchBatch, error) {
 		return api.WatchBatch{Revision: min(w.next-1, m.Revision)}, nil
 	}
 
-	last, err := w.readHistory(readCtx, v, m, &b)
+	last, err := w.readHistory(readCtx, v.View, m, &b)
 	if err != nil {
 		return b, err
 	}

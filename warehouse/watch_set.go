@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/warehouse/api"
@@ -29,7 +30,7 @@ type Watches struct {
 	ready  []*member
 	head   int
 	closed bool
-	wake   chan struct{} // capacity 1
+	wake   leader.Signal
 
 	onIdle func() // see OnIdle; used only by Next
 
@@ -54,7 +55,7 @@ func (s *Service) NewWatches() *Watches {
 	return &Watches{
 		s:           s,
 		byID:        make(map[int64]*member),
-		wake:        make(chan struct{}, 1),
+		wake:        leader.NewSignal(),
 		nextRefresh: s.clock.Now().Add(s.cfg.Load().WatchProgress),
 	}
 }
@@ -106,7 +107,7 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 	m.w, m.started, from = w, true, w.From()
 	ws.enqueue(m) // for history and events since the subscription
 	ws.mu.Unlock()
-	ws.signal()
+	ws.wake.Notify()
 	return from, nil
 }
 
@@ -117,7 +118,7 @@ func (m *member) notify() {
 	enqueued := m.started && ws.enqueue(m)
 	ws.mu.Unlock()
 	if enqueued {
-		ws.signal()
+		ws.wake.Notify()
 	}
 }
 
@@ -129,13 +130,6 @@ func (ws *Watches) enqueue(m *member) bool {
 	m.queued = true
 	ws.ready = append(ws.ready, m)
 	return true
-}
-
-func (ws *Watches) signal() {
-	select {
-	case ws.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Remove ends a watch and reports whether it existed. Next may still return a step of that watch that was
@@ -153,7 +147,7 @@ func (ws *Watches) Remove(id int64) bool {
 	ws.enqueueRemoved(m)
 	ws.mu.Unlock()
 	if started {
-		ws.signal()
+		ws.wake.Notify()
 	}
 	return true
 }
@@ -178,7 +172,7 @@ func (ws *Watches) Progress(id int64) {
 	}
 	ws.mu.Unlock()
 	if enqueued {
-		ws.signal()
+		ws.wake.Notify()
 	}
 }
 
@@ -407,7 +401,7 @@ func (ws *Watches) Close() {
 	for _, w := range all {
 		w.Close()
 	}
-	ws.signal()
+	ws.wake.Notify()
 }
 
 // advance reads at most one batch without waiting for events. more reports whether it should be called again.

@@ -104,8 +104,13 @@ func (w *writer) finish() {
 	}
 }
 
-// put writes a new version of key. old and prev are the current row and its decoded record, or nil if the key is new.
+// put writes a new version of key. old and prev are the current row and its decoded record, as latestRow
+// returns them. If old is nil, the key is new and prev is ignored.
 func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) Record {
+	if old == nil {
+		prev = nil
+	}
+
 	r := Record{
 		CreateRevision: w.meta.Revision, ModRevision: w.meta.Revision, Version: 1, Lease: lease,
 		StoreRevision: w.tx.Next(), Created: w.time, Modified: w.time,
@@ -155,13 +160,14 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 	return r
 }
 
-// remove deletes an existing key. Its record moves to the log, along with a tombstone that records who
-// deleted it and when.
+// remove deletes an existing key and detaches it from its lease. Its record moves to the log, along with a
+// tombstone that records who deleted it and when.
 func (w *writer) remove(key, old []byte, prev *Record) {
 	l := w.buildDeletion(&arena{}, key, old, prev)
 	w.deleteLatest(&l, prev)
 	w.writeHistory(arena{}, &l, prev)
 	w.emit(&l, l.tombstone)
+	w.detachLease(key, prev.Lease)
 }
 
 // buildDeletion audits a key's deletion and returns its log row. The key and the tombstone, which the
@@ -347,11 +353,7 @@ func applyPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	lease := w.assignLease(&c, prev.Lease)
-	var before *Record
-	if old != nil {
-		before = &prev
-	}
-	r := w.put(c.Key, c.Value, lease, old, before)
+	r := w.put(c.Key, c.Value, lease, old, &prev)
 	w.finish()
 
 	return WriteResult{
@@ -438,7 +440,6 @@ func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	w.remove(c.Key, old, &prev)
-	w.detachLease(c.Key, prev.Lease)
 	w.finish()
 	return WriteResult{Revision: w.meta.Revision, PrevRevision: prev.ModRevision}.encode(), nil
 }

@@ -229,14 +229,9 @@ func (c *CopyCommand) copyKey(w *writer, key []byte) error {
 
 	if c.Move {
 		w.remove(key, row, &source)
-		w.detachLease(key, source.Lease)
 	}
 
-	var before *Record
-	if old != nil {
-		before = &replaced
-	}
 	w.switchLease(target, replaced.Lease, source.Lease)
-	w.put(target, source.Value, source.Lease, old, before)
+	w.put(target, source.Value, source.Lease, old, &replaced)
 	return nil
 }

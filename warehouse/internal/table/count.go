@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"slices"
 	"sort"
 
 	"nekoq/services/state"
@@ -196,9 +197,7 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 
 	next := block{first: middle, keys: b.keys - half, bytes: b.bytes - size}
 	b.keys, b.bytes = half, size
-	c.blocks = append(c.blocks, block{})
-	copy(c.blocks[bi+2:], c.blocks[bi+1:])
-	c.blocks[bi+1] = next
+	c.blocks = slices.Insert(c.blocks, bi+1, next)
 
 	if len(c.blocks) < chunkSplit {
 		return
@@ -213,9 +212,7 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 	c.keys -= upper.keys
 	c.bytes -= upper.bytes
 
-	x.chunks = append(x.chunks, nil)
-	copy(x.chunks[ci+2:], x.chunks[ci+1:])
-	x.chunks[ci+1] = upper
+	x.chunks = slices.Insert(x.chunks, ci+1, upper)
 }
 
 // merge joins a small block with its predecessor, or with its successor if it is first in the chunk,
@@ -239,9 +236,7 @@ func (x *countIndex) merge(ci, bi int) {
 
 	c.blocks[bi-1].keys += c.blocks[bi].keys
 	c.blocks[bi-1].bytes += c.blocks[bi].bytes
-	copy(c.blocks[bi:], c.blocks[bi+1:])
-	c.blocks[len(c.blocks)-1] = block{}
-	c.blocks = c.blocks[:len(c.blocks)-1]
+	c.blocks = slices.Delete(c.blocks, bi, bi+1)
 }
 
 // blockEnd returns the exclusive upper bound of a block, or nil for the last block.

@@ -180,7 +180,6 @@ func (im *importer) replayChange(k *api.ImportedKey) error {
 	// One revision may both delete a key and create it again.
 	if old != nil {
 		im.remove(k.Key, old, &rec)
-		im.detachLease(k.Key, rec.Lease)
 	}
 	if !k.Deleted {
 		im.attach(k, 0)

@@ -9,6 +9,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
+	"nekoq/warehouse/api"
 )
 
 // SystemPrefix starts the keys that are reserved for the system. They are hidden from users' ranges and
@@ -205,7 +206,7 @@ func (g *growth) check() error {
 	}
 
 	m := &g.w.meta
-	if limit := m.limit(); g.puts > 0 && m.Used()+uint64(max(g.bytes, 0)) >= limit {
+	if limit := m.StoreLimit(); g.puts > 0 && m.Used()+uint64(max(g.bytes, 0)) >= limit {
 		return errs.New(errs.QuotaExceeded,
 			"the key-value store is full: %d of %d bytes used; delete keys or compact the history", m.Used(), limit).
 			With(errs.Detail{Field: "store", Value: strconv.FormatUint(m.Used(), 10), Limit: strconv.FormatUint(limit, 10) + " bytes"})
@@ -264,15 +265,13 @@ func (q *Quota) refill(now int64, n uint64) bool {
 // Used returns the size of the store in bytes, including its history.
 func (m *Meta) Used() uint64 { return m.Bytes + m.HistoryBytes }
 
-func (m *Meta) limit() uint64 {
+// StoreLimit is the limit of the whole store in bytes.
+func (m *Meta) StoreLimit() uint64 {
 	if m.Limit == 0 {
 		return DefaultLimit
 	}
 	return m.Limit
 }
-
-// StoreLimit is the limit of the whole store in bytes.
-func (m *Meta) StoreLimit() uint64 { return m.limit() }
 
 // QuotaCommand is the payload of KindQuota. All limits zero removes the quota.
 type QuotaCommand struct {
@@ -349,7 +348,7 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // for any prefix.
 func (q *Quota) initUsage(tx *state.Tx) {
 	counts := &tx.Index(IndexCount).(*countIndex).Counts
-	start, end := q.Prefix, prefixEnd(q.Prefix)
+	start, end := q.Prefix, api.PrefixEnd(q.Prefix)
 	all := counts.Sum(tx, start, end)
 	from, to := start, end // narrowed below to the system keys
 	if bytes.Compare(from, systemPrefix) < 0 {
@@ -375,16 +374,4 @@ func applyLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	tx.Put(TableMeta, metaKey, m.encode())
 	tx.Note(state.Note{Kind: "key", Action: "limit", Detail: strconv.FormatUint(n, 10) + " bytes for all keys"})
 	return nil, nil
-}
-
-// prefixEnd returns the smallest key after all keys with the prefix p, or nil if there is none.
-func prefixEnd(p []byte) []byte {
-	for i := len(p) - 1; i >= 0; i-- {
-		if p[i] < 0xff {
-			end := append([]byte(nil), p[:i+1]...)
-			end[i]++
-			return end
-		}
-	}
-	return nil
 }

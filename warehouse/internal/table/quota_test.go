@@ -181,7 +181,7 @@ func TestCreatingQuotaDoesNotScanKeys(t *testing.T) {
 	counts := frozenCounts(v)
 	for _, prefix := range []string{"", "/", "/app/", "/app/1", "/_sys/", "/_sys/0001"} {
 		r := &countingReader{Reader: v}
-		counts.Sum(r, []byte(prefix), prefixEnd([]byte(prefix)))
+		counts.Sum(r, []byte(prefix), api.PrefixEnd([]byte(prefix)))
 		if most := 2 * blockSplit; r.rows > most {
 			t.Errorf("the sum of %q read %d rows, want at most %d", prefix, r.rows, most)
 		}

@@ -362,10 +362,7 @@ func readFromLog(r state.Reader, reads []logRead) error {
 	}
 
 	compare := func(a, b logRead) int {
-		if c := cmp.Compare(a.v.pos.revision, b.v.pos.revision); c != 0 {
-			return c
-		}
-		return cmp.Compare(a.v.pos.sub, b.v.pos.sub)
+		return cmp.Or(cmp.Compare(a.v.pos.revision, b.v.pos.revision), cmp.Compare(a.v.pos.sub, b.v.pos.sub))
 	}
 	if !slices.IsSortedFunc(reads, compare) {
 		slices.SortFunc(reads, compare)

@@ -159,13 +159,8 @@ func histEnd(key []byte) []byte {
 
 // Changes calls fn with the log rows of the revisions [from, to], in order, until fn returns false.
 func Changes(r state.Reader, from, to uint64, fn func(l LogRow) bool) error {
-	return ChangesFrom(r, from, 0, to, fn)
-}
-
-// ChangesFrom is like Changes, but starts at the sub-revision sub.
-func ChangesFrom(r state.Reader, from uint64, sub uint32, to uint64, fn func(l LogRow) bool) error {
 	var err error
-	r.Scan(TableLog, logKey(from, sub), binary.BigEndian.AppendUint64(nil, to+1), func(k, v []byte) bool {
+	r.Scan(TableLog, logKey(from, 0), binary.BigEndian.AppendUint64(nil, to+1), func(k, v []byte) bool {
 		var l LogRow
 		if l, err = decodeLog(k, v); err != nil {
 			return false

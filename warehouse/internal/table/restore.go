@@ -48,11 +48,7 @@ func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 	if err != nil {
 		return err
 	}
-	before := &prev
-	if old == nil {
-		before = nil
-	}
-	w.put(restoredKey, strconv.AppendUint(nil, from, 10), 0, old, before)
+	w.put(restoredKey, strconv.AppendUint(nil, from, 10), 0, old, &prev)
 	w.finish()
 	revisionGap{from, w.meta.Revision, r.Revision, tx.Next()}.write(tx)
 	return nil

@@ -115,15 +115,10 @@ func applyRevert(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		}
 		if d.Then == nil {
 			w.remove(d.Key, old, &prev)
-			w.detachLease(d.Key, prev.Lease)
 			out.Deleted++
 			continue
 		}
-		var before *Record
-		if old != nil {
-			before = &prev
-		}
-		w.put(d.Key, d.Then.Value, prev.Lease, old, before)
+		w.put(d.Key, d.Then.Value, prev.Lease, old, &prev)
 		out.Put++
 	}
 	out.Revision = w.revision()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"nekoq/services/state"
+	"nekoq/warehouse/api"
 )
 
 // MaxFolderCount caps the number of keys reported for a folder.
@@ -26,7 +27,7 @@ type Child struct {
 // Children calls fn, in order, with the children of prefix whose names are greater than after, until fn
 // returns false. It seeks past the keys of each folder. A child is valid only during the call.
 func (q *Query) Children(prefix, delimiter, after []byte, fn func(c Child) bool) error {
-	start, end := prefix, prefixEnd(prefix)
+	start, end := prefix, api.PrefixEnd(prefix)
 	if len(after) > 0 {
 		start = afterChild(prefix, after, delimiter)
 	}
@@ -46,7 +47,7 @@ func (q *Query) Children(prefix, delimiter, after []byte, fn func(c Child) bool)
 func afterChild(prefix, name, delimiter []byte) []byte {
 	key := append(bytes.Clone(prefix), name...)
 	if bytes.HasSuffix(name, delimiter) {
-		return prefixEnd(key)
+		return api.PrefixEnd(key)
 	}
 	return append(key, 0)
 }
@@ -79,7 +80,7 @@ func (q *Query) firstChild(prefix, delimiter, start, end []byte) (c *Child, err 
 	}
 
 	path := append(bytes.Clone(prefix), c.Name...)
-	if c.Keys, err = q.countLatest(path, prefixEnd(path)); c.Keys > MaxFolderCount {
+	if c.Keys, err = q.countLatest(path, api.PrefixEnd(path)); c.Keys > MaxFolderCount {
 		c.Keys, c.More = MaxFolderCount, true
 	}
 	return c, err

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 
 	"nekoq/services/command"
@@ -108,12 +109,7 @@ func compareRecord(c *api.Compare, rec *Record, exists bool) bool {
 			api.CompareVersion: rec.Version, api.CompareCreate: rec.CreateRevision,
 			api.CompareMod: rec.ModRevision, api.CompareLease: rec.Lease,
 		}[c.Target]
-		switch n := int64(have); {
-		case n < c.Number:
-			order = -1
-		case n > c.Number:
-			order = 1
-		}
+		order = cmp.Compare(int64(have), c.Number)
 	}
 
 	switch c.Result {
@@ -172,7 +168,7 @@ func currentToken(r state.Reader, t *api.Token) (uint64, error) {
 	}
 	prefix := TokenPrefix(t.Kind, t.Name)
 	oldest := uint64(0)
-	err := rangeLatest(r, prefix, prefixEnd(prefix), func(_ []byte, rec *Record) bool {
+	err := rangeLatest(r, prefix, api.PrefixEnd(prefix), func(_ []byte, rec *Record) bool {
 		if oldest == 0 || rec.CreateRevision < oldest {
 			oldest = rec.CreateRevision
 		}
@@ -388,35 +384,25 @@ func (w *writer) revision() uint64 {
 func (b *Branch) run(w *writer) (api.TxnResult, error) {
 	res := api.TxnResult{Succeeded: b.succeeded, Ops: make([]api.OpResult, len(b.ops))}
 	for i := range b.ops {
+		var err error
 		out := &res.Ops[i]
 		switch o := &b.ops[i]; {
 		case o.Range != nil:
 			m := w.meta
 			m.Revision = w.revision()
 			q := Query{R: w.tx, Meta: m, Counts: liveCounts(w.tx)}
-			r, err := q.Range(o.Range, bytes.Clone)
-			if err != nil {
-				return res, err
-			}
-			out.Range = &r
+			out.Range = new(api.RangeResult)
+			*out.Range, err = q.Range(o.Range, bytes.Clone)
 		case o.Put != nil:
-			p, err := w.putOp(o.Put)
-			if err != nil {
-				return res, err
-			}
-			out.Put = p
+			out.Put, err = w.putOp(o.Put)
 		case o.Delete != nil:
-			d, err := w.deleteOp(o.Delete)
-			if err != nil {
-				return res, err
-			}
-			out.Delete = d
+			out.Delete, err = w.deleteOp(o.Delete)
 		case o.Txn != nil:
-			t, err := b.nested[i].run(w)
-			if err != nil {
-				return res, err
-			}
-			out.Txn = &t
+			out.Txn = new(api.TxnResult)
+			*out.Txn, err = b.nested[i].run(w)
+		}
+		if err != nil {
+			return res, err
 		}
 
 		out.Revision = w.revision()
@@ -442,17 +428,13 @@ func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
 	}
 
 	out := &api.PutResult{}
-	var before *Record
-	if old != nil {
-		before = &prev
-		if p.Prev {
-			kv := NewKV(p.Key, &prev)
-			kv.Value = bytes.Clone(kv.Value)
-			out.Prev = &kv
-		}
+	if old != nil && p.Prev {
+		kv := NewKV(p.Key, &prev)
+		kv.Value = bytes.Clone(kv.Value)
+		out.Prev = &kv
 	}
 
-	r := w.put(p.Key, value, lease, old, before)
+	r := w.put(p.Key, value, lease, old, &prev)
 	out.CreateRevision, out.Version, out.Lease = r.CreateRevision, r.Version, lease
 	return out, nil
 }
@@ -493,7 +475,6 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 			out.Prev = append(out.Prev, kv)
 		}
 		w.remove(f.key, f.row, &f.rec)
-		w.detachLease(f.key, f.rec.Lease)
 	}
 
 	out.Deleted = uint64(len(rows))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -263,14 +264,6 @@ func (i *Instance) Fields(c *record.Codec) {
 	c.String(&i.StageError)
 }
 
-// pairKey is the key of a row that belongs to an app or a host.
-func pairKey(owner, rest string) []byte { return []byte(owner + "\x00" + rest) }
-
-// scanOwned calls fn for the rows that belong to an app or a host.
-func scanOwned(r state.Reader, t state.TableID, owner string, fn func(key, row []byte) bool) {
-	r.Scan(t, pairKey(owner, ""), []byte(owner+"\x01"), fn)
-}
-
 // ReleaseKey is the key of a row of AppReleases.
 func ReleaseKey(app string, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(pairKey(app, ""), number)
@@ -278,7 +271,7 @@ func ReleaseKey(app string, number uint64) []byte {
 
 // GetApp returns the app AREA/NAME, or not_found.
 func GetApp(r state.Reader, key string) (*App, error) {
-	app, err := getRow[App](r, Apps, []byte(key))
+	app, err := statetable.Get[App](r, Apps, []byte(key))
 	if app == nil {
 		return nil, errs.New(errs.NotFound, "name: app %q not found", key).With(errs.Detail{Field: "name", Value: key})
 	}
@@ -303,7 +296,7 @@ func ScanApps(r state.Reader, area, from string, fn func(*App) (bool, error)) (e
 
 // GetRelease returns a release of an app, or not_found. Its bytes are valid as long as r is.
 func GetRelease(r state.Reader, app string, number uint64) (*Release, error) {
-	release, err := getRow[Release](r, AppReleases, ReleaseKey(app, number))
+	release, err := statetable.Get[Release](r, AppReleases, ReleaseKey(app, number))
 	if release == nil {
 		return nil, errs.New(errs.NotFound, "release: app %s has no release %d; its history lists those that are kept", app, number).
 			With(errs.Detail{Field: "release"})
@@ -324,7 +317,7 @@ func Releases(r state.Reader, app string) (all []Release, err error) {
 
 // GetInstance returns what a host last reported about an app. It is empty if there is no report.
 func GetInstance(r state.Reader, app *App, host string) (*Instance, error) {
-	instance, err := getRow[Instance](r, AppInstances, pairKey(host, app.Key))
+	instance, err := statetable.Get[Instance](r, AppInstances, pairKey(host, app.Key))
 	if instance == nil || instance.Incarnation != app.Incarnation {
 		return &Instance{}, err
 	}
@@ -332,13 +325,9 @@ func GetInstance(r state.Reader, app *App, host string) (*Instance, error) {
 }
 
 // ScanInstances calls fn for the reports of all hosts, including those about apps that are gone.
-func ScanInstances(r state.Reader, fn func(host string, instance *Instance)) (err error) {
-	r.Scan(AppInstances, nil, nil, func(key, row []byte) bool {
-		var instance Instance
-		if instance, err = record.Decode[Instance](row); err == nil {
-			fn(string(key[:bytes.IndexByte(key, 0)]), &instance)
-		}
-		return err == nil
+func ScanInstances(r state.Reader, fn func(host string, instance *Instance)) error {
+	return statetable.Scan(r, AppInstances, nil, nil, func(key []byte, instance *Instance) bool {
+		fn(string(key[:bytes.IndexByte(key, 0)]), instance)
+		return true
 	})
-	return err
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"nekoq/hosts/api"
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -19,17 +19,13 @@ type AppName struct{ Key string }
 func (p *AppName) Fields(c *record.Codec) { c.String(&p.Key) }
 
 func onApp(apply func(tx *state.Tx, app *App) error) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		p, err := record.Decode[AppName](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
+	return statetable.Decoded(func(tx *state.Tx, p AppName) ([]byte, error) {
 		app, err := GetApp(tx, p.Key)
 		if err != nil {
 			return nil, err
 		}
 		return nil, apply(tx, app)
-	}
+	})
 }
 
 func promoteApp(tx *state.Tx, app *App) error {
@@ -67,11 +63,7 @@ func (p *RollBackApp) Fields(c *record.Codec) {
 	}
 }
 
-func applyRollBack(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RollBackApp](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRollBack(tx *state.Tx, p RollBackApp) ([]byte, error) {
 	app, err := GetApp(tx, p.Key)
 	if err != nil {
 		return nil, err

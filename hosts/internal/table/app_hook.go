@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -59,12 +59,8 @@ func (p *UpdateHook) Fields(c *record.Codec) {
 	}
 }
 
-func applyUpdateHook(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[UpdateHook](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	app, err := getRow[App](tx, Apps, []byte(p.Key))
+func applyUpdateHook(tx *state.Tx, p UpdateHook) ([]byte, error) {
+	app, err := statetable.Get[App](tx, Apps, []byte(p.Key))
 	if err != nil || app == nil || app.Incarnation != p.Incarnation || app.Hook != p.Release {
 		return nil, err
 	}

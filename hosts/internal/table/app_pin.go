@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -40,7 +41,7 @@ func (p *Pin) Fields(c *record.Codec) {
 
 // FindPin returns the pin of a host, nil for none.
 func FindPin(r state.Reader, app string, host HostID) (*Pin, error) {
-	pin, err := getRow[Pin](r, AppPins, pairKey(app, host.Name))
+	pin, err := statetable.Get[Pin](r, AppPins, pairKey(app, host.Name))
 	if pin == nil || pin.Enrolment != host.Enrolment {
 		return nil, err
 	}
@@ -48,15 +49,12 @@ func FindPin(r state.Reader, app string, host HostID) (*Pin, error) {
 }
 
 // ScanPins calls fn for each pin of an app.
-func ScanPins(r state.Reader, app string, fn func(host string, pin *Pin)) (err error) {
-	scanOwned(r, AppPins, app, func(key, row []byte) bool {
-		var pin Pin
-		if pin, err = record.Decode[Pin](row); err == nil {
-			fn(string(key[len(app)+1:]), &pin)
-		}
-		return err == nil
+func ScanPins(r state.Reader, app string, fn func(host string, pin *Pin)) error {
+	start, end := ownedRange(app)
+	return statetable.Scan(r, AppPins, start, end, func(key []byte, pin *Pin) bool {
+		fn(string(key[len(app)+1:]), pin)
+		return true
 	})
-	return err
 }
 
 // KeptRelease returns the completed release that a host ran when it missed a rollout, and to which it returns

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -39,15 +40,15 @@ func registerApps(reg *state.Registry, areas Areas) {
 
 	reg.Handle(KindAppApply, "app_apply", since, func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return applyApp(tx, cmd, areas) })
 	reg.Handle(KindAppPromote, "app_promote", since, onApp(promoteApp))
-	reg.Handle(KindAppRollBack, "app_rollback", since, applyRollBack)
+	reg.Handle(KindAppRollBack, "app_rollback", since, statetable.Decoded(applyRollBack))
 	reg.Handle(KindAppRestart, "app_restart", since, onApp(restartApp))
 	reg.Handle(KindAppStop, "app_stop", since, onApp(stopApp))
 	reg.Handle(KindAppDelete, "app_delete", since, onApp(deleteApp))
-	reg.Handle(KindAppAdvance, "app_advance", since, applyAdvance)
-	reg.Handle(KindAppReport, "app_report", since, applyInstanceReport)
-	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, applyRevoke)
-	reg.Handle(KindAppHook, "app_hook", ProtocolSince, applyUpdateHook)
-	reg.Handle(KindAppAdvanceV3, "app_advance_v3", ProtocolSince, applyAdvance)
+	reg.Handle(KindAppAdvance, "app_advance", since, statetable.Decoded(applyAdvance))
+	reg.Handle(KindAppReport, "app_report", since, statetable.Decoded(applyInstanceReport))
+	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, statetable.Decoded(applyRevoke))
+	reg.Handle(KindAppHook, "app_hook", ProtocolSince, statetable.Decoded(applyUpdateHook))
+	reg.Handle(KindAppAdvanceV3, "app_advance_v3", ProtocolSince, statetable.Decoded(applyAdvance))
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
@@ -177,13 +178,11 @@ func appToApply(tx *state.Tx, p *ApplyApp, areas Areas) (*App, error) {
 	if p.IfRevision != 0 {
 		return getAppAt(tx, key, p.IfRevision)
 	}
-	if app, err := getRow[App](tx, Apps, []byte(key)); app != nil {
+	if app, err := statetable.Get[App](tx, Apps, []byte(key)); app != nil {
 		return app, err
 	}
 
-	count := 0
-	tx.Scan(Apps, nil, nil, func(_, _ []byte) bool { count++; return true })
-	if count >= api.MaxApps {
+	if statetable.Count(tx, Apps, nil, nil) >= api.MaxApps {
 		return nil, errs.New(errs.QuotaExceeded, "name: the cluster has the maximum of %d apps; delete one first", api.MaxApps).
 			With(errs.Detail{Field: "name", Value: p.Name, Limit: strconv.Itoa(api.MaxApps) + " apps"})
 	}
@@ -265,10 +264,6 @@ func PackagesInUse(r state.Reader) (all, recent map[string]bool) {
 		return true, nil
 	})
 	return all, recent
-}
-
-func deleteOwned(tx *state.Tx, t state.TableID, owner string) {
-	deleteRange(tx, t, pairKey(owner, ""), []byte(owner+"\x01"))
 }
 
 func putApp(tx *state.Tx, app *App) {

@@ -2,7 +2,6 @@ package table
 
 import (
 	"nekoq/services/auth"
-	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -23,11 +22,7 @@ func (p *RevokeFromRelease) Fields(c *record.Codec) {
 	record.List(c, &p.Revoked, demandFields)
 }
 
-func applyRevoke(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RevokeFromRelease](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRevoke(tx *state.Tx, p RevokeFromRelease) ([]byte, error) {
 	app, err := getAppAt(tx, p.Key, p.Revision)
 	if err != nil {
 		return nil, err

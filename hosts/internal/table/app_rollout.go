@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -87,11 +88,7 @@ func (a AdvanceAction) fits(app *App) bool {
 	return app.Rollout != nil
 }
 
-func applyAdvance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Advance](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAdvance(tx *state.Tx, p Advance) ([]byte, error) {
 	app, err := getAppAt(tx, p.Key, p.Revision)
 	if err != nil {
 		return nil, err
@@ -267,16 +264,12 @@ func HasInstances(r state.Reader, host string) (found bool) {
 	return found
 }
 
-func applyInstanceReport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[ReportInstances](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyInstanceReport(tx *state.Tx, p ReportInstances) ([]byte, error) {
 	host, err := GetHost(tx, p.Host.Name)
 	if err != nil {
 		return nil, err
 	}
-	last, err := getRow[lastReport](tx, AppReports, []byte(host.Name))
+	last, err := statetable.Get[lastReport](tx, AppReports, []byte(host.Name))
 	if err != nil || host.Revision != p.Host.Enrolment || last != nil && p.Sequence <= last.Sequence {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -178,7 +179,7 @@ func commandNotFound(id uint64) error {
 
 // GetCommand returns the progress of a command, or not_found.
 func GetCommand(r state.Reader, id uint64) (*Command, error) {
-	c, err := getRow[Command](r, Commands, numberKey(id))
+	c, err := statetable.Get[Command](r, Commands, numberKey(id))
 	if err == nil && c == nil {
 		return nil, commandNotFound(id)
 	}
@@ -187,7 +188,7 @@ func GetCommand(r state.Reader, id uint64) (*Command, error) {
 
 // GetSpec returns the definition of a command, or not_found.
 func GetSpec(r state.Reader, id uint64) (*Spec, error) {
-	s, err := getRow[Spec](r, Specs, numberKey(id))
+	s, err := statetable.Get[Spec](r, Specs, numberKey(id))
 	if err == nil && s == nil {
 		return nil, commandNotFound(id)
 	}
@@ -206,7 +207,7 @@ func FindCommand(r state.Reader, dedupeKey string) (*Command, error) {
 	if !ok {
 		return nil, nil
 	}
-	return getRow[Command](r, Commands, id)
+	return statetable.Get[Command](r, Commands, id)
 }
 
 // ScanCommands calls fn for the commands below the key before (nil for all), newest first, until it returns false.
@@ -221,7 +222,7 @@ func ScanCommands(r state.Reader, before []byte, fn func(*Command) bool) (err er
 
 // GetResult returns the result of a command on a host, or not_found.
 func GetResult(r state.Reader, id uint64, host string) (*Result, error) {
-	res, err := getRow[Result](r, Results, resultKey(id, host))
+	res, err := statetable.Get[Result](r, Results, resultKey(id, host))
 	if err == nil && res == nil {
 		return nil, errs.New(errs.NotFound, "command %d was not sent to host %q", id, host).With(errs.Detail{Field: "host", Value: host})
 	}
@@ -236,7 +237,7 @@ func HasResult(r state.Reader, id uint64, host string) bool {
 
 // ScanResults calls fn for the results of a command, starting at the host from, until it returns false.
 func ScanResults(r state.Reader, id uint64, from string, fn func(*Result) bool) error {
-	return scanRows(r, Results, resultKey(id, from), numberKey(id+1), func(_ []byte, res *Result) bool { return fn(res) })
+	return statetable.Scan(r, Results, resultKey(id, from), numberKey(id+1), func(_ []byte, res *Result) bool { return fn(res) })
 }
 
 // GetOutcome returns the result that was the ordinal-th to become final, counted from 0.
@@ -250,7 +251,7 @@ func GetOutcome(r state.Reader, id uint64, ordinal int) (*Result, error) {
 func ScanOpen(r state.Reader, host string, fn func(*Deadline) bool) error {
 	var start, end []byte
 	if host != "" {
-		start, end = hostRange(host)
+		start, end = ownedRange(host)
 	}
-	return scanRows(r, Open, start, end, func(_ []byte, d *Deadline) bool { return fn(d) })
+	return statetable.Scan(r, Open, start, end, func(_ []byte, d *Deadline) bool { return fn(d) })
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -90,11 +91,11 @@ func registerCommands(reg *state.Registry) {
 	reg.Table(CommandKeys, "host_command_keys")
 	reg.Table(CommandLoad, "host_command_load")
 
-	reg.Handle(KindDispatch, "host_dispatch", since, applyDispatch)
-	reg.Handle(KindResult, "host_result", since, applyResult)
-	reg.Handle(KindExpire, "host_result_expire", since, applyExpire)
-	reg.Handle(KindCancel, "host_command_cancel", since, applyCancel)
-	reg.Handle(KindPrune, "host_command_prune", since, applyPrune)
+	reg.Handle(KindDispatch, "host_dispatch", since, statetable.Decoded(applyDispatch))
+	reg.Handle(KindResult, "host_result", since, statetable.Decoded(applyResult))
+	reg.Handle(KindExpire, "host_result_expire", since, statetable.Decoded(applyExpire))
+	reg.Handle(KindCancel, "host_command_cancel", since, statetable.Decoded(applyCancel))
+	reg.Handle(KindPrune, "host_command_prune", since, statetable.Decoded(applyPrune))
 	state.Payload[Dispatch](reg, KindDispatch)
 	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)
@@ -102,11 +103,7 @@ func registerCommands(reg *state.Registry) {
 	reg.OnRestored(endUnfinished)
 }
 
-func applyDispatch(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Dispatch](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	if earlier, err := FindCommand(tx, p.Spec.DedupeKey); err != nil {
 		return nil, err
 	} else if earlier != nil {
@@ -151,11 +148,7 @@ func noteDispatch(tx *state.Tx, c *Command, p *Dispatch) {
 	}
 }
 
-func applyResult(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Report](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyResult(tx *state.Tx, p Report) ([]byte, error) {
 	e, res, err := loadOpen(tx, p.Command, p.Host)
 	if res == nil || !Accepts(res) {
 		return nil, err
@@ -171,12 +164,8 @@ func applyResult(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 func Accepts(res *Result) bool { return !api.IsFinal(res.State) && res.Started != 0 }
 
 // applyExpire handles a deadline that the leader saw pass, unless the result has moved on since.
-func applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Deadline](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	current, err := getRow[Deadline](tx, Open, hostKey(p.Host, p.Command))
+func applyExpire(tx *state.Tx, p Deadline) ([]byte, error) {
+	current, err := statetable.Get[Deadline](tx, Open, hostKey(p.Host, p.Command))
 	if err != nil || current == nil || *current != p {
 		return nil, err
 	}
@@ -201,11 +190,7 @@ func applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, err
 }
 
-func applyCancel(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Cancel](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 	e, err := loadExecution(tx, p.ID)
 	if err != nil {
 		return nil, err
@@ -317,7 +302,7 @@ func addLoad(tx *state.Tx, n int) {
 
 // OldestFinished returns the finished command that retention removes next, or nil.
 func OldestFinished(r state.Reader) (oldest *Command, err error) {
-	err = scanRows(r, Commands, nil, nil, func(_ []byte, c *Command) bool {
+	err = statetable.Scan(r, Commands, nil, nil, func(_ []byte, c *Command) bool {
 		if c.Finished != 0 {
 			oldest = c
 		}
@@ -327,11 +312,7 @@ func OldestFinished(r state.Reader) (oldest *Command, err error) {
 }
 
 // applyPrune deletes a finished command.
-func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[CommandRef](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 	e, err := loadExecution(tx, p.ID)
 	if err != nil || e.Finished == 0 {
 		return nil, err

@@ -2,6 +2,7 @@ package table
 
 import (
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -24,7 +25,7 @@ func loadExecution(tx *state.Tx, id uint64) (*execution, error) {
 
 // loadOpen returns a result with its command, and nil if it is final or does not exist.
 func loadOpen(tx *state.Tx, id uint64, host string) (*execution, *Result, error) {
-	res, err := getRow[Result](tx, Results, resultKey(id, host))
+	res, err := statetable.Get[Result](tx, Results, resultKey(id, host))
 	if err != nil || res == nil || api.IsFinal(res.State) {
 		return nil, nil, err
 	}
@@ -77,16 +78,12 @@ func (e *execution) wait(res *Result) { e.open(res, api.Waiting, e.expires()) }
 
 // start sends the command to a host, if that can take it.
 func (e *execution) start(res *Result) error {
-	host, err := getRow[Host](e.tx, Hosts, []byte(res.Host.Name))
+	host, err := statetable.Get[Host](e.tx, Hosts, []byte(res.Host.Name))
 	if err != nil {
 		return err
 	}
-	open := 0
-	first, end := hostRange(res.Host.Name)
-	e.tx.Scan(Open, first, end, func(_, _ []byte) bool {
-		open++
-		return true
-	})
+	first, end := ownedRange(res.Host.Name)
+	open := statetable.Count(e.tx, Open, first, end)
 
 	switch next := decideTurn(res, host, open, e.expired()); next.State {
 	case api.Running:

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -154,13 +155,13 @@ func registerHosts(reg *state.Registry, areas Areas) {
 	reg.Table(Hosts, "hosts")
 	reg.Table(History, "host_history")
 
-	reg.Handle(KindHostUpdate, "host_update", since, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		return applyUpdate(tx, cmd, areas)
-	})
-	reg.Handle(KindMaintenance, "host_maintenance", since, applyMaintenance)
-	reg.Handle(KindHostRemove, "host_remove", since, applyRemove)
-	reg.Handle(KindPresence, "host_presence", since, applyPresence)
-	reg.Handle(KindFacts, "host_facts", since, applyFacts)
+	reg.Handle(KindHostUpdate, "host_update", since, statetable.Decoded(func(tx *state.Tx, p Update) ([]byte, error) {
+		return applyUpdate(tx, p, areas)
+	}))
+	reg.Handle(KindMaintenance, "host_maintenance", since, statetable.Decoded(applyMaintenance))
+	reg.Handle(KindHostRemove, "host_remove", since, statetable.Decoded(applyRemove))
+	reg.Handle(KindPresence, "host_presence", since, statetable.Decoded(applyPresence))
+	reg.Handle(KindFacts, "host_facts", since, statetable.Decoded(applyFacts))
 	reg.Audited(KindHostUpdate, KindMaintenance, KindHostRemove)
 	reg.Unaudited("a host reports on itself, and its history keeps the changes", KindPresence, KindFacts)
 
@@ -175,7 +176,7 @@ func registerHosts(reg *state.Registry, areas Areas) {
 
 // GetHost returns a host, or not_found.
 func GetHost(r state.Reader, name string) (*Host, error) {
-	h, err := getRow[Host](r, Hosts, []byte(name))
+	h, err := statetable.Get[Host](r, Hosts, []byte(name))
 	if err == nil && h == nil {
 		return nil, errs.New(errs.NotFound, "host %q not found", name).With(errs.Detail{Field: "host", Value: name})
 	}
@@ -184,13 +185,13 @@ func GetHost(r state.Reader, name string) (*Host, error) {
 
 // ScanHosts calls fn for the hosts in the order of their names, starting at from, until it returns false.
 func ScanHosts(r state.Reader, from string, fn func(*Host) bool) error {
-	return scanRows(r, Hosts, []byte(from), nil, func(_ []byte, h *Host) bool { return fn(h) })
+	return statetable.Scan(r, Hosts, []byte(from), nil, func(_ []byte, h *Host) bool { return fn(h) })
 }
 
 // ScanHistory calls fn for the events of a host, oldest first.
 func ScanHistory(r state.Reader, host string, fn func(*Event)) error {
-	start, end := hostRange(host)
-	return scanRows(r, History, start, end, func(_ []byte, e *Event) bool {
+	start, end := ownedRange(host)
+	return statetable.Scan(r, History, start, end, func(_ []byte, e *Event) bool {
 		fn(e)
 		return true
 	})
@@ -216,7 +217,7 @@ func putHost(tx *state.Tx, h *Host, event string) []byte {
 	}
 
 	tx.Put(History, hostKey(h.Name, tx.Next()), record.Encode(&Event{Time: tx.Time(), Event: event}))
-	start, end := hostRange(h.Name)
+	start, end := ownedRange(h.Name)
 	kept := 0
 	tx.ScanReverse(History, start, end, func(key, _ []byte) bool {
 		if kept++; kept > api.MaxHostEvents {
@@ -238,11 +239,7 @@ func requireArea(r state.Reader, areas Areas, area string) error {
 	return errs.New(errs.NotFound, "area %q not found; create it with `nekoq area create`", area).With(errs.Detail{Field: "area", Value: area})
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	p, err := record.Decode[Update](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUpdate(tx *state.Tx, p Update, areas Areas) ([]byte, error) {
 	h, err := resolveHost(tx, p.Host)
 	if err != nil {
 		return nil, err
@@ -280,11 +277,7 @@ func formatLabels(labels map[string]string) string {
 	return text[1:]
 }
 
-func applyMaintenance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Maintenance](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyMaintenance(tx *state.Tx, p Maintenance) ([]byte, error) {
 	h, err := resolveHost(tx, p.Host)
 	if err != nil {
 		return nil, err
@@ -302,19 +295,14 @@ func applyMaintenance(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return putHost(tx, h, event), nil
 }
 
-func applyRemove(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	ref, err := record.Decode[HostRef](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRemove(tx *state.Tx, ref HostRef) ([]byte, error) {
 	h, err := resolveHost(tx, ref)
 	if err != nil {
 		return nil, err
 	}
 
 	tx.Delete(Hosts, []byte(h.Name))
-	start, end := hostRange(h.Name)
-	deleteRange(tx, History, start, end)
+	deleteOwned(tx, History, h.Name)
 	forgetInstances(tx, h.Name)
 	tx.Emit(TopicHosts, []byte(h.Name), nil)
 	WakeAgent(tx, h.Name)
@@ -322,11 +310,7 @@ func applyRemove(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, abandonResults(tx, h.Name)
 }
 
-func applyPresence(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Presence](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyPresence(tx *state.Tx, p Presence) ([]byte, error) {
 	h, err := GetHost(tx, p.Host)
 	if err != nil || h.Online == p.Online {
 		return nil, err
@@ -341,11 +325,7 @@ func applyPresence(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, resumeResults(tx, h.Name)
 }
 
-func applyFacts(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[NewFacts](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyFacts(tx *state.Tx, p NewFacts) ([]byte, error) {
 	h, err := resolveHost(tx, p.Host)
 	if err != nil || h.Facts == p.Facts {
 		return nil, err

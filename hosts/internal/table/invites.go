@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -63,19 +64,19 @@ func (e *Enrolment) Fields(c *record.Codec) {
 func registerInvites(reg *state.Registry, areas Areas) {
 	reg.Table(Invites, "host_invites")
 
-	reg.Handle(KindInviteCreate, "host_invite_create", since, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		return applyInviteCreate(tx, cmd, areas)
-	})
-	reg.Handle(KindInviteDelete, "host_invite_delete", since, applyInviteDelete)
-	reg.Handle(KindEnrol, "host_enrol", since, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		return applyEnrol(tx, cmd, areas)
-	})
+	reg.Handle(KindInviteCreate, "host_invite_create", since, statetable.Decoded(func(tx *state.Tx, p Invite) ([]byte, error) {
+		return applyInviteCreate(tx, p, areas)
+	}))
+	reg.Handle(KindInviteDelete, "host_invite_delete", since, statetable.Decoded(applyInviteDelete))
+	reg.Handle(KindEnrol, "host_enrol", since, statetable.Decoded(func(tx *state.Tx, p Enrolment) ([]byte, error) {
+		return applyEnrol(tx, p, areas)
+	}))
 	reg.Audited(KindInviteCreate, KindInviteDelete, KindEnrol)
 }
 
 // GetInvite returns an enrolment token, or not_found.
 func GetInvite(r state.Reader, id string) (*Invite, error) {
-	i, err := getRow[Invite](r, Invites, []byte(id))
+	i, err := statetable.Get[Invite](r, Invites, []byte(id))
 	if err == nil && i == nil {
 		return nil, errs.New(errs.NotFound, "enrolment token %q not found", id).With(errs.Detail{Field: "invite", Value: id})
 	}
@@ -84,24 +85,20 @@ func GetInvite(r state.Reader, id string) (*Invite, error) {
 
 // ScanInvites calls fn for all enrolment tokens, also for those that are no longer valid.
 func ScanInvites(r state.Reader, fn func(*Invite)) error {
-	return scanRows(r, Invites, nil, nil, func(_ []byte, i *Invite) bool {
+	return statetable.Scan(r, Invites, nil, nil, func(_ []byte, i *Invite) bool {
 		fn(i)
 		return true
 	})
 }
 
-func applyInviteCreate(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	invite, err := record.Decode[Invite](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyInviteCreate(tx *state.Tx, invite Invite, areas Areas) ([]byte, error) {
 	if err := requireArea(tx, areas, invite.Area); err != nil {
 		return nil, err
 	}
 
 	var valid int
 	var invalid []string
-	err = ScanInvites(tx, func(i *Invite) {
+	err := ScanInvites(tx, func(i *Invite) {
 		if i.IsValid(tx.Time()) {
 			valid++
 		} else {
@@ -130,11 +127,7 @@ func applyInviteCreate(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte,
 	return stored, nil
 }
 
-func applyInviteDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Invite](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyInviteDelete(tx *state.Tx, p Invite) ([]byte, error) {
 	invite, err := GetInvite(tx, p.ID)
 	if err != nil {
 		return nil, err
@@ -149,14 +142,14 @@ func applyInviteDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // already. Nodes call it before they propose, so that a wrong token costs no log entry.
 func CheckEnrolment(r state.Reader, p *Enrolment, now int64) (*Invite, *Host, error) {
 	const remedy = "; create another with `nekoq host invite`"
-	invite, err := getRow[Invite](r, Invites, []byte(p.Invite))
+	invite, err := statetable.Get[Invite](r, Invites, []byte(p.Invite))
 	if err != nil {
 		return nil, nil, err
 	}
 	if invite == nil || invite.SecretHash != p.SecretHash {
 		return nil, nil, errs.New(errs.Unauthenticated, "the enrolment token was revoked, has expired or belongs to another cluster"+remedy)
 	}
-	h, err := getRow[Host](r, Hosts, []byte(p.Name))
+	h, err := statetable.Get[Host](r, Hosts, []byte(p.Name))
 
 	switch {
 	case err != nil || h != nil && h.KeyHash == p.KeyHash:
@@ -177,11 +170,7 @@ func CheckEnrolment(r state.Reader, p *Enrolment, now int64) (*Invite, *Host, er
 	return invite, nil, nil
 }
 
-func applyEnrol(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	p, err := record.Decode[Enrolment](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyEnrol(tx *state.Tx, p Enrolment, areas Areas) ([]byte, error) {
 	invite, enrolled, err := CheckEnrolment(tx, &p, tx.Time())
 	if err != nil {
 		return nil, err
@@ -193,12 +182,7 @@ func applyEnrol(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 		return nil, err
 	}
 
-	count := 0
-	tx.Scan(Hosts, nil, nil, func(_, _ []byte) bool {
-		count++
-		return true
-	})
-	if count >= api.MaxHosts {
+	if count := statetable.Count(tx, Hosts, nil, nil); count >= api.MaxHosts {
 		return nil, errs.New(errs.QuotaExceeded, "the cluster has %d hosts, which is the maximum; remove some, or attach a child cluster", count)
 	}
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -81,12 +82,10 @@ func (p *CollectPackages) Fields(c *record.Codec) { c.Time(&p.Before) }
 func registerPackages(reg *state.Registry) {
 	reg.Table(Packages, "packages")
 	reg.Handle(KindPutPackage, "package_put", since, applyPutPackage)
-	reg.Handle(KindDeletePackage, "package_delete", since, applyDeletePackage)
-	reg.Handle(KindCollectPackages, "package_collect", since, applyCollectPackages)
+	reg.Handle(KindDeletePackage, "package_delete", since, statetable.Decoded(applyDeletePackage))
+	reg.Handle(KindCollectPackages, "package_collect", since, statetable.Decoded(applyCollectPackages))
 	reg.Audited(KindPutPackage, KindDeletePackage, KindCollectPackages)
 }
-
-func packageKey(hash, app string) []byte { return []byte(hash + "\x00" + app) }
 
 // GetPackage returns a package if it was uploaded for this app. Knowing the hash of another app's package
 // gives no access to it.
@@ -97,7 +96,7 @@ func GetPackage(r state.Reader, app api.AppRef, hash string) (api.Package, bool)
 
 // GetPackageRow returns the row of a package of the app AREA/NAME, or not_found.
 func GetPackageRow(r state.Reader, app, hash string) (Package, error) {
-	stored, ok := r.Get(Packages, packageKey(hash, app))
+	stored, ok := r.Get(Packages, pairKey(hash, app))
 	if !ok {
 		return Package{}, errs.New(errs.NotFound, "package %s of app %s not found", hash, app)
 	}
@@ -105,13 +104,8 @@ func GetPackageRow(r state.Reader, app, hash string) (Package, error) {
 }
 
 // ScanPackages calls fn for the rows from a hash on, in the order of their hashes, until it returns false.
-func ScanPackages(r state.Reader, from string, fn func(*Package) bool) (err error) {
-	r.Scan(Packages, []byte(from), nil, func(_, stored []byte) bool {
-		var p Package
-		p, err = record.Decode[Package](stored)
-		return err == nil && fn(&p)
-	})
-	return err
+func ScanPackages(r state.Reader, from string, fn func(*Package) bool) error {
+	return statetable.Scan(r, Packages, []byte(from), nil, func(_ []byte, p *Package) bool { return fn(p) })
 }
 
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
@@ -155,7 +149,7 @@ func applyPutPackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	row := Package{Hash: p.Hash, App: p.App, Size: p.Size, Actor: cmd.Actor, Uploaded: time.Unix(0, tx.Time())}
-	key := packageKey(p.Hash, p.App)
+	key := pairKey(p.Hash, p.App)
 	if _, exists := tx.Get(Packages, key); !exists {
 		if err := CheckPackageQuota(tx, row.File(), p.MaxTotalBytes); err != nil {
 			return nil, err
@@ -177,11 +171,7 @@ func announcePackage(tx *state.Tx, p *Package, action string) {
 	})
 }
 
-func applyDeletePackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeletePackage](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeletePackage(tx *state.Tx, p DeletePackage) ([]byte, error) {
 	row, err := GetPackageRow(tx, p.App, p.Hash)
 	if err != nil {
 		return nil, err
@@ -190,7 +180,7 @@ func applyDeletePackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.FailedPrecond, "package %s is used by a release; it is deleted when no kept release uses it", p.Hash)
 	}
 
-	tx.Delete(Packages, packageKey(p.Hash, p.App))
+	tx.Delete(Packages, pairKey(p.Hash, p.App))
 	announcePackage(tx, &row, state.Deleted)
 	return nil, nil
 }
@@ -210,18 +200,14 @@ func UnusedPackages(r state.Reader, before time.Time) (unused []Package, err err
 	return unused, err
 }
 
-func applyCollectPackages(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[CollectPackages](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyCollectPackages(tx *state.Tx, p CollectPackages) ([]byte, error) {
 	unused, err := UnusedPackages(tx, p.Before)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, row := range unused {
-		tx.Delete(Packages, packageKey(row.Hash, row.App))
+		tx.Delete(Packages, pairKey(row.Hash, row.App))
 		announcePackage(tx, &row, state.Deleted)
 	}
 	return nil, nil

@@ -5,7 +5,6 @@ package table
 import (
 	"encoding/binary"
 
-	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -45,28 +44,6 @@ func WakeAgent(tx *state.Tx, host string) { tx.Emit(TopicAgents, []byte(host), n
 // WakeAgents is WakeAgent for all hosts.
 func WakeAgents(tx *state.Tx) { tx.Emit(TopicAgents, nil, nil) }
 
-// getRow returns a row, or nil if it does not exist.
-func getRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (*T, error) {
-	stored, ok := r.Get(t, key)
-	if !ok {
-		return nil, nil
-	}
-	row, err := record.Decode[T, P](stored)
-	return &row, err
-}
-
-// scanRows calls fn for the rows from start up to end, until it returns false.
-func scanRows[T any, P record.Pointer[T]](
-	r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool,
-) (err error) {
-	r.Scan(t, start, end, func(key, stored []byte) bool {
-		var row T
-		row, err = record.Decode[T, P](stored)
-		return err == nil && fn(key, &row)
-	})
-	return err
-}
-
 // deleteRange deletes the rows from start up to end.
 func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 	tx.Scan(t, start, end, func(key, _ []byte) bool {
@@ -78,12 +55,22 @@ func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 // numberKey encodes a number so that keys sort by it.
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
+// pairKey is the key of a row that belongs to an app, a host or a file.
+func pairKey(owner, rest string) []byte { return []byte(owner + "\x00" + rest) }
+
 // hostKey is the key of a numbered row that belongs to a host.
-func hostKey(host string, n uint64) []byte {
-	return binary.BigEndian.AppendUint64(append([]byte(host), 0), n)
+func hostKey(host string, n uint64) []byte { return binary.BigEndian.AppendUint64(pairKey(host, ""), n) }
+
+// ownedRange covers every pairKey of an owner.
+func ownedRange(owner string) (start, end []byte) { return pairKey(owner, ""), []byte(owner + "\x01") }
+
+// scanOwned calls fn for the rows that belong to an app or a host.
+func scanOwned(r state.Reader, t state.TableID, owner string, fn func(key, row []byte) bool) {
+	start, end := ownedRange(owner)
+	r.Scan(t, start, end, fn)
 }
 
-// hostRange covers every hostKey of a host.
-func hostRange(host string) (start, end []byte) {
-	return append([]byte(host), 0), append([]byte(host), 1)
+func deleteOwned(tx *state.Tx, t state.TableID, owner string) {
+	start, end := ownedRange(owner)
+	deleteRange(tx, t, start, end)
 }

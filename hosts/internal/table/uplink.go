@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -80,10 +81,10 @@ func (s *Seed) Fields(c *record.Codec) { c.String(&s.Text) }
 
 func registerUplink(reg *state.Registry) {
 	reg.Table(Uplinks, "hosts_uplink")
-	reg.Handle(KindSetTreeID, "hosts_set_tree_id", since, applySetTreeID)
-	reg.Handle(KindAttach, "hosts_attach", since, applyAttach)
+	reg.Handle(KindSetTreeID, "hosts_set_tree_id", since, statetable.Decoded(applySetTreeID))
+	reg.Handle(KindAttach, "hosts_attach", since, statetable.Decoded(applyAttach))
 	reg.Handle(KindDetach, "hosts_detach", since, applyDetach)
-	reg.Handle(KindUpdateUplink, "hosts_update_uplink", since, applyUpdateUplink)
+	reg.Handle(KindUpdateUplink, "hosts_update_uplink", since, statetable.Decoded(applyUpdateUplink))
 
 	reg.Audited(KindAttach, KindDetach)
 	reg.Unaudited("the uplink maintains this state automatically", KindSetTreeID, KindUpdateUplink)
@@ -112,11 +113,7 @@ func newTreeID(tx *state.Tx, seed []byte) string {
 }
 
 // applySetTreeID gives the cluster an ID unless it has one, and returns the row.
-func applySetTreeID(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	seed, err := record.Decode[Seed](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetTreeID(tx *state.Tx, seed Seed) ([]byte, error) {
 	u, err := GetUplink(tx)
 	if err != nil {
 		return nil, err
@@ -160,11 +157,7 @@ func (u *Uplink) CheckDetached() error {
 	return errs.New(errs.Conflict, "this cluster is already attached to a parent, as %s; run `nekoq cluster detach` first", u.Parent.Name)
 }
 
-func applyAttach(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Parent](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAttach(tx *state.Tx, p Parent) ([]byte, error) {
 	u, err := GetUplink(tx)
 	if err != nil || u.Parent != nil && u.Parent.Secret == p.Secret { // a repeated proposal
 		return nil, err
@@ -200,11 +193,7 @@ func applyDetach(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyUpdateUplink(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Parent](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUpdateUplink(tx *state.Tx, p Parent) ([]byte, error) {
 	u, err := GetUplink(tx)
 	if err != nil || u.Parent == nil || u.Parent.Revision != p.Revision {
 		return nil, err

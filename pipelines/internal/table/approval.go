@@ -3,7 +3,6 @@ package table
 import (
 	"slices"
 
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -59,12 +58,7 @@ type Adopt struct{ Pipelines []Adoption }
 // Fields is the stored form.
 func (a *Adopt) Fields(c *record.Codec) { record.List(c, &a.Pipelines, record.Struct) }
 
-func applyAdopt(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	all, err := record.Decode[Adopt](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyAdopt(tx *state.Tx, all Adopt) ([]byte, error) {
 	for _, a := range all.Pipelines {
 		e, err := Get(tx, a.Name)
 		if err != nil && !errs.Has(err, errs.NotFound) {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"nekoq/pipelines/api"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -78,11 +77,7 @@ func (f *Fail) Fields(c *record.Codec) {
 	badRecordFields(c, &f.Record)
 }
 
-func applyFail(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	f, err := record.Decode[Fail](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyFail(tx *state.Tx, f Fail) ([]byte, error) {
 	t, err := Leased(tx, &f.Lease)
 	if err != nil || t.Complete || t.Failure.NeedsReset {
 		return nil, err
@@ -110,11 +105,7 @@ func (s *Skip) Fields(c *record.Codec) {
 	c.String(&s.Fingerprint)
 }
 
-func applySkip(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	s, err := record.Decode[Skip](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySkip(tx *state.Tx, s Skip) ([]byte, error) {
 	e, err := Get(tx, s.Name)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -63,11 +64,7 @@ func changedMeanwhile(name string) error {
 	return errs.New(errs.Conflict, "pipeline %q was changed during this request; try again", name)
 }
 
-func applyDefinition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	a, err := record.Decode[Apply](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 	e, err := Get(tx, a.Name)
 	if err != nil && !errs.Has(err, errs.NotFound) {
 		return nil, err
@@ -157,11 +154,7 @@ func (r *Ref) Fields(c *record.Codec) { c.String(&r.Name) }
 
 // control returns the applier of an action, which reports whether it has changed the pipeline.
 func control(action string, do func(*state.Tx, *Entry) bool) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		ref, err := record.Decode[Ref](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
+	return statetable.Decoded(func(tx *state.Tx, ref Ref) ([]byte, error) {
 		e, err := Get(tx, ref.Name)
 		if err != nil || !do(tx, e) {
 			return nil, err
@@ -170,7 +163,7 @@ func control(action string, do func(*state.Tx, *Entry) bool) state.Applier {
 		tx.Note(state.Note{Kind: "pipeline", Name: []byte(e.Name), Action: action})
 		put(tx, e)
 		return nil, nil
-	}
+	})
 }
 
 func start(tx *state.Tx, e *Entry) bool { return e.Stopped && restart(tx, e) }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"nekoq/pipelines/api"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -51,11 +50,7 @@ func (r *Recopy) Fields(c *record.Codec) {
 	record.List(c, &r.Tables, (*record.Codec).String)
 }
 
-func applyRecopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[Recopy](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRecopy(tx *state.Tx, r Recopy) ([]byte, error) {
 	e, err := Get(tx, r.Name)
 	if err != nil {
 		return nil, err

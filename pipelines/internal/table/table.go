@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -49,21 +50,21 @@ func Register(reg *state.Registry) {
 	reg.Table(Pipelines, "pipelines")
 	reg.Table(Tasks, "pipeline_tasks")
 
-	reg.Handle(KindApply, "pipeline_apply", since, applyDefinition)
+	reg.Handle(KindApply, "pipeline_apply", since, statetable.Decoded(applyDefinition))
 	reg.Handle(KindStart, "pipeline_start", since, control("start", start))
 	reg.Handle(KindStop, "pipeline_stop", since, control("stop", stop))
 	reg.Handle(KindRestart, "pipeline_restart", since, control("restart", restart))
 	reg.Handle(KindReset, "pipeline_reset", since, control("reset", reset))
 	reg.Handle(KindDelete, "pipeline_delete", since, applyDelete)
-	reg.Handle(KindRecopy, "pipeline_recopy", ProtocolSince, applyRecopy)
-	reg.Handle(KindSkip, "pipeline_skip", ProtocolSince, applySkip)
+	reg.Handle(KindRecopy, "pipeline_recopy", ProtocolSince, statetable.Decoded(applyRecopy))
+	reg.Handle(KindSkip, "pipeline_skip", ProtocolSince, statetable.Decoded(applySkip))
 	state.Payload[Apply](reg, KindApply)
 	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete, KindRecopy, KindSkip)
 
-	reg.Handle(KindAssign, "pipeline_assign", since, applyAssign)
-	reg.Handle(KindCommit, "pipeline_commit", since, applyCommit)
-	reg.Handle(KindAdopt, "pipeline_adopt", owner.Since, applyAdopt)
-	reg.Handle(KindFail, "pipeline_fail", ProtocolSince, applyFail)
+	reg.Handle(KindAssign, "pipeline_assign", since, statetable.Decoded(applyAssign))
+	reg.Handle(KindCommit, "pipeline_commit", since, statetable.Decoded(applyCommit))
+	reg.Handle(KindAdopt, "pipeline_adopt", owner.Since, statetable.Decoded(applyAdopt))
+	reg.Handle(KindFail, "pipeline_fail", ProtocolSince, statetable.Decoded(applyFail))
 	state.Payload[Commit](reg, KindCommit)
 	state.Payload[Fail](reg, KindFail)
 	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt, KindFail)
@@ -232,13 +233,7 @@ func Scan(r state.Reader, from string, fn func(*Entry) bool) (err error) {
 }
 
 // Count returns the number of pipelines.
-func Count(r state.Reader) (n int) {
-	state.ReadHeads(r, true).Scan(Pipelines, nil, nil, func(_, _ []byte) bool {
-		n++
-		return true
-	})
-	return n
-}
+func Count(r state.Reader) int { return statetable.Count(state.ReadHeads(r, true), Pipelines, nil, nil) }
 
 // CheckRoom rejects one pipeline more than the limit.
 func CheckRoom(r state.Reader) error {

@@ -3,8 +3,8 @@ package table
 import (
 	"bytes"
 
+	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -36,12 +36,7 @@ type Assign struct{ Moves []Move }
 // Fields is the stored form.
 func (a *Assign) Fields(c *record.Codec) { record.List(c, &a.Moves, record.Struct) }
 
-func applyAssign(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	a, err := record.Decode[Assign](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyAssign(tx *state.Tx, a Assign) ([]byte, error) {
 	for i := 0; i < len(a.Moves) && !tx.OverBudget(); i++ {
 		if err := move(tx, &a.Moves[i]); err != nil {
 			return nil, err
@@ -113,11 +108,7 @@ func (m *Commit) Fields(c *record.Codec) {
 	}
 }
 
-func applyCommit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	c, err := record.Decode[Commit](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyCommit(tx *state.Tx, c Commit) ([]byte, error) {
 	t, err := Leased(tx, &c.Lease)
 	switch {
 	case err != nil:
@@ -143,15 +134,13 @@ func applyCommit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // releaseAll voids the assignments of a restored state. Tokens are revisions, which a restore advances.
-func releaseAll(tx *state.Tx, _ *state.Restoration) (err error) {
-	tx.Scan(Tasks, nil, nil, func(key, stored []byte) bool {
-		var t Task
-		if t, err = record.Decode[Task](stored); err == nil && t.Runtime != "" {
+func releaseAll(tx *state.Tx, _ *state.Restoration) error {
+	return statetable.Scan(tx, Tasks, nil, nil, func(key []byte, t *Task) bool {
+		if t.Runtime != "" {
 			t.Holder = Holder{}
-			tx.Put(Tasks, bytes.Clone(key), record.Encode(&t))
+			tx.Put(Tasks, bytes.Clone(key), record.Encode(t))
 			tx.Emit(Topic, bytes.Clone(key[:len(key)-2]), false)
 		}
-		return err == nil
+		return true
 	})
-	return err
 }

@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -25,8 +26,8 @@ const since = 2
 // Register declares the table and the appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Rates, "sampling_rates")
-	reg.Handle(KindSet, "sampling_set", since, applySet)
-	reg.Handle(KindDelete, "sampling_delete", since, applyDelete)
+	reg.Handle(KindSet, "sampling_set", since, statetable.Decoded(applySet))
+	reg.Handle(KindDelete, "sampling_delete", since, statetable.Decoded(applyDelete))
 	reg.Audited(KindSet, KindDelete)
 }
 
@@ -50,12 +51,7 @@ func (r *Ref) Fields(c *record.Codec) { c.String(&r.Service) }
 
 func key(service string) []byte { return append([]byte{0}, service...) }
 
-func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[Rate](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applySet(tx *state.Tx, r Rate) ([]byte, error) {
 	if _, exists := tx.Get(Rates, key(r.Service)); !exists && r.Service != "" && countServices(tx) >= api.MaxServices {
 		return nil, errs.New(errs.Exhausted,
 			"service: %d services have a sampling rate, which is the limit; delete one, or set the default rate", api.MaxServices)
@@ -67,19 +63,9 @@ func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func countServices(r state.Reader) (n int) {
-	r.Scan(Rates, key("\x00"), nil, func(_, _ []byte) bool {
-		n++
-		return true
-	})
-	return n
-}
+func countServices(r state.Reader) int { return statetable.Count(r, Rates, key("\x00"), nil) }
 
-func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[Ref](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDelete(tx *state.Tx, r Ref) ([]byte, error) {
 	if _, exists := tx.Get(Rates, key(r.Service)); !exists {
 		return nil, nil
 	}
@@ -102,13 +88,9 @@ func Effective(r state.Reader, service string) (float64, error) {
 }
 
 // ScanServices calls fn for each service that has a rate of its own, by name.
-func ScanServices(r state.Reader, fn func(Rate)) (err error) {
-	r.Scan(Rates, key("\x00"), nil, func(_, stored []byte) bool {
-		var row Rate
-		if row, err = record.Decode[Rate](stored); err == nil {
-			fn(row)
-		}
-		return err == nil
+func ScanServices(r state.Reader, fn func(Rate)) error {
+	return statetable.Scan(r, Rates, key("\x00"), nil, func(_ []byte, row *Rate) bool {
+		fn(*row)
+		return true
 	})
-	return err
 }

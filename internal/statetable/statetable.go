@@ -1,0 +1,48 @@
+// Package statetable reads the commands and rows of the replicated state as records.
+package statetable
+
+import (
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Decoded returns an applier that passes the payload of its command to apply.
+func Decoded[T any, P record.Pointer[T]](apply func(*state.Tx, T) ([]byte, error)) state.Applier {
+	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+		payload, err := record.Decode[T, P](cmd.Payload)
+		if err != nil {
+			return nil, err
+		}
+		return apply(tx, payload)
+	}
+}
+
+// Get returns a row, or nil if it does not exist.
+func Get[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (*T, error) {
+	stored, ok := r.Get(t, key)
+	if !ok {
+		return nil, nil
+	}
+	row, err := record.Decode[T, P](stored)
+	return &row, err
+}
+
+// Scan calls fn for the rows from start up to end, until it returns false.
+func Scan[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool) (err error) {
+	r.Scan(t, start, end, func(key, stored []byte) bool {
+		var row T
+		row, err = record.Decode[T, P](stored)
+		return err == nil && fn(key, &row)
+	})
+	return err
+}
+
+// Count returns the number of rows from start up to end.
+func Count(r state.Reader, t state.TableID, start, end []byte) (n int) {
+	r.Scan(t, start, end, func(_, _ []byte) bool {
+		n++
+		return true
+	})
+	return n
+}

@@ -212,7 +212,7 @@ func (s *Service) probePipeline(ctx context.Context, name, kind string) (*api.Pr
 
 // probe has a runtime do a probe. Unless that is a cleanup, the result has the field of its kind.
 func (s *Service) probe(ctx context.Context, p api.Probe) (*api.ProbeResult, error) {
-	signal(s.needed)
+	s.needed.Notify()
 	p.ID = randomID(16)
 	latency.BeginWait(ctx) // for a runtime
 	result, err := callProbe.on(ctx, s, &probeRequest{Probe: p, Wait: shareOfDeadline(ctx, s.cfg.RuntimeWait)})

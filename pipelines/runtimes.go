@@ -129,7 +129,7 @@ func (s *Service) ReportProbe(ctx context.Context, r *api.ProbeResult) (*operati
 // ListRuntimes lists the connected runtimes.
 func (s *Service) ListRuntimes(ctx context.Context, _ *operation.Empty) (*api.RuntimeList, error) {
 	var r runtimesRequest
-	signal(s.needed)
+	s.needed.Notify()
 	if s.deps.BuiltIn { // it may start only now
 		r.Wait = shareOfDeadline(ctx, 2*time.Second)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/leader"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/auth"
@@ -74,12 +75,12 @@ type Service struct {
 	draining context.Context // ends the requests that wait
 	drain    context.CancelFunc
 
-	needed chan struct{} // a request needs a runtime
+	needed leader.Signal // a request needs a runtime
 }
 
 // New makes the service. It is called before the replica starts.
 func New(d Deps, cfg Config) *Service {
-	s := &Service{deps: d, cfg: cfg, needed: make(chan struct{}, 1)}
+	s := &Service{deps: d, cfg: cfg, needed: leader.NewSignal()}
 	s.draining, s.drain = context.WithCancel(context.Background())
 
 	d.Metrics.MustRegister(collector{s})
@@ -107,8 +108,8 @@ func (s *Service) Operations() []*operation.Operation {
 // AwaitUse returns nil once a pipeline exists or a request to this node needs a runtime. The built-in
 // runtime starts only then, so that it costs nothing on a node that has no use for it.
 func (s *Service) AwaitUse(ctx context.Context) error {
-	changed := make(chan struct{}, 1)
-	changes := watch.FollowNotify(s.deps.Events, watch.Filter{Topic: table.Topic}, 1, func() { signal(changed) })
+	changed := leader.NewSignal()
+	changes := watch.FollowNotify(s.deps.Events, watch.Filter{Topic: table.Topic}, 1, changed.Notify)
 	defer changes.Close()
 
 	for {
@@ -131,13 +132,6 @@ func (s *Service) AwaitUse(ctx context.Context) error {
 		if _, _, err := changes.Poll(); err != nil {
 			return err
 		}
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -62,7 +62,7 @@ func (t *task) attempt() (err error) {
 
 func (a *attempt) showWaiting(reason string) {
 	if a.status.setWaiting(reason) {
-		a.runtime.announce()
+		a.runtime.news.Notify()
 	}
 }
 
@@ -146,7 +146,7 @@ func (a *attempt) restore(c *api.Checkpoint) {
 func (a *attempt) explainDelay(reason string) *time.Timer {
 	return time.AfterFunc(slowOpenTime, func() {
 		a.status.explainStart(reason)
-		a.runtime.announce()
+		a.runtime.news.Notify()
 	})
 }
 

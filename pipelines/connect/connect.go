@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
@@ -67,7 +68,7 @@ type runtime struct {
 	self    api.Runtime
 	env     connector.Env // without a task
 	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
-	news    chan struct{}
+	news    leader.Signal // makes the runtime send its reports now
 	input   *quota.Budget
 	output  *quota.Pool
 
@@ -109,7 +110,7 @@ func newRuntime(o Options) *runtime {
 		},
 		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		drivers: driversOf,
-		news:    make(chan struct{}, 1),
+		news:    leader.NewSignal(),
 		input:   quota.NewBudget(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
 		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
 		tasks:   map[taskKey]*task{},
@@ -243,14 +244,6 @@ func (r *runtime) assign(a *api.Assignment, sent time.Time) {
 		}
 	}
 	r.assignProbes(a.Probes)
-}
-
-// announce makes the runtime send its reports now.
-func (r *runtime) announce() {
-	select {
-	case r.news <- struct{}{}:
-	default:
-	}
 }
 
 // leave lets the tasks commit what is under way, and then gives them back.

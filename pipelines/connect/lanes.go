@@ -141,10 +141,7 @@ func (s *shipment) writeTo(ctx context.Context, sink connector.Sink, b connector
 func (s *shipment) absorb(l lane, err error) error {
 	if asked, ok := errors.AsType[connector.RetryAfter](err); ok {
 		s.pacer.obey(asked)
-		select {
-		case s.paused <- struct{}{}:
-		default:
-		}
+		s.paused.Notify()
 		err = asked.Err
 	}
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/pipelines/api"
 )
 
@@ -22,7 +23,7 @@ type shipment struct {
 
 	starting context.Context // ends when no more writes may start
 	halt     context.CancelCauseFunc
-	paused   chan struct{} // signals a pause that is not committed yet
+	paused   leader.Signal // signals a pause that is not committed yet
 }
 
 // ship writes a batch to an at-least-once sink. Whatever ends it, what was written is in the task's installments,
@@ -50,7 +51,7 @@ func (a *attempt) ship(ctx context.Context, b *batch, commit func() error) error
 		select {
 		case <-ticker.C:
 		case <-s.paused:
-			a.runtime.announce()
+			a.runtime.news.Notify()
 		case err := <-sent:
 			s.cut(err == nil)
 			if err != nil {
@@ -69,7 +70,7 @@ func (a *attempt) ship(ctx context.Context, b *batch, commit func() error) error
 }
 
 func (a *attempt) newShipment(b *batch) *shipment {
-	s := &shipment{attempt: a, paused: make(chan struct{}, 1), progress: &progress{
+	s := &shipment{attempt: a, paused: leader.NewSignal(), progress: &progress{
 		batch: b, uniqueIDs: a.env.Task.Spec.Source.Plugin == nil, done: make([]bool, len(b.inputs)), stages: make([]stage, len(b.good)),
 	}}
 	if a.queue != nil {

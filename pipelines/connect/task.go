@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/leader"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
@@ -35,7 +36,7 @@ type task struct {
 	ttl     time.Duration // of the runtime's lease
 
 	spec     atomic.Pointer[api.Task]
-	changed  chan struct{}
+	changed  leader.Signal
 	status   status
 	overruns *overruns
 	pacer    *pacer
@@ -56,7 +57,7 @@ func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task 
 	t := &task{
 		runtime: r, ttl: ttl, batchRecords: api.MaxBatchRecords, next: forecast{bytes: api.MaxBatchBytes},
 		lease:   api.Lease{Runtime: r.self.Name, Pipeline: spec.Pipeline, Index: spec.Index, Token: spec.Token},
-		changed: make(chan struct{}, 1), done: make(chan struct{}), overruns: r.overrunsOf(&spec), pacer: r.pacerOf(&spec),
+		changed: leader.NewSignal(), done: make(chan struct{}), overruns: r.overrunsOf(&spec), pacer: r.pacerOf(&spec),
 	}
 	t.spec.Store(&spec)
 	t.status.set(api.Starting, "")
@@ -95,10 +96,7 @@ func (t *task) update(spec api.Task) bool {
 			t.overruns.reset()
 		}
 		t.spec.Store(&spec)
-		select {
-		case t.changed <- struct{}{}:
-		default:
-		}
+		t.changed.Notify()
 	}
 	return true
 }
@@ -153,7 +151,7 @@ func redactorOf(t *api.Task) func(string) string {
 
 func (t *task) setState(state, reason string) {
 	if t.status.set(state, reason) {
-		t.runtime.announce()
+		t.runtime.news.Notify()
 	}
 }
 
@@ -237,6 +235,6 @@ func (t *task) measureRetained() {
 	ctx, cancel := context.WithTimeout(t.reading, retainedInterval/2)
 	defer cancel()
 	if bytes, err := source.Retained(ctx, t.runtime.envOf(*spec)); err == nil && t.status.setRetained(bytes) {
-		t.runtime.announce()
+		t.runtime.news.Notify()
 	}
 }

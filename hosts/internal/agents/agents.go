@@ -14,6 +14,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -115,18 +116,11 @@ func (r *Registry) Wake(host string) {
 	defer r.mu.Unlock()
 	if host == "" {
 		for s := range r.streams {
-			signal(s.wake)
+			s.wake.Notify()
 		}
 	}
 	for _, s := range r.byHost[host] {
-		signal(s.wake)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		s.wake.Notify()
 	}
 }
 
@@ -180,14 +174,14 @@ func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Sourc
 		registry: r,
 		opened:   ctx,
 		host:     host.Name,
-		wake:     make(chan struct{}, 1),
+		wake:     leader.NewSignal(),
 		direct:   make(chan *api.Assignment, 16),
 		replaced: make(chan struct{}),
 	}
 	for _, open := range r.feeds {
 		s.feeds = append(s.feeds, open())
 	}
-	signal(s.wake)
+	s.wake.Notify()
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,7 +201,7 @@ type stream struct {
 	host     string
 	feeds    []Feed
 	settings api.AgentSettings // as last sent
-	wake     chan struct{}
+	wake     leader.Signal
 	direct   chan *api.Assignment
 	replaced chan struct{}
 }
@@ -230,7 +224,7 @@ func (s *stream) Next(ctx context.Context) (*api.Assignment, error) {
 			return nil, err
 		}
 		if next.Settings != nil || len(next.Tasks) > 0 || next.Apps != nil || next.Lineage != nil {
-			signal(s.wake) // a feed may have more
+			s.wake.Notify() // a feed may have more
 			return next, nil
 		}
 	}

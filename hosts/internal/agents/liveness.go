@@ -25,7 +25,7 @@ import (
 // liveness keeps heartbeats in memory. Only the changes between online and offline go into the log.
 type liveness struct {
 	tracker *heartbeat.Tracker[string] // used on the leader
-	wake    chan struct{}              // pending is not empty
+	wake    leader.Signal              // pending is not empty
 
 	mu      sync.Mutex
 	pending map[string]struct{} // heard by this node, and not yet passed on
@@ -34,7 +34,7 @@ type liveness struct {
 
 func (l *liveness) init(c clock.Clock, offlineAfter time.Duration) {
 	l.tracker = heartbeat.NewTracker[string](c, offlineAfter, offlineAfter/2)
-	l.wake, l.pending = make(chan struct{}, 1), map[string]struct{}{}
+	l.wake, l.pending = leader.NewSignal(), map[string]struct{}{}
 }
 
 // period is how often nodes pass heartbeats on, and the leader checks them.
@@ -76,7 +76,7 @@ func (r *Registry) noteAlive(ctx context.Context, host *table.Host) error {
 	r.liveness.mu.Lock()
 	r.liveness.pending[host.Name] = struct{}{}
 	r.liveness.mu.Unlock()
-	signal(r.liveness.wake)
+	r.liveness.wake.Notify()
 
 	if host.Online {
 		return nil
@@ -109,7 +109,7 @@ func (r *Registry) forwardHeartbeats(ctx context.Context) {
 		l.failure = err
 		l.mu.Unlock()
 		if err != nil {
-			signal(l.wake) // until the failure is cleared
+			l.wake.Notify() // until the failure is cleared
 		}
 		if !r.Sleep(ctx, r.period()) {
 			return

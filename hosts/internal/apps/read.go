@@ -9,6 +9,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
@@ -266,19 +267,13 @@ func (w *appWatch) Close() { w.changes.close() }
 // changes follows several topics at once.
 type changes struct {
 	followers []*watch.Follower
-	ready     chan struct{} // receives when there may be new events
+	ready     leader.Signal // receives when there may be new events
 }
 
 func follow(events watch.Source, filters ...watch.Filter) *changes {
-	c := &changes{ready: make(chan struct{}, 1)}
-	notify := func() {
-		select {
-		case c.ready <- struct{}{}:
-		default:
-		}
-	}
+	c := &changes{ready: leader.NewSignal()}
 	for _, f := range filters {
-		c.followers = append(c.followers, watch.FollowNotify(events, f, 1, notify))
+		c.followers = append(c.followers, watch.FollowNotify(events, f, 1, c.ready.Notify))
 	}
 	return c
 }

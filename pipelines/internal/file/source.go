@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
@@ -33,7 +34,7 @@ const (
 // file does not starve the others, and a rotated file is finished before its successor.
 type source struct {
 	status
-	commits      chan struct{} // wakes a Read that waits to move files
+	commits      leader.Signal // wakes a Read that waits to move files
 	stopWatching func()
 
 	reading sync.Mutex // guards the rest against the watcher
@@ -67,7 +68,7 @@ func newSource(env connector.Env) (s *source, err error) {
 	}
 	if spec.Move != nil {
 		s.drop = &dropFolder{to: path.Clean(spec.Move.To), settle: cmp.Or(time.Duration(spec.Move.Settle), defaultSettle)}
-		s.commits = make(chan struct{}, 1)
+		s.commits = leader.NewSignal()
 	}
 	if spec.Multiline != nil {
 		s.joiner, err = newJoiner(spec.Multiline)
@@ -279,10 +280,7 @@ func (s *source) Committed(position []byte) {
 			s.env.Warn(errors.New(b.loss))
 		}
 	}
-	select {
-	case s.commits <- struct{}{}:
-	default:
-	}
+	s.commits.Notify()
 }
 
 func (s *source) Close() error {

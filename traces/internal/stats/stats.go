@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
@@ -178,17 +179,7 @@ func (s *Stats) addSpan(batch Summaries[cell], service string, span ptrace.Span,
 
 func (s *Stats) run(ctx context.Context) {
 	defer close(s.stopped)
-	ticker := s.cfg.Clock.NewTicker(flushInterval)
-	defer ticker.Stop()
-
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-			s.flush()
-		}
-	}
+	leader.Every(ctx, s.cfg.Clock, flushInterval, s.flush)
 }
 
 // flush moves the pending spans to disk. It drops what it cannot write, and logs only the first failure of a series.

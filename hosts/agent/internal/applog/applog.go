@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"nekoq/internal/leader"
 )
 
 const (
@@ -38,7 +40,7 @@ type Log struct {
 	logger *slog.Logger
 	stop   chan struct{}
 	done   chan struct{}
-	stored chan struct{}
+	stored leader.Signal
 
 	mu           sync.Mutex
 	spool        *os.File
@@ -60,7 +62,7 @@ func Open(dir string, watcher *Watcher, logger *slog.Logger) (*Log, error) {
 	}
 
 	l := &Log{
-		dir: dir, logger: logger, stop: make(chan struct{}), done: make(chan struct{}), stored: make(chan struct{}, 1),
+		dir: dir, logger: logger, stop: make(chan struct{}), done: make(chan struct{}), stored: leader.NewSignal(),
 		segmentBytes: maxSegmentBytes, punch: punchHole,
 	}
 	for _, entry := range entries {
@@ -117,7 +119,7 @@ func (l *Log) Close() {
 func (l *Log) follow(watcher *Watcher) {
 	defer close(l.done)
 
-	written := make(chan struct{}, 1)
+	written := leader.NewSignal()
 	defer watcher.forget(written)
 	for {
 		var poll <-chan time.Time
@@ -210,10 +212,7 @@ func (l *Log) store(text []byte) {
 	}
 	l.dropping = err != nil
 
-	select {
-	case l.stored <- struct{}{}:
-	default:
-	}
+	l.stored.Notify()
 }
 
 func (l *Log) append(text []byte) error {

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"nekoq/internal/leader"
 )
 
 // punchHole frees the first length bytes of a file and keeps its size.
@@ -36,7 +38,7 @@ type Watcher struct {
 	mu      sync.Mutex
 	fd      int
 	events  *os.File // owns fd
-	waiting map[int]chan<- struct{}
+	waiting map[int]leader.Signal
 	reader  sync.WaitGroup
 }
 
@@ -48,8 +50,8 @@ func (w *Watcher) Close() {
 	w.reader.Wait()
 }
 
-// notifyOnce sends to written after the next write to the file.
-func (w *Watcher) notifyOnce(path string, written chan<- struct{}) error {
+// notifyOnce notifies written after the next write to the file.
+func (w *Watcher) notifyOnce(path string, written leader.Signal) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -58,7 +60,7 @@ func (w *Watcher) notifyOnce(path string, written chan<- struct{}) error {
 		if err != nil {
 			return err
 		}
-		w.fd, w.events, w.waiting = fd, os.NewFile(uintptr(fd), "inotify"), map[int]chan<- struct{}{}
+		w.fd, w.events, w.waiting = fd, os.NewFile(uintptr(fd), "inotify"), map[int]leader.Signal{}
 		w.reader.Go(w.dispatch)
 	}
 
@@ -69,10 +71,10 @@ func (w *Watcher) notifyOnce(path string, written chan<- struct{}) error {
 	return err
 }
 
-func (w *Watcher) forget(written chan<- struct{}) {
+func (w *Watcher) forget(written leader.Signal) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.waiting, func(_ int, c chan<- struct{}) bool { return c == written })
+	maps.DeleteFunc(w.waiting, func(_ int, c leader.Signal) bool { return c == written })
 }
 
 func (w *Watcher) dispatch() {
@@ -86,10 +88,7 @@ func (w *Watcher) dispatch() {
 		w.mu.Lock()
 		for at := 0; at < n; at += unix.SizeofInotifyEvent {
 			watch := int(int32(binary.NativeEndian.Uint32(buffer[at:])))
-			select {
-			case w.waiting[watch] <- struct{}{}:
-			default:
-			}
+			w.waiting[watch].Notify()
 			delete(w.waiting, watch)
 		}
 		w.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"nekoq/hosts/agent/internal/applog"
 	"nekoq/hosts/agent/internal/relay"
 	"nekoq/hosts/api"
+	"nekoq/internal/leader"
 	"nekoq/services/datafile"
 )
 
@@ -56,7 +57,7 @@ type app struct {
 	dir     string
 	tag     string // marks its processes
 	logger  *slog.Logger
-	changed chan struct{}
+	changed leader.Signal
 
 	telemetry *relay.App
 
@@ -88,7 +89,7 @@ type app struct {
 }
 
 func newApp(m *Manager, s state) *app {
-	a := &app{m: m, ref: s.Task.AppRef, state: s, changed: make(chan struct{}, 1)}
+	a := &app{m: m, ref: s.Task.AppRef, state: s, changed: leader.NewSignal()}
 	if !s.Removed {
 		a.wanted = &s.Task
 	}

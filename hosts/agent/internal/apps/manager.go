@@ -205,7 +205,7 @@ func (m *Manager) Apply(set *api.AppSet) {
 
 	for _, a := range m.apps {
 		a.wanted = nil
-		wake(a.changed)
+		a.changed.Notify()
 	}
 	for _, task := range set.Apps {
 		if err := api.CheckName("name", task.Name); err != nil {
@@ -229,7 +229,7 @@ func (m *Manager) SetMaintenance(on bool) {
 	m.host.Maintenance = on
 	m.saveHost()
 	for _, a := range m.apps {
-		wake(a.changed)
+		a.changed.Notify()
 	}
 }
 
@@ -297,12 +297,4 @@ func (m *Manager) Close() {
 	m.relay.Close()
 	m.sidecar.Close()
 	m.spools.Close()
-}
-
-// wake signals a channel with a buffer of one.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 )
 
@@ -30,7 +31,7 @@ func clip(message string) string {
 // are coalesced, and those of a crash loop wait for timings.crashReports.
 type reporter struct {
 	m        *Manager
-	changed  chan struct{}
+	changed  leader.Signal
 	sequence int64
 
 	mu      sync.Mutex
@@ -40,7 +41,7 @@ type reporter struct {
 }
 
 func newReporter(m *Manager, sequence int64) *reporter {
-	return &reporter{m: m, changed: make(chan struct{}, 1), sequence: sequence, reports: map[string]*api.InstanceReport{}}
+	return &reporter{m: m, changed: leader.NewSignal(), sequence: sequence, reports: map[string]*api.InstanceReport{}}
 }
 
 // expect holds reports back until the app has published its state, since they list all apps.
@@ -83,7 +84,7 @@ func (r *reporter) repeat() {
 
 func (r *reporter) mark(urgent bool) {
 	r.dirty, r.urgent = true, r.urgent || urgent
-	wake(r.changed)
+	r.changed.Notify()
 }
 
 func (r *reporter) run() {

@@ -43,11 +43,7 @@ func (s *Service) AllowHost(p auth.Principal, a auth.Action, r auth.Resource) er
 
 // CheckInstance returns a forbidden error unless the calling host may be an instance of a service now.
 func (s *Service) CheckInstance(ctx context.Context, area, service string) error {
-	return s.platform.Read(ctx, replica.Stale, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
-		if err != nil {
-			return err
-		}
+	return agents.ReadAsCaller(ctx, &s.platform, replica.Stale, func(view *state.View, host *table.Host) error {
 		return s.apps.CheckInstance(view, host, api.AppRef{Area: area, Name: service})
 	})
 }

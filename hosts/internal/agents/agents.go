@@ -99,10 +99,7 @@ func (r *Registry) followRemovals(ctx context.Context, removed func(host string)
 			return
 		}
 		for _, e := range events {
-			err := r.Read(ctx, replica.Stale, func(view *state.View) error {
-				_, err := table.GetHost(view, string(e.Key))
-				return err
-			})
+			_, err := platform.ReadHost(ctx, &r.Deps, replica.Stale, string(e.Key))
 			if errs.Has(err, errs.NotFound) {
 				removed(string(e.Key))
 			}
@@ -152,11 +149,7 @@ const maxStreamsPerHost = 4
 
 func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Source[api.Assignment], error) {
 	// After a linearizable read this node is not behind what another node has sent the agent.
-	var host *table.Host
-	err := r.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
-		host, err = Caller(ctx, view)
-		return err
-	})
+	host, err := r.caller(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -232,12 +225,7 @@ func (s *stream) Next(ctx context.Context) (*api.Assignment, error) {
 
 func (s *stream) collect() (*api.Assignment, error) {
 	r, next := s.registry, &api.Assignment{}
-	return next, r.Read(s.opened, replica.Stale, func(view *state.View) error {
-		host, err := Caller(s.opened, view)
-		if err != nil {
-			return err
-		}
-
+	return next, ReadAsCaller(s.opened, &r.Deps, replica.Stale, func(view *state.View, host *table.Host) error {
 		settings := api.AgentSettings{
 			Area: host.Area, Maintenance: host.Maintenance,
 			HeartbeatInterval: operation.Duration(r.cfg.HeartbeatInterval), MetricsInterval: operation.Duration(r.cfg.MetricsInterval),

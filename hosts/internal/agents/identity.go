@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -82,6 +83,25 @@ func (r *Registry) Authenticate(ctx context.Context, key api.HostKey, addr strin
 func Caller(ctx context.Context, r state.Reader) (*table.Host, error) {
 	p := auth.FromContext(ctx)
 	return HostOf(&p, r)
+}
+
+// ReadAsCaller calls fn with a view and the host whose key the caller sent.
+func ReadAsCaller(ctx context.Context, d *platform.Deps, c replica.Consistency, fn func(*state.View, *table.Host) error) error {
+	return d.Read(ctx, c, func(view *state.View) error {
+		host, err := Caller(ctx, view)
+		if err != nil {
+			return err
+		}
+		return fn(view, host)
+	})
+}
+
+func (r *Registry) caller(ctx context.Context, c replica.Consistency) (host *table.Host, err error) {
+	err = r.Read(ctx, c, func(view *state.View) error {
+		host, err = Caller(ctx, view)
+		return err
+	})
+	return host, err
 }
 
 // HostOf returns the host of a principal, unless it was removed since it authenticated.

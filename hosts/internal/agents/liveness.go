@@ -41,11 +41,7 @@ func (l *liveness) init(c clock.Clock, offlineAfter time.Duration) {
 func (r *Registry) period() time.Duration { return heartbeat.CheckInterval(r.cfg.HeartbeatInterval) }
 
 func (r *Registry) heartbeat(ctx context.Context, beat *api.Heartbeat) (*api.HeartbeatAck, error) {
-	var host *table.Host
-	err := r.Read(ctx, replica.Stale, func(view *state.View) (err error) {
-		host, err = Caller(ctx, view)
-		return err
-	})
+	host, err := r.caller(ctx, replica.Stale)
 	if err != nil {
 		return nil, err
 	}

@@ -22,11 +22,7 @@ import (
 
 // readForAgent calls fn with the calling host and an app, unless that app was deleted.
 func (s *Service) readForAgent(ctx context.Context, ref api.AppRef, incarnation uint64, fn func(*table.Host, *appView) error) error {
-	return s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
-		if err != nil {
-			return err
-		}
+	return agents.ReadAsCaller(ctx, &s.Deps, replica.Linearizable, func(view *state.View, host *table.Host) error {
 		app, err := s.getIncarnation(view, ref, incarnation)
 		if app == nil {
 			return err

@@ -40,10 +40,9 @@ func (s *Service) Report(ctx context.Context, r *api.InstanceReports) (*operatio
 	}
 
 	var payload *table.ReportInstances
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
-		if err != nil || len(reports) == 0 && !table.HasInstances(view, host.Name) {
-			return err
+	err := agents.ReadAsCaller(ctx, &s.Deps, replica.Linearizable, func(view *state.View, host *table.Host) error {
+		if len(reports) == 0 && !table.HasInstances(view, host.Name) {
+			return nil
 		}
 
 		payload = &table.ReportInstances{Host: idOf(host), Sequence: r.Sequence}
@@ -78,11 +77,7 @@ func hideResponse(message string) string {
 
 // Token returns the access token with which one of the calling host's apps calls a service that it uses.
 func (s *Service) Token(ctx context.Context, r *api.AppTokenRequest) (*api.AppToken, error) {
-	err := s.Read(ctx, replica.Stale, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
-		if err != nil {
-			return err
-		}
+	err := agents.ReadAsCaller(ctx, &s.Deps, replica.Stale, func(view *state.View, host *table.Host) error {
 		return s.checkLent(view, host, r.AppRef, onService(auth.Read, cmp.Or(r.Area, api.DefaultArea), r.Service))
 	})
 	if err != nil {

@@ -111,12 +111,8 @@ func checkLogsRequest(r *api.LogsRequest) (map[string]string, error) {
 
 // logHosts returns the hosts that a request is for.
 func (s *Service) logHosts(ctx context.Context, r *api.LogsRequest) (hosts []*table.Host, err error) {
-	err = s.Read(ctx, replica.Stale, func(view *state.View) error {
-		app, err := s.getApp(view, r.AppRef.String())
-		if err != nil {
-			return err
-		}
-		all, err := allHosts(view)
+	err = s.readApp(ctx, replica.Stale, r.AppRef.String(), func(app *appView) error {
+		all, err := allHosts(app.view)
 		if err != nil {
 			return err
 		}
@@ -174,11 +170,10 @@ func (s *Service) askAgent(ctx context.Context, host *table.Host, query *api.Log
 
 // ReportLog takes an agent's reply to a query. A reply that nobody waits for is dropped.
 func (s *Service) ReportLog(ctx context.Context, r *api.LogReply) (*operation.Empty, error) {
-	return &operation.Empty{}, s.Read(ctx, replica.Stale, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
+	return &operation.Empty{}, agents.ReadAsCaller(ctx, &s.Deps, replica.Stale, func(_ *state.View, host *table.Host) error {
 		stored, ok := s.queries.Load(r.ID)
-		if err != nil || !ok || stored.(*logQuery).host != host.Name {
-			return err
+		if !ok || stored.(*logQuery).host != host.Name {
+			return nil
 		}
 
 		query, reply := stored.(*logQuery), *r

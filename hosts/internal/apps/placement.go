@@ -2,6 +2,7 @@ package apps
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -32,6 +34,17 @@ func (s *Service) getApp(view *state.View, key string) (*appView, error) {
 		return nil, err
 	}
 	return s.viewOf(view, app), nil
+}
+
+// readApp calls fn with an app, or fails with not_found.
+func (s *Service) readApp(ctx context.Context, c replica.Consistency, key string, fn func(*appView) error) error {
+	return s.Read(ctx, c, func(view *state.View) error {
+		app, err := s.getApp(view, key)
+		if err != nil {
+			return err
+		}
+		return fn(app)
+	})
 }
 
 // release returns a release of the app, and nil for the number 0.

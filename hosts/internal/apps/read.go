@@ -28,12 +28,8 @@ func (s *Service) Get(ctx context.Context, r *api.AppRef) (*api.App, error) {
 }
 
 func (s *Service) status(ctx context.Context, c replica.Consistency, key string) (out *api.App, err error) {
-	err = s.Read(ctx, c, func(view *state.View) error {
-		app, err := s.getApp(view, key)
-		if err != nil {
-			return err
-		}
-		hosts, err := allHosts(view)
+	err = s.readApp(ctx, c, key, func(app *appView) error {
+		hosts, err := allHosts(app.view)
 		if err != nil {
 			return err
 		}

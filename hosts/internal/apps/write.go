@@ -123,11 +123,7 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 	}
 
 	payload := &table.RollBackApp{Key: r.AppRef.String()}
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		app, err := s.getApp(view, payload.Key)
-		if err != nil {
-			return err
-		}
+	err := s.readApp(ctx, replica.Linearizable, payload.Key, func(app *appView) error {
 		release, err := app.rollbackTarget(r.Release)
 		if err != nil {
 			return err
@@ -224,11 +220,7 @@ func (s *Service) startProcesses(ctx context.Context, kind command.Kind, r *api.
 		return nil, err
 	}
 
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		app, err := s.getApp(view, r.String())
-		if err != nil {
-			return err
-		}
+	err := s.readApp(ctx, replica.Linearizable, r.String(), func(app *appView) error {
 		release, err := app.defining()
 		if err != nil {
 			return err

@@ -109,10 +109,9 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 // confirm tells the calling host whether it may begin a task now.
 func (s *Service) confirm(ctx context.Context, r *api.TaskRef) (*api.Permit, error) {
 	permit := &api.Permit{Refusal: "the cluster has no such command for this host"}
-	return permit, s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		host, err := agents.Caller(ctx, view)
-		if err != nil || !table.HasResult(view, r.ID, host.Name) {
-			return err
+	return permit, agents.ReadAsCaller(ctx, &s.Deps, replica.Linearizable, func(view *state.View, host *table.Host) error {
+		if !table.HasResult(view, r.ID, host.Name) {
+			return nil
 		}
 		c, err := table.GetCommand(view, r.ID)
 		if err != nil || c.TaskKey() != r.Key {

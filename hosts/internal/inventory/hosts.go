@@ -92,14 +92,11 @@ func (s *Service) list(ctx context.Context, r *api.ListHostsRequest) (*api.HostL
 }
 
 // permitted returns a host on which the caller may do one of the actions.
-func (s *Service) permitted(ctx context.Context, name string, actions ...auth.Action) (h *table.Host, err error) {
+func (s *Service) permitted(ctx context.Context, name string, actions ...auth.Action) (*table.Host, error) {
 	if err := api.CheckName("host", name); err != nil {
 		return nil, err
 	}
-	err = s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		h, err = table.GetHost(view, name)
-		return err
-	})
+	h, err := platform.ReadHost(ctx, &s.Deps, replica.Linearizable, name)
 	if err != nil {
 		return nil, err
 	}

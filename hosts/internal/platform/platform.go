@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/hosts/internal/table"
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -70,6 +71,15 @@ func (d *Deps) Read(ctx context.Context, c replica.Consistency, fn func(view *st
 	}
 	defer view.Release()
 	return fn(view)
+}
+
+// ReadHost returns a host, or not_found.
+func ReadHost(ctx context.Context, d *Deps, c replica.Consistency, name string) (host *table.Host, err error) {
+	err = d.Read(ctx, c, func(view *state.View) error {
+		host, err = table.GetHost(view, name)
+		return err
+	})
+	return host, err
 }
 
 // Require checks that the caller may do at least one of the actions. The error names the first.

@@ -59,7 +59,7 @@ func (s *Service) Operations() []*operation.Operation {
 // Record stores a sample. It drops a sample that it cannot store,
 // and logs only the first failure of a series.
 func (s *Service) Record(name string, sample api.Sample) {
-	host, err := s.getHost(context.Background(), replica.Stale, name)
+	host, err := platform.ReadHost(context.Background(), &s.Deps, replica.Stale, name)
 	if err != nil {
 		return
 	}
@@ -99,14 +99,6 @@ func (s *Service) prune(ctx context.Context) error {
 	})
 }
 
-func (s *Service) getHost(ctx context.Context, c replica.Consistency, name string) (host *table.Host, err error) {
-	err = s.Read(ctx, c, func(view *state.View) error {
-		host, err = table.GetHost(view, name)
-		return err
-	})
-	return host, err
-}
-
 // history returns the samples of all nodes, or only those of this node if the request names it.
 func (s *Service) history(ctx context.Context, r *api.MetricsRequest) (*api.MetricsHistory, error) {
 	if err := api.CheckName("host", r.Host); err != nil {
@@ -117,7 +109,7 @@ func (s *Service) history(ctx context.Context, r *api.MetricsRequest) (*api.Metr
 		return nil, errs.Invalid("since", since.String(), "a positive duration of at most 168h")
 	}
 
-	host, err := s.getHost(ctx, replica.Linearizable, r.Host)
+	host, err := platform.ReadHost(ctx, &s.Deps, replica.Linearizable, r.Host)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -31,20 +30,12 @@ func (s *Service) Skip(ctx context.Context, r *api.SkipRequest) (*api.Pipeline, 
 	if _, err := s.blockingRecords(ctx, r.Name); err != nil { // only for the permissions: the applier compares the fingerprint
 		return nil, err
 	}
-	payload := &table.Skip{Name: r.Name, Fingerprint: r.Fingerprint}
-	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSkip, record.Encode(payload)); err != nil {
-		return nil, err
-	}
-	return s.describe(ctx, replica.Stale, r.Name)
+	return s.submit(ctx, table.KindSkip, r.Name, &table.Skip{Name: r.Name, Fingerprint: r.Fingerprint})
 }
 
 // blockingRecords fails unless the caller may read the data of the pipeline's source.
 func (s *Service) blockingRecords(ctx context.Context, name string) (records []api.BadRecord, err error) {
-	err = s.read(ctx, replica.Linearizable, func(view *state.View) error {
-		e, err := table.Get(view, name)
-		if err != nil {
-			return err
-		}
+	err = s.readPipeline(ctx, replica.Linearizable, name, func(view *state.View, e *table.Entry) error {
 		if err := s.requireSourceAccess(ctx, view, &e.Pipeline); err != nil {
 			return err
 		}

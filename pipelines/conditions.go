@@ -21,8 +21,8 @@ func (s *Service) Conditions() []alerts.Condition {
 	}
 }
 
-// watchedBy returns the pipelines that a rule watches, with their status.
-func (s *Service) watchedBy(ctx context.Context, r *alertsapi.Rule) ([]*described, error) {
+// measureEach has measure complete the measurement of each pipeline that a rule watches.
+func (s *Service) measureEach(ctx context.Context, r *alertsapi.Rule, measure func(*described, *alerts.Measurement)) (alerts.Reading, error) {
 	var watched []*described
 	err := s.loadEach(ctx, replica.Stale, r.Target, func(d *described) bool {
 		if r.Target == "" || d.Name == r.Target {
@@ -31,21 +31,21 @@ func (s *Service) watchedBy(ctx context.Context, r *alertsapi.Rule) ([]*describe
 		return r.Target == ""
 	})
 	if err != nil {
-		return nil, err
-	}
-	s.addStatus(ctx, watched...)
-	return watched, nil
-}
-
-func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
-	watched, err := s.watchedBy(ctx, r)
-	if err != nil {
 		return alerts.Reading{}, err
 	}
+	s.addStatus(ctx, watched...)
 
 	reading := alerts.Reading{Complete: true}
 	for _, d := range watched {
 		m := alerts.Measurement{Target: d.Name, Text: "Pipeline " + d.Name + " is " + d.State}
+		measure(d, &m)
+		reading.Targets = append(reading.Targets, m)
+	}
+	return reading, nil
+}
+
+func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	return s.measureEach(ctx, r, func(d *described, m *alerts.Measurement) {
 		switch d.State {
 		case api.Failed:
 			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" has failed: "+d.Reason
@@ -54,21 +54,12 @@ func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alert
 		case api.Pending, api.Starting: // also all that a new leader knows before the first heartbeat
 			m.Unknown = true
 		}
-		reading.Targets = append(reading.Targets, m)
-	}
-	return reading, nil
+	})
 }
 
 // measureStalls finds the pipelines with a task that is pending or holds records back.
 func (s *Service) measureStalls(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
-	watched, err := s.watchedBy(ctx, r)
-	if err != nil {
-		return alerts.Reading{}, err
-	}
-
-	reading := alerts.Reading{Complete: true}
-	for _, d := range watched {
-		m := alerts.Measurement{Target: d.Name, Text: "Pipeline " + d.Name + " is " + d.State}
+	return s.measureEach(ctx, r, func(d *described, m *alerts.Measurement) {
 		stalled := slices.IndexFunc(d.Tasks, isStalled)
 		switch {
 		case stalled < 0:
@@ -79,9 +70,7 @@ func (s *Service) measureStalls(ctx context.Context, r *alertsapi.Rule) (alerts.
 			task := &d.Tasks[stalled]
 			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" is stalled: "+cmp.Or(task.Waiting, task.Reason)
 		}
-		reading.Targets = append(reading.Targets, m)
-	}
-	return reading, nil
+	})
 }
 
 func isStalled(t api.TaskStatus) bool {

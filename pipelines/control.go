@@ -24,11 +24,16 @@ const probeTime = time.Minute
 // control returns the operation that starts, stops, restarts or resets a pipeline.
 func (s *Service) control(kind command.Kind) func(context.Context, *api.Ref) (*api.Pipeline, error) {
 	return func(ctx context.Context, r *api.Ref) (*api.Pipeline, error) {
-		if _, err := replica.Submit(ctx, s.deps.Replica, kind, record.Encode(&table.Ref{Name: r.Name})); err != nil {
-			return nil, err
-		}
-		return s.describe(ctx, replica.Stale, r.Name)
+		return s.submit(ctx, kind, r.Name, &table.Ref{Name: r.Name})
 	}
+}
+
+// submit submits a command for a pipeline, and describes the pipeline afterwards.
+func (s *Service) submit(ctx context.Context, kind command.Kind, name string, payload record.Fields) (*api.Pipeline, error) {
+	if _, err := replica.Submit(ctx, s.deps.Replica, kind, record.Encode(payload)); err != nil {
+		return nil, err
+	}
+	return s.describe(ctx, replica.Stale, name)
 }
 
 // Delete deletes a pipeline and its queue in one command. A replication slot is dropped before that, so
@@ -76,10 +81,9 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 // cleanUp has a runtime drop the replication slot of a stopped pipeline.
 func (s *Service) cleanUp(ctx context.Context, name string) (leftovers []string, err error) {
 	hasRun := false
-	err = s.read(ctx, replica.Stale, func(view *state.View) error {
-		e, err := table.Get(view, name)
-		hasRun = err == nil && e.Tasks[0].Token != 0
-		return err
+	err = s.readPipeline(ctx, replica.Stale, name, func(_ *state.View, e *table.Entry) error {
+		hasRun = e.Tasks[0].Token != 0
+		return nil
 	})
 	if err != nil || !hasRun {
 		return nil, err
@@ -176,11 +180,7 @@ func (s *Service) Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error
 
 // probeTask returns a pipeline as a probe carries it.
 func (s *Service) probeTask(ctx context.Context, name, kind string) (task *api.Task, err error) {
-	err = s.read(ctx, replica.Linearizable, func(view *state.View) error {
-		e, err := table.Get(view, name)
-		if err != nil {
-			return err
-		}
+	err = s.readPipeline(ctx, replica.Linearizable, name, func(view *state.View, e *table.Entry) error {
 		r, err := s.resolveStored(ctx, view, &e.Pipeline)
 		if err != nil {
 			return err

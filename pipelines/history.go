@@ -75,11 +75,7 @@ func (l *coordinator) readHistory(_ context.Context, q *historyRequest) (*api.Pi
 // History returns the recent rate and lag of a pipeline.
 func (s *Service) History(ctx context.Context, r *api.Ref) (*api.PipelineHistory, error) {
 	var q historyRequest
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
-		e, err := table.Get(view, r.Name)
-		if err != nil {
-			return err
-		}
+	err := s.readPipeline(ctx, replica.Linearizable, r.Name, func(view *state.View, e *table.Entry) error {
 		q.ID = e.ID
 		return requireProtocol(view, "the history of a pipeline")
 	})

@@ -94,11 +94,8 @@ func (s *Service) Commit(ctx context.Context, r *api.CommitRequest) (*operation.
 // checkTopicsKeep holds a running task back when one of its topics has lost its last queue.
 func (s *Service) checkTopicsKeep(ctx context.Context, pipeline string) error {
 	var spec *api.Spec
-	err := s.read(ctx, replica.Stale, func(view *state.View) error {
-		e, err := table.Get(view, pipeline)
-		if err == nil {
-			spec, err = storedSpec(&e.Pipeline)
-		}
+	err := s.readPipeline(ctx, replica.Stale, pipeline, func(_ *state.View, e *table.Entry) (err error) {
+		spec, err = storedSpec(&e.Pipeline)
 		return err
 	})
 	if err != nil {

@@ -145,6 +145,17 @@ func (s *Service) read(ctx context.Context, c replica.Consistency, fn func(view 
 	return fn(view)
 }
 
+// readPipeline is read with a pipeline. It fails with not_found if there is none.
+func (s *Service) readPipeline(ctx context.Context, c replica.Consistency, name string, fn func(*state.View, *table.Entry) error) error {
+	return s.read(ctx, c, func(view *state.View) error {
+		e, err := table.Get(view, name)
+		if err != nil {
+			return err
+		}
+		return fn(view, e)
+	})
+}
+
 // require checks permissions that the declaration of an operation does not list.
 func (s *Service) require(ctx context.Context, demands ...auth.Demand) error {
 	if auth.AllowsAll(s.deps.Auth) {

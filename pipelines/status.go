@@ -59,11 +59,8 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 }
 
 func (s *Service) loadOne(ctx context.Context, c replica.Consistency, name string) (d *described, err error) {
-	err = s.read(ctx, c, func(view *state.View) error {
-		e, err := table.Get(view, name)
-		if err == nil {
-			d, err = s.load(e)
-		}
+	err = s.readPipeline(ctx, c, name, func(_ *state.View, e *table.Entry) error {
+		d, err = s.load(e)
 		return err
 	})
 	return d, err

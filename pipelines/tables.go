@@ -10,7 +10,6 @@ import (
 	"nekoq/pipelines/internal/table"
 	"nekoq/pipelines/internal/tableset"
 	"nekoq/services/errs"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -54,10 +53,7 @@ func (s *Service) Recopy(ctx context.Context, r *api.RecopyRequest) (*api.Pipeli
 		return nil, err
 	}
 
-	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindRecopy, record.Encode(&table.Recopy{Name: r.Name, Tables: r.Tables})); err != nil {
-		return nil, err
-	}
-	return s.describe(ctx, replica.Stale, r.Name)
+	return s.submit(ctx, table.KindRecopy, r.Name, &table.Recopy{Name: r.Name, Tables: r.Tables})
 }
 
 func (s *Service) checkRecopy(ctx context.Context, view *state.View, r *api.RecopyRequest) error {

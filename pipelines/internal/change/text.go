@@ -44,7 +44,11 @@ func AppendString(b, text []byte) (_ []byte, ok bool) {
 	if !utf8.Valid(text) {
 		return b, false
 	}
+	return AppendValidString(b, text), true
+}
 
+// AppendValidString is AppendString for text that is known to be UTF-8.
+func AppendValidString(b, text []byte) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
 	start := 0
@@ -63,7 +67,7 @@ func AppendString(b, text []byte) (_ []byte, ok bool) {
 			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
 		}
 	}
-	return append(append(b, text[start:]...), '"'), true
+	return append(append(b, text[start:]...), '"')
 }
 
 // AppendBytes appends bytes as a JSON string in base64.

@@ -121,28 +121,6 @@ func checkJSON(line []byte) error {
 		json.Unmarshal(line, new(json.RawMessage)))
 }
 
-// appendString appends UTF-8 text as a JSON string.
-func appendString(out, text []byte) []byte {
-	out = append(out, '"')
-	for _, c := range text {
-		switch {
-		case c == '"' || c == '\\':
-			out = append(out, '\\', c)
-		case c >= ' ':
-			out = append(out, c)
-		case c == '\n':
-			out = append(out, `\n`...)
-		case c == '\r':
-			out = append(out, `\r`...)
-		case c == '\t':
-			out = append(out, `\t`...)
-		default:
-			out = fmt.Appendf(out, `\u%04x`, c)
-		}
-	}
-	return append(out, '"')
-}
-
 // entry is a line, or a row of CSV.
 type entry struct {
 	text  []byte // without its line end

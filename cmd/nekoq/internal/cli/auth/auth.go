@@ -60,10 +60,7 @@ func printSelf(t *output.Table, s *api.Self) {
 func (a *app) authStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show the current user and whether authentication is enabled", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			s, err := client.Call(ctx, c, &api.GetSelf, &operation.Empty{})
-			return a.PrintResponse(err, s, func(t *output.Table) { printSelf(t, s) })
-		}),
+		RunE: invocation.RunCall(a.State, &api.GetSelf, &operation.Empty{}, printSelf),
 	}
 }
 
@@ -109,9 +106,6 @@ func (a *app) authEnable() *cobra.Command {
 func (a *app) authDisable() *cobra.Command {
 	return &cobra.Command{
 		Use: "disable", Short: "Disable authentication, keeping users and roles", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			s, err := client.Call(ctx, c, &api.Disable, &operation.Empty{})
-			return a.PrintResponse(err, s, func(t *output.Table) { printSelf(t, s) })
-		}),
+		RunE: invocation.RunCall(a.State, &api.Disable, &operation.Empty{}, printSelf),
 	}
 }

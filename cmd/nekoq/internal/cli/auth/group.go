@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
@@ -23,14 +24,11 @@ func (a *app) authGroup() *cobra.Command {
 	}
 	cmd.AddCommand(a.authGroupSet(), &cobra.Command{
 		Use: "list", Short: "List groups with their roles and members", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListGroups, &operation.Empty{})
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("GROUP", "ROLES", "MEMBERS", "DESCRIPTION")
-				for _, g := range all.Groups {
-					t.Row(g.Name, strings.Join(g.Roles, ","), strings.Join(g.Members, ","), g.Description)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListGroups, &operation.Empty{}, func(t *output.Table, all *api.UserGroupList) {
+			t.Row("GROUP", "ROLES", "MEMBERS", "DESCRIPTION")
+			for _, g := range all.Groups {
+				t.Row(g.Name, strings.Join(g.Roles, ","), strings.Join(g.Members, ","), g.Description)
+			}
 		}),
 	}, &cobra.Command{
 		Use: "delete GROUP", Short: "Delete a group; its members lose its roles", Args: cobra.ExactArgs(1),

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
@@ -24,18 +25,15 @@ an access token that other applications can verify offline.`,
 	}
 	cmd.AddCommand(a.authServiceSet(), a.authServiceKey(), &cobra.Command{
 		Use: "list", Short: "List service accounts with their keys", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListAccounts, &operation.Empty{})
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("SERVICE", "ROLES", "KEYS", "DISABLED", "DESCRIPTION")
-				for _, account := range all.Accounts {
-					var keys []string
-					for _, k := range account.Keys {
-						keys = append(keys, k.ID)
-					}
-					t.Row(account.Service, strings.Join(account.Roles, ","), strings.Join(keys, ","), account.Disabled, account.Description)
+		RunE: invocation.RunCall(a.State, &api.ListAccounts, &operation.Empty{}, func(t *output.Table, all *api.AccountList) {
+			t.Row("SERVICE", "ROLES", "KEYS", "DISABLED", "DESCRIPTION")
+			for _, account := range all.Accounts {
+				var keys []string
+				for _, k := range account.Keys {
+					keys = append(keys, k.ID)
 				}
-			})
+				t.Row(account.Service, strings.Join(account.Roles, ","), strings.Join(keys, ","), account.Disabled, account.Description)
+			}
 		}),
 	}, &cobra.Command{
 		Use: "delete SERVICE", Short: "Delete a service account with its keys and tokens", Args: cobra.ExactArgs(1),

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
@@ -18,9 +19,8 @@ func (a *app) authToken() *cobra.Command {
 	req := api.CreateTokenRequest{}
 	create := &cobra.Command{
 		Use: "create", Short: "Create an API token and print it once", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			token, err := client.Call(ctx, c, &api.CreateToken, &req)
-			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
+		RunE: invocation.RunCall(a.State, &api.CreateToken, &req, func(t *output.Table, token *api.NewToken) {
+			t.Row(token.Text)
 		}),
 	}
 	create.Flags().StringVar(&req.User, "for", "", "user whose permissions the token has (default: the current user)")
@@ -30,18 +30,15 @@ func (a *app) authToken() *cobra.Command {
 
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "list", Short: "List API tokens", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListTokens, &operation.Empty{})
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
-				for _, token := range all.Tokens {
-					expires := "never"
-					if !token.Expires.IsZero() {
-						expires = output.Time(token.Expires)
-					}
-					t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
+		RunE: invocation.RunCall(a.State, &api.ListTokens, &operation.Empty{}, func(t *output.Table, all *api.TokenList) {
+			t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
+			for _, token := range all.Tokens {
+				expires := "never"
+				if !token.Expires.IsZero() {
+					expires = output.Time(token.Expires)
 				}
-			})
+				t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
+			}
 		}),
 	}, &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API token immediately", Args: cobra.ExactArgs(1),
@@ -64,14 +61,11 @@ func (a *app) authSession() *cobra.Command {
 	req := api.SessionsRequest{}
 	list := &cobra.Command{
 		Use: "list", Short: "List sessions", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListSessions, &req)
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("ID", "USER", "METHOD", "FROM", "SINCE", "UNTIL")
-				for _, session := range all.Sessions {
-					t.Row(session.ID, session.User, session.How, session.Address, session.Created, session.Until)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListSessions, &req, func(t *output.Table, all *api.SessionList) {
+			t.Row("ID", "USER", "METHOD", "FROM", "SINCE", "UNTIL")
+			for _, session := range all.Sessions {
+				t.Row(session.ID, session.User, session.How, session.Address, session.Created, session.Until)
+			}
 		}),
 	}
 	list.Flags().StringVar(&req.User, "who", "", "filter by user")
@@ -99,9 +93,8 @@ func (a *app) authAccessToken() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "access-token", Short: "Print an access token to send to another application", Args: cobra.NoArgs,
 		Example: `  curl -H "Authorization: Bearer $(nekoq auth access-token --audience billing)" https://billing.example/`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			token, err := client.Call(ctx, c, &api.GetAccessToken, &req)
-			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
+		RunE: invocation.RunCall(a.State, &api.GetAccessToken, &req, func(t *output.Table, token *api.AccessToken) {
+			t.Row(token.Text)
 		}),
 	}
 	cmd.Flags().StringVar(&req.Audience, "audience", "", "the only application that accepts the token (default: the NekoQ servers)")
@@ -115,13 +108,10 @@ func (a *app) authRotate() *cobra.Command {
 		Long: `Rotate the key that signs access tokens. The new key starts signing after one day, so that all
 verifiers have fetched it. Servers also rotate the key automatically. If the key was stolen, use
 --now.`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			keys, err := client.Call(ctx, c, &api.RotateSigningKey, &req)
-			return a.PrintResponse(err, keys, func(t *output.Table) {
-				for _, k := range keys.Keys {
-					t.Row(k.ID)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.RotateSigningKey, &req, func(t *output.Table, keys *api.PublicKeys) {
+			for _, k := range keys.Keys {
+				t.Row(k.ID)
+			}
 		}),
 	}
 	cmd.Flags().BoolVar(&req.Now, "now", false, "rotate immediately, invalidating all access tokens, refresh tokens and sessions")

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
@@ -38,14 +39,11 @@ func (a *app) authUser() *cobra.Command {
 	cmd := &cobra.Command{Use: "user", Aliases: []string{"users"}, Short: "Manage users", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
 	cmd.AddCommand(a.authUserSet(), &cobra.Command{
 		Use: "list", Short: "List users", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListUsers, &operation.Empty{})
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("USER", "ROLES", "PASSWORD", "DISABLED", "DESCRIPTION")
-				for _, u := range all.Users {
-					t.Row(u.Name, strings.Join(u.Roles, ","), u.Password, u.Disabled, u.Description)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListUsers, &operation.Empty{}, func(t *output.Table, all *api.UserList) {
+			t.Row("USER", "ROLES", "PASSWORD", "DISABLED", "DESCRIPTION")
+			for _, u := range all.Users {
+				t.Row(u.Name, strings.Join(u.Roles, ","), u.Password, u.Disabled, u.Description)
+			}
 		}),
 	}, &cobra.Command{
 		Use: "delete USER", Short: "Delete a user and their tokens", Args: cobra.ExactArgs(1),
@@ -160,16 +158,13 @@ and anything that no rule allows is denied.`,
 
 	cmd.AddCommand(set, &cobra.Command{
 		Use: "list", Short: "List roles with their rules", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := client.Call(ctx, c, &api.ListRoles, &operation.Empty{})
-			return a.PrintResponse(err, all, func(t *output.Table) {
-				t.Row("ROLE", "RULE")
-				for _, role := range all.Roles {
-					for _, rule := range role.Rules {
-						t.Row(role.Name, rule)
-					}
+		RunE: invocation.RunCall(a.State, &api.ListRoles, &operation.Empty{}, func(t *output.Table, all *api.RoleList) {
+			t.Row("ROLE", "RULE")
+			for _, role := range all.Roles {
+				for _, rule := range role.Rules {
+					t.Row(role.Name, rule)
 				}
-			})
+			}
 		}),
 	}, &cobra.Command{
 		Use: "delete ROLE", Short: "Delete a role and remove it from everyone who has it", Args: cobra.ExactArgs(1),

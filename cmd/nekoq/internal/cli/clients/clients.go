@@ -51,10 +51,7 @@ func (a *app) clientsList() *cobra.Command {
 	var req api.ClientsRequest
 	cmd := &cobra.Command{
 		Use: "list", Short: "List connected Go, etcd, gRPC, NATS and AMQP clients, and active blocks", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.GetClients, &req)
-			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })
-		}),
+		RunE: invocation.RunCall(a.State, &api.GetClients, &req, printClients),
 	}
 	addNodeFlag(cmd, &req.OnNode)
 	return cmd
@@ -64,9 +61,8 @@ func (a *app) clientsRedirect() *cobra.Command {
 	var req api.RedirectRequest
 	cmd := &cobra.Command{
 		Use: "redirect", Short: "Make clients reconnect, to another node if they know one", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			resp, err := client.Call(ctx, c, &api.RedirectClients, &req)
-			return a.PrintResponse(err, resp, func(t *output.Table) { t.Row(output.Count(resp.Clients, "client") + " asked to reconnect") })
+		RunE: invocation.RunCall(a.State, &api.RedirectClients, &req, func(t *output.Table, resp *api.Redirected) {
+			t.Row(output.Count(resp.Clients, "client") + " asked to reconnect")
 		}),
 	}
 	addNodeFlag(cmd, &req.OnNode)

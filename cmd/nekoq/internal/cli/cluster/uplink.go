@@ -35,10 +35,7 @@ who has none at first. While authentication is disabled here, they are all allow
 
 		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			link, err := client.Call(ctx, c, &api.Attach, &req)
-			if err != nil {
-				return err
-			}
-			return a.Print(link, func(t *output.Table) {
+			return a.PrintResponse(err, link, func(t *output.Table) {
 				t.Row("Attached as " + link.Name + " to " + strings.Join(link.Addresses, ", ") + `. The parent's commands run as the user "parent".`)
 			})
 		})
@@ -53,10 +50,7 @@ func (a *app) clusterDetach() *cobra.Command {
 this cluster as an offline host until "nekoq host remove" is run there.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			resp, err := client.Call(ctx, c, &api.Detach, &operation.Empty{})
-			if err != nil {
-				return err
-			}
-			return a.Print(resp, func(t *output.Table) {
+			return a.PrintResponse(err, resp, func(t *output.Table) {
 				t.Row("Detached. Remove this cluster from the parent with `nekoq host remove`.")
 			})
 		}),
@@ -68,10 +62,7 @@ func (a *app) clusterUplink() *cobra.Command {
 		Use: "uplink", Short: "Show the link to the parent cluster", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			link, err := client.Call(ctx, c, &api.GetUplink, &api.UplinkRequest{})
-			if err != nil {
-				return err
-			}
-			return a.Print(link, func(t *output.Table) { printUplink(t, link) })
+			return a.PrintResponse(err, link, func(t *output.Table) { printUplink(t, link) })
 		}),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/hosts/api"
@@ -51,14 +52,11 @@ the token, which cannot be shown again.`,
 func (a *app) invites() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "invites", Short: "List the enrolment tokens that are still valid", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.ListInvites, &operation.Empty{})
-			return a.PrintResponse(err, list, func(t *output.Table) {
-				t.Row("ID", "AREA", "USES LEFT", "EXPIRES", "LABELS")
-				for _, invite := range list.Invites {
-					t.Row(invite.ID, invite.Area, invite.UsesLeft, output.Time(invite.Expires), output.Labels(invite.Labels))
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListInvites, &operation.Empty{}, func(t *output.Table, list *api.InviteList) {
+			t.Row("ID", "AREA", "USES LEFT", "EXPIRES", "LABELS")
+			for _, invite := range list.Invites {
+				t.Row(invite.ID, invite.Area, invite.UsesLeft, output.Time(invite.Expires), output.Labels(invite.Labels))
+			}
 		}),
 	}
 

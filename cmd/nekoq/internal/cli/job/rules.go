@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/scheduling/api"
@@ -20,14 +21,11 @@ func (a *app) jobCalendars() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "calendars", Short: "List or manage calendars of days that schedules exclude", Args: cobra.NoArgs,
 		Example: "  nekoq job calendars set holidays 12-24/12-26 01-01 2027-05-17",
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.ListCalendars, &operation.Empty{})
-			return a.PrintResponse(err, list, func(t *output.Table) {
-				t.Row("CALENDAR", "DAYS")
-				for i := range list.Calendars {
-					t.Row(list.Calendars[i].Calendar, strings.Join(list.Calendars[i].Days, " "))
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListCalendars, &operation.Empty{}, func(t *output.Table, list *api.CalendarList) {
+			t.Row("CALENDAR", "DAYS")
+			for i := range list.Calendars {
+				t.Row(list.Calendars[i].Calendar, strings.Join(list.Calendars[i].Days, " "))
+			}
 		}),
 	}
 
@@ -53,14 +51,11 @@ func (a *app) jobLimits() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "limits", Short: "List or manage concurrency limits", Args: cobra.NoArgs,
 		Example: "  nekoq job limits set database --concurrency 4",
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.ListLimits, &operation.Empty{})
-			return a.PrintResponse(err, list, func(t *output.Table) {
-				t.Row("LIMIT", "MAX", "RUNNING")
-				for i := range list.Limits {
-					t.Row(list.Limits[i].Limit, list.Limits[i].Most, list.Limits[i].Running)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListLimits, &operation.Empty{}, func(t *output.Table, list *api.LimitList) {
+			t.Row("LIMIT", "MAX", "RUNNING")
+			for i := range list.Limits {
+				t.Row(list.Limits[i].Limit, list.Limits[i].Most, list.Limits[i].Running)
+			}
 		}),
 	}
 
@@ -92,16 +87,13 @@ func (a *app) jobAlarms() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "alarms", Short: "List or manage job alerts", Args: cobra.NoArgs,
 		Example: "  nekoq job alarms set ops --url https://chat.example.com/hook --failures 2 --silence 26h",
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.ListAlarms, &operation.Empty{})
-			return a.PrintResponse(err, list, func(t *output.Table) {
-				t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES", "OWNER", "BLOCKED")
-				for i := range list.Alarms {
-					alert := &list.Alarms[i]
-					t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "),
-						cmp.Or(alert.URL, alert.Topic, alert.Email), alert.Owner, alert.Blocked)
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.ListAlarms, &operation.Empty{}, func(t *output.Table, list *api.AlarmList) {
+			t.Row("ALERT", "ON", "AREA", "LABELS", "NOTIFIES", "OWNER", "BLOCKED")
+			for i := range list.Alarms {
+				alert := &list.Alarms[i]
+				t.Row(alert.Alarm, strings.Join(alert.On, " "), alert.Area, strings.Join(alert.Labels, " "),
+					cmp.Or(alert.URL, alert.Topic, alert.Email), alert.Owner, alert.Blocked)
+			}
 		}),
 	}
 

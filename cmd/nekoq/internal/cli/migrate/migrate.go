@@ -163,19 +163,16 @@ func (a *app) execute(cmd *cobra.Command, run *migrate.Run, src migrate.Source) 
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show the phase of each migration", Args: cobra.NoArgs, Example: "  nekoq migrate status",
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			list, err := client.Call(ctx, c, &api.List, &operation.Empty{})
-			return a.PrintResponse(err, list, func(t *output.Table) {
-				if len(list.Migrations) == 0 {
-					t.Row("no migrations")
-					return
-				}
+		RunE: invocation.RunCall(a.State, &api.List, &operation.Empty{}, func(t *output.Table, list *api.Migrations) {
+			if len(list.Migrations) == 0 {
+				t.Row("no migrations")
+				return
+			}
 
-				t.Row("SYSTEM", "PHASE", "ADDRESS", "STARTED", "UPDATED")
-				for _, m := range list.Migrations {
-					t.Row(m.System, m.Phase, m.Address, output.Time(m.Started), output.Time(m.Updated))
-				}
-			})
+			t.Row("SYSTEM", "PHASE", "ADDRESS", "STARTED", "UPDATED")
+			for _, m := range list.Migrations {
+				t.Row(m.System, m.Phase, m.Address, output.Time(m.Started), output.Time(m.Updated))
+			}
 		}),
 	}
 }

@@ -116,34 +116,20 @@ func formatOptions(o ids.Options) string {
 }
 
 func (a *app) idList() *cobra.Command {
-	var req ids.ListRequest
 	cmd := &cobra.Command{
 		Use: "list [PREFIX]", Short: "List ID generators", Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				req.Prefix = args[0]
-			}
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				all := []ids.Generator{}
-				for req.Limit = invocation.PageSize; ; {
-					page, err := c.Numgen().List(ctx, req)
-					if err != nil {
-						return err
-					}
-					all = append(all, page.Generators...)
-					if req.PageToken = page.NextPageToken; req.PageToken == "" {
-						break
-					}
-				}
-
-				return a.Print(ids.GeneratorList{Generators: all}, func(t *output.Table) {
-					t.Row("NAME", "KIND", "OPTIONS", "CREATED", "DESCRIPTION")
-					for _, g := range all {
-						t.Row(g.Name, g.Kind, formatOptions(g.Options), g.Created, g.Description)
-					}
-				})
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			req := ids.ListRequest{Page: operation.Page{Limit: invocation.PageSize}, Prefix: strings.Join(args, "")}
+			all, err := invocation.ListAll(ctx, c, &ids.List, &req, &req.Page, func(l *ids.GeneratorList) ([]ids.Generator, string) {
+				return l.Generators, l.NextPageToken
 			})
-		},
+			return a.PrintResponse(err, ids.GeneratorList{Generators: all}, func(t *output.Table) {
+				t.Row("NAME", "KIND", "OPTIONS", "CREATED", "DESCRIPTION")
+				for _, g := range all {
+					t.Row(g.Name, g.Kind, formatOptions(g.Options), g.Created, g.Description)
+				}
+			})
+		}),
 	}
 
 	syntax.PrefixFlag(cmd)
@@ -241,20 +227,11 @@ func (a *app) idWorkers() *cobra.Command {
 	return &cobra.Command{
 		Use: "workers", Short: "List worker IDs and their holders", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all := []ids.WorkerInfo{}
-			var req ids.WorkersRequest
-			for req.Limit = invocation.PageSize; ; {
-				page, err := c.Numgen().Workers(ctx, req)
-				if err != nil {
-					return err
-				}
-				all = append(all, page.Workers...)
-				if req.PageToken = page.NextPageToken; req.PageToken == "" {
-					break
-				}
-			}
-
-			return a.Print(ids.WorkerList{Workers: all}, func(t *output.Table) {
+			req := ids.WorkersRequest{Page: operation.Page{Limit: invocation.PageSize}}
+			all, err := invocation.ListAll(ctx, c, &ids.Workers, &req, &req.Page, func(l *ids.WorkerList) ([]ids.WorkerInfo, string) {
+				return l.Workers, l.NextPageToken
+			})
+			return a.PrintResponse(err, ids.WorkerList{Workers: all}, func(t *output.Table) {
 				t.Row("WORKER", "HELD", "HOLDER", "TOKEN", "HIGH WATER", "EXPIRES")
 				for _, w := range all {
 					t.Row(w.Number, w.Held, w.Holder, w.Token, w.HighWater, w.Expires)

@@ -17,3 +17,24 @@ func RunCall[Q, A any](s *State, op *operation.Call[Q, A], req *Q, printTable fu
 		return s.PrintResponse(err, resp, func(t *output.Table) { printTable(t, resp) })
 	})
 }
+
+// ListAll returns the items on all pages of a list, and never nil, which JSON would print as null. page is
+// the Page that req embeds. split returns the items of a response and its next page token.
+func ListAll[Q, A, T any](
+	ctx context.Context, c *client.Client, op *operation.Call[Q, A], req *Q, page *operation.Page, split func(*A) ([]T, string),
+) ([]T, error) {
+	all := []T{}
+	for {
+		resp, err := client.Call(ctx, c, op, req)
+		if err != nil {
+			return nil, err
+		}
+
+		items, next := split(resp)
+		all = append(all, items...)
+		if next == "" {
+			return all, nil
+		}
+		page.PageToken = next
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/jobfile"
@@ -159,7 +160,7 @@ the existing job's secret.`,
 	addSelectorFlags(cmd.Flags(), &choice)
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		jobs, err := listJobs(ctx, c, choice)
+		jobs, err := listJobs(ctx, c, api.ListJobsRequest{Choice: choice})
 		if err != nil {
 			return err
 		}
@@ -173,18 +174,10 @@ the existing job's secret.`,
 }
 
 // listJobs returns all selected jobs, reading every page.
-func listJobs(ctx context.Context, c *client.Client, choice api.Choice) (jobs []api.Job, err error) {
-	req := api.ListJobsRequest{Choice: choice}
-	for {
-		page, err := client.Call(ctx, c, &api.ListJobs, &req)
-		if err != nil {
-			return nil, err
-		}
-		jobs = append(jobs, page.Jobs...)
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
-			return jobs, nil
-		}
-	}
+func listJobs(ctx context.Context, c *client.Client, req api.ListJobsRequest) ([]api.Job, error) {
+	return invocation.ListAll(ctx, c, &api.ListJobs, &req, &req.Page, func(l *api.JobList) ([]api.Job, string) {
+		return l.Jobs, l.NextPageToken
+	})
 }
 
 // writeJobs prints a job file in YAML, or in JSON with -o json.

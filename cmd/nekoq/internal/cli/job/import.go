@@ -219,7 +219,7 @@ func withFileName(path string, err error) error {
 // listAreaJobs returns the jobs in an area. A caller may be allowed to write jobs but not to list them,
 // so a permission error yields an empty list.
 func listAreaJobs(ctx context.Context, c *client.Client, area string) ([]api.Job, error) {
-	jobs, err := listJobs(ctx, c, api.Choice{Area: api.AreaOf(area)})
+	jobs, err := listJobs(ctx, c, api.ListJobsRequest{Choice: api.Choice{Area: api.AreaOf(area)}})
 	if errs.Has(err, errs.Forbidden) {
 		return nil, nil
 	}

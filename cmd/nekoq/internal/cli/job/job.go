@@ -121,22 +121,11 @@ func (a *app) jobList() *cobra.Command {
 			area, prefix := splitJob(args[0])
 			req.Area, req.Prefix = cmp.Or(area, req.Area), prefix
 		}
-		list := api.JobList{Jobs: []api.Job{}}
-		for {
-			page, err := client.Call(ctx, c, &api.ListJobs, &req)
-			if err != nil {
-				return err
-			}
-			list.Jobs = append(list.Jobs, page.Jobs...)
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
-				break
-			}
-		}
-
-		return a.Print(list, func(t *output.Table) {
+		jobs, err := listJobs(ctx, c, req)
+		return a.PrintResponse(err, api.JobList{Jobs: jobs}, func(t *output.Table) {
 			t.Row("JOB", "SCHEDULE", "NEXT", "LAST RUN", "ENDED", "STATUS")
-			for i := range list.Jobs {
-				j := &list.Jobs[i]
+			for i := range jobs {
+				j := &jobs[i]
 				t.Row(joinJob(j.Area, j.Name), describeSchedule(&j.JobSpec), output.Time(j.State.Next),
 					j.State.LastOutcome, output.Time(j.State.LastEnded), describeState(&j.State))
 			}

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/child"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/scheduling/api"
@@ -27,22 +28,13 @@ func (a *app) jobWorkers() *cobra.Command {
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "filter by queue")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		list := api.WorkerList{Workers: []api.Worker{}}
-		for {
-			page, err := client.Call(ctx, c, &api.ListWorkers, &req)
-			if err != nil {
-				return err
-			}
-			list.Workers = append(list.Workers, page.Workers...)
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
-				break
-			}
-		}
-
-		return a.Print(list, func(t *output.Table) {
+		all, err := invocation.ListAll(ctx, c, &api.ListWorkers, &req, &req.Page, func(l *api.WorkerList) ([]api.Worker, string) {
+			return l.Workers, l.NextPageToken
+		})
+		return a.PrintResponse(err, api.WorkerList{Workers: all}, func(t *output.Table) {
 			t.Row("WORKER", "NAME", "QUEUES", "BUSY", "SLOTS", "SINCE")
-			for i := range list.Workers {
-				w := &list.Workers[i]
+			for i := range all {
+				w := &all[i]
 				queues := strings.Join(w.Queues, " ")
 				if w.Node {
 					queues = "(node: HTTP and message targets)"

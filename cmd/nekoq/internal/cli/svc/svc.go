@@ -73,19 +73,13 @@ func (a *app) svcList() *cobra.Command {
 	f.StringVar(&req.Tag, "tag", "", "only services that have instances with this tag")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Prefix = strings.Join(args, "")
-		all := naming.ServiceList{Services: []naming.Service{}}
-		for {
-			page, err := client.Call(ctx, c, &naming.List, &req)
-			if err != nil {
-				return err
-			}
-			all.Services, all.Index = append(all.Services, page.Services...), page.Index
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
-				break
-			}
-		}
-
-		return a.Print(all, func(t *output.Table) {
+		var all naming.ServiceList
+		services, err := invocation.ListAll(ctx, c, &naming.List, &req, &req.Page, func(l *naming.ServiceList) ([]naming.Service, string) {
+			all.Index = l.Index
+			return l.Services, l.NextPageToken
+		})
+		all.Services = services
+		return a.PrintResponse(err, all, func(t *output.Table) {
 			t.Row("SERVICE", "AREA", "HEALTHY", "TAGS", "OWNER", "DESCRIPTION")
 			for i := range all.Services {
 				s := &all.Services[i]
@@ -384,22 +378,13 @@ func (a *app) svcSubscribers() *cobra.Command {
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Service = strings.Join(args, "")
-		all := naming.Subscribers{Subscribers: []naming.Subscriber{}}
-		for {
-			page, err := client.Call(ctx, c, &naming.ListSubscribers, &req)
-			if err != nil {
-				return err
-			}
-			all.Subscribers = append(all.Subscribers, page.Subscribers...)
-			if req.PageToken = page.NextPageToken; req.PageToken == "" {
-				break
-			}
-		}
-
-		return a.Print(all, func(t *output.Table) {
+		all, err := invocation.ListAll(ctx, c, &naming.ListSubscribers, &req, &req.Page, func(l *naming.Subscribers) ([]naming.Subscriber, string) {
+			return l.Subscribers, l.NextPageToken
+		})
+		return a.PrintResponse(err, naming.Subscribers{Subscribers: all}, func(t *output.Table) {
 			t.Row("SERVICE", "APPLICATION", "ADDRESS", "LISTENER", "WATCHING", "LAST QUERY", "NODE")
-			for i := range all.Subscribers {
-				s := &all.Subscribers[i]
+			for i := range all {
+				s := &all[i]
 				t.Row(s.Service, s.Name, s.Address, s.Door, s.Watches, formatTime(s.Last), s.Node)
 			}
 		})

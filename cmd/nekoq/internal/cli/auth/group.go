@@ -60,15 +60,9 @@ func (a *app) authGroupSet() *cobra.Command {
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Group = args[0]
-		if f.Changed("member") {
-			req.Members = &members
-		}
-		if f.Changed("role") {
-			req.Roles = &roles
-		}
-		if f.Changed("description") {
-			req.Description = &description
-		}
+		req.Members = syntax.IfChanged(f, "member", &members)
+		req.Roles = syntax.IfChanged(f, "role", &roles)
+		req.Description = syntax.IfChanged(f, "description", &description)
 
 		g, err := client.Call(ctx, c, &api.SetGroup, &req)
 		return a.PrintResponse(err, g, func(t *output.Table) {

@@ -71,18 +71,10 @@ func (a *app) authServiceSet() *cobra.Command {
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req := api.SetAccountRequest{Service: args[0]}
-		if f.Changed("role") {
-			req.Roles = &roles
-		}
-		if f.Changed("network") {
-			req.Networks = &networks
-		}
-		if f.Changed("description") {
-			req.Description = &description
-		}
-		if f.Changed("disabled") {
-			req.Disabled = &disabled
-		}
+		req.Roles = syntax.IfChanged(f, "role", &roles)
+		req.Networks = syntax.IfChanged(f, "network", &networks)
+		req.Description = syntax.IfChanged(f, "description", &description)
+		req.Disabled = syntax.IfChanged(f, "disabled", &disabled)
 		account, err := client.Call(ctx, c, &api.SetAccount, &req)
 		return a.PrintResponse(err, account, func(t *output.Table) {
 			t.Row("service", account.Service)

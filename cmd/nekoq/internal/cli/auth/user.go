@@ -69,9 +69,7 @@ func (a *app) authUserSet() *cobra.Command {
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		req := api.SetUserRequest{User: args[0]}
-		if f.Changed("network") {
-			req.Networks = &networks
-		}
+		req.Networks = syntax.IfChanged(f, "network", &networks)
 		if f.Changed("password") {
 			if password == "-" {
 				if password, err = a.ReadPassword("password for " + args[0]); err != nil {
@@ -80,15 +78,9 @@ func (a *app) authUserSet() *cobra.Command {
 			}
 			req.Password = &password
 		}
-		if f.Changed("role") {
-			req.Roles = &roles
-		}
-		if f.Changed("disabled") {
-			req.Disabled = &disabled
-		}
-		if f.Changed("description") {
-			req.Description = &description
-		}
+		req.Roles = syntax.IfChanged(f, "role", &roles)
+		req.Disabled = syntax.IfChanged(f, "disabled", &disabled)
+		req.Description = syntax.IfChanged(f, "description", &description)
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			if disabled && req.Password == nil && req.Roles == nil && isUnknownUser(ctx, c, req.User) {
 				return errs.New(errs.NotFound, "user %q not found; to create a disabled user, also pass --role or --password", req.User)

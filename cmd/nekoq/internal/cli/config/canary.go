@@ -57,9 +57,7 @@ one needs content and a rule; an update changes only the given fields.`,
 		if req.Rule, err = rule(); err != nil {
 			return err
 		}
-		if cmd.Flags().Changed("priority") {
-			req.Priority = &priority
-		}
+		req.Priority = syntax.IfChanged(cmd.Flags(), "priority", &priority)
 
 		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
 			req.Address, req.Name, req.IfRevision = addr, args[1], rev.Get()

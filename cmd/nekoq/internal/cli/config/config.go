@@ -129,12 +129,7 @@ func looksLikeFileName(content string) bool {
 // secretFlag adds --secret to cmd. The returned function returns the flag's value, or nil if it was not given.
 func secretFlag(cmd *cobra.Command) func() *bool {
 	secret := cmd.Flags().Bool("secret", false, "encrypt this and later content; reading it requires permission on secret/ITEM")
-	return func() *bool {
-		if cmd.Flags().Changed("secret") {
-			return secret
-		}
-		return nil
-	}
+	return func() *bool { return syntax.IfChanged(cmd.Flags(), "secret", secret) }
 }
 
 func itemRevisionFlag(cmd *cobra.Command) *syntax.RevisionFlag {

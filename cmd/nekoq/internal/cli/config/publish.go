@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
 	"nekoq/warehouse/config/api"
 )
@@ -157,12 +158,8 @@ func (a *app) confSet() *cobra.Command {
 	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var req client.ConfSettings
-		if cmd.Flags().Changed("description") {
-			req.Description = &description
-		}
-		if cmd.Flags().Changed("read-only") {
-			req.ReadOnly = &readOnly
-		}
+		req.Description = syntax.IfChanged(cmd.Flags(), "description", &description)
+		req.ReadOnly = syntax.IfChanged(cmd.Flags(), "read-only", &readOnly)
 		if cmd.Flags().Changed("schema") {
 			text := ""
 			if schema != "" {

@@ -63,9 +63,7 @@ func (a *app) addDispatchFlags(cmd *cobra.Command) *dispatchFlags {
 // distinguish from omitted fields.
 func (d *dispatchFlags) check() error {
 	req, changed := &d.request, d.cmd.Flags().Changed
-	if changed("max-failed") {
-		req.MaxFailed = &d.maxFailed
-	}
+	req.MaxFailed = syntax.IfChanged(d.cmd.Flags(), "max-failed", &d.maxFailed)
 
 	// An empty value is usually an unset shell variable, and must not widen the selection.
 	for _, name := range []string{"hosts", "area", "batch"} {

@@ -156,15 +156,9 @@ func (a *app) idUpdate() *cobra.Command {
 		Use: "update NAME", Short: "Update the description or step sizes of a generator", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := ids.UpdateRequest{Name: args[0]}
-			if cmd.Flags().Changed("description") {
-				req.Description = &description
-			}
-			if cmd.Flags().Changed("min-step") {
-				req.MinStep = &minStep
-			}
-			if cmd.Flags().Changed("max-step") {
-				req.MaxStep = &maxStep
-			}
+			req.Description = syntax.IfChanged(cmd.Flags(), "description", &description)
+			req.MinStep = syntax.IfChanged(cmd.Flags(), "min-step", &minStep)
+			req.MaxStep = syntax.IfChanged(cmd.Flags(), "max-step", &maxStep)
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				g, err := c.Numgen().Update(ctx, req)

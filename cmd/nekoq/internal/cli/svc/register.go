@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/child"
@@ -53,7 +54,7 @@ command's environment has NEKOQ_SERVICE and NEKOQ_INSTANCE.`,
 	}
 	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := f.parse(args[0], cmd.Flags().Changed("weight")); err != nil {
+		if err := f.parse(args[0], cmd.Flags()); err != nil {
 			return err
 		}
 		if f.registration.Persistent {
@@ -87,11 +88,9 @@ func (f *registerFlags) add(cmd *cobra.Command) {
 }
 
 // parse completes f.registration with the service name and the flags that need parsing.
-func (f *registerFlags) parse(service string, hasWeight bool) error {
+func (f *registerFlags) parse(service string, flags *pflag.FlagSet) error {
 	f.registration.Service = service
-	if hasWeight {
-		f.registration.Weight = &f.weight
-	}
+	f.registration.Weight = syntax.IfChanged(flags, "weight", &f.weight)
 	for _, text := range f.ports {
 		name, number, named := strings.Cut(text, "=")
 		if !named {

@@ -37,6 +37,15 @@ func Alias(flags *pflag.FlagSet, name, alias string) {
 	})
 }
 
+// IfChanged returns value, the variable of a flag, or nil if the flag was not given. An update keeps the
+// fields that are nil.
+func IfChanged[T any](flags *pflag.FlagSet, name string, value *T) *T {
+	if flags.Changed(name) {
+		return value
+	}
+	return nil
+}
+
 // NameList is a flag that holds comma-separated names.
 type NameList []string
 
@@ -157,9 +166,4 @@ func (f *RevisionFlag) Apply(c client.Conf) client.Conf {
 }
 
 // Get returns the revision, or nil if the flag is not set.
-func (f *RevisionFlag) Get() *uint64 {
-	if f.cmd.Flags().Changed("if-revision") {
-		return &f.rev
-	}
-	return nil
-}
+func (f *RevisionFlag) Get() *uint64 { return IfChanged(f.cmd.Flags(), "if-revision", &f.rev) }

@@ -158,15 +158,9 @@ func printApp(t *output.Table, s *api.App) {
 	if s.Rollout != nil {
 		t.Row("rollout", describeRollout(s))
 	}
-	if s.Failure != "" {
-		t.Row("failure", s.Failure)
-	}
-	if s.Owner != "" {
-		t.Row("owner", s.Owner)
-	}
-	if s.Blocked != "" {
-		t.Row("blocked", s.Blocked)
-	}
+	t.OptionalRow("failure", s.Failure)
+	t.OptionalRow("owner", s.Owner)
+	t.OptionalRow("blocked", s.Blocked)
 	t.Row("healthy", fmt.Sprintf("%d of %s", s.Healthy, output.Count(s.Hosts, "host")))
 
 	t.Text("\n")

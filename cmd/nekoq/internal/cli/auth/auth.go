@@ -52,9 +52,7 @@ func printSelf(t *output.Table, s *api.Self) {
 	if len(s.Groups) > 0 {
 		t.Row("groups", strings.Join(s.Groups, ", "))
 	}
-	if s.Token != "" {
-		t.Row("token", s.Token)
-	}
+	t.OptionalRow("token", s.Token)
 }
 
 func (a *app) authStatus() *cobra.Command {

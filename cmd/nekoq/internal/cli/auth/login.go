@@ -100,9 +100,7 @@ it. The token is then valid for 24 hours. The nodes log the recovery.`,
 				return err
 			}
 			return a.Print(map[string]string{"token": token, "line": recoveryLine}, func(t *output.Table) {
-				if token != "" {
-					t.Row("token", token)
-				}
+				t.OptionalRow("token", token)
 				t.Row("on other nodes", "nekoq auth recover --data-dir DATA "+recoveryLine)
 			})
 		},

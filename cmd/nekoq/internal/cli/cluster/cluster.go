@@ -2,6 +2,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -60,10 +61,7 @@ node. With -o json, it also lists the nodes of each stream that is at risk.`,
 }
 
 func printCluster(t *output.Table, s api.Cluster) {
-	leader := s.LeaderID
-	if leader == "" {
-		leader = "unknown"
-	}
+	leader := cmp.Or(s.LeaderID, "unknown")
 	t.Row(fmt.Sprintf("cluster %s seen from %s: leader %s, term %d, version %d", s.ClusterID, s.SeenFrom, leader, s.Term, s.Version))
 	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail%s",
 		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail, exceptions(s)))
@@ -124,9 +122,7 @@ func (a *app) clusterNode() *cobra.Command {
 				if n.Insecure {
 					t.Row("INSECURE", "no authentication and no TLS")
 				}
-				if n.Storage != "" {
-					t.Row("storage", n.Storage)
-				}
+				t.OptionalRow("storage", n.Storage)
 			})
 		}),
 	}

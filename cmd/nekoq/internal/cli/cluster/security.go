@@ -83,12 +83,8 @@ func isSettled(s *api.Security) bool {
 
 func printSecurity(t *output.Table, s *api.Security) {
 	t.Row("phase", s.Phase)
-	if s.WaitsFor != "" {
-		t.Row("waiting for", s.WaitsFor)
-	}
-	if s.Key != "" {
-		t.Row("cluster key", s.Key)
-	}
+	t.OptionalRow("waiting for", s.WaitsFor)
+	t.OptionalRow("cluster key", s.Key)
 
 	for _, authority := range s.Authorities {
 		note := "until " + authority.Until.UTC().Format(time.DateOnly)

@@ -69,12 +69,8 @@ func (a *app) clusterUplink() *cobra.Command {
 
 func printUplink(t *output.Table, link *api.Uplink) {
 	t.Row("state", link.State)
-	if link.Error != "" {
-		t.Row("error", link.Error)
-	}
-	if link.ID != "" {
-		t.Row("id", link.ID)
-	}
+	t.OptionalRow("error", link.Error)
+	t.OptionalRow("id", link.ID)
 	if link.Name != "" {
 		t.Row("name", link.Name)
 		t.Row("parent", strings.Join(link.Addresses, ", "))

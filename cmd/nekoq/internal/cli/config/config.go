@@ -155,9 +155,7 @@ func (a *app) updateItem(
 func printItem(t *output.Table, item *client.ConfItem) {
 	t.Row("item", item.Path())
 	t.Row("revision", item.Revision)
-	if item.Description != "" {
-		t.Row("description", item.Description)
-	}
+	t.OptionalRow("description", item.Description)
 	if item.ReadOnly {
 		t.Row("read-only", "yes")
 	}

@@ -117,20 +117,14 @@ environment variables. Secrets are never shown.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			v, err := a.lookUp(args)
 			return a.PrintResponse(err, v, func(t *output.Table) {
-				for _, row := range [][2]string{
-					{"name", v.Name},
-					{"selected by", v.Source},
-					{"endpoints", strings.Join(v.Endpoints, ",")},
-					{"ca", v.CA},
-					{"cert", v.Cert},
-					{"cert key", v.CertKey},
-					{"auth", v.Auth},
-					{"user", v.User},
-				} {
-					if row[1] != "" {
-						t.Row(row[0], row[1])
-					}
-				}
+				t.OptionalRow("name", v.Name)
+				t.OptionalRow("selected by", v.Source)
+				t.OptionalRow("endpoints", strings.Join(v.Endpoints, ","))
+				t.OptionalRow("ca", v.CA)
+				t.OptionalRow("cert", v.Cert)
+				t.OptionalRow("cert key", v.CertKey)
+				t.OptionalRow("auth", v.Auth)
+				t.OptionalRow("user", v.User)
 			})
 		},
 	}

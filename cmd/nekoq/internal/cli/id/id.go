@@ -200,9 +200,7 @@ func (a *app) idDecode() *cobra.Command {
 				d, err := c.Numgen().Decode(ctx, req)
 				return a.PrintResponse(err, d, func(t *output.Table) {
 					t.Row("kind", d.Kind)
-					if d.Time != "" {
-						t.Row("time", d.Time)
-					}
+					t.OptionalRow("time", d.Time)
 					for _, p := range d.Parts {
 						t.Row(p.Name, p.Value)
 					}

@@ -240,12 +240,8 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 		t.Row("version", job.Version)
 		t.Row("revision", job.Revision)
 		t.Row("by", job.Actor)
-		if job.State.Owner != "" {
-			t.Row("owner", job.State.Owner)
-		}
-		if job.State.Blocked != "" {
-			t.Row("blocked", job.State.Blocked)
-		}
+		t.OptionalRow("owner", job.State.Owner)
+		t.OptionalRow("blocked", job.State.Blocked)
 		t.Text("\n" + definition)
 	})
 }

@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,7 +27,7 @@ func Count[T int | int64 | uint64](n T, noun string) string {
 // truncated to limit runes; 0 is unlimited.
 func Printable(b []byte, limit int) string {
 	s := string(b)
-	plain := isText(b) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
+	plain := utf8.Valid(b) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 	if !plain {
 		s = fmt.Sprintf("%q", s)
 	}
@@ -35,8 +36,6 @@ func Printable(b []byte, limit int) string {
 	}
 	return s
 }
-
-func isText(b []byte) bool { return utf8.Valid(b) }
 
 // UnixNano formats Unix nanoseconds as RFC 3339 in UTC. It returns "" for 0.
 func UnixNano(unixNano int64) string {
@@ -58,12 +57,7 @@ func Time(t time.Time) string {
 }
 
 // OrDash returns text, or "-" if it is empty.
-func OrDash(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
-}
+func OrDash(text string) string { return cmp.Or(text, "-") }
 
 // MaxValueWidth is the maximum width of a value in a table, in runes.
 const MaxValueWidth = 60

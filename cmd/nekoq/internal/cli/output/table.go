@@ -6,6 +6,7 @@ package output
 import (
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 )
 
@@ -23,19 +24,18 @@ func NewTable(w io.Writer) *Table {
 // Row writes one row, with "-" for empty cells. Cells may hold untrusted text, so a cell with control
 // characters is quoted to keep it from breaking the row or controlling the terminal.
 func (t *Table) Row(cells ...any) {
+	texts := make([]string, len(cells))
 	for i, c := range cells {
-		text := Printable([]byte(fmt.Sprint(c)), 0)
-		if text == "" {
-			text = "-"
-		}
-		if i > 0 {
-			text = "\t" + text
-		}
-		if _, err := io.WriteString(t.w, text); err != nil && t.err == nil {
-			t.err = err
-		}
+		texts[i] = OrDash(Printable([]byte(fmt.Sprint(c)), 0))
 	}
-	_, _ = io.WriteString(t.w, "\n")
+	t.Text(strings.Join(texts, "\t") + "\n")
+}
+
+// OptionalRow writes a row with a name and its value, unless the value is empty.
+func (t *Table) OptionalRow(name, value string) {
+	if value != "" {
+		t.Row(name, value)
+	}
 }
 
 // Text writes lines without quoting them. Tabs still separate columns.

@@ -51,28 +51,22 @@ func (a *app) show() *cobra.Command {
 }
 
 func showPipeline(t *output.Table, p *api.Pipeline) {
-	optionalRow := func(name, value string) {
-		if value != "" {
-			t.Row(name, value)
-		}
-	}
-
 	t.Row("pipeline", p.Name)
 	t.Row("state", formatState(&p.Status))
-	optionalRow("reason", p.Reason)
-	optionalRow("owner", p.Owner)
+	t.OptionalRow("reason", p.Reason)
+	t.OptionalRow("owner", p.Owner)
 	t.Row("source", describeSource(&p.Spec.Source))
-	optionalRow("mode", p.Spec.Mode)
-	optionalRow("steps", describeSteps(p.Spec.Steps))
+	t.OptionalRow("mode", p.Spec.Mode)
+	t.OptionalRow("steps", describeSteps(p.Spec.Steps))
 	t.Row("sink", describeSink(&p.Spec.Sink))
 	if p.Spec.OnError != nil {
 		t.Row("on error", "topic "+p.Spec.OnError.Topic)
 	}
-	optionalRow("labels", output.Labels(p.Spec.Labels))
+	t.OptionalRow("labels", output.Labels(p.Spec.Labels))
 
 	t.Row("records", fmt.Sprintf("%d read, %d written, %d filtered, %d bad",
 		p.Counts.Read, p.Counts.Written, p.Counts.Filtered, p.Counts.Errors))
-	optionalRow("lag", formatLag(&p.Status))
+	t.OptionalRow("lag", formatLag(&p.Status))
 	if p.Backlog > 0 {
 		t.Row("backlog", output.Count(p.Backlog, "record"))
 	}

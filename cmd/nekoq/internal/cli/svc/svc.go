@@ -340,12 +340,7 @@ func (a *app) svcChecks() *cobra.Command {
 }
 
 // formatTime formats a time as RFC 3339 in UTC. It returns "" for the zero time.
-func formatTime(at time.Time) string {
-	if at.IsZero() {
-		return ""
-	}
-	return at.UTC().Format(time.RFC3339)
-}
+func formatTime(at time.Time) string { return output.Time(at.UTC()) }
 
 func (a *app) svcHistory() *cobra.Command {
 	req := naming.HistoryRequest{}

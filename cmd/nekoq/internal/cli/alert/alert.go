@@ -101,12 +101,10 @@ func (a *app) show() *cobra.Command {
 func (a *app) test() *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Send a test notification", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-				err := c.Alerts().TestRule(ctx, args[0])
-				return a.PrintResponse(err, map[string]any{"name": args[0], "delivered": true}, func(t *output.Table) { t.Row("delivered") })
-			})
-		},
+		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
+			err := c.Alerts().TestRule(ctx, args[0])
+			return a.PrintResponse(err, map[string]any{"name": args[0], "delivered": true}, func(t *output.Table) { t.Row("delivered") })
+		}),
 	}
 }
 

@@ -48,18 +48,15 @@ func areaNames(ctx context.Context, c *client.Client, prefix string) (names []st
 	return names
 }
 
-// callAndPrintArea connects, runs call and prints the area that it returns.
-func (a *app) callAndPrintArea(cmd *cobra.Command, call func(ctx context.Context, areas client.Areas) (client.Area, error)) error {
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		area, err := call(ctx, c.Areas())
-		return a.PrintResponse(err, area, func(t *output.Table) {
-			t.Row("name", area.Name)
-			t.Row("parent", area.Parent)
-			t.Row("description", area.Description)
-			t.Row("revision", area.Revision)
-			t.Row("changed", area.Updated)
-			t.Row("by", area.Actor)
-		})
+// printArea returns err if the request failed, and otherwise prints the area.
+func (a *app) printArea(area client.Area, err error) error {
+	return a.PrintResponse(err, area, func(t *output.Table) {
+		t.Row("name", area.Name)
+		t.Row("parent", area.Parent)
+		t.Row("description", area.Description)
+		t.Row("revision", area.Revision)
+		t.Row("changed", area.Updated)
+		t.Row("by", area.Actor)
 	})
 }
 
@@ -67,11 +64,9 @@ func (a *app) areaCreate() *cobra.Command {
 	var parent, description string
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an area", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
-				return areas.Create(ctx, args[0], parent, description)
-			})
-		},
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.printArea(c.Areas().Create(ctx, args[0], parent, description))
+		}),
 	}
 	cmd.Flags().StringVar(&parent, "parent", "default", "parent area")
 	cmd.Flags().StringVar(&description, "description", "", "description of the area")
@@ -81,9 +76,9 @@ func (a *app) areaCreate() *cobra.Command {
 func (a *app) areaGet() *cobra.Command {
 	return &cobra.Command{
 		Use: "get NAME", Short: "Show an area", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) { return areas.Get(ctx, args[0]) })
-		},
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.printArea(c.Areas().Get(ctx, args[0]))
+		}),
 	}
 }
 
@@ -106,8 +101,8 @@ func (a *app) areaMove() *cobra.Command {
 			return errs.New(errs.InvalidArgument, "missing the new parent: nekoq area move %s PARENT", args[0])
 		}
 
-		return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
-			return areas.Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.Get()})
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.Get()}))
 		})
 	}
 
@@ -118,30 +113,21 @@ func (a *app) areaMove() *cobra.Command {
 func (a *app) areaDescribe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe NAME TEXT", Short: "Set the description of an area", Args: cobra.ExactArgs(2)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.callAndPrintArea(cmd, func(ctx context.Context, areas client.Areas) (client.Area, error) {
-			return areas.Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev.Get()})
-		})
-	}
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev.Get()}))
+	})
 	return cmd
 }
 
 func (a *app) areaDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete an empty area", Args: cobra.ExactArgs(1)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
-			if revision := rev.Get(); revision != nil {
-				err = c.Areas().DeleteAt(ctx, args[0], *revision)
-			} else {
-				err = c.Areas().Delete(ctx, args[0])
-			}
-			if err != nil {
-				return err
-			}
-			return a.Print(map[string]any{"name": args[0], "deleted": true}, func(t *output.Table) { t.Row("deleted " + args[0]) })
-		})
-	}
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if revision := rev.Get(); revision != nil {
+			return a.PrintDeleted(args[0], c.Areas().DeleteAt(ctx, args[0], *revision))
+		}
+		return a.PrintDeleted(args[0], c.Areas().Delete(ctx, args[0]))
+	})
 	return cmd
 }
 
@@ -188,28 +174,26 @@ func (a *app) areaWatch() *cobra.Command {
 	var count int
 	cmd := &cobra.Command{
 		Use: "watch", Short: "Watch the area hierarchy for changes", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithFailFastClient(func(c *client.Client) error {
-				w, err := c.Areas().Watch(cmd.Context())
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			w, err := c.Areas().Watch(ctx)
+			if err != nil {
+				return err
+			}
+			defer w.Close()
+			for seen := 0; count == 0 || seen < count; seen++ {
+				u, err := w.Next(ctx)
+				if ctx.Err() != nil {
+					return nil
+				}
 				if err != nil {
 					return err
 				}
-				defer w.Close()
-				for seen := 0; count == 0 || seen < count; seen++ {
-					u, err := w.Next(cmd.Context())
-					if cmd.Context().Err() != nil {
-						return nil
-					}
-					if err != nil {
-						return err
-					}
-					if err := a.printUpdate(u); err != nil {
-						return err
-					}
+				if err := a.printUpdate(u); err != nil {
+					return err
 				}
-				return nil
-			})
-		},
+			}
+			return nil
+		}),
 	}
 
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "exit after this many updates, counting the initial tree (0 is unlimited)")

@@ -132,32 +132,30 @@ tampering even by an attacker who can write to every node's files.`,
 	cmd.Flags().StringVar(&req.Head, "head", "", "head hash printed by an earlier verification")
 	cmd.Flags().StringVar(&req.Node, "node", "", "node whose copy to verify (default: the connected node)")
 
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			result, err := client.Call(ctx, c, &api.Verify, &req)
-			err = a.PrintResponse(err, result, func(t *output.Table) {
-				if result.Broken > 0 {
-					t.Row("BROKEN at entry " + strconv.FormatUint(result.Broken, 10) + ": " + result.Reason)
-					return
-				}
-				if result.Lines == 0 {
-					t.Row("the audit log is empty")
-					return
-				}
-				if !result.OK {
-					t.Text("UNVERIFIED: " + result.Reason + "\n")
-					t.Row("head", result.Head)
-					return
-				}
-				t.Row("intact: "+output.Count(result.Lines, "entry"), "since "+output.Time(result.Since))
-				t.Row("head", result.Head)
-			})
-			if err == nil && !result.OK {
-				return exit.Status(exit.Conflict)
+	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, _ []string) error {
+		result, err := client.Call(ctx, c, &api.Verify, &req)
+		err = a.PrintResponse(err, result, func(t *output.Table) {
+			if result.Broken > 0 {
+				t.Row("BROKEN at entry " + strconv.FormatUint(result.Broken, 10) + ": " + result.Reason)
+				return
 			}
-			return err
+			if result.Lines == 0 {
+				t.Row("the audit log is empty")
+				return
+			}
+			if !result.OK {
+				t.Text("UNVERIFIED: " + result.Reason + "\n")
+				t.Row("head", result.Head)
+				return
+			}
+			t.Row("intact: "+output.Count(result.Lines, "entry"), "since "+output.Time(result.Since))
+			t.Row("head", result.Head)
 		})
-	}
+		if err == nil && !result.OK {
+			return exit.Status(exit.Conflict)
+		}
+		return err
+	})
 	return cmd
 }
 

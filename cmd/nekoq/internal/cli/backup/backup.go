@@ -43,9 +43,9 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 		Example: `  nekoq backup monday.nqb
   nekoq backup - | ssh store 'cat > monday.nqb'
   nekoq backup verify monday.nqb`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithFailFastClient(func(c *client.Client) error { return a.takeBackup(cmd.Context(), c, req, args[0], force) })
-		},
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.takeBackup(ctx, c, req, args[0], force)
+		}),
 	}
 	cmd.Flags().StringVar(&req.Node, "node", "", "node that takes the backup (default: the connected node)")
 	cmd.Flags().BoolVar(&req.Stale, "stale", false, "back up the node's local state, which works without a quorum")
@@ -278,15 +278,13 @@ func (a *app) backupSave() *cobra.Command {
 	var allowIncomplete bool
 	cmd := &cobra.Command{
 		Use: "save [ID]", Short: "Write a backup to a node's backup directory now", Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-				f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
-				return a.PrintResponse(err, f, func(t *output.Table) {
-					t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))
-					printOmissions(t, &f.Manifest)
-				})
+		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
+			f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
+			return a.PrintResponse(err, f, func(t *output.Table) {
+				t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))
+				printOmissions(t, &f.Manifest)
 			})
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&allowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
 	return cmd

@@ -48,10 +48,8 @@ func (a *app) clusterStatus() *cobra.Command {
 node. With -o json, it also lists the nodes of each stream that is at risk.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.ClusterStatus(ctx)
-			if err != nil {
-				return err
-			}
-			if err := a.Print(s, func(t *output.Table) { printCluster(t, s) }); err != nil || s.Quorum.State != api.QuorumLost {
+			err = a.PrintResponse(err, s, func(t *output.Table) { printCluster(t, s) })
+			if err != nil || s.Quorum.State != api.QuorumLost {
 				return err
 			}
 			return errs.New(errs.NoLeader, "%d of %d voters are alive and %d are needed: writes are rejected",
@@ -128,16 +126,13 @@ func (a *app) clusterNode() *cobra.Command {
 	}
 }
 
-// runAndConfirm connects and calls do. On success it prints text, and the leader if the response names one.
-func (a *app) runAndConfirm(cmd *cobra.Command, text string, do func(ctx context.Context, c *client.Client) (api.Done, error)) error {
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		resp, err := do(ctx, c)
-		return a.PrintResponse(err, resp, func(t *output.Table) {
-			if resp.LeaderID != "" {
-				text += "; the leader is " + resp.LeaderID
-			}
-			t.Row(text)
-		})
+// printDone returns err if the request failed. Otherwise it prints text, and the leader if the response names one.
+func (a *app) printDone(err error, resp api.Done, text string) error {
+	return a.PrintResponse(err, resp, func(t *output.Table) {
+		if resp.LeaderID != "" {
+			text += "; the leader is " + resp.LeaderID
+		}
+		t.Row(text)
 	})
 }
 
@@ -146,11 +141,10 @@ func (a *app) clusterPromote() *cobra.Command {
 		Use: "promote ID", Short: "Promote a joining node to voter immediately", Args: cobra.ExactArgs(1),
 		Long: `Promote a joining node to voter without waiting for it to catch up. A node that has caught up is
 promoted automatically.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runAndConfirm(cmd, args[0]+" is a voter", func(ctx context.Context, c *client.Client) (api.Done, error) {
-				return c.PromoteMember(ctx, args[0])
-			})
-		},
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			resp, err := c.PromoteMember(ctx, args[0])
+			return a.printDone(err, resp, args[0]+" is a voter")
+		}),
 	}
 }
 
@@ -163,8 +157,9 @@ func (a *app) clusterRemove() *cobra.Command {
 Anyone who has its data directory can issue cluster certificates. If it may be compromised, use
 --stolen. Clients then need the new CA certificate ("nekoq cluster ca show --pem").`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := a.runAndConfirm(cmd, args[0]+" was removed", func(ctx context.Context, c *client.Client) (api.Done, error) {
-				return c.RemoveMember(ctx, args[0], force)
+			err := a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				resp, err := c.RemoveMember(ctx, args[0], force)
+				return a.printDone(err, resp, args[0]+" was removed")
 			})
 			if err != nil || !stolen {
 				return err
@@ -181,15 +176,10 @@ Anyone who has its data directory can issue cluster certificates. If it may be c
 func (a *app) clusterTransfer() *cobra.Command {
 	return &cobra.Command{
 		Use: "transfer [ID]", Short: "Transfer leadership to a node (default: the most up-to-date one)", Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			to := ""
-			if len(args) > 0 {
-				to = args[0]
-			}
-			return a.runAndConfirm(cmd, "leadership transferred", func(ctx context.Context, c *client.Client) (api.Done, error) {
-				return c.TransferLeadership(ctx, to)
-			})
-		},
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			resp, err := c.TransferLeadership(ctx, syntax.OptionalNode(args).Node)
+			return a.printDone(err, resp, "leadership transferred")
+		}),
 	}
 }
 
@@ -201,10 +191,7 @@ func (a *app) clusterVerify() *cobra.Command {
 node has diverged. A node that cannot be compared is listed as unknown and does not affect the exit code.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			h, err := c.CompareHashes(ctx, content)
-			if err != nil {
-				return err
-			}
-			err = a.Print(h, func(t *output.Table) {
+			err = a.PrintResponse(err, h, func(t *output.Table) {
 				t.Row(fmt.Sprintf("state hashes %s at index %d", hashSummary(&h), h.Index))
 				t.Row("ID", "VERDICT", "INDEX", "CHAIN", "CONTENT", "NOTE")
 				for _, n := range h.Nodes {

@@ -87,10 +87,7 @@ of them in memory, wherever its standard error goes.`,
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				log, err := client.Call(ctx, c, &api.GetLog, &req)
-				if err != nil {
-					return err
-				}
-				return a.Print(log, func(*output.Table) {
+				return a.PrintResponse(err, log, func(*output.Table) {
 					for i := range log.Lines {
 						a.printLogLine(&log.Lines[i])
 					}

@@ -209,37 +209,35 @@ func (a *app) confList() *cobra.Command {
 		Use: "list [AREA[/GROUP[/PREFIX]]]", Short: "List items", Args: cobra.MaximumNArgs(1),
 		Long: `List all items, or those of an area, a group or a key prefix. /GROUP selects the group in every
 area.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			p := []string{"", "", ""}
 			if len(args) > 0 {
 				copy(p, strings.SplitN(args[0], "/", 3))
 			}
 			r.Area, r.Group, r.Prefix = p[0], p[1], p[2]
 
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				all, err := c.Conf().ItemsOf(ctx, r)
-				return a.PrintResponse(err, map[string]any{"items": all}, func(t *output.Table) {
-					t.Row("ITEM", "TYPE", "BYTES", "RELEASE", "DRAFT", "GRAY", "REVISION", "DESCRIPTION")
-					for i := range all {
-						item := &all[i]
-						typ, size, number, draft := "", "", "", ""
-						if r := item.Release; r != nil {
-							typ, size, number = r.Type, fmt.Sprint(plaintextSize(r.Content)), fmt.Sprint(r.Number)
-						}
-						if item.Deleted {
-							number = "deleted"
-						}
-						if item.Draft != nil {
-							draft = "yes"
-						}
-						if item.Scheduled != nil {
-							draft = output.UTC(item.Scheduled.At)
-						}
-						t.Row(item.Path(), typ, size, number, draft, len(item.Gray), item.Revision, item.Description)
+			all, err := c.Conf().ItemsOf(ctx, r)
+			return a.PrintResponse(err, map[string]any{"items": all}, func(t *output.Table) {
+				t.Row("ITEM", "TYPE", "BYTES", "RELEASE", "DRAFT", "GRAY", "REVISION", "DESCRIPTION")
+				for i := range all {
+					item := &all[i]
+					typ, size, number, draft := "", "", "", ""
+					if r := item.Release; r != nil {
+						typ, size, number = r.Type, fmt.Sprint(plaintextSize(r.Content)), fmt.Sprint(r.Number)
 					}
-				})
+					if item.Deleted {
+						number = "deleted"
+					}
+					if item.Draft != nil {
+						draft = "yes"
+					}
+					if item.Scheduled != nil {
+						draft = output.UTC(item.Scheduled.At)
+					}
+					t.Row(item.Path(), typ, size, number, draft, len(item.Gray), item.Revision, item.Description)
+				}
 			})
-		},
+		}),
 	}
 
 	cmd.Flags().StringSliceVar(&r.Has, "has", nil, "only items with one of these states: draft, scheduled, gray, deleted")

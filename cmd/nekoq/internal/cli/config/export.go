@@ -24,7 +24,12 @@ func addImportFlags(cmd *cobra.Command, ifExists *string, draft, dryRun *bool, c
 	cmd.Flags().StringVar(comment, "comment", "", "comment for the history")
 }
 
-func (a *app) printOutcome(o *client.ConfOutcome) error {
+// printOutcome returns err if the request failed, and otherwise prints what it did with each item.
+func (a *app) printOutcome(err error, o *client.ConfOutcome) error {
+	if err != nil {
+		return err
+	}
+
 	for _, s := range o.Steps {
 		if s.Warning != "" {
 			a.Notef("%s: %s", s.Path(), s.Warning)
@@ -53,10 +58,7 @@ func (a *app) confClone() *cobra.Command {
 
 			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				o, err := c.Conf().Clone(ctx, req)
-				if err != nil {
-					return err
-				}
-				return a.printOutcome(&o)
+				return a.printOutcome(err, &o)
 			})
 		},
 	}
@@ -105,46 +107,44 @@ func (a *app) confExport() *cobra.Command {
 		Long: `Export published items, including hidden keys, as AREA/GROUP/KEY files with the manifest nekoq.json.
 The export is consistent at one revision. A name that ends in .zip creates a zip file; any other
 creates a directory.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithFailFastClient(func(c *client.Client) error {
-				var files []client.ConfFile
-				manifest := client.ConfManifest{Items: []client.ConfArchived{}}
-				if err := c.Conf().Export(cmd.Context(), req, func(item client.ConfArchived) error {
-					if err := item.Check(); err != nil { // the names are used as file paths
-						return err
-					}
-					files = append(files, item.Files()...)
-					manifest.Add(item)
-					return nil
-				}); err != nil {
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			var files []client.ConfFile
+			manifest := client.ConfManifest{Items: []client.ConfArchived{}}
+			if err := c.Conf().Export(ctx, req, func(item client.ConfArchived) error {
+				if err := item.Check(); err != nil { // the names are used as file paths
 					return err
 				}
+				files = append(files, item.Files()...)
+				manifest.Add(item)
+				return nil
+			}); err != nil {
+				return err
+			}
 
-				text, err := json.MarshalIndent(manifest, "", "  ")
-				if err != nil {
-					return err
-				}
-				if err := writeArchive(args[0], append(files, client.ConfFile{Name: api.ManifestName, Bytes: text})); err != nil {
-					return err
-				}
+			text, err := json.MarshalIndent(manifest, "", "  ")
+			if err != nil {
+				return err
+			}
+			if err := writeArchive(args[0], append(files, client.ConfFile{Name: api.ManifestName, Bytes: text})); err != nil {
+				return err
+			}
 
-				return a.Print(map[string]any{
-					"items":    len(manifest.Items),
-					"to":       args[0],
-					"revision": manifest.Revision,
-					"secrets":  manifest.Secrets,
-				}, func(t *output.Table) {
-					summary := output.Count(len(manifest.Items), "item")
-					if manifest.Revision != 0 { // an empty export has no revision
-						summary = fmt.Sprintf("%s as of revision %d", summary, manifest.Revision)
-					}
-					t.Row(summary + " to " + args[0])
-					if omitted := len(manifest.Secrets); omitted > 0 {
-						t.Row(output.Count(omitted, "secret") + " omitted, and listed in nekoq.json")
-					}
-				})
+			return a.Print(map[string]any{
+				"items":    len(manifest.Items),
+				"to":       args[0],
+				"revision": manifest.Revision,
+				"secrets":  manifest.Secrets,
+			}, func(t *output.Table) {
+				summary := output.Count(len(manifest.Items), "item")
+				if manifest.Revision != 0 { // an empty export has no revision
+					summary = fmt.Sprintf("%s as of revision %d", summary, manifest.Revision)
+				}
+				t.Row(summary + " to " + args[0])
+				if omitted := len(manifest.Secrets); omitted > 0 {
+					t.Row(output.Count(omitted, "secret") + " omitted, and listed in nekoq.json")
+				}
 			})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&req.Area, "area", "", "export only this area")
 	cmd.Flags().StringVar(&req.Group, "group", "", "export only this group; requires --area")

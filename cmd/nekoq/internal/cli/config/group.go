@@ -21,15 +21,13 @@ func (a *app) confGroup() *cobra.Command {
 	var g client.ConfGroup
 	put := &cobra.Command{
 		Use: "put NAME", Short: "Set the includes and description of a group, for all areas", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			g.Name = args[0]
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Conf().PutGroup(ctx, g)
-				return a.PrintResponse(err, resp, func(t *output.Table) {
-					t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", "))
-				})
+			resp, err := c.Conf().PutGroup(ctx, g)
+			return a.PrintResponse(err, resp, func(t *output.Table) {
+				t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", "))
 			})
-		},
+		}),
 	}
 	put.Flags().StringSliceVar(&g.Quotes, "quote", nil, "groups to include; the group's own keys take precedence")
 	put.Flags().StringVar(&g.Description, "description", "", "description of the group")
@@ -56,10 +54,7 @@ func (a *app) deleteSettingsCommand(kind string, call func(ctx context.Context, 
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete the settings of a " + kind, Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := call(ctx, c.Conf(), args[0]); err != nil {
-				return err
-			}
-			return a.Print(map[string]any{"name": args[0], "deleted": true}, func(t *output.Table) { t.Row("deleted " + args[0]) })
+			return a.PrintDeleted(args[0], call(ctx, c.Conf(), args[0]))
 		}),
 	}
 }

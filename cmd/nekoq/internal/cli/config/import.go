@@ -27,10 +27,7 @@ followed. Names that begin with a dot are skipped unless the manifest lists them
 			}
 			return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 				out, err := importer.Import(ctx, c.Conf(), req, parts, a.Progressf)
-				if err != nil {
-					return err
-				}
-				return a.printOutcome(out)
+				return a.printOutcome(err, out)
 			})
 		},
 	}

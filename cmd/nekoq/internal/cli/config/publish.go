@@ -112,10 +112,7 @@ AREA/GROUP --has draft" and "nekoq config diff".`,
 					req.Items = append(req.Items, client.ConfDraftOf{Address: drafts[i].Address, Revision: drafts[i].Revision})
 				}
 				o, err := c.Conf().PublishDrafts(ctx, req)
-				if err != nil {
-					return err
-				}
-				return a.printOutcome(&o)
+				return a.printOutcome(err, &o)
 			})
 		},
 	}

@@ -177,10 +177,7 @@ func (a *app) idDelete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete an ID generator", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.Numgen().Delete(ctx, args[0]); err != nil {
-				return err
-			}
-			return a.Print(map[string]any{"name": args[0], "deleted": true}, func(t *output.Table) { t.Row("deleted " + args[0]) })
+			return a.PrintDeleted(args[0], c.Numgen().Delete(ctx, args[0]))
 		}),
 	}
 }

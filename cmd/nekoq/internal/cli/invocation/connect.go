@@ -83,6 +83,13 @@ func (s *State) WithLongTimeout(cmd *cobra.Command, fn func(ctx context.Context,
 	return s.WithClient(cmd, fn)
 }
 
+// RunWithLongTimeout returns a cobra RunE function that calls fn through WithLongTimeout.
+func (s *State) RunWithLongTimeout(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
+	}
+}
+
 // WithLongTimeoutAndRetries is WithLongTimeout for idempotent work, which is retried on a new leader.
 // The first response must come within the usual timeout, so that a wrong address is reported early.
 func (s *State) WithLongTimeoutAndRetries(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
@@ -211,12 +218,7 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	if err != nil {
 		return err
 	}
-	defer func() {
-		cerr := c.Close()
-		if err == nil {
-			err = cerr
-		}
-	}()
+	defer func() { err = cmp.Or(err, c.Close()) }()
 
 	return fn(c)
 }

@@ -108,11 +108,7 @@ func (a *app) kvHistory() *cobra.Command {
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			versions, compacted, err := readHistory(ctx, c, args[0], options(), *limit)
-			if err != nil {
-				return err
-			}
-
-			return a.Print(map[string]any{
+			return a.PrintResponse(err, map[string]any{
 				"key":              args[0],
 				"compact_revision": compacted,
 				"items":            form.VersionsOf(versions, true /* withValue */),

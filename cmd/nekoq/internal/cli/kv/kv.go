@@ -128,14 +128,11 @@ from --file.`,
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			w, err := c.KV().Put(ctx, args[0], value, opts...)
-			if err != nil {
-				return err
-			}
 			out := writeJSON{
 				Key: args[0], ModRevision: w.Revision, CreateRevision: w.CreateRevision, Version: w.Version,
 				Lease: form.LeaseText(w.Lease), PrevRevision: w.PrevRevision, StoreRevision: w.StoreRevision,
 			}
-			return a.Print(out, func(t *output.Table) {
+			return a.PrintResponse(err, out, func(t *output.Table) {
 				t.Row(fmt.Sprintf("revision %d, version %d", w.Revision, w.Version))
 			})
 		})
@@ -247,12 +244,9 @@ func (a *app) kvDel() *cobra.Command {
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			w, err := c.KV().Delete(ctx, args[0], opts...)
-			if err != nil {
-				return err
-			}
 			deleted := w.Deleted > 0
 			out := writeJSON{Key: args[0], ModRevision: w.Revision, PrevRevision: w.PrevRevision, StoreRevision: w.StoreRevision, Deleted: &deleted}
-			return a.Print(out, func(t *output.Table) {
+			return a.PrintResponse(err, out, func(t *output.Table) {
 				if deleted {
 					t.Row(fmt.Sprintf("deleted at revision %d", w.Revision))
 				} else {
@@ -315,10 +309,7 @@ func (a *app) kvList() *cobra.Command {
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			all, revision, err := listAll(ctx, c, span, opts, *limit)
-			if err != nil {
-				return err
-			}
-			return a.Print(map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) {
+			return a.PrintResponse(err, map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) {
 				showKeys(t, all, *keysOnly)
 			})
 		})

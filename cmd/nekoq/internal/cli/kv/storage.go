@@ -38,21 +38,17 @@ func (a *app) kvQuota() *cobra.Command {
 	set.Flags().Uint64Var(&q.MaxKeys, "keys", 0, "maximum number of keys")
 	set.Flags().Uint64Var(&q.MaxWatches, "watches", 0, "maximum open watches per node")
 	set.Flags().Uint64Var(&q.WriteRate, "write-rate", 0, "maximum puts per second")
-	set.RunE = func(cmd *cobra.Command, args []string) error {
+	set.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		q.Prefix = args[0]
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := c.KV().SetQuota(ctx, q); err != nil {
-				return err
+		err := c.KV().SetQuota(ctx, q)
+		return a.PrintResponse(err, q, func(t *output.Table) {
+			if q.MaxBytes+q.MaxKeys+q.MaxWatches+q.WriteRate == 0 {
+				t.Row("prefix " + output.Printable([]byte(q.Prefix), 0) + " has no quota")
+				return
 			}
-			return a.Print(q, func(t *output.Table) {
-				if q.MaxBytes+q.MaxKeys+q.MaxWatches+q.WriteRate == 0 {
-					t.Row("prefix " + output.Printable([]byte(q.Prefix), 0) + " has no quota")
-					return
-				}
-				t.Row("quota set for prefix " + output.Printable([]byte(q.Prefix), 0))
-			})
+			t.Row("quota set for prefix " + output.Printable([]byte(q.Prefix), 0))
 		})
-	}
+	})
 
 	cmd.AddCommand(list, set)
 	return cmd
@@ -87,10 +83,7 @@ automatically when space is freed.`,
 }
 
 func (a *app) printSpace(sp client.KeySpace, err error) error {
-	if err != nil {
-		return err
-	}
-	return a.Print(sp, func(t *output.Table) {
+	return a.PrintResponse(err, sp, func(t *output.Table) {
 		t.Row("used", fmt.Sprintf("%d of %d bytes", sp.Used, sp.Limit))
 		t.Row("file", fmt.Sprintf("%d bytes, %d in use", sp.File, sp.InUse))
 		t.Row("alarms", strings.Join(sp.Alarms, " "))
@@ -116,15 +109,12 @@ func (a *app) kvStatus() *cobra.Command {
 		Use: "status", Short: "Show the size and revisions of the store", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.KV().Status(ctx, options()...)
-			if err != nil {
-				return err
-			}
 			out := map[string]any{
 				"revision": s.Revision, "store_revision": s.StoreRevision, "compact_revision": s.CompactRevision,
 				"keys": s.Keys, "bytes": s.Bytes,
 			}
 
-			return a.Print(out, func(t *output.Table) {
+			return a.PrintResponse(err, out, func(t *output.Table) {
 				t.Row("keys", s.Keys)
 				t.Row("bytes", s.Bytes)
 				t.Row("revision", s.Revision)

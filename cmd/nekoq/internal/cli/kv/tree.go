@@ -23,40 +23,38 @@ The time it takes does not depend on the number of keys.`,
 	}
 	limit := cmd.Flags().IntP("limit", "n", 0, "maximum number of entries (0 is unlimited)")
 	options := addReadFlags(cmd, false /* withRevision */)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		prefix := strings.Join(args, "")
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			level := api.TreeLevel{}
-			for child, err := range c.KV().Tree(ctx, prefix, options()...) {
-				if err != nil {
-					return err
-				}
-				if level.More = *limit > 0 && len(level.Children) == *limit; level.More {
-					break
-				}
-				level.Children = append(level.Children, child)
+		level := api.TreeLevel{}
+		for child, err := range c.KV().Tree(ctx, prefix, options()...) {
+			if err != nil {
+				return err
 			}
+			if level.More = *limit > 0 && len(level.Children) == *limit; level.More {
+				break
+			}
+			level.Children = append(level.Children, child)
+		}
 
-			levelJSON := form.LevelOf(prefix, &level)
-			return a.Print(map[string]any{"prefix": prefix, "children": levelJSON.Children, "more": levelJSON.More}, func(t *output.Table) {
-				t.Row("NAME", "KEYS", "BYTES", "MOD REVISION")
-				for _, c := range level.Children {
-					name := output.Printable(c.Name, 0)
-					switch {
-					case c.More:
-						t.Row(name, fmt.Sprintf("%d+", c.Keys))
-					case c.Folder:
-						t.Row(name, c.Keys)
-					default:
-						t.Row(name, "", c.Size, c.ModRevision)
-					}
+		levelJSON := form.LevelOf(prefix, &level)
+		return a.Print(map[string]any{"prefix": prefix, "children": levelJSON.Children, "more": levelJSON.More}, func(t *output.Table) {
+			t.Row("NAME", "KEYS", "BYTES", "MOD REVISION")
+			for _, c := range level.Children {
+				name := output.Printable(c.Name, 0)
+				switch {
+				case c.More:
+					t.Row(name, fmt.Sprintf("%d+", c.Keys))
+				case c.Folder:
+					t.Row(name, c.Keys)
+				default:
+					t.Row(name, "", c.Size, c.ModRevision)
 				}
-				if level.More {
-					t.Row("...")
-				}
-			})
+			}
+			if level.More {
+				t.Row("...")
+			}
 		})
-	}
+	})
 	return cmd
 }
 
@@ -82,27 +80,25 @@ func (a *app) kvCopy(move bool) *cobra.Command {
 		"fail if any of the keys changed after this revision, such as that of a dry run")
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
 
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
 		req.From, req.To = []byte(args[0]), []byte(args[1])
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			res, err := c.KV().Copy(ctx, req)
-			if err != nil {
-				return err
-			}
-			if req.DryRun && len(res.ExistingKeys) > 0 && (req.IfExists == "" || req.IfExists == "refuse") {
-				return errs.New(errs.AlreadyExists,
-					"to: %d keys already exist, starting with %q; choose another name, or skip or replace them with --if-exists",
-					res.Existing, res.ExistingKeys[0])
-			}
-			if req.DryRun {
-				return a.printDryRun(res, fmt.Sprintf("%s would be %s, %d already exist",
-					output.Count(res.Copied, "key"), pastTense, res.Existing), res.Keys, res.Copied)
-			}
-			return a.Print(res, func(t *output.Table) {
-				t.Row(fmt.Sprintf("%s %s at revision %d, %d already existed", output.Count(res.Copied, "key"), pastTense, res.Revision, res.Existing))
-			})
+		res, err := c.KV().Copy(ctx, req)
+		if err != nil {
+			return err
+		}
+		if req.DryRun && len(res.ExistingKeys) > 0 && (req.IfExists == "" || req.IfExists == "refuse") {
+			return errs.New(errs.AlreadyExists,
+				"to: %d keys already exist, starting with %q; choose another name, or skip or replace them with --if-exists",
+				res.Existing, res.ExistingKeys[0])
+		}
+		if req.DryRun {
+			return a.printDryRun(res, fmt.Sprintf("%s would be %s, %d already exist",
+				output.Count(res.Copied, "key"), pastTense, res.Existing), res.Keys, res.Copied)
+		}
+		return a.Print(res, func(t *output.Table) {
+			t.Row(fmt.Sprintf("%s %s at revision %d, %d already existed", output.Count(res.Copied, "key"), pastTense, res.Revision, res.Existing))
 		})
-	}
+	})
 	return cmd
 }
 

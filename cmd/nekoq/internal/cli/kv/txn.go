@@ -66,16 +66,11 @@ func (a *app) kvTxn() *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			res, err := c.KV().Txn().If(t.If...).Then(t.Then...).Else(t.Else...).Holding(t.Holding...).Commit(ctx)
-			if err != nil {
-				return err
-			}
-			if err := a.Print(form.ResultOf(&res), func(tab *output.Table) { showTxn(tab, t, &res, "") }); err != nil {
-				return err
-			}
-			if must && !res.Succeeded {
+			err = a.PrintResponse(err, form.ResultOf(&res), func(tab *output.Table) { showTxn(tab, t, &res, "") })
+			if err == nil && must && !res.Succeeded {
 				return errs.New(errs.FailedPrecond, "a condition of the transaction does not hold")
 			}
-			return nil
+			return err
 		})
 	}
 	return cmd

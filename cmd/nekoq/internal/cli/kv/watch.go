@@ -124,34 +124,31 @@ interrupted. No event is lost or repeated, even on failover.`,
 	}
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "exit after this many lines (0 is unlimited)")
 
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithFailFastClient(func(c *client.Client) error {
-			ctx := cmd.Context()
-			w, err := c.KV().WatchFolder(ctx, args[0])
-			if err != nil {
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		w, err := c.KV().WatchFolder(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		defer w.Close()
+
+		for printed := 0; ; {
+			events, err := w.Next(ctx)
+			switch {
+			case ctx.Err() != nil:
+				return nil
+			case err != nil:
 				return err
 			}
-			defer w.Close()
-
-			for printed := 0; ; {
-				events, err := w.Next(ctx)
-				switch {
-				case ctx.Err() != nil:
-					return nil
-				case err != nil:
+			for i := range events {
+				if err := a.printFolderEvent(&events[i]); err != nil {
 					return err
 				}
-				for i := range events {
-					if err := a.printFolderEvent(&events[i]); err != nil {
-						return err
-					}
-					if printed++; printed == count {
-						return nil
-					}
+				if printed++; printed == count {
+					return nil
 				}
 			}
-		})
-	}
+		}
+	})
 	return cmd
 }
 

@@ -47,27 +47,23 @@ func (a *app) deadLetterRedrive() *cobra.Command {
 	cmd := &cobra.Command{Use: "redrive QUEUE [ID...]", Short: "Redeliver the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
 	cmd.Flags().Float64Var(&req.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
-			count, err := c.MQ().Redrive(ctx, req)
-			return a.printMessageCount(err, count, "will be redelivered")
-		})
-	}
+	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
+		req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
+		count, err := c.MQ().Redrive(ctx, req)
+		return a.printMessageCount(err, count, "will be redelivered")
+	})
 	return cmd
 }
 
 func (a *app) deadLetterDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete QUEUE [ID...]", Short: "Delete the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			resp, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
-			if err != nil {
-				return err
-			}
-			return a.printMessageCount(nil, resp.Messages, "deleted")
-		})
-	}
+	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
+		resp, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
+		if err != nil {
+			return err
+		}
+		return a.printMessageCount(nil, resp.Messages, "deleted")
+	})
 	return cmd
 }

@@ -145,12 +145,10 @@ func (a *app) mqPurge() *cobra.Command {
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
 	}
 	group := addGroupFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			count, err := c.MQ().Purge(ctx, args[0], *group)
-			return a.printMessageCount(err, count, "deleted")
-		})
-	}
+	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
+		count, err := c.MQ().Purge(ctx, args[0], *group)
+		return a.printMessageCount(err, count, "deleted")
+	})
 	return cmd
 }
 

@@ -69,9 +69,7 @@ func (a *app) runEach(do action) func(*cobra.Command, []string) error {
 
 // runEachSlow is runEach with a longer timeout, for requests that wait for a runtime.
 func (a *app) runEachSlow(do action) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, names []string) error {
-		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.forNames(do)(ctx, c, names) })
-	}
+	return a.RunWithLongTimeout(a.forNames(do))
 }
 
 // runEachRetrying is runEachSlow with retries, for requests that change nothing.

@@ -29,16 +29,11 @@ func Command(state *invocation.State) *cobra.Command {
 documents for all of the words. The best matches come first.`,
 		Example: `  nekoq search 8080
   nekoq search mail password --kind keys,config`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Words = strings.Join(args, " ")
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := client.Call(ctx, c, &api.Search, &req)
-				if err != nil {
-					return err
-				}
-				return a.Print(resp, func(t *output.Table) { showResults(t, resp) })
-			})
-		},
+			resp, err := client.Call(ctx, c, &api.Search, &req)
+			return a.PrintResponse(err, resp, func(t *output.Table) { showResults(t, resp) })
+		}),
 	}
 
 	cmd.Flags().StringVar(&req.Kinds, "kind", "", "comma-separated result kinds to include, such as keys,config")

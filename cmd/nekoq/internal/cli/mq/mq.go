@@ -92,18 +92,20 @@ func (d *durationList) Set(text string) error {
 	return nil
 }
 
-// copyChangedFlags copies the flags that the user set in src to the flags of the same name in dst, and
-// reports whether there were any. The update commands bind dst to the stored spec, so that all other
-// settings keep their values.
-func copyChangedFlags(src, dst *pflag.FlagSet) (changed bool, err error) {
-	dst.VisitAll(func(f *pflag.Flag) {
-		if g := src.Lookup(f.Name); g != nil && g.Changed && err == nil {
-			changed, err = true, dst.Set(f.Name, g.Value.String())
+// applyChangedFlags copies the flags that the user has set on cmd into a stored spec, so that all other
+// settings keep their values. addFlags binds flags of the same names to a spec.
+func applyChangedFlags[S any](cmd *cobra.Command, spec *S, addFlags func(*pflag.FlagSet, *S)) (err error) {
+	stored := pflag.NewFlagSet("", pflag.ContinueOnError)
+	addFlags(stored, spec)
+
+	changed := false
+	stored.VisitAll(func(f *pflag.Flag) {
+		if given := cmd.Flags().Lookup(f.Name); given != nil && given.Changed && err == nil {
+			changed, err = true, stored.Set(f.Name, given.Value.String())
 		}
 	})
-	return changed, err
-}
-
-func errNothingToUpdate(cmd *cobra.Command) error {
-	return errs.New(errs.InvalidArgument, "nothing to update: pass at least one flag; see %s --help", cmd.CommandPath())
+	if !changed {
+		return errs.New(errs.InvalidArgument, "nothing to update: pass at least one flag; see %s --help", cmd.CommandPath())
+	}
+	return err
 }

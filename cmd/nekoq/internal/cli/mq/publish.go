@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,11 +100,10 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication, toQueue bool) er
 	}
 
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		remaining, total := p.Messages, client.Published{}
-		for len(remaining) > 0 {
+		var total client.Published
+		for messages := range slices.Chunk(p.Messages, maxBatchMessages) {
 			batch := p
-			batch.Messages = remaining[:min(len(remaining), maxBatchMessages)]
-			remaining = remaining[len(batch.Messages):]
+			batch.Messages = messages
 			published, err := send(ctx, c.MQ(), batch, toQueue)
 			if err != nil && len(total.IDs) > 0 {
 				return fmt.Errorf("after publishing %s: %w", output.Count(len(total.IDs), "message"), err)
@@ -148,13 +148,11 @@ func send(ctx context.Context, mq client.MQ, p client.Publication, toQueue bool)
 func (a *app) mqDelayed() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delayed", Short: "List or cancel delayed messages", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error { return a.listDelayed(ctx, c, "") }),
+		RunE: a.RunWithClient(a.listDelayed),
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "list [TOPIC]", Short: "List delayed messages", Args: cobra.MaximumNArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.listDelayed(ctx, c, strings.Join(args, ""))
-		}),
+		RunE: a.RunWithClient(a.listDelayed),
 	}, &cobra.Command{
 		Use: "cancel TOPIC ID", Short: "Cancel a delayed message", Args: cobra.ExactArgs(2),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -166,7 +164,7 @@ func (a *app) mqDelayed() *cobra.Command {
 	return cmd
 }
 
-func (a *app) listDelayed(ctx context.Context, c *client.Client, topic string) error {
-	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{Page: operation.Page{Limit: 100}, Topic: topic})
+func (a *app) listDelayed(ctx context.Context, c *client.Client, args []string) error {
+	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{Page: operation.Page{Limit: 100}, Topic: strings.Join(args, "")})
 	return a.printMessages(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
 }

@@ -36,19 +36,16 @@ func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 func (a *app) mqQueues() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "queues", Aliases: []string{"queue"}, Short: "List or manage queues", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error { return a.listQueues(ctx, c, "") }),
+		RunE: a.RunWithClient(a.listQueues),
 	}
 
 	cmd.AddCommand(a.queueCreate(), a.queueUpdate(), &cobra.Command{
 		Use: "list [PREFIX]", Short: "List queues", Args: cobra.MaximumNArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.listQueues(ctx, c, strings.Join(args, ""))
-		}),
+		RunE: a.RunWithClient(a.listQueues),
 	}, &cobra.Command{
 		Use: "get QUEUE", Short: "Show a queue and its consumer groups", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			queue, err := queueWithActivity(ctx, c, args[0])
-			return a.showQueue(&queue, err)
+			return a.showQueue(queueWithActivity(ctx, c, args[0]))
 		}),
 	}, &cobra.Command{
 		Use: "delete QUEUE", Short: "Delete a queue with its consumer groups, bindings and messages", Args: cobra.ExactArgs(1),
@@ -61,8 +58,8 @@ func (a *app) mqQueues() *cobra.Command {
 	return cmd
 }
 
-func (a *app) listQueues(ctx context.Context, c *client.Client, prefix string) error {
-	queues, err := queuesWithActivity(ctx, c, prefix)
+func (a *app) listQueues(ctx context.Context, c *client.Client, args []string) error {
+	queues, err := queuesWithActivity(ctx, c, strings.Join(args, ""))
 	return a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) {
 		t.Row(withActivityHeaders("NAME", "GROUPS", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "DESCRIPTION")...)
 		for i := range queues {
@@ -79,8 +76,8 @@ func (a *app) listQueues(ctx context.Context, c *client.Client, prefix string) e
 	})
 }
 
-func (a *app) showQueue(q *client.Queue, err error) error {
-	return a.PrintResponse(err, q, func(t *output.Table) {
+func (a *app) showQueue(q client.Queue, err error) error {
+	return a.PrintResponse(err, &q, func(t *output.Table) {
 		t.Row("name", q.Name)
 		limits := describeMaxBytes(q.MaxBytes)
 		if q.MaxMessages > 0 {
@@ -95,7 +92,7 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 		if len(q.BackOff) > 0 {
 			t.Row("back-off", (*durationList)(&q.BackOff))
 		}
-		t.Row("dead letters", describeDeadLetters(q))
+		t.Row("dead letters", describeDeadLetters(&q))
 		t.Row("dead letter limits", describeDeadLetterLimits(&q.QueueSpec))
 		if q.AMQP != nil {
 			showAMQPQueue(t, q.AMQP)
@@ -107,7 +104,7 @@ func (a *app) showQueue(q *client.Queue, err error) error {
 
 		if len(q.Groups) > 0 {
 			t.Text("\n")
-			showGroups(t, []client.Queue{*q})
+			showGroups(t, []client.Queue{q})
 		}
 	})
 }
@@ -163,8 +160,7 @@ func (a *app) queueCreate() *cobra.Command {
 		Use: "create QUEUE", Short: "Create a queue", Args: cobra.ExactArgs(1),
 		Example: "  nekoq mq queues create mail\n  nekoq mq queues create reports --ack-wait 1m --back-off 1m,10m,1h --max-deliveries 4 --max-messages 10000",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			queue, err := c.MQ().CreateQueue(ctx, args[0], spec)
-			return a.showQueue(&queue, err)
+			return a.showQueue(c.MQ().CreateQueue(ctx, args[0], spec))
 		}),
 	}
 	addQueueFlags(cmd.Flags(), &spec)
@@ -179,15 +175,10 @@ func (a *app) queueUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		addQueueFlags(flags, &queue.QueueSpec)
-		if changed, err := copyChangedFlags(cmd.Flags(), flags); err != nil {
+		if err := applyChangedFlags(cmd, &queue.QueueSpec, addQueueFlags); err != nil {
 			return err
-		} else if !changed {
-			return errNothingToUpdate(cmd)
 		}
-		queue, err = c.MQ().UpdateQueue(ctx, args[0], queue.Revision, queue.QueueSpec)
-		return a.showQueue(&queue, err)
+		return a.showQueue(c.MQ().UpdateQueue(ctx, args[0], queue.Revision, queue.QueueSpec))
 	})
 	return cmd
 }

@@ -31,19 +31,16 @@ func addTopicFlags(f *pflag.FlagSet, s *client.TopicSpec) {
 func (a *app) mqTopics() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "topics", Aliases: []string{"topic"}, Short: "List or manage topics", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error { return a.listTopics(ctx, c, "") }),
+		RunE: a.RunWithClient(a.listTopics),
 	}
 
 	cmd.AddCommand(a.topicCreate(), a.topicUpdate(), &cobra.Command{
 		Use: "list [PREFIX]", Short: "List topics", Args: cobra.MaximumNArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.listTopics(ctx, c, strings.Join(args, ""))
-		}),
+		RunE: a.RunWithClient(a.listTopics),
 	}, &cobra.Command{
 		Use: "get TOPIC", Short: "Show a topic", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			topic, err := c.MQ().GetTopic(ctx, args[0])
-			return a.showTopic(&topic, err)
+			return a.showTopic(c.MQ().GetTopic(ctx, args[0]))
 		}),
 	}, &cobra.Command{
 		Use: "delete TOPIC", Short: "Delete a topic and its bindings; queues keep their messages", Args: cobra.ExactArgs(1),
@@ -56,8 +53,8 @@ func (a *app) mqTopics() *cobra.Command {
 	return cmd
 }
 
-func (a *app) listTopics(ctx context.Context, c *client.Client, prefix string) error {
-	topics, err := c.MQ().Topics(ctx, prefix)
+func (a *app) listTopics(ctx context.Context, c *client.Client, args []string) error {
+	topics, err := c.MQ().Topics(ctx, strings.Join(args, ""))
 	return a.PrintResponse(err, map[string]any{"topics": append([]client.Topic{}, topics...)}, func(t *output.Table) {
 		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "DESCRIPTION")
 		for i := range topics {
@@ -76,8 +73,8 @@ func (a *app) listTopics(ctx context.Context, c *client.Client, prefix string) e
 	})
 }
 
-func (a *app) showTopic(topic *client.Topic, err error) error {
-	return a.PrintResponse(err, topic, func(t *output.Table) {
+func (a *app) showTopic(topic client.Topic, err error) error {
+	return a.PrintResponse(err, &topic, func(t *output.Table) {
 		t.Row("name", topic.Name)
 		t.Row("level", topic.Level)
 		t.Row("kind", topic.Kind)
@@ -133,8 +130,7 @@ func (a *app) topicCreate() *cobra.Command {
 		Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1),
 		Example: "  nekoq mq topics create orders\n  nekoq mq topics create payments --level exactly_once --order-by header:account --keep-age 168h",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			topic, err := c.MQ().CreateTopic(ctx, args[0], spec)
-			return a.showTopic(&topic, err)
+			return a.showTopic(c.MQ().CreateTopic(ctx, args[0], spec))
 		}),
 	}
 	addTopicFlags(cmd.Flags(), &spec)
@@ -150,15 +146,10 @@ func (a *app) topicUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		addTopicFlags(flags, &topic.TopicSpec)
-		if changed, err := copyChangedFlags(cmd.Flags(), flags); err != nil {
+		if err := applyChangedFlags(cmd, &topic.TopicSpec, addTopicFlags); err != nil {
 			return err
-		} else if !changed {
-			return errNothingToUpdate(cmd)
 		}
-		topic, err = c.MQ().UpdateTopic(ctx, args[0], topic.Revision, topic.TopicSpec)
-		return a.showTopic(&topic, err)
+		return a.showTopic(c.MQ().UpdateTopic(ctx, args[0], topic.Revision, topic.TopicSpec))
 	})
 	return cmd
 }

@@ -26,20 +26,6 @@ func (a *app) kvLease() *cobra.Command {
   nekoq kv lease list`,
 	}
 
-	show := func(l client.LeaseInfo, err error) error {
-		if err != nil {
-			return err
-		}
-		return a.Print(&l, func(t *output.Table) {
-			t.Row("lease", l.ID)
-			t.Row("ttl", l.TTL)
-			t.Row("remaining", l.Remaining)
-			for _, k := range l.Keys {
-				t.Row("key", output.Printable([]byte(k), output.MaxValueWidth))
-			}
-		})
-	}
-
 	commandWithID := func(use, short string, fn func(ctx context.Context, l *client.Leases, id uint64) error) *cobra.Command {
 		c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1)}
 		if use == "get" {
@@ -61,23 +47,33 @@ func (a *app) kvLease() *cobra.Command {
 		if err != nil {
 			return errs.Invalid("TTL", args[0], "a duration such as 30s")
 		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return show(c.Leases().Grant(ctx, ttl)) })
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.printLease(c.Leases().Grant(ctx, ttl)) })
 	}
 
 	cmd.AddCommand(grant, a.leaseList(),
 		commandWithID("get", "Show the remaining TTL and the keys of a lease",
-			func(ctx context.Context, l *client.Leases, id uint64) error { return show(l.Get(ctx, id)) }),
-		a.kvKeepAlive(show),
+			func(ctx context.Context, l *client.Leases, id uint64) error { return a.printLease(l.Get(ctx, id)) }),
+		a.kvKeepAlive(),
 		commandWithID("revoke", "Revoke a lease and delete its keys", func(ctx context.Context, l *client.Leases, id uint64) error {
-			if err := l.Revoke(ctx, id); err != nil {
-				return err
-			}
-			return a.Print(map[string]string{"id": form.LeaseText(id)}, func(t *output.Table) {
+			err := l.Revoke(ctx, id)
+			return a.PrintResponse(err, map[string]string{"id": form.LeaseText(id)}, func(t *output.Table) {
 				t.Row(fmt.Sprintf("lease %d revoked and its keys deleted", id))
 			})
 		}),
 	)
 	return cmd
+}
+
+// printLease returns err if the request failed, and otherwise prints the lease.
+func (a *app) printLease(l client.LeaseInfo, err error) error {
+	return a.PrintResponse(err, &l, func(t *output.Table) {
+		t.Row("lease", l.ID)
+		t.Row("ttl", l.TTL)
+		t.Row("remaining", l.Remaining)
+		for _, k := range l.Keys {
+			t.Row("key", output.Printable([]byte(k), output.MaxValueWidth))
+		}
+	})
 }
 
 func (a *app) printLeaseDetails(cmd *cobra.Command, limit int) error {
@@ -145,7 +141,7 @@ func parseLease(text string) (uint64, error) {
 	return id, nil
 }
 
-func (a *app) kvKeepAlive(show func(client.LeaseInfo, error) error) *cobra.Command {
+func (a *app) kvKeepAlive() *cobra.Command {
 	var hold bool
 	cmd := &cobra.Command{
 		Use: "keepalive ID", Aliases: []string{"keep-alive"}, Short: "Renew a lease", Args: cobra.ExactArgs(1),
@@ -160,7 +156,7 @@ func (a *app) kvKeepAlive(show func(client.LeaseInfo, error) error) *cobra.Comma
 		}
 
 		if !hold {
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return show(c.Leases().KeepAlive(ctx, id)) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.printLease(c.Leases().KeepAlive(ctx, id)) })
 		}
 		return a.WithRetryingClient(func(c *client.Client) error {
 			return keepAliveLoop(cmd.Context(), c.Leases(), id, a.Timeout)

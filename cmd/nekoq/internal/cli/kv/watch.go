@@ -57,16 +57,16 @@ interrupted watch without a gap.`,
 				return err
 			}
 			defer w.Close()
-			return a.printEvents(cmd.Context(), w, *count)
+			return printEvents(cmd.Context(), w.Next, *count, a.printEvent)
 		})
 	}
 	return cmd
 }
 
-// printEvents prints events until ctx ends or it has printed count events. A count of 0 is unlimited.
-func (a *app) printEvents(ctx context.Context, w *client.KeyWatch, count int) error {
+// printEvents prints the events of a watch until ctx ends or it has printed count events. A count of 0 is unlimited.
+func printEvents[E any](ctx context.Context, next func(context.Context) ([]E, error), count int, printEvent func(E) error) error {
 	for printed := 0; ; {
-		events, err := w.Next(ctx)
+		events, err := next(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -74,7 +74,7 @@ func (a *app) printEvents(ctx context.Context, w *client.KeyWatch, count int) er
 			return err
 		}
 		for _, e := range events {
-			if err := a.printEvent(e); err != nil {
+			if err := printEvent(e); err != nil {
 				return err
 			}
 			if printed++; printed == count {
@@ -131,28 +131,12 @@ interrupted. No event is lost or repeated, even on failover.`,
 		}
 		defer w.Close()
 
-		for printed := 0; ; {
-			events, err := w.Next(ctx)
-			switch {
-			case ctx.Err() != nil:
-				return nil
-			case err != nil:
-				return err
-			}
-			for i := range events {
-				if err := a.printFolderEvent(&events[i]); err != nil {
-					return err
-				}
-				if printed++; printed == count {
-					return nil
-				}
-			}
-		}
+		return printEvents(ctx, w.Next, count, a.printFolderEvent)
 	})
 	return cmd
 }
 
-func (a *app) printFolderEvent(e *client.FolderEvent) error {
+func (a *app) printFolderEvent(e client.FolderEvent) error {
 	deleted := e.Kind == client.FolderDeleted
 	if a.Output == "json" {
 		return a.PrintJSONLine(folderEventJSON{Type: string(e.Kind), KV: form.VersionOf(&e.KV, !deleted)})

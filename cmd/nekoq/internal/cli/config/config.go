@@ -4,6 +4,8 @@ package config
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -194,7 +196,7 @@ func formatRule(r *client.ConfRule) string {
 	if len(r.IPs) > 0 {
 		out = append(out, "ip in "+strings.Join(r.IPs, ","))
 	}
-	for _, k := range sortedKeys(r.Labels) {
+	for _, k := range slices.Sorted(maps.Keys(r.Labels)) {
 		out = append(out, k+" in "+strings.Join(r.Labels[k], ","))
 	}
 	if r.Percent != 0 {

@@ -3,8 +3,6 @@ package config
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,9 +11,8 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
+	confapi "nekoq/warehouse/config/api"
 )
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // addQueryFlags adds --reveal, and the flags that describe the client whose configuration is shown.
 func (a *app) addQueryFlags(cmd *cobra.Command, query *client.ConfQuery) {
@@ -150,25 +147,19 @@ func (a *app) confWatch() *cobra.Command {
 // printVersion prints one version of a watched group.
 func (a *app) printVersion(s *client.ConfSet) error {
 	e := client.ConfEffective{Area: s.Area, Group: s.Group, Hash: s.Hash}
-	out := effectiveJSON{Area: s.Area, Group: s.Group, Hash: s.Hash, Values: []valueJSON{}}
-	if a.Output == "json" {
-		for _, k := range s.Keys() {
-			v, _ := s.Get(k)
-			out.Values = append(out.Values, valueJSON{
-				Key:      k,
-				Type:     v.Type,
-				Content:  a.displayContent(valueOf(v)),
-				Origin:   v.Origin.Path(),
-				Problems: v.Problems,
-			})
-		}
-		return a.PrintJSONLine(out)
-	}
 	for _, k := range s.Keys() {
 		v, _ := s.Get(k)
-		e.Values = append(e.Values, valueOf(v))
+		e.Values = append(e.Values, confapi.Value(v))
 	}
-	return a.printEffective(&e)
+	if a.Output != "json" {
+		return a.printEffective(&e)
+	}
+
+	out := effectiveJSON{Area: s.Area, Group: s.Group, Hash: s.Hash, Values: []valueJSON{}}
+	for _, v := range e.Values {
+		out.Values = append(out.Values, valueJSON{v.Key, v.Type, a.displayContent(v), v.Origin.Path(), v.Problems})
+	}
+	return a.PrintJSONLine(out)
 }
 
 func (a *app) confListeners() *cobra.Command {

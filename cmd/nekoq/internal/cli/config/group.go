@@ -14,8 +14,6 @@ import (
 	confapi "nekoq/warehouse/config/api"
 )
 
-func valueOf(v client.ConfValue) confapi.Value { return confapi.Value(v) }
-
 func (a *app) confGroup() *cobra.Command {
 	cmd := &cobra.Command{Use: "group", Short: "Manage the settings of groups, such as includes", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
 	var g client.ConfGroup

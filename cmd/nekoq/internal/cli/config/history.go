@@ -61,12 +61,8 @@ func (a *app) confDiff() *cobra.Command {
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				d, err := c.Conf().Diff(ctx, addr, from, to)
-				if err != nil {
-					return err
-				}
-
-				if a.Output == "json" {
-					return a.Print(d, nil)
+				if err != nil || a.Output == "json" {
+					return a.PrintResponse(err, d, nil)
 				}
 				_, err = io.WriteString(a.Stdout, d.Unified)
 				return err

@@ -122,30 +122,24 @@ AREA/GROUP --has draft" and "nekoq config diff".`,
 	return cmd
 }
 
-func (a *app) confDiscard() *cobra.Command {
-	cmd := &cobra.Command{Use: "discard ITEM", Short: "Discard the draft of an item", Args: cobra.ExactArgs(1)}
+// itemCommand returns a command that takes only an item and --if-revision, and changes the item with call.
+func (a *app) itemCommand(name, short string, call func(client.Conf, context.Context, client.ConfAddress) (client.ConfItem, error)) *cobra.Command {
+	cmd := &cobra.Command{Use: name + " ITEM", Short: short, Args: cobra.ExactArgs(1)}
 	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Discard(ctx, addr)
+			return call(rev.Apply(c), ctx, addr)
 		})
 	}
 	return cmd
 }
 
+func (a *app) confDiscard() *cobra.Command {
+	return a.itemCommand("discard", "Discard the draft of an item", client.Conf.Discard)
+}
+
 func (a *app) confUnschedule() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "unschedule ITEM",
-		Short: "Cancel a scheduled release, turning it back into the draft",
-		Args:  cobra.ExactArgs(1),
-	}
-	rev := itemRevisionFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Unschedule(ctx, addr)
-		})
-	}
-	return cmd
+	return a.itemCommand("unschedule", "Cancel a scheduled release, turning it back into the draft", client.Conf.Unschedule)
 }
 
 func (a *app) confSet() *cobra.Command {

@@ -24,11 +24,21 @@ import (
 // lockKind holds the differences between "nekoq lock" and "nekoq elect". The rest of the package treats
 // leadership as a lock.
 type lockKind struct {
-	noun, verb    string // such as "lock" and "hold"
+	noun          string // "lock" or "election"
 	envVar        string // passes the lock's name to the command
-	acquire       func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error)
-	tryAcquire    func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error)
-	currentHolder func(ctx context.Context, c *client.Client, name string) (client.Claim, error)
+	acquire       func(ctx context.Context, session *client.Session, name, holder string) (*client.Lock, error)
+	tryAcquire    func(ctx context.Context, session *client.Session, name, holder string) (*client.Lock, client.Claim, error)
+	currentHolder func(ctx context.Context, name string) (client.Claim, error)
+}
+
+func locks(c *client.Client) *lockKind {
+	l := c.Locks()
+	return &lockKind{noun: "lock", envVar: "NEKOQ_LOCK", acquire: l.Acquire, tryAcquire: l.Try, currentHolder: l.Holder}
+}
+
+func elections(c *client.Client) *lockKind {
+	e := c.Elections()
+	return &lockKind{noun: "election", envVar: "NEKOQ_ELECTION", acquire: e.Campaign, tryAcquire: e.Try, currentHolder: e.Leader}
 }
 
 // holdFlags holds the options of both commands.
@@ -86,19 +96,7 @@ fails for --ttl, the lock is lost: the command is terminated and the exit code i
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.holder, "holder", "", "holder name shown to other clients (default host:pid)")
-	kind := lockKind{
-		noun: "lock", verb: "hold", envVar: "NEKOQ_LOCK",
-		acquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error) {
-			return c.Locks().Acquire(ctx, session, name, holder)
-		},
-		tryAcquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
-			return c.Locks().Try(ctx, session, name, holder)
-		},
-		currentHolder: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
-			return c.Locks().Holder(ctx, name)
-		},
-	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.hold(cmd, &kind, &f, args[0], args[1:]) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.hold(cmd, locks, &f, args[0], args[1:]) }
 	return cmd
 }
 
@@ -121,27 +119,15 @@ fails for --ttl, leadership is lost: the command is terminated and the exit code
 		Args: syntax.ArgsThenCommand(2, "NAME and VALUE"),
 	}
 	f.add(cmd)
-	kind := lockKind{
-		noun: "election", verb: "lead", envVar: "NEKOQ_ELECTION",
-		acquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, error) {
-			return c.Elections().Campaign(ctx, session, name, holder)
-		},
-		tryAcquire: func(ctx context.Context, c *client.Client, session *client.Session, name, holder string) (*client.Lock, client.Claim, error) {
-			return c.Elections().Try(ctx, session, name, holder)
-		},
-		currentHolder: func(ctx context.Context, c *client.Client, name string) (client.Claim, error) {
-			return c.Elections().Leader(ctx, name)
-		},
-	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.holder = args[1]
-		return a.hold(cmd, &kind, &f, args[0], args[2:])
+		return a.hold(cmd, elections, &f, args[0], args[2:])
 	}
 	return cmd
 }
 
 // hold acquires the lock, runs the command or waits for an interrupt, and releases the lock.
-func (a *app) hold(cmd *cobra.Command, kind *lockKind, f *holdFlags, name string, command []string) error {
+func (a *app) hold(cmd *cobra.Command, kindOf func(*client.Client) *lockKind, f *holdFlags, name string, command []string) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -166,7 +152,8 @@ func (a *app) hold(cmd *cobra.Command, kind *lockKind, f *holdFlags, name string
 			_ = session.Close(ctx) // if this fails, the lease expires
 		}()
 
-		l, err := a.acquire(ctx, c, kind, f, session, name)
+		kind := kindOf(c)
+		l, err := a.acquire(ctx, kind, f, session, name)
 		if err != nil {
 			return err
 		}
@@ -179,11 +166,9 @@ func (a *app) hold(cmd *cobra.Command, kind *lockKind, f *holdFlags, name string
 
 // acquire acquires the lock. If another client holds it, acquire fails with --try; otherwise it reports
 // the holder and waits, for at most --wait.
-func (a *app) acquire(
-	ctx context.Context, c *client.Client, kind *lockKind, f *holdFlags, session *client.Session, name string,
-) (*client.Lock, error) {
+func (a *app) acquire(ctx context.Context, kind *lockKind, f *holdFlags, session *client.Session, name string) (*client.Lock, error) {
 	tryCtx, cancel := context.WithTimeout(ctx, a.Timeout)
-	l, claim, err := kind.tryAcquire(tryCtx, c, session, name, f.holder)
+	l, claim, err := kind.tryAcquire(tryCtx, session, name, f.holder)
 	cancel()
 	if err != nil || l != nil {
 		return l, err
@@ -197,19 +182,19 @@ func (a *app) acquire(
 		return nil, conflictErr("")
 	}
 
-	fmt.Fprintf(a.Stderr, "nekoq: waiting for %s %s, held by %q with token %d\n", kind.noun, name, claim.Holder, claim.Token)
+	a.Notef("waiting for %s %s, held by %q with token %d", kind.noun, name, claim.Holder, claim.Token)
 	waitCtx := ctx
 	if f.wait > 0 {
 		waitCtx, cancel = context.WithTimeout(ctx, f.wait)
 		defer cancel()
 	}
-	if l, err = kind.acquire(waitCtx, c, session, name, f.holder); err == nil || ctx.Err() != nil || waitCtx.Err() == nil {
+	if l, err = kind.acquire(waitCtx, session, name, f.holder); err == nil || ctx.Err() != nil || waitCtx.Err() == nil {
 		return l, err
 	}
 
 	lookupCtx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
-	if latest, lookupErr := kind.currentHolder(lookupCtx, c, name); lookupErr == nil {
+	if latest, lookupErr := kind.currentHolder(lookupCtx, name); lookupErr == nil {
 		claim = latest
 	}
 	return nil, conflictErr(fmt.Sprintf(" and was not released within %s", f.wait))

@@ -134,10 +134,9 @@ func (a *app) root() *cobra.Command {
 			a.running = true
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		RunE: syntax.ShowHelp,
 	}
 
-	root.CompletionOptions.HiddenDefaultCmd = false
 	root.AddGroup(
 		&cobra.Group{ID: serverGroup, Title: "Run a server:"},
 		&cobra.Group{ID: serviceGroup, Title: "Use the services:"},

@@ -3,7 +3,6 @@ package audit
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"strconv"
@@ -183,8 +182,6 @@ func (a *app) auditExport() *cobra.Command {
 			}
 			defer lines.Close()
 
-			enc := json.NewEncoder(a.Stdout)
-			enc.SetEscapeHTML(false)
 			for {
 				line, err := lines.Next(ctx)
 				if errors.Is(err, io.EOF) {
@@ -194,7 +191,7 @@ func (a *app) auditExport() *cobra.Command {
 					return err
 				}
 				after = line.Number
-				if err := enc.Encode(line); err != nil {
+				if err := a.PrintJSONLine(line); err != nil {
 					return err
 				}
 			}

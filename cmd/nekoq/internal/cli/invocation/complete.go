@@ -2,6 +2,7 @@ package invocation
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,12 +39,8 @@ func (s *State) Complete(list func(ctx context.Context, c *client.Client, prefix
 
 // CompleteSubcommands sets Complete(list) on every subcommand of cmd that takes an argument, unless except names it.
 func (s *State) CompleteSubcommands(cmd *cobra.Command, list func(context.Context, *client.Client, string) []string, except ...string) {
-	skip := map[string]bool{}
-	for _, e := range except {
-		skip[e] = true
-	}
 	for _, c := range cmd.Commands() {
-		if strings.Contains(c.Use, " ") && !skip[c.Name()] {
+		if strings.Contains(c.Use, " ") && !slices.Contains(except, c.Name()) {
 			c.ValidArgsFunction = s.Complete(list)
 		}
 	}

@@ -115,7 +115,7 @@ func (s *State) SaveSession(user, token string) {
 		return f.Put(name, c)
 	})
 	if err != nil {
-		s.Notef("the session was not saved: %s", errorMessage(err))
+		s.Notef("the session was not saved: %s", ErrorMessage(err))
 		return
 	}
 
@@ -180,7 +180,7 @@ func (s *State) SaveCluster(cfg *configs.Config, token string) string {
 		return nil
 	})
 	if err = cmp.Or(err, s.saveLogin(c.ClusterID, token)); err != nil {
-		s.Notef("the root token was not saved: %s", errorMessage(err))
+		s.Notef("the root token was not saved: %s", ErrorMessage(err))
 		return ""
 	}
 	s.warnIfShadowed(name, c.ClusterID)
@@ -203,7 +203,7 @@ func (s *State) MoveLogin(from, to string) {
 	}
 	if token := s.readLogins()[from]; token != "" {
 		if err := s.saveLogin(to, token); err != nil {
-			s.Notef("the root token was not saved for the new cluster: %s", errorMessage(err))
+			s.Notef("the root token was not saved for the new cluster: %s", ErrorMessage(err))
 		}
 	}
 	s.updateClusterContexts(from, func(c *contextfile.Context) { c.ClusterID = to })
@@ -224,7 +224,7 @@ func (s *State) updateClusterContexts(clusterID string, change func(*contextfile
 		return nil
 	})
 	if err != nil {
-		s.Notef("the contexts were not updated: %s", errorMessage(err))
+		s.Notef("the contexts were not updated: %s", ErrorMessage(err))
 	}
 }
 
@@ -263,8 +263,8 @@ func (s *State) DeleteLogin(token string) error {
 	return datafile.SaveJSON(s.loginsFile(), logins)
 }
 
-// errorMessage returns the text of err without its error code.
-func errorMessage(err error) string {
+// ErrorMessage returns the text of err without its error code.
+func ErrorMessage(err error) string {
 	if HasErrorCode(err) {
 		return errs.From(err).Message
 	}

@@ -45,7 +45,7 @@ func (s *State) Notef(text string, args ...any) { fmt.Fprintf(s.Stderr, "nekoq: 
 // Progressf prints a progress message to standard error if s.Terminal is set.
 func (s *State) Progressf(text string, args ...any) {
 	if s.Terminal {
-		fmt.Fprintf(s.Stderr, "nekoq: "+text+"\n", args...)
+		s.Notef(text, args...)
 	}
 }
 

@@ -216,10 +216,7 @@ func (t *trial) print(number int, r *connector.Record) error {
 
 func (t *trial) reportBad(number int, err error) {
 	t.counts.Errors++
-	message := err.Error()
-	if invocation.HasErrorCode(err) {
-		message = errs.From(err).Message
-	}
+	message := invocation.ErrorMessage(err)
 
 	_ = t.out.Flush() // keeps stdout and stderr in order on a terminal
 	if t.Output == "json" {

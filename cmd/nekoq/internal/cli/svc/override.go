@@ -1,6 +1,7 @@
 package svc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -216,10 +217,7 @@ one.`,
 
 // getDefinition returns the definition of a service, or the zero value if it has none.
 func getDefinition(ctx context.Context, c *client.Client, area, service string) (naming.ServiceSpec, error) {
-	req := naming.ListRequest{Area: area, Prefix: service}
-	if area == "" {
-		req.Area = "default"
-	}
+	req := naming.ListRequest{Area: cmp.Or(area, "default"), Prefix: service}
 	for {
 		page, err := client.Call(ctx, c, &naming.List, &req)
 		if err != nil {

@@ -112,22 +112,15 @@ func (s *Door) healthOf(in *api.Instance) serviceHealth {
 var healthStatusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: http.StatusTooManyRequests}
 
 func (r *request) respondHealth(status string, v any) error {
-	r.setQueryHeaders(1)
+	code := cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable)
 	if r.get("format") == "text" || r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain") {
+		r.setQueryHeaders(1)
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		r.w.WriteHeader(cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable))
+		r.w.WriteHeader(code)
 		_, err := io.WriteString(r.w, status)
 		return err
 	}
-
-	b, err := encode(v, r.has("pretty"))
-	if err != nil {
-		return err
-	}
-	r.w.Header().Set("Content-Type", "application/json")
-	r.w.WriteHeader(cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable))
-	_, _ = r.w.Write(b)
-	return nil
+	return r.respondWithStatus(code, 1, v)
 }
 
 func (s *Door) agentHealthByID(r *request) error {

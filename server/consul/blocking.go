@@ -15,8 +15,6 @@ import (
 	"nekoq/services/memory"
 )
 
-func itoa(n int) string { return strconv.Itoa(n) }
-
 // respond writes v as JSON, with the headers of a blocking query.
 func (r *request) respond(index uint64, v any) error {
 	if r.Method == http.MethodGet { // a write has already taken effect, and reserved its memory earlier
@@ -25,12 +23,19 @@ func (r *request) respond(index uint64, v any) error {
 		}
 	}
 
+	return r.respondWithStatus(http.StatusOK, index, v)
+}
+
+// respondWithStatus is respond with any status. It reserves no memory.
+func (r *request) respondWithStatus(status int, index uint64, v any) error {
 	b, err := encode(v, r.has("pretty"))
 	if err != nil {
 		return err
 	}
+
 	r.setQueryHeaders(index)
 	r.w.Header().Set("Content-Type", "application/json")
+	r.w.WriteHeader(status)
 	_, _ = r.w.Write(b)
 	return nil
 }
@@ -59,9 +64,12 @@ func (s *Door) respondEmptyList(r *request) error {
 	return s.respondComputed(r, func(context.Context) (any, error) { return []string{}, nil })
 }
 
-// respondChanged acknowledges a change of an agent's services with an empty body, and marks the catalog
-// cache as outdated.
-func (r *request) respondChanged() error {
+// respondChanged returns err if a change of an agent's services has failed. Otherwise it acknowledges the
+// change with an empty body, and marks the catalog cache as outdated.
+func (r *request) respondChanged(err error) error {
+	if err != nil {
+		return err
+	}
 	r.listener.catalog.writes.Add(1)
 	r.w.WriteHeader(http.StatusOK)
 	return nil

@@ -39,10 +39,7 @@ func (s *Door) registerCheck(r *request) error {
 	if err := cs.claimCheckIDs(def.ServiceID, []*checkDefinition{&def}); err != nil {
 		return err
 	}
-	if err := cs.apply(); err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(cs.apply())
 }
 
 // claimCheckIDs queues the removal of the given checks from the agent's other services, because a check
@@ -110,10 +107,7 @@ func (s *Door) deregisterCheck(r *request) error {
 	if r.pathArg == nodeMaintenance {
 		return s.amendAll(r, remove)
 	}
-	if err := s.amend(r, in, remove); err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(s.amend(r, remove, in))
 }
 
 func reportStatus(status string) handler {
@@ -160,8 +154,5 @@ func (s *Door) reportCheck(r *request, status, output string) error {
 		Status:  status,
 		Output:  output,
 	})
-	if err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(err)
 }

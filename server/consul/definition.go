@@ -3,6 +3,7 @@ package consul
 import (
 	"cmp"
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -106,7 +107,7 @@ func (d *serviceDefinition) checks() ([]*checkDefinition, error) {
 		}
 		defaultID := "service:" + id
 		if len(list) > 1 {
-			defaultID += ":" + itoa(i+1)
+			defaultID += ":" + strconv.Itoa(i+1)
 		}
 		c.ID, c.Name = cmp.Or(c.CheckID, c.ID, defaultID), cmp.Or(c.Name, "Service '"+d.Name+"' check")
 	}

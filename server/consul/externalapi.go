@@ -69,10 +69,7 @@ func (s *Door) registerInCatalog(r *request) error {
 		}
 		return n.register(&req, s.clock.Now())
 	})
-	if err != nil {
-		return err
-	}
-	return r.respondCatalogChanged()
+	return r.respondCatalogChanged(err)
 }
 
 // checkNodeIDUnused rejects the ID of another node. Consul would delete that node with its services.
@@ -115,10 +112,7 @@ func (s *Door) deregisterFromCatalog(r *request) error {
 		cs.changes = append(cs.changes, func() error { return s.removeAgentCheck(r, req.CheckID) })
 	}
 
-	if err := cs.apply(); err != nil {
-		return err
-	}
-	return r.respondCatalogChanged()
+	return r.respondCatalogChanged(cs.apply())
 }
 
 // removeAgentCheck removes a check from those services of the request's agent that have it.
@@ -129,16 +123,8 @@ func (s *Door) removeAgentCheck(r *request, id string) error {
 		return err
 	}
 
-	cs := s.newChangeSet(r)
-	for _, in := range all {
-		if findCheck(in, id) == nil {
-			continue
-		}
-		if err := cs.amend(in, func(d *draft) { d.removeCheck(id) }); err != nil {
-			return err
-		}
-	}
-	return cs.apply()
+	owners := slices.DeleteFunc(all, func(in *api.Instance) bool { return findCheck(in, id) == nil })
+	return s.amend(r, func(d *draft) { d.removeCheck(id) }, owners...)
 }
 
 // selectTarget makes the datacenter and the node that a body names those of the request.
@@ -153,7 +139,11 @@ func (s *Door) selectTarget(r *request, t *catalogTarget) error {
 	return s.selectArea(r, cmp.Or(t.Datacenter, r.area))
 }
 
-func (r *request) respondCatalogChanged() error {
+// respondCatalogChanged is respondChanged for the routes of the catalog.
+func (r *request) respondCatalogChanged(err error) error {
+	if err != nil {
+		return err
+	}
 	r.listener.catalog.expire() // unlike after a write to an agent, clients expect to read this one at once
 	return r.respond(1, true)
 }

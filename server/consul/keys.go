@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"nekoq/services/errs"
@@ -240,7 +241,7 @@ func (s *Door) runTxn(r *request) error {
 	ops := make([]keyOp, len(body))
 	for i, item := range body {
 		if item.KV == nil || item.Node != nil || item.Service != nil || item.Check != nil || item.Session != nil {
-			return unsupportedError("operation " + itoa(i) + ": transactions support only KV, not Node, Service, Check or Session")
+			return unsupportedError("operation " + strconv.Itoa(i) + ": transactions support only KV, not Node, Service, Check or Session")
 		}
 		ops[i] = *item.KV
 	}
@@ -260,10 +261,5 @@ func (s *Door) runTxn(r *request) error {
 	if len(failed) == 0 {
 		return r.respond(revision, out)
 	}
-	r.setQueryHeaders(revision)
-	r.w.Header().Set("Content-Type", "application/json")
-	r.w.WriteHeader(http.StatusConflict)
-	b, err := encode(out, r.has("pretty"))
-	_, _ = r.w.Write(b)
-	return err
+	return r.respondWithStatus(http.StatusConflict, revision, out)
 }

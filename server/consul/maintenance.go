@@ -51,13 +51,10 @@ func (s *Door) setServiceMaintenance(r *request) error {
 	if err != nil {
 		return err
 	}
-	err = s.amend(r, in, func(d *draft) {
+	err = s.amend(r, func(d *draft) {
 		d.setMaintenance(r, serviceMaintenance+r.pathArg, "Service Maintenance Mode", "service")
-	})
-	if err != nil {
-		return err
-	}
-	return r.respondChanged()
+	}, in)
+	return r.respondChanged(err)
 }
 
 func (s *Door) setAgentMaintenance(r *request) error {
@@ -79,16 +76,7 @@ func (s *Door) amendAll(r *request, change func(d *draft)) error {
 	if err != nil {
 		return err
 	}
-	cs := s.newChangeSet(r)
-	for _, in := range all {
-		if err := cs.amend(in, change); err != nil {
-			return err
-		}
-	}
-	if err := cs.apply(); err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(s.amend(r, change, all...))
 }
 
 // inheritNodeMaintenance puts a new service into maintenance if its node is in maintenance. All services

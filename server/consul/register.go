@@ -108,11 +108,13 @@ func findCheck(in *api.Instance, id string) *api.CheckResult {
 	return nil
 }
 
-// amend re-registers one instance, as modified by change.
-func (s *Door) amend(r *request, in *api.Instance, change func(d *draft)) error {
+// amend re-registers instances, as modified by change.
+func (s *Door) amend(r *request, change func(d *draft), instances ...*api.Instance) error {
 	cs := s.newChangeSet(r)
-	if err := cs.amend(in, change); err != nil {
-		return err
+	for _, in := range instances {
+		if err := cs.amend(in, change); err != nil {
+			return err
+		}
 	}
 	return cs.apply()
 }
@@ -160,10 +162,7 @@ func (s *Door) registerService(r *request) error {
 	if err := cs.claimCheckIDs(d.data.ID, checks); err != nil {
 		return err
 	}
-	if err := cs.apply(); err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(cs.apply())
 }
 
 func (s *Door) deregisterService(r *request) error {
@@ -173,8 +172,5 @@ func (s *Door) deregisterService(r *request) error {
 	}
 	cs := s.newChangeSet(r)
 	cs.deregister(r.pathArg, "")
-	if err := cs.apply(); err != nil {
-		return err
-	}
-	return r.respondChanged()
+	return r.respondChanged(cs.apply())
 }

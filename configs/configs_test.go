@@ -73,7 +73,7 @@ func TestEveryKeyIsDocumentedAndCanBeSet(t *testing.T) {
 		require.LessOrEqual(t, len(s.fields), 40)
 		for _, f := range s.fields {
 			require.NotEmpty(t, f.doc, f.key)
-			require.NotEmpty(t, f.describeType(), f.key)
+			require.NotEmpty(t, describeType(f.typ), f.key)
 			require.Regexp(t, regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*$`), f.key)
 			require.NotContains(t, f.key, "__", "the environment could not name it")
 		}

@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -134,10 +135,7 @@ func (l *loader) err() error {
 		return nil
 	}
 	slices.SortStableFunc(l.problems, func(a, b Problem) int {
-		if c := strings.Compare(a.Key, b.Key); c != 0 {
-			return c
-		}
-		return strings.Compare(a.Err.Message, b.Err.Message)
+		return cmp.Or(strings.Compare(a.Key, b.Key), strings.Compare(a.Err.Message, b.Err.Message))
 	})
 	return l.problems
 }
@@ -205,12 +203,11 @@ func (l *loader) loadAssignment(origin, s string) {
 
 // setText sets a key from an untyped string, as given in the environment or on the command line.
 func (l *loader) setText(key, text, origin, displayName string) {
-	f := fieldsByKey[key]
-	if f == nil {
-		l.setValue(key, text, origin, displayName)
-		return
+	var raw any = text
+	if f := fieldsByKey[key]; f != nil {
+		raw = f.parse(text)
 	}
-	l.setValue(key, f.parse(text), origin, displayName)
+	l.setValue(key, raw, origin, displayName)
 }
 
 // setValue sets a key to a parsed value. displayName is the key as the user wrote it. An empty value for
@@ -235,8 +232,8 @@ func (l *loader) setValue(key string, raw any, origin, displayName string) {
 		if f.secret {
 			value = hidden
 		}
-		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: %q is not valid: want %s", key, value, f.describeType()).
-			With(errs.Detail{Field: key, Value: value, Limit: f.describeType()}))
+		l.reject(key, origin, errs.New(errs.InvalidArgument, "%s: %q is not valid: want %s", key, value, describeType(f.typ)).
+			With(errs.Detail{Field: key, Value: value, Limit: describeType(f.typ)}))
 		return
 	}
 

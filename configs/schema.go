@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -96,12 +97,7 @@ func asSentence(doc string) string {
 }
 
 func isSection(key string) bool {
-	for _, s := range schema {
-		if s.name == key && key != "" {
-			return true
-		}
-	}
-	return false
+	return key != "" && slices.ContainsFunc(schema, func(s section) bool { return s.name == key })
 }
 
 // Keys returns all keys, in the order in which [Loaded.Print] writes them.
@@ -120,9 +116,7 @@ func (f *field) envName() string {
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(f.key, ".", "__"))
 }
 
-// describeType describes the field's valid values for an error message.
-func (f *field) describeType() string { return describeType(f.typ) }
-
+// describeType describes the valid values of a field for an error message.
 func describeType(t reflect.Type) string {
 	switch {
 	case t == durationType:
@@ -233,7 +227,7 @@ func assign(dst reflect.Value, raw any) bool {
 	case int64:
 		return assignInt(dst, v)
 	case float64:
-		if t.Kind() == reflect.Float32 || t.Kind() == reflect.Float64 {
+		if dst.CanFloat() {
 			dst.SetFloat(v)
 			return true
 		}
@@ -254,18 +248,12 @@ func assign(dst reflect.Value, raw any) bool {
 }
 
 func assignInt(dst reflect.Value, v int64) bool {
-	switch dst.Kind() {
-	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		if dst.OverflowInt(v) {
-			return false
-		}
+	switch {
+	case dst.CanInt() && !dst.OverflowInt(v):
 		dst.SetInt(v)
-	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		if v < 0 || dst.OverflowUint(uint64(v)) {
-			return false
-		}
+	case dst.CanUint() && v >= 0 && !dst.OverflowUint(uint64(v)):
 		dst.SetUint(uint64(v))
-	case reflect.Float32, reflect.Float64:
+	case dst.CanFloat():
 		dst.SetFloat(float64(v))
 	default:
 		return false
@@ -292,7 +280,7 @@ func tomlLiteral(v reflect.Value) string {
 			parts[i] = tomlLiteral(v.Index(i))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
-	case v.Kind() == reflect.Float32 || v.Kind() == reflect.Float64:
+	case v.CanFloat():
 		s := strconv.FormatFloat(v.Float(), 'g', -1, 64)
 		if !strings.ContainsAny(s, ".eIN") {
 			s += ".0"

@@ -100,6 +100,20 @@ func (r *Run) Retry(ctx context.Context, request func() error) error {
 	}
 }
 
+// Fetch is Retry for a request with a result.
+func Fetch[T any](ctx context.Context, r *Run, request func() (T, error)) (result T, err error) {
+	err = r.Retry(ctx, func() (err error) {
+		result, err = request()
+		return err
+	})
+	return result, err
+}
+
+// Call sends an idempotent request to NekoQ, and retries it as Retry does.
+func Call[Q, A any](ctx context.Context, r *Run, op *operation.Call[Q, A], req *Q) (*A, error) {
+	return Fetch(ctx, r, func() (*A, error) { return client.Call(ctx, r.Client, op, req) })
+}
+
 func isOutage(err error) bool {
 	return err != nil && !errs.Has(err, errs.StorageFull) && !errs.Has(err, errs.ServiceOff) &&
 		(errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.SessionExpired))

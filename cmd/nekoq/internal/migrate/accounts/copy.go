@@ -129,12 +129,8 @@ func origin(run *migrate.Run) string {
 	return fmt.Sprintf("%s/%d", run.System, run.Record.Started.UnixNano())
 }
 
-func readDigests(ctx context.Context, run *migrate.Run) (stored *api.AccountDigests, err error) {
-	err = run.Retry(ctx, func() error {
-		stored, err = client.Call(ctx, run.Client, &api.ListDigests, &api.AccountDigestsRequest{Origin: origin(run)})
-		return err
-	})
-	return stored, err
+func readDigests(ctx context.Context, run *migrate.Run) (*api.AccountDigests, error) {
+	return migrate.Call(ctx, run, &api.ListDigests, &api.AccountDigestsRequest{Origin: origin(run)})
 }
 
 // changesTo returns what makes the stored accounts equal the set, regardless of the limits of a batch.

@@ -109,10 +109,6 @@ func (s *source) reportSettings(ctx context.Context, run *migrate.Run) error {
 }
 
 // readSettings returns the settings of one NekoQ node.
-func readSettings(ctx context.Context, run *migrate.Run) (settings map[string]string, err error) {
-	err = run.Retry(ctx, func() error {
-		settings, err = run.Settings(ctx, "")
-		return err
-	})
-	return settings, err
+func readSettings(ctx context.Context, run *migrate.Run) (map[string]string, error) {
+	return migrate.Fetch(ctx, run, func() (map[string]string, error) { return run.Settings(ctx, "") })
 }

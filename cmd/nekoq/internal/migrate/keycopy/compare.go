@@ -25,14 +25,14 @@ func Stored(ctx context.Context, run *migrate.Run, at uint64) Keys {
 }
 
 func scan(ctx context.Context, run *migrate.Run, at uint64, fn func(Key) bool) error {
-	status, err := read(ctx, run, &api.GetImport, &operation.Empty{})
+	status, err := migrate.Call(ctx, run, &api.GetImport, &operation.Empty{})
 	if err != nil {
 		return err
 	}
 
 	req := api.RangeRequest{Span: api.FromKey([]byte{0}), Revision: at, Limit: api.MaxImportBatch, MaxBytes: batchBytes, SkipCount: true}
 	for {
-		page, err := read(ctx, run, &api.Range, &req)
+		page, err := migrate.Call(ctx, run, &api.Range, &req)
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func Verify(ctx context.Context, run *migrate.Run, at uint64, keys Keys, leases 
 // Leases returns the imported leases in ID order. Once NekoQ is open, it returns all leases of users.
 func Leases(ctx context.Context, run *migrate.Run) (all []Lease, err error) {
 	for req := (api.ImportedLeasesRequest{}); ; req.From = all[len(all)-1].ID + 1 {
-		page, err := read(ctx, run, &api.ListImportedLeases, &req)
+		page, err := migrate.Call(ctx, run, &api.ListImportedLeases, &req)
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,6 @@ import (
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/services/errs"
 	migration "nekoq/services/migration/api"
-	"nekoq/services/operation"
 	"nekoq/warehouse/api"
 )
 
@@ -70,13 +69,4 @@ func sendLast(ctx context.Context, run *migrate.Run, req api.ImportRequest) erro
 		run.Record.Position = strconv.FormatUint(req.Revision, 10)
 	}
 	return err
-}
-
-// read calls an operation that changes nothing, and retries it during an outage.
-func read[Q, A any](ctx context.Context, run *migrate.Run, op *operation.Call[Q, A], req *Q) (res *A, err error) {
-	err = run.Retry(ctx, func() (err error) {
-		res, err = client.Call(ctx, run.Client, op, req)
-		return err
-	})
-	return res, err
 }

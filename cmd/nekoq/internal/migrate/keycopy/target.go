@@ -32,7 +32,7 @@ type Target struct {
 
 // Inspect reads NekoQ's limits. It fails if NekoQ has keys or locks that are not this migration's copy.
 func Inspect(ctx context.Context, run *migrate.Run) (*Target, error) {
-	status, err := read(ctx, run, &api.GetImport, &operation.Empty{})
+	status, err := migrate.Call(ctx, run, &api.GetImport, &operation.Empty{})
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func Inspect(ctx context.Context, run *migrate.Run) (*Target, error) {
 			"end any migration in progress with --abort and delete them, or use a new cluster", status.Keys)
 	}
 
-	list, err := read(ctx, run, &api.ListQuotas, &operation.Empty{})
+	list, err := migrate.Call(ctx, run, &api.ListQuotas, &operation.Empty{})
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 // Load makes the copy equal to keys, which are the source's at a revision. It writes only the differences,
 // and drops the history unless the copy is already equal.
 func Load(ctx context.Context, run *migrate.Run, revision uint64, keys Keys) error {
-	status, err := read(ctx, run, &api.GetImport, &operation.Empty{})
+	status, err := migrate.Call(ctx, run, &api.GetImport, &operation.Empty{})
 	if err != nil {
 		return err
 	}

@@ -93,11 +93,7 @@ func (t *target) checkFit(ctx context.Context, moves []move) error {
 	if err != nil {
 		return err
 	}
-	var own []server.StreamInfo
-	err = t.run.Retry(ctx, func() (err error) {
-		own, err = t.ownStreams(ctx, records)
-		return err
-	})
+	own, err := migrate.Fetch(ctx, t.run, func() ([]server.StreamInfo, error) { return t.ownStreams(ctx, records) })
 	if err != nil {
 		return err
 	}

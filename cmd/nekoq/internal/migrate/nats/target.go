@@ -91,12 +91,10 @@ func (t *target) deleteCopy(ctx context.Context, name string, incomplete bool) e
 	return ignoreNotFound(t.write.call(ctx, "STREAM.DELETE."+name, nil, nil))
 }
 
-func (t *target) snapshot(ctx context.Context, name string) (s *snapshot, err error) {
-	err = t.run.Retry(ctx, func() error {
-		s, err = spool(name, func(w io.Writer) error { return t.wrap(t.export(ctx, name, w)) })
-		return err
+func (t *target) snapshot(ctx context.Context, name string) (*snapshot, error) {
+	return migrate.Fetch(ctx, t.run, func() (*snapshot, error) {
+		return spool(name, func(w io.Writer) error { return t.wrap(t.export(ctx, name, w)) })
 	})
-	return s, err
 }
 
 func (t *target) export(ctx context.Context, name string, w io.Writer) error {
@@ -130,11 +128,7 @@ func (t *target) export(ctx context.Context, name string, w io.Writer) error {
 // stream's leader has it. The wait lasts as long as the replicas make progress.
 func (t *target) makeDurable(ctx context.Context, streams []*stream) error {
 	for best := uint64(0); ; {
-		var progress uint64
-		err := t.run.Retry(ctx, func() (err error) {
-			progress, err = t.syncNodes(ctx, streams)
-			return err
-		})
+		progress, err := migrate.Fetch(ctx, t.run, func() (uint64, error) { return t.syncNodes(ctx, streams) })
 		if err == nil || progress <= best {
 			return err
 		}

@@ -20,11 +20,7 @@ func (s *source) Verify(ctx context.Context, run *migrate.Run) error {
 	}
 
 	// The copies are read first, so that expiry never puts them ahead of the source.
-	var copies map[string]*stream
-	err = run.Retry(ctx, func() (err error) {
-		copies, err = t.read.streams(ctx)
-		return err
-	})
+	copies, err := migrate.Fetch(ctx, run, func() (map[string]*stream, error) { return t.read.streams(ctx) })
 	if err != nil {
 		return err
 	}

@@ -66,17 +66,12 @@ func readCreated(run *migrate.Run) (map[string]api.Definition, error) {
 
 func compare(ctx context.Context, run *migrate.Run, definitions ...api.Definition) (all api.Comparison, _ error) {
 	for chunk := range slices.Chunk(definitions, api.MaxImport) {
-		err := run.Retry(ctx, func() error {
-			c, err := client.Call(ctx, run.Client, &api.CompareDefinitions, &api.CompareDefinitionsRequest{Definitions: chunk})
-			if err == nil {
-				c.Results = append(all.Results, c.Results...)
-				all = *c
-			}
-			return err
-		})
+		c, err := migrate.Call(ctx, run, &api.CompareDefinitions, &api.CompareDefinitionsRequest{Definitions: chunk})
 		if err != nil {
 			return all, err
 		}
+		c.Results = append(all.Results, c.Results...)
+		all = *c
 	}
 	return all, nil
 }

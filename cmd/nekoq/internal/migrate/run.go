@@ -68,20 +68,15 @@ type Run struct {
 	lastShow time.Time
 }
 
-// Commit sends one batch, which stores position together with its data; an empty one keeps the position. During
-// an outage of NekoQ, send is retried with the same fence, and must then send the same data.
-func (r *Run) Commit(ctx context.Context, position string, send func(context.Context, api.Fence) error) error {
+// Commit sends req as one batch, after it has filled in fence, which is the Fence of req. During an outage of
+// NekoQ, the batch is retried with the same fence.
+func Commit[Q, A any](ctx context.Context, r *Run, op *operation.Call[Q, A], req *Q, fence *api.Fence) (*A, error) {
 	r.commitMu.Lock()
 	defer r.commitMu.Unlock()
 
 	r.batch++ // also after a failed batch, which can then no longer take effect
-	fence := api.Fence{System: r.System, Token: r.Record.Token, Batch: r.batch, Position: position}
-
-	err := r.Retry(ctx, func() error { return send(ctx, fence) })
-	if err == nil && position != "" {
-		r.Record.Position = position
-	}
-	return err
+	*fence = api.Fence{System: r.System, Token: r.Record.Token, Batch: r.batch}
+	return Call(ctx, r, op, req)
 }
 
 // Retry repeats an idempotent request during an outage: without end in the mode Follow, and otherwise for Patience.
@@ -242,11 +237,8 @@ func (r *Run) SetPhase(ctx context.Context, phase string) error {
 }
 
 func (r *Run) update(ctx context.Context, req api.UpdateRequest) error {
-	return r.Commit(ctx, "", func(ctx context.Context, fence api.Fence) error {
-		req.Fence = fence
-		_, err := client.Call(ctx, r.Client, &api.Update, &req)
-		return err
-	})
+	_, err := Commit(ctx, r, &api.Update, &req, &req.Fence)
+	return err
 }
 
 func (r *Run) phase() string {

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -176,12 +175,8 @@ func send(ctx context.Context, run *migrate.Run, changes *api.ImportAccountsRequ
 	}
 
 	for i, batch := range batches {
-		err := run.Commit(ctx, "", func(ctx context.Context, fence migration.Fence) error {
-			batch.Fence, batch.Origin = fence, origin(run)
-			_, err := client.Call(ctx, run.Client, &api.Import, &batch)
-			return err
-		})
-		if err != nil {
+		batch.Origin = origin(run)
+		if _, err := migrate.Commit(ctx, run, &api.Import, &batch, &batch.Fence); err != nil {
 			return err
 		}
 

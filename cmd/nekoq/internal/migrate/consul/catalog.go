@@ -129,11 +129,8 @@ func (c *catalog) plan(run *migrate.Run, wanted, copies instanceSet, renew bool)
 // fenced themselves. An empty batch first confirms that this process still runs the migration.
 func writeInstances(ctx context.Context, run *migrate.Run, writes []instanceWrite) error {
 	for batch := range slices.Chunk(writes, 64*catalogWriters) {
-		err := run.Commit(ctx, "", func(ctx context.Context, fence migration.Fence) error {
-			_, err := sdk.Call(ctx, run.Client, &migration.Update, &migration.UpdateRequest{Fence: fence})
-			return err
-		})
-		if err != nil {
+		var empty migration.UpdateRequest
+		if _, err := migrate.Commit(ctx, run, &migration.Update, &empty, &empty.Fence); err != nil {
 			return err
 		}
 

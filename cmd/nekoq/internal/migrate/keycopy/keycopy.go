@@ -10,10 +10,8 @@ import (
 	"iter"
 	"strconv"
 
-	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/services/errs"
-	migration "nekoq/services/migration/api"
 	"nekoq/warehouse/api"
 )
 
@@ -46,12 +44,7 @@ func Discard(ctx context.Context, run *migrate.Run) error {
 // send commits a request, in as many batches as NekoQ needs for it.
 func send(ctx context.Context, run *migrate.Run, req api.ImportRequest) error {
 	for {
-		var res *api.ImportResult
-		err := run.Commit(ctx, "", func(ctx context.Context, fence migration.Fence) (err error) {
-			req.Fence = fence
-			res, err = client.Call(ctx, run.Client, &api.Import, &req)
-			return err
-		})
+		res, err := migrate.Commit(ctx, run, &api.Import, &req, &req.Fence)
 		if errs.Has(err, errs.QuotaExceeded) {
 			return errs.New(errs.FailedPrecond, "NekoQ has too little room: %s", errs.From(err).Message)
 		}

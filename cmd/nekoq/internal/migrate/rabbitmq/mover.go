@@ -6,12 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/mq/amqp/pull"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
-	migration "nekoq/services/migration/api"
 )
 
 const (
@@ -220,11 +218,7 @@ func (w *window) commit(ctx context.Context, count int) error {
 		req.Messages = append(req.Messages, d.AMQPMessage)
 	}
 
-	err := w.run.Commit(ctx, "", func(ctx context.Context, fence migration.Fence) error {
-		req.Fence = fence
-		_, err := client.Call(ctx, w.run.Client, &api.ImportMessages, req)
-		return err
-	})
+	_, err := migrate.Commit(ctx, w.run, &api.ImportMessages, req, &req.Fence)
 	if w.full = errs.Has(err, errs.QuotaExceeded) || errs.Has(err, errs.NotFound); w.full {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
@@ -266,12 +265,8 @@ func converge(ctx context.Context, run *migrate.Run, definitions []api.Definitio
 	var rest []api.Definition
 	done := 0
 	for chunk := range slices.Chunk(definitions, api.MaxImport) {
-		err := run.Commit(ctx, "", func(ctx context.Context, fence migration.Fence) error {
-			req := &api.ImportDefinitionsRequest{Fence: fence, Remove: state == api.DefinitionMissing, Definitions: chunk}
-			_, err := client.Call(ctx, run.Client, &api.ImportDefinitions, req)
-			return err
-		})
-		if err != nil {
+		req := &api.ImportDefinitionsRequest{Remove: state == api.DefinitionMissing, Definitions: chunk}
+		if _, err := migrate.Commit(ctx, run, &api.ImportDefinitions, req, &req.Fence); err != nil {
 			return nil, err
 		}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/hosts/api"
 	"nekoq/services/operation"
@@ -60,10 +61,7 @@ this cluster as an offline host until "nekoq host remove" is run there.`,
 func (a *app) clusterUplink() *cobra.Command {
 	return &cobra.Command{
 		Use: "uplink", Short: "Show the link to the parent cluster", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			link, err := client.Call(ctx, c, &api.GetUplink, &api.UplinkRequest{})
-			return a.PrintResponse(err, link, func(t *output.Table) { printUplink(t, link) })
-		}),
+		RunE: invocation.RunCall(a.State, &api.GetUplink, &api.UplinkRequest{}, printUplink),
 	}
 }
 

@@ -200,7 +200,7 @@ func (a *accessControl) admit(client *clientState) {
 
 	a.register(client.conn, client.principal.Name, client.grant.permissions(client.origin.mqtt))
 	if f := client.origin.filter; f != nil {
-		f.admit(newLocalClient(client.conn, client.origin.addr), client.grant)
+		f.admit(newLocalClient(client), client.grant)
 	}
 	if a.allowAll {
 		return

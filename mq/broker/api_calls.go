@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"nekoq/mq/api"
+	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
@@ -26,6 +26,12 @@ import (
 var importedCalls = []string{
 	"INFO", "STREAM.>", "DIRECT.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>", "CONSUMER.INFO.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.>",
 	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.RESET.>", "CONSUMER.LEADER.>", rejectedCall,
+}
+
+// isGet reports whether a subject is a call that returns a stored message. The listener hands these to the
+// bridge, because their responses can exceed max_payload, and the server would not pass them on.
+func isGet(subject string) bool {
+	return strings.HasPrefix(subject, apiPrefix+"STREAM.MSG.GET.") || strings.HasPrefix(subject, apiPrefix+"DIRECT.GET.")
 }
 
 // callPrefix returns the prefix that replaces apiPrefix in the system account. No other server subscribes to it.
@@ -61,17 +67,8 @@ func (b *bridge) serveCalls() (err error) {
 		return err
 	}
 
-	slots := make(chan struct{}, maxConcurrentCalls)
-	startCall := func(m *nats.Msg) {
-		select {
-		case slots <- struct{}{}:
-			b.start(func() { b.serveCall(m); <-slots })
-		case <-b.ctx.Done():
-		}
-	}
-
 	for subject, handler := range map[string]nats.MsgHandler{
-		callPrefix(b.server) + ">": startCall,
+		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
 		conflictSubject:            b.serveConflict,
 		waitingSubject:             b.serveWaiting,
 		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
@@ -112,39 +109,54 @@ func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration)
 	return responses, nil
 }
 
-func (b *bridge) serveCall(m *nats.Msg) {
+// startCall serves a call in the background. It blocks while maxConcurrentCalls are being served.
+func (b *bridge) startCall(m inbound) {
+	select {
+	case b.calls <- struct{}{}:
+		b.start(func() { b.serveCall(m); <-b.calls })
+	case <-b.ctx.Done():
+	}
+}
+
+func (b *bridge) serveCall(m inbound) {
 	if m.Reply == "" || strings.HasPrefix(m.Reply, "$") { // a response or delivery that a client directed here
 		return
 	}
+	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, apiPrefix), callPrefix(b.server))
 	principal, err := b.identifyCaller(m)
+	if err == nil && call == rejectedCall {
+		err = errs.New(errs.Forbidden, "%s", m.Data)
+	}
 	if err != nil {
-		b.respondToCall(m, &nats.Msg{Data: jsapi.Failure(err)})
+		b.respondToCall(m, call, jsapi.Failure(call, err))
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(auth.NewContext(b.ctx, principal), apiTimeout)
 	defer cancel()
-	call := strings.TrimPrefix(m.Subject, callPrefix(b.server))
-	if stream, isDirect := strings.CutPrefix(call, "DIRECT.GET."); isDirect {
-		headers, data := b.api.DirectGet(ctx, stream, m.Data)
-		b.respondToCall(m, natsMessage("", &api.NewMessage{Headers: headers, Content: api.Content{Data: data}}))
-	} else if call == rejectedCall {
-		b.respondToCall(m, &nats.Msg{Data: jsapi.Failure(errs.New(errs.Forbidden, "%s", m.Data))})
-	} else {
-		b.respondToCall(m, &nats.Msg{Data: b.api.Call(ctx, call, m.Data)})
-	}
+	b.respondToCall(m, call, b.api.Call(ctx, call, m.Data))
 }
 
 const apiTimeout = 10 * time.Second
 
-// respondToCall sends the response to an API call, or an error if the response is too large for NATS.
-func (b *bridge) respondToCall(m, response *nats.Msg) {
-	response.Subject = m.Reply
-	err := b.systemConn.PublishMsg(response)
+// respondToCall sends the response to an API call, or an error if it must pass the server and is too large for that.
+func (b *bridge) respondToCall(m inbound, call string, response natsserver.Delivery) {
+	if m.from.send(m.Reply, response) {
+		return
+	}
+
+	conn := b.systemConn
+	if m.from != nil { // the reply subject is in the clients' account
+		conn = b.conn
+	}
+	publish := func(d natsserver.Delivery) error {
+		header, _ := nats.DecodeHeadersMsg(d.Headers) // nil if there are none
+		return conn.PublishMsg(&nats.Msg{Subject: m.Reply, Header: header, Data: d.Data})
+	}
+	err := publish(response)
 	if errors.Is(err, nats.ErrMaxPayload) {
-		err = b.systemConn.Publish(m.Reply,
-			jsapi.Failure(errs.New(errs.TooLarge, "the response exceeds the NATS message limit of %d bytes; use the REST API",
-				b.systemConn.MaxPayload())))
+		err = publish(jsapi.Failure(call, errs.New(errs.TooLarge,
+			"the response exceeds the max_payload of %d bytes; to get such a message, %s", b.maxPayload, useOwnInbox)))
 	}
 	if err != nil && b.ctx.Err() == nil {
 		b.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
@@ -152,9 +164,13 @@ func (b *bridge) respondToCall(m, response *nats.Msg) {
 }
 
 // identifyCaller returns the principal of the connection that sent an API call.
-func (b *bridge) identifyCaller(m *nats.Msg) (auth.Principal, error) {
+func (b *bridge) identifyCaller(m inbound) (auth.Principal, error) {
+	if m.from != nil {
+		return m.from.principal, nil
+	}
+
 	var client server.ClientInfo
-	if !hasAuthenticClientInfo(m) || json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &client) != nil {
+	if !hasAuthenticClientInfo(m.Msg) || json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &client) != nil {
 		return auth.Principal{}, errs.New(errs.InvalidArgument, "the request has malformed headers, or more than 20")
 	}
 

@@ -68,6 +68,11 @@ func TestJetStreamCallsAreAuthorized(t *testing.T) {
 	require.ErrorContains(t, err, "alice may not read topic/payroll")
 	_, err = js.Stream(ctx, "payroll")
 	require.ErrorContains(t, err, "alice may not read topic/payroll")
+	for _, get := range []string{"STREAM.MSG.GET", "DIRECT.GET"} {
+		response, err := js.Conn().Request("$JS.mq.API."+get+".payroll", []byte(`{"last_by_subj":">"}`), wait.Timeout)
+		require.NoError(t, err)
+		require.Contains(t, string(response.Data)+response.Header.Get("Description"), "alice may not read topic/payroll")
+	}
 	_, err = js.Consumer(ctx, "payroll", "wages")
 	require.ErrorContains(t, err, "alice may not read queue/wages")
 	require.ErrorContains(t, js.DeleteConsumer(ctx, "shop", "wages"), "alice may not admin queue/wages")

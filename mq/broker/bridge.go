@@ -44,6 +44,7 @@ type bridge struct {
 	draining bool         // the listener hands over no more messages
 
 	queued *semaphore.Weighted // bytes of local clients' messages in all batchers
+	calls  chan struct{}       // has a value for each API call that is being served
 
 	backlogs backlogTracker
 	retained retainedIndex
@@ -78,6 +79,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := &bridge{
 		bridgeDeps: k.bridgeDeps,
 		server:     srv,
+		calls:      make(chan struct{}, maxConcurrentCalls),
 		subjects:   map[string]*nats.Subscription{},
 		topics:     map[string]*batcher{},
 		pulls:      map[consumerID]pullQueues{},

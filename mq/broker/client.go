@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/services/auth"
 )
 
 // localClient is a NATS client of this node, to whose inboxes the bridge can write. A nil localClient
@@ -16,6 +17,7 @@ import (
 type localClient struct {
 	natsserver.Client
 	addr             string
+	principal        auth.Principal
 	verbose, headers bool // options of CONNECT
 
 	inboxMu  sync.Mutex
@@ -23,9 +25,12 @@ type localClient struct {
 	keyOfSID map[string]string
 }
 
-func newLocalClient(conn server.ClientAuthentication, addr string) *localClient {
-	options := conn.GetOpts()
-	c := &localClient{Client: natsserver.ClientOf(conn), addr: addr, verbose: options.Verbose, headers: options.Headers}
+func newLocalClient(state *clientState) *localClient {
+	options := state.conn.GetOpts()
+	c := &localClient{
+		Client: natsserver.ClientOf(state.conn), addr: state.origin.addr, principal: state.principal,
+		verbose: options.Verbose, headers: options.Headers,
+	}
 	if c.headers { // otherwise the server must remove them from deliveries
 		c.sids, c.keyOfSID = map[string]string{}, map[string]string{}
 	}
@@ -80,6 +85,9 @@ func (c *localClient) subscribes(inbox string) bool {
 	defer c.inboxMu.Unlock()
 	return c.sidOf(inbox) != ""
 }
+
+// useOwnInbox tells a client how to get a message that exceeds max_payload, which only send can deliver.
+const useOwnInbox = "enable headers and reply to an _INBOX subject of the same connection, without a queue group or auto-unsubscribe"
 
 // send writes messages to an inbox of the client. It returns false if the server must deliver them.
 func (c *localClient) send(inbox string, deliveries ...natsserver.Delivery) bool {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,17 +77,18 @@ func (b *bridge) servePull(p *pull) (status string) {
 			return statusDeleted
 		}
 
-		fitting, sent := b.deliver(p, c, taken.Messages)
+		fitting, tooLarge := b.prepare(p, c, taken.Messages)
+		sent := b.sendPaced(p, fitting)
 		b.requeue(c.Queue, taken.Messages[sent:])
 		switch {
-		case sent < fitting && b.ctx.Err() != nil:
+		case sent < len(fitting) && b.ctx.Err() != nil:
 			return statusStopping
-		case sent < fitting: // the inbox may still have a subscriber, which the server knows by now
+		case sent < len(fitting): // the inbox may still have a subscriber, which the server knows by now
 			if !b.hasSubscriber(p) {
 				return ""
 			}
-		case sent < len(taken.Messages):
-			return statusTooLarge
+		case tooLarge != "":
+			return tooLarge
 		case p.Batch == 0 && p.MaxBytes > 0:
 			return statusCompleted
 		case p.Batch == 0 || limitsBytes && p.MaxBytes == 0:
@@ -186,11 +188,10 @@ func (b *bridge) requeue(queue string, messages []api.Message) {
 	}
 }
 
-// deliver sends messages to the pull's inbox and deducts them from its remaining batch and bytes. It
-// returns how many fit into max_bytes, and how many of those were sent.
-func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (fitting, sent int) {
+// prepare converts messages for the pull's inbox. It stops at one that is too large, and returns the status for that.
+func (b *bridge) prepare(p *pull, c *jsapi.Consumer, messages []api.Message) (fitting []natsserver.Delivery, status string) {
 	if len(messages) == 0 {
-		return 0, 0
+		return nil, ""
 	}
 	sequences, pending := b.api.Deliveries(c, messages)
 	for i := range messages {
@@ -199,7 +200,7 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (fi
 		}
 	}
 
-	out := make([]natsserver.Delivery, 0, len(messages))
+	fitting = make([]natsserver.Delivery, 0, len(messages))
 	for i, size := 0, 0; i < len(messages); i++ {
 		m := &messages[i]
 		if m.Attempt == 1 {
@@ -213,11 +214,14 @@ func (b *bridge) deliver(p *pull, c *jsapi.Consumer, messages []api.Message) (fi
 
 		size += sizeOf(&d)
 		if p.MaxBytes > 0 && size > p.MaxBytes {
-			break
+			return fitting, statusTooLarge
 		}
-		out = append(out, d)
+		if n := len(d.Headers) + len(d.Data); n > b.maxPayload && !p.direct { // the server would close the leaf connection
+			return fitting, fmt.Sprintf("409 the next message has %d bytes, over the max_payload of %d; %s", n, b.maxPayload, useOwnInbox)
+		}
+		fitting = append(fitting, d)
 	}
-	return len(out), b.sendPaced(p, out)
+	return fitting, ""
 }
 
 // sizeOf returns the bytes that count towards the max_bytes of a pull.
@@ -226,8 +230,13 @@ func sizeOf(d *natsserver.Delivery) int {
 }
 
 // sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
-// does not make it a slow consumer. It stops when the subscription ends or the bridge closes.
+// does not make it a slow consumer, and deducts them from its remaining batch and bytes. It stops when the
+// subscription ends or the bridge closes.
 func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent int) {
+	if len(deliveries) == 0 {
+		return 0
+	}
+
 	defer b.awaitReader(p)
 	for sent < len(deliveries) {
 		end, size := sent, 0

@@ -12,9 +12,9 @@ import (
 	"nekoq/internal/natsserver"
 )
 
-// handoff passes one connection's publishes to topics, pulls and acknowledgements straight to this node's
-// bridge, which saves their way through the server, a route and an internal client (intake.go). What the
-// server would reject is left to it, so that clients get its errors.
+// handoff passes one connection's publishes to topics, pulls, gets and acknowledgements straight to this
+// node's bridge, which saves their way through the server, a route and an internal client (intake.go). What
+// the server would reject is left to it, so that clients get its errors.
 //
 // A publish that others subscribe to goes through the server as well. So do the connection's later
 // publishes to that topic, because they could overtake it.
@@ -41,7 +41,7 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 	switch {
 	case h.bridge == nil || isInbox(subject):
 		return "", false
-	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix):
+	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix), isGet(subject):
 		return "", true
 	}
 
@@ -56,6 +56,9 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 // full. The server must have processed the connection's earlier operations.
 func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool {
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
+		return false
+	}
+	if isGet(subject) && !h.client.subscribes(reply) {
 		return false
 	}
 

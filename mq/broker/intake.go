@@ -105,7 +105,7 @@ func (k *bridgeKeeper) followLeader() {
 	}
 }
 
-// inbound is a publish, an acknowledgement or a pull request.
+// inbound is a publish, an acknowledgement, a pull request or an API call.
 type inbound struct {
 	*nats.Msg
 	headerBytes int
@@ -146,6 +146,10 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		m.Reply = ""
 	}
 
+	if m.from != nil && isGet(m.Subject) {
+		b.startCall(m)
+		return
+	}
 	if names, isPull := strings.CutPrefix(m.Subject, nextPrefix); isPull {
 		if id := strings.Split(names, "."); len(id) == 2 && m.Reply != "" {
 			b.queuePull(consumerID{id[0], id[1]}, m, m.Data)

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/api"
 	"nekoq/services/testkit/wait"
 )
 
@@ -23,7 +25,7 @@ var scenarios = map[string]func(p *peer, stream string){
 	"drain":             drainedPullTakesNoMore,
 	"queue-group":       pullReachesAQueueSubscription,
 	"malformed-headers": malformedHeaderLineKeepsTheMessageID,
-	"max-payload":       messageOfMaxPayloadIsStored,
+	"max-payload":       messageOfMaxPayloadIsReadable,
 }
 
 func TestDifferentialScenarios(t *testing.T) {
@@ -174,8 +176,9 @@ func malformedHeaderLineKeepsTheMessageID(p *peer, s string) {
 	p.awaitStored(s, 8)
 }
 
-func messageOfMaxPayloadIsStored(p *peer, s string) {
-	p.createWorkQueue(s, object{"ack_wait": time.Hour})
+func messageOfMaxPayloadIsReadable(p *peer, s string) {
+	require.Nil(p.t, p.call("STREAM.CREATE."+s, object{"name": s, "allow_direct": true})["error"])
+	require.Nil(p.t, p.call("CONSUMER.CREATE."+s+".work", object{"stream_name": s, "config": object{"durable_name": "work", "ack_policy": "explicit"}})["error"])
 	sub := subscribe(p.t, p.nc, "not-an-inbox", "")
 	for _, header := range []nats.Header{nil, {nats.MsgIdHdr: {"a"}}} {
 		m := &nats.Msg{Subject: s, Header: header}
@@ -183,6 +186,44 @@ func messageOfMaxPayloadIsStored(p *peer, s string) {
 		require.Nil(p.t, p.publish(m)["error"])
 
 		require.NoError(p.t, p.nc.PublishRequest(p.prefix+"CONSUMER.MSG.NEXT."+s+".work", sub.Subject, nil))
-		require.Len(p.t, next(p.t, sub).Data, len(m.Data))
+		require.Equal(p.t, len(m.Data), len(next(p.t, sub).Data))
+
+		stored := p.call("STREAM.MSG.GET."+s, object{"last_by_subj": s})
+		require.Nil(p.t, stored["why"])
+		require.Equal(p.t, base64.StdEncoding.EncodedLen(len(m.Data)), len(stored["message"].(object)["data"].(string)))
+
+		direct, err := p.nc.Request(p.prefix+"DIRECT.GET."+s+"."+s, nil, wait.Timeout)
+		require.NoError(p.t, err)
+		require.Equal(p.t, len(m.Data), len(direct.Data))
+		require.Equal(p.t, []string{s, header.Get(nats.MsgIdHdr)}, []string{direct.Header.Get(natsserver.JSStream), direct.Header.Get(nats.MsgIdHdr)})
+	}
+}
+
+// NATS consumers get an event's content type twice, so this one outgrows max_payload after it was accepted.
+func TestAMessageAboveMaxPayloadNeedsTheClientsOwnInbox(t *testing.T) {
+	t.Parallel()
+	p := startPeer(t, "$JS.mq.API.")
+	p.createWorkQueue("big", object{"ack_wait": time.Hour, "max_deliver": 1})
+	call(p.node, &api.Publish, publication("big", "a",
+		api.Header{Name: "ce-specversion", Value: "1.0"}, api.Header{Name: "ce-id", Value: "1"},
+		api.Header{Name: "ce-source", Value: "a"}, api.Header{Name: "ce-type", Value: "a"},
+		api.Header{Name: "content-type", Value: "text/" + strings.Repeat("a", 700<<10)}))
+
+	sub := subscribe(t, p.nc, "not-an-inbox", "")
+	reject := func(call, body string) *nats.Msg {
+		require.NoError(t, p.nc.PublishRequest(p.prefix+call, sub.Subject, []byte(body)))
+		return next(t, sub)
+	}
+	want := fmt.Sprintf("max_payload of %d.*_INBOX", p.nc.MaxPayload())
+	require.Regexp(t, want, string(reject("STREAM.MSG.GET.big", `{"last_by_subj":"big.a"}`).Data))
+	require.Regexp(t, want, reject("DIRECT.GET.big.big.a", "").Header.Get("Description"))
+	require.Regexp(t, want, reject("CONSUMER.MSG.NEXT.big.work", "").Header.Get("Description"))
+
+	require.Nil(t, p.call("STREAM.MSG.GET.big", object{"last_by_subj": "big.a"})["why"])
+	direct, err := p.nc.Request(p.prefix+"DIRECT.GET.big.big.a", nil, wait.Timeout)
+	require.NoError(t, err)
+	for _, m := range []*nats.Msg{direct, p.pullOne("big")} {
+		require.Equal(t, "a", string(m.Data))
+		require.Greater(t, int64(m.Size()), p.nc.MaxPayload())
 	}
 }

@@ -10,11 +10,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
@@ -103,7 +105,11 @@ var calls = []struct {
 }
 
 // Call serves a call for the principal of ctx, and returns the response. subject lacks the API's prefix.
-func (a *API) Call(ctx context.Context, subject string, body []byte) []byte {
+func (a *API) Call(ctx context.Context, subject string, body []byte) natsserver.Delivery {
+	if names, isDirect := strings.CutPrefix(subject, directGetPrefix); isDirect {
+		return a.directGet(ctx, names, body)
+	}
+
 	for _, c := range calls {
 		rest, isCall := strings.CutPrefix(subject+".", c.subject+".")
 		if !isCall {
@@ -122,15 +128,22 @@ func (a *API) Call(ctx context.Context, subject string, body []byte) []byte {
 		}
 		return encodeResponse(c.response+"_response", response, err)
 	}
-	return Failure(errs.New(errs.InvalidArgument,
+	return Failure(subject, errs.New(errs.InvalidArgument,
 		"%.200s is not supported in the domain %s; use the REST API or the command line, or a stream outside the domain", subject, Domain))
 }
 
-// Failure returns an error response for a call that did not reach a handler.
-func Failure(err error) []byte { return encodeResponse("error", nil, err) }
+// Failure returns an error response to a call. For a direct get, whose payload would be taken for the
+// message, it is a status.
+func Failure(subject string, err error) natsserver.Delivery {
+	if !strings.HasPrefix(subject, directGetPrefix) {
+		return encodeResponse("error", nil, err)
+	}
+	e := ErrorOf(err)
+	return natsserver.Delivery{Headers: fmt.Appendf(nil, "NATS/1.0 %d %s\r\n\r\n", e.Code, strings.Join(strings.Fields(e.Description), " "))}
+}
 
 // encodeResponse returns response, or err if it is not nil, as a JSON object whose first field is "type".
-func encodeResponse(kind string, response any, err error) []byte {
+func encodeResponse(kind string, response any, err error) natsserver.Delivery {
 	var fields []byte
 	if err == nil {
 		fields, err = json.Marshal(response)
@@ -138,7 +151,7 @@ func encodeResponse(kind string, response any, err error) []byte {
 	if err != nil {
 		fields, _ = json.Marshal(map[string]any{"error": ErrorOf(err)}) // strings and numbers always encode
 	}
-	return append([]byte(`{"type":"io.nats.jetstream.api.v1.`+kind+`",`), fields[1:]...)
+	return natsserver.Delivery{Data: append([]byte(`{"type":"io.nats.jetstream.api.v1.`+kind+`",`), fields[1:]...)}
 }
 
 type success struct {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
@@ -108,26 +109,27 @@ func (a *API) getMessage(ctx context.Context, r *request) (any, error) {
 	}}, nil
 }
 
-// DirectGet serves a direct get. The response is the bare message with metadata headers, or a status.
-// call is the stream's name, optionally followed by a subject whose last message is requested.
-func (a *API) DirectGet(ctx context.Context, call string, body []byte) (api.Headers, []byte) {
-	name, subject, _ := strings.Cut(call, ".")
+const directGetPrefix = "DIRECT.GET."
+
+// directGet responds with the bare message and metadata headers. names is the stream's name, optionally
+// followed by a subject whose last message is requested.
+func (a *API) directGet(ctx context.Context, names string, body []byte) natsserver.Delivery {
+	name, subject, _ := strings.Cut(names, ".")
 	if subject != "" {
 		body = []byte(encode(server.JSApiMsgGetRequest{LastFor: subject}))
 	}
 
 	m, err := a.GetMessage(ctx, name, body)
 	if err != nil {
-		e := ErrorOf(err)
-		return api.Headers{{Name: "Status", Value: strconv.Itoa(e.Code)}, {Name: "Description", Value: e.Description}}, nil
+		return Failure(directGetPrefix, err)
 	}
-	metadata := api.Headers{
+	m.Headers = append(api.Headers{
 		{Name: server.JSStream, Value: name},
 		{Name: server.JSSubject, Value: streams.Subject(&m.Message)},
 		{Name: server.JSSequence, Value: strconv.FormatUint(m.Sequence, 10)},
 		{Name: server.JSTimeStamp, Value: m.Published.Format(time.RFC3339Nano)},
-	}
-	return append(metadata, slices.DeleteFunc(m.Headers, func(h api.Header) bool { return h.Name == stored.SubjectHeader })...), m.Data
+	}, m.Headers...)
+	return natsserver.Delivery{Headers: a.EncodeHeaders(&m.Message), Data: m.Data}
 }
 
 func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {

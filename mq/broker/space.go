@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/services/disk"
 )
 
@@ -124,9 +125,9 @@ func (s *supervisor) setFull(full bool) {
 	// The limit is set each time, since the server forgets it when it is reloaded or restarted.
 	var limits map[string]server.JetStreamAccountLimits
 	if full {
-		limits = map[string]server.JetStreamAccountLimits{"": {
-			MaxStore: 1, MaxMemory: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
-		}}
+		noStorage := jsapi.NoLimits
+		noStorage.MaxStore = 1
+		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
 	}
 	_ = b.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
 }

@@ -3,7 +3,6 @@ package jsapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -151,7 +150,7 @@ const (
 
 func (a *API) awaitBackfill(ctx context.Context, name, consumer string) (info *server.ConsumerInfo, err error) {
 	for waited, filling := time.Duration(0), false; ; waited += backfillPoll {
-		err = a.readLocalStream(name, func(s *stream) (err error) {
+		err = a.visitStream(context.Background(), replica.Stale, name, func(s *stream) (err error) {
 			g, exists := s.topology.FindConsumer(name, consumer)
 			if !exists {
 				return server.NewJSConsumerNotFoundError()
@@ -269,51 +268,36 @@ func (a *API) planDeletion(s *stream, g *topology.NamedGroup) func(context.Conte
 }
 
 func (a *API) consumerNames(ctx context.Context, r *request) (any, error) {
-	var response struct {
-		server.ApiPaged
-		Consumers []string `json:"consumers"`
-	}
-	var err error
-	response.Consumers = []string{}
-	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiNamesLimit, func(s *stream, g *topology.NamedGroup) error {
-		response.Consumers = append(response.Consumers, g.ConsumerName(s.name))
-		return nil
+	return listConsumers(ctx, a, r, server.JSApiNamesLimit, func(s *stream, g *topology.NamedGroup) (string, error) {
+		return g.ConsumerName(s.name), nil
 	})
-	return &response, err
 }
 
 func (a *API) consumerList(ctx context.Context, r *request) (any, error) {
-	var response struct {
-		server.ApiPaged
-		Consumers []*server.ConsumerInfo `json:"consumers"`
-	}
-	var err error
-	var size int
-	response.Consumers = []*server.ConsumerInfo{}
-	response.ApiPaged, err = a.listConsumers(ctx, r, server.JSApiListLimit, func(s *stream, g *topology.NamedGroup) error {
+	page, err := listConsumers(ctx, a, r, server.JSApiListLimit, func(s *stream, g *topology.NamedGroup) (*server.ConsumerInfo, error) {
 		info, _, err := s.consumerInfo(g)
-		if err != nil {
-			return err
-		}
-		return appendToPage(&response.Consumers, &size, info)
+		return info, err
 	})
-	if errors.Is(err, errPageFull) {
-		response.Limit = len(response.Consumers)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 
 	waiting := a.Waiting(r.stream)
-	for _, info := range response.Consumers {
+	for _, info := range page.Consumers {
 		info.NumWaiting = waiting[info.Name]
 	}
-	return &response, nil
+	return page, nil
 }
 
-// listConsumers calls fn for each consumer on the requested page. It omits consumers that the caller may not read.
-func (a *API) listConsumers(
-	ctx context.Context, r *request, limit int, fn func(*stream, *topology.NamedGroup) error,
-) (page server.ApiPaged, err error) {
+type consumerPage[T any] struct {
+	server.ApiPaged
+	Consumers []T `json:"consumers"`
+}
+
+// listConsumers describes the consumers on the requested page. It omits those that the caller may not read.
+func listConsumers[T any](
+	ctx context.Context, a *API, r *request, limit int, describe func(*stream, *topology.NamedGroup) (T, error),
+) (page consumerPage[T], err error) {
 	var params server.JSApiConsumersRequest
 	if err := decode(r.body, &params, "offset"); err != nil {
 		return page, err
@@ -323,10 +307,7 @@ func (a *API) listConsumers(
 		groups := slices.DeleteFunc(s.topology.ConsumersOf(s.name), func(g topology.NamedGroup) bool { return !a.mayRead(ctx, "queue", g.Queue) })
 		slices.SortFunc(groups, func(g, h topology.NamedGroup) int { return cmp.Compare(g.ConsumerName(s.name), h.ConsumerName(s.name)) })
 
-		groups, page = pageOf(groups, params.Offset, limit)
-		for i := 0; err == nil && i < len(groups); i++ {
-			err = fn(s, &groups[i])
-		}
+		page.Consumers, page.ApiPaged, err = pageOf(groups, params.Offset, limit, func(g topology.NamedGroup) (T, error) { return describe(s, &g) })
 		return err
 	})
 	return page, err

@@ -9,7 +9,6 @@ package jsapi
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -158,6 +157,11 @@ type success struct {
 	Success bool `json:"success"`
 }
 
+// NoLimits are the limits of an account that may use everything.
+var NoLimits = server.JetStreamAccountLimits{
+	MaxStore: -1, MaxMemory: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
+}
+
 func (a *API) accountInfo(context.Context, *request) (any, error) {
 	view, err := a.staleView()
 	if err != nil {
@@ -166,15 +170,7 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 	defer view.Release()
 
 	info := server.JetStreamAccountStats{Domain: Domain}
-	info.Limits = server.JetStreamAccountLimits{
-		MaxMemory:            -1,
-		MaxStore:             -1,
-		MaxStreams:           -1,
-		MaxConsumers:         -1,
-		MaxAckPending:        -1,
-		MemoryMaxStreamBytes: -1,
-		StoreMaxStreamBytes:  -1,
-	}
+	info.Limits = NoLimits
 	topo := topology.Read(view)
 	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
 		if !topology.IsPlainName(name) {
@@ -222,23 +218,12 @@ func (a *API) readStream(ctx context.Context, name string, needs []auth.Demand, 
 	if err := auth.Ask(ctx, a.Auth, needs); err != nil {
 		return err
 	}
-	view, err := a.view(ctx)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-
-	s, exists := streamIn(view, name)
-	if !exists {
-		return server.NewJSStreamNotFoundError()
-	}
-	return fn(s)
+	return a.visitStream(ctx, replica.Linearizable, name, fn)
 }
 
-// readLocalStream is like readStream, but uses the local state and checks no permissions. It is for
-// reading back the caller's own write.
-func (a *API) readLocalStream(name string, fn func(*stream) error) error {
-	view, err := a.staleView()
+// visitStream is like readStream, but checks no permissions. With replica.Stale, it reads back the caller's own write.
+func (a *API) visitStream(ctx context.Context, consistency replica.Consistency, name string, fn func(*stream) error) error {
+	view, _, err := a.store.View(ctx, consistency)
 	if err != nil {
 		return err
 	}
@@ -269,25 +254,28 @@ func (a *API) mayRead(ctx context.Context, kind, name string) bool {
 	return auth.May(auth.Unconfirmed(ctx), a.Auth, demandsOn(kind, name, auth.Read))
 }
 
-// pageOf returns up to limit items starting at offset, and the paging fields of the response.
-func pageOf[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
-	from := min(max(offset, 0), len(all))
-	return append([]T{}, all[from:min(from+limit, len(all))]...), server.ApiPaged{Total: len(all), Offset: from, Limit: limit}
-}
-
 // maxListBytes keeps a page of a list below the maximum size of a message.
 const maxListBytes = 512 << 10
 
-var errPageFull = errors.New("the page is full")
+// pageOf describes up to limit items starting at offset, and returns the paging fields of the response. The
+// page ends early at maxListBytes; clients then request the next one.
+func pageOf[T, D any](all []T, offset, limit int, describe func(T) (D, error)) ([]D, server.ApiPaged, error) {
+	from := min(max(offset, 0), len(all))
+	page, paged, size := []D{}, server.ApiPaged{Total: len(all), Offset: from, Limit: limit}, 0
+	for _, item := range all[from:min(from+limit, len(all))] {
+		described, err := describe(item)
+		if err != nil {
+			return nil, paged, err
+		}
 
-// appendToPage appends item to page and adds its encoded length to size. It returns errPageFull if the
-// item does not fit; clients then request the next page.
-func appendToPage[T any](page *[]T, size *int, item T) error {
-	if *size += len(encode(item)); *size > maxListBytes && len(*page) > 0 {
-		return errPageFull
+		size += len(encode(described))
+		if size > maxListBytes && len(page) > 0 {
+			paged.Limit = len(page)
+			break
+		}
+		page = append(page, described)
 	}
-	*page = append(*page, item)
-	return nil
+	return page, paged, nil
 }
 
 // millis rounds a non-negative duration up to milliseconds.

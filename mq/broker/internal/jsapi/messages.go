@@ -52,27 +52,21 @@ func (s *stream) matching(filters ...string) func(*streamtable.KeptMessage) bool
 	}
 }
 
-// StoredMessage is a message that was read by its sequence or subject.
-type StoredMessage struct {
-	api.Message
-	Sequence uint64
-}
-
-// GetMessage serves a request for one message of a stream.
-func (a *API) GetMessage(ctx context.Context, name string, body []byte) (out *StoredMessage, err error) {
+// readMessage serves a request for one message of a stream, and returns it with its sequence.
+func (a *API) readMessage(ctx context.Context, name string, body []byte) (out *api.Message, sequence uint64, err error) {
 	var params server.JSApiMsgGetRequest
 	if err := decode(body, &params, "seq", "last_by_subj", "next_by_subj"); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if (params.LastFor != "") == (params.Seq > 0 || params.NextFor != "") {
-		return nil, apiError(server.JSBadRequestErr, "seq, last_by_subj, next_by_subj: specify either last_by_subj, or one or both of the others")
+		return nil, 0, apiError(server.JSBadRequestErr, "seq, last_by_subj, next_by_subj: specify either last_by_subj, or one or both of the others")
 	}
 	from, err := idOf("seq", params.Seq)
 	if params.Seq == 1 && params.NextFor == "" {
 		_, err = idOf("seq", 2)
 	}
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 
 	err = a.readStream(ctx, name, demandsOn("topic", name, auth.Read), func(s *stream) error {
@@ -88,24 +82,23 @@ func (a *API) GetMessage(ctx context.Context, name string, body []byte) (out *St
 			return server.NewJSNoMessageFoundError()
 		}
 
-		out = &StoredMessage{Sequence: streams.Sequence(m.ID), Message: api.Message{
-			Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: timeFromMillis(m.Time), Content: api.Content{Data: slices.Clone(m.Data)},
-		}}
+		sequence = streams.Sequence(m.ID)
+		out = &api.Message{Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: timeFromMillis(m.Time), Content: api.Content{Data: slices.Clone(m.Data)}}
 		for _, h := range m.TextHeaders() {
 			out.Headers = append(out.Headers, api.Header(h))
 		}
 		return nil
 	})
-	return out, err
+	return out, sequence, err
 }
 
 func (a *API) getMessage(ctx context.Context, r *request) (any, error) {
-	m, err := a.GetMessage(ctx, r.stream, r.body)
+	m, sequence, err := a.readMessage(ctx, r.stream, r.body)
 	if err != nil {
 		return nil, err
 	}
 	return map[string]server.StoredMsg{"message": {
-		Subject: streams.Subject(&m.Message), Sequence: m.Sequence, Header: a.EncodeHeaders(&m.Message), Data: m.Data, Time: m.Published,
+		Subject: streams.Subject(m), Sequence: sequence, Header: a.EncodeHeaders(m), Data: m.Data, Time: m.Published,
 	}}, nil
 }
 
@@ -119,17 +112,17 @@ func (a *API) directGet(ctx context.Context, names string, body []byte) natsserv
 		body = []byte(encode(server.JSApiMsgGetRequest{LastFor: subject}))
 	}
 
-	m, err := a.GetMessage(ctx, name, body)
+	m, sequence, err := a.readMessage(ctx, name, body)
 	if err != nil {
 		return Failure(directGetPrefix, err)
 	}
 	m.Headers = append(api.Headers{
 		{Name: server.JSStream, Value: name},
-		{Name: server.JSSubject, Value: streams.Subject(&m.Message)},
-		{Name: server.JSSequence, Value: strconv.FormatUint(m.Sequence, 10)},
+		{Name: server.JSSubject, Value: streams.Subject(m)},
+		{Name: server.JSSequence, Value: strconv.FormatUint(sequence, 10)},
 		{Name: server.JSTimeStamp, Value: m.Published.Format(time.RFC3339Nano)},
 	}, m.Headers...)
-	return natsserver.Delivery{Headers: a.EncodeHeaders(&m.Message), Data: m.Data}
+	return natsserver.Delivery{Headers: a.EncodeHeaders(m), Data: m.Data}
 }
 
 func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {

@@ -2,7 +2,6 @@ package jsapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -40,7 +39,7 @@ func (a *API) setStream(ctx context.Context, r *request, update bool) (info any,
 	}
 
 	a.Changed(ctx, r.stream)
-	err = a.readLocalStream(r.stream, func(s *stream) (err error) {
+	err = a.visitStream(context.Background(), replica.Stale, r.stream, func(s *stream) (err error) {
 		info, err = s.info()
 		return err
 	})
@@ -261,42 +260,20 @@ func (s *stream) info() (*server.StreamInfo, error) {
 }
 
 func (a *API) streamNames(ctx context.Context, r *request) (any, error) {
-	var response struct {
-		server.ApiPaged
-		Streams []string `json:"streams"`
-	}
-	var err error
-	response.ApiPaged, err = a.listStreams(ctx, r, server.JSApiNamesLimit, func(s *stream) error {
-		response.Streams = append(response.Streams, s.name)
-		return nil
-	})
-	response.Streams = append([]string{}, response.Streams...)
-	return &response, err
+	return listStreams(ctx, a, r, server.JSApiNamesLimit, func(s *stream) (string, error) { return s.name, nil })
 }
 
 func (a *API) streamList(ctx context.Context, r *request) (any, error) {
-	var response struct {
-		server.ApiPaged
-		Streams []*server.StreamInfo `json:"streams"`
-	}
-	var err error
-	var size int
-	response.Streams = []*server.StreamInfo{}
-	response.ApiPaged, err = a.listStreams(ctx, r, server.JSApiListLimit, func(s *stream) error {
-		info, err := s.info()
-		if err != nil {
-			return err
-		}
-		return appendToPage(&response.Streams, &size, info)
-	})
-	if errors.Is(err, errPageFull) {
-		response.Limit, err = len(response.Streams), nil
-	}
-	return &response, err
+	return listStreams(ctx, a, r, server.JSApiListLimit, (*stream).info)
 }
 
-// listStreams calls fn for each stream on the requested page. It omits streams that the caller may not read.
-func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*stream) error) (page server.ApiPaged, err error) {
+type streamPage[T any] struct {
+	server.ApiPaged
+	Streams []T `json:"streams"`
+}
+
+// listStreams describes the streams on the requested page. It omits those that the caller may not read.
+func listStreams[T any](ctx context.Context, a *API, r *request, limit int, describe func(*stream) (T, error)) (page streamPage[T], err error) {
 	var params server.JSApiStreamNamesRequest
 	if err := decode(r.body, &params, "offset", "subject"); err != nil {
 		return page, err
@@ -316,10 +293,9 @@ func (a *API) listStreams(ctx context.Context, r *request, limit int, fn func(*s
 		return true
 	})
 
-	names, page = pageOf(names, params.Offset, limit)
-	for i := 0; err == nil && i < len(names); i++ {
-		s, _ := streamIn(view, names[i])
-		err = fn(s)
-	}
+	page.Streams, page.ApiPaged, err = pageOf(names, params.Offset, limit, func(name string) (T, error) {
+		s, _ := streamIn(view, name)
+		return describe(s)
+	})
 	return page, err
 }

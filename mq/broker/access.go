@@ -57,6 +57,10 @@ type clientState struct {
 	stopWatching  func() // see watchCredentials
 }
 
+func (c *clientState) applyGrant() {
+	c.conn.RegisterUser(&server.User{Username: c.principal.Name, Permissions: c.grant.permissions(c.origin.mqtt)})
+}
+
 // identity holds everything about a client that its permissions depend on.
 type identity struct {
 	name, host string
@@ -84,10 +88,6 @@ func (a *accessControl) disconnect(id uint64) {
 	}
 }
 
-func (a *accessControl) isInternalUser(user string) bool {
-	return user == internalUser || user == systemUser
-}
-
 // isEnforced reports whether the authorizer can currently deny anything.
 func (a *accessControl) isEnforced() bool {
 	return !a.allowAll && (a.policy == nil || !a.policy.IsOff())
@@ -106,7 +106,11 @@ func (a *accessControl) version() any {
 func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username == internalUser {
-		return o.Password == a.secret && a.register(c, internalUser, nil)
+		if o.Password != a.secret {
+			return false
+		}
+		c.RegisterUser(&server.User{Username: internalUser})
+		return true
 	}
 	if o.Username == systemUser {
 		account := a.server.Load().SystemAccount()
@@ -198,7 +202,7 @@ func (a *accessControl) admit(client *clientState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	a.register(client.conn, client.principal.Name, client.grant.permissions(client.origin.mqtt))
+	client.applyGrant()
 	if f := client.origin.filter; f != nil {
 		f.admit(newLocalClient(client), client.grant)
 	}
@@ -285,11 +289,6 @@ func (a *accessControl) checkUsersLoaded(ctx context.Context, p auth.Principal) 
 // authTimeout limits the authentication of a client, including the time for which a password check is queued.
 const authTimeout = 2 * time.Second
 
-func (a *accessControl) register(c server.ClientAuthentication, name string, permissions *server.Permissions) bool {
-	c.RegisterUser(&server.User{Username: name, Permissions: permissions})
-	return true
-}
-
 // The policy's version is checked every policyPollInterval. Clients are reauthorized when it has changed,
 // and at least every reauthorizeInterval, because tokens expire. If the authorizer has no versions, they
 // are reauthorized at every poll.
@@ -362,7 +361,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			if f := client.origin.filter; f != nil {
 				f.grant.Store(next)
 			}
-			a.register(client.conn, client.principal.Name, next.permissions(client.origin.mqtt))
+			client.applyGrant()
 			if extends || !subscribesTo(srv, id, lostSubjects(prev.subscribe, next.subscribe)) {
 				continue
 			}
@@ -381,8 +380,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *grant {
 	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
 	// its connection.
-	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read,
-		auth.Resource{Service: "mq", Kind: "nats"}); errs.Has(err, errs.Unauthenticated) {
+	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
 		none := &server.SubjectPermission{Deny: []string{">"}}
 		return &grant{user: p.Name, publish: none, subscribe: none}
 	}

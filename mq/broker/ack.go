@@ -50,36 +50,29 @@ func isAckSubject(subject string) bool {
 	return strings.HasPrefix(subject, ackPrefix) && strings.Count(subject, ".") == strings.Count(ackPattern, ".")
 }
 
-// ackRequest is a parsed acknowledgement.
-type ackRequest struct {
-	action queuetable.Action
-	delay  uint64 // milliseconds
-	reason string
-	next   []byte // the pull request that accompanies +NXT; otherwise nil
-}
-
-// parseAck parses the payload of a JetStream acknowledgement.
-func parseAck(body []byte) (s ackRequest, ok bool) {
+// parseAck parses the payload of a JetStream acknowledgement. next is the pull request that accompanies
+// +NXT, and otherwise nil.
+func parseAck(body []byte) (s queuetable.Settle, next []byte, ok bool) {
 	verb, rest, _ := bytes.Cut(bytes.TrimSpace(body), []byte(" "))
 	switch string(verb) {
 	case "", "+ACK", "+OK":
-		s.action = queuetable.Ack
+		s.Action = queuetable.Ack
 	case "+NXT":
-		s.action, s.next = queuetable.Ack, append([]byte{}, rest...)
+		s.Action, next = queuetable.Ack, append([]byte{}, rest...)
 	case "+WPI":
-		s.action = queuetable.Extend
+		s.Action = queuetable.Extend
 	case "+TERM":
-		s.action, s.reason = queuetable.Reject, string(rest[:min(len(rest), 256)])
+		s.Action, s.Reason = queuetable.Reject, string(rest[:min(len(rest), 256)])
 	case "-NAK":
 		var options server.ConsumerNakOptions
 		if json.Unmarshal(rest, &options) != nil {
 			options.Delay, _ = time.ParseDuration(string(rest)) // JetStream ignores a malformed delay too
 		}
-		s.action, s.delay = queuetable.Retry, uint64(max(options.Delay.Milliseconds(), 0))
+		s.Action, s.Delay = queuetable.Retry, uint64(max(options.Delay.Milliseconds(), 0))
 	default:
-		return s, false
+		return s, nil, false
 	}
-	return s, true
+	return s, next, true
 }
 
 // settle applies acknowledgements, those of different consumers concurrently.
@@ -106,7 +99,7 @@ func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
 	var settles []queuetable.Settle
 	receipts := make([]queuetable.Receipt, len(msgs)) // zero for those that need no command
 	for i, m := range msgs {
-		s, ok := parseAck(m.Data)
+		s, _, ok := parseAck(m.Data)
 		text, _, _ := parseAckSubject(m.Subject)
 		receipt, err := b.streams.ParseReceipt(text)
 		if c != nil && ok && strings.HasPrefix(text, streams.DirectReceiptPrefix) {
@@ -118,8 +111,8 @@ func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
 			continue
 		}
 
-		if n := len(settles) - 1; n < 0 || settles[n].Action != s.action || settles[n].Delay != s.delay || settles[n].Reason != s.reason {
-			settles = append(settles, queuetable.Settle{Action: s.action, Delay: s.delay, Reason: s.reason})
+		if n := len(settles) - 1; n < 0 || settles[n].Action != s.Action || settles[n].Delay != s.Delay || settles[n].Reason != s.Reason {
+			settles = append(settles, s)
 		}
 		run := &settles[len(settles)-1]
 		run.Receipts, receipts[i] = append(run.Receipts, receipt), receipt
@@ -150,8 +143,8 @@ func (b *bridge) acknowledge(ctx context.Context, settles []queuetable.Settle) (
 }
 
 func (b *bridge) confirmAck(id consumerID, m inbound) {
-	if s, _ := parseAck(m.Data); s.next != nil && m.Reply != "" {
-		b.queuePull(id, m, s.next)
+	if _, next, _ := parseAck(m.Data); next != nil && m.Reply != "" {
+		b.queuePull(id, m, next)
 	} else if m.Reply != "" {
 		b.reply(m, nil)
 	}

@@ -67,19 +67,14 @@ func (b *bridge) serveCalls() (err error) {
 		return err
 	}
 
-	for subject, handler := range map[string]nats.MsgHandler{
+	return subscribeAll(b.systemConn, map[string]nats.MsgHandler{
 		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
 		conflictSubject:            b.serveConflict,
 		waitingSubject:             b.serveWaiting,
 		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
 		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:       b.holds.Serve,
-	} {
-		if _, err := b.systemConn.Subscribe(subject, handler); err != nil {
-			return err
-		}
-	}
-	return b.systemConn.Flush()
+	})
 }
 
 // askNodes returns the responses of all nodes to a request in the system account, and after a timeout

@@ -65,12 +65,9 @@ type bridge struct {
 	closed        bool
 }
 
-// inProcess lets a NATS client connect without a port.
-type inProcess struct{ *server.Server }
-
 // connectInProcess opens a connection that does not reconnect, unless opts say otherwise.
 func connectInProcess(srv *server.Server, opts ...nats.Option) (*nats.Conn, error) {
-	defaults := []nats.Option{nats.InProcessServer(inProcess{srv}), nats.NoReconnect()}
+	defaults := []nats.Option{nats.InProcessServer(srv), nats.NoReconnect()}
 	return nats.Connect("", append(defaults, opts...)...)
 }
 
@@ -133,24 +130,29 @@ func (b *bridge) subscribe() error {
 		}
 	}
 
-	if _, err := b.conn.Subscribe(server.JSAuditAdvisory, b.auditStreamCall); err != nil {
-		return err
-	}
-
-	if _, err := b.conn.Subscribe(server.JSAdvisoryStreamRestoreCompletePre+".*", func(m *nats.Msg) {
-		b.start(func() {
-			replicas.SnapshotRestored(b.ctx, b.server, strings.TrimPrefix(m.Subject, server.JSAdvisoryStreamRestoreCompletePre+"."))
-		})
+	const restored = server.JSAdvisoryStreamRestoreCompletePre + "."
+	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{
+		server.JSAuditAdvisory:  b.auditStreamCall,
+		followSubject(b.nodeID): b.serveFollow,
+		restored + "*": func(m *nats.Msg) {
+			b.start(func() { replicas.SnapshotRestored(b.ctx, b.server, strings.TrimPrefix(m.Subject, restored)) })
+		},
 	}); err != nil {
-		return err
-	}
-
-	if _, err := b.conn.Subscribe(followSubject(b.nodeID), b.serveFollow); err != nil {
 		return err
 	}
 
 	b.syncAllTopics()
 	return b.conn.Flush()
+}
+
+// subscribeAll returns when the server has the subscriptions.
+func subscribeAll(conn *nats.Conn, handlers map[string]nats.MsgHandler) error {
+	for subject, handler := range handlers {
+		if _, err := conn.Subscribe(subject, handler); err != nil {
+			return err
+		}
+	}
+	return conn.Flush()
 }
 
 // flush waits until the server has the bridge's subscriptions. It ignores errors, which mean that a

@@ -72,7 +72,7 @@ func (k *bridgeKeeper) supervise() {
 			continue
 		}
 
-		if !k.replaceBridge(old, b) { // the server was stopped meanwhile
+		if !k.current.CompareAndSwap(old, b) { // the server was stopped meanwhile
 			b.close()
 			continue
 		}

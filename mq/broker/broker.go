@@ -105,19 +105,11 @@ func New(d Deps, cfg Config) (*Door, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
-	if d.Auth == nil {
-		d.Auth = auth.AllowAll{}
-	}
-	if d.Door == nil {
-		d.Door = (*doors.Guard)(nil).Door("nats")
-	}
 
+	d.Clock = cmp.Or[clock.Clock](d.Clock, clock.System())
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
+	d.Auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
+	d.Door = cmp.Or(d.Door, (*doors.Guard)(nil).Door("nats"))
 	return assemble(d, cfg), nil
 }
 
@@ -270,7 +262,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	}
 	out.Truncated = list.Total > maxConnections
 	for _, c := range list.Conns {
-		if d.access.isInternalUser(c.AuthorizedUser) {
+		if c.AuthorizedUser == internalUser || c.AuthorizedUser == systemUser {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{

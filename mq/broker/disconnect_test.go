@@ -23,6 +23,7 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 		t.Cleanup(conn.Close)
 	}
 
-	d := &Door{running: &running{server: srv}, listener: &listener{}, supervisor: &supervisor{}}
+	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
+	d.current.Store(&bridge{server: srv})
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == itoa(maxListedConnections) }))
 }

@@ -145,7 +145,7 @@ func (d *Door) ReplaceBridge(t testing.TB) {
 	old := d.currentBridge()
 	b, err := d.bridges.open(old.server)
 	require.NoError(t, err)
-	require.True(t, d.replaceBridge(old, b))
+	require.True(t, d.current.CompareAndSwap(old, b))
 
 	d.wg.Go(func() {
 		old.drain(wait.Timeout)

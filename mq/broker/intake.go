@@ -30,7 +30,7 @@ func (b *bridge) listen(subject string) (err error) {
 		return b.leaf.Subscribe(subject, bridgeGroup)
 	}
 	b.subjects[subject], err = b.conn.QueueSubscribe(subject, bridgeGroup, func(m *nats.Msg) {
-		b.receive(m, headerBytesOf(m), true /* wait */)
+		b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
 	})
 	return err
 }
@@ -119,17 +119,12 @@ func (m inbound) size() int {
 	return len(m.Subject) + len(m.Reply) + m.headerBytes + len(m.Data) + overhead*(1+len(m.Header))
 }
 
-// receive dispatches a message of the bridge's subscriptions.
-func (b *bridge) receive(m *nats.Msg, headerBytes int, wait bool) {
-	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytes}, wait)
-}
-
-// receiveFromLeaf is receive for the leaf connection, which must not block.
+// receiveFromLeaf dispatches a message of the leaf connection, which must not block.
 func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {
 		m.Header, _ = decodeHeaders(headers)
 	}
-	b.receive(m, len(headers), false /* wait */)
+	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: len(headers)}, false /* wait */)
 }
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -15,6 +14,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/datafile"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
@@ -105,19 +105,11 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 func syncTree(ctx context.Context, dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil {
-			err = syncFile(path)
+			err = datafile.SyncDir(path) // it syncs a file as well
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server deletes files meanwhile
 			return errs.File(path, err, "")
 		}
 		return ctx.Err()
 	})
-}
-
-func syncFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

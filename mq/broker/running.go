@@ -12,55 +12,39 @@ import (
 type running struct {
 	// started is the server from just before its start, when it may already get connections.
 	started atomic.Pointer[server.Server]
+	// current is nil until the server is ready, and while a node waits for its cluster.
+	current atomic.Pointer[bridge]
 
-	mu     sync.Mutex
-	server *server.Server // nil until it is ready, and while a node waits for its cluster
-	bridge *bridge
-
-	earlierSlowConsumers int64 // of the servers that have stopped
+	slowMu               sync.Mutex // keeps the count from falling while a server stops
+	earlierSlowConsumers int64      // of the servers that have stopped
 }
+
+func (r *running) currentBridge() *bridge { return r.current.Load() }
 
 func (r *running) currentServer() *server.Server {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.server
-}
-
-func (r *running) currentBridge() *bridge {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.bridge
-}
-
-// setCurrent replaces the server and its bridge, and returns the previous ones.
-func (r *running) setCurrent(srv *server.Server, b *bridge) (*server.Server, *bridge) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.server != nil {
-		r.earlierSlowConsumers += r.server.NumSlowConsumers()
+	if b := r.currentBridge(); b != nil {
+		return b.server
 	}
-	r.server, srv = srv, r.server
-	r.bridge, b = b, r.bridge
-	return srv, b
+	return nil
 }
 
-// replaceBridge reports whether old was still the current bridge.
-func (r *running) replaceBridge(old, b *bridge) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.bridge != old {
-		return false
+// removeBridge returns the bridge of a server that is about to stop, or nil if none runs.
+func (r *running) removeBridge() *bridge {
+	r.slowMu.Lock()
+	defer r.slowMu.Unlock()
+	b := r.current.Swap(nil)
+	if b != nil {
+		r.earlierSlowConsumers += b.server.NumSlowConsumers()
 	}
-	r.bridge = b
-	return true
+	return b
 }
 
 // slowConsumers returns the number of slow consumer events since the broker started.
 func (r *running) slowConsumers() float64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.server == nil {
-		return float64(r.earlierSlowConsumers)
+	r.slowMu.Lock()
+	defer r.slowMu.Unlock()
+	if srv := r.currentServer(); srv != nil {
+		return float64(r.earlierSlowConsumers + srv.NumSlowConsumers())
 	}
-	return float64(r.earlierSlowConsumers + r.server.NumSlowConsumers())
+	return float64(r.earlierSlowConsumers)
 }

@@ -82,7 +82,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		shutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
-	s.setCurrent(srv, b)
+	s.current.Store(b)
 	b.catchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
@@ -90,9 +90,9 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 
 func (s *supervisor) stopServer() {
 	s.started.Store(nil)
-	if srv, b := s.setCurrent(nil, nil); srv != nil {
+	if b := s.removeBridge(); b != nil {
 		b.close()
-		shutDown(srv)
+		shutDown(b.server)
 	}
 }
 

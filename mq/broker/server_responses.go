@@ -34,11 +34,8 @@ func (b *bridge) isServerResponse(m *nats.Msg) bool {
 
 	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
-	return (isStatus || isAPIResponse(m.Data) || b.isEventLogAck(m.Data)) && b.access.isEnforced()
-}
-
-func isAPIResponse(data []byte) bool {
-	return bytes.HasPrefix(data, []byte(`{"type":"io.nats.jetstream.api.`))
+	isAPIResponse := bytes.HasPrefix(m.Data, []byte(`{"type":"io.nats.jetstream.api.`))
+	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.access.isEnforced()
 }
 
 // isEventLogAck reports whether data is an event log's response to a publish.

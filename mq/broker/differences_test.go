@@ -36,13 +36,21 @@ var differences = []struct {
 		meta, _ := p.pullOne(s).Metadata()
 		return p.ordinal(s, float64(meta.Sequence.Stream))
 	}},
+	{"`num_pending` with a message that matches two filters | changes by 2 | changes by 1", func(p *peer, s string) any {
+		p.createStream(s, object{"subjects": []string{s + ".*"}})
+		for range 3 {
+			p.publish(&nats.Msg{Subject: s + ".a"})
+		}
+		p.createConsumer(s, "work", object{"filter_subjects": []string{"*.a", s + ".*"}})
+		p.deleteMessage(s, 1)
+		return p.call("CONSUMER.INFO."+s+".work", nil)["num_pending"]
+	}},
 }
 
 // createWork creates a stream with the consumer work.
 func (p *peer) createWork(stream string) {
-	c := object{"durable_name": "work", "ack_policy": "explicit"}
-	require.Nil(p.t, p.call("STREAM.CREATE."+stream, object{"name": stream})["error"])
-	require.Nil(p.t, p.call("CONSUMER.CREATE."+stream+".work", object{"stream_name": stream, "config": c})["error"])
+	p.createStream(stream, object{})
+	p.createConsumer(stream, "work", object{})
 }
 
 func (p *peer) deliverOne(stream string) *nats.Msg {

@@ -208,7 +208,9 @@ func TestDifferentialJetStream(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			ours.t, theirs.t = t, t
-			d := &differential{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), ours: ours, theirs: theirs, held: map[string][]heldMessage{}}
+			d := &differential{
+				t: t, Rand: rand.New(rand.NewPCG(seed, 0)), ours: ours, theirs: theirs, held: map[string][]heldMessage{}, firstID: map[string]int{},
+			}
 			defer func() {
 				if t.Failed() {
 					t.Log("the calls:\n" + strings.Join(d.log, "\n"))
@@ -243,7 +245,10 @@ type differential struct {
 	log          []string
 	state        object                   // after the last call
 	held         map[string][]heldMessage // by stream.consumer; there if it has been pulled from
+	firstID      map[string]int           // by stream: the first of the message IDs that publishes choose from
 }
+
+const messageIDs = 8
 
 // heldMessage is one delivery. A slow handler still has it after the message was delivered again or settled.
 type heldMessage struct {
@@ -407,6 +412,15 @@ func (d *differential) setStream(name string) {
 		}
 		return userConfig(r["config"])
 	})
+
+	// JetStream notes the ID of a message without interest with no time, and so forgets it at some point after
+	// the next change of duplicate_window. Such IDs are not used again.
+	if old := d.configOf(name); old["retention"] == "interest" {
+		d.compareStates()
+		if now := d.configOf(name); now["duplicate_window"] != old["duplicate_window"] || now["retention"] != "interest" {
+			d.firstID[name] += messageIDs
+		}
+	}
 }
 
 func (d *differential) deleteStream(name string) {
@@ -429,7 +443,11 @@ func (d *differential) setConsumer(stream, name string) {
 	case 0, 1:
 		c["filter_subject"] = oneOf(d, subjects...)
 	case 2:
-		c["filter_subjects"] = []string{oneOf(d, subjects...), oneOf(d, subjects...)}
+		a, b := oneOf(d, subjects...), oneOf(d, subjects...)
+		c["filter_subjects"] = []string{a, b}
+		if natsserver.SubjectsCollide(a, b) && !natsserver.SubjectMatchesFilter(a, b) && !natsserver.SubjectMatchesFilter(b, a) {
+			c["filter_subjects"] = []string{a} // JetStream would count a message twice, and its pulls rely on that count
+		}
 	}
 	d.maybe(c, 30, "deliver_policy", "new", "last", "by_start_sequence", "by_start_time")
 	if c["deliver_policy"] == "by_start_sequence" {
@@ -465,13 +483,17 @@ func (d *differential) setConsumer(stream, name string) {
 func (d *differential) publish(stream string) {
 	m := &nats.Msg{Subject: oneOf(d, subjectsOf[stream]...), Data: fmt.Appendf(nil, "%0*d", d.IntN(50), len(d.log)), Header: nats.Header{}}
 	if d.IntN(4) == 0 {
-		m.Header.Set(natsserver.JSMsgId, fmt.Sprint("id", d.IntN(8)))
+		m.Header.Set(natsserver.JSMsgId, fmt.Sprint("id", d.firstID[stream]+d.IntN(messageIDs)))
 	}
 	if d.IntN(10) == 0 && d.configOf(stream)["max_msg_size"] == -1.0 { // with two faults, each reports another
 		m.Header.Set(oneOf(d, "Trace", natsserver.JSExpectedStream), oneOf(d, streamNames...))
 	}
 	d.log = append(d.log, fmt.Sprintf("publish %s %v %s", m.Subject, m.Header, m.Data))
-	d.requireSame(d.theirs.publish(m), d.ours.publish(m))
+	want, got := d.theirs.publish(m), d.ours.publish(m)
+	if got["duplicate"] == true && want["error"] == float64(natsserver.JSStreamMessageExceedsMaximumErr) { // JetStream checks the size first
+		want = d.theirs.publish(&nats.Msg{Subject: m.Subject, Header: m.Header})
+	}
+	d.requireSame(want, got)
 }
 
 func (d *differential) pull(stream, consumer string) {

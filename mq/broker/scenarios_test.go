@@ -16,8 +16,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// scenarios are what the random calls of TestDifferentialJetStream cannot do: they let time run out, or
-// speak the protocol themselves. Each gets the name of a stream, and must pass on both peers.
+// scenarios are what the random calls of TestDifferentialJetStream cannot do: they let time run out, speak
+// the protocol themselves, or reach a rare state. Each gets the name of a stream, and must pass on both peers.
 var scenarios = map[string]func(p *peer, stream string){
 	"slow-handler":      slowHandlerIsOneDeliveryBehind,
 	"max-deliver":       lastDeliveryIsAnnouncedAndSettledLate,
@@ -26,6 +26,8 @@ var scenarios = map[string]func(p *peer, stream string){
 	"queue-group":       pullReachesAQueueSubscription,
 	"malformed-headers": malformedHeaderLineKeepsTheMessageID,
 	"max-payload":       messageOfMaxPayloadIsReadable,
+	"deleted-last":      deliverLastAfterTheLastMessageIsGone,
+	"two-filters":       messageOfTwoFiltersIsDeliveredOnce,
 }
 
 func TestDifferentialScenarios(t *testing.T) {
@@ -43,9 +45,25 @@ func TestDifferentialScenarios(t *testing.T) {
 
 // createWorkQueue creates a workqueue stream with the consumer work.
 func (p *peer) createWorkQueue(stream string, consumer object) {
-	consumer["durable_name"], consumer["ack_policy"] = "work", "explicit"
-	require.Nil(p.t, p.call("STREAM.CREATE."+stream, object{"name": stream, "retention": "workqueue"})["error"])
-	require.Nil(p.t, p.call("CONSUMER.CREATE."+stream+".work", object{"stream_name": stream, "config": consumer})["error"])
+	p.createStream(stream, object{"retention": "workqueue"})
+	p.createConsumer(stream, "work", consumer)
+}
+
+func (p *peer) createStream(name string, config object) {
+	config["name"] = name
+	require.Nil(p.t, p.call("STREAM.CREATE."+name, config)["why"])
+}
+
+func (p *peer) createConsumer(stream, name string, config object) (info object) {
+	config["durable_name"], config["ack_policy"] = name, "explicit"
+	info = p.call("CONSUMER.CREATE."+stream+"."+name, object{"stream_name": stream, "config": config})
+	require.Nil(p.t, info["why"])
+	return info
+}
+
+// deleteMessage deletes the nth message that was published to a stream.
+func (p *peer) deleteMessage(stream string, n int) {
+	require.Nil(p.t, p.call("STREAM.MSG.DELETE."+stream, object{"seq": p.sequences[stream][n-1], "no_erase": true})["why"])
 }
 
 func (p *peer) pullOne(stream string) *nats.Msg {
@@ -96,6 +114,34 @@ func ackEndsTheDelayOfANak(p *peer, s string) {
 	require.True(p.t, p.settle(m, "-NAK 1h"))
 	require.True(p.t, p.settle(m, "+ACK"))
 	p.awaitStored(s, 0)
+}
+
+// Only a filter makes JetStream look for the last message that is still there.
+func deliverLastAfterTheLastMessageIsGone(p *peer, s string) {
+	p.createStream(s, object{"subjects": []string{s + ".*"}})
+	for range 3 {
+		p.publish(&nats.Msg{Subject: s + ".a"})
+	}
+	require.EqualValues(p.t, 1, p.createConsumer(s, "early", object{"deliver_policy": "last"})["num_pending"])
+	p.deleteMessage(s, 3)
+
+	require.EqualValues(p.t, 1, p.createConsumer(s, "filtered", object{"deliver_policy": "last", "filter_subject": s + ".a"})["num_pending"])
+	require.EqualValues(p.t, 0, p.createConsumer(s, "wildcard", object{"deliver_policy": "last", "filter_subject": ">"})["num_pending"])
+	require.EqualValues(p.t, 0, p.createConsumer(s, "work", object{"deliver_policy": "last"})["num_pending"])
+	p.publish(&nats.Msg{Subject: s + ".a"})
+	require.Contains(p.t, p.describe(p.pullOne(s)), "message 4 of")
+}
+
+func messageOfTwoFiltersIsDeliveredOnce(p *peer, s string) {
+	p.createStream(s, object{"subjects": []string{s + ".*"}})
+	p.publish(&nats.Msg{Subject: s + ".a"})
+	p.createConsumer(s, "work", object{"filter_subjects": []string{"*.a", s + ".*"}})
+	p.publish(&nats.Msg{Subject: s + ".a"})
+	p.publish(&nats.Msg{Subject: s + ".b"})
+
+	for n := 1; n <= 3; n++ {
+		require.Contains(p.t, p.describe(p.pullOne(s)), fmt.Sprintf("message %d of", n))
+	}
 }
 
 func drainedPullTakesNoMore(p *peer, s string) {
@@ -177,8 +223,8 @@ func malformedHeaderLineKeepsTheMessageID(p *peer, s string) {
 }
 
 func messageOfMaxPayloadIsReadable(p *peer, s string) {
-	require.Nil(p.t, p.call("STREAM.CREATE."+s, object{"name": s, "allow_direct": true})["error"])
-	require.Nil(p.t, p.call("CONSUMER.CREATE."+s+".work", object{"stream_name": s, "config": object{"durable_name": "work", "ack_policy": "explicit"}})["error"])
+	p.createStream(s, object{"allow_direct": true})
+	p.createConsumer(s, "work", object{})
 	sub := subscribe(p.t, p.nc, "not-an-inbox", "")
 	for _, header := range []nats.Header{nil, {nats.MsgIdHdr: {"a"}}} {
 		m := &nats.Msg{Subject: s, Header: header}

@@ -132,13 +132,26 @@ func (s *stream) chooseStart(cmd *streamtable.SetConsumer, c *server.ConsumerCon
 		if len(filters) == 0 {
 			filters = s.topology.FiltersOf(s.name, &topology.NamedGroup{Queue: cmd.Queue})
 		}
-		var last *streamtable.KeptMessage
-		if last, err = s.find(stored.ID{}, true /* newest */, s.matching(filters...)); last != nil {
-			start = last.ID
-		}
-		def.Start = start
+		def.Start, err = s.lastOf(filters, start)
 	}
 	return err
+}
+
+// lastOf returns where the deliver policy last starts, or end if no message matches. Without a filter,
+// JetStream starts at the last publish even if that message is gone, and so delivers no older one.
+func (s *stream) lastOf(filters []string, end stored.ID) (stored.ID, error) {
+	if s.Stream != nil && slices.Equal(filters, []string{">"}) {
+		state, err := streamtable.ReadStreamState(s.view, s.Number)
+		if err != nil || state.LastTime != 0 {
+			return state.Last, err
+		}
+	}
+
+	last, err := s.find(stored.ID{}, true /* newest */, s.matching(filters...))
+	if last == nil {
+		return end, err
+	}
+	return last.ID, err
 }
 
 // A new consumer's long backlog is filled in the background. The response to its creation waits for that,

@@ -384,6 +384,12 @@ func (d *differential) setStream(name string) {
 	if old := d.configOf(name); old != nil && d.IntN(5) > 0 {
 		c["retention"] = old["retention"]
 	}
+
+	// JetStream takes a filter that equals the stream's subjects for none, and then waits forever for that consumer
+	// to acknowledge the messages of earlier subjects.
+	if old := d.configOf(name); old["retention"] == "interest" && d.state[name].(object)["messages"] != 0.0 {
+		c["subjects"] = old["subjects"]
+	}
 	d.maybe(c, 40, "max_msgs", -1, 0, 3, 8)
 	d.maybe(c, 30, "max_bytes", -1, 0, 300, 700)
 	d.maybe(c, 50, "discard", "old", "new")
@@ -468,10 +474,12 @@ func (d *differential) setConsumer(stream, name string) {
 	d.maybe(c, 3, "inactive_threshold", 0, time.Hour)
 
 	// JetStream applies a new filter from wherever its last look for messages has ended, and miscounts after a
-	// filter is removed.
+	// filter is removed. If the filter overlaps and the update is forbidden too, each peer reports another fault.
 	if old := d.configOf(stream + "." + name); old != nil {
 		_, pulled := d.held[stream+"."+name]
-		if removed := c["filter_subject"] == nil && c["filter_subjects"] == nil; pulled || removed || old["deliver_policy"] != "all" {
+		removed := c["filter_subject"] == nil && c["filter_subjects"] == nil
+		forbidden := c["deliver_policy"] != "all" || (c["max_waiting"] == 7) != (old["max_waiting"] == 7.0)
+		if pulled || removed || old["deliver_policy"] != "all" || forbidden && d.configOf(stream)["retention"] == "workqueue" {
 			c["filter_subject"], c["filter_subjects"] = old["filter_subject"], old["filter_subjects"]
 		}
 	}

@@ -2,6 +2,7 @@ package mq
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/internal/sleep"
@@ -166,23 +167,16 @@ func (s *Service) moveDead(ctx context.Context, redrive *queuetable.Redrive, raw
 		verb = "deleted"
 	}
 
-	redrive.IDs = ids
 	if len(ids) > 0 {
-		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
-		// redriven messages are dead-lettered again.
-		return s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
-			if done >= uint64(len(ids)) {
-				return nil
-			}
-			return redrive
-		}, 0)
+		return s.moveDeadByID(ctx, redrive, ids, verb, pause)
 	}
 
 	queue, err := s.GetQueue(ctx, &api.GetQueueRequest{Queue: redrive.Queue})
 	if err != nil {
 		return nil, err
 	}
-	total := uint64(0) // fixed now, so that new dead letters cannot prolong the loop
+	// The total is fixed now, so that new dead letters cannot prolong the loop. For a missing group, the first command fails.
+	total := uint64(1)
 	for _, g := range queue.Groups {
 		if g.Name == redrive.Group {
 			total = g.Dead
@@ -196,4 +190,30 @@ func (s *Service) moveDead(ctx context.Context, redrive *queuetable.Redrive, raw
 		redrive.Limit = min(batchSize, total-done)
 		return redrive
 	}, pause)
+}
+
+// moveDeadByID handles the given dead letters, redrive.Limit at a time.
+func (s *Service) moveDeadByID(ctx context.Context, redrive *queuetable.Redrive, ids []stored.ID, verb string, pause time.Duration) (*api.Moved, error) {
+	moved := &api.Moved{}
+	for batch := range slices.Chunk(ids, int(min(redrive.Limit, queuetable.MaxPublish))) {
+		if redrive.IDs != nil && !sleep.For(ctx, pause) {
+			return nil, withProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
+		}
+
+		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
+		// redriven messages are dead-lettered again.
+		redrive.IDs = batch
+		part, err := s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
+			if done >= uint64(len(batch)) {
+				return nil
+			}
+			return redrive
+		}, 0)
+		if err != nil {
+			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
+		}
+		moved.Messages += part.Messages
+		ctx = replica.Continued(ctx)
+	}
+	return moved, nil
 }

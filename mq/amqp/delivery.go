@@ -18,7 +18,7 @@ func countsDeliveries(queue *topology.Queue) bool {
 	if queue.AMQP == nil {
 		return true // it always has a delivery limit
 	}
-	_, limited := queue.AMQP.Arguments.Get("x-delivery-limit")
+	_, limited := queue.EffectiveArguments().Get("x-delivery-limit")
 	argument, _ := queue.AMQP.Arguments.Get("x-queue-type")
 	queueType, _ := argument.AsString()
 	return limited || queueType == "quorum"

@@ -143,7 +143,10 @@ func hasGaps(s *survey, name, stream string) bool {
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
 	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: []string{c.server}}
-	if e.small || c.Config.Metadata[MovedFromKey] != "" {
+	isNew := row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost)
+	// A copy gets its metadata only at the end of its move, and a client may overwrite it at any time.
+	isMoved := c.Config.Metadata[MovedFromKey] != "" || prev.Store != "" && prev.Store != e.store
+	if isMoved || isNew && e.small {
 		row.Keep = fullReplicas
 	}
 	if last := c.State.LastSeq; last > 0 {
@@ -154,11 +157,11 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 	}
 	slices.Sort(row.Servers)
 	row.Servers = slices.Compact(row.Servers)
-	if row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost) {
+	if isNew {
 		return row
 	}
 
-	row.Keep = prev.Keep
+	row.Keep = max(row.Keep, prev.Keep)
 	if e.mustShrink(c.Config) {
 		row.Keep = max(row.Keep, c.Config.Replicas)
 	}

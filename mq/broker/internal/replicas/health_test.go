@@ -99,9 +99,15 @@ func TestWhichStreamsGetReplicas(t *testing.T) {
 		change func(e *evidence, s *server.StreamDetail)
 		target int
 	}{
-		"a user's choice":        {func(*evidence, *server.StreamDetail) {}, 0},
-		"an event log":           {func(e *evidence, _ *server.StreamDetail) { e.logs["s"] = true }, 3},
-		"a moved stream":         {func(_ *evidence, s *server.StreamDetail) { s.Config.Metadata[MovedFromKey] = "x" }, 3},
+		"a user's choice": {func(*evidence, *server.StreamDetail) {}, 0},
+		"an event log":    {func(e *evidence, _ *server.StreamDetail) { e.logs["s"] = true }, 3},
+		"a moved stream":  {func(_ *evidence, s *server.StreamDetail) { s.Config.Metadata[MovedFromKey] = "x" }, 3},
+		"recorded during its move": {func(e *evidence, s *server.StreamDetail) {
+			e.inventory["s"], s.Config.Metadata[MovedFromKey] = row("n1"), "x"
+		}, 3},
+		"overwritten right after its move": {func(e *evidence, _ *server.StreamDetail) {
+			e.inventory["s"] = table.Stream{Created: 1, Store: "c1/standalone"}
+		}, 3},
 		"new in a small cluster": {func(e *evidence, _ *server.StreamDetail) { e.members, e.small = e.members[:2], true }, 2},
 		"older than a shrink": {func(e *evidence, _ *server.StreamDetail) {
 			e.members, e.small, e.inventory["s"] = e.members[:2], true, row("n1")

@@ -57,6 +57,7 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 	}
 
 	withoutNATS := &member{c.Add(), t}
+	requireSingleConsumerIsGuarded(t, first, withoutNATS)
 	streams := withoutNATS.awaitStreams("one stream is an exception", func(s *api.Streams) bool {
 		return s.Total == 2 && len(s.Affected) == 1 && s.Affected[0].State == api.StreamHealthy
 	})
@@ -95,8 +96,32 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 	other.awaitStreams("it is forgotten", func(s *api.Streams) bool { return s.Total == 1 && s.Lost == 0 })
 }
 
-// Streams of every retention are moved and copied under load, so that the new nodes alone have exactly
-// their messages.
+func requireSingleConsumerIsGuarded(t *testing.T, withNATS, observer *member) {
+	wait.NoError(t, "the consumer is created", func() error {
+		return withNATS.stream(func(ctx context.Context, js jetstream.JetStream) error {
+			_, err := js.CreateOrUpdateConsumer(ctx, "triple", jetstream.ConsumerConfig{Durable: "lonely", Replicas: 1})
+			return err
+		})
+	})
+	streams := observer.awaitStreams("both streams are exceptions", func(s *api.Streams) bool {
+		return s.Exceptions == 2 && s.UnderReplicated+s.NoLeader == 0
+	})
+	require.Equal(t, "lonely", streams.Affected[1].SingleConsumers[0].Name)
+
+	code, body := request(t, "DELETE", observer.addr(), "/v1/system/cluster/members/"+streams.Affected[1].SingleConsumers[0].Node, "")
+	require.GreaterOrEqual(t, code, 400, body)
+	require.Contains(t, body, "triple's consumer lonely")
+
+	wait.NoError(t, "the consumer is replicated", func() error {
+		return withNATS.stream(func(ctx context.Context, js jetstream.JetStream) error {
+			_, err := js.UpdateConsumer(ctx, "triple", jetstream.ConsumerConfig{Durable: "lonely"})
+			return err
+		})
+	})
+}
+
+// Streams of every retention and storage are moved and copied under load, so that the new nodes alone have
+// exactly their messages.
 func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
 	slow.Test(t, "JetStream's elections take real time")
 	t.Parallel()
@@ -105,9 +130,10 @@ func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
 		n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = loopback.Addr(t), "127.0.0.1:0"
 	}})
 	first := &member{c.Nodes[0], t}
-	written := []string{"limits", "interest", "work"}
+	written := []string{"limits", "interest", "work", "memory"}
 	configs := []jetstream.StreamConfig{
 		{Name: "limits"},
+		{Name: "memory", Storage: jetstream.MemoryStorage},
 		{Name: "interest", Retention: jetstream.InterestPolicy},
 		{Name: "work", Retention: jetstream.WorkQueuePolicy},
 		{Name: "sourced", Sources: []*jetstream.StreamSource{{Name: "limits"}}},
@@ -175,4 +201,36 @@ func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A restore brings back a stream with memory storage, once: a restart ends it as usual.
+func TestAMemoryStreamIsRestored(t *testing.T) {
+	t.Parallel()
+	original, _ := startSwitch(t, t.TempDir(), nil)
+	js, disconnect := jetStream(t, original)
+	defer disconnect()
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "cache", Storage: jetstream.MemoryStorage})
+	require.NoError(t, err)
+	_, err = js.Publish(t.Context(), "cache", []byte("kept"))
+	require.NoError(t, err)
+
+	dir := t.TempDir()
+	_, err = restoreBackup(t, takeBackup(t, original.Client()), dir)
+	require.NoError(t, err)
+	restored, stop := startSwitch(t, dir, nil)
+	js, disconnect = jetStream(t, restored)
+	stream, err := js.Stream(t.Context(), "cache")
+	require.NoError(t, err)
+	require.Equal(t, jetstream.MemoryStorage, stream.CachedInfo().Config.Storage)
+	m, err := stream.GetMsg(t.Context(), 1)
+	require.NoError(t, err)
+	require.Equal(t, "kept", string(m.Data))
+	disconnect()
+	stop()
+
+	restarted, _ := startSwitch(t, dir, nil)
+	js, disconnect = jetStream(t, restarted)
+	defer disconnect()
+	_, err = js.Stream(t.Context(), "cache")
+	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
 }

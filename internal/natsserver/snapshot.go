@@ -48,8 +48,9 @@ type SnapshotReader struct {
 	State     server.StreamState
 	Consumers map[string]*server.ConsumerState
 
-	stream  string
-	archive *archive.Reader
+	stream      string
+	archive     *archive.Reader
+	keepOrigins bool // see withoutOriginIdentity
 }
 
 // ReadSnapshot reads the snapshot of a stream up to its first message.
@@ -113,7 +114,11 @@ func (r *SnapshotReader) Next() (*Entry, error) {
 	if _, err := io.ReadFull(r.archive, content); err != nil {
 		return nil, r.damaged(err)
 	}
-	return &Entry{h.Name, h.Sequence, h.Timestamp, withoutOriginIdentity(content[:h.HeaderSize]), content[h.HeaderSize:]}, nil
+	header := content[:h.HeaderSize]
+	if !r.keepOrigins {
+		header = withoutOriginIdentity(header)
+	}
+	return &Entry{h.Name, h.Sequence, h.Timestamp, header, content[h.HeaderSize:]}, nil
 }
 
 func (r *SnapshotReader) damaged(err error) error {
@@ -129,20 +134,30 @@ func withoutOriginIdentity(header []byte) []byte {
 	return originIdentity.ReplaceAll(header, []byte("$1"))
 }
 
-// WithoutOrigins rewrites the snapshot of a stream with sources, so that it continues from its positions after
-// a restore of their origins. Other snapshots pass unchanged.
-func WithoutOrigins(stream string, hasSources bool, content io.Reader) io.ReadCloser {
+// ForOneReplica rewrites a snapshot for a restore with one replica. Consumers that ask for more, which would
+// fail the restore, follow the stream's count instead. Sources continue from their positions, although their
+// origins are restored too.
+func ForOneReplica(stream string, hasSources bool, content io.Reader) io.ReadCloser {
 	var head bytes.Buffer
-	rewrite := hasSources && HasCurrentFormat(io.TeeReader(content, &head))
+	rewrite := HasCurrentFormat(io.TeeReader(content, &head))
 	content = io.MultiReader(&head, content)
 	if !rewrite {
 		return io.NopCloser(content)
 	}
 
 	out, pipe := io.Pipe()
-	r, w := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content))}, NewSnapshotWriter(pipe)
+	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: !hasSources}
+	w := NewSnapshotWriter(pipe)
 	go func() {
-		err := r.EachMessage(w.Write)
+		err := r.EachMessage(func(e *Entry) error {
+			var c server.SnapshotConsumerState
+			name, isConsumer := strings.CutPrefix(e.Subject, consumerPrefix)
+			if e.Sequence > 0 || !isConsumer || json.Unmarshal(e.Data, &c) != nil || c.ConsumerConfig == nil || c.Replicas <= 1 {
+				return w.Write(e)
+			}
+			c.Replicas = 0
+			return w.WriteConsumer(name, c)
+		})
 		if err == nil {
 			_, err = io.Copy(io.Discard, content) // the caller's reader may verify its end
 		}

@@ -74,6 +74,8 @@ func (b *bridge) serveCalls() (err error) {
 		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
 		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:       b.holds.Serve,
+		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
+		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
 	})
 }
 
@@ -119,11 +121,12 @@ func (b *bridge) serveCall(m inbound) {
 	}
 	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, apiPrefix), callPrefix(b.server))
 	principal, err := b.identifyCaller(m)
-	if err == nil && call == rejectedCall {
-		err = errs.New(errs.Forbidden, "%s", m.Data)
-	}
 	if err != nil {
 		b.respondToCall(m, call, jsapi.Failure(call, err))
+		return
+	}
+	if call == rejectedCall {
+		b.respondToCall(m, call, natsserver.Delivery{Data: m.Data})
 		return
 	}
 

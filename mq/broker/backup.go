@@ -185,37 +185,38 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 	}
 	req.Config.Replicas, req.Config.Placement = 1, nil
 	replicas.ResumeInterest(&req.Config)
-	rewritten := natsserver.WithoutOrigins(req.Config.Name, len(req.Config.Sources) > 0, content)
-	defer rewritten.Close()
-	content = rewritten
 
-	writeChunk, err := natsserver.Over(f.conn).BeginRestore(ctx, &req)
-	if err != nil {
+	rewritten := natsserver.ForOneReplica(req.Config.Name, len(req.Config.Sources) > 0, content)
+	defer rewritten.Close()
+	if err := restoreSnapshot(ctx, f.conn, &req, rewritten); err != nil || req.Config.Storage != server.MemoryStorage {
+		return err
+	}
+	return park(ctx, f.conn, f.dir, req.Config.Name)
+}
+
+func restoreSnapshot(ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest, content io.Reader) error {
+	failed := func(err error) error {
 		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
 	}
+	writeChunk, err := natsserver.Over(conn).BeginRestore(ctx, req)
+	if err != nil {
+		return failed(err)
+	}
 
-	chunk := make([]byte, 128<<10)
-	for {
+	for chunk := make([]byte, 128<<10); ; {
 		n, err := io.ReadFull(content, chunk)
-		atEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		if err != nil && !atEOF {
+		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			// nats-server never finishes a shutdown that overtakes the start of a restore, so end it first.
 			_ = writeChunk(nil)
 			return err
 		}
-		if n > 0 {
-			if err := writeChunk(chunk[:n]); err != nil {
-				return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
-			}
+		if err := writeChunk(chunk[:n]); err != nil {
+			return failed(err)
 		}
-		if atEOF {
-			break
+		if n == 0 {
+			return nil
 		}
 	}
-	if err := writeChunk(nil); err != nil {
-		return errs.New(errs.Unavailable, "cannot restore stream %s: %v", req.Config.Name, err).Wrap(err)
-	}
-	return nil
 }
 
 // SaveStream writes the snapshot of a stream to content.

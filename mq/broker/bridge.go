@@ -17,7 +17,6 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
-	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -130,14 +129,7 @@ func (b *bridge) subscribe() error {
 		}
 	}
 
-	const restored = server.JSAdvisoryStreamRestoreCompletePre + "."
-	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{
-		server.JSAuditAdvisory:  b.auditStreamCall,
-		followSubject(b.nodeID): b.serveFollow,
-		restored + "*": func(m *nats.Msg) {
-			b.start(func() { replicas.SnapshotRestored(b.ctx, b.server, strings.TrimPrefix(m.Subject, restored)) })
-		},
-	}); err != nil {
+	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.auditStreamCall, followSubject(b.nodeID): b.serveFollow}); err != nil {
 		return err
 	}
 

@@ -135,7 +135,7 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 
 	// nats-server supports no cluster of one, and a standalone server cannot be given routes while it runs.
 	s.stopMove()
-	s.stopServer()
+	s.parkAndStop()
 	if len(addresses) == 1 && !s.wasClustered() {
 		return false, s.startServer(nil)
 	}

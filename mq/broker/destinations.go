@@ -2,16 +2,19 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/errs"
 )
 
-// rejectedCall is the call of our JetStream API that responds with its payload as an error. The
+// rejectedCall is the call of our JetStream API that responds with its payload, an error. The
 // filter sends it in place of a request that it rejects.
 const rejectedCall = "REJECTED"
 
@@ -26,16 +29,18 @@ func isCallWithDestinations(subject []byte) bool {
 	return isCall && slices.ContainsFunc(callsWithDestinations, func(prefix string) bool { return bytes.HasPrefix(call, []byte(prefix)) })
 }
 
-// destinations holds the subject fields of the requests in callsWithDestinations.
+// destinations holds the checked fields of the requests in callsWithDestinations.
 type destinations struct {
 	DeliverSubject string                 `json:"deliver_subject"`
 	Subjects       []string               `json:"subjects"`
 	RePublish      *server.RePublish      `json:"republish"`
 	Mirror         *server.StreamSource   `json:"mirror"`
 	Sources        []*server.StreamSource `json:"sources"`
+	Metadata       map[string]string      `json:"metadata"`
 }
 
-// checkRequest rejects a request that would make the server use a subject that is denied to the client.
+// checkRequest rejects a request that would make the server use a subject that is denied to the client,
+// or that has a wrong value for one of NekoQ's own options.
 func (f *filter) checkRequest(body []byte) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
@@ -45,14 +50,15 @@ func (f *filter) checkRequest(body []byte) error {
 		destinations
 		Config destinations `json:"config"`
 	}
-	if err := json.Unmarshal(body, &request); err != nil {
-		return fmt.Errorf("invalid JSON: %.200w", err)
-	}
-
-	if err := f.checkDestinations(&request.destinations); err != nil {
+	invalid := json.Unmarshal(body, &request)
+	if err := cmp.Or(replicas.CheckMetadata(request.Metadata), replicas.CheckMetadata(request.Config.Metadata)); err != nil || f.grant.Load() == nil {
 		return err
 	}
-	return f.checkDestinations(&request.Config)
+
+	if invalid != nil {
+		return errs.New(errs.Forbidden, "invalid JSON: %.200v", invalid)
+	}
+	return cmp.Or(f.checkDestinations(&request.destinations), f.checkDestinations(&request.Config))
 }
 
 func (f *filter) checkDestinations(d *destinations) error {
@@ -107,10 +113,10 @@ func patternOfMapping(destination string) string {
 }
 
 func errPublishDenied(g *grant, field, subject string) error {
-	return fmt.Errorf("%s: %s may not publish to %.200q; use an inbox, or a subject that you may write", field, g.user, subject)
+	return errs.New(errs.Forbidden, "%s: %s may not publish to %.200q; use an inbox, or a subject that you may write", field, g.user, subject)
 }
 
 func errCaptureDenied(g *grant, field, subject string) error {
-	return fmt.Errorf("%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox",
+	return errs.New(errs.Forbidden, "%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox",
 		field, g.user, subject)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/memory"
 )
@@ -280,17 +281,16 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	if len(subjects) == 2 {
 		reply = subjects[1]
 	}
-	enforced := f.grant.Load() != nil
-	if enforced && reply != nil && !f.inboxes.has(reply) && !f.maySendTo(string(reply)) {
+	if f.grant.Load() != nil && reply != nil && !f.inboxes.has(reply) && !f.maySendTo(string(reply)) {
 		return f.rejectReply(line, subjects[0], reply, headerField, size)
 	}
 
-	if enforced && isCallWithDestinations(subjects[0]) {
+	if isCallWithDestinations(subjects[0]) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}
 		if err := f.checkRequest(f.in.Bytes()[len(line)+headerBytes : len(line)+size]); err != nil {
-			reason := err.Error()
+			reason := jsapi.Failure(rejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)
 		}

@@ -43,6 +43,8 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 		return "", false
 	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix), isGet(subject):
 		return "", true
+	case strings.HasPrefix(subject, restorePrefix):
+		return "", h.bridge.server.JetStreamIsClustered()
 	}
 
 	topic = h.bridge.topicOf(subject)
@@ -58,7 +60,8 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
 		return false
 	}
-	if isGet(subject) && !h.client.subscribes(reply) {
+	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken
+	if isGet(subject) && !h.client.subscribes(reply) || isRestore && (len(data) > 0 || reply == "") {
 		return false
 	}
 
@@ -76,6 +79,10 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 	}
 
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
+	if isRestore {
+		b.start(func() { b.endRestore(m) })
+		return true
+	}
 	if len(headers) > 0 {
 		m.Header, _ = decodeHeaders(headers)
 	}

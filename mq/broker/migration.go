@@ -91,7 +91,7 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 
 	out := &api.SyncedStreams{LastSequences: map[string]uint64{}}
 	for _, stream := range account.Streams {
-		if replicas.Snapshot(srv, stream.Name) {
+		if replicas.Snapshot(srv, stream.Name, stream.Cluster.RaftGroup) {
 			out.LastSequences[stream.Name] = stream.State.LastSeq
 		}
 	}

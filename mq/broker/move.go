@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -100,9 +99,11 @@ func (s *mover) moveStreams() {
 		s.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
+	s.unpark(old.conn)
 	unmoved := s.moveFrom(old.conn, endMQTT)
+	s.parkAll(old.server, old.conn)
 	old.close()
-	if unmoved > 0 || s.ctx.Err() != nil {
+	if unmoved > 0 || s.ctx.Err() != nil || len(s.parked()) > 0 {
 		return
 	}
 
@@ -204,9 +205,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
-	defer cancel()
-	if err := s.awaitRestored(ctx, b.js, original); err != nil {
+	if err := replicas.AwaitRestored(s.ctx, b.replicaServer(), name, &original.State); err != nil {
 		return err
 	}
 
@@ -214,7 +213,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
-	if err := natsserver.Over(b.conn).Call(ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+	if err := natsserver.Over(b.conn).Call(s.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
 		return err
 	}
 	return old.DeleteStream(s.ctx, name)
@@ -240,25 +239,6 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
-const (
-	restoreTimeout = 10 * time.Second
-	restorePoll    = 50 * time.Millisecond
-)
-
-// awaitRestored waits until a copy has the messages and consumers of its snapshot. A restore adds all messages
-// at once, and the consumers afterwards.
-func (s *mover) awaitRestored(ctx context.Context, js jetstream.JetStream, want *server.JSApiStreamRestoreRequest) error {
-	for {
-		target, err := js.Stream(ctx, want.Config.Name)
-		if err == nil && target.CachedInfo().State.LastSeq >= want.State.LastSeq && target.CachedInfo().State.Consumers >= want.State.Consumers {
-			return nil
-		}
-		if !sleep.On(ctx, s.deps.Clock, restorePoll) {
-			return cmp.Or(err, errors.New("its consumers have not been restored yet"))
-		}
-	}
-}
-
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
 func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*server.JSApiStreamRestoreRequest, error) {
@@ -276,7 +256,7 @@ func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*se
 	content, w := io.Pipe()
 	defer content.Close()
 	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, info.Config.Name, begin, w)) })
-	rewritten := natsserver.WithoutOrigins(info.Config.Name, len(info.Config.Sources) > 0, content)
+	rewritten := natsserver.ForOneReplica(info.Config.Name, len(info.Config.Sources) > 0, content)
 	defer rewritten.Close()
 	if err := natsserver.SplitSnapshot(rewritten, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {
 		return nil, err

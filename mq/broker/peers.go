@@ -34,10 +34,13 @@ const systemUser = "nekoq-system"
 
 // replicaServer returns the running server as package replicas needs it, or nil.
 func (r *running) replicaServer() *replicas.Server {
-	b := r.currentBridge()
-	if b == nil {
-		return nil
+	if b := r.currentBridge(); b != nil {
+		return b.replicaServer()
 	}
+	return nil
+}
+
+func (b *bridge) replicaServer() *replicas.Server {
 	return &replicas.Server{
 		Server: b.server, JetStream: b.js, API: natsserver.Over(b.conn), System: b.systemConn, AskAll: b.askNodes,
 		Moving: isAnnounced(b.server, movingStreams),

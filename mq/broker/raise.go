@@ -2,13 +2,20 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/errs"
 )
 
-// A client may give a stream more replicas itself, which needs the same hold on its publishes as when the
+// A client may give a stream more replicas or restore it itself, which needs the same precautions as when the
 // supervisor does it (internal/replicas).
 
 var updatePrefix = []byte(server.JSApiPrefix + ".STREAM.UPDATE.")
@@ -27,6 +34,30 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	if err := l.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
 		l.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
+}
+
+// restorePrefix begins the subjects for the chunks of a restore: the stream's name and an ID follow.
+const restorePrefix = "$JS.SNAPSHOT.RESTORE."
+
+// maxRestoreWait limits the wait for the end of a restore, which can take long for a large stream.
+const maxRestoreWait = time.Hour
+
+// endRestore passes on the empty chunk that ends a client's restore. It delays the response until a crash
+// can no longer undo the restore.
+func (b *bridge) endRestore(m *nats.Msg) {
+	ctx, cancel := context.WithTimeout(b.ctx, maxRestoreWait)
+	defer cancel()
+	response, err := b.conn.RequestWithContext(ctx, m.Subject, nil)
+
+	var restored server.JSApiStreamCreateResponse
+	if err == nil && json.Unmarshal(response.Data, &restored) == nil && restored.StreamInfo != nil {
+		err = replicas.AwaitRestored(ctx, b.replicaServer(), restored.Config.Name, &restored.State)
+	}
+	if err != nil {
+		response = &nats.Msg{Data: jsapi.Failure(m.Subject, errs.New(errs.OutcomeUnknown,
+			"the restore is unconfirmed: %v; check the stream, or delete it and restore it again", err)).Data}
+	}
+	_ = b.conn.Publish(m.Reply, response.Data) // fails only if the connection is closed
 }
 
 // heldMQTT delays an MQTT client's input during every hold, because most of its packets write to some stream.

@@ -82,6 +82,9 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		shutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
+	if len(routes) == 0 {
+		s.unpark(b.conn)
+	}
 	s.current.Store(b)
 	b.catchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)

@@ -151,3 +151,19 @@ func TestLongListsComeInPages(t *testing.T) {
 	require.NoError(t, consumers.Err())
 	require.Len(t, seen, 2*count)
 }
+
+func TestAMisspelledOptOutIsRejected(t *testing.T) {
+	t.Parallel()
+	js, err := jetstream.New(startNode(t, server.Deps{}, nil).connect(), patientAPI)
+	require.NoError(t, err)
+	with := func(value string) jetstream.StreamConfig {
+		return jetstream.StreamConfig{Name: "own", Metadata: map[string]string{"nekoq-replicas": value}}
+	}
+
+	_, err = js.CreateStream(t.Context(), with("manul"))
+	require.ErrorContains(t, err, `nekoq-replicas is "manul"; set it to "manual"`)
+	_, err = js.CreateStream(t.Context(), with("manual"))
+	require.NoError(t, err)
+	_, err = js.UpdateStream(t.Context(), with("3"))
+	require.ErrorContains(t, err, `nekoq-replicas is "3"`)
+}

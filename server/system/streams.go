@@ -100,6 +100,8 @@ func (source StreamSource) check(ctx context.Context, action, node string, stopp
 		left := slices.DeleteFunc(slices.Clone(s.Current), func(id string) bool { return id == node || slices.Contains(stopped, id) })
 		if len(left) == 0 {
 			lastCopy = append(lastCopy, s.Name)
+		} else if i := slices.IndexFunc(s.SingleConsumers, func(c api.SingleConsumer) bool { return c.Node == node }); i >= 0 {
+			lastCopy = append(lastCopy, s.Name+"'s consumer "+s.SingleConsumers[i].Name)
 		} else if len(left) <= (len(s.Replicas)-shrink)/2 {
 			quorum = append(quorum, s.Name)
 		}

@@ -75,7 +75,11 @@ func (l *ledger) open(prefix string, replicas int) {
 		if err != nil {
 			return err
 		}
-		_, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: durableName, AckWait: 2 * time.Second})
+		config := jetstream.ConsumerConfig{Durable: durableName, AckWait: 2 * time.Second}
+		if replicas > 1 { // a count of its own must survive the rounds that leave one node
+			config.Replicas = replicas
+		}
+		_, err = s.CreateOrUpdateConsumer(ctx, config)
 		return err
 	})
 	l.write(l.nodes[0], "PUT", "/v1/mq/topics/"+log, `{"kind":"log"}`)

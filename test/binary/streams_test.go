@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/internal/natsserver"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/process"
@@ -43,13 +45,14 @@ var (
 	replaceDisk = round{"replace a node under its ID", 3, 5, (*streamCluster).replaceDisk}
 	replaceNode = round{"replace a node under a new ID", 3, 5, (*streamCluster).replaceNode}
 	restore     = round{"restore a backup", 2, 5, (*streamCluster).restore}
+	killCopying = round{"restore a stream as a client, and kill all nodes at its response", 3, 5, (*streamCluster).killCopying}
 	killOne     = round{"kill one node", 2, 5, (*streamCluster).killOne}
 	killAll     = round{"kill all nodes", 1, 5, (*streamCluster).killAll}
 
 	// In a larger cluster, the survivor may hold no replica of a stream.
 	recoverOne = round{"recover from one node", 2, 3, (*streamCluster).recoverOne}
 
-	allRounds = []round{grow, killMoving, killRaising, shrink, replaceDisk, replaceNode, restore, killOne, killAll, recoverOne}
+	allRounds = []round{grow, killMoving, killRaising, shrink, replaceDisk, replaceNode, restore, killCopying, killOne, killAll, recoverOne}
 )
 
 // Streams and event logs keep every acknowledged message, and regain their replicas, through each kind of round.
@@ -57,8 +60,8 @@ var (
 func TestStreamLedger(t *testing.T) {
 	t.Parallel()
 	for name, rounds := range map[string][]round{
-		"members":   {grow, replaceDisk, killOne, grow, replaceNode, shrink},
-		"disasters": {killRaising, restore, killMoving, killAll, shrink, recoverOne, grow},
+		"members":   {grow, shrink, shrink, grow, replaceDisk, killOne, grow, replaceNode},
+		"disasters": {killRaising, restore, killMoving, killCopying, shrink, recoverOne, grow},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -168,6 +171,34 @@ func (c *streamCluster) killRaising() {
 	})
 
 	pause(c.t.Context(), random(c.random, 300*time.Millisecond)) // to hit different stages of the copy
+	c.killAll()
+}
+
+// killCopying does what `nats stream backup`, `rm` and `restore` do.
+func (c *streamCluster) killCopying() {
+	c.ledger.stopClients()
+	const name = "early-stream"
+	var request *server.JSApiStreamRestoreRequest
+	var chunks [][]byte
+	c.ledger.await("the stream is saved", func(js jetstream.JetStream) error {
+		chunks = nil
+		return natsserver.Snapshot{Conn: js.Conn(), Stream: name}.Take(c.t.Context(),
+			func(r *server.JSApiStreamRestoreRequest) error { request = r; return nil },
+			func(chunk []byte) error { chunks = append(chunks, chunk); return nil })
+	})
+
+	c.ledger.await("the stream is restored", func(js jetstream.JetStream) error {
+		if err := js.DeleteStream(c.t.Context(), name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+			return err
+		}
+		writeChunk, err := natsserver.Over(js.Conn()).BeginRestore(c.t.Context(), request)
+		for _, chunk := range append(chunks, nil) {
+			if err == nil {
+				err = writeChunk(chunk)
+			}
+		}
+		return err
+	})
 	c.killAll()
 }
 

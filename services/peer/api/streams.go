@@ -23,7 +23,15 @@ type Stream struct {
 	Wanted   int      `json:"wanted" doc:"Number of replicas that the stream should have."`
 	Replicas []string `json:"replicas" doc:"Nodes to which the stream is assigned; empty if they are unknown."`
 	Current  []string `json:"current" doc:"Nodes that respond and have an up-to-date copy."`
-	MayFail  int      `json:"may_fail" doc:"How many more of its nodes may fail before the stream stops."`
+	MayFail  int      `json:"may_fail" doc:"How many more of its nodes may fail before the stream or one of its consumers stops."`
+
+	SingleConsumers []SingleConsumer `json:"single_consumers,omitempty" doc:"Durable consumers with one replica, although the stream has more; at most one for each node."`
+}
+
+// SingleConsumer is a durable consumer whose position is stored on only one node.
+type SingleConsumer struct {
+	Name string `json:"name" doc:"Name of the consumer."`
+	Node string `json:"node" doc:"Node that stores its position."`
 }
 
 // Values of Stream.State.

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/broker/internal/table"
+	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 )
 
@@ -28,6 +29,14 @@ const (
 	// maxSilence is how long a leader may not have heard from a current replica.
 	maxSilence = 10 * time.Second
 )
+
+// CheckMetadata rejects a misspelled opt-out in the metadata of a stream.
+func CheckMetadata(metadata map[string]string) error {
+	if value, isSet := metadata[optOutKey]; isSet && value != optOutValue {
+		return errs.New(errs.InvalidArgument, "metadata %s is %.40q; set it to %q, or remove it for automatic replicas", optOutKey, value, optOutValue)
+	}
+	return nil
+}
 
 // evidence is everything from which the health of streams follows.
 type evidence struct {

@@ -97,11 +97,19 @@ func (h *Holds) Wait(done <-chan struct{}, subject []byte) {
 	}
 }
 
-// BeforeRaise prepares an update that gives a stream count replicas. If it has only one, BeforeRaise holds
+// HoldAll holds all publishes on this node until release is called, and waits for those under way.
+func (h *Holds) HoldAll(ctx context.Context) (release func()) {
+	id := rand.Text()
+	h.apply(hold{ID: id, Subjects: []string{">"}})
+	sleep.For(ctx, holdMargin)
+	return func() { h.apply(hold{ID: id}) }
+}
+
+// beforeRaise prepares an update that gives a stream count replicas. If it has only one, beforeRaise holds
 // its publishes and waits for those under way. Send the update then, and call release. Unless the update is
-// known to have failed, that waits until the stream writes through its log. The error says that the hold is
-// incomplete; release is valid regardless.
-func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string, count int) (release func(failed bool), err error) {
+// known to have failed, that waits until the stream writes through its log, and has a snapshot of all before.
+// The error says that the hold is incomplete; release is valid regardless. all may be nil.
+func (h *Holds) beforeRaise(ctx context.Context, srv *Server, all *survey, stream string, count int) (release func(failed bool), err error) {
 	info, err := infoOf(ctx, srv, stream)
 	if err != nil || count <= info.Config.Replicas {
 		return func(bool) {}, err
@@ -110,10 +118,10 @@ func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string, cou
 		return func(bool) {}, err
 	}
 
-	msg := hold{ID: rand.Text(), Subjects: info.Config.Subjects}
-	if info.Config.Mirror != nil || len(info.Config.Sources) > 0 {
-		msg.Subjects = []string{">"} // the server fills it from other streams
+	if all == nil {
+		all = takeSurvey(srv)
 	}
+	msg := hold{ID: rand.Text(), Subjects: all.inputsOf(&info.Config)}
 	if err = announce(srv, msg); err == nil {
 		err = awaitQuiet(ctx, srv, info)
 	}
@@ -137,8 +145,30 @@ func (h *Holds) BeforeRaise(ctx context.Context, srv *Server, stream string, cou
 				return
 			}
 		}
-		awaitLog(ctx, srv, stream, maxHold)
+		if awaitLog(ctx, srv, stream, maxHold) && err == nil {
+			ctx, cancel := context.WithTimeout(ctx, startTimeout)
+			defer cancel()
+			_ = secure(ctx, srv, stream, 0) // otherwise the leader's next round takes the snapshot
+		}
 	}, err
+}
+
+// inputsOf returns the subjects whose publishes can reach a stream, also through streams that republish them.
+func (s *survey) inputsOf(stream *server.StreamConfig) (subjects []string) {
+	inputs := []*server.StreamConfig{stream}
+	for _, copies := range s.copies {
+		if copies[0].Config.RePublish != nil {
+			inputs = append(inputs, copies[0].Config)
+		}
+	}
+
+	for _, c := range inputs {
+		if c.Mirror != nil || len(c.Sources) > 0 {
+			return []string{">"} // the server fills it from other streams
+		}
+		subjects = append(subjects, c.Subjects...)
+	}
+	return subjects
 }
 
 // clientUpdate is a client's request for which a hold lasts.
@@ -147,10 +177,10 @@ type clientUpdate struct {
 	cancel       context.CancelFunc
 }
 
-// BeforeUpdate is BeforeRaise for a client's request, which the caller passes on afterwards.
+// BeforeUpdate is beforeRaise for a client's request, which the caller passes on afterwards.
 func (h *Holds) BeforeUpdate(ctx context.Context, srv *Server, stream string, count int, body string) error {
 	ctx, cancel := context.WithCancel(ctx)
-	release, err := h.BeforeRaise(ctx, srv, stream, count)
+	release, err := h.beforeRaise(ctx, srv, nil, stream, count)
 	u := &clientUpdate{stream, body, cancel}
 	h.updates.Store(u, nil)
 
@@ -182,8 +212,8 @@ func announce(srv *Server, msg hold) error {
 	return err
 }
 
-// awaitQuiet waits until a stream stores no more messages. One that another stream republishes into may
-// never be quiet; it is left to the snapshots.
+// awaitQuiet waits until a stream stores no more messages. One that the server itself writes to, with
+// advisories or schedules, may never be quiet; it is left to the snapshot.
 func awaitQuiet(ctx context.Context, srv *Server, prev *server.StreamInfo) error {
 	for start := time.Now(); time.Since(start) < startTimeout && sleep.For(ctx, 2*holdPoll); {
 		info, err := infoOf(ctx, srv, prev.Config.Name)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,4 +41,21 @@ func TestARejectionEndsOnlyTheHoldOfItsRequest(t *testing.T) {
 
 	h.Rejected("orders", "NATS/1.0\r\nNats-Request-Info: {}\r\n\r\n"+`{"num_replicas":3}`)
 	require.Error(t, ctx.Err())
+}
+
+func TestAHoldCoversAllThatReachesItsStream(t *testing.T) {
+	s := &survey{copies: map[string][]streamCopy{}}
+	add := func(c server.StreamConfig) {
+		s.copies[c.Name] = []streamCopy{{"n1", &server.StreamDetail{Config: &c}}}
+	}
+	target := &server.StreamConfig{Subjects: []string{"audit.>"}}
+
+	add(server.StreamConfig{Name: "unrelated", Subjects: []string{"scans"}})
+	require.Equal(t, []string{"audit.>"}, s.inputsOf(target))
+
+	add(server.StreamConfig{Name: "orders", Subjects: []string{"orders"}, RePublish: &server.RePublish{Destination: "audit.orders"}})
+	require.Equal(t, []string{"audit.>", "orders"}, s.inputsOf(target))
+
+	add(server.StreamConfig{Name: "copy", Mirror: &server.StreamSource{Name: "unrelated"}, RePublish: &server.RePublish{Destination: "audit.scans"}})
+	require.Equal(t, []string{">"}, s.inputsOf(target))
 }

@@ -199,7 +199,7 @@ func (k *Keeper) resize(ctx context.Context, srv *Server, e *evidence, streams [
 	results := make([]error, len(due))
 	var wg sync.WaitGroup
 	for i, s := range due {
-		wg.Go(func() { results[i] = k.Holds.setReplicas(ctx, srv, s.Name, e.targetOf(s)) })
+		wg.Go(func() { results[i] = k.Holds.setReplicas(ctx, srv, e.survey, s.Name, e.targetOf(s)) })
 	}
 	wg.Wait()
 
@@ -241,7 +241,7 @@ func (e *evidence) targetOf(s *stream) int {
 }
 
 // mustShrink reports whether a stream lacks a server that JetStream would add by itself, without the
-// precautions of BeforeRaise.
+// precautions of beforeRaise.
 func (e *evidence) mustShrink(c *server.StreamConfig) bool {
 	return c.Replicas > e.size() && (e.size() == 1 || hasInterest(c))
 }

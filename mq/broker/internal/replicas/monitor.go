@@ -35,11 +35,12 @@ type Monitor struct {
 	// recent holds each stream's last sequence at recentTime. It becomes evidence.earlier a second later.
 	recent     map[string]uint64
 	recentTime time.Time
+	consumers  consumerWatch
 }
 
-// interval returns how long a survey stays valid. It grows with the survey's cost.
-func interval(streams int) time.Duration {
-	return time.Second + time.Duration(streams)*2*time.Millisecond
+// interval returns how long a survey stays valid. It grows with the number of streams or consumers in it.
+func interval(items int) time.Duration {
+	return time.Second + time.Duration(items)*2*time.Millisecond
 }
 
 // Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey.
@@ -52,9 +53,16 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 		}
 	}
 
+	// A silent server would make the status wait a second time.
+	isDue := m.last.now.Sub(m.consumers.taken).Abs() >= interval(m.consumers.total) && !m.last.hasSilentPeer()
+	if srv := m.Server(); srv != nil && srv.NumRemotes() > 0 && (fresh || isDue) {
+		m.consumers.refresh(srv, m.last.now)
+	}
+
 	out := make([]api.Stream, len(m.streams))
 	for i := range m.streams {
 		out[i] = m.streams[i].Stream
+		m.consumers.addTo(&out[i], &m.last.roster)
 	}
 	return out, nil
 }

@@ -40,8 +40,8 @@ func ResumeInterest(c *server.StreamConfig) {
 }
 
 // setReplicas changes the replica count of a stream, and resumes its interest retention.
-func (h *Holds) setReplicas(ctx context.Context, srv *Server, stream string, count int) error {
-	release, err := h.BeforeRaise(ctx, srv, stream, count)
+func (h *Holds) setReplicas(ctx context.Context, srv *Server, all *survey, stream string, count int) error {
+	release, err := h.beforeRaise(ctx, srv, all, stream, count)
 	var info *server.StreamInfo
 	if err == nil {
 		info, err = infoOf(ctx, srv, stream) // as late as possible, since the update overwrites all settings
@@ -51,6 +51,9 @@ func (h *Holds) setReplicas(ctx context.Context, srv *Server, stream string, cou
 		return err
 	}
 
+	if count < info.Config.Replicas {
+		followStream(ctx, srv, stream)
+	}
 	info.Config.Replicas = count
 	ResumeInterest(&info.Config)
 	err = update(ctx, srv, &info.Config)

@@ -2,11 +2,14 @@ package replicas
 
 import (
 	"context"
-	"time"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
-	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 )
 
@@ -37,7 +40,7 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 		if !known || stream.Cluster.Desired != nil {
 			rounds = snapshotRounds
 		}
-		if group != "" && rounds > 0 && Snapshot(srv, stream.Name) {
+		if group != "" && rounds > 0 && Snapshot(srv, stream.Name, group) {
 			rounds--
 		}
 		left[group] = rounds
@@ -46,20 +49,65 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 	return len(account.Streams)
 }
 
-// SnapshotRestored takes the snapshots of a stream whose restore has just ended, ahead of the next round.
-func SnapshotRestored(ctx context.Context, srv *server.Server, stream string) {
-	pauses := backoff.Backoff{Min: time.Millisecond, Max: time.Second}
-	for pauses.Next() < pauses.Max && sleep.For(ctx, pauses.Last()) {
-		Snapshot(srv, stream)
-	}
-}
-
-// Snapshot makes this server's replica of a stream independent of the Raft log so far. It returns false if
-// the replica is still catching up.
-func Snapshot(srv *server.Server, stream string) bool {
+// Snapshot makes this server's replica of a stream independent of the Raft log so far. group is its Raft
+// group, if it has one. It returns false if the replica is busy, or still catching up.
+func Snapshot(srv *server.Server, stream, group string) bool {
 	if !srv.JetStreamIsStreamCurrent(server.DEFAULT_GLOBAL_ACCOUNT, stream) {
 		return false
 	}
-	_ = srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream) // it also fails if there is nothing new
-	return true
+	if srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream) == nil {
+		return true
+	}
+
+	// That also fails if the last snapshot already has everything.
+	raft := (*srv.Raftz(&server.RaftzOptions{GroupFilter: group}))[server.DEFAULT_SYSTEM_ACCOUNT][group]
+	return raft.Applied > 0 && raft.WAL.FirstSeq > raft.Applied
+}
+
+// SnapshotSubject is where the leader of a stream is asked for a snapshot, in the system account.
+const SnapshotSubject = "$NEKOQ.SNAPSHOT"
+
+// ServeSnapshot handles a message on SnapshotSubject. It names a stream and its Raft group.
+func ServeSnapshot(srv *server.Server, m *nats.Msg) {
+	stream, group, _ := strings.Cut(string(m.Data), " ")
+	if srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, stream) {
+		_ = m.Respond(strconv.AppendBool(nil, Snapshot(srv, stream, group))) // fails only if the connection is closed
+	}
+}
+
+// secure waits until the leader of a stream has the messages up to lastSeq, and a crash cannot take them.
+func secure(ctx context.Context, srv *Server, stream string, lastSeq uint64) error {
+	for sleep.For(ctx, holdPoll) {
+		info, err := infoOf(ctx, srv, stream)
+		if err != nil || info.Cluster.Leader == "" || info.State.LastSeq < lastSeq {
+			continue
+		}
+		if info.Cluster.RaftGroup == "" {
+			return nil
+		}
+		if m, err := srv.System.Request(SnapshotSubject, []byte(stream+" "+info.Cluster.RaftGroup), requestTimeout); err == nil && string(m.Data) == "true" {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// AwaitRestored waits until a crash cannot undo the restore of a stream in a cluster. JetStream responds
+// earlier: before it has a snapshot of the messages, and before it has assigned the consumers.
+func AwaitRestored(ctx context.Context, srv *Server, stream string, want *server.StreamState) error {
+	ctx, cancel := context.WithTimeout(ctx, maxHold)
+	defer cancel()
+	if err := secure(ctx, srv, stream, want.LastSeq); err != nil {
+		return fmt.Errorf("its messages are not durable yet: %w", err)
+	}
+
+	for {
+		var consumers server.JSApiConsumerNamesResponse
+		if srv.API.Call(ctx, "CONSUMER.NAMES."+stream, nil, &consumers) == nil && consumers.Total >= want.Consumers {
+			return nil
+		}
+		if !sleep.For(ctx, holdPoll) {
+			return errors.New("its consumers have not been restored yet")
+		}
+	}
 }

@@ -4,7 +4,7 @@ import {html, useState} from '../lib/preact.js';
 import {Dot, Table} from '../ui/parts.js';
 import {num, t} from '../ui/text.js';
 
-/** @typedef {{name: string, state: string, wanted: number, replicas: string[], current: string[], may_fail: number}} Stream */
+/** @typedef {{name: string, state: string, wanted: number, replicas: string[], current: string[], may_fail: number, single_consumers?: {name: string, node: string}[]}} Stream */
 /** @typedef {{total: number, under_replicated: number, no_leader: number, lost: number, affected: Stream[]}} Summary */
 
 /** @param {Stream} stream */
@@ -12,6 +12,8 @@ function stateOf(stream) {
 	if (stream.state === 'lost') return ['bad', t`messages lost`];
 	if (stream.state === 'no_leader') return ['bad', t`no leader`];
 	if (stream.state === 'under_replicated') return ['warn', t`under-replicated`];
+	const [single] = stream.single_consumers ?? [];
+	if (single) return ['warn', t`consumer ${single.name} is stored only on ${single.node}`];
 	return ['warn', t`tolerates fewer failures than the cluster`];
 }
 

@@ -5906,6 +5906,13 @@ export interface SilenceList {
   silences: Silence[];
 }
 
+export interface SingleConsumer {
+  /** Name of the consumer. */
+  name: string;
+  /** Node that stores its position. */
+  node: string;
+}
+
 export interface Sink {
   /** A JSON Lines file in the runtime's directory, written at least once. */
   file?: FileSink;
@@ -6121,12 +6128,14 @@ export interface StoredPackage {
 export interface Stream {
   /** Nodes that respond and have an up-to-date copy. */
   current: string[];
-  /** How many more of its nodes may fail before the stream stops. */
+  /** How many more of its nodes may fail before the stream or one of its consumers stops. */
   may_fail: number;
   /** Name of the stream or event log. */
   name: string;
   /** Nodes to which the stream is assigned; empty if they are unknown. */
   replicas: string[];
+  /** Durable consumers with one replica, although the stream has more; at most one for each node. */
+  single_consumers?: SingleConsumer[];
   /** Replication state. */
   state: "healthy" | "under_replicated" | "no_leader" | "lost";
   /** Number of replicas that the stream should have. */

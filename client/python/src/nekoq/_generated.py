@@ -5743,6 +5743,13 @@ class SilenceList(TypedDict):
     """Silences, by name."""
 
 
+class SingleConsumer(TypedDict):
+    name: str
+    """Name of the consumer."""
+    node: str
+    """Node that stores its position."""
+
+
 class Sink(TypedDict):
     file: NotRequired[FileSink]
     """A JSON Lines file in the runtime's directory, written at least once."""
@@ -5958,11 +5965,13 @@ class Stream(TypedDict):
     current: list[str]
     """Nodes that respond and have an up-to-date copy."""
     may_fail: int
-    """How many more of its nodes may fail before the stream stops."""
+    """How many more of its nodes may fail before the stream or one of its consumers stops."""
     name: str
     """Name of the stream or event log."""
     replicas: list[str]
     """Nodes to which the stream is assigned; empty if they are unknown."""
+    single_consumers: NotRequired[list[SingleConsumer]]
+    """Durable consumers with one replica, although the stream has more; at most one for each node."""
     state: Literal["healthy", "under_replicated", "no_leader", "lost"]
     """Replication state."""
     wanted: int
